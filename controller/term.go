@@ -198,7 +198,7 @@ func (t *term) disown(r *run.Runner) {
 	delete(t.runners, r.ID())
 }
 
-// keep runs a run's runner until the run needs none, and claims the run again whenever its plan is in doubt. A run that is gone from
+// keep runs a run's runner until the run needs none, and claims the run again whenever its engine is in doubt. A run that is gone from
 // the store is over.
 func (t *term) keep(ctx context.Context, r *run.Runner) error {
 	defer func() { t.disown(r) }()

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -241,6 +242,6 @@ func TestNodesThatOnlyUnsettledActionsHoldAreNamed(t *testing.T) {
 }
 
 // lockNodes locks nodes of cluster c for a run, without a limit.
-func lockNodes(c *Capacity, runID string, nodes []string, by run) map[string]Holder {
-	return c.Lock("c", runID, Request{Nodes: nodes}, by).Holders
+func lockNodes(c *Capacity, runID string, nodes []string, by run) map[string]reservation.Holder {
+	return c.Lock("c", runID, reservation.Request{Nodes: nodes}, by).Holders
 }

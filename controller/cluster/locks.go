@@ -3,6 +3,8 @@ package cluster
 import (
 	"slices"
 	"time"
+
+	"github.com/replicante-io/playbooks/controller/reservation"
 )
 
 // lock is a node that a run has for a batch, or as long as an action on it may still be running.
@@ -24,39 +26,8 @@ type waiter struct {
 	unsettled []string
 }
 
-// Holder is a run that has a node locked, or wants it before others. Unsettled is true when only an action that may still be running
-// holds the node.
-type Holder struct {
-	RunID     string
-	Unsettled bool
-}
-
-// Request asks for the nodes of a batch, in the order in which the batch prefers them: for all of them or, with a limit, for as many, from the
-// first, as it allows.
-type Request struct {
-	Nodes []string
-	Limit *Limit
-	// Admit is how many of the nodes, from the first, the cluster can spare while those others are locked; nil: all. It must not call back.
-	Admit func(nodes []string, locked map[string]Holder) int
-	// Idle is true when the batch takes no node out of service.
-	Idle bool
-}
-
-// Answer is what came of a Request: the nodes that are locked, or why none is.
-type Answer struct {
-	Locked []string
-	// Holders of the nodes that other runs have or want before it.
-	Holders map[string]Holder
-	// Out are the nodes that are out, where those are too many.
-	Out []Out
-	// Beside is who has other nodes locked, where the cluster can spare none of the nodes beside these; nil where that is not the reason.
-	Beside map[string]Holder
-	// Outdated is true when it was too long ago that nodes were observed: a newer observation may be within the limit.
-	Outdated bool
-}
-
 // Lock locks nodes for a run. Where it does not, the run is told by Unlocked when it is worth another try.
-func (c *Capacity) Lock(cluster, runID string, request Request, by run) Answer {
+func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by run) reservation.Answer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	one := c.of(cluster)
@@ -66,7 +37,7 @@ func (c *Capacity) Lock(cluster, runID string, request Request, by run) Answer {
 		fit, outdated := one.fit(nodes, request.Limit)
 		if fit == 0 {
 			one.wait(&waiter{runID: runID, run: by}, nil)
-			return Answer{Out: one.listOut(request.Limit), Outdated: outdated}
+			return reservation.Answer{Out: one.listOut(request.Limit), Outdated: outdated}
 		}
 		nodes = nodes[:fit]
 	}
@@ -75,13 +46,13 @@ func (c *Capacity) Lock(cluster, runID string, request Request, by run) Answer {
 		fit := request.Admit(nodes, beside)
 		if fit == 0 {
 			one.wait(&waiter{runID: runID, run: by}, nil)
-			return Answer{Beside: beside}
+			return reservation.Answer{Beside: beside}
 		}
 		nodes = nodes[:fit]
 	}
 	if holders := one.holders(runID, nodes); len(holders) > 0 {
 		one.wait(&waiter{runID: runID, nodes: nodes, run: by}, holders)
-		return Answer{Holders: holders}
+		return reservation.Answer{Holders: holders}
 	}
 	for _, node := range nodes {
 		one.lock(node, runID)
@@ -97,15 +68,15 @@ func (c *Capacity) Lock(cluster, runID string, request Request, by run) Answer {
 		}
 		tell(one.waiters[at:], dropped)
 	}
-	return Answer{Locked: nodes}
+	return reservation.Answer{Locked: nodes}
 }
 
 // outOfService are the nodes that runs have locked and take out of service.
-func (one *capacity) outOfService() map[string]Holder {
-	nodes := make(map[string]Holder, len(one.locks))
+func (one *capacity) outOfService() map[string]reservation.Holder {
+	nodes := make(map[string]reservation.Holder, len(one.locks))
 	for node, held := range one.locks {
 		if !held.idle {
-			nodes[node] = Holder{held.runID, held.unsettled}
+			nodes[node] = reservation.Holder{RunID: held.runID, Unsettled: held.unsettled}
 		}
 	}
 	return nodes
@@ -122,21 +93,21 @@ func without(nodes, others []string) []string {
 }
 
 // holders are the other runs that have nodes locked, or want them before this one.
-func (one *capacity) holders(runID string, nodes []string) map[string]Holder {
-	holders := map[string]Holder{}
+func (one *capacity) holders(runID string, nodes []string) map[string]reservation.Holder {
+	holders := map[string]reservation.Holder{}
 	for _, w := range one.waiters {
 		if w.runID == runID {
 			break
 		}
 		for _, node := range w.nodes {
 			if one.locks[node] == nil && slices.Contains(nodes, node) {
-				holders[node] = Holder{RunID: w.runID}
+				holders[node] = reservation.Holder{RunID: w.runID}
 			}
 		}
 	}
 	for _, node := range nodes {
 		if held := one.locks[node]; held != nil && held.runID != runID {
-			holders[node] = Holder{held.runID, held.unsettled}
+			holders[node] = reservation.Holder{RunID: held.runID, Unsettled: held.unsettled}
 		}
 	}
 	return holders
@@ -144,7 +115,7 @@ func (one *capacity) holders(runID string, nodes []string) map[string]Holder {
 
 // wait keeps the run's place among those that wait. One that is kept by unsettled actions alone has none: it can wait for so long
 // that it must not keep others.
-func (one *capacity) wait(w *waiter, holders map[string]Holder) {
+func (one *capacity) wait(w *waiter, holders map[string]reservation.Holder) {
 	at := one.waiting(w.runID)
 	if at < 0 {
 		one.waiters = append(one.waiters, w)

@@ -3,22 +3,9 @@ package cluster
 import (
 	"slices"
 
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/record"
 )
-
-// Limit is how many nodes of a cluster may be out at the same time, by one observation of all its known nodes. A node is out that was not
-// HEALTHY, or that a run has locked.
-type Limit struct {
-	Most  int
-	Known map[string]*record.Node // as they were observed
-}
-
-// Out is a node that is out: by what was seen of it, or because a run has it locked.
-type Out struct {
-	Node   string
-	Status record.Status
-	Holder Holder
-}
 
 // outNodes are the nodes that are out. To act on one that is free makes no other node unavailable.
 type outNodes struct {
@@ -28,7 +15,7 @@ type outNodes struct {
 	outdated int
 }
 
-func (one *capacity) out(limit *Limit) outNodes {
+func (one *capacity) out(limit *reservation.Limit) outNodes {
 	out := outNodes{map[string]bool{}, map[string]bool{}, 0}
 	for node, seen := range limit.Known {
 		if one.locks[node] != nil {
@@ -52,7 +39,7 @@ func (one *capacity) out(limit *Limit) outNodes {
 
 // fit is how many of nodes, from the first, can be locked within the limit. Where it is none, outdated is whether a newer observation may
 // allow some.
-func (one *capacity) fit(nodes []string, limit *Limit) (fit int, outdated bool) {
+func (one *capacity) fit(nodes []string, limit *reservation.Limit) (fit int, outdated bool) {
 	out := one.out(limit)
 	for i, node := range nodes {
 		before, counted := len(out.all), out.all[node]
@@ -66,19 +53,19 @@ func (one *capacity) fit(nodes []string, limit *Limit) (fit int, outdated bool) 
 }
 
 // listOut are the nodes that are out, those first that no run has locked.
-func (one *capacity) listOut(limit *Limit) []Out {
-	var list []Out
+func (one *capacity) listOut(limit *reservation.Limit) []reservation.Out {
+	var list []reservation.Out
 	for node := range one.out(limit).all {
-		o := Out{Node: node}
+		o := reservation.Out{Node: node}
 		if seen := limit.Known[node]; seen != nil {
 			o.Status = seen.Status
 		}
 		if held := one.locks[node]; held != nil {
-			o.Holder = Holder{held.runID, held.unsettled}
+			o.Holder = reservation.Holder{RunID: held.runID, Unsettled: held.unsettled}
 		}
 		list = append(list, o)
 	}
-	slices.SortFunc(list, func(a, b Out) int {
+	slices.SortFunc(list, func(a, b reservation.Out) int {
 		if lockedA, lockedB := a.Holder.RunID != "", b.Holder.RunID != ""; lockedA != lockedB {
 			if lockedB {
 				return -1

@@ -9,13 +9,14 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // seenNow is how nodes are now: HEALTHY, or as down says.
-func seenNow(c *Capacity, most int, down map[string]record.Status, nodes ...string) *Limit {
+func seenNow(c *Capacity, most int, down map[string]record.Status, nodes ...string) *reservation.Limit {
 	now := c.clock.Now()
-	limit := &Limit{Most: most, Known: map[string]*record.Node{}}
+	limit := &reservation.Limit{Most: most, Known: map[string]*record.Node{}}
 	for _, name := range nodes {
 		limit.Known[name] = &record.Node{NodeID: name, Status: record.StatusHealthy, ObservedTS: &now}
 		if status, is := down[name]; is {
@@ -31,20 +32,20 @@ func TestALimitCountsEveryRunAndWhatIsDown(t *testing.T) {
 		all, down := []string{"a", "b", "c", "d", "e"}, map[string]record.Status{"e": record.StatusUnreachable}
 		c.Restore(newRun("one", record.RunRunning, record.Shared))
 		c.Restore(newRun("two", record.RunRunning, record.Shared))
-		if got := c.Lock("c", "one", Request{Nodes: all[:3], Limit: seenNow(c, 3, down, all...)}, one); !slices.Equal(got.Locked, []string{"a", "b"}) {
+		if got := c.Lock("c", "one", reservation.Request{Nodes: all[:3], Limit: seenNow(c, 3, down, all...)}, one); !slices.Equal(got.Locked, []string{"a", "b"}) {
 			t.Fatalf("of a limit of 3 with one node down: %+v", got)
 		}
-		got := c.Lock("c", "two", Request{Nodes: []string{"c", "d"}, Limit: seenNow(c, 3, down, all...)}, two)
+		got := c.Lock("c", "two", reservation.Request{Nodes: []string{"c", "d"}, Limit: seenNow(c, 3, down, all...)}, two)
 		if len(got.Locked) != 0 || got.Outdated || len(got.Out) != 3 || got.Out[0].Node != "e" || got.Out[1].Holder.RunID != "one" {
 			t.Fatalf("beyond the limit: %+v", got)
 		}
-		if got := c.Lock("c", "two", Request{Nodes: []string{"e", "d"}, Limit: seenNow(c, 3, down, all...)}, two); !slices.Equal(got.Locked, []string{"e"}) {
+		if got := c.Lock("c", "two", reservation.Request{Nodes: []string{"e", "d"}, Limit: seenNow(c, 3, down, all...)}, two); !slices.Equal(got.Locked, []string{"e"}) {
 			t.Fatalf("what is down already is free: %+v", got)
 		}
 		c.Unlock("c", "two", []string{"e"})
 		c.MarkUnsettled("c", "one", []string{"a"})
 		time.Sleep(time.Second)
-		if got := c.Lock("c", "two", Request{Nodes: []string{"d"}, Limit: seenNow(c, 2, nil, all...)}, two); len(got.Locked) != 0 || !got.Out[0].Holder.Unsettled {
+		if got := c.Lock("c", "two", reservation.Request{Nodes: []string{"d"}, Limit: seenNow(c, 2, nil, all...)}, two); len(got.Locked) != 0 || !got.Out[0].Holder.Unsettled {
 			t.Fatalf("what may still be running counts: %+v", got)
 		}
 		two.unlocked = nil
@@ -53,7 +54,7 @@ func TestALimitCountsEveryRunAndWhatIsDown(t *testing.T) {
 			t.Fatal("a run that waits for fewer nodes to be out is not told of one that was given back")
 		}
 		time.Sleep(time.Second)
-		if got := c.Lock("c", "two", Request{Nodes: []string{"d"}, Limit: seenNow(c, 2, nil, all...)}, two); len(got.Locked) != 1 {
+		if got := c.Lock("c", "two", reservation.Request{Nodes: []string{"d"}, Limit: seenNow(c, 2, nil, all...)}, two); len(got.Locked) != 1 {
 			t.Fatalf("within the limit: %+v", got)
 		}
 	})
@@ -67,7 +68,7 @@ func TestARunThatWaitsForFewerNodesToBeOutKeepsNoNodeFromOthers(t *testing.T) {
 	if held := lockNodes(c, "three", []string{"b"}, three); held["b"].RunID != "two" {
 		t.Fatalf("holders %v", held)
 	}
-	c.Lock("c", "two", Request{Nodes: []string{"b"}, Limit: seenNow(c, 1, nil, "a", "b", "c")}, two)
+	c.Lock("c", "two", reservation.Request{Nodes: []string{"b"}, Limit: seenNow(c, 1, nil, "a", "b", "c")}, two)
 	if !slices.Contains(three.unlocked, "b") {
 		t.Error("three is not told that b is worth another try")
 	}
@@ -87,14 +88,14 @@ func TestANodeThatWasGivenBackIsOutUntilItIsObservedAgain(t *testing.T) {
 		wasDown := seenNow(c, 1, map[string]record.Status{"a": record.StatusUnhealthy, "b": record.StatusUnhealthy}, "a", "b")
 		time.Sleep(time.Second)
 		c.Unlock("c", "one", []string{"a"})
-		if got := c.Lock("c", "two", Request{Nodes: []string{"b"}, Limit: before}, two); len(got.Locked) > 0 || !got.Outdated {
+		if got := c.Lock("c", "two", reservation.Request{Nodes: []string{"b"}, Limit: before}, two); len(got.Locked) > 0 || !got.Outdated {
 			t.Fatalf("on facts of before: %+v", got)
 		}
-		if got := c.Lock("c", "two", Request{Nodes: []string{"a"}, Limit: wasDown}, two); len(got.Locked) > 0 || !got.Outdated {
+		if got := c.Lock("c", "two", reservation.Request{Nodes: []string{"a"}, Limit: wasDown}, two); len(got.Locked) > 0 || !got.Outdated {
 			t.Fatalf("a node that was out then may be back: %+v", got)
 		}
 		time.Sleep(time.Millisecond)
-		if got := c.Lock("c", "two", Request{Nodes: []string{"b"}, Limit: seenNow(c, 1, nil, "a", "b")}, two); len(got.Locked) != 1 {
+		if got := c.Lock("c", "two", reservation.Request{Nodes: []string{"b"}, Limit: seenNow(c, 1, nil, "a", "b")}, two); len(got.Locked) != 1 {
 			t.Fatalf("on facts of after: %+v", got)
 		}
 	})
@@ -108,7 +109,7 @@ func TestRunsNeverTakeMoreNodesOutTogetherThanTheLimit(t *testing.T) {
 			most := rapid.IntRange(1, 3).Draw(rt, "limit")
 			down, locked := map[string]record.Status{}, map[string]int{}
 			runs := []*fakeRun{{}, {}, {}}
-			limits := make([]*Limit, len(runs))
+			limits := make([]*reservation.Limit, len(runs))
 			for i := range runs {
 				c.Restore(newRun(fmt.Sprint(i), record.RunRunning, record.Shared))
 			}
@@ -130,7 +131,7 @@ func TestRunsNeverTakeMoreNodesOutTogetherThanTheLimit(t *testing.T) {
 						break
 					}
 					first := rapid.IntRange(0, len(all)-1).Draw(rt, "first")
-					answer := c.Lock("c", fmt.Sprint(i), Request{Nodes: all[first:min(len(all), first+2)], Limit: limits[i]}, runs[i])
+					answer := c.Lock("c", fmt.Sprint(i), reservation.Request{Nodes: all[first:min(len(all), first+2)], Limit: limits[i]}, runs[i])
 					fresh := map[string]bool{}
 					for _, node := range answer.Locked {
 						fresh[node] = down[node] == ""

@@ -11,7 +11,7 @@ const askMargin = 10 * time.Second
 
 // setClock keeps the times of records in order: where this leader's clock is behind that of the leader before, its own start from
 // that one's last commit. Times that have passed are measured by one clock.
-func (p *Plan) setClock(now time.Time) {
+func (p *Engine) setClock(now time.Time) {
 	if behind := p.run.UpdateTS.Sub(record.Time(now)); behind > 0 {
 		p.offset = behind
 	}
@@ -19,7 +19,7 @@ func (p *Plan) setClock(now time.Time) {
 
 // forgiveAbsence gives back the time since the last commit to whatever ends now or soon: either nobody led, and nothing could be asked,
 // or the clock of the leader before was another one.
-func (p *Plan) forgiveAbsence() {
+func (p *Engine) forgiveAbsence() {
 	absence := p.now.Sub(p.run.UpdateTS)
 	if absence <= 0 {
 		return
@@ -40,7 +40,7 @@ func (p *Plan) forgiveAbsence() {
 	}
 }
 
-func (p *Plan) forgiveStage(st *record.RunStage, absence time.Duration) {
+func (p *Engine) forgiveStage(st *record.RunStage, absence time.Duration) {
 	waits := []**record.Wait{&st.Waiting}
 	for i := range st.Groups {
 		waits = append(waits, &st.Groups[i].Waiting)
@@ -53,7 +53,7 @@ func (p *Plan) forgiveStage(st *record.RunStage, absence time.Duration) {
 	}
 }
 
-func (p *Plan) forgiveNode(n *node, absence time.Duration) {
+func (p *Engine) forgiveNode(n *node, absence time.Duration) {
 	if n.acts() {
 		a := n.lastAction()
 		end := &a.DeadlineTS
@@ -86,7 +86,7 @@ func (p *Plan) forgiveNode(n *node, absence time.Duration) {
 	}
 }
 
-func (p *Plan) forgiveWait(wait *record.Wait, absence time.Duration) *record.Wait {
+func (p *Engine) forgiveWait(wait *record.Wait, absence time.Duration) *record.Wait {
 	if wait == nil || wait.Until == nil || wait.For == record.WaitRetry || wait.For == record.WaitPause || byCalendar(wait) {
 		return wait
 	}
@@ -112,7 +112,7 @@ func (p *Plan) forgiveWait(wait *record.Wait, absence time.Duration) *record.Wai
 }
 
 // forgive is when something ends that ends at end by the clock of the leader before.
-func (p *Plan) forgive(end time.Time, absence, settle time.Duration) time.Time {
+func (p *Engine) forgive(end time.Time, absence, settle time.Duration) time.Time {
 	least := p.now.Add(askMargin + settle)
 	if !end.Before(least) {
 		return end

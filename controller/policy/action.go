@@ -42,7 +42,7 @@ func of(a *record.Action, e *record.NodeStage) bool {
 }
 
 // watch looks after an action in flight: its deadline, and the end of the patience with its stop.
-func (p *Plan) watch(n *node, a *record.Action) {
+func (p *Engine) watch(n *node, a *record.Action) {
 	switch {
 	case a.State == record.ActionCancelling:
 		if !p.now.Before(*a.CancelUntil) {
@@ -59,14 +59,14 @@ func (p *Plan) watch(n *node, a *record.Action) {
 	}
 }
 
-func (p *Plan) stopAction(n *node, a *record.Action, code string) {
+func (p *Engine) stopAction(n *node, a *record.Action, code string) {
 	a.State, a.CancelCode, a.CancelUntil = record.ActionCancelling, code, later(p.now, stopPatience)
 	p.mark(n)
 	p.dispatch(n, a)
 }
 
 // endAction records how an action in flight ended and moves its node on.
-func (p *Plan) endAction(n *node, a *record.Action, in Ended) {
+func (p *Engine) endAction(n *node, a *record.Action, in Ended) {
 	if a.CancelCode == record.CodeTimeout && in.State == record.ActionFailed {
 		in.Error = &record.Error{Code: record.CodeTimeout, Data: record.Document{
 			"step": a.Step, "timeout": a.Timeout}}
@@ -104,7 +104,7 @@ func (p *Plan) endAction(n *node, a *record.Action, in Ended) {
 }
 
 // recordEnd puts an end into an action's record.
-func (p *Plan) recordEnd(n *node, a *record.Action, in Ended) {
+func (p *Engine) recordEnd(n *node, a *record.Action, in Ended) {
 	in = p.expect(n, a, in)
 	ended := p.now
 	a.State, a.FinishTS, a.CancelUntil = in.State, &ended, nil

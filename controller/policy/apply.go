@@ -26,7 +26,7 @@ type head struct {
 }
 
 // Resume computes every effect that the records call for, as a new leader needs it, and decides what can be decided at now.
-func (p *Plan) Resume(now time.Time) (record.Commit, Effects) {
+func (p *Engine) Resume(now time.Time) (record.Commit, Effects) {
 	p.setClock(now)
 	p.begin(now)
 	if p.config.Claimed && !p.ended() {
@@ -54,7 +54,7 @@ func (p *Plan) Resume(now time.Time) (record.Commit, Effects) {
 }
 
 // restore computes what follows from one node's record.
-func (p *Plan) restore(n *node) {
+func (p *Engine) restore(n *node) {
 	if needsLock(&n.rec) {
 		p.locked[n] = true
 	}
@@ -77,7 +77,7 @@ func (p *Plan) restore(n *node) {
 
 // Apply changes the records by inputs, in order, and returns one commit and the effects that follow once it is stored.
 // Rejected holds the refused commands by their place in inputs; nothing of them is in the commit.
-func (p *Plan) Apply(now time.Time, inputs []Input) (record.Commit, Effects, map[int]*record.RejectedError) {
+func (p *Engine) Apply(now time.Time, inputs []Input) (record.Commit, Effects, map[int]*record.RejectedError) {
 	p.begin(now)
 	var rejected map[int]*record.RejectedError
 	for i, input := range inputs {
@@ -96,7 +96,7 @@ func (p *Plan) Apply(now time.Time, inputs []Input) (record.Commit, Effects, map
 	return commit, effects, rejected
 }
 
-func (p *Plan) begin(now time.Time) {
+func (p *Engine) begin(now time.Time) {
 	p.now = record.Time(now.Add(p.offset))
 	p.forgetOrders()
 	p.effects, p.steps, p.stepSteps = Effects{}, playbook.Steps{}, playbook.Steps{}
@@ -115,7 +115,7 @@ func (p *Plan) begin(now time.Time) {
 
 // advance decides until nothing more can be decided now. What has ended comes before what may start, and steps start last: anything
 // that is decided may exceed the budget, or pause the run.
-func (p *Plan) advance() {
+func (p *Engine) advance() {
 	for !p.ended() {
 		if n := p.queue.next(); n != nil {
 			if !p.attend(n) {
@@ -161,7 +161,7 @@ func (q *workQueue) nextReady() *node {
 	return n
 }
 
-func (p *Plan) touch(n *node) {
+func (p *Engine) touch(n *node) {
 	if !n.queued {
 		n.queued = true
 		p.queue.touched = append(p.queue.touched, n)
@@ -169,7 +169,7 @@ func (p *Plan) touch(n *node) {
 	}
 }
 
-func (p *Plan) mark(n *node) {
+func (p *Engine) mark(n *node) {
 	p.changes++
 	if !n.dirty {
 		n.dirty = true
@@ -178,7 +178,7 @@ func (p *Plan) mark(n *node) {
 	}
 }
 
-func (p *Plan) event(kind record.EventType, node, stage, step string, data record.Document) {
+func (p *Engine) event(kind record.EventType, node, stage, step string, data record.Document) {
 	p.run.Seq++
 	p.pending.events = append(p.pending.events, record.Event{
 		RunID: p.run.ID, Seq: p.run.Seq, TS: p.now, Type: kind, Node: node, Stage: stage, Step: step, Data: data,
@@ -186,7 +186,7 @@ func (p *Plan) event(kind record.EventType, node, stage, step string, data recor
 }
 
 // finishApply makes the commit of what has changed.
-func (p *Plan) finishApply() (record.Commit, Effects) {
+func (p *Engine) finishApply() (record.Commit, Effects) {
 	if !p.asksFresh {
 		p.cancelRequest(lastingKey)
 	}

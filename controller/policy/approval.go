@@ -19,7 +19,7 @@ func AwaitApproval(create *record.Commit, spec *playbook.Spec) bool {
 	if spec.Approval.Timeout > 0 {
 		run.ApprovalUntil = later(run.CreatedTS, spec.Approval.Timeout)
 	}
-	p := &Plan{run: *run, spec: spec, now: run.CreatedTS}
+	p := &Engine{run: *run, spec: spec, now: run.CreatedTS}
 	p.setWaiting(p.runApproval())
 	run.Waiting, run.Seq = p.run.Waiting, p.run.Seq
 	create.Events = append(create.Events, p.pending.events...)
@@ -27,11 +27,11 @@ func AwaitApproval(create *record.Commit, spec *playbook.Spec) bool {
 }
 
 // runApproval is the wait of a run for its approval.
-func (p *Plan) runApproval() *record.Wait {
+func (p *Engine) runApproval() *record.Wait {
 	return p.newApproval(p.spec.Approval, p.run.CreatedTS, p.run.ApprovalUntil, "")
 }
 
-func (p *Plan) newApproval(spec *playbook.Approval, since time.Time, until *time.Time, stage string) *record.Wait {
+func (p *Engine) newApproval(spec *playbook.Approval, since time.Time, until *time.Time, stage string) *record.Wait {
 	wait := &record.Wait{For: record.WaitApproval, Since: since, Until: until, Stage: stage, Data: record.Document{}}
 	if text := spec.Message.Text(p.runVars()); text != "" {
 		wait.Data["message"] = text
@@ -43,7 +43,7 @@ func (p *Plan) newApproval(spec *playbook.Approval, since time.Time, until *time
 }
 
 // stageApproved reports whether the stage that the run is at may start. An approval of a stage holds for the whole run.
-func (p *Plan) stageApproved() bool {
+func (p *Engine) stageApproved() bool {
 	spec := p.stageSpec()
 	if spec.Approval == nil || p.pass.afterOutcome {
 		return true
@@ -57,7 +57,7 @@ func (p *Plan) stageApproved() bool {
 }
 
 // awaitApproval has the stage wait for its approval, and decides at the end of its time. It is false while it waits.
-func (p *Plan) awaitApproval() bool {
+func (p *Engine) awaitApproval() bool {
 	st, spec := p.stage(), p.stageSpec()
 	if w := st.Waiting; w == nil || w.For != record.WaitApproval {
 		var until *time.Time
@@ -71,7 +71,7 @@ func (p *Plan) awaitApproval() bool {
 }
 
 // expireApproval does what the playbook says where nobody has approved or rejected in time. Stage is empty for the run's approval.
-func (p *Plan) expireApproval(spec *playbook.Approval, until *time.Time, stage string) bool {
+func (p *Engine) expireApproval(spec *playbook.Approval, until *time.Time, stage string) bool {
 	if until == nil || p.now.Before(*until) {
 		return false
 	}
@@ -104,7 +104,7 @@ func rejectedEvent(stage string) record.EventType {
 }
 
 // approved lets the stage start or, where stage is empty, gives the run the last place in the queue of its cluster.
-func (p *Plan) approved(stage string) {
+func (p *Engine) approved(stage string) {
 	p.pending.run = true
 	if stage != "" {
 		st := p.stage()
@@ -117,7 +117,7 @@ func (p *Plan) approved(stage string) {
 }
 
 // rejected ends the run because what it waited for was not approved.
-func (p *Plan) rejected(err *record.Error) {
+func (p *Engine) rejected(err *record.Error) {
 	p.setRun(record.RunCancelling)
 	p.run.Outcome, p.run.Error, p.run.ApprovalUntil = record.RunCancelled, err, nil
 	p.cancelRequests()
@@ -125,14 +125,14 @@ func (p *Plan) rejected(err *record.Error) {
 }
 
 // dropApproval ends the wait of a stage for its approval while the run is paused: after a resume it has its full time.
-func (p *Plan) dropApproval() {
+func (p *Engine) dropApproval() {
 	if st := p.stage(); st != nil && st.Waiting != nil && st.Waiting.For == record.WaitApproval {
 		p.replaceWait(&st.Waiting, nil)
 	}
 }
 
 // ownRequest rejects an approval by somebody who has asked for what the run does. Without a login nobody can be told from others.
-func (p *Plan) ownRequest(c Command) *record.RejectedError {
+func (p *Engine) ownRequest(c Command) *record.RejectedError {
 	if c.Anonymous || c.Actor != p.run.RequestedBy && !slices.Contains(p.run.AlsoRequestedBy, c.Actor) {
 		return nil
 	}
@@ -141,7 +141,7 @@ func (p *Plan) ownRequest(c Command) *record.RejectedError {
 }
 
 // alsoRequestedBy notes that somebody asks for more than what was requested before.
-func (p *Plan) alsoRequestedBy(c Command) {
+func (p *Engine) alsoRequestedBy(c Command) {
 	if c.Anonymous {
 		return
 	}
@@ -153,7 +153,7 @@ func (p *Plan) alsoRequestedBy(c Command) {
 	}
 }
 
-func (p *Plan) approve(c Command) *record.RejectedError {
+func (p *Engine) approve(c Command) *record.RejectedError {
 	stage, rejected := p.approvalFor(c)
 	if rejected != nil {
 		return rejected
@@ -166,7 +166,7 @@ func (p *Plan) approve(c Command) *record.RejectedError {
 	return nil
 }
 
-func (p *Plan) reject(c Command) *record.RejectedError {
+func (p *Engine) reject(c Command) *record.RejectedError {
 	stage, rejected := p.approvalFor(c)
 	if rejected != nil {
 		return rejected
@@ -180,13 +180,13 @@ func (p *Plan) reject(c Command) *record.RejectedError {
 	return nil
 }
 
-func (p *Plan) recordApproval(kind record.EventType, c Command, stage string) {
+func (p *Engine) recordApproval(kind record.EventType, c Command, stage string) {
 	p.recordCommand(kind, c, "", record.Document{})
 	p.pending.events[len(p.pending.events)-1].Stage = stage
 }
 
 // openApproval is the approval that is waited for: that of a stage or, where stage is empty, the run's.
-func (p *Plan) openApproval() (stage string, open bool) {
+func (p *Engine) openApproval() (stage string, open bool) {
 	if p.run.State == record.RunPendingApprove {
 		return "", true
 	}
@@ -197,7 +197,7 @@ func (p *Plan) openApproval() (stage string, open bool) {
 }
 
 // approvalFor is the approval that a command is about: that of a stage or, where stage is empty, the run's.
-func (p *Plan) approvalFor(c Command) (stage string, rejected *record.RejectedError) {
+func (p *Engine) approvalFor(c Command) (stage string, rejected *record.RejectedError) {
 	open, waits := p.openApproval()
 	if waits && (c.Stage == "" || c.Stage == open) {
 		return open, nil

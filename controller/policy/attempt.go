@@ -8,7 +8,7 @@ import (
 )
 
 // failedAttempt schedules the next attempt of a step, or fails the node.
-func (p *Plan) failedAttempt(n *node, e *record.NodeStage, a *record.Action) {
+func (p *Engine) failedAttempt(n *node, e *record.NodeStage, a *record.Action) {
 	step := &p.stageSpec().steps[e.Step]
 	retry := step.Retry
 	e.HealthyTS = nil
@@ -51,7 +51,7 @@ func failureData(a *record.Action) record.Document {
 	return withCause(record.Document{"action": a.ID, "attempt": int64(a.Attempt)}, a.Error)
 }
 
-func (p *Plan) nextAttempt(n *node, e *record.NodeStage, a *record.Action, retry playbook.Retry, wait time.Duration) {
+func (p *Engine) nextAttempt(n *node, e *record.NodeStage, a *record.Action, retry playbook.Retry, wait time.Duration) {
 	next := later(p.now, wait)
 	attempts := int64(a.Attempt + retry.Attempts - e.FailedAttempts) // the number of the last one that there can be
 	data := failureData(a)
@@ -77,7 +77,7 @@ func backoff(retry playbook.Retry, failed int) time.Duration {
 }
 
 // unknownEnd does what the step says about an end that is not known.
-func (p *Plan) unknownEnd(n *node, e *record.NodeStage, a *record.Action) {
+func (p *Engine) unknownEnd(n *node, e *record.NodeStage, a *record.Action) {
 	step := &p.stageSpec().steps[e.Step]
 	switch {
 	case p.run.State == record.RunCancelling && p.ending():
@@ -97,7 +97,7 @@ func (p *Plan) unknownEnd(n *node, e *record.NodeStage, a *record.Action) {
 }
 
 // awaitSettled ends the node when its agent has not reported the end of an UNKNOWN action in time.
-func (p *Plan) awaitSettled(n *node, e *record.NodeStage) {
+func (p *Engine) awaitSettled(n *node, e *record.NodeStage) {
 	if !p.now.Before(*e.Waiting.Until) {
 		p.endNode(n, record.NodeUnknown, n.lastAction().Error)
 	}

@@ -28,7 +28,7 @@ func effectText(waitFor *playbook.WaitFor) string {
 
 // keepBefore records what the node is like before the first attempt of a step that waits for its effect. It fails the node where the effect could
 // never be seen.
-func (p *Plan) keepBefore(n *node, e *record.NodeStage, step *playbook.Step, seen *facts) bool {
+func (p *Engine) keepBefore(n *node, e *record.NodeStage, step *playbook.Step, seen *facts) bool {
 	if step.WaitFor == nil || e.Before != nil {
 		return true
 	}
@@ -55,7 +55,7 @@ func (p *Plan) keepBefore(n *node, e *record.NodeStage, step *playbook.Step, see
 }
 
 // stepDone takes the node past its step once the action has ended well, and has taken effect.
-func (p *Plan) stepDone(n *node, e *record.NodeStage) {
+func (p *Engine) stepDone(n *node, e *record.NodeStage) {
 	steps := p.stageSpec().steps
 	if e.Step >= len(steps) || steps[e.Step].WaitFor == nil {
 		p.passStep(n, e)
@@ -66,7 +66,7 @@ func (p *Plan) stepDone(n *node, e *record.NodeStage) {
 }
 
 // awaitAgain gives the effect of the step its full time.
-func (p *Plan) awaitAgain(n *node, e *record.NodeStage) {
+func (p *Engine) awaitAgain(n *node, e *record.NodeStage) {
 	step := &p.stageSpec().steps[e.Step]
 	p.setWait(n, e, &record.Wait{For: record.WaitEffect, Since: p.now, Until: later(p.now, step.Timeout), Stage: e.Name, Node: n.rec.Node,
 		Data: record.Document{"step": step.Name, "wait_for": effectText(step.WaitFor)}})
@@ -74,7 +74,7 @@ func (p *Plan) awaitAgain(n *node, e *record.NodeStage) {
 }
 
 // awaitEffect looks, on fresh facts, whether the step has taken effect.
-func (p *Plan) awaitEffect(n *node, e *record.NodeStage) {
+func (p *Engine) awaitEffect(n *node, e *record.NodeStage) {
 	if !p.mayAct() {
 		return
 	}
@@ -104,7 +104,7 @@ func (p *Plan) awaitEffect(n *node, e *record.NodeStage) {
 }
 
 // notInEffect is why the step has not taken effect on what was seen; nil when it has.
-func (p *Plan) notInEffect(n *node, e *record.NodeStage, waitFor *playbook.WaitFor, seen *facts) *record.Error {
+func (p *Engine) notInEffect(n *node, e *record.NodeStage, waitFor *playbook.WaitFor, seen *facts) *record.Error {
 	fact := seen.of(n.rec.Node)
 	if fact == nil || fact.Status == record.StatusUnreachable {
 		return statusCause(&record.Node{Status: record.StatusUnreachable})

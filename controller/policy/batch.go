@@ -8,7 +8,7 @@ import (
 )
 
 // batchSize is how many nodes a batch takes that comes after so many others of its group.
-func (p *Plan) batchSize(before int) int {
+func (p *Engine) batchSize(before int) int {
 	amounts := p.stageSpec().Batch
 	amount := playbook.Amount{Count: 1}
 	if len(amounts) > 0 {
@@ -18,7 +18,7 @@ func (p *Plan) batchSize(before int) int {
 }
 
 // batchesBefore is how many batches of the group came before the next one, in all passes that share the stage's budget.
-func (p *Plan) batchesBefore(g *group) int {
+func (p *Engine) batchesBefore(g *group) int {
 	before := 0
 	for _, st := range p.sharing(p.stageSpec().Name) {
 		for i := range st.Groups {
@@ -31,7 +31,7 @@ func (p *Plan) batchesBefore(g *group) int {
 }
 
 // batchesFor is how many batches so many nodes make.
-func (p *Plan) batchesFor(g *group, nodes int) int {
+func (p *Engine) batchesFor(g *group, nodes int) int {
 	batches := 0
 	for before := p.batchesBefore(g); nodes > 0; before++ {
 		nodes -= p.batchSize(before)
@@ -41,7 +41,7 @@ func (p *Plan) batchesFor(g *group, nodes int) int {
 }
 
 // batchesAhead is how many batches the pending nodes of the open stage make, if none fails.
-func (p *Plan) batchesAhead() int {
+func (p *Engine) batchesAhead() int {
 	batches, wanted := 0, p.wanted()
 	for _, g := range p.groups {
 		batches += p.batchesFor(g, min(len(g.pending), wanted))
@@ -50,7 +50,7 @@ func (p *Plan) batchesAhead() int {
 }
 
 // openBatch selects the nodes of a group's next batch and has them locked.
-func (p *Plan) openBatch(g *group) bool {
+func (p *Engine) openBatch(g *group) bool {
 	if may, decided := p.mayTake(g); !may {
 		return decided
 	}
@@ -104,7 +104,7 @@ func (p *Plan) openBatch(g *group) bool {
 }
 
 // mayTake reports whether a group may select its next batch now. Where it may not, decided is whether something was decided instead.
-func (p *Plan) mayTake(g *group) (may, decided bool) {
+func (p *Engine) mayTake(g *group) (may, decided bool) {
 	if g.locking || p.anyHeld(g.blocked) || g.refused == p.tries {
 		return false, false
 	}
@@ -127,7 +127,7 @@ func (p *Plan) mayTake(g *group) (may, decided bool) {
 }
 
 // takeBatch has as many of the chosen nodes locked as the cluster can spare, or waits until it can spare the first.
-func (p *Plan) takeBatch(g *group, chosen []*node, seen *facts) bool {
+func (p *Engine) takeBatch(g *group, chosen []*node, seen *facts) bool {
 	own, key := p.ownLocks(), p.selectionKey(g)
 	fit, why := p.admitted(g, chosen, own)
 	if fit > 0 {
@@ -150,7 +150,7 @@ func names(waits []turnWait) []string {
 }
 
 // updateTurnWaits records what keeps nodes whose turn it is, each from when it was first seen.
-func (p *Plan) updateTurnWaits(queue []candidate, waiting []turnWait) {
+func (p *Engine) updateTurnWaits(queue []candidate, waiting []turnWait) {
 	kept := make(map[*node]turnWait, len(waiting))
 	for _, w := range waiting {
 		kept[w.node] = w
@@ -172,7 +172,7 @@ func (p *Plan) updateTurnWaits(queue []candidate, waiting []turnWait) {
 }
 
 // patience is how long a fact of a node is waited for, or, where it does not answer, the node.
-func (p *Plan) patience(n *node) time.Duration {
+func (p *Engine) patience(n *node) time.Duration {
 	if n.answers() {
 		return factsPatience
 	}
@@ -180,7 +180,7 @@ func (p *Plan) patience(n *node) time.Duration {
 }
 
 // turnPatience is how long a node is waited for at its turn.
-func (p *Plan) turnPatience(w turnWait) time.Duration {
+func (p *Engine) turnPatience(w turnWait) time.Duration {
 	switch w.reason {
 	case record.WaitAgent:
 		return p.Grace()
@@ -200,7 +200,7 @@ func (w turnWait) data(stage string) record.Document {
 
 // view is what the next batch of a group may take, on what was seen; without seen, only what needs no facts. Nodes whose key is
 // gone are not in it: their grace decides about them first. It returns the one that is gone longest. The view holds until the next one.
-func (p *Plan) view(g *group, seen *facts) (v view, gone *node) {
+func (p *Engine) view(g *group, seen *facts) (v view, gone *node) {
 	spec := p.stageSpec()
 	v = view{size: min(p.batchSize(p.batchesBefore(g)), p.wanted()), orderBy: spec.OrderBy, notAfter: g.notAfter, asksHealth: p.remembersHealth(), seen: seen, rank: p.rank(seen),
 		value: func(c candidate) (any, error) { return p.orderValue(c.node, seen) }}
@@ -239,13 +239,13 @@ func (p *Plan) view(g *group, seen *facts) (v view, gone *node) {
 }
 
 // remembersHealth reports whether the stage's gate needs to know how nodes were before.
-func (p *Plan) remembersHealth() bool {
+func (p *Engine) remembersHealth() bool {
 	health := p.stageSpec().Health
 	return health != nil && health.Check == nil
 }
 
 // startBatch opens a batch of nodes that are locked.
-func (p *Plan) startBatch(g *group, names []string) {
+func (p *Engine) startBatch(g *group, names []string) {
 	st, rec := p.stage(), p.groupRecord(g)
 	p.cancelRequest(p.selectionKey(g))
 	if wanted := p.wanted(); len(names) > wanted { // some may be done meanwhile
@@ -270,14 +270,14 @@ func (p *Plan) startBatch(g *group, names []string) {
 }
 
 // finishBatch tells how the open batch of a group ended. Every batch that was opened has this event, whatever becomes of its run.
-func (p *Plan) finishBatch(stage string, rec *record.StageGroup, state record.StageState) {
+func (p *Engine) finishBatch(stage string, rec *record.StageGroup, state record.StageState) {
 	data := p.groupData(rec)
 	data["state"] = string(state)
 	p.event(record.EventBatchFinished, "", stage, "", data)
 }
 
 // finishBatches ends the open batches of a stage that ends before they do: its run has failed, or was cancelled.
-func (p *Plan) finishBatches(st *record.RunStage, state record.StageState) {
+func (p *Engine) finishBatches(st *record.RunStage, state record.StageState) {
 	for i := range st.Groups {
 		if rec := &st.Groups[i]; rec.State != record.GroupIdle {
 			p.finishBatch(st.Name, rec, state)
@@ -286,7 +286,7 @@ func (p *Plan) finishBatches(st *record.RunStage, state record.StageState) {
 }
 
 // batchState is how a batch ends whose nodes have all ended their part.
-func (p *Plan) batchState(g *group) record.StageState {
+func (p *Engine) batchState(g *group) record.StageState {
 	for _, n := range g.entered {
 		if e := p.entryOf(n); e != nil && e.Batch == p.groupRecord(g).Batch && (e.State == record.NodeStageFailed || e.State == record.NodeStageUnknown) {
 			return record.StageFailed
@@ -301,7 +301,7 @@ func inOpenBatch(rec *record.StageGroup, e *record.NodeStage) bool {
 }
 
 // groupData names the last batch of a group.
-func (p *Plan) groupData(rec *record.StageGroup) record.Document {
+func (p *Engine) groupData(rec *record.StageGroup) record.Document {
 	data := record.Document{"batch": int64(rec.Batch)}
 	if rec.Key != "" {
 		data["group"] = rec.Key
@@ -310,7 +310,7 @@ func (p *Plan) groupData(rec *record.StageGroup) record.Document {
 }
 
 // enterBatch lets chosen nodes into the open batch, as many as one commit should hold.
-func (p *Plan) enterBatch(g *group) bool {
+func (p *Engine) enterBatch(g *group) bool {
 	entered := false
 	for len(g.chosen) > 0 {
 		if p.entered >= maxEntries || !p.room() {
@@ -329,7 +329,7 @@ func (p *Plan) enterBatch(g *group) bool {
 	return entered
 }
 
-func (p *Plan) enter(g *group, n *node) {
+func (p *Engine) enter(g *group, n *node) {
 	e := p.entry(n)
 	e.Batch = p.groupRecord(g).Batch
 	if p.remembersHealth() && e.WasHealthy == nil {

@@ -11,7 +11,7 @@ import (
 const maxNamed = 3
 
 // sharing are the records of a stage in all passes that share its budget with the pass that the run is in.
-func (p *Plan) sharing(stage string) []*record.RunStage {
+func (p *Engine) sharing(stage string) []*record.RunStage {
 	var all []*record.RunStage
 	for i := p.lastRetry(); i < len(p.run.Stages); i++ {
 		st := &p.run.Stages[i]
@@ -26,7 +26,7 @@ func (p *Plan) sharing(stage string) []*record.RunStage {
 }
 
 // lastRetry is the place of the first record of the last retry: it shares no budget with what was before it. Without a retry it is 0.
-func (p *Plan) lastRetry() int {
+func (p *Engine) lastRetry() int {
 	for i := len(p.run.Stages) - 1; i >= 0; i-- {
 		if p.run.Stages[i].Pass != record.PassRetry {
 			continue
@@ -40,7 +40,7 @@ func (p *Plan) lastRetry() int {
 }
 
 // stageTotal is how many nodes the stage is for.
-func (p *Plan) stageTotal() int {
+func (p *Engine) stageTotal() int {
 	total := 0
 	for _, st := range p.sharing(p.stageSpec().Name) {
 		total += st.Total
@@ -48,7 +48,7 @@ func (p *Plan) stageTotal() int {
 	return total
 }
 
-func (p *Plan) stageFailures() int {
+func (p *Engine) stageFailures() int {
 	failures := 0
 	for _, st := range p.sharing(p.stageSpec().Name) {
 		failures += st.Counts[record.NodeFailed] + st.Counts[record.NodeUnknown]
@@ -56,10 +56,10 @@ func (p *Plan) stageFailures() int {
 	return failures
 }
 
-func (p *Plan) failureLimit() int { return p.stageSpec().MaxFailures.Of(p.stageTotal()) }
+func (p *Engine) failureLimit() int { return p.stageSpec().MaxFailures.Of(p.stageTotal()) }
 
 // exceeded reports whether more nodes of the open stage have failed than it allows, or an operator has accepted.
-func (p *Plan) exceeded() bool {
+func (p *Engine) exceeded() bool {
 	if !p.stageOpen() || p.pass.afterOutcome || p.stageSpec().OnFailure == playbook.FailureContinue {
 		return false
 	}
@@ -67,7 +67,7 @@ func (p *Plan) exceeded() bool {
 }
 
 // acceptedFailures is how many failures of the stage an operator has accepted.
-func (p *Plan) acceptedFailures() int {
+func (p *Engine) acceptedFailures() int {
 	accepted := 0
 	for _, st := range p.sharing(p.stageSpec().Name) {
 		accepted = max(accepted, st.AcceptedFailures)
@@ -76,7 +76,7 @@ func (p *Plan) acceptedFailures() int {
 }
 
 // overBudget does what the stage says about too many failures.
-func (p *Plan) overBudget() bool {
+func (p *Engine) overBudget() bool {
 	spec := p.stageSpec()
 	data := p.failures(spec.Name)
 	data["nodes"] = int64(p.stageTotal())
@@ -92,7 +92,7 @@ func (p *Plan) overBudget() bool {
 }
 
 // failures says which nodes failed, of a stage or, where stage is empty, of the whole run and were not replaced, and why, for at most three.
-func (p *Plan) failures(stage string) record.Document {
+func (p *Engine) failures(stage string) record.Document {
 	failed, named, full := 0, []any{}, p.fullPicks()
 	for _, name := range p.names {
 		n := p.nodes[name]

@@ -35,7 +35,7 @@ func (u *unmet) ofCluster() bool { return u.part != nil && !u.part.MentionsNode(
 
 // unmetCheck is why the check does not hold for n on what was seen; nil when it does. A part that is false comes before one that cannot
 // be decided, as in &&.
-func (p *Plan) unmetCheck(check *playbook.Check, n *node, seen *facts) *unmet {
+func (p *Engine) unmetCheck(check *playbook.Check, n *node, seen *facts) *unmet {
 	vars := p.vars(n, seen)
 	var u *unmet
 	for i := range check.Parts {
@@ -72,7 +72,7 @@ func (f *facts) verdict(part *playbook.CheckPart, vars playbook.Vars) verdict {
 
 // explain is the error of a node that does not count as healthy. It names the node only where the node's own facts are why: a check
 // that is false because of other nodes names those. Left bounds the steps of all explanations that share it.
-func (p *Plan) explain(u *unmet, n *node, seen *facts, left *int) *record.Error {
+func (p *Engine) explain(u *unmet, n *node, seen *facts, left *int) *record.Error {
 	if u.cause != nil {
 		return u.cause
 	}

@@ -39,7 +39,7 @@ func isCleanedUp(n *record.RunNode) bool {
 }
 
 // cleanupDue reports whether stages that run whatever happened have to run before the run ends: not where nothing has begun since they ran last.
-func (p *Plan) cleanupDue() bool {
+func (p *Engine) cleanupDue() bool {
 	if p.run.StartTS == nil || p.config.Refused.Run != "" || p.pass.kind == record.PassCleanup || len(cleanupPass(p.spec, 1).stages) == 0 {
 		return false
 	}
@@ -47,7 +47,7 @@ func (p *Plan) cleanupDue() bool {
 }
 
 // beginCleanup begins the stages that run whatever happened. All nodes have ended.
-func (p *Plan) beginCleanup(outcome record.RunState) {
+func (p *Engine) beginCleanup(outcome record.RunState) {
 	p.run.Outcome = p.judge(outcome)
 	if p.run.State == record.RunRollingBack {
 		p.setRun(record.RunRunning)
@@ -56,7 +56,7 @@ func (p *Plan) beginCleanup(outcome record.RunState) {
 }
 
 // cleanedUp ends the node's part in a stage of the cleanup: it is again what it was, unless it was DONE and has failed now.
-func (p *Plan) cleanedUp(n *node, failed *record.Error) {
+func (p *Engine) cleanedUp(n *node, failed *record.Error) {
 	before := n.rec.Before
 	if failed != nil {
 		failed = &record.Error{Code: record.CodeCleanupFailed, Data: record.Document{"stage": p.stageSpec().Name, "error": asData(failed)}}
@@ -77,13 +77,13 @@ func (p *Plan) cleanedUp(n *node, failed *record.Error) {
 }
 
 // cleanupExceeded reports whether an open stage of the cleanup that is not to continue has more failures than it allows.
-func (p *Plan) cleanupExceeded() bool {
+func (p *Engine) cleanupExceeded() bool {
 	return p.pass.kind == record.PassCleanup && p.stageOpen() && p.stage().Error == nil &&
 		p.stageSpec().OnFailure != playbook.FailureContinue && p.stageFailures() > p.failureLimit()
 }
 
 // failCleanup ends a stage of the cleanup that cannot continue: no further batch of it is opened, and the run has failed.
-func (p *Plan) failCleanup(err *record.Error) {
+func (p *Engine) failCleanup(err *record.Error) {
 	st := p.stage()
 	st.Error = err
 	p.pending.run = true

@@ -4,7 +4,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-func (c Command) apply(p *Plan) *record.RejectedError {
+func (c Command) apply(p *Engine) *record.RejectedError {
 	var rejected *record.RejectedError
 	switch c.Verb {
 	case record.VerbPause:
@@ -33,7 +33,7 @@ func (c Command) apply(p *Plan) *record.RejectedError {
 }
 
 // wrongState rejects a verb that the run's state does not allow, and says which would.
-func (p *Plan) wrongState(c Command, right ...record.RunState) *record.RejectedError {
+func (p *Engine) wrongState(c Command, right ...record.RunState) *record.RejectedError {
 	states := make([]any, len(right))
 	for i, state := range right {
 		states[i] = string(state)
@@ -49,7 +49,7 @@ func (p *Plan) wrongState(c Command, right ...record.RunState) *record.RejectedE
 }
 
 // recordCommand stores what an operator has told the run.
-func (p *Plan) recordCommand(kind record.EventType, c Command, node string, data record.Document) {
+func (p *Engine) recordCommand(kind record.EventType, c Command, node string, data record.Document) {
 	if node == "" {
 		p.run.LastCommand = &record.LastCommand{Verb: c.Verb, Actor: c.Actor, Reason: c.Reason, TS: p.now}
 		p.pending.run = true
@@ -61,7 +61,7 @@ func (p *Plan) recordCommand(kind record.EventType, c Command, node string, data
 	p.pending.events[len(p.pending.events)-1].Actor = c.Actor
 }
 
-func (p *Plan) pause(c Command) *record.RejectedError {
+func (p *Engine) pause(c Command) *record.RejectedError {
 	if p.run.State != record.RunRunning || p.run.Outcome != "" {
 		return p.wrongState(c, record.RunRunning)
 	}
@@ -75,7 +75,7 @@ func (p *Plan) pause(c Command) *record.RejectedError {
 	return nil
 }
 
-func (p *Plan) resume(c Command) *record.RejectedError {
+func (p *Engine) resume(c Command) *record.RejectedError {
 	if c.OverrideLimit && p.run.State == record.RunRunning && p.run.HeldByLimit() != nil {
 		p.overrideLimit(c)
 		return nil
@@ -117,7 +117,7 @@ func (p *Plan) resume(c Command) *record.RejectedError {
 }
 
 // reopenStage gives the waits of the open stage their full time again.
-func (p *Plan) reopenStage(acceptFailures bool) {
+func (p *Engine) reopenStage(acceptFailures bool) {
 	st := p.stage()
 	st.Waiting = nil
 	if acceptFailures {
@@ -134,7 +134,7 @@ func (p *Plan) reopenStage(acceptFailures bool) {
 	p.pending.run = true
 }
 
-func (p *Plan) cancel(c Command) *record.RejectedError {
+func (p *Engine) cancel(c Command) *record.RejectedError {
 	if p.run.State.Final() || (p.run.State == record.RunCancelling || p.pass.afterOutcome) && (p.run.Kill || !c.Kill) {
 		return p.wrongState(c, record.RunPendingApprove, record.RunPending, record.RunRunning, record.RunPausing, record.RunPaused)
 	}
@@ -161,7 +161,7 @@ func (p *Plan) cancel(c Command) *record.RejectedError {
 }
 
 // cancelData says who cancelled the run and why. A second command without a reason keeps the first one's.
-func (p *Plan) cancelData(c Command) record.Document {
+func (p *Engine) cancelData(c Command) record.Document {
 	data := record.Document{}
 	if c.Actor != "" {
 		data["actor"] = c.Actor

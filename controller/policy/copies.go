@@ -3,6 +3,7 @@ package policy
 import (
 	"slices"
 
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -55,14 +56,14 @@ func (n *node) copies() []record.Shard {
 
 // copies decides which nodes can be taken out while each shard keeps the healthy copies that it needs.
 type copies struct {
-	plan   *Plan
+	plan   *Engine
 	shards *shards
 	taken  map[string]int // healthy copies of nodes that are out, by shard
 	least  int            // healthy copies that each shard keeps at least, as the stage says
 }
 
 // without begins with the copies of locked nodes taken out.
-func (s *shards) without(p *Plan, locked map[string]Holder) *copies {
+func (s *shards) without(p *Engine, locked map[string]reservation.Holder) *copies {
 	c := &copies{plan: p, shards: s, taken: map[string]int{}, least: p.stageSpec().MinHealthyCopies}
 	for name := range locked {
 		if n := p.nodes[name]; n != nil && c.counts(n) {
@@ -104,7 +105,7 @@ func (c *copies) take(n *node) (short string) {
 }
 
 // describeCopies says which shard lacks copies, and where those are that are missing.
-func (p *Plan) describeCopies(wait *record.Wait, why *shortage, locked map[string]Holder) {
+func (p *Engine) describeCopies(wait *record.Wait, why *shortage, locked map[string]reservation.Holder) {
 	state := p.clusterState().shards
 	c := state.without(p, locked)
 	named := []any{}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -560,7 +561,7 @@ func TestANodeThatDiedUnnoticedCountsBeforeTheNextBatchAndBeforeTheEnd(t *testin
 	}
 	w.status("node-3", record.StatusHealthy)
 	pass("node-3")
-	w.others["other"] = policy.Holder{RunID: "run-2"} // a new leader may know less than this one
+	w.others["other"] = reservation.Holder{RunID: "run-2"} // a new leader may know less than this one
 	w.status("node-1", record.StatusUnhealthy)
 	pass("node-2")
 	if w.run.State != record.RunRunning || w.run.Waiting == nil || w.run.Waiting.Node != "node-1" {

@@ -12,7 +12,7 @@ import (
 
 // describe is what a playbook says, before anything is decided, and whether its guards hold on what was seen.
 func describe(run *record.Run, spec *playbook.Spec, seen *facts) planned {
-	p := &Plan{run: *run, spec: spec}
+	p := &Engine{run: *run, spec: spec}
 	d := planned{
 		Plan: record.Plan{Cluster: run.Cluster, Params: run.Params, Where: run.Where, Only: run.Nodes, ObservedTS: run.CreatedTS,
 			Playbook: record.PlanPlaybook{Name: run.Playbook.Name, Version: run.Playbook.Version, Revision: run.Playbook.Revision},
@@ -38,7 +38,7 @@ func describe(run *record.Run, spec *playbook.Spec, seen *facts) planned {
 	return d
 }
 
-func (p *Plan) describeApproval(approval *playbook.Approval) *record.PlanApproval {
+func (p *Engine) describeApproval(approval *playbook.Approval) *record.PlanApproval {
 	if approval == nil {
 		return nil
 	}
@@ -49,7 +49,7 @@ func (p *Plan) describeApproval(approval *playbook.Approval) *record.PlanApprova
 	return described
 }
 
-func (p *Plan) describeStage(stage *playbook.Stage) record.PlanStage {
+func (p *Engine) describeStage(stage *playbook.Stage) record.PlanStage {
 	d := record.PlanStage{
 		Name: stage.Name, Pass: passKindOf(stage), Approval: p.describeApproval(stage.Approval), OnFailure: string(stage.OnFailure),
 		AtRunTime: unplanable(stage), Batches: []record.PlanBatch{}, Steps: []record.PlanStep{},
@@ -138,7 +138,7 @@ func describeCheck(check *playbook.Check) []record.PlanCheck {
 }
 
 // look says of a stage's guard whether it holds on what was seen.
-func (p *Plan) look(stage *playbook.Stage, guard *record.PlanGuard, seen *facts) {
+func (p *Engine) look(stage *playbook.Stage, guard *record.PlanGuard, seen *facts) {
 	if guard == nil || slices.ContainsFunc(stage.Guard.Check.Parts, func(part playbook.CheckPart) bool { return part.KnownAtRunTime() }) {
 		return
 	}
@@ -152,7 +152,7 @@ func (p *Plan) look(stage *playbook.Stage, guard *record.PlanGuard, seen *facts)
 }
 
 // lookHealth says of a stage's health check whether it holds now for each node that the stage is for, and why not for the first one.
-func (p *Plan) lookHealth(stage *playbook.Stage, health *record.PlanHealth, seen *facts) {
+func (p *Engine) lookHealth(stage *playbook.Stage, health *record.PlanHealth, seen *facts) {
 	check := stage.Health
 	if health == nil || stage.Targets.KnownAtRunTime() ||
 		check.Check != nil && slices.ContainsFunc(check.Check.Parts, func(part playbook.CheckPart) bool { return part.KnownAtRunTime() }) {
@@ -182,7 +182,7 @@ func (p *Plan) lookHealth(stage *playbook.Stage, health *record.PlanHealth, seen
 }
 
 // matches reports whether a stage with these targets is for a node.
-func (p *Plan) matches(targets *playbook.Expr, n *node, seen *facts) (bool, error) {
+func (p *Engine) matches(targets *playbook.Expr, n *node, seen *facts) (bool, error) {
 	if targets == nil {
 		return true, nil
 	}

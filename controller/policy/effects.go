@@ -19,7 +19,7 @@ type Effects struct {
 	// RequestFacts are to be asked until they are cancelled; CancelFacts are not to be asked from now on.
 	RequestFacts []FactRequest
 	CancelFacts  []FactKey
-	// LockNodes are to be locked for this run. Each is answered at once by Locked, NotLocked or OverLimit.
+	// LockNodes are to be locked for this run. Each is answered at once by a LockAnswer.
 	LockNodes []LockRequest
 	// WithdrawLocks takes back the lock requests that were refused: the run is paused or ends.
 	WithdrawLocks bool
@@ -50,21 +50,8 @@ type StopOrder struct {
 	Code string
 }
 
-// LockRequest asks for all of Nodes, for the batch that a group is about to open, or, with a limit, for as many of them, from the first, as
-// that allows.
-type LockRequest struct {
-	Group string
-	Nodes []string
-	Limit *Limit
-	// Admit is how many of the nodes, from the first, the cluster can spare while others are locked; nil: all. It is for who executes the
-	// effects, before the next Apply. Where it is none, NotAdmitted answers.
-	Admit func(nodes []string, locked map[string]Holder) int
-	// Idle is true when the batch takes no node out of service: its nodes do not count for Admit.
-	Idle bool
-}
-
 // dispatch makes the node's action an effect, as its record says, instead of what this Apply had for the node before.
-func (p *Plan) dispatch(n *node, a *record.Action) {
+func (p *Engine) dispatch(n *node, a *record.Action) {
 	p.withdraw(n)
 	n.ordered = true
 	order := ActionOrder{Node: n.rec.Node, URL: n.urlOf(a), Action: *a}
@@ -80,7 +67,7 @@ func (p *Plan) dispatch(n *node, a *record.Action) {
 }
 
 // withdraw takes back what this Apply wanted done about the node's action.
-func (p *Plan) withdraw(n *node) {
+func (p *Engine) withdraw(n *node) {
 	if n.ordered {
 		p.effects.StartActions = slices.DeleteFunc(p.effects.StartActions, func(o ActionOrder) bool { return o.Node == n.rec.Node })
 		p.effects.StopActions = slices.DeleteFunc(p.effects.StopActions, func(o StopOrder) bool { return o.Node == n.rec.Node })
@@ -89,13 +76,13 @@ func (p *Plan) withdraw(n *node) {
 }
 
 // abandon has nothing done about the node's action any longer.
-func (p *Plan) abandon(n *node) {
+func (p *Engine) abandon(n *node) {
 	p.withdraw(n)
 	p.effects.AbandonActions = append(p.effects.AbandonActions, n.rec.Node)
 }
 
 // forgetOrders prepares the nodes for the effects of the next Apply.
-func (p *Plan) forgetOrders() {
+func (p *Engine) forgetOrders() {
 	for _, o := range p.effects.StartActions {
 		p.nodes[o.Node].ordered = false
 	}
@@ -115,7 +102,7 @@ func urlOf(fact *record.Node, a *record.Action) string {
 }
 
 // unlock gives the node back if this run has it locked and needs it no longer.
-func (p *Plan) unlock(n *node) {
+func (p *Engine) unlock(n *node) {
 	switch {
 	case !p.locked[n]:
 	case !needsLock(&n.rec):

@@ -14,7 +14,7 @@ func (n *node) lastEntry() *record.NodeStage {
 }
 
 // entryOf is the node's entry of the stage that the run is at, in the pass that it is in.
-func (p *Plan) entryOf(n *node) *record.NodeStage {
+func (p *Engine) entryOf(n *node) *record.NodeStage {
 	for i := len(n.rec.Stages) - 1; i >= 0; i-- {
 		e := &n.rec.Stages[i]
 		if e.Name == p.stageSpec().Name && e.Pass == p.pass.kind && e.PassNumber == p.pass.number {
@@ -25,7 +25,7 @@ func (p *Plan) entryOf(n *node) *record.NodeStage {
 }
 
 // entry is entryOf, made where there is none yet.
-func (p *Plan) entry(n *node) *record.NodeStage {
+func (p *Engine) entry(n *node) *record.NodeStage {
 	if e := p.entryOf(n); e != nil {
 		return e
 	}
@@ -45,7 +45,7 @@ func (n *node) batchEntry() *record.NodeStage {
 }
 
 // setEntry changes the state of a node in a stage, with all that is counted by it. What the node waited for is over.
-func (p *Plan) setEntry(n *node, e *record.NodeStage, state record.NodeStageState, cause *record.Error) {
+func (p *Engine) setEntry(n *node, e *record.NodeStage, state record.NodeStageState, cause *record.Error) {
 	p.setWait(n, e, nil)
 	if g := p.groups[e.Group]; g != nil && p.isCurrent(e) {
 		g.count(e.State, -1)
@@ -62,12 +62,12 @@ func (p *Plan) setEntry(n *node, e *record.NodeStage, state record.NodeStageStat
 }
 
 // isCurrent reports whether e is an entry of the stage that the run is at.
-func (p *Plan) isCurrent(e *record.NodeStage) bool {
+func (p *Engine) isCurrent(e *record.NodeStage) bool {
 	return e.Name == p.stageSpec().Name && e.Pass == p.pass.kind && e.PassNumber == p.pass.number
 }
 
 // setWait changes what keeps a node from its next step.
-func (p *Plan) setWait(n *node, e *record.NodeStage, wait *record.Wait) {
+func (p *Engine) setWait(n *node, e *record.NodeStage, wait *record.Wait) {
 	if e.Waiting == wait {
 		return
 	}
@@ -89,7 +89,7 @@ func countedAs(state record.NodeStageState) record.NodeState {
 }
 
 // setNode changes the state of a node's record.
-func (p *Plan) setNode(n *node, state record.NodeState, cause *record.Error) {
+func (p *Engine) setNode(n *node, state record.NodeState, cause *record.Error) {
 	if n.rec.State == state {
 		return
 	}
@@ -101,7 +101,7 @@ func (p *Plan) setNode(n *node, state record.NodeState, cause *record.Error) {
 }
 
 // changeNode is setNode without an event of the node's own.
-func (p *Plan) changeNode(n *node, state record.NodeState, cause *record.Error) {
+func (p *Engine) changeNode(n *node, state record.NodeState, cause *record.Error) {
 	p.count(p.run.Counts, n.rec.State, state)
 	n.rec.State = state
 	n.rec.History = append(n.rec.History, record.NodeChange{State: state, TS: p.now, Cause: cause})
@@ -126,7 +126,7 @@ func withCause(data record.Document, cause *record.Error) record.Document {
 	return data
 }
 
-func (p *Plan) count(counts map[record.NodeState]int, from, to record.NodeState) {
+func (p *Engine) count(counts map[record.NodeState]int, from, to record.NodeState) {
 	if from == to {
 		return
 	}
@@ -142,7 +142,7 @@ func (p *Plan) count(counts map[record.NodeState]int, from, to record.NodeState)
 }
 
 // endNode ends the node's record, and its part in the open stage.
-func (p *Plan) endNode(n *node, state record.NodeState, err *record.Error) {
+func (p *Engine) endNode(n *node, state record.NodeState, err *record.Error) {
 	if n.rec.State.Final() {
 		return
 	}
@@ -166,7 +166,7 @@ func (p *Plan) endNode(n *node, state record.NodeState, err *record.Error) {
 }
 
 // leaveBatch is called when the node is no longer a member of the open batch.
-func (p *Plan) leaveBatch(n *node) {
+func (p *Engine) leaveBatch(n *node) {
 	delete(p.holders, n.rec.Node)
 	if !n.acts() {
 		delete(p.silent, n.rec.Node)
@@ -175,7 +175,7 @@ func (p *Plan) leaveBatch(n *node) {
 	p.checkGone(n)
 }
 
-func (p *Plan) cancelNodeRequests(n *node) {
+func (p *Engine) cancelNodeRequests(n *node) {
 	p.cancelRequest(nodeKey(ForStep, n))
 	p.cancelRequest(nodeKey(ForVerifying, n))
 	p.cancelRequest(nodeKey(ForEffect, n))

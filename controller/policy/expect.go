@@ -9,7 +9,7 @@ import (
 const maxExpectSteps = 100_000
 
 // expect has the expect of a step decide whether an action that ran to its end was a success, instead of what the action says of itself.
-func (p *Plan) expect(n *node, a *record.Action, in Ended) Ended {
+func (p *Engine) expect(n *node, a *record.Action, in Ended) Ended {
 	step := p.stepOf(a)
 	if step == nil || step.Expect == nil || !ranToItsEnd(a, in) {
 		return in
@@ -40,7 +40,7 @@ func (p *Plan) expect(n *node, a *record.Action, in Ended) Ended {
 }
 
 // stepOf is the step that an action is an attempt of; nil when there is none.
-func (p *Plan) stepOf(a *record.Action) *playbook.Step {
+func (p *Engine) stepOf(a *record.Action) *playbook.Step {
 	for i := range p.spec.Stages {
 		stage := &p.spec.Stages[i]
 		if stage.Name != a.Stage {

@@ -15,7 +15,7 @@ type expressionVars struct {
 }
 
 // runVars is what every expression sees.
-func (p *Plan) runVars() playbook.Vars {
+func (p *Engine) runVars() playbook.Vars {
 	if p.expression.run == nil {
 		p.expression.run = map[string]any{
 			"id": p.run.ID, "cluster": p.run.Cluster, "playbook": p.run.Playbook.Name, "requested_by": p.run.RequestedBy,
@@ -25,7 +25,7 @@ func (p *Plan) runVars() playbook.Vars {
 }
 
 // vars is what an expression about n sees, or, without n, one about the cluster; what a node has not reported is not in it.
-func (p *Plan) vars(n *node, seen *facts) playbook.Vars {
+func (p *Engine) vars(n *node, seen *facts) playbook.Vars {
 	vars := p.runVars()
 	vars["results"] = p.allResults
 	if n != nil {
@@ -52,7 +52,7 @@ func (p *Plan) vars(n *node, seen *facts) playbook.Vars {
 }
 
 // seenVar is a node as it was seen, made once for all expressions; nil where it was not.
-func (p *Plan) seenVar(name string, seen *facts) any {
+func (p *Engine) seenVar(name string, seen *facts) any {
 	fact := seen.of(name)
 	if fact == nil {
 		return nil
@@ -68,7 +68,7 @@ func (p *Plan) seenVar(name string, seen *facts) any {
 	return v
 }
 
-func (p *Plan) nodeVar(name string, fact *record.Node) map[string]any {
+func (p *Engine) nodeVar(name string, fact *record.Node) map[string]any {
 	v := map[string]any{"id": name, "cluster": p.run.Cluster, "attributes": map[string]any(fact.Attributes)}
 	if fact.Attributes == nil {
 		v["attributes"] = map[string]any{}
@@ -106,7 +106,7 @@ func number(value float64) any {
 }
 
 // allResults is results.<stage>.<step>[node] of the actions that have ended.
-func (p *Plan) allResults() any {
+func (p *Engine) allResults() any {
 	if p.expression.results != nil {
 		return p.expression.results
 	}

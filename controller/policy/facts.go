@@ -77,7 +77,7 @@ func (f *facts) of(name string) *record.Node {
 }
 
 // request asks for facts and returns them if this Apply has got them.
-func (p *Plan) request(key FactKey, every time.Duration, all bool, nodes ...string) *facts {
+func (p *Engine) request(key FactKey, every time.Duration, all bool, nodes ...string) *facts {
 	if answer := p.answers[key]; answer != nil {
 		return answer
 	}
@@ -95,9 +95,9 @@ func (p *Plan) request(key FactKey, every time.Duration, all bool, nodes ...stri
 }
 
 // spend drops an answer, so that the next decision under this key needs a fresh answer.
-func (p *Plan) spend(key FactKey) { delete(p.answers, key) }
+func (p *Engine) spend(key FactKey) { delete(p.answers, key) }
 
-func (p *Plan) cancelRequest(key FactKey) {
+func (p *Engine) cancelRequest(key FactKey) {
 	if _, asked := p.requests[key]; !asked {
 		return
 	}
@@ -113,7 +113,7 @@ func (p *Plan) cancelRequest(key FactKey) {
 }
 
 // cancelRequests cancels all requests but those that find out whether nodes are gone: nothing more is decided.
-func (p *Plan) cancelRequests() {
+func (p *Engine) cancelRequests() {
 	p.effects.WithdrawLocks = true
 	p.dropGuard()
 	clear(p.holders) // nobody tells this run any longer that a node is free
@@ -130,7 +130,7 @@ func nodeKey(purpose FactPurpose, n *node) FactKey {
 }
 
 // stageKey is the key of a request that a decision of the open stage needs.
-func (p *Plan) stageKey(purpose FactPurpose, g *group) FactKey {
+func (p *Engine) stageKey(purpose FactPurpose, g *group) FactKey {
 	key := FactKey{Purpose: purpose, Stage: p.stageSpec().Name, Pass: p.pass.kind, PassNumber: p.pass.number}
 	if g != nil {
 		key.Group, key.Batch = g.key, p.groupRecord(g).Batch
@@ -138,7 +138,7 @@ func (p *Plan) stageKey(purpose FactPurpose, g *group) FactKey {
 	return key
 }
 
-func (in Facts) apply(p *Plan) *record.RejectedError {
+func (in Facts) apply(p *Engine) *record.RejectedError {
 	if asked, ok := p.requests[in.Key]; !ok || asked.ID != in.ID {
 		return nil
 	}
@@ -157,7 +157,7 @@ func (in Facts) apply(p *Plan) *record.RejectedError {
 }
 
 // observe takes in what nodes are like. Answers of one round are one observation: a thousand nodes may have asked for it.
-func (p *Plan) observe(in Facts) *facts {
+func (p *Engine) observe(in Facts) *facts {
 	if in.Round != 0 && p.round == in.Round {
 		return p.roundFacts
 	}

@@ -8,7 +8,7 @@ import (
 
 // finishNodes ends the nodes that have not ended. Nothing is in flight; something may be unsettled. It is false where their records are more than one
 // commit should hold.
-func (p *Plan) finishNodes(outcome record.RunState) bool {
+func (p *Engine) finishNodes(outcome record.RunState) bool {
 	for _, name := range p.names {
 		if n := p.nodes[name]; !n.rec.State.Final() && !p.room() {
 			p.more = true
@@ -20,7 +20,7 @@ func (p *Plan) finishNodes(outcome record.RunState) bool {
 }
 
 // finishPass ends the pass, of which all nodes have ended.
-func (p *Plan) finishPass(outcome record.RunState) {
+func (p *Engine) finishPass(outcome record.RunState) {
 	for i := range p.run.Stages {
 		p.finishStage(&p.run.Stages[i], outcome)
 	}
@@ -30,7 +30,7 @@ func (p *Plan) finishPass(outcome record.RunState) {
 }
 
 // endRun ends the run, of which all nodes have ended.
-func (p *Plan) endRun(outcome record.RunState) {
+func (p *Engine) endRun(outcome record.RunState) {
 	p.finishPass(outcome)
 	outcome = p.judge(outcome)
 	p.run.AfterTogether = false
@@ -44,7 +44,7 @@ func (p *Plan) endRun(outcome record.RunState) {
 }
 
 // judge is how a run ends, of which all nodes have ended: one that went to its end has failed where its nodes have, or where some are left to be retried.
-func (p *Plan) judge(outcome record.RunState) record.RunState {
+func (p *Engine) judge(outcome record.RunState) record.RunState {
 	if outcome == record.RunDone && p.anyFailed() {
 		outcome = record.RunFailed
 	}
@@ -61,7 +61,7 @@ func (p *Plan) judge(outcome record.RunState) record.RunState {
 }
 
 // anyFailed reports whether a node has failed, or ended UNKNOWN, and none was picked in its place.
-func (p *Plan) anyFailed() bool {
+func (p *Engine) anyFailed() bool {
 	if p.run.Counts[record.NodeFailed]+p.run.Counts[record.NodeUnknown] == 0 {
 		return false
 	}
@@ -75,7 +75,7 @@ func (p *Plan) anyFailed() bool {
 }
 
 // stampFinish makes finish_ts what the records say: an ended run is finished once nothing of it is unsettled.
-func (p *Plan) stampFinish() {
+func (p *Engine) stampFinish() {
 	finished := p.ended() && p.run.Unsettled == 0
 	if finished == (p.run.FinishTS != nil) {
 		return
@@ -88,7 +88,7 @@ func (p *Plan) stampFinish() {
 	p.pending.run = true
 }
 
-func (p *Plan) finishStage(st *record.RunStage, outcome record.RunState) {
+func (p *Engine) finishStage(st *record.RunStage, outcome record.RunState) {
 	if left := st.Counts[record.NodePending]; left > 0 { // its nodes that no batch has taken
 		delete(st.Counts, record.NodePending)
 		st.Counts[record.NodeNotReached] += left
@@ -107,7 +107,7 @@ func (p *Plan) finishStage(st *record.RunStage, outcome record.RunState) {
 }
 
 // finishNode ends a node's record with its run, if it has not ended.
-func (p *Plan) finishNode(n *node, outcome record.RunState) {
+func (p *Engine) finishNode(n *node, outcome record.RunState) {
 	if n.rec.State.Final() {
 		return
 	}
@@ -145,7 +145,7 @@ func (p *Plan) finishNode(n *node, outcome record.RunState) {
 }
 
 // finishMember ends the record of a node that is in an open batch.
-func (p *Plan) finishMember(n *node, e *record.NodeStage, outcome record.RunState) {
+func (p *Engine) finishMember(n *node, e *record.NodeStage, outcome record.RunState) {
 	where := n.withDone(p.position(e))
 	switch {
 	case e.State == record.NodeStageVerifying || e.State == record.NodeStageSettling:
@@ -166,7 +166,7 @@ func (p *Plan) finishMember(n *node, e *record.NodeStage, outcome record.RunStat
 }
 
 // position says where a member of a batch was when its run ended.
-func (p *Plan) position(e *record.NodeStage) *record.Error {
+func (p *Engine) position(e *record.NodeStage) *record.Error {
 	if steps := p.stageSpec().steps; p.isCurrent(e) && e.Step < len(steps) {
 		return &record.Error{Code: record.CauseBeforeStep, Data: record.Document{"stage": e.Name, "step": steps[e.Step].Name}}
 	}

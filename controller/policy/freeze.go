@@ -54,13 +54,13 @@ func (fs Freezes) begins(after time.Time) *time.Time {
 	return first
 }
 
-func (fs Freezes) apply(p *Plan) *record.RejectedError {
+func (fs Freezes) apply(p *Engine) *record.RejectedError {
 	p.freezes, p.calendar = fs, calendarWait{}
 	return nil
 }
 
 // freezeWait is the wait for the end of the freeze that holds; nil where none does, or the run overrides it.
-func (p *Plan) freezeWait() *record.Wait {
+func (p *Engine) freezeWait() *record.Wait {
 	if p.run.OverrideFreeze {
 		return nil
 	}
@@ -76,13 +76,13 @@ func (p *Plan) freezeWait() *record.Wait {
 }
 
 // frozen reports whether a freeze holds that the run does not override.
-func (p *Plan) frozen() bool {
+func (p *Engine) frozen() bool {
 	wait := p.closedByCalendar()
 	return wait != nil && wait.For == record.WaitFreeze
 }
 
 // nextFreeze is when a freeze ends or begins that matters to the run, by the clock of its records; nil for never.
-func (p *Plan) nextFreeze() *time.Time {
+func (p *Engine) nextFreeze() *time.Time {
 	if len(p.freezes) == 0 || p.run.OverrideFreeze || p.run.State != record.RunPending && !p.progresses() {
 		return nil
 	}
@@ -109,10 +109,10 @@ const (
 
 // NextPlace says which place in the queue of its cluster the run gets if the next Apply or Resume puts it there: after all others, whatever the
 // clocks of leaders are.
-func (p *Plan) NextPlace(place time.Time) { p.nextPlace = &place }
+func (p *Engine) NextPlace(place time.Time) { p.nextPlace = &place }
 
 // queueLast gives the run the last place in the queue of its cluster.
-func (p *Plan) queueLast() {
+func (p *Engine) queueLast() {
 	queued := p.now
 	if p.nextPlace != nil {
 		queued = *p.nextPlace
@@ -122,7 +122,7 @@ func (p *Plan) queueLast() {
 
 // updateQueue gives a run that is to begin its place in the queue of its cluster. While the cluster is frozen the run has none: it would be in the
 // way of those that override the freeze.
-func (p *Plan) updateQueue() {
+func (p *Engine) updateQueue() {
 	next := placeKept
 	switch {
 	case p.run.State != record.RunPending:

@@ -10,7 +10,7 @@ import (
 
 // gate decides about the nodes of a group's batch that passed all steps: all of them must be healthy at once, for as long
 // as the stage's settle says; when the timeout is over, those that are not have failed. True means that it decided.
-func (p *Plan) gate(g *group) bool {
+func (p *Engine) gate(g *group) bool {
 	rec, members := p.groupRecord(g), p.members(g)
 	if rec.State != record.GroupChecking || rec.Waiting == nil {
 		p.openGate(g, members)
@@ -40,7 +40,7 @@ func (p *Plan) gate(g *group) bool {
 }
 
 // passMembers carries out what the gate has decided. It is false while there are more nodes than one commit should hold.
-func (p *Plan) passMembers(g *group, members []*node) bool {
+func (p *Engine) passMembers(g *group, members []*node) bool {
 	health, seen, left := p.stageSpec().Health, g.seen, maxExplainSteps
 	for _, n := range members {
 		if !p.room() {
@@ -67,7 +67,7 @@ func (p *Plan) passMembers(g *group, members []*node) bool {
 	return true
 }
 
-func (p *Plan) openGate(g *group, members []*node) {
+func (p *Engine) openGate(g *group, members []*node) {
 	rec, spec := p.groupRecord(g), p.stageSpec()
 	rec.State = record.GroupChecking
 	rec.Waiting = &record.Wait{For: record.WaitGate, Since: p.now, Until: later(p.now, spec.Health.Timeout), Stage: spec.Name}
@@ -85,7 +85,7 @@ func (p *Plan) openGate(g *group, members []*node) {
 }
 
 // enterGate records that the members are at the gate. It is false while there are more than one commit should hold.
-func (p *Plan) enterGate(members []*node) bool {
+func (p *Engine) enterGate(members []*node) bool {
 	for _, n := range members {
 		if e := n.batchEntry(); e.State != record.NodeStageChecking {
 			if !p.room() {
@@ -99,7 +99,7 @@ func (p *Plan) enterGate(members []*node) bool {
 }
 
 // gateFacts are the facts on which the gate decides now; nil while it has to wait for some.
-func (p *Plan) gateFacts(g *group, key FactKey, members []*node) *facts {
+func (p *Engine) gateFacts(g *group, key FactKey, members []*node) *facts {
 	health, until := p.stageSpec().Health, *p.groupRecord(g).Waiting.Until
 	ask := make([]string, len(members))
 	for i, n := range members {
@@ -121,7 +121,7 @@ func (p *Plan) gateFacts(g *group, key FactKey, members []*node) *facts {
 }
 
 // checkMembers says why nodes are not healthy, and whether all are, and have been for long enough.
-func (p *Plan) checkMembers(g *group, members []*node, seen *facts) (reasons map[*node]*unmet, settled bool) {
+func (p *Engine) checkMembers(g *group, members []*node, seen *facts) (reasons map[*node]*unmet, settled bool) {
 	reasons, settled, seen.steps = map[*node]*unmet{}, true, playbook.Steps{}
 	for _, n := range members {
 		e := n.batchEntry()
@@ -137,7 +137,7 @@ func (p *Plan) checkMembers(g *group, members []*node, seen *facts) (reasons map
 }
 
 // noteHealth keeps since when a node has been healthy.
-func (p *Plan) noteHealth(n *node, e *record.NodeStage, healthy, store bool) {
+func (p *Engine) noteHealth(n *node, e *record.NodeStage, healthy, store bool) {
 	switch {
 	case !healthy && e.HealthyTS != nil:
 		if e.HealthyTS = nil; store {
@@ -153,7 +153,7 @@ func (p *Plan) noteHealth(n *node, e *record.NodeStage, healthy, store bool) {
 }
 
 // passGate ends the node's part in the stage well. It is DONE when no later stage of the pass can be for it.
-func (p *Plan) passGate(n *node) {
+func (p *Engine) passGate(n *node) {
 	e := n.batchEntry()
 	e.Well = p.spec.Defaults >= 2 && p.stageSpec().Health != nil && !p.pass.afterOutcome && n.isHealthy()
 	p.setEntry(n, e, record.NodeStageDone, nil)
@@ -168,7 +168,7 @@ func (p *Plan) passGate(n *node) {
 }
 
 // unhealthy says why the node does not pass its health check on what was seen; nil when it does.
-func (p *Plan) unhealthy(n *node, e *record.NodeStage, seen *facts) *unmet {
+func (p *Engine) unhealthy(n *node, e *record.NodeStage, seen *facts) *unmet {
 	fact := seen.of(n.rec.Node)
 	if fact == nil {
 		return &unmet{cause: &record.Error{Code: record.CauseNoAnswer}}
@@ -192,7 +192,7 @@ func (p *Plan) unhealthy(n *node, e *record.NodeStage, seen *facts) *unmet {
 
 // gateData says which nodes are not healthy and why, for at most three, and once what is the same for all; without any, that they have
 // to stay so.
-func (p *Plan) gateData(members []*node, reasons map[*node]*unmet, seen *facts) record.Document {
+func (p *Engine) gateData(members []*node, reasons map[*node]*unmet, seen *facts) record.Document {
 	data := record.Document{"nodes": int64(len(members)), "unhealthy": int64(len(reasons))}
 	left, named := maxExplainSteps, []any{}
 	ofCluster := map[*record.Error]map[string]any{}

@@ -38,10 +38,10 @@ func (g *group) count(state record.NodeStageState, by int) {
 	}
 }
 
-func (p *Plan) groupRecord(g *group) *record.StageGroup { return &p.stage().Groups[g.index] }
+func (p *Engine) groupRecord(g *group) *record.StageGroup { return &p.stage().Groups[g.index] }
 
 // progressGroup takes one decision about a group of the open stage.
-func (p *Plan) progressGroup(g *group) bool {
+func (p *Engine) progressGroup(g *group) bool {
 	rec := p.groupRecord(g)
 	if rec.State == record.GroupIdle {
 		if w := rec.Waiting; w != nil && w.For == record.WaitPause {
@@ -73,7 +73,7 @@ func (p *Plan) progressGroup(g *group) bool {
 }
 
 // closeBatch ends the open batch: all its nodes have ended their part.
-func (p *Plan) closeBatch(g *group) {
+func (p *Engine) closeBatch(g *group) {
 	rec := p.groupRecord(g)
 	p.finishBatch(p.stageSpec().Name, rec, p.batchState(g))
 	acted := slices.ContainsFunc(g.entered, func(n *node) bool { e := p.entryOf(n); return e != nil && n.lastActionOf(e) != nil })
@@ -86,10 +86,10 @@ func (p *Plan) closeBatch(g *group) {
 	}
 }
 
-func (p *Plan) batchData(g *group) record.Document { return p.groupData(p.groupRecord(g)) }
+func (p *Engine) batchData(g *group) record.Document { return p.groupData(p.groupRecord(g)) }
 
 // members are the nodes of the group's open batch that wait for its gate, by name.
-func (p *Plan) members(g *group) []*node {
+func (p *Engine) members(g *group) []*node {
 	members := make([]*node, 0, g.passed)
 	for _, n := range g.entered {
 		if e := n.batchEntry(); e != nil && (e.State == record.NodeStagePassed || e.State == record.NodeStageChecking) {
@@ -106,7 +106,7 @@ func later(t time.Time, d time.Duration) *time.Time {
 }
 
 // addPending puts a node among those that no batch of the group has taken.
-func (p *Plan) addPending(g *group, n *node) {
+func (p *Engine) addPending(g *group, n *node) {
 	if at, found := slices.BinarySearchFunc(g.pending, n, compareNodes); !found {
 		g.pending = slices.Insert(g.pending, at, n)
 	}
@@ -118,7 +118,7 @@ func compareNodes(a, b *node) int { return record.CompareIDs(a.rec.Node, b.rec.N
 const maxGroupKey = 256
 
 // groupOf is the key of the group of a node of the open stage; empty where the stage has no groups.
-func (p *Plan) groupOf(n *node, seen *facts) (string, error) {
+func (p *Engine) groupOf(n *node, seen *facts) (string, error) {
 	groups := p.stageSpec().Groups
 	if groups == nil {
 		return "", nil

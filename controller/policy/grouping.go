@@ -13,7 +13,7 @@ import (
 const maxGroups = 1000
 
 // makeGroups makes the groups of a stage that opens, by key, with its targets.
-func (p *Plan) makeGroups(o *opening) {
+func (p *Engine) makeGroups(o *opening) {
 	st := p.stage()
 	members := map[string][]*node{}
 	for _, n := range o.targets {
@@ -44,7 +44,7 @@ func (p *Plan) makeGroups(o *opening) {
 }
 
 // atOnce is how many groups of the open stage may have an open batch.
-func (p *Plan) atOnce() int {
+func (p *Engine) atOnce() int {
 	if groups := p.stageSpec().Groups; groups != nil {
 		return max(1, groups.AtOnce.Of(len(p.stage().Groups)))
 	}
@@ -53,13 +53,13 @@ func (p *Plan) atOnce() int {
 
 // active reports whether a group has one of the places that at_once gives: it has an open batch, pauses after one, or waits for the locks of the
 // next.
-func (p *Plan) active(g *group) bool {
+func (p *Engine) active(g *group) bool {
 	rec := p.groupRecord(g)
 	return rec.State != record.GroupIdle || rec.Waiting != nil && rec.Waiting.For == record.WaitPause || g.locking || p.anyHeld(g.blocked)
 }
 
 // progressGroups takes one decision about the groups of the open stage. Where it takes none, left is whether one of them is not done.
-func (p *Plan) progressGroups() (decided, left bool) {
+func (p *Engine) progressGroups() (decided, left bool) {
 	if p.mayOpenBatch() && p.answers[p.selectionKey(nil)] == nil && (p.expireGuard() || p.expireLimit()) {
 		return true, true
 	}
@@ -108,7 +108,7 @@ func (p *Plan) progressGroups() (decided, left bool) {
 }
 
 // anyPending reports whether a group has nodes that a batch may still take.
-func (p *Plan) anyPending() bool {
+func (p *Engine) anyPending() bool {
 	if p.pickedAll() {
 		return false
 	}
@@ -121,7 +121,7 @@ func (p *Plan) anyPending() bool {
 }
 
 // nextGroups are the groups that may open a batch now, at most as many as there are places. It is false while it cannot be decided.
-func (p *Plan) nextGroups(places int) ([]*group, bool) {
+func (p *Engine) nextGroups(places int) ([]*group, bool) {
 	if places <= 0 || p.fillsLimit() {
 		p.dropLimitWaits()
 		return nil, true
@@ -154,7 +154,7 @@ func (p *Plan) nextGroups(places int) ([]*group, bool) {
 }
 
 // forgetTurns drops what nodes have waited for whose turn it is not any longer: their patience begins again at their next turn.
-func (p *Plan) forgetTurns(groups []*group) {
+func (p *Engine) forgetTurns(groups []*group) {
 	if len(groups) == 0 {
 		return
 	}
@@ -177,13 +177,13 @@ func (p *Plan) forgetTurns(groups []*group) {
 
 // sharesSelection reports whether one observation decides for all groups whose turn it is: their order is over the facts of all, or a guard or
 // a limit is over all nodes.
-func (p *Plan) sharesSelection() bool {
+func (p *Engine) sharesSelection() bool {
 	orderBy := p.stageSpec().OrderBy
 	return p.asksAll() || len(p.stage().Groups) > 1 && (orderBy.NeedsFacts() || orderBy.NeedsAllNodes())
 }
 
 // selectionKey is the key of the facts by which a group's next batch is selected.
-func (p *Plan) selectionKey(g *group) FactKey {
+func (p *Engine) selectionKey(g *group) FactKey {
 	if p.sharesSelection() {
 		g = nil
 	}
@@ -192,7 +192,7 @@ func (p *Plan) selectionKey(g *group) FactKey {
 
 // rankGroups sorts idle groups by whose turn it is: the one whose first node is the earliest by order_by; among equals one that has begun, then by
 // key. With one group at a time, no batch takes nodes that are later than a node of another group. It is false while facts are waited for.
-func (p *Plan) rankGroups(idle []*group) bool {
+func (p *Engine) rankGroups(idle []*group) bool {
 	orderBy := p.stageSpec().OrderBy
 	var first map[*group]any
 	present := p.presentIn(idle)
@@ -254,7 +254,7 @@ func compareFirst(first map[*group]any, a, b *group) (int, error) {
 }
 
 // presentIn are the pending nodes of groups, without those whose key is gone.
-func (p *Plan) presentIn(groups []*group) []string {
+func (p *Engine) presentIn(groups []*group) []string {
 	var names []string
 	for _, g := range groups {
 		for _, n := range g.pending {
@@ -267,7 +267,7 @@ func (p *Plan) presentIn(groups []*group) []string {
 }
 
 // firstOfGroups is the smallest value of order_by in each group.
-func (p *Plan) firstOfGroups(groups []*group, seen *facts) (map[*group]any, error) {
+func (p *Engine) firstOfGroups(groups []*group, seen *facts) (map[*group]any, error) {
 	first := map[*group]any{}
 	for _, g := range groups {
 		for _, n := range g.pending {
@@ -299,7 +299,7 @@ func (p *Plan) firstOfGroups(groups []*group, seen *facts) (map[*group]any, erro
 }
 
 // orderValue is a node's value of order_by; on one observation it is evaluated once.
-func (p *Plan) orderValue(n *node, seen *facts) (any, error) {
+func (p *Engine) orderValue(n *node, seen *facts) (any, error) {
 	by := p.stageSpec().OrderBy
 	if seen == nil {
 		return p.steps.Value(by, p.vars(n, nil))
@@ -319,7 +319,7 @@ type orderedBy struct {
 	err   error
 }
 
-func (p *Plan) failOrder(err error) {
+func (p *Engine) failOrder(err error) {
 	p.cancelRequest(p.selectionKey(nil))
 	p.failStage(&record.Error{Code: record.CodeExpression, Data: about{what: "order_by"}.data(p.stageSpec().Name, err)})
 }

@@ -16,10 +16,10 @@ const (
 )
 
 // guarded reports whether a guard has to hold before a batch of the open stage opens. What undoes a run or cleans up after it has none.
-func (p *Plan) guarded() bool { return p.stageSpec().Guard != nil && !p.pass.afterOutcome }
+func (p *Engine) guarded() bool { return p.stageSpec().Guard != nil && !p.pass.afterOutcome }
 
 // requestSelection asks for the facts by which the next batch is guarded and selected, and returns them if this Apply has got them.
-func (p *Plan) requestSelection(key FactKey, nodes ...string) *facts {
+func (p *Engine) requestSelection(key FactKey, nodes ...string) *facts {
 	p.selecting = true
 	every := p.selectionEvery()
 	if asked, ok := p.requests[key]; ok && asked.Every != every && p.answers[key] == nil {
@@ -29,9 +29,9 @@ func (p *Plan) requestSelection(key FactKey, nodes ...string) *facts {
 }
 
 // asksAll reports whether facts of all nodes are needed before a batch of the open stage opens.
-func (p *Plan) asksAll() bool { return p.guarded() || p.limited() }
+func (p *Engine) asksAll() bool { return p.guarded() || p.limited() }
 
-func (p *Plan) selectionEvery() time.Duration {
+func (p *Engine) selectionEvery() time.Duration {
 	for _, since := range p.selectionWaits() {
 		if p.now.Sub(since) >= guardSlowAfter {
 			return guardEvery
@@ -41,7 +41,7 @@ func (p *Plan) selectionEvery() time.Duration {
 }
 
 // selectionWaits are since when the next batches wait for other nodes.
-func (p *Plan) selectionWaits() []time.Time {
+func (p *Engine) selectionWaits() []time.Time {
 	var since []time.Time
 	if w := p.guardWait(); w != nil {
 		since = append(since, w.Since)
@@ -55,7 +55,7 @@ func (p *Plan) selectionWaits() []time.Time {
 }
 
 // guardWait is the wait for the guard of the open stage; nil for none.
-func (p *Plan) guardWait() *record.Wait {
+func (p *Engine) guardWait() *record.Wait {
 	if st := p.stage(); st != nil && st.Waiting != nil && st.Waiting.For == record.WaitGuard {
 		return st.Waiting
 	}
@@ -64,7 +64,7 @@ func (p *Plan) guardWait() *record.Wait {
 
 // guardHolds reports whether the guard lets a batch of the group open, by facts of all nodes that were read after the last batch opened.
 // The nodes of the batch are selected by the same facts. Where it does not hold, decided is whether it has not for too long.
-func (p *Plan) guardHolds(g *group) (holds, decided bool) {
+func (p *Engine) guardHolds(g *group) (holds, decided bool) {
 	if !p.guarded() {
 		return true, false
 	}
@@ -100,7 +100,7 @@ func (p *Plan) guardHolds(g *group) (holds, decided bool) {
 
 // guardOutlasts reports whether the guard would also hold if all nodes were down that this Apply wants to take: then the batch of the next group is
 // decided on the same look at the cluster.
-func (p *Plan) guardOutlasts() bool {
+func (p *Engine) guardOutlasts() bool {
 	seen := p.answers[p.selectionKey(nil)]
 	if seen == nil {
 		return false
@@ -126,7 +126,7 @@ func (p *Plan) guardOutlasts() bool {
 }
 
 // expireGuard does what the playbook says about a guard that has not held for too long. A new leader has time to look itself.
-func (p *Plan) expireGuard() bool {
+func (p *Engine) expireGuard() bool {
 	w := p.guardWait()
 	if w == nil || p.now.Before(*w.Until) || !p.guardSeen && p.now.Before(w.Until.Add(gatePatience)) {
 		return false
@@ -143,14 +143,14 @@ func (p *Plan) expireGuard() bool {
 }
 
 // dropGuard ends the wait for the guard: no batch is about to open. It has its full time again at the next one.
-func (p *Plan) dropGuard() {
+func (p *Engine) dropGuard() {
 	if p.guardWait() != nil {
 		p.replaceWait(&p.stage().Waiting, nil)
 	}
 }
 
 // forgiveGuard gives a guard the time back in which nobody led.
-func (p *Plan) forgiveGuard(wait *record.Wait, absence time.Duration) *record.Wait {
+func (p *Engine) forgiveGuard(wait *record.Wait, absence time.Duration) *record.Wait {
 	next := *wait
 	if next.Until = later(*wait.Until, absence); next.Until.Before(p.now.Add(askMargin)) {
 		next.Until = later(p.now, askMargin)

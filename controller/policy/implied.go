@@ -21,7 +21,7 @@ const impliedPatience = time.Minute
 var namedAfterEffect = regexp.MustCompile(`(^|[^a-z])(restart|reboot|upgrade|update|patch|bounce|deploy|install|maintenance|recycle)([^a-z]|$)`)
 
 // effectPatience is how long the health check of the next batch waits for the effect.
-func (p *Plan) effectPatience() time.Duration { return impliedPatience >> min(p.stage().Unseen, 30) }
+func (p *Engine) effectPatience() time.Duration { return impliedPatience >> min(p.stage().Unseen, 30) }
 
 // impliedEffect is what the steps of a stage do by the names of their actions; empty where none does anything of the kind, or a step waits for
 // that itself.
@@ -52,14 +52,14 @@ func startOf(effect playbook.Effect, fact *record.Node) string {
 }
 
 // noteStart records which start the node is in as a batch takes it, where the health check of the stage waits for the next one.
-func (p *Plan) noteStart(n *node, e *record.NodeStage) {
+func (p *Engine) noteStart(n *node, e *record.NodeStage) {
 	if p.spec.Defaults >= 2 && p.stageSpec().Health != nil && !p.pass.afterOutcome {
 		e.Start = startOf(impliedEffect(p.stageSpec().steps), &n.fact)
 	}
 }
 
 // awaitsStart reports whether the node is still in the start in which the batch took it, and the health check has not waited for long enough.
-func (p *Plan) awaitsStart(g *group, n *node, e *record.NodeStage, seen *facts) bool {
+func (p *Engine) awaitsStart(g *group, n *node, e *record.NodeStage, seen *facts) bool {
 	if e.Start == "" || n.lastActionOf(e) == nil {
 		return false
 	}
@@ -68,7 +68,7 @@ func (p *Plan) awaitsStart(g *group, n *node, e *record.NodeStage, seen *facts) 
 }
 
 // withStarting adds to the reasons why nodes are not healthy those that have not restarted yet.
-func (p *Plan) withStarting(g *group, members []*node, reasons map[*node]*unmet, seen *facts) map[*node]*unmet {
+func (p *Engine) withStarting(g *group, members []*node, reasons map[*node]*unmet, seen *facts) map[*node]*unmet {
 	all := maps.Clone(reasons)
 	for _, n := range members {
 		if all[n] == nil && p.awaitsStart(g, n, n.batchEntry(), seen) {
@@ -79,7 +79,7 @@ func (p *Plan) withStarting(g *group, members []*node, reasons map[*node]*unmet,
 }
 
 // learnEffect notes that nodes of a batch have passed in the start in which it took them.
-func (p *Plan) learnEffect(members []*node) {
+func (p *Engine) learnEffect(members []*node) {
 	if slices.ContainsFunc(members, func(n *node) bool {
 		e := n.lastEntry()
 		return e.State == record.NodeStageDone && e.Start != "" && e.Start == startOf(impliedEffect(p.stageSpec().steps), &n.fact) && n.lastActionOf(e) != nil
@@ -93,7 +93,7 @@ func (p *Plan) learnEffect(members []*node) {
 const latest = 2 * time.Minute
 
 // learnDelay notes how long after its action a node went down that had passed: the next ones are watched for longer than that.
-func (p *Plan) learnDelay(n *node) {
+func (p *Engine) learnDelay(n *node) {
 	e, a := n.passedWell(), n.lastAction()
 	if e == nil || a == nil || a.FinishTS == nil || !p.isCurrent(e) || !p.stageOpen() || n.fact.Status == record.StatusUnhealthy {
 		return
@@ -105,7 +105,7 @@ func (p *Plan) learnDelay(n *node) {
 
 // watchFor is for how long a node has to stay healthy before it passes: as the stage says, and, where one went down after that, for half as long again as
 // that took. A node to which nothing was done passes once it is healthy.
-func (p *Plan) watchFor(n *node) time.Duration {
+func (p *Engine) watchFor(n *node) time.Duration {
 	health := p.stageSpec().Health
 	if !n.changedBy(n.batchEntry()) {
 		return 0

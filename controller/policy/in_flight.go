@@ -11,7 +11,7 @@ const maxInFlightNamed = 3
 
 // inFlightWait is the wait of a run that pauses or ends once its actions in flight have ended. The nodes that it names, and its end, stay
 // while those nodes' actions are in flight: then no other node is looked at.
-func (p *Plan) inFlightWait() *record.Wait {
+func (p *Engine) inFlightWait() *record.Wait {
 	then := p.run.Outcome
 	switch {
 	case then == "":
@@ -52,7 +52,7 @@ func (p *Plan) inFlightWait() *record.Wait {
 }
 
 // withUnstoppable adds to an inFlightWait which of the nodes that it names have agents that cannot stop actions.
-func (p *Plan) withUnstoppable(wait *record.Wait) *record.Wait {
+func (p *Engine) withUnstoppable(wait *record.Wait) *record.Wait {
 	named, _ := wait.Data["named"].([]any)
 	nodes := []any{}
 	for _, item := range named {
@@ -77,7 +77,7 @@ func inFlightEnd(a *record.Action) time.Time {
 }
 
 // allInFlight reports whether the actions of all nodes that a wait names are in flight.
-func (p *Plan) allInFlight(named any) bool {
+func (p *Engine) allInFlight(named any) bool {
 	items, _ := named.([]any)
 	for _, item := range items {
 		one, _ := item.(map[string]any)

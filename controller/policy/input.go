@@ -8,7 +8,7 @@ import (
 
 // Input is what a plan is told.
 type Input interface {
-	apply(p *Plan) *record.RejectedError
+	apply(p *Engine) *record.RejectedError
 }
 
 // Admit lets a queued run begin.
@@ -65,23 +65,6 @@ type AgentAnswers struct{ Node string }
 // CannotStop reports that the agent of a node cannot stop the action that it was told to stop: only the action itself can end.
 type CannotStop struct{ Node, ActionID string }
 
-// Locked answers a LockRequest: its nodes are locked for this run. Where it had a limit, these are as many as that allows.
-type Locked struct{ LockRequest }
-
-// NotLocked answers a LockRequest: none of its nodes is locked for it, because other runs have some of them locked. Unlocked
-// follows once such a node is free.
-type NotLocked struct {
-	LockRequest
-	Holders map[string]Holder
-}
-
-// Holder is a run that has a node locked.
-type Holder struct {
-	RunID string
-	// Unsettled is true when that run has ended and only an action that may still be running holds the node.
-	Unsettled bool
-}
-
 // Unlocked reports that nodes which were not locked because of another run are worth another try.
 type Unlocked struct{ Nodes []string }
 
@@ -98,9 +81,9 @@ type Command struct {
 	Request   *record.RequestRecord
 }
 
-func (Tick) apply(*Plan) *record.RejectedError { return nil }
+func (Tick) apply(*Engine) *record.RejectedError { return nil }
 
-func (Admit) apply(p *Plan) *record.RejectedError {
+func (Admit) apply(p *Engine) *record.RejectedError {
 	if p.run.State != record.RunPending || p.place != placeTaken || p.frozen() {
 		return nil
 	}
@@ -116,24 +99,24 @@ func (Admit) apply(p *Plan) *record.RejectedError {
 	return nil
 }
 
-func (q Queue) apply(p *Plan) *record.RejectedError {
+func (q Queue) apply(p *Engine) *record.RejectedError {
 	p.behind = q
 	return nil
 }
 
-func (s AgentSilent) apply(p *Plan) *record.RejectedError {
+func (s AgentSilent) apply(p *Engine) *record.RejectedError {
 	if n := p.nodes[s.Node]; n != nil && (n.acts() || n.awaitsEnd()) { // else the run does not wait for it
 		p.silent[s.Node] = s.Reason
 	}
 	return nil
 }
 
-func (s AgentAnswers) apply(p *Plan) *record.RejectedError {
+func (s AgentAnswers) apply(p *Engine) *record.RejectedError {
 	delete(p.silent, s.Node)
 	return nil
 }
 
-func (in CannotStop) apply(p *Plan) *record.RejectedError {
+func (in CannotStop) apply(p *Engine) *record.RejectedError {
 	n := p.nodes[in.Node]
 	if n == nil {
 		return nil
@@ -146,7 +129,7 @@ func (in CannotStop) apply(p *Plan) *record.RejectedError {
 	return nil
 }
 
-func (in Accepted) apply(p *Plan) *record.RejectedError {
+func (in Accepted) apply(p *Engine) *record.RejectedError {
 	n := p.nodes[in.Node]
 	if n == nil {
 		return nil
@@ -163,7 +146,7 @@ func (in Accepted) apply(p *Plan) *record.RejectedError {
 	return nil
 }
 
-func (in Ended) apply(p *Plan) *record.RejectedError {
+func (in Ended) apply(p *Engine) *record.RejectedError {
 	n := p.nodes[in.Node]
 	if n == nil {
 		return nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -19,7 +20,7 @@ import (
 func TestNodeHeldByAnEndedRunIsGivenUpWithoutFacts(t *testing.T) {
 	for _, health := range []string{"none", `{check: 'true'}`, "{}"} {
 		w := newWorld(t, 2, strings.Replace(oneStep, "      steps", "      max_failures: 1\n      health: "+health+"\n      steps", 1))
-		w.others["node-1"] = policy.Holder{RunID: "run-0", Unsettled: true}
+		w.others["node-1"] = reservation.Holder{RunID: "run-0", Unsettled: true}
 		w.apply(policy.Admit{})
 		for range 200 {
 			w.observe()
@@ -35,13 +36,13 @@ func TestNodeHeldByAnEndedRunIsGivenUpWithoutFacts(t *testing.T) {
 // first applies inputs and takes only the first commit, as a runner does before it reads its mailbox again, with the answers to
 // lock requests.
 func (w *world) first(inputs ...policy.Input) {
-	commit, effects, _ := w.plan.Apply(w.now, inputs)
+	commit, effects, _ := w.engine.Apply(w.now, inputs)
 	for {
 		answers := w.take(commit, effects)
 		if len(answers) == 0 {
 			return
 		}
-		commit, effects, _ = w.plan.Apply(w.now, answers)
+		commit, effects, _ = w.engine.Apply(w.now, answers)
 	}
 }
 
@@ -84,13 +85,13 @@ func TestNodesThatDidNotEnterTheirBatchAreUnlockedAtTheEnd(t *testing.T) {
 // unsettled action. From then on the wait is for that, with its end.
 func TestWaitSaysThatOnlyAnUnsettledActionHoldsTheNode(t *testing.T) {
 	w := newWorld(t, 1, oneStep)
-	w.others["node-1"] = policy.Holder{RunID: "run-0"}
+	w.others["node-1"] = reservation.Holder{RunID: "run-0"}
 	w.apply(policy.Admit{})
 	w.observe()
 	if w.run.Waiting == nil || w.run.Waiting.For != record.WaitNode {
 		t.Fatalf("waiting %+v", w.run.Waiting)
 	}
-	w.others["node-1"] = policy.Holder{RunID: "run-0", Unsettled: true}
+	w.others["node-1"] = reservation.Holder{RunID: "run-0", Unsettled: true}
 	w.apply(policy.Unlocked{Nodes: []string{"node-1"}})
 	w.observe()
 	w.pass(10 * time.Second)
@@ -220,12 +221,12 @@ func TestNothingIsDoneAboutAnActionThatHasEnded(t *testing.T) {
 	p := w.orders["node-1"]
 	moved := w.known["node-1"]
 	moved.AgentURL = "http://elsewhere"
-	_, effects, _ := w.plan.Apply(w.now, []policy.Input{
+	_, effects, _ := w.engine.Apply(w.now, []policy.Input{
 		policy.Members{Present: []record.Node{moved}},
 		policy.Ended{Node: "node-1", ActionID: p.Action.ID, State: record.ActionDone},
 	})
 	if len(effects.StartActions) > 0 {
-		t.Errorf("to be followed: %s of %s, which is DONE (run %s)", effects.StartActions[0].Action.ID, effects.StartActions[0].URL, w.plan.Run().State)
+		t.Errorf("to be followed: %s of %s, which is DONE (run %s)", effects.StartActions[0].Action.ID, effects.StartActions[0].URL, w.engine.Run().State)
 	}
 }
 
@@ -244,7 +245,7 @@ func TestMembershipPoliciesBeginWhenTheRunIsAdmitted(t *testing.T) {
 // much later has its full patience again.
 func TestPatienceForFactsStartsAgainAfterADecision(t *testing.T) {
 	w := newWorld(t, 1, strings.Replace(oneStep, "      steps", "      order_by: 'node.role'\n      health: none\n      steps", 1))
-	w.others["node-1"] = policy.Holder{RunID: "run-0", Unsettled: true}
+	w.others["node-1"] = reservation.Holder{RunID: "run-0", Unsettled: true}
 	w.apply(policy.Admit{})
 	w.observe() // no role
 	if w.run.Waiting == nil || w.run.Waiting.For != record.WaitFacts {
@@ -290,9 +291,9 @@ func TestPausedRunHoldsOnlyTheNodesOfItsRecords(t *testing.T) {
 // TestWaitNamesANodeOfTheBatch: the node that the run is said to wait for has gone; the batch that it cannot lock is another one.
 func TestWaitNamesANodeOfTheBatch(t *testing.T) {
 	w := newWorld(t, 2, strings.Replace(oneStep, "      steps", "      batch: 2\n      health: none\n      steps", 1))
-	w.others["node-2"] = policy.Holder{RunID: "run-0"}
+	w.others["node-2"] = reservation.Holder{RunID: "run-0"}
 	w.apply(policy.Admit{})
-	w.others["node-1"] = policy.Holder{RunID: "run-9"}
+	w.others["node-1"] = reservation.Holder{RunID: "run-9"}
 	w.first(policy.Unlocked{Nodes: []string{"node-1"}})
 	w.first(policy.Unlocked{Nodes: []string{"node-2"}}) // asked again: both are held
 	gone := w.known["node-2"]
@@ -307,7 +308,7 @@ func TestWaitNamesANodeOfTheBatch(t *testing.T) {
 // TestWaitForAnUnsettledActionIsOverAfterATakeover: it ended while another leader took over, and a batch of other nodes is open.
 func TestWaitForAnUnsettledActionIsOverAfterATakeover(t *testing.T) {
 	w := newWorld(t, 2, strings.Replace(oneStep, "      steps", "      batch: 2\n      health: none\n      steps", 1))
-	w.others["node-1"] = policy.Holder{RunID: "run-0", Unsettled: true}
+	w.others["node-1"] = reservation.Holder{RunID: "run-0", Unsettled: true}
 	w.apply(policy.Admit{})
 	if len(w.orders) != 1 {
 		t.Fatalf("orders %v", w.orders)
@@ -386,7 +387,7 @@ func TestTimeWithoutALeaderCountsAgainstNothing(t *testing.T) {
 // are asked every two seconds, all nodes of the batch, for as long as the other run is (it may be paused).
 func TestAgentsAreNotAskedWhileARunWaitsForALock(t *testing.T) {
 	w := newWorld(t, 100, strings.Replace(oneStep, "      steps", "      batch: \"100%\"\n      steps", 1))
-	w.others["node-1"] = policy.Holder{RunID: "run-0"}
+	w.others["node-1"] = reservation.Holder{RunID: "run-0"}
 	w.apply(policy.Admit{})
 	answers := 0
 	for range 300 {

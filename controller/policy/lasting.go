@@ -25,7 +25,7 @@ func (n *node) passedWell() *record.NodeStage {
 }
 
 // checkLasting notes whether the node has to recover.
-func (p *Plan) checkLasting(n *node) {
+func (p *Engine) checkLasting(n *node) {
 	if e := n.passedWell(); e != nil && !n.isHealthy() && !n.fact.Disabled && n.rec.Membership != record.MemberRemoved {
 		p.lost[n] = true
 		return
@@ -38,7 +38,7 @@ func (p *Plan) checkLasting(n *node) {
 }
 
 // lasts reports whether all nodes that have passed are still well. Where one is not, decided is whether it has failed for that.
-func (p *Plan) lasts() (ok, decided bool) {
+func (p *Engine) lasts() (ok, decided bool) {
 	if len(p.lost) == 0 || p.pass.afterOutcome || p.laterTogether() {
 		return true, false
 	}
@@ -59,7 +59,7 @@ func (p *Plan) lasts() (ok, decided bool) {
 var lastingKey = FactKey{Purpose: ForLasting}
 
 // looksFresh reports whether the agents of all nodes were asked since the last batch opened, and has them asked if they were not.
-func (p *Plan) looksFresh() bool {
+func (p *Engine) looksFresh() bool {
 	if p.spec.Defaults < 2 || p.simulated || p.pass.afterOutcome || p.laterTogether() || len(p.names) > fewNodes || p.askedAfter == p.opened() || !p.anyPassed() {
 		return true
 	}
@@ -69,7 +69,7 @@ func (p *Plan) looksFresh() bool {
 }
 
 // opened is how many batches of the run have opened.
-func (p *Plan) opened() int {
+func (p *Engine) opened() int {
 	opened := 0
 	for i := range p.run.Stages {
 		opened += p.run.Stages[i].Batch
@@ -78,23 +78,23 @@ func (p *Plan) opened() int {
 }
 
 // anyPassed reports whether a node has passed a stage HEALTHY, and has to stay so.
-func (p *Plan) anyPassed() bool {
+func (p *Engine) anyPassed() bool {
 	return slices.ContainsFunc(p.names, func(name string) bool { return p.nodes[name].passedWell() != nil })
 }
 
 // lostNodes are the nodes that have to recover, by name, without those that something else has become of since.
-func (p *Plan) lostNodes() []*node {
+func (p *Engine) lostNodes() []*node {
 	maps.DeleteFunc(p.lost, func(n *node, _ bool) bool { return n.passedWell() == nil })
 	return slices.SortedFunc(maps.Keys(p.lost), compareNodes)
 }
 
 // recoversUntil is until when the node has to be HEALTHY again.
-func (p *Plan) recoversUntil(n *node) time.Time {
+func (p *Engine) recoversUntil(n *node) time.Time {
 	return n.rec.LostTS.Add(p.stageNamed(n.passedWell().Name).Health.Timeout)
 }
 
 // lose ends the node FAILED because it did not stay HEALTHY.
-func (p *Plan) lose(n *node) {
+func (p *Engine) lose(n *node) {
 	e := n.passedWell()
 	stage := p.stageNamed(e.Name)
 	data := record.Document{"stage": stage.Name, "timeout": stage.Health.Timeout.String()}
@@ -113,7 +113,7 @@ func (p *Plan) lose(n *node) {
 }
 
 // judgeEnded does what a stage that has ended says about too many failures. It is not rolled back.
-func (p *Plan) judgeEnded(stage *playbook.Stage) {
+func (p *Engine) judgeEnded(stage *playbook.Stage) {
 	failures, total, accepted := 0, 0, 0
 	for _, st := range p.sharing(stage.Name) {
 		failures += st.Counts[record.NodeFailed] + st.Counts[record.NodeUnknown]
@@ -135,7 +135,7 @@ func (p *Plan) judgeEnded(stage *playbook.Stage) {
 }
 
 // lastingWait is the wait for nodes that have to recover, by the one that has the least time left; nil when there is none.
-func (p *Plan) lastingWait() *record.Wait {
+func (p *Engine) lastingWait() *record.Wait {
 	var first *node
 	lost := 0
 	for _, n := range p.lostNodes() {

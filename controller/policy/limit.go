@@ -1,18 +1,19 @@
 package policy
 
 import (
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // protects reports whether the open stage takes nodes out of service, so that a batch opens only where the cluster can spare its nodes. What
 // undoes a run or cleans up after it, and later stages of those that run together, are never held.
-func (p *Plan) protects() bool {
+func (p *Engine) protects() bool {
 	return p.spec.Defaults >= 2 && p.stageSpec().Health != nil && !p.pass.afterOutcome && !p.run.OverrideLimit && !p.laterTogether()
 }
 
 // defaultLimit is how many nodes of a group, and of the cluster, may be down with the next batch where the playbook does not say. Zero: any number.
-func (p *Plan) defaultLimit() (group, cluster int) {
+func (p *Engine) defaultLimit() (group, cluster int) {
 	if !p.protects() || p.simulated || !limitedByDefault(p.spec, p.stageSpec().Stage) {
 		return 0, 0
 	}
@@ -64,7 +65,7 @@ type shortage struct {
 }
 
 // admission begins with what is out while these nodes are locked. It is nil where nothing limits the stage.
-func (p *Plan) admission(g *group, locked map[string]Holder) *admission {
+func (p *Engine) admission(g *group, locked map[string]reservation.Holder) *admission {
 	if !p.protects() {
 		return nil
 	}
@@ -126,7 +127,7 @@ func (a *admission) admit(n *node) *shortage {
 }
 
 // admitted is how many of the nodes, from the first, the cluster can spare while others are locked, and why not the next.
-func (p *Plan) admitted(g *group, nodes []*node, locked map[string]Holder) (int, *shortage) {
+func (p *Engine) admitted(g *group, nodes []*node, locked map[string]reservation.Holder) (int, *shortage) {
 	a := p.admission(g, locked)
 	if a == nil {
 		return len(nodes), nil
@@ -140,10 +141,10 @@ func (p *Plan) admitted(g *group, nodes []*node, locked map[string]Holder) (int,
 }
 
 // ownLocks are the nodes that the run itself has locked.
-func (p *Plan) ownLocks() map[string]Holder {
-	own := make(map[string]Holder, len(p.locked))
+func (p *Engine) ownLocks() map[string]reservation.Holder {
+	own := make(map[string]reservation.Holder, len(p.locked))
 	for n := range p.locked {
-		own[n.rec.Node] = Holder{RunID: p.run.ID, Unsettled: n.rec.Unsettled()}
+		own[n.rec.Node] = reservation.Holder{RunID: p.run.ID, Unsettled: n.rec.Unsettled()}
 	}
 	return own
 }
@@ -154,7 +155,7 @@ type clusterState struct {
 	shards *shards
 }
 
-func (p *Plan) clusterState() *clusterState {
+func (p *Engine) clusterState() *clusterState {
 	if p.state == nil {
 		p.state = &clusterState{}
 		for _, name := range p.names {
@@ -169,7 +170,7 @@ func (p *Plan) clusterState() *clusterState {
 }
 
 // statusChanged is called when the status, the shards or the presence of a node may be others: the next batch is worth another look.
-func (p *Plan) statusChanged(n *node) {
+func (p *Engine) statusChanged(n *node) {
 	p.state = nil
 	if !p.lost[n] && !n.isHealthy() {
 		p.learnDelay(n)
@@ -179,7 +180,7 @@ func (p *Plan) statusChanged(n *node) {
 }
 
 // worthAnotherTry has batches tried again that the cluster could not spare.
-func (p *Plan) worthAnotherTry() {
+func (p *Engine) worthAnotherTry() {
 	p.tries++
 	p.askAgain()
 }

@@ -11,14 +11,14 @@ import (
 const measureEvery = time.Minute
 
 // nextMeasure is when a run that measures time has to commit again; nil while it measures none. Updated is its last commit.
-func (p *Plan) nextMeasure(updated time.Time) *time.Time {
+func (p *Engine) nextMeasure(updated time.Time) *time.Time {
 	if !p.measures() {
 		return nil
 	}
 	return later(updated, measureEvery)
 }
 
-func (p *Plan) measures() bool {
+func (p *Engine) measures() bool {
 	if p.run.TimeoutSince != nil {
 		return true
 	}
@@ -33,7 +33,7 @@ func (p *Plan) measures() bool {
 }
 
 // measure makes a commit where the last one is too long ago.
-func (p *Plan) measure() {
+func (p *Engine) measure() {
 	if next := p.nextMeasure(p.run.UpdateTS); next != nil && !p.now.Before(*next) {
 		p.pending.run = true
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-func (in Members) apply(p *Plan) *record.RejectedError {
+func (in Members) apply(p *Engine) *record.RejectedError {
 	if p.ended() { // only where to ask about what is unsettled matters now
 		for i := range in.Present {
 			if n := p.nodes[in.Present[i].NodeID]; n != nil {
@@ -42,7 +42,7 @@ func (in Members) apply(p *Plan) *record.RejectedError {
 }
 
 // left takes in that a node has no live key, or one that does not count because the node is disabled.
-func (p *Plan) left(n *node, disabled map[string]bool, restart bool) {
+func (p *Engine) left(n *node, disabled map[string]bool, restart bool) {
 	if disabled[n.rec.Node] {
 		p.disable(n)
 	} else {
@@ -63,7 +63,7 @@ func Disabled(reason, by string) *record.Error {
 }
 
 // disable leaves out a node that an operator has disabled. One that is in a batch ends its part there.
-func (p *Plan) disable(n *node) {
+func (p *Engine) disable(n *node) {
 	if !n.fact.Disabled {
 		n.fact.Disabled, n.fact.Status, n.fact.StatusReason = true, record.StatusUnreachable, "the node is disabled"
 		p.statusChanged(n)
@@ -82,7 +82,7 @@ func (p *Plan) disable(n *node) {
 }
 
 // appeared takes in a node with a live key.
-func (p *Plan) appeared(fact *record.Node) {
+func (p *Engine) appeared(fact *record.Node) {
 	n := p.nodes[fact.NodeID]
 	if n == nil {
 		n = &node{fact: *fact, rec: record.RunNode{
@@ -111,7 +111,7 @@ func (p *Plan) appeared(fact *record.Node) {
 
 // returned takes a removed node back into the run. It continues at its old place, unless a stage of its pass has opened without
 // it: then it goes through the stages as a newcomer.
-func (p *Plan) returned(n *node) {
+func (p *Engine) returned(n *node) {
 	p.event(record.EventNodeReturned, n.rec.Node, "", "", nil)
 	p.mark(n)
 	n.rec.Membership = record.MemberKnown
@@ -144,7 +144,7 @@ func (p *Plan) returned(n *node) {
 }
 
 // missedStage reports whether a stage of the node's pass has opened since it was removed.
-func (p *Plan) missedStage(n *node) bool {
+func (p *Engine) missedStage(n *node) bool {
 	last := n.rec.History[len(n.rec.History)-1]
 	for i := range p.run.Stages {
 		st := &p.run.Stages[i]
@@ -157,7 +157,7 @@ func (p *Plan) missedStage(n *node) bool {
 }
 
 // updateFact takes in what a node's key or agent says, and follows its action to where the agent is now.
-func (p *Plan) updateFact(n *node, fact *record.Node) {
+func (p *Engine) updateFact(n *node, fact *record.Node) {
 	before := n.fact
 	n.fact = *fact
 	if before.Status != fact.Status || before.Disabled != fact.Disabled || before.NeverHealthy != fact.NeverHealthy || !slices.EqualFunc(before.Shards, fact.Shards, func(a, b record.Shard) bool { return a.ID == b.ID }) {
@@ -169,7 +169,7 @@ func (p *Plan) updateFact(n *node, fact *record.Node) {
 }
 
 // beginMembership begins what the playbook says about nodes that appear or vanish: not while the run was queued.
-func (p *Plan) beginMembership() {
+func (p *Engine) beginMembership() {
 	for _, name := range p.names {
 		if n := p.nodes[name]; n.rec.GoneTS != nil {
 			since := p.now
@@ -180,7 +180,7 @@ func (p *Plan) beginMembership() {
 }
 
 // joined does what the playbook says about a node that appears during the run.
-func (p *Plan) joined(n *node) {
+func (p *Engine) joined(n *node) {
 	if !p.joinsSubset(n) {
 		p.leaveOut(n, nil)
 		return
@@ -213,7 +213,7 @@ func (p *Plan) joined(n *node) {
 }
 
 // vanished notes that the node has no live key. With restart, its grace starts again: it was not watched before.
-func (p *Plan) vanished(n *node, restart bool) {
+func (p *Engine) vanished(n *node, restart bool) {
 	if n.rec.Absent || n.rec.Membership == record.MemberRemoved || n.rec.GoneTS != nil && !restart {
 		return
 	}
@@ -226,7 +226,7 @@ func (p *Plan) vanished(n *node, restart bool) {
 
 // decidesRemoval reports whether the end of the grace of a node whose key is gone decides about it: not while it is in a batch, but
 // for an action that its machine may have died in.
-func (p *Plan) decidesRemoval(n *node) bool {
+func (p *Engine) decidesRemoval(n *node) bool {
 	if n.rec.GoneTS == nil || n.rec.Membership == record.MemberRemoved || p.ended() || !p.hasBegun() {
 		return false
 	}
@@ -235,13 +235,13 @@ func (p *Plan) decidesRemoval(n *node) bool {
 
 // mayBeLost reports whether the node has an action in flight whose end will not be known if its machine died. A reboot (on_unknown:
 // health) is expected to take its node away, and has the whole timeout of its step.
-func (p *Plan) mayBeLost(n *node) bool {
+func (p *Engine) mayBeLost(n *node) bool {
 	a, e := n.lastAction(), n.batchEntry()
 	return a != nil && e != nil && a.State.InFlight() && p.isCurrent(e) && p.stageSpec().steps[e.Step].OnUnknown != playbook.UnknownHealth
 }
 
 // checkGone asks the agent of a node whose grace is over whether it is still there, as long as that decides anything.
-func (p *Plan) checkGone(n *node) {
+func (p *Engine) checkGone(n *node) {
 	if p.decidesRemoval(n) && !p.now.Before(n.rec.GoneTS.Add(p.Grace())) {
 		p.request(nodeKey(ForRemoval, n), p.Grace(), false, n.rec.Node)
 	} else {
@@ -250,7 +250,7 @@ func (p *Plan) checkGone(n *node) {
 }
 
 // decideRemoval ends a node's grace: its agent was asked.
-func (p *Plan) decideRemoval(n *node, seen *facts) {
+func (p *Engine) decideRemoval(n *node, seen *facts) {
 	fact := seen.of(n.rec.Node)
 	answers := fact != nil && fact.Status != record.StatusUnreachable
 	if answers && p.decidesRemoval(n) && p.mayBeLost(n) {

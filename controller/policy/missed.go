@@ -12,7 +12,7 @@ type missedNode struct {
 }
 
 // missedBy are the nodes that miss the stage that opens. One about which its targets cannot be decided does, too.
-func (p *Plan) missedBy(seen *facts) []missedNode {
+func (p *Engine) missedBy(seen *facts) []missedNode {
 	if p.pass.afterOutcome || p.stageSpec().Pick != nil || p.run.Counts[record.NodeFailed]+p.run.Counts[record.NodeUnknown] == 0 {
 		return nil
 	}
@@ -36,7 +36,7 @@ func (p *Plan) missedBy(seen *facts) []missedNode {
 }
 
 // leaveMissed records that nodes do not go through the stage.
-func (p *Plan) leaveMissed(missed []missedNode) {
+func (p *Engine) leaveMissed(missed []missedNode) {
 	for _, m := range missed {
 		p.setEntry(m.node, p.entry(m.node), record.NodeStageNotReached, m.why)
 	}

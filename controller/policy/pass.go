@@ -100,7 +100,7 @@ func (p pass) records() []record.RunStage {
 
 // foldEnded makes one record per stage of all passes of a kind that have ended, so that a run which is retried, or to which nodes come, again and
 // again has a bounded record. It has the number of the last of them. Those whose budgets the next pass shares stay, but for newcomers.
-func (p *Plan) foldEnded(next pass) {
+func (p *Engine) foldEnded(next pass) {
 	type stage struct {
 		name string
 		pass record.PassKind
@@ -157,7 +157,7 @@ func fold(st *record.RunStage, later record.RunStage) {
 }
 
 // passData adds the pass to the data of an event, where it is not the main one.
-func (p *Plan) passData(data record.Document) record.Document {
+func (p *Engine) passData(data record.Document) record.Document {
 	if p.pass.kind != record.PassMain {
 		data["pass"], data["pass_number"] = string(p.pass.kind), int64(p.pass.number)
 	}
@@ -170,7 +170,7 @@ func (p *pass) hasEntries() bool {
 }
 
 // takesPart reports whether the node may be a target in the pass that the run is in.
-func (p *Plan) takesPart(n *node) bool {
+func (p *Engine) takesPart(n *node) bool {
 	if p.pass.afterOutcome {
 		return p.pass.takesPart(&n.rec)
 	}
@@ -183,7 +183,7 @@ func (p *Plan) takesPart(n *node) bool {
 
 // nextPass begins the pass that follows the one that the run is in, or ends the run. Either the pass has gone through all its stages, or the
 // outcome of the run is decided and nothing is in flight. It is false while facts are needed first.
-func (p *Plan) nextPass() bool {
+func (p *Engine) nextPass() bool {
 	if p.run.Outcome == "" {
 		if !p.looksFresh() {
 			return false
@@ -224,7 +224,7 @@ func (p *Plan) nextPass() bool {
 }
 
 // passesOf is how many passes of a kind there have been.
-func (p *Plan) passesOf(kind record.PassKind) int {
+func (p *Engine) passesOf(kind record.PassKind) int {
 	passes := 0
 	if p.pass.kind == kind {
 		passes = p.pass.number
@@ -237,7 +237,7 @@ func (p *Plan) passesOf(kind record.PassKind) int {
 	return passes
 }
 
-func (p *Plan) beginPass(next pass) {
+func (p *Engine) beginPass(next pass) {
 	p.foldEnded(next)
 	p.pass, p.run.Kill = next, false // what was to be stopped has ended
 	p.run.Pass, p.run.PassNumber, p.run.StageIndex = next.kind, next.number, 0

@@ -10,7 +10,7 @@ import (
 
 // missing is how many nodes the open stage has still to pick beside those that are done or in a batch; more than there are nodes where it does
 // not pick.
-func (p *Plan) missing() int {
+func (p *Engine) missing() int {
 	pick := p.stageSpec().Pick
 	if pick == nil {
 		return math.MaxInt
@@ -19,7 +19,7 @@ func (p *Plan) missing() int {
 }
 
 // wanted is how many nodes the open stage has still to pick beside those that a batch is about to take.
-func (p *Plan) wanted() int {
+func (p *Engine) wanted() int {
 	wanted := p.missing()
 	for _, g := range p.groups {
 		wanted -= len(g.chosen)
@@ -31,10 +31,10 @@ func (p *Plan) wanted() int {
 }
 
 // picked is how many nodes are done with the stage that the run is at, also those that were before a retry.
-func (p *Plan) picked() int { return p.pickedBefore + p.stage().Counts[record.NodeDone] }
+func (p *Engine) picked() int { return p.pickedBefore + p.stage().Counts[record.NodeDone] }
 
 // countPicked counts the nodes that were done with the stage before this pass.
-func (p *Plan) countPicked() {
+func (p *Engine) countPicked() {
 	p.pickedBefore = 0
 	if p.pass.kind != record.PassRetry || p.stage() == nil || p.stageSpec().Pick == nil {
 		return
@@ -61,19 +61,19 @@ func (n *node) doneWith(stage string) bool {
 }
 
 // pickedAll reports whether the open stage picks, and has picked as many nodes as it is to.
-func (p *Plan) pickedAll() bool {
+func (p *Engine) pickedAll() bool {
 	pick := p.stageSpec().Pick
 	return pick != nil && p.picked() >= pick.Count
 }
 
 // picksTooFew reports whether the open stage cannot pick as many nodes any longer as it has to.
-func (p *Plan) picksTooFew() bool {
+func (p *Engine) picksTooFew() bool {
 	pick, st := p.stageSpec().Pick, p.stage()
 	return pick != nil && st.Total > 0 && p.picked()+st.Counts[record.NodeRunning]+st.Counts[record.NodePending] < pick.AtLeast
 }
 
 // tooFewPicked ends the run because the stage cannot pick enough nodes.
-func (p *Plan) tooFewPicked() bool {
+func (p *Engine) tooFewPicked() bool {
 	spec, st := p.stageSpec(), p.stage()
 	data := p.failures(spec.Name)
 	data["stage"], data["nodes"], data["picked"] = spec.Name, int64(st.Total), int64(p.picked()+st.Counts[record.NodeRunning]+st.Counts[record.NodePending])
@@ -83,7 +83,7 @@ func (p *Plan) tooFewPicked() bool {
 }
 
 // pickEnded reports whether the open stage has picked all its nodes, works on none, and is not about to.
-func (p *Plan) pickEnded() bool {
+func (p *Engine) pickEnded() bool {
 	if !p.pickedAll() || p.batchOpen() {
 		return false
 	}
@@ -97,7 +97,7 @@ func (p *Plan) pickEnded() bool {
 
 // closePick ends a stage that has picked all its nodes. It leaves the others to later stages, as if it were not for them. It is false where
 // more of their records change than one commit should hold.
-func (p *Plan) closePick() bool {
+func (p *Engine) closePick() bool {
 	st, last := p.stage(), p.run.StageIndex == len(p.pass.stages)-1
 	for _, name := range p.names {
 		n := p.nodes[name]
@@ -121,7 +121,7 @@ func (p *Plan) closePick() bool {
 }
 
 // notPicked takes a node out of the open stage. One that was in a batch of it before keeps an entry that says so.
-func (p *Plan) notPicked(n *node, e *record.NodeStage, last bool) {
+func (p *Engine) notPicked(n *node, e *record.NodeStage, last bool) {
 	cause := notPickedBy(p.stageSpec().Stage)
 	switch {
 	case e == nil:
@@ -147,7 +147,7 @@ func notPickedBy(stage *playbook.Stage) *record.Error {
 }
 
 // whyUntouched is why nothing was done on a node by a run that went to its end: a stage that was for it picked others, or no stage was for it.
-func (p *Plan) whyUntouched(n *node) *record.Error {
+func (p *Engine) whyUntouched(n *node) *record.Error {
 	for _, change := range slices.Backward(n.rec.History) {
 		if change.Cause != nil && change.Cause.Code == record.CauseNotPicked {
 			return change.Cause
@@ -176,7 +176,7 @@ func (n *node) replaced(stages []string) bool {
 }
 
 // fullPicks are the stages that have picked as many nodes as they were to.
-func (p *Plan) fullPicks() []string {
+func (p *Engine) fullPicks() []string {
 	var full []string
 	for i := range p.spec.Stages {
 		spec := &p.spec.Stages[i]
@@ -197,7 +197,7 @@ func (p *Plan) fullPicks() []string {
 }
 
 // endedWell reports whether the stage ended DONE in the last pass that nodes took through it.
-func (p *Plan) endedWell(stage string) bool {
+func (p *Engine) endedWell(stage string) bool {
 	well := false
 	for i := range p.run.Stages {
 		if st := &p.run.Stages[i]; st.Name == stage && (st.Pass == record.PassMain || st.Pass == record.PassRetry) {

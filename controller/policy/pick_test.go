@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -359,7 +360,7 @@ func TestGroupsSideBySidePickNoMoreThanTheStage(t *testing.T) {
 func TestANodeThatIsLockedKeepsNoPickFromItsEnd(t *testing.T) {
 	w := newWorld(t, 4, `  stages: [{name: a, pick: 1, groups: {by: node.attributes.zone, at_once: "100%"}, health: none, steps: [{name: one, action: x}]}]
 `)
-	w.others["node-3"] = policy.Holder{RunID: "run-2"} // zone a
+	w.others["node-3"] = reservation.Holder{RunID: "run-2"} // zone a
 	w.apply(policy.Admit{})
 	w.observe()
 	w.pass(time.Second)

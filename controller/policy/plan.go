@@ -1,6 +1,6 @@
 // Package policy decides what a run does next. It is pure: it reads no clock, no network, no log and no store.
 //
-// A Plan holds a run and its node records. Apply changes them by its inputs and returns one commit, and the effects that
+// An Engine holds a run and its node records. Apply changes them by its inputs and returns one commit, and the effects that
 // the records call for once that commit is stored. Effects follow from records alone: Resume computes all of them for a new
 // leader, and there is no other way back.
 //
@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -50,9 +51,9 @@ type Config struct {
 	CommitBytes int
 }
 
-// Plan is a run with its node records and what follows from them. It is not safe for concurrent use, and is worthless
+// Engine is a run with its node records and what follows from them. It is not safe for concurrent use, and is worthless
 // once a commit of it has failed.
-type Plan struct {
+type Engine struct {
 	config Config
 	run    record.Run
 	spec   *playbook.Spec
@@ -94,11 +95,11 @@ type Plan struct {
 	requests     map[FactKey]FactRequest
 	requestID    int64
 	observations int
-	askedAfter   int               // how many batches had opened when the agents of all nodes were last asked whether those that had passed are still well
-	offset       time.Duration     // of the times in records from this leader's clock
-	holders      map[string]Holder // of nodes that another run has locked
-	silent       map[string]string // why the agents of these nodes do not answer
-	freezes      Freezes           // of the cluster
+	askedAfter   int                           // how many batches had opened when the agents of all nodes were last asked whether those that had passed are still well
+	offset       time.Duration                 // of the times in records from this leader's clock
+	holders      map[string]reservation.Holder // of nodes that another run has locked
+	silent       map[string]string             // why the agents of these nodes do not answer
+	freezes      Freezes                       // of the cluster
 	place        queuePlace
 	nextPlace    *time.Time // in the queue; nil: the clock says
 	behind       Queue      // the run that this one is queued behind
@@ -131,11 +132,7 @@ type node struct {
 }
 
 // Load makes a plan of what a claim has read. Known are the nodes of the cluster as the inventory knows them.
-func Load(config Config, run record.Run, nodes []record.RunNode, known []record.Node) (*Plan, error) {
-	spec, err := playbook.Load(run.Playbook.Spec)
-	if err != nil {
-		return nil, fmt.Errorf("load the playbook of run %s: %w", run.ID, err)
-	}
+func Load(config Config, run record.Run, spec *playbook.Spec, nodes []record.RunNode, known []record.Node) (*Engine, error) {
 	where, err := Where(spec, run.Where)
 	if err != nil {
 		return nil, fmt.Errorf("load the where of run %s: %w", run.ID, err)
@@ -143,14 +140,14 @@ func Load(config Config, run record.Run, nodes []record.RunNode, known []record.
 	return newPlan(config, run, spec, where, nodes, known)
 }
 
-func newPlan(config Config, run record.Run, spec *playbook.Spec, where *playbook.Expr, nodes []record.RunNode, known []record.Node) (*Plan, error) {
+func newPlan(config Config, run record.Run, spec *playbook.Spec, where *playbook.Expr, nodes []record.RunNode, known []record.Node) (*Engine, error) {
 	if config.CommitBytes == 0 {
 		config.CommitBytes = CommitBytes
 	}
-	p := &Plan{
+	p := &Engine{
 		config: config, run: run, spec: spec, where: where, nodes: make(map[string]*node, len(nodes)),
 		groups: map[string]*group{}, requests: map[FactKey]FactRequest{},
-		holders: map[string]Holder{}, silent: map[string]string{}, waits: waits{}, freezes: config.Freezes, lost: map[*node]bool{}, locked: map[*node]bool{}, tries: 1,
+		holders: map[string]reservation.Holder{}, silent: map[string]string{}, waits: waits{}, freezes: config.Freezes, lost: map[*node]bool{}, locked: map[*node]bool{}, tries: 1,
 	}
 	p.pending.head = head{run.Rev, run.CommitID}
 	p.pass = newPass(spec, &p.run)
@@ -182,7 +179,7 @@ func NewStages(spec *playbook.Spec) []record.RunStage {
 }
 
 // Run is the run as of the last Apply. The caller must not change what it points to.
-func (p *Plan) Run() record.Run { return p.run }
+func (p *Engine) Run() record.Run { return p.run }
 
 // Busy are the nodes that a run with these records must have locked: those in an open batch, and those with an action that
 // is not settled.
@@ -224,11 +221,11 @@ func needsLock(rec *record.RunNode) bool {
 }
 
 // Grace is how long a node may be gone, or its agent may not answer at its turn.
-func (p *Plan) Grace() time.Duration {
+func (p *Engine) Grace() time.Duration {
 	if p.spec.Membership.Grace > 0 {
 		return p.spec.Membership.Grace
 	}
 	return p.config.Grace
 }
 
-func (p *Plan) ended() bool { return p.run.State.Final() }
+func (p *Engine) ended() bool { return p.run.State.Final() }

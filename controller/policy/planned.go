@@ -47,7 +47,7 @@ type nodeStage struct{ node, stage string }
 type place struct{ stage, batch, node int }
 
 // note adds what one Apply has decided.
-func (d *planned) note(p *Plan, commit *record.Commit, effects *Effects) {
+func (d *planned) note(p *Engine, commit *record.Commit, effects *Effects) {
 	for i := range commit.Events {
 		switch e := &commit.Events[i]; e.Type {
 		case record.EventStageStarted:
@@ -87,7 +87,7 @@ func passOf(e *record.Event) stagePass {
 	return key
 }
 
-func (d *planned) startStage(p *Plan, e *record.Event) {
+func (d *planned) startStage(p *Engine, e *record.Event) {
 	key := passOf(e)
 	at, known := d.open[key]
 	if !known {

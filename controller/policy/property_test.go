@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -190,7 +191,7 @@ func happen(t *rapid.T, w *world) {
 			break
 		}
 		_, before := w.others[name]
-		w.others[name] = policy.Holder{RunID: "run-2", Unsettled: rapid.Bool().Draw(t, "unsettled")}
+		w.others[name] = reservation.Holder{RunID: "run-2", Unsettled: rapid.Bool().Draw(t, "unsettled")}
 		if before { // it has ended, and its action may still be running
 			w.apply(policy.Unlocked{Nodes: []string{name}})
 		}

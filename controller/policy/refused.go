@@ -16,7 +16,7 @@ type Refused struct {
 }
 
 // refuse notes what the store has refused of the nodes.
-func (p *Plan) refuse() {
+func (p *Engine) refuse() {
 	for _, n := range p.nodes {
 		if n.refused = p.config.Refused.Nodes[n.rec.Node]; n.refused == "" {
 			n.refused = p.config.Refused.Run
@@ -25,7 +25,7 @@ func (p *Plan) refuse() {
 }
 
 // endRefused ends what the store has refused. A node whose action may still run ends with it.
-func (p *Plan) endRefused() {
+func (p *Engine) endRefused() {
 	for _, name := range slices.Sorted(maps.Keys(p.config.Refused.Nodes)) {
 		if n := p.nodes[name]; n != nil && !n.acts() && !n.rec.Unsettled() {
 			p.endNode(n, record.NodeFailed, notStorable(n.refused))

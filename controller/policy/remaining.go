@@ -16,7 +16,7 @@ func remainingPass(spec *playbook.Spec, number int, stages []string) pass {
 }
 
 // noteMeant records which later stage is for each node that the first stage is not for. Stages that pick need not take all nodes.
-func (p *Plan) noteMeant(others []*node, seen *facts) {
+func (p *Engine) noteMeant(others []*node, seen *facts) {
 	if p.spec.Defaults < 2 || p.pass.kind != record.PassMain || p.run.StageIndex > 0 {
 		return
 	}
@@ -38,7 +38,7 @@ func (p *Plan) noteMeant(others []*node, seen *facts) {
 
 // meant notes that a stage is for the node if no other one takes it. So it is with a node that is down, of which nobody can say whether the stage is
 // for it.
-func (p *Plan) meant(n *node, stage *playbook.Stage) {
+func (p *Engine) meant(n *node, stage *playbook.Stage) {
 	if n.rec.MeantFor == "" && stage.Pick == nil && !p.pass.afterOutcome && p.pass.kind != record.PassRemaining {
 		n.rec.MeantFor = stage.Name
 		p.mark(n)
@@ -51,7 +51,7 @@ func (n *node) remains() bool {
 }
 
 // beginRemaining begins a pass for the nodes that no stage has taken, and is false when there are none.
-func (p *Plan) beginRemaining() bool {
+func (p *Engine) beginRemaining() bool {
 	if p.pass.kind == record.PassRemaining {
 		return false
 	}

@@ -7,7 +7,7 @@ import (
 // A node that has ended is reopened for each stage of a rollback or a cleanup that is for it. Its record says how it had ended.
 
 // reopen takes a node that has ended into the stage that opens.
-func (p *Plan) reopen(n *node) {
+func (p *Engine) reopen(n *node) {
 	if n.rec.Before == nil {
 		before := record.NodeChange{State: n.rec.State, TS: p.now}
 		if len(n.rec.History) > 0 {
@@ -21,7 +21,7 @@ func (p *Plan) reopen(n *node) {
 }
 
 // openReopened opens the stage for nodes that have ended, as one group.
-func (p *Plan) openReopened(targets []*node) {
+func (p *Engine) openReopened(targets []*node) {
 	st, started := p.stage(), p.now
 	st.State, st.StartTS, st.Waiting, st.Total = record.StageRunning, &started, nil, len(targets)
 	st.Counts = map[record.NodeState]int{}
@@ -40,7 +40,7 @@ func (p *Plan) openReopened(targets []*node) {
 }
 
 // endPart ends the node's part in the open stage of a rollback or a cleanup; failed is nil where it went well.
-func (p *Plan) endPart(n *node, failed *record.Error) {
+func (p *Engine) endPart(n *node, failed *record.Error) {
 	if p.pass.kind == record.PassRollback {
 		p.rolledBack(n, failed)
 	} else {
@@ -49,7 +49,7 @@ func (p *Plan) endPart(n *node, failed *record.Error) {
 }
 
 // finishReopened ends the part of a node in a rollback or a cleanup that was stopped.
-func (p *Plan) finishReopened(n *node) {
+func (p *Engine) finishReopened(n *node) {
 	if n.rec.Before == nil {
 		return
 	}
@@ -70,7 +70,7 @@ func (p *Plan) finishReopened(n *node) {
 }
 
 // removeReopened ends the part of a node in a rollback or a cleanup that is gone for longer than its grace.
-func (p *Plan) removeReopened(n *node) {
+func (p *Engine) removeReopened(n *node) {
 	cause := &record.Error{Code: record.CauseRemoved}
 	if e := n.lastEntry(); p.isCurrent(e) && e.State == record.NodeStagePending {
 		p.setEntry(n, e, record.NodeStageSkipped, cause)
@@ -83,7 +83,7 @@ func (p *Plan) removeReopened(n *node) {
 }
 
 // asBefore gives the node the state again that it had before the stage.
-func (p *Plan) asBefore(n *node) {
+func (p *Engine) asBefore(n *node) {
 	before := n.rec.Before
 	n.rec.Before = nil
 	p.changeNode(n, before.State, before.Cause)

@@ -5,7 +5,7 @@ import (
 )
 
 // resolve takes an operator's decision about an UNKNOWN node, and writes off what may still run on a node.
-func (p *Plan) resolve(c Command) *record.RejectedError {
+func (p *Engine) resolve(c Command) *record.RejectedError {
 	n := p.nodes[c.Node]
 	if n == nil {
 		return &record.RejectedError{Code: record.CodeNoSuchNode, Data: record.Document{"run": p.run.ID, "node": c.Node}}
@@ -61,7 +61,7 @@ func resolvedCause(c Command) *record.Error {
 // Forgotten reports that an operator forgets a node whose key is gone: what may still run on it is written off.
 type Forgotten struct{ Node, Actor string }
 
-func (in Forgotten) apply(p *Plan) *record.RejectedError {
+func (in Forgotten) apply(p *Engine) *record.RejectedError {
 	n := p.nodes[in.Node]
 	if n == nil || !n.rec.Unsettled() {
 		return nil
@@ -78,7 +78,7 @@ func (in Forgotten) apply(p *Plan) *record.RejectedError {
 
 // resolveNode takes an UNKNOWN node out of that state. One that is DONE is past the step whose end was not known, and continues
 // from there while its stage is open; after that, the decision is its end.
-func (p *Plan) resolveNode(n *node, state record.NodeState, cause *record.Error) {
+func (p *Engine) resolveNode(n *node, state record.NodeState, cause *record.Error) {
 	if state == record.NodeDone {
 		n.rec.Error = nil
 	}

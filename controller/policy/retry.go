@@ -25,7 +25,7 @@ func stagesOf(run *record.Run, kind record.PassKind, number int) []string {
 
 // retry has nodes that are not done begin again where they were: in the open stage of a paused run, or in a pass of their own of a run
 // that has ended.
-func (p *Plan) retry(c Command) *record.RejectedError {
+func (p *Engine) retry(c Command) *record.RejectedError {
 	if !p.ended() && (p.run.State != record.RunPaused || p.run.Outcome != "") {
 		return p.wrongState(c, record.RunPaused, record.RunFailed, record.RunCancelled, record.RunDone)
 	}
@@ -65,7 +65,7 @@ func (p *Plan) retry(c Command) *record.RejectedError {
 const maxRetryNamed = 100
 
 // reopenRun takes back the end of the run, which gets the last place in the queue of its cluster.
-func (p *Plan) reopenRun(nodes []string) {
+func (p *Engine) reopenRun(nodes []string) {
 	from := len(p.spec.Stages)
 	for _, name := range nodes {
 		from = min(from, p.resumesAt(p.nodes[name]))
@@ -87,12 +87,12 @@ func (p *Plan) reopenRun(nodes []string) {
 }
 
 // awaitsRetry reports whether the run has ended before, and was not admitted again.
-func (p *Plan) awaitsRetry() bool {
+func (p *Engine) awaitsRetry() bool {
 	return p.run.State == record.RunPending && p.pass.kind == record.PassRetry
 }
 
 // toRetry are the nodes that a retry is about: those that it names, or all that are not done.
-func (p *Plan) toRetry(c Command) ([]string, *record.RejectedError) {
+func (p *Engine) toRetry(c Command) ([]string, *record.RejectedError) {
 	var nodes []string
 	for _, name := range c.Nodes {
 		n := p.nodes[name]
@@ -133,7 +133,7 @@ const (
 )
 
 // keepsFromRetry is why a node is not retried; empty where it can be.
-func (p *Plan) keepsFromRetry(n *node) string {
+func (p *Engine) keepsFromRetry(n *node) string {
 	switch state := n.rec.State; {
 	case state.Retried():
 	case state == record.NodeRemoved:
@@ -158,7 +158,7 @@ func undecidedTarget(cause *record.Error) bool {
 }
 
 // putBack takes the nodes of a retry out of their final states, as many as one commit should hold. It is false while there are more.
-func (p *Plan) putBack() bool {
+func (p *Engine) putBack() bool {
 	if p.ending() {
 		p.run.PutBack, p.pending.run = nil, true
 		return true
@@ -181,7 +181,7 @@ func (p *Plan) putBack() bool {
 	return true
 }
 
-func (p *Plan) putNodeBack(n *node) {
+func (p *Engine) putNodeBack(n *node) {
 	n.rec.Error = nil
 	if n.rec.Membership == record.MemberRemoved {
 		n.rec.Membership = record.MemberKnown
@@ -218,7 +218,7 @@ func (n *node) beforeRetry() *record.NodeChange {
 }
 
 // restartLadder has the batches of the open stage begin with the first size again, and its budget with the failures that were not retried.
-func (p *Plan) restartLadder() {
+func (p *Engine) restartLadder() {
 	for _, st := range p.sharing(p.stageSpec().Name) {
 		st.AcceptedFailures = 0
 	}
@@ -232,12 +232,12 @@ func (p *Plan) restartLadder() {
 }
 
 // stageAt is the place of a stage in the playbook.
-func (p *Plan) stageAt(name string) int {
+func (p *Engine) stageAt(name string) int {
 	return slices.IndexFunc(p.spec.Stages, func(s playbook.Stage) bool { return s.Name == name })
 }
 
 // stageNamed is a stage of the playbook.
-func (p *Plan) stageNamed(name string) *playbook.Stage { return &p.spec.Stages[p.stageAt(name)] }
+func (p *Engine) stageNamed(name string) *playbook.Stage { return &p.spec.Stages[p.stageAt(name)] }
 
 // lastWork is the last entry of the node by which it took part in a stage, or by which a stage was rolled back on it; nil when there is none.
 // Where a rollback ended before it did anything on the node, what was done before stands.
@@ -257,7 +257,7 @@ func (n *node) undoes(e *record.NodeStage) bool {
 }
 
 // resumesAt is the place of the first stage that is left for the node.
-func (p *Plan) resumesAt(n *node) int {
+func (p *Engine) resumesAt(n *node) int {
 	e := n.lastWork()
 	if e == nil {
 		return 0
@@ -271,7 +271,7 @@ func (p *Plan) resumesAt(n *node) int {
 
 // dueIn reports whether the stage that the run is at is left for a node of a retry. Chosen is true for one that the stage had chosen before:
 // that is not decided again.
-func (p *Plan) dueIn(n *node) (due, chosen bool) {
+func (p *Engine) dueIn(n *node) (due, chosen bool) {
 	switch p.pass.kind {
 	case record.PassRemaining:
 		meant := n.rec.MeantFor == p.stageSpec().Name
@@ -289,7 +289,7 @@ func (p *Plan) dueIn(n *node) (due, chosen bool) {
 }
 
 // retryEntry makes the entry of a node in a stage of a retry, at the step at which it was.
-func (p *Plan) retryEntry(n *node) {
+func (p *Engine) retryEntry(n *node) {
 	before := n.lastWork()
 	step, wasHealthy := 0, (*bool)(nil)
 	switch {
@@ -306,7 +306,7 @@ func (p *Plan) retryEntry(n *node) {
 }
 
 // stepToRetry is the step of a stage with which a node continues: the one that it was at, or the next where that turned out to be done.
-func (p *Plan) stepToRetry(n *node, e *record.NodeStage) int {
+func (p *Engine) stepToRetry(n *node, e *record.NodeStage) int {
 	steps, step := p.stageSpec().steps, e.Step
 	if step >= len(steps) {
 		return len(steps)
@@ -318,7 +318,7 @@ func (p *Plan) stepToRetry(n *node, e *record.NodeStage) int {
 }
 
 // nodesLeft is how many nodes of a run that was retried are not done.
-func (p *Plan) nodesLeft() int {
+func (p *Engine) nodesLeft() int {
 	if p.passesOf(record.PassRetry) == 0 {
 		return 0
 	}

@@ -27,7 +27,7 @@ func rollbackPass(spec *playbook.Spec, rollback *record.RunRollback) pass {
 }
 
 // planRollback notes the rollback that the failure of the open stage calls for. It begins once nothing is in flight.
-func (p *Plan) planRollback() {
+func (p *Engine) planRollback() {
 	spec := p.stageSpec()
 	if spec.OnFailure != playbook.FailureRollback && spec.OnFailure != playbook.FailureRollbackRun {
 		return
@@ -37,12 +37,12 @@ func (p *Plan) planRollback() {
 }
 
 // rollbackDue reports whether the run has to be rolled back before it ends.
-func (p *Plan) rollbackDue() bool {
+func (p *Engine) rollbackDue() bool {
 	return p.run.Rollback != nil && p.run.Rollback.State == record.RollbackPending && p.run.Outcome == record.RunFailed && p.config.Refused.Run == ""
 }
 
 // dropRollback takes back a rollback that is due: an operator cancels the run first.
-func (p *Plan) dropRollback() {
+func (p *Engine) dropRollback() {
 	if p.rollbackDue() {
 		rollback := *p.run.Rollback
 		rollback.State = record.RollbackCancelled
@@ -51,7 +51,7 @@ func (p *Plan) dropRollback() {
 }
 
 // beginRollback begins the rollback that is due. All nodes have ended.
-func (p *Plan) beginRollback() {
+func (p *Engine) beginRollback() {
 	rollback := *p.run.Rollback
 	rollback.State = record.RollbackRunning
 	touched := map[string]bool{}
@@ -88,7 +88,7 @@ func (n *node) touchedBy(stage string) bool {
 }
 
 // rollsBack reports whether the stage has to be rolled back on the node by this pass.
-func (p *Plan) rollsBack(n *node, stage string) bool {
+func (p *Engine) rollsBack(n *node, stage string) bool {
 	for i := range n.rec.Stages {
 		e := &n.rec.Stages[i]
 		if e.Pass == record.PassRollback && e.PassNumber == p.pass.number && e.State != record.NodeStageDone && e.State != record.NodeStagePending && !e.State.InBatch() {
@@ -99,7 +99,7 @@ func (p *Plan) rollsBack(n *node, stage string) bool {
 }
 
 // openRollback opens a stage of a rollback for the nodes that it touched. Those that cannot be rolled back have failed.
-func (p *Plan) openRollback() {
+func (p *Engine) openRollback() {
 	spec := p.stageSpec()
 	var targets []*node
 	for _, name := range p.names {
@@ -123,7 +123,7 @@ func (p *Plan) openRollback() {
 
 // rolledBack ends the node's part in a stage of the rollback. It is ROLLED_BACK once no other stage has to be rolled back on it, and ROLLBACK_FAILED
 // as soon as one could not be.
-func (p *Plan) rolledBack(n *node, failed *record.Error) {
+func (p *Engine) rolledBack(n *node, failed *record.Error) {
 	if failed == nil {
 		for _, later := range p.pass.stages[min(p.run.StageIndex+1, len(p.pass.stages)):] {
 			if n.touchedBy(later.Name) {
@@ -148,7 +148,7 @@ func (p *Plan) rolledBack(n *node, failed *record.Error) {
 }
 
 // endRollback records how the rollback ended. Nodes that it was stopped before have failed. It is false while there are more than one commit should hold.
-func (p *Plan) endRollback() bool {
+func (p *Engine) endRollback() bool {
 	if p.pass.kind != record.PassRollback || p.run.Rollback.State != record.RollbackRunning {
 		return true
 	}
@@ -186,7 +186,7 @@ func (p *Plan) endRollback() bool {
 }
 
 // rollbackFailures says of at most three nodes why they could not be rolled back.
-func (p *Plan) rollbackFailures() []any {
+func (p *Engine) rollbackFailures() []any {
 	named := []any{}
 	for _, name := range p.names {
 		if n := p.nodes[name]; n.rec.State == record.NodeRollbackFailed && len(named) < maxNamed {
@@ -197,7 +197,7 @@ func (p *Plan) rollbackFailures() []any {
 }
 
 // stopped is why a rollback or a cleanup did not go on.
-func (p *Plan) stopped() *record.Error {
+func (p *Engine) stopped() *record.Error {
 	if p.run.Error != nil && p.run.Outcome == record.RunCancelled {
 		return p.run.Error
 	}

@@ -46,7 +46,7 @@ func (n *node) forwardBatch(stage string) batchID {
 }
 
 // newestBatch are those of the nodes, in their order, that were in the batch of the stage which began last.
-func (p *Plan) newestBatch(nodes []*node) []*node {
+func (p *Engine) newestBatch(nodes []*node) []*node {
 	stage := p.stageSpec().Name
 	began := p.batchesBegan(stage)
 	var newest batchID
@@ -60,7 +60,7 @@ func (p *Plan) newestBatch(nodes []*node) []*node {
 
 // batchesBegan is when the batches of a stage began, by all their nodes, also those that have been rolled back. No batch of a group began before
 // one with a smaller number, although it may have taken a node that an earlier one had.
-func (p *Plan) batchesBegan(stage string) map[batchID]time.Time {
+func (p *Engine) batchesBegan(stage string) map[batchID]time.Time {
 	began := map[batchID]time.Time{}
 	for _, name := range p.names {
 		n := p.nodes[name]
@@ -97,7 +97,7 @@ func (p *Plan) batchesBegan(stage string) map[batchID]time.Time {
 
 // compareBatches is above 0 where batch a of the stage began after batch b. Of those that began together, the one of the later pass did, or the one
 // with the larger number.
-func (p *Plan) compareBatches(stage string, a, b batchID, began map[batchID]time.Time) int {
+func (p *Engine) compareBatches(stage string, a, b batchID, began map[batchID]time.Time) int {
 	return cmp.Or(
 		began[a].Compare(began[b]), cmp.Compare(p.recordAt(stage, a.pass, a.number), p.recordAt(stage, b.pass, b.number)),
 		cmp.Compare(a.number, b.number), cmp.Compare(a.batch, b.batch), record.CompareIDs(a.group, b.group), record.CompareIDs(a.node, b.node))

@@ -14,23 +14,23 @@ const (
 
 // room reports whether this Apply may change one more node's record. What has to be done by one decision is done anyway; what can be
 // done node by node stops here, and the next Apply, at once, continues it.
-func (p *Plan) room() bool { return p.written == 0 || p.written < p.config.CommitBytes }
+func (p *Engine) room() bool { return p.written == 0 || p.written < p.config.CommitBytes }
 
 // roomToStart reports whether one more step may start by this Apply.
-func (p *Plan) roomToStart() bool {
+func (p *Engine) roomToStart() bool {
 	bytes := p.written + p.reserved
 	return p.entered < 2*maxEntries && // a node that enters starts in the same commit
 		(bytes == 0 || bytes < p.config.CommitBytes) && !p.stepSteps.Many()
 }
 
 // postpone leaves a node that may start to the next Apply.
-func (p *Plan) postpone(n *node) {
+func (p *Engine) postpone(n *node) {
 	p.more = true
 	p.queue.postponed = append(p.queue.postponed, n)
 }
 
 // Weight is about how many bytes an input adds to the commit of its Apply.
-func (p *Plan) Weight(input Input) int {
+func (p *Engine) Weight(input Input) int {
 	name, content := "", 0
 	switch in := input.(type) {
 	case Ended:

@@ -39,7 +39,7 @@ func TestACommitIsBoundedInBytesWhateverTheArguments(t *testing.T) {
 		}
 		apply = func(inputs ...policy.Input) {
 			for len(inputs) > 0 {
-				commit, effects, _ := w.plan.Apply(w.now, inputs)
+				commit, effects, _ := w.engine.Apply(w.now, inputs)
 				answers, more := land(commit, effects)
 				if inputs = answers; more {
 					inputs = append(inputs, policy.Tick{})
@@ -53,7 +53,7 @@ func TestACommitIsBoundedInBytesWhateverTheArguments(t *testing.T) {
 				in := policy.Ended{Node: node, ActionID: p.Action.ID, State: record.ActionDone, Payload: record.Document{"text": strings.Repeat("y", 1000)}}
 				delete(w.orders, node)
 				inputs = append(inputs, in)
-				if weight += w.plan.Weight(in); weight > bound {
+				if weight += w.engine.Weight(in); weight > bound {
 					apply(inputs...)
 					inputs, weight = nil, 0
 				}

@@ -5,7 +5,7 @@ import (
 )
 
 // progresses reports whether the run takes decisions about its stages in its state.
-func (p *Plan) progresses() bool {
+func (p *Engine) progresses() bool {
 	switch p.run.State {
 	case record.RunRunning, record.RunCancelling, record.RunRollingBack:
 		return true
@@ -17,15 +17,15 @@ func (p *Plan) progresses() bool {
 
 // ending reports whether nothing more of the run's pass starts: the outcome of the run is decided, and the pass is none that runs then, or is
 // stopped as well.
-func (p *Plan) ending() bool { return p.run.Outcome != "" && (!p.pass.afterOutcome || p.run.Kill) }
+func (p *Engine) ending() bool { return p.run.Outcome != "" && (!p.pass.afterOutcome || p.run.Kill) }
 
 // hasBegun reports whether the run was admitted: before that, what happens to nodes is as if it had happened before the run.
-func (p *Plan) hasBegun() bool {
+func (p *Engine) hasBegun() bool {
 	return p.run.State != record.RunPending && p.run.State != record.RunPendingApprove
 }
 
 // progress takes one decision about the run as a whole, and reports whether it did.
-func (p *Plan) progress() bool {
+func (p *Engine) progress() bool {
 	switch {
 	case len(p.run.PutBack) > 0:
 		return p.putBack()
@@ -58,7 +58,7 @@ func (p *Plan) progress() bool {
 }
 
 // lastGates decides about the nodes of a failed run that passed all steps and wait for their gates. Open is whether such a gate is left.
-func (p *Plan) lastGates() (decided, open bool) {
+func (p *Engine) lastGates() (decided, open bool) {
 	if p.run.Outcome != record.RunFailed || !p.stageOpen() {
 		return false, false
 	}
@@ -76,7 +76,7 @@ func (p *Plan) lastGates() (decided, open bool) {
 }
 
 // fail decides that the run ends FAILED once what is in flight has ended, also if it is paused. The first reason stands.
-func (p *Plan) fail(err *record.Error) {
+func (p *Engine) fail(err *record.Error) {
 	if p.run.Outcome != "" {
 		return
 	}
@@ -90,7 +90,7 @@ func (p *Plan) fail(err *record.Error) {
 }
 
 // pauseFor pauses the run because something needs an operator.
-func (p *Plan) pauseFor(err *record.Error) {
+func (p *Engine) pauseFor(err *record.Error) {
 	if p.run.AfterTogether && p.run.State == record.RunCancelling { // the stages that run together cannot go on
 		p.stopNow()
 		return
@@ -105,7 +105,7 @@ func (p *Plan) pauseFor(err *record.Error) {
 	p.event(record.EventRunPausing, "", "", "", withCause(record.Document{}, err))
 }
 
-func (p *Plan) setRun(state record.RunState) {
+func (p *Engine) setRun(state record.RunState) {
 	if p.run.State != state {
 		p.run.State = state
 		p.pending.run = true

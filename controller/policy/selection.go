@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -33,7 +34,7 @@ type view struct {
 type candidate struct {
 	*node
 	// locked is an ended run whose action may still be running on the node; nil for none.
-	locked *Holder
+	locked *reservation.Holder
 	// expired is what the node has waited for at its turn for as long as it may; empty for nothing.
 	expired record.WaitReason
 	order   any // the value of order_by, once it is in order

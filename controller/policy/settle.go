@@ -7,7 +7,7 @@ import (
 )
 
 // settle records that an UNKNOWN action has ended: how, where its agent says so.
-func (p *Plan) settle(n *node, a *record.Action, in Ended) {
+func (p *Engine) settle(n *node, a *record.Action, in Ended) {
 	p.run.Unsettled--
 	p.pending.run = true
 	a.Unsettled = false
@@ -36,7 +36,7 @@ func (p *Plan) settle(n *node, a *record.Action, in Ended) {
 }
 
 // addLater adds to the error of an UNKNOWN node what became known of its action later.
-func (p *Plan) addLater(n *node, later map[string]any, err *record.Error) {
+func (p *Engine) addLater(n *node, later map[string]any, err *record.Error) {
 	if n.rec.State != record.NodeUnknown || n.rec.Error == nil {
 		return
 	}

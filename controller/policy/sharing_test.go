@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/controller/run"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -21,7 +22,7 @@ func TestAnswerSharesNothingThatThePlanChanges(t *testing.T) {
 	if w.run.Waiting == nil || w.run.Waiting.For != record.WaitGate {
 		t.Fatalf("waiting %+v", w.run.Waiting)
 	}
-	answer := run.Snapshot(w.plan.Run())
+	answer := run.Snapshot(w.engine.Run())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -32,7 +33,7 @@ func TestAnswerSharesNothingThatThePlanChanges(t *testing.T) {
 		}
 	}()
 	for range 1000 {
-		w.plan.Apply(w.now.Add(time.Second), []policy.Input{policy.Tick{}})
+		w.engine.Apply(w.now.Add(time.Second), []policy.Input{policy.Tick{}})
 	}
 	<-done
 }
@@ -41,7 +42,7 @@ func TestAnswerSharesNothingThatThePlanChanges(t *testing.T) {
 // paused, and when it has locked other nodes.
 func TestANodeThatWasLockedIsAskedForAgain(t *testing.T) {
 	w := newWorld(t, 1, oneStep)
-	w.others["node-1"] = policy.Holder{RunID: "run-0"}
+	w.others["node-1"] = reservation.Holder{RunID: "run-0"}
 	w.apply(policy.Admit{})
 	w.observe()
 	w.apply(command(record.VerbPause))
@@ -51,7 +52,7 @@ func TestANodeThatWasLockedIsAskedForAgain(t *testing.T) {
 	w.want("node-1", record.NodeRunning)
 
 	w = newWorld(t, 2, "  stages: [{name: s, health: none, order_by: 'node.role', steps: [{name: a, action: x/a}]}]\n")
-	w.others["node-1"] = policy.Holder{RunID: "run-0"}
+	w.others["node-1"] = reservation.Holder{RunID: "run-0"}
 	for _, name := range []string{"node-1", "node-2"} {
 		n := w.known[name]
 		n.Role = name

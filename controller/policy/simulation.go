@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -12,7 +13,7 @@ import (
 // Simulation goes through a run that does not exist, as the policy decides it, to plan what it would do. The facts stay as they were
 // seen, every action succeeds, every gate and guard holds, every approval is given, and every node is free at once, however many are out. Nothing is done or stored.
 type Simulation struct {
-	plan    *Plan
+	plan    *Engine
 	facts   *facts
 	now     time.Time
 	effects Effects
@@ -166,7 +167,7 @@ func (s *Simulation) take(commit record.Commit, effects Effects) {
 func (s *Simulation) answers() []Input {
 	var inputs []Input
 	for _, request := range s.effects.LockNodes {
-		inputs = append(inputs, Locked{request})
+		inputs = append(inputs, LockAnswer{request, reservation.Answer{Locked: request.Nodes}})
 	}
 	for _, request := range s.due {
 		inputs = append(inputs, assumedFacts{request.Key, request.ID, s.facts})
@@ -205,7 +206,7 @@ type assumedFacts struct {
 	seen *facts
 }
 
-func (in assumedFacts) apply(p *Plan) *record.RejectedError {
+func (in assumedFacts) apply(p *Engine) *record.RejectedError {
 	if asked, ok := p.requests[in.key]; !ok || asked.ID != in.id {
 		return nil
 	}

@@ -55,7 +55,7 @@ func trim(a *record.Action) {
 
 // boundEnd leaves out of an action that has ended what its node's record cannot hold, or what the store has refused. An action that
 // was DONE is FAILED then: whoever needs its payload must not take it for one without.
-func (p *Plan) boundEnd(n *node, a *record.Action) {
+func (p *Engine) boundEnd(n *node, a *record.Action) {
 	reason := &record.Error{Code: record.CodeNotStorable, Data: record.Document{"step": a.Step, "error": n.refused}}
 	if n.refused == "" {
 		if !larger(&n.rec, record.MaxRecord-endReserve) {

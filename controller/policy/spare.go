@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -12,20 +13,13 @@ import (
 // defaultPatience is how long the run waits until its next batch can be spared, where the stage has no guard that says otherwise.
 const defaultPatience = time.Hour
 
-// NotAdmitted answers a LockRequest: with these nodes locked, the cluster can spare none of its nodes. Unlocked follows once a run has given a
-// node back.
-type NotAdmitted struct {
-	LockRequest
-	Locked map[string]Holder
-}
-
-func (in NotAdmitted) apply(p *Plan) *record.RejectedError {
+func (in LockAnswer) notAdmitted(p *Engine) *record.RejectedError {
 	g := p.refusedBatch(in.LockRequest)
 	if g == nil {
 		return nil
 	}
-	if fit, why := p.admitted(g, p.named(in.Nodes), in.Locked); fit == 0 && why != nil {
-		p.awaitSpare(g, why, in.Locked)
+	if fit, why := p.admitted(g, p.named(in.Nodes), in.Beside); fit == 0 && why != nil {
+		p.awaitSpare(g, why, in.Beside)
 		g.refused = p.tries
 		if asked, ok := p.requests[p.selectionKey(g)]; ok {
 			p.overLimit = asked.ID
@@ -34,7 +28,7 @@ func (in NotAdmitted) apply(p *Plan) *record.RejectedError {
 	return nil
 }
 
-func (p *Plan) named(names []string) []*node {
+func (p *Engine) named(names []string) []*node {
 	var nodes []*node
 	for _, name := range names {
 		if n := p.nodes[name]; n != nil {
@@ -46,7 +40,7 @@ func (p *Plan) named(names []string) []*node {
 
 // awaitSpare has a group wait until the cluster can spare its next node. The wait has an end where nothing but nodes that are down, or copies
 // that are missing, is in the way: batches that are open end by themselves.
-func (p *Plan) awaitSpare(g *group, why *shortage, locked map[string]Holder) {
+func (p *Engine) awaitSpare(g *group, why *shortage, locked map[string]reservation.Holder) {
 	wait := &record.Wait{For: record.WaitNode, Since: p.now, Stage: p.stageSpec().Name, Node: why.node.rec.Node}
 	if why.most > 0 {
 		p.describeLimit(wait, g, why, locked)
@@ -68,9 +62,9 @@ func (p *Plan) awaitSpare(g *group, why *shortage, locked map[string]Holder) {
 }
 
 // describeLimit names what uses the limit up, first the nodes that are down.
-func (p *Plan) describeLimit(wait *record.Wait, g *group, why *shortage, locked map[string]Holder) {
+func (p *Engine) describeLimit(wait *record.Wait, g *group, why *shortage, locked map[string]reservation.Holder) {
 	named, out := []any{}, 0
-	add := func(name string, fact *record.Node, holder *Holder) {
+	add := func(name string, fact *record.Node, holder *reservation.Holder) {
 		if out++; len(named) >= maxNamed {
 			return
 		}
@@ -128,7 +122,7 @@ func (n *node) seenFact() *record.Node {
 }
 
 // sparePatience is how long a batch waits until the cluster can spare it, and what follows then: as the guard of the stage says, if there is one.
-func (p *Plan) sparePatience() (time.Duration, playbook.OnTimeout) {
+func (p *Engine) sparePatience() (time.Duration, playbook.OnTimeout) {
 	if guard := p.stageSpec().Guard; guard != nil {
 		return guard.Timeout, guard.OnTimeout
 	}
@@ -137,7 +131,7 @@ func (p *Plan) sparePatience() (time.Duration, playbook.OnTimeout) {
 
 // askKeepers asks the nodes that are down, while the run waits for them, what they are like: a key may be late, and those of other agents may not
 // say it.
-func (p *Plan) askKeepers() {
+func (p *Engine) askKeepers() {
 	key := FactKey{Purpose: ForStatus}
 	var keepers []string
 	if st := p.stage(); p.spec.Defaults >= 2 && st != nil && p.mayStart() && slices.ContainsFunc(st.Groups, func(g record.StageGroup) bool { return waitsForLimit(g.Waiting) }) {
@@ -162,7 +156,7 @@ func (p *Plan) askKeepers() {
 }
 
 // overrideLimit has the run go on however many nodes are down, and whatever copies are missing: an operator has decided so.
-func (p *Plan) overrideLimit(c Command) {
+func (p *Engine) overrideLimit(c Command) {
 	p.run.OverrideLimit = true
 	p.recordCommand(record.EventLimitOverridden, c, "", record.Document{})
 	if p.stage() != nil {
@@ -172,7 +166,7 @@ func (p *Plan) overrideLimit(c Command) {
 }
 
 // expireLimit ends the run, or pauses it, where a group has waited for too long until the cluster can spare its next batch.
-func (p *Plan) expireLimit() bool {
+func (p *Engine) expireLimit() bool {
 	for i := range p.stage().Groups {
 		w := p.stage().Groups[i].Waiting
 		if !waitsForLimit(w) || w.Until == nil || p.now.Before(*w.Until) {

@@ -11,7 +11,7 @@ import (
 var noStage = passStage{Stage: &playbook.Stage{}}
 
 // stageSpec is the stage that the run is at, as its pass runs it.
-func (p *Plan) stageSpec() *passStage {
+func (p *Engine) stageSpec() *passStage {
 	if p.run.StageIndex >= len(p.pass.stages) {
 		return &noStage
 	}
@@ -19,14 +19,14 @@ func (p *Plan) stageSpec() *passStage {
 }
 
 // stage is the record of the stage that the run is at; nil when the pass has none left.
-func (p *Plan) stage() *record.RunStage {
+func (p *Engine) stage() *record.RunStage {
 	if p.run.StageIndex >= len(p.pass.stages) {
 		return nil
 	}
 	return p.stageRecord(p.stageSpec().Name, p.pass)
 }
 
-func (p *Plan) stageRecord(name string, of pass) *record.RunStage {
+func (p *Engine) stageRecord(name string, of pass) *record.RunStage {
 	if at := p.recordAt(name, of.kind, of.number); at >= 0 {
 		return &p.run.Stages[at]
 	}
@@ -34,18 +34,18 @@ func (p *Plan) stageRecord(name string, of pass) *record.RunStage {
 }
 
 // recordAt is the place of the record of a stage in a pass, which may stand for earlier passes of its kind, too; -1 where there is none.
-func (p *Plan) recordAt(name string, kind record.PassKind, number int) int {
+func (p *Engine) recordAt(name string, kind record.PassKind, number int) int {
 	return slices.IndexFunc(p.run.Stages, func(st record.RunStage) bool { return st.Name == name && st.Pass == kind && st.PassNumber >= number })
 }
 
 // stageOpen reports whether the stage that the run is at has chosen its nodes.
-func (p *Plan) stageOpen() bool {
+func (p *Engine) stageOpen() bool {
 	st := p.stage()
 	return st != nil && st.State == record.StageRunning
 }
 
 // progressStage takes one decision about the stage that the run is at.
-func (p *Plan) progressStage() bool {
+func (p *Engine) progressStage() bool {
 	switch {
 	case p.stage() == nil:
 		return p.nextPass()
@@ -72,7 +72,7 @@ func (p *Plan) progressStage() bool {
 }
 
 // openStage decides which nodes the stage is for.
-func (p *Plan) openStage() bool {
+func (p *Engine) openStage() bool {
 	if p.pass.kind == record.PassRollback {
 		p.openRollback()
 		return true
@@ -120,7 +120,7 @@ func (p *Plan) openStage() bool {
 }
 
 // finishStages ends the record of a node that no later stage of the pass is for.
-func (p *Plan) finishStages(n *node) {
+func (p *Engine) finishStages(n *node) {
 	if n.rec.State == record.NodePending {
 		p.setNode(n, record.NodeSkipped, p.whyUntouched(n))
 	} else {
@@ -129,7 +129,7 @@ func (p *Plan) finishStages(n *node) {
 }
 
 // failStage ends the run because its stage cannot continue.
-func (p *Plan) failStage(err *record.Error) {
+func (p *Engine) failStage(err *record.Error) {
 	if p.pass.kind == record.PassCleanup {
 		p.failCleanup(err)
 		return
@@ -157,7 +157,7 @@ func (a about) data(stage string, err error) record.Document {
 }
 
 // replaceWait changes a wait of the stage or of a group, unless nothing about it has changed.
-func (p *Plan) replaceWait(wait **record.Wait, next *record.Wait) {
+func (p *Engine) replaceWait(wait **record.Wait, next *record.Wait) {
 	if (*wait).Same(next) && (next == nil || sameData((*wait).Data, next.Data)) {
 		return
 	}
@@ -166,7 +166,7 @@ func (p *Plan) replaceWait(wait **record.Wait, next *record.Wait) {
 }
 
 // closeStage ends the stage in this pass and goes to the next.
-func (p *Plan) closeStage() {
+func (p *Engine) closeStage() {
 	st := p.stage()
 	state := record.StageDone
 	if p.stageFailures() > p.failureLimit() || st.Error != nil {
@@ -180,7 +180,7 @@ func (p *Plan) closeStage() {
 	p.run.StageIndex++
 }
 
-func (p *Plan) endStage(st *record.RunStage, state record.StageState) {
+func (p *Engine) endStage(st *record.RunStage, state record.StageState) {
 	p.finishBatches(st, state)
 	st.State, st.Waiting = state, nil
 	for i := range st.Groups {
@@ -193,7 +193,7 @@ func (p *Plan) endStage(st *record.RunStage, state record.StageState) {
 }
 
 // restoreGroups computes what follows from the record of the open stage.
-func (p *Plan) restoreGroups() {
+func (p *Engine) restoreGroups() {
 	if p.ended() || !p.stageOpen() {
 		return
 	}
@@ -218,7 +218,7 @@ func (p *Plan) restoreGroups() {
 }
 
 // pendingIn is the group in which the node waits for a batch of the open stage; nil when it does not.
-func (p *Plan) pendingIn(n *node) *group {
+func (p *Engine) pendingIn(n *node) *group {
 	if !p.takesPart(n) {
 		return nil
 	}
@@ -233,7 +233,7 @@ func (p *Plan) pendingIn(n *node) *group {
 }
 
 // dropTaken removes from a group's pending nodes those that are not pending any longer.
-func (p *Plan) dropTaken(g *group) {
+func (p *Engine) dropTaken(g *group) {
 	if g.pendedAt != p.changes {
 		g.pending = slices.DeleteFunc(g.pending, func(n *node) bool { return p.pendingIn(n) != g })
 		g.pendedAt = p.changes

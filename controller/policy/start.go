@@ -15,7 +15,7 @@ type start struct {
 }
 
 // prepareStart has the next attempt of the node's step start once nothing else is left to decide.
-func (p *Plan) prepareStart(n *node, e *record.NodeStage, step *playbook.Step, args record.Document, secrets []record.SecretRef) {
+func (p *Engine) prepareStart(n *node, e *record.NodeStage, step *playbook.Step, args record.Document, secrets []record.SecretRef) {
 	attempt := 1
 	for i := range n.rec.Actions {
 		if a := &n.rec.Actions[i]; isAttempt(a, e, step) {
@@ -61,7 +61,7 @@ func (n *node) fits(action record.Action, e *record.NodeStage, step *playbook.St
 }
 
 // startPrepared saves the prepared attempts that may still start, to be sent once they are stored. It reports whether nodes have to be looked at again.
-func (p *Plan) startPrepared() bool {
+func (p *Engine) startPrepared() bool {
 	for _, s := range p.queue.starts {
 		s.node.starts = false
 		switch e := s.node.batchEntry(); {
@@ -77,7 +77,7 @@ func (p *Plan) startPrepared() bool {
 	return len(p.queue.touched) > 0
 }
 
-func (p *Plan) start(s start, e *record.NodeStage) {
+func (p *Engine) start(s start, e *record.NodeStage) {
 	n := s.node
 	p.cancelRequest(nodeKey(ForStep, n))
 	for i := range n.rec.Actions {

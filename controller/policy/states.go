@@ -20,7 +20,7 @@ type told struct {
 
 // reportStates adds the events about nodes that have entered a batch, or whose state has changed without an event of their own: one for
 // all of which the same is to be told. So whoever follows the events knows the state of each node without reading its record.
-func (p *Plan) reportStates() {
+func (p *Engine) reportStates() {
 	var nodes map[told][]string
 	for _, n := range p.pending.nodes {
 		if n.rec.State == n.told && !n.entered {

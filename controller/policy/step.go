@@ -9,17 +9,17 @@ import (
 )
 
 // mayAct reports whether the run is in a state in which steps start and what was done is verified.
-func (p *Plan) mayAct() bool {
+func (p *Engine) mayAct() bool {
 	return !p.ending() && (p.run.State == record.RunRunning || p.run.AfterTogether || p.pass.afterOutcome && p.progresses())
 }
 
 // mayStart reports whether anything may start now.
-func (p *Plan) mayStart() bool {
+func (p *Engine) mayStart() bool {
 	return p.mayAct() && !p.exceeded()
 }
 
 // attend looks after what a node waits for, and is false when a step of it may start.
-func (p *Plan) attend(n *node) bool {
+func (p *Engine) attend(n *node) bool {
 	if a := n.lastAction(); a != nil && a.State.InFlight() {
 		p.watch(n, a)
 		return true
@@ -42,7 +42,7 @@ func (p *Plan) attend(n *node) bool {
 }
 
 // runSteps takes a node of the open batch, which waits for nothing, through its steps as far as it can go now.
-func (p *Plan) runSteps(n *node) {
+func (p *Engine) runSteps(n *node) {
 	e, steps := n.batchEntry(), p.stageSpec().steps
 	for e.Step < len(steps) {
 		if !p.mayStart() {
@@ -66,7 +66,7 @@ func (p *Plan) runSteps(n *node) {
 }
 
 // tryStep prepares the start of the node's step, or skips it. True means that the node is past it.
-func (p *Plan) tryStep(n *node, e *record.NodeStage, step *playbook.Step) bool {
+func (p *Engine) tryStep(n *node, e *record.NodeStage, step *playbook.Step) bool {
 	key := nodeKey(ForStep, n)
 	var seen *facts
 	all := step.When.NeedsAllNodes() || step.Args.NeedsAllNodes()
@@ -116,7 +116,7 @@ func (p *Plan) tryStep(n *node, e *record.NodeStage, step *playbook.Step) bool {
 }
 
 // undecidedStep waits for a fact that a step of one node lacks; the node fails when the patience is over.
-func (p *Plan) undecidedStep(n *node, e *record.NodeStage, a about, err error) {
+func (p *Engine) undecidedStep(n *node, e *record.NodeStage, a about, err error) {
 	key := nodeKey(ForStep, n)
 	p.spend(key)
 	data := a.data(e.Name, err)
@@ -138,7 +138,7 @@ func (p *Plan) undecidedStep(n *node, e *record.NodeStage, a about, err error) {
 }
 
 // passStep takes the node past its step.
-func (p *Plan) passStep(n *node, e *record.NodeStage) {
+func (p *Engine) passStep(n *node, e *record.NodeStage) {
 	p.cancelRequest(nodeKey(ForVerifying, n))
 	p.cancelRequest(nodeKey(ForEffect, n))
 	delete(p.silent, n.rec.Node)

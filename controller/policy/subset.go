@@ -30,7 +30,7 @@ type Undecided struct {
 // SelectNodes decides for which of the known nodes a run is, by its nodes and its where, which is compiled; nil for none. The error is
 // that of an expression that fails for another reason than an absent fact.
 func SelectNodes(run record.Run, where *playbook.Expr, known []record.Node) (selected map[string]bool, undecided []Undecided, err error) {
-	p := Plan{run: run, spec: &playbook.Spec{}}
+	p := Engine{run: run, spec: &playbook.Spec{}}
 	seen := newFacts(known)
 	selected = map[string]bool{}
 	for i := range known {
@@ -87,7 +87,7 @@ func leftOutBy(rec *record.RunNode) string {
 
 // joinsSubset reports whether a node that appears may be one of those that the run is for. What its key says may leave it out; whether
 // it is in is decided at its turn, on fresh facts.
-func (p *Plan) joinsSubset(n *node) bool {
+func (p *Engine) joinsSubset(n *node) bool {
 	if !named(&p.run, n.rec.Node) {
 		return false
 	}
@@ -99,7 +99,7 @@ func (p *Plan) joinsSubset(n *node) bool {
 }
 
 // leaveOut ends the record of a node that the run is not for.
-func (p *Plan) leaveOut(n *node, err error) {
+func (p *Engine) leaveOut(n *node, err error) {
 	cause := OutsideSubset(&p.run)
 	if err != nil {
 		cause.Data["error"] = err.Error()
@@ -110,7 +110,7 @@ func (p *Plan) leaveOut(n *node, err error) {
 
 // admitNewcomers decides which of the nodes that appeared go through the stages now: those that the run is for, on fresh facts. The others
 // are left out, also those about which it cannot be decided. It is false while the facts are not there.
-func (p *Plan) admitNewcomers() (admitted, ok bool) {
+func (p *Engine) admitNewcomers() (admitted, ok bool) {
 	key, needsFacts := FactKey{Purpose: ForSubset}, p.where.NeedsFacts() || p.where.NeedsAllNodes()
 	var added []*node
 	var ask []string

@@ -19,7 +19,7 @@ type opening struct {
 
 // targets divides the nodes of the pass that the stage has not had yet into those that it is for, with their groups, the others, and those about
 // which it could not be decided in time, by what was seen. It is false while that is waited for.
-func (p *Plan) targets() (o *opening, seen *facts, ok bool) {
+func (p *Engine) targets() (o *opening, seen *facts, ok bool) {
 	spec, key := p.stageSpec(), p.stageKey(ForTargets, nil)
 	if seen, ok = p.targetFacts(key); !ok {
 		return nil, nil, false
@@ -79,7 +79,7 @@ func (p *Plan) targets() (o *opening, seen *facts, ok bool) {
 }
 
 // targetOf decides whether the stage is for a node, unless that was chosen before, and the key of its group. What names the expression that failed.
-func (p *Plan) targetOf(n *node, chosen bool, seen *facts) (what string, matches bool, group string, err error) {
+func (p *Engine) targetOf(n *node, chosen bool, seen *facts) (what string, matches bool, group string, err error) {
 	if targets := p.stageSpec().Targets; targets != nil && !chosen {
 		if matches, err = p.steps.Bool(targets, p.vars(n, seen)); err != nil || !matches {
 			return "targets", false, "", err
@@ -90,7 +90,7 @@ func (p *Plan) targetOf(n *node, chosen bool, seen *facts) (what string, matches
 }
 
 // targetFacts are the facts on which the targets and their groups are decided, nil where none are needed. It is false while they are not there.
-func (p *Plan) targetFacts(key FactKey) (*facts, bool) {
+func (p *Engine) targetFacts(key FactKey) (*facts, bool) {
 	spec := p.stageSpec()
 	needs, all := spec.Targets.NeedsFacts(), spec.Targets.NeedsAllNodes()
 	if spec.Groups != nil {
@@ -114,7 +114,7 @@ func (p *Plan) targetFacts(key FactKey) (*facts, bool) {
 }
 
 // awaitFact has the stage wait for a fact of a node that decides about its targets, and is false once the patience is over.
-func (p *Plan) awaitFact(n *node, what string, err error) bool {
+func (p *Engine) awaitFact(n *node, what string, err error) bool {
 	wait, since := &p.stage().Waiting, p.now
 	if *wait != nil {
 		since = (*wait).Since

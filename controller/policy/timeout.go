@@ -8,7 +8,7 @@ import (
 
 // countsTime reports whether time counts against the timeout of the run: not while it is paused or ends, nor while it waits for people or the
 // calendar.
-func (p *Plan) countsTime() bool {
+func (p *Engine) countsTime() bool {
 	if p.spec.Timeout == 0 || p.run.State != record.RunRunning || p.run.Outcome != "" {
 		return false
 	}
@@ -22,7 +22,7 @@ func (p *Plan) countsTime() bool {
 }
 
 // countTime records since when time counts, and how much did before. A run that goes on after a pause, or after its end, has its full time.
-func (p *Plan) countTime() {
+func (p *Engine) countTime() {
 	since, spent := p.run.TimeoutSince, p.run.TimeoutSpentMS
 	switch counts := p.countsTime(); {
 	case counts && since == nil:
@@ -42,7 +42,7 @@ func (p *Plan) countTime() {
 }
 
 // timeoutAt is when the run pauses unless it waits, pauses or ends before; nil while no time counts.
-func (p *Plan) timeoutAt() *time.Time {
+func (p *Engine) timeoutAt() *time.Time {
 	if p.run.TimeoutSince == nil || !p.countsTime() {
 		return nil
 	}
@@ -50,12 +50,12 @@ func (p *Plan) timeoutAt() *time.Time {
 }
 
 // timedOut reports whether the time of the run is over.
-func (p *Plan) timedOut() bool {
+func (p *Engine) timedOut() bool {
 	at := p.timeoutAt()
 	return at != nil && !p.now.Before(*at)
 }
 
-func (p *Plan) pauseForTimeout() bool {
+func (p *Engine) pauseForTimeout() bool {
 	p.pauseSoon(&record.Error{Code: record.CodeRunTimeout, Data: record.Document{"timeout": p.spec.Timeout.String()}})
 	return true
 }

@@ -53,7 +53,7 @@ func (t *timers) set(n *node, at *time.Time) {
 }
 
 // wakeNodes looks at the nodes whose timers are due.
-func (p *Plan) wakeNodes() {
+func (p *Engine) wakeNodes() {
 	for len(p.timers) > 0 && !p.timers[0].at.After(p.now) {
 		n := p.timers[0].node
 		p.timers.set(n, nil)
@@ -70,7 +70,7 @@ type timerMode struct {
 }
 
 // updateTimers recomputes the timers of the nodes that were looked at, and those of all nodes where others matter now.
-func (p *Plan) updateTimers() {
+func (p *Engine) updateTimers() {
 	if mode := (timerMode{p.mayStart(), p.mayAct(), p.run.State}); mode != p.mode {
 		p.mode = mode
 		for _, name := range p.names {
@@ -88,7 +88,7 @@ func (p *Plan) updateTimers() {
 
 // earliest is the earlier of the moments that are still to come. At one that is over, the node or group was looked at, and
 // something else has to happen first.
-func (p *Plan) earliest(at *time.Time, t time.Time) *time.Time {
+func (p *Engine) earliest(at *time.Time, t time.Time) *time.Time {
 	if t.After(p.now) && (at == nil || t.Before(*at)) {
 		return &t
 	}
@@ -96,7 +96,7 @@ func (p *Plan) earliest(at *time.Time, t time.Time) *time.Time {
 }
 
 // nodeDeadline is when the node has to be looked at by its record; nil for never.
-func (p *Plan) nodeDeadline(n *node) *time.Time {
+func (p *Engine) nodeDeadline(n *node) *time.Time {
 	var at *time.Time
 	if n.acts() {
 		a := n.lastAction()
@@ -124,7 +124,7 @@ func (p *Plan) nodeDeadline(n *node) *time.Time {
 }
 
 // waitMatters reports whether the end of what a node waits for matters now.
-func (p *Plan) waitMatters(e *record.NodeStage) bool {
+func (p *Engine) waitMatters(e *record.NodeStage) bool {
 	switch e.State {
 	case record.NodeStageBackoff, record.NodeStageReady:
 		return p.mayStart()
@@ -138,7 +138,7 @@ func (p *Plan) waitMatters(e *record.NodeStage) bool {
 
 // waitEnds is when the wait of a node ends. A gate whose facts are not known yet, maybe because this leader is new, is given
 // some more time.
-func (p *Plan) waitEnds(n *node, e *record.NodeStage) time.Time {
+func (p *Engine) waitEnds(n *node, e *record.NodeStage) time.Time {
 	if e.State == record.NodeStageVerifying && n.unwell == nil && !p.now.Before(*e.Waiting.Until) {
 		return e.Waiting.Until.Add(gatePatience)
 	}
@@ -146,7 +146,7 @@ func (p *Plan) waitEnds(n *node, e *record.NodeStage) time.Time {
 }
 
 // nextWake is when the plan has to be woken: for a node, or for a group, the stage or the run to decide. Updated is the last commit.
-func (p *Plan) nextWake(updated time.Time) *time.Time {
+func (p *Engine) nextWake(updated time.Time) *time.Time {
 	var at *time.Time
 	if len(p.timers) > 0 {
 		first := p.timers[0].at

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -135,7 +136,7 @@ func (s *story) input(words []string) {
 	case "takeover":
 		s.crash()
 	case "locked": // by another run
-		s.others[args[0]] = policy.Holder{RunID: "run-2"}
+		s.others[args[0]] = reservation.Holder{RunID: "run-2"}
 	case "unlocked":
 		s.free(args[0])
 	case "forget":

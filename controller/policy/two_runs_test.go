@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -23,11 +24,11 @@ func pair(a, b *world) {
 }
 
 // held are the nodes that the run has locked, as another run sees it.
-func (w *world) held() map[string]policy.Holder {
+func (w *world) held() map[string]reservation.Holder {
 	unsettled := policy.Unsettled(slices.Collect(maps.Values(w.nodes)))
-	held := map[string]policy.Holder{}
+	held := map[string]reservation.Holder{}
 	for node := range w.locked {
-		held[node] = policy.Holder{RunID: w.run.ID, Unsettled: slices.Contains(unsettled, node)}
+		held[node] = reservation.Holder{RunID: w.run.ID, Unsettled: slices.Contains(unsettled, node)}
 	}
 	return held
 }

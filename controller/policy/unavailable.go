@@ -3,41 +3,20 @@ package policy
 import (
 	"slices"
 
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Limit is how many nodes of the cluster may be out at the same time, by facts of all its known nodes. A node is out that is not HEALTHY, or
-// that any run has locked.
-type Limit struct {
-	Most  int
-	Known map[string]*record.Node // as they were observed
-}
-
-// OverLimit answers a LockRequest of which its limit lets no node be locked: the nodes of Out are out. Unlocked follows once a run has given a
-// node back. With Outdated, newer facts may be within the limit already.
-type OverLimit struct {
-	LockRequest
-	Out      []Out
-	Outdated bool
-}
-
-// Out is a node that is out: by its status, or because a run has it locked, which is empty where none has.
-type Out struct {
-	Node   string
-	Status record.Status
-	Holder Holder
-}
-
 // limited reports whether the stage limits how many nodes are out when a batch of it opens. What undoes a run or cleans up after it is not
 // limited.
-func (p *Plan) limited() bool { return p.stageSpec().MaxUnavailable != nil && !p.pass.afterOutcome }
+func (p *Engine) limited() bool { return p.stageSpec().MaxUnavailable != nil && !p.pass.afterOutcome }
 
 // limit is the limit of the open stage; nil for none. All its groups see it on the same facts.
-func (p *Plan) limit(seen *facts) *Limit {
+func (p *Engine) limit(seen *facts) *reservation.Limit {
 	if !p.limited() || seen == nil {
 		return nil
 	}
-	return &Limit{Most: p.mostOut(len(seen.nodes)), Known: seen.nodes}
+	return &reservation.Limit{Most: p.mostOut(len(seen.nodes)), Known: seen.nodes}
 }
 
 // countDown is how many nodes were not HEALTHY.
@@ -54,12 +33,12 @@ func (f *facts) countDown() int {
 	return *f.down
 }
 
-func (p *Plan) mostOut(nodes int) int { return max(1, p.stageSpec().MaxUnavailable.Of(nodes)) }
+func (p *Engine) mostOut(nodes int) int { return max(1, p.stageSpec().MaxUnavailable.Of(nodes)) }
 
 // rank is which nodes a batch takes before others of the same order, the smallest first: a node that is down, and whose agent answers, costs
 // nothing, and one that is joining comes last. Without the defaults of today, the first holds only where as many nodes are down as may be. It is nil
 // where all are equal.
-func (p *Plan) rank(seen *facts) func(*node) int {
+func (p *Engine) rank(seen *facts) func(*node) int {
 	if p.protects() {
 		return func(n *node) int {
 			switch {
@@ -85,7 +64,7 @@ func (p *Plan) rank(seen *facts) func(*node) int {
 
 // fillsLimit reports whether the open batches of the run itself take up the limit of the stage: then nobody is asked before one of them has
 // ended. How many nodes the cluster has, beside those of the run, is not known without asking.
-func (p *Plan) fillsLimit() bool {
+func (p *Engine) fillsLimit() bool {
 	if !p.limited() {
 		return false
 	}
@@ -97,7 +76,7 @@ func (p *Plan) fillsLimit() bool {
 }
 
 // refusedBatch is the group whose next batch could not have its nodes locked; nil where it matters no longer.
-func (p *Plan) refusedBatch(in LockRequest) *group {
+func (p *Engine) refusedBatch(in LockRequest) *group {
 	g := p.groups[in.Group]
 	if g == nil || !g.locking {
 		return nil
@@ -108,7 +87,7 @@ func (p *Plan) refusedBatch(in LockRequest) *group {
 	return g
 }
 
-func (in OverLimit) apply(p *Plan) *record.RejectedError {
+func (in LockAnswer) overLimit(p *Engine) *record.RejectedError {
 	g := p.refusedBatch(in.LockRequest)
 	if g == nil {
 		return nil
@@ -138,7 +117,7 @@ func (in OverLimit) apply(p *Plan) *record.RejectedError {
 	if waitsForLimit(rec.Waiting) {
 		wait.Since = rec.Waiting.Since
 	}
-	if down := slices.IndexFunc(in.Out, func(out Out) bool { return out.Holder.RunID == "" }); p.spec.Defaults >= 2 && down >= 0 {
+	if down := slices.IndexFunc(in.Out, func(out reservation.Out) bool { return out.Holder.RunID == "" }); p.spec.Defaults >= 2 && down >= 0 {
 		patience, onTimeout := p.sparePatience()
 		wait.Node, wait.Until, wait.Data["on_timeout"] = in.Out[down].Node, later(wait.Since, patience), string(onTimeout)
 	}
@@ -152,20 +131,20 @@ func waitsForLimit(w *record.Wait) bool {
 }
 
 // dropLimitWait ends the wait of a group for fewer nodes to be out: it does not ask for any.
-func (p *Plan) dropLimitWait(g *group) {
+func (p *Engine) dropLimitWait(g *group) {
 	if rec := p.groupRecord(g); waitsForLimit(rec.Waiting) {
 		p.replaceWait(&rec.Waiting, nil)
 	}
 }
 
-func (p *Plan) dropLimitWaits() {
+func (p *Engine) dropLimitWaits() {
 	for _, g := range p.groups {
 		p.dropLimitWait(g)
 	}
 }
 
 // askAgain has facts for the next batch asked again at once, where those that were had did not allow one: a run has given a node back.
-func (p *Plan) askAgain() {
+func (p *Engine) askAgain() {
 	for key, request := range p.requests {
 		if key.Purpose == ForSelection && request.ID == p.overLimit {
 			p.cancelRequest(key)

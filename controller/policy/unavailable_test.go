@@ -7,19 +7,20 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // out are the nodes that are out for a limit, sorted.
-func (o *outstanding) out(limit *policy.Limit) []policy.Out {
-	var list []policy.Out
+func (o *outstanding) out(limit *reservation.Limit) []reservation.Out {
+	var list []reservation.Out
 	for name, n := range limit.Known {
 		holder, held := o.others[name]
 		if held || o.locked[name] || n.Status != record.StatusHealthy {
-			list = append(list, policy.Out{Node: name, Status: n.Status, Holder: holder})
+			list = append(list, reservation.Out{Node: name, Status: n.Status, Holder: holder})
 		}
 	}
-	slices.SortFunc(list, func(a, b policy.Out) int { return record.CompareIDs(a.Node, b.Node) })
+	slices.SortFunc(list, func(a, b reservation.Out) int { return record.CompareIDs(a.Node, b.Node) })
 	return list
 }
 
@@ -155,7 +156,7 @@ func TestAtTheLimitARunWaitsAndContinuesByItself(t *testing.T) {
 
 func TestANodeThatARunGivesBackIsAskedForAtOnce(t *testing.T) {
 	w := newWorld(t, 2, limitedSpec("1", ""))
-	w.others["node-2"] = policy.Holder{RunID: "run-2"}
+	w.others["node-2"] = reservation.Holder{RunID: "run-2"}
 	w.apply(policy.Admit{})
 	w.observe()
 	if w.limitWait() == nil {
@@ -180,13 +181,13 @@ func TestWhereOutdatedFactsDoNotAllowABatchNewerOnesAreAskedFor(t *testing.T) {
 	w.apply(policy.Admit{})
 	before := w.requests()[0]
 	answer := w.answer(before)
-	commit, effects, _ := w.plan.Apply(w.now, []policy.Input{answer})
+	commit, effects, _ := w.engine.Apply(w.now, []policy.Input{answer})
 	if len(effects.LockNodes) != 1 {
 		t.Fatalf("effects %+v", effects)
 	}
 	w.note(answer)
 	_ = w.take(commit, policy.Effects{})
-	w.apply(policy.OverLimit{LockRequest: effects.LockNodes[0], Outdated: true, Out: []policy.Out{{Node: "node-2"}}})
+	w.apply(policy.LockAnswer{LockRequest: effects.LockNodes[0], Answer: reservation.Answer{Outdated: true, Out: []reservation.Out{{Node: "node-2"}}}})
 	if again := w.requests(); len(again) != 1 || again[0].ID == before.ID || w.run.Waiting != nil {
 		t.Fatalf("asked %+v, waiting %+v", again, w.run.Waiting)
 	}
@@ -249,7 +250,7 @@ func limitOverGroups(t *testing.T, orderBy string) {
 
 func TestTheLimitCountsWhatMayStillBeRunningOfAnEndedRun(t *testing.T) {
 	w := newWorld(t, 3, limitedSpec("1", ""))
-	w.others["node-3"] = policy.Holder{RunID: "run-0", Unsettled: true}
+	w.others["node-3"] = reservation.Holder{RunID: "run-0", Unsettled: true}
 	w.apply(policy.Admit{})
 	w.observe()
 	if w.limitWait() == nil {

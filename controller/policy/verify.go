@@ -7,7 +7,7 @@ import (
 )
 
 // startVerifying lets the health of a node decide about its UNKNOWN step (on_unknown: health).
-func (p *Plan) startVerifying(n *node, e *record.NodeStage) {
+func (p *Engine) startVerifying(n *node, e *record.NodeStage) {
 	p.setEntry(n, e, record.NodeStageVerifying, nil)
 	e.HealthyTS, n.unwell = nil, nil
 	p.setWait(n, e, &record.Wait{For: record.WaitGate, Since: p.now, Until: later(p.now, p.stageSpec().Health.Timeout), Stage: e.Name,
@@ -16,7 +16,7 @@ func (p *Plan) startVerifying(n *node, e *record.NodeStage) {
 }
 
 // verify lets a node past its UNKNOWN step once it is healthy and its agent has reported the end of the action.
-func (p *Plan) verify(n *node, e *record.NodeStage) {
+func (p *Engine) verify(n *node, e *record.NodeStage) {
 	if !p.mayAct() {
 		return
 	}
@@ -47,7 +47,7 @@ func (p *Plan) verify(n *node, e *record.NodeStage) {
 }
 
 // unwell is why the health of a node does not settle its UNKNOWN step on what was seen; nil when it does.
-func (p *Plan) unwell(n *node, e *record.NodeStage, seen *facts) *record.Error {
+func (p *Engine) unwell(n *node, e *record.NodeStage, seen *facts) *record.Error {
 	if u := p.unhealthy(n, e, seen); u != nil {
 		left := maxExplainSteps
 		return p.explain(u, n, seen, &left)
@@ -59,7 +59,7 @@ func (p *Plan) unwell(n *node, e *record.NodeStage, seen *facts) *record.Error {
 }
 
 // waitForHealth records why the health of the node has not settled its step yet.
-func (p *Plan) waitForHealth(n *node, e *record.NodeStage) {
+func (p *Engine) waitForHealth(n *node, e *record.NodeStage) {
 	if n.unwell == nil {
 		return
 	}

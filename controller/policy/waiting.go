@@ -30,7 +30,7 @@ func (w waits) remove(n *node, e *record.NodeStage) {
 }
 
 // updateWaiting records what keeps the run. Every change of it is an event.
-func (p *Plan) updateWaiting() {
+func (p *Engine) updateWaiting() {
 	next, old := p.currentWait(), p.run.Waiting
 	if next != nil && old != nil && next.For == old.For && next.Stage == old.Stage && next.Node == old.Node {
 		same := *next
@@ -40,7 +40,7 @@ func (p *Plan) updateWaiting() {
 	p.setWaiting(next)
 }
 
-func (p *Plan) setWaiting(next *record.Wait) {
+func (p *Engine) setWaiting(next *record.Wait) {
 	old := p.run.Waiting
 	if old.Same(next) && (next == nil || sameData(old.Data, next.Data)) {
 		return
@@ -70,7 +70,7 @@ func (p *Plan) setWaiting(next *record.Wait) {
 }
 
 // worthTelling is the wait, or nil where its nodes are healthy and only have to stay so: by default, that is after every batch.
-func (p *Plan) worthTelling(w *record.Wait) *record.Wait {
+func (p *Engine) worthTelling(w *record.Wait) *record.Wait {
 	if w != nil && w.For == record.WaitGate && p.spec.Defaults >= 2 && w.Data["unhealthy"] == int64(0) {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (p *Plan) worthTelling(w *record.Wait) *record.Wait {
 }
 
 // currentWait is what keeps the run, the most important first; nil when it moves.
-func (p *Plan) currentWait() *record.Wait {
+func (p *Engine) currentWait() *record.Wait {
 	switch {
 	case p.ended():
 		return p.unsettledWait()
@@ -116,7 +116,7 @@ func (p *Plan) currentWait() *record.Wait {
 }
 
 // queueWait names the run before this one, and what an operator has to do about it.
-func (p *Plan) queueWait() *record.Wait {
+func (p *Engine) queueWait() *record.Wait {
 	data := record.Document{"run": p.behind.Behind}
 	if p.behind.Needs != "" {
 		data["needs"] = string(p.behind.Needs)
@@ -125,7 +125,7 @@ func (p *Plan) queueWait() *record.Wait {
 }
 
 // silentWait is the wait for agents with an action that do not answer, by one of them: until its action is stopped or given up.
-func (p *Plan) silentWait() *record.Wait {
+func (p *Engine) silentWait() *record.Wait {
 	name := p.firstOf(record.WaitAgent, maps.Keys(p.silent))
 	n := p.nodes[name]
 	wait := &record.Wait{For: record.WaitAgent, Since: p.now, Node: name, Data: record.Document{
@@ -147,7 +147,7 @@ func (p *Plan) silentWait() *record.Wait {
 }
 
 // unsettledWait is what keeps an ended run from being finished, by one node; nil when nothing does.
-func (p *Plan) unsettledWait() *record.Wait {
+func (p *Engine) unsettledWait() *record.Wait {
 	if p.run.Unsettled == 0 {
 		return nil
 	}
@@ -167,7 +167,7 @@ func (p *Plan) unsettledWait() *record.Wait {
 }
 
 // stageWait is what keeps the open stage, or a group of it.
-func (p *Plan) stageWait() *record.Wait {
+func (p *Engine) stageWait() *record.Wait {
 	st := p.stage()
 	if st == nil || p.ending() && p.run.Outcome != record.RunFailed {
 		return nil
@@ -186,7 +186,7 @@ func (p *Plan) stageWait() *record.Wait {
 }
 
 // nodeWait is what keeps a node, where nothing else moves the run. A node whose turn it is keeps the run only while no batch is open.
-func (p *Plan) nodeWait() *record.Wait {
+func (p *Engine) nodeWait() *record.Wait {
 	for _, inBatch := range []bool{true, false} {
 		if !inBatch && p.batchOpen() {
 			return nil
@@ -209,7 +209,7 @@ func (p *Plan) nodeWait() *record.Wait {
 }
 
 // batchOpen reports whether a group of the open stage has an open batch.
-func (p *Plan) batchOpen() bool {
+func (p *Engine) batchOpen() bool {
 	if !p.stageOpen() {
 		return false
 	}
@@ -222,7 +222,7 @@ func (p *Plan) batchOpen() bool {
 }
 
 // firstOf is the node that the run is said to wait for: the one that it already is, else the first by name.
-func (p *Plan) firstOf(reason record.WaitReason, names func(yield func(string) bool)) string {
+func (p *Engine) firstOf(reason record.WaitReason, names func(yield func(string) bool)) string {
 	first := ""
 	for name := range names {
 		if w := p.run.Waiting; w != nil && w.For == reason && w.Node == name {

@@ -7,11 +7,11 @@ import (
 )
 
 // wallClock is the time by the clock of this leader, which decides about times of the day.
-func (p *Plan) wallClock() time.Time { return p.now.Add(-p.offset) }
+func (p *Engine) wallClock() time.Time { return p.now.Add(-p.offset) }
 
 // closedByCalendar is the wait for the time from which the calendar lets batches be opened; nil where it does now. A freeze comes before the windows of
 // the playbook.
-func (p *Plan) closedByCalendar() *record.Wait {
+func (p *Engine) closedByCalendar() *record.Wait {
 	if !p.calendar.known {
 		wait := p.freezeWait()
 		if wait == nil && len(p.spec.Windows) > 0 && !p.spec.Windows.Open(p.wallClock()) {
@@ -33,18 +33,18 @@ type calendarWait struct {
 
 // mayOpenBatch reports whether the calendar lets batches be opened. It keeps neither what undoes a run or cleans up after it, nor stages that
 // run together once a batch of the first of them has opened.
-func (p *Plan) mayOpenBatch() bool {
+func (p *Engine) mayOpenBatch() bool {
 	return p.closedByCalendar() == nil || p.pass.afterOutcome || p.goesOnTogether()
 }
 
 // goesOnTogether reports whether a batch has opened in stages that run together, and they have not ended.
-func (p *Plan) goesOnTogether() bool {
+func (p *Engine) goesOnTogether() bool {
 	return p.together() != nil && p.stage().Batch > 0 || p.laterTogether()
 }
 
 // awaitCalendar has the groups that have no open batch wait until the calendar lets them open one, and reports whether they do. No agent is asked
 // meanwhile.
-func (p *Plan) awaitCalendar() bool {
+func (p *Engine) awaitCalendar() bool {
 	var closed *record.Wait
 	if !p.mayOpenBatch() {
 		closed = p.closedByCalendar()
@@ -68,13 +68,13 @@ func (p *Plan) awaitCalendar() bool {
 // byCalendar reports whether a wait ends by the calendar, and so by the leader's own clock.
 func byCalendar(w *record.Wait) bool { return w.For == record.WaitWindow || w.For == record.WaitFreeze }
 
-func (p *Plan) hasPending(g *group) bool {
+func (p *Engine) hasPending(g *group) bool {
 	p.dropTaken(g)
 	return len(g.pending) > 0
 }
 
 // awaitOpening has a group wait until the calendar lets it open a batch.
-func (p *Plan) awaitOpening(g *group, wait record.Wait) {
+func (p *Engine) awaitOpening(g *group, wait record.Wait) {
 	p.cancelRequest(p.selectionKey(g))
 	for _, n := range g.pending { // it is nobody's turn: each has its full time when it is again
 		if e := p.entryOf(n); e != nil && e.Waiting != nil {
@@ -91,7 +91,7 @@ func (p *Plan) awaitOpening(g *group, wait record.Wait) {
 }
 
 // waitOver is when a wait of a group ends by the clock of the run's records.
-func (p *Plan) waitOver(w *record.Wait) time.Time {
+func (p *Engine) waitOver(w *record.Wait) time.Time {
 	if byCalendar(w) {
 		return w.Until.Add(p.offset)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -27,27 +28,27 @@ type tb interface {
 // world is a store, agents and time around one plan, without goroutines: tests decide what happens next. It checks, after
 // every commit, what must always hold, and that a new leader would do exactly what this one is doing.
 type world struct {
-	t     tb
-	now   time.Time
-	spec  *playbook.Spec
-	run   record.Run                // as committed
-	nodes map[string]record.RunNode // as committed
-	known map[string]record.Node
-	facts map[string]record.Node // as the plan has them
-	plan  *policy.Plan
-	bytes int // of one commit; 0: as usual
+	t      tb
+	now    time.Time
+	spec   *playbook.Spec
+	run    record.Run                // as committed
+	nodes  map[string]record.RunNode // as committed
+	known  map[string]record.Node
+	facts  map[string]record.Node // as the plan has them
+	engine *policy.Engine
+	bytes  int // of one commit; 0: as usual
 
 	outstanding
 	events   []record.Event
 	started  map[string]bool // action IDs ever to be sent
 	rejected *record.RejectedError
-	resolved bool                     // an operator may have changed final states
-	retried  bool                     // a retry may have taken them back
-	killed   bool                     // the run was cancelled with kill, or while it was failing, since its last retry
-	behind   time.Duration            // how much the leader's clock is behind the times of the records
-	peer     *world                   // another run of the cluster; nil for none
-	shown    map[string]policy.Holder // what the peer was told that the run has locked
-	approves bool                     // work approves whatever waits for it
+	resolved bool                          // an operator may have changed final states
+	retried  bool                          // a retry may have taken them back
+	killed   bool                          // the run was cancelled with kill, or while it was failing, since its last retry
+	behind   time.Duration                 // how much the leader's clock is behind the times of the records
+	peer     *world                        // another run of the cluster; nil for none
+	shown    map[string]reservation.Holder // what the peer was told that the run has locked
+	approves bool                          // work approves whatever waits for it
 	refused  policy.Refused
 	guarded  map[policy.FactKey][]record.Node // the last answers by which a batch may be selected, and by which none was
 	// unsettled are the nodes on which an action ever was.
@@ -66,8 +67,8 @@ type outstanding struct {
 	locked map[string]bool // nodes that are locked for the run
 	queued bool            // the run has a place in the queue of the cluster, which it has not left
 	wake   *time.Time
-	more   bool                     // the plan wants to continue at once
-	others map[string]policy.Holder // nodes that other runs have locked
+	more   bool                          // the plan wants to continue at once
+	others map[string]reservation.Holder // nodes that other runs have locked
 }
 
 // order is what is to be done about a node's action.
@@ -78,7 +79,7 @@ type order struct {
 
 func nothing() outstanding {
 	return outstanding{orders: map[string]order{}, asked: map[policy.FactKey]policy.FactRequest{}, locked: map[string]bool{},
-		others: map[string]policy.Holder{}}
+		others: map[string]reservation.Holder{}}
 }
 
 // execute takes effects in. It returns the answers to lock requests.
@@ -110,20 +111,20 @@ func (o *outstanding) execute(effects policy.Effects) (answers []policy.Input) {
 }
 
 func (o *outstanding) lock(request policy.LockRequest) policy.Input {
-	held := map[string]policy.Holder{}
+	held := map[string]reservation.Holder{}
 	if fit := o.fit(request); fit == 0 {
-		return policy.OverLimit{LockRequest: request, Out: o.out(request.Limit)}
+		return policy.LockAnswer{LockRequest: request, Answer: reservation.Answer{Out: o.out(request.Limit)}}
 	} else {
 		request.Nodes = request.Nodes[:fit]
 	}
 	if request.Admit != nil {
 		beside := maps.Clone(o.others)
 		for name := range o.locked {
-			beside[name] = policy.Holder{RunID: "run-1"}
+			beside[name] = reservation.Holder{RunID: "run-1"}
 		}
 		fit := request.Admit(request.Nodes, beside)
 		if fit == 0 {
-			return policy.NotAdmitted{LockRequest: request, Locked: beside}
+			return policy.LockAnswer{LockRequest: request, Answer: reservation.Answer{Beside: beside}}
 		}
 		request.Nodes = request.Nodes[:fit]
 	}
@@ -133,12 +134,12 @@ func (o *outstanding) lock(request policy.LockRequest) policy.Input {
 		}
 	}
 	if len(held) > 0 {
-		return policy.NotLocked{LockRequest: request, Holders: held}
+		return policy.LockAnswer{LockRequest: request, Answer: reservation.Answer{Holders: held}}
 	}
 	for _, node := range request.Nodes {
 		o.locked[node] = true
 	}
-	return policy.Locked{LockRequest: request}
+	return policy.LockAnswer{LockRequest: request, Answer: reservation.Answer{Locked: request.Nodes}}
 }
 
 // sorted are the names of nodes in a fixed order: a history is the same whenever it is repeated.
@@ -210,7 +211,7 @@ func (w *world) load(claim bool) {
 	}
 	plan := w.fresh(claim)
 	others := w.others
-	w.plan, w.outstanding = plan, nothing()
+	w.engine, w.outstanding = plan, nothing()
 	if others != nil {
 		w.others = others
 	}
@@ -235,7 +236,7 @@ func (w *world) readBack() {
 }
 
 // fresh is a plan of what is committed.
-func (w *world) fresh(claim bool) *policy.Plan {
+func (w *world) fresh(claim bool) *policy.Engine {
 	nodes := make([]record.RunNode, 0, len(w.nodes))
 	for _, name := range sorted(w.nodes) {
 		nodes = append(nodes, copied(w.nodes[name]))
@@ -244,7 +245,7 @@ func (w *world) fresh(claim bool) *policy.Plan {
 	run.Playbook = record.PlaybookCopy{} // it never changes
 	run = copied(run)
 	run.Playbook = w.run.Playbook
-	plan, err := policy.LoadRead(policy.Config{Grace: 30 * time.Second, Claimed: claim, Refused: w.refused, CommitBytes: w.bytes, Freezes: w.freezes()}, run, w.spec, nodes,
+	plan, err := policy.Load(policy.Config{Grace: 30 * time.Second, Claimed: claim, Refused: w.refused, CommitBytes: w.bytes, Freezes: w.freezes()}, run, w.spec, nodes,
 		slices.Collect(maps.Values(w.facts)))
 	if err != nil {
 		w.t.Fatalf("load: %v", err)
@@ -386,7 +387,7 @@ func (w *world) apply(inputs ...policy.Input) {
 	for _, input := range inputs {
 		w.note(input)
 	}
-	commit, effects, rejected := w.plan.Apply(w.now, inputs)
+	commit, effects, rejected := w.engine.Apply(w.now, inputs)
 	for _, r := range rejected {
 		w.rejected = r
 	}
@@ -430,7 +431,7 @@ func (w *world) land(commit record.Commit, effects policy.Effects) {
 		if len(answers) == 0 && !w.more {
 			break
 		}
-		commit, effects, _ = w.plan.Apply(w.now, append(answers, policy.Tick{}))
+		commit, effects, _ = w.engine.Apply(w.now, append(answers, policy.Tick{}))
 	}
 	w.checkPicksAtRest()
 	w.checkWaits(len(w.asked) > 0)

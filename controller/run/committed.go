@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// committed is a run as its last commit left it: what is shown while the store cannot be asked. What a plan has decided and
+// committed is a run as its last commit left it: what is shown while the store cannot be asked. What an engine has decided and
 // is not stored is never in it. A node's record in it does not change, it is replaced.
 type committed struct {
 	mu      sync.Mutex
@@ -24,7 +24,7 @@ func newCommitted(run record.Run, nodes []record.RunNode) *committed {
 	return &committed{run: Snapshot(run), nodes: separateAll(nodes)}
 }
 
-// whole is the run and its node records, to be changed by a plan.
+// whole is the run and its node records, to be changed by an engine.
 func (c *committed) whole() (record.Run, []record.RunNode) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,7 +93,7 @@ func (r *Runner) Delayed() (since time.Time, reason error) {
 	return r.committed.waiting, r.committed.reason
 }
 
-// Snapshot is a copy of what a plan continues to change.
+// Snapshot is a copy of what an engine continues to change.
 func Snapshot(run record.Run) record.Run {
 	run.Counts = maps.Clone(run.Counts)
 	run.Stages = slices.Clone(run.Stages)
@@ -112,7 +112,7 @@ func separateAll(nodes []record.RunNode) []record.RunNode {
 	return out
 }
 
-// separate is a record that shares nothing with the plan that the plan changes: a history is only added to.
+// separate is a record that shares nothing with the engine that the engine changes: a history is only added to.
 func separate(n record.RunNode) record.RunNode {
 	n.Stages, n.Actions, n.History = slices.Clone(n.Stages), slices.Clone(n.Actions), slices.Clip(n.History)
 	return n

@@ -20,7 +20,7 @@ func (r *Runner) execute(ctx context.Context, effects policy.Effects, resumed bo
 		r.Capacity.Leave(r.cluster, r.id)
 	}
 	if effects.EnterQueue {
-		run := r.plan.Run()
+		run := r.engine.Run()
 		r.Capacity.Enqueue(&run, r.mailbox)
 		r.Inventory.WithPresent(r.cluster, func(present []record.Node) { r.mailbox.Members(true, present, nil) }) // an ended run does not follow them
 	}
@@ -55,7 +55,7 @@ func (r *Runner) execute(ctx context.Context, effects policy.Effects, resumed bo
 		})
 	}
 	for _, request := range effects.LockNodes {
-		answers = append(answers, r.lock(request))
+		answers = append(answers, policy.LockAnswer{LockRequest: request, Answer: r.Capacity.Lock(r.cluster, r.id, request.Request, r.mailbox)})
 	}
 	return answers
 }
@@ -75,7 +75,7 @@ func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, st
 	r.dispatch[order.Node] = dispatched{order.Action.ID, stop}
 	d := &dispatcher{
 		ActionOrder: order, stopCode: stopCode, agents: r.Agents, limiter: r.Limiter, cluster: r.cluster, runID: r.id, term: r.Term.Term,
-		installation: r.Term.Installation, patience: r.plan.Grace(), sent: resumed || before.actionID == order.Action.ID,
+		installation: r.Term.Installation, patience: r.engine.Grace(), sent: resumed || before.actionID == order.Action.ID,
 		higherTerm: func(term int64) bool {
 			return r.HigherTerm(record.NodeKey{Cluster: r.cluster, Node: order.Node}, term)
 		},
@@ -90,40 +90,7 @@ func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, st
 	})
 }
 
-// lock asks the cluster's capacity for the nodes of a batch.
-func (r *Runner) lock(request policy.LockRequest) policy.Input {
-	ask := cluster.Request{Nodes: request.Nodes, Limit: (*cluster.Limit)(request.Limit), Idle: request.Idle}
-	if request.Admit != nil {
-		ask.Admit = func(nodes []string, locked map[string]cluster.Holder) int {
-			return request.Admit(nodes, holders(locked))
-		}
-	}
-	answer := r.Capacity.Lock(r.cluster, r.id, ask, r.mailbox)
-	switch {
-	case answer.Beside != nil:
-		return policy.NotAdmitted{LockRequest: request, Locked: holders(answer.Beside)}
-	case len(answer.Out) > 0:
-		over := policy.OverLimit{LockRequest: request, Outdated: answer.Outdated}
-		for _, out := range answer.Out {
-			over.Out = append(over.Out, policy.Out{Node: out.Node, Status: out.Status, Holder: policy.Holder(out.Holder)})
-		}
-		return over
-	case len(answer.Holders) > 0:
-		return policy.NotLocked{LockRequest: request, Holders: holders(answer.Holders)}
-	}
-	request.Nodes = answer.Locked
-	return policy.Locked{LockRequest: request}
-}
-
-func holders(of map[string]cluster.Holder) map[string]policy.Holder {
-	nodes := make(map[string]policy.Holder, len(of))
-	for node, holder := range of {
-		nodes[node] = policy.Holder(holder)
-	}
-	return nodes
-}
-
-// askForFacts asks agents until the plan needs their answers no longer.
+// askForFacts asks agents until the engine needs their answers no longer.
 func (r *Runner) askForFacts(ctx context.Context, request policy.FactRequest) {
 	round := r.Inventory.NewLook(r.cluster).Round
 	look := func() cluster.Seen { return cluster.Seen{Nodes: round(ctx, request.Nodes)} }

@@ -17,6 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/internal/failpoint"
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
@@ -66,7 +67,7 @@ type Runner struct {
 	requests  atomic.Int64 // for facts, that are being asked
 
 	// Of Run, which alone uses them.
-	plan     *policy.Plan
+	engine   *policy.Engine
 	ended    bool // the cluster's capacity knows that the run has ended
 	stamped  bool
 	dispatch map[string]dispatched // by node
@@ -98,14 +99,18 @@ func (r *Runner) ID() string { return r.id }
 func (r *Runner) Cluster() string { return r.cluster }
 
 // Run advances the run until it is finished and nothing is left to do for it (nil), ctx ends (nil), or a later leader has
-// claimed it (store.ErrStaleTerm). Any other error leaves the plan in doubt: drop the runner, claim, read again. After
-// store.ErrNotStorable, the next plan must know what was refused, or it decides the same again.
+// claimed it (store.ErrStaleTerm). Any other error leaves the engine in doubt: drop the runner, claim, read again. After
+// store.ErrNotStorable, the next engine must know what was refused, or it decides the same again.
 func (r *Runner) Run(ctx context.Context) error {
 	defer r.mailbox.Close()
 	run, nodes := r.committed.whole()
-	config, err := r.policy, error(nil)
+	spec, err := playbook.Load(run.Playbook.Spec)
+	if err != nil {
+		return fmt.Errorf("load the playbook of run %s: %w", run.ID, err)
+	}
+	config := r.policy
 	config.Freezes = r.Shared.Freezes(r.cluster)
-	if r.plan, err = policy.Load(config, run, nodes, r.Inventory.Known(r.cluster)); err != nil {
+	if r.engine, err = policy.Load(config, run, spec, nodes, r.Inventory.Known(r.cluster)); err != nil {
 		return err
 	}
 	r.Capacity.Attach(r.cluster, r.id, r.mailbox)
@@ -118,7 +123,7 @@ func (r *Runner) Run(ctx context.Context) error {
 
 func (r *Runner) loop(ctx context.Context) error {
 	r.offerPlace()
-	commit, effects := r.plan.Resume(r.Clock.Now())
+	commit, effects := r.engine.Resume(r.Clock.Now())
 	effects, err := r.carryOut(ctx, commit, effects, true)
 	if err != nil {
 		return err
@@ -127,7 +132,7 @@ func (r *Runner) loop(ctx context.Context) error {
 		if done, err := r.stampIfFinished(ctx); done || err != nil {
 			return err
 		}
-		posts, ok := r.mailbox.Drain(ctx, r.Clock, effects.WakeAt, effects.Continue, r.plan.Weight)
+		posts, ok := r.mailbox.Drain(ctx, r.Clock, effects.WakeAt, effects.Continue, r.engine.Weight)
 		if !ok {
 			return nil
 		}
@@ -140,7 +145,7 @@ func (r *Runner) loop(ctx context.Context) error {
 			}
 		}
 		r.offerPlace()
-		commit, next, rejected := r.plan.Apply(r.Clock.Now(), inputs)
+		commit, next, rejected := r.engine.Apply(r.Clock.Now(), inputs)
 		if err := r.commitWithRetry(ctx, commit); err != nil {
 			if errors.As(err, new(*store.RecordError)) {
 				answerAll(posts, answer{err: ErrClosed}) // it is a node's fault: the next runner can carry the commands out
@@ -156,14 +161,14 @@ func (r *Runner) loop(ctx context.Context) error {
 	}
 }
 
-// offerPlace tells the plan which place its run gets if a command, or the end of an approval's time, puts it in the queue of the cluster.
+// offerPlace tells the engine which place its run gets if a command, or the end of an approval's time, puts it in the queue of the cluster.
 func (r *Runner) offerPlace() {
-	if run := r.plan.Run(); run.State == record.RunPendingApprove || run.State.Final() {
-		r.plan.NextPlace(r.Capacity.NextPlace())
+	if run := r.engine.Run(); run.State == record.RunPendingApprove || run.State.Final() {
+		r.engine.NextPlace(r.Capacity.NextPlace())
 	}
 }
 
-// carryOut commits, and carries out the effects. What the cluster's capacity answers to them is given to the plan at once. It returns
+// carryOut commits, and carries out the effects. What the cluster's capacity answers to them is given to the engine at once. It returns
 // the last effects, of which WakeAt and Continue are still to be heeded.
 func (r *Runner) carryOut(ctx context.Context, commit record.Commit, effects policy.Effects, resumed bool) (policy.Effects, error) {
 	for {
@@ -175,14 +180,14 @@ func (r *Runner) carryOut(ctx context.Context, commit record.Commit, effects pol
 			return effects, nil
 		}
 		resumed = false
-		commit, effects, _ = r.plan.Apply(r.Clock.Now(), answers)
+		commit, effects, _ = r.engine.Apply(r.Clock.Now(), answers)
 	}
 }
 
 // stampIfFinished gives up the place of a run that has ended, stamps the records of one that is finished, and reports whether nothing is
 // left to do for it.
 func (r *Runner) stampIfFinished(ctx context.Context) (bool, error) {
-	run := r.plan.Run()
+	run := r.engine.Run()
 	if run.State.Final() && !r.ended {
 		r.ended = true
 		r.Capacity.Ended(r.cluster, r.id)
@@ -251,7 +256,7 @@ func (r *Runner) answer(posts []post, rejected map[int]*record.RejectedError) {
 		if refusal := rejected[i]; refusal != nil {
 			p.answer <- answer{err: refusal}
 		} else {
-			p.answer <- answer{run: Snapshot(r.plan.Run())}
+			p.answer <- answer{run: Snapshot(r.engine.Run())}
 		}
 	}
 }
