@@ -44,6 +44,7 @@ func (p *Engine) batchesFor(g *group, nodes int) int {
 func (p *Engine) batchesAhead() int {
 	batches, wanted := 0, p.wanted()
 	for _, g := range p.groups {
+		p.dropTaken(g)
 		batches += p.batchesFor(g, min(len(g.pending), wanted))
 	}
 	return min(batches, wanted)
