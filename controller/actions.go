@@ -70,6 +70,7 @@ func fullActions(names []string, nodes ...[]record.Node) map[string]string {
 // It refuses a run with an action that some node would surely get and does not know, or that no node knows. Nodes report their
 // actions in their keys; before a refusal, and where a key does not report them, agents are asked. What agents of others know, which have
 // no such answer, is not known: they are no reason for a refusal.
+// It gives spec the same names.
 func (t *term) resolveActions(ctx context.Context, document record.Document, spec *playbook.Spec, known []record.Node) (record.Document, error) {
 	short := spec.ShortActions()
 	full := fullActions(short, known)
@@ -83,6 +84,7 @@ func (t *term) resolveActions(ctx context.Context, document record.Document, spe
 	if len(full) == 0 {
 		return document, nil
 	}
+	spec.SetActions(full)
 	return playbook.WithActions(document, full)
 }
 

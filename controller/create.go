@@ -34,10 +34,11 @@ func (t *term) start(ctx context.Context, request record.Request, start record.R
 	if err != nil {
 		return record.Run{}, err
 	}
-	create, _, err := t.prepare(ctx, request, start, false)
+	p, err := t.prepare(ctx, request, start, false)
 	if err != nil {
 		return record.Run{}, err
 	}
+	create := p.create
 	if overridden != nil {
 		create.Add(*overridden, request.Actor)
 	}
@@ -58,7 +59,7 @@ func (t *term) start(ctx context.Context, request record.Request, start record.R
 		return record.Run{}, fmt.Errorf("create run %s: %w", create.Run.ID, err)
 	}
 	failpoint.Point(failpoint.Created)
-	t.own(t.runner(claimed{run: run.Snapshot(create.Run), nodes: create.Nodes, isNew: true}, policy.Refused{}))
+	t.own(t.runner(claimed{run: run.Snapshot(create.Run), nodes: create.Nodes, spec: p.spec, isNew: true}, policy.Refused{}))
 	return run.Snapshot(create.Run), nil
 }
 
@@ -93,49 +94,55 @@ func (t *term) create(ctx context.Context, create *record.Commit) error {
 	})
 }
 
-// prepare makes the run, with its own copy of the playbook and a record for every known node; it returns those that are not disabled. With looks, their
-// agents are asked what they are like now, whether or not a check needs it.
-func (t *term) prepare(ctx context.Context, request record.Request, start record.RunRequest, looks bool) (*record.Commit, []record.Node, error) {
+// prepared is a run that is not stored yet.
+type prepared struct {
+	create *record.Commit
+	spec   *playbook.Spec
+	known  []record.Node // without those that are disabled
+}
+
+// prepare makes a run, with its own copy of the playbook and a record for every known node. With looks, it asks all agents for fresh facts.
+func (t *term) prepare(ctx context.Context, request record.Request, start record.RunRequest, looks bool) (*prepared, error) {
 	applied, spec, err := t.playbook(ctx, start)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	params, problems := spec.BindParams(start.Params)
 	if len(problems) == 0 && request.Caller.Kind != record.CallerSchedule { // what is stored keeps working
 		problems = spec.CheckGiven(start.Params)
 	}
 	if len(problems) > 0 {
-		return nil, nil, &record.RejectedError{Code: record.CodeBadParams, Problems: problems}
+		return nil, &record.RejectedError{Code: record.CodeBadParams, Problems: problems}
 	}
 	known := slices.DeleteFunc(t.shared.Inventory.Known(start.Cluster), func(n record.Node) bool { return n.Disabled })
 	if len(known) == 0 {
-		return nil, nil, &record.RejectedError{Code: record.CodeNoNodes, Data: record.Document{"cluster": start.Cluster}}
+		return nil, &record.RejectedError{Code: record.CodeNoNodes, Data: record.Document{"cluster": start.Cluster}}
 	}
 	if request.Caller.Kind != record.CallerSchedule { // what is stored keeps working
 		if _, wrong := spec.ParseWhere(start.Where); start.Where != "" && len(wrong) > 0 {
-			return nil, nil, &record.RejectedError{Code: record.CodeBadWhere, Problems: wrong}
+			return nil, &record.RejectedError{Code: record.CodeBadWhere, Problems: wrong}
 		}
 	}
 	disabled, err := t.disabledNodes(ctx, start.Cluster)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if err := checkDisabled(start, disabled); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if err := checkCopies(spec, t.shared.Inventory.Known(start.Cluster)); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	selected, known, err := t.selectNodes(ctx, spec, params, start, known, looks)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if applied.Spec, err = t.resolveActions(ctx, applied.Spec, spec, selectedOf(known, selected)); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	id, err := uuid.NewV7()
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	now, term := t.shared.Clock.Now(), t.shared.Term.Term
 	run := record.Run{
@@ -163,7 +170,7 @@ func (t *term) prepare(ctx context.Context, request record.Request, start record
 	leaveDisabled(create, disabled)
 	nameWithoutProbe(create, selected, known)
 	policy.AwaitApproval(create, spec)
-	return create, known, nil
+	return &prepared{create, spec, known}, nil
 }
 
 // playbook is the revision that a run is requested of.

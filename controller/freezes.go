@@ -4,21 +4,21 @@ import (
 	"sync"
 	"time"
 
-	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // freezes are those that are stored, for the leader's decisions.
 type freezes struct {
 	mu     sync.RWMutex // no other lock is taken under it
-	byName map[string]policy.Freeze
+	byName map[string]choose.Freeze
 }
 
 // set makes all freezes known, in the place of those before.
 func (f *freezes) set(all []record.Freeze) {
-	byName := map[string]policy.Freeze{}
+	byName := map[string]choose.Freeze{}
 	for _, stored := range all {
-		byName[stored.Name] = policy.NewFreeze(stored)
+		byName[stored.Name] = choose.NewFreeze(stored)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -30,10 +30,10 @@ func (f *freezes) put(some []record.Freeze) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.byName == nil {
-		f.byName = map[string]policy.Freeze{}
+		f.byName = map[string]choose.Freeze{}
 	}
 	for _, stored := range some {
-		f.byName[stored.Name] = policy.NewFreeze(stored)
+		f.byName[stored.Name] = choose.NewFreeze(stored)
 	}
 }
 
@@ -44,10 +44,10 @@ func (f *freezes) remove(name string) {
 }
 
 // of are the freezes of a cluster.
-func (f *freezes) of(cluster string) policy.Freezes {
+func (f *freezes) of(cluster string) choose.Freezes {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	var all policy.Freezes
+	var all choose.Freezes
 	for _, one := range f.byName {
 		if record.MatchesCluster(one.Spec.Clusters, cluster) {
 			all = append(all, one)

@@ -4,8 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/replicante-io/playbooks/controller/policy"
-	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/controller/preview"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -43,12 +42,13 @@ func (c *Controller) Plan(ctx context.Context, request record.Request, start rec
 }
 
 func (t *term) plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error) {
-	create, known, err := t.prepare(ctx, request, start, true)
+	p, err := t.prepare(ctx, request, start, true)
 	if err != nil {
 		return record.Plan{}, err
 	}
+	create, known := p.create, p.known
 	behind := t.shared.Capacity.InTheWay(&create.Run)
-	simulation, err := policy.Simulate(policy.Config{Grace: t.grace}, create, known)
+	simulation, err := preview.New(create, p.spec, known, t.grace)
 	if err != nil {
 		return record.Plan{}, err
 	}
@@ -74,9 +74,7 @@ func (t *term) plan(ctx context.Context, request record.Request, start record.Ru
 	if plan.Disabled, err = t.disabledNodes(ctx, start.Cluster); err != nil {
 		return record.Plan{}, err
 	}
-	if spec, err := playbook.Load(create.Run.Playbook.Spec); err == nil {
-		plan.Warnings = append(plan.Warnings, planWarnings(spec, known)...)
-	}
+	plan.Warnings = planWarnings(p.spec, known)
 	if held, until := t.freezes.of(start.Cluster).Holding(t.wall()); held != nil {
 		plan.Freeze = &record.PlanFreeze{Name: held.Name, Reason: held.Spec.Reason, Until: until}
 	}

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -12,7 +12,7 @@ import (
 // planWarnings are what may surprise about a playbook in a cluster with these nodes.
 func planWarnings(spec *playbook.Spec, known []record.Node) []record.Error {
 	warnings := unseenRoles(spec, known)
-	if unseen := policy.UnseenRestarts(spec, known); unseen != nil {
+	if unseen := choose.UnseenRestarts(spec, known); unseen != nil {
 		nodes := make([]any, min(len(unseen.Nodes), maxNamed))
 		for i := range nodes {
 			nodes[i] = unseen.Nodes[i]

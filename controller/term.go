@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/run"
 	"github.com/replicante-io/playbooks/internal/idempotency"
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
@@ -174,6 +175,7 @@ type claimed struct {
 	run   record.Run
 	nodes []record.RunNode // by name
 	isNew bool             // created by this leader just now: there is nothing to take over
+	spec  *playbook.Spec   // nil: not parsed yet
 }
 
 // own keeps a runner for a run until the run needs none. It is false where the run has one already, or the term is over.
@@ -266,7 +268,7 @@ func (t *term) claim(ctx context.Context, id string) (claimed, error) {
 // runner makes the runner of a run of which the store has refused what refused says.
 func (t *term) runner(c claimed, refused policy.Refused) *run.Runner {
 	return run.New(run.Config{
-		Shared: t.shared, Run: c.run, Nodes: c.nodes, Log: t.log,
+		Shared: t.shared, Run: c.run, Nodes: c.nodes, Spec: c.spec, Log: t.log,
 		Policy: policy.Config{Grace: t.grace, Claimed: !c.isNew, Refused: refused},
 	})
 }

@@ -104,6 +104,14 @@ type WaitFor struct {
 	Expr *Expr // of a node and of before, which is the node before the first attempt, bool; for EffectTrue only
 }
 
+// String returns the wait_for as it was written.
+func (w *WaitFor) String() string {
+	if w.Kind == EffectTrue {
+		return w.Expr.String()
+	}
+	return string(w.Kind)
+}
+
 // Effect is a kind of WaitFor.
 type Effect string
 

@@ -1,6 +1,7 @@
 package playbook
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -42,4 +43,15 @@ func WithActions(spec record.Document, full map[string]string) (record.Document,
 		}
 	}
 	return document, nil
+}
+
+// SetActions changes the spec in place as WithActions changes its document, so that the document need not be parsed again.
+func (s *Spec) SetActions(full map[string]string) {
+	for i := range s.Stages {
+		for _, steps := range [][]Step{s.Stages[i].Steps, s.Stages[i].Rollback} {
+			for j := range steps {
+				steps[j].Action = cmp.Or(full[steps[j].Action], steps[j].Action)
+			}
+		}
+	}
 }

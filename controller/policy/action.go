@@ -2,139 +2,299 @@ package policy
 
 import (
 	"maps"
+	"time"
 
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// acts reports whether an action of the node is in flight.
-func (n *node) acts() bool {
-	a := n.lastAction()
-	return a != nil && a.State.InFlight()
-}
+const (
+	// maxNeverStarted bounds how often a step is sent again because its agent restarted before it began.
+	maxNeverStarted = 10
+	// unknownAttempts replaces a single attempt for on_unknown: retry, which would otherwise never retry.
+	unknownAttempts = 3
+)
 
-// awaitsEnd reports whether the node waits, in its batch, for the end of an UNKNOWN action to be known or for its health to decide.
-func (n *node) awaitsEnd() bool {
-	e := n.batchEntry()
-	return e != nil && (e.State == record.NodeStageSettling || e.State == record.NodeStageVerifying)
-}
-
-// lastAction is the latest action of the node, of any stage. Only it can be in flight or unsettled.
-func (n *node) lastAction() *record.Action {
-	if len(n.rec.Actions) == 0 {
-		return nil
+// nodeOfAction returns a node if its latest action has this id, or nil. Reports about other actions are stale.
+func (e *Engine) nodeOfAction(node, id string) *ledger.Node {
+	if n := e.ledger.Node(node); n != nil && n.LastAction() != nil && n.LastAction().ID == id {
+		return n
 	}
-	return &n.rec.Actions[len(n.rec.Actions)-1]
+	return nil
 }
 
-// lastActionOf is the latest action of an entry of the node; nil when there is none.
-func (n *node) lastActionOf(e *record.NodeStage) *record.Action {
-	for i := len(n.rec.Actions) - 1; i >= 0; i-- {
-		if a := &n.rec.Actions[i]; of(a, e) {
-			return a
+func (e *Engine) onAccepted(in Accepted) {
+	delete(e.view.Silent, e.ledger.Node(in.Node))
+	if n := e.nodeOfAction(in.Node, in.ActionID); n != nil && n.LastAction().State == record.ActionSaved {
+		e.ledger.AcceptAction(n)
+		e.agenda.add(n)
+	}
+}
+
+func (e *Engine) onSilent(in AgentSilent) {
+	if n := e.ledger.Node(in.Node); n != nil && (n.Acts() || n.AwaitsEnd()) {
+		e.view.Silent[n] = in.Reason
+	}
+}
+
+func (e *Engine) onCannotStop(in CannotStop) {
+	n := e.nodeOfAction(in.Node, in.ActionID)
+	if n != nil && !n.LastAction().CannotStop && (n.LastAction().State == record.ActionCancelling || n.Unsettled()) {
+		e.ledger.SetCannotStop(n)
+	}
+}
+
+func (e *Engine) onEnded(in Ended) {
+	n := e.nodeOfAction(in.Node, in.ActionID)
+	switch delete(e.view.Silent, n); {
+	case n == nil:
+	case n.Acts():
+		e.endAction(n, in)
+	case n.Unsettled() && !in.Unsettled:
+		e.settle(n, in)
+	}
+}
+
+// watchAction stops an action in flight at its timeout or on a kill. It gives up on one that does not stop.
+func (e *Engine) watchAction(n *ledger.Node) {
+	a := n.LastAction()
+	switch due := e.ledger.Due(new(ledger.ActionDeadline(a))); {
+	case a.State == record.ActionCancelling && due:
+		data := record.Document{}
+		if a.CannotStop {
+			data["cannot_stop"] = true
+		}
+		e.giveUp(n, record.CodeUnknown, data)
+	case a.State == record.ActionCancelling:
+	case due:
+		e.ledger.StopAction(n, record.CodeTimeout)
+		e.orders.send(n)
+	case e.ledger.Run.Kill:
+		e.ledger.StopAction(n, record.CodeCancelled)
+		e.orders.send(n)
+	}
+}
+
+// giveUp ends an action UNKNOWN. It stays unsettled, because it may still be running.
+func (e *Engine) giveUp(n *ledger.Node, code string, data record.Document) {
+	data["agent_url"] = n.LastAction().AgentURL
+	e.endAction(n, Ended{State: record.ActionUnknown, Unsettled: true, Error: &record.Error{Code: code, Data: data}})
+}
+
+// endAction records the end of an action in flight, and moves its node on.
+func (e *Engine) endAction(n *ledger.Node, end Ended) {
+	a := n.LastAction()
+	if a.CancelCode == record.CodeTimeout && end.State == record.ActionFailed {
+		end.Error = &record.Error{Code: record.CodeTimeout, Data: record.Document{"timeout": a.Timeout}}
+	}
+	e.orders.withdraw(n)
+	delete(e.view.Silent, n)
+	if e.recordEnd(n, end); end.Unsettled {
+		e.orders.send(n)
+	}
+	if e.checkGone(n); n.BatchEntry() == nil {
+		e.unlock(n)
+		return
+	}
+	e.agenda.add(n)
+	switch {
+	case a.State == record.ActionDone:
+		e.actionDone(n)
+	case a.State != record.ActionFailed:
+		e.actionUnknown(n)
+	case a.Error.Code == record.CodeCancelled && e.cancelled():
+		e.endNode(n, record.NodeCancelled, a.Error)
+	default:
+		e.attemptFailed(n)
+	}
+}
+
+func (e *Engine) cancelled() bool {
+	return e.ledger.Run.State == record.RunCancelling && e.ledger.Ending()
+}
+
+func (e *Engine) recordEnd(n *ledger.Node, end Ended) {
+	e.ledger.EndAction(n, ledger.ActionEnd(e.expect(n, end)), e.refusal(n))
+}
+
+// expect lets the step's expect, if it has one, decide whether an action that ran to its end has succeeded.
+func (e *Engine) expect(n *ledger.Node, end Ended) Ended {
+	a := n.LastAction()
+	expect := expectOf(e.ledger.Spec, a)
+	if expect == nil || !ranToItsEnd(a, end) {
+		return end
+	}
+	vars, result := e.view.Vars(n, nil), ledger.ResultVar(end.Payload, end.Error)
+	if vars["result"] = result; end.ExitCode != nil {
+		result["exit_code"] = int64(*end.ExitCode)
+	}
+	switch holds, err := expect.Bool(vars); {
+	case err == nil && holds:
+		end.State, end.Error = record.ActionDone, nil
+	case err == nil:
+		data := choose.WithValues(record.Document{"expect": expect.String()}, expect.Explain(vars, new(maxExplainSteps)).Readings)
+		if end.Error != nil {
+			data["failed_with"] = ledger.ErrorData(end.Error)
+		}
+		end.State, end.Error = record.ActionFailed, &record.Error{Code: record.CodeExpect, Data: data}
+	case end.State == record.ActionDone: // a failed action keeps its own error
+		end.State, end.Error = record.ActionFailed, choose.Place{Key: "expect", Stage: a.Stage, Step: a.Step, Node: n.ID()}.Failure(err)
+	}
+	return end
+}
+
+// expectOf returns the expect of an action's step, or nil. The action may belong to an earlier stage.
+func expectOf(spec *playbook.Spec, a *record.Action) *playbook.Expr {
+	for i := range spec.Stages {
+		for _, steps := range [][]playbook.Step{spec.Stages[i].Steps, spec.Stages[i].Rollback} {
+			for j := range steps {
+				if spec.Stages[i].Name == a.Stage && steps[j].Name == a.Step {
+					return steps[j].Expect
+				}
+			}
 		}
 	}
 	return nil
 }
 
-// of reports whether an action of a node is of an entry of it.
-func of(a *record.Action, e *record.NodeStage) bool {
-	return a.Stage == e.Name && a.Pass == e.Pass && a.PassNumber == e.PassNumber
+// ranToItsEnd reports whether an action started, and ended without being stopped.
+func ranToItsEnd(a *record.Action, end Ended) bool {
+	byItself := end.Error == nil || end.Error.Code == record.CodeExit || end.Error.Code == record.CodeFailed
+	return end.State == record.ActionDone || end.State == record.ActionFailed && a.CancelCode == "" && byItself
 }
 
-// watch looks after an action in flight: its deadline, and the end of the patience with its stop.
-func (p *Engine) watch(n *node, a *record.Action) {
-	switch {
-	case a.State == record.ActionCancelling:
-		if !p.now.Before(*a.CancelUntil) {
-			data := record.Document{"step": a.Step, "agent_url": a.AgentURL}
-			if a.CannotStop {
-				data["cannot_stop"] = true
-			}
-			p.endAction(n, a, Ended{State: record.ActionUnknown, Unsettled: true, Error: &record.Error{Code: record.CodeUnknown, Data: data}})
+// actionUnknown does what on_unknown says.
+func (e *Engine) actionUnknown(n *ledger.Node) {
+	e.ledger.AddEvent(failureEvent(n, record.EventActionUnknown, record.Document{}))
+	switch step := e.ledger.Step(n); {
+	case e.cancelled() || step.OnUnknown != playbook.UnknownHealth && step.OnUnknown != playbook.UnknownRetry:
+		e.endNode(n, record.NodeUnknown, n.LastAction().Error)
+	case step.OnUnknown == playbook.UnknownHealth:
+		e.startVerifying(n)
+	case n.Unsettled(): // the next attempt must not run beside it
+		e.await(n, record.NodeStageSettling, record.WaitUnsettled, step.Timeout, record.Document{})
+	default:
+		e.attemptFailed(n)
+	}
+}
+
+// attemptFailed schedules the next attempt of a node's step, or ends the node.
+func (e *Engine) attemptFailed(n *ledger.Node) {
+	a, entry, step := n.LastAction(), n.LastEntry(), e.ledger.Step(n)
+	retry := step.Retry
+	if a.State == record.ActionUnknown && step.OnUnknown == playbook.UnknownRetry && retry.Attempts == 1 {
+		retry.Attempts = unknownAttempts
+	}
+	hopeless := e.refusal(n) != "" || failsAgain(a)
+	neverStarted := !hopeless && a.Error.Code == record.CodeNeverStarted && a.CancelCode == ""
+	switch e.ledger.CountAttempt(n, neverStarted); {
+	case neverStarted && entry.NeverStarted <= maxNeverStarted:
+		e.backOff(n, retry, retry.Backoff)
+	case !neverStarted && !hopeless && entry.FailedAttempts < retry.Attempts:
+		e.backOff(n, retry, backoff(retry, entry.FailedAttempts))
+	default:
+		if e.ledger.AddEvent(failureEvent(n, record.EventActionFailed, record.Document{})); a.State == record.ActionUnknown {
+			e.endNode(n, record.NodeUnknown, a.Error)
+		} else {
+			e.failNode(n, a.Error)
 		}
-	case !p.now.Before(a.DeadlineTS):
-		p.stopAction(n, a, record.CodeTimeout)
-	case p.run.Kill:
-		p.stopAction(n, a, record.CodeCancelled)
 	}
 }
 
-func (p *Engine) stopAction(n *node, a *record.Action, code string) {
-	a.State, a.CancelCode, a.CancelUntil = record.ActionCancelling, code, later(p.now, stopPatience)
-	p.mark(n)
-	p.dispatch(n, a)
+// failsAgain reports whether the next attempt would fail in the same way: the agent refuses the action or the term, or its end cannot be recorded.
+func failsAgain(a *record.Action) bool {
+	switch a.Error.Code {
+	case record.CodeRejected, record.CodeTermRefused, record.CodeRecordTooLarge, record.CodeNotStorable, record.CodeExpression:
+		return a.State == record.ActionFailed
+	}
+	return false
 }
 
-// endAction records how an action in flight ended and moves its node on.
-func (p *Engine) endAction(n *node, a *record.Action, in Ended) {
-	if a.CancelCode == record.CodeTimeout && in.State == record.ActionFailed {
-		in.Error = &record.Error{Code: record.CodeTimeout, Data: record.Document{
-			"step": a.Step, "timeout": a.Timeout}}
+func failureEvent(n *ledger.Node, kind record.EventType, data record.Document) record.Event {
+	data["attempt"] = int64(n.LastAction().Attempt)
+	return n.ActionEvent(kind, ledger.WithCause(data, n.LastAction().Error))
+}
+
+func (e *Engine) backOff(n *ledger.Node, retry playbook.Retry, wait time.Duration) {
+	a := n.LastAction()
+	last := int64(a.Attempt + retry.Attempts - n.LastEntry().FailedAttempts) // the number of the last possible attempt
+	e.ledger.AddEvent(failureEvent(n, record.EventActionRetry, record.Document{"next_ts": e.ledger.After(wait).Format(time.RFC3339Nano), "attempts": last}))
+	e.facts.cancel(nodeKey(ForVerifying, n))
+	e.await(n, record.NodeStageBackoff, record.WaitRetry, wait, ledger.WithCause(record.Document{"attempt": int64(a.Attempt), "attempts": last}, a.Error))
+}
+
+// backoff doubles with every failed attempt, up to its bound.
+func backoff(retry playbook.Retry, failed int) time.Duration {
+	wait := retry.Backoff
+	for i := 1; i < failed && wait < retry.MaxBackoff; i++ {
+		wait *= 2
 	}
-	p.inFlight--
-	p.withdraw(n)
-	delete(p.silent, n.rec.Node)
-	p.recordEnd(n, a, in)
-	if in.Unsettled {
-		p.run.Unsettled++
-		p.pending.run = true
-		a.Unsettled = true
-		p.dispatch(n, a)
+	if retry.MaxBackoff > 0 {
+		wait = min(wait, retry.MaxBackoff)
 	}
-	p.checkGone(n)
-	e := n.batchEntry()
-	if e == nil {
-		p.unlock(n)
+	return wait
+}
+
+// settle records that an unsettled action has ended, and how, if its agent knows.
+func (e *Engine) settle(n *ledger.Node, end Ended) {
+	e.ledger.SettleAction(n)
+	e.unlock(n)
+	var reported *record.Error
+	if end.State != record.ActionUnknown || end.Error != nil {
+		e.recordEnd(n, end)
+		reported = n.LastAction().Error
+		e.addLater(n, map[string]any{"state": string(n.LastAction().State)}, reported)
+	}
+	e.afterSettled(n, reported, "")
+}
+
+// writeOff stops waiting for an unsettled action, on an operator's word.
+func (e *Engine) writeOff(n *ledger.Node) {
+	e.ledger.SettleAction(n)
+	e.orders.abandon(n)
+	delete(e.view.Silent, n)
+	e.unlock(n)
+}
+
+func (e *Engine) onForgotten(in Forgotten) {
+	if n := e.ledger.Node(in.Node); n != nil && n.Unsettled() {
+		e.writeOff(n)
+		e.afterSettled(n, &record.Error{Code: record.CauseNodeForgotten}, in.Actor)
+		e.addLater(n, map[string]any{}, &record.Error{Code: record.CauseNodeForgotten, Data: record.Document{"actor": in.Actor}})
+	}
+}
+
+// afterSettled reports that an action is settled, and moves its node on if that was waiting for it.
+func (e *Engine) afterSettled(n *ledger.Node, cause *record.Error, actor string) {
+	event := n.ActionEvent(record.EventActionSettled, ledger.WithCause(record.Document{"state": string(n.LastAction().State)}, cause))
+	event.Actor = actor
+	if e.ledger.AddEvent(event); n.BatchEntry() == nil {
 		return
 	}
-	p.touch(n)
-	switch a.State {
-	case record.ActionDone:
-		p.stepDone(n, e)
-	case record.ActionFailed:
-		if a.Error.Code == record.CodeCancelled && p.run.State == record.RunCancelling && p.ending() {
-			p.endNode(n, record.NodeCancelled, a.Error)
-			return
-		}
-		p.failedAttempt(n, e, a)
-	default:
-		p.event(record.EventActionUnknown, n.rec.Node, a.Stage, a.Step, failureData(a))
-		p.unknownEnd(n, e, a)
+	e.agenda.add(n)
+	if n.AwaitsEnd() && n.LastAction().State == record.ActionDone {
+		e.actionDone(n)
+	} else if n.LastEntry().State == record.NodeStageSettling {
+		e.attemptFailed(n)
 	}
 }
 
-// recordEnd puts an end into an action's record.
-func (p *Engine) recordEnd(n *node, a *record.Action, in Ended) {
-	in = p.expect(n, a, in)
-	ended := p.now
-	a.State, a.FinishTS, a.CancelUntil = in.State, &ended, nil
-	a.Payload, a.ExitCode, a.StdoutTail, a.StderrTail, a.Error = in.Payload, in.ExitCode, in.StdoutTail, in.StderrTail, in.Error
-	if a.State != record.ActionDone {
-		a.Error = actionError(a)
+// addLater adds to the error of an UNKNOWN node what has since become known of its action.
+func (e *Engine) addLater(n *ledger.Node, later map[string]any, cause *record.Error) {
+	if n.State == record.NodeUnknown && n.Error != nil {
+		e.ledger.SetNodeError(n, withLater(n.Error, later, cause))
 	}
-	p.boundEnd(n, a)
-	p.mark(n)
-	p.expression.addResult(n, a)
 }
 
-// maxStderrLine bounds, in bytes, the line of a command's output that its error carries.
-const maxStderrLine = 300
-
-// actionError is the error of an action that has ended, with what says most about it wherever it is named: the step, the exit code and the
-// last line of the standard error.
-func actionError(a *record.Action) *record.Error {
-	err := record.Error{Code: record.CodeFailed}
-	if a.Error != nil {
-		err = *a.Error
+func withLater(err *record.Error, later map[string]any, cause *record.Error) *record.Error {
+	if cause != nil {
+		later["error"] = ledger.ErrorData(cause)
 	}
-	data := record.Document{"step": a.Step}
-	maps.Copy(data, err.Data)
-	if a.ExitCode != nil {
-		data["exit_code"] = int64(*a.ExitCode)
-	}
-	if line := record.LastLine(a.StderrTail, maxStderrLine); line != "" {
-		data["last_stderr_line"] = line
-	}
-	err.Data = data
-	return &err
+	more := *err
+	more.Data = record.Document{}
+	maps.Copy(more.Data, err.Data)
+	more.Data["later"] = later
+	return &more
 }

@@ -1,351 +1,316 @@
 package policy
 
 import (
-	"time"
+	"cmp"
+	"maps"
 
-	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// batchSize is how many nodes a batch takes that comes after so many others of its group.
-func (p *Engine) batchSize(before int) int {
-	amounts := p.stageSpec().Batch
-	amount := playbook.Amount{Count: 1}
-	if len(amounts) > 0 {
-		amount = amounts[min(before+1, len(amounts))-1]
-	}
-	return max(1, amount.Of(p.stageTotal()))
+// batches is what the engine knows in memory about the batches of the open stage.
+type batches struct {
+	groups    []*group // in the order of the ledger's
+	selecting bool     // a group needs facts for its next batch
+	guardSeen bool     // this leader has seen the guard false
+	changes   int      // grows with each change of the cluster that may end a refusal
+	refusedOn int64    // the ID of the request for facts on which a limit last refused a batch
 }
 
-// batchesBefore is how many batches of the group came before the next one, in all passes that share the stage's budget.
-func (p *Engine) batchesBefore(g *group) int {
-	before := 0
-	for _, st := range p.sharing(p.stageSpec().Name) {
-		for i := range st.Groups {
-			if st.Groups[i].Key == g.key {
-				before += st.Groups[i].Batch - st.Groups[i].LadderFrom
-			}
-		}
-	}
-	return before
+// group is a group of the open stage.
+type group struct {
+	*ledger.Group
+
+	// Of its next batch.
+	locking   int      // how many nodes its lock request under way asks for
+	blocked   []string // the nodes of a request that another run stood in the way of
+	refusedAt int      // batches.changes when the cluster could not spare a node
+	notAfter  *any     // see choose.TurnVerdict
+
+	// Of the health check of its open batch.
+	seen    *choose.Facts         // the last answer
+	verdict *choose.HealthVerdict // a final one that did not fit into one commit
 }
 
-// batchesFor is how many batches so many nodes make.
-func (p *Engine) batchesFor(g *group, nodes int) int {
-	batches := 0
-	for before := p.batchesBefore(g); nodes > 0; before++ {
-		nodes -= p.batchSize(before)
-		batches++
+// resetGroups follows the ledger after a stage has opened or closed.
+func (e *Engine) resetGroups() {
+	e.batches.groups = nil
+	for _, g := range e.ledger.Groups {
+		e.batches.groups = append(e.batches.groups, &group{Group: g})
 	}
-	return batches
 }
 
-// batchesAhead is how many batches the pending nodes of the open stage make, if none fails.
-func (p *Engine) batchesAhead() int {
-	batches, wanted := 0, p.wanted()
-	for _, g := range p.groups {
-		p.dropTaken(g)
-		batches += p.batchesFor(g, min(len(g.pending), wanted))
+// wanted returns how many nodes the stage needs besides those that a batch has, or is about to take.
+func (e *Engine) wanted() int {
+	wanted := choose.LeftToPick(e.Records())
+	for _, g := range e.batches.groups {
+		wanted -= len(g.Chosen) + g.locking
 	}
-	return min(batches, wanted)
+	return max(0, wanted)
 }
 
-// openBatch selects the nodes of a group's next batch and has them locked.
-func (p *Engine) openBatch(g *group) bool {
-	if may, decided := p.mayTake(g); !may {
-		return decided
-	}
-	rec, key := p.groupRecord(g), p.selectionKey(g)
-	v, gone := p.view(g, nil)
-	ask, err := v.needs()
-	if len(ask) == 0 && !p.sharesSelection() {
-		p.cancelRequest(key)
-	} else if len(ask) > 0 || p.limited() {
-		seen := p.requestSelection(key, ask...)
-		if seen == nil {
-			return false
-		}
-		v, gone = p.view(g, seen)
-	}
-	var s Selection
-	if err == nil {
-		s, err = selectBatch(v)
-	}
-	if err != nil {
-		p.cancelRequest(key)
-		p.failStage(&record.Error{Code: record.CodeExpression, Data: about{what: "order_by"}.data(p.stageSpec().Name, err)})
-		return true
-	}
-	p.updateTurnWaits(v.queue, s.waiting)
+// advanceGroup takes a batch through its life: it opens, its nodes enter and do their steps, their health is checked, and it closes.
+func (e *Engine) advanceGroup(g *group) bool {
 	switch {
-	case len(s.failed) > 0:
-		p.cancelRequest(key)
-		p.replaceWait(&rec.Waiting, nil)
-		for _, f := range s.failed {
-			f.err.Data["stage"], f.err.Data["waited"] = p.stageSpec().Name, p.patience(f.node).String()
-			p.endNode(f.node, record.NodeFailed, f.err)
-		}
+	case e.ledger.GroupRecord(g.Group).State == record.GroupIdle:
+		return e.tryBatch(g)
+	case e.enterBatch(g):
 		return true
-	case len(s.chosen) > 0:
-		return p.takeBatch(g, s.chosen, v.seen)
-	case len(s.waiting) > 0:
-		p.replaceWait(&rec.Waiting, nil)
-		p.requestSelection(key, names(s.waiting)...)
-		if !p.sharesSelection() {
-			p.spend(key)
+	case g.Working > 0 || len(g.Chosen) > 0 || e.cycle.effects.Continue:
+		return false
+	case g.Passed > 0:
+		return e.checkHealth(g)
+	}
+	pause := choose.PauseAfter(e.Records(), g.Group)
+	e.ledger.CloseBatch(g.Group)
+	e.ledger.SetGroupWait(g.Group, pause)
+	g.seen, g.verdict = nil, nil
+	return true
+}
+
+// tryBatch carries out choose.Batch.
+func (e *Engine) tryBatch(g *group) bool {
+	key := e.selectionKey(g)
+	b := choose.Batch(e.view, g.Group, choose.Try{
+		Wanted: e.wanted(), Locking: g.locking > 0, Refused: e.view.AnyHeld(g.blocked) || g.refusedAt == e.batches.changes,
+		NotAfter: g.notAfter, Seen: e.facts.answers[key],
+	})
+	e.noteMet(g, key, &b)
+	switch b.Stop {
+	case choose.CalendarOpen:
+		g.blocked = nil // it gives up its place, and followCalendar sets its wait
+	case choose.LookedAgain:
+		e.lookAgain()
+	case choose.StillWell:
+		moved := e.awaitRecovery(b.Lasting)
+		e.facts.cancel(key)
+		e.ledger.ForgetTurns(g.Group)
+		return moved
+	case choose.RoomInLimit:
+		e.dropLimitWaits(g)
+	case choose.GuardHolds:
+		return e.awaitGuard(g, key, &b)
+	case choose.NodesReady:
+		return e.awaitNodes(g, key, &b)
+	case choose.Spared:
+		if e.ledger.SetGroupWait(g.Group, b.Wait); b.Seen == nil {
+			g.refusedAt = e.batches.changes
+		} else {
+			e.batches.refusedOn = e.facts.open[key].ID
+			e.spendSelection(key)
 		}
-	case gone != nil:
-		p.replaceWait(&rec.Waiting, &record.Wait{For: record.WaitNode, Since: *gone.rec.GoneTS, Until: later(*gone.rec.GoneTS, p.Grace()),
-			Stage: p.stageSpec().Name, Node: gone.rec.Node, Data: record.Document{"code": record.CauseKeyGone}})
-	default: // those whose turn it is came after the others were asked
-		p.cancelRequest(key)
-		return true
+	case choose.NotHeld:
+		e.awaitHolders(g, ledger.IDs(b.Nodes), e.view.Holders)
+	case choose.AllMet:
+		return e.lock(g, &b)
 	}
 	return false
 }
 
-// mayTake reports whether a group may select its next batch now. Where it may not, decided is whether something was decided instead.
-func (p *Engine) mayTake(g *group) (may, decided bool) {
-	if g.locking || p.anyHeld(g.blocked) || g.refused == p.tries {
-		return false, false
+// noteMet ends the waits for conditions that are met, and keeps asking for the facts that the decision reads.
+func (e *Engine) noteMet(g *group, key FactKey, b *choose.BatchVerdict) {
+	if b.Met(choose.PauseOver) && choose.BatchPause(e.Records(), g.Group) != nil {
+		e.ledger.SetGroupWait(g.Group, nil)
 	}
-	g.blocked = nil
-	if p.stageSpec().Health != nil {
-		if !p.looksFresh() {
-			return false, false
+	if b.Met(choose.WorthTrying) {
+		g.blocked = nil
+	}
+	if !b.Met(choose.GuardHolds) {
+		return
+	}
+	if e.ledger.StageSpec().Guard != nil {
+		e.askSelection(key)
+		e.ledger.SetStageWait(nil)
+	}
+	if b.Need != nil {
+		e.askSelection(key, b.Need.Nodes...)
+	} else if !choose.SharesFacts(e.Records()) {
+		e.facts.cancel(key)
+	}
+	for _, w := range b.TurnWaits {
+		e.ledger.EnsureEntry(w.Node)
+		if e.ledger.SetNodeWait(w.Node, w.Wait); w.Wait != nil {
+			e.agenda.add(w.Node)
 		}
-		if ok, decided := p.lasts(); !ok {
-			p.cancelRequest(p.selectionKey(g))
-			p.forgetTurns([]*group{g})
-			return false, decided
-		}
 	}
-	if p.fillsLimit() {
-		p.dropLimitWait(g)
-		return false, false
-	}
-	return p.guardHolds(g)
 }
 
-// takeBatch has as many of the chosen nodes locked as the cluster can spare, or waits until it can spare the first.
-func (p *Engine) takeBatch(g *group, chosen []*node, seen *facts) bool {
-	own, key := p.ownLocks(), p.selectionKey(g)
-	fit, why := p.admitted(g, chosen, own)
-	if fit > 0 {
-		return p.lockBatch(g, chosen[:fit], seen)
+func (e *Engine) awaitGuard(g *group, key FactKey, b *choose.BatchVerdict) bool {
+	if e.askSelection(key); b.Outcome == choose.Ask {
+		return false
 	}
-	if p.awaitSpare(g, why, own); seen == nil {
-		g.refused = p.tries
-	} else if p.overLimit = p.requests[key].ID; !p.sharesSelection() {
-		p.spend(key)
+	e.ledger.ForgetTurns(g.Group)
+	e.ledger.SetStageWait(b.Wait)
+	if e.batches.guardSeen = true; b.Outcome == choose.Fail {
+		e.onTimeout(b.Err)
+		return true
+	}
+	if e.facts.open[key].Every != e.selectionEvery() {
+		e.facts.cancel(key)
+		e.askSelection(key)
 	}
 	return false
 }
 
-func names(waits []turnWait) []string {
-	names := make([]string, len(waits))
-	for i, w := range waits {
-		names[i] = w.node.rec.Node
+// awaitNodes handles a batch for which no node is ready.
+func (e *Engine) awaitNodes(g *group, key FactKey, b *choose.BatchVerdict) bool {
+	if b.Outcome == choose.Wait {
+		if e.ledger.SetGroupWait(g.Group, b.Wait); len(b.Held) > 0 {
+			e.askSelection(key, ledger.IDs(b.Held)...)
+			e.spendSelection(key)
+		}
+		return false
 	}
-	return names
+	e.facts.cancel(key) // the next try asks other nodes
+	if b.Err != nil {
+		e.failStage(b.Err)
+	}
+	for _, f := range b.Failed {
+		e.ledger.SetGroupWait(g.Group, nil)
+		e.failNode(f.Node, f.Err)
+	}
+	return true
 }
 
-// updateTurnWaits records what keeps nodes whose turn it is, each from when it was first seen.
-func (p *Engine) updateTurnWaits(queue []candidate, waiting []turnWait) {
-	kept := make(map[*node]turnWait, len(waiting))
-	for _, w := range waiting {
-		kept[w.node] = w
+// awaitHolders makes a group wait if other runs work on its nodes. It asks for facts again once they are free.
+func (e *Engine) awaitHolders(g *group, ids []string, holders map[string]reservation.Holder) {
+	if wait := choose.HeldWait(e.Records(), g.Group, ids, holders); wait != nil {
+		g.blocked = ids
+		e.facts.cancel(e.selectionKey(g))
+		e.ledger.SetGroupWait(g.Group, wait)
 	}
-	for _, c := range queue {
-		e := p.entryOf(c.node)
-		w, waits := kept[c.node]
-		switch {
-		case !waits && e != nil && e.Waiting != nil && c.expired == "":
-			p.setWait(c.node, e, nil)
-		case !waits || e != nil && e.Waiting != nil && e.Waiting.For == w.reason:
-		default:
-			e = p.entry(c.node)
-			p.setWait(c.node, e, &record.Wait{For: w.reason, Since: p.now, Until: later(p.now, p.turnPatience(w)), Stage: e.Name,
-				Node: c.rec.Node, Data: w.data(e.Name)})
-			p.touch(c.node)
+}
+
+func (e *Engine) dropLimitWaits(groups ...*group) {
+	for _, g := range groups {
+		if choose.LimitWait(e.Records(), g.Group) != nil {
+			e.ledger.SetGroupWait(g.Group, nil)
 		}
 	}
 }
 
-// patience is how long a fact of a node is waited for, or, where it does not answer, the node.
-func (p *Engine) patience(n *node) time.Duration {
-	if n.answers() {
-		return factsPatience
+// lock asks the cluster for the nodes of a batch, or opens the batch if the run already has them.
+func (e *Engine) lock(g *group, b *choose.BatchVerdict) bool {
+	if e.view.AllLocked(b.Nodes) {
+		e.openBatch(g, ledger.IDs(b.Nodes))
+		return true
 	}
-	return p.Grace()
+	g.locking = len(b.Nodes)
+	e.cycle.effects.LockNodes = append(e.cycle.effects.LockNodes, LockRequest{g.Key, choose.Reservation(e.view, g.Group, b.Nodes, b.Seen)})
+	return false
 }
 
-// turnPatience is how long a node is waited for at its turn.
-func (p *Engine) turnPatience(w turnWait) time.Duration {
-	switch w.reason {
-	case record.WaitAgent:
-		return p.Grace()
-	case record.WaitFacts:
-		return p.patience(w.node)
+func (e *Engine) onLockAnswer(in LockAnswer) {
+	maps.Copy(e.view.Holders, in.Holders)
+	if len(in.Locked) > 0 { // from now on, the cluster reports only on nodes that unsettled actions hold
+		maps.DeleteFunc(e.view.Holders, func(_ string, holder reservation.Holder) bool { return !holder.Unsettled })
 	}
-	return factsPatience
+	for _, n := range e.ledger.Named(in.Locked) {
+		e.view.Locked[n] = true
+	}
+	if e.ledger.Group(in.Group) == nil {
+		e.giveBack(in.Locked)
+		return
+	}
+	g := e.batches.groups[e.ledger.Group(in.Group).Index]
+	wanted := g.locking > 0 && choose.StillWanted(e.Records())
+	switch g.locking = 0; {
+	case len(in.Holders) > 0:
+		e.awaitHolders(g, in.Nodes, in.Holders)
+	case wanted && len(in.Locked) == 0:
+		e.awaitLimit(g, in)
+	case wanted && choose.CalendarAllows(e.view):
+		e.openBatch(g, in.Locked)
+	default:
+		e.giveBack(in.Locked)
+	}
 }
 
-func (w turnWait) data(stage string) record.Document {
-	data := record.Document{"stage": stage}
-	for key, value := range w.err.Data {
-		data[key] = value
-	}
-	return data
-}
-
-// view is what the next batch of a group may take, on what was seen; without seen, only what needs no facts. Nodes whose key is
-// gone are not in it: their grace decides about them first. It returns the one that is gone longest. The view holds until the next one.
-func (p *Engine) view(g *group, seen *facts) (v view, gone *node) {
-	spec := p.stageSpec()
-	v = view{size: min(p.batchSize(p.batchesBefore(g)), p.wanted()), orderBy: spec.OrderBy, notAfter: g.notAfter, asksHealth: p.remembersHealth(), seen: seen, rank: p.rank(seen),
-		value: func(c candidate) (any, error) { return p.orderValue(c.node, seen) }}
-	if p.protects() {
-		v.downFirst = true
-		v.spares = func() func(*node) bool {
-			a := p.admission(g, p.ownLocks())
-			return func(n *node) bool { return a.admit(n) == nil }
-		}
-	}
-	pending := g.pending
-	if p.pass.kind == record.PassRollback {
-		pending = p.newestBatch(pending)
-		v.size = max(1, len(pending))
-	}
-	v.queue = p.candidates[:0]
-	for _, n := range pending {
-		if n.rec.GoneTS != nil {
-			if gone == nil || n.rec.GoneTS.Before(*gone.rec.GoneTS) {
-				gone = n
-			}
-			continue
-		}
-		c := candidate{node: n}
-		if holder, locked := p.holders[n.rec.Node]; locked && holder.Unsettled {
-			of := holder // else each candidate takes memory
-			c.locked = &of
-		}
-		if e := p.entryOf(n); e != nil && e.Waiting != nil && !p.now.Before(*e.Waiting.Until) {
-			c.expired = e.Waiting.For
-		}
-		v.queue = append(v.queue, c)
-	}
-	p.candidates = v.queue
-	return v, gone
-}
-
-// remembersHealth reports whether the stage's gate needs to know how nodes were before.
-func (p *Engine) remembersHealth() bool {
-	health := p.stageSpec().Health
-	return health != nil && health.Check == nil
-}
-
-// startBatch opens a batch of nodes that are locked.
-func (p *Engine) startBatch(g *group, names []string) {
-	st, rec := p.stage(), p.groupRecord(g)
-	p.cancelRequest(p.selectionKey(g))
-	if wanted := p.wanted(); len(names) > wanted { // some may be done meanwhile
-		p.giveBack(names[wanted:])
-		if names = names[:wanted]; wanted == 0 {
-			return
-		}
-	}
-	rec.State, rec.Size, rec.Waiting = record.GroupOpen, len(names), nil
-	rec.Batch++
-	st.Batch++
-	st.Batches = max(st.Batches, st.Batch)
-	g.chosen = names
-	p.pending.run = true
-	data := p.batchData(g)
-	shown := make([]any, min(len(names), 100))
-	for i := range shown {
-		shown[i] = names[i]
-	}
-	data["size"], data["nodes"] = int64(len(names)), shown
-	p.event(record.EventBatchStarted, "", p.stageSpec().Name, "", data)
-}
-
-// finishBatch tells how the open batch of a group ended. Every batch that was opened has this event, whatever becomes of its run.
-func (p *Engine) finishBatch(stage string, rec *record.StageGroup, state record.StageState) {
-	data := p.groupData(rec)
-	data["state"] = string(state)
-	p.event(record.EventBatchFinished, "", stage, "", data)
-}
-
-// finishBatches ends the open batches of a stage that ends before they do: its run has failed, or was cancelled.
-func (p *Engine) finishBatches(st *record.RunStage, state record.StageState) {
-	for i := range st.Groups {
-		if rec := &st.Groups[i]; rec.State != record.GroupIdle {
-			p.finishBatch(st.Name, rec, state)
+// awaitLimit makes a group wait after the cluster has refused its request because of a limit.
+func (e *Engine) awaitLimit(g *group, in LockAnswer) {
+	switch key := e.selectionKey(g); {
+	case in.Outdated:
+		e.facts.cancel(key)
+	case len(in.Out) > 0:
+		e.batches.refusedOn = e.facts.open[key].ID
+		e.ledger.SetGroupWait(g.Group, choose.OverLimit(e.Records(), g.Group, in.Limit, in.Out))
+	default:
+		if _, wait := choose.Spare(e.view, g.Group, e.ledger.Named(in.Nodes), in.Beside); wait != nil {
+			e.ledger.SetGroupWait(g.Group, wait)
+			g.refusedAt, e.batches.refusedOn = e.batches.changes, cmp.Or(e.facts.open[key].ID, e.batches.refusedOn)
 		}
 	}
 }
 
-// batchState is how a batch ends whose nodes have all ended their part.
-func (p *Engine) batchState(g *group) record.StageState {
-	for _, n := range g.entered {
-		if e := p.entryOf(n); e != nil && e.Batch == p.groupRecord(g).Batch && (e.State == record.NodeStageFailed || e.State == record.NodeStageUnknown) {
-			return record.StageFailed
+func (e *Engine) onUnlocked(in Unlocked) {
+	for _, id := range in.Nodes {
+		delete(e.view.Holders, id)
+	}
+	for _, n := range e.ledger.Named(in.Nodes) {
+		if n.WaitsAtTurn() {
+			e.ledger.SetNodeWait(n, nil)
 		}
+		e.agenda.add(n)
 	}
-	return record.StageDone
+	e.retryRefused()
 }
 
-// inOpenBatch reports whether an entry is of the open batch of its group, also where the node has ended its part in it.
-func inOpenBatch(rec *record.StageGroup, e *record.NodeStage) bool {
-	return e.State.InBatch() || rec.State != record.GroupIdle && e.Batch == rec.Batch && e.State != record.NodeStagePending
-}
-
-// groupData names the last batch of a group.
-func (p *Engine) groupData(rec *record.StageGroup) record.Document {
-	data := record.Document{"batch": int64(rec.Batch)}
-	if rec.Key != "" {
-		data["group"] = rec.Key
+// retryRefused has batches that a limit refused tried again at once, on new facts.
+func (e *Engine) retryRefused() {
+	e.batches.changes++
+	if id := e.batches.refusedOn; id != 0 {
+		e.facts.cancelIf(func(r FactRequest) bool { return r.ID == id })
+		e.batches.refusedOn = 0
 	}
-	return p.passData(data)
 }
 
-// enterBatch lets chosen nodes into the open batch, as many as one commit should hold.
-func (p *Engine) enterBatch(g *group) bool {
-	entered := false
-	for len(g.chosen) > 0 {
-		if p.entered >= maxEntries || !p.room() {
-			p.more = true
+// openBatch opens a batch of locked nodes. A pick may need fewer of them by now.
+func (e *Engine) openBatch(g *group, ids []string) {
+	e.facts.cancel(e.selectionKey(g))
+	wanted := min(e.wanted(), len(ids))
+	if e.giveBack(ids[wanted:]); wanted > 0 {
+		e.ledger.OpenBatch(g.Group, ids[:wanted])
+	}
+}
+
+// enterBatch lets as many chosen nodes into the open batch as the commit can hold. It reports whether any entered.
+func (e *Engine) enterBatch(g *group) (entered bool) {
+	for r := e.Records(); len(g.Chosen) > 0; {
+		if e.cycle.entries >= maxEntries || e.yield() {
+			e.cycle.effects.Continue = true
 			break
 		}
-		n := p.nodes[g.chosen[0]]
-		g.chosen = g.chosen[1:]
-		if p.pendingIn(n) != g || p.missing() <= 0 {
-			p.unlock(n)
+		n := e.ledger.NextChosen(g.Group)
+		if r.PendingIn(n) != g.Group || choose.LeftToPick(r) <= 0 {
+			e.unlock(n)
 			continue
 		}
-		p.enter(g, n)
+		e.ledger.EnterBatch(g.Group, n, choose.WasHealthy(r, n), choose.StartID(r, &n.Fact))
+		e.cycle.entries++
+		e.agenda.add(n)
 		entered = true
 	}
 	return entered
 }
 
-func (p *Engine) enter(g *group, n *node) {
-	e := p.entry(n)
-	e.Batch = p.groupRecord(g).Batch
-	if p.remembersHealth() && e.WasHealthy == nil {
-		was := n.fact.Status == record.StatusHealthy
-		if before := n.forwardEntry(e.Name); p.pass.kind == record.PassRollback && before != nil && before.WasHealthy != nil {
-			was = *before.WasHealthy // what is rolled back may be why it is not
-		}
-		e.WasHealthy = &was
+// unlock gives a node back if the run has locked it and no longer needs it.
+func (e *Engine) unlock(n *ledger.Node) {
+	switch effects := &e.cycle.effects; {
+	case !e.view.Locked[n]:
+	case !n.NeedsLock():
+		delete(e.view.Locked, n)
+		e.retryRefused()
+		effects.UnlockNodes = append(effects.UnlockNodes, n.ID())
+	case n.OnlyUnsettled():
+		effects.UnsettledNodes = append(effects.UnsettledNodes, n.ID())
 	}
-	p.noteStart(n, e)
-	n.rec.Absent = false // it may have no key, but its agent answers
-	p.setEntry(n, e, record.NodeStageReady, nil)
-	p.setNode(n, record.NodeRunning, nil)
-	n.entered = true
-	p.checkLasting(n) // whatever became of it, this stage has taken it
-	p.entered++
-	p.touch(n)
+}
+
+// giveBack unlocks nodes that did not enter a batch.
+func (e *Engine) giveBack(ids []string) {
+	for _, n := range e.ledger.Named(ids) {
+		e.unlock(n)
+	}
 }

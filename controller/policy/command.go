@@ -1,178 +1,184 @@
 package policy
 
 import (
+	"maps"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/record"
 )
 
-func (c Command) apply(p *Engine) *record.RejectedError {
-	var rejected *record.RejectedError
-	switch c.Verb {
-	case record.VerbPause:
-		rejected = p.pause(c)
-	case record.VerbResume:
-		rejected = p.resume(c)
-	case record.VerbCancel:
-		rejected = p.cancel(c)
-	case record.VerbApprove:
-		rejected = p.approve(c)
-	case record.VerbReject:
-		rejected = p.reject(c)
-	case record.VerbRetry:
-		rejected = p.retry(c)
-	case record.VerbResolve:
-		rejected = p.resolve(c)
-	default:
-		rejected = &record.RejectedError{Code: record.CodeNotSupported, Data: record.Document{"verb": string(c.Verb)}}
+// commands has a handler for each verb. A handler that rejects its command has changed nothing.
+var commands = map[record.Verb]func(*Engine, Command) *record.RejectedError{
+	record.VerbPause:   (*Engine).pause,
+	record.VerbResume:  (*Engine).resume,
+	record.VerbCancel:  (*Engine).cancel,
+	record.VerbApprove: (*Engine).approve,
+	record.VerbReject:  (*Engine).reject,
+	record.VerbRetry:   (*Engine).retry,
+	record.VerbResolve: (*Engine).resolve,
+}
+
+func (e *Engine) onCommand(c Command) *record.RejectedError {
+	handle := commands[c.Verb]
+	if handle == nil {
+		return &record.RejectedError{Code: record.CodeNotSupported, Data: record.Document{"verb": string(c.Verb)}}
 	}
-	if rejected == nil && c.Request != nil {
-		p.pending.requests = append(p.pending.requests, *c.Request.About(record.AuditTarget{
-			Cluster: p.run.Cluster, Playbook: p.run.Playbook.Name, RunID: p.run.ID, Stage: c.Stage, Node: c.Node,
-		}))
+	rejected := handle(e, c)
+	if run := &e.ledger.Run; rejected == nil && c.Request != nil {
+		e.ledger.AddRequest(*c.Request.About(record.AuditTarget{Cluster: run.Cluster, Playbook: run.Playbook.Name, RunID: run.ID, Stage: c.Stage, Node: c.Node}))
 	}
 	return rejected
 }
 
-// wrongState rejects a verb that the run's state does not allow, and says which would.
-func (p *Engine) wrongState(c Command, right ...record.RunState) *record.RejectedError {
-	states := make([]any, len(right))
-	for i, state := range right {
-		states[i] = string(state)
-	}
-	data := record.Document{"verb": string(c.Verb), "run": p.run.ID, "state": string(p.run.State), "allowed": states}
-	if p.run.Outcome != "" && !p.ended() {
-		data["outcome"] = string(p.run.Outcome)
-		if p.pass.afterOutcome {
-			data["pass"] = string(p.pass.kind)
+// rejection returns a refusal that names the run.
+func (e *Engine) rejection(code string, data record.Document) *record.RejectedError {
+	data["run"] = e.ledger.Run.ID
+	return &record.RejectedError{Code: code, Data: data}
+}
+
+// wrongState rejects a command that the run's state does not allow.
+func (e *Engine) wrongState(c Command, allowed ...record.RunState) *record.RejectedError {
+	data := record.Document{"verb": string(c.Verb), "state": string(e.ledger.Run.State), "allowed": ledger.ListData(allowed)}
+	if e.ledger.Run.Outcome != "" && !e.ledger.Ended() {
+		if data["outcome"] = string(e.ledger.Run.Outcome); e.ledger.Pass.AfterOutcome() {
+			data["pass"] = string(e.ledger.Pass.Kind)
 		}
 	}
-	return &record.RejectedError{Code: record.CodeWrongState, Data: data}
+	return e.rejection(record.CodeWrongState, data)
 }
 
-// recordCommand stores what an operator has told the run.
-func (p *Engine) recordCommand(kind record.EventType, c Command, node string, data record.Document) {
-	if node == "" {
-		p.run.LastCommand = &record.LastCommand{Verb: c.Verb, Actor: c.Actor, Reason: c.Reason, TS: p.now}
-		p.pending.run = true
+// recordCommand adds the event of a command, with its actor and reason.
+func (e *Engine) recordCommand(c Command, event record.Event) {
+	if event.Node == "" {
+		e.ledger.SetLastCommand(c.Command, c.Actor)
 	}
-	if c.Reason != "" {
-		data["reason"] = c.Reason
-	}
-	p.event(kind, node, "", "", data)
-	p.pending.events[len(p.pending.events)-1].Actor = c.Actor
+	data := withText(record.Document{}, "reason", c.Reason)
+	maps.Copy(data, event.Data)
+	event.Actor, event.Data = c.Actor, data
+	e.ledger.AddEvent(event)
 }
 
-func (p *Engine) pause(c Command) *record.RejectedError {
-	if p.run.State != record.RunRunning || p.run.Outcome != "" {
-		return p.wrongState(c, record.RunRunning)
+func (e *Engine) pause(c Command) *record.RejectedError {
+	if !e.ledger.Running() {
+		return e.wrongState(c, record.RunRunning)
 	}
-	if p.stopsLater() {
-		p.stopLater(record.RunPausing)
-	} else {
-		p.setRun(record.RunPausing)
-		p.cancelRequests()
-	}
-	p.recordCommand(record.EventRunPausing, c, "", p.togetherData())
+	e.recordCommand(c, record.Event{Type: record.EventRunPausing, Data: e.stopSoon(record.RunPausing)})
 	return nil
 }
 
-func (p *Engine) resume(c Command) *record.RejectedError {
-	if c.OverrideLimit && p.run.State == record.RunRunning && p.run.HeldByLimit() != nil {
-		p.overrideLimit(c)
-		return nil
+func (e *Engine) resume(c Command) *record.RejectedError {
+	paused := e.ledger.Run.State == record.RunPaused || e.ledger.Run.State == record.RunPausing
+	held := c.OverrideLimit && e.ledger.Run.State == record.RunRunning && e.ledger.Run.HeldByLimit() != nil
+	if !paused && !held {
+		return e.wrongState(c, record.RunPaused, record.RunPausing)
 	}
-	if p.run.State != record.RunPaused && p.run.State != record.RunPausing {
-		return p.wrongState(c, record.RunPaused, record.RunPausing)
+	if e.overrideLimit(c); paused {
+		e.recordCommand(c, record.Event{Type: record.EventRunResumed})
+		e.unpause()
 	}
+	return nil
+}
+
+// overrideLimit lets the run go on past nodes that are down and copies that are missing, if the command says so.
+func (e *Engine) overrideLimit(c Command) {
 	if c.OverrideLimit {
-		p.overrideLimit(c)
+		e.ledger.OverrideLimit()
+		e.recordCommand(c, record.Event{Type: record.EventLimitOverridden})
+		e.dropLimitWaits(e.batches.groups...)
+		e.retryRefused()
 	}
-	p.setRun(record.RunRunning)
-	p.run.TimeoutSpentMS = 0
-	if p.run.AfterTogether { // nothing has stopped yet
-		p.run.AfterTogether, p.run.Error = false, nil
-		p.recordCommand(record.EventRunResumed, c, "", record.Document{})
-		return nil
+}
+
+// unpause continues a paused run. Its waits have their full time again, and the failures that paused it are accepted.
+func (e *Engine) unpause() {
+	stopped, why := !e.ledger.Run.AfterTogether, e.ledger.Run.Error
+	if e.ledger.Resume(); !stopped || e.ledger.Stage() == nil {
+		return
 	}
-	accepts := p.run.Error != nil && p.run.Error.Code == record.CodeMaxFailures // what the operator has seen
-	p.run.Error = nil
-	p.recordCommand(record.EventRunResumed, c, "", record.Document{})
-	if p.stage() != nil {
-		p.reopenStage(accepts)
+	if e.ledger.SetStageWait(nil); why != nil && why.Code == record.CodeMaxFailures {
+		e.ledger.AcceptFailures()
 	}
-	for _, name := range p.names {
-		n := p.nodes[name]
-		e := n.batchEntry()
-		if e == nil {
-			continue
+	for _, g := range e.batches.groups {
+		if choose.BatchPause(e.Records(), g.Group) == nil {
+			e.ledger.SetGroupWait(g.Group, nil)
 		}
-		switch e.State {
-		case record.NodeStageVerifying:
-			p.startVerifying(n, e)
-		case record.NodeStageAwaiting:
-			p.awaitAgain(n, e)
-		}
-		p.touch(n)
+		e.facts.cancel(e.stageKey(ForGate, g))
 	}
+	for _, n := range e.ledger.Nodes {
+		switch entry := n.BatchEntry(); {
+		case entry == nil:
+		case entry.State == record.NodeStageVerifying:
+			e.startVerifying(n)
+		case entry.State == record.NodeStageAwaiting:
+			e.actionDone(n)
+		default:
+			e.agenda.add(n)
+		}
+	}
+}
+
+// cancel ends the run. Once it is cancelled, rolling back or cleaning up, only a first kill changes anything.
+func (e *Engine) cancel(c Command) *record.RejectedError {
+	if e.ledger.Ended() || (e.ledger.Run.State == record.RunCancelling || e.ledger.Pass.AfterOutcome()) && (e.ledger.Run.Kill || !c.Kill) {
+		return e.wrongState(c, record.RunPendingApprove, record.RunPending, record.RunRunning, record.RunPausing, record.RunPaused)
+	}
+	e.ledger.SetError(&record.Error{Code: record.CodeCancelled, Data: e.cancelData(c)})
+	e.cancelRollback()
+	event := record.Event{Type: record.EventRunCancelling}
+	if e.ledger.SetKill(c.Kill); c.Kill {
+		e.stop(record.RunCancelling)
+		for _, n := range e.ledger.Filter((*ledger.Node).Acts) {
+			e.agenda.add(n)
+		}
+	} else {
+		event.Data = e.stopSoon(record.RunCancelling)
+	}
+	e.recordCommand(c, event)
 	return nil
 }
 
-// reopenStage gives the waits of the open stage their full time again.
-func (p *Engine) reopenStage(acceptFailures bool) {
-	st := p.stage()
-	st.Waiting = nil
-	if acceptFailures {
-		st.AcceptedFailures = p.stageFailures()
-	}
-	for i := range st.Groups {
-		if w := st.Groups[i].Waiting; w == nil || w.For != record.WaitPause {
-			st.Groups[i].Waiting = nil
-		}
-		if g := p.groups[st.Groups[i].Key]; g != nil && st.Groups[i].State == record.GroupChecking {
-			p.cancelRequest(p.stageKey(ForGate, g))
-		}
-	}
-	p.pending.run = true
-}
-
-func (p *Engine) cancel(c Command) *record.RejectedError {
-	if p.run.State.Final() || (p.run.State == record.RunCancelling || p.pass.afterOutcome) && (p.run.Kill || !c.Kill) {
-		return p.wrongState(c, record.RunPendingApprove, record.RunPending, record.RunRunning, record.RunPausing, record.RunPaused)
-	}
-	p.pending.run = true
-	p.run.Error = &record.Error{Code: record.CodeCancelled, Data: p.cancelData(c)}
-	if !c.Kill && p.stopsLater() {
-		p.stopLater(record.RunCancelling)
-		p.recordCommand(record.EventRunCancelling, c, "", p.togetherData())
-		return nil
-	}
-	p.setRun(record.RunCancelling)
-	p.dropRollback()
-	p.run.Outcome, p.run.Kill, p.run.ApprovalUntil, p.run.AfterTogether = record.RunCancelled, c.Kill, nil, false
-	p.cancelRequests()
-	p.recordCommand(record.EventRunCancelling, c, "", record.Document{})
-	if c.Kill {
-		for _, name := range p.names {
-			if a := p.nodes[name].lastAction(); a != nil && a.State.InFlight() {
-				p.touch(p.nodes[name])
-			}
-		}
-	}
-	return nil
-}
-
-// cancelData says who cancelled the run and why. A second command without a reason keeps the first one's.
-func (p *Engine) cancelData(c Command) record.Document {
-	data := record.Document{}
-	if c.Actor != "" {
-		data["actor"] = c.Actor
-	}
-	if p.pass.afterOutcome && p.run.Error != nil && p.run.Error.Code != record.CodeCancelled {
-		data["before"] = asData(p.run.Error)
-	}
-	if c.Reason != "" {
-		data["reason"] = c.Reason
-	} else if before := p.run.Error; before != nil && before.Code == record.CodeCancelled && before.Data["reason"] != nil {
+// cancelData says who ends the run, and why. A second cancel without a reason keeps the first one's.
+func (e *Engine) cancelData(c Command) record.Document {
+	data := withText(record.Document{}, "actor", c.Actor)
+	switch before := e.ledger.Run.Error; {
+	case before == nil:
+	case before.Code != record.CodeCancelled && e.ledger.Pass.AfterOutcome():
+		data["before"] = ledger.ErrorData(before)
+	case before.Code == record.CodeCancelled && before.Data["reason"] != nil:
 		data["reason"] = before.Data["reason"]
 	}
-	return data
+	return withText(data, "reason", c.Reason)
+}
+
+// resolve takes an operator's word for how an UNKNOWN action ended.
+func (e *Engine) resolve(c Command) *record.RejectedError {
+	n := e.ledger.Node(c.Node)
+	switch {
+	case n == nil:
+		return e.rejection(record.CodeNoSuchNode, record.Document{"node": c.Node})
+	case c.State != record.NodeDone && c.State != record.NodeFailed:
+		return &record.RejectedError{Code: record.CodeBadValue, Data: record.Document{"field": "state", "allowed": []any{"DONE", "FAILED"}}}
+	case n.State != record.NodeUnknown && !n.Unsettled():
+		return e.rejection(record.CodeWrongState, record.Document{
+			"verb": string(c.Verb), "node": c.Node, "state": string(n.State), "allowed": []any{string(record.NodeUnknown)}})
+	}
+	e.recordCommand(c, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
+	if n.Unsettled() {
+		e.writeOff(n)
+	}
+	cause := &record.Error{Code: record.CauseResolved, Data: withText(record.Document{"state": string(c.State), "actor": c.Actor}, "reason", c.Reason)}
+	if a := n.LastAction(); a != nil && a.State == record.ActionUnknown && a.Error != nil {
+		e.ledger.SetActionError(n, withLater(a.Error, map[string]any{}, cause))
+	}
+	e.addLater(n, map[string]any{}, cause)
+	if n.BatchEntry() != nil && c.State == record.NodeDone {
+		e.passStep(n)
+	} else if n.BatchEntry() != nil {
+		e.attemptFailed(n)
+	}
+	if n.State == record.NodeUnknown {
+		e.resolveNode(n, c.State, cause)
+	}
+	return nil
 }

@@ -1,30 +1,40 @@
 package policy
 
 import (
+	"slices"
 	"time"
 
-	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// FactPurpose says what facts are for.
+const (
+	// factsEvery is how often agents are asked again while a decision waits.
+	factsEvery = 2 * time.Second
+	// slowFactsEvery replaces factsEvery once a guard or a limit has held the run for slowAfter.
+	slowFactsEvery = 10 * time.Second
+	slowAfter      = time.Minute
+)
+
+// FactPurpose says which decision facts are for.
 type FactPurpose int
 
 // The purposes of facts.
 const (
 	ForTargets   FactPurpose = iota // which nodes a stage is for
-	ForSelection                    // which nodes the next batch of a group takes
+	ForSelection                    // which nodes a group's next batch takes
 	ForGate                         // whether the nodes of a batch are healthy
-	ForStep                         // whether, and with which arguments, a step of a node runs
-	ForVerifying                    // whether the health of a node settles its UNKNOWN step
-	ForRemoval                      // whether a node whose key is gone is still there
-	ForSubset                       // which of the nodes that appeared the run is for
-	ForEffect                       // whether a step of a node has taken effect
-	ForStatus                       // whether nodes that keep the run are still down
-	ForLasting                      // whether nodes that have passed are still well
+	ForStep                         // whether a step runs, and with which arguments
+	ForVerifying                    // whether a node's health settles its UNKNOWN step
+	ForRemoval                      // whether a node without a key is still there
+	ForSubset                       // which new nodes the run is for
+	ForEffect                       // whether a step has taken effect
+	ForStatus                       // whether the nodes that hold the run are still down
+	ForLasting                      // whether the nodes that have passed are still well
 )
 
-// FactKey names a request for facts. Fields that do not matter to its purpose are empty.
+// FactKey names a request for facts. Fields that its purpose does not need are empty.
 type FactKey struct {
 	Purpose    FactPurpose
 	Stage      string
@@ -35,140 +45,207 @@ type FactKey struct {
 	Node       string
 }
 
-// FactRequest asks what nodes are like now, until it is cancelled: at once, and then again so long after each answer.
+// FactRequest asks agents for facts: at once, and again Every so often after each answer, until it is cancelled.
 type FactRequest struct {
-	Key FactKey
-	// All asks for every known node of the cluster, instead of Nodes.
-	All   bool
+	Key   FactKey
+	All   bool // every known node of the cluster, instead of Nodes
 	Nodes []string
 	Every time.Duration
-	// ID tells this request from an earlier one under the same key: an answer to that is not fresh.
+	// ID distinguishes this request from earlier ones with the same key. Their answers are stale.
 	ID int64
 }
 
-// facts is an answer to one FactRequest, by node.
-type facts struct {
-	number int // of the observation, in its plan
-	nodes  map[string]*record.Node
-	vars   map[string]any // by node, as expressions see them, made when one first asks
-	all    []any          // all of them, in the order of their IDs
+var lastingKey = FactKey{Purpose: ForLasting}
 
-	steps playbook.Steps // of checks, for all nodes together
-
-	// What was made of them once, for every node.
-	verdicts  map[*playbook.CheckPart]verdict
-	explained map[explained]*record.Error
-	down      *int // nodes that are not HEALTHY
+func nodeKey(purpose FactPurpose, n *ledger.Node) FactKey {
+	return FactKey{Purpose: purpose, Node: n.ID()}
 }
 
-func newFacts(nodes []record.Node) *facts {
-	f := &facts{nodes: make(map[string]*record.Node, len(nodes))}
-	for i := range nodes {
-		f.nodes[nodes[i].NodeID] = &nodes[i]
-	}
-	return f
-}
-
-func (f *facts) of(name string) *record.Node {
-	if f == nil {
-		return nil
-	}
-	return f.nodes[name]
-}
-
-// request asks for facts and returns them if this Apply has got them.
-func (p *Engine) request(key FactKey, every time.Duration, all bool, nodes ...string) *facts {
-	if answer := p.answers[key]; answer != nil {
-		return answer
-	}
-	if _, asked := p.requests[key]; asked {
-		return nil
-	}
-	p.requestID++
-	request := FactRequest{Key: key, All: all, Every: every, ID: p.requestID}
-	if !all {
-		request.Nodes = nodes
-	}
-	p.requests[key] = request
-	p.effects.RequestFacts = append(p.effects.RequestFacts, request)
-	return nil
-}
-
-// spend drops an answer, so that the next decision under this key needs a fresh answer.
-func (p *Engine) spend(key FactKey) { delete(p.answers, key) }
-
-func (p *Engine) cancelRequest(key FactKey) {
-	if _, asked := p.requests[key]; !asked {
-		return
-	}
-	delete(p.requests, key)
-	delete(p.answers, key)
-	for i := range p.effects.RequestFacts {
-		if p.effects.RequestFacts[i].Key == key {
-			p.effects.RequestFacts = append(p.effects.RequestFacts[:i], p.effects.RequestFacts[i+1:]...)
-			return
-		}
-	}
-	p.effects.CancelFacts = append(p.effects.CancelFacts, key)
-}
-
-// cancelRequests cancels all requests but those that find out whether nodes are gone: nothing more is decided.
-func (p *Engine) cancelRequests() {
-	p.effects.WithdrawLocks = true
-	p.dropGuard()
-	clear(p.holders) // nobody tells this run any longer that a node is free
-	for key := range p.requests {
-		if key.Purpose != ForRemoval || p.ended() {
-			p.cancelRequest(key)
-		}
-	}
-}
-
-// nodeKey is the key of a request about one node.
-func nodeKey(purpose FactPurpose, n *node) FactKey {
-	return FactKey{Purpose: purpose, Node: n.rec.Node}
-}
-
-// stageKey is the key of a request that a decision of the open stage needs.
-func (p *Engine) stageKey(purpose FactPurpose, g *group) FactKey {
-	key := FactKey{Purpose: purpose, Stage: p.stageSpec().Name, Pass: p.pass.kind, PassNumber: p.pass.number}
+// stageKey returns the key of a request for a group or, if g is nil, for the whole current stage.
+func (e *Engine) stageKey(purpose FactPurpose, g *group) FactKey {
+	key := FactKey{Purpose: purpose, Stage: e.ledger.StageSpec().Name, Pass: e.ledger.Pass.Kind, PassNumber: e.ledger.Pass.Number}
 	if g != nil {
-		key.Group, key.Batch = g.key, p.groupRecord(g).Batch
+		key.Group, key.Batch = g.Key, e.ledger.GroupRecord(g.Group).Batch
 	}
 	return key
 }
 
-func (in Facts) apply(p *Engine) *record.RejectedError {
-	if asked, ok := p.requests[in.Key]; !ok || asked.ID != in.ID {
-		return nil
+// factRequests are the open requests and their answers. An answer lasts for one Apply, so every decision is made on fresh facts.
+type factRequests struct {
+	effects *Effects
+	open    map[FactKey]FactRequest
+	answers map[FactKey]*choose.Facts
+	lastID  int64
+
+	observations int
+	round        int64 // of the last observation in this Apply
+	roundFacts   *choose.Facts
+}
+
+// begin drops the answers of the last Apply, except those for steps that did not fit into its commit.
+func (f *factRequests) begin(postponed []*ledger.Node) {
+	kept := map[FactKey]*choose.Facts{}
+	for _, n := range postponed {
+		kept[nodeKey(ForStep, n)] = f.answers[nodeKey(ForStep, n)]
 	}
-	answer := p.observe(in)
-	p.answers[in.Key] = answer
-	if in.Key == lastingKey {
-		p.askedAfter = p.opened()
+	f.answers, f.round, f.roundFacts = kept, 0, nil
+}
+
+// ask returns the answer for a key if this Apply has one. Otherwise it opens a request, unless one is open, and returns nil.
+func (f *factRequests) ask(key FactKey, every time.Duration, all bool, nodes ...string) *choose.Facts {
+	if answer := f.answers[key]; answer != nil || f.isOpen(key) {
+		return answer
 	}
-	if n := p.nodes[in.Key.Node]; n != nil {
-		p.touch(n)
-		if in.Key.Purpose == ForRemoval {
-			p.decideRemoval(n, answer)
-		}
+	f.lastID++
+	request := FactRequest{Key: key, All: all, Every: every, ID: f.lastID}
+	if !all {
+		request.Nodes = nodes
 	}
+	f.open[key] = request
+	f.effects.RequestFacts = append(f.effects.RequestFacts, request)
 	return nil
 }
 
-// observe takes in what nodes are like. Answers of one round are one observation: a thousand nodes may have asked for it.
-func (p *Engine) observe(in Facts) *facts {
-	if in.Round != 0 && p.round == in.Round {
-		return p.roundFacts
+func (f *factRequests) isOpen(key FactKey) bool {
+	_, open := f.open[key]
+	return open
+}
+
+func (f *factRequests) awaits(key FactKey, id int64) bool {
+	return f.isOpen(key) && f.open[key].ID == id
+}
+
+// spend drops an answer. The next decision with this key waits for the next one.
+func (f *factRequests) spend(key FactKey) { delete(f.answers, key) }
+
+// cancel closes a request and drops its answer.
+func (f *factRequests) cancel(key FactKey) {
+	if !f.isOpen(key) {
+		return
 	}
-	answer := newFacts(in.Nodes)
-	p.observations++
-	answer.number = p.observations
-	for i := range in.Nodes {
-		if n := p.nodes[in.Nodes[i].NodeID]; n != nil {
-			p.updateFact(n, &in.Nodes[i])
+	delete(f.open, key)
+	delete(f.answers, key)
+	if at := slices.IndexFunc(f.effects.RequestFacts, func(r FactRequest) bool { return r.Key == key }); at >= 0 {
+		f.effects.RequestFacts = slices.Delete(f.effects.RequestFacts, at, at+1)
+	} else {
+		f.effects.CancelFacts = append(f.effects.CancelFacts, key)
+	}
+}
+
+func (f *factRequests) cancelIf(matches func(FactRequest) bool) {
+	for key, request := range f.open {
+		if matches(request) {
+			f.cancel(key)
 		}
 	}
-	p.round, p.roundFacts = in.Round, answer
-	return answer
+}
+
+// cancelSteps closes the requests for the steps of a node.
+func (f *factRequests) cancelSteps(n *ledger.Node) {
+	f.cancel(nodeKey(ForStep, n))
+	f.cancel(nodeKey(ForVerifying, n))
+	f.cancel(nodeKey(ForEffect, n))
+}
+
+func (e *Engine) onFacts(in Facts) {
+	if !e.facts.awaits(in.Key, in.ID) {
+		return
+	}
+	seen := e.observe(in)
+	e.answer(in.Key, seen)
+	switch in.Key.Purpose {
+	case ForLasting:
+		e.view.LookedAfter = e.ledger.BatchesOpened()
+	case ForRemoval:
+		e.endGrace(e.ledger.Node(in.Key.Node), seen)
+	}
+}
+
+func (e *Engine) onAssumed(in Assumed) {
+	if e.facts.awaits(in.Key, in.ID) {
+		e.answer(in.Key, in.Seen)
+	}
+}
+
+func (e *Engine) answer(key FactKey, seen *choose.Facts) {
+	e.facts.answers[key] = seen
+	if n := e.ledger.Node(key.Node); n != nil {
+		e.agenda.add(n)
+	}
+}
+
+// observe takes in the facts of an answer. Answers of one round are one observation: a thousand nodes may have asked for it.
+func (e *Engine) observe(in Facts) *choose.Facts {
+	f := &e.facts
+	if in.Round == 0 || in.Round != f.round {
+		f.observations++
+		f.round, f.roundFacts = in.Round, choose.NewFacts(f.observations, in.Nodes)
+		e.updateFacts(in.Nodes)
+	}
+	return f.roundFacts
+}
+
+// selectionKey returns the key of the facts by which a group selects its next batch.
+func (e *Engine) selectionKey(g *group) FactKey {
+	if choose.SharesFacts(e.Records()) {
+		g = nil
+	}
+	return e.stageKey(ForSelection, g)
+}
+
+// askSelection keeps a request open for the facts by which a batch is guarded and selected.
+func (e *Engine) askSelection(key FactKey, nodes ...string) {
+	e.batches.selecting = true
+	every := e.selectionEvery()
+	if e.facts.open[key].Every != every && e.facts.answers[key] == nil {
+		e.facts.cancel(key)
+	}
+	e.facts.ask(key, every, choose.AsksAll(e.Records()) || e.ledger.StageSpec().OrderBy.NeedsAllNodes(), nodes...)
+}
+
+// spendSelection drops the answer that one group has used. A shared answer stays for the other groups.
+func (e *Engine) spendSelection(key FactKey) {
+	if !choose.SharesFacts(e.Records()) {
+		e.facts.spend(key)
+	}
+}
+
+func (e *Engine) selectionEvery() time.Duration {
+	if slices.ContainsFunc(e.clusterWaits(), func(w *record.Wait) bool { return e.ledger.Now.Sub(w.Since) >= slowAfter }) {
+		return slowFactsEvery
+	}
+	return factsEvery
+}
+
+// clusterWaits returns the waits of the open stage for its guard and for limits.
+func (e *Engine) clusterWaits() []*record.Wait {
+	var waits []*record.Wait
+	if w := e.ledger.StageWait(record.WaitGuard); w != nil {
+		waits = append(waits, w)
+	}
+	for _, g := range e.ledger.Groups {
+		if w := choose.LimitWait(e.Records(), g); w != nil {
+			waits = append(waits, w)
+		}
+	}
+	return waits
+}
+
+// askBlockers keeps asking the nodes that hold the run because they are down. Their keys may be late, or carry no status.
+func (e *Engine) askBlockers() {
+	var ids []string
+	if r := e.Records(); r.SafeDefaults() && choose.MayStart(r) {
+		ids = ledger.IDs(choose.Recovering(r))
+		if slices.ContainsFunc(r.Groups, func(g *ledger.Group) bool { return choose.LimitWait(r, g) != nil }) {
+			ids = append(ids, ledger.IDs(e.view.Down())...)
+		}
+	}
+	slices.SortFunc(ids, record.CompareIDs)
+	key := FactKey{Purpose: ForStatus}
+	if ids = slices.Compact(ids); !slices.Equal(e.facts.open[key].Nodes, ids) {
+		e.facts.cancel(key)
+	}
+	if e.facts.spend(key); len(ids) > 0 {
+		e.facts.ask(key, slowFactsEvery, false, ids...)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -15,24 +16,24 @@ func (w *world) freeze(name string, from, until time.Duration) {
 	begins, ends := w.now.Add(from), w.now.Add(until)
 	w.frozen = append(w.without(name), record.Freeze{Name: name, CreatedTS: w.now,
 		Spec: record.FreezeSpec{Clusters: []string{"c"}, From: &begins, To: &ends, Reason: "peak sales"}})
-	w.apply(w.freezes())
+	w.apply(policy.Freezes(w.freezes()))
 }
 
 // thaw deletes a freeze.
 func (w *world) thaw(name string) {
 	w.t.Helper()
 	w.frozen = w.without(name)
-	w.apply(w.freezes())
+	w.apply(policy.Freezes(w.freezes()))
 }
 
 func (w *world) without(name string) []record.Freeze {
 	return slices.DeleteFunc(slices.Clone(w.frozen), func(f record.Freeze) bool { return f.Name == name })
 }
 
-func (w *world) freezes() policy.Freezes {
-	all := policy.Freezes{}
+func (w *world) freezes() choose.Freezes {
+	all := choose.Freezes{}
 	for _, f := range w.frozen {
-		all = append(all, policy.NewFreeze(f))
+		all = append(all, choose.NewFreeze(f))
 	}
 	return all
 }

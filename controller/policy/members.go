@@ -3,296 +3,253 @@ package policy
 import (
 	"slices"
 
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
-func (in Members) apply(p *Engine) *record.RejectedError {
-	if p.ended() { // only where to ask about what is unsettled matters now
-		for i := range in.Present {
-			if n := p.nodes[in.Present[i].NodeID]; n != nil {
-				p.updateFact(n, &in.Present[i])
-			}
-		}
-		return nil
+func (e *Engine) onMembers(in Members) {
+	if e.ledger.Ended() { // only the addresses of unsettled actions still matter
+		e.updateFacts(in.Present)
+		return
 	}
-	for _, g := range p.groups {
-		g.blocked = nil // others may have their turn now
+	for _, g := range e.batches.groups {
+		g.blocked = nil // the turn may pass to other nodes
 	}
 	present := map[string]bool{}
 	for i := range in.Present {
-		if in.Complete {
-			present[in.Present[i].NodeID] = true
-		}
-		p.appeared(&in.Present[i])
+		present[in.Present[i].NodeID] = true
+		e.appeared(&in.Present[i])
 	}
-	for _, name := range in.Gone {
-		if n := p.nodes[name]; n != nil {
-			p.left(n, in.Disabled, false)
-		}
+	for _, n := range e.ledger.Named(in.Gone) {
+		e.vanished(n, in.Disabled[n.ID()], false)
 	}
 	if in.Complete {
-		for _, name := range p.names {
-			if !present[name] {
-				p.left(p.nodes[name], in.Disabled, true)
+		for _, n := range e.ledger.Nodes {
+			if !present[n.ID()] {
+				e.vanished(n, in.Disabled[n.ID()], true)
 			}
 		}
 	}
-	return nil
 }
 
-// left takes in that a node has no live key, or one that does not count because the node is disabled.
-func (p *Engine) left(n *node, disabled map[string]bool, restart bool) {
-	if disabled[n.rec.Node] {
-		p.disable(n)
-	} else {
-		p.vanished(n, restart)
+func (e *Engine) updateFacts(facts []record.Node) {
+	for i := range facts {
+		if n := e.ledger.Node(facts[i].NodeID); n != nil {
+			e.updateFact(n, &facts[i])
+		}
 	}
 }
 
-// Disabled is why a run leaves out a node that is disabled, where that is known.
-func Disabled(reason, by string) *record.Error {
-	data := record.Document{}
-	if reason != "" {
-		data["reason"] = reason
+// updateFact takes in what a node's key or agent says. If the agent has moved, the node's action follows it.
+func (e *Engine) updateFact(n *ledger.Node, fact *record.Node) {
+	old := n.Fact
+	e.ledger.SetFact(n, fact)
+	sameShards := slices.EqualFunc(old.Shards, fact.Shards, func(a, b record.Shard) bool { return a.ID == b.ID })
+	if old.Status != fact.Status || old.Disabled != fact.Disabled || old.NeverHealthy != fact.NeverHealthy || !sameShards {
+		e.statusChanged(n)
 	}
-	if by != "" {
-		data["by"] = by
+	if (n.Acts() || n.Unsettled()) && agentURL(&old, n.LastAction()) != agentURL(fact, n.LastAction()) {
+		e.orders.send(n)
 	}
-	return &record.Error{Code: record.CauseDisabled, Data: data}
-}
-
-// disable leaves out a node that an operator has disabled. One that is in a batch ends its part there.
-func (p *Engine) disable(n *node) {
-	if !n.fact.Disabled {
-		n.fact.Disabled, n.fact.Status, n.fact.StatusReason = true, record.StatusUnreachable, "the node is disabled"
-		p.statusChanged(n)
-	}
-	if n.batchEntry() != nil || n.acts() || n.rec.State.Final() || n.rec.Before != nil {
-		return
-	}
-	if n.rec.GoneTS != nil {
-		n.rec.GoneTS = nil
-		p.mark(n)
-	}
-	if p.stageOpen() && p.pendingIn(n) != nil {
-		p.setEntry(n, p.entry(n), record.NodeStageSkipped, Disabled("", ""))
-	}
-	p.setNode(n, record.NodeSkipped, Disabled("", ""))
 }
 
 // appeared takes in a node with a live key.
-func (p *Engine) appeared(fact *record.Node) {
-	n := p.nodes[fact.NodeID]
+func (e *Engine) appeared(fact *record.Node) {
+	n := e.ledger.Node(fact.NodeID)
 	if n == nil {
-		n = &node{fact: *fact, rec: record.RunNode{
-			RunID: p.run.ID, Cluster: p.run.Cluster, Node: fact.NodeID, Membership: record.MemberAdded, Newcomer: true,
-		}}
-		p.nodes[fact.NodeID] = n
-		at, _ := slices.BinarySearchFunc(p.names, fact.NodeID, record.CompareIDs)
-		p.names = slices.Insert(p.names, at, fact.NodeID)
-		p.state = nil
-		p.joined(n)
+		e.view.StatusChanged()
+		e.joined(e.ledger.AddNode(fact))
 		return
 	}
-	p.updateFact(n, fact)
-	if n.rec.Absent || n.rec.GoneTS != nil {
-		n.rec.Absent, n.rec.GoneTS = false, nil
-		p.cancelRequest(nodeKey(ForRemoval, n))
-		p.mark(n)
-		p.touch(n)
-		p.statusChanged(n)
+	if e.updateFact(n, fact); n.Absent || n.GoneTS != nil {
+		e.ledger.ClearGone(n, false)
+		e.facts.cancel(nodeKey(ForRemoval, n))
+		e.agenda.add(n)
+		e.statusChanged(n)
 	}
-	if n.rec.Membership != record.MemberRemoved {
-		return
+	if n.Removed() {
+		e.returned(n)
 	}
-	p.returned(n)
 }
 
-// returned takes a removed node back into the run. It continues at its old place, unless a stage of its pass has opened without
-// it: then it goes through the stages as a newcomer.
-func (p *Engine) returned(n *node) {
-	p.event(record.EventNodeReturned, n.rec.Node, "", "", nil)
-	p.mark(n)
-	n.rec.Membership = record.MemberKnown
-	if n.rec.Newcomer {
-		n.rec.Membership = record.MemberAdded
+// joined gives a new node its first state. Once the run has begun, membership.added decides.
+func (e *Engine) joined(n *ledger.Node) {
+	switch {
+	case !e.mayJoin(n):
+		e.leaveOut(n, nil)
+	case e.ledger.AwaitsRetry():
+		e.ledger.SetNode(n, record.NodeSkipped, &record.Error{Code: record.CauseJoined, Data: record.Document{"policy": "retry"}})
+	case !e.ledger.Begun() && e.where == nil: // as if it had been known from the start
+		e.ledger.SetMember(n, false)
+		e.ledger.SetNode(n, record.NodePending, nil)
+	default:
+		if e.ledger.SetNode(n, record.NodeAdded, &record.Error{Code: record.CauseJoined}); e.ledger.Begun() {
+			e.added(n)
+		}
 	}
-	if n.rec.State != record.NodeRemoved || p.awaitsRetry() {
+}
+
+func (e *Engine) added(n *ledger.Node) {
+	e.ledger.AddEvent(record.Event{Type: record.EventNodeAdded, Node: n.ID()})
+	rule := e.ledger.Spec.Membership.Added
+	switch err := (&record.Error{Code: record.CodeNodeAdded, Data: record.Document{"node": n.ID(), "policy": string(rule)}}); rule {
+	case playbook.AddedIgnore:
+		e.ledger.SetNode(n, record.NodeSkipped, &record.Error{Code: record.CauseJoined, Data: record.Document{"policy": string(rule)}})
+	case playbook.AddedPause:
+		e.pauseSoon(err)
+	case playbook.AddedFail:
+		e.fail(err)
+	}
+}
+
+// mayJoin reports whether the run may be for a new node. The facts in its key can only rule it out; admitNewcomers decides on fresh ones.
+func (e *Engine) mayJoin(n *ledger.Node) bool {
+	if listed := inNodeList(&e.ledger.Run, n.ID()); !listed || e.where == nil || e.where.NeedsAllNodes() {
+		return listed
+	}
+	matches, err := e.where.Bool(e.view.Vars(n, nil))
+	return err != nil || matches
+}
+
+var subsetKey = FactKey{Purpose: ForSubset}
+
+// admitNewcomers begins a pass for the ADDED nodes that the run is for, and leaves the others out. It returns false while it waits for facts.
+func (e *Engine) admitNewcomers(added []*ledger.Node) bool {
+	var seen *choose.Facts
+	if choose.ReadsFacts(e.where) {
+		if seen = e.facts.ask(subsetKey, factsEvery, e.where.NeedsAllNodes(), ledger.IDs(added)...); seen == nil {
+			return false
+		}
+	}
+	e.facts.cancel(subsetKey)
+	admitted := false
+	for _, n := range added {
+		if seen != nil && seen.Node(n.ID()) == nil {
+			continue // it appeared after the others were asked
+		}
+		if matches, err := e.view.Matches(e.where, n, seen); err != nil || !matches {
+			e.leaveOut(n, err)
+		} else {
+			e.ledger.SetNode(n, record.NodePending, nil)
+			admitted = true
+		}
+	}
+	if admitted {
+		e.ledger.BeginPass(record.PassNewcomers, nil)
+	}
+	return true
+}
+
+// leaveOut ends a node that the run is not for. Err is why where could not be decided, or nil.
+func (e *Engine) leaveOut(n *ledger.Node, err error) {
+	cause := OutsideSubset(&e.ledger.Run)
+	if err != nil {
+		choose.WithStatus(cause.Data, &n.Fact)["error"] = err.Error()
+	}
+	e.ledger.SetNode(n, record.NodeSkipped, cause)
+}
+
+// returned takes a removed node back. It continues where it was, unless a stage has opened without it: then it is a newcomer.
+func (e *Engine) returned(n *ledger.Node) {
+	e.ledger.AddEvent(record.Event{Type: record.EventNodeReturned, Node: n.ID()})
+	if e.ledger.SetMember(n, n.Newcomer); n.State != record.NodeRemoved || e.ledger.AwaitsRetry() {
 		return
 	}
-	if p.missedStage(n) {
-		if p.spec.Membership.Added != playbook.AddedIgnore {
-			n.rec.Newcomer, n.rec.Membership = true, record.MemberAdded
-			p.joined(n)
+	if e.missedStage(n) {
+		if e.ledger.Spec.Membership.Added != playbook.AddedIgnore {
+			e.ledger.SetMember(n, true)
+			e.joined(n)
 		}
 		return
 	}
 	state := record.NodePending
-	if n.lastDone() != "" {
+	if len(n.PassedStages()) > 0 {
 		state = record.NodeWaiting
 	}
-	p.setNode(n, state, &record.Error{Code: record.CauseReturned})
-	if e := p.entryOf(n); e != nil && e.State == record.NodeStageSkipped {
-		p.setEntry(n, e, record.NodeStagePending, nil)
+	e.ledger.SetNode(n, state, &record.Error{Code: record.CauseReturned})
+	if entry := e.ledger.Entry(n); entry != nil && entry.State == record.NodeStageSkipped {
+		e.ledger.SetEntry(n, entry, record.NodeStagePending, nil)
 	}
-	if p.stageOpen() {
-		if g := p.pendingIn(n); g != nil {
-			p.addPending(g, n)
-		}
+	e.ledger.AddPending(e.ledger.PendingIn(n), n)
+}
+
+// missedStage reports whether a stage of the node's pass has opened since the node was removed.
+func (e *Engine) missedStage(n *ledger.Node) bool {
+	removed := n.History[len(n.History)-1].TS
+	return slices.ContainsFunc(e.ledger.Run.Stages, func(st record.RunStage) bool {
+		ownPass := st.Pass == record.PassRetry || (st.Pass == record.PassNewcomers) == n.Newcomer
+		return ownPass && st.StartTS != nil && !st.StartTS.Before(removed)
+	})
+}
+
+// vanished begins the grace of a node without a live key. With restart, a running grace begins again, because nobody was watching.
+func (e *Engine) vanished(n *ledger.Node, disabled, restart bool) {
+	if disabled {
+		e.disable(n)
+	} else if !n.Absent && !n.Removed() && (n.GoneTS == nil || restart) {
+		e.ledger.SetGone(n)
+		e.facts.cancel(nodeKey(ForRemoval, n))
+		e.statusChanged(n)
 	}
 }
 
-// missedStage reports whether a stage of the node's pass has opened since it was removed.
-func (p *Engine) missedStage(n *node) bool {
-	last := n.rec.History[len(n.rec.History)-1]
-	for i := range p.run.Stages {
-		st := &p.run.Stages[i]
-		its := st.Pass == record.PassRetry || (st.Pass == record.PassNewcomers) == n.rec.Newcomer
-		if its && st.StartTS != nil && !st.StartTS.Before(last.TS) {
-			return true
-		}
+// disable leaves out a node that an operator has disabled. A member of a batch ends its part there first.
+func (e *Engine) disable(n *ledger.Node) {
+	if fact := n.Fact; !fact.Disabled {
+		fact.Disabled, fact.Status, fact.StatusReason = true, record.StatusUnreachable, "the node is disabled"
+		e.updateFact(n, &fact)
 	}
-	return false
-}
-
-// updateFact takes in what a node's key or agent says, and follows its action to where the agent is now.
-func (p *Engine) updateFact(n *node, fact *record.Node) {
-	before := n.fact
-	n.fact = *fact
-	if before.Status != fact.Status || before.Disabled != fact.Disabled || before.NeverHealthy != fact.NeverHealthy || !slices.EqualFunc(before.Shards, fact.Shards, func(a, b record.Shard) bool { return a.ID == b.ID }) {
-		p.statusChanged(n)
-	}
-	if a := n.lastAction(); a != nil && (a.State.InFlight() || a.Unsettled) && urlOf(&before, a) != n.urlOf(a) {
-		p.dispatch(n, a)
+	if n.BatchEntry() == nil && !n.Acts() && !n.State.Final() && !n.Reopened() {
+		e.ledger.ClearGone(n, n.Absent)
+		e.skipNode(n, record.NodeSkipped, Disabled("", ""))
 	}
 }
 
-// beginMembership begins what the playbook says about nodes that appear or vanish: not while the run was queued.
-func (p *Engine) beginMembership() {
-	for _, name := range p.names {
-		if n := p.nodes[name]; n.rec.GoneTS != nil {
-			since := p.now
-			n.rec.GoneTS = &since
-			p.mark(n)
-		}
-	}
-}
-
-// joined does what the playbook says about a node that appears during the run.
-func (p *Engine) joined(n *node) {
-	if !p.joinsSubset(n) {
-		p.leaveOut(n, nil)
-		return
-	}
-	if p.awaitsRetry() {
-		p.setNode(n, record.NodeSkipped, &record.Error{Code: record.CauseJoined, Data: record.Document{"policy": "retry"}})
-		return
-	}
-	if !p.hasBegun() && p.where != nil { // whether the run is for it is decided at its turn
-		p.setNode(n, record.NodeAdded, &record.Error{Code: record.CauseJoined})
-		return
-	}
-	if !p.hasBegun() { // it is as if it had been known before
-		n.rec.Newcomer, n.rec.Membership = false, record.MemberKnown
-		p.setNode(n, record.NodePending, nil)
-		return
-	}
-	p.setNode(n, record.NodeAdded, &record.Error{Code: record.CauseJoined})
-	p.event(record.EventNodeAdded, n.rec.Node, "", "", nil)
-	added := p.spec.Membership.Added
-	err := &record.Error{Code: record.CodeNodeAdded, Data: record.Document{"node": n.rec.Node, "policy": string(added)}}
-	switch added {
-	case playbook.AddedIgnore:
-		p.setNode(n, record.NodeSkipped, &record.Error{Code: record.CauseJoined, Data: record.Document{"policy": string(added)}})
-	case playbook.AddedPause:
-		p.pauseSoon(err)
-	case playbook.AddedFail:
-		p.fail(err)
-	}
-}
-
-// vanished notes that the node has no live key. With restart, its grace starts again: it was not watched before.
-func (p *Engine) vanished(n *node, restart bool) {
-	if n.rec.Absent || n.rec.Membership == record.MemberRemoved || n.rec.GoneTS != nil && !restart {
-		return
-	}
-	since := p.now
-	n.rec.GoneTS = &since
-	p.cancelRequest(nodeKey(ForRemoval, n))
-	p.mark(n)
-	p.statusChanged(n)
-}
-
-// decidesRemoval reports whether the end of the grace of a node whose key is gone decides about it: not while it is in a batch, but
-// for an action that its machine may have died in.
-func (p *Engine) decidesRemoval(n *node) bool {
-	if n.rec.GoneTS == nil || n.rec.Membership == record.MemberRemoved || p.ended() || !p.hasBegun() {
-		return false
-	}
-	return n.batchEntry() == nil || p.mayBeLost(n)
-}
-
-// mayBeLost reports whether the node has an action in flight whose end will not be known if its machine died. A reboot (on_unknown:
-// health) is expected to take its node away, and has the whole timeout of its step.
-func (p *Engine) mayBeLost(n *node) bool {
-	a, e := n.lastAction(), n.batchEntry()
-	return a != nil && e != nil && a.State.InFlight() && p.isCurrent(e) && p.stageSpec().steps[e.Step].OnUnknown != playbook.UnknownHealth
-}
-
-// checkGone asks the agent of a node whose grace is over whether it is still there, as long as that decides anything.
-func (p *Engine) checkGone(n *node) {
-	if p.decidesRemoval(n) && !p.now.Before(n.rec.GoneTS.Add(p.Grace())) {
-		p.request(nodeKey(ForRemoval, n), p.Grace(), false, n.rec.Node)
+// checkGone asks the agent of a node whose grace is over whether it is still there.
+func (e *Engine) checkGone(n *ledger.Node) {
+	if e.ledger.Due(choose.GraceEnd(e.view, n)) {
+		e.facts.ask(nodeKey(ForRemoval, n), e.Grace(), false, n.ID())
 	} else {
-		p.cancelRequest(nodeKey(ForRemoval, n))
+		e.facts.cancel(nodeKey(ForRemoval, n))
 	}
 }
 
-// decideRemoval ends a node's grace: its agent was asked.
-func (p *Engine) decideRemoval(n *node, seen *facts) {
-	fact := seen.of(n.rec.Node)
+// endGrace decides about a node without a key, by the answer to checkGone.
+func (e *Engine) endGrace(n *ledger.Node, seen *choose.Facts) {
+	fact, end, acts := seen.Node(n.ID()), choose.GraceEnd(e.view, n), choose.MayBeLost(e.Records(), n)
 	answers := fact != nil && fact.Status != record.StatusUnreachable
-	if answers && p.decidesRemoval(n) && p.mayBeLost(n) {
-		return // it is asked again, as long as its action is in flight
+	if answers && end != nil && acts {
+		return // keep asking while its action is in flight
 	}
-	p.cancelRequest(nodeKey(ForRemoval, n))
-	if !p.decidesRemoval(n) || p.now.Before(n.rec.GoneTS.Add(p.Grace())) {
-		return
+	switch e.facts.cancel(nodeKey(ForRemoval, n)); {
+	case !e.ledger.Due(end):
+	case answers: // it is asked again at its turn
+		e.ledger.ClearGone(n, true)
+		e.statusChanged(n)
+	case acts:
+		e.giveUp(n, record.CodeNodeLost, record.Document{"grace": e.Grace().String()})
+	default:
+		e.remove(n)
 	}
-	p.mark(n)
-	if answers { // it is there; it is asked again at its turn
-		n.rec.GoneTS, n.rec.Absent = nil, true
-		p.statusChanged(n)
-		return
+}
+
+// remove takes a node out of the run, and does what membership.removed says.
+func (e *Engine) remove(n *ledger.Node) {
+	e.ledger.SetRemoved(n)
+	e.statusChanged(n)
+	if cause := (&record.Error{Code: record.CauseRemoved}); n.Reopened() {
+		e.skipReopened(n, record.NodeStageSkipped, cause)
+	} else if !n.State.Final() {
+		e.skipNode(n, record.NodeRemoved, cause)
 	}
-	if p.mayBeLost(n) {
-		a := n.lastAction()
-		p.endAction(n, a, Ended{State: record.ActionUnknown, Unsettled: true, Error: &record.Error{
-			Code: record.CodeNodeLost, Data: record.Document{"step": a.Step, "agent_url": a.AgentURL, "grace": p.Grace().String()}}})
-		return
-	}
-	n.rec.Membership = record.MemberRemoved
-	p.statusChanged(n)
-	p.event(record.EventNodeRemoved, n.rec.Node, "", "", nil)
-	if n.rec.Before != nil {
-		p.removeReopened(n)
-	} else if !n.rec.State.Final() {
-		cause := &record.Error{Code: record.CauseRemoved}
-		if p.stageOpen() && p.pendingIn(n) != nil {
-			p.setEntry(n, p.entry(n), record.NodeStageSkipped, cause)
-		}
-		p.setNode(n, record.NodeRemoved, cause)
-	}
-	if n.leftOutBy() != "" {
-		return
-	}
-	removed := p.spec.Membership.Removed
-	err := &record.Error{Code: record.CodeNodeRemoved, Data: record.Document{"node": n.rec.Node, "policy": string(removed)}}
-	switch removed {
-	case playbook.RemovedPause:
-		p.pauseSoon(err)
-	case playbook.RemovedFail:
-		p.fail(err)
+	rule := e.ledger.Spec.Membership.Removed
+	switch err := (&record.Error{Code: record.CodeNodeRemoved, Data: record.Document{"node": n.ID(), "policy": string(rule)}}); {
+	case n.LeftOut() != "":
+	case rule == playbook.RemovedPause:
+		e.pauseSoon(err)
+	case rule == playbook.RemovedFail:
+		e.fail(err)
 	}
 }

@@ -3,203 +3,162 @@ package policy
 import (
 	"slices"
 
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// rollbackPass runs the rollback steps of stages on the nodes that they touched, the last stage first and of each the newest batch first. What
-// keeps other batches from being opened does not keep these, and failures do not stop it.
-func rollbackPass(spec *playbook.Spec, rollback *record.RunRollback) pass {
-	p := pass{kind: record.PassRollback, number: rollback.Number, afterOutcome: true,
-		limits: limits{failuresOf: []record.PassKind{record.PassRollback}}, takesPart: func(*record.RunNode) bool { return true }}
-	for _, name := range rollback.Stages {
-		at := slices.IndexFunc(spec.Stages, func(s playbook.Stage) bool { return s.Name == name })
-		if at < 0 {
-			continue
-		}
-		s := spec.Stages[at]
-		steps := s.Rollback
-		s.Targets, s.OrderBy, s.Groups, s.Guard, s.Pick, s.MaxUnavailable = nil, nil, nil, nil, nil, nil
-		s.Approval, s.OnFailure, s.MaxFailures, s.BatchPause = nil, playbook.FailureContinue, playbook.Amount{}, 0
-		p.stages = append(p.stages, passStage{&s, steps})
-	}
-	return p
+// Two passes can follow the outcome of a run. The rollback undoes stages on the nodes that they touched, the last stage first.
+// The cleanup runs the stages with always. Both reopen nodes that have ended, stage by stage.
+
+// scheduleRollback records that the open stage has to be rolled back. That begins once no action is in flight.
+func (e *Engine) scheduleRollback() {
+	e.ledger.SetRollback(record.RunRollback{State: record.RollbackPending, Number: e.ledger.Passes(record.PassRollback) + 1, Stage: e.ledger.StageSpec().Name})
 }
 
-// planRollback notes the rollback that the failure of the open stage calls for. It begins once nothing is in flight.
-func (p *Engine) planRollback() {
-	spec := p.stageSpec()
-	if spec.OnFailure != playbook.FailureRollback && spec.OnFailure != playbook.FailureRollbackRun {
-		return
-	}
-	p.run.Rollback = &record.RunRollback{State: record.RollbackPending, Number: p.passesOf(record.PassRollback) + 1, Stage: spec.Name}
-	p.pending.run = true
-}
-
-// rollbackDue reports whether the run has to be rolled back before it ends.
-func (p *Engine) rollbackDue() bool {
-	return p.run.Rollback != nil && p.run.Rollback.State == record.RollbackPending && p.run.Outcome == record.RunFailed && p.config.Refused.Run == ""
-}
-
-// dropRollback takes back a rollback that is due: an operator cancels the run first.
-func (p *Engine) dropRollback() {
-	if p.rollbackDue() {
-		rollback := *p.run.Rollback
+// cancelRollback drops a rollback that has not begun.
+func (e *Engine) cancelRollback() {
+	if choose.RollbackDue(e.view) {
+		rollback := *e.ledger.Run.Rollback
 		rollback.State = record.RollbackCancelled
-		p.run.Rollback = &rollback
+		e.ledger.SetRollback(rollback)
 	}
 }
 
-// beginRollback begins the rollback that is due. All nodes have ended.
-func (p *Engine) beginRollback() {
-	rollback := *p.run.Rollback
-	rollback.State = record.RollbackRunning
-	touched := map[string]bool{}
-	failed := slices.IndexFunc(p.spec.Stages, func(s playbook.Stage) bool { return s.Name == rollback.Stage })
-	for i := len(p.spec.Stages) - 1; i >= 0; i-- {
-		spec := &p.spec.Stages[i]
-		if spec.Always || len(spec.Rollback) == 0 || spec.Name != rollback.Stage && p.spec.Stages[failed].OnFailure == playbook.FailureRollback {
+// beginRollback begins to undo the stage that failed or, with rollback_run, all stages.
+func (e *Engine) beginRollback() {
+	rollback, touched := *e.ledger.Run.Rollback, map[*ledger.Node]bool{}
+	wholeRun := e.ledger.SpecOf(rollback.Stage).OnFailure != playbook.FailureRollback
+	for _, stage := range slices.Backward(e.ledger.Spec.Stages) {
+		failed := stage.Name == rollback.Stage
+		if len(stage.Rollback) == 0 || !failed && !wholeRun {
 			continue
 		}
-		nodes := 0
-		for _, name := range p.names {
-			if p.nodes[name].touchedBy(spec.Name) {
-				touched[name] = true
-				nodes++
-			}
+		nodes := e.ledger.Filter(func(n *ledger.Node) bool { return n.TouchedBy(stage.Name) })
+		for _, n := range nodes {
+			touched[n] = true
 		}
-		if nodes > 0 || spec.Name == rollback.Stage {
-			rollback.Stages = append(rollback.Stages, spec.Name)
+		if failed || len(nodes) > 0 {
+			rollback.Stages = append(rollback.Stages, stage.Name)
 		}
 	}
-	p.run.Rollback = &rollback
-	p.setRun(record.RunRollingBack)
-	p.beginPass(rollbackPass(p.spec, &rollback))
-	stages := make([]any, len(rollback.Stages))
-	for i, name := range rollback.Stages {
-		stages[i] = name
-	}
-	p.event(record.EventRunRollingBack, "", rollback.Stage, "", record.Document{"stages": stages, "nodes": int64(len(touched))})
+	rollback.State = record.RollbackRunning
+	e.ledger.SetRollback(rollback)
+	e.ledger.SetState(record.RunRollingBack)
+	e.ledger.BeginPass(record.PassRollback, rollback.Stages)
+	e.ledger.AddEvent(record.Event{Type: record.EventRunRollingBack, Stage: rollback.Stage,
+		Data: record.Document{"stages": ledger.ListData(rollback.Stages), "nodes": int64(len(touched))}})
 }
 
-// touchedBy reports whether an action of the stage may have been sent to the node and was not rolled back since.
-func (n *node) touchedBy(stage string) bool {
-	return slices.ContainsFunc(n.rec.Actions, func(a record.Action) bool { return a.Stage == stage && n.stands(&a) })
+// toRollBack returns the nodes on which a stage still has to be undone, without those on which this rollback has already failed.
+func (e *Engine) toRollBack(stage string) []*ledger.Node {
+	failed := func(entry record.NodeStage) bool {
+		return entry.Pass == record.PassRollback && entry.PassNumber == e.ledger.Pass.Number &&
+			entry.State != record.NodeStageDone && entry.State != record.NodeStagePending && !entry.State.InBatch()
+	}
+	return e.ledger.Filter(func(n *ledger.Node) bool { return n.TouchedBy(stage) && !slices.ContainsFunc(n.Stages, failed) })
 }
 
-// rollsBack reports whether the stage has to be rolled back on the node by this pass.
-func (p *Engine) rollsBack(n *node, stage string) bool {
-	for i := range n.rec.Stages {
-		e := &n.rec.Stages[i]
-		if e.Pass == record.PassRollback && e.PassNumber == p.pass.number && e.State != record.NodeStageDone && e.State != record.NodeStagePending && !e.State.InBatch() {
-			return false // it could not be
-		}
-	}
-	return n.touchedBy(stage)
-}
-
-// openRollback opens a stage of a rollback for the nodes that it touched. Those that cannot be rolled back have failed.
-func (p *Engine) openRollback() {
-	spec := p.stageSpec()
-	var targets []*node
-	for _, name := range p.names {
-		if n := p.nodes[name]; p.rollsBack(n, spec.Name) {
-			targets = append(targets, n)
-		}
-	}
-	p.openReopened(targets)
-	batches := map[batchID]bool{}
+// openRollback opens a stage of the rollback. It fails at once on nodes that are removed or may still run an action.
+func (e *Engine) openRollback() {
+	stage := e.ledger.StageSpec().Name
+	targets := e.toRollBack(stage)
+	e.ledger.OpenStage(len(targets), targets, nil)
+	e.resetGroups()
+	e.ledger.SetBatchesAhead(choose.RollbackBatches(e.Records(), targets))
 	for _, n := range targets {
-		batches[n.forwardBatch(spec.Name)] = true
-		switch {
-		case n.rec.Unsettled():
-			p.endNode(n, record.NodeFailed, &record.Error{Code: record.CodeUnsettled, Data: record.Document{"run": p.run.ID, "node": n.rec.Node, "stage": spec.Name}})
-		case n.rec.Membership == record.MemberRemoved:
-			p.endNode(n, record.NodeFailed, &record.Error{Code: record.CauseRemoved})
+		if n.Unsettled() {
+			e.failNode(n, &record.Error{Code: record.CodeUnsettled, Data: record.Document{"run": e.ledger.Run.ID, "node": n.ID(), "stage": stage}})
+		} else if n.Removed() {
+			e.failNode(n, &record.Error{Code: record.CauseRemoved})
 		}
 	}
-	p.stage().Batches = len(batches)
 }
 
-// rolledBack ends the node's part in a stage of the rollback. It is ROLLED_BACK once no other stage has to be rolled back on it, and ROLLBACK_FAILED
-// as soon as one could not be.
-func (p *Engine) rolledBack(n *node, failed *record.Error) {
-	if failed == nil {
-		for _, later := range p.pass.stages[min(p.run.StageIndex+1, len(p.pass.stages)):] {
-			if n.touchedBy(later.Name) {
-				p.setNode(n, record.NodeWaiting, &record.Error{Code: record.CauseBetween, Data: record.Document{"after": p.stageSpec().Name}})
-				return
-			}
-		}
-	}
-	rollback := *p.run.Rollback
-	n.rec.Before = nil
-	if failed != nil {
+// stagesLeft returns the stages of the pass from the current one on, less the first skip.
+func (e *Engine) stagesLeft(skip int) []*playbook.Stage {
+	return e.ledger.Pass.Stages[min(e.ledger.Run.StageIndex+skip, len(e.ledger.Pass.Stages)):]
+}
+
+// rolledBack ends a node's part in a stage of the rollback. It is ROLLBACK_FAILED at the first error, and ROLLED_BACK after its last stage.
+func (e *Engine) rolledBack(n *ledger.Node, err *record.Error) {
+	rollback := *e.ledger.Run.Rollback
+	switch {
+	case err != nil:
 		rollback.Failed++
-		failed = &record.Error{Code: record.CodeRollbackFailed, Data: record.Document{"stage": p.stageSpec().Name, "error": asData(failed)}}
-		n.rec.Error = failed
-		p.setNode(n, record.NodeRollbackFailed, failed)
-	} else {
+		e.ledger.ReplaceEnd(n, record.NodeRollbackFailed, &record.Error{Code: record.CodeRollbackFailed,
+			Data: record.Document{"stage": e.ledger.StageSpec().Name, "error": ledger.ErrorData(err)}})
+	case slices.ContainsFunc(e.stagesLeft(1), func(s *playbook.Stage) bool { return n.TouchedBy(s.Name) }):
+		e.awaitNextStage(n)
+	default:
 		rollback.RolledBack++
-		p.setNode(n, record.NodeRolledBack, nil)
+		e.ledger.ReplaceEnd(n, record.NodeRolledBack, nil)
 	}
-	p.run.Rollback, p.pending.run = &rollback, true
-	p.mark(n)
+	e.ledger.SetRollback(rollback)
 }
 
-// endRollback records how the rollback ended. Nodes that it was stopped before have failed. It is false while there are more than one commit should hold.
-func (p *Engine) endRollback() bool {
-	if p.pass.kind != record.PassRollback || p.run.Rollback.State != record.RollbackRunning {
+// endRollback records how a running rollback ended. It has failed on the nodes that it did not reach. It returns false if the commit is full first.
+func (e *Engine) endRollback() bool {
+	if e.ledger.Pass.Kind != record.PassRollback || e.ledger.Run.Rollback.State != record.RollbackRunning {
 		return true
 	}
-	for at := min(p.run.StageIndex, len(p.pass.stages)); at < len(p.pass.stages); at++ {
-		for _, name := range p.names {
-			n := p.nodes[name]
-			if n.rec.State == record.NodeRollbackFailed || !p.rollsBack(n, p.pass.stages[at].Name) {
-				continue
-			}
-			if !p.room() {
-				p.more = true
+	failed := func(n *ledger.Node) bool { return n.State == record.NodeRollbackFailed }
+	for _, stage := range e.stagesLeft(0) {
+		for _, n := range slices.DeleteFunc(e.toRollBack(stage.Name), failed) {
+			if e.yield() {
 				return false
 			}
-			p.rolledBack(n, p.stopped())
+			e.rolledBack(n, e.whyStopped())
 		}
 	}
-	rollback := *p.run.Rollback
+	rollback := *e.ledger.Run.Rollback
 	switch {
-	case p.run.Kill:
+	case e.ledger.Run.Kill:
 		rollback.State = record.RollbackCancelled
 	case rollback.Failed > 0:
 		rollback.State = record.RollbackFailed
 	default:
 		rollback.State = record.RollbackDone
 	}
-	p.run.Rollback, p.pending.run = &rollback, true
-	data := record.Document{"state": string(rollback.State), "rolled_back": int64(rollback.RolledBack)}
-	if rollback.State == record.RollbackDone {
-		p.event(record.EventRunRolledBack, "", rollback.Stage, "", data)
-		return true
+	e.ledger.SetRollback(rollback)
+	kind, data := record.EventRunRolledBack, record.Document{"state": string(rollback.State), "rolled_back": int64(rollback.RolledBack)}
+	if rollback.State != record.RollbackDone {
+		kind, data["failed"], data["named"] = record.EventRunRollbackFailed, int64(rollback.Failed), choose.NameFailed(e.ledger.Filter(failed))
 	}
-	data["failed"], data["named"] = int64(rollback.Failed), p.rollbackFailures()
-	p.event(record.EventRunRollbackFailed, "", rollback.Stage, "", data)
+	e.ledger.AddEvent(record.Event{Type: kind, Stage: rollback.Stage, Data: data})
 	return true
 }
 
-// rollbackFailures says of at most three nodes why they could not be rolled back.
-func (p *Engine) rollbackFailures() []any {
-	named := []any{}
-	for _, name := range p.names {
-		if n := p.nodes[name]; n.rec.State == record.NodeRollbackFailed && len(named) < maxNamed {
-			named = append(named, map[string]any{"node": name, "error": asData(n.rec.Error)})
-		}
-	}
-	return named
-}
-
-// stopped is why a rollback or a cleanup did not go on.
-func (p *Engine) stopped() *record.Error {
-	if p.run.Error != nil && p.run.Outcome == record.RunCancelled {
-		return p.run.Error
+// whyStopped returns why a rollback or a cleanup did not go on.
+func (e *Engine) whyStopped() *record.Error {
+	if e.ledger.Run.Error != nil && e.ledger.Run.Outcome == record.RunCancelled {
+		return e.ledger.Run.Error
 	}
 	return &record.Error{Code: record.CauseRunFailed}
+}
+
+func (e *Engine) beginCleanup(outcome record.RunState) {
+	if e.ledger.SetOutcome(choose.RunEnd(e.Records(), outcome)); e.ledger.Run.State == record.RunRollingBack {
+		e.ledger.SetState(record.RunRunning)
+	}
+	e.ledger.BeginPass(record.PassCleanup, nil)
+}
+
+// failCleanup fails the run in a stage of the cleanup. Its open batches finish, no other opens, and the later stages still run.
+func (e *Engine) failCleanup(err *record.Error) {
+	if e.ledger.Run.Outcome == record.RunDone {
+		e.ledger.SetOutcome(record.RunFailed, err)
+	}
+	for _, n := range e.ledger.Nodes {
+		if entry := e.ledger.Entry(n); entry != nil && entry.State == record.NodeStagePending && n.Reopened() {
+			e.skipReopened(n, record.NodeStageNotReached, err)
+		}
+	}
+	for _, g := range e.batches.groups {
+		e.facts.cancel(e.stageKey(ForSelection, g))
+	}
+	if !e.ledger.StageOpen() {
+		e.closeStage()
+	}
 }

@@ -1,113 +1,186 @@
 package policy
 
 import (
+	"cmp"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// progresses reports whether the run takes decisions about its stages in its state.
-func (p *Engine) progresses() bool {
-	switch p.run.State {
-	case record.RunRunning, record.RunCancelling, record.RunRollingBack:
-		return true
-	case record.RunPausing:
-		return p.run.AfterTogether
+// Functions that advance a run, a stage or a group make at most one move, and report whether they did. After a move, everything is decided
+// again from the top.
+
+// advanceRun carries out choose.Run.
+func (e *Engine) advanceRun() bool {
+	switch choose.Run(e.Records()) {
+	case choose.Rest:
+		return false
+	case choose.PutBack:
+		return e.putBack()
+	case choose.AwaitRunApproval:
+		return e.expireApproval(e.ledger.Spec.Approval, e.ledger.Run.ApprovalUntil, "")
+	case choose.TimeOut:
+		e.pauseSoon(&record.Error{Code: record.CodeRunTimeout, Data: record.Document{"timeout": e.ledger.Spec.Timeout.String()}})
+	case choose.StopNow:
+		e.stop(e.ledger.Run.State)
+	case choose.Pause:
+		e.ledger.SetState(record.RunPaused)
+		e.giveBack(e.ledger.DropChosen())
+		e.ledger.DropStageWait(record.WaitApproval)
+		e.ledger.AddEvent(record.Event{Type: record.EventRunPaused})
+	case choose.WorkOnStage:
+		return e.advanceStage()
+	case choose.LeavePass:
+		return e.leavePass()
 	}
-	return false
+	return true
 }
 
-// ending reports whether nothing more of the run's pass starts: the outcome of the run is decided, and the pass is none that runs then, or is
-// stopped as well.
-func (p *Engine) ending() bool { return p.run.Outcome != "" && (!p.pass.afterOutcome || p.run.Kill) }
-
-// hasBegun reports whether the run was admitted: before that, what happens to nodes is as if it had happened before the run.
-func (p *Engine) hasBegun() bool {
-	return p.run.State != record.RunPending && p.run.State != record.RunPendingApprove
+// fail makes the run end FAILED once no action is in flight, even if it is paused. The first outcome stands.
+func (e *Engine) fail(err *record.Error) {
+	if e.ledger.Run.Outcome == "" {
+		e.ledger.Fail(err)
+		e.stopAsking()
+	}
 }
 
-// progress takes one decision about the run as a whole, and reports whether it did.
-func (p *Engine) progress() bool {
+// stop makes the run PAUSING or CANCELLING. No step starts from now on.
+func (e *Engine) stop(state record.RunState) {
+	e.ledger.Stop(state)
+	e.stopAsking()
+}
+
+// stopSoon is stop, but lets stages that run together finish first. It returns the data of the event, which names those stages.
+func (e *Engine) stopSoon(state record.RunState) record.Document {
+	stages, data := e.ledger.Together(), record.Document{}
+	if !e.ledger.Run.AfterTogether && (!e.ledger.Running() || stages == nil) {
+		e.stop(state)
+		return data
+	}
+	e.ledger.StopAfterTogether(state)
+	if stages != nil {
+		data["together"] = ledger.ListData(stages)
+	}
+	return data
+}
+
+// pauseNow pauses a run that cannot go on, not even with stages that run together. A cancel that was waiting for these takes effect instead.
+func (e *Engine) pauseNow(err *record.Error) {
 	switch {
-	case len(p.run.PutBack) > 0:
-		return p.putBack()
-	case p.run.State == record.RunPendingApprove:
-		return p.expireApproval(p.spec.Approval, p.run.ApprovalUntil, "")
-	case p.timedOut():
-		return p.pauseForTimeout()
-	case p.run.AfterTogether && !p.insideTogether():
-		return p.stopNow()
-	case p.run.State == record.RunPausing && !p.run.AfterTogether:
-		if p.inFlight > 0 {
+	case e.ledger.Run.AfterTogether && e.ledger.Run.State == record.RunCancelling:
+		e.stop(record.RunCancelling)
+	case e.ledger.Running() || e.ledger.Run.AfterTogether:
+		e.stop(record.RunPausing)
+		e.reportPause(err, record.Document{})
+	}
+}
+
+// pauseSoon pauses a run that needs an operator, after the stages that run together.
+func (e *Engine) pauseSoon(err *record.Error) {
+	if e.ledger.Running() {
+		e.reportPause(err, e.stopSoon(record.RunPausing))
+	}
+}
+
+func (e *Engine) reportPause(err *record.Error, data record.Document) {
+	e.ledger.SetError(err)
+	e.ledger.AddEvent(record.Event{Type: record.EventRunPausing, Data: ledger.WithCause(data, err)})
+}
+
+// stopAsking takes back all requests for locks and facts. Until the run has ended, it still finds out whether nodes are gone.
+func (e *Engine) stopAsking() {
+	e.cycle.effects.WithdrawLocks = true
+	clear(e.view.Holders) // the cluster no longer reports when they are free
+	e.ledger.DropStageWait(record.WaitGuard)
+	e.facts.cancelIf(func(r FactRequest) bool { return r.Key.Purpose != ForRemoval || e.ledger.Ended() })
+}
+
+// leavePass ends a pass early. If the run has failed, nodes that have passed all steps get their health check first.
+func (e *Engine) leavePass() bool {
+	checking := false
+	for _, g := range e.batches.groups {
+		if e.ledger.Run.Outcome == record.RunFailed && g.Passed > 0 {
+			if checking = true; e.checkHealth(g) {
+				return true
+			}
+		}
+	}
+	return !checking && e.nextPass()
+}
+
+// nextPass begins the next pass, or ends the run. The order is: remaining nodes, newcomers, rollback, cleanup.
+func (e *Engine) nextPass() bool {
+	if e.ledger.Run.Outcome == "" {
+		if choose.NeedsLook(e.view) {
+			e.lookAgain()
 			return false
 		}
-		p.setRun(record.RunPaused)
-		p.dropChosen()
-		p.dropApproval()
-		p.event(record.EventRunPaused, "", "", "", nil)
-		return true
-	case !p.progresses():
-		return false
-	case !p.ending():
-		return p.progressStage()
-	case p.inFlight > 0:
-		return false
-	}
-	if decided, open := p.lastGates(); decided || open {
-		return decided
-	}
-	return p.nextPass()
-}
-
-// lastGates decides about the nodes of a failed run that passed all steps and wait for their gates. Open is whether such a gate is left.
-func (p *Engine) lastGates() (decided, open bool) {
-	if p.run.Outcome != record.RunFailed || !p.stageOpen() {
-		return false, false
-	}
-	for i := range p.stage().Groups {
-		g := p.groups[p.stage().Groups[i].Key]
-		if g.passed == 0 {
-			continue
+		if lasting := choose.Lasting(e.Records()); lasting.Outcome != choose.Open {
+			return e.awaitRecovery(lasting)
 		}
-		if p.gate(g) {
-			return true, true
+		if stages := choose.RemainingStages(e.Records()); len(stages) > 0 {
+			e.ledger.BeginPass(record.PassRemaining, stages)
+			return true
 		}
-		open = true
+		if added := e.ledger.Filter(func(n *ledger.Node) bool { return n.State == record.NodeAdded }); len(added) > 0 {
+			return e.admitNewcomers(added)
+		}
+		e.facts.cancel(subsetKey)
 	}
-	return false, open
+	outcome := cmp.Or(e.ledger.Run.Outcome, record.RunDone)
+	if !e.finishNodes(outcome) || !e.endRollback() {
+		return false
+	}
+	switch e.endPass(outcome); {
+	case choose.RollbackDue(e.view):
+		e.beginRollback()
+	case choose.CleanupDue(e.view):
+		e.beginCleanup(outcome)
+	default:
+		e.endRun(outcome)
+	}
+	return true
 }
 
-// fail decides that the run ends FAILED once what is in flight has ended, also if it is paused. The first reason stands.
-func (p *Engine) fail(err *record.Error) {
-	if p.run.Outcome != "" {
-		return
-	}
-	if p.run.State == record.RunPausing || p.run.State == record.RunPaused || p.run.AfterTogether {
-		p.setRun(record.RunRunning)
-	}
-	p.run.AfterTogether = false
-	p.run.Outcome, p.run.Error = record.RunFailed, err
-	p.pending.run = true
-	p.cancelRequests()
+func (e *Engine) endPass(outcome record.RunState) {
+	e.giveBack(e.ledger.EndPass(outcome))
+	e.resetGroups()
+	e.stopAsking()
 }
 
-// pauseFor pauses the run because something needs an operator.
-func (p *Engine) pauseFor(err *record.Error) {
-	if p.run.AfterTogether && p.run.State == record.RunCancelling { // the stages that run together cannot go on
-		p.stopNow()
-		return
-	}
-	if p.run.State != record.RunRunning && !p.run.AfterTogether || p.run.Outcome != "" {
-		return
-	}
-	p.run.AfterTogether = false
-	p.setRun(record.RunPausing)
-	p.cancelRequests()
-	p.run.Error = err
-	p.event(record.EventRunPausing, "", "", "", withCause(record.Document{}, err))
+func (e *Engine) endRun(outcome record.RunState) {
+	e.ledger.End(choose.RunEnd(e.Records(), outcome))
+	e.stopAsking()
 }
 
-func (p *Engine) setRun(state record.RunState) {
-	if p.run.State != state {
-		p.run.State = state
-		p.pending.run = true
+// queuePlace is what the engine knows of the run's place in the queue of its cluster.
+type queuePlace struct {
+	entered, left bool       // the last effect, while the run is PENDING
+	next          *time.Time // see NextPlace
+	behind        choose.Queue
+}
+
+// NextPlace sets the place in the queue that the run gets if the next Apply or Resume queues it. Without it, the clock decides.
+func (e *Engine) NextPlace(place time.Time) { e.queue.next = &place }
+
+func (e *Engine) lastPlace() time.Time { return *cmp.Or(e.queue.next, &e.ledger.Now) }
+
+// updateQueue keeps a PENDING run in the queue. During a freeze it leaves, so that it is not in the way of runs that override the freeze.
+func (e *Engine) updateQueue() {
+	pending := e.ledger.Run.State == record.RunPending
+	leave := pending && choose.Frozen(e.view)
+	enter := pending && !leave
+	e.cycle.effects.EnterQueue, e.cycle.effects.LeaveQueue = enter && !e.queue.entered, leave && !e.queue.left
+	if e.queue.entered, e.queue.left = enter, leave; leave {
+		e.queue.behind = choose.Queue{}
+	}
+}
+
+func (e *Engine) onAdmit() {
+	if e.ledger.Run.State == record.RunPending && e.queue.entered && !choose.Frozen(e.view) {
+		e.queue.behind = choose.Queue{}
+		e.ledger.Start()
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/preview"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -24,7 +25,7 @@ func (w *world) planned() record.Plan {
 		create.Nodes = append(create.Nodes, clone(w.t, w.nodes[name]))
 	}
 	known := slices.SortedFunc(maps.Values(w.known), func(a, b record.Node) int { return record.CompareIDs(a.NodeID, b.NodeID) })
-	s, err := policy.Simulate(policy.Config{Grace: 30 * time.Second}, &create, known)
+	s, err := preview.New(&create, w.spec, known, 30*time.Second)
 	if err != nil {
 		w.t.Fatalf("simulate: %v", err)
 	}

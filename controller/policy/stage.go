@@ -3,239 +3,300 @@ package policy
 import (
 	"slices"
 
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// noStage stands for the stage of a pass that has none left.
-var noStage = passStage{Stage: &playbook.Stage{}}
-
-// stageSpec is the stage that the run is at, as its pass runs it.
-func (p *Engine) stageSpec() *passStage {
-	if p.run.StageIndex >= len(p.pass.stages) {
-		return &noStage
+// advanceStage carries out choose.Stage.
+func (e *Engine) advanceStage() bool {
+	locking := slices.ContainsFunc(e.batches.groups, func(g *group) bool { return g.locking > 0 })
+	switch move, err := choose.Stage(e.Records(), locking); move {
+	case choose.NextPass:
+		return e.nextPass()
+	case choose.AwaitStageApproval:
+		return e.awaitApproval()
+	case choose.OpenStage:
+		return e.openStage()
+	case choose.OnFailure:
+		e.onFailure(err)
+	case choose.FailStage:
+		e.failStage(err)
+	case choose.ClosePick:
+		return e.closePick()
+	case choose.WorkOnGroups:
+		return e.advanceGroups()
 	}
-	return &p.pass.stages[p.run.StageIndex]
+	return true
 }
 
-// stage is the record of the stage that the run is at; nil when the pass has none left.
-func (p *Engine) stage() *record.RunStage {
-	if p.run.StageIndex >= len(p.pass.stages) {
-		return nil
-	}
-	return p.stageRecord(p.stageSpec().Name, p.pass)
-}
-
-func (p *Engine) stageRecord(name string, of pass) *record.RunStage {
-	if at := p.recordAt(name, of.kind, of.number); at >= 0 {
-		return &p.run.Stages[at]
-	}
-	return nil
-}
-
-// recordAt is the place of the record of a stage in a pass, which may stand for earlier passes of its kind, too; -1 where there is none.
-func (p *Engine) recordAt(name string, kind record.PassKind, number int) int {
-	return slices.IndexFunc(p.run.Stages, func(st record.RunStage) bool { return st.Name == name && st.Pass == kind && st.PassNumber >= number })
-}
-
-// stageOpen reports whether the stage that the run is at has chosen its nodes.
-func (p *Engine) stageOpen() bool {
-	st := p.stage()
-	return st != nil && st.State == record.StageRunning
-}
-
-// progressStage takes one decision about the stage that the run is at.
-func (p *Engine) progressStage() bool {
-	switch {
-	case p.stage() == nil:
-		return p.nextPass()
-	case !p.stageOpen() && !p.stageApproved():
-		return p.awaitApproval()
-	case !p.stageOpen():
-		return p.openStage()
-	case p.exceeded(), p.cleanupExceeded():
-		return p.overBudget()
-	case p.picksTooFew():
-		return p.tooFewPicked()
-	case p.pickEnded():
-		return p.closePick()
-	}
-	decided, left := p.progressGroups()
-	if decided {
+// openStage carries out choose.Targets.
+func (e *Engine) openStage() bool {
+	if e.ledger.Pass.Kind == record.PassRollback {
+		e.openRollback()
 		return true
 	}
-	if left {
+	key := e.stageKey(ForTargets, nil)
+	t := choose.Targets(e.view, e.facts.answers[key])
+	if t.Outcome == choose.Ask {
+		e.facts.ask(key, factsEvery, t.Need.All, t.Need.Nodes...)
 		return false
 	}
-	p.closeStage()
-	return true
-}
-
-// openStage decides which nodes the stage is for.
-func (p *Engine) openStage() bool {
-	if p.pass.kind == record.PassRollback {
-		p.openRollback()
-		return true
+	for _, n := range t.Down {
+		e.ledger.SetMeantFor(n, e.ledger.StageSpec().Name)
 	}
-	spec, st, at := p.stageSpec(), p.stage(), p.run.StageIndex
-	o, seen, ok := p.targets()
-	if !ok {
-		return p.ending() || p.run.StageIndex != at
+	e.ledger.SetStageWait(t.Wait)
+	if t.Outcome == choose.Wait {
+		e.facts.spend(key)
+		e.facts.ask(key, factsEvery, true)
+		return false
 	}
-	p.cancelRequest(p.stageKey(ForTargets, nil))
-	started := p.now
-	st.State, st.StartTS, st.Waiting = record.StageRunning, &started, nil
-	st.Total = len(o.targets) + len(o.undecided) + len(o.missed)
-	st.Counts = map[record.NodeState]int{}
-	if st.Total > 0 {
-		st.Counts[record.NodePending] = st.Total
-	}
-	p.countPicked()
-	p.makeGroups(o)
-	p.noteMeant(o.others, seen)
-	p.pending.run = true
-	p.event(record.EventStageStarted, "", spec.Name, "", p.passData(record.Document{"nodes": int64(st.Total)}))
-	for _, f := range o.undecided {
-		if p.pass.afterOutcome {
-			p.reopen(f.node)
-		}
-		p.endNode(f.node, record.NodeFailed, f.err)
-	}
-	p.leaveMissed(o.missed)
-	if p.run.StageIndex == len(p.pass.stages)-1 && !p.pass.afterOutcome {
-		for _, n := range o.others {
-			if !n.remains() {
-				p.finishStages(n)
-			}
-		}
-	}
-	if st.Total == len(o.missed) && p.pass.limits.needsTargets && !spec.AllowEmpty {
-		data := record.Document{"stage": spec.Name}
-		if spec.Targets != nil {
-			data["targets"] = spec.Targets.String()
-		}
-		p.failStage(&record.Error{Code: record.CodeNoTargets, Data: data})
-	}
-	return true
-}
-
-// finishStages ends the record of a node that no later stage of the pass is for.
-func (p *Engine) finishStages(n *node) {
-	if n.rec.State == record.NodePending {
-		p.setNode(n, record.NodeSkipped, p.whyUntouched(n))
+	if e.facts.cancel(key); t.Outcome == choose.Fail {
+		e.failStage(t.Err)
 	} else {
-		p.setNode(n, record.NodeDone, nil)
+		e.startStage(&t)
 	}
+	return true
 }
 
-// failStage ends the run because its stage cannot continue.
-func (p *Engine) failStage(err *record.Error) {
-	if p.pass.kind == record.PassCleanup {
-		p.failCleanup(err)
-		return
+func (e *Engine) startStage(t *choose.TargetsVerdict) {
+	e.ledger.OpenStage(len(t.Targets)+len(t.Undecided)+len(t.Missed), t.Targets, t.Groups)
+	e.resetGroups()
+	e.ledger.SetBatchesAhead(choose.BatchesAhead(e.Records(), e.wanted()))
+	for _, meant := range t.Later {
+		e.ledger.SetMeantFor(meant.Node, meant.Stage)
 	}
-	p.stage().Error = err
-	p.fail(err)
-}
-
-// about says what an expression decides.
-type about struct {
-	what string // targets, groups, order_by, when, args
-	node string
-	step string
-}
-
-func (a about) data(stage string, err error) record.Document {
-	data := record.Document{"what": a.what, "stage": stage, "error": err.Error()}
-	if a.node != "" {
-		data["node"] = a.node
-	}
-	if a.step != "" {
-		data["step"] = a.step
-	}
-	return data
-}
-
-// replaceWait changes a wait of the stage or of a group, unless nothing about it has changed.
-func (p *Engine) replaceWait(wait **record.Wait, next *record.Wait) {
-	if (*wait).Same(next) && (next == nil || sameData((*wait).Data, next.Data)) {
-		return
-	}
-	*wait = next
-	p.pending.run = true
-}
-
-// closeStage ends the stage in this pass and goes to the next.
-func (p *Engine) closeStage() {
-	st := p.stage()
-	state := record.StageDone
-	if p.stageFailures() > p.failureLimit() || st.Error != nil {
-		state = record.StageFailed
-	}
-	if p.stageSpec().Pick != nil {
-		st.Batches = st.Batch
-	}
-	p.endStage(st, state)
-	p.groups = map[string]*group{}
-	p.run.StageIndex++
-}
-
-func (p *Engine) endStage(st *record.RunStage, state record.StageState) {
-	p.finishBatches(st, state)
-	st.State, st.Waiting = state, nil
-	for i := range st.Groups {
-		st.Groups[i].State, st.Groups[i].Size, st.Groups[i].Waiting = record.GroupIdle, 0, nil
-	}
-	ended := p.now
-	st.EndTS = &ended
-	p.pending.run = true
-	p.event(record.EventStageFinished, "", st.Name, "", p.passData(record.Document{"state": string(state)}))
-}
-
-// restoreGroups computes what follows from the record of the open stage.
-func (p *Engine) restoreGroups() {
-	if p.ended() || !p.stageOpen() {
-		return
-	}
-	p.countPicked()
-	st := p.stage()
-	for i := range st.Groups {
-		p.groups[st.Groups[i].Key] = &group{key: st.Groups[i].Key, index: i}
-	}
-	for _, name := range p.names {
-		n := p.nodes[name]
-		if g := p.pendingIn(n); g != nil {
-			g.pending = append(g.pending, n)
+	for _, f := range t.Undecided {
+		if e.ledger.Pass.AfterOutcome() {
+			e.ledger.ReopenNode(f.Node)
 		}
-		if e := p.entryOf(n); e != nil && p.groups[e.Group] != nil {
-			g := p.groups[e.Group]
-			g.count(e.State, +1)
-			if inOpenBatch(&st.Groups[g.index], e) {
-				g.entered = append(g.entered, n)
+		e.failNode(f.Node, f.Err)
+	}
+	for _, f := range t.Missed {
+		e.ledger.SetEntry(f.Node, e.ledger.EnsureEntry(f.Node), record.NodeStageNotReached, f.Err)
+	}
+	for _, n := range t.Others {
+		switch {
+		case !e.ledger.LastStage() || e.ledger.Pass.AfterOutcome() || n.Remains():
+		case n.State == record.NodePending:
+			e.ledger.SetNode(n, record.NodeSkipped, choose.WhyUntouched(e.Records(), n))
+		default:
+			e.ledger.SetNode(n, record.NodeDone, nil)
+		}
+	}
+	if err := choose.NoTargets(e.Records(), t); err != nil {
+		e.failStage(err)
+	}
+}
+
+// onFailure does what on_failure of the open stage says.
+func (e *Engine) onFailure(err *record.Error) {
+	switch e.ledger.StageSpec().OnFailure {
+	case playbook.FailurePause:
+		e.pauseNow(err)
+	case playbook.FailureRollback, playbook.FailureRollbackRun:
+		e.scheduleRollback()
+		e.failStage(err)
+	default:
+		e.failStage(err)
+	}
+}
+
+// onTimeout does what on_timeout says after the stage has waited too long for its guard or a limit.
+func (e *Engine) onTimeout(err *record.Error) {
+	if _, onTimeout := choose.Patience(e.Records()); onTimeout == playbook.TimeoutFail {
+		e.failStage(err)
+	} else {
+		e.pauseNow(err)
+	}
+}
+
+// failStage fails the run because the current stage cannot continue.
+func (e *Engine) failStage(err *record.Error) {
+	if e.ledger.SetStageError(err); e.ledger.Pass.Kind == record.PassCleanup {
+		e.failCleanup(err)
+	} else {
+		e.fail(err)
+	}
+}
+
+func (e *Engine) closeStage() {
+	e.ledger.CloseStage()
+	e.resetGroups()
+}
+
+// closePick closes a stage that has picked enough nodes. It leaves the others to later stages, as if it had not been for them.
+func (e *Engine) closePick() bool {
+	for _, n := range e.ledger.Nodes {
+		entry := e.ledger.Entry(n)
+		if !e.ledger.TakesPart(n) || entry == nil && !e.ledger.LastStage() || entry != nil && entry.State != record.NodeStagePending {
+			continue
+		}
+		if e.yield() {
+			return false
+		}
+		e.leaveUnpicked(n, entry)
+	}
+	for _, g := range e.batches.groups {
+		e.facts.cancel(e.selectionKey(g))
+	}
+	e.ledger.UncountPending()
+	e.closeStage()
+	return true
+}
+
+func (e *Engine) leaveUnpicked(n *ledger.Node, entry *record.NodeStage) {
+	cause := choose.NotPicked(e.ledger.StageSpec().Name)
+	if entry != nil && entry.Cause != nil { // it was in a batch, and was put back
+		e.ledger.SetEntry(n, entry, record.NodeStageSkipped, cause)
+	} else if entry != nil {
+		e.ledger.DropEntry(n)
+	}
+	switch begun := len(n.PassedStages()) > 0; {
+	case e.ledger.LastStage() && begun:
+		e.ledger.SetNode(n, record.NodeDone, nil)
+	case e.ledger.LastStage():
+		e.ledger.SetNode(n, record.NodeSkipped, cause)
+	case !begun:
+		e.ledger.AddHistory(n, record.NodePending, cause)
+	}
+}
+
+// advanceGroups advances the groups that have a place of at_once, gives the free places to others, and closes the stage when all are done.
+func (e *Engine) advanceGroups() bool {
+	open := choose.CalendarAllows(e.view)
+	if open && e.facts.answers[e.selectionKey(nil)] == nil { // new facts get their chance first
+		if err := choose.Overdue(e.Records(), e.batches.guardSeen); err != nil {
+			e.onTimeout(err)
+			return true
+		}
+	}
+	active := 0
+	e.batches.selecting = false
+	for _, g := range e.batches.groups {
+		if e.hasPlace(g) && e.advanceGroup(g) {
+			return true
+		}
+		if e.hasPlace(g) {
+			active++
+		}
+	}
+	if e.followCalendar(open); open {
+		turn, outcome := e.nextGroups(choose.AtOnce(e.Records()) - active)
+		if outcome != choose.Open {
+			return e.ledger.Ending()
+		}
+		if e.tryBatches(turn) {
+			return true
+		}
+	}
+	if active > 0 || choose.AnyPending(e.Records()) {
+		return false
+	}
+	e.closeStage()
+	return true
+}
+
+// hasPlace reports whether a group has an open batch, pauses after one, or waits for the locks of the next.
+func (e *Engine) hasPlace(g *group) bool {
+	return e.ledger.GroupRecord(g.Group).State != record.GroupIdle || choose.BatchPause(e.Records(), g.Group) != nil || g.locking > 0 || e.view.AnyHeld(g.blocked)
+}
+
+// followCalendar begins or ends the waits of idle groups for the calendar. No agent is asked while it is closed, and other waits begin again after it.
+func (e *Engine) followCalendar(open bool) {
+	if !open {
+		e.ledger.DropStageWait(record.WaitGuard)
+	}
+	for _, g := range e.batches.groups {
+		switch {
+		case e.hasPlace(g):
+		case !open && len(e.ledger.Pending(g.Group)) > 0:
+			e.facts.cancel(e.selectionKey(g))
+			for _, n := range e.ledger.Pending(g.Group) {
+				if n.WaitsAtTurn() {
+					e.ledger.SetNodeWait(n, nil)
+					e.agenda.add(n)
+				}
 			}
+			e.ledger.SetGroupWait(g.Group, choose.CalendarWait(e.view, g.Group))
+		case ledger.ByCalendar(e.ledger.GroupRecord(g.Group).Waiting):
+			e.ledger.SetGroupWait(g.Group, nil)
 		}
 	}
 }
 
-// pendingIn is the group in which the node waits for a batch of the open stage; nil when it does not.
-func (p *Engine) pendingIn(n *node) *group {
-	if !p.takesPart(n) {
-		return nil
+// nextGroups carries out choose.Turn, and returns the groups that get the free places.
+func (e *Engine) nextGroups(places int) ([]*ledger.Group, choose.Outcome) {
+	if places <= 0 || choose.FillsLimit(e.Records()) {
+		e.dropLimitWaits(e.batches.groups...)
+		return nil, choose.Open
 	}
-	e := p.entryOf(n)
-	switch {
-	case e == nil && p.stageSpec().Targets == nil && p.stageSpec().Groups == nil && !p.pass.hasEntries():
-		return p.groups[""]
-	case e != nil && e.State == record.NodeStagePending:
-		return p.groups[e.Group]
+	var idle []*ledger.Group
+	enough := e.wanted() == 0
+	for _, g := range e.batches.groups {
+		if e.hasPlace(g) {
+			continue
+		}
+		pending := len(e.ledger.Pending(g.Group)) > 0
+		if pending {
+			idle, g.notAfter = append(idle, g.Group), nil
+		}
+		if pending && enough || !pending && !choose.SharesFacts(e.Records()) {
+			e.facts.cancel(e.selectionKey(g))
+		}
 	}
-	return nil
+	if enough || len(idle) == 0 {
+		e.ledger.ForgetTurns(idle...)
+		return nil, choose.Open
+	}
+	key := e.selectionKey(nil)
+	turn := choose.Turn(e.view, idle, e.facts.answers[key])
+	if turn.Need != nil {
+		e.askSelection(key, turn.Need.Nodes...)
+	}
+	places = min(places, len(turn.Groups))
+	switch turn.Outcome {
+	case choose.Fail:
+		e.facts.cancel(key)
+		e.failStage(turn.Err)
+	case choose.Open:
+		e.batches.groups[turn.Groups[0].Index].notAfter = turn.NotAfter
+		e.ledger.ForgetTurns(turn.Groups[places:]...)
+	}
+	return turn.Groups[:places], turn.Outcome
 }
 
-// dropTaken removes from a group's pending nodes those that are not pending any longer.
-func (p *Engine) dropTaken(g *group) {
-	if g.pendedAt != p.changes {
-		g.pending = slices.DeleteFunc(g.pending, func(n *node) bool { return p.pendingIn(n) != g })
-		g.pendedAt = p.changes
+// tryBatches tries the next batch of each group. Afterwards the facts that they share are used up.
+func (e *Engine) tryBatches(turn []*ledger.Group) bool {
+	for _, next := range turn {
+		g := e.batches.groups[next.Index]
+		if e.tryBatch(g) {
+			return true
+		}
+		if g.locking > 0 && e.ledger.StageSpec().Guard != nil && !e.guardOutlastsLocks() {
+			break // the next group needs facts that show what this batch has done
+		}
 	}
+	switch key := e.selectionKey(nil); {
+	case !e.batches.selecting:
+		e.ledger.DropStageWait(record.WaitGuard)
+		e.facts.cancel(key)
+	case choose.SharesFacts(e.Records()):
+		if e.facts.spend(key); e.facts.isOpen(key) && choose.AsksAll(e.Records()) {
+			e.askSelection(key) // its interval may have changed
+		}
+	}
+	return false
+}
+
+// guardOutlastsLocks reports whether the guard would hold even if all nodes were down that this Apply wants to lock.
+func (e *Engine) guardOutlastsLocks() bool {
+	down := map[string]bool{}
+	for _, request := range e.cycle.effects.LockNodes {
+		for _, id := range request.Nodes {
+			down[id] = true
+		}
+	}
+	return choose.GuardHoldsWithout(e.view, down, e.facts.answers[e.selectionKey(nil)])
 }

@@ -1,149 +1,292 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
+	"maps"
 	"slices"
+	"time"
 
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// mayAct reports whether the run is in a state in which steps start and what was done is verified.
-func (p *Engine) mayAct() bool {
-	return !p.ending() && (p.run.State == record.RunRunning || p.run.AfterTogether || p.pass.afterOutcome && p.progresses())
-}
+// maxExplainSteps bounds the explanation of a false expect or wait_for, in steps of expressions.
+const maxExplainSteps = 100_000
 
-// mayStart reports whether anything may start now.
-func (p *Engine) mayStart() bool {
-	return p.mayAct() && !p.exceeded()
-}
-
-// attend looks after what a node waits for, and is false when a step of it may start.
-func (p *Engine) attend(n *node) bool {
-	if a := n.lastAction(); a != nil && a.State.InFlight() {
-		p.watch(n, a)
-		return true
-	}
-	e := n.batchEntry()
-	if e == nil || p.run.State == record.RunPaused {
-		return true
-	}
-	switch e.State {
-	case record.NodeStageReady, record.NodeStageBackoff:
+// attend handles what a node waits for. It returns false if the node waits for nothing, so that its next step may start.
+func (e *Engine) attend(n *ledger.Node) bool {
+	switch entry := n.BatchEntry(); {
+	case n.Acts():
+		e.watchAction(n)
+	case entry == nil || e.ledger.Run.State == record.RunPaused:
+	case entry.State == record.NodeStageReady || entry.State == record.NodeStageBackoff:
 		return false
-	case record.NodeStageVerifying:
-		p.verify(n, e)
-	case record.NodeStageSettling:
-		p.awaitSettled(n, e)
-	case record.NodeStageAwaiting:
-		p.awaitEffect(n, e)
+	case entry.State == record.NodeStageSettling && e.ledger.Due(entry.Waiting.Until):
+		e.endNode(n, record.NodeUnknown, n.LastAction().Error)
+	case entry.State == record.NodeStageVerifying && e.ledger.MayAct():
+		e.verify(n)
+	case entry.State == record.NodeStageAwaiting && e.ledger.MayAct():
+		e.checkEffect(n)
 	}
 	return true
 }
 
-// runSteps takes a node of the open batch, which waits for nothing, through its steps as far as it can go now.
-func (p *Engine) runSteps(n *node) {
-	e, steps := n.batchEntry(), p.stageSpec().steps
-	for e.Step < len(steps) {
-		if !p.mayStart() {
-			return
-		}
-		if e.State == record.NodeStageBackoff {
-			if p.now.Before(*e.Waiting.Until) {
-				return
-			}
-			p.setEntry(n, e, record.NodeStageReady, nil)
-		}
-		if !p.tryStep(n, e, &steps[e.Step]) {
-			return
-		}
-	}
-	if p.stageSpec().Health == nil {
-		p.passGate(n) // it does not depend on the other nodes of the batch
-		return
-	}
-	p.setEntry(n, e, record.NodeStagePassed, nil)
+// await makes a node wait at its step, in a new state.
+func (e *Engine) await(n *ledger.Node, state record.NodeStageState, reason record.WaitReason, timeout time.Duration, data record.Document) {
+	data["step"] = e.ledger.Step(n).Name
+	e.ledger.SetEntry(n, n.LastEntry(), state, nil)
+	e.ledger.SetNodeWait(n, e.ledger.NewWait(reason, timeout, n.ID(), data))
+	e.agenda.add(n)
 }
 
-// tryStep prepares the start of the node's step, or skips it. True means that the node is past it.
-func (p *Engine) tryStep(n *node, e *record.NodeStage, step *playbook.Step) bool {
-	key := nodeKey(ForStep, n)
-	var seen *facts
+// runSteps takes a member of a batch through its steps, as far as it can go now.
+func (e *Engine) runSteps(n *ledger.Node) {
+	entry := n.LastEntry()
+	for step := e.ledger.Step(n); step != nil; step = e.ledger.Step(n) {
+		if !choose.MayStart(e.Records()) {
+			return
+		}
+		if entry.State == record.NodeStageBackoff {
+			if !e.ledger.Due(entry.Waiting.Until) {
+				return
+			}
+			e.ledger.SetEntry(n, entry, record.NodeStageReady, nil)
+		}
+		if !e.tryStep(n, step) {
+			return
+		}
+	}
+	if e.ledger.StageSpec().Health == nil { // it need not wait for the rest of its batch
+		e.passStage(n)
+	} else {
+		e.ledger.SetEntry(n, entry, record.NodeStagePassed, nil)
+	}
+}
+
+// tryStep prepares the start of a node's step. It returns true if when skips the step instead.
+func (e *Engine) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
+	entry, key := n.LastEntry(), nodeKey(ForStep, n)
+	var seen *choose.Facts
 	all := step.When.NeedsAllNodes() || step.Args.NeedsAllNodes()
-	if all || step.When.NeedsFacts() || step.Args.NeedsFacts() || step.WaitFor != nil && e.Before == nil {
-		if seen = p.request(key, factsEvery, all, n.rec.Node); seen == nil {
+	if all || step.When.NeedsFacts() || step.Args.NeedsFacts() || step.WaitFor != nil && entry.Before == nil {
+		if seen = e.facts.ask(key, factsEvery, all, n.ID()); seen == nil {
 			return false
 		}
 	}
-	if !p.roomToStart() {
-		p.postpone(n)
+	if !e.roomToStart() {
+		e.postpone(n)
 		return false
 	}
-	vars := p.vars(n, seen)
-	if step.When != nil && e.FailedAttempts == 0 {
-		run, err := p.stepSteps.Bool(step.When, vars)
-		if errors.Is(err, playbook.ErrAbsent) && p.spec.Defaults >= 2 && n.hasNoRole() {
-			run, err = p.stepSteps.Bool(step.When, withoutRole(vars))
-		}
-		if err != nil {
-			p.undecidedStep(n, e, about{what: "when", step: step.Name}, err)
-			return false
-		}
-		if !run {
-			p.cancelRequest(key)
-			p.event(record.EventStepSkipped, n.rec.Node, e.Name, step.Name, nil)
-			p.passStep(n, e)
-			return true
-		}
-	}
-	args, secrets, err := p.stepSteps.Resolve(step.Args, vars)
-	if err != nil {
-		p.undecidedStep(n, e, about{what: "args", step: step.Name}, err)
+	vars := e.view.Vars(n, seen)
+	if runs, err := e.when(n, step, vars); err != nil {
+		e.awaitFact(n, "when", err)
 		return false
+	} else if !runs {
+		e.facts.cancel(key)
+		e.ledger.AddEvent(record.Event{Type: record.EventStepSkipped, Node: n.ID(), Stage: entry.Name, Step: step.Name})
+		e.passStep(n)
+		return true
 	}
-	if err := record.CheckStorable(args, record.MaxRecord); err != nil {
-		p.endNode(n, record.NodeFailed, &record.Error{Code: record.CodeBadArgs, Data: record.Document{"step": step.Name, "error": err.Error()}})
-		return false
-	}
-	if len(secrets) > 0 && n.fact.Kinds != nil && !slices.Contains(n.fact.Kinds, record.FeatureSecrets) {
-		p.endNode(n, record.NodeFailed, &record.Error{Code: record.CodeSecret, Data: record.Document{"step": step.Name, "feature": "secrets"}})
-		return false
-	}
-	if p.keepBefore(n, e, step, seen) {
-		p.prepareStart(n, e, step, args, secrets)
+	if args, secrets, err := e.cycle.steps.Resolve(step.Args, vars); err != nil {
+		e.awaitFact(n, "args", err)
+	} else if failure := e.prepareStart(n, args, secrets, seen); failure != nil {
+		e.failNode(n, failure)
 	}
 	return false
 }
 
-// undecidedStep waits for a fact that a step of one node lacks; the node fails when the patience is over.
-func (p *Engine) undecidedStep(n *node, e *record.NodeStage, a about, err error) {
-	key := nodeKey(ForStep, n)
-	p.spend(key)
-	data := a.data(e.Name, err)
-	addStatus(data, &n.fact)
-	if !errors.Is(err, playbook.ErrAbsent) {
-		p.endNode(n, record.NodeFailed, &record.Error{Code: record.CodeExpression, Data: data})
-		return
+// when reports whether a step runs on a node. Once an attempt has failed, it is not asked again.
+func (e *Engine) when(n *ledger.Node, step *playbook.Step, vars playbook.Vars) (bool, error) {
+	if step.When == nil || n.LastEntry().FailedAttempts > 0 {
+		return true, nil
 	}
-	if e.Waiting == nil {
-		p.setWait(n, e, &record.Wait{For: record.WaitFacts, Since: p.now, Until: later(p.now, factsPatience), Stage: e.Name,
-			Node: n.rec.Node, Data: data})
+	runs, err := e.cycle.steps.Bool(step.When, vars)
+	if errors.Is(err, playbook.ErrAbsent) && e.ledger.SafeDefaults() && choose.HasNoRole(n) { // give it a role that equals no real one
+		down, vars := maps.Clone(vars["node"].(map[string]any)), maps.Clone(vars)
+		down["role"], vars["node"] = string(record.StatusUnavailable), down
+		return e.cycle.steps.Bool(step.When, vars)
 	}
-	if !p.now.Before(*e.Waiting.Until) {
-		data["waited"] = factsPatience.String()
-		p.endNode(n, record.NodeFailed, &record.Error{Code: record.CodeFactsAbsent, Data: data})
-		return
-	}
-	p.request(key, factsEvery, false, n.rec.Node)
+	return runs, err
 }
 
-// passStep takes the node past its step.
-func (p *Engine) passStep(n *node, e *record.NodeStage) {
-	p.cancelRequest(nodeKey(ForVerifying, n))
-	p.cancelRequest(nodeKey(ForEffect, n))
-	delete(p.silent, n.rec.Node)
-	e.Step++
-	e.FailedAttempts, e.NeverStarted, e.HealthyTS, e.Before = 0, 0, nil, nil
-	p.setEntry(n, e, record.NodeStageReady, nil)
-	p.touch(n)
+// awaitFact handles the error of an expression in a step. The node waits a while for an absent fact, and fails at once for anything else.
+func (e *Engine) awaitFact(n *ledger.Node, key string, err error) {
+	entry := n.LastEntry()
+	e.facts.spend(nodeKey(ForStep, n))
+	data := choose.WithStatus(e.placeInStep(n, key).Data(err), &n.Fact)
+	switch {
+	case !errors.Is(err, playbook.ErrAbsent):
+		e.failNode(n, &record.Error{Code: record.CodeExpression, Data: data})
+		return
+	case entry.Waiting == nil:
+		e.ledger.SetNodeWait(n, e.ledger.NewWait(record.WaitFacts, choose.FactsPatience, n.ID(), data))
+	case e.ledger.Due(entry.Waiting.Until):
+		data["waited"] = choose.FactsPatience.String()
+		e.failNode(n, &record.Error{Code: record.CodeFactsAbsent, Data: data})
+		return
+	}
+	e.facts.ask(nodeKey(ForStep, n), factsEvery, false, n.ID())
+}
+
+func (e *Engine) placeInStep(n *ledger.Node, key string) choose.Place {
+	return choose.Place{Key: key, Stage: e.ledger.StageSpec().Name, Step: e.ledger.Step(n).Name}
+}
+
+// start is an action that is saved at the end of this Apply, unless a later decision stops it.
+type start struct {
+	node   *ledger.Node
+	step   *playbook.Step
+	action record.Action
+}
+
+// roomToStart reports whether the commit can hold one more start. A node that enters a batch can start in the same commit.
+func (e *Engine) roomToStart() bool {
+	return e.cycle.entries < 2*maxEntries && e.ledger.ChangedBytes()+e.cycle.reserved < e.config.CommitBytes && !e.cycle.steps.Many()
+}
+
+// postpone leaves a node's step to the next Apply.
+func (e *Engine) postpone(n *ledger.Node) {
+	e.cycle.effects.Continue = true
+	e.agenda.postponed = append(e.agenda.postponed, n)
+}
+
+// prepareStart prepares the next attempt of a node's step, or returns why it can never start.
+func (e *Engine) prepareStart(n *ledger.Node, args record.Document, secrets []record.SecretRef, seen *choose.Facts) *record.Error {
+	step := e.ledger.Step(n)
+	if err := record.CheckStorable(args, record.MaxRecord); err != nil {
+		return &record.Error{Code: record.CodeBadArgs, Data: record.Document{"step": step.Name, "error": err.Error()}}
+	}
+	if len(secrets) > 0 && n.Fact.Kinds != nil && !slices.Contains(n.Fact.Kinds, record.FeatureSecrets) {
+		return &record.Error{Code: record.CodeSecret, Data: record.Document{"step": step.Name, "feature": "secrets"}}
+	}
+	if err := e.noteBefore(n, step, cmp.Or(seen.Node(n.ID()), &n.Fact)); err != nil {
+		return err
+	}
+	action, err := e.ledger.NextAction(n, args, secrets)
+	if err != nil {
+		return err
+	}
+	*e.agenda.starting.At(n) = true
+	e.cycle.entries++
+	if e.cycle.reserved += record.Size(action.Args); !n.Changed() {
+		e.cycle.reserved += n.Size()
+	}
+	e.cycle.starts = append(e.cycle.starts, start{n, step, action})
+	return nil
+}
+
+// startPrepared saves the prepared actions that may still start, and orders them sent. It reports whether nodes need attention again.
+func (e *Engine) startPrepared() bool {
+	for _, s := range e.cycle.starts {
+		n := s.node
+		*e.agenda.starting.At(n) = false
+		switch entry := n.LastEntry(); {
+		case !choose.MayStart(e.Records()) || entry.State != record.NodeStageReady || !e.ledger.IsCurrent(entry) || s.step != e.ledger.Step(n):
+			e.agenda.add(n)
+		case e.yield():
+			e.postpone(n)
+		default:
+			e.facts.cancel(nodeKey(ForStep, n))
+			e.ledger.SaveAction(n, s.action)
+			e.orders.send(n)
+			e.checkGone(n)
+		}
+	}
+	e.cycle.starts, e.cycle.reserved = nil, 0
+	return len(e.agenda.due) > 0
+}
+
+// actionDone moves a node on after its action has ended well. A command may return before it takes effect, so wait_for comes first.
+func (e *Engine) actionDone(n *ledger.Node) {
+	if step := e.ledger.Step(n); step != nil && step.WaitFor != nil {
+		e.await(n, record.NodeStageAwaiting, record.WaitEffect, step.Timeout, record.Document{"wait_for": step.WaitFor.String()})
+	} else {
+		e.passStep(n)
+	}
+}
+
+func (e *Engine) passStep(n *ledger.Node) {
+	e.facts.cancel(nodeKey(ForVerifying, n))
+	e.facts.cancel(nodeKey(ForEffect, n))
+	delete(e.view.Silent, n)
+	e.ledger.PassStep(n)
+	e.agenda.add(n)
+}
+
+// effectFact returns the fact that changes with a restart or a reboot.
+func effectFact(effect playbook.Effect, fact *record.Node) (name, value string) {
+	if effect == playbook.EffectReboot {
+		return "boot_id", fact.BootID
+	}
+	return "start_id", fact.StartID
+}
+
+// noteBefore keeps what wait_for compares with, before the first attempt. It returns an error if the effect could never be seen.
+func (e *Engine) noteBefore(n *ledger.Node, step *playbook.Step, fact *record.Node) *record.Error {
+	switch {
+	case step.WaitFor == nil || n.LastEntry().Before != nil:
+	case step.WaitFor.Kind != playbook.EffectTrue:
+		name, value := effectFact(step.WaitFor.Kind, fact)
+		if value == "" && n.Answers() { // a node that is down has none until it starts
+			return &record.Error{Code: record.CodeCannotObserve, Data: record.Document{"step": step.Name, "wait_for": step.WaitFor.String(), "fact": name}}
+		}
+		e.ledger.NoteBefore(n, record.Document{name: value})
+	case step.WaitFor.Expr.MentionsBefore():
+		normal, _ := record.Normalize(e.view.NodeVar(n.ID(), fact)) // facts are JSON, so this cannot fail
+		before, _ := normal.(map[string]any)
+		e.ledger.NoteBefore(n, before)
+	default:
+		e.ledger.NoteBefore(n, record.Document{"id": n.ID()})
+	}
+	return nil
+}
+
+// checkEffect passes a step once its wait_for holds on fresh facts. The node fails at the step's timeout.
+func (e *Engine) checkEffect(n *ledger.Node) {
+	step, key := e.ledger.Step(n), nodeKey(ForEffect, n)
+	if seen := e.facts.ask(key, factsEvery, step.WaitFor.Expr.NeedsAllNodes(), n.ID()); seen != nil {
+		e.facts.spend(key)
+		why := e.missingEffect(n, step.WaitFor, seen)
+		if why == nil {
+			e.passStep(n)
+			return
+		}
+		e.ledger.ExplainNodeWait(n, record.Document{"step": step.Name, "wait_for": step.WaitFor.String(), "error": ledger.ErrorData(why)})
+	}
+	if wait := n.LastEntry().Waiting; e.ledger.Due(wait.Until) {
+		data := record.Document{"step": step.Name, "wait_for": step.WaitFor.String(), "timeout": step.Timeout.String()}
+		if why := wait.Data["error"]; why != nil {
+			data["why"] = why
+		}
+		e.failNode(n, &record.Error{Code: record.CodeNoEffect, Data: data})
+	}
+}
+
+// missingEffect returns why wait_for does not hold, or nil if it does.
+func (e *Engine) missingEffect(n *ledger.Node, waitFor *playbook.WaitFor, seen *choose.Facts) *record.Error {
+	fact, before := seen.Node(n.ID()), n.LastEntry().Before
+	if fact == nil || fact.Status == record.StatusUnreachable {
+		return choose.StatusCause(&record.Node{Status: record.StatusUnreachable})
+	}
+	if waitFor.Kind != playbook.EffectTrue {
+		if name, value := effectFact(waitFor.Kind, fact); value != "" && value != before[name] {
+			return nil
+		}
+		return &record.Error{Code: record.CauseNotInEffect, Data: choose.WithStatus(record.Document{}, fact)}
+	}
+	vars := e.view.Vars(n, seen)
+	vars["before"] = map[string]any(before)
+	switch holds, err := waitFor.Expr.Bool(vars); {
+	case errors.Is(err, playbook.ErrAbsent):
+		return &record.Error{Code: record.CodeFactsAbsent, Data: e.placeInStep(n, "wait_for").Data(err)}
+	case err != nil:
+		return e.placeInStep(n, "wait_for").Failure(err)
+	case holds:
+		return nil
+	}
+	read := waitFor.Expr.Explain(vars, new(maxExplainSteps)).Readings
+	return &record.Error{Code: record.CauseCheckFalse, Data: choose.WithValues(record.Document{"check": waitFor.String()}, read)}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -116,7 +117,7 @@ func (r *Runner) Members(complete bool, present []record.Node, gone []string) {
 }
 
 // Freezes tells the run all freezes of its cluster. It does not block.
-func (r *Runner) Freezes(freezes policy.Freezes) { r.mailbox.Freezes(freezes) }
+func (r *Runner) Freezes(freezes choose.Freezes) { r.mailbox.Freezes(freezes) }
 
 // Post gives the run what an operator wants, also before it runs, and returns what waits for the answer.
 func (r *Runner) Post(ctx context.Context, input policy.Input) (wait func(ctx context.Context) (record.Run, error)) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -45,7 +46,7 @@ type merged struct {
 	present  map[string]record.Node
 	gone     map[string]struct{}
 	unlocked map[string]struct{}
-	freezes  *policy.Freezes
+	freezes  *choose.Freezes
 	admit    bool
 	behind   cluster.Before
 	queued   bool
@@ -124,7 +125,7 @@ func (m *mailbox) Unlocked(node string) {
 }
 
 // Freezes reports all freezes of the cluster.
-func (m *mailbox) Freezes(freezes policy.Freezes) {
+func (m *mailbox) Freezes(freezes choose.Freezes) {
 	m.merge(func(w *merged) { w.freezes = &freezes })
 }
 
@@ -157,7 +158,7 @@ func (w *merged) take() []post {
 		posts = append(posts, post{input: unlocked})
 	}
 	if w.freezes != nil {
-		posts = append(posts, post{input: *w.freezes})
+		posts = append(posts, post{input: policy.Freezes(*w.freezes)})
 	}
 	if w.admit {
 		posts = append(posts, post{input: policy.Admit{}})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
@@ -37,7 +38,7 @@ type Shared struct {
 	Capacity  *cluster.Capacity
 	Term      record.Term
 	// Freezes are those of a cluster, which a runner reads when it begins; after that it is told by its method Freezes.
-	Freezes func(cluster string) policy.Freezes
+	Freezes func(cluster string) choose.Freezes
 	// Clock measures the whole term: elapsed time is the leader's own.
 	Clock record.Clock
 	// HigherTerm is told of a term that a node's agent knows and that is later than Term. It is false where the leader continues
@@ -51,6 +52,7 @@ type Config struct {
 	Policy policy.Config
 	Run    record.Run
 	Nodes  []record.RunNode // by name
+	Spec   *playbook.Spec   // of Run; nil: the runner parses it
 	Log    hclog.Logger
 }
 
@@ -60,6 +62,7 @@ type Runner struct {
 	id        string
 	cluster   string
 	policy    policy.Config
+	spec      *playbook.Spec
 	log       hclog.Logger
 	mailbox   *mailbox
 	committed *committed
@@ -84,7 +87,7 @@ type dispatched struct {
 // New makes the runner of a run as a claim has read it, or as it was created.
 func New(config Config) *Runner {
 	r := &Runner{
-		Shared: config.Shared, id: config.Run.ID, cluster: config.Run.Cluster, policy: config.Policy,
+		Shared: config.Shared, id: config.Run.ID, cluster: config.Run.Cluster, policy: config.Policy, spec: config.Spec,
 		log: config.Log.With("run", config.Run.ID), mailbox: newMailbox(), stamped: config.Run.Stamped,
 		committed: newCommitted(config.Run, config.Nodes),
 		dispatch:  map[string]dispatched{}, asking: map[policy.FactKey]context.CancelFunc{},
@@ -104,13 +107,15 @@ func (r *Runner) Cluster() string { return r.cluster }
 func (r *Runner) Run(ctx context.Context) error {
 	defer r.mailbox.Close()
 	run, nodes := r.committed.whole()
-	spec, err := playbook.Load(run.Playbook.Spec)
-	if err != nil {
-		return fmt.Errorf("load the playbook of run %s: %w", run.ID, err)
+	var err error
+	if r.spec == nil {
+		if r.spec, err = playbook.Load(run.Playbook.Spec); err != nil {
+			return fmt.Errorf("load the playbook of run %s: %w", run.ID, err)
+		}
 	}
 	config := r.policy
 	config.Freezes = r.Shared.Freezes(r.cluster)
-	if r.engine, err = policy.Load(config, run, spec, nodes, r.Inventory.Known(r.cluster)); err != nil {
+	if r.engine, err = policy.Load(config, run, r.spec, nodes, r.Inventory.Known(r.cluster)); err != nil {
 		return err
 	}
 	r.Capacity.Attach(r.cluster, r.id, r.mailbox)

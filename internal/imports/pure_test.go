@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,7 +12,8 @@ import (
 )
 
 // pure are the packages that decide: the policy, and what it imports of ours.
-var pure = []string{"controller/policy", "controller/reservation", "record", "playbook", "internal/calendar", "internal/keys", "internal/spelling", "internal/yamltree"}
+var pure = []string{"controller/policy", "controller/policy/choose", "controller/policy/ledger", "controller/preview", "controller/reservation",
+	"record", "playbook", "internal/calendar", "internal/keys", "internal/spelling", "internal/yamltree"}
 
 // impure is what none of them may import: a decision uses no network, disk, process, log or waiting. What CEL and YAML import,
 // which playbook uses, is not checked.
@@ -88,7 +90,7 @@ func TestThePolicyNeverReadsTheClock(t *testing.T) {
 	starts := 0
 	for _, fs := range functions {
 		for _, f := range fs {
-			if strings.HasPrefix(f.where, "controller/policy.") {
+			if strings.HasPrefix(f.where, "controller/") {
 				starts++
 				follow(f, "")
 			}
@@ -166,7 +168,11 @@ func parse(t *testing.T, pkg, path string) []function {
 					return false
 				}
 			}
-			if name, ok := n.(*ast.Ident); ok {
+			if call, ok := n.(*ast.CallExpr); ok && strings.HasSuffix(types.ExprString(call.Fun), ".Now") {
+				f.uses = append(f.uses, "Now")
+			}
+			// In the engine, Now is a field of the ledger unless it is called. No package of the controller may even mention record.Now.
+			if name, ok := n.(*ast.Ident); ok && (name.Name != "Now" || !strings.HasPrefix(pkg, "controller/")) {
 				f.uses = append(f.uses, name.Name)
 			}
 			return true

@@ -1,0 +1,221 @@
+package policy
+
+import (
+	"container/heap"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// agenda holds the nodes that need attention now. An Apply looks only at these, so its cost does not grow with the run.
+type agenda struct {
+	due       []*ledger.Node
+	ready     []*ledger.Node       // they may have a step to start
+	postponed []*ledger.Node       // to the next Apply
+	visited   []*ledger.Node       // in this Apply; their timers may have moved
+	listed    ledger.PerNode[bool] // in due
+	starting  ledger.PerNode[bool] // a step, at the end of this Apply
+}
+
+func (a *agenda) begin() {
+	for _, n := range a.postponed {
+		a.add(n)
+	}
+	a.postponed = nil
+}
+
+func (a *agenda) add(n *ledger.Node) {
+	if listed := a.listed.At(n); !*listed {
+		*listed = true
+		a.due, a.visited = append(a.due, n), append(a.visited, n)
+	}
+}
+
+func (a *agenda) next() *ledger.Node {
+	if len(a.due) == 0 {
+		return nil
+	}
+	n := a.due[len(a.due)-1]
+	a.due, *a.listed.At(n) = a.due[:len(a.due)-1], false
+	return n
+}
+
+func (a *agenda) nextReady() *ledger.Node {
+	if len(a.ready) == 0 {
+		return nil
+	}
+	n := a.ready[0]
+	a.ready = a.ready[1:]
+	return n
+}
+
+// timers holds the nodes that need attention later, as a heap with the earliest first.
+type timers struct {
+	heap  []timer
+	place ledger.PerNode[int] // in heap, from 1
+	mode  timerMode
+}
+
+type timer struct {
+	at   time.Time
+	node *ledger.Node
+}
+
+// timerMode is the part of the run's state that decides which waits of nodes matter.
+type timerMode struct {
+	mayStart, mayAct bool
+	state            record.RunState
+}
+
+func (t *timers) Len() int { return len(t.heap) }
+
+func (t *timers) Less(i, j int) bool { return t.heap[i].at.Before(t.heap[j].at) }
+
+func (t *timers) Swap(i, j int) {
+	t.heap[i], t.heap[j] = t.heap[j], t.heap[i]
+	*t.place.At(t.heap[i].node) = i + 1
+	*t.place.At(t.heap[j].node) = j + 1
+}
+
+func (t *timers) Push(x any) {
+	t.heap = append(t.heap, x.(timer))
+	*t.place.At(x.(timer).node) = len(t.heap)
+}
+
+func (t *timers) Pop() any {
+	last := t.heap[len(t.heap)-1]
+	t.heap, *t.place.At(last.node) = t.heap[:len(t.heap)-1], 0
+	return last
+}
+
+// set moves the timer of a node; nil removes it.
+func (t *timers) set(n *ledger.Node, at *time.Time) {
+	switch i := *t.place.At(n) - 1; {
+	case at == nil && i >= 0:
+		heap.Remove(t, i)
+	case at == nil:
+	case i < 0:
+		heap.Push(t, timer{*at, n})
+	case !t.heap[i].at.Equal(*at):
+		t.heap[i].at = *at
+		heap.Fix(t, i)
+	}
+}
+
+// wakeNodes puts the nodes whose timers are due on the agenda.
+func (e *Engine) wakeNodes() {
+	for e.timers.Len() > 0 && e.ledger.Due(&e.timers.heap[0].at) {
+		n := e.timers.heap[0].node
+		e.timers.set(n, nil)
+		e.agenda.add(n)
+		e.checkGone(n)
+	}
+}
+
+// updateTimers sets the timers of the nodes that this Apply has visited or changed, and of all nodes if the mode has changed.
+func (e *Engine) updateTimers() {
+	update := func(nodes []*ledger.Node) {
+		for _, n := range nodes {
+			e.timers.set(n, e.nodeDeadline(n))
+		}
+	}
+	if mode := (timerMode{choose.MayStart(e.Records()), e.ledger.MayAct(), e.ledger.Run.State}); mode != e.timers.mode {
+		e.timers.mode = mode
+		update(e.ledger.Nodes)
+	}
+	update(e.agenda.visited)
+	update(e.ledger.ChangedNodes())
+	e.agenda.visited = e.agenda.visited[:0]
+}
+
+// alarm finds the earliest deadline in the future. A past deadline has been handled, or waits for something else first.
+type alarm struct {
+	now time.Time
+	at  *time.Time
+}
+
+func (a *alarm) add(deadline *time.Time) {
+	if deadline != nil && deadline.After(a.now) && (a.at == nil || deadline.Before(*a.at)) {
+		a.at = deadline
+	}
+}
+
+// nodeDeadline returns when a node needs attention, or nil.
+func (e *Engine) nodeDeadline(n *ledger.Node) *time.Time {
+	next := alarm{now: e.ledger.Now}
+	if n.Acts() {
+		next.add(new(ledger.ActionDeadline(n.LastAction())))
+	}
+	if e.ledger.Ended() {
+		return next.at
+	}
+	if entry := n.LastEntry(); entry != nil && entry.Waiting != nil && e.timers.mode.matters(entry.State) {
+		next.add(entry.Waiting.Until)
+		if entry.State == record.NodeStageVerifying {
+			next.add(choose.Deadline(entry.Waiting, e.unwell[n] != nil))
+		}
+	}
+	next.add(choose.RecoveryEnd(e.Records(), n))
+	if end := choose.GraceEnd(e.view, n); end != nil && !e.facts.isOpen(nodeKey(ForRemoval, n)) {
+		next.add(end)
+	}
+	return next.at
+}
+
+// matters reports whether anything happens when a node's wait in this state ends.
+func (m timerMode) matters(state record.NodeStageState) bool {
+	switch state {
+	case record.NodeStageBackoff, record.NodeStageReady:
+		return m.mayStart
+	case record.NodeStageVerifying, record.NodeStageAwaiting:
+		return m.mayAct
+	case record.NodeStageSettling:
+		return m.state != record.RunPaused
+	}
+	return false
+}
+
+// nextWake returns when a node, a group, the stage or the run needs attention, by the leader's own clock, or nil.
+func (e *Engine) nextWake() *time.Time {
+	next := alarm{now: e.ledger.Now}
+	if e.timers.Len() > 0 {
+		next.add(&e.timers.heap[0].at)
+	}
+	for _, s := range e.ledger.Stopwatches() {
+		next.add(e.ledger.Deadline(s))
+	}
+	next.add(e.ledger.NextHeartbeat())
+	next.add(e.ledger.Run.ApprovalUntil)
+	next.add(shifted(choose.NextFreeze(e.view), e.ledger.Offset))
+	if e.ledger.Progresses() && e.ledger.Stage() != nil {
+		e.addStageDeadlines(&next)
+	}
+	return shifted(next.at, -e.ledger.Offset)
+}
+
+func (e *Engine) addStageDeadlines(next *alarm) {
+	if w := e.ledger.Stage().Waiting; w != nil {
+		next.add(w.Until)
+		next.add(choose.Deadline(w, w.For != record.WaitGuard || e.batches.guardSeen))
+	}
+	for _, w := range e.clusterWaits() {
+		next.add(shifted(&w.Since, slowAfter))
+	}
+	for _, g := range e.batches.groups {
+		if w := e.ledger.GroupRecord(g.Group).Waiting; ledger.ByCalendar(w) {
+			next.add(shifted(w.Until, e.ledger.Offset))
+		} else if w != nil {
+			next.add(w.Until)
+			next.add(choose.Deadline(w, w.For != record.WaitGate || g.seen != nil))
+		}
+	}
+}
+
+func shifted(t *time.Time, by time.Duration) *time.Time {
+	if t == nil {
+		return nil
+	}
+	return new(t.Add(by))
+}

@@ -1,0 +1,113 @@
+package choose
+
+import (
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/internal/calendar"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Freeze is a stored freeze with its times.
+type Freeze struct {
+	record.Freeze
+	period calendar.Period
+}
+
+// NewFreeze reads a stored freeze. If this version cannot read its times, it holds forever.
+func NewFreeze(stored record.Freeze) Freeze {
+	period, err := playbook.PeriodOf(&stored.Spec)
+	if err != nil {
+		period = calendar.Period{From: &stored.CreatedTS}
+	}
+	return Freeze{stored, period}
+}
+
+// Freezes are all freezes of a cluster.
+type Freezes []Freeze
+
+// Holding returns the freeze that holds at a time and ends last, or nil. Until is nil if it never ends.
+func (fs Freezes) Holding(at time.Time) (held *Freeze, until *time.Time) {
+	for i := range fs {
+		f := &fs[i]
+		if !f.period.Holds(at) {
+			continue
+		}
+		ends := f.period.Ends(at)
+		later := until != nil && (ends == nil || ends.After(*until))
+		sameEnd := (until == nil) == (ends == nil) && (ends == nil || ends.Equal(*until))
+		if held == nil || later || sameEnd && f.Name < held.Name {
+			held, until = f, ends
+		}
+	}
+	return held, until
+}
+
+// next returns when the next freeze begins, or nil.
+func (fs Freezes) next(after time.Time) *time.Time {
+	var first *time.Time
+	for i := range fs {
+		if begins := fs[i].period.Begins(after); begins != nil && (first == nil || begins.Before(*first)) {
+			first = begins
+		}
+	}
+	return first
+}
+
+type calendarMemo struct {
+	known bool
+	wait  *record.Wait
+}
+
+// closed returns the wait for the end of a freeze or else for the next window. It is nil if the calendar is open.
+func (v *View) closed() *record.Wait {
+	if v.calendar.known {
+		return v.calendar.wait
+	}
+	v.calendar.known = true
+	if held, until := v.freezes.Holding(v.WallClock()); held != nil && !v.Run.OverrideFreeze {
+		data := record.Document{"freeze": held.Name}
+		if held.Spec.Reason != "" {
+			data["why"] = held.Spec.Reason
+		}
+		v.calendar.wait = &record.Wait{For: record.WaitFreeze, Since: v.Now, Until: until, Data: data}
+	} else if windows := v.Spec.Windows; len(windows) > 0 && !windows.Open(v.WallClock()) {
+		wait := record.Wait{For: record.WaitWindow, Since: v.Now}
+		if opens, found := windows.Opens(v.WallClock()); found {
+			wait.Until = &opens
+		}
+		v.calendar.wait = &wait
+	}
+	return v.calendar.wait
+}
+
+// CalendarAllows reports whether freezes and windows let a batch open. They never hold a rollback or a cleanup, nor stages that run
+// together once their first batch has opened.
+func CalendarAllows(v *View) bool {
+	return v.closed() == nil || v.Pass.AfterOutcome() || v.LaterTogether() || v.Together() != nil && v.Stage().Batch > 0
+}
+
+// CalendarWait returns the wait of a group while CalendarAllows is false.
+func CalendarWait(v *View, g *ledger.Group) *record.Wait {
+	wait := *v.closed()
+	wait.Stage = v.StageSpec().Name
+	if old := v.GroupRecord(g).Waiting; old != nil && old.For == wait.For {
+		wait.Since = old.Since
+	}
+	return &wait
+}
+
+// Frozen reports whether a freeze holds that the run does not override.
+func Frozen(v *View) bool { return v.closed() != nil && v.closed().For == record.WaitFreeze }
+
+// NextFreeze returns when a freeze that matters to the run begins or ends, by the leader's own clock, or nil.
+func NextFreeze(v *View) *time.Time {
+	switch {
+	case len(v.freezes) == 0, v.Run.OverrideFreeze, v.Run.State != record.RunPending && !v.Progresses():
+		return nil
+	case Frozen(v):
+		return v.closed().Until
+	}
+	return v.freezes.next(v.WallClock())
+}

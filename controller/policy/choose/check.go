@@ -1,0 +1,199 @@
+package choose
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// maxExplainSteps bounds the explanations of one guard or one health check, in steps of expressions.
+const maxExplainSteps = 2_000_000
+
+// GuardVerdict says whether the guard of a stage lets a batch open.
+type GuardVerdict struct {
+	Outcome Outcome
+	Wait    *record.Wait  // with Wait and Fail
+	Err     *record.Error // with Fail
+}
+
+// Guard evaluates the guard of the open stage. Seen are facts of all nodes from after the last batch opened, or nil.
+func Guard(v *View, seen *Facts) GuardVerdict {
+	guard := v.StageSpec().Guard
+	if guard == nil {
+		return GuardVerdict{Outcome: Open}
+	}
+	if seen == nil {
+		return GuardVerdict{Outcome: Ask}
+	}
+	why := Check(v, guard.Check, nil, seen)
+	if why == nil {
+		return GuardVerdict{Outcome: Open}
+	}
+	wait := *v.NewWait(record.WaitGuard, guard.Timeout, "", record.Document{"error": ledger.ErrorData(why), "on_timeout": string(guard.OnTimeout)})
+	if old := v.StageWait(record.WaitGuard); old != nil {
+		wait.Since, wait.Until = old.Since, old.Until
+	}
+	if v.Due(wait.Until) {
+		return GuardVerdict{Fail, &wait, overdue(v.Records, record.CodeGuardTimeout, wait.Data["error"])}
+	}
+	return GuardVerdict{Outcome: Wait, Wait: &wait}
+}
+
+// GuardHoldsWithout reports whether the guard would still hold if some nodes were down. If so, the next group may use the same facts.
+func GuardHoldsWithout(v *View, down map[string]bool, seen *Facts) bool {
+	if seen == nil {
+		return false
+	}
+	nodes := slices.Clone(v.nodesVar(seen))
+	for i := range nodes {
+		if id := nodes[i].(map[string]any)["id"].(string); down[id] {
+			nodes[i] = v.NodeVar(id, &record.Node{Status: record.StatusUnreachable})
+		}
+	}
+	vars := v.Vars(nil, seen)
+	vars["nodes"] = nodes
+	return !slices.ContainsFunc(v.StageSpec().Guard.Check.Parts, func(part playbook.CheckPart) bool {
+		holds, err := v.steps.Bool(part.Expr, vars)
+		return err != nil || !holds
+	})
+}
+
+// Deadline returns when the wait for a check ends. A leader that has had no answer yet waits a little longer.
+func Deadline(wait *record.Wait, answered bool) *time.Time {
+	if answered {
+		return wait.Until
+	}
+	return new(wait.Until.Add(AnswerPatience))
+}
+
+// Check returns why a check does not hold for a node, or nil if it holds. For a guard, n is nil.
+func Check(v *View, check *playbook.Check, n *ledger.Node, seen *Facts) *record.Error {
+	return evaluate(v, check, n, seen).explain(v, n, seen, new(maxExplainSteps))
+}
+
+// unmet is why a check does not hold. Explaining it costs more than finding it, so that is a second step.
+type unmet struct {
+	cause *record.Error // if no part of a check is the reason
+
+	part *playbook.CheckPart // the first that is false, or else the first that cannot be decided
+	also []string            // the names of the other false parts
+	err  error               // why part cannot be decided; nil: it is false
+}
+
+// ofCluster reports whether the reason is the same for every node.
+func (u *unmet) ofCluster() bool { return u.part != nil && !u.part.MentionsNode() }
+
+// evaluate returns nil if a check holds. As with &&, a false part outweighs one that cannot be decided.
+func evaluate(v *View, check *playbook.Check, n *ledger.Node, seen *Facts) *unmet {
+	vars := v.Vars(n, seen)
+	var u *unmet
+	for i := range check.Parts {
+		part := &check.Parts[i]
+		switch result := seen.evaluate(part, vars); {
+		case result.err != nil && u == nil:
+			u = &unmet{part: part, err: result.err}
+		case result.err != nil || result.holds:
+		case u == nil || u.err != nil:
+			u = &unmet{part: part}
+		default:
+			u.also = append(u.also, part.Name)
+		}
+	}
+	return u
+}
+
+type partResult struct {
+	holds bool
+	err   error
+}
+
+// evaluate evaluates a part of a check, only once if it is the same for every node.
+func (f *Facts) evaluate(part *playbook.CheckPart, vars playbook.Vars) partResult {
+	result, known := f.parts[part]
+	if known {
+		return result
+	}
+	if result.holds, result.err = f.steps.Bool(part.Expr, vars); !part.MentionsNode() {
+		if f.parts == nil {
+			f.parts = map[*playbook.CheckPart]partResult{}
+		}
+		f.parts[part] = result
+	}
+	return result
+}
+
+type explanationKey struct {
+	part *playbook.CheckPart
+	also string
+}
+
+// explain returns the reason as an error, or nil for a nil reason. Nodes that share a reason get the same pointer. It spends from steps.
+func (u *unmet) explain(v *View, n *ledger.Node, seen *Facts, steps *int) *record.Error {
+	switch {
+	case u == nil:
+		return nil
+	case u.cause != nil:
+		return u.cause
+	case !u.ofCluster():
+		return u.explainPart(v, n, seen, steps)
+	}
+	key := explanationKey{u.part, strings.Join(u.also, " ")}
+	if seen.explained == nil {
+		seen.explained = map[explanationKey]*record.Error{}
+	}
+	if seen.explained[key] == nil {
+		seen.explained[key] = u.explainPart(v, n, seen, steps)
+	}
+	return seen.explained[key]
+}
+
+// explainPart names the nodes that make a part false. These may be other nodes than n.
+func (u *unmet) explainPart(v *View, n *ledger.Node, seen *Facts, steps *int) *record.Error {
+	why := u.part.Explain(v.Vars(n, seen), steps)
+	data := WithValues(record.Document{"check": u.part.String()}, why.Readings)
+	if u.part.Name != "" {
+		data["part"] = u.part.Name
+	}
+	if len(u.also) > 0 {
+		data["also_false"] = ledger.ListData(u.also)
+	}
+	code, key := record.CauseCheckFalse, "false_for"
+	if u.err != nil {
+		data["what"], data["error"] = "check", u.err.Error()
+		if code, key = record.CodeExpression, "undecided_for"; errors.Is(u.err, playbook.ErrAbsent) {
+			code = record.CodeFactsAbsent
+		}
+	}
+	if len(why.Nodes) > 0 {
+		nodes := make([]any, len(why.Nodes))
+		for i, other := range why.Nodes {
+			nodes[i] = WithStatus(record.Document{"node": other.Node, "values": valuesData(other.Readings)}, seen.Node(other.Node))
+		}
+		data[key], data[key+"_total"] = nodes, int64(why.NodeCount)
+	} else if u.part.MentionsNode() {
+		data["node"] = n.ID()
+		WithStatus(data, seen.Node(n.ID()))
+	}
+	return &record.Error{Code: code, Data: data}
+}
+
+// WithValues adds the values that an expression has read to new data.
+func WithValues(data record.Document, readings []playbook.Reading) record.Document {
+	if len(readings) > 0 {
+		data["values"] = valuesData(readings)
+	}
+	return data
+}
+
+func valuesData(readings []playbook.Reading) []any {
+	values := make([]any, len(readings))
+	for i, r := range readings {
+		values[i] = map[string]any{"name": r.Name, "value": r.Value}
+	}
+	return values
+}

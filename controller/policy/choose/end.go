@@ -1,0 +1,182 @@
+package choose
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// maxDone bounds how many stages and steps the cause of a node's state lists as done.
+const maxDone = 20
+
+// Ending is how a node ends when its pass does.
+type Ending struct {
+	State   record.NodeState
+	Cause   *record.Error
+	Failure bool // Cause is also the node's error
+	// Entry is the final state of the node's open entry, or "" if it has none.
+	Entry      record.NodeStageState
+	EntryCause *record.Error
+}
+
+// NodeEnd decides how an open node ends when its pass ends with an outcome. No action of the node is in flight.
+func NodeEnd(r *ledger.Records, n *ledger.Node, outcome record.RunState) Ending {
+	if n.BatchEntry() != nil {
+		return memberEnd(r, n, outcome)
+	}
+	stopped := &record.Error{Code: record.CauseRunFailed}
+	if outcome == record.RunCancelled {
+		stopped = &record.Error{Code: record.CauseRunCancelled}
+	}
+	var end Ending
+	switch before, done := n.BeforeRetry(), outcome == record.RunDone; {
+	case done && n.State == record.NodeWaiting:
+		end = Ending{State: record.NodeDone}
+	case done && n.State == record.NodeAdded: // it joined when only the cleanup was left
+		end = Ending{State: record.NodeSkipped, Cause: &record.Error{Code: record.CauseJoined, Data: record.Document{"policy": "cleanup"}}}
+	case done:
+		end = Ending{State: record.NodeSkipped, Cause: WhyUntouched(r, n)}
+	case before != nil:
+		end = Ending{State: before.State, Cause: before.Cause, Failure: true}
+	case n.State == record.NodeWaiting:
+		after := ""
+		if passed := n.PassedStages(); len(passed) > 0 {
+			after = passed[len(passed)-1]
+		}
+		end = Ending{State: record.NodeIncomplete, Cause: withDone(n, &record.Error{Code: stopped.Code, Data: record.Document{"after": after}})}
+	default:
+		end = Ending{State: record.NodeNotReached, Cause: stopped}
+	}
+	if entry := n.LastEntry(); entry != nil && entry.State == record.NodeStagePending {
+		end.Entry, end.EntryCause = record.NodeStageNotReached, stopped
+	}
+	return end
+}
+
+// memberEnd is NodeEnd for a member of an open batch.
+func memberEnd(r *ledger.Records, n *ledger.Node, outcome record.RunState) Ending {
+	end := Ending{State: record.NodeNotReached, Entry: record.NodeStageNotReached, Cause: withDone(n, Position(r, n))}
+	switch {
+	case n.AwaitsEnd():
+		end = Ending{State: record.NodeUnknown, Entry: record.NodeStageUnknown, Cause: n.LastAction().Error, Failure: true}
+	case n.LastEntry().FailedAttempts > 0:
+		end = Ending{State: record.NodeFailed, Entry: record.NodeStageFailed, Cause: n.LastAction().Error, Failure: true}
+	case outcome == record.RunCancelled:
+		end.State, end.Entry = record.NodeCancelled, record.NodeStageCancelled
+	case len(n.Actions) > 0:
+		end.State = record.NodeIncomplete
+	}
+	end.EntryCause = end.Cause
+	return end
+}
+
+// Position says how far a member of a batch had come when it was stopped.
+func Position(r *ledger.Records, n *ledger.Node) *record.Error {
+	entry := n.LastEntry()
+	if step := r.Step(n); step != nil && r.IsCurrent(entry) {
+		return &record.Error{Code: record.CauseBeforeStep, Data: record.Document{"stage": entry.Name, "step": step.Name}}
+	}
+	return &record.Error{Code: record.CauseBeforeHealth, Data: record.Document{"stage": entry.Name}}
+}
+
+// withDone adds to a new error what was done on a node: the stages that it has passed, and the steps of others as stage/step.
+func withDone(n *ledger.Node, err *record.Error) *record.Error {
+	var done []string
+	passed := n.PassedStages()
+	for i := range n.Actions {
+		a := &n.Actions[i]
+		name := a.Stage
+		if !slices.Contains(passed, a.Stage) {
+			name += "/" + a.Step
+		}
+		if a.State == record.ActionDone && n.Stands(a) && !slices.Contains(done, name) {
+			done = append(done, name)
+		}
+	}
+	if len(done) > 0 {
+		err.Data["done"] = ledger.ListData(done[max(0, len(done)-maxDone):])
+	}
+	return err
+}
+
+// WhyUntouched returns why a complete run did nothing on a node: a stage picked others, or no stage was for it.
+func WhyUntouched(r *ledger.Records, n *ledger.Node) *record.Error {
+	for _, change := range slices.Backward(n.History) {
+		if change.Cause != nil && change.Cause.Code == record.CauseNotPicked {
+			return change.Cause
+		}
+	}
+	for i := range r.Spec.Stages { // a stage without targets keeps no record of the nodes that it did not pick
+		if stage := &r.Spec.Stages[i]; stage.Pick != nil && stage.Targets == nil && !n.Newcomer {
+			return NotPicked(stage.Name)
+		}
+	}
+	return &record.Error{Code: record.CauseNoStage}
+}
+
+// GraceEnd returns when a node whose key is gone has been gone for too long. It is nil if that decides nothing: a member of a batch ends its
+// part first, unless MayBeLost.
+func GraceEnd(v *View, n *ledger.Node) *time.Time {
+	if n.GoneTS == nil || n.Removed() || v.Ended() || !v.Begun() || n.BatchEntry() != nil && !MayBeLost(v.Records, n) {
+		return nil
+	}
+	return new(n.GoneTS.Add(v.Grace))
+}
+
+// MayBeLost reports whether the end of the node's action will stay unknown if its machine has died. A reboot (on_unknown: health) is expected to
+// take the machine away, and has the whole timeout of its step.
+func MayBeLost(r *ledger.Records, n *ledger.Node) bool {
+	entry := n.BatchEntry()
+	return entry != nil && n.Acts() && r.IsCurrent(entry) && r.Step(n).OnUnknown != playbook.UnknownHealth
+}
+
+// RollbackDue reports whether the run has to be rolled back before it ends.
+func RollbackDue(v *View) bool {
+	return v.Run.Rollback != nil && v.Run.Rollback.State == record.RollbackPending && v.Run.Outcome == record.RunFailed && !v.Unstorable
+}
+
+// CleanupDue reports whether the stages with always have to run before the run ends. They need not if nothing has begun since they last ran.
+func CleanupDue(v *View) bool {
+	always := slices.ContainsFunc(v.Spec.Stages, func(s playbook.Stage) bool { return s.Always })
+	if !always || v.Run.StartTS == nil || v.Unstorable || v.Pass.Kind == record.PassCleanup {
+		return false
+	}
+	return v.Pass.Kind != record.PassRetry || slices.ContainsFunc(v.SinceRetry(), func(st record.RunStage) bool { return st.StartTS != nil })
+}
+
+// RunEnd returns the final state and the error of a run whose nodes have all ended. A run that went through all stages still fails if a node
+// has failed and was not replaced by a pick, or if a retry has left nodes undone.
+func RunEnd(r *ledger.Records, outcome record.RunState) (record.RunState, *record.Error) {
+	var failed []*ledger.Node
+	if anyFailed(r) {
+		full := fullPicks(r)
+		failed = r.Filter(func(n *ledger.Node) bool { return n.Failed() && !n.FailedOnlyIn(full) })
+	}
+	switch left := leftByRetry(r); {
+	case outcome == record.RunCancelled:
+		return outcome, r.Run.Error
+	case outcome == record.RunFailed || len(failed) > 0:
+		data := record.Document{"failed": int64(len(failed)), "nodes": int64(len(r.Nodes)), "named": NameFailed(failed)}
+		return record.RunFailed, cmp.Or(r.Run.Error, &record.Error{Code: record.CodeNodesFailed, Data: data})
+	case left > 0:
+		return record.RunFailed, &record.Error{Code: record.CodeNodesLeft, Data: record.Document{"nodes": int64(left)}}
+	}
+	return record.RunDone, nil
+}
+
+func anyFailed(r *ledger.Records) bool {
+	return r.Run.Counts[record.NodeFailed]+r.Run.Counts[record.NodeUnknown] > 0
+}
+
+func leftByRetry(r *ledger.Records) int {
+	if r.Passes(record.PassRetry) == 0 {
+		return 0
+	}
+	counts := r.Run.Counts
+	return counts[record.NodeNotReached] + counts[record.NodeIncomplete] + counts[record.NodeCancelled] +
+		counts[record.NodeRolledBack] + counts[record.NodeRollbackFailed]
+}

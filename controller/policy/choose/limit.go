@@ -1,0 +1,310 @@
+package choose
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/controller/reservation"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Three limits bound the nodes that are out of service. The cluster checks an explicit max_unavailable, on fresh facts, when it locks nodes.
+// An admission checks the other two by the statuses in the node keys: the default limit, and the copies of shards (copies.go).
+
+// defaultPatience is how long a batch waits for a limit if its stage has no guard.
+const defaultPatience = time.Hour
+
+// Reservation returns the lock request for the nodes of a group's next batch.
+func Reservation(v *View, g *ledger.Group, nodes []*ledger.Node, seen *Facts) reservation.Request {
+	request := reservation.Request{Nodes: ledger.IDs(nodes), Limit: explicitLimit(v.Records, seen), Idle: v.StageSpec().Health == nil}
+	if protects(v.Records) {
+		request.Admit = func(ids []string, locked map[string]reservation.Holder) int {
+			fit, _ := admitted(v, g, v.Named(ids), locked)
+			return fit
+		}
+	}
+	return request
+}
+
+// MaxUnavailable returns the explicit limit of a stage in a cluster of so many nodes, or 0 if it has none.
+func MaxUnavailable(stage *playbook.Stage, nodes int) int {
+	if stage.MaxUnavailable == nil {
+		return 0
+	}
+	return max(1, stage.MaxUnavailable.Of(nodes))
+}
+
+func explicitLimit(r *ledger.Records, seen *Facts) *reservation.Limit {
+	if r.StageSpec().MaxUnavailable == nil || seen == nil {
+		return nil
+	}
+	return &reservation.Limit{Most: MaxUnavailable(r.StageSpec(), len(seen.Nodes)), Known: seen.Nodes}
+}
+
+// FillsLimit reports whether the run's own open batches use up max_unavailable. No agent is asked until one of them has ended.
+func FillsLimit(r *ledger.Records) bool {
+	most, open := MaxUnavailable(r.StageSpec(), len(r.Nodes)), 0
+	if most == 0 {
+		return false
+	}
+	for _, g := range r.Groups {
+		open += g.Working + g.Passed + len(g.Chosen)
+	}
+	return open >= most
+}
+
+// Disrupts reports whether the current stage takes nodes out of service under the safe defaults. A rollback and a cleanup never count.
+func Disrupts(r *ledger.Records) bool {
+	return r.SafeDefaults() && r.StageSpec().Health != nil && !r.Pass.AfterOutcome()
+}
+
+// protects reports whether the default limit and the copies of shards may hold a batch.
+func protects(r *ledger.Records) bool {
+	return Disrupts(r) && !r.Run.OverrideLimit && !r.LaterTogether()
+}
+
+// DefaultLimit returns how many nodes of a group may be down: the stage's largest batch plus its allowed failures. It is 0 if there is no such limit.
+func DefaultLimit(stage *playbook.Stage, b ledger.Budget) int {
+	if stage.Health == nil || stage.MaxUnavailable != nil || stage.OnFailure == playbook.FailureContinue {
+		return 0
+	}
+	largest := 1
+	for _, size := range stage.Batch {
+		largest = max(largest, size.Of(b.Total))
+	}
+	return largest + max(b.Allowed, b.Accepted)
+}
+
+// clusterState sums up the statuses and shards of all nodes.
+type clusterState struct {
+	down   []*ledger.Node
+	shards map[string]*shard
+}
+
+// Down returns the nodes that use up the default limit. Nodes that are disabled, were removed or were never HEALTHY do not.
+func (v *View) Down() []*ledger.Node { return v.state().down }
+
+func (v *View) state() *clusterState {
+	if v.cluster == nil {
+		v.cluster = &clusterState{shards: countCopies(v), down: v.Filter(func(n *ledger.Node) bool {
+			return !n.Healthy() && !n.Fact.Disabled && !n.Fact.NeverHealthy && !n.Removed()
+		})}
+	}
+	return v.cluster
+}
+
+// ownLocks returns the locks of this run that an admission counts.
+func (v *View) ownLocks() map[string]reservation.Holder {
+	own := make(map[string]reservation.Holder, len(v.Locked))
+	for n := range v.Locked {
+		own[n.ID()] = reservation.Holder{RunID: v.Run.ID, Unsettled: n.Unsettled()}
+	}
+	return own
+}
+
+// admission decides, node by node, whether the cluster can spare one more.
+type admission struct {
+	view       *View
+	group      *ledger.Group
+	perGroup   int // the default limit; 0: none
+	perCluster int
+	out        map[string]bool // down, locked or admitted
+	outInGroup int
+	copies     copies
+}
+
+// shortage is why the cluster cannot spare a node: a limit is used up, or a shard would lack copies.
+type shortage struct {
+	node    *ledger.Node
+	limit   int
+	ofGroup bool // the limit is the group's, not the cluster's
+	shard   string
+}
+
+func newAdmission(v *View, g *ledger.Group, locked map[string]reservation.Holder) *admission {
+	a := &admission{view: v, group: g, out: make(map[string]bool, len(locked)), copies: newCopies(v, locked)}
+	if !v.Simulated {
+		a.perGroup = DefaultLimit(v.StageSpec(), v.Budget(v.StageSpec()))
+		a.perCluster = a.perGroup * AtOnce(v.Records)
+	}
+	for _, n := range v.Down() {
+		a.add(n.ID(), n)
+	}
+	for id := range locked {
+		if n := v.Node(id); n == nil || !n.Fact.NeverHealthy {
+			a.add(id, n)
+		}
+	}
+	return a
+}
+
+// inGroup reports whether a node, which may be nil, counts against the limit of one group among several.
+func inGroup(r *ledger.Records, g *ledger.Group, n *ledger.Node) bool {
+	if n == nil || len(r.Groups) < 2 {
+		return false
+	}
+	entry := r.Entry(n)
+	return entry != nil && entry.Group == g.Key
+}
+
+func (a *admission) add(id string, n *ledger.Node) {
+	if !a.out[id] && inGroup(a.view.Records, a.group, n) {
+		a.outInGroup++
+	}
+	a.out[id] = true
+}
+
+// admit counts one more node as out, or returns why it cannot. A node that is already out, or was never HEALTHY, costs nothing.
+func (a *admission) admit(n *ledger.Node) *shortage {
+	switch {
+	case a.out[n.ID()] || n.Fact.NeverHealthy:
+		return nil
+	case a.perCluster > 0 && len(a.out) >= a.perCluster:
+		return &shortage{node: n, limit: a.perCluster}
+	case a.perGroup > 0 && a.outInGroup >= a.perGroup && inGroup(a.view.Records, a.group, n):
+		return &shortage{node: n, limit: a.perGroup, ofGroup: true}
+	}
+	if shard := a.copies.lacking(n); shard != "" {
+		return &shortage{node: n, shard: shard}
+	}
+	a.copies.take(n)
+	a.add(n.ID(), n)
+	return nil
+}
+
+// admitted returns how many of the nodes, from the first, the cluster can spare beside the locked ones, and why not the next.
+func admitted(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]reservation.Holder) (int, *shortage) {
+	if protects(v.Records) {
+		a := newAdmission(v, g, locked)
+		for i, n := range nodes {
+			if why := a.admit(n); why != nil {
+				return i, why
+			}
+		}
+	}
+	return len(nodes), nil
+}
+
+// Spare returns the first nodes that the cluster can spare beside the locked ones. If it can spare none, Spare returns the group's wait.
+// The wait has no deadline if only open batches are in the way, because these end by themselves.
+func Spare(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]reservation.Holder) ([]*ledger.Node, *record.Wait) {
+	fit, why := admitted(v, g, nodes, locked)
+	if fit > 0 || why == nil {
+		return nodes[:fit], nil
+	}
+	wait := newLimitWait(v.Records, g)
+	if why.shard == "" {
+		wait.Data = limitData(v, g, why, locked)
+	} else {
+		wait.Data = copiesData(v, why.shard, locked)
+	}
+	wait.Node, wait.Data["next"] = why.node.ID(), why.node.ID()
+	if named := namedNodes(wait.Data); len(named) > 0 {
+		wait.Node = named[0]
+	}
+	if alone, _ := admitted(v, g, nodes[:1], nil); alone == 0 {
+		patience, onTimeout := Patience(v.Records)
+		wait.Until, wait.Data["on_timeout"] = v.After(patience), string(onTimeout)
+		if old := LimitWait(v.Records, g); old != nil && old.Until != nil {
+			wait.Until = old.Until
+		}
+	}
+	return nil, &wait
+}
+
+// newLimitWait returns an empty wait for a limit. It continues the group's current one.
+func newLimitWait(r *ledger.Records, g *ledger.Group) record.Wait {
+	wait := record.Wait{For: record.WaitNode, Since: r.Now, Stage: r.StageSpec().Name}
+	if old := LimitWait(r, g); old != nil {
+		wait.Since = old.Since
+	}
+	return wait
+}
+
+// limitData describes what uses up the default limit: first the nodes that are down, then those that are locked.
+func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reservation.Holder) record.Document {
+	out := slices.DeleteFunc(ledger.IDs(v.Down()), func(id string) bool { _, held := locked[id]; return held })
+	out = append(out, slices.SortedFunc(maps.Keys(locked), record.CompareIDs)...)
+	out = slices.DeleteFunc(out, func(id string) bool { return why.ofGroup && !inGroup(v.Records, g, v.Node(id)) })
+	named := []any{}
+	for _, id := range out[:min(len(out), MaxNamed)] {
+		item := map[string]any{"node": id}
+		if holder, held := locked[id]; held {
+			item["run"], item["unsettled"] = holder.RunID, holder.Unsettled
+		} else {
+			WithStatus(item, currentStatus(v.Node(id)))
+		}
+		named = append(named, item)
+	}
+	data := record.Document{"code": record.CauseMaxUnavailable, "default": true, "max_unavailable": int64(why.limit),
+		"nodes": int64(len(v.Nodes)), "out": int64(len(out)), "named": named}
+	if impliedEffect(v.StageSpec().Steps) != playbook.EffectTrue {
+		data["restarts"] = true
+	}
+	if why.ofGroup {
+		data["group"] = g.Key
+	}
+	return data
+}
+
+// OverLimit returns the wait of a group whose lock request exceeded max_unavailable. It has a deadline if a node is down that no run has locked.
+func OverLimit(r *ledger.Records, g *ledger.Group, limit *reservation.Limit, out []reservation.Out) *record.Wait {
+	named := []any{}
+	for _, o := range out[:min(len(out), MaxNamed)] {
+		item := map[string]any{"node": o.Node}
+		if o.Status != "" && o.Status != record.StatusHealthy {
+			item["status"] = string(o.Status)
+		}
+		if o.Holder.RunID != "" {
+			item["run"], item["unsettled"] = o.Holder.RunID, o.Holder.Unsettled
+		}
+		named = append(named, item)
+	}
+	wait := newLimitWait(r, g)
+	wait.Data = record.Document{"code": record.CauseMaxUnavailable, "max_unavailable": int64(limit.Most), "nodes": int64(len(limit.Known)),
+		"out": int64(len(out)), "named": named}
+	if down := slices.IndexFunc(out, func(o reservation.Out) bool { return o.Holder.RunID == "" }); down >= 0 && r.SafeDefaults() {
+		patience, onTimeout := Patience(r)
+		wait.Node, wait.Until, wait.Data["on_timeout"] = out[down].Node, new(wait.Since.Add(patience)), string(onTimeout)
+	}
+	return &wait
+}
+
+// LimitWait returns a group's wait for any of the three limits, or nil.
+func LimitWait(r *ledger.Records, g *ledger.Group) *record.Wait {
+	w := r.GroupRecord(g).Waiting
+	if w != nil && w.For == record.WaitNode && (w.Data["code"] == record.CauseMaxUnavailable || w.Data["code"] == record.CauseCopies) {
+		return w
+	}
+	return nil
+}
+
+// Patience returns how long a batch waits for its guard or a limit, and what follows.
+func Patience(r *ledger.Records) (time.Duration, playbook.OnTimeout) {
+	if guard := r.StageSpec().Guard; guard != nil {
+		return guard.Timeout, guard.OnTimeout
+	}
+	return defaultPatience, playbook.TimeoutFail
+}
+
+// Overdue returns the error of a stage that has waited too long for its guard or a limit, or nil.
+// GuardSeen is false until this leader has evaluated the guard itself; it gets some more time for that.
+func Overdue(r *ledger.Records, guardSeen bool) *record.Error {
+	if w := r.StageWait(record.WaitGuard); w != nil && r.Due(Deadline(w, guardSeen)) {
+		return overdue(r, record.CodeGuardTimeout, w.Data["error"])
+	}
+	for _, g := range r.Groups {
+		if w := LimitWait(r, g); w != nil && r.Due(w.Until) {
+			return overdue(r, record.CodeLimitTimeout, map[string]any{"code": w.Data["code"], "data": map[string]any(w.Data)})
+		}
+	}
+	return nil
+}
+
+func overdue(r *ledger.Records, code string, why any) *record.Error {
+	patience, onTimeout := Patience(r)
+	return &record.Error{Code: code, Data: record.Document{"stage": r.StageSpec().Name, "timeout": patience.String(), "on_timeout": string(onTimeout), "why": why}}
+}

@@ -1,0 +1,242 @@
+package choose
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// AtOnce returns how many groups of the open stage may have a batch at the same time.
+func AtOnce(r *ledger.Records) int {
+	if groups := r.StageSpec().Groups; groups != nil {
+		return max(1, groups.AtOnce.Of(len(r.Stage().Groups)))
+	}
+	return 1
+}
+
+// AsksAll reports whether the stage has a guard or a max_unavailable, which need facts of all nodes before each batch.
+func AsksAll(r *ledger.Records) bool {
+	return r.StageSpec().Guard != nil || r.StageSpec().MaxUnavailable != nil
+}
+
+// SharesFacts reports whether all groups of the open stage select their batches on one observation.
+func SharesFacts(r *ledger.Records) bool {
+	return AsksAll(r) || len(r.Stage().Groups) > 1 && ReadsFacts(r.StageSpec().OrderBy)
+}
+
+// TurnVerdict says in which order idle groups get the free places of at_once.
+type TurnVerdict struct {
+	Outcome Outcome
+	Need    *Need         // what the decision reads; nil: no facts
+	Err     *record.Error // with Fail
+	Groups  []*ledger.Group
+	// NotAfter is the last value of order_by that the first group may take before it is the second's turn; nil: any.
+	NotAfter *any
+}
+
+// Turn sorts idle groups by the order_by of their first nodes. Among equals, a group that has begun comes first, then the smaller key.
+// Seen is the answer to an earlier Ask, or nil.
+func Turn(v *View, idle []*ledger.Group, seen *Facts) TurnVerdict {
+	t := TurnVerdict{Groups: slices.Clone(idle)}
+	if len(v.Groups) == 1 {
+		return t
+	}
+	var first map[*ledger.Group]any
+	var values comparer
+	if v.StageSpec().OrderBy != nil {
+		if t.Need = turnNeed(v, idle); t.Need == nil {
+			seen = nil
+		} else if seen == nil {
+			return TurnVerdict{Outcome: Ask, Need: t.Need}
+		}
+		first, values.err = firstValues(v, idle, seen)
+	}
+	slices.SortStableFunc(t.Groups, func(a, b *ledger.Group) int {
+		valueA, knownA := first[a]
+		valueB, knownB := first[b]
+		by := trueFirst(knownA, knownB)
+		if knownA && knownB {
+			by = values.compare(valueA, valueB)
+		}
+		return cmp.Or(by, trueFirst(v.GroupRecord(a).Batch > 0, v.GroupRecord(b).Batch > 0))
+	})
+	if values.err != nil {
+		return TurnVerdict{Outcome: Fail, Need: t.Need, Err: orderError(v, values.err)}
+	}
+	if len(t.Groups) > 1 && AtOnce(v.Records) == 1 {
+		if value, known := first[t.Groups[1]]; known {
+			t.NotAfter = &value
+		}
+	}
+	return t
+}
+
+func turnNeed(v *View, groups []*ledger.Group) *Need {
+	if !SharesFacts(v.Records) {
+		return nil
+	}
+	var present []string
+	for _, g := range groups {
+		for _, n := range v.Pending(g) {
+			if n.GoneTS == nil {
+				present = append(present, n.ID())
+			}
+		}
+	}
+	if len(present) == 0 {
+		return nil
+	}
+	return &Need{Nodes: present}
+}
+
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}
+
+// firstValues returns the smallest value of order_by in each group that has any.
+func firstValues(v *View, groups []*ledger.Group, seen *Facts) (map[*ledger.Group]any, error) {
+	first := map[*ledger.Group]any{}
+	var values comparer
+	for _, g := range groups {
+		for _, n := range v.Pending(g) {
+			if n.GoneTS != nil {
+				continue
+			}
+			value, err := v.orderValue(n, seen)
+			if errors.Is(err, playbook.ErrAbsent) {
+				continue
+			}
+			if err != nil {
+				return nil, fmt.Errorf("node %s: %w", n.ID(), err)
+			}
+			if least, known := first[g]; !known || values.compare(value, least) < 0 {
+				first[g] = value
+			}
+			if values.err != nil {
+				return nil, values.err
+			}
+		}
+	}
+	return first, nil
+}
+
+// comparer compares values of order_by, and keeps the last error.
+type comparer struct{ err error }
+
+func (c *comparer) compare(a, b any) int {
+	by, err := playbook.Compare(a, b)
+	if err != nil {
+		c.err = err
+	}
+	return by
+}
+
+// orderMemo is a node's value of order_by on one observation.
+type orderMemo struct {
+	by          *playbook.Expr
+	observation int // its number, because a pointer would keep the whole observation in memory
+	value       any
+	err         error
+}
+
+func (v *View) orderValue(n *ledger.Node, seen *Facts) (any, error) {
+	by := v.StageSpec().OrderBy
+	if seen == nil {
+		return v.steps.Value(by, v.Vars(n, nil))
+	}
+	memo := v.order.At(n)
+	if memo.by != by || memo.observation != seen.number {
+		value, err := v.steps.Value(by, v.Vars(n, seen))
+		*memo = orderMemo{by, seen.number, value, err}
+	}
+	return memo.value, memo.err
+}
+
+func orderError(v *View, err error) *record.Error {
+	return Place{Key: "order_by", Stage: v.StageSpec().Name}.Failure(err)
+}
+
+// A rollback has no order_by. It takes the batches of its stage again, the newest first.
+
+// batchID names a batch of the stage that is rolled back.
+type batchID struct {
+	pass   record.PassKind
+	number int
+	group  string
+	batch  int
+	node   string // only if the node's batch is not known
+}
+
+func forwardBatch(n *ledger.Node, stage string) batchID {
+	switch entry := n.ForwardEntry(stage); {
+	case entry == nil:
+		return batchID{node: n.ID()}
+	case entry.Batch == 0:
+		return batchID{pass: entry.Pass, number: entry.PassNumber, group: entry.Group, node: n.ID()}
+	default:
+		return batchID{pass: entry.Pass, number: entry.PassNumber, group: entry.Group, batch: entry.Batch}
+	}
+}
+
+// RollbackBatches returns how many batches it takes to roll the current stage back on the nodes.
+func RollbackBatches(r *ledger.Records, nodes []*ledger.Node) int {
+	batches := map[batchID]bool{}
+	for _, n := range nodes {
+		batches[forwardBatch(n, r.StageSpec().Name)] = true
+	}
+	return len(batches)
+}
+
+// newestBatch returns those of the nodes whose batch began last. On a tie, the later pass wins, then the higher number.
+func newestBatch(r *ledger.Records, nodes []*ledger.Node) []*ledger.Node {
+	stage := r.StageSpec().Name
+	began := batchesBegan(r, stage)
+	newest := forwardBatch(slices.MaxFunc(nodes, func(x, y *ledger.Node) int {
+		a, b := forwardBatch(x, stage), forwardBatch(y, stage)
+		return cmp.Or(began[a].Compare(began[b]), cmp.Compare(r.RecordIndex(stage, a.pass, a.number), r.RecordIndex(stage, b.pass, b.number)),
+			cmp.Compare(a.number, b.number), cmp.Compare(a.batch, b.batch), record.CompareIDs(a.group, b.group), record.CompareIDs(a.node, b.node))
+	}), stage)
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *ledger.Node) bool { return forwardBatch(n, stage) != newest })
+}
+
+// batchesBegan returns when each batch of a stage started its first action. A batch may have taken over a node, with its actions, from an
+// earlier one. It still never counts as older than a batch of its group with a lower number.
+func batchesBegan(r *ledger.Records, stage string) map[batchID]time.Time {
+	began := map[batchID]time.Time{}
+	for _, n := range r.Nodes {
+		entry := n.ForwardEntry(stage)
+		at := slices.IndexFunc(n.Actions, func(a record.Action) bool { return entry != nil && ledger.BelongsTo(&a, entry) })
+		if at < 0 {
+			continue
+		}
+		id, start := forwardBatch(n, stage), n.Actions[at].StartTS
+		if earliest, known := began[id]; !known || start.Before(earliest) {
+			began[id] = start
+		}
+	}
+	latest := map[batchID]time.Time{}
+	for _, id := range slices.SortedFunc(maps.Keys(began), func(a, b batchID) int { return cmp.Compare(a.batch, b.batch) }) {
+		if id.batch == 0 {
+			continue
+		}
+		group := batchID{pass: id.pass, number: id.number, group: id.group}
+		if began[id].Before(latest[group]) {
+			began[id] = latest[group]
+		}
+		latest[group] = began[id]
+	}
+	return began
+}

@@ -1,0 +1,138 @@
+package choose
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// A restart may return before it takes effect, and its node is HEALTHY until then. Without wait_for, the health check guards against that in two ways:
+//
+//   - If an action is named like a restart, the check waits to see one. Each batch that passes without halves that wait, because the action may
+//     restart something else, or only what needs it.
+//   - If a node goes down after it has passed, the check watches the next nodes for longer than that took.
+
+const (
+	// restartPatience is how long the first health check of a stage waits to see a restart.
+	restartPatience = time.Minute
+	// maxDelay is how long after its action a node may go down for that to count as the action's effect.
+	maxDelay = 2 * time.Minute
+	// testActions is the prefix of the built-in actions that change nothing.
+	testActions = "agent.replicante.io/test."
+)
+
+var namedLikeRestart = regexp.MustCompile(`(^|[^a-z])(restart|reboot|upgrade|update|patch|bounce|deploy|install|maintenance|recycle)([^a-z]|$)`)
+
+// impliedEffect returns the restart or reboot that the names of actions imply. It returns playbook.EffectTrue if they imply none, or if a step
+// waits for its effect itself.
+func impliedEffect(steps []playbook.Step) playbook.Effect {
+	effect := playbook.EffectTrue
+	for i := range steps {
+		if waitFor := steps[i].WaitFor; waitFor != nil && (waitFor.Kind != playbook.EffectTrue || waitFor.Expr.MentionsBefore()) {
+			return playbook.EffectTrue
+		}
+		if name := namedLikeRestart.FindStringSubmatch(steps[i].Action); name != nil {
+			if effect = playbook.EffectRestart; name[2] == string(playbook.EffectReboot) {
+				effect = playbook.EffectReboot
+			}
+		}
+	}
+	return effect
+}
+
+// StartID returns the value that changes with the restart or reboot that the stage implies, or "" if there is none.
+func StartID(r *ledger.Records, fact *record.Node) string {
+	if !Disrupts(r) {
+		return ""
+	}
+	switch effect := impliedEffect(r.StageSpec().Steps); {
+	case effect == playbook.EffectRestart:
+		return fact.StartID
+	case effect == playbook.EffectReboot && fact.StartTS != nil: // an agent ends with its machine
+		return fact.BootID + " " + fact.StartTS.Format(time.RFC3339Nano)
+	}
+	return ""
+}
+
+// sameStart reports whether an action has run on a node that has not restarted since its batch took it.
+func sameStart(r *ledger.Records, n *ledger.Node, fact *record.Node) bool {
+	entry := n.LastEntry()
+	return entry.Start != "" && n.LastActionOf(entry) != nil && entry.Start == StartID(r, fact)
+}
+
+// notRestarted returns a cause while the health check waits for a node to restart, or nil.
+func notRestarted(r *ledger.Records, g *ledger.Group, n *ledger.Node, seen *Facts) *record.Error {
+	if !sameStart(r, n, seen.Node(n.ID())) {
+		return nil
+	}
+	patience := restartPatience >> min(r.Stage().Unseen, 30)
+	if r.Now.Sub(r.GroupRecord(g).Waiting.Since) >= patience {
+		return nil
+	}
+	return &record.Error{Code: record.CauseNotRestarted, Data: record.Document{"timeout": patience.String()}}
+}
+
+// PassedWithoutRestart reports whether one of the nodes has just passed without the restart that the stage implies.
+func PassedWithoutRestart(r *ledger.Records, members []*ledger.Node) bool {
+	return slices.ContainsFunc(members, func(n *ledger.Node) bool {
+		return n.LastEntry().State == record.NodeStageDone && sameStart(r, n, &n.Fact)
+	})
+}
+
+// LateEffect reports whether a node that passed the open stage has just gone down because of its action, and how long after it.
+func LateEffect(r *ledger.Records, n *ledger.Node) (delay time.Duration, late bool) {
+	if n.Healthy() || n.Fact.Status == record.StatusUnhealthy || r.IsLost(n) {
+		return 0, false
+	}
+	entry, a := n.PassedWell(), n.LastAction()
+	if entry == nil || a == nil || a.FinishTS == nil || !r.IsCurrent(entry) || !r.StageOpen() {
+		return 0, false
+	}
+	delay = r.Now.Sub(*a.FinishTS)
+	return delay, delay < maxDelay
+}
+
+// watchTime returns how long a node has to stay healthy before it passes: settle, or one and a half times the longest LateEffect.
+// It is 0 if nothing was done on the node.
+func watchTime(r *ledger.Records, n *ledger.Node) time.Duration {
+	changes := func(a record.Action) bool {
+		return ledger.BelongsTo(&a, n.LastEntry()) && !strings.HasPrefix(a.Kind, testActions)
+	}
+	if !slices.ContainsFunc(n.Actions, changes) {
+		return 0
+	}
+	health, learned := r.StageSpec().Health, time.Duration(r.Stage().DelayMS)*time.Millisecond*3/2
+	return max(health.Settle, min(learned, health.Timeout*3/4))
+}
+
+// Unseen is a stage that restarts datastores, and its nodes that report no start_id.
+type Unseen struct {
+	Stage  string
+	Settle time.Duration // the health check misses a restart that takes effect later than this
+	Nodes  []string
+}
+
+// UnseenRestarts returns the first stage that could miss a late restart, or nil.
+func UnseenRestarts(spec *playbook.Spec, known []record.Node) *Unseen {
+	at := slices.IndexFunc(spec.Stages, func(s playbook.Stage) bool {
+		return s.Health != nil && impliedEffect(s.Steps) == playbook.EffectRestart
+	})
+	if at < 0 || spec.Defaults < 2 {
+		return nil
+	}
+	unseen := Unseen{Stage: spec.Stages[at].Name, Settle: spec.Stages[at].Health.Settle}
+	for i := range known {
+		if n := &known[i]; n.Status == record.StatusHealthy && n.StartID == "" && !n.NoProbe {
+			unseen.Nodes = append(unseen.Nodes, n.NodeID)
+		}
+	}
+	if len(unseen.Nodes) == 0 {
+		return nil
+	}
+	return &unseen
+}

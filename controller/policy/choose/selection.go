@@ -1,0 +1,281 @@
+package choose
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// selection finds the nodes of a group's next batch.
+type selection struct {
+	view     *View
+	group    *ledger.Group
+	size     int
+	queue    []candidate  // by ID; valid until the next selection
+	gone     *ledger.Node // of the pending nodes without a key, the one that has been gone longest
+	notAfter *any         // see TurnVerdict
+	byFacts  bool         // order_by reads facts, so all candidates are asked
+	seen     *Facts
+	rank     func(*ledger.Node) int // sorts nodes of the same order; nil: by ID
+}
+
+// candidate is a pending node with a live key. The grace decides about the others first.
+type candidate struct {
+	node    *ledger.Node
+	expired record.WaitReason // what it has waited for at its turn for too long, if anything
+	order   any               // its value of order_by, once sorted
+}
+
+// hold is what keeps a candidate out of the batch although it is its turn.
+type hold struct {
+	candidate
+	reason record.WaitReason
+	err    *record.Error // if the wait expires
+}
+
+func newSelection(v *View, g *ledger.Group, try Try) selection {
+	s := selection{view: v, group: g, notAfter: try.NotAfter, byFacts: ReadsFacts(v.StageSpec().OrderBy), queue: v.candidates[:0], rank: rank(v, nil)}
+	pending := v.Pending(g)
+	if v.Pass.Kind == record.PassRollback {
+		pending = newestBatch(v.Records, pending)
+		s.size = len(pending)
+	} else {
+		s.size = min(batchSize(v.Records, v.BatchesBefore(g)), try.Wanted)
+	}
+	for _, n := range pending {
+		if n.GoneTS != nil {
+			if s.gone == nil || n.GoneTS.Before(*s.gone.GoneTS) {
+				s.gone = n
+			}
+			continue
+		}
+		c := candidate{node: n}
+		if entry := v.Entry(n); entry != nil && entry.Waiting != nil && v.Due(entry.Waiting.Until) {
+			c.expired = entry.Waiting.For
+		}
+		s.queue = append(s.queue, c)
+	}
+	v.candidates = s.queue
+	return s
+}
+
+func (s *selection) observe(seen *Facts) { s.seen, s.rank = seen, rank(s.view, seen) }
+
+// rank returns the order among nodes that order_by treats alike, or nil. A node that is down costs nothing and comes first; one that is
+// JOINING comes last. Revisions with the earlier defaults prefer down nodes only once these use up max_unavailable.
+func rank(v *View, seen *Facts) func(*ledger.Node) int {
+	if protects(v.Records) {
+		return func(n *ledger.Node) int {
+			switch n.Fact.Status {
+			case record.StatusJoining:
+				return 1
+			case record.StatusUnavailable, record.StatusUnhealthy, record.StatusLeaving:
+				return -1
+			}
+			return 0
+		}
+	}
+	if limit := explicitLimit(v.Records, seen); limit == nil || seen.countDown() < limit.Most {
+		return nil
+	}
+	return func(n *ledger.Node) int {
+		if fact := seen.Node(n.ID()); fact != nil && fact.Status != record.StatusHealthy && fact.Status != record.StatusUnreachable {
+			return -1
+		}
+		return 0
+	}
+}
+
+func (f *Facts) countDown() int {
+	if f.down == nil {
+		f.down = new(0)
+		for _, fact := range f.Nodes {
+			if fact.Status != record.StatusHealthy {
+				*f.down++
+			}
+		}
+	}
+	return *f.down
+}
+
+// mustAsk reports whether a node's agent has to answer before a batch takes the node.
+func (s *selection) mustAsk(n *ledger.Node) bool {
+	return s.byFacts || defaultCheck(s.view.Records) || n.Absent || n.WaitsAtTurn()
+}
+
+// needs returns the nodes to ask before the batch can be selected.
+func (s *selection) needs() ([]string, error) {
+	turn := s.queue
+	if !s.byFacts {
+		ordered, undecided, err := s.sort(s.queue)
+		if err != nil {
+			return nil, err
+		}
+		turn = slices.Clip(s.take(ordered))
+		for _, h := range undecided[:min(s.size-len(turn), len(undecided))] {
+			turn = append(turn, h.candidate)
+		}
+	}
+	ask := make([]string, 0, len(turn))
+	for _, c := range turn {
+		if s.mustAsk(c.node) {
+			ask = append(ask, c.node.ID())
+		}
+	}
+	return ask, nil
+}
+
+// nodes returns the nodes that the batch takes, and those that are held at their turn. A node whose order cannot be decided has its turn last.
+func (s *selection) nodes() (chosen []*ledger.Node, held []hold, err error) {
+	queue := s.queue
+	var unreachable []hold
+	if s.byFacts {
+		queue, unreachable = s.reachable(queue)
+	}
+	ordered, undecided, err := s.sort(queue)
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(ordered) == 0 {
+		return nil, append(unreachable, undecided...), nil
+	}
+	ready, held := s.reachable(s.take(ordered))
+	for _, c := range ready {
+		if holder := s.view.Holders[c.node.ID()]; holder.Unsettled {
+			held = append(held, hold{c, record.WaitUnsettled, &record.Error{Code: record.CodeUnsettled, Data: record.Document{"run": holder.RunID, "node": c.node.ID()}}})
+		} else {
+			chosen = append(chosen, c.node)
+		}
+	}
+	return chosen, held, nil
+}
+
+// reachable divides candidates by whether their agents answered. It drops those that should have been asked and were not: their turn comes later.
+func (s *selection) reachable(turn []candidate) (ready []candidate, unreachable []hold) {
+	ready = make([]candidate, 0, len(turn))
+	for _, c := range turn {
+		switch fact := s.seen.Node(c.node.ID()); {
+		case fact != nil && fact.Status == record.StatusUnreachable:
+			data := WithStatus(record.Document{"agent_url": c.node.Fact.AgentURL}, fact)
+			unreachable = append(unreachable, hold{c, record.WaitAgent, &record.Error{Code: record.CodeUnreachable, Data: data}})
+		case fact != nil || !s.mustAsk(c.node):
+			ready = append(ready, c)
+		}
+	}
+	return ready, unreachable
+}
+
+// sort sorts candidates by order_by, rank and ID. Those that lack a fact are undecided, unless they lack it because they are down: these come first.
+func (s *selection) sort(queue []candidate) (ordered []candidate, undecided []hold, err error) {
+	if s.view.StageSpec().OrderBy == nil {
+		return s.ranked(queue), nil, nil
+	}
+	ordered = make([]candidate, 0, len(queue))
+	var down []candidate
+	for _, c := range queue {
+		switch value, err := s.view.orderValue(c.node, s.seen); {
+		case err == nil:
+			c.order = value
+			ordered = append(ordered, c)
+		case !errors.Is(err, playbook.ErrAbsent):
+			return nil, nil, fmt.Errorf("node %s: %w", c.node.ID(), err)
+		case protects(s.view.Records) && s.rank(c.node) < 0:
+			down = append(down, c)
+		default:
+			undecided = append(undecided, hold{c, record.WaitFacts, undecidable("order_by", c.node, err)})
+		}
+	}
+	var values comparer
+	ordered = s.ranked(ordered)
+	slices.SortStableFunc(ordered, func(a, b candidate) int { return values.compare(a.order, b.order) })
+	if s.notAfter != nil && values.err == nil {
+		if at := slices.IndexFunc(ordered, func(c candidate) bool { return values.compare(c.order, *s.notAfter) > 0 || values.err != nil }); at >= 0 {
+			ordered = ordered[:at]
+		}
+	}
+	return slices.Insert(ordered, 0, down...), undecided, values.err
+}
+
+func (s *selection) ranked(candidates []candidate) []candidate {
+	if s.rank != nil && slices.ContainsFunc(candidates, func(c candidate) bool { return s.rank(c.node) != 0 }) {
+		candidates = slices.Clone(candidates)
+		slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(s.rank(a.node), s.rank(b.node)) })
+	}
+	return candidates
+}
+
+// take returns the first candidates that the cluster can spare together. If it can spare none, take returns the first: the batch waits for it.
+func (s *selection) take(ordered []candidate) []candidate {
+	if !protects(s.view.Records) || len(ordered) == 0 {
+		return ordered[:min(s.size, len(ordered))]
+	}
+	a := newAdmission(s.view, s.group, s.view.ownLocks())
+	taken := make([]candidate, 0, min(s.size, len(ordered)))
+	var skipped *candidate // the first
+	for i, c := range ordered {
+		overtakes := skipped != nil && (!sameOrder(c.order, skipped.order) || s.rank(c.node) > 0)
+		// A condition such as node.role == "PRIMARY" puts some nodes last. They share no batch with the others.
+		mixes := len(taken) > 0 && c.order == true && taken[len(taken)-1].order != true
+		if len(taken) == s.size || overtakes || mixes {
+			break
+		}
+		if a.admit(c.node) == nil {
+			taken = append(taken, c)
+		} else if skipped == nil {
+			skipped = &ordered[i]
+		}
+	}
+	if len(taken) == 0 {
+		return ordered[:1]
+	}
+	return taken
+}
+
+func sameOrder(a, b any) bool {
+	if a == nil || b == nil {
+		return a == nil && b == nil
+	}
+	by, err := playbook.Compare(a, b)
+	return err == nil && by == 0
+}
+
+// turnWaits returns the waits that begin because a node is held, and those that end because it no longer is.
+func (s *selection) turnWaits(held []hold) []NodeWait {
+	holds := make(map[*ledger.Node]*hold, len(held))
+	for i := range held {
+		holds[held[i].node] = &held[i]
+	}
+	var waits []NodeWait
+	for _, c := range s.queue {
+		var old *record.Wait
+		if entry := s.view.Entry(c.node); entry != nil {
+			old = entry.Waiting
+		}
+		switch h := holds[c.node]; {
+		case h == nil && old != nil && c.expired == "":
+			waits = append(waits, NodeWait{Node: c.node})
+		case h != nil && (old == nil || old.For != h.reason):
+			waits = append(waits, NodeWait{c.node, h.wait(s.view)})
+		}
+	}
+	return waits
+}
+
+func (h *hold) wait(v *View) *record.Wait {
+	patience := FactsPatience
+	switch h.reason {
+	case record.WaitAgent:
+		patience = v.Grace
+	case record.WaitFacts:
+		patience = v.patience(h.node)
+	}
+	data := record.Document{"stage": v.StageSpec().Name}
+	maps.Copy(data, h.err.Data)
+	return v.NewWait(h.reason, patience, h.node.ID(), data)
+}

@@ -1,0 +1,241 @@
+package choose
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	// maxGroups bounds the groups of a stage, because the run's record lists them all.
+	maxGroups = 1000
+	// maxGroupKey bounds the key of a group, in bytes.
+	maxGroupKey = 256
+)
+
+// TargetsVerdict divides the nodes of a pass when a stage opens.
+type TargetsVerdict struct {
+	Outcome Outcome
+	Need    Need          // with Ask
+	Wait    *record.Wait  // with Wait: a fact is absent
+	Err     *record.Error // with Fail
+
+	Targets   []*ledger.Node
+	Groups    map[*ledger.Node]string // the keys of the targets
+	Others    []*ledger.Node          // the stage is not for them
+	Undecided []Failure               // a fact stayed absent for too long
+	// Missed failed in an earlier stage, which picked other nodes instead. This stage would have been for them.
+	Missed []Failure
+	// Down and Later keep nodes from being left out when roles change: if no stage takes such a node, it goes through the one named here at
+	// the end. Down are too far down to tell whether this stage is for them. Later are those that a later stage is for right now.
+	Down  []*ledger.Node
+	Later []Meant
+}
+
+// Meant is a node, and the stage that is meant for it.
+type Meant struct {
+	Node  *ledger.Node
+	Stage string
+}
+
+// Targets decides which nodes the current stage is for, and their groups. Seen is the answer to an earlier Ask, or nil.
+func Targets(v *View, seen *Facts) TargetsVerdict {
+	stage, nodes := v.StageSpec(), v.Filter(v.TakesPart)
+	var by *playbook.Expr
+	if stage.Groups != nil {
+		by = stage.Groups.By
+	}
+	switch {
+	case len(nodes) == 0 || !ReadsFacts(stage.Targets) && !ReadsFacts(by):
+		seen = nil
+	case seen == nil:
+		return TargetsVerdict{Outcome: Ask, Need: Need{stage.Targets.NeedsAllNodes() || by.NeedsAllNodes(), ledger.IDs(nodes)}}
+	}
+	t := TargetsVerdict{Groups: map[*ledger.Node]string{}, Wait: v.Stage().Waiting}
+	for _, n := range nodes {
+		if t.place(v, n, seen); t.Outcome == Fail {
+			return t
+		}
+	}
+	groups := map[string]bool{}
+	for _, n := range t.Targets {
+		groups[t.Groups[n]] = true
+	}
+	if len(groups) > maxGroups {
+		err := fmt.Errorf("%s makes %d groups; a stage may have %d", by, len(groups), maxGroups)
+		t.Outcome, t.Err = Fail, Place{Key: "groups", Stage: stage.Name}.Failure(err)
+	}
+	if t.Outcome == Open {
+		t.Missed, t.Later = missed(v, seen), meantForLater(v, t.Others, seen)
+	}
+	return t
+}
+
+// place decides about one node.
+func (t *TargetsVerdict) place(v *View, n *ledger.Node, seen *Facts) {
+	due, chosen := dueInStage(v.Records, n)
+	if !due {
+		return
+	}
+	key, matches, group, err := match(v, n, chosen, seen)
+	place := Place{Key: key, Stage: v.StageSpec().Name, Node: n.ID()}
+	mayDefer := v.SafeDefaults() && key == "targets"
+	switch {
+	case err == nil && matches:
+		t.Targets, t.Groups[n] = append(t.Targets, n), group
+	case err == nil:
+		t.Others = append(t.Others, n)
+	case !errors.Is(err, playbook.ErrAbsent):
+		t.Outcome, t.Err = Fail, place.Failure(err)
+	case !(mayDefer && HasNoRole(n)) && t.awaitFact(v, n, place, err):
+		t.Outcome = Wait
+	case mayDefer && !n.Answers():
+		t.Others = append(t.Others, n)
+		if v.StageSpec().Pick == nil && !v.Pass.AfterOutcome() {
+			t.Down = append(t.Down, n)
+		}
+	default:
+		t.Undecided = append(t.Undecided, v.gaveUp(n, undecidable(key, n, err)))
+	}
+}
+
+// awaitFact reports whether the stage still waits for an absent fact of a node. The wait names one node until its time is over.
+func (t *TargetsVerdict) awaitFact(v *View, n *ledger.Node, place Place, err error) bool {
+	since := v.Now
+	if t.Wait != nil {
+		since = t.Wait.Since
+	}
+	until := since.Add(v.patience(n))
+	if v.Due(&until) {
+		return false
+	}
+	if t.Wait == nil || t.Wait.Node == n.ID() || v.Due(t.Wait.Until) {
+		t.Wait = &record.Wait{For: record.WaitFacts, Since: since, Until: &until, Stage: place.Stage, Node: n.ID(), Data: WithStatus(place.Data(err), &n.Fact)}
+	}
+	return true
+}
+
+// dueInStage reports whether the current stage is still ahead of a node. Chosen is true if an earlier pass has decided that it is a target.
+func dueInStage(r *ledger.Records, n *ledger.Node) (due, chosen bool) {
+	switch stage := r.StageSpec(); {
+	case r.Entry(n) != nil:
+		return false, false
+	case r.Pass.Kind == record.PassRemaining:
+		return n.MeantFor == stage.Name, true
+	case r.Pass.Kind != record.PassRetry:
+		return true, false
+	case n.Newcomer && stage.Pick != nil, r.ResumesAt(n) > r.SpecIndex(stage.Name):
+		return false, false
+	default:
+		entry := n.LastWork()
+		return true, entry != nil && entry.Name == stage.Name && !UndecidedTarget(entry.Cause)
+	}
+}
+
+// UndecidedTarget reports whether a node failed because targets or groups could not be decided for it.
+func UndecidedTarget(cause *record.Error) bool {
+	return cause != nil && (cause.Data["what"] == "targets" || cause.Data["what"] == "groups")
+}
+
+// match evaluates targets, unless the node is already chosen, and then groups. Key names the last one that it evaluated.
+func match(v *View, n *ledger.Node, chosen bool, seen *Facts) (key string, matches bool, group string, err error) {
+	if !chosen {
+		if matches, err = v.Matches(v.StageSpec().Targets, n, seen); err != nil || !matches {
+			return "targets", false, "", err
+		}
+	}
+	group, err = groupKey(v, n, seen)
+	return "groups", true, group, err
+}
+
+func groupKey(v *View, n *ledger.Node, seen *Facts) (string, error) {
+	groups := v.StageSpec().Groups
+	if groups == nil {
+		return "", nil
+	}
+	value, err := v.steps.Value(groups.By, v.Vars(n, seen))
+	if err != nil {
+		return "", err
+	}
+	switch key := value.(type) {
+	case int64, bool:
+		return fmt.Sprint(key), nil
+	case string:
+		if len(key) > maxGroupKey {
+			return "", fmt.Errorf("expression %s returns a text of more than %d bytes", groups.By, maxGroupKey)
+		}
+		return key, nil
+	}
+	return "", fmt.Errorf("expression %s returns neither a string nor an integer nor true or false", groups.By)
+}
+
+// missed returns TargetsVerdict.Missed. A node for which targets cannot be decided misses the stage, too.
+func missed(v *View, seen *Facts) []Failure {
+	if v.Pass.AfterOutcome() || v.StageSpec().Pick != nil || !anyFailed(v.Records) {
+		return nil
+	}
+	var nodes []Failure
+	full := fullPicks(v.Records)
+	for _, n := range v.Nodes {
+		if !n.Failed() || n.Removed() || !v.Pass.Covers(n) || !n.FailedOnlyIn(full) || v.ResumesAt(n) > v.SpecIndex(v.StageSpec().Name) {
+			continue
+		}
+		if key, matches, _, err := match(v, n, false, seen); err != nil {
+			nodes = append(nodes, Failure{n, undecidable(key, n, err)})
+		} else if matches {
+			nodes = append(nodes, Failure{n, &record.Error{Code: record.CauseFailedBefore, Data: record.Document{"stage": n.LastWork().Name}}})
+		}
+	}
+	return nodes
+}
+
+// meantForLater returns TargetsVerdict.Later when the first stage of the run opens. Stages with pick need not take every node.
+func meantForLater(v *View, others []*ledger.Node, seen *Facts) []Meant {
+	if !v.SafeDefaults() || v.Pass.Kind != record.PassMain || v.Run.StageIndex > 0 {
+		return nil
+	}
+	var meant []Meant
+	for _, n := range others {
+		for _, stage := range v.Pass.Stages[1:] {
+			if stage.Pick != nil || stage.Targets.NeedsAllNodes() && seen == nil || stage.Targets.KnownAtRunTime() {
+				continue
+			}
+			if stage.Targets == nil { // it takes the node in any case
+				break
+			}
+			if matches, err := v.Matches(stage.Targets, n, seen); err == nil && matches {
+				meant = append(meant, Meant{n, stage.Name})
+				break
+			}
+		}
+	}
+	return meant
+}
+
+// NoTargets returns the error of a stage that is for no node although it has to be, or nil.
+func NoTargets(r *ledger.Records, t *TargetsVerdict) *record.Error {
+	stage := r.StageSpec()
+	if len(t.Targets)+len(t.Undecided) > 0 || r.Pass.Kind != record.PassMain || stage.AllowEmpty {
+		return nil
+	}
+	data := record.Document{"stage": stage.Name}
+	if stage.Targets != nil {
+		data["targets"] = stage.Targets.String()
+	}
+	return &record.Error{Code: record.CodeNoTargets, Data: data}
+}
+
+// RemainingStages returns the stages that were meant for nodes which no stage has taken.
+func RemainingStages(r *ledger.Records) []string {
+	var stages []string
+	for _, n := range r.Nodes {
+		if r.Pass.Kind != record.PassRemaining && n.Remains() && !slices.Contains(stages, n.MeantFor) {
+			stages = append(stages, n.MeantFor)
+		}
+	}
+	return stages
+}

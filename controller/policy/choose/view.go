@@ -1,0 +1,304 @@
+// Package choose holds the decisions of a run. Each reads the records and some facts, returns a value, and changes nothing.
+// The engine carries the value out. You can therefore change one decision without reading the engine; its table test shows what it returns.
+//
+// From the whole run down to one node:
+//
+//	Run, Stage      what comes next, by priority         progress.go
+//	Targets         which nodes a stage is for           targets.go
+//	Turn            which group is next                  order.go
+//	Batch           whether a batch may open             batch.go, which calls calendar.go, check.go, selection.go and limit.go
+//	Health, Lasting whether nodes are well, and stay so  health.go
+//	NodeEnd, RunEnd how nodes and the run end            end.go
+//	Waiting         what the run says it waits for       waiting.go
+package choose
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/controller/reservation"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	// FactsPatience is how long a node waits for an absent fact, or for another run's unsettled action.
+	FactsPatience = 2 * time.Minute
+	// AnswerPatience is how long past a timeout a leader waits if it has had no answer at all, for example because it is new.
+	AnswerPatience = 10 * time.Second
+	// MaxNamed is how many nodes an error or a wait names.
+	MaxNamed = 3
+	// maxReasonText bounds a status_reason in the data of an error, in bytes.
+	maxReasonText = 300
+)
+
+// Outcome is what a decision tells the engine to do.
+type Outcome int
+
+// The outcomes.
+const (
+	Open Outcome = iota // go on
+	Wait                // until time has passed or something has changed
+	Ask                 // agents for facts, then decide again
+	Fail
+)
+
+// Need names the agents whose facts a decision needs.
+type Need struct {
+	All   bool // every known node, instead of Nodes
+	Nodes []string
+}
+
+// Failure is a node that fails, and why.
+type Failure struct {
+	Node *ledger.Node
+	Err  *record.Error
+}
+
+// View is what decisions read: the records, and what the leader knows only in memory. The engine keeps the exported fields current.
+type View struct {
+	*ledger.Records
+	// Grace is how long a node may be gone, or its agent silent at its turn.
+	Grace time.Duration
+	// Simulated is true in a preview: every node counts as HEALTHY, and the default limit holds nothing.
+	Simulated bool
+	// Unstorable is true if the store refuses the run. It then ends without rollback and cleanup.
+	Unstorable bool
+	Locked     map[*ledger.Node]bool         // by this run
+	Holders    map[string]reservation.Holder // other runs, by node
+	Silent     map[*ledger.Node]string       // why the agents of actions in flight do not answer
+	// LookedAfter is how many batches had opened when all agents were last asked whether their nodes are still well.
+	LookedAfter int
+
+	freezes Freezes
+	steps   playbook.Steps // bounds expressions over many nodes, for one moment
+
+	// Memos. They make decisions faster, not different.
+	runVar     map[string]any
+	calendar   calendarMemo
+	cluster    *clusterState
+	order      ledger.PerNode[orderMemo]
+	candidates []candidate // memory that each selection reuses
+}
+
+// NewView returns a view of records.
+func NewView(r *ledger.Records) *View {
+	return &View{
+		Records: r, Locked: map[*ledger.Node]bool{}, Holders: map[string]reservation.Holder{}, Silent: map[*ledger.Node]string{},
+		runVar: map[string]any{"id": r.Run.ID, "cluster": r.Run.Cluster, "playbook": r.Run.Playbook.Name, "requested_by": r.Run.RequestedBy},
+	}
+}
+
+// TimeChanged tells the view that Now has changed.
+func (v *View) TimeChanged() { v.steps, v.calendar = playbook.Steps{}, calendarMemo{} }
+
+// StatusChanged tells the view that the status, shards or presence of a node may have changed.
+func (v *View) StatusChanged() { v.cluster = nil }
+
+// SetFreezes replaces the freezes of the cluster.
+func (v *View) SetFreezes(freezes Freezes) { v.freezes, v.calendar = freezes, calendarMemo{} }
+
+// Facts are one observation of some nodes. A nil *Facts means that nobody was asked.
+type Facts struct {
+	Nodes map[string]*record.Node
+
+	number int
+	steps  playbook.Steps // bounds checks, for all nodes together
+
+	// Memos.
+	vars      map[string]any // by node
+	all       []any          // the variable nodes
+	parts     map[*playbook.CheckPart]partResult
+	explained map[explanationKey]*record.Error
+	down      *int
+}
+
+// NewFacts returns an observation. Each observation that one view sees needs a number of its own.
+func NewFacts(number int, nodes []record.Node) *Facts {
+	f := &Facts{number: number, Nodes: make(map[string]*record.Node, len(nodes))}
+	for i := range nodes {
+		f.Nodes[nodes[i].NodeID] = &nodes[i]
+	}
+	return f
+}
+
+// Node returns what was observed of a node, or nil.
+func (f *Facts) Node(id string) *record.Node {
+	if f == nil {
+		return nil
+	}
+	return f.Nodes[id]
+}
+
+// RunVars returns the variables that every expression sees.
+func (v *View) RunVars() playbook.Vars {
+	return playbook.Vars{"params": map[string]any(v.Run.Params), "run": v.runVar}
+}
+
+// Vars returns the variables of an expression about a node or, if n is nil, about the cluster. Facts that were not reported are absent.
+func (v *View) Vars(n *ledger.Node, seen *Facts) playbook.Vars {
+	vars := v.RunVars()
+	vars["results"] = v.Results
+	if n != nil {
+		if vars["node"] = v.seenVar(n.ID(), seen); vars["node"] == nil {
+			vars["node"] = v.NodeVar(n.ID(), &n.Fact)
+		}
+	}
+	if seen != nil {
+		vars["nodes"] = v.nodesVar(seen)
+	}
+	return vars
+}
+
+// Matches reports whether a condition holds for a node. A nil condition holds for all.
+func (v *View) Matches(condition *playbook.Expr, n *ledger.Node, seen *Facts) (bool, error) {
+	if condition == nil {
+		return true, nil
+	}
+	return v.steps.Bool(condition, v.Vars(n, seen))
+}
+
+// nodesVar returns the observed nodes by ID. It omits removed and disabled nodes: nothing waits for them.
+func (v *View) nodesVar(seen *Facts) []any {
+	if seen.all == nil {
+		seen.all = make([]any, 0, len(seen.Nodes))
+		for _, id := range slices.SortedFunc(maps.Keys(seen.Nodes), record.CompareIDs) {
+			if n := v.Node(id); (n == nil || !n.Removed()) && !seen.Nodes[id].Disabled {
+				seen.all = append(seen.all, v.seenVar(id, seen))
+			}
+		}
+	}
+	return seen.all
+}
+
+// seenVar returns the NodeVar of an observed node, or nil.
+func (v *View) seenVar(id string, seen *Facts) any {
+	fact := seen.Node(id)
+	if fact == nil {
+		return nil
+	}
+	node, known := seen.vars[id]
+	if !known {
+		if seen.vars == nil {
+			seen.vars = make(map[string]any, len(seen.Nodes))
+		}
+		node = v.NodeVar(id, fact)
+		seen.vars[id] = node
+	}
+	return node
+}
+
+// NodeVar returns a node as expressions see it.
+func (v *View) NodeVar(id string, fact *record.Node) map[string]any {
+	node := map[string]any{"id": id, "cluster": v.Run.Cluster, "attributes": map[string]any(fact.Attributes)}
+	if fact.Attributes == nil {
+		node["attributes"] = map[string]any{}
+	}
+	for _, text := range [...]struct{ key, value string }{
+		{"status", string(fact.Status)}, {"role", fact.Role}, {"store_id", fact.StoreID}, {"store_version", fact.StoreVersion},
+	} {
+		if text.value != "" {
+			node[text.key] = text.value
+		}
+	}
+	if fact.Shards != nil {
+		shards := make([]any, len(fact.Shards))
+		for i, shard := range fact.Shards {
+			s := map[string]any{"id": shard.ID}
+			if shard.Role != "" {
+				s["role"] = shard.Role
+			}
+			if shard.Lag != nil {
+				s["lag"] = map[string]any{"value": number(shard.Lag.Value), "unit": shard.Lag.Unit}
+			}
+			shards[i] = s
+		}
+		node["shards"] = shards
+	}
+	return node
+}
+
+// number returns a whole number as an integer, so that expressions can compute with it.
+func number(value float64) any {
+	if whole := int64(value); float64(whole) == value {
+		return whole
+	}
+	return value
+}
+
+// ReadsFacts reports whether an expression, which may be nil, needs fresh facts of any node.
+func ReadsFacts(expr *playbook.Expr) bool { return expr.NeedsFacts() || expr.NeedsAllNodes() }
+
+// HasNoRole reports whether the node's datastore is down, and so is neither primary nor replica.
+func HasNoRole(n *ledger.Node) bool {
+	return n.Fact.Status == record.StatusUnavailable && n.Fact.Role == ""
+}
+
+// Place says where an expression stands. Node and Step may be empty.
+type Place struct{ Key, Stage, Step, Node string }
+
+// Data returns the data of an error or a wait for an expression that could not be evaluated.
+func (p Place) Data(err error) record.Document {
+	data := record.Document{"what": p.Key, "stage": p.Stage, "error": err.Error()}
+	if p.Node != "" {
+		data["node"] = p.Node
+	}
+	if p.Step != "" {
+		data["step"] = p.Step
+	}
+	return data
+}
+
+// Failure returns the error of an expression that is wrong.
+func (p Place) Failure(err error) *record.Error {
+	return &record.Error{Code: record.CodeExpression, Data: p.Data(err)}
+}
+
+// undecidable returns the error of a node that lacks a fact which the expression of a key needs.
+func undecidable(key string, n *ledger.Node, err error) *record.Error {
+	code := record.CodeFactsAbsent
+	if !n.Answers() {
+		code = record.CodeUndecidable
+	}
+	return &record.Error{Code: code, Data: WithStatus(record.Document{"what": key, "node": n.ID(), "error": err.Error()}, &n.Fact)}
+}
+
+// patience returns how long to wait for an absent fact of a node.
+func (v *View) patience(n *ledger.Node) time.Duration {
+	if n.Answers() {
+		return FactsPatience
+	}
+	return v.Grace
+}
+
+// gaveUp returns the failure of a node whose patience is over.
+func (v *View) gaveUp(n *ledger.Node, err *record.Error) Failure {
+	err.Data["stage"], err.Data["waited"] = v.StageSpec().Name, v.patience(n).String()
+	return Failure{n, err}
+}
+
+// WithStatus adds the status of a node, and its agent's reason, to new data.
+func WithStatus(data map[string]any, fact *record.Node) map[string]any {
+	if fact != nil && fact.Status != "" {
+		data["status"] = string(fact.Status)
+		if fact.StatusReason != "" {
+			data["status_reason"] = record.CleanText(fact.StatusReason, maxReasonText)
+		}
+	}
+	return data
+}
+
+// StatusCause returns the status of a node as the cause of an error.
+func StatusCause(fact *record.Node) *record.Error {
+	return &record.Error{Code: record.CauseStatus, Data: WithStatus(record.Document{}, fact)}
+}
+
+// currentStatus returns the facts that say how a node is now. A node without a key is UNREACHABLE.
+func currentStatus(n *ledger.Node) *record.Node {
+	if n.GoneTS == nil && !n.Removed() || n.Fact.Status == record.StatusUnreachable {
+		return &n.Fact
+	}
+	return &record.Node{Status: record.StatusUnreachable}
+}

@@ -1,0 +1,262 @@
+package choose
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Queue is the run that a queued run waits behind; empty if that is not known.
+type Queue struct {
+	Behind string
+	// Needs is record.WaitPause or record.WaitApproval if that run waits for an operator.
+	Needs record.WaitReason
+}
+
+// Waiting returns what the run tells people that it waits for, or nil while it moves.
+func Waiting(v *View, queue Queue) *record.Wait {
+	next, old := mostImportantWait(v, queue), v.Run.Waiting
+	if next == nil || old == nil || next.For != old.For || next.Stage != old.Stage || next.Node != old.Node {
+		return next
+	}
+	same := *next
+	same.Since = old.Since
+	return &same
+}
+
+func mostImportantWait(v *View, queue Queue) *record.Wait {
+	switch {
+	case v.Ended():
+		return unsettledWait(v.Records)
+	case v.Run.State == record.RunPendingApprove:
+		return ApprovalWait(v, v.Spec.Approval, "", v.Run.CreatedTS, v.Run.ApprovalUntil)
+	case v.Run.State == record.RunPending:
+		return queueWait(v, queue)
+	case v.Run.State == record.RunPaused:
+		data := record.Document{}
+		if v.Run.Error != nil {
+			data["error"] = ledger.ErrorData(v.Run.Error)
+		}
+		return &record.Wait{For: record.WaitPause, Since: v.Now, Data: data}
+	case len(v.Silent) > 0:
+		return silentWait(v)
+	case v.Run.AfterTogether && v.Together() != nil:
+		return togetherWait(v.Records)
+	case v.ActionsInFlight > 0 && (v.Run.State == record.RunPausing || v.Ending()):
+		return actionsWait(v)
+	}
+	if wait := stageWait(v.Records); wait != nil {
+		return wait
+	}
+	if wait := nodeWait(v.Records); wait != nil || v.Ending() {
+		return wait
+	}
+	return recoveryWait(v.Records)
+}
+
+// runWait returns the current wait of the run if it has this reason, or nil.
+func runWait(r *ledger.Records, reason record.WaitReason) *record.Wait {
+	if w := r.Run.Waiting; w != nil && w.For == reason {
+		return w
+	}
+	return nil
+}
+
+// ApprovalWait returns the wait for the approval of a stage or, if stage is empty, of the run.
+func ApprovalWait(v *View, approval *playbook.Approval, stage string, since time.Time, until *time.Time) *record.Wait {
+	data := record.Document{}
+	if text := approval.Message.Text(v.RunVars()); text != "" {
+		data["message"] = text
+	}
+	if until != nil {
+		data["on_timeout"] = string(approval.OnTimeout)
+	}
+	return &record.Wait{For: record.WaitApproval, Since: since, Until: until, Stage: stage, Data: data}
+}
+
+func queueWait(v *View, queue Queue) *record.Wait {
+	if Frozen(v) {
+		return v.closed()
+	}
+	if queue.Behind == "" { // this leader does not know yet
+		return runWait(v.Records, record.WaitQueue)
+	}
+	data := record.Document{"run": queue.Behind}
+	if queue.Needs != "" {
+		data["needs"] = string(queue.Needs)
+	}
+	return &record.Wait{For: record.WaitQueue, Since: v.Now, Data: data}
+}
+
+// unsettledWait names an action that keeps an ended run from being finished.
+func unsettledWait(r *ledger.Records) *record.Wait {
+	if r.Run.Unsettled == 0 {
+		return nil
+	}
+	var n *ledger.Node
+	if w := runWait(r, record.WaitUnsettled); w != nil {
+		n = r.Node(w.Node)
+	}
+	if n == nil || !n.Unsettled() {
+		n = r.Nodes[slices.IndexFunc(r.Nodes, (*ledger.Node).Unsettled)]
+	}
+	data := record.Document{"actions": int64(r.Run.Unsettled), "step": n.LastAction().Step}
+	if n.LastAction().CannotStop {
+		data["cannot_stop"] = true
+	}
+	return &record.Wait{For: record.WaitUnsettled, Since: r.Now, Node: n.ID(), Data: data}
+}
+
+// silentWait names an agent that does not answer, until its action is stopped or given up.
+func silentWait(v *View) *record.Wait {
+	n := nodeToName(v.Records, record.WaitAgent, maps.Keys(v.Silent))
+	a := n.LastAction()
+	until := new(ledger.ActionDeadline(a))
+	if n.AwaitsEnd() {
+		until = n.LastEntry().Waiting.Until
+	} else if lost := GraceEnd(v, n); a.State != record.ActionCancelling && lost != nil && lost.After(v.Now) && lost.Before(*until) {
+		until = lost
+	}
+	return &record.Wait{For: record.WaitAgent, Since: v.Now, Until: until, Node: n.ID(),
+		Data: record.Document{"error": v.Silent[n], "nodes": int64(len(v.Silent)), "agent_url": a.AgentURL}}
+}
+
+func togetherWait(r *ledger.Records) *record.Wait {
+	stages, then := r.Together(), record.RunPaused
+	if r.Run.State == record.RunCancelling {
+		then = record.RunCancelled
+	}
+	return &record.Wait{For: record.WaitTogether, Since: r.Now, Stage: stages[len(stages)-1],
+		Data: record.Document{"together": ledger.ListData(stages), "then": string(then)}}
+}
+
+// actionsWait is the wait of a run that pauses or ends once no action is in flight. It names the same nodes for as long as they all act, which
+// saves looking at the others.
+func actionsWait(v *View) *record.Wait {
+	then := cmp.Or(v.Run.Outcome, record.RunPaused)
+	if RollbackDue(v) {
+		then = record.RunRollingBack
+	}
+	data := record.Document{"then": string(then), "kill": v.Run.Kill, "nodes": int64(v.ActionsInFlight)}
+	var until *time.Time
+	var acting []*ledger.Node
+	if old := runWait(v.Records, record.WaitAction); old != nil && old.Data["then"] == data["then"] && old.Data["kill"] == data["kill"] {
+		until, acting = old.Until, v.Named(namedNodes(old.Data))
+	}
+	if len(acting) == 0 || slices.ContainsFunc(acting, func(n *ledger.Node) bool { return !n.Acts() }) {
+		acting = v.Filter((*ledger.Node).Acts)
+	}
+	if until == nil {
+		until = new(givenUpAt(slices.MaxFunc(acting, func(a, b *ledger.Node) int { return givenUpAt(a).Compare(givenUpAt(b)) })))
+	}
+	var named, unstoppable []any
+	for _, n := range acting[:min(len(acting), MaxNamed)] {
+		named = append(named, map[string]any{"node": n.ID(), "step": n.LastAction().Step})
+		if n.LastAction().CannotStop {
+			unstoppable = append(unstoppable, n.ID())
+		}
+	}
+	if data["named"] = named; len(unstoppable) > 0 {
+		data["cannot_stop"] = unstoppable
+	}
+	return &record.Wait{For: record.WaitAction, Since: v.Now, Until: until, Data: data}
+}
+
+// givenUpAt returns when the run stops waiting for a node's action at the latest.
+func givenUpAt(n *ledger.Node) time.Time {
+	if a := n.LastAction(); a.CancelUntil != nil {
+		return *a.CancelUntil
+	}
+	return n.LastAction().DeadlineTS.Add(ledger.StopPatience)
+}
+
+// namedNodes returns the nodes that the data of a wait names.
+func namedNodes(data record.Document) []string {
+	items, _ := data["named"].([]any)
+	ids := make([]string, len(items))
+	for i := range items {
+		item, _ := items[i].(map[string]any)
+		ids[i], _ = item["node"].(string)
+	}
+	return ids
+}
+
+// stageWait returns the wait of the current stage, or else of its first group that waits.
+func stageWait(r *ledger.Records) *record.Wait {
+	st := r.Stage()
+	if st == nil || r.Ending() && r.Run.Outcome != record.RunFailed {
+		return nil
+	}
+	if st.Waiting != nil {
+		return st.Waiting
+	}
+	for i := range st.Groups {
+		if w := st.Groups[i].Waiting; w != nil && (w.For != record.WaitGate || len(w.Data) > 0) { // a health check holds nothing before its first look
+			return w
+		}
+	}
+	return nil
+}
+
+// nodeWaits are the reasons for which nodes wait, the most important first.
+var nodeWaits = []record.WaitReason{record.WaitAgent, record.WaitUnsettled, record.WaitFacts, record.WaitEffect, record.WaitGate, record.WaitRetry}
+
+// nodeWait returns the wait of a node. A node that waits at its turn holds the run only while no batch is open.
+func nodeWait(r *ledger.Records) *record.Wait {
+	for _, inBatch := range []bool{true, false} {
+		if !inBatch && r.BatchOpen() {
+			break
+		}
+		for _, reason := range nodeWaits {
+			nodes := r.Waiting(reason, inBatch)
+			if len(nodes) == 0 || r.ActionsInFlight > 0 && reason == record.WaitRetry {
+				continue
+			}
+			wait := *nodeToName(r, reason, maps.Keys(nodes)).LastEntry().Waiting
+			if len(nodes) > 1 {
+				wait.Data = maps.Clone(wait.Data)
+				wait.Data["nodes"] = int64(len(nodes))
+			}
+			return &wait
+		}
+	}
+	return nil
+}
+
+// nodeToName returns the node that the run already names for this reason, or else the first by ID.
+func nodeToName(r *ledger.Records, reason record.WaitReason, nodes iter.Seq[*ledger.Node]) *ledger.Node {
+	var first *ledger.Node
+	old := runWait(r, reason)
+	for n := range nodes {
+		if old != nil && old.Node == n.ID() {
+			return n
+		}
+		if first == nil || n.ID() < first.ID() {
+			first = n
+		}
+	}
+	return first
+}
+
+// Recovering returns the nodes whose time to recover is running, by ID.
+func Recovering(r *ledger.Records) []*ledger.Node {
+	return slices.DeleteFunc(r.Lost(), func(n *ledger.Node) bool { return n.LostTS == nil })
+}
+
+// recoveryWait names the recovering node that has the least time left.
+func recoveryWait(r *ledger.Records) *record.Wait {
+	nodes := Recovering(r)
+	if len(nodes) == 0 {
+		return nil
+	}
+	n := slices.MinFunc(nodes, func(a, b *ledger.Node) int { return RecoveryEnd(r, a).Compare(*RecoveryEnd(r, b)) })
+	stage := n.PassedWell().Name
+	return &record.Wait{For: record.WaitHealth, Since: *n.LostTS, Until: RecoveryEnd(r, n), Stage: stage, Node: n.ID(),
+		Data: WithStatus(record.Document{"stage": stage, "nodes": int64(len(nodes))}, currentStatus(n))}
+}

@@ -1,0 +1,113 @@
+package policy
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// The controller calls these functions while it creates or claims a run, before there is an engine.
+
+// NewStages returns the stage records of a new run.
+func NewStages(spec *playbook.Spec) []record.RunStage { return ledger.MainPass(spec).NewRecords() }
+
+// AwaitApproval makes a new run wait for its approval if the playbook wants one, and reports whether it does.
+// Such a run has no place in the queue of its cluster until it is approved.
+func AwaitApproval(create *record.Commit, spec *playbook.Spec) bool {
+	if spec.Approval == nil {
+		return false
+	}
+	l := ledger.New(create.Run, spec)
+	l.RequireApproval(spec.Approval.Timeout)
+	l.SetRunWait(choose.Waiting(choose.NewView(&l.Records), choose.Queue{}))
+	l.Amend(create)
+	return true
+}
+
+// Where compiles the expression that restricts a run to some nodes. It returns nil for an empty text.
+func Where(spec *playbook.Spec, text string) (*playbook.Expr, error) {
+	if text == "" {
+		return nil, nil
+	}
+	where, problems := spec.Where(text)
+	if len(problems) > 0 {
+		return nil, problems
+	}
+	return where, nil
+}
+
+// Undecided is a node that lacks a fact which where needs.
+type Undecided struct {
+	Node record.Node
+	Err  error
+}
+
+// SelectNodes returns the known nodes that a run is for, by its list of nodes and by where, which may be nil.
+// It fails if where fails for any other reason than an absent fact.
+func SelectNodes(run record.Run, where *playbook.Expr, known []record.Node) (selected map[string]bool, undecided []Undecided, err error) {
+	view, seen := choose.NewView(&ledger.New(run, &playbook.Spec{}).Records), choose.NewFacts(0, known)
+	selected = map[string]bool{}
+	for i := range known {
+		id := known[i].NodeID
+		if !inNodeList(&run, id) {
+			continue
+		}
+		switch matches, err := view.Matches(where, &ledger.Node{RunNode: record.RunNode{Node: id}}, seen); {
+		case errors.Is(err, playbook.ErrAbsent):
+			undecided = append(undecided, Undecided{known[i], err})
+		case err != nil:
+			return nil, nil, fmt.Errorf("node %s: %w", id, err)
+		case matches:
+			selected[id] = true
+		}
+	}
+	return selected, undecided, nil
+}
+
+func inNodeList(run *record.Run, id string) bool {
+	return len(run.Nodes) == 0 || slices.Contains(run.Nodes, id)
+}
+
+// OutsideSubset returns the cause for a node that a restricted run is not for.
+func OutsideSubset(run *record.Run) *record.Error {
+	data := withText(record.Document{}, "where", run.Where)
+	if len(run.Nodes) > 0 {
+		data["named"] = int64(len(run.Nodes))
+	}
+	return &record.Error{Code: record.CauseSubset, Data: data}
+}
+
+// Disabled returns the cause for a disabled node that a run leaves out. Reason and by may be empty.
+func Disabled(reason, by string) *record.Error {
+	return &record.Error{Code: record.CauseDisabled, Data: withText(withText(record.Document{}, "reason", reason), "by", by)}
+}
+
+// withText adds a text to new data, unless the text is empty.
+func withText(data record.Document, key, text string) record.Document {
+	if text != "" {
+		data[key] = text
+	}
+	return data
+}
+
+// Busy returns the nodes that a run with these records must have locked.
+func Busy(nodes []record.RunNode) []string { return idsWhere(nodes, (*ledger.Node).NeedsLock) }
+
+// Unsettled returns the busy nodes that are locked only for an action that may still be running.
+func Unsettled(nodes []record.RunNode) []string { return idsWhere(nodes, (*ledger.Node).OnlyUnsettled) }
+
+func idsWhere(nodes []record.RunNode, matches func(*ledger.Node) bool) []string {
+	var ids []string
+	var n ledger.Node
+	for i := range nodes {
+		if n.RunNode = nodes[i]; matches(&n) {
+			ids = append(ids, n.ID())
+		}
+	}
+	return ids
+}

@@ -1,0 +1,264 @@
+// Package policy is the engine of a run. It is pure: it uses no clock, network, log or store.
+//
+// Apply takes inputs, asks package choose what to do, and has package ledger change the records. It returns one commit, and the effects
+// to carry out once that commit is stored. Effects follow from the records alone, so Resume can compute them all for a new leader.
+//
+// These rules hold for any order of inputs:
+//
+//   - An action is saved before its start is an effect.
+//   - A node has at most one action that is not settled.
+//   - A group works on no more nodes than the size of its batch.
+//   - No step starts once the stage is over its budget, or the run is paused, cancelled or failed. A rollback and a cleanup still run.
+//   - A node leaves a final state only by a command, a rollback, a cleanup, its return, or because it did not stay healthy.
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	// CommitBytes bounds one commit. Databases limit transactions, and a leader whose commits take too long loses its lease.
+	CommitBytes = 8 << 20
+	// maxEntries bounds how many nodes enter a batch in one commit.
+	maxEntries = 1024
+)
+
+// Config is what an engine needs besides the records.
+type Config struct {
+	// Grace is how long a node may be gone, unless the playbook says otherwise.
+	Grace time.Duration
+	// Claimed is true after a takeover, and when this leader has had to read the run again.
+	Claimed bool
+	Refused Refused
+	Freezes choose.Freezes // of the run's cluster
+	// CommitBytes replaces the constant of that name, unless it is 0.
+	CommitBytes int
+	// Simulated is true in a preview: see choose.View.
+	Simulated bool
+}
+
+// Refused is what the store has refused for good. Only the leader that tried knows; the next one tries again.
+type Refused struct {
+	// Nodes says why the record of a node could not be stored. The node fails, without the output of its actions.
+	Nodes map[string]string
+	// Run says why nothing of the run could be stored. The run fails.
+	Run string
+}
+
+// Engine advances one run. It is not safe for concurrent use. Drop it if one of its commits fails.
+type Engine struct {
+	config Config
+	where  *playbook.Expr // nil: the run is for all nodes
+	ledger *ledger.Ledger
+	view   *choose.View
+	cycle  cycle
+
+	// Known only in memory. A new leader learns it again.
+	agenda  agenda
+	timers  timers
+	facts   factRequests
+	orders  orders
+	batches batches
+	queue   queuePlace
+	unwell  map[*ledger.Node]*record.Error // why a node that is being verified has not passed yet
+}
+
+// cycle is what lasts for one Apply.
+type cycle struct {
+	effects  Effects
+	entries  int // nodes that entered a batch, plus steps that start
+	starts   []start
+	reserved int            // bytes that starts will add to the commit
+	steps    playbook.Steps // bounds when and args
+	looking  bool           // a decision waits for a look at all nodes
+}
+
+// Load returns the engine of stored records, which it then owns. Spec is the run's playbook. Known are the nodes of its cluster.
+func Load(config Config, run record.Run, spec *playbook.Spec, nodes []record.RunNode, known []record.Node) (*Engine, error) {
+	where, err := Where(spec, run.Where)
+	if err != nil {
+		return nil, fmt.Errorf("load the where of run %s: %w", run.ID, err)
+	}
+	l, err := ledger.Load(run, spec, nodes, known)
+	if err != nil {
+		return nil, err
+	}
+	config.CommitBytes = cmp.Or(config.CommitBytes, CommitBytes)
+	e := &Engine{config: config, where: where, ledger: l, view: choose.NewView(&l.Records), unwell: map[*ledger.Node]*record.Error{}}
+	e.view.Grace, e.view.Simulated, e.view.Unstorable = cmp.Or(spec.Membership.Grace, config.Grace), config.Simulated, config.Refused.Run != ""
+	e.view.SetFreezes(config.Freezes)
+	e.facts = factRequests{effects: &e.cycle.effects, open: map[FactKey]FactRequest{}}
+	e.orders.effects, e.batches.changes = &e.cycle.effects, 1
+	e.resetGroups()
+	return e, nil
+}
+
+// Run returns the run as of the last Apply. The caller must not change what it points to.
+func (e *Engine) Run() record.Run { return e.ledger.Run }
+
+// Records returns all records as of the last Apply, to be read.
+func (e *Engine) Records() *ledger.Records { return &e.ledger.Records }
+
+// Grace returns how long a node may be gone, or its agent silent at its turn.
+func (e *Engine) Grace() time.Duration { return e.view.Grace }
+
+// Resume returns every effect that the records call for, and decides what can be decided now. Call it once, before Apply.
+// A takeover has no other code: open batches, actions and health checks continue from their records.
+func (e *Engine) Resume(now time.Time) (record.Commit, Effects) {
+	e.ledger.AlignClock(now)
+	e.begin(now)
+	if e.config.Claimed && !e.ledger.Ended() {
+		e.ledger.ForgiveAbsence()
+		e.ledger.AddEvent(record.Event{Type: record.EventRunClaimed, Data: record.Document{"term": e.ledger.Run.Term}})
+	}
+	for _, n := range e.ledger.Nodes {
+		if n.NeedsLock() {
+			e.view.Locked[n] = true
+		}
+		if n.Acts() || n.Unsettled() {
+			e.orders.send(n)
+		}
+		if !e.ledger.Ended() {
+			e.agenda.add(n)
+			e.checkGone(n)
+			e.ledger.TrackHealth(n)
+		}
+	}
+	e.ledger.RecountUnsettled()
+	if !e.ledger.Ended() {
+		e.endRefused()
+		e.advance()
+	}
+	return e.finish()
+}
+
+// Apply takes inputs in order. It returns one commit, and the effects to carry out once it is stored.
+// The map has the refused commands by their index in inputs; the commit holds nothing of them.
+func (e *Engine) Apply(now time.Time, inputs []Input) (record.Commit, Effects, map[int]*record.RejectedError) {
+	e.begin(now)
+	var rejected map[int]*record.RejectedError
+	for i, input := range inputs {
+		if refusal := e.take(input); refusal != nil {
+			if rejected == nil {
+				rejected = map[int]*record.RejectedError{}
+			}
+			rejected[i] = refusal
+		}
+	}
+	e.wakeNodes()
+	e.advance()
+	commit, effects := e.finish()
+	return commit, effects, rejected
+}
+
+func (e *Engine) begin(now time.Time) {
+	e.ledger.SetNow(now)
+	e.view.TimeChanged()
+	e.cycle = cycle{}
+	e.orders.begin()
+	e.facts.begin(e.agenda.postponed)
+	e.agenda.begin()
+}
+
+// advance decides until nothing is left to decide. What has ended comes before what may start. Steps start last, because any other decision
+// may exceed the budget or pause the run.
+func (e *Engine) advance() {
+	for !e.ledger.Ended() {
+		if n := e.agenda.next(); n != nil {
+			if !e.attend(n) {
+				e.agenda.ready = append(e.agenda.ready, n)
+			}
+		} else if n := e.agenda.nextReady(); n != nil {
+			if !*e.agenda.starting.At(n) && !e.attend(n) { // a node may be ready twice
+				e.runSteps(n)
+			}
+		} else if !e.advanceRun() && !e.startPrepared() {
+			return
+		}
+	}
+	e.startPrepared() // this drops them: the run has ended
+}
+
+// finish derives what follows from all decisions together, and returns the commit.
+func (e *Engine) finish() (record.Commit, Effects) {
+	effects := &e.cycle.effects
+	if !e.cycle.looking {
+		e.facts.cancel(lastingKey)
+	}
+	e.askBlockers()
+	e.ledger.ReportStates()
+	e.ledger.StampFinish()
+	e.updateQueue()
+	e.ledger.SetRunWait(choose.Waiting(e.view, e.queue.behind))
+	e.ledger.KeepTime()
+	effects.UnlockNodes = slices.DeleteFunc(effects.UnlockNodes, func(id string) bool { return e.view.Locked[e.ledger.Node(id)] })
+	e.updateTimers()
+	commit := e.ledger.Commit()
+	effects.WakeAt = e.nextWake()
+	return commit, *effects
+}
+
+// yield reports whether the commit is full, and then asks for another Apply at once. Work that goes node by node stops there.
+func (e *Engine) yield() bool {
+	full := e.ledger.ChangedBytes() >= e.config.CommitBytes
+	if full {
+		e.cycle.effects.Continue = true
+	}
+	return full
+}
+
+// Weight returns roughly how many bytes an input adds to the commit of its Apply.
+func (e *Engine) Weight(input Input) int {
+	id, content := "", 0
+	switch in := input.(type) {
+	case Ended:
+		id, content = in.Node, record.Size(in.Payload)+len(in.StdoutTail)+len(in.StderrTail)
+	case Accepted:
+		id = in.Node
+	}
+	if n := e.ledger.Node(id); n != nil {
+		return content + n.Size()
+	}
+	return 0
+}
+
+// refusal returns why the store has refused the record of a node, or "".
+func (e *Engine) refusal(n *ledger.Node) string {
+	return cmp.Or(e.config.Refused.Nodes[n.ID()], e.config.Refused.Run)
+}
+
+// endRefused fails what the store has refused. A node whose action may still be running fails when that ends.
+func (e *Engine) endRefused() {
+	notStorable := func(why string) *record.Error {
+		return &record.Error{Code: record.CodeNotStorable, Data: record.Document{"error": why}}
+	}
+	for _, n := range e.ledger.Named(slices.Sorted(maps.Keys(e.config.Refused.Nodes))) {
+		if !n.Acts() && !n.Unsettled() {
+			e.failNode(n, notStorable(e.refusal(n)))
+		}
+	}
+	switch err := notStorable(e.config.Refused.Run); {
+	case !e.view.Unstorable:
+	case !e.ledger.Begun():
+		e.ledger.SetError(err)
+		for _, n := range e.ledger.Nodes {
+			e.finishNode(n, record.RunFailed)
+		}
+		e.endPass(record.RunFailed)
+		e.endRun(record.RunFailed)
+	case e.ledger.Pass.AfterOutcome():
+		e.ledger.SetOutcome(record.RunFailed, err)
+		e.ledger.SetKill(true)
+	default:
+		e.fail(err)
+	}
+}

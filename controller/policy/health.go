@@ -1,0 +1,147 @@
+package policy
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// checkHealth carries out choose.Health for the members of a batch that have passed all steps.
+//
+// After a takeover the check continues from its records: the group is CHECKING, and its wait has the deadline. The new leader asks for facts
+// again. ledger.ForgiveAbsence extends a deadline that is nearly due, and begins the settle time again.
+func (e *Engine) checkHealth(g *group) bool {
+	members := g.PassedNodes()
+	if rec := e.ledger.GroupRecord(g.Group); rec.State != record.GroupChecking || rec.Waiting == nil {
+		e.ledger.OpenGate(g.Group, members)
+		g.seen, g.verdict = nil, nil
+	}
+	for _, n := range members {
+		if entry := n.LastEntry(); entry.State != record.NodeStageChecking {
+			if e.yield() {
+				return false
+			}
+			e.ledger.SetEntry(n, entry, record.NodeStageChecking, nil)
+		}
+	}
+	if g.verdict == nil {
+		g.verdict = e.lookAtHealth(g, members)
+	}
+	return g.verdict != nil && e.endHealth(g, members)
+}
+
+// lookAtHealth returns the final verdict of a health check, or nil while it goes on. At the timeout, the last answer decides.
+func (e *Engine) lookAtHealth(g *group, members []*ledger.Node) *choose.HealthVerdict {
+	health, key := e.ledger.StageSpec().Health, e.stageKey(ForGate, g)
+	seen := e.facts.ask(key, health.Interval, health.Check.NeedsAllNodes(), ledger.IDs(members)...)
+	if seen == nil && !e.ledger.Due(choose.Deadline(e.ledger.GroupRecord(g.Group).Waiting, g.seen != nil)) {
+		return nil
+	}
+	e.facts.spend(key)
+	g.seen = cmp.Or(seen, g.seen, &choose.Facts{})
+	verdict := choose.Health(e.view, g.Group, members, g.seen)
+	for _, n := range members {
+		e.ledger.NoteHealth(n, verdict.Healthy(n))
+	}
+	if verdict.Wait != nil {
+		e.ledger.SetGroupWait(g.Group, verdict.Wait)
+		return nil
+	}
+	e.facts.cancel(key)
+	return verdict
+}
+
+// endHealth passes or fails each member. It returns false if the commit is full first.
+func (e *Engine) endHealth(g *group, members []*ledger.Node) bool {
+	for n, err := range g.verdict.Failures(e.view, members) {
+		switch {
+		case e.yield():
+			return false
+		case err != nil:
+			e.failNode(n, err)
+		default:
+			e.passStage(n)
+		}
+	}
+	if choose.PassedWithoutRestart(e.Records(), members) {
+		e.ledger.CountUnseenRestart()
+	}
+	e.ledger.SetGroupWait(g.Group, nil)
+	g.verdict = nil
+	return true
+}
+
+// lookAgain asks all agents whether their nodes are still well.
+func (e *Engine) lookAgain() {
+	e.cycle.looking = true
+	e.facts.ask(lastingKey, factsEvery, true)
+}
+
+// awaitRecovery carries out choose.Lasting, and reports whether a node has failed. If its stage has ended, that is not rolled back.
+func (e *Engine) awaitRecovery(lasting choose.LastingVerdict) bool {
+	for _, n := range lasting.Recovering {
+		e.ledger.BeginRecovery(n)
+	}
+	if lasting.Outcome != choose.Fail {
+		return false
+	}
+	entry := lasting.Failure.Node.PassedWell()
+	e.failPassed(lasting.Failure.Node, lasting.Failure.Err)
+	if e.ledger.IsCurrent(entry) && e.ledger.StageOpen() {
+		return true // choose.Stage looks at the budget
+	}
+	stage := e.ledger.SpecOf(entry.Name)
+	if err := choose.BudgetError(e.Records(), stage); err != nil && stage.OnFailure == playbook.FailurePause {
+		e.pauseNow(err)
+	} else if err != nil {
+		e.fail(err)
+	}
+	return true
+}
+
+// statusChanged updates what depends on the status, shards or presence of a node.
+func (e *Engine) statusChanged(n *ledger.Node) {
+	e.view.StatusChanged()
+	if delay, late := choose.LateEffect(e.Records(), n); late {
+		e.ledger.RaiseDelay(delay)
+	}
+	e.ledger.TrackHealth(n)
+	e.retryRefused()
+}
+
+// startVerifying lets the health of a node decide about its UNKNOWN step (on_unknown: health).
+func (e *Engine) startVerifying(n *ledger.Node) {
+	e.ledger.NoteHealth(n, false)
+	delete(e.unwell, n)
+	e.await(n, record.NodeStageVerifying, record.WaitGate, e.ledger.StageSpec().Health.Timeout, record.Document{})
+}
+
+// verify lets a node past its UNKNOWN step once it is healthy and its agent has reported the end of the action.
+func (e *Engine) verify(n *ledger.Node) {
+	health, key := e.ledger.StageSpec().Health, nodeKey(ForVerifying, n)
+	if seen := e.facts.ask(key, health.Interval, health.Check.NeedsAllNodes(), n.ID()); seen != nil {
+		e.facts.spend(key)
+		why := choose.Unhealthy(e.view, n, seen)
+		if why == nil && n.Unsettled() {
+			why = &record.Error{Code: record.CauseNotEnded}
+		}
+		e.ledger.StoreHealth(n, why == nil)
+		if why == nil && choose.HealthyFor(e.Records(), n) >= health.Settle {
+			e.facts.cancel(key)
+			e.actionDone(n)
+			return
+		}
+		e.unwell[n] = cmp.Or(why, &record.Error{Code: record.CauseNotSettled})
+	}
+	if why := e.unwell[n]; e.ledger.Due(choose.Deadline(n.LastEntry().Waiting, why != nil)) {
+		why = cmp.Or(why, &record.Error{Code: record.CauseNoAnswer})
+		e.endNode(n, record.NodeUnknown, &record.Error{Code: record.CodeHealthTimeout, Data: record.Document{
+			"step": n.LastAction().Step, "timeout": health.Timeout.Round(time.Second).String(), "why": ledger.ErrorData(why)}})
+	} else if why != nil {
+		e.ledger.ExplainNodeWait(n, record.Document{"step": e.ledger.Step(n).Name, "error": ledger.ErrorData(why)})
+	}
+}

@@ -1,0 +1,326 @@
+package ledger
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// StopPatience is how long a run waits for the end of an action after it has told the agent to stop it.
+const StopPatience = 20 * time.Second
+
+// Sizes of a node's record, in bytes.
+const (
+	// An action leaves this much of record.MaxRecord free when it starts and when it ends, for what is recorded later.
+	startReserve = 64 << 10
+	endReserve   = 48 << 10
+
+	roughPart   = 512 // more than an entry, an action or a line of history takes without its documents and texts
+	roughSecret = 64  // the same for the reference to a secret
+	escaped     = 6   // JSON writes one byte as at most six
+
+	maxStderrLine = 300 // of the line of output that an error carries
+)
+
+// ActionEnd is how an action ended: DONE, FAILED or UNKNOWN.
+type ActionEnd struct {
+	Node, ActionID string
+	State          record.ActionState
+	Payload        record.Document
+	ExitCode       *int
+	StdoutTail     string
+	StderrTail     string
+	Error          *record.Error
+	Unsettled      bool // it is UNKNOWN, and may still be running
+}
+
+// LastAction returns the node's latest action, or nil. No other action can be in flight or unsettled.
+func (n *Node) LastAction() *record.Action {
+	if len(n.Actions) == 0 {
+		return nil
+	}
+	return &n.Actions[len(n.Actions)-1]
+}
+
+// LastActionOf returns the latest action of an entry, or nil.
+func (n *Node) LastActionOf(entry *record.NodeStage) *record.Action {
+	for i := len(n.Actions) - 1; i >= 0; i-- {
+		if BelongsTo(&n.Actions[i], entry) {
+			return &n.Actions[i]
+		}
+	}
+	return nil
+}
+
+// BelongsTo reports whether an action was started in an entry of its node.
+func BelongsTo(a *record.Action, entry *record.NodeStage) bool {
+	return a.Stage == entry.Name && a.Pass == entry.Pass && a.PassNumber == entry.PassNumber
+}
+
+// Acts reports whether an action of the node is in flight.
+func (n *Node) Acts() bool { return len(n.Actions) > 0 && n.LastAction().State.InFlight() }
+
+// NeedsLock reports whether the node is in an open batch, or may be running an action.
+func (n *Node) NeedsLock() bool { return n.BatchEntry() != nil || n.Acts() || n.Unsettled() }
+
+// OnlyUnsettled reports whether the run is done with the node, except for an action that may still be running.
+func (n *Node) OnlyUnsettled() bool { return n.BatchEntry() == nil && n.Unsettled() }
+
+// Stands reports whether an action is forward work that has not been rolled back.
+func (n *Node) Stands(a *record.Action) bool {
+	at := slices.IndexFunc(n.Stages, func(entry record.NodeStage) bool { return BelongsTo(a, &entry) })
+	return !afterOutcome(a.Pass) && at > n.undoneAt(a.Stage)
+}
+
+// TouchedBy reports whether an action of a stage may have reached the node, and has not been rolled back.
+func (n *Node) TouchedBy(stage string) bool {
+	return slices.ContainsFunc(n.Actions, func(a record.Action) bool { return a.Stage == stage && n.Stands(&a) })
+}
+
+// sameStep reports whether two actions of a node are attempts of one step.
+func sameStep(a, b *record.Action) bool {
+	return a.Stage == b.Stage && a.Step == b.Step && (a.Pass == record.PassRollback) == (b.Pass == record.PassRollback)
+}
+
+// NextAction returns the next attempt of a node's step, without saving it. It fails if the node's record could not hold it.
+func (r *Records) NextAction(n *Node, args record.Document, secrets []record.SecretRef) (record.Action, *record.Error) {
+	entry, step := n.LastEntry(), r.Step(n)
+	if args == nil {
+		args = record.Document{}
+	}
+	next := record.Action{
+		Stage: entry.Name, Pass: entry.Pass, PassNumber: entry.PassNumber, Step: step.Name, Attempt: 1,
+		Kind: step.Action, Args: args, Secrets: secrets, AgentURL: n.Fact.AgentURL, JournalID: n.Fact.JournalID,
+		Term: r.Run.Term, State: record.ActionSaved, StartTS: r.Now, Timeout: step.Timeout.String(), DeadlineTS: r.Now.Add(step.Timeout),
+	}
+	then := n.RunNode
+	then.Actions = slices.Clone(n.Actions)
+	for i := range then.Actions {
+		if a := &then.Actions[i]; sameStep(a, &next) {
+			next.Attempt = max(next.Attempt, a.Attempt+1)
+			trim(a)
+		}
+	}
+	next.ID = record.ActionID(r.Run.ID, n.ID(), entry.Name, entry.Pass, step.Name, next.Attempt)
+	if then.Actions = append(then.Actions, next); larger(&then, record.MaxRecord-startReserve) {
+		return record.Action{}, tooLarge("the arguments", step.Name)
+	}
+	return next, nil
+}
+
+// SaveAction adds an action to a node's record. It may be sent once the commit is stored.
+func (l *Ledger) SaveAction(n *Node, action record.Action) {
+	for i := range n.Actions {
+		if a := &n.Actions[i]; sameStep(a, &action) {
+			trim(a)
+			l.addResult(n, a)
+		}
+	}
+	if n.dirty {
+		l.next.bytes += record.Size(action.Args)
+	}
+	n.Actions = append(n.Actions, action)
+	l.SetEntry(n, n.LastEntry(), record.NodeStageActing, nil)
+	l.ActionsInFlight++
+}
+
+// trim reduces an earlier attempt to its state, error and times.
+func trim(a *record.Action) {
+	a.Args, a.Secrets, a.Payload, a.StdoutTail, a.StderrTail = nil, nil, nil, "", ""
+}
+
+// AcceptAction records that the agent has taken the node's action. Its timeout begins again.
+func (l *Ledger) AcceptAction(n *Node) {
+	a := n.LastAction()
+	a.State = record.ActionRunning
+	if timeout, err := time.ParseDuration(a.Timeout); err == nil {
+		a.DeadlineTS = l.Now.Add(timeout)
+	}
+	l.mark(n)
+}
+
+// StopAction records that the node's action is being stopped, and why.
+func (l *Ledger) StopAction(n *Node, code string) {
+	a := n.LastAction()
+	a.State, a.CancelCode, a.CancelUntil = record.ActionCancelling, code, l.After(StopPatience)
+	l.mark(n)
+}
+
+// SetCannotStop records that the agent cannot stop the node's action.
+func (l *Ledger) SetCannotStop(n *Node) {
+	a := n.LastAction()
+	a.CannotStop = true
+	l.mark(n)
+	l.AddEvent(n.ActionEvent(record.EventActionCannotStop, record.Document{}))
+}
+
+// ActionEvent returns a new event about the node's latest action.
+func (n *Node) ActionEvent(kind record.EventType, data record.Document) record.Event {
+	a := n.LastAction()
+	data["action"] = a.ID
+	return record.Event{Type: kind, Node: n.ID(), Stage: a.Stage, Step: a.Step, Data: data}
+}
+
+// EndAction records how the node's action ended. Refused is why the store has refused the node's record, or "".
+func (l *Ledger) EndAction(n *Node, end ActionEnd, refused string) {
+	a := n.LastAction()
+	if a.State.InFlight() {
+		l.ActionsInFlight--
+	}
+	a.State, a.FinishTS, a.CancelUntil = end.State, new(l.Now), nil
+	a.Payload, a.ExitCode, a.StdoutTail, a.StderrTail, a.Error = end.Payload, end.ExitCode, end.StdoutTail, end.StderrTail, end.Error
+	if a.State != record.ActionDone {
+		a.Error = actionError(a)
+	}
+	if refused != "" {
+		dropOutput(a, &record.Error{Code: record.CodeNotStorable, Data: record.Document{"step": a.Step, "error": refused}})
+	} else if larger(&n.RunNode, record.MaxRecord-endReserve) {
+		dropOutput(a, tooLarge("the payload", a.Step))
+	}
+	if end.Unsettled {
+		a.Unsettled = true
+		l.change().Unsettled++
+	}
+	l.mark(n)
+	l.addResult(n, a)
+}
+
+// actionError returns the error of an action with its step, exit code and last line of standard error.
+func actionError(a *record.Action) *record.Error {
+	err := *cmp.Or(a.Error, &record.Error{Code: record.CodeFailed})
+	data := record.Document{"step": a.Step}
+	maps.Copy(data, err.Data)
+	if a.ExitCode != nil {
+		data["exit_code"] = int64(*a.ExitCode)
+	}
+	if line := record.LastLine(a.StderrTail, maxStderrLine); line != "" {
+		data["last_stderr_line"] = line
+	}
+	err.Data = data
+	return &err
+}
+
+// dropOutput removes output that cannot be stored. A DONE action becomes FAILED, so that no later step takes its payload for empty.
+func dropOutput(a *record.Action, why *record.Error) {
+	a.Payload, a.StdoutTail, a.StderrTail = nil, "", ""
+	if a.State == record.ActionDone {
+		a.State, a.Error = record.ActionFailed, why
+	}
+}
+
+// SettleAction records that the node's unsettled action no longer runs, or is written off.
+func (l *Ledger) SettleAction(n *Node) {
+	n.LastAction().Unsettled = false
+	l.change().Unsettled--
+	l.mark(n)
+}
+
+// SetActionError replaces the error of the node's latest action.
+func (l *Ledger) SetActionError(n *Node, err *record.Error) {
+	n.LastAction().Error = err
+	l.mark(n)
+}
+
+// RecountUnsettled corrects the run's count. If a node's record is gone from the store, nothing else would ever settle its action.
+func (l *Ledger) RecountUnsettled() {
+	if unsettled := len(l.Filter((*Node).Unsettled)); unsettled != l.Run.Unsettled {
+		l.change().Unsettled = unsettled
+	}
+}
+
+// Results returns the variable results.<stage>.<step>[node] of expressions. It is built at the first call, and then kept up to date.
+func (r *Records) Results() any {
+	if r.results != nil {
+		return r.results
+	}
+	r.results = map[string]any{}
+	for _, stage := range r.Spec.Stages {
+		steps := map[string]any{}
+		for _, step := range slices.Concat(stage.Steps, stage.Rollback) {
+			steps[step.Name] = map[string]any{}
+		}
+		r.results[stage.Name] = steps
+	}
+	for _, n := range r.Nodes {
+		for i := range n.Actions {
+			r.addResult(n, &n.Actions[i])
+		}
+	}
+	return r.results
+}
+
+func (r *Records) addResult(n *Node, a *record.Action) {
+	steps, _ := r.results[a.Stage].(map[string]any)
+	if nodes, _ := steps[a.Step].(map[string]any); nodes != nil && !a.State.InFlight() {
+		result := ResultVar(a.Payload, a.Error)
+		result["state"] = string(a.State)
+		nodes[n.ID()] = result
+	}
+}
+
+// ResultVar returns the payload and the error of an action as expressions see them.
+func ResultVar(payload record.Document, err *record.Error) map[string]any {
+	result := map[string]any{}
+	if payload != nil {
+		result["payload"] = map[string]any(payload)
+	}
+	if err != nil {
+		message, _ := err.Data["message"].(string) // the agent's
+		result["error"] = map[string]any{"code": err.Code, "message": message}
+	}
+	return result
+}
+
+// Size returns roughly how many bytes the node's record takes.
+func (n *Node) Size() int {
+	size := roughPart
+	for i := range n.Actions {
+		size += contentSize(&n.Actions[i])
+	}
+	return size
+}
+
+// Changed reports whether the next commit holds the node's record.
+func (n *Node) Changed() bool { return n.dirty }
+
+func contentSize(a *record.Action) int {
+	return record.Size(a.Args) + record.Size(a.Payload) + len(a.StdoutTail) + len(a.StderrTail)
+}
+
+// larger reports whether a record takes more than most bytes as JSON. An estimate spares small records the encoding.
+func larger(rec *record.RunNode, most int) bool {
+	rough := roughPart * (1 + len(rec.Stages) + len(rec.Actions) + len(rec.History))
+	for i := range rec.Actions {
+		a := &rec.Actions[i]
+		rough += len(a.AgentURL) + contentSize(a) + errorSize(a.Error)
+		for _, s := range a.Secrets {
+			rough += roughSecret + len(s.Name) + len(s.Path)
+		}
+	}
+	for i := range rec.History {
+		rough += errorSize(rec.History[i].Cause)
+	}
+	for i := range rec.Stages {
+		rough += errorSize(rec.Stages[i].Cause)
+	}
+	if escaped*rough <= most {
+		return false
+	}
+	raw, err := json.Marshal(rec)
+	return err != nil || len(raw) > most
+}
+
+func errorSize(err *record.Error) int {
+	if err == nil {
+		return 0
+	}
+	return len(err.Message) + record.Size(err.Data)
+}
+
+func tooLarge(what, step string) *record.Error {
+	return &record.Error{Code: record.CodeRecordTooLarge, Data: record.Document{"what": what, "step": step, "most": int64(record.MaxRecord)}}
+}

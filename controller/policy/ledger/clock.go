@@ -1,0 +1,204 @@
+package ledger
+
+import (
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	// takeoverMargin is the least time that a new leader has to ask once more before anything times out.
+	takeoverMargin = 10 * time.Second
+	// heartbeat is how often a run commits at least while it measures time. The last commit tells a new leader how long nobody led.
+	heartbeat = time.Minute
+)
+
+// AlignClock keeps the times in the records in order. If this leader's clock is behind the last commit, it counts on from that commit.
+func (l *Ledger) AlignClock(now time.Time) { l.Offset = max(0, l.Run.UpdateTS.Sub(record.Time(now))) }
+
+// SetNow sets the time of the next changes from the leader's clock.
+func (l *Ledger) SetNow(now time.Time) { l.Now = record.Time(now.Add(l.Offset)) }
+
+// WallClock returns the time by the leader's own clock, which decides about windows and freezes.
+func (r *Records) WallClock() time.Time { return r.Now.Add(-r.Offset) }
+
+// After returns the time d from now.
+func (r *Records) After(d time.Duration) *time.Time { return new(r.Now.Add(d)) }
+
+// Due reports whether a deadline has come. A nil deadline never does.
+func (r *Records) Due(deadline *time.Time) bool { return deadline != nil && !r.Now.Before(*deadline) }
+
+// NewWait returns a wait in the current stage that begins now.
+func (r *Records) NewWait(reason record.WaitReason, timeout time.Duration, node string, data record.Document) *record.Wait {
+	return &record.Wait{For: reason, Since: r.Now, Until: r.After(timeout), Stage: r.StageSpec().Name, Node: node, Data: data}
+}
+
+// ByCalendar reports whether w waits for a window or for the end of a freeze. Its end is then a time of WallClock.
+func ByCalendar(w *record.Wait) bool {
+	return w != nil && (w.For == record.WaitWindow || w.For == record.WaitFreeze)
+}
+
+// Stopwatch measures working time against a limit. It stands still while the run waits for people or for the calendar, and while nobody leads.
+// A pause and the end of the run reset it. Its state is two fields of a record.
+type Stopwatch struct {
+	limit   time.Duration // 0: it measures nothing
+	since   **time.Time   // nil while it stands still
+	spentMS *int64        // before since
+}
+
+// RunStopwatch measures the run against spec.timeout.
+func (r *Records) RunStopwatch() Stopwatch {
+	return Stopwatch{r.Spec.Timeout, &r.Run.TimeoutSince, &r.Run.TimeoutSpentMS}
+}
+
+// Stopwatches lists all stopwatches. Each is started, stopped, carried over a takeover and woken for: a new one needs only a place here.
+func (r *Records) Stopwatches() []Stopwatch { return []Stopwatch{r.RunStopwatch()} }
+
+// working reports whether time counts now.
+func (r *Records) working() bool {
+	w := r.Run.Waiting
+	return r.Running() && (w == nil || w.For != record.WaitApproval && !ByCalendar(w))
+}
+
+// Deadline returns when a stopwatch reaches its limit, or nil while it stands still.
+func (r *Records) Deadline(s Stopwatch) *time.Time {
+	if s.limit == 0 || *s.since == nil || !r.working() {
+		return nil
+	}
+	return new((*s.since).Add(s.limit - time.Duration(*s.spentMS)*time.Millisecond))
+}
+
+// KeepTime starts and stops the stopwatches, and causes a commit if a heartbeat is due. Call it after SetRunWait.
+func (l *Ledger) KeepTime() {
+	for _, s := range l.Stopwatches() {
+		since, spent := *s.since, *s.spentMS
+		switch counts := s.limit > 0 && l.working(); {
+		case counts && since == nil:
+			since = new(l.Now)
+		case !counts && since != nil:
+			since, spent = nil, spent+max(0, l.Now.Sub(*since).Milliseconds())
+		}
+		if l.Run.State == record.RunPaused || l.Ended() {
+			spent = 0
+		}
+		if since != *s.since || spent != *s.spentMS {
+			*s.since, *s.spentMS, l.next.run = since, spent, true
+		}
+	}
+	if l.Due(l.NextHeartbeat()) {
+		l.next.run = true
+	}
+}
+
+// NextHeartbeat returns when the run has to commit again, or nil while no stopwatch, approval or guard measures time.
+func (r *Records) NextHeartbeat() *time.Time {
+	switch approval := r.StageWait(record.WaitApproval); {
+	case slices.ContainsFunc(r.Stopwatches(), func(s Stopwatch) bool { return *s.since != nil }),
+		r.Run.State == record.RunPendingApprove && r.Run.ApprovalUntil != nil,
+		r.Running() && approval != nil && approval.Until != nil,
+		r.Progresses() && r.StageWait(record.WaitGuard) != nil:
+		return new(r.Run.UpdateTS.Add(heartbeat))
+	}
+	return nil
+}
+
+// ForgiveAbsence gives back the time since the last commit after a takeover: either nobody led, or the last leader's clock was different.
+// A health check watches its nodes for the whole settle time again.
+func (l *Ledger) ForgiveAbsence() {
+	absence := l.Now.Sub(l.Run.UpdateTS)
+	if absence <= 0 {
+		return
+	}
+	for _, s := range l.Stopwatches() {
+		if *s.since != nil {
+			*s.since, l.next.run = new((*s.since).Add(absence)), true
+		}
+	}
+	if until := l.Run.ApprovalUntil; until != nil {
+		l.change().ApprovalUntil = new(until.Add(absence))
+	}
+	if l.Stage() != nil {
+		st := l.changeStage()
+		st.Waiting = l.extendedWait(st.Waiting, absence)
+		for i := range st.Groups {
+			st.Groups[i].Waiting = l.extendedWait(st.Groups[i].Waiting, absence)
+		}
+	}
+	for _, n := range l.Nodes {
+		l.forgiveNode(n, absence)
+	}
+}
+
+func (l *Ledger) forgiveNode(n *Node, absence time.Duration) {
+	if a := n.LastAction(); n.Acts() {
+		switch next := l.extended(ActionDeadline(a), absence, 0); {
+		case next.Equal(ActionDeadline(a)):
+		case a.State == record.ActionCancelling:
+			a.CancelUntil = &next
+			l.mark(n)
+		default:
+			a.DeadlineTS = next
+			l.mark(n)
+		}
+	}
+	if n.LastEntry() == nil {
+		return
+	}
+	l.SetNodeWait(n, l.extendedWait(n.LastEntry().Waiting, absence))
+	if n.LostTS != nil {
+		n.LostTS = new(n.LostTS.Add(absence))
+		l.mark(n)
+	}
+	l.StoreHealth(n, false)
+}
+
+// ActionDeadline returns when an action in flight is stopped or, if it is being stopped, given up.
+func ActionDeadline(a *record.Action) time.Time {
+	if a.State == record.ActionCancelling {
+		return *a.CancelUntil
+	}
+	return a.DeadlineTS
+}
+
+// extendedWait returns a wait after an absence. Approvals and guards get all the time back, other timeouts only if they are nearly due.
+// Backoffs, pauses and the calendar need no leader, and stay.
+func (r *Records) extendedWait(wait *record.Wait, absence time.Duration) *record.Wait {
+	if wait == nil || wait.Until == nil || wait.For == record.WaitRetry || wait.For == record.WaitPause || ByCalendar(wait) {
+		return wait
+	}
+	next := *wait
+	switch wait.For {
+	case record.WaitApproval:
+		next.Until = new(wait.Until.Add(absence))
+	case record.WaitGuard:
+		next.Until = new(latest(wait.Until.Add(absence), r.Now.Add(takeoverMargin)))
+	default:
+		var settle time.Duration
+		if health := r.StageSpec().Health; wait.For == record.WaitGate && health != nil {
+			settle = health.Settle
+		}
+		until := r.extended(*wait.Until, absence, settle)
+		if until.Equal(*wait.Until) {
+			return wait
+		}
+		next.Since, next.Until = wait.Since.Add(until.Sub(*wait.Until)), &until
+	}
+	return &next
+}
+
+// extended moves a deadline by the absence if it leaves less than takeoverMargin and settle. The result leaves at least that much.
+func (r *Records) extended(deadline time.Time, absence, settle time.Duration) time.Time {
+	least := r.Now.Add(takeoverMargin + settle)
+	if !deadline.Before(least) {
+		return deadline
+	}
+	return latest(deadline.Add(absence), least)
+}
+
+func latest(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,349 @@
+package ledger
+
+import (
+	"slices"
+
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// LastEntry returns the node's last entry, or nil. An entry is a node's part in one stage of one pass. Only the last one can be open.
+func (n *Node) LastEntry() *record.NodeStage {
+	if len(n.Stages) == 0 {
+		return nil
+	}
+	return &n.Stages[len(n.Stages)-1]
+}
+
+// BatchEntry returns the node's entry in an open batch, or nil if it is in none.
+func (n *Node) BatchEntry() *record.NodeStage {
+	if entry := n.LastEntry(); entry != nil && entry.State.InBatch() {
+		return entry
+	}
+	return nil
+}
+
+// Entry returns the node's entry in the current stage, or nil.
+func (r *Records) Entry(n *Node) *record.NodeStage {
+	for i := len(n.Stages) - 1; i >= 0; i-- {
+		if r.IsCurrent(&n.Stages[i]) {
+			return &n.Stages[i]
+		}
+	}
+	return nil
+}
+
+// IsCurrent reports whether an entry belongs to the current stage and pass.
+func (r *Records) IsCurrent(entry *record.NodeStage) bool {
+	return entry.Name == r.StageSpec().Name && entry.Pass == r.Pass.Kind && entry.PassNumber == r.Pass.Number
+}
+
+// Step returns the step that a member of an open batch is at, or nil if it has passed all.
+func (r *Records) Step(n *Node) *playbook.Step {
+	if steps, at := r.StageSpec().Steps, n.LastEntry().Step; at < len(steps) {
+		return &steps[at]
+	}
+	return nil
+}
+
+// WaitsAtTurn reports whether a batch would have taken the node, but something held it.
+func (n *Node) WaitsAtTurn() bool {
+	entry := n.LastEntry()
+	return entry != nil && entry.State == record.NodeStagePending && entry.Waiting != nil
+}
+
+// AwaitsEnd reports whether the node waits in its batch to learn how an UNKNOWN action ended.
+func (n *Node) AwaitsEnd() bool {
+	entry := n.LastEntry()
+	return entry != nil && (entry.State == record.NodeStageSettling || entry.State == record.NodeStageVerifying)
+}
+
+// PassedWell returns the entry of the node's last batch if the node passed it HEALTHY, or nil.
+func (n *Node) PassedWell() *record.NodeStage {
+	if entry := n.LastBatch(); entry != nil && entry.Well && entry.State == record.NodeStageDone {
+		return entry
+	}
+	return nil
+}
+
+// PassedStages returns the stages that the node has passed and that were not rolled back, in order.
+func (n *Node) PassedStages() []string {
+	var names []string
+	for i := range n.Stages {
+		if entry := &n.Stages[i]; entry.State == record.NodeStageDone && entry.Pass != record.PassCleanup && n.undoneAt(entry.Name) < i {
+			names = append(names, entry.Name)
+		}
+	}
+	return names
+}
+
+// undoneAt returns the index of the last entry that rolled a stage back, or -1.
+func (n *Node) undoneAt(stage string) int {
+	for i := len(n.Stages) - 1; i >= 0; i-- {
+		if entry := &n.Stages[i]; entry.Name == stage && entry.Pass == record.PassRollback && entry.State == record.NodeStageDone {
+			return i
+		}
+	}
+	return -1
+}
+
+// idleRollback reports whether an entry belongs to a rollback that ended before it did anything on the node.
+func (n *Node) idleRollback(entry *record.NodeStage) bool {
+	return entry.Pass == record.PassRollback && entry.State != record.NodeStageDone && n.LastActionOf(entry) == nil
+}
+
+// LastWork returns the node's last entry apart from cleanups and from rollbacks that did nothing, or nil.
+func (n *Node) LastWork() *record.NodeStage {
+	for i := len(n.Stages) - 1; i >= 0; i-- {
+		if entry := &n.Stages[i]; entry.Pass != record.PassCleanup && !n.idleRollback(entry) {
+			return entry
+		}
+	}
+	return nil
+}
+
+// ForwardEntry returns the last entry in which a stage acted on the node, or else the last in which a batch took it, or nil.
+func (n *Node) ForwardEntry(stage string) *record.NodeStage {
+	var taken *record.NodeStage
+	for i := len(n.Stages) - 1; i >= 0; i-- {
+		switch entry := &n.Stages[i]; {
+		case entry.Name != stage || entry.Pass == record.PassRollback:
+		case n.LastActionOf(entry) != nil:
+			return entry
+		case taken == nil && entry.Batch > 0:
+			taken = entry
+		}
+	}
+	return taken
+}
+
+// DoneWith reports whether the node passed a stage the last time it took part in it.
+func (n *Node) DoneWith(stage string) bool {
+	for i := len(n.Stages) - 1; i >= 0; i-- {
+		entry := &n.Stages[i]
+		untouched := entry.State == record.NodeStagePending || entry.State == record.NodeStageNotReached || entry.State == record.NodeStageSkipped
+		if entry.Name == stage && !untouched && !n.idleRollback(entry) {
+			return entry.State == record.NodeStageDone && entry.Pass != record.PassRollback
+		}
+	}
+	return false
+}
+
+// FailedOnlyIn reports whether the node stopped in one of these stages, and has not failed in a cleanup since.
+func (n *Node) FailedOnlyIn(stages []string) bool {
+	entry := n.LastWork()
+	if entry == nil || entry.State == record.NodeStageDone || !slices.Contains(stages, entry.Name) {
+		return false
+	}
+	for i := len(n.Stages) - 1; &n.Stages[i] != entry; i-- {
+		if failedIn(&n.Stages[i]) {
+			return false
+		}
+	}
+	return true
+}
+
+func failedIn(entry *record.NodeStage) bool {
+	return entry.State == record.NodeStageFailed || entry.State == record.NodeStageUnknown
+}
+
+// ResumesAt returns the place in the playbook of the first stage that is left for the node.
+func (r *Records) ResumesAt(n *Node) int {
+	entry := n.LastWork()
+	if entry == nil {
+		return 0
+	}
+	at := max(0, r.SpecIndex(entry.Name))
+	if entry.State == record.NodeStageDone && entry.Pass != record.PassRollback {
+		at++
+	}
+	return at
+}
+
+// StepToRetry returns the step at which a retry continues an entry: the same, or the next if its action turned out to be DONE.
+func (r *Records) StepToRetry(n *Node, entry *record.NodeStage) int {
+	steps := r.StageSpec().Steps
+	if entry.Step >= len(steps) {
+		return len(steps)
+	}
+	if a := n.LastActionOf(entry); a != nil && a.State == record.ActionDone && a.Step == steps[entry.Step].Name {
+		return entry.Step + 1
+	}
+	return entry.Step
+}
+
+// EnsureEntry returns the node's entry in the current stage. It makes a PENDING one if there is none.
+func (l *Ledger) EnsureEntry(n *Node) *record.NodeStage {
+	if entry := l.Entry(n); entry != nil {
+		return entry
+	}
+	n.Stages = append(n.Stages, record.NodeStage{Name: l.StageSpec().Name, Pass: l.Pass.Kind, PassNumber: l.Pass.Number, State: record.NodeStagePending})
+	l.mark(n)
+	return n.LastEntry()
+}
+
+// continueEntry makes a node's entry in a retry. It continues at the step that the node was at, or at the first after a rollback.
+func (l *Ledger) continueEntry(n *Node) {
+	step, wasHealthy := 0, (*bool)(nil)
+	switch before := n.LastWork(); {
+	case before == nil || before.Name != l.StageSpec().Name:
+	case before.Pass != record.PassRollback:
+		step, wasHealthy = l.StepToRetry(n, before), before.WasHealthy
+	case n.ForwardEntry(before.Name) != nil:
+		wasHealthy = n.ForwardEntry(before.Name).WasHealthy
+	}
+	entry := l.EnsureEntry(n)
+	entry.Step, entry.WasHealthy = step, wasHealthy
+}
+
+// SetEntry changes the state of an entry, and the counts of its stage and group. It ends the node's wait.
+func (l *Ledger) SetEntry(n *Node, entry *record.NodeStage, state record.NodeStageState, cause *record.Error) {
+	l.setWait(n, entry, nil)
+	if g := l.byKey[entry.Group]; g != nil && l.IsCurrent(entry) {
+		g.count(entry.State, -1)
+		g.count(state, +1)
+		if state.InBatch() && !entry.State.InBatch() {
+			g.entered = append(g.entered, n)
+		}
+	}
+	if st := l.StageRecord(entry.Name, entry.Pass, entry.PassNumber); st != nil {
+		l.count(st.Counts, countedAs(entry.State), countedAs(state))
+	}
+	entry.State, entry.Cause = state, cause
+	l.mark(n)
+}
+
+// countedAs returns the node state under which a stage counts an entry.
+func countedAs(state record.NodeStageState) record.NodeState {
+	if state.InBatch() {
+		return record.NodeRunning
+	}
+	return record.NodeState(state)
+}
+
+// DropEntry removes the node's last entry, which is PENDING, as if the stage had not been for it.
+func (l *Ledger) DropEntry(n *Node) {
+	l.SetNodeWait(n, nil)
+	n.Stages = n.Stages[:len(n.Stages)-1]
+	l.mark(n)
+}
+
+// Requeue makes the node's last entry PENDING again. A later batch continues it at step.
+func (l *Ledger) Requeue(n *Node, step int, cause *record.Error) {
+	entry := n.LastEntry()
+	entry.Step, entry.FailedAttempts, entry.NeverStarted, entry.HealthyTS, entry.Batch = step, 0, 0, nil, 0
+	l.SetEntry(n, entry, record.NodeStagePending, cause)
+	l.AddPending(l.byKey[entry.Group], n)
+}
+
+// PassStep moves a member of a batch to its next step.
+func (l *Ledger) PassStep(n *Node) {
+	entry := n.LastEntry()
+	entry.Step++
+	entry.FailedAttempts, entry.NeverStarted, entry.HealthyTS, entry.Before = 0, 0, nil, nil
+	l.SetEntry(n, entry, record.NodeStageReady, nil)
+}
+
+// PassStage ends the entry of a member of a batch DONE. With well, the node has to stay HEALTHY.
+func (l *Ledger) PassStage(n *Node, well bool) {
+	n.LastEntry().Well = well
+	l.SetEntry(n, n.LastEntry(), record.NodeStageDone, nil)
+}
+
+// CountAttempt counts a failed attempt of the node's step. Attempts that its agent never started have a count of their own.
+func (l *Ledger) CountAttempt(n *Node, neverStarted bool) {
+	entry := n.LastEntry()
+	if entry.HealthyTS = nil; neverStarted {
+		entry.NeverStarted++
+	} else {
+		entry.FailedAttempts++
+	}
+	l.mark(n)
+}
+
+// NoteBefore keeps what wait_for compares with. It is stored with the node's next change, at the latest with its action.
+func (l *Ledger) NoteBefore(n *Node, before record.Document) { n.LastEntry().Before = before }
+
+// NoteHealth keeps since when a member of a batch has been healthy, and reports whether that changed. It causes no commit.
+func (l *Ledger) NoteHealth(n *Node, healthy bool) bool {
+	entry := n.LastEntry()
+	if healthy == (entry.HealthyTS != nil) {
+		return false
+	}
+	if entry.HealthyTS = nil; healthy {
+		entry.HealthyTS = new(l.Now)
+	}
+	return true
+}
+
+// StoreHealth is NoteHealth with a commit.
+func (l *Ledger) StoreHealth(n *Node, healthy bool) {
+	if l.NoteHealth(n, healthy) {
+		l.mark(n)
+	}
+}
+
+// waitKey indexes the nodes that wait.
+type waitKey struct {
+	reason  record.WaitReason
+	inBatch bool
+}
+
+// Waiting returns the set of nodes that wait for a reason, either in an open batch or at their turn.
+func (r *Records) Waiting(reason record.WaitReason, inBatch bool) map[*Node]struct{} {
+	return r.waits[waitKey{reason, inBatch}]
+}
+
+// SetNodeWait records what a node waits for in its last entry.
+func (l *Ledger) SetNodeWait(n *Node, wait *record.Wait) { l.setWait(n, n.LastEntry(), wait) }
+
+// ExplainNodeWait replaces the data of a node's wait.
+func (l *Ledger) ExplainNodeWait(n *Node, data record.Document) {
+	if wait := *n.LastEntry().Waiting; !sameData(wait.Data, data) {
+		wait.Data = data
+		l.SetNodeWait(n, &wait)
+	}
+}
+
+// ForgetTurns ends the waits of idle groups and of their nodes. They have their full time again at their next turn.
+func (l *Ledger) ForgetTurns(groups ...*Group) {
+	if len(groups) == 0 {
+		return
+	}
+	keys := map[string]bool{}
+	for _, g := range groups {
+		keys[g.Key] = true
+		l.SetGroupWait(g, nil)
+	}
+	for key, nodes := range l.waits {
+		if key.inBatch {
+			continue
+		}
+		for n := range nodes {
+			if entry := n.LastEntry(); l.IsCurrent(entry) && keys[entry.Group] {
+				l.setWait(n, entry, nil)
+			}
+		}
+	}
+}
+
+func (l *Ledger) setWait(n *Node, entry *record.NodeStage, wait *record.Wait) {
+	if entry.Waiting == wait {
+		return
+	}
+	if entry.Waiting != nil {
+		delete(l.Waiting(entry.Waiting.For, entry.State.InBatch()), n)
+	}
+	if entry.Waiting = wait; wait != nil {
+		l.indexWait(n, entry)
+	}
+	l.mark(n)
+}
+
+func (l *Ledger) indexWait(n *Node, entry *record.NodeStage) {
+	key := waitKey{entry.Waiting.For, entry.State.InBatch()}
+	if l.waits[key] == nil {
+		l.waits[key] = map[*Node]struct{}{}
+	}
+	l.waits[key][n] = struct{}{}
+}

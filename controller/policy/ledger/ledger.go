@@ -1,0 +1,192 @@
+// Package ledger holds the records of one run, and is the only code that changes them.
+//
+// Records answers questions. Ledger adds the changes: each keeps the counts and indexes right, and puts what it touched into the next
+// commit. The ledger decides nothing. Other packages may read its fields; a test in internal/imports refuses assignments to them.
+//
+// Readers of a committed run share its waits, errors and documents. These are therefore replaced, never changed in place.
+package ledger
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Records are the records of a run and what follows from them.
+type Records struct {
+	Run    record.Run
+	Spec   *playbook.Spec
+	Pass   Pass
+	Nodes  []*Node  // by ID
+	Groups []*Group // of the open stage, in the order of its record
+	// ActionsInFlight counts the actions whose end the run waits for.
+	ActionsInFlight int
+	// Now is the time of the current decision. It is Offset ahead of the leader's own clock: see AlignClock.
+	Now    time.Time
+	Offset time.Duration
+
+	byID         map[string]*Node
+	byKey        map[string]*Group
+	waits        map[waitKey]map[*Node]struct{}
+	lost         map[*Node]bool // see Lost
+	results      map[string]any // see Results
+	pickedBefore int            // see Picked
+	version      int            // grows with each change of a node record
+}
+
+// Ledger changes the records, and collects the changes into commits. It is not safe for concurrent use.
+type Ledger struct {
+	Records
+	next changes
+}
+
+// changes are what the next commit holds.
+type changes struct {
+	run      bool
+	nodes    []*Node
+	bytes    int // of nodes, roughly
+	events   []record.Event
+	requests []record.RequestRecord
+	fence    bool
+}
+
+// New returns the ledger of a run without its nodes. That is enough to evaluate expressions before the run is stored.
+func New(run record.Run, spec *playbook.Spec) *Ledger {
+	if run.Counts == nil {
+		run.Counts = map[record.NodeState]int{}
+	}
+	return &Ledger{Records: Records{
+		Run: run, Spec: spec, Pass: currentPass(spec, &run), Now: run.CreatedTS,
+		byID: map[string]*Node{}, waits: map[waitKey]map[*Node]struct{}{}, lost: map[*Node]bool{},
+	}}
+}
+
+// Load returns the ledger of stored records, which it then owns. Known are the latest facts of the cluster's nodes.
+func Load(run record.Run, spec *playbook.Spec, nodes []record.RunNode, known []record.Node) (*Ledger, error) {
+	l := New(run, spec)
+	for _, stage := range l.Pass.Stages {
+		if l.StageRecord(stage.Name, l.Pass.Kind, l.Pass.Number) == nil {
+			return nil, fmt.Errorf("run %s has no record of stage %s in pass %s %d", run.ID, stage.Name, l.Pass.Kind, l.Pass.Number)
+		}
+	}
+	l.Nodes, l.byID = make([]*Node, len(nodes)), make(map[string]*Node, len(nodes))
+	for i := range nodes {
+		n := &Node{RunNode: nodes[i], index: i, reported: nodes[i].State}
+		l.Nodes[i], l.byID[n.ID()] = n, n
+		if n.Acts() {
+			l.ActionsInFlight++
+		}
+		if entry := n.LastEntry(); entry != nil && entry.Waiting != nil && !l.Ended() {
+			l.indexWait(n, entry)
+		}
+	}
+	slices.SortFunc(l.Nodes, compareNodes)
+	for i := range known {
+		if n := l.byID[known[i].NodeID]; n != nil {
+			n.Fact = known[i]
+		}
+	}
+	l.restoreGroups()
+	return l, nil
+}
+
+// mark puts a node's record into the next commit.
+func (l *Ledger) mark(n *Node) {
+	l.version++
+	if !n.dirty {
+		n.dirty = true
+		l.next.bytes += n.Size()
+		l.next.nodes = append(l.next.nodes, n)
+	}
+}
+
+// AddEvent gives an event its run, number and time, and puts it into the next commit.
+func (l *Ledger) AddEvent(event record.Event) {
+	l.Run.Seq++
+	event.RunID, event.Seq, event.TS = l.Run.ID, l.Run.Seq, l.Now
+	l.next.events = append(l.next.events, event)
+}
+
+// AddRequest puts the audit record of a command into the next commit.
+func (l *Ledger) AddRequest(request record.RequestRecord) {
+	l.next.requests = append(l.next.requests, request)
+}
+
+// Changed reports whether there is anything to commit.
+func (l *Ledger) Changed() bool {
+	return l.next.run || len(l.next.nodes) > 0 || len(l.next.events) > 0 || len(l.next.requests) > 0
+}
+
+// ChangedNodes returns the nodes that the next commit holds.
+func (l *Ledger) ChangedNodes() []*Node { return l.next.nodes }
+
+// ChangedBytes returns roughly how many bytes of node records the next commit holds.
+func (l *Ledger) ChangedBytes() int { return l.next.bytes }
+
+// Commit returns all changes since the last commit. It is empty if there are none.
+func (l *Ledger) Commit() record.Commit {
+	if !l.Changed() {
+		return record.Commit{}
+	}
+	after := l.Run.CommitID
+	l.Run.Rev++
+	l.Run.CommitID, l.Run.UpdateTS = fmt.Sprintf("%d.%d", l.Run.Term, l.Run.Rev), l.Now
+	commit := record.Commit{
+		ID: l.Run.CommitID, After: after, Run: l.Run, Nodes: make([]record.RunNode, len(l.next.nodes)),
+		Events: l.next.events, Requests: l.next.requests, Fence: l.next.fence,
+	}
+	for i, n := range l.next.nodes {
+		n.FinishTS, n.dirty = l.Run.FinishTS, false
+		commit.Nodes[i] = n.RunNode
+	}
+	for i := range commit.Events {
+		commit.Events[i].FinishTS = l.Run.FinishTS
+	}
+	l.next = changes{nodes: l.next.nodes[:0]}
+	return commit
+}
+
+// Amend adds the changes of the run to the commit that will create it.
+func (l *Ledger) Amend(create *record.Commit) {
+	create.Run, create.Events = l.Run, append(create.Events, l.next.events...)
+	l.next = changes{}
+}
+
+// WithCause adds a cause, which may be nil, to the data of a new event.
+func WithCause(data record.Document, cause *record.Error) record.Document {
+	if cause == nil {
+		return data
+	}
+	data["code"] = cause.Code
+	if cause.Message != "" {
+		data["message"] = cause.Message
+	}
+	if len(cause.Data) > 0 {
+		data["about"] = map[string]any(cause.Data)
+	}
+	return data
+}
+
+// ErrorData returns an error as a value of a record.Document.
+func ErrorData(err *record.Error) map[string]any {
+	data := map[string]any{"code": err.Code}
+	if err.Message != "" {
+		data["message"] = err.Message
+	}
+	if len(err.Data) > 0 {
+		data["data"] = map[string]any(err.Data)
+	}
+	return data
+}
+
+// ListData returns names as a value of a record.Document.
+func ListData[T ~string](names []T) []any {
+	list := make([]any, len(names))
+	for i, name := range names {
+		list[i] = string(name)
+	}
+	return list
+}

@@ -1,0 +1,324 @@
+package ledger
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Node is a node's record in the run, with its latest facts.
+type Node struct {
+	record.RunNode
+	Fact record.Node // not stored with the run
+
+	index    int              // see PerNode
+	reported record.NodeState // by the last event
+	entered  bool             // it has entered a batch, and no event says so yet
+	dirty    bool             // it is in the next commit
+}
+
+// PerNode keeps a value for each node of one ledger, faster than a map. The zero value is ready to use.
+type PerNode[T any] []T
+
+// At returns the value of a node. The pointer is valid until the next call.
+func (p *PerNode[T]) At(n *Node) *T {
+	if missing := n.index + 1 - len(*p); missing > 0 {
+		*p = append(*p, make([]T, missing)...)
+	}
+	return &(*p)[n.index]
+}
+
+// ID returns the node's id.
+func (n *Node) ID() string { return n.Node }
+
+// IDs returns the ids of nodes.
+func IDs(nodes []*Node) []string {
+	ids := make([]string, len(nodes))
+	for i, n := range nodes {
+		ids[i] = n.ID()
+	}
+	return ids
+}
+
+func compareNodes(a, b *Node) int { return record.CompareIDs(a.ID(), b.ID()) }
+
+// Node returns a node of the run, or nil.
+func (r *Records) Node(id string) *Node { return r.byID[id] }
+
+// Named returns the nodes with these ids, as far as the run has them.
+func (r *Records) Named(ids []string) []*Node {
+	nodes := make([]*Node, 0, len(ids))
+	for _, id := range ids {
+		if n := r.byID[id]; n != nil {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
+}
+
+// Filter returns the nodes for which keep is true, by ID.
+func (r *Records) Filter(keep func(*Node) bool) []*Node {
+	var nodes []*Node
+	for _, n := range r.Nodes {
+		if keep(n) {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
+}
+
+// Failed reports whether the node has ended FAILED or UNKNOWN.
+func (n *Node) Failed() bool { return n.State == record.NodeFailed || n.State == record.NodeUnknown }
+
+// Removed reports whether the node has been gone for longer than its grace.
+func (n *Node) Removed() bool { return n.Membership == record.MemberRemoved }
+
+// Reopened reports whether the node had ended, and is now in a stage of a rollback or a cleanup.
+func (n *Node) Reopened() bool { return n.Before != nil }
+
+// Healthy reports whether the node is present and HEALTHY by its latest facts.
+func (n *Node) Healthy() bool {
+	return n.GoneTS == nil && !n.Removed() && n.Fact.Status == record.StatusHealthy
+}
+
+// Answers reports whether the node's agent answers and its datastore is up, by its latest facts.
+func (n *Node) Answers() bool {
+	switch n.Fact.Status {
+	case record.StatusUnreachable, record.StatusUnavailable, record.StatusUnknown, "":
+		return false
+	}
+	return true
+}
+
+// Remains reports whether a stage was meant for the node, and no stage has taken it.
+func (n *Node) Remains() bool {
+	return n.MeantFor != "" && n.LastBatch() == nil && n.State == record.NodePending && !n.Removed()
+}
+
+// LeftOut returns record.CauseDisabled or record.CauseSubset if the run leaves the node out. Otherwise it returns "".
+func (n *Node) LeftOut() string {
+	if code := n.lastCause(); n.State == record.NodeSkipped && (code == record.CauseSubset || code == record.CauseDisabled) {
+		return code
+	}
+	return ""
+}
+
+// BeforeRetry returns how the node had failed, if a retry has put it back and done nothing on it yet. Otherwise it returns nil.
+func (n *Node) BeforeRetry() *record.NodeChange {
+	if len(n.History) < 2 || n.lastCause() != record.CauseRetried {
+		return nil
+	}
+	switch before := n.History[len(n.History)-2]; before.State {
+	case record.NodeFailed, record.NodeUnknown, record.NodeRolledBack, record.NodeRollbackFailed:
+		return &before
+	}
+	return nil
+}
+
+func (n *Node) lastCause() string {
+	if last := len(n.History) - 1; last >= 0 && n.History[last].Cause != nil {
+		return n.History[last].Cause.Code
+	}
+	return ""
+}
+
+// SetNode changes the state of a node. A final state gets an event of its own; ReportStates reports the others.
+func (l *Ledger) SetNode(n *Node, state record.NodeState, cause *record.Error) {
+	if n.State == state {
+		return
+	}
+	l.AddHistory(n, state, cause)
+	if state.Final() {
+		n.reported = state
+		l.AddEvent(record.Event{Type: record.EventNodeState, Node: n.ID(), Data: WithCause(record.Document{"state": string(state)}, cause)})
+	}
+}
+
+// AddHistory is SetNode without an event. It also records a new cause for the same state.
+func (l *Ledger) AddHistory(n *Node, state record.NodeState, cause *record.Error) {
+	l.count(l.Run.Counts, n.State, state)
+	n.State = state
+	n.History = append(n.History, record.NodeChange{State: state, TS: l.Now, Cause: cause})
+	if over := len(n.History) - record.MaxHistory; over > 0 {
+		n.History = slices.Clone(n.History[over:])
+	}
+	l.mark(n)
+}
+
+func (l *Ledger) count(counts map[record.NodeState]int, from, to record.NodeState) {
+	if from == to {
+		return
+	}
+	if counts[from]--; counts[from] <= 0 {
+		delete(counts, from)
+	}
+	counts[to]++
+	l.next.run = true
+}
+
+// SetNodeError records why a node has failed.
+func (l *Ledger) SetNodeError(n *Node, err *record.Error) {
+	n.Error = err
+	l.mark(n)
+}
+
+// SetMeantFor records the stage that takes the node if no other stage does. The first such stage stands.
+func (l *Ledger) SetMeantFor(n *Node, stage string) {
+	if n.MeantFor == "" {
+		n.MeantFor = stage
+		l.mark(n)
+	}
+}
+
+// ReopenNode takes a node that has ended into the current stage of a rollback or a cleanup. It remembers how the node had ended.
+func (l *Ledger) ReopenNode(n *Node) {
+	if n.Before == nil {
+		n.Before = &record.NodeChange{State: n.State, TS: l.Now}
+		if len(n.History) > 0 {
+			*n.Before = n.History[len(n.History)-1]
+		}
+	}
+	l.EnsureEntry(n)
+	l.SetNode(n, record.NodeWaiting, &record.Error{Code: record.CauseReopened, Data: record.Document{"pass": string(l.Pass.Kind), "stage": l.StageSpec().Name}})
+}
+
+// RestoreNode gives a reopened node the state that it had before.
+func (l *Ledger) RestoreNode(n *Node) {
+	before := n.Before
+	n.Before = nil
+	l.AddHistory(n, before.State, before.Cause)
+}
+
+// ReplaceEnd gives a node a new final state after a rollback or a cleanup. If err is nil, its earlier error stays.
+func (l *Ledger) ReplaceEnd(n *Node, state record.NodeState, err *record.Error) {
+	n.Before = nil
+	l.SetNodeError(n, cmp.Or(err, n.Error))
+	l.SetNode(n, state, err)
+}
+
+// AddNode makes the record of a node that has appeared. The caller gives it its first state.
+func (l *Ledger) AddNode(fact *record.Node) *Node {
+	n := &Node{Fact: *fact, index: len(l.Nodes), RunNode: record.RunNode{RunID: l.Run.ID, Cluster: l.Run.Cluster, Node: fact.NodeID}}
+	at, _ := slices.BinarySearchFunc(l.Nodes, n, compareNodes)
+	l.Nodes, l.byID[n.ID()] = slices.Insert(l.Nodes, at, n), n
+	l.SetMember(n, true)
+	return n
+}
+
+// SetFact replaces the latest facts of a node.
+func (l *Ledger) SetFact(n *Node, fact *record.Node) { n.Fact = *fact }
+
+// SetMember records that a node belongs to the run, as a newcomer or from its start.
+func (l *Ledger) SetMember(n *Node, newcomer bool) {
+	n.Newcomer, n.Membership = newcomer, record.MemberKnown
+	if newcomer {
+		n.Membership = record.MemberAdded
+	}
+	l.mark(n)
+}
+
+// SetGone begins the grace of a node whose key is gone.
+func (l *Ledger) SetGone(n *Node) {
+	n.GoneTS = new(l.Now)
+	l.mark(n)
+}
+
+// ClearGone ends the grace of a node that stays in the run. Absent is true if it still has no key.
+func (l *Ledger) ClearGone(n *Node, absent bool) {
+	n.GoneTS, n.Absent = nil, absent
+	l.mark(n)
+}
+
+// SetRemoved records that a node has been gone for longer than its grace.
+func (l *Ledger) SetRemoved(n *Node) {
+	n.Membership = record.MemberRemoved
+	l.mark(n)
+	l.AddEvent(record.Event{Type: record.EventNodeRemoved, Node: n.ID()})
+}
+
+// Lost returns the nodes that passed their last stage HEALTHY and are no longer so, by ID.
+func (r *Records) Lost() []*Node {
+	if len(r.lost) == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.SortedFunc(maps.Keys(r.lost), compareNodes), func(n *Node) bool { return !r.IsLost(n) })
+}
+
+// IsLost reports whether Lost has the node.
+func (r *Records) IsLost(n *Node) bool { return r.lost[n] && n.PassedWell() != nil }
+
+// TrackHealth updates Lost after a node's status or its last batch has changed.
+func (l *Ledger) TrackHealth(n *Node) {
+	if n.PassedWell() != nil && !n.Healthy() && !n.Fact.Disabled && !n.Removed() {
+		l.lost[n] = true
+		return
+	}
+	delete(l.lost, n)
+	if n.LostTS != nil {
+		n.LostTS = nil
+		l.mark(n)
+	}
+}
+
+// BeginRecovery begins the time that a lost node has to recover, unless it has begun.
+func (l *Ledger) BeginRecovery(n *Node) {
+	if n.LostTS == nil {
+		n.LostTS = new(l.Now)
+		l.mark(n)
+	}
+}
+
+// report is what one event says about many nodes: their state, and the batch that they have entered, if any.
+type report struct {
+	state      record.NodeState
+	stage      string
+	pass       record.PassKind
+	passNumber int
+	group      string
+	batch      int
+}
+
+// ReportStates adds events for the changes of nodes that have none yet, one for all nodes with the same change.
+// Whoever follows the events thus knows the state of each node without reading its record.
+func (l *Ledger) ReportStates() {
+	nodes := map[report][]string{}
+	for _, n := range l.next.nodes {
+		if n.State == n.reported && !n.entered {
+			continue
+		}
+		change := report{state: n.State}
+		if entry := n.LastBatch(); n.entered && entry != nil {
+			change = report{n.State, entry.Name, entry.Pass, entry.PassNumber, entry.Group, entry.Batch}
+		}
+		nodes[change] = append(nodes[change], n.ID())
+		n.reported, n.entered = n.State, false
+	}
+	for _, change := range slices.SortedFunc(maps.Keys(nodes), report.compare) {
+		slices.SortFunc(nodes[change], record.CompareIDs)
+		for ids := range slices.Chunk(nodes[change], record.MaxEventNodes) {
+			l.AddEvent(record.Event{Type: record.EventNodesState, Stage: change.stage, Data: change.data(ids)})
+		}
+	}
+}
+
+func (a report) compare(b report) int {
+	return cmp.Or(cmp.Compare(a.state, b.state), cmp.Compare(a.stage, b.stage), cmp.Compare(a.pass, b.pass), cmp.Compare(a.passNumber, b.passNumber),
+		record.CompareIDs(a.group, b.group), cmp.Compare(a.group, b.group), cmp.Compare(a.batch, b.batch))
+}
+
+func (a report) data(ids []string) record.Document {
+	data := record.Document{"state": string(a.state), "nodes": ListData(ids)}
+	if a.stage == "" {
+		return data
+	}
+	data["batch"] = int64(a.batch)
+	if a.group != "" {
+		data["group"] = a.group
+	}
+	if a.pass != record.PassMain {
+		data["pass"], data["pass_number"] = string(a.pass), int64(a.passNumber)
+	}
+	return data
+}

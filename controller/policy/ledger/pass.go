@@ -1,0 +1,253 @@
+package ledger
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Pass is one walk of some nodes through some stages.
+type Pass struct {
+	Kind   record.PassKind
+	Number int               // from 1, for each kind
+	Stages []*playbook.Stage // as this pass runs them
+}
+
+// newPass builds the stages of a pass. Names select those of a retry, a rollback, or a pass for remaining nodes.
+func newPass(spec *playbook.Spec, kind record.PassKind, number int, names []string) Pass {
+	p := Pass{Kind: kind, Number: number}
+	for i := range spec.Stages {
+		stage := &spec.Stages[i]
+		switch named := slices.Contains(names, stage.Name); {
+		case stage.Always && kind == record.PassCleanup:
+			p.Stages = append(p.Stages, cleanupStage(stage))
+		case stage.Always:
+		case kind == record.PassRollback && named: // the last stage first
+			p.Stages = slices.Insert(p.Stages, 0, rollbackStage(stage))
+		case kind == record.PassMain, kind == record.PassNewcomers && stage.Pick == nil, named:
+			p.Stages = append(p.Stages, stage)
+		}
+	}
+	return p
+}
+
+// rollbackStage returns the stage that undoes another. It has only these keys: nothing holds a rollback, and failures do not stop it.
+func rollbackStage(s *playbook.Stage) *playbook.Stage {
+	return &playbook.Stage{Name: s.Name, Steps: s.Rollback, Health: s.Health, OnFailure: playbook.FailureContinue}
+}
+
+// cleanupStage returns a stage with always as the cleanup runs it. It has only these keys: no guard, limit or approval holds a cleanup.
+func cleanupStage(s *playbook.Stage) *playbook.Stage {
+	return &playbook.Stage{
+		Name: s.Name, Targets: s.Targets, OrderBy: s.OrderBy, Groups: s.Groups, Batch: s.Batch, BatchPause: s.BatchPause,
+		Steps: s.Steps, Health: s.Health, MaxFailures: s.MaxFailures, OnFailure: s.OnFailure,
+	}
+}
+
+// currentPass returns the pass that a run is in. A run that has not begun is in its main pass.
+func currentPass(spec *playbook.Spec, run *record.Run) Pass {
+	var names []string
+	switch run.Pass {
+	case record.PassRollback:
+		return newPass(spec, run.Pass, run.Rollback.Number, run.Rollback.Stages)
+	case record.PassRetry, record.PassRemaining:
+		for i := range run.Stages {
+			if st := &run.Stages[i]; st.Pass == run.Pass && st.PassNumber == run.PassNumber {
+				names = append(names, st.Name)
+			}
+		}
+	case record.PassNewcomers, record.PassCleanup:
+	default:
+		return MainPass(spec)
+	}
+	return newPass(spec, run.Pass, run.PassNumber, names)
+}
+
+// MainPass returns the first pass of a run: all stages except those with always.
+func MainPass(spec *playbook.Spec) Pass { return newPass(spec, record.PassMain, 1, nil) }
+
+// NewRecords returns the stage records of the pass before it begins.
+func (p Pass) NewRecords() []record.RunStage {
+	stages := make([]record.RunStage, len(p.Stages))
+	for i, stage := range p.Stages {
+		stages[i] = record.RunStage{Name: stage.Name, Pass: p.Kind, PassNumber: p.Number, State: record.StagePending}
+	}
+	return stages
+}
+
+// AfterOutcome reports whether the pass runs after the outcome of the run is decided: it is a rollback or a cleanup.
+func (p Pass) AfterOutcome() bool { return afterOutcome(p.Kind) }
+
+func afterOutcome(kind record.PassKind) bool {
+	return kind == record.PassRollback || kind == record.PassCleanup
+}
+
+// Covers reports whether the pass is for nodes like this one.
+func (p Pass) Covers(n *Node) bool {
+	switch p.Kind {
+	case record.PassMain:
+		return !n.Newcomer
+	case record.PassNewcomers:
+		return n.Newcomer
+	case record.PassRemaining:
+		return n.MeantFor != "" && n.LastBatch() == nil
+	case record.PassCleanup:
+		return n.needsCleanup()
+	}
+	return true
+}
+
+// needsCleanup reports whether the node is still there, was part of the run, and runs no action.
+func (n *Node) needsCleanup() bool {
+	if n.Removed() || n.Unsettled() || n.State == record.NodeAdded || n.State == record.NodeRemoved {
+		return false
+	}
+	return n.State != record.NodeSkipped || n.lastCause() == record.CauseNoStage || n.lastCause() == record.CauseNotPicked
+}
+
+// TakesPart reports whether a stage of the current pass may be for the node. Only a rollback and a cleanup take nodes that have ended.
+func (r *Records) TakesPart(n *Node) bool {
+	open := n.State == record.NodePending || n.State == record.NodeRunning || n.State == record.NodeWaiting
+	return (open || r.Pass.AfterOutcome()) && r.Pass.Covers(n)
+}
+
+// WithPass adds the current pass to the data of a new event, unless it is the main pass.
+func (r *Records) WithPass(data record.Document) record.Document {
+	if r.Pass.Kind != record.PassMain {
+		data["pass"], data["pass_number"] = string(r.Pass.Kind), int64(r.Pass.Number)
+	}
+	return data
+}
+
+// Passes returns how many passes of a kind have begun.
+func (r *Records) Passes(kind record.PassKind) int {
+	passes := 0
+	if r.Pass.Kind == kind {
+		passes = r.Pass.Number
+	}
+	for i := range r.Run.Stages {
+		if st := &r.Run.Stages[i]; st.Pass == kind {
+			passes = max(passes, st.PassNumber)
+		}
+	}
+	return passes
+}
+
+// SinceRetry returns the stage records from the beginning of the last retry, or all if there was none.
+func (r *Records) SinceRetry() []record.RunStage {
+	stages := r.Run.Stages
+	for i := len(stages) - 1; i >= 0; i-- {
+		if stages[i].Pass != record.PassRetry {
+			continue
+		}
+		for i > 0 && stages[i-1].Pass == record.PassRetry && stages[i-1].PassNumber == stages[i].PassNumber {
+			i--
+		}
+		return stages[i:]
+	}
+	return stages
+}
+
+// BeginPass begins the next pass of a kind. Stages name those of a retry, a rollback, or a pass for remaining nodes.
+func (l *Ledger) BeginPass(kind record.PassKind, stages []string) {
+	l.Pass = newPass(l.Spec, kind, l.Passes(kind)+1, stages)
+	l.foldEnded(kind)
+	run := l.change()
+	run.Pass, run.PassNumber, run.StageIndex, run.Kill = kind, l.Pass.Number, 0, false
+	run.Stages = append(run.Stages, l.Pass.NewRecords()...)
+}
+
+// EndPass ends the stages that are still open or pending. It returns the chosen nodes that had not entered their batches.
+func (l *Ledger) EndPass(outcome record.RunState) (dropped []string) {
+	for i := range l.change().Stages {
+		st := &l.Run.Stages[i]
+		if left := st.Counts[record.NodePending]; left > 0 {
+			delete(st.Counts, record.NodePending)
+			st.Counts[record.NodeNotReached] += left
+		}
+		switch {
+		case st.State == record.StagePending && st.Error == nil:
+			st.State = record.StageNotReached
+		case st.State == record.StageRunning && outcome == record.RunCancelled:
+			l.endStage(st, record.StageCancelled)
+		case st.State == record.StageRunning, st.State == record.StagePending:
+			l.endStage(st, record.StageFailed)
+		}
+		st.Waiting = nil
+	}
+	dropped = l.DropChosen()
+	l.Groups, l.byKey = nil, nil
+	return dropped
+}
+
+// foldEnded merges the ended passes of a kind into one record for each stage, under the last number. This bounds the run's record,
+// however often it is retried and however many nodes join. A retry folds all passes. Other passes fold only those of newcomers.
+func (l *Ledger) foldEnded(next record.PassKind) {
+	type stageInPass struct {
+		name string
+		pass record.PassKind
+	}
+	var kept []record.RunStage
+	folded, lastRetry := map[stageInPass]int{}, len(l.Run.Stages)-len(l.SinceRetry())
+	for i, st := range l.Run.Stages {
+		key := stageInPass{st.Name, st.Pass}
+		switch at, seen := folded[key]; {
+		case next != record.PassRetry && (i < lastRetry || st.Pass != record.PassNewcomers):
+			kept = append(kept, st)
+		case seen:
+			fold(&kept[at], st)
+		default:
+			folded[key] = len(kept)
+			kept = append(kept, st)
+		}
+	}
+	l.Run.Stages = kept
+}
+
+// fold adds a later pass of a stage to an earlier one.
+func fold(st *record.RunStage, later record.RunStage) {
+	st.PassNumber, st.State, st.EndTS, st.Error = later.PassNumber, later.State, later.EndTS, later.Error
+	st.StartTS = cmp.Or(st.StartTS, later.StartTS)
+	st.Approved = st.Approved || later.Approved
+	st.Total += later.Total
+	st.Batch += later.Batch
+	st.Batches += later.Batches
+	st.AcceptedFailures = max(st.AcceptedFailures, later.AcceptedFailures)
+	counts := map[record.NodeState]int{}
+	maps.Copy(counts, st.Counts)
+	for state, n := range later.Counts {
+		counts[state] += n
+	}
+	st.Counts, st.Groups = counts, slices.Clone(st.Groups)
+	for _, g := range later.Groups {
+		if at := slices.IndexFunc(st.Groups, func(other record.StageGroup) bool { return other.Key == g.Key }); at >= 0 {
+			st.Groups[at].Batch += g.Batch
+		} else {
+			st.Groups = append(st.Groups, g)
+		}
+	}
+}
+
+// Together returns the stages of the pass that run together with the current one, once the first of them has opened. Otherwise it returns nil.
+func (r *Records) Together() []string {
+	if r.Pass.AfterOutcome() || !r.StageOpen() && !r.LaterTogether() {
+		return nil
+	}
+	var names []string
+	for _, name := range r.Spec.TogetherWith(r.StageSpec().Name) {
+		if slices.ContainsFunc(r.Pass.Stages, func(s *playbook.Stage) bool { return s.Name == name }) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// LaterTogether reports whether the current stage runs together with the one before it.
+func (r *Records) LaterTogether() bool {
+	at := r.Run.StageIndex
+	return at > 0 && at < len(r.Pass.Stages) && !r.Pass.AfterOutcome() &&
+		slices.Contains(r.Spec.TogetherWith(r.StageSpec().Name), r.Pass.Stages[at-1].Name)
+}

@@ -1,0 +1,240 @@
+package ledger
+
+import (
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// A run stops in two steps. A failure or a cancel sets its outcome, and a pause makes it PAUSING: from then on no step starts. Once no action
+// is in flight, the run ends or is PAUSED. "In flight" always means actions, never the rest of their batch.
+
+// Begun reports whether the run has left the queue of its cluster.
+func (r *Records) Begun() bool {
+	return r.Run.State != record.RunPending && r.Run.State != record.RunPendingApprove
+}
+
+// Ended reports whether the run is in a final state.
+func (r *Records) Ended() bool { return r.Run.State.Final() }
+
+// Ending reports whether nothing more starts in this pass. Only a kill stops a rollback or a cleanup.
+func (r *Records) Ending() bool { return r.Run.Outcome != "" && (!r.Pass.AfterOutcome() || r.Run.Kill) }
+
+// Running reports whether the run is RUNNING and has no outcome yet.
+func (r *Records) Running() bool { return r.Run.State == record.RunRunning && r.Run.Outcome == "" }
+
+// Progresses reports whether the state of the run lets its stages move on.
+func (r *Records) Progresses() bool {
+	switch r.Run.State {
+	case record.RunRunning, record.RunCancelling, record.RunRollingBack:
+		return true
+	case record.RunPausing:
+		return r.Run.AfterTogether
+	}
+	return false
+}
+
+// MayAct reports whether the state of the run lets steps start and be verified.
+func (r *Records) MayAct() bool {
+	return !r.Ending() && (r.Run.State == record.RunRunning || r.Run.AfterTogether || r.Pass.AfterOutcome() && r.Progresses())
+}
+
+// AwaitsRetry reports whether the run was retried after its end, and is still queued.
+func (r *Records) AwaitsRetry() bool {
+	return r.Run.State == record.RunPending && r.Pass.Kind == record.PassRetry
+}
+
+// SafeDefaults reports whether the run's revision has the defaults that protect a cluster.
+func (r *Records) SafeDefaults() bool { return r.Spec.Defaults >= 2 }
+
+// change returns the run's record to be changed, and puts it into the next commit.
+func (l *Ledger) change() *record.Run {
+	l.next.run = true
+	return &l.Run
+}
+
+// SetState changes the state of the run, and nothing else.
+func (l *Ledger) SetState(state record.RunState) { l.change().State = state }
+
+// SetError records why the run stops.
+func (l *Ledger) SetError(err *record.Error) { l.change().Error = err }
+
+// SetOutcome records how the run will end, and why.
+func (l *Ledger) SetOutcome(outcome record.RunState, err *record.Error) {
+	run := l.change()
+	run.Outcome, run.Error = outcome, err
+}
+
+// RequireApproval makes a new run wait for its approval. A timeout of 0 never ends.
+func (l *Ledger) RequireApproval(timeout time.Duration) {
+	l.SetState(record.RunPendingApprove)
+	if timeout > 0 {
+		l.Run.ApprovalUntil = l.After(timeout)
+	}
+}
+
+// Enqueue gives an approved run a place in the queue of its cluster.
+func (l *Ledger) Enqueue(place time.Time) {
+	run := l.change()
+	run.State, run.QueuedTS, run.ApprovalUntil = record.RunPending, &place, nil
+}
+
+// Start begins a queued run. The grace of nodes that are gone begins now.
+func (l *Ledger) Start() {
+	run := l.change()
+	run.State, run.Pass, run.PassNumber = record.RunRunning, l.Pass.Kind, l.Pass.Number
+	if run.StartTS == nil {
+		run.StartTS = new(l.Now)
+	}
+	l.next.fence = true
+	for _, n := range l.Nodes {
+		if n.GoneTS != nil {
+			l.SetGone(n)
+		}
+	}
+	l.AddEvent(record.Event{Type: record.EventRunStarted})
+}
+
+// Fail sets the outcome FAILED. It overrides a pause, and a stop that waits for stages that run together.
+func (l *Ledger) Fail(err *record.Error) {
+	if l.Run.State == record.RunPausing || l.Run.State == record.RunPaused || l.Run.AfterTogether {
+		l.Run.State = record.RunRunning
+	}
+	l.Run.AfterTogether = false
+	l.SetOutcome(record.RunFailed, err)
+}
+
+// Stop makes the run PAUSING or CANCELLING, with immediate effect.
+func (l *Ledger) Stop(state record.RunState) {
+	run := l.change()
+	run.State, run.AfterTogether = state, false
+	if state == record.RunCancelling {
+		run.Outcome, run.ApprovalUntil = record.RunCancelled, nil
+	}
+}
+
+// StopAfterTogether makes the run PAUSING or CANCELLING, but lets it finish the stages that run together.
+func (l *Ledger) StopAfterTogether(state record.RunState) {
+	run := l.change()
+	run.State, run.AfterTogether = state, true
+}
+
+// SetKill records whether actions in flight are stopped instead of awaited.
+func (l *Ledger) SetKill(kill bool) { l.change().Kill = kill }
+
+// Resume takes back a pause, and resets the stopwatches.
+func (l *Ledger) Resume() {
+	run := l.change()
+	run.State, run.AfterTogether, run.Error = record.RunRunning, false, nil
+	for _, s := range l.Stopwatches() {
+		*s.spentMS = 0
+	}
+}
+
+// End gives the run its final state. All its nodes must have ended.
+func (l *Ledger) End(state record.RunState, err *record.Error) {
+	run := l.change()
+	run.State, run.Error, run.AfterTogether, run.EndTS = state, err, false, new(l.Now)
+	l.SetRunWait(nil)
+	l.ReportStates() // the end is the last event
+	l.AddEvent(record.Event{Type: record.EventRunFinished, Data: WithCause(record.Document{"state": string(state)}, err)})
+}
+
+// StampFinish sets finish_ts once the run has ended and none of its actions is unsettled. It clears it after a retry.
+func (l *Ledger) StampFinish() {
+	switch finished := l.Ended() && l.Run.Unsettled == 0; {
+	case finished && l.Run.FinishTS == nil:
+		l.change().FinishTS = new(l.Now)
+	case !finished && l.Run.FinishTS != nil:
+		l.change().FinishTS = nil
+	}
+}
+
+// Reopen takes back the end of the run, and queues it for a retry of some stages.
+func (l *Ledger) Reopen(place time.Time, stages []string) {
+	run := l.change()
+	run.EndTS, run.Outcome, run.Error, run.Rollback = nil, "", nil, nil
+	l.SetRunWait(nil)
+	run.State, run.QueuedTS = record.RunPending, &place
+	l.BeginPass(record.PassRetry, stages)
+	l.next.fence = true
+}
+
+// SetPutBack records the nodes that a retry still has to take out of their final states.
+func (l *Ledger) SetPutBack(nodes []string) { l.change().PutBack = nodes }
+
+// SetRollback replaces the record of the run's rollback.
+func (l *Ledger) SetRollback(rollback record.RunRollback) { l.change().Rollback = &rollback }
+
+// OverrideLimit records that neither the default limit nor missing copies hold the run.
+func (l *Ledger) OverrideLimit() { l.change().OverrideLimit = true }
+
+// SetLastCommand records an operator's command for the whole run.
+func (l *Ledger) SetLastCommand(c record.Command, actor string) {
+	l.change().LastCommand = &record.LastCommand{Verb: c.Verb, Actor: actor, Reason: c.Reason, TS: l.Now}
+}
+
+// RequestedBy reports whether somebody has asked for what the run does.
+func (r *Records) RequestedBy(name string) bool {
+	return name == r.Run.RequestedBy || slices.Contains(r.Run.AlsoRequestedBy, name)
+}
+
+// AddRequesters records that others, too, have asked for what the run does.
+func (l *Ledger) AddRequesters(names ...string) {
+	for _, name := range names {
+		if !l.RequestedBy(name) {
+			l.change().AlsoRequestedBy = append(slices.Clone(l.Run.AlsoRequestedBy), name)
+		}
+	}
+}
+
+// SetRunWait records what the run waits for. A new wait is an event; more detail about the same wait is not.
+func (l *Ledger) SetRunWait(next *record.Wait) {
+	old := l.Run.Waiting
+	if !l.replaceWait(&l.Run.Waiting, next) {
+		return
+	}
+	if old, next = l.worthAnEvent(old), l.worthAnEvent(next); old == nil && next == nil {
+		return
+	}
+	if old.Same(next) || next == nil && l.Ended() && old.For != record.WaitUnsettled {
+		return
+	}
+	event := record.Event{Type: record.EventRunWaiting, Data: record.Document{}}
+	if next != nil {
+		event.Stage, event.Node = next.Stage, next.Node
+		event.Data["for"], event.Data["since"] = string(next.For), next.Since.Format(time.RFC3339Nano)
+		if next.Until != nil {
+			event.Data["until"] = next.Until.Format(time.RFC3339Nano)
+		}
+		if len(next.Data) > 0 {
+			event.Data["about"] = map[string]any(next.Data)
+		}
+	} else if l.Ended() {
+		event.Data["state"] = string(l.Run.State)
+	}
+	l.AddEvent(event)
+}
+
+// worthAnEvent returns nil for the wait of healthy nodes to settle, which follows every batch. It returns other waits unchanged.
+func (r *Records) worthAnEvent(w *record.Wait) *record.Wait {
+	if w != nil && w.For == record.WaitGate && r.SafeDefaults() && w.Data["unhealthy"] == int64(0) {
+		return nil
+	}
+	return w
+}
+
+// replaceWait replaces a wait in the run's record if the next one differs, and reports whether it did.
+func (l *Ledger) replaceWait(wait **record.Wait, next *record.Wait) bool {
+	if (*wait).Same(next) && (next == nil || sameData((*wait).Data, next.Data)) {
+		return false
+	}
+	*wait, l.next.run = next, true
+	return true
+}
+
+func sameData(a, b record.Document) bool {
+	return len(a) == len(b) && (len(a) == 0 || reflect.DeepEqual(a, b))
+}

@@ -1,0 +1,187 @@
+package policy
+
+import (
+	"cmp"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Every way in which a node becomes FAILED is in this file:
+//
+//	failNode     in a stage: at its turn, in a step or in the health check
+//	failPassed   after a stage, because it did not stay HEALTHY
+//	finishNode   when the run stops between two attempts, or before a retry has reached it
+//	endCleanup   in a stage with always
+//	resolveNode  by an operator's decision
+
+// passStage ends a node's part in the open stage well. It is DONE after the last stage of its pass.
+func (e *Engine) passStage(n *ledger.Node) {
+	e.ledger.PassStage(n, choose.Disrupts(e.Records()) && n.Healthy())
+	switch {
+	case n.Reopened():
+		e.endReopened(n, nil)
+	case e.ledger.LastStage():
+		e.ledger.SetNode(n, record.NodeDone, nil)
+	default:
+		e.awaitNextStage(n)
+	}
+	e.leaveBatch(n)
+}
+
+func (e *Engine) awaitNextStage(n *ledger.Node) {
+	e.ledger.SetNode(n, record.NodeWaiting, &record.Error{Code: record.CauseBetween, Data: record.Document{"after": e.ledger.StageSpec().Name}})
+}
+
+// failNode ends a node FAILED in the current stage. In a rollback it ends ROLLBACK_FAILED instead; for a cleanup see endCleanup.
+func (e *Engine) failNode(n *ledger.Node, err *record.Error) { e.endNode(n, record.NodeFailed, err) }
+
+// endNode ends a node, and its part in the current stage, FAILED, UNKNOWN or CANCELLED.
+func (e *Engine) endNode(n *ledger.Node, state record.NodeState, err *record.Error) {
+	if n.State.Final() {
+		return
+	}
+	if e.ledger.StageOpen() && !e.ledger.Pass.AfterOutcome() {
+		e.ledger.EnsureEntry(n)
+	}
+	if entry := e.ledger.Entry(n); entry != nil && (entry.State == record.NodeStagePending || entry.State.InBatch()) {
+		e.facts.cancelSteps(n)
+		e.ledger.SetEntry(n, entry, record.NodeStageState(state), err)
+	}
+	if n.Reopened() {
+		e.endReopened(n, err)
+	} else {
+		e.ledger.SetNodeError(n, cmp.Or(err, n.Error))
+		e.ledger.SetNode(n, state, err)
+	}
+	e.leaveBatch(n)
+}
+
+// failPassed fails a node in the last stage that it had passed.
+func (e *Engine) failPassed(n *ledger.Node, err *record.Error) {
+	if next := n.LastEntry(); next.State == record.NodeStagePending {
+		e.ledger.SetEntry(n, next, record.NodeStageNotReached, err)
+	}
+	e.ledger.SetEntry(n, n.PassedWell(), record.NodeStageFailed, err)
+	e.ledger.SetNodeError(n, err)
+	e.ledger.SetNode(n, record.NodeFailed, err)
+	e.ledger.TrackHealth(n)
+}
+
+// skipNode ends a node that the run goes on without.
+func (e *Engine) skipNode(n *ledger.Node, state record.NodeState, cause *record.Error) {
+	if e.ledger.PendingIn(n) != nil {
+		e.ledger.SetEntry(n, e.ledger.EnsureEntry(n), record.NodeStageSkipped, cause)
+	}
+	e.ledger.SetNode(n, state, cause)
+}
+
+func (e *Engine) leaveBatch(n *ledger.Node) {
+	delete(e.view.Holders, n.ID())
+	if !n.Acts() {
+		delete(e.view.Silent, n)
+	}
+	e.unlock(n)
+	e.checkGone(n)
+}
+
+// finishNodes ends all open nodes with their pass. It returns false if the commit is full first.
+func (e *Engine) finishNodes(outcome record.RunState) bool {
+	for _, n := range e.ledger.Nodes {
+		if !n.State.Final() && e.yield() {
+			return false
+		}
+		e.finishNode(n, outcome)
+	}
+	return true
+}
+
+// finishNode carries out choose.NodeEnd.
+func (e *Engine) finishNode(n *ledger.Node, outcome record.RunState) {
+	if n.State.Final() {
+		return
+	}
+	if n.Reopened() {
+		e.stopReopened(n)
+		return
+	}
+	end, member := choose.NodeEnd(e.Records(), n, outcome), n.BatchEntry() != nil
+	if end.Entry != "" {
+		e.ledger.SetEntry(n, n.LastEntry(), end.Entry, end.EntryCause)
+	}
+	if end.Failure {
+		e.ledger.SetNodeError(n, end.Cause)
+	}
+	if e.ledger.SetNode(n, end.State, end.Cause); member {
+		e.leaveBatch(n)
+	}
+}
+
+// resolveNode takes a node out of UNKNOWN. If it is resolved DONE while its stage is open, it continues after the step in doubt.
+// Otherwise the decision is its end.
+func (e *Engine) resolveNode(n *ledger.Node, state record.NodeState, cause *record.Error) {
+	if state == record.NodeDone {
+		e.ledger.SetNodeError(n, nil)
+	}
+	switch entry := n.LastEntry(); {
+	case entry == nil || entry.State != record.NodeStageUnknown:
+	case state == record.NodeDone && e.ledger.StageOpen() && e.ledger.IsCurrent(entry) && !e.ledger.Ending() && !e.ledger.Pass.AfterOutcome():
+		e.ledger.Requeue(n, entry.Step+1, cause)
+		state = record.NodeWaiting
+	default:
+		e.ledger.SetEntry(n, entry, record.NodeStageState(state), cause)
+	}
+	e.ledger.SetNode(n, state, cause)
+	e.ledger.RecountPicked()
+}
+
+// endReopened ends a node's part in a stage of a rollback or a cleanup. Err is nil if it went well.
+func (e *Engine) endReopened(n *ledger.Node, err *record.Error) {
+	if e.ledger.Pass.Kind == record.PassRollback {
+		e.rolledBack(n, err)
+	} else {
+		e.endCleanup(n, err)
+	}
+}
+
+// endCleanup gives a node its earlier state again, with two exceptions. A SKIPPED node that was cleaned up is DONE. A SKIPPED or DONE node
+// whose cleanup failed is FAILED.
+func (e *Engine) endCleanup(n *ledger.Node, err *record.Error) {
+	if err != nil {
+		err = &record.Error{Code: record.CodeCleanupFailed, Data: record.Document{"stage": e.ledger.StageSpec().Name, "error": ledger.ErrorData(err)}}
+	}
+	switch before := n.Before.State; {
+	case err == nil && before == record.NodeSkipped:
+		e.ledger.ReplaceEnd(n, record.NodeDone, nil)
+	case err != nil && (before == record.NodeSkipped || before == record.NodeDone):
+		e.ledger.ReplaceEnd(n, record.NodeFailed, err)
+	default:
+		e.ledger.SetNodeError(n, cmp.Or(n.Error, err))
+		e.ledger.RestoreNode(n)
+	}
+}
+
+// stopReopened ends a node's part in a rollback or a cleanup that was stopped.
+func (e *Engine) stopReopened(n *ledger.Node) {
+	entry, why := n.LastEntry(), e.whyStopped()
+	if entry.State.InBatch() {
+		e.ledger.SetEntry(n, entry, record.NodeStageCancelled, choose.Position(e.Records(), n))
+		e.endReopened(n, why)
+	} else if e.skipReopened(n, record.NodeStageNotReached, why); e.ledger.Pass.Kind == record.PassCleanup {
+		return
+	}
+	e.leaveBatch(n)
+}
+
+// skipReopened takes a node out of a rollback or a cleanup before its turn. Only for a rollback is that a failure.
+func (e *Engine) skipReopened(n *ledger.Node, state record.NodeStageState, cause *record.Error) {
+	if entry := e.ledger.Entry(n); entry != nil && entry.State == record.NodeStagePending {
+		e.ledger.SetEntry(n, entry, state, cause)
+	}
+	if e.ledger.Pass.Kind == record.PassRollback {
+		e.rolledBack(n, cause)
+	} else {
+		e.ledger.RestoreNode(n)
+	}
+}

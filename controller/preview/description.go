@@ -1,0 +1,181 @@
+package preview
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/internal/calendar"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// describe returns the part of a plan that needs no simulation: what the playbook says, and whether its checks hold now.
+func describe(run record.Run, spec *playbook.Spec, seen *choose.Facts) record.Plan {
+	v := choose.NewView(&ledger.New(run, spec).Records)
+	plan := record.Plan{
+		Cluster: run.Cluster, Params: run.Params, Where: run.Where, Only: run.Nodes, ObservedTS: run.CreatedTS,
+		Playbook: record.PlanPlaybook{Name: run.Playbook.Name, Version: run.Playbook.Version, Revision: run.Playbook.Revision},
+		Approval: describeApproval(v, spec.Approval), Together: spec.Together, Windows: describeWindows(spec.Windows, run.CreatedTS),
+	}
+	for _, pass := range []record.PassKind{record.PassMain, record.PassCleanup} {
+		for i := range spec.Stages {
+			if stage := &spec.Stages[i]; stage.Always == (pass == record.PassCleanup) {
+				plan.Stages = append(plan.Stages, describeStage(v, stage, pass, seen))
+			}
+		}
+	}
+	return plan
+}
+
+func describeStage(v *choose.View, stage *playbook.Stage, pass record.PassKind, seen *choose.Facts) record.PlanStage {
+	d := record.PlanStage{
+		Name: stage.Name, Pass: pass, Approval: describeApproval(v, stage.Approval), OnFailure: string(stage.OnFailure),
+		AtRunTime: targetsAtRunTime(stage), Batches: []record.PlanBatch{}, BatchPause: durationText(stage.BatchPause),
+		Steps: describeSteps(stage.Steps), Rollback: describeSteps(stage.Rollback),
+		Guard: describeGuard(v, stage.Guard, seen), Health: describeHealth(v, stage, seen),
+		MaxUnavailable: choose.MaxUnavailable(stage, len(seen.Nodes)),
+		KeepsCopies:    v.SafeDefaults() && stage.Health != nil && !stage.Always && sharded(seen),
+	}
+	if stage.OrderBy.KnownAtRunTime() {
+		d.AtRunTime = append(d.AtRunTime, "order_by")
+	}
+	if stage.Pick != nil {
+		d.Pick = &record.PlanPick{Count: stage.Pick.Count, AtLeast: stage.Pick.AtLeast}
+	}
+	return d
+}
+
+// durationText returns "" for a duration that is not set.
+func durationText(d time.Duration) string {
+	if d <= 0 {
+		return ""
+	}
+	return d.String()
+}
+
+// targetsAtRunTime returns the keys that choose or group a stage's nodes by values known only at run time.
+func targetsAtRunTime(stage *playbook.Stage) []string {
+	var keys []string
+	if stage.Targets.KnownAtRunTime() {
+		keys = append(keys, "targets")
+	}
+	if stage.Groups != nil && stage.Groups.By.KnownAtRunTime() {
+		keys = append(keys, "groups")
+	}
+	return keys
+}
+
+func sharded(seen *choose.Facts) bool {
+	for _, fact := range seen.Nodes {
+		if len(fact.Shards)+len(fact.LastShards) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func describeApproval(v *choose.View, approval *playbook.Approval) *record.PlanApproval {
+	if approval == nil {
+		return nil
+	}
+	d := &record.PlanApproval{Message: approval.Message.Known().Text(v.RunVars())}
+	if approval.Timeout > 0 {
+		d.Timeout, d.OnTimeout = approval.Timeout.String(), string(approval.OnTimeout)
+	}
+	return d
+}
+
+func describeSteps(steps []playbook.Step) []record.PlanStep {
+	var all []record.PlanStep
+	for _, step := range steps {
+		d := record.PlanStep{Name: step.Name, Action: step.Action, Timeout: step.Timeout.String()}
+		if step.When != nil {
+			d.When = step.When.String()
+		}
+		if step.WaitFor != nil {
+			d.WaitFor = step.WaitFor.String()
+		}
+		if step.When.KnownAtRunTime() {
+			d.AtRunTime = append(d.AtRunTime, "when")
+		}
+		_, places := step.Args.Known()
+		for _, place := range places {
+			d.AtRunTime = append(d.AtRunTime, "args."+place)
+		}
+		all = append(all, d)
+	}
+	return all
+}
+
+func describeWindows(windows calendar.Windows, now time.Time) *record.PlanWindows {
+	if len(windows) == 0 {
+		return nil
+	}
+	d := &record.PlanWindows{}
+	for _, w := range windows {
+		d.Windows = append(d.Windows, record.Window{Cron: w.Cron.String(), For: w.For.String(), TimeZone: w.Cron.Zone()})
+	}
+	if windows.Open(now) {
+		d.ClosesTS = new(windows.Closes(now))
+	} else if opens, found := windows.Opens(now); found {
+		d.OpensTS = &opens
+	}
+	return d
+}
+
+// describeCheck lists the parts of a check, which may be nil. Known is false if a part can be evaluated only at run time.
+func describeCheck(check *playbook.Check) (parts []record.PlanCheck, known bool) {
+	if check == nil {
+		return nil, true
+	}
+	for _, part := range check.Parts {
+		parts = append(parts, record.PlanCheck{Name: part.Name, Check: part.String()})
+	}
+	return parts, !slices.ContainsFunc(check.Parts, func(part playbook.CheckPart) bool { return part.KnownAtRunTime() })
+}
+
+func describeGuard(v *choose.View, guard *playbook.Guard, seen *choose.Facts) *record.PlanGuard {
+	if guard == nil {
+		return nil
+	}
+	parts, known := describeCheck(guard.Check)
+	d := &record.PlanGuard{Checks: parts, Timeout: guard.Timeout.String(), OnTimeout: string(guard.OnTimeout)}
+	if known {
+		d.Error = choose.Check(v, guard.Check, nil, seen)
+		d.Holds = new(d.Error == nil)
+	}
+	return d
+}
+
+func describeHealth(v *choose.View, stage *playbook.Stage, seen *choose.Facts) *record.PlanHealth {
+	if stage.Health == nil {
+		return nil
+	}
+	parts, known := describeCheck(stage.Health.Check)
+	d := &record.PlanHealth{Checks: parts, Timeout: stage.Health.Timeout.String(), Settle: durationText(stage.Health.Settle)}
+	if known && !stage.Targets.KnownAtRunTime() {
+		d.Error = firstUnhealthy(v, stage, seen)
+		d.Holds = new(d.Error == nil)
+	}
+	return d
+}
+
+// firstUnhealthy returns why the health check does not hold for the first such target of a stage, or nil.
+func firstUnhealthy(v *choose.View, stage *playbook.Stage, seen *choose.Facts) *record.Error {
+	for _, id := range slices.SortedFunc(maps.Keys(seen.Nodes), record.CompareIDs) {
+		n := &ledger.Node{RunNode: record.RunNode{Node: id}}
+		switch matches, err := v.Matches(stage.Targets, n, seen); {
+		case err != nil || !matches:
+		case stage.Health.Check != nil:
+			if why := choose.Check(v, stage.Health.Check, n, seen); why != nil {
+				return why
+			}
+		case seen.Node(id).Status != record.StatusHealthy:
+			return &record.Error{Code: record.CauseStatus, Data: choose.WithStatus(record.Document{"node": id}, seen.Node(id))}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,182 @@
+// Package preview computes what a run would do: its record.Plan. It runs the real engine over a run that is never stored.
+//
+// The facts stay as they were seen. Every action succeeds, every guard and health check holds, every approval is given, and every lock is granted.
+package preview
+
+import (
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/controller/reservation"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	// maxIdle is how often time may pass without any change before the run counts as endless.
+	maxIdle = 20
+	// A simulation takes at most stepsPerNode steps for each node and stage, plus extraSteps.
+	stepsPerNode = 20
+	extraSteps   = 1000
+)
+
+// Simulation is a preview in progress.
+type Simulation struct {
+	engine  *policy.Engine
+	facts   *choose.Facts
+	draft   *draft
+	now     time.Time
+	effects policy.Effects
+	asked   []policy.FactRequest // the open requests
+	due     []policy.FactRequest // those to answer now
+	started []policy.ActionOrder // actions that have not ended
+	steps   int
+	idle    int // steps since the last change
+}
+
+// New begins the preview of the run that a commit would create. Known are the current facts of its nodes. It leaves spec unchanged.
+func New(create *record.Commit, spec *playbook.Spec, known []record.Node, grace time.Duration) (*Simulation, error) {
+	run, assumed := create.Run, assumedSpec(spec)
+	s := &Simulation{facts: choose.NewFacts(0, known), now: run.CreatedTS}
+	s.draft = newDraft(describe(run, spec, s.facts), spec)
+	run.State, run.Where, run.Waiting, run.ApprovalUntil, run.Stages = record.RunPending, "", nil, nil, policy.NewStages(assumed)
+	var err error
+	if s.engine, err = policy.Load(policy.Config{Grace: grace, Simulated: true}, run, assumed, create.Nodes, known); err != nil {
+		return nil, err
+	}
+	s.take(s.engine.Resume(s.now))
+	s.apply(policy.Members{Complete: true, Present: slices.DeleteFunc(slices.Clone(known), func(n record.Node) bool { return !n.Present })}, policy.Admit{})
+	return s, nil
+}
+
+// assumedSpec returns the playbook that a simulation runs. It omits the stages whose nodes are known only at run time.
+func assumedSpec(spec *playbook.Spec) *playbook.Spec {
+	assumed := &playbook.Spec{Defaults: spec.Defaults, Membership: spec.Membership, Together: spec.Together}
+	for i := range spec.Stages {
+		if stage := &spec.Stages[i]; len(targetsAtRunTime(stage)) == 0 {
+			assumed.Stages = append(assumed.Stages, assumedStage(stage, spec.Defaults))
+		}
+	}
+	return assumed
+}
+
+// assumedStage returns the stage that a simulation runs. It has only the keys that shape batches, and none that can hold or fail a run.
+func assumedStage(s *playbook.Stage, defaults int) playbook.Stage {
+	stage := playbook.Stage{
+		Name: s.Name, Always: s.Always, Targets: s.Targets, AllowEmpty: s.AllowEmpty, Groups: s.Groups, Pick: s.Pick, OrderBy: knownNow(s.OrderBy),
+		Batch: s.Batch, BatchPause: s.BatchPause, MinHealthyCopies: s.MinHealthyCopies, MaxFailures: s.MaxFailures, OnFailure: playbook.FailureContinue,
+	}
+	if s.Guard != nil { // it always holds, but still makes groups share their facts
+		stage.Guard = &playbook.Guard{Check: &playbook.Check{}}
+	}
+	switch health := s.Health; {
+	case health != nil && defaults >= 2:
+		stage.Health = &playbook.Health{Timeout: health.Timeout, Interval: health.Interval}
+	case health != nil && health.Check == nil:
+		stage.Health = health
+	}
+	for _, step := range s.Steps {
+		args, _ := step.Args.Known()
+		stage.Steps = append(stage.Steps, playbook.Step{Name: step.Name, Action: step.Action, Args: args, When: knownNow(step.When), Timeout: step.Timeout})
+	}
+	return stage
+}
+
+// knownNow returns nil for an expression whose value is known only at run time.
+func knownNow(expr *playbook.Expr) *playbook.Expr {
+	if expr.KnownAtRunTime() {
+		return nil
+	}
+	return expr
+}
+
+// Step advances the simulation. It returns false at the end.
+func (s *Simulation) Step() bool {
+	r := s.engine.Records()
+	if r.Ended() || s.draft.Error != nil {
+		return false
+	}
+	s.steps++
+	inputs := s.answers()
+	stuck := len(inputs) == 0 && !s.effects.Continue && !s.passTime()
+	if stuck || s.steps > extraSteps+stepsPerNode*len(r.Nodes)*max(1, len(r.Spec.Stages)) {
+		s.draft.Error = endless(r, s.steps)
+		return false
+	}
+	if len(inputs) == 0 {
+		inputs = s.answers()
+	}
+	s.apply(inputs...)
+	return !r.Ended()
+}
+
+// Plan returns the result so far. Stopped is why the caller ended the simulation early, or nil.
+func (s *Simulation) Plan(stopped *record.Error) record.Plan {
+	return s.draft.finish(s.engine.Records(), s.facts, stopped)
+}
+
+func endless(r *ledger.Records, steps int) *record.Error {
+	data := record.Document{"steps": int64(steps)}
+	if st := r.Stage(); st != nil {
+		data["stage"] = st.Name
+	}
+	if w := r.Run.Waiting; w != nil {
+		data["wait"] = map[string]any{"for": string(w.For), "stage": w.Stage, "node": w.Node, "data": map[string]any(w.Data)}
+	}
+	return &record.Error{Code: record.CodePlanEndless, Data: data}
+}
+
+func (s *Simulation) apply(inputs ...policy.Input) {
+	commit, effects, _ := s.engine.Apply(s.now, inputs)
+	s.take(commit, effects)
+}
+
+func (s *Simulation) take(commit record.Commit, effects policy.Effects) {
+	if !commit.Empty() {
+		s.idle = 0
+	}
+	for _, key := range effects.CancelFacts {
+		s.asked = slices.DeleteFunc(s.asked, func(r policy.FactRequest) bool { return r.Key == key })
+	}
+	s.effects, s.due = effects, effects.RequestFacts
+	s.asked, s.started = append(s.asked, s.due...), append(s.started, effects.StartActions...)
+	s.draft.add(s.engine.Records(), &commit, effects.StartActions)
+}
+
+// answers returns the inputs that arrive without time passing. All actions take equally long, and longer than locks and facts.
+// Groups side by side thus all open a batch before the first one ends.
+func (s *Simulation) answers() []policy.Input {
+	var inputs []policy.Input
+	for _, request := range s.effects.LockNodes {
+		inputs = append(inputs, policy.LockAnswer{LockRequest: request, Answer: reservation.Answer{Locked: request.Nodes}})
+	}
+	for _, request := range s.due {
+		inputs = append(inputs, policy.Assumed{Key: request.Key, ID: request.ID, Seen: s.facts})
+	}
+	s.effects.LockNodes, s.due = nil, nil
+	if len(inputs) > 0 || s.effects.Continue {
+		return inputs
+	}
+	for i := range s.started {
+		inputs = append(inputs, policy.Ended{Node: s.started[i].Node, ActionID: s.started[i].Action.ID, State: record.ActionDone})
+	}
+	s.started = s.started[:0]
+	return inputs
+}
+
+// passTime moves on to the next moment at which something may change. It returns false if nothing ever will.
+func (s *Simulation) passTime() bool {
+	wake := s.effects.WakeAt
+	if s.idle++; s.idle > maxIdle || wake == nil && len(s.asked) == 0 {
+		return false
+	}
+	s.now = s.now.Add(max(s.engine.Grace(), choose.FactsPatience)) // facts never change, so only the end of a wait matters
+	if wake != nil && wake.Before(s.now) {
+		s.now = *wake
+	}
+	s.due = slices.Clone(s.asked)
+	return true
+}
