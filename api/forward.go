@@ -54,7 +54,7 @@ func (s *server) forward(w http.ResponseWriter, r *http.Request, body []byte, re
 		return fail(http.StatusServiceUnavailable, "leader_unreachable",
 			"the leader "+leader.Name+" advertises "+leader.Advertise+", which is not a valid URL: correct api.advertise there")
 	}
-	for _, name := range []string{"Content-Type", "Accept", headerKey} {
+	for _, name := range []string{"Content-Type", "Accept", "Prefer", headerKey} {
 		if value := r.Header.Get(name); value != "" {
 			forwarded.Header.Set(name, value)
 		}

@@ -33,7 +33,8 @@ func (s *server) registerRuns() {
 }
 
 type startInput struct {
-	Body record.RunRequest
+	Prefer string `header:"Prefer" maxLength:"256" doc:"With wait=1, a start is answered once the run has begun or knows what it waits for, within a second."`
+	Body   record.RunRequest
 }
 
 func (in *startInput) target() access.Target {
@@ -103,7 +104,9 @@ func (s *server) start(ctx context.Context, in *startInput) (*runOutput, error) 
 	if err != nil {
 		return nil, err
 	}
-	run, err := c.Start(ctx, requestOf(ctx), in.Body)
+	request := requestOf(ctx)
+	request.Placed = strings.Contains(in.Prefer, "wait=")
+	run, err := c.Start(ctx, request, in.Body)
 	if err != nil {
 		return nil, s.problemOfWrite(ctx, fmt.Errorf("start playbook %s on cluster %s: %w", in.Body.Playbook, in.Body.Cluster, s.withNearCluster(ctx, err)))
 	}

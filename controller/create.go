@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -59,8 +60,27 @@ func (t *term) start(ctx context.Context, request record.Request, start record.R
 		return record.Run{}, fmt.Errorf("create run %s: %w", create.Run.ID, err)
 	}
 	failpoint.Point(failpoint.Created)
-	t.own(t.runner(claimed{run: run.Snapshot(create.Run), nodes: create.Nodes, spec: p.spec, isNew: true}, policy.Refused{}))
+	r := t.runner(claimed{run: run.Snapshot(create.Run), nodes: create.Nodes, spec: p.spec, isNew: true}, policy.Refused{})
+	if request.Placed {
+		return t.ownPlaced(ctx, r), nil
+	}
+	t.own(r)
 	return run.Snapshot(create.Run), nil
+}
+
+// placeTimeout bounds how long the answer to a start waits for the first decision of its run.
+const placeTimeout = time.Second
+
+// ownPlaced starts the runner of a new run, and returns the run after its first decision. By then the queue has admitted it, or named the run before it.
+func (t *term) ownPlaced(ctx context.Context, r *run.Runner) record.Run {
+	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+	defer cancel()
+	decided := r.Post(ctx, policy.Tick{})
+	t.own(r)
+	if placed, err := decided(ctx); err == nil {
+		return placed
+	}
+	return r.Committed() // the run exists, so its start has not failed
 }
 
 // enter gives a new run its place in the queue, unless it has to be approved first. With ifFree it is refused where another run is in the way now.

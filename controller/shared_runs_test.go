@@ -205,3 +205,16 @@ func chaosOnce(t *testing.T, seed uint64) {
 		h.kill()
 	})
 }
+
+func TestTheAnswerToAStartCanSayWhatTheRunWaitsFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newInstallation(t, 2, slow)
+		h.lead()
+		defer h.kill()
+		first := h.start(record.Request{Placed: true}, record.RunRequest{})
+		second := h.start(record.Request{Placed: true}, record.RunRequest{})
+		if first.State != record.RunRunning || second.State != record.RunPending || second.Waiting == nil || second.Waiting.Data["run"] != first.ID {
+			t.Errorf("the first run is %s; the second is %s and waits for %+v", first.State, second.State, second.Waiting)
+		}
+	})
+}

@@ -55,6 +55,8 @@ type Request struct {
 	RequestID string
 	Key       string // Idempotency-Key; "" for none
 	Digest    string // of the request
+	// Placed asks Start to answer once the run has begun, or knows what it waits for.
+	Placed bool
 }
 
 // Also are all who ask beside Actor: AlsoBy, and the program that asks on behalf of Actor.

@@ -138,7 +138,12 @@ func (c *Client) Revisions(ctx context.Context, name string) ([]record.Playbook,
 
 // Start starts a run.
 func (c *Client) Start(ctx context.Context, start record.RunRequest) (record.Run, error) {
-	return c.write(ctx, "/runs", start)
+	return c.write(ctx, "/runs", start, "")
+}
+
+// StartPlaced is Start, but the answer also shows whether the run has begun, or what it waits for. That takes at most a second longer.
+func (c *Client) StartPlaced(ctx context.Context, start record.RunRequest) (record.Run, error) {
+	return c.write(ctx, "/runs", start, "wait=1")
 }
 
 // planPatience bounds one call for a plan: a leader may look at many agents for it.
@@ -169,11 +174,11 @@ func (c *Client) Command(ctx context.Context, runID string, command record.Comma
 	}{Command: command})
 }
 
-func (c *Client) write(ctx context.Context, path string, body any) (record.Run, error) {
+func (c *Client) write(ctx context.Context, path string, body any, prefer string) (record.Run, error) {
 	var run record.Run
 	r, err := newWrite(http.MethodPost, path, body)
 	if err == nil {
-		r.want = wantRun
+		r.want, r.prefer = wantRun, prefer
 		err = c.call(ctx, r, &run)
 	}
 	return run, err

@@ -134,6 +134,7 @@ type request struct {
 	body         []byte
 	contentType  string
 	key          string
+	prefer       string
 	timeout      time.Duration // of one call of one server; 0: as usual
 	// want are the keys that the answer's object has; without any, the answer is empty (204).
 	want    []string
@@ -170,7 +171,7 @@ func (c *Client) open(ctx context.Context, server string, r request, headers htt
 		call.Header[name] = values
 	}
 	call.Header.Set("User-Agent", "replictl/"+c.Version)
-	for name, value := range map[string]string{"Content-Type": r.contentType, "Idempotency-Key": r.key} {
+	for name, value := range map[string]string{"Content-Type": r.contentType, "Idempotency-Key": r.key, "Prefer": r.prefer} {
 		if value != "" {
 			call.Header.Set(name, value)
 		}

@@ -517,20 +517,14 @@ func TestAServerThatIsNoControlPlaneIsCalledThat(t *testing.T) {
 	}
 }
 
-func TestARunThatIsQueuedSaysBehindWhichRun(t *testing.T) {
+func TestAStartForPeopleAsksTheLeaderWhatTheRunWaitsFor(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)
-	queued := record.Run{ID: "r2", State: record.RunPending, Waiting: &record.Wait{Message: "run r1 of the same cluster has to end first"}}
-	reads := 0
-	for name, first := range map[string]record.Run{"at once": queued, "a little later": {ID: "r2", State: record.RunPending}} {
-		got := untilPlaced(t.Context(), first, func(context.Context) (record.Run, error) {
-			if reads++; reads == 1 {
-				return first, nil
-			}
-			return queued, nil
-		})
-		if got.Waiting == nil {
-			t.Errorf("%s: %+v", name, got)
+	follower := d.Serve("core-2").URL
+	for format, placed := range map[string]bool{"table": true, "json": false} {
+		d.ok("run", "start", "restart", "--cluster", "demo", "--server", follower, "-o", format)
+		if requests := d.Requests(); requests[len(requests)-1].Placed != placed {
+			t.Errorf("%s: %+v", format, requests[len(requests)-1])
 		}
 	}
 }

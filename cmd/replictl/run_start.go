@@ -99,14 +99,15 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	if !at.IsZero() {
 		return t.startLater(ctx, c, start, at)
 	}
-	run, err := c.Start(ctx, start)
+	send, waits := c.Start, flags.wait || flags.waitTimeout > 0
+	if t.format == "table" && !waits {
+		send = c.StartPlaced
+	}
+	run, err := send(ctx, start)
 	if err != nil {
 		return err
 	}
-	if !flags.wait && flags.waitTimeout == 0 {
-		if t.format == "table" {
-			run = untilPlaced(ctx, run, func(ctx context.Context) (record.Run, error) { return c.Run(ctx, run.ID) })
-		}
+	if !waits {
 		width := maxSuggestion
 		if t.draws {
 			width, _ = t.size()
@@ -114,33 +115,6 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 		return t.one(run, func(w io.Writer) { writeStarted(w, &run, width) })
 	}
 	return t.wait(ctx, c, run.ID, flags.waitTimeout, true)
-}
-
-// placing is how long a start waits at most for the leader to say what the run waits for, and placingInterval how often it asks.
-const (
-	placing         = time.Second
-	placingInterval = 100 * time.Millisecond
-)
-
-// untilPlaced is a run as soon as it has started or it is known what it waits for; after placing, it is as it was.
-func untilPlaced(ctx context.Context, run record.Run, read func(context.Context) (record.Run, error)) record.Run {
-	ctx, cancel := context.WithTimeout(ctx, placing)
-	defer cancel()
-	for run.State == record.RunPending && run.Waiting == nil {
-		now, err := read(ctx)
-		if err != nil {
-			return run
-		}
-		if run = now; run.State != record.RunPending || run.Waiting != nil {
-			break
-		}
-		select {
-		case <-ctx.Done():
-			return run
-		case <-time.After(placingInterval):
-		}
-	}
-	return run
 }
 
 // writeStarted writes a run that was started, and what it waits for. Its hints take at most width columns.
