@@ -1,17 +1,46 @@
 package yamltree
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"strings"
 	"unicode"
+	"unicode/utf16"
 )
 
 const byteOrderMark = '\ufeff'
 
-// Trim removes what editors, shells and other systems leave around a value: a byte-order mark, line ends and spaces.
+// maxUTF16 is how many bytes of UTF-16 are decoded. A longer text may have been cut by its reader, and must not shrink to a length that is accepted.
+const maxUTF16 = 32 << 10
+
+// Trim removes what editors, shells and other systems leave around a value: a byte-order mark, line ends and spaces. If the mark is that of
+// UTF-16, which Windows PowerShell writes, it decodes the value.
 func Trim(text string) string {
-	return strings.TrimFunc(text, func(r rune) bool { return r == byteOrderMark || unicode.IsSpace(r) })
+	return strings.TrimFunc(fromUTF16(text), func(r rune) bool { return r == byteOrderMark || unicode.IsSpace(r) })
+}
+
+// fromUTF16 decodes valid UTF-16 with a byte-order mark, and returns any other text unchanged.
+func fromUTF16(text string) string {
+	var order binary.ByteOrder
+	switch {
+	case len(text)%2 != 0 || len(text) > maxUTF16:
+		return text
+	case strings.HasPrefix(text, "\xff\xfe"):
+		order = binary.LittleEndian
+	case strings.HasPrefix(text, "\xfe\xff"):
+		order = binary.BigEndian
+	default:
+		return text
+	}
+	units := make([]uint16, len(text)/2)
+	for i := range units {
+		units[i] = order.Uint16([]byte(text[2*i : 2*i+2]))
+	}
+	if decoded := string(utf16.Decode(units)); !strings.ContainsAny(decoded, "\x00\ufffd") {
+		return decoded
+	}
+	return text
 }
 
 // TrimVariable is Trim for the value of an environment variable. It refuses quotes around it: a shell removes them, but the file of variables

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
@@ -54,9 +55,9 @@ func (r *Reader) notVisible(v Value) (at int, found rune) {
 		source = r.text.reader(v.node)
 	}
 	before := rune(0)
-	for _, c := range text {
+	for i, c := range text {
 		escaped := source != nil && strings.HasPrefix(source.rest(), `\`)
-		if !escaped && hides(before, c) {
+		if !escaped && hides(before, text[i:]) {
 			return at, c
 		}
 		if source != nil && !source.next(c) {
@@ -72,8 +73,8 @@ func (r *Reader) notVisible(v Value) (at int, found rune) {
 // where there is none.
 func Invisible(text string) (at int, problem string) {
 	before := rune(0)
-	for _, c := range text {
-		if hides(before, c) {
+	for i, c := range text {
+		if hides(before, text[i:]) {
 			return at, invisibleProblem(c)
 		}
 		before = c
@@ -86,11 +87,17 @@ func invisibleProblem(c rune) string {
 	return fmt.Sprintf(`has a %s here: replace it with a space, or remove it; if it is meant, write "\u%04x" in double quotes`, nameInvisible(c), c)
 }
 
-// hides reports whether a character is not what it looks like. After a letter or a symbol beyond ASCII, joiners are part of words and of emoji, and a
-// wide space is the usual one.
-func hides(before, c rune) bool {
-	if before >= utf8.RuneSelf && (c == 0x200c || c == 0x200d || c == 0x3000 || c >= 0xe0020 && c <= 0xe007f) {
+// hides reports whether the first character of rest is not what it looks like. After a letter or a symbol beyond ASCII, joiners, selectors and
+// fillers are part of words and of emoji, and a wide space is the usual one.
+func hides(before rune, rest string) bool {
+	const keycap, blankBraille = "\ufe0f\u20e3", 0x2800
+	switch c, _ := utf8.DecodeRuneInString(rest); {
+	case c < utf8.RuneSelf, strings.HasPrefix(rest, keycap):
 		return false
+	case c == 0x200c, c == 0x200d, c == 0x3000, c >= 0xe0020 && c <= 0xe007f, c == blankBraille,
+		unicode.In(c, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point):
+		return before < utf8.RuneSelf
+	default:
+		return isInvisible(c)
 	}
-	return isInvisible(c)
 }

@@ -14,7 +14,7 @@ import (
 var invisible = map[rune]string{
 	0xa0: "no-break space", 0xad: "soft hyphen", 0x2007: "figure space", 0x200b: "zero-width space", 0x200c: "zero-width non-joiner",
 	0x200d: "zero-width joiner", 0x200e: "left-to-right mark", 0x200f: "right-to-left mark", 0x202f: "narrow no-break space",
-	0x2060: "word joiner", 0x3000: "ideographic space", 0xfeff: "zero-width no-break space (byte order mark)",
+	0x2060: "word joiner", 0xfe0f: "variation selector", 0x3000: "ideographic space", 0xfeff: "zero-width no-break space (byte order mark)",
 }
 
 // isInvisible reports whether r looks like a space or like nothing, and is not what it looks like.
@@ -98,6 +98,7 @@ var failureHints = []struct{ failure, hint string }{
 	{"did not find expected '-' indicator", "check the indentation of this line: items of one list begin with - in the same column"},
 	{"did not find expected ',' or", "inside {…} and […], text that contains a comma, a colon, a bracket or a quote has to be quoted as a whole"},
 	{"did not find expected node content", "a value is missing, or a bracket or comma is too many"},
+	{"could not find expected ':'", "a key is followed by a colon and a space, as in batch: 1"},
 	{anchorFailure, "text that begins with * or & has to be quoted"},
 	{"found unexpected end of stream", "a quote is opened and not closed"},
 }
@@ -122,6 +123,9 @@ var invisibleSeparator = regexp.MustCompile(`(^[ \t]*|: *|- *)[\p{Cf}\x{a0}\x{20
 // slip is the hint for a syntax error near a line, and its column there: for what people write who know other tools. The
 // parser may notice it in the line after it.
 func (t *text) slip(line int) (at, column int, hint string) {
+	if strings.HasPrefix(t.line(line), "```") {
+		return line, 1, "``` belongs to the Markdown that the text was copied from: remove these lines"
+	}
 	for _, at := range []int{line, line - 1, line + 1} {
 		content := unquoted(t.line(at))
 		if found := invisibleSeparator.FindStringIndex(content); found != nil {

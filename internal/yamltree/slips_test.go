@@ -21,6 +21,8 @@ func TestCommonSlipsAreNamedWithTheirPlace(t *testing.T) {
 		"a: {b: x}\nc: [*]\n":                      "2:5 text that begins with * has to be quoted",
 		"a:\n  - *.example\n":                      "2:5 text that begins with * has to be quoted",
 		"a: *redis\n":                              "1:4 if it is a text, it has to be quoted",
+		"a: b\nc:1\nd: e\n":                        "2:1 a colon and a space",
+		"```yaml\na: b\n```\n":                     "1:1 Markdown",
 		"a: @b\n":                                  "1:1 has to be quoted",
 		"a:\n\tb: c\n":                             "2:1 tabs",
 		"a:\u00a0b\nc: d\n":                        "1:3 a no-break space (U+00A0) is not a space",
