@@ -67,7 +67,7 @@ func ParseCron(text string, zone *time.Location) (*Cron, error) {
 	}
 	schedule, err := parser.Parse(strings.Join(fields, " "))
 	if err != nil {
-		return nil, fmt.Errorf("is not a valid cron expression: %w; write minute, hour, day of month, month and day of week", err)
+		return nil, fmt.Errorf("is not a valid cron expression: %s", wrongField(strings.Fields(text), fields))
 	}
 	spec, ok := schedule.(*cron.SpecSchedule)
 	if !ok {
@@ -84,6 +84,27 @@ func ParseCron(text string, zone *time.Location) (*Cron, error) {
 		return nil, ErrNever
 	}
 	return c, nil
+}
+
+// cronFields are the fields of an expression, with the values that they can have.
+var cronFields = [...]struct{ name, values string }{
+	{"minute", "0 to 59"}, {"hour", "0 to 23"}, {"day of month", "1 to 31 or L"}, {"month", "1 to 12 or JAN to DEC"}, {"day of week", "0 to 7 or SUN to SAT"},
+}
+
+// wrongField says why the parser has refused an expression. It takes the fields as they were written, and as the parser got them.
+func wrongField(written, parsed []string) string {
+	const form = "write minute, hour, day of month, month and day of week, or one of @hourly, @daily, @weekly, @monthly and @yearly"
+	if len(written) != len(cronFields) {
+		return fmt.Sprintf("it needs five fields, and has %d; %s", len(written), form)
+	}
+	for i, field := range cronFields {
+		alone := strings.Fields("* * * * *")
+		alone[i] = parsed[i]
+		if _, err := parser.Parse(strings.Join(alone, " ")); err != nil {
+			return fmt.Sprintf("the %s is %s; use %s, a list (1,3), a rising range (1-5), a step (*/2) or *", field.name, written[i], field.values)
+		}
+	}
+	return form
 }
 
 // Next is the first time after another one. It is false where there is none for years.

@@ -70,19 +70,32 @@ func weekday(text string) (time.Weekday, bool) {
 	return time.Weekday(n % 7), err == nil && n >= 0 && n <= 7
 }
 
-// sundayIsZero writes 7, which every crontab takes for Sunday, as the parser knows it.
+// sundayIsZero rewrites an item for the parser, which knows Sunday only as 0: every crontab takes 7 for it too, and lets a range end on it.
 func sundayIsZero(item string) string {
 	if item == "7" {
 		return "0"
 	}
-	first, isRange := strings.CutSuffix(item, "-7")
-	switch {
-	case !isRange:
-		return item
-	case first == "7":
-		return "0"
+	span, every, stepped := strings.Cut(item, "/")
+	if !stepped {
+		every = "1"
 	}
-	return first + "-6,0"
+	from, to, _ := strings.Cut(span, "-")
+	first, firstKnown := weekday(from)
+	last, lastKnown := weekday(to)
+	if last == time.Sunday && (first != time.Sunday || to == "7" && from != "7") {
+		last = time.Saturday + 1
+	}
+	step, err := strconv.Atoi(every)
+	if !firstKnown || !lastKnown || first > last || err != nil || step < 1 {
+		return item
+	}
+	var days []string
+	for day := first; day <= last; day++ {
+		if int(day-first)%step == 0 {
+			days = append(days, strconv.Itoa(int(day)%len(weekdays)))
+		}
+	}
+	return strings.Join(days, ",")
 }
 
 // matchesMonth reports whether a day is one of the month that the fields cannot say.

@@ -6,6 +6,8 @@ import (
 	_ "embed"
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"time"
 )
 
@@ -33,6 +35,9 @@ func readIndex() map[string]*zip.File {
 	}
 	return files
 }
+
+// ZoneNames returns the names of the time zones in the program's database, sorted.
+func ZoneNames() []string { return slices.Sorted(maps.Keys(zones)) }
 
 // ParseZone finds a time zone by its IANA name. One that only the machine knows is taken from there.
 func ParseZone(name string) (*time.Location, error) {
