@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -39,12 +41,17 @@ func (s *server) registerSchedules() {
 
 // checkSchedules finds what is wrong with the schedules of an upload where they start playbooks, of the upload or stored before.
 func (s *server) checkSchedules(ctx context.Context, up *uploaded) (problems record.Problems, err error) {
+	playbooks := sync.OnceValues(func() ([]string, error) { return s.playbookNames(ctx, up) })
 	for _, schedule := range up.schedules {
 		spec, err := s.specOf(ctx, up, schedule)
 		var wrong record.Problems
 		switch {
 		case errors.Is(err, store.ErrNotFound):
-			problems = append(problems, schedule.UnknownPlaybook())
+			known, err := playbooks()
+			if err != nil {
+				return nil, err
+			}
+			problems = append(problems, schedule.UnknownPlaybook(known))
 		case errors.As(err, &wrong):
 			problems = append(problems, schedule.UnusablePlaybook(wrong))
 		case err != nil:
@@ -54,6 +61,21 @@ func (s *server) checkSchedules(ctx context.Context, up *uploaded) (problems rec
 		}
 	}
 	return problems, nil
+}
+
+// playbookNames returns the playbooks of an upload, and the stored ones that the caller may see.
+func (s *server) playbookNames(ctx context.Context, up *uploaded) ([]string, error) {
+	stored, _, err := s.Store.Playbooks(ctx, store.Page{})
+	if err != nil {
+		return nil, fmt.Errorf("list the playbooks: %w", err)
+	}
+	names, sees := slices.Sorted(maps.Keys(up.playbooks)), s.sees(ctx)
+	for i := range stored {
+		if sees == nil || sees("", stored[i].Name) {
+			names = append(names, stored[i].Name)
+		}
+	}
+	return names, nil
 }
 
 // specOf is the spec of the playbook that a schedule starts. The upload's is its next revision.

@@ -36,7 +36,7 @@ func undecidedNodesText(v values) string {
 
 // unknownNodesText names nodes that a cluster does not have.
 func unknownNodesText(v values) string {
-	return "cluster " + v.text("cluster") + " has no node " + v.names("nodes", v.number("count")) + optional("; did you mean ", v.text("meant")) + "; nothing was started"
+	return "cluster " + v.text("cluster") + " has no node " + v.names("nodes", v.number("count")) + "; nothing was started" + didYouMean(v.text("meant"))
 }
 
 func noneSelectedText(v values) string {

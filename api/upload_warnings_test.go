@@ -139,3 +139,25 @@ func TestWhereNoReplicaLeadsTheReasonIsTold(t *testing.T) {
 		}
 	}
 }
+
+func TestSlipsInSchedulesAndFreezesAreNamedWhenTheyAreApplied(t *testing.T) {
+	_, h := leading(t)
+	ok(t, call(t, h, "POST", "/api/v1/apply", withParam), 200)
+	const nightly, freeze = "kind: Schedule\nspec: {cluster: demo, ", "kind: Freeze\nspec: {"
+	for text, want := range map[string]string{
+		nightly + "playbook: restart, cron: '@daily', params: {bucket: ''}":    "param bucket: is required, and its value is empty",
+		nightly + "playbook: restrat, cron: '@daily'":                          "did you mean restart?",
+		nightly + "playbook: restart, cron: “0 2 * * *”":                       "“ is not a quote in YAML",
+		nightly + "playbook: restart, cron: '@daily', time_zone: Europe/Berln": "did you mean Europe/Berlin?",
+		nightly + "playbook: restart, cron: '@daily', time_zone: new york":     "did you mean America/New_York?",
+		nightly + "playbook: restart, cron: '@daily', time_zone: CEST":         "use a name such as",
+		nightly + "playbook: restart, cron: '@daily', time_zone: GMT+2":        "use a name such as", // Etc/GMT+2 is two hours behind
+		freeze + "clusters: ['Dem*']":                                          "did you mean dem*?",
+		freeze + "clusters: ['dmeo*']":                                         "did you mean demo*?",
+	} {
+		answer := call(t, h, "POST", "/api/v1/apply", "apiVersion: replicante.io/v1\nmetadata: {name: x}\n"+text+"}\n")
+		if got := answer.body; !strings.Contains(got, want) {
+			t.Errorf("%s: %s", text, got)
+		}
+	}
+}

@@ -28,6 +28,7 @@ func TestWhatIsGivenNowIsCheckedMoreStrictlyThanWhatIsStored(t *testing.T) {
 		{"options", map[string]any{"a": nil, "b": "x"}, ""},
 		{"hosts", `["a\u00a0b"]`, ""}, // an escape says that it is meant
 		{"host", "", "param host: is required, and its value is empty"},
+		{"host", " \r\n", "param host: is required, and its value is empty"},
 		{"options", "{a: }", "param options: a: has no value"},
 		{"hosts", "['a\u200b']", "param hosts: [0]: has a zero-width space"},
 	} {

@@ -44,11 +44,36 @@ func (s *Schedule) UnknownCluster(clusters Clusters) record.Problems {
 func (f *Freeze) UnknownClusters(clusters Clusters) record.Problems {
 	var warnings record.Problems
 	for i, name := range f.Spec.Clusters {
+		at, follows := record.Problem{Path: fmt.Sprintf("spec.clusters[%d]", i)}, "freeze "+f.Name+" holds nothing there"
 		if !strings.ContainsAny(name, "*?") {
-			warnings = append(warnings, clusters.unknown(name, record.Problem{Path: fmt.Sprintf("spec.clusters[%d]", i)}, "freeze "+f.Name+" holds nothing there")...)
+			warnings = append(warnings, clusters.unknown(name, at, follows)...)
+		} else if near := clusters.nearPattern(name); near != "" { // any other may be for clusters that are still to come
+			at.Code, at.Message = codeUnknownCluster, "no known cluster matches "+yamltree.Quote(name)+", so "+follows+"; did you mean "+near+"?"
+			warnings = append(warnings, at)
 		}
 	}
 	return warnings
+}
+
+// nearPattern returns what was probably meant by a pattern such as ordrs-* that matches no known cluster, or "".
+func (c Clusters) nearPattern(pattern string) string {
+	prefix := strings.TrimSuffix(pattern, "*")
+	if strings.ContainsAny(prefix, "*?") || c.Hidden != nil && c.Hidden(prefix) {
+		return ""
+	}
+	var prefixes []string
+	for _, cluster := range c.Known {
+		if strings.HasPrefix(cluster, prefix) {
+			return ""
+		}
+		for _, length := range []int{len(prefix), len(prefix) + 1, len(prefix) - 1} {
+			prefixes = append(prefixes, cluster[:min(length, len(cluster))])
+		}
+	}
+	if near := spelling.Nearest(prefix, prefixes); near != "" {
+		return near + "*"
+	}
+	return ""
 }
 
 // Misfits are what is wrong with a stored schedule where it starts the playbook.

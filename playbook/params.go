@@ -146,7 +146,7 @@ func (s *Spec) CheckGiven(given record.Document) record.Problems {
 func (p Param) checkGiven(value any) (code string, err error) {
 	text, isText := value.(string)
 	switch {
-	case isText && text == "" && p.Required && p.Type == typeString:
+	case isText && yamltree.Trim(text) == "" && p.Required && p.Type == typeString:
 		return yamltree.CodeMissing, errors.New("is required, and its value is empty; give one")
 	case isText && (p.Type == typeList || p.Type == typeMap):
 		reader, roots := yamltree.Parse("", []byte(text), record.MaxPlaybookText)

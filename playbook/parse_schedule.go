@@ -1,11 +1,13 @@
 package playbook
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/calendar"
+	"github.com/replicante-io/playbooks/internal/spelling"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -150,6 +152,9 @@ func (w *walk) clusterID(v yamltree.Value) string {
 // Check returns what is wrong with the schedule where spec is that of the playbook which it starts.
 func (s *Schedule) Check(spec *Spec) record.Problems {
 	_, problems := spec.BindParams(s.Spec.Params)
+	if len(problems) == 0 {
+		problems = spec.CheckGiven(s.Spec.Params)
+	}
 	if _, given := s.places["where"]; given {
 		_, wrong := spec.ParseWhere(s.Spec.Where)
 		problems = append(problems, wrong...)
@@ -160,11 +165,12 @@ func (s *Schedule) Check(spec *Spec) record.Problems {
 	return problems
 }
 
-// UnknownPlaybook is the problem that the playbook, or its revision, does not exist.
-func (s *Schedule) UnknownPlaybook() record.Problem {
+// UnknownPlaybook is the problem that the playbook, or its revision, does not exist. Known are the playbooks that do.
+func (s *Schedule) UnknownPlaybook(known []string) record.Problem {
+	cure := cmp.Or(spelling.Hint(s.Spec.Playbook, known), "; apply it first, or together with the schedule")
 	p := record.Problem{Path: "playbook", Code: codeUnknownPlaybook,
-		Message: "playbook: there is no playbook " + yamltree.Quote(s.Spec.Playbook) + "; apply it first, or together with the schedule"}
-	if s.Spec.Revision != 0 {
+		Message: "playbook: there is no playbook " + yamltree.Quote(s.Spec.Playbook) + cure}
+	if s.Spec.Revision != 0 && slices.Contains(known, s.Spec.Playbook) {
 		p.Path, p.Message = "revision", "revision: there is no such revision of playbook "+yamltree.Quote(s.Spec.Playbook)+
 			"; leave it out to start the latest"
 	}

@@ -2,9 +2,12 @@ package playbook
 
 import (
 	"errors"
+	"path"
+	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/calendar"
+	"github.com/replicante-io/playbooks/internal/spelling"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
@@ -40,10 +43,30 @@ func (w *walk) timeZone(v yamltree.Value) *time.Location {
 	}
 	zone, err := calendar.ParseZone(name)
 	if err != nil {
-		w.Add(v, yamltree.CodeBadValue, "%s %s", yamltree.Quote(name), err)
+		if near := nearZone(name); near != "" {
+			w.Add(v, yamltree.CodeBadValue, "%s is not a known time zone; did you mean %s?", yamltree.Quote(name), near)
+		} else {
+			w.Add(v, yamltree.CodeBadValue, "%s %s", yamltree.Quote(name), err)
+		}
 		return time.UTC
 	}
 	return zone
+}
+
+// nearZone returns the time zone whose city was probably meant, or "". It offers no abbreviations and offsets: similar ones are hours apart.
+func nearZone(name string) string {
+	var cities []string
+	zones := map[string]string{}
+	for _, zone := range calendar.ZoneNames() {
+		if city := path.Base(zone); city != zone && city != strings.ToUpper(city) && zones[city] == "" {
+			cities, zones[city] = append(cities, city), zone
+		}
+	}
+	city := spelling.Nearest(path.Base(name), cities)
+	if !strings.Contains(name, "/") && !strings.EqualFold(city, strings.ReplaceAll(name, " ", "_")) { // CEST is not Australia/West
+		return ""
+	}
+	return zones[city]
 }
 
 func (w *walk) cron(v yamltree.Value, zone *time.Location) *calendar.Cron {
@@ -56,7 +79,9 @@ func (w *walk) cron(v yamltree.Value, zone *time.Location) *calendar.Cron {
 	case errors.Is(err, calendar.ErrNever):
 		w.Add(v, yamltree.CodeBadValue, "%s never comes: there is no such day", yamltree.Quote(text))
 	case err != nil:
-		w.Add(v, yamltree.CodeBadValue, "%s %s", yamltree.Quote(text), err)
+		if w.CheckText(v); !w.Reported(v) {
+			w.Add(v, yamltree.CodeBadValue, "%s %s", yamltree.Quote(text), err)
+		}
 	case cron.EitherDay() != "":
 		w.advice.Add(v, codeEitherDay, "%s %s", yamltree.Quote(text), cron.EitherDay())
 	}

@@ -30,6 +30,14 @@ func Nearest(name string, known []string) string {
 	return best
 }
 
+// Hint returns the end of a message about an unknown name, "; did you mean NAME?", or "" if no known name is near.
+func Hint(name string, known []string) string {
+	if near := Nearest(name, known); near != "" {
+		return "; did you mean " + near + "?"
+	}
+	return ""
+}
+
 // normalized is the same for maxFailures, max-failures and max_failures.
 func normalized(name string) string {
 	return strings.ToLower(strings.NewReplacer("_", "", "-", "", " ", "").Replace(name))
