@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/calendar"
+	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -32,7 +34,7 @@ func readAt(flags startFlags, now time.Time) (time.Time, error) {
 			return time.Time{}, usagef("--at cannot be given together with %s: %s", other.name, other.why)
 		}
 	}
-	at, err := parseAt(flags.at, now)
+	at, err := parseLocalAt(flags.at, now)
 	if err != nil {
 		return at, err
 	}
@@ -40,6 +42,22 @@ func readAt(flags startFlags, now time.Time) (time.Time, error) {
 		return at, usagef("--at %s has passed: it is %s now; write a later time", atClock(at), atClock(now))
 	}
 	return at, nil
+}
+
+// parseLocalAt is parseAt in the time zone that TZ names. Go silently takes UTC for one that it cannot load, as in a container without tzdata.
+func parseLocalAt(text string, now time.Time) (time.Time, error) {
+	name := strings.TrimPrefix(yamltree.Trim(os.Getenv("TZ")), ":")
+	if name == "" || name == "UTC0" || now.Location().String() != "UTC" {
+		return parseAt(text, now)
+	}
+	if zone, err := calendar.ParseZone(name); err == nil {
+		return parseAt(text, now.In(zone))
+	}
+	at, err := parseAt(text, now)
+	if other, _ := parseAt(text, now.In(time.FixedZone("", 60*60))); err == nil && !other.Equal(at) { // the zone matters
+		return at, usagef("TZ=%s %w, or give --at an offset, as in 2026-12-29T03:00+01:00", name, calendar.ErrZone)
+	}
+	return at, err
 }
 
 var (
