@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -44,6 +45,21 @@ type fileSet struct {
 	files  []client.File
 	hidden []string // paths of hidden files that could have documents
 	size   int
+	seen   map[string]bool // files by their real paths
+}
+
+// firstVisit reports whether a file is found for the first time. Links, and folders that are named beside their files, lead to it again.
+func (s *fileSet) firstVisit(path string) bool {
+	resolved, err := filepath.EvalSymlinks(path)
+	if err == nil {
+		resolved, err = filepath.Abs(resolved)
+	}
+	if err != nil { // a pipe, or reading it fails with the reason
+		return true
+	}
+	first := !s.seen[resolved]
+	s.seen[resolved] = true
+	return first
 }
 
 // read reads the files of -f and those that args name. In folders it reads .yaml, .yml and .json files that are not hidden.
@@ -59,7 +75,7 @@ func (t *tool) read(s sources, args []string) (*fileSet, error) {
 	if names = append(names, args...); len(names) == 0 {
 		return nil, usagef("no file is given: name files with -f")
 	}
-	all := &fileSet{}
+	all := &fileSet{seen: map[string]bool{}}
 	for _, name := range names {
 		if err := t.readNamed(all, name, s.recursive); err != nil {
 			return nil, err
@@ -101,6 +117,9 @@ func (t *tool) readNamed(all *fileSet, name string, recursive bool) error {
 		return unreadable(name, err)
 	}
 	if !info.IsDir() {
+		if !all.firstVisit(name) {
+			return nil
+		}
 		return all.addFile(name)
 	}
 	found, err := findFiles(name, recursive)
@@ -109,6 +128,9 @@ func (t *tool) readNamed(all *fileSet, name string, recursive bool) error {
 	}
 	all.hidden = append(all.hidden, found.hidden...)
 	for _, path := range found.paths {
+		if !all.firstVisit(path) {
+			continue
+		}
 		if err := all.addFile(path); err != nil {
 			return err
 		}

@@ -112,3 +112,13 @@ func TestTheStandardInputIsBounded(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 }
+
+func TestAFileThatIsFoundTwiceIsReadOnce(t *testing.T) {
+	d := offline(t)
+	root := d.tree(map[string]string{"a.yaml": named("a"), "below/b.yaml": named("b"), "below/later.yaml": "# not yet\n", "~$a.yaml": "\x05owner"})
+	d.link("below/b.yaml", filepath.Join(root, "current.yaml"))
+	t.Chdir(root)
+	if out := d.ok("validate", "--offline", "-R", "-f", "a.yaml", "-f", root, "-f", "below"); strings.Count(out, "Playbook") != 2 {
+		t.Error(out)
+	}
+}

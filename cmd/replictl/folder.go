@@ -19,7 +19,7 @@ type folder struct {
 }
 
 // findFiles finds the .yaml, .yml and .json files in a folder, with recursive also those in its subfolders. Hidden files and folders, whose
-// names begin with a dot, belong to editors, linters and version control. Links are followed, each folder is searched once.
+// names begin with a dot or with ~$, belong to editors, linters and version control. Links are followed, each folder is searched once.
 func findFiles(root string, recursive bool) (*folder, error) {
 	f := &folder{root: root, seen: map[string]bool{}}
 	absolute, err := filepath.Abs(root)
@@ -60,7 +60,7 @@ func (f *folder) search(path, real string, recursive bool, depth int) error {
 	}
 	for _, entry := range entries {
 		below := filepath.Join(path, entry.Name())
-		hidden, document := strings.HasPrefix(entry.Name(), "."), isDocument(entry.Name())
+		hidden, document := strings.HasPrefix(entry.Name(), ".") || strings.HasPrefix(entry.Name(), "~$"), isDocument(entry.Name())
 		if hidden {
 			if document && entry.Type().IsRegular() {
 				f.hidden = append(f.hidden, below)

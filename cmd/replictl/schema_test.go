@@ -46,7 +46,7 @@ func TestPlaybooksAreValidatedWithoutAServer(t *testing.T) {
 	d.write(bad, strings.Replace(apitest.Playbook, "      steps:", "      targets: node.rol == 1\n      steps:", 1))
 	d.fails(exitError, bad+":", "validate", "--offline", "-f", bad)
 	d.fails(exitError, "rol", "validate", "--offline", "-f", bad)
-	d.fails(exitError, "is also in", "validate", "--offline", "-f", d.file, "-f", d.file)
+	d.fails(exitError, "is also in", "validate", "--offline", "-f", d.file, "-f", d.tree(map[string]string{"copy.yaml": named("restart")}))
 	s := d.fails(exitError, "", "validate", "--offline", "-f", bad, "-o", "json")
 	if result := read[validation](t, s.out); result.Valid || len(result.Problems) != 1 || result.Problems[0].File != bad || result.Problems[0].Line == 0 {
 		t.Errorf("%+v", result)
