@@ -74,9 +74,21 @@ Exit: 0 you may, 1 you may not.`,
 			if err != nil {
 				return err
 			}
-			answer, err := c.CanI(cmd.Context(), args[0], t.settings.cluster, playbook)
+			permission, cluster := access.Permission(args[0]), t.settings.cluster
+			if permission == access.Audit && !cmd.Flags().Changed("cluster") { // as replictl audit does
+				cluster = ""
+			}
+			answer, err := c.CanI(cmd.Context(), args[0], cluster, playbook)
 			if err != nil {
 				return err
+			}
+			switch {
+			case !answer.Allowed && cluster == "" && permission != access.Read:
+				t.note("this is the answer for all clusters; --cluster asks about one")
+			case answer.Allowed && cluster != "" && permission == access.Write:
+				if everywhere, err := c.CanI(cmd.Context(), args[0], "", playbook); err == nil && !everywhere.Allowed {
+					t.note("you may write schedules and freezes of cluster %s, but not playbooks: these need the role for all clusters", cluster)
+				}
 			}
 			if err := t.one(answer, func(w io.Writer) {
 				text := "yes"

@@ -72,4 +72,15 @@ func TestTokensAndRolesAreGivenAndTakenAway(t *testing.T) {
 	if out := d.ok("audit", "--result", "done"); !strings.Contains(out, "token/"+id) || !strings.Contains(out, "bind") || !strings.Contains(out, "first (token)") {
 		t.Error(out)
 	}
+
+	d.ok("auth", "bind", "admin", "--token", "team", "--clusters", "demo")
+	t.Setenv("RCTL_TOKEN", d.ok("auth", "token", "create", "team"))
+	d.fails(exitError, "--cluster", "auth", "can-i", "start") // run start would take the only cluster
+	t.Setenv("RCTL_CLUSTER", "demo")
+	if can, does := d.run("auth", "can-i", "audit"), d.run("audit"); can.code != does.code {
+		t.Errorf("can-i audit: %+v; audit: %+v", can, does)
+	}
+	if can := d.run("auth", "can-i", "write"); can.out != "yes\n" || !strings.Contains(can.err, "not playbooks") {
+		t.Errorf("%+v", can)
+	}
 }
