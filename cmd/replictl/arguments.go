@@ -1,12 +1,17 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/replicante-io/playbooks/internal/schema"
+	"github.com/replicante-io/playbooks/internal/spelling"
+	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -32,7 +37,7 @@ var arguments = map[string]string{
 func needs(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) > len(names) {
-			return fmt.Errorf("%q is one argument too many: %s takes %s", args[len(names)], cmd.CommandPath(), takes(names))
+			return fmt.Errorf("%q is one argument too many: %s takes %s%s", args[len(names)], cmd.CommandPath(), takes(names), flagMeant(cmd, args))
 		}
 		for _, name := range names[len(args):] {
 			if !strings.HasPrefix(name, "[") {
@@ -41,6 +46,26 @@ func needs(names ...string) cobra.PositionalArgs {
 		}
 		return nil
 	}
+}
+
+// firstArgument returns what the usage of cmd calls its first argument, such as RUN.
+func firstArgument(cmd *cobra.Command) string {
+	_, rest, _ := strings.Cut(cmd.Use, " ")
+	first, _, _ := strings.Cut(rest, " ")
+	return first
+}
+
+// flagMeant says how to write the first argument that was probably meant as a flag, or returns "".
+func flagMeant(cmd *cobra.Command, args []string) string {
+	for _, arg := range args {
+		switch name := strings.TrimLeft(arg, "-‐‑–—−"); {
+		case name != arg && name != "" && arg[0] != '-':
+			return "; its dash is a typographic one: write " + strings.Repeat("-", min(len(name), 2)) + name
+		case strings.Contains(arg, "=") && cmd.Flags().Lookup("param") != nil:
+			return "; for a param, write -p " + shellWord(arg)
+		}
+	}
+	return ""
 }
 
 func takes(names []string) string {
@@ -55,11 +80,7 @@ func needsCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("%s has no command %q", cmd.CommandPath(), args[0])
-	if alike := meant(cmd, args); len(alike) > 0 {
-		text += "; did you mean " + either(alike) + "?"
-	}
-	return fmt.Errorf("%s", text)
+	return fmt.Errorf("%s has no command %q%s", cmd.CommandPath(), args[0], commandHint(cmd, args))
 }
 
 // wrongFlag is the error for a flag that cmd does not have. Where a subcommand was misspelled, as in replictl nodes list --cluster C,
@@ -70,5 +91,94 @@ func wrongFlag(cmd *cobra.Command, err error) error {
 			return misspelled
 		}
 	}
+	var unknown *pflag.NotExistError
+	var invalid *pflag.InvalidValueError
+	switch {
+	case errors.As(err, &unknown):
+		return fmt.Errorf("%w%s", err, flagHint(cmd, unknown.GetSpecifiedName()))
+	case errors.As(err, &invalid):
+		flag := invalid.GetFlag()
+		if form, known := valueForms[flag.Value.Type()]; known {
+			_, usage := pflag.UnquoteUsage(flag)
+			return fmt.Errorf("--%s must be %s, not %q: %s", flag.Name, form, invalid.GetValue(), usage)
+		}
+	}
 	return err
+}
+
+// valueForms say how the values of flags are written, by their type.
+var valueForms = map[string]string{"int": "a whole number", "int64": "a whole number", "bool": "true or false", "duration": "a duration in s, m or h, such as 90m"}
+
+// dryRuns are the commands that show what others would do.
+var dryRuns = map[string]string{"apply": "validate", "start": "plan"}
+
+// flagHint offers what was probably meant by a flag that cmd does not have.
+func flagHint(cmd *cobra.Command, name string) string {
+	if other := dryRuns[cmd.Name()]; other != "" && (name == "dry-run" || name == "check") {
+		return "; did you mean replictl " + other + "?"
+	}
+	var known []string
+	cmd.Flags().VisitAll(func(flag *pflag.Flag) { known = append(known, "--"+flag.Name) })
+	return spelling.Hint(name, known)
+}
+
+// withoutCarriageReturns removes what a script or a list with the line ends of Windows leaves at the end of words of one line.
+func withoutCarriageReturns(words []string) []string {
+	clean := make([]string, 0, len(words))
+	for _, word := range words {
+		if !strings.Contains(word, "\n") {
+			word = strings.TrimSuffix(word, "\r")
+		}
+		clean = append(clean, word)
+	}
+	return clean
+}
+
+// nameFlags are the flags whose values are names, except those that settings read.
+var nameFlags = []string{"caller", "clusters", "group", "node", "operation", "playbook", "playbooks", "run", "stage", "state", "token", "user"}
+
+// cleanNames reads the names in args and in the flags of cmd as values of one line, in place. Names of files may contain anything.
+func cleanNames(cmd *cobra.Command, args []string) (err error) {
+	if cmd.Flags().Lookup("file") != nil || cmd.DisableFlagParsing {
+		return nil
+	}
+	for i := range args {
+		if args[i], err = visibleLine(args[i]); err != nil {
+			return usagef("argument %d: %w", i+1, err)
+		}
+	}
+	for _, name := range nameFlags {
+		if cmd.Flags().Changed(name) {
+			if err := cleanFlag(cmd.Flags().Lookup(name).Value); err != nil {
+				return usagef("--%s: %w", name, err)
+			}
+		}
+	}
+	return nil
+}
+
+func cleanFlag(value pflag.Value) (err error) {
+	list, isList := value.(pflag.SliceValue)
+	items := []string{value.String()}
+	if isList {
+		items = slices.Clone(list.GetSlice())
+	}
+	for i := range items {
+		if items[i], err = visibleLine(items[i]); err != nil {
+			return err
+		}
+	}
+	if isList {
+		return list.Replace(items)
+	}
+	return value.Set(items[0])
+}
+
+// visibleLine reads a value of one line, and refuses characters that are not what they look like.
+func visibleLine(value string) (string, error) {
+	line, err := yamltree.Line(value)
+	if err != nil {
+		return "", err
+	}
+	return line, yamltree.CheckVisible(line)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -75,7 +76,7 @@ func (t *tool) contextUse() *cobra.Command {
 				return err
 			}
 			if _, ok := file.Contexts[args[0]]; !ok && !contexts.IsDev(args[0]) {
-				return fmt.Errorf("there is no context %q; to make it: replictl context set %s --server URL", args[0], args[0])
+				return fmt.Errorf("there is no context %q%s", args[0], cmp.Or(contextHint(args[0], file), "; to make it: replictl context set "+args[0]+" --server URL"))
 			}
 			file.Current = args[0]
 			return file.Write(t.contextsFile)
@@ -145,7 +146,7 @@ func (t *tool) contextDelete() *cobra.Command {
 				return err
 			}
 			if _, ok := file.Contexts[args[0]]; !ok {
-				return fmt.Errorf("there is no context %q", args[0])
+				return fmt.Errorf("there is no context %q%s", args[0], cmp.Or(contextHint(args[0], file), seeContexts))
 			}
 			delete(file.Contexts, args[0])
 			if file.Current == args[0] {
@@ -167,4 +168,11 @@ func (t *tool) contextNames(cmd *cobra.Command, args []string, _ string) ([]stri
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	return slices.Sorted(maps.Keys(file.Contexts)), cobra.ShellCompDirectiveNoFileComp
+}
+
+const seeContexts = "; to see the contexts: replictl context list"
+
+// contextHint offers the context that name misspells.
+func contextHint(name string, file contexts.File) string {
+	return nameHint(name, append(slices.Sorted(maps.Keys(file.Contexts)), contexts.Dev))
 }

@@ -60,7 +60,8 @@ func exitOf(run record.Run) error {
 
 // flagWords is a message of the API in the words of the command line.
 func flagWords(message string) string {
-	return strings.NewReplacer("query.state: ", "--state: ", "if_busy: fail", "--if-busy fail").Replace(message)
+	return strings.NewReplacer("query.state: ", "--state: ", "if_busy: fail", "--if-busy fail",
+		"query.permission: expected value to be", "PERMISSION must be", "body.role: expected value to be", "ROLE must be").Replace(message)
 }
 
 // conclude prints the error that cmd ended with, with what can be typed next, and returns the exit code.
@@ -101,12 +102,26 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 			}
 		}
 	}
-	t.noteWrapped("replictl: " + flagWords(err.Error()))
-	if answered && answer.Code == "" { // it is not in the form of the API's errors
+	if !answered {
+		t.noteWrapped("replictl: " + flagWords(err.Error()))
+		return exitError
+	}
+	corrected := t.correct(ctx, cmd, answer.Code)
+	t.noteWrapped("replictl: " + corrected.apply(flagWords(err.Error())))
+	if answer.Code == "" { // it is not in the form of the API's errors
 		t.noteProxy()
 	}
-	if answered {
-		t.suggest(afterError(answer.Code, cmd.CommandPath(), cmd.Flags().Args(), t.settings.cluster))
+	if corrected.next == nil {
+		corrected.next = afterError(answer.Code, cmd.CommandPath(), t.subjects(cmd), t.settings.cluster)
 	}
+	t.suggest(corrected.next)
 	return exitError
+}
+
+// subjects returns the arguments of cmd as another command has to name the same things.
+func (t *tool) subjects(cmd *cobra.Command) []string {
+	if firstArgument(cmd) == "RUN" && cmd.Flags().Arg(0) == lastRun && cmd.Flags().Changed("cluster") {
+		return []string{lastRun + " --cluster " + t.settings.cluster}
+	}
+	return cmd.Flags().Args()
 }

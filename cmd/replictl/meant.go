@@ -42,6 +42,34 @@ var synonyms = map[string][]string{
 	"upgrade":  {"run start"},
 }
 
+// elsewhere are the commands for words that people expect in a group that does not have them.
+var elsewhere = map[string]string{
+	"add": "apply", "apply": "apply", "create": "apply", "edit": "apply", "update": "apply", "check": "validate", "validate": "validate",
+	"plan": "plan", "run": "run start", "start": "run start",
+}
+
+// commandHint ends the message about args, of which the first is none of the commands of cmd.
+func commandHint(cmd *cobra.Command, args []string) string {
+	word, alike := strings.ToLower(args[0]), meant(cmd, args)
+	switch {
+	case len(alike) > 0:
+		return "; did you mean " + either(alike) + "?"
+	case !cmd.HasParent():
+		return ""
+	case elsewhere[word] != "" && slices.Contains([]string{"playbook", "schedule", "freeze"}, cmd.Name()):
+		return "; did you mean replictl " + elsewhere[word] + "?"
+	case word == "logs":
+		return "; did you mean replictl run logs?"
+	case cmd.Name() == "run":
+		return "; to run a playbook of that name: replictl run start " + shellWord(args[0])
+	}
+	var own []string
+	for _, sub := range cmd.Commands() {
+		own = append(own, sub.Name())
+	}
+	return "; use " + either(own)
+}
+
 // meant returns the commands below cmd that were probably meant by args, of which the first is none of its commands.
 func meant(cmd *cobra.Command, args []string) []string {
 	word := strings.ToLower(args[0])

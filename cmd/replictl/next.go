@@ -65,13 +65,13 @@ func afterError(code, path string, args []string, cluster string) []suggestion {
 		return []suggestion{{"see your roles", "auth whoami"}}
 	case code == record.CodePlaybookNotFound, code == notFound && (group == "playbook" || path == "run start" || path == "plan"):
 		return []suggestion{{"store it", "apply -f FILE"}, {"see what is stored", "playbook list"}}
-	case code == record.CodeNoNodes, code == notFound && (path == "node list" || path == "run list"):
+	case code == record.CodeNoNodes, code == notFound && (path == "node list" || path == "run list" || path == "inventory"):
 		return []suggestion{{"see the clusters with known nodes", "cluster list"}}
 	case code == record.CodeUnknownAction:
 		return []suggestion{{"see the actions that a node has", "node get NODE --cluster " + cluster}}
 	case code == notFound && (group == "schedule" || group == "freeze"):
 		return []suggestion{{"see the " + group + "s", group + " list"}}
-	case code == notFound && group == "node":
+	case code == record.CodeUnknownNodes, code == notFound && group == "node":
 		return []suggestion{{"see the known nodes", "node list --cluster " + cluster}}
 	case code == notFound && path == "run resolve":
 		return []suggestion{{"see the runs", "run list"}, {"see the nodes of the run", "run nodes " + subject}}

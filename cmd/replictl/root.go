@@ -45,6 +45,7 @@ func execute(ctx context.Context, args []string, t terminal) int {
 	if t.now == nil {
 		t.now = record.Now
 	}
+	args = withoutCarriageReturns(args)
 	results := &output{Writer: t.out}
 	t.out = results
 	tool := &tool{terminal: t, typed: args}
@@ -95,7 +96,10 @@ Exit codes:
 		Args:                       needsCommand,
 		RunE:                       help,
 		SuggestionsMinimumDistance: 2,
-		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
+			if err := cleanNames(cmd, args); err != nil {
+				return err
+			}
 			if err := checkFilled(cmd); err != nil {
 				return err
 			}

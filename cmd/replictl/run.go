@@ -1,6 +1,8 @@
 package main
 
 import (
+	"errors"
+
 	"github.com/spf13/cobra"
 )
 
@@ -10,7 +12,22 @@ func (t *tool) run() *cobra.Command {
 		t.runRetry(), t.runResolve())
 	cmd.Long = `Start, watch and control runs.
 
-A RUN is the id of a run, a beginning of it that no other run has, or "last": the newest run, of the cluster in the settings
-if there is one.`
+A RUN is the id of a run, a beginning of it that no other run has, or "last": the newest run, of the cluster of --cluster or the
+settings if there is one.`
+	for _, sub := range cmd.Commands() {
+		if firstArgument(sub) == "RUN" {
+			sub.Flags().StringP("cluster", "c", "", "the `cluster` whose newest run is meant by last")
+			sub.Args = cobra.MatchAll(sub.Args, clusterOnlyWithLast)
+			t.completeCluster(sub)
+		}
+	}
 	return cmd
+}
+
+// clusterOnlyWithLast rejects --cluster beside the id of a run, which it would seem to confine to that cluster.
+func clusterOnlyWithLast(cmd *cobra.Command, args []string) error {
+	if cmd.Flags().Changed("cluster") && args[0] != lastRun {
+		return errors.New("--cluster only chooses which run is last; leave it out with the id of a run")
+	}
+	return nil
 }

@@ -33,6 +33,11 @@ func (t *tool) runList() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if len(items) == 0 && filter.Playbook != "" {
+				if hint := nameHint(filter.Playbook, t.existing(cmd.Context(), playbookNames)); hint != "" {
+					t.note("there is no playbook %q%s", filter.Playbook, hint)
+				}
+			}
 			items = cutList(t, items, limit, "runs")
 			return t.list(items, table{columns: "RUN\tPLAYBOOK\tREV\tCLUSTER\tSTATE\tNODES\tCREATED\tENDED", runs: true, spare: []string{"ENDED", "REV", "CREATED"}}, len(items), func(i int) []string {
 				r := items[i]

@@ -44,7 +44,7 @@ func (t *tool) runLogs() *cobra.Command {
 					}
 				}
 				if !known {
-					return fmt.Errorf("run %s has no node %q; to see its nodes: replictl run nodes %s", runID, args[1], runID)
+					return noRun(fmt.Sprintf("run %s has no node %q", runID, args[1]))
 				}
 				return t.one(logs, func(w io.Writer) { writeLogs(w, logs) })
 			})

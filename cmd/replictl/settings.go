@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,7 +14,6 @@ import (
 	"github.com/spf13/viper"
 
 	"github.com/replicante-io/playbooks/internal/contexts"
-	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
 // settings come from flags, the environment and the context; the first that sets a key wins.
@@ -47,10 +47,7 @@ func (l *layers) servers() (servers []string) {
 }
 
 func (l *layers) clean(key, value string) string {
-	line, err := yamltree.Line(value)
-	if err == nil {
-		err = yamltree.CheckVisible(line)
-	}
+	line, err := visibleLine(value)
 	if err == nil && line == "" && value != "" {
 		err = errors.New("has only spaces; leave it out, or give it a value")
 	}
@@ -139,7 +136,7 @@ func (s *settings) readContext(v *layers, flags *pflag.FlagSet, file contexts.Fi
 	}
 	chosen, ok := file.Contexts[s.contextName]
 	if !ok {
-		return fmt.Errorf("there is no context %q in %s; to see the contexts: replictl context list", s.contextName, s.contextsFile)
+		return fmt.Errorf("there is no context %q in %s%s", s.contextName, s.contextsFile, cmp.Or(contextHint(s.contextName, file), seeContexts))
 	}
 	if err := v.MergeConfigMap(keysOf(chosen)); err != nil {
 		return err
