@@ -60,7 +60,9 @@ func (t *tool) chosenCluster(ctx context.Context) (string, error) {
 		return "", ctx.Err()
 	case errors.As(err, &refused) && !errors.Is(err, client.ErrNoServer):
 		return "", err
-	case err != nil || len(found) == 0:
+	case err != nil:
+		return "", usagef("the clusters could not be read from %s: %w\n%w", list(t.servers), err, missing)
+	case len(found) == 0:
 		return "", &exit{code: exitUsage, err: missing}
 	case len(found) > 1:
 		names := make([]string, len(found))

@@ -41,7 +41,12 @@ func TestWithSeveralClustersTheRefusalHasTheCommandToType(t *testing.T) {
 
 func TestWithoutAServerTheClusterIsMissing(t *testing.T) {
 	d := newOperator(t)
-	d.fails(exitUsage, "the cluster is missing: give it with --cluster", "node", "list", "--server", "http://127.0.0.1:1")
+	gone := d.Serve("core-2")
+	gone.Close()
+	s := d.fails(exitUsage, "the cluster is missing: give it with --cluster", "node", "list", "--server", gone.URL)
+	if !strings.Contains(s.err, "the clusters could not be read from "+gone.URL) {
+		t.Errorf("the cause is not named: %s", s.err)
+	}
 }
 
 func TestParamsAndNodesAreCompleted(t *testing.T) {
