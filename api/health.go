@@ -24,7 +24,7 @@ func (s *server) registerHealth() {
 
 func (s *server) leader(ctx context.Context, _ *struct{}) (*oneOutput[election.Leader], error) {
 	leader, known := s.Leader()
-	if !known {
+	if !known || s.Instance != "" && leader.Instance == s.Instance && s.controller() == nil { // without etcd, it never sees its own key go
 		return nil, s.noLeader(ctx)
 	}
 	return &oneOutput[election.Leader]{Body: leader}, nil

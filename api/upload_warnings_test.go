@@ -10,6 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
@@ -137,6 +138,16 @@ func TestWhereNoReplicaLeadsTheReasonIsTold(t *testing.T) {
 		if f := rejected(t, a, 503, "no_leader"); f.Detail != "no replica leads at the moment, and replica core-1 is not ready: etcd: connection refused" {
 			t.Error(f.Detail)
 		}
+	}
+}
+
+func TestAReplicaThatHasLostEtcdDoesNotSayThatItLeads(t *testing.T) {
+	h := apitest.New(t).Replica("core-1", func(c *api.Config) {
+		c.Leader = func() (election.Leader, bool) { return election.Leader{Name: c.Name, Instance: c.Instance}, true }
+		c.NotReady = func(context.Context) []string { return []string{"etcd: connection refused"} }
+	})
+	if f := rejected(t, call(t, h, "GET", "/api/v1/leader", ""), 503, "no_leader"); !strings.Contains(f.Detail, "etcd: connection refused") {
+		t.Error(f.Detail)
 	}
 }
 
