@@ -11,35 +11,37 @@ import (
 
 // TestEveryBatchThatIsOpenedIsFinished: whatever happens, a batch has one event of its end, with a state, before that of its stage.
 func TestEveryBatchThatIsOpenedIsFinished(t *testing.T) {
-	judge(t, func(t *rapid.T) {
-		w := newWorld(t, someNodes(t), anySpec(t))
-		for name := range w.known {
-			w.known[name] = healthy(w, name)
-		}
-		w.members(true)
-		w.admit()
-		for range rapid.IntRange(0, 20).Draw(t, "happenings") {
-			happen(t, w)
-		}
-		open := map[string]bool{}
-		for _, e := range w.events {
-			key := fmt.Sprint(e.Stage, e.Data["pass"], e.Data["pass_number"], e.Data["group"], e.Data["batch"])
-			switch e.Type {
-			case record.EventBatchStarted:
-				open[key] = true
-			case record.EventBatchFinished:
-				state := record.StageState(fmt.Sprint(e.Data["state"]))
-				if !open[key] || state != record.StageDone && state != record.StageFailed && state != record.StageCancelled {
-					t.Fatalf("event %d ends a batch %s, open: %t\n%s", e.Seq, state, open[key], w.story())
-				}
-				delete(open, key)
-			case record.EventStageFinished, record.EventRunFinished:
-				if len(open) > 0 {
-					t.Fatalf("event %d, %s, comes while batches are open: %v\n%s", e.Seq, e.Type, open, w.story())
-				}
+	judge(t, batchHistory)
+}
+
+func batchHistory(t *rapid.T) {
+	w := newWorld(t, someNodes(t), anySpec(t))
+	for name := range w.known {
+		w.known[name] = healthy(w, name)
+	}
+	w.members(true)
+	w.admit()
+	for range rapid.IntRange(0, 20).Draw(t, "happenings") {
+		happen(t, w)
+	}
+	open := map[string]bool{}
+	for _, e := range w.events {
+		key := fmt.Sprint(e.Stage, e.Data["pass"], e.Data["pass_number"], e.Data["group"], e.Data["batch"])
+		switch e.Type {
+		case record.EventBatchStarted:
+			open[key] = true
+		case record.EventBatchFinished:
+			state := record.StageState(fmt.Sprint(e.Data["state"]))
+			if !open[key] || state != record.StageDone && state != record.StageFailed && state != record.StageCancelled {
+				t.Fatalf("event %d ends a batch %s, open: %t\n%s", e.Seq, state, open[key], w.story())
+			}
+			delete(open, key)
+		case record.EventStageFinished, record.EventRunFinished:
+			if len(open) > 0 {
+				t.Fatalf("event %d, %s, comes while batches are open: %v\n%s", e.Seq, e.Type, open, w.story())
 			}
 		}
-	})
+	}
 }
 
 // TestABatchHasFailedWhereANodeOfItHas: also where another leader saw the node fail.

@@ -92,43 +92,45 @@ func anySpec(t *rapid.T) string {
 // TestWhateverHappensBudgetsHoldAndNothingStartsTwice feeds a plan anything in any order, with crashes between, and
 // checks every commit (world.check, world.moved). Then everything goes well, and the run must end.
 func TestWhateverHappensBudgetsHoldAndNothingStartsTwice(t *testing.T) {
-	judge(t, func(t *rapid.T) {
-		w := newWorld(t, someNodes(t), anySpec(t)).withCommits(rapid.SampledFrom([]int{0, 1, 2000}).Draw(t, "commit"))
-		for name := range w.known {
-			w.known[name] = healthy(w, name)
+	judge(t, anyHistory)
+}
+
+func anyHistory(t *rapid.T) {
+	w := newWorld(t, someNodes(t), anySpec(t)).withCommits(rapid.SampledFrom([]int{0, 1, 2000}).Draw(t, "commit"))
+	for name := range w.known {
+		w.known[name] = healthy(w, name)
+	}
+	if rapid.Bool().Draw(t, "sharded") {
+		w.shards(rapid.IntRange(0, 2).Draw(t, "needs"), "ab", "bc", "ca", "ab", "bc", "ca", "abc")
+	}
+	w.members(true)
+	w.admit()
+	for range rapid.IntRange(0, 40).Draw(t, "happenings") {
+		happen(t, w)
+	}
+	for name := range w.known {
+		w.known[name] = healthy(w, name)
+	}
+	for _, name := range sorted(w.known) {
+		w.free(name)
+	}
+	w.members(true)
+	for range 100 {
+		w.work()
+		switch {
+		case w.run.State == record.RunPaused:
+			w.apply(command(record.VerbResume))
+		case w.run.Waiting != nil && w.run.Waiting.For == record.WaitApproval:
+			w.apply(command(record.VerbApprove))
 		}
-		if rapid.Bool().Draw(t, "sharded") {
-			w.shards(rapid.IntRange(0, 2).Draw(t, "needs"), "ab", "bc", "ca", "ab", "bc", "ca", "abc")
-		}
-		w.members(true)
 		w.admit()
-		for range rapid.IntRange(0, 40).Draw(t, "happenings") {
-			happen(t, w)
+		if w.run.State.Final() {
+			break
 		}
-		for name := range w.known {
-			w.known[name] = healthy(w, name)
-		}
-		for _, name := range sorted(w.known) {
-			w.free(name)
-		}
-		w.members(true)
-		for range 100 {
-			w.work()
-			switch {
-			case w.run.State == record.RunPaused:
-				w.apply(command(record.VerbResume))
-			case w.run.Waiting != nil && w.run.Waiting.For == record.WaitApproval:
-				w.apply(command(record.VerbApprove))
-			}
-			w.admit()
-			if w.run.State.Final() {
-				break
-			}
-		}
-		if !w.run.State.Final() {
-			t.Fatalf("the run does not end: %s, waiting %+v\n%s", w.run.State, w.run.Waiting, w.story())
-		}
-	})
+	}
+	if !w.run.State.Final() {
+		t.Fatalf("the run does not end: %s, waiting %+v\n%s", w.run.State, w.run.Waiting, w.story())
+	}
 }
 
 // someNodes draws how many nodes there are, mostly a few.

@@ -43,46 +43,48 @@ func (w *world) sinceRetry() []record.RunStage {
 
 // TestRetriesLeadToTheEnd retries whatever is not done, after anything has happened, until the run is DONE: each step is done once on each node.
 func TestRetriesLeadToTheEnd(t *testing.T) {
-	judge(t, func(t *rapid.T) {
-		w := newWorld(t, someNodes(t), anySpec(t)).withCommits(rapid.SampledFrom([]int{0, 1, 2000}).Draw(t, "commit"))
-		for name := range w.known {
-			w.known[name] = healthy(w, name)
-		}
-		w.members(true)
+	judge(t, retriedHistory)
+}
+
+func retriedHistory(t *rapid.T) {
+	w := newWorld(t, someNodes(t), anySpec(t)).withCommits(rapid.SampledFrom([]int{0, 1, 2000}).Draw(t, "commit"))
+	for name := range w.known {
+		w.known[name] = healthy(w, name)
+	}
+	w.members(true)
+	w.admit()
+	for range rapid.IntRange(0, 30).Draw(t, "happenings") {
+		happen(t, w)
+	}
+	for _, name := range sorted(w.known) {
+		w.known[name] = healthy(w, name)
+		w.free(name)
+	}
+	w.members(true)
+	w.approves = true
+	for i := range 300 {
 		w.admit()
-		for range rapid.IntRange(0, 30).Draw(t, "happenings") {
-			happen(t, w)
-		}
-		for _, name := range sorted(w.known) {
-			w.known[name] = healthy(w, name)
-			w.free(name)
-		}
-		w.members(true)
-		w.approves = true
-		for i := range 300 {
-			w.admit()
-			w.work()
-			switch {
-			case w.run.State == record.RunPaused:
-				w.apply(command(record.VerbResume))
-			case w.cannotPick() && i > 20:
-				return // and it never can
-			case w.run.State == record.RunFailed || w.run.State == record.RunCancelled:
-				for _, name := range sorted(w.orders) { // what is unsettled ends
-					w.end(name, record.ActionDone, "")
-				}
-				w.retry()
-				if w.rejected != nil {
-					return // nothing is left that a retry is for
-				}
+		w.work()
+		switch {
+		case w.run.State == record.RunPaused:
+			w.apply(command(record.VerbResume))
+		case w.cannotPick() && i > 20:
+			return // and it never can
+		case w.run.State == record.RunFailed || w.run.State == record.RunCancelled:
+			for _, name := range sorted(w.orders) { // what is unsettled ends
+				w.end(name, record.ActionDone, "")
 			}
-			if w.run.State == record.RunDone {
-				w.doneOnce()
-				return
+			w.retry()
+			if w.rejected != nil {
+				return // nothing is left that a retry is for
 			}
 		}
-		t.Fatalf("the run does not end: %s, waiting %+v\n%s", w.run.State, w.run.Waiting, w.story())
-	})
+		if w.run.State == record.RunDone {
+			w.doneOnce()
+			return
+		}
+	}
+	t.Fatalf("the run does not end: %s, waiting %+v\n%s", w.run.State, w.run.Waiting, w.story())
 }
 
 // doneOnce checks that no step was done twice on a node by the passes that are not of newcomers, unless its stage was rolled back in between.

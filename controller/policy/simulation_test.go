@@ -30,7 +30,9 @@ func (w *world) planned() record.Plan {
 	}
 	for s.Step() {
 	}
-	return s.Plan(nil)
+	plan := s.Plan(nil)
+	tracing.add("preview", plan)
+	return plan
 }
 
 // plannedBatches are the batches of a plan, as stage/group: nodes, in order.
@@ -69,82 +71,84 @@ func (w *world) takenBatches() []string {
 var limitLine = regexp.MustCompile(` *max_unavailable: .*\n`)
 
 func TestAPlanIsTheBatchesThatARunTakesWhereNothingFails(t *testing.T) {
-	judge(t, func(t *rapid.T) {
-		spec := limitLine.ReplaceAllString(anySpec(t), "") // a plan knows nothing of what will be out
-		w := newWorld(t, rapid.IntRange(1, 9).Draw(t, "nodes"), spec)
-		for name := range w.known {
-			w.known[name] = healthy(w, name)
-		}
-		w.members(true)
-		plan := w.planned()
-		answered := map[int64]bool{}
-		for i := 0; i < 5000 && !w.run.State.Final(); i++ {
-			var facts []policy.Input
-			for _, request := range w.requests() {
-				if !answered[request.ID] {
-					facts = append(facts, w.answer(request))
-				}
-			}
-			switch {
-			case w.run.State == record.RunPending:
-				w.admit()
-			case w.run.State == record.RunPaused:
-				w.apply(command(record.VerbResume))
-			case w.run.Waiting != nil && w.run.Waiting.For == record.WaitApproval:
-				w.apply(command(record.VerbApprove))
-			case len(facts) > 0:
-				for _, in := range facts {
-					answered[in.(policy.Facts).ID] = true
-				}
-				w.apply(facts...)
-			case len(w.orders) > 0: // all actions take the same time
-				states := map[string]record.ActionState{}
-				for node := range w.orders {
-					states[node] = record.ActionDone
-				}
-				w.endAll(states)
-			default:
-				w.step()
+	judge(t, previewedHistory)
+}
+
+func previewedHistory(t *rapid.T) {
+	spec := limitLine.ReplaceAllString(anySpec(t), "") // a plan knows nothing of what will be out
+	w := newWorld(t, rapid.IntRange(1, 9).Draw(t, "nodes"), spec)
+	for name := range w.known {
+		w.known[name] = healthy(w, name)
+	}
+	w.members(true)
+	plan := w.planned()
+	answered := map[int64]bool{}
+	for i := 0; i < 5000 && !w.run.State.Final(); i++ {
+		var facts []policy.Input
+		for _, request := range w.requests() {
+			if !answered[request.ID] {
+				facts = append(facts, w.answer(request))
 			}
 		}
-		short := w.cannotPick()
-		if !short {
-			w.ended(record.RunDone)
-		}
-		if short != (plan.Error != nil) || short && plan.Error.Code != record.CodePickTooFew || len(plan.Undecided) > 0 {
-			t.Fatalf("the plan has an error: %+v, %+v", plan.Error, plan.Undecided)
-		}
-		want, got := w.takenBatches(), plannedBatches(plan)
-		// Where gates take time, or nodes skip steps, groups that advance side by side begin their batches in another order, and other nodes
-		// may be picked last.
-		for _, st := range plan.Stages {
-			skips := slices.ContainsFunc(w.events, func(e record.Event) bool { return e.Type == record.EventStepSkipped && e.Stage == st.Name })
-			if st.AtOnce <= 1 || st.Health == nil && !skips {
-				continue
+		switch {
+		case w.run.State == record.RunPending:
+			w.admit()
+		case w.run.State == record.RunPaused:
+			w.apply(command(record.VerbResume))
+		case w.run.Waiting != nil && w.run.Waiting.For == record.WaitApproval:
+			w.apply(command(record.VerbApprove))
+		case len(facts) > 0:
+			for _, in := range facts {
+				answered[in.(policy.Facts).ID] = true
 			}
-			if w.stageSpec(st.Name).Pick != nil {
-				unsure := func(batch string) bool {
-					name, _, _ := strings.Cut(batch, "/")
-					return name == st.Name || w.stageSpec(name).Always
+			w.apply(facts...)
+		case len(w.orders) > 0: // all actions take the same time
+			states := map[string]record.ActionState{}
+			for node := range w.orders {
+				states[node] = record.ActionDone
+			}
+			w.endAll(states)
+		default:
+			w.step()
+		}
+	}
+	short := w.cannotPick()
+	if !short {
+		w.ended(record.RunDone)
+	}
+	if short != (plan.Error != nil) || short && plan.Error.Code != record.CodePickTooFew || len(plan.Undecided) > 0 {
+		t.Fatalf("the plan has an error: %+v, %+v", plan.Error, plan.Undecided)
+	}
+	want, got := w.takenBatches(), plannedBatches(plan)
+	// Where gates take time, or nodes skip steps, groups that advance side by side begin their batches in another order, and other nodes
+	// may be picked last.
+	for _, st := range plan.Stages {
+		skips := slices.ContainsFunc(w.events, func(e record.Event) bool { return e.Type == record.EventStepSkipped && e.Stage == st.Name })
+		if st.AtOnce <= 1 || st.Health == nil && !skips {
+			continue
+		}
+		if w.stageSpec(st.Name).Pick != nil {
+			unsure := func(batch string) bool {
+				name, _, _ := strings.Cut(batch, "/")
+				return name == st.Name || w.stageSpec(name).Always
+			}
+			want, got = slices.DeleteFunc(want, unsure), slices.DeleteFunc(got, unsure)
+		}
+		slices.Sort(want)
+		slices.Sort(got)
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Fatalf("the plan differs from the run (-run +plan):\n%s\n%s", diff, w.story())
+	}
+	for _, st := range plan.Stages {
+		for _, b := range st.Batches {
+			for _, n := range b.Nodes {
+				if len(n.Steps) != len(st.Steps) {
+					t.Fatalf("node %s goes through %v of the steps %v", n.Node, n.Steps, st.Steps)
 				}
-				want, got = slices.DeleteFunc(want, unsure), slices.DeleteFunc(got, unsure)
-			}
-			slices.Sort(want)
-			slices.Sort(got)
-		}
-		if diff := cmp.Diff(want, got); diff != "" {
-			t.Fatalf("the plan differs from the run (-run +plan):\n%s\n%s", diff, w.story())
-		}
-		for _, st := range plan.Stages {
-			for _, b := range st.Batches {
-				for _, n := range b.Nodes {
-					if len(n.Steps) != len(st.Steps) {
-						t.Fatalf("node %s goes through %v of the steps %v", n.Node, n.Steps, st.Steps)
-					}
-				}
 			}
 		}
-	})
+	}
 }
 
 func TestAPlanOfACanaryNamesItsBatches(t *testing.T) {

@@ -94,46 +94,48 @@ func (w *world) goOn() {
 // TestTwoRunsOfOneClusterKeepTheirLimitsTogether feeds both anything in any order. The checks of each world see what the other has locked. Then
 // everything goes well, and both must end.
 func TestTwoRunsOfOneClusterKeepTheirLimitsTogether(t *testing.T) {
-	judge(t, func(t *rapid.T) {
-		nodes := someNodes(t)
-		a, b := newWorld(t, nodes, anySpec(t)), newWorld(t, nodes, anySpec(t))
-		pair(a, b)
-		for name := range a.known {
-			a.known[name] = healthy(a, name)
-		}
-		runs := []*world{a, b}
+	judge(t, twoRunsHistory)
+}
+
+func twoRunsHistory(t *rapid.T) {
+	nodes := someNodes(t)
+	a, b := newWorld(t, nodes, anySpec(t)), newWorld(t, nodes, anySpec(t))
+	pair(a, b)
+	for name := range a.known {
+		a.known[name] = healthy(a, name)
+	}
+	runs := []*world{a, b}
+	for _, w := range runs {
+		w.members(true)
+		w.admit()
+		w.tell()
+	}
+	for range rapid.IntRange(0, 40).Draw(t, "happenings") {
+		w := runs[rapid.IntRange(0, 1).Draw(t, "run")]
+		happen(t, w)
+		w.tell()
+	}
+	for name := range a.known {
+		a.known[name] = healthy(a, name)
+	}
+	for _, w := range runs {
+		w.thaw("a")
+		w.thaw("b")
+		w.members(true)
+		w.tell()
+	}
+	for range 5000 {
 		for _, w := range runs {
-			w.members(true)
-			w.admit()
-			w.tell()
-		}
-		for range rapid.IntRange(0, 40).Draw(t, "happenings") {
-			w := runs[rapid.IntRange(0, 1).Draw(t, "run")]
-			happen(t, w)
-			w.tell()
-		}
-		for name := range a.known {
-			a.known[name] = healthy(a, name)
-		}
-		for _, w := range runs {
-			w.thaw("a")
-			w.thaw("b")
-			w.members(true)
-			w.tell()
-		}
-		for range 5000 {
-			for _, w := range runs {
-				if !w.run.State.Final() {
-					w.goOn()
-				} else if len(w.orders) > 0 { // what is unsettled ends
-					w.end(sorted(w.orders)[0], record.ActionDone, "")
-				}
-				w.tell()
+			if !w.run.State.Final() {
+				w.goOn()
+			} else if len(w.orders) > 0 { // what is unsettled ends
+				w.end(sorted(w.orders)[0], record.ActionDone, "")
 			}
-			if a.run.State.Final() && b.run.State.Final() {
-				return
-			}
+			w.tell()
 		}
-		t.Fatalf("they do not end: %s, waiting %+v; %s, waiting %+v\n%s\n\n%s", a.run.State, a.run.Waiting, b.run.State, b.run.Waiting, a.story(), b.story())
-	})
+		if a.run.State.Final() && b.run.State.Final() {
+			return
+		}
+	}
+	t.Fatalf("they do not end: %s, waiting %+v; %s, waiting %+v\n%s\n\n%s", a.run.State, a.run.Waiting, b.run.State, b.run.Waiting, a.story(), b.story())
 }

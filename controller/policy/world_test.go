@@ -15,6 +15,7 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/reservation"
+	"github.com/replicante-io/playbooks/controller/run"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -35,7 +36,8 @@ type world struct {
 	nodes  map[string]record.RunNode // as committed
 	known  map[string]record.Node
 	facts  map[string]record.Node // as the plan has them
-	engine *policy.Engine
+	engine *watchedEngine
+	checks checkLevel
 	bytes  int // of one commit; 0: as usual
 
 	outstanding
@@ -59,6 +61,14 @@ type world struct {
 	guardedIn int64                    // the revision in which they allowed a batch; 0: they are newer
 	looks     map[lookAt][]record.Node // what was reported for the next batch
 }
+
+// checkLevel is how much a world checks.
+type checkLevel int
+
+const (
+	allChecks checkLevel = iota
+	noChecks             // the history is only traced
+)
 
 // outstanding is what the effects so far have asked for and not taken back.
 type outstanding struct {
@@ -168,6 +178,10 @@ func newWorld(t tb, n int, spec string) *world {
 		t: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), spec: p.Spec,
 		nodes: map[string]record.RunNode{}, known: map[string]record.Node{}, facts: map[string]record.Node{}, started: map[string]bool{}, unsettled: map[string]bool{},
 	}
+	if tracing != nil {
+		w.checks = noChecks
+		tracing.addText("playbook", spec)
+	}
 	w.run = record.Run{
 		ID: "run-1", Cluster: "c", State: record.RunPending, Term: 1, Rev: 1, Seq: 1, CommitID: "1.1", CreatedTS: w.now,
 		Playbook: record.PlaybookCopy{Name: "test", Spec: p.Document}, Counts: map[record.NodeState]int{record.NodePending: n},
@@ -209,7 +223,7 @@ func (w *world) load(claim bool) {
 		w.behind = max(0, w.run.UpdateTS.Sub(w.now))
 		w.readBack()
 	}
-	plan := w.fresh(claim)
+	plan := watch(w.t, w.fresh(claim))
 	others := w.others
 	w.engine, w.outstanding = plan, nothing()
 	if others != nil {
@@ -433,15 +447,21 @@ func (w *world) land(commit record.Commit, effects policy.Effects) {
 		}
 		commit, effects, _ = w.engine.Apply(w.now, append(answers, policy.Tick{}))
 	}
-	w.checkPicksAtRest()
-	w.checkWaits(len(w.asked) > 0)
-	w.resumed()
+	if w.checks == allChecks {
+		w.checkPicksAtRest()
+		w.checkWaits(len(w.asked) > 0)
+		w.resumed()
+	}
 }
 
 // take checks a commit and executes its effects.
 func (w *world) take(commit record.Commit, effects policy.Effects) []policy.Input {
 	w.t.Helper()
-	if !commit.Empty() {
+	switch {
+	case commit.Empty():
+	case w.checks != allChecks:
+		w.store(commit)
+	default:
 		if commit.After != w.run.CommitID || commit.Run.Rev != w.run.Rev+1 {
 			w.t.Fatalf("commit %s follows %s at rev %d; the run is at %s, %d", commit.ID, commit.After, commit.Run.Rev, w.run.CommitID, w.run.Rev)
 		}
@@ -496,6 +516,15 @@ func (w *world) take(commit record.Commit, effects policy.Effects) []policy.Inpu
 		}
 	}
 	return answers
+}
+
+// store keeps a commit's records the way that a runner keeps them for readers.
+func (w *world) store(commit record.Commit) {
+	w.run = run.Snapshot(commit.Run)
+	w.events = append(w.events, commit.Events...)
+	for _, n := range commit.Nodes {
+		w.nodes[n.Node] = nodeSnapshot(n)
+	}
 }
 
 // saved checks that an action is committed before anything is done about it.
@@ -760,7 +789,9 @@ func (w *world) observe() {
 			return
 		}
 	}
-	w.checkWaits(moves)
+	if w.checks == allChecks {
+		w.checkWaits(moves)
+	}
 }
 
 // requests are the outstanding requests for facts, in a fixed order.
