@@ -15,7 +15,7 @@ func TestEveryBatchThatIsOpenedIsFinished(t *testing.T) {
 }
 
 func batchHistory(t *rapid.T) {
-	w := newWorld(t, someNodes(t), anySpec(t))
+	w := newWorld(t, someNodes(t), drawSpec(t, anySpec))
 	for name := range w.known {
 		w.known[name] = healthy(w, name)
 	}

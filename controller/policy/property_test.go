@@ -96,7 +96,7 @@ func TestWhateverHappensBudgetsHoldAndNothingStartsTwice(t *testing.T) {
 }
 
 func anyHistory(t *rapid.T) {
-	w := newWorld(t, someNodes(t), anySpec(t)).withCommits(rapid.SampledFrom([]int{0, 1, 2000}).Draw(t, "commit"))
+	w := newWorld(t, someNodes(t), drawSpec(t, anySpec)).withCommits(rapid.SampledFrom([]int{0, 1, 2000}).Draw(t, "commit"))
 	for name := range w.known {
 		w.known[name] = healthy(w, name)
 	}

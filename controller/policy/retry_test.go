@@ -47,7 +47,7 @@ func TestRetriesLeadToTheEnd(t *testing.T) {
 }
 
 func retriedHistory(t *rapid.T) {
-	w := newWorld(t, someNodes(t), anySpec(t)).withCommits(rapid.SampledFrom([]int{0, 1, 2000}).Draw(t, "commit"))
+	w := newWorld(t, someNodes(t), drawSpec(t, anySpec)).withCommits(rapid.SampledFrom([]int{0, 1, 2000}).Draw(t, "commit"))
 	for name := range w.known {
 		w.known[name] = healthy(w, name)
 	}

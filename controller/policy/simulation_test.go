@@ -75,7 +75,7 @@ func TestAPlanIsTheBatchesThatARunTakesWhereNothingFails(t *testing.T) {
 }
 
 func previewedHistory(t *rapid.T) {
-	spec := limitLine.ReplaceAllString(anySpec(t), "") // a plan knows nothing of what will be out
+	spec := limitLine.ReplaceAllString(drawSpec(t, anySpec), "") // a plan knows nothing of what will be out
 	w := newWorld(t, rapid.IntRange(1, 9).Draw(t, "nodes"), spec)
 	for name := range w.known {
 		w.known[name] = healthy(w, name)

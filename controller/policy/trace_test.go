@@ -17,10 +17,13 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/run"
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
 const (
+	// historiesPerSpec is how many traced histories share a playbook. Parsing one takes about as long as playing it.
+	historiesPerSpec = 4
 	// maxTraceLines ends the history of a run that does not end.
 	maxTraceLines = 20_000
 	// hangTimeout ends the process if a call of the engine never returns.
@@ -28,10 +31,13 @@ const (
 )
 
 // tracedWorlds take turns by seed.
-var tracedWorlds = []func(*rapid.T){anyHistory, retriedHistory, twoRunsHistory, previewedHistory, batchHistory}
+var tracedWorlds = []func(*rapid.T){
+	anyHistory, retriedHistory, twoRunsHistory, previewedHistory, batchHistory,
+	wideHistory, wideHistory, wideHistory, wideHistory, wideHistory,
+}
 
 // TestTraceHistories records the histories of HISTORY_SEEDS (7, or 0-999) for tools/same-histories. It writes a line with seed and hash
-// for each to the file HISTORY_HASHES, and their full text to the file HISTORY_TEXT.
+// for each to the file HISTORY_HASHES, and their full text to the file HISTORY_TEXT. With HISTORY_CHECKS=1 the worlds also judge them.
 func TestTraceHistories(t *testing.T) {
 	seeds := os.Getenv("HISTORY_SEEDS")
 	if seeds == "" {
@@ -45,7 +51,10 @@ func TestTraceHistories(t *testing.T) {
 	}
 	hashes, texts := traceFile(t, "HISTORY_HASHES"), traceFile(t, "HISTORY_TEXT")
 	defer debug.SetGCPercent(debug.SetGCPercent(1000))
-	var tr trace
+	tr := trace{checks: noChecks}
+	if os.Getenv("HISTORY_CHECKS") != "" {
+		tr.checks = allChecks
+	}
 	for seed := first; seed <= last; seed++ {
 		failure := tr.play(seed)
 		hash := sha256.Sum256(tr.text)
@@ -73,8 +82,11 @@ func traceFile(t *testing.T, variable string) func(format string, args ...any) {
 
 // trace is the text of one history: everything that entered and left its engines. Adding to a nil trace does nothing.
 type trace struct {
-	text  []byte
-	lines int
+	checks   checkLevel
+	text     []byte
+	lines    int
+	specSeed int                           // of the next playbook
+	parsed   map[string]*playbook.Playbook // by text
 }
 
 // tracing is the trace of the history that is being played, if there is one.
@@ -84,7 +96,12 @@ var address = regexp.MustCompile(`0x[0-9a-f]+`)
 
 // play replaces the trace with the history of a seed. A panic or a failed check ends the history; play returns its first line.
 func (tr *trace) play(seed int) (failure string) {
-	*tr, tracing = trace{text: tr.text[:0]}, tr
+	world, block := seed%len(tracedWorlds), historiesPerSpec*len(tracedWorlds)
+	if tr.parsed == nil || seed%block == 0 {
+		tr.parsed = map[string]*playbook.Playbook{}
+	}
+	tr.text, tr.lines, tr.specSeed = tr.text[:0], 0, -1-2*(seed-seed%block+world) // a world draws at most two
+	tracing = tr
 	defer func() { tracing = nil }()
 	defer time.AfterFunc(hangTimeout, func() {
 		debug.SetTraceback("all")
@@ -101,10 +118,30 @@ func (tr *trace) play(seed int) (failure string) {
 				}
 			}
 		}()
-		tracedWorlds[seed%len(tracedWorlds)](t)
+		tracedWorlds[world](t)
 		return true
 	}).Example(seed)
 	return failure
+}
+
+// drawSpec draws the spec of a history's playbook.
+func drawSpec(t *rapid.T, spec func(*rapid.T) string) string {
+	if tracing == nil {
+		return spec(t)
+	}
+	tracing.specSeed--
+	return rapid.Custom(spec).Example(tracing.specSeed)
+}
+
+// parse parses a playbook once for the histories that share it.
+func (tr *trace) parse(t tb, text string) *playbook.Playbook {
+	if tr == nil {
+		return parse(t, text)
+	}
+	if tr.parsed[text] == nil {
+		tr.parsed[text] = parse(t, text)
+	}
+	return tr.parsed[text]
 }
 
 func (tr *trace) addText(label, text string) {
@@ -227,9 +264,16 @@ func (e *watchedEngine) decided(commit record.Commit, effects policy.Effects) {
 	if tracing != nil {
 		tracing.addCommit(commit)
 		tracing.addEffects(effects)
+	}
+	if _, random := e.t.(*rapid.T); !random || tracing != nil && tracing.checks == noChecks {
 		return
 	}
-	if _, random := e.t.(*rapid.T); !random || commit.Empty() {
+	for _, shared := range e.shared {
+		if e.buffer = appendAny(e.buffer[:0], shared.record); !bytes.Equal(e.buffer, shared.text) {
+			e.t.Fatalf("a record that readers share has changed in place\nfrom %s\nto   %s", shared.text, e.buffer)
+		}
+	}
+	if commit.Empty() {
 		return
 	}
 	e.share("", run.Snapshot(commit.Run))
@@ -238,16 +282,10 @@ func (e *watchedEngine) decided(commit record.Commit, effects policy.Effects) {
 	}
 }
 
-// share gives readers the next version of a record. It checks that no Apply has changed the version that they had.
+// share gives readers the next version of a record.
 func (e *watchedEngine) share(name string, next any) {
-	old := e.shared[name]
-	if old == nil {
-		old = &sharedRecord{}
-		e.shared[name] = old
-	} else if e.buffer = appendAny(e.buffer[:0], old.record); !bytes.Equal(e.buffer, old.text) {
-		e.t.Fatalf("a record that readers share has changed in place\nfrom %s\nto   %s", old.text, e.buffer)
-	}
-	old.record, old.text = next, appendAny(old.text[:0], next)
+	e.buffer = appendAny(e.buffer[:0], next)
+	e.shared[name] = &sharedRecord{next, bytes.Clone(e.buffer)}
 }
 
 // nodeSnapshot copies as much of a node's record as a runner copies for readers.

@@ -1,6 +1,8 @@
 package policy_test
 
 import (
+	"fmt"
+	"hash/crc32"
 	"reflect"
 	"slices"
 	"strconv"
@@ -28,6 +30,9 @@ func appendAny(b []byte, value any) []byte {
 }
 
 func appendString(b []byte, s string) []byte {
+	if len(s) > 10_000 {
+		return fmt.Appendf(b, "(%d bytes, CRC %x)", len(s), crc32.ChecksumIEEE([]byte(s)))
+	}
 	return append(append(append(b, '"'), strings.ReplaceAll(s, "\n", `\n`)...), '"')
 }
 

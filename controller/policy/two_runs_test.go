@@ -99,7 +99,7 @@ func TestTwoRunsOfOneClusterKeepTheirLimitsTogether(t *testing.T) {
 
 func twoRunsHistory(t *rapid.T) {
 	nodes := someNodes(t)
-	a, b := newWorld(t, nodes, anySpec(t)), newWorld(t, nodes, anySpec(t))
+	a, b := newWorld(t, nodes, drawSpec(t, anySpec)), newWorld(t, nodes, drawSpec(t, anySpec))
 	pair(a, b)
 	for name := range a.known {
 		a.known[name] = healthy(a, name)

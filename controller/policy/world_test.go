@@ -52,7 +52,10 @@ type world struct {
 	shown    map[string]reservation.Holder // what the peer was told that the run has locked
 	approves bool                          // work approves whatever waits for it
 	refused  policy.Refused
+	outdated func() bool                      // whether a limit has refused a lock on outdated facts; nil for never
 	guarded  map[policy.FactKey][]record.Node // the last answers by which a batch may be selected, and by which none was
+	// meanwhile returns what arrives between two commits of one decision; nil for nothing.
+	meanwhile func(answered bool) []policy.Input
 	// unsettled are the nodes on which an action ever was.
 	unsettled map[string]bool
 	frozen    []record.Freeze          // the freezes of the cluster
@@ -66,8 +69,9 @@ type world struct {
 type checkLevel int
 
 const (
-	allChecks checkLevel = iota
-	noChecks             // the history is only traced
+	allChecks   checkLevel = iota
+	basicChecks            // only what holds whatever the playbook says
+	noChecks               // the history is only traced
 )
 
 // outstanding is what the effects so far have asked for and not taken back.
@@ -173,13 +177,13 @@ func newWorld(t tb, n int, spec string) *world {
 	if !strings.Contains(spec, "defaults:") {
 		spec = "  defaults: 1\n" + spec
 	}
-	p := parse(t, "apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: test}\nspec:\n"+spec)
+	p := tracing.parse(t, "apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: test}\nspec:\n"+spec)
 	w := &world{
 		t: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), spec: p.Spec,
 		nodes: map[string]record.RunNode{}, known: map[string]record.Node{}, facts: map[string]record.Node{}, started: map[string]bool{}, unsettled: map[string]bool{},
 	}
 	if tracing != nil {
-		w.checks = noChecks
+		w.checks = tracing.checks
 		tracing.addText("playbook", spec)
 	}
 	w.run = record.Run{
@@ -445,6 +449,9 @@ func (w *world) land(commit record.Commit, effects policy.Effects) {
 		if len(answers) == 0 && !w.more {
 			break
 		}
+		if w.meanwhile != nil {
+			answers = append(answers, w.meanwhile(len(answers) > 0)...)
+		}
 		commit, effects, _ = w.engine.Apply(w.now, append(answers, policy.Tick{}))
 	}
 	if w.checks == allChecks {
@@ -459,7 +466,9 @@ func (w *world) take(commit record.Commit, effects policy.Effects) []policy.Inpu
 	w.t.Helper()
 	switch {
 	case commit.Empty():
-	case w.checks != allChecks:
+	case w.checks == basicChecks:
+		w.checkBasics(commit)
+	case w.checks == noChecks:
 		w.store(commit)
 	default:
 		if commit.After != w.run.CommitID || commit.Run.Rev != w.run.Rev+1 {
@@ -510,6 +519,12 @@ func (w *world) take(commit record.Commit, effects policy.Effects) []policy.Inpu
 		w.saved(stop.ActionOrder)
 	}
 	answers := w.execute(effects)
+	for i := range answers {
+		if in := answers[i].(policy.LockAnswer); len(in.Out) > 0 && w.outdated != nil {
+			in.Outdated = w.outdated()
+			answers[i] = in
+		}
+	}
 	for _, request := range effects.RequestFacts {
 		if request.Key.Purpose == policy.ForLasting { // agents answer at once; other facts wait for the test to report them
 			answers = append(answers, w.answer(request))
@@ -646,16 +661,22 @@ func (w *world) check() {
 	for _, st := range w.run.Stages {
 		w.checkStageCounts(st, stages[key{st.Name, st.Pass, st.PassNumber}])
 	}
-	w.checkBatches()
+	if w.checks == allChecks {
+		w.checkBatches()
+	}
 	if w.run.State.Final() {
 		for _, n := range w.nodes {
 			if !n.State.Final() {
 				w.t.Fatalf("the run has ended %s and %s is %s", w.run.State, n.Node, n.State)
 			}
-			w.checkThrough(n)
+			if w.checks == allChecks {
+				w.checkThrough(n)
+			}
 		}
-		w.checkRollback()
-		w.checkCleanup()
+		if w.checks == allChecks {
+			w.checkRollback()
+			w.checkCleanup()
+		}
 		if acting > 0 {
 			w.t.Fatalf("the run has ended %s with actions in flight", w.run.State)
 		}
