@@ -34,7 +34,7 @@ CASES ?= .
 TIMES ?= 20
 # How long make fuzz runs each fuzz target.
 FUZZTIME ?= 1m
-# How many random histories of runs make soak judges.
+# How many random histories of runs make soak judges and make same-histories compares.
 HISTORIES ?= 100000
 
 # Where make install installs.
@@ -58,7 +58,7 @@ COMPUTING := $(WORLDS)|^(TestNoExpressionTakesMuchMemory|TestTheParserAndTheSche
 # -race needs cgo; the programs that the tests build do not.
 RACE := CGO_ENABLED=1 tools/gotest -race -exec 'env CGO_ENABLED=0' -tags integration -count=1 -timeout 20m
 
-.PHONY: help build install packages demo web page-test page-shots test test-loaded compat snapshot generated fuzz check test-deps integration chaos lab upgrade-test upgrade-lab soak bench
+.PHONY: help build install packages demo web page-test page-shots test test-loaded compat snapshot generated fuzz same-histories check test-deps integration chaos lab upgrade-test upgrade-lab soak bench
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
@@ -129,6 +129,9 @@ page-shots: build ## write pictures of each screen of the web page to docs/image
 
 fuzz: ## give what reads foreign bytes random input, FUZZTIME=1m for each target; make test runs the seeds only
 	tools/fuzz $(FUZZTIME)
+
+same-histories: ## check that the run engine decides as it does in the commit BASE, on HISTORIES=100000 random histories
+	tools/same-histories "$(BASE)" $(HISTORIES)
 
 check: $(STATICCHECK) $(GOVULNCHECK) ## format, vet, lint, import rules, known vulnerabilities, generated files; units, alerts and scripts, where systemd, promtool and shellcheck are installed
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "make check: run gofmt -w on:"; echo "$$unformatted"; exit 1; }
