@@ -279,10 +279,11 @@ func (e *Engine) tryBatches(turn []*ledger.Group) bool {
 		}
 	}
 	switch key := e.selectionKey(nil); {
+	case !choose.SharesFacts(e.Records()):
 	case !e.batches.selecting:
 		e.ledger.DropStageWait(record.WaitGuard)
 		e.facts.cancel(key)
-	case choose.SharesFacts(e.Records()):
+	default:
 		if e.facts.spend(key); e.facts.isOpen(key) && choose.AsksAll(e.Records()) {
 			e.askSelection(key) // its interval may have changed
 		}

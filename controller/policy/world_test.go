@@ -15,6 +15,7 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/reservation"
+	"github.com/replicante-io/playbooks/controller/run"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -35,7 +36,8 @@ type world struct {
 	nodes  map[string]record.RunNode // as committed
 	known  map[string]record.Node
 	facts  map[string]record.Node // as the plan has them
-	engine *policy.Engine
+	engine *watchedEngine
+	checks checkLevel
 	bytes  int // of one commit; 0: as usual
 
 	outstanding
@@ -50,7 +52,10 @@ type world struct {
 	shown    map[string]reservation.Holder // what the peer was told that the run has locked
 	approves bool                          // work approves whatever waits for it
 	refused  policy.Refused
+	outdated func() bool                      // whether a limit has refused a lock on outdated facts; nil for never
 	guarded  map[policy.FactKey][]record.Node // the last answers by which a batch may be selected, and by which none was
+	// meanwhile returns what arrives between two commits of one decision; nil for nothing.
+	meanwhile func(answered bool) []policy.Input
 	// unsettled are the nodes on which an action ever was.
 	unsettled map[string]bool
 	frozen    []record.Freeze          // the freezes of the cluster
@@ -59,6 +64,15 @@ type world struct {
 	guardedIn int64                    // the revision in which they allowed a batch; 0: they are newer
 	looks     map[lookAt][]record.Node // what was reported for the next batch
 }
+
+// checkLevel is how much a world checks.
+type checkLevel int
+
+const (
+	allChecks   checkLevel = iota
+	basicChecks            // only what holds whatever the playbook says
+	noChecks               // the history is only traced
+)
 
 // outstanding is what the effects so far have asked for and not taken back.
 type outstanding struct {
@@ -163,10 +177,14 @@ func newWorld(t tb, n int, spec string) *world {
 	if !strings.Contains(spec, "defaults:") {
 		spec = "  defaults: 1\n" + spec
 	}
-	p := parse(t, "apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: test}\nspec:\n"+spec)
+	p := tracing.parse(t, "apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: test}\nspec:\n"+spec)
 	w := &world{
 		t: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), spec: p.Spec,
 		nodes: map[string]record.RunNode{}, known: map[string]record.Node{}, facts: map[string]record.Node{}, started: map[string]bool{}, unsettled: map[string]bool{},
+	}
+	if tracing != nil {
+		w.checks = tracing.checks
+		tracing.addText("playbook", spec)
 	}
 	w.run = record.Run{
 		ID: "run-1", Cluster: "c", State: record.RunPending, Term: 1, Rev: 1, Seq: 1, CommitID: "1.1", CreatedTS: w.now,
@@ -209,7 +227,7 @@ func (w *world) load(claim bool) {
 		w.behind = max(0, w.run.UpdateTS.Sub(w.now))
 		w.readBack()
 	}
-	plan := w.fresh(claim)
+	plan := watch(w.t, w.fresh(claim))
 	others := w.others
 	w.engine, w.outstanding = plan, nothing()
 	if others != nil {
@@ -431,17 +449,28 @@ func (w *world) land(commit record.Commit, effects policy.Effects) {
 		if len(answers) == 0 && !w.more {
 			break
 		}
+		if w.meanwhile != nil {
+			answers = append(answers, w.meanwhile(len(answers) > 0)...)
+		}
 		commit, effects, _ = w.engine.Apply(w.now, append(answers, policy.Tick{}))
 	}
-	w.checkPicksAtRest()
-	w.checkWaits(len(w.asked) > 0)
-	w.resumed()
+	if w.checks == allChecks {
+		w.checkPicksAtRest()
+		w.checkWaits(len(w.asked) > 0)
+		w.resumed()
+	}
 }
 
 // take checks a commit and executes its effects.
 func (w *world) take(commit record.Commit, effects policy.Effects) []policy.Input {
 	w.t.Helper()
-	if !commit.Empty() {
+	switch {
+	case commit.Empty():
+	case w.checks == basicChecks:
+		w.checkBasics(commit)
+	case w.checks == noChecks:
+		w.store(commit)
+	default:
 		if commit.After != w.run.CommitID || commit.Run.Rev != w.run.Rev+1 {
 			w.t.Fatalf("commit %s follows %s at rev %d; the run is at %s, %d", commit.ID, commit.After, commit.Run.Rev, w.run.CommitID, w.run.Rev)
 		}
@@ -490,12 +519,27 @@ func (w *world) take(commit record.Commit, effects policy.Effects) []policy.Inpu
 		w.saved(stop.ActionOrder)
 	}
 	answers := w.execute(effects)
+	for i := range answers {
+		if in := answers[i].(policy.LockAnswer); len(in.Out) > 0 && w.outdated != nil {
+			in.Outdated = w.outdated()
+			answers[i] = in
+		}
+	}
 	for _, request := range effects.RequestFacts {
 		if request.Key.Purpose == policy.ForLasting { // agents answer at once; other facts wait for the test to report them
 			answers = append(answers, w.answer(request))
 		}
 	}
 	return answers
+}
+
+// store keeps a commit's records the way that a runner keeps them for readers.
+func (w *world) store(commit record.Commit) {
+	w.run = run.Snapshot(commit.Run)
+	w.events = append(w.events, commit.Events...)
+	for _, n := range commit.Nodes {
+		w.nodes[n.Node] = nodeSnapshot(n)
+	}
 }
 
 // saved checks that an action is committed before anything is done about it.
@@ -617,16 +661,22 @@ func (w *world) check() {
 	for _, st := range w.run.Stages {
 		w.checkStageCounts(st, stages[key{st.Name, st.Pass, st.PassNumber}])
 	}
-	w.checkBatches()
+	if w.checks == allChecks {
+		w.checkBatches()
+	}
 	if w.run.State.Final() {
 		for _, n := range w.nodes {
 			if !n.State.Final() {
 				w.t.Fatalf("the run has ended %s and %s is %s", w.run.State, n.Node, n.State)
 			}
-			w.checkThrough(n)
+			if w.checks == allChecks {
+				w.checkThrough(n)
+			}
 		}
-		w.checkRollback()
-		w.checkCleanup()
+		if w.checks == allChecks {
+			w.checkRollback()
+			w.checkCleanup()
+		}
 		if acting > 0 {
 			w.t.Fatalf("the run has ended %s with actions in flight", w.run.State)
 		}
@@ -760,7 +810,9 @@ func (w *world) observe() {
 			return
 		}
 	}
-	w.checkWaits(moves)
+	if w.checks == allChecks {
+		w.checkWaits(moves)
+	}
 }
 
 // requests are the outstanding requests for facts, in a fixed order.
