@@ -283,15 +283,6 @@ func named(name, cron string) record.Schedule {
 	return hourly(func(s *record.Schedule) { s.Name, s.Spec.Cron = name, cron })
 }
 
-func (h *installation) scheduleOf(name string) record.Schedule {
-	h.t.Helper()
-	schedule, err := h.store.Schedule(h.t.Context(), name)
-	if err != nil {
-		h.t.Fatal(err)
-	}
-	return schedule
-}
-
 // lasting is a stage whose run lasts for a time.
 func lasting(delay string) string {
 	return "  stages: [{name: a, batch: '100%', steps: [{name: a, action: x/a, timeout: 10h, args: {delay: " + delay + "}}]}]\n"

@@ -171,7 +171,7 @@ func (c *Client) Command(ctx context.Context, runID string, command record.Comma
 	return c.write(ctx, path, struct {
 		record.Command
 		Verb string `json:"verb,omitempty"`
-	}{Command: command})
+	}{Command: command}, "")
 }
 
 func (c *Client) write(ctx context.Context, path string, body any, prefer string) (record.Run, error) {

@@ -523,7 +523,7 @@ func TestAStartForPeopleAsksTheLeaderWhatTheRunWaitsFor(t *testing.T) {
 	follower := d.Serve("core-2").URL
 	for format, placed := range map[string]bool{"table": true, "json": false} {
 		d.ok("run", "start", "restart", "--cluster", "demo", "--server", follower, "-o", format)
-		if requests := d.Requests(); requests[len(requests)-1].Placed != placed {
+		if requests, _, _ := d.Received(); requests[len(requests)-1].Placed != placed {
 			t.Errorf("%s: %+v", format, requests[len(requests)-1])
 		}
 	}
