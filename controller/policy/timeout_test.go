@@ -62,3 +62,19 @@ func TestATimeoutWaitsForWhatRunsTogether(t *testing.T) {
 		t.Errorf("error %+v", w.run.Error)
 	}
 }
+
+func TestTimeCountsWhileOneGroupWorksAndAnotherWaitsForAWindow(t *testing.T) {
+	w := newWorld(t, 3, `  timeout: 30m
+  windows: [{cron: '0 0 * * *', for: 1m}]
+  stages: [{name: a, health: none, groups: {by: node.attributes.zone, at_once: 2}, steps: [{name: one, action: x, timeout: 10h}]}]
+`)
+	w.admit()
+	w.observe()
+	w.pass(2 * time.Minute)
+	w.end(acting(w)[0], record.ActionDone, "")
+	if w.pass(27 * time.Minute); w.run.State != record.RunRunning || w.run.Waiting.For != record.WaitWindow || len(w.orders) != 1 {
+		t.Fatalf("the run is %s, waits for %+v, and acts on %v", w.run.State, w.run.Waiting, acting(w))
+	}
+	w.pass(2 * time.Minute)
+	w.ended(record.RunPausing)
+}

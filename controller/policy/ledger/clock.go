@@ -55,10 +55,10 @@ func (r *Records) RunStopwatch() Stopwatch {
 // Stopwatches lists all stopwatches. Each is started, stopped, carried over a takeover and woken for: a new one needs only a place here.
 func (r *Records) Stopwatches() []Stopwatch { return []Stopwatch{r.RunStopwatch()} }
 
-// working reports whether time counts now.
+// working reports whether time counts now. It does while one group works, even if another waits for the calendar.
 func (r *Records) working() bool {
 	w := r.Run.Waiting
-	return r.Running() && (w == nil || w.For != record.WaitApproval && !ByCalendar(w))
+	return r.Running() && (w == nil || w.For != record.WaitApproval && !ByCalendar(w) || r.BatchOpen())
 }
 
 // Deadline returns when a stopwatch reaches its limit, or nil while it stands still.
