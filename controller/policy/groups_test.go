@@ -150,3 +150,13 @@ func TestAGroupWhoseNodeIsGoneDoesNotKeepTheOthersFromBeingAsked(t *testing.T) {
 		t.Fatalf("waits for %+v, asks %+v", wait, w.requests())
 	}
 }
+
+func TestACleanupWhoseGroupsCannotBeOrderedEndsTheRun(t *testing.T) {
+	w := newWorld(t, 2, `  stages:
+    - {name: a, health: none, steps: [{name: t, action: x/t}]}
+    - {name: z, always: true, health: none, groups: {by: node.id}, order_by: 'int(node.id)', steps: [{name: t, action: x/t}]}
+`)
+	w.admit()
+	w.work()
+	w.ended(record.RunFailed)
+}

@@ -107,9 +107,7 @@ func (e *Engine) finishNode(n *ledger.Node, outcome record.RunState) {
 		return
 	}
 	end, member := choose.NodeEnd(e.Records(), n, outcome), n.BatchEntry() != nil
-	if member && end.Failure {
-		e.endNode(n, end.State, end.Cause)
-	} else if end.Entry != "" {
+	if end.Entry != "" {
 		e.ledger.SetEntry(n, n.LastEntry(), end.Entry, end.EntryCause)
 	}
 	if end.Failure {

@@ -86,3 +86,15 @@ func TestACommitIsBoundedInBytesWhateverTheArguments(t *testing.T) {
 		}
 	}
 }
+
+func TestABatchThatIsCancelledWhileItsNodesEnterHasNoSizeLeft(t *testing.T) {
+	w := newWorld(t, 9, "  stages: [{name: s, batch: 9, health: none, steps: [{name: t, action: x/t}]}]\n").withCommits(1)
+	_, effects, _ := w.engine.Apply(w.now, []policy.Input{policy.Admit{}})
+	_, effects, _ = w.engine.Apply(w.now, append(w.execute(effects), command(record.VerbCancel)))
+	for effects.Continue {
+		_, effects, _ = w.engine.Apply(w.now, nil)
+	}
+	if run := w.engine.Run(); run.State != record.RunCancelled || run.Stages[0].Groups[0].Size != 0 {
+		t.Errorf("the run is %s, with groups %+v", run.State, run.Stages[0].Groups)
+	}
+}

@@ -145,7 +145,8 @@ func (e *Engine) nextPass() bool {
 }
 
 func (e *Engine) endPass(outcome record.RunState) {
-	e.giveBack(e.ledger.EndPass(outcome))
+	e.giveBack(e.ledger.DropChosen())
+	e.ledger.EndPass(outcome)
 	e.resetGroups()
 	e.stopAsking()
 }

@@ -185,7 +185,7 @@ func (e *Engine) advanceGroups() bool {
 	if e.followCalendar(open); open {
 		turn, outcome := e.nextGroups(choose.AtOnce(e.Records()) - active)
 		if outcome != choose.Open {
-			return e.ledger.Ending()
+			return outcome == choose.Fail
 		}
 		if e.tryBatches(turn) {
 			return true

@@ -160,8 +160,8 @@ func (l *Ledger) BeginPass(kind record.PassKind, stages []string) {
 	run.Stages = append(run.Stages, l.Pass.NewRecords()...)
 }
 
-// EndPass ends the stages that are still open or pending. It returns the chosen nodes that had not entered their batches.
-func (l *Ledger) EndPass(outcome record.RunState) (dropped []string) {
+// EndPass ends the stages that are still open or pending.
+func (l *Ledger) EndPass(outcome record.RunState) {
 	for i := range l.change().Stages {
 		st := &l.Run.Stages[i]
 		if left := st.Counts[record.NodePending]; left > 0 {
@@ -178,9 +178,7 @@ func (l *Ledger) EndPass(outcome record.RunState) (dropped []string) {
 		}
 		st.Waiting = nil
 	}
-	dropped = l.DropChosen()
 	l.Groups, l.byKey = nil, nil
-	return dropped
 }
 
 // foldEnded merges the ended passes of a kind into one record for each stage, under the last number. This bounds the run's record,
