@@ -572,3 +572,51 @@ func TestANodeThatDiedUnnoticedCountsBeforeTheNextBatchAndBeforeTheEnd(t *testin
 	w.pass(10 * time.Second)
 	w.ended(record.RunDone)
 }
+
+// watch lets time pass while agents answer.
+func (w *world) watch(d time.Duration) {
+	for range d / time.Second {
+		w.observe()
+		w.pass(time.Second)
+	}
+}
+
+func TestARestartAfterAnUpgradeIsAwaitedAlthoughTheUpgradeRestartedToo(t *testing.T) {
+	w := newWorld(t, 1, today+"  stages: [{name: s, steps: [{name: a, action: x/upgrade}, {name: b, action: x/restart}]}]\n")
+	start := func(id string) {
+		n := w.known["node-1"]
+		n.StartID = id
+		w.known["node-1"] = n
+	}
+	start("1")
+	w.admit()
+	w.observe()
+	start("2")
+	w.end("node-1", record.ActionDone, "")
+	w.observe()
+	w.end("node-1", record.ActionDone, "")
+	w.watch(30 * time.Second)
+	w.want("node-1", record.NodeRunning)
+	start("3")
+	w.watch(10 * time.Second)
+	w.ended(record.RunDone)
+}
+
+func TestANodeThatKeepsCrashingDoesNotPassAtTheTimeout(t *testing.T) {
+	w := newWorld(t, 3, hasty)
+	w.admit()
+	w.observe()
+	w.end("node-1", record.ActionDone, "")
+	w.watch(10 * time.Second)
+	w.tellStatus("node-1", record.StatusUnavailable)
+	w.tellStatus("node-1", record.StatusHealthy)
+	w.end("node-2", record.ActionDone, "")
+	for range 9 { // at the timeout, it has been up for longer than settle
+		w.tellStatus("node-2", record.StatusHealthy)
+		w.watch(10 * time.Second)
+		w.tellStatus("node-2", record.StatusUnavailable)
+		w.watch(4 * time.Second)
+	}
+	w.want("node-2", record.NodeFailed)
+	w.want("node-3", record.NodeNotReached)
+}

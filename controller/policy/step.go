@@ -71,7 +71,7 @@ func (e *Engine) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 	entry, key := n.LastEntry(), nodeKey(ForStep, n)
 	var seen *choose.Facts
 	all := step.When.NeedsAllNodes() || step.Args.NeedsAllNodes()
-	if all || step.When.NeedsFacts() || step.Args.NeedsFacts() || step.WaitFor != nil && entry.Before == nil {
+	if all || step.When.NeedsFacts() || step.Args.NeedsFacts() || step.WaitFor != nil && entry.Before == nil || choose.RestartsAgain(e.Records(), n) {
 		if seen = e.facts.ask(key, factsEvery, all, n.ID()); seen == nil {
 			return false
 		}
@@ -162,7 +162,11 @@ func (e *Engine) prepareStart(n *ledger.Node, args record.Document, secrets []re
 	if len(secrets) > 0 && n.Fact.Kinds != nil && !slices.Contains(n.Fact.Kinds, record.FeatureSecrets) {
 		return &record.Error{Code: record.CodeSecret, Data: record.Document{"step": step.Name, "feature": "secrets"}}
 	}
-	if err := e.noteBefore(n, step, cmp.Or(seen.Node(n.ID()), &n.Fact)); err != nil {
+	fact := cmp.Or(seen.Node(n.ID()), &n.Fact)
+	if choose.RestartsAgain(e.Records(), n) {
+		e.ledger.NoteStart(n, cmp.Or(choose.StartID(e.Records(), fact), n.LastEntry().Start))
+	}
+	if err := e.noteBefore(n, step, fact); err != nil {
 		return err
 	}
 	action, err := e.ledger.NextAction(n, args, secrets)

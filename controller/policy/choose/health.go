@@ -50,11 +50,11 @@ func (h *HealthVerdict) Failures(v *View, members []*ledger.Node) iter.Seq2[*led
 		health, steps := v.StageSpec().Health, new(maxExplainSteps)
 		for _, n := range members {
 			err := h.unwell[n].explain(v, n, h.seen, steps)
-			switch {
+			switch settle := leastWatchTime(v.Records, n); {
 			case err != nil && !h.seen.steps.Spent():
 				err = &record.Error{Code: record.CodeHealthTimeout, Data: record.Document{"timeout": health.Timeout.String(), "why": ledger.ErrorData(err)}}
-			case err == nil && HealthyFor(v.Records, n) < min(health.Settle, watchTime(v.Records, n)): // a learned watch time fails nobody
-				err = &record.Error{Code: record.CodeHealthTimeout, Data: record.Document{"timeout": health.Timeout.String(), "settle": health.Settle.String()}}
+			case err == nil && HealthyFor(v.Records, n) < settle:
+				err = &record.Error{Code: record.CodeHealthTimeout, Data: record.Document{"timeout": health.Timeout.String(), "settle": settle.String()}}
 			}
 			if !yield(n, err) {
 				return

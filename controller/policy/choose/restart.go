@@ -59,6 +59,14 @@ func StartID(r *ledger.Records, fact *record.Node) string {
 	return ""
 }
 
+// RestartsAgain reports whether a node's next step is a restart, and an earlier step may have restarted it too, as an upgrade often does.
+// The health check then compares with the StartID from just before this step.
+func RestartsAgain(r *ledger.Records, n *ledger.Node) bool {
+	entry := n.LastEntry()
+	return entry.Start != "" && entry.FailedAttempts == 0 && strings.Contains(r.Step(n).Action, string(playbook.EffectRestart)) &&
+		impliedEffect(r.StageSpec().Steps[:entry.Step]) == playbook.EffectRestart
+}
+
 // sameStart reports whether an action has run on a node that has not restarted since its batch took it.
 func sameStart(r *ledger.Records, n *ledger.Node, fact *record.Node) bool {
 	entry := n.LastEntry()
@@ -108,6 +116,15 @@ func watchTime(r *ledger.Records, n *ledger.Node) time.Duration {
 	}
 	health, learned := r.StageSpec().Health, time.Duration(r.Stage().DelayMS)*time.Millisecond*3/2
 	return max(health.Settle, min(learned, health.Timeout*3/4))
+}
+
+// leastWatchTime returns how long a node must have been healthy to pass at the timeout. A slow start needs only settle, even with one
+// late restart. A node that keeps going down needs the whole watchTime.
+func leastWatchTime(r *ledger.Records, n *ledger.Node) time.Duration {
+	if n.Relapses > 1 {
+		return watchTime(r, n)
+	}
+	return min(r.StageSpec().Health.Settle, watchTime(r, n))
 }
 
 // Unseen is a stage that restarts datastores, and its nodes that report no start_id.

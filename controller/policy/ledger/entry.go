@@ -264,25 +264,6 @@ func (l *Ledger) CountAttempt(n *Node, neverStarted bool) {
 // NoteBefore keeps what wait_for compares with. It is stored with the node's next change, at the latest with its action.
 func (l *Ledger) NoteBefore(n *Node, before record.Document) { n.LastEntry().Before = before }
 
-// NoteHealth keeps since when a member of a batch has been healthy, and reports whether that changed. It causes no commit.
-func (l *Ledger) NoteHealth(n *Node, healthy bool) bool {
-	entry := n.LastEntry()
-	if healthy == (entry.HealthyTS != nil) {
-		return false
-	}
-	if entry.HealthyTS = nil; healthy {
-		entry.HealthyTS = new(l.Now)
-	}
-	return true
-}
-
-// StoreHealth is NoteHealth with a commit.
-func (l *Ledger) StoreHealth(n *Node, healthy bool) {
-	if l.NoteHealth(n, healthy) {
-		l.mark(n)
-	}
-}
-
 // waitKey indexes the nodes that wait.
 type waitKey struct {
 	reason  record.WaitReason

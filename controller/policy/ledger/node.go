@@ -12,6 +12,8 @@ import (
 type Node struct {
 	record.RunNode
 	Fact record.Node // not stored with the run
+	// Relapses counts how often the node has lost its health again during the current health check. It is not stored either.
+	Relapses int
 
 	index    int              // see PerNode
 	reported record.NodeState // by the last event
@@ -236,38 +238,6 @@ func (l *Ledger) SetRemoved(n *Node) {
 	n.Membership = record.MemberRemoved
 	l.mark(n)
 	l.AddEvent(record.Event{Type: record.EventNodeRemoved, Node: n.ID()})
-}
-
-// Lost returns the nodes that passed their last stage HEALTHY and are no longer so, by ID.
-func (r *Records) Lost() []*Node {
-	if len(r.lost) == 0 {
-		return nil
-	}
-	return slices.DeleteFunc(slices.SortedFunc(maps.Keys(r.lost), compareNodes), func(n *Node) bool { return !r.IsLost(n) })
-}
-
-// IsLost reports whether Lost has the node.
-func (r *Records) IsLost(n *Node) bool { return r.lost[n] && n.PassedWell() != nil }
-
-// TrackHealth updates Lost after a node's status or its last batch has changed.
-func (l *Ledger) TrackHealth(n *Node) {
-	if n.PassedWell() != nil && !n.Healthy() && !n.Fact.Disabled && !n.Removed() {
-		l.lost[n] = true
-		return
-	}
-	delete(l.lost, n)
-	if n.LostTS != nil {
-		n.LostTS = nil
-		l.mark(n)
-	}
-}
-
-// BeginRecovery begins the time that a lost node has to recover, unless it has begun.
-func (l *Ledger) BeginRecovery(n *Node) {
-	if n.LostTS == nil {
-		n.LostTS = new(l.Now)
-		l.mark(n)
-	}
 }
 
 // report is what one event says about many nodes: their state, and the batch that they have entered, if any.
