@@ -44,6 +44,7 @@ func TestMembership(t *testing.T) {
 		{"ARestartedAgentTakesOverItsKey", restartedAgent},
 		{"TwoAgentsOfOneJournalDoNotOverwriteEachOther", clones},
 		{"AClonedMachineIsRefusedWhileTheFirstOneIsRegistered", clonedMachine},
+		{"ACloneWaitsForTheOriginalAsLongAsItWasRefused", longRefused},
 		{"ARebootedMachineRegistersAtOnce", rebootedMachine},
 		{"AnExactCloneGivesWayToTheMachineThatStillRuns", exactClone},
 		{"ARefusedAgentThatLeavesIsForgotten", refusedLeaves},

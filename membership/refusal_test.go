@@ -118,3 +118,20 @@ func exactClone(t *testing.T, k *nodeKeys) {
 	k.registered(clone)
 	two.stop()
 }
+
+// longRefused stops the original for longer than an agent needs to restart, as a reboot does.
+func longRefused(t *testing.T, k *nodeKeys) {
+	const refusedFor = 3 * time.Second // more than TestMain has set
+	p := k.watch()
+	original := k.register(onMachine("original"), longLease)
+	k.registered(onMachine("original"))
+	k.register(onMachine("clone"), longLease)
+	p.until("the clone is refused", func() bool { return len(p.refused) == 1 })
+	time.Sleep(refusedFor)
+	stopped := time.Now()
+	original.stop()
+	k.registered(onMachine("clone"))
+	if waited := time.Since(stopped); waited < refusedFor {
+		t.Errorf("the clone took the node after %s", waited)
+	}
+}

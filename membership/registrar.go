@@ -20,7 +20,7 @@ import (
 // removeTimeout is how long an agent that leaves, and a relay that stops, wait for a key to be removed.
 const removeTimeout = 2 * time.Second
 
-// heirPatience is how long an agent that was refused leaves the node to the other one after that has gone: it may only restart.
+// heirPatience is the shortest time for which a refused agent leaves the node to the other one after that has gone: it may only restart.
 var heirPatience = time.Minute
 
 // RegistrarConfig is what a Registrar needs.
@@ -84,7 +84,7 @@ func (r *Registrar) update(n Node, atOnce bool) {
 // with its lease, with etcd's data, or because somebody deleted it. An older key of the same journal and machine, which an
 // earlier process of this agent left behind, is taken over at once. A key of another journal or machine is never
 // overwritten, nor is one that was put over ours: Run logs that, announces this agent as refused, and waits until the key
-// has been gone for a minute: the other agent may only restart. Run returns an error only for a node that cannot have a key.
+// has been gone for a while (see inheritsAt). Run returns an error only for a node that cannot have a key.
 func (r *Registrar) Run(ctx context.Context) error {
 	if err := checkID(r.self.NodeID); err != nil {
 		return fmt.Errorf("register node: the node id %w", err)
@@ -177,6 +177,7 @@ type registration struct {
 	refused   bool         // it was logged that the key belongs to another agent
 	announced announcement // that this agent is refused
 	rival     bool         // by an agent on another machine, or with this agent's journal
+	refusedAt time.Time    // when the refusal began
 	vacant    time.Time    // since when the node has no key, while this agent is refused; zero: it has one
 	outage    etcd.OutageLog
 }
@@ -218,7 +219,7 @@ func (g *registration) keep(ctx context.Context, lease clientv3.LeaseID) error {
 		backoff.Reset()
 		var inherits <-chan time.Time
 		if !g.vacant.IsZero() {
-			inherits = time.After(time.Until(g.vacant.Add(heirPatience)))
+			inherits = time.After(time.Until(g.inheritsAt()))
 		}
 		select {
 		case <-ctx.Done():
@@ -228,6 +229,12 @@ func (g *registration) keep(ctx context.Context, lease clientv3.LeaseID) error {
 		case <-inherits:
 		}
 	}
+}
+
+// inheritsAt returns when a refused agent may take the vacant node: it waits for as long as it has been refused. The replacement of a dead machine
+// was refused only until a lease ended. A clone that has run beside its original for hours must not get the node during a reboot.
+func (g *registration) inheritsAt() time.Time {
+	return g.vacant.Add(max(heirPatience, g.vacant.Sub(g.refusedAt)))
 }
 
 // put reads the key once and puts it if it may and must. again means that somebody else changed it in between.
@@ -251,7 +258,7 @@ func (g *registration) put(ctx context.Context, lease clientv3.LeaseID) (again b
 		if g.vacant.IsZero() {
 			g.vacant = time.Now()
 		}
-		if time.Since(g.vacant) < heirPatience {
+		if time.Now().Before(g.inheritsAt()) {
 			return false, g.announce(ctx, lease)
 		}
 	}
@@ -368,7 +375,7 @@ func (g *registration) mayReplace(value []byte) bool {
 	if g.refused {
 		return false
 	}
-	g.refused, g.rival = true, sameJournal || otherMachine
+	g.refused, g.refusedAt, g.rival = true, time.Now(), sameJournal || otherMachine
 	problem := "not registered: this node is registered by an agent with another journal; stop that agent, or give this one another node id"
 	switch {
 	case err != nil:
