@@ -1,8 +1,6 @@
 package membership
 
 import (
-	"encoding/json"
-	"fmt"
 	"reflect"
 	"slices"
 	"sync"
@@ -91,12 +89,9 @@ func (v *keyValue) change() {
 	signal(v.updated)
 }
 
-func (v *keyValue) value() ([]byte, error) {
+// value returns what the key is to have, in at most limit bytes.
+func (v *keyValue) value(limit int) ([]byte, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	value, err := json.Marshal(v.node)
-	if err != nil {
-		return nil, fmt.Errorf("encode node key: %w", err)
-	}
-	return value, nil
+	return encodeWithin(v.node, limit)
 }

@@ -54,6 +54,7 @@ func TestMembership(t *testing.T) {
 		{"AKeyMovesFromOneRelayToTheNext", relayed},
 		{"AnAgentThatLeavesItsRelayHasNoKey", relayedLeave},
 		{"AnAgentThatLeavesWhileEtcdIsAwayHasNoKeyLater", relayedLeaveWhileAway},
+		{"ANodeWithTooManyFactsHasAKeyThatSaysSo", largeFacts},
 		{"ARelaySaysWhyItRefuses", relayRefuses},
 		{"TheNodesOfARelayShareALease", relayedTogether},
 		{"ARelayAllowsRareLinesOnlyWhereAnAgentHasSetKeepalive", relayedRarely},

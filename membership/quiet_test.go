@@ -25,7 +25,7 @@ func TestAChangingFactCostsNoWritePerProbe(t *testing.T) {
 			default:
 			}
 			var n Node
-			if value, err := r.value(); err != nil || json.Unmarshal(value, &n) != nil {
+			if value, err := r.value(maxValue); err != nil || json.Unmarshal(value, &n) != nil {
 				t.Fatal(err)
 			}
 			return n

@@ -92,7 +92,7 @@ func (r *Registrar) Run(ctx context.Context) error {
 	if err := checkID(r.self.ClusterID); err != nil {
 		return fmt.Errorf("register node: the cluster id %w", err)
 	}
-	if _, err := r.value(); err != nil {
+	if _, err := r.value(maxValue); err != nil {
 		return fmt.Errorf("register node: %w", err)
 	}
 
@@ -245,7 +245,7 @@ func (g *registration) put(ctx context.Context, lease clientv3.LeaseID) (again b
 	}
 	ctx, cancel := context.WithTimeout(ctx, max(r.ttl/2, time.Second))
 	defer cancel()
-	value, err := r.value()
+	value, err := r.value(maxValue)
 	if err != nil {
 		return false, err
 	}

@@ -132,12 +132,9 @@ func (s *remoteSession) close() {
 
 // sendNode sends a line with what the key is to have. The agent has waited where it may: the relay need not.
 func (s *remoteSession) sendNode(node *keyValue, request relayRequest) error {
-	value, err := node.value()
+	value, err := node.value(maxRelayedValue)
 	if err != nil {
 		return err
-	}
-	if len(value) > maxLine-100 {
-		return fmt.Errorf("the node's attributes, shards and status have more than %d bytes", maxLine-100)
 	}
 	request.Node, request.AtOnce = value, true
 	return s.send(request)
