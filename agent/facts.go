@@ -118,6 +118,9 @@ func (f *facts) startProbe() bool {
 	f.probes.Go(func() {
 		defer cancel()
 		info, err := a.cfg.Probe(ctx)
+		if err == nil {
+			err = info.checkSize()
+		}
 		if err != nil {
 			info = Info{Status: wire.StatusUnknown, Reason: err.Error()}
 		}

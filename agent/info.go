@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -58,7 +60,7 @@ func (i Info) normal(own map[string]any) Info {
 	case "":
 		i.Status, i.Reason = wire.StatusUnknown, "the probe printed no status"
 	default:
-		i.Status, i.Reason = wire.StatusUnknown, "the probe printed an unknown status: "+i.Status
+		i.Status, i.Reason = wire.StatusUnknown, "the probe printed an unknown status: "+firstLine(i.Status)
 	}
 	if i.Role == "" && len(i.Shards) > 0 && !slices.ContainsFunc(i.Shards, func(s Shard) bool { return s.Role != i.Shards[0].Role }) {
 		i.Role = i.Shards[0].Role
@@ -70,6 +72,20 @@ func (i Info) normal(own map[string]any) Info {
 	maps.Copy(attributes, i.Attributes)
 	i.Attributes = attributes
 	return i
+}
+
+// checkSize refuses facts that the control plane would not read. An answer can be many times as large as the output of the probe.
+func (i Info) checkSize() error {
+	const limit = wire.MaxAnswer - 64<<10 // the rest is for what the agent adds
+	encoded, err := json.Marshal([]any{wire.FormatStatus(i.Status, i.Reason), i.StatusReason(), i.Role, i.StoreID, i.StoreVersion, i.Attributes, shards(i)})
+	switch {
+	case err != nil:
+		return fmt.Errorf("encode the facts of the probe: %w", err)
+	case len(encoded) > limit:
+		return fmt.Errorf("the probe printed too much (shards: %d, attributes: %d): it takes %d bytes in the agent's answer, and at most %d fit",
+			len(i.Shards), len(i.Attributes), len(encoded), limit)
+	}
+	return nil
 }
 
 func (a *Agent) nodeInfo(i Info) wire.NodeInfo {

@@ -294,3 +294,16 @@ func TestOneLookIsOneRunOfASlowProbe(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeSaysThatItsFactsAreTooLargeForAnAnswer(t *testing.T) {
+	for what, info := range map[string]agent.Info{
+		"shards: 60000": {Status: wire.StatusHealthy, Shards: make([]agent.Shard, 60_000)},
+		"attributes: 1": {Status: wire.StatusHealthy, Attributes: map[string]any{"a": strings.Repeat("<", 900_000)}},
+	} {
+		s := serve(t, agent.Config{Probe: func(context.Context) (agent.Info, error) { return info, nil }})
+		got, err := s.NodeInfo(t.Context(), wire.Agent{URL: s.url})
+		if err != nil || !strings.Contains(string(got.NodeStatus), wire.StatusUnknown) || !strings.Contains(got.StatusReason, what) {
+			t.Errorf("%s: %s, %v", what, got.NodeStatus, err)
+		}
+	}
+}

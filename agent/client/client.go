@@ -47,9 +47,8 @@ type Config struct {
 	TLS *transport.Credentials
 }
 
-// maxAnswer bounds an answer; maxRejection, one that is not a success; maxQuote, what an error quotes of it.
+// maxRejection bounds an answer that is not a success; maxQuote, what an error quotes of it.
 const (
-	maxAnswer    = 4 << 20
 	maxRejection = 64 << 10
 	maxQuote     = 300
 )
@@ -209,7 +208,7 @@ func (c *Client) do(ctx context.Context, agent wire.Agent, method string, path [
 	if response.StatusCode/100 != 2 {
 		return fmt.Errorf("%w (%s)", rejection(response, path), at())
 	}
-	raw, err := transport.ReadAll(response.Body, maxAnswer)
+	raw, err := transport.ReadAll(response.Body, wire.MaxAnswer)
 	if err != nil {
 		return fmt.Errorf("read the answer: %w (%s)", err, at())
 	}

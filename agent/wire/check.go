@@ -16,6 +16,8 @@ const (
 	MaxDepth = 64
 	// MaxPayload bounds a payload, in bytes.
 	MaxPayload = 64 << 10
+	// MaxAnswer bounds an answer of an agent, in bytes.
+	MaxAnswer = 4 << 20
 )
 
 // CheckJSON reports why a JSON value cannot be stored: it is nested deeper than MaxDepth, a key or a text contains NUL, or a
