@@ -340,3 +340,25 @@ func TestAFileThatIsNoLongerInItsPlaceIsNotUsed(t *testing.T) {
 		}
 	}
 }
+
+func TestAFileThatLacksATableSaysHowToAddIt(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "core.db")
+	s := setUp(t, path)
+	db, err := sql.Open("sqlite", address("file", path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	if _, err := db.Exec("DROP VIEW tokens; DROP TABLE tokens_data"); err != nil { // the first version had no tokens
+		t.Fatal(err)
+	}
+	if _, err := s.Access(t.Context()); err == nil || !strings.Contains(err.Error(), "replicore store init") {
+		t.Errorf("before Init: %v", err)
+	}
+	if err := s.Init(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Access(t.Context()); err != nil {
+		t.Errorf("after Init: %v", err)
+	}
+}

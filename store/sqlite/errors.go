@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	driver "modernc.org/sqlite"
 	codes "modernc.org/sqlite/lib"
@@ -45,6 +46,10 @@ func translate(path string, err error) error {
 		return err
 	}
 	switch sqliteErr.Code() & 0xff {
+	case codes.SQLITE_ERROR:
+		if strings.Contains(sqliteErr.Error(), "no such table") {
+			return fmt.Errorf("%s lacks a table of this version, run `replicore store init`: %w", path, err)
+		}
 	case codes.SQLITE_FULL:
 		return fmt.Errorf("the disk of %s is full, make room on it: %w: %w", path, store.ErrUnavailable, err)
 	case codes.SQLITE_IOERR:
