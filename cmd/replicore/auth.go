@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/url"
 	"os"
 	"time"
 
@@ -66,6 +67,19 @@ func existing(load func(string, *pflag.FlagSet) (config.Core, error)) func(strin
 		}
 		return core, err
 	}
+}
+
+// embeddedFile returns the file of an embedded store, "" for the URL of another one.
+func embeddedFile(store string) string {
+	u, err := url.Parse(store)
+	if err != nil || u.Scheme != "sqlite" {
+		return ""
+	}
+	if u.Opaque != "" {
+		path, _ := url.PathUnescape(u.Opaque)
+		return path
+	}
+	return u.Path
 }
 
 // inTerm writes in the latest term of the store, again where another begins meanwhile.

@@ -29,6 +29,10 @@ func TestBootstrapWorksWhileAReplicaUsesTheEmbeddedStore(t *testing.T) {
 			t.Errorf("%v has created %v, %v", command, files, err)
 		}
 	}
+	_, refusal, _ := run(t, "store", "init", "--store-url="+url+"?mode=rw")
+	if files, _ := os.ReadDir(dir); refusal == nil || len(files) > 0 {
+		t.Errorf("store init with a URL that has options: %v; it has created %v", refusal, files)
+	}
 
 	if _, err, _ := run(t, "store", "init", "--store-url="+url); err != nil {
 		t.Fatal(err)

@@ -32,9 +32,6 @@ them leads, and another takes over when it fails.`,
 		if err != nil {
 			return err
 		}
-		if err := ownEmbedded(core.Store.URL, true); err != nil {
-			return err
-		}
 		go config.Reload(cmd.Context(), hangups, log, func() (config.Log, error) {
 			core, err := config.LoadCore(*file, cmd.Flags())
 			return core.Log, err

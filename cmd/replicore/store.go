@@ -45,9 +45,6 @@ func onStore(cmd *cobra.Command, load func(string, *pflag.FlagSet) (config.Core,
 		if err != nil {
 			return fmt.Errorf("store.tls: %w", err)
 		}
-		if err := ownEmbedded(core.Store.URL, cmd.Name() == "init"); err != nil {
-			return err
-		}
 		s, err := replica.OpenStore(core, *options, credentials, log)
 		if err != nil {
 			return err

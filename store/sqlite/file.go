@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/replicante-io/playbooks/store"
 )
@@ -77,12 +78,34 @@ func openFile(ctx context.Context, path string, settings store.Config) (opened *
 
 // createFile creates the file if it is missing, readable only by its owner: runs may hold secrets.
 func createFile(path string) (os.FileInfo, error) {
-	created, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	created, err := openOrCreate(path)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", err, store.ErrUnusable)
 	}
 	defer created.Close()
 	return created.Stat()
+}
+
+// openOrCreate opens a file for writing. One that root creates gets the owner of its directory, so that the service can open it. SQLite gives
+// the files that it makes beside a database the owner of the database.
+func openOrCreate(path string) (*os.File, error) {
+	created, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, os.ErrExist) {
+		return os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600) // it may be a link to a file that is missing
+	}
+	if err != nil || os.Geteuid() != 0 {
+		return created, err
+	}
+	dir, err := os.Stat(filepath.Dir(path))
+	if err == nil {
+		if owner := dir.Sys().(*syscall.Stat_t); owner.Uid != 0 {
+			err = created.Chown(int(owner.Uid), int(owner.Gid))
+		}
+	}
+	if err != nil && !errors.Is(err, os.ErrPermission) { // root in a container may not give files away
+		return nil, errors.Join(fmt.Errorf("give %s the owner of its directory: %w", path, err), created.Close())
+	}
+	return created, nil
 }
 
 // checkInPlace fails when the file that is open is no longer the one at its path: what is written to it would be lost.

@@ -25,7 +25,7 @@ func lock(path string) (*os.File, error) {
 	} else if dir, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil {
 		path = filepath.Join(dir, filepath.Base(path))
 	}
-	held, err := os.OpenFile(path+".lock", os.O_RDWR|os.O_CREATE, 0o600)
+	held, err := openOrCreate(path + ".lock")
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", err, store.ErrUnusable)
 	}
