@@ -77,7 +77,8 @@ func (s *Store) checkServer(ctx context.Context) ([]string, error) {
 		Version string  `bson:"version"`
 		Parts   []int32 `bson:"versionArray"`
 	}
-	if err := admin.RunCommand(ctx, bson.D{{Key: "buildInfo", Value: 1}}).Decode(&build); err != nil {
+	// Recent servers tell their version only to users. missingPrivileges reports that there is none.
+	if err := admin.RunCommand(ctx, bson.D{{Key: "buildInfo", Value: 1}}).Decode(&build); err != nil && !hasCode(err, codeUnauthorized) {
 		return nil, translate(err)
 	}
 	if len(build.Parts) > 0 && build.Parts[0] < minMajorVersion {
