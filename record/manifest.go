@@ -27,7 +27,14 @@ func (p *Playbook) Manifest() Manifest {
 
 // Manifest is the schedule as it was applied, with its defaults.
 func (s *Schedule) Manifest() Manifest {
-	return manifest("Schedule", ManifestMetadata{Name: s.Name, Labels: s.Labels}, s.Spec)
+	var spec any = s.Spec
+	if s.Spec.Cron == "" { // answers always have cron, but a document with at must not
+		spec = struct {
+			ScheduleSpec
+			Cron string `json:"cron,omitempty"`
+		}{ScheduleSpec: s.Spec}
+	}
+	return manifest("Schedule", ManifestMetadata{Name: s.Name, Labels: s.Labels}, spec)
 }
 
 // Manifest is the freeze as it was applied.

@@ -76,7 +76,7 @@ type ScheduleSpec struct {
 	Params   Document `json:"params,omitempty"`
 	Where    string   `json:"where,omitempty"`
 	Reason   string   `json:"reason,omitempty"` // why, for people; its runs have it
-	Cron     string   `json:"cron,omitempty"`   // "": it starts once, at At
+	Cron     string   `json:"cron"`             // "": it starts once, at At
 	// At is when it starts once, instead of Cron.
 	At          *time.Time `json:"at,omitempty"`
 	TimeZone    string     `json:"time_zone"`
