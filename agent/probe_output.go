@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/jsonkeys"
@@ -109,7 +110,7 @@ func (p *infoParser) info(raw json.RawMessage) (info Info) {
 		},
 		"status": p.text(&info.Status),
 		"reason": p.text(&info.Reason),
-		"role":   p.text(&info.Role),
+		"role":   p.role(&info.Role),
 		"attributes": func(path string, raw json.RawMessage) {
 			decoder := json.NewDecoder(bytes.NewReader(raw))
 			decoder.UseNumber() // a number stays as it is written
@@ -149,7 +150,7 @@ func (p *infoParser) shard(path string, raw json.RawMessage, shard *Shard) {
 	}
 	p.object(path, path+".", raw, map[string]func(string, json.RawMessage){
 		"id":                 p.text(&shard.ID),
-		"role":               p.text(&shard.Role),
+		"role":               p.role(&shard.Role),
 		"min_healthy_copies": p.copies(&shard.MinHealthyCopies),
 		"lag": func(path string, raw json.RawMessage) {
 			shard.Lag = &Lag{}
@@ -206,5 +207,14 @@ func (p *infoParser) text(into *string) func(string, json.RawMessage) {
 			return
 		}
 		*into = strings.TrimSpace(string(raw))
+	}
+}
+
+// role reads a role without the spaces and invisible characters around it. Playbooks compare roles, so a primary with a stray
+// carriage return would not be taken last.
+func (p *infoParser) role(into *string) func(string, json.RawMessage) {
+	return func(path string, raw json.RawMessage) {
+		p.text(into)(path, raw)
+		*into = strings.TrimFunc(*into, func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) })
 	}
 }

@@ -307,3 +307,10 @@ func TestANodeSaysThatItsFactsAreTooLargeForAnAnswer(t *testing.T) {
 		}
 	}
 }
+
+func TestARoleLosesWhatIsInvisibleAroundIt(t *testing.T) {
+	info, err := probe(`printf %s '{"status": "HEALTHY", "role": "\u200bPRIMARY\r"}'`)(t.Context())
+	if err != nil || info.Role != "PRIMARY" {
+		t.Errorf("role %q, %v", info.Role, err)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
 const (
@@ -152,7 +153,7 @@ func readLines(name string) ([]string, error) {
 		return nil, err
 	}
 	var lines []string
-	for line := range strings.Lines(string(content)) {
+	for line := range strings.Lines(yamltree.Trim(string(content))) {
 		if line = strings.TrimSpace(line); line != "" {
 			lines = append(lines, line)
 		}

@@ -180,6 +180,7 @@ func TestFilesThatCannotBeUsedAreReportedAtTheStart(t *testing.T) {
 		"secret_file: " + empty + ": it has 0 lines": {URLFile: url, SecretFile: empty},
 		"line 1 is not a secret: write whsec_":       {URLFile: url, SecretFile: w.file("secret", "very-secret")},
 		"and not one with the integration key":       {URLFile: url, SecretFile: empty, Format: notify.FormatPagerDuty},
+		"line 2 is not a secret":                     {URLFile: w.file("marked", "\ufeffhttps://a.example\r\n"), SecretFile: w.file("two", "\ufeffwhsec_"+strings.Repeat("A", 32)+"\r\nx")},
 		"ca_file: open " + missing:                   {URLFile: url, CAFile: missing},
 	} {
 		hook.Name = "chat"

@@ -34,7 +34,7 @@ var allowed = map[string][]string{
 	"controller/preview":            {"controller/policy", "controller/policy/choose", "controller/policy/ledger", "controller/reservation", "internal/calendar", "playbook", "record"},
 	"controller/policy":             {"controller/policy/choose", "controller/policy/ledger", "controller/reservation", "playbook", "record"},
 	"controller/run":                {"agent/wire", "controller/policy", "controller/policy/choose", "controller/cluster", "internal/failpoint", "internal/jsonkeys", "internal/retry", "playbook", "record", "store"},
-	"controller/notify":             {"internal/retry", "internal/transport", "record", "store"},
+	"controller/notify":             {"internal/retry", "internal/transport", "internal/yamltree", "record", "store"},
 	"controller/cluster":            {"agent/wire", "controller/reservation", "internal/retry", "membership", "record", "store"},
 	"controller": {"agent/wire", "controller/cluster", "controller/notify", "controller/policy", "controller/policy/choose", "controller/preview", "controller/run", "internal/calendar", "internal/failpoint", "internal/idempotency",
 		"internal/retry", "internal/spelling", "membership", "playbook", "record", "store"},

@@ -209,6 +209,9 @@ func readPEM(name string) ([]byte, error) {
 	if errors.Is(err, ErrTooLarge) {
 		return nil, fmt.Errorf("%s is no PEM file: it has more than %d bytes", name, maxPEM)
 	}
+	if bytes.HasPrefix(content, []byte("\xff\xfe")) || bytes.HasPrefix(content, []byte("\xfe\xff")) {
+		return nil, fmt.Errorf("%s is saved as UTF-16; save it as UTF-8", name)
+	}
 	return bytes.TrimPrefix(content, []byte("\ufeff")), err // behind a byte-order mark, the first block would not be found
 }
 

@@ -435,4 +435,10 @@ func TestFilesForTLSMayBeginWithAByteOrderMark(t *testing.T) {
 		}
 	}
 	credentials(t, files)
+	if err := os.WriteFile(files.CAFile, []byte("\xff\xfe-\x00"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := transport.NewCredentials(files, nil); err == nil || !strings.Contains(err.Error(), "saved as UTF-16") {
+		t.Errorf("roots in UTF-16: %v", err)
+	}
 }
