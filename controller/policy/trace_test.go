@@ -215,12 +215,15 @@ func (tr *trace) addEffects(effects policy.Effects) {
 	}{effects.WithdrawLocks, effects.EnterQueue, effects.LeaveQueue, effects.Continue, effects.WakeAt})
 }
 
-// watchedEngine traces the calls of an engine. In random histories it also checks that an Apply changes nothing that readers share.
+// watchedEngine traces the calls of an engine. It can also check that an Apply changes nothing that readers share.
 type watchedEngine struct {
 	*policy.Engine
 	t      tb
-	shared map[string]*sharedRecord // by node; "" is the run
+	shared map[string]sharedRecord // by node; "" is the run
+	recent []string                // those of the last commit
 	buffer []byte
+
+	checksSharing bool
 }
 
 // sharedRecord is a record as a reader holds it, with its text when it was committed.
@@ -230,7 +233,7 @@ type sharedRecord struct {
 }
 
 func watch(t tb, engine *policy.Engine) *watchedEngine {
-	return &watchedEngine{Engine: engine, t: t, shared: map[string]*sharedRecord{}}
+	return &watchedEngine{Engine: engine, t: t, shared: map[string]sharedRecord{}}
 }
 
 func (e *watchedEngine) Resume(now time.Time) (record.Commit, policy.Effects) {
@@ -265,15 +268,13 @@ func (e *watchedEngine) decided(commit record.Commit, effects policy.Effects) {
 		tracing.addCommit(commit)
 		tracing.addEffects(effects)
 	}
-	if _, random := e.t.(*rapid.T); !random || tracing != nil && tracing.checks == noChecks {
+	if !e.checksSharing {
 		return
 	}
-	for _, shared := range e.shared {
-		if e.buffer = appendAny(e.buffer[:0], shared.record); !bytes.Equal(e.buffer, shared.text) {
-			e.t.Fatalf("a record that readers share has changed in place\nfrom %s\nto   %s", shared.text, e.buffer)
-		}
+	for _, name := range e.recent {
+		e.checkShared(name)
 	}
-	if commit.Empty() {
+	if e.recent = e.recent[:0]; commit.Empty() {
 		return
 	}
 	e.share("", run.Snapshot(commit.Run))
@@ -282,10 +283,18 @@ func (e *watchedEngine) decided(commit record.Commit, effects policy.Effects) {
 	}
 }
 
-// share gives readers the next version of a record.
+// share gives readers the next version of a record. Each version is checked after the next Apply, and when it is replaced.
 func (e *watchedEngine) share(name string, next any) {
-	e.buffer = appendAny(e.buffer[:0], next)
-	e.shared[name] = &sharedRecord{next, bytes.Clone(e.buffer)}
+	e.checkShared(name)
+	e.shared[name] = sharedRecord{next, appendAny(e.shared[name].text[:0], next)}
+	e.recent = append(e.recent, name)
+}
+
+func (e *watchedEngine) checkShared(name string) {
+	shared, ok := e.shared[name]
+	if e.buffer = appendAny(e.buffer[:0], shared.record); ok && !bytes.Equal(e.buffer, shared.text) {
+		e.t.Fatalf("a record that readers share has changed in place\nfrom %s\nto   %s", shared.text, e.buffer)
+	}
 }
 
 // nodeSnapshot copies as much of a node's record as a runner copies for readers.

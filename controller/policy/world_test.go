@@ -228,6 +228,7 @@ func (w *world) load(claim bool) {
 		w.readBack()
 	}
 	plan := watch(w.t, w.fresh(claim))
+	plan.checksSharing = w.checks == basicChecks || w.checks == allChecks && tracing != nil // too slow for every test
 	others := w.others
 	w.engine, w.outstanding = plan, nothing()
 	if others != nil {
