@@ -50,7 +50,7 @@ GENERATED := ^TestManPagesAndCompletionsAreCurrent$$
 TIMED := ./cmd/replibench ./election ./internal/replica ./tests/robustness/failover
 
 # The tests that judge random histories.
-WORLDS := ^(TestWhateverHappensBudgetsHoldAndNothingStartsTwice|TestRetriesLeadToTheEnd|TestTwoRunsOfOneClusterKeepTheirLimitsTogether|TestAPlanIsTheBatchesThatARunTakesWhereNothingFails)$$
+WORLDS := ^(TestRecordsStayConsistentUnderAnyPlaybookAndInput|TestWhateverHappensBudgetsHoldAndNothingStartsTwice|TestRetriesLeadToTheEnd|TestTwoRunsOfOneClusterKeepTheirLimitsTogether|TestAPlanIsTheBatchesThatARunTakesWhereNothingFails)$$
 
 # Long tests of one goroutine. make test runs them; -race could find nothing in them.
 COMPUTING := $(WORLDS)|^(TestNoExpressionTakesMuchMemory|TestTheParserAndTheSchemaAgreeOnRandomDocuments)$$
@@ -199,7 +199,7 @@ upgrade-lab: ## upgrade by the packages of an earlier version, in the lab (needs
 
 soak: ## make fuzz; judge random histories of runs (HISTORIES=100000); make chaos for ten minutes; etcd away for three minutes during a health gate, a hook for ten; make upgrade-test; make lab and, for root, make upgrade-lab; make chaos MACHINES=1 for ten minutes
 	$(MAKE) fuzz
-	go test -count=1 -timeout 12h -v -run '$(WORLDS)' ./controller/policy -rapid.checks=$$(($(HISTORIES) / 4 + 1))
+	go test -count=1 -timeout 12h -v -run '$(WORLDS)' ./controller/policy -rapid.checks=$$(($(HISTORIES) / 5 + 1))
 	$(MAKE) chaos DURATION=10m
 	AWAY=3m go test -tags integration -count=1 -run TestEtcdThatIsAway ./tests/robustness/failover
 	AWAY=10m go test -tags integration -count=1 -timeout 30m -run TestAReceiverThatIsAway ./tests/robustness/failover

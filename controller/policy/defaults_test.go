@@ -620,3 +620,15 @@ func TestANodeThatKeepsCrashingDoesNotPassAtTheTimeout(t *testing.T) {
 	w.want("node-2", record.NodeFailed)
 	w.want("node-3", record.NodeNotReached)
 }
+
+func TestANodeThatDiesDuringTheNextStageIsNotPendingThere(t *testing.T) {
+	w := newWorld(t, 2, today+"  stages: [{name: a, batch: 2, max_failures: 1, steps: [{name: t, action: x/t}]}, {name: b, batch: [1, 2], steps: [{name: t, action: x/t}]}]\n")
+	for w.admit(); w.orders["node-1"].Action.Stage != "b"; {
+		w.step()
+	}
+	w.tellStatus("node-2", record.StatusUnavailable)
+	w.work()
+	if counts := w.run.Stages[1].Counts; counts[record.NodeNotReached] != 1 || counts[record.NodePending] != 0 {
+		t.Errorf("stage b counts %v", counts)
+	}
+}

@@ -42,9 +42,7 @@ func (e *Engine) endNode(n *ledger.Node, state record.NodeState, err *record.Err
 	if n.State.Final() {
 		return
 	}
-	if e.ledger.StageOpen() && !e.ledger.Pass.AfterOutcome() {
-		e.ledger.EnsureEntry(n)
-	}
+	e.ensurePendingEntry(n)
 	if entry := e.ledger.Entry(n); entry != nil && (entry.State == record.NodeStagePending || entry.State.InBatch()) {
 		e.facts.cancelSteps(n)
 		e.ledger.SetEntry(n, entry, record.NodeStageState(state), err)
@@ -58,8 +56,16 @@ func (e *Engine) endNode(n *ledger.Node, state record.NodeState, err *record.Err
 	e.leaveBatch(n)
 }
 
+// ensurePendingEntry gives a node an entry if the open stage counts it as pending without one.
+func (e *Engine) ensurePendingEntry(n *ledger.Node) {
+	if e.ledger.PendingIn(n) != nil {
+		e.ledger.EnsureEntry(n)
+	}
+}
+
 // failPassed fails a node in the last stage that it had passed.
 func (e *Engine) failPassed(n *ledger.Node, err *record.Error) {
+	e.ensurePendingEntry(n)
 	if next := n.LastEntry(); next.State == record.NodeStagePending {
 		e.ledger.SetEntry(n, next, record.NodeStageNotReached, err)
 	}

@@ -68,7 +68,7 @@ func (e *Engine) startStage(t *choose.TargetsVerdict) {
 		e.ledger.SetMeantFor(meant.Node, meant.Stage)
 	}
 	for _, f := range t.Undecided {
-		if e.ledger.Pass.AfterOutcome() {
+		if e.ledger.EnsureEntry(f.Node); e.ledger.Pass.AfterOutcome() {
 			e.ledger.ReopenNode(f.Node)
 		}
 		e.failNode(f.Node, f.Err)

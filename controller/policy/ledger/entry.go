@@ -92,10 +92,12 @@ func (n *Node) idleRollback(entry *record.NodeStage) bool {
 	return entry.Pass == record.PassRollback && entry.State != record.NodeStageDone && n.LastActionOf(entry) == nil
 }
 
-// LastWork returns the node's last entry apart from cleanups and from rollbacks that did nothing, or nil.
+// LastWork returns the node's last entry, or nil. It skips cleanups, rollbacks that did nothing, and a stage that the node missed by losing its health.
 func (n *Node) LastWork() *record.NodeStage {
 	for i := len(n.Stages) - 1; i >= 0; i-- {
-		if entry := &n.Stages[i]; entry.Pass != record.PassCleanup && !n.idleRollback(entry) {
+		entry := &n.Stages[i]
+		lostBefore := entry.State == record.NodeStageNotReached && entry.Cause != nil && entry.Cause.Code == record.CodeHealthLost
+		if entry.Pass != record.PassCleanup && !n.idleRollback(entry) && !lostBefore {
 			return entry
 		}
 	}
