@@ -32,8 +32,12 @@ type actionUse struct {
 // of short ones.
 func actionUses(spec *playbook.Spec, full map[string]string) []actionUse {
 	var uses []actionUse
+	stages := spec.Stages
+	if m := spec.Maintenance; m != nil { // any node may have to run these
+		stages = slices.Concat(stages, []playbook.Stage{{Name: m.Enter.Name, Steps: m.Enter.Steps}, {Name: m.Exit.Name, Steps: m.Exit.Steps}})
+	}
 	for _, everywhere := range []bool{true, false} {
-		for _, stage := range spec.Stages {
+		for _, stage := range stages {
 			for _, step := range stage.Steps {
 				needed := []string{cmp.Or(full[step.Action], step.Action)}
 				if step.Args.NamesSecrets() {
@@ -41,7 +45,7 @@ func actionUses(spec *playbook.Spec, full map[string]string) []actionUse {
 				}
 				for _, action := range needed {
 					known := slices.ContainsFunc(uses, func(u actionUse) bool { return u.action == action })
-					if !known && everywhere == (stage.Targets == nil && step.When == nil) {
+					if !known && !step.IsWait() && everywhere == (stage.Targets == nil && step.When == nil) {
 						uses = append(uses, actionUse{action, stage.Name, step.Name, everywhere})
 					}
 				}

@@ -114,6 +114,7 @@ var specKeys = &keys.Mapping{
 		{Name: "timeout", Type: timeValue, About: "How long the run may take: then it pauses. Time in which it is queued or paused, or waits for an approval, a window or a freeze, does not count."},
 		{Name: "together", Type: togetherValue,
 			About: "Lists of consecutive stages between which nothing stops: no pause, cancel, window, freeze or timeout."},
+		{Name: "maintenance", Type: maintenanceKeys, About: "What is switched off while the run works, and on again whenever it stops working."},
 		{Name: "defaults", Type: keys.Int{Least: defaultsFirst, Most: DefaultsNow}, Default: DefaultsNow,
 			About: "The version of the defaults that hold for keys that are not given; apply writes it into the revision. 1: those before there were versions."},
 	},
@@ -217,9 +218,10 @@ var healthKeys = &keys.Mapping{
 
 var stepKeys = &keys.Mapping{
 	Example: "{name: restart, action: restart}",
+	AnyOf:   []string{"action", "wait_for"},
 	Keys: []keys.Key{
 		{Name: "name", Type: nameValue, Required: "a step needs a name", About: "The name, unique in the stage: lower-case letters, digits and _."},
-		{Name: "action", Type: keys.Text{Most: maxLine, Pattern: actionKind}, Required: "a step needs an action", About: "What the agent runs: the name of a command in its configuration, or the full name of any action."},
+		{Name: "action", Type: keys.Text{Most: maxLine, Pattern: actionKind}, About: "What the agent runs: the name of a command in its configuration, or the full name of any action. A step without one needs wait_for."},
 		{Name: "args", Type: keys.Map{Of: keys.Any{}}, About: "Arguments of the action; texts in them may contain ${…}."},
 		{Name: "when", Type: exprValue, About: "Where this expression is false, the node skips the step. Default: always."},
 		{Name: "expect", Type: exprValue, About: "Whether an action that ran to its end has succeeded: an expression over result. Default: the action's own success."},
@@ -229,6 +231,8 @@ var stepKeys = &keys.Mapping{
 			About: "What to do when it stays unknown how the action ended: leave it to an operator, try again, or ask the health check."},
 		{Name: "wait_for", Type: effectValue,
 			About: "What has to happen on the node after the action has ended, within the step's timeout: restart (of the datastore), reboot (of the machine), or an expression over node and before, the node before the first attempt. Default: nothing."},
+		{Name: "always", Type: keys.Bool{}, Default: false, About: "Whether the step runs on its node whatever happened to the steps before it."},
+		{Name: "lost_after", Type: timeValue, About: "How long the agent may be silent before the end of the action counts as unknown. Default: 5m; with on_unknown: health, the step's timeout."},
 	},
 }
 

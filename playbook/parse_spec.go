@@ -93,6 +93,7 @@ func (w *walk) spec(v yamltree.Value) *Spec {
 	o.List("stages", func(i int, v yamltree.Value) {
 		spec.Stages, targets = append(spec.Stages, w.stage(v, i, names)), append(targets, v.Child("targets"))
 	})
+	spec.Maintenance = w.maintenance(o, spec.Concurrency)
 	spec.Timeout = o.Duration("timeout")
 	spec.Together = w.together(o.Get("together"), spec.Stages)
 	w.someStage(o.Get("stages"), spec.Stages)

@@ -19,7 +19,10 @@ func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *H
 	}
 	defer o.End()
 	s.Name = w.name(o.Get("name"), names)
-	s.Action = w.action(o.Get("action"))
+	waits := o.Given("wait_for") && !slices.Contains(o.mapping.Keys(), "action")
+	if !waits {
+		s.Action = w.action(o.mapping.Need("action", "a step needs an action"))
+	}
 	if v := o.Get("args"); v.Given() {
 		s.Args = w.template(v, index)
 	}
@@ -32,6 +35,13 @@ func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *H
 		w.Add(o.Get("on_unknown"), yamltree.CodeBadValue, "health requires a health check, but the stage has health: none")
 	}
 	s.WaitFor = w.waitFor(o.Get("wait_for"), index)
+	s.Always, s.LostAfter = o.Bool("always"), o.Duration("lost_after")
+	if waits {
+		w.refuseKeys(v, "needs an action, but this step only waits", "args", "expect", "retry", "on_unknown", "lost_after")
+		if s.WaitFor != nil && s.WaitFor.Kind != EffectTrue {
+			w.Add(o.Get("wait_for"), yamltree.CodeBadValue, "the %s may be over before this step begins; move wait_for to the step whose action causes it", s.WaitFor)
+		}
+	}
 	if !o.Given("wait_for") && reboots(s.Action) {
 		w.advice.Add(o.Get("action"), codeNoWaitFor, "a command that starts a reboot returns before the machine goes down, and the node still looks healthy; "+
 			"write wait_for: reboot, so that nothing follows before it has booted again")
@@ -40,6 +50,15 @@ func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *H
 		w.advice.Add(o.Get("action"), codeUnprotected, "the stage has health: none, so it may take down all nodes one after the other; leave out health: none")
 	}
 	return s
+}
+
+// refuseKeys reports those of some keys that a step has.
+func (w *walk) refuseKeys(step yamltree.Value, why string, names ...string) {
+	for _, name := range names {
+		if v := step.Child(name); v.Given() {
+			w.Add(v, yamltree.CodeBadValue, "%s; remove it", why)
+		}
+	}
 }
 
 // aboutReboots are words in the names of actions that do not reboot, or not always.

@@ -34,6 +34,7 @@ type Spec struct {
 	Stages      []Stage
 	Timeout     time.Duration // of the run; 0: none
 	Together    [][]string    // names of consecutive stages between which nothing stops
+	Maintenance *Maintenance  // nil: none
 	// Defaults is the version of the defaults that hold: 1 for what was applied before there were versions, else DefaultsNow at the time
 	// of the apply, which writes it into the revision.
 	Defaults int
@@ -95,7 +96,32 @@ type Step struct {
 	Timeout   time.Duration
 	Retry     Retry
 	OnUnknown OnUnknown
-	WaitFor   *WaitFor // nil: nothing
+	WaitFor   *WaitFor      // nil: nothing
+	Always    bool          // it runs whatever happened to the steps before it
+	LostAfter time.Duration // how long its agent may be silent; 0: the default
+}
+
+// IsWait reports whether the step has no action, and only waits.
+func (s *Step) IsWait() bool { return s.Action == "" && s.WaitFor != nil }
+
+// AllSteps yields every step with the name of its stage: also those of rollbacks and of maintenance.
+func (s *Spec) AllSteps(yield func(stage string, step *Step) bool) {
+	each := func(stage string, steps []Step) bool {
+		for i := range steps {
+			if !yield(stage, &steps[i]) {
+				return false
+			}
+		}
+		return true
+	}
+	for i := range s.Stages {
+		if stage := &s.Stages[i]; !each(stage.Name, stage.Steps) || !each(stage.Name, stage.Rollback) {
+			return
+		}
+	}
+	if m := s.Maintenance; m != nil && each(m.Enter.Name, m.Enter.Steps) {
+		each(m.Exit.Name, m.Exit.Steps)
+	}
 }
 
 // WaitFor is what has to happen on the node after the action of a step has ended, before the node goes on.

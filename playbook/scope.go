@@ -137,6 +137,8 @@ var factShapes = sync.OnceValue(func() map[string]*shape {
 	result.fact("result", "error", cel.ObjectType(typeError), plainObject)
 	end := &shape{} // of an action, as expect sees it
 	end.fact("result", "exit_code", cel.IntType, nil)
+	end.always("stdout", cel.StringType, "", nil)
+	end.always("stderr", cel.StringType, "", nil)
 	end.always("payload", object, noObject, plainObject)
 	end.fact("result", "error", cel.ObjectType(typeError), plainObject)
 	failure.fact("error", "code", cel.StringType, nil)

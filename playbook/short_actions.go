@@ -12,11 +12,9 @@ import (
 // does, the command of that name in their configuration.
 func (s *Spec) ShortActions() []string {
 	var names []string
-	for i := range s.Stages {
-		for _, step := range slices.Concat(s.Stages[i].Steps, s.Stages[i].Rollback) {
-			if !strings.Contains(step.Action, "/") && !slices.Contains(names, step.Action) {
-				names = append(names, step.Action)
-			}
+	for _, step := range s.AllSteps {
+		if !step.IsWait() && !strings.Contains(step.Action, "/") && !slices.Contains(names, step.Action) {
+			names = append(names, step.Action)
 		}
 	}
 	return names
@@ -30,7 +28,8 @@ func WithActions(spec record.Document, full map[string]string) (record.Document,
 	}
 	document, _ := normal.(map[string]any)
 	stages, _ := document["stages"].([]any)
-	for _, stage := range stages {
+	maintenance, _ := document["maintenance"].(map[string]any)
+	for _, stage := range slices.Concat(stages, []any{maintenance["enter"], maintenance["exit"]}) {
 		stage, _ := stage.(map[string]any)
 		for _, key := range []string{"steps", "rollback"} {
 			steps, _ := stage[key].([]any)
@@ -47,11 +46,7 @@ func WithActions(spec record.Document, full map[string]string) (record.Document,
 
 // SetActions changes the spec in place as WithActions changes its document, so that the document need not be parsed again.
 func (s *Spec) SetActions(full map[string]string) {
-	for i := range s.Stages {
-		for _, steps := range [][]Step{s.Stages[i].Steps, s.Stages[i].Rollback} {
-			for j := range steps {
-				steps[j].Action = cmp.Or(full[steps[j].Action], steps[j].Action)
-			}
-		}
+	for _, step := range s.AllSteps {
+		step.Action = cmp.Or(full[step.Action], step.Action)
 	}
 }

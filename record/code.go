@@ -16,6 +16,7 @@ const (
 	CodeUnreachable    = "unreachable"     // the agent does not answer; nothing was sent
 	CodeUnknown        = "unknown"         // nobody knows how, or whether, it ended
 	CodeNodeLost       = "node_lost"       // its node's key is gone and its agent does not answer
+	CodeAgentLost      = "agent_lost"      // its agent was silent for data.lost_after or, without that, during a step of maintenance
 	CodeForgotten      = "forgotten"       // the agent no longer knows what it had accepted
 	CodeJournalChanged = "journal_changed" // the agent has lost its journal
 	CodeTermRefused    = "term_refused"    // the agent refuses this leader for a term that is not believed
@@ -36,6 +37,11 @@ const (
 
 	// Of actions and nodes, which keep everything but the content that is the reason.
 	CodeRecordTooLarge = "record_too_large" // the node's record would be larger than MaxRecord
+
+	// Of runs with maintenance. The first two have data.node and data.error of the last failed step, if there was one.
+	CodeMaintenanceFailed  = "maintenance_failed"  // enter has failed
+	CodeMaintenanceLeftOn  = "maintenance_left_on" // exit has failed for good, or an enter ended after it; data.before is the run's earlier error
+	CodeMaintenanceTimeout = "maintenance_timeout" // data.node went down during maintenance, and was not back within data.timeout
 
 	// Of actions, nodes and runs.
 	CodeNotStorable = "record_not_storable" // the store does not take the record

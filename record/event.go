@@ -49,6 +49,14 @@ const (
 	EventStepSkipped   EventType = "step.skipped"   // its when was false
 
 	EventActionCannotStop EventType = "action.cannot_stop" // its agent was told to stop it, and cannot
+	EventBatchUnhealthy   EventType = "batch.unhealthy"    // its health check held, and is false again; data.about as in the wait for the gate
+
+	EventMaintenanceEntering EventType = "maintenance.entering"
+	EventMaintenanceEntered  EventType = "maintenance.entered" // data.already_on
+	EventMaintenanceExiting  EventType = "maintenance.exiting" // data.why: done, stopping (data.then), waiting (data.for), node_down (data.node), or none
+	EventMaintenanceExited   EventType = "maintenance.exited"
+	EventMaintenanceStuck    EventType = "maintenance.stuck"   // exit keeps failing; data.node, data.error
+	EventMaintenanceLeftOn   EventType = "maintenance.left_on" // the run has given up; data.code, data.about
 )
 
 // MaxEventNodes bounds how many nodes one event is about.
@@ -61,7 +69,8 @@ var EventTypes = []EventType{
 	EventRunFinished, EventRunApproved, EventRunRejected, EventStageApproved, EventStageRejected, EventStageStarted,
 	EventStageFinished, EventBatchStarted, EventBatchChecking, EventBatchFinished, EventNodeState, EventNodesState,
 	EventNodeAdded, EventNodeRemoved, EventNodeReturned, EventNodeResolved, EventActionFailed, EventActionRetry, EventActionUnknown, EventActionSettled,
-	EventStepSkipped, EventActionCannotStop,
+	EventStepSkipped, EventActionCannotStop, EventBatchUnhealthy,
+	EventMaintenanceEntering, EventMaintenanceEntered, EventMaintenanceExiting, EventMaintenanceExited, EventMaintenanceStuck, EventMaintenanceLeftOn,
 }
 
 // Event is one thing that happened in a run. Seq counts from 1 without gaps.

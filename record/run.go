@@ -59,6 +59,8 @@ const (
 	PassRollback  PassKind = "rollback"
 	PassCleanup   PassKind = "cleanup"   // the stages that run whatever happened
 	PassRemaining PassKind = "remaining" // nodes that a stage was for when the run began, and that none has taken
+	// PassMaintenance is the pass of the actions of spec.maintenance. No run or stage is ever in it.
+	PassMaintenance PassKind = "maintenance"
 )
 
 // RunStage is the progress of one stage in one pass. Counts is by node state, of the nodes that the stage is for.
@@ -177,10 +179,13 @@ type Run struct {
 	// TimeoutSince is since when time counts against the timeout of the playbook, TimeoutSpentMS how many milliseconds did before.
 	TimeoutSince   *time.Time `json:"timeout_since,omitempty"`
 	TimeoutSpentMS int64      `json:"timeout_spent_ms,omitempty"`
-	// AfterTogether is true while a run that is PAUSING or CANCELLING continues until the last of the stages that run together has ended.
+	// AfterTogether is true while a run that is PAUSING or CANCELLING continues until the last of the stages that run together has ended,
+	// or until a batch has ended that is open in maintenance.
 	AfterTogether bool `json:"after_together,omitempty"`
 	// Rollback is the last rollback of the run, from when it is due; nil when there was none.
 	Rollback *RunRollback `json:"rollback,omitempty"`
+	// Maintenance is the state of spec.maintenance; nil until the run first enters it.
+	Maintenance *Maintenance `json:"maintenance,omitempty"`
 	// ApprovalUntil is when the time for the approval of the run ends.
 	ApprovalUntil *time.Time `json:"approval_until,omitempty"`
 	// LastCommand is the last command for the run as a whole.

@@ -131,6 +131,17 @@ type NodeStage struct {
 	Start string `json:"start,omitempty"`
 	// Before is what the node was like before the first attempt of Step, where the step waits for an effect.
 	Before Document `json:"before,omitempty"`
+	// Interrupted is where the node stopped, if it then went on with the steps that have always.
+	Interrupted *Interruption `json:"interrupted,omitempty"`
+}
+
+// Interruption is the step at which a node failed, or its run stopped. It is replaced, never changed.
+type Interruption struct {
+	Step int `json:"step"`
+	// State and Error are how the node ends. They are empty if only its run has stopped.
+	State NodeState `json:"state,omitempty"`
+	Error *Error    `json:"error,omitempty"`
+	Done  bool      `json:"done,omitempty"` // no further step with always runs
 }
 
 // RunNode is the record of one node in one run.
@@ -157,6 +168,8 @@ type RunNode struct {
 	Absent bool `json:"absent,omitempty"`
 	// Before is how the node had ended before the stage of a rollback or a cleanup that it is in; nil when it is in none.
 	Before *NodeChange `json:"before,omitempty"`
+	// Maintenance is the node's part in spec.maintenance; nil if it has none.
+	Maintenance *NodeMaintenance `json:"maintenance,omitempty"`
 	// GoneTS is since when the node's key has been gone.
 	GoneTS *time.Time `json:"gone_ts,omitempty"`
 }

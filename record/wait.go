@@ -25,6 +25,9 @@ const (
 	WaitAction    WaitReason = "action"    // actions in flight have to end before the run pauses or ends
 	WaitEffect    WaitReason = "effect"    // an action has ended, and what its step waits for has not happened yet
 	WaitHealth    WaitReason = "health"    // a node that had passed its stage is no longer HEALTHY
+
+	// WaitMaintenance: enter or exit is under way or, if data.maintenance is OFF, a node went down during maintenance.
+	WaitMaintenance WaitReason = "maintenance"
 )
 
 // Wait is what something waits for. It is never changed, only replaced. Message is empty in the store: the API makes it from

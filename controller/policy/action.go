@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"maps"
 	"time"
 
@@ -35,7 +36,8 @@ func (e *Engine) onAccepted(in Accepted) {
 
 func (e *Engine) onSilent(in AgentSilent) {
 	if n := e.ledger.Node(in.Node); n != nil && (n.Acts() || n.AwaitsEnd()) {
-		e.view.Silent[n] = in.Reason
+		e.view.Silent[n] = choose.Silence{Reason: in.Reason, Since: cmp.Or(e.view.Silent[n].Since, e.ledger.Now)}
+		e.agenda.add(n)
 	}
 }
 
@@ -57,10 +59,12 @@ func (e *Engine) onEnded(in Ended) {
 	}
 }
 
-// watchAction stops an action in flight at its timeout or on a kill. It gives up on one that does not stop.
+// watchAction stops an action in flight at its timeout or on a kill. It gives up on one that does not stop, or whose agent stays silent.
 func (e *Engine) watchAction(n *ledger.Node) {
 	a := n.LastAction()
 	switch due := e.ledger.Due(new(ledger.ActionDeadline(a))); {
+	case e.ledger.Due(choose.SilenceEnd(e.view, n)):
+		e.giveUp(n, record.CodeAgentLost, record.Document{"lost_after": choose.SilenceEnd(e.view, n).Sub(e.view.Silent[n].Since).String()})
 	case a.State == record.ActionCancelling && due:
 		data := record.Document{}
 		if a.CannotStop {
@@ -71,7 +75,7 @@ func (e *Engine) watchAction(n *ledger.Node) {
 	case due:
 		e.ledger.StopAction(n, record.CodeTimeout)
 		e.orders.send(n)
-	case e.ledger.Run.Kill:
+	case e.ledger.Run.Kill && !n.Switched():
 		e.ledger.StopAction(n, record.CodeCancelled)
 		e.orders.send(n)
 	}
@@ -90,12 +94,11 @@ func (e *Engine) endAction(n *ledger.Node, end Ended) {
 		end.Error = &record.Error{Code: record.CodeTimeout, Data: record.Document{"timeout": a.Timeout}}
 	}
 	e.orders.withdraw(n)
-	delete(e.view.Silent, n)
 	if e.recordEnd(n, end); end.Unsettled {
 		e.orders.send(n)
 	}
-	if e.checkGone(n); n.BatchEntry() == nil {
-		e.unlock(n)
+	if e.checkGone(n); n.Switched() {
+		e.taskActionEnded(n)
 		return
 	}
 	e.agenda.add(n)
@@ -104,15 +107,15 @@ func (e *Engine) endAction(n *ledger.Node, end Ended) {
 		e.actionDone(n)
 	case a.State != record.ActionFailed:
 		e.actionUnknown(n)
-	case a.Error.Code == record.CodeCancelled && e.cancelled():
+	case a.Error.Code == record.CodeCancelled && e.cancelled(n):
 		e.endNode(n, record.NodeCancelled, a.Error)
 	default:
 		e.attemptFailed(n)
 	}
 }
 
-func (e *Engine) cancelled() bool {
-	return e.ledger.Run.State == record.RunCancelling && e.ledger.Ending()
+func (e *Engine) cancelled(n *ledger.Node) bool {
+	return e.ledger.Run.State == record.RunCancelling && e.ledger.Ending() && (e.ledger.Run.Kill || !n.Unwinding())
 }
 
 func (e *Engine) recordEnd(n *ledger.Node, end Ended) {
@@ -127,6 +130,7 @@ func (e *Engine) expect(n *ledger.Node, end Ended) Ended {
 		return end
 	}
 	vars, result := e.view.Vars(n, nil), ledger.ResultVar(end.Payload, end.Error)
+	result["stdout"], result["stderr"] = end.StdoutTail, end.StderrTail
 	if vars["result"] = result; end.ExitCode != nil {
 		result["exit_code"] = int64(*end.ExitCode)
 	}
@@ -147,13 +151,9 @@ func (e *Engine) expect(n *ledger.Node, end Ended) Ended {
 
 // expectOf returns the expect of an action's step, or nil. The action may belong to an earlier stage.
 func expectOf(spec *playbook.Spec, a *record.Action) *playbook.Expr {
-	for i := range spec.Stages {
-		for _, steps := range [][]playbook.Step{spec.Stages[i].Steps, spec.Stages[i].Rollback} {
-			for j := range steps {
-				if spec.Stages[i].Name == a.Stage && steps[j].Name == a.Step {
-					return steps[j].Expect
-				}
-			}
+	for stage, step := range spec.AllSteps {
+		if stage == a.Stage && step.Name == a.Step {
+			return step.Expect
 		}
 	}
 	return nil
@@ -169,7 +169,7 @@ func ranToItsEnd(a *record.Action, end Ended) bool {
 func (e *Engine) actionUnknown(n *ledger.Node) {
 	e.ledger.AddEvent(failureEvent(n, record.EventActionUnknown, record.Document{}))
 	switch step := e.ledger.Step(n); {
-	case e.cancelled() || step.OnUnknown != playbook.UnknownHealth && step.OnUnknown != playbook.UnknownRetry:
+	case e.cancelled(n) || step.OnUnknown != playbook.UnknownHealth && step.OnUnknown != playbook.UnknownRetry:
 		e.endNode(n, record.NodeUnknown, n.LastAction().Error)
 	case step.OnUnknown == playbook.UnknownHealth:
 		e.startVerifying(n)
@@ -219,10 +219,16 @@ func failureEvent(n *ledger.Node, kind record.EventType, data record.Document) r
 
 func (e *Engine) backOff(n *ledger.Node, retry playbook.Retry, wait time.Duration) {
 	a := n.LastAction()
-	last := int64(a.Attempt + retry.Attempts - n.LastEntry().FailedAttempts) // the number of the last possible attempt
-	e.ledger.AddEvent(failureEvent(n, record.EventActionRetry, record.Document{"next_ts": e.ledger.After(wait).Format(time.RFC3339Nano), "attempts": last}))
+	last := e.reportRetry(n, retry.Attempts-n.LastEntry().FailedAttempts, *e.ledger.After(wait))
 	e.facts.cancel(nodeKey(ForVerifying, n))
 	e.await(n, record.NodeStageBackoff, record.WaitRetry, wait, ledger.WithCause(record.Document{"attempt": int64(a.Attempt), "attempts": last}, a.Error))
+}
+
+// reportRetry adds the event of an attempt that is tried again, and returns the number of the last possible one.
+func (e *Engine) reportRetry(n *ledger.Node, left int, at time.Time) int64 {
+	last := int64(n.LastAction().Attempt + left)
+	e.ledger.AddEvent(failureEvent(n, record.EventActionRetry, record.Document{"next_ts": at.Format(time.RFC3339Nano), "attempts": last}))
+	return last
 }
 
 // backoff doubles with every failed attempt, up to its bound.
@@ -270,7 +276,11 @@ func (e *Engine) onForgotten(in Forgotten) {
 func (e *Engine) afterSettled(n *ledger.Node, cause *record.Error, actor string) {
 	event := n.ActionEvent(record.EventActionSettled, ledger.WithCause(record.Document{"state": string(n.LastAction().State)}, cause))
 	event.Actor = actor
-	if e.ledger.AddEvent(event); n.BatchEntry() == nil {
+	if e.ledger.AddEvent(event); n.Switched() {
+		e.taskSettled(n)
+		return
+	}
+	if n.BatchEntry() == nil {
 		return
 	}
 	e.agenda.add(n)
@@ -283,7 +293,7 @@ func (e *Engine) afterSettled(n *ledger.Node, cause *record.Error, actor string)
 
 // addLater adds to the error of an UNKNOWN node what has since become known of its action.
 func (e *Engine) addLater(n *ledger.Node, later map[string]any, cause *record.Error) {
-	if n.State == record.NodeUnknown && n.Error != nil {
+	if n.State == record.NodeUnknown && n.Error != nil && !n.Switched() {
 		e.ledger.SetNodeError(n, withLater(n.Error, later, cause))
 	}
 }

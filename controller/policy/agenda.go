@@ -151,12 +151,14 @@ func (e *Engine) nodeDeadline(n *ledger.Node) *time.Time {
 	if e.ledger.Ended() {
 		return next.at
 	}
-	if entry := n.LastEntry(); entry != nil && entry.Waiting != nil && e.timers.mode.matters(entry.State) {
+	if entry := n.LastEntry(); entry != nil && entry.Waiting != nil && (e.timers.mode.matters(entry.State) || n.Unwinding()) {
 		next.add(entry.Waiting.Until)
 		if entry.State == record.NodeStageVerifying {
 			next.add(choose.Deadline(entry.Waiting, e.unwell[n] != nil))
 		}
 	}
+	next.add(n.Part().Until)
+	next.add(choose.SilenceEnd(e.view, n))
 	next.add(choose.RecoveryEnd(e.Records(), n))
 	if end := choose.GraceEnd(e.view, n); end != nil && !e.facts.isOpen(nodeKey(ForRemoval, n)) {
 		next.add(end)
@@ -188,6 +190,8 @@ func (e *Engine) nextWake() *time.Time {
 	}
 	next.add(e.ledger.NextHeartbeat())
 	next.add(e.ledger.Run.ApprovalUntil)
+	next.add(e.ledger.Maintenance().NextTS)
+	next.add(choose.LostDeadline(e.Records()))
 	next.add(shifted(choose.NextFreeze(e.view), e.ledger.Offset))
 	if e.ledger.Progresses() && e.ledger.Stage() != nil {
 		e.addStageDeadlines(&next)

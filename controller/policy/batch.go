@@ -81,6 +81,8 @@ func (e *Engine) tryBatch(g *group) bool {
 	switch b.Stop {
 	case choose.CalendarOpen:
 		g.blocked = nil // it gives up its place, and followCalendar sets its wait
+	case choose.MaintenanceAtRest:
+		e.facts.cancel(key)
 	case choose.LookedAgain:
 		e.lookAgain()
 	case choose.StillWell:
@@ -198,7 +200,7 @@ func (e *Engine) lock(g *group, b *choose.BatchVerdict) bool {
 		return true
 	}
 	g.locking = len(b.Nodes)
-	e.cycle.effects.LockNodes = append(e.cycle.effects.LockNodes, LockRequest{g.Key, choose.Reservation(e.view, g.Group, b.Nodes, b.Seen)})
+	e.cycle.effects.LockNodes = append(e.cycle.effects.LockNodes, LockRequest{Group: g.Key, Request: choose.Reservation(e.view, g.Group, b.Nodes, b.Seen)})
 	return false
 }
 
@@ -209,6 +211,9 @@ func (e *Engine) onLockAnswer(in LockAnswer) {
 	}
 	for _, n := range e.ledger.Named(in.Locked) {
 		e.view.Locked[n] = true
+	}
+	if in.Task {
+		return
 	}
 	if e.ledger.Group(in.Group) == nil {
 		e.giveBack(in.Locked)

@@ -151,7 +151,7 @@ func (e *Engine) cancelData(c Command) record.Document {
 	return withText(data, "reason", c.Reason)
 }
 
-// resolve takes an operator's word for how an UNKNOWN action ended.
+// resolve takes an operator's word for how an UNKNOWN action ended, or that a FAILED node is well.
 func (e *Engine) resolve(c Command) *record.RejectedError {
 	n := e.ledger.Node(c.Node)
 	switch {
@@ -159,15 +159,22 @@ func (e *Engine) resolve(c Command) *record.RejectedError {
 		return e.rejection(record.CodeNoSuchNode, record.Document{"node": c.Node})
 	case c.State != record.NodeDone && c.State != record.NodeFailed:
 		return &record.RejectedError{Code: record.CodeBadValue, Data: record.Document{"field": "state", "allowed": []any{"DONE", "FAILED"}}}
-	case n.State != record.NodeUnknown && !n.Unsettled():
+	case n.State != record.NodeUnknown && !n.Unsettled() && (n.State != record.NodeFailed || c.State != record.NodeDone):
 		return e.rejection(record.CodeWrongState, record.Document{
 			"verb": string(c.Verb), "node": c.Node, "state": string(n.State), "allowed": []any{string(record.NodeUnknown)}})
 	}
 	e.recordCommand(c, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
 	if n.Unsettled() {
-		e.writeOff(n)
+		if e.writeOff(n); n.Switched() { // that says nothing about its stages
+			e.taskSettled(n)
+			return nil
+		}
 	}
 	cause := &record.Error{Code: record.CauseResolved, Data: withText(record.Document{"state": string(c.State), "actor": c.Actor}, "reason", c.Reason)}
+	if n.State == record.NodeFailed && c.State == record.NodeDone {
+		e.acceptNode(n, cause)
+		return nil
+	}
 	if a := n.LastAction(); a != nil && a.State == record.ActionUnknown && a.Error != nil {
 		e.ledger.SetActionError(n, withLater(a.Error, map[string]any{}, cause))
 	}

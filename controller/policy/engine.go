@@ -8,7 +8,8 @@
 //   - An action is saved before its start is an effect.
 //   - A node has at most one action that is not settled.
 //   - A group works on no more nodes than the size of its batch.
-//   - No step starts once the stage is over its budget, or the run is paused, cancelled or failed. A rollback and a cleanup still run.
+//   - No step starts once the stage is over its budget, or the run is paused, cancelled or failed. What undoes
+//     or cleans up still runs.
 //   - A node leaves a final state only by a command, a rollback, a cleanup, its return, or because it did not stay healthy.
 package policy
 
@@ -181,7 +182,7 @@ func (e *Engine) advance() {
 			if !*e.agenda.starting.At(n) && !e.attend(n) { // a node may be ready twice
 				e.runSteps(n)
 			}
-		} else if !e.advanceRun() && !e.startPrepared() {
+		} else if !e.advanceRun() && !e.advanceMaintenance() && !e.startPrepared() {
 			return
 		}
 	}

@@ -22,16 +22,17 @@ type FactPurpose int
 
 // The purposes of facts.
 const (
-	ForTargets   FactPurpose = iota // which nodes a stage is for
-	ForSelection                    // which nodes a group's next batch takes
-	ForGate                         // whether the nodes of a batch are healthy
-	ForStep                         // whether a step runs, and with which arguments
-	ForVerifying                    // whether a node's health settles its UNKNOWN step
-	ForRemoval                      // whether a node without a key is still there
-	ForSubset                       // which new nodes the run is for
-	ForEffect                       // whether a step has taken effect
-	ForStatus                       // whether the nodes that hold the run are still down
-	ForLasting                      // whether the nodes that have passed are still well
+	ForTargets     FactPurpose = iota // which nodes a stage is for
+	ForSelection                      // which nodes a group's next batch takes
+	ForGate                           // whether the nodes of a batch are healthy
+	ForStep                           // whether a step runs, and with which arguments
+	ForVerifying                      // whether a node's health settles its UNKNOWN step
+	ForRemoval                        // whether a node without a key is still there
+	ForSubset                         // which new nodes the run is for
+	ForEffect                         // whether a step has taken effect
+	ForStatus                         // whether the nodes that hold the run are still down
+	ForLasting                        // whether the nodes that have passed are still well
+	ForMaintenance                    // for the steps of enter and exit
 )
 
 // FactKey names a request for facts. Fields that its purpose does not need are empty.
@@ -234,7 +235,7 @@ func (e *Engine) clusterWaits() []*record.Wait {
 // askBlockers keeps asking the nodes that hold the run because they are down. Their keys may be late, or carry no status.
 func (e *Engine) askBlockers() {
 	var ids []string
-	if r := e.Records(); r.SafeDefaults() && choose.MayStart(r) {
+	if r := e.Records(); r.SafeDefaults() && choose.MayWork(r) {
 		ids = ledger.IDs(choose.Recovering(r))
 		if slices.ContainsFunc(r.Groups, func(g *ledger.Group) bool { return choose.LimitWait(r, g) != nil }) {
 			ids = append(ids, ledger.IDs(e.view.Down())...)

@@ -47,6 +47,9 @@ func (e *Engine) lookAtHealth(g *group, members []*ledger.Node) *choose.HealthVe
 	for _, n := range members {
 		e.ledger.NoteHealth(n, verdict.Healthy(n))
 	}
+	if verdict.Relapse {
+		e.ledger.ReportUnhealthy(g.Group, verdict.Wait.Data)
+	}
 	if verdict.Wait != nil {
 		e.ledger.SetGroupWait(g.Group, verdict.Wait)
 		return nil

@@ -201,7 +201,7 @@ func (e *Engine) disable(n *ledger.Node) {
 		fact.Disabled, fact.Status, fact.StatusReason = true, record.StatusUnreachable, "the node is disabled"
 		e.updateFact(n, &fact)
 	}
-	if n.BatchEntry() == nil && !n.Acts() && !n.State.Final() && !n.Reopened() {
+	if n.BatchEntry() == nil && !n.State.Final() && !n.Reopened() {
 		e.ledger.ClearGone(n, n.Absent)
 		e.skipNode(n, record.NodeSkipped, Disabled("", ""))
 	}
@@ -229,7 +229,7 @@ func (e *Engine) endGrace(n *ledger.Node, seen *choose.Facts) {
 		e.ledger.ClearGone(n, true)
 		e.statusChanged(n)
 	case acts:
-		e.giveUp(n, record.CodeNodeLost, record.Document{"grace": e.Grace().String()})
+		e.giveUp(n, record.CodeNodeLost, record.Document{"grace": end.Sub(*n.GoneTS).String()})
 	default:
 		e.remove(n)
 	}

@@ -2,9 +2,11 @@ package policy
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -37,9 +39,14 @@ func (e *Engine) awaitNextStage(n *ledger.Node) {
 // failNode ends a node FAILED in the current stage. In a rollback it ends ROLLBACK_FAILED instead; for a cleanup see endCleanup.
 func (e *Engine) failNode(n *ledger.Node, err *record.Error) { e.endNode(n, record.NodeFailed, err) }
 
-// endNode ends a node, and its part in the current stage, FAILED, UNKNOWN or CANCELLED.
+// endNode ends a node, and its part in the current stage, FAILED, UNKNOWN or CANCELLED. Its steps with always run first.
 func (e *Engine) endNode(n *ledger.Node, state record.NodeState, err *record.Error) {
-	if n.State.Final() {
+	if n.State.Final() || e.unwindAfter(n, state, err) {
+		return
+	}
+	if n.Unwinding() {
+		e.ledger.Interrupt(n, state, err)
+		e.unwound(n, false)
 		return
 	}
 	e.ensurePendingEntry(n)
@@ -139,6 +146,34 @@ func (e *Engine) resolveNode(n *ledger.Node, state record.NodeState, cause *reco
 		e.ledger.SetEntry(n, entry, record.NodeStageState(state), cause)
 	}
 	e.ledger.SetNode(n, state, cause)
+	e.ledger.RecountPicked()
+}
+
+// acceptNode takes an operator's word that a FAILED node is well. The step that failed counts as done; without one, the whole stage does.
+// The node goes on with what is left if the run is still there. Otherwise it is INCOMPLETE, and a retry does the rest.
+func (e *Engine) acceptNode(n *ledger.Node, cause *record.Error) {
+	e.ledger.SetNodeError(n, nil)
+	entry := n.LastWork()
+	open := entry != nil && e.ledger.StageOpen() && e.ledger.IsCurrent(entry) && !e.ledger.Ending()
+	if entry != nil && entry.State == record.NodeStageFailed {
+		steps := e.ledger.SpecOf(entry.Name).Steps
+		step := min(entry.Step+1, len(steps))
+		onlyAlwaysLeft := !slices.ContainsFunc(steps[step:], func(s playbook.Step) bool { return !s.Always })
+		if entry.Batch == 0 || entry.Interrupted != nil && onlyAlwaysLeft {
+			step = len(steps)
+		}
+		if e.ledger.AcceptEntry(n, entry, step, cause); open && step < len(steps) {
+			e.ledger.Requeue(n, step, cause)
+		}
+	}
+	switch left := e.ledger.Spec.Stages[e.ledger.ResumesAt(n):]; {
+	case !slices.ContainsFunc(left, func(s playbook.Stage) bool { return !s.Always }):
+		e.ledger.SetNode(n, record.NodeDone, cause)
+	case open && entry.State != record.NodeStageNotReached:
+		e.ledger.SetNode(n, record.NodeWaiting, cause)
+	default:
+		e.ledger.SetNode(n, record.NodeIncomplete, cause)
+	}
 	e.ledger.RecountPicked()
 }
 

@@ -183,9 +183,10 @@ type StopOrder struct {
 	Code string
 }
 
-// LockRequest asks for the nodes of a group's next batch.
+// LockRequest asks for the nodes of a group's next batch, or for the node of a task of maintenance.
 type LockRequest struct {
 	Group string
+	Task  bool
 	reservation.Request
 }
 

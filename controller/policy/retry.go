@@ -128,7 +128,7 @@ func (e *Engine) putNodeBack(n *ledger.Node) {
 		e.ledger.SetMember(n, n.Newcomer)
 	}
 	state, cause := record.NodePending, &record.Error{Code: record.CauseRetried}
-	if len(n.Actions) > 0 || len(n.PassedStages()) > 0 {
+	if n.Worked() || len(n.PassedStages()) > 0 {
 		state = record.NodeWaiting
 	}
 	if entry := n.LastEntry(); entry != nil && e.ledger.IsCurrent(entry) { // the run was paused

@@ -52,10 +52,12 @@ func (e *Engine) stop(state record.RunState) {
 	e.stopAsking()
 }
 
-// stopSoon is stop, but lets stages that run together finish first. It returns the data of the event, which names those stages.
+// stopSoon is stop, but lets stages that run together finish first, and for a pause also a batch in maintenance.
+// It returns the data of the event, which names those stages.
 func (e *Engine) stopSoon(state record.RunState) record.Document {
 	stages, data := e.ledger.Together(), record.Document{}
-	if !e.ledger.Run.AfterTogether && (!e.ledger.Running() || stages == nil) {
+	later := stages != nil || state == record.RunPausing && choose.FinishesBatch(e.Records())
+	if !e.ledger.Run.AfterTogether && (!e.ledger.Running() || !later) {
 		e.stop(state)
 		return data
 	}
@@ -95,6 +97,9 @@ func (e *Engine) stopAsking() {
 	clear(e.view.Holders) // the cluster no longer reports when they are free
 	e.ledger.DropStageWait(record.WaitGuard)
 	e.facts.cancelIf(func(r FactRequest) bool { return r.Key.Purpose != ForRemoval || e.ledger.Ended() })
+	if e.nextAlways(0) >= 0 { // these go on, and ask again
+		e.attendMembers()
+	}
 }
 
 // leavePass ends a pass early. If the run has failed, nodes that have passed all steps get their health check first.
@@ -112,6 +117,9 @@ func (e *Engine) leavePass() bool {
 
 // nextPass begins the next pass, or ends the run. The order is: remaining nodes, newcomers, rollback, cleanup.
 func (e *Engine) nextPass() bool {
+	if e.ledger.InMaintenance() {
+		return false
+	}
 	if e.ledger.Run.Outcome == "" {
 		if choose.NeedsLook(e.view) {
 			e.lookAgain()

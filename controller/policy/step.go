@@ -18,17 +18,21 @@ const maxExplainSteps = 100_000
 
 // attend handles what a node waits for. It returns false if the node waits for nothing, so that its next step may start.
 func (e *Engine) attend(n *ledger.Node) bool {
+	if e.ledger.Ending() && n.BatchEntry() != nil && !n.Acts() {
+		e.unwindForEnd(n)
+	}
+	mayAct := e.ledger.MayAct() || n.Unwinding()
 	switch entry := n.BatchEntry(); {
 	case n.Acts():
 		e.watchAction(n)
 	case entry == nil || e.ledger.Run.State == record.RunPaused:
 	case entry.State == record.NodeStageReady || entry.State == record.NodeStageBackoff:
 		return false
-	case entry.State == record.NodeStageSettling && e.ledger.Due(entry.Waiting.Until):
+	case entry.State == record.NodeStageSettling && (e.ledger.Due(entry.Waiting.Until) || e.ledger.Due(choose.SilenceEnd(e.view, n))):
 		e.endNode(n, record.NodeUnknown, n.LastAction().Error)
-	case entry.State == record.NodeStageVerifying && e.ledger.MayAct():
+	case entry.State == record.NodeStageVerifying && mayAct:
 		e.verify(n)
-	case entry.State == record.NodeStageAwaiting && e.ledger.MayAct():
+	case entry.State == record.NodeStageAwaiting && mayAct:
 		e.checkEffect(n)
 	}
 	return true
@@ -42,11 +46,13 @@ func (e *Engine) await(n *ledger.Node, state record.NodeStageState, reason recor
 	e.agenda.add(n)
 }
 
+func (e *Engine) mayStart(n *ledger.Node) bool { return n.Unwinding() || choose.MayStart(e.Records()) }
+
 // runSteps takes a member of a batch through its steps, as far as it can go now.
 func (e *Engine) runSteps(n *ledger.Node) {
 	entry := n.LastEntry()
 	for step := e.ledger.Step(n); step != nil; step = e.ledger.Step(n) {
-		if !choose.MayStart(e.Records()) {
+		if !e.mayStart(n) {
 			return
 		}
 		if entry.State == record.NodeStageBackoff {
@@ -55,7 +61,11 @@ func (e *Engine) runSteps(n *ledger.Node) {
 			}
 			e.ledger.SetEntry(n, entry, record.NodeStageReady, nil)
 		}
-		if !e.tryStep(n, step) {
+		if n.Unsettled() {
+			e.awaitSettled(n)
+			return
+		}
+		if !e.tryStep(n, step) || n.BatchEntry() == nil {
 			return
 		}
 	}
@@ -63,6 +73,16 @@ func (e *Engine) runSteps(n *ledger.Node) {
 		e.passStage(n)
 	} else {
 		e.ledger.SetEntry(n, entry, record.NodeStagePassed, nil)
+	}
+}
+
+// awaitSettled holds a node's step for a while because an action of maintenance may still be running there.
+func (e *Engine) awaitSettled(n *ledger.Node) {
+	data := record.Document{"run": e.ledger.Run.ID, "node": n.ID(), "stage": e.ledger.StageSpec().Name}
+	if wait := n.LastEntry().Waiting; wait == nil {
+		e.ledger.SetNodeWait(n, e.ledger.NewWait(record.WaitUnsettled, choose.FactsPatience, n.ID(), data))
+	} else if e.ledger.Due(wait.Until) {
+		e.failNode(n, &record.Error{Code: record.CodeUnsettled, Data: data})
 	}
 }
 
@@ -153,14 +173,22 @@ func (e *Engine) postpone(n *ledger.Node) {
 	e.agenda.postponed = append(e.agenda.postponed, n)
 }
 
-// prepareStart prepares the next attempt of a node's step, or returns why it can never start.
-func (e *Engine) prepareStart(n *ledger.Node, args record.Document, secrets []record.SecretRef, seen *choose.Facts) *record.Error {
-	step := e.ledger.Step(n)
+// unsendable returns why an action with these arguments cannot be sent to a node, or nil.
+func unsendable(n *ledger.Node, step *playbook.Step, args record.Document, secrets []record.SecretRef) *record.Error {
 	if err := record.CheckStorable(args, record.MaxRecord); err != nil {
 		return &record.Error{Code: record.CodeBadArgs, Data: record.Document{"step": step.Name, "error": err.Error()}}
 	}
 	if len(secrets) > 0 && n.Fact.Kinds != nil && !slices.Contains(n.Fact.Kinds, record.FeatureSecrets) {
 		return &record.Error{Code: record.CodeSecret, Data: record.Document{"step": step.Name, "feature": "secrets"}}
+	}
+	return nil
+}
+
+// prepareStart prepares the next attempt of a node's step, or returns why it can never start.
+func (e *Engine) prepareStart(n *ledger.Node, args record.Document, secrets []record.SecretRef, seen *choose.Facts) *record.Error {
+	step := e.ledger.Step(n)
+	if err := unsendable(n, step, args, secrets); err != nil {
+		return err
 	}
 	fact := cmp.Or(seen.Node(n.ID()), &n.Fact)
 	if choose.RestartsAgain(e.Records(), n) {
@@ -168,6 +196,11 @@ func (e *Engine) prepareStart(n *ledger.Node, args record.Document, secrets []re
 	}
 	if err := e.noteBefore(n, step, fact); err != nil {
 		return err
+	}
+	if step.IsWait() {
+		e.facts.cancel(nodeKey(ForStep, n))
+		e.actionDone(n)
+		return nil
 	}
 	action, err := e.ledger.NextAction(n, args, secrets)
 	if err != nil {
@@ -188,7 +221,7 @@ func (e *Engine) startPrepared() bool {
 		n := s.node
 		*e.agenda.starting.At(n) = false
 		switch entry := n.LastEntry(); {
-		case !choose.MayStart(e.Records()) || entry.State != record.NodeStageReady || !e.ledger.IsCurrent(entry) || s.step != e.ledger.Step(n):
+		case !e.mayStart(n) || entry.State != record.NodeStageReady || !e.ledger.IsCurrent(entry) || s.step != e.ledger.Step(n):
 			e.agenda.add(n)
 		case e.yield():
 			e.postpone(n)
@@ -216,7 +249,11 @@ func (e *Engine) passStep(n *ledger.Node) {
 	e.facts.cancel(nodeKey(ForVerifying, n))
 	e.facts.cancel(nodeKey(ForEffect, n))
 	delete(e.view.Silent, n)
-	e.ledger.PassStep(n)
+	if !n.Unwinding() {
+		e.ledger.PassStep(n)
+	} else if !e.unwindAfter(n, "", nil) {
+		e.unwound(n, !e.ledger.Run.Kill)
+	}
 	e.agenda.add(n)
 }
 

@@ -80,7 +80,9 @@ type dispatcher struct {
 	held    time.Duration // for how long it may hold its answer
 	failing time.Time     // since when the agent has not answered
 	silent  bool
-	backoff *retry.Backoff
+	// replaces is true until the first answer if an earlier dispatcher of the action may have reported its agent silent.
+	replaces bool
+	backoff  *retry.Backoff
 }
 
 // Start does the work until the end of the action is reported or ctx ends, and then calls done. It does not block, and has no goroutine
@@ -347,6 +349,9 @@ func (d *dispatcher) tryStop(ctx context.Context) bool {
 		return false
 	}
 	ended := d.reportEnd(action)
+	if !ended {
+		d.answered()
+	}
 	if !ended && cannotStop(err) && !d.Action.CannotStop {
 		d.Action.CannotStop = d.report(policy.CannotStop{Node: d.Node, ActionID: d.Action.ID})
 	}
@@ -488,8 +493,8 @@ func (d *dispatcher) failed(err error) {
 func (d *dispatcher) answered() {
 	d.failing = time.Time{}
 	d.backoff.Reset()
-	if d.silent {
-		d.silent = false
+	if d.silent || d.replaces {
+		d.silent, d.replaces = false, false
 		d.report(policy.AgentAnswers{Node: d.Node})
 	}
 }

@@ -49,12 +49,14 @@ func (m *Mapping) jsonSchema() map[string]any {
 	if len(required) > 0 {
 		schema["required"] = required
 	}
-	if len(m.Either) > 0 {
-		one := make([]any, len(m.Either))
-		for i, name := range m.Either {
-			one[i] = map[string]any{"required": []string{name}}
+	for keyword, names := range map[string][]string{"oneOf": m.Either, "anyOf": m.AnyOf} {
+		var choices []any
+		for _, name := range names {
+			choices = append(choices, map[string]any{"required": []string{name}})
 		}
-		schema["oneOf"] = one
+		if choices != nil {
+			schema[keyword] = choices
+		}
 	}
 	if m.Ignored != "" {
 		schema["patternProperties"] = map[string]any{"^" + m.Ignored: true}

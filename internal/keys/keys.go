@@ -15,6 +15,7 @@ type Mapping struct {
 	Keys    []Key
 	Ignored string   // the prefix of keys that anybody may use; "": none
 	Either  []string // keys of which exactly one has to be given; none: there are no such keys
+	AnyOf   []string // keys of which at least one has to be given
 	Example string   // for who wrote something else than a mapping; "": none
 }
 

@@ -13,34 +13,36 @@ type Condition int
 
 // The conditions for opening a batch, in the order in which Batch checks them. Those that need no agent come first.
 const (
-	PauseOver    Condition = iota // batch_pause has passed
-	NodesLeft                     // the group has pending nodes, and pick wants more
-	CalendarOpen                  // no freeze holds, and a window is open
-	WorthTrying                   // no lock request is under way, and something has changed since the last refusal
-	LookedAgain                   // the agents of a small cluster were asked after the last batch
-	StillWell                     // all nodes that have passed are still HEALTHY
-	RoomInLimit                   // the run's own batches do not use up max_unavailable
-	GuardHolds                    // on fresh facts of all nodes
-	FactsKnown                    // the facts for order_by, health and max_unavailable have arrived
-	NodesReady                    // a node whose turn it is answers, and none has waited for too long
-	Spared                        // the default limit and the copies of shards allow the first of them
-	NotHeld                       // no other run is known to work on them
+	PauseOver         Condition = iota // batch_pause has passed
+	NodesLeft                          // the group has pending nodes, and pick wants more
+	CalendarOpen                       // no freeze holds, and a window is open
+	MaintenanceAtRest                  // neither enter nor exit is under way, and no pause waits for the open batches
+	WorthTrying                        // no lock request is under way, and something has changed since the last refusal
+	LookedAgain                        // the agents of a small cluster were asked after the last batch
+	StillWell                          // all nodes that have passed are still HEALTHY
+	RoomInLimit                        // the run's own batches do not use up max_unavailable
+	GuardHolds                         // on fresh facts of all nodes
+	FactsKnown                         // the facts for order_by, health and max_unavailable have arrived
+	NodesReady                         // a node whose turn it is answers, and none has waited for too long
+	Spared                             // the default limit and the copies of shards allow the first of them
+	NotHeld                            // no other run is known to work on them
 	AllMet
 )
 
 var conditions = [AllMet]func(*batch) Outcome{
-	PauseOver:    (*batch).pauseOver,
-	NodesLeft:    (*batch).nodesLeft,
-	CalendarOpen: (*batch).calendarOpen,
-	WorthTrying:  (*batch).worthTrying,
-	LookedAgain:  (*batch).lookedAgain,
-	StillWell:    (*batch).stillWell,
-	RoomInLimit:  (*batch).roomInLimit,
-	GuardHolds:   (*batch).guardHolds,
-	FactsKnown:   (*batch).factsKnown,
-	NodesReady:   (*batch).nodesReady,
-	Spared:       (*batch).spared,
-	NotHeld:      (*batch).notHeld,
+	PauseOver:         (*batch).pauseOver,
+	NodesLeft:         (*batch).nodesLeft,
+	CalendarOpen:      (*batch).calendarOpen,
+	MaintenanceAtRest: (*batch).maintenanceAtRest,
+	WorthTrying:       (*batch).worthTrying,
+	LookedAgain:       (*batch).lookedAgain,
+	StillWell:         (*batch).stillWell,
+	RoomInLimit:       (*batch).roomInLimit,
+	GuardHolds:        (*batch).guardHolds,
+	FactsKnown:        (*batch).factsKnown,
+	NodesReady:        (*batch).nodesReady,
+	Spared:            (*batch).spared,
+	NotHeld:           (*batch).notHeld,
 }
 
 // Batch decides whether an idle group may open its next batch, and with which nodes.
@@ -119,6 +121,8 @@ func (b *batch) nodesLeft() Outcome {
 }
 
 func (b *batch) calendarOpen() Outcome { return waitIf(!b.try.Locking && !CalendarAllows(b.view)) }
+
+func (b *batch) maintenanceAtRest() Outcome { return waitIf(maintenanceHoldsBatches(b.view.Records)) }
 
 func (b *batch) worthTrying() Outcome { return waitIf(b.try.Locking || b.try.Refused) }
 
@@ -201,7 +205,9 @@ func (b *batch) notHeld() Outcome {
 }
 
 // StillWanted reports whether the answer to a lock request still matters.
-func StillWanted(r *ledger.Records) bool { return r.Progresses() && !r.Ending() && !OverBudget(r) }
+func StillWanted(r *ledger.Records) bool {
+	return r.Progresses() && !r.Ending() && !OverBudget(r) && !maintenanceHoldsBatches(r)
+}
 
 // AllLocked reports whether this run has locked all the nodes.
 func (v *View) AllLocked(nodes []*ledger.Node) bool {

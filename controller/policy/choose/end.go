@@ -2,6 +2,7 @@ package choose
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -64,10 +65,10 @@ func memberEnd(r *ledger.Records, n *ledger.Node, outcome record.RunState) Endin
 	case n.AwaitsEnd():
 		end = Ending{State: record.NodeUnknown, Entry: record.NodeStageUnknown, Cause: n.LastAction().Error, Failure: true}
 	case n.LastEntry().FailedAttempts > 0:
-		end = Ending{State: record.NodeFailed, Entry: record.NodeStageFailed, Cause: n.LastAction().Error, Failure: true}
+		end = Ending{State: record.NodeFailed, Entry: record.NodeStageFailed, Cause: n.LastActionOf(n.LastEntry()).Error, Failure: true}
 	case outcome == record.RunCancelled:
 		end.State, end.Entry = record.NodeCancelled, record.NodeStageCancelled
-	case len(n.Actions) > 0:
+	case n.Worked():
 		end.State = record.NodeIncomplete
 	}
 	end.EntryCause = end.Cause
@@ -124,14 +125,34 @@ func GraceEnd(v *View, n *ledger.Node) *time.Time {
 	if n.GoneTS == nil || n.Removed() || v.Ended() || !v.Begun() || n.BatchEntry() != nil && !MayBeLost(v.Records, n) {
 		return nil
 	}
+	if MayBeLost(v.Records, n) {
+		return new(n.GoneTS.Add(max(v.Grace, v.Step(n).LostAfter)))
+	}
 	return new(n.GoneTS.Add(v.Grace))
+}
+
+// defaultLostAfter is how long the agent of an action may be silent, unless its step says otherwise.
+const defaultLostAfter = 5 * time.Minute
+
+// SilenceEnd returns when a member of a batch stops waiting for its silent agent. It is nil if the agent answers, or if only the step's timeout
+// applies: for a reboot, and for revisions with the earlier defaults.
+func SilenceEnd(v *View, n *ledger.Node) *time.Time {
+	silence, silent := v.Silent[n]
+	if !silent || n.Switched() || !n.Acts() && n.LastEntry().State != record.NodeStageSettling {
+		return nil
+	}
+	step := v.Step(n)
+	if step.LostAfter == 0 && (step.OnUnknown == playbook.UnknownHealth || !v.SafeDefaults()) {
+		return nil
+	}
+	return new(silence.Since.Add(cmp.Or(step.LostAfter, defaultLostAfter)))
 }
 
 // MayBeLost reports whether the end of the node's action will stay unknown if its machine has died. A reboot (on_unknown: health) is expected to
 // take the machine away, and has the whole timeout of its step.
 func MayBeLost(r *ledger.Records, n *ledger.Node) bool {
 	entry := n.BatchEntry()
-	return entry != nil && n.Acts() && r.IsCurrent(entry) && r.Step(n).OnUnknown != playbook.UnknownHealth
+	return entry != nil && n.Acts() && !n.Switched() && r.IsCurrent(entry) && r.Step(n).OnUnknown != playbook.UnknownHealth
 }
 
 // RollbackDue reports whether the run has to be rolled back before it ends.
@@ -149,14 +170,16 @@ func CleanupDue(v *View) bool {
 }
 
 // RunEnd returns the final state and the error of a run whose nodes have all ended. A run that went through all stages still fails if a node
-// has failed and was not replaced by a pick, or if a retry has left nodes undone.
+// has failed and was not replaced by a pick, or if a retry or a resolve has left nodes undone.
 func RunEnd(r *ledger.Records, outcome record.RunState) (record.RunState, *record.Error) {
 	var failed []*ledger.Node
 	if anyFailed(r) {
 		full := fullPicks(r)
 		failed = r.Filter(func(n *ledger.Node) bool { return n.Failed() && !n.FailedOnlyIn(full) })
 	}
-	switch left := leftByRetry(r); {
+	switch left := nodesLeft(r); {
+	case r.MaintenanceIs(record.MaintenanceLeftOn):
+		return record.RunFailed, leftOnError(r)
 	case outcome == record.RunCancelled:
 		return outcome, r.Run.Error
 	case outcome == record.RunFailed || len(failed) > 0:
@@ -168,14 +191,22 @@ func RunEnd(r *ledger.Records, outcome record.RunState) (record.RunState, *recor
 	return record.RunDone, nil
 }
 
+// leftOnError returns the error of a run that has left maintenance on. It matters more than any earlier error.
+func leftOnError(r *ledger.Records) *record.Error {
+	before := cmp.Or(r.Run.Error, r.Maintenance().Error)
+	if before.Code == record.CodeMaintenanceLeftOn {
+		return before
+	}
+	data := record.Document{"before": ledger.ErrorData(before)}
+	maps.Copy(data, r.Maintenance().Error.Data)
+	return &record.Error{Code: record.CodeMaintenanceLeftOn, Data: data}
+}
+
 func anyFailed(r *ledger.Records) bool {
 	return r.Run.Counts[record.NodeFailed]+r.Run.Counts[record.NodeUnknown] > 0
 }
 
-func leftByRetry(r *ledger.Records) int {
-	if r.Passes(record.PassRetry) == 0 {
-		return 0
-	}
+func nodesLeft(r *ledger.Records) int {
 	counts := r.Run.Counts
 	return counts[record.NodeNotReached] + counts[record.NodeIncomplete] + counts[record.NodeCancelled] +
 		counts[record.NodeRolledBack] + counts[record.NodeRollbackFailed]

@@ -15,6 +15,8 @@ import (
 type HealthVerdict struct {
 	// Wait is the wait of the group while the check goes on. It is nil once the check is over: Failures then says who has failed.
 	Wait *record.Wait
+	// Relapse is true if the check held for all members at the last look, and does not now.
+	Relapse bool
 
 	seen   *Facts
 	unwell map[*ledger.Node]*unmet
@@ -38,6 +40,7 @@ func Health(v *View, g *ledger.Group, members []*ledger.Node, seen *Facts) *Heal
 	}
 	wait := *v.GroupRecord(g).Waiting
 	if !settled && !v.Due(wait.Until) && !seen.steps.Spent() { // a check that takes too many steps would do so again
+		h.Relapse = len(h.unwell) > 0 && wait.Data["unhealthy"] == int64(0)
 		wait.Data = gateData(v, members, reasons, seen)
 		h.Wait = &wait
 	}

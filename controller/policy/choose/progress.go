@@ -34,15 +34,15 @@ func Run(r *ledger.Records) RunMove {
 		return AwaitRunApproval
 	case r.Due(r.Deadline(r.RunStopwatch())): // what stops the run comes before what could start work
 		return TimeOut
-	case r.Run.AfterTogether && r.Together() == nil:
+	case r.Run.AfterTogether && r.Together() == nil && !(r.Run.State == record.RunPausing && FinishesBatch(r)):
 		return StopNow
-	case pausing && r.ActionsInFlight == 0:
+	case pausing && r.ActionsInFlight == 0 && !r.AnyUnwinding() && !r.InMaintenance():
 		return Pause
 	case !r.Progresses():
 		return Rest
 	case !r.Ending():
 		return WorkOnStage
-	case r.ActionsInFlight == 0:
+	case r.ActionsInFlight == 0 && !r.AnyUnwinding():
 		return LeavePass
 	}
 	return Rest
@@ -92,7 +92,10 @@ func approved(r *ledger.Records) bool {
 }
 
 // MayStart reports whether a step may start now.
-func MayStart(r *ledger.Records) bool { return r.MayAct() && !OverBudget(r) }
+func MayStart(r *ledger.Records) bool { return MayWork(r) && maintenanceAllows(r) }
+
+// MayWork is MayStart without regard to maintenance.
+func MayWork(r *ledger.Records) bool { return r.MayAct() && !OverBudget(r) }
 
 // OverBudget reports whether the open stage must not start anything more. In a cleanup it is false: there the open batch does all its steps.
 func OverBudget(r *ledger.Records) bool {

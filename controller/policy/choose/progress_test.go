@@ -99,6 +99,6 @@ func TestARunNamesItsMostImportantWait(t *testing.T) {
 		{"a freeze before the queue", "", given(queued, frozen), words(record.WaitFreeze)},
 		{"between batches", "batch_pause: 1m", given(done("a")), words(record.WaitPause)},
 		{"pausing", "", given(inBatch("a"), pausing), words(record.WaitAction)},
-		{"a silent agent before that", "", given(inBatch("a"), pausing, func(f *fixture) { f.view.Silent[f.Node("a")] = "refused" }), words(record.WaitAgent, "a")},
+		{"a silent agent before that", "", given(inBatch("a"), pausing, func(f *fixture) { f.view.Silent[f.Node("a")] = choose.Silence{} }), words(record.WaitAgent, "a")},
 	}, func(f *fixture) string { return words(choose.Waiting(f.view, choose.Queue{Behind: "other"})) }, opened)
 }

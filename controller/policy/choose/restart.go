@@ -97,8 +97,12 @@ func LateEffect(r *ledger.Records, n *ledger.Node) (delay time.Duration, late bo
 	if n.Healthy() || n.Fact.Status == record.StatusUnhealthy || r.IsLost(n) {
 		return 0, false
 	}
-	entry, a := n.PassedWell(), n.LastAction()
-	if entry == nil || a == nil || a.FinishTS == nil || !r.IsCurrent(entry) || !r.StageOpen() {
+	entry := n.PassedWell()
+	if entry == nil || !r.IsCurrent(entry) || !r.StageOpen() {
+		return 0, false
+	}
+	a := n.LastActionOf(entry)
+	if a == nil || a.FinishTS == nil {
 		return 0, false
 	}
 	delay = r.Now.Sub(*a.FinishTS)

@@ -147,8 +147,8 @@ func (s *selection) nodes() (chosen []*ledger.Node, held []hold, err error) {
 	}
 	ready, held := s.reachable(s.take(ordered))
 	for _, c := range ready {
-		if holder := s.view.Holders[c.node.ID()]; holder.Unsettled {
-			held = append(held, hold{c, record.WaitUnsettled, &record.Error{Code: record.CodeUnsettled, Data: record.Document{"run": holder.RunID, "node": c.node.ID()}}})
+		if holder := s.view.Holders[c.node.ID()]; holder.Unsettled || c.node.Unsettled() {
+			held = append(held, hold{c, record.WaitUnsettled, &record.Error{Code: record.CodeUnsettled, Data: record.Document{"run": cmp.Or(holder.RunID, s.view.Run.ID), "node": c.node.ID()}}})
 		} else {
 			chosen = append(chosen, c.node)
 		}

@@ -9,6 +9,7 @@
 //	Batch           whether a batch may open             batch.go, which calls calendar.go, check.go, selection.go and limit.go
 //	Health, Lasting whether nodes are well, and stay so  health.go
 //	NodeEnd, RunEnd how nodes and the run end            end.go
+//	Maintenance     whether to enter or exit             maintenance.go
 //	Waiting         what the run says it waits for       waiting.go
 package choose
 
@@ -68,7 +69,7 @@ type View struct {
 	Unstorable bool
 	Locked     map[*ledger.Node]bool         // by this run
 	Holders    map[string]reservation.Holder // other runs, by node
-	Silent     map[*ledger.Node]string       // why the agents of actions in flight do not answer
+	Silent     map[*ledger.Node]Silence      // agents of actions that do not answer
 	// LookedAfter is how many batches had opened when all agents were last asked whether their nodes are still well.
 	LookedAfter int
 
@@ -83,10 +84,16 @@ type View struct {
 	candidates []candidate // memory that each selection reuses
 }
 
+// Silence is why an agent does not answer, and since when this leader has known.
+type Silence struct {
+	Reason string
+	Since  time.Time
+}
+
 // NewView returns a view of records.
 func NewView(r *ledger.Records) *View {
 	return &View{
-		Records: r, Locked: map[*ledger.Node]bool{}, Holders: map[string]reservation.Holder{}, Silent: map[*ledger.Node]string{},
+		Records: r, Locked: map[*ledger.Node]bool{}, Holders: map[string]reservation.Holder{}, Silent: map[*ledger.Node]Silence{},
 		runVar: map[string]any{"id": r.Run.ID, "cluster": r.Run.Cluster, "playbook": r.Run.Playbook.Name, "requested_by": r.Run.RequestedBy},
 	}
 }

@@ -38,6 +38,8 @@ func mostImportantWait(v *View, queue Queue) *record.Wait {
 		return ApprovalWait(v, v.Spec.Approval, "", v.Run.CreatedTS, v.Run.ApprovalUntil)
 	case v.Run.State == record.RunPending:
 		return queueWait(v, queue)
+	case maintenanceWait(v.Records) != nil:
+		return maintenanceWait(v.Records)
 	case v.Run.State == record.RunPaused:
 		data := record.Document{}
 		if v.Run.Error != nil {
@@ -113,18 +115,24 @@ func unsettledWait(r *ledger.Records) *record.Wait {
 	return &record.Wait{For: record.WaitUnsettled, Since: r.Now, Node: n.ID(), Data: data}
 }
 
-// silentWait names an agent that does not answer, until its action is stopped or given up.
+// silentWait names an agent that does not answer, and when the run stops waiting for it at the latest. That time stays until it has passed.
 func silentWait(v *View) *record.Wait {
 	n := nodeToName(v.Records, record.WaitAgent, maps.Keys(v.Silent))
 	a := n.LastAction()
-	until := new(ledger.ActionDeadline(a))
+	until := new(givenUpAt(n))
 	if n.AwaitsEnd() {
 		until = n.LastEntry().Waiting.Until
-	} else if lost := GraceEnd(v, n); a.State != record.ActionCancelling && lost != nil && lost.After(v.Now) && lost.Before(*until) {
+	} else if !n.Switched() && v.Step(n).OnUnknown == playbook.UnknownRetry {
+		until = new(until.Add(v.Step(n).Timeout))
+	}
+	if lost := SilenceEnd(v, n); lost != nil && lost.Before(*until) {
 		until = lost
 	}
+	if old := runWait(v.Records, record.WaitAgent); old != nil && old.Node == n.ID() && !v.Due(old.Until) {
+		until = old.Until
+	}
 	return &record.Wait{For: record.WaitAgent, Since: v.Now, Until: until, Node: n.ID(),
-		Data: record.Document{"error": v.Silent[n], "nodes": int64(len(v.Silent)), "agent_url": a.AgentURL}}
+		Data: record.Document{"error": v.Silent[n].Reason, "nodes": int64(len(v.Silent)), "agent_url": a.AgentURL}}
 }
 
 func togetherWait(r *ledger.Records) *record.Wait {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -88,7 +89,10 @@ func sameStep(a, b *record.Action) bool {
 
 // NextAction returns the next attempt of a node's step, without saving it. It fails if the node's record could not hold it.
 func (r *Records) NextAction(n *Node, args record.Document, secrets []record.SecretRef) (record.Action, *record.Error) {
-	entry, step := n.LastEntry(), r.Step(n)
+	return r.nextAction(n, n.LastEntry(), r.Step(n), args, secrets)
+}
+
+func (r *Records) nextAction(n *Node, entry *record.NodeStage, step *playbook.Step, args record.Document, secrets []record.SecretRef) (record.Action, *record.Error) {
 	if args == nil {
 		args = record.Document{}
 	}
@@ -114,6 +118,11 @@ func (r *Records) NextAction(n *Node, args record.Document, secrets []record.Sec
 
 // SaveAction adds an action to a node's record. It may be sent once the commit is stored.
 func (l *Ledger) SaveAction(n *Node, action record.Action) {
+	l.addAction(n, action)
+	l.SetEntry(n, n.LastEntry(), record.NodeStageActing, nil)
+}
+
+func (l *Ledger) addAction(n *Node, action record.Action) {
 	for i := range n.Actions {
 		if a := &n.Actions[i]; sameStep(a, &action) {
 			trim(a)
@@ -124,7 +133,6 @@ func (l *Ledger) SaveAction(n *Node, action record.Action) {
 		l.next.bytes += record.Size(action.Args)
 	}
 	n.Actions = append(n.Actions, action)
-	l.SetEntry(n, n.LastEntry(), record.NodeStageActing, nil)
 	l.ActionsInFlight++
 }
 

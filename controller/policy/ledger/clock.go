@@ -118,6 +118,10 @@ func (l *Ledger) ForgiveAbsence() {
 	if until := l.Run.ApprovalUntil; until != nil {
 		l.change().ApprovalUntil = new(until.Add(absence))
 	}
+	if m := l.Maintenance(); m.LostTS != nil {
+		m.LostTS = new(m.LostTS.Add(absence))
+		l.SetMaintenance(m)
+	}
 	if l.Stage() != nil {
 		st := l.changeStage()
 		st.Waiting = l.extendedWait(st.Waiting, absence)

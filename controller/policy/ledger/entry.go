@@ -3,7 +3,6 @@ package ledger
 import (
 	"slices"
 
-	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -36,14 +35,6 @@ func (r *Records) Entry(n *Node) *record.NodeStage {
 // IsCurrent reports whether an entry belongs to the current stage and pass.
 func (r *Records) IsCurrent(entry *record.NodeStage) bool {
 	return entry.Name == r.StageSpec().Name && entry.Pass == r.Pass.Kind && entry.PassNumber == r.Pass.Number
-}
-
-// Step returns the step that a member of an open batch is at, or nil if it has passed all.
-func (r *Records) Step(n *Node) *playbook.Step {
-	if steps, at := r.StageSpec().Steps, n.LastEntry().Step; at < len(steps) {
-		return &steps[at]
-	}
-	return nil
 }
 
 // WaitsAtTurn reports whether a batch would have taken the node, but something held it.
@@ -162,18 +153,6 @@ func (r *Records) ResumesAt(n *Node) int {
 	return at
 }
 
-// StepToRetry returns the step at which a retry continues an entry: the same, or the next if its action turned out to be DONE.
-func (r *Records) StepToRetry(n *Node, entry *record.NodeStage) int {
-	steps := r.StageSpec().Steps
-	if entry.Step >= len(steps) {
-		return len(steps)
-	}
-	if a := n.LastActionOf(entry); a != nil && a.State == record.ActionDone && a.Step == steps[entry.Step].Name {
-		return entry.Step + 1
-	}
-	return entry.Step
-}
-
 // EnsureEntry returns the node's entry in the current stage. It makes a PENDING one if there is none.
 func (l *Ledger) EnsureEntry(n *Node) *record.NodeStage {
 	if entry := l.Entry(n); entry != nil {
@@ -233,17 +212,9 @@ func (l *Ledger) DropEntry(n *Node) {
 // Requeue makes the node's last entry PENDING again. A later batch continues it at step.
 func (l *Ledger) Requeue(n *Node, step int, cause *record.Error) {
 	entry := n.LastEntry()
-	entry.Step, entry.FailedAttempts, entry.NeverStarted, entry.HealthyTS, entry.Batch = step, 0, 0, nil, 0
+	entry.Step, entry.FailedAttempts, entry.NeverStarted, entry.HealthyTS, entry.Batch, entry.Interrupted = step, 0, 0, nil, 0, nil
 	l.SetEntry(n, entry, record.NodeStagePending, cause)
 	l.AddPending(l.byKey[entry.Group], n)
-}
-
-// PassStep moves a member of a batch to its next step.
-func (l *Ledger) PassStep(n *Node) {
-	entry := n.LastEntry()
-	entry.Step++
-	entry.FailedAttempts, entry.NeverStarted, entry.HealthyTS, entry.Before = 0, 0, nil, nil
-	l.SetEntry(n, entry, record.NodeStageReady, nil)
 }
 
 // PassStage ends the entry of a member of a batch DONE. With well, the node has to stay HEALTHY.
@@ -251,20 +222,6 @@ func (l *Ledger) PassStage(n *Node, well bool) {
 	n.LastEntry().Well = well
 	l.SetEntry(n, n.LastEntry(), record.NodeStageDone, nil)
 }
-
-// CountAttempt counts a failed attempt of the node's step. Attempts that its agent never started have a count of their own.
-func (l *Ledger) CountAttempt(n *Node, neverStarted bool) {
-	entry := n.LastEntry()
-	if entry.HealthyTS = nil; neverStarted {
-		entry.NeverStarted++
-	} else {
-		entry.FailedAttempts++
-	}
-	l.mark(n)
-}
-
-// NoteBefore keeps what wait_for compares with. It is stored with the node's next change, at the latest with its action.
-func (l *Ledger) NoteBefore(n *Node, before record.Document) { n.LastEntry().Before = before }
 
 // waitKey indexes the nodes that wait.
 type waitKey struct {

@@ -50,6 +50,20 @@ func (g *Group) PassedNodes() []*Node {
 	return slices.Compact(members)
 }
 
+// Members returns the members of all open batches, by ID.
+func (r *Records) Members() []*Node {
+	var members []*Node
+	for _, g := range r.Groups {
+		for _, n := range g.entered {
+			if n.BatchEntry() != nil {
+				members = append(members, n)
+			}
+		}
+	}
+	slices.SortFunc(members, compareNodes)
+	return members
+}
+
 // Group returns a group of the open stage, or nil.
 func (r *Records) Group(key string) *Group { return r.byKey[key] }
 
@@ -224,6 +238,11 @@ func (l *Ledger) OpenGate(g *Group, members []*Node) {
 		l.StoreHealth(n, false)
 		n.Relapses = 0
 	}
+}
+
+// ReportUnhealthy adds the event that the health check of a batch held, and is false again. Why is the data of its wait.
+func (l *Ledger) ReportUnhealthy(g *Group, why record.Document) {
+	l.batchEvent(record.EventBatchUnhealthy, l.StageSpec().Name, l.GroupRecord(g), record.Document{"about": map[string]any(why)})
 }
 
 // CloseBatch ends a batch whose nodes have all ended their part.

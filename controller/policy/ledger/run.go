@@ -89,6 +89,7 @@ func (l *Ledger) Start() {
 		run.StartTS = new(l.Now)
 	}
 	l.next.fence = true
+	l.allowMaintenance()
 	for _, n := range l.Nodes {
 		if n.GoneTS != nil {
 			l.SetGone(n)
@@ -128,6 +129,7 @@ func (l *Ledger) SetKill(kill bool) { l.change().Kill = kill }
 func (l *Ledger) Resume() {
 	run := l.change()
 	run.State, run.AfterTogether, run.Error = record.RunRunning, false, nil
+	l.allowMaintenance()
 	for _, s := range l.Stopwatches() {
 		*s.spentMS = 0
 	}

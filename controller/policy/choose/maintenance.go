@@ -1,0 +1,228 @@
+package choose
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// maxReplacements bounds how many nodes may fail in one round of an enter or exit with pick.
+const maxReplacements = 3
+
+// Direction says which way maintenance has to go.
+type Direction int
+
+// The directions.
+const (
+	Stay Direction = iota
+	Enter
+	Exit
+)
+
+// Maintenance decides whether the cluster should be in maintenance now. With Exit it returns the reason, as the data of an event.
+// The first case that applies wins: every reason to exit comes before the reason to enter.
+func Maintenance(v *View) (Direction, record.Document) {
+	m, members := v.Maintenance(), v.Members()
+	stopping := v.Ending() || !v.Progresses()
+	busy := slices.ContainsFunc(members, func(n *ledger.Node) bool { return n.Acts() && !n.Switched() || n.Unwinding() })
+	switch wait := idleWait(v.Records, members); {
+	case len(m.Lost) > 0:
+		return Exit, record.Document{"why": "node_down", "node": m.Lost[0]}
+	case stopping && busy:
+		return Stay, nil
+	case stopping || m.Error != nil:
+		return Exit, record.Document{"why": "stopping", "then": string(cmp.Or(v.Run.Outcome, record.RunPaused))}
+	case v.Stage() == nil || v.Pass.Kind == record.PassCleanup:
+		return Exit, record.Document{"why": "done"}
+	case wait != nil && wait.For != record.WaitPause:
+		return Exit, record.Document{"why": "waiting", "for": string(wait.For)}
+	case stepsDue(v.Records):
+		return Enter, nil
+	}
+	return Stay, nil
+}
+
+// idleWait returns what the run waits for while it works on no node, or nil.
+func idleWait(r *ledger.Records, members []*ledger.Node) *record.Wait {
+	if slices.ContainsFunc(members, func(n *ledger.Node) bool { return n.LastEntry().State != record.NodeStageSettling }) {
+		return nil
+	}
+	return cmp.Or(stageWait(r), nodeWait(r), recoveryWait(r))
+}
+
+// stepsDue reports whether a member of a batch has a step to start.
+func stepsDue(r *ledger.Records) bool {
+	return MayWork(r) && slices.ContainsFunc(r.Members(), func(n *ledger.Node) bool {
+		state := n.LastEntry().State
+		return (state == record.NodeStageReady || state == record.NodeStageBackoff) && r.Step(n) != nil && !n.Unwinding()
+	})
+}
+
+// maintenanceAllows reports whether steps may start. A cleanup runs outside maintenance, and so does a rollback that cannot enter.
+func maintenanceAllows(r *ledger.Records) bool {
+	if r.Spec.Maintenance == nil || r.MaintenanceIs(record.MaintenanceOn, record.MaintenanceAlreadyOn) {
+		return true
+	}
+	m := r.Maintenance()
+	return r.Pass.AfterOutcome() && !r.InMaintenance() && (r.Pass.Kind == record.PassCleanup || m.Error != nil || len(m.Lost) > 0)
+}
+
+// maintenanceHoldsBatches reports whether no batch may open. The cluster would count a node that is locked for a task as already out.
+func maintenanceHoldsBatches(r *ledger.Records) bool {
+	return r.Switch() != nil || r.MaintenanceIs(record.MaintenanceUnsure) || r.Run.AfterTogether && r.Together() == nil
+}
+
+// FinishesBatch reports whether a pause has to let the open batches end first, so that no node stays half done outside maintenance.
+func FinishesBatch(r *ledger.Records) bool {
+	return r.MaintenanceIs(record.MaintenanceOn, record.MaintenanceAlreadyOn) && r.BatchOpen()
+}
+
+// DownInMaintenance reports whether a node is down in a way that the run has neither caused nor accepted. UNHEALTHY does not count: replicas
+// are so while their primary restarts. A member of a batch counts only if its agent has died during an action.
+func DownInMaintenance(v *View, n *ledger.Node) bool {
+	if entry := n.BatchEntry(); entry != nil {
+		_, silent := v.Silent[n]
+		return (silent || n.GoneTS != nil) && (MayBeLost(v.Records, n) || entry.State == record.NodeStageSettling)
+	}
+	status := currentStatus(n).Status
+	return (status == record.StatusUnreachable || status == record.StatusUnavailable) && !n.Fact.Disabled && !n.Fact.NeverHealthy && !n.Removed() && !n.Failed()
+}
+
+// LostInMaintenance returns the nodes that went down during the run's own maintenance, and still are.
+func LostInMaintenance(v *View) []*ledger.Node {
+	if !v.MaintenanceIs(record.MaintenanceEntering, record.MaintenanceOn) {
+		return slices.DeleteFunc(v.Named(v.Maintenance().Lost), func(n *ledger.Node) bool { return !DownInMaintenance(v, n) })
+	}
+	lost := v.Filter(func(n *ledger.Node) bool { return DownInMaintenance(v, n) && !n.Part().WasDown })
+	return lost[:min(len(lost), ledger.MaxEventNames)]
+}
+
+// LostDeadline returns when an open batch has waited too long for nodes that were lost in maintenance, or nil.
+func LostDeadline(r *ledger.Records) *time.Time {
+	m := r.Maintenance()
+	if m.LostTS == nil || r.Pass.AfterOutcome() || !stepsDue(r) {
+		return nil
+	}
+	patience, _ := Patience(r)
+	return new(m.LostTS.Add(patience))
+}
+
+// LostError returns the error of a run whose LostDeadline has come.
+func LostError(r *ledger.Records) *record.Error {
+	n := r.Node(r.Maintenance().Lost[0])
+	err := overdue(r, record.CodeMaintenanceTimeout, ledger.ErrorData(StatusCause(currentStatus(n))))
+	err.Data["node"] = n.ID()
+	return err
+}
+
+// CannotSwitch returns why a node cannot run steps of enter or exit, or nil.
+func CannotSwitch(v *View, n *ledger.Node) *record.Error {
+	if holder, held := v.Holders[n.ID()]; held || n.Unsettled() || n.AwaitsEnd() {
+		return &record.Error{Code: record.CodeUnsettled, Data: record.Document{"run": cmp.Or(holder.RunID, v.Run.ID), "node": n.ID()}}
+	}
+	if _, silent := v.Silent[n]; silent || n.Fact.Disabled || currentStatus(n).Status == record.StatusUnreachable {
+		return StatusCause(&record.Node{Status: record.StatusUnreachable})
+	}
+	return nil
+}
+
+// Round decides how a round of enter or exit goes on. It returns Open if the round has succeeded, Fail if it has failed, and otherwise Wait,
+// with the nodes that get a task now.
+func Round(v *View) (Outcome, []*ledger.Node) {
+	open, done, failed := 0, 0, 0
+	for _, n := range v.Nodes {
+		switch task := n.Part().Task; {
+		case task.Open():
+			open++
+		case task == record.TaskDone:
+			done++
+		case task == record.TaskFailed:
+			failed++
+		}
+	}
+	pick := v.Switch().Pick
+	var next []*ledger.Node
+	if pick == 0 || open+done < pick && failed < maxReplacements {
+		next = taskCandidates(v)
+	}
+	if pick > 0 {
+		next = next[:min(len(next), pick-open-done)]
+	}
+	switch {
+	case open+len(next) > 0:
+		return Wait, next
+	case done < max(1, pick) || pick == 0 && failed > 0:
+		return Fail, nil
+	}
+	return Open, nil
+}
+
+// taskCandidates returns the nodes without a task that may get one. A pick prefers nodes whose tasks have failed least, then healthy
+// ones outside the open batch. Only exit may use a node that the run is not for.
+func taskCandidates(v *View) []*ledger.Node {
+	exit, pick := v.MaintenanceIs(record.MaintenanceExiting), v.Switch().Pick > 0
+	nodes := v.Filter(func(n *ledger.Node) bool {
+		switch {
+		case n.Part().Task != "":
+			return false
+		case exit && !pick:
+			return n.Part().Entered
+		}
+		return CannotSwitch(v, n) == nil && !(pick && n.Acts()) && (exit || n.LeftOut() == "")
+	})
+	failures := func(n *ledger.Node) (count int) {
+		for i := range n.Actions {
+			if n.Actions[i].Pass == record.PassMaintenance && n.Actions[i].State != record.ActionDone {
+				count++
+			}
+		}
+		return count
+	}
+	slices.SortStableFunc(nodes, func(a, b *ledger.Node) int {
+		return cmp.Or(cmp.Compare(failures(a), failures(b)), trueFirst(a.Healthy() && !a.Failed(), b.Healthy() && !b.Failed()),
+			trueFirst(a.LeftOut() == "", b.LeftOut() == ""), trueFirst(a.BatchEntry() == nil, b.BatchEntry() == nil))
+	})
+	return nodes
+}
+
+// Answering returns the facts of the nodes that answer, or nil for nil. Expressions of maintenance see only these: exit matters most while a node is down.
+func Answering(v *View, seen *Facts) *Facts {
+	if seen == nil {
+		return nil
+	}
+	nodes := maps.Clone(seen.Nodes)
+	maps.DeleteFunc(nodes, func(id string, _ *record.Node) bool { return v.Node(id) == nil || !v.Node(id).Answers() })
+	return &Facts{Nodes: nodes}
+}
+
+// MaintenanceData describes the state of maintenance and its last failure, for waits, errors and events.
+func MaintenanceData(r *ledger.Records) record.Document {
+	m := r.Maintenance()
+	data := record.Document{"maintenance": string(m.State)}
+	if m.Failure != nil {
+		data["node"], data["error"] = m.FailedOn, ledger.ErrorData(m.Failure)
+	}
+	if m.Rounds > 0 {
+		data["rounds"] = int64(m.Rounds)
+	}
+	return data
+}
+
+// maintenanceWait returns the wait for enter, for exit, or for a node that was lost in maintenance, or nil.
+func maintenanceWait(r *ledger.Records) *record.Wait {
+	if s := r.Switch(); s != nil {
+		return &record.Wait{For: record.WaitMaintenance, Since: r.Now, Stage: s.Name, Data: MaintenanceData(r)}
+	}
+	until := LostDeadline(r)
+	if until == nil {
+		return nil
+	}
+	n := r.Node(r.Maintenance().Lost[0])
+	_, onTimeout := Patience(r)
+	return &record.Wait{For: record.WaitMaintenance, Since: r.Now, Until: until, Stage: r.StageSpec().Name, Node: n.ID(),
+		Data: WithStatus(record.Document{"maintenance": string(record.MaintenanceOff), "on_timeout": string(onTimeout)}, currentStatus(n))}
+}

@@ -1,0 +1,104 @@
+package ledger
+
+import (
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Maintenance returns the state of spec.maintenance. It is OFF until the run first enters.
+func (r *Records) Maintenance() record.Maintenance {
+	if r.Run.Maintenance == nil {
+		return record.Maintenance{State: record.MaintenanceOff}
+	}
+	return *r.Run.Maintenance
+}
+
+// MaintenanceIs reports whether maintenance is in one of these states.
+func (r *Records) MaintenanceIs(states ...record.MaintenanceState) bool {
+	return slices.Contains(states, r.Maintenance().State)
+}
+
+// InMaintenance reports whether the run has to exit maintenance before it pauses, or ends its pass.
+func (r *Records) InMaintenance() bool {
+	return !r.MaintenanceIs(record.MaintenanceOff, record.MaintenanceLeftOn)
+}
+
+// Switch returns enter or exit while it is under way, or nil.
+func (r *Records) Switch() *playbook.Switch {
+	switch r.Maintenance().State {
+	case record.MaintenanceEntering:
+		return &r.Spec.Maintenance.Enter
+	case record.MaintenanceExiting:
+		return &r.Spec.Maintenance.Exit
+	}
+	return nil
+}
+
+// Part returns the node's part in maintenance.
+func (n *Node) Part() record.NodeMaintenance {
+	if n.Maintenance == nil {
+		return record.NodeMaintenance{}
+	}
+	return *n.Maintenance
+}
+
+// Switched reports whether the node's latest action belongs to enter or exit, and not to a stage.
+func (n *Node) Switched() bool {
+	return len(n.Actions) > 0 && n.LastAction().Pass == record.PassMaintenance
+}
+
+// Switches reports whether an action of enter or exit is in flight on the node.
+func (n *Node) Switches() bool { return n.Acts() && n.Switched() }
+
+// Worked reports whether any stage has started an action on the node.
+func (n *Node) Worked() bool {
+	return slices.ContainsFunc(n.Actions, func(a record.Action) bool { return a.Pass != record.PassMaintenance })
+}
+
+// SetMaintenance replaces the state of spec.maintenance.
+func (l *Ledger) SetMaintenance(m record.Maintenance) { l.change().Maintenance = &m }
+
+// SetPart replaces a node's part in maintenance.
+func (l *Ledger) SetPart(n *Node, part record.NodeMaintenance) {
+	if part == n.Part() {
+		return
+	}
+	if n.Maintenance = nil; part != (record.NodeMaintenance{}) {
+		n.Maintenance = &part
+	}
+	l.mark(n)
+}
+
+// SetTask changes how far a node is with its step of enter or exit.
+func (l *Ledger) SetTask(n *Node, state record.TaskState, until *time.Time) {
+	part := n.Part()
+	part.Task, part.Until = state, until
+	l.SetPart(n, part)
+}
+
+// NextTaskAction is NextAction for a node's step of enter or exit.
+func (r *Records) NextTaskAction(n *Node, args record.Document, secrets []record.SecretRef) (record.Action, *record.Error) {
+	entry := record.NodeStage{Name: r.Switch().Name, Pass: record.PassMaintenance, PassNumber: 1}
+	return r.nextAction(n, &entry, &r.Switch().Steps[n.Part().Step], args, secrets)
+}
+
+// SaveTaskAction is SaveAction for a step of enter or exit. The same commit records that the node has entered, so no crash can lose that.
+func (l *Ledger) SaveTaskAction(n *Node, action record.Action) {
+	l.addAction(n, action)
+	part := n.Part()
+	part.Task, part.Until, part.Entered = record.TaskActing, nil, part.Entered || action.Stage == record.StageEnter
+	l.SetPart(n, part)
+}
+
+// allowMaintenance lets the run enter again after a resume or a retry. Maintenance that it had left on is its task again.
+func (l *Ledger) allowMaintenance() {
+	if m := l.Maintenance(); l.Run.Maintenance != nil {
+		if m.Error, m.Lost, m.LostTS = nil, nil, nil; m.State == record.MaintenanceLeftOn {
+			m.State = record.MaintenanceUnsure
+		}
+		l.SetMaintenance(m)
+	}
+}

@@ -1,0 +1,97 @@
+package ledger
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Step returns the step that a member of an open batch is at, or nil if it has passed all.
+func (r *Records) Step(n *Node) *playbook.Step {
+	if steps, at := r.StageSpec().Steps, n.LastEntry().Step; at < len(steps) {
+		return &steps[at]
+	}
+	return nil
+}
+
+// StepToRetry returns the step at which a retry continues an entry: the same, or the next if its action turned out to be DONE.
+// After steps with always it begins again, because these have undone what earlier steps prepared.
+func (r *Records) StepToRetry(n *Node, entry *record.NodeStage) int {
+	steps := r.StageSpec().Steps
+	if entry.Interrupted != nil {
+		return 0
+	}
+	if entry.Step >= len(steps) {
+		return len(steps)
+	}
+	if a := n.LastActionOf(entry); a != nil && a.State == record.ActionDone && a.Step == steps[entry.Step].Name {
+		return entry.Step + 1
+	}
+	return entry.Step
+}
+
+// CountAttempt counts a failed attempt of the node's step. Attempts that its agent never started have a count of their own.
+func (l *Ledger) CountAttempt(n *Node, neverStarted bool) {
+	entry := n.LastEntry()
+	if entry.HealthyTS = nil; neverStarted {
+		entry.NeverStarted++
+	} else {
+		entry.FailedAttempts++
+	}
+	l.mark(n)
+}
+
+// NoteBefore keeps what wait_for compares with. It is stored with the node's next change, at the latest with its action.
+func (l *Ledger) NoteBefore(n *Node, before record.Document) { n.LastEntry().Before = before }
+
+// PassStep moves a member of a batch to its next step.
+func (l *Ledger) PassStep(n *Node) { l.SkipTo(n, n.LastEntry().Step+1) }
+
+// SkipTo moves a member of a batch to any step.
+func (l *Ledger) SkipTo(n *Node, step int) {
+	entry := n.LastEntry()
+	entry.Step, entry.FailedAttempts, entry.NeverStarted, entry.HealthyTS, entry.Before = step, 0, 0, nil, nil
+	l.SetEntry(n, entry, record.NodeStageReady, nil)
+}
+
+// AcceptEntry ends a failed entry on an operator's word, at a step. The node has passed the stage if no step is left.
+func (l *Ledger) AcceptEntry(n *Node, entry *record.NodeStage, step int, cause *record.Error) {
+	state := record.NodeStageDone
+	if step < len(l.SpecOf(entry.Name).Steps) {
+		state = record.NodeStageNotReached
+	}
+	entry.Step, entry.FailedAttempts, entry.Interrupted, entry.Well = step, 0, nil, false
+	l.SetEntry(n, entry, state, cause)
+}
+
+// Unwinding reports whether a member of a batch has stopped, and now runs only its steps with always.
+func (n *Node) Unwinding() bool {
+	entry := n.BatchEntry()
+	return entry != nil && entry.Interrupted != nil && !entry.Interrupted.Done
+}
+
+// AnyUnwinding reports whether any node is unwinding.
+func (r *Records) AnyUnwinding() bool { return slices.ContainsFunc(r.Members(), (*Node).Unwinding) }
+
+// Interrupt begins to unwind a node at its step. The first step and the first error stand.
+func (l *Ledger) Interrupt(n *Node, state record.NodeState, err *record.Error) {
+	entry := n.LastEntry()
+	stop := *cmp.Or(entry.Interrupted, &record.Interruption{Step: entry.Step})
+	if stop.Error == nil {
+		stop.State, stop.Error = state, err
+	}
+	entry.Interrupted = &stop
+	l.mark(n)
+}
+
+// EndUnwinding puts a node back at the step where it stopped or, if it has passed all steps after all, behind the last.
+func (l *Ledger) EndUnwinding(n *Node, passed bool) {
+	entry := n.LastEntry()
+	stop := *entry.Interrupted
+	if stop.Done, entry.Interrupted = true, &stop; passed {
+		stop.Step, entry.Interrupted = len(l.StageSpec().Steps), nil
+	}
+	l.SkipTo(n, stop.Step)
+}

@@ -1,0 +1,196 @@
+package policy
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Maintenance runs beside the stages. They wait for it in three places: no step starts unless it is on, no batch opens while it switches,
+// and the run neither pauses nor ends its pass until it is off.
+
+const (
+	// exitPatience is how long a run tries to exit maintenance.
+	exitPatience = time.Hour
+	// quietRounds is how many rounds of exit fail before people are told. The second round finds out whether there was anything to exit.
+	quietRounds = 2
+)
+
+// exitBackoff is the time between the rounds of exit.
+var exitBackoff = playbook.Retry{Backoff: 5 * time.Second, MaxBackoff: 5 * time.Minute}
+
+// advanceMaintenance carries out choose.Maintenance. It runs after the stages have made all their moves, so that it sees what they wait for.
+func (e *Engine) advanceMaintenance() bool {
+	if e.ledger.Spec.Maintenance == nil || !e.ledger.Begun() || e.cycle.effects.Continue || len(e.cycle.effects.LockNodes) > 0 {
+		return false // with Continue and LockNodes, another Apply follows at once
+	}
+	if e.trackLost() || e.dropSilentTasks() {
+		return true
+	}
+	switch direction, why := choose.Maintenance(e.view); {
+	case e.ledger.MaintenanceIs(record.MaintenanceUnsure), e.ledger.MaintenanceIs(record.MaintenanceEntering) && direction == choose.Exit:
+		if !e.stopTasks() { // enter and exit never run at the same time
+			return false
+		}
+		if direction == choose.Enter {
+			e.enter()
+		} else {
+			e.exit(why)
+		}
+	case e.ledger.Switch() != nil:
+		return e.advanceRound()
+	case direction == choose.Enter && e.ledger.MaintenanceIs(record.MaintenanceOff):
+		e.enter()
+	case direction == choose.Exit && e.ledger.InMaintenance():
+		e.exit(why)
+	default:
+		return false
+	}
+	return true
+}
+
+// trackLost records the nodes that went down during maintenance, until they are back or the run has waited too long.
+func (e *Engine) trackLost() bool {
+	for _, n := range e.ledger.Nodes {
+		if part := n.Part(); part.WasDown && n.Healthy() && !choose.DownInMaintenance(e.view, n) {
+			part.WasDown = false
+			e.ledger.SetPart(n, part)
+		}
+	}
+	m, lost := e.ledger.Maintenance(), ledger.IDs(choose.LostInMaintenance(e.view))
+	if !slices.Equal(lost, m.Lost) {
+		if m.Lost, m.LostTS = lost, cmp.Or(m.LostTS, new(e.ledger.Now)); len(lost) == 0 {
+			m.Lost, m.LostTS = nil, nil
+		}
+		e.ledger.SetMaintenance(m)
+		return true
+	}
+	overdue := e.ledger.Due(choose.LostDeadline(e.Records()))
+	if overdue {
+		e.onTimeout(choose.LostError(e.Records()))
+	}
+	return overdue
+}
+
+func (e *Engine) enter() {
+	e.setMaintenance(record.MaintenanceEntering)
+	for _, n := range e.ledger.Nodes {
+		e.ledger.SetPart(n, record.NodeMaintenance{Entered: n.Part().Entered, WasDown: choose.DownInMaintenance(e.view, n)})
+	}
+	e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceEntering})
+}
+
+// exit begins to undo enter, if that has started any action.
+func (e *Engine) exit(why record.Document) {
+	if !e.entered() {
+		e.setMaintenance(record.MaintenanceOff)
+		return
+	}
+	e.setMaintenance(record.MaintenanceExiting)
+	e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceExiting, Data: why})
+}
+
+func (e *Engine) entered() bool {
+	return slices.ContainsFunc(e.ledger.Nodes, func(n *ledger.Node) bool { return n.Part().Entered })
+}
+
+// setMaintenance changes the state, which ends all tasks and may let steps start.
+func (e *Engine) setMaintenance(state record.MaintenanceState) {
+	m := e.ledger.Maintenance()
+	e.ledger.SetMaintenance(record.Maintenance{State: state, Since: e.ledger.Now, Error: m.Error, Lost: m.Lost, LostTS: m.LostTS})
+	e.giveBack(e.ledger.DropChosen()) // a task would unlock them
+	e.clearTasks()
+	e.attendMembers()
+}
+
+// advanceRound carries out choose.Round.
+func (e *Engine) advanceRound() bool {
+	if m := e.ledger.Maintenance(); m.NextTS != nil {
+		if !e.ledger.Due(m.NextTS) && !e.inAHurry() {
+			return false
+		}
+		m.NextTS = nil
+		e.ledger.SetMaintenance(m)
+	}
+	entering := e.ledger.MaintenanceIs(record.MaintenanceEntering)
+	switch outcome, next := choose.Round(e.view); {
+	case outcome == choose.Wait:
+		return e.advanceTasks(next)
+	case outcome == choose.Fail && entering:
+		e.failMaintenance(record.CodeMaintenanceFailed)
+	case outcome == choose.Fail:
+		e.exitFailed()
+	case entering && e.entered():
+		e.setMaintenance(record.MaintenanceOn)
+		e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceEntered})
+	case entering:
+		e.setMaintenance(record.MaintenanceAlreadyOn)
+		e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceEntered, Data: record.Document{"already_on": true}})
+	default:
+		e.setMaintenance(record.MaintenanceOff)
+		for _, n := range e.ledger.Nodes {
+			e.ledger.SetPart(n, record.NodeMaintenance{})
+		}
+		e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceExited})
+	}
+	return true
+}
+
+// inAHurry reports whether the run has to end now, even if exit keeps failing.
+func (e *Engine) inAHurry() bool {
+	return (e.ledger.Run.Kill || e.view.Unstorable) && e.ledger.Maintenance().Rounds >= quietRounds
+}
+
+// exitFailed schedules the next round of exit, or gives up.
+func (e *Engine) exitFailed() {
+	m := e.ledger.Maintenance()
+	m.Rounds++
+	m.NextTS = e.ledger.After(backoff(exitBackoff, m.Rounds))
+	e.ledger.SetMaintenance(m)
+	e.clearTasks()
+	if e.inAHurry() || m.Rounds > quietRounds && e.ledger.Now.Sub(m.Since) >= exitPatience {
+		e.leaveOn()
+	} else if m.Rounds == quietRounds {
+		e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceStuck, Data: choose.MaintenanceData(e.Records())})
+	}
+}
+
+// leaveOn says that maintenance may still be on, and that the run will not end it.
+func (e *Engine) leaveOn() {
+	err := e.failMaintenance(record.CodeMaintenanceLeftOn)
+	e.setMaintenance(record.MaintenanceLeftOn)
+	e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceLeftOn, Data: ledger.WithCause(record.Document{}, err)})
+}
+
+func (e *Engine) failMaintenance(code string) *record.Error {
+	m := e.ledger.Maintenance()
+	m.Error = &record.Error{Code: code, Data: choose.MaintenanceData(e.Records())}
+	if e.ledger.SetMaintenance(m); !e.ledger.Ended() {
+		e.fail(m.Error)
+	}
+	return m.Error
+}
+
+// taskSettled handles the late end of an action of enter or exit. It may have run after its opposite.
+func (e *Engine) taskSettled(n *ledger.Node) {
+	if entry := n.BatchEntry(); entry != nil && entry.State == record.NodeStageReady {
+		e.ledger.SetNodeWait(n, nil)
+		e.agenda.add(n)
+	}
+	a, on := n.LastAction(), e.ledger.MaintenanceIs(record.MaintenanceEntering, record.MaintenanceOn, record.MaintenanceAlreadyOn)
+	if a.State != record.ActionDone || on == (a.Stage == record.StageEnter) || e.ledger.MaintenanceIs(record.MaintenanceLeftOn) {
+		return
+	}
+	part := n.Part()
+	part.Entered = part.Entered || !on
+	if e.ledger.SetPart(n, part); e.ledger.Ended() || !e.ledger.Begun() {
+		e.leaveOn()
+	} else {
+		e.setMaintenance(record.MaintenanceUnsure)
+	}
+}

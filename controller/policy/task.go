@@ -1,0 +1,232 @@
+package policy
+
+import (
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/controller/reservation"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// A task is the steps of enter or exit on one node. It needs no batch, so any node can have one, even one that has ended.
+
+// taskFactsEvery is how often tasks ask for facts. They all share one request.
+const taskFactsEvery = time.Second
+
+var taskKey = FactKey{Purpose: ForMaintenance}
+
+// advanceTasks gives tasks to the next nodes, and makes one move of each open task.
+func (e *Engine) advanceTasks(next []*ledger.Node) (moved bool) {
+	first := record.TaskReady
+	if e.ledger.Spec.Maintenance.IsOn() != nil && (e.ledger.MaintenanceIs(record.MaintenanceEntering) || e.ledger.Maintenance().Rounds > 0) {
+		first = record.TaskChecking
+	}
+	for _, n := range next {
+		e.ledger.SetTask(n, first, nil)
+	}
+	seen, asks := choose.Answering(e.view, e.facts.answers[taskKey]), false
+	for _, n := range e.ledger.Filter(func(n *ledger.Node) bool { return n.Part().Task.Open() && !n.Acts() }) {
+		outcome := e.advanceTask(n, seen)
+		moved, asks = moved || outcome == choose.Open, asks || outcome == choose.Ask
+	}
+	if e.facts.spend(taskKey); asks {
+		e.facts.ask(taskKey, taskFactsEvery, true)
+	} else {
+		e.facts.cancel(taskKey)
+	}
+	return moved
+}
+
+// advanceTask returns Open if it has made a move.
+func (e *Engine) advanceTask(n *ledger.Node, seen *choose.Facts) choose.Outcome {
+	switch err := choose.CannotSwitch(e.view, n); {
+	case err != nil:
+		e.failTask(n, err)
+	case n.Part().Task == record.TaskReady:
+		return e.startTaskStep(n, seen)
+	case seen == nil:
+		return choose.Ask
+	case n.Part().Task == record.TaskAwaiting:
+		return e.checkTaskEffect(n, seen)
+	default:
+		if on, known := e.isOn(n, seen); known && on == e.ledger.MaintenanceIs(record.MaintenanceEntering) {
+			e.endTask(n, record.TaskDone)
+		} else {
+			e.ledger.SetTask(n, record.TaskReady, nil)
+		}
+	}
+	return choose.Open
+}
+
+// isOn asks the playbook's expression whether maintenance is on.
+func (e *Engine) isOn(n *ledger.Node, seen *choose.Facts) (on, known bool) {
+	on, err := e.view.Matches(e.ledger.Spec.Maintenance.IsOn(), n, seen)
+	return on, err == nil && len(seen.Nodes) > 0
+}
+
+func (e *Engine) taskStep(n *ledger.Node) *playbook.Step {
+	return &e.ledger.Switch().Steps[n.Part().Step]
+}
+
+// startTaskStep locks the node, and starts or skips its step.
+func (e *Engine) startTaskStep(n *ledger.Node, seen *choose.Facts) choose.Outcome {
+	step := e.taskStep(n)
+	switch until := n.Part().Until; {
+	case until != nil && !e.ledger.Due(until), *e.agenda.starting.At(n):
+		return choose.Wait
+	case !e.view.Locked[n]:
+		e.cycle.effects.LockNodes = append(e.cycle.effects.LockNodes, LockRequest{Task: true, Request: reservation.Request{Nodes: []string{n.ID()}, Idle: true}})
+		return choose.Wait
+	case seen == nil && (choose.ReadsFacts(step.When) || step.Args.NeedsFacts() || step.Args.NeedsAllNodes()):
+		return choose.Ask
+	case !e.roomToStart():
+		e.cycle.effects.Continue = true
+		return choose.Wait
+	}
+	place := choose.Place{Key: "when", Stage: e.ledger.Switch().Name, Step: step.Name}
+	switch runs, err := e.view.Matches(step.When, n, seen); {
+	case err != nil:
+		e.failTask(n, place.Failure(err))
+	case !runs:
+		e.ledger.AddEvent(record.Event{Type: record.EventStepSkipped, Node: n.ID(), Stage: place.Stage, Step: step.Name})
+		e.passTaskStep(n)
+	case step.IsWait():
+		e.taskActionDone(n)
+	default:
+		if err := e.startTaskAction(n, step, seen); err != nil {
+			e.failTask(n, err)
+		}
+	}
+	return choose.Open
+}
+
+func (e *Engine) startTaskAction(n *ledger.Node, step *playbook.Step, seen *choose.Facts) *record.Error {
+	args, secrets, err := e.cycle.steps.Resolve(step.Args, e.view.Vars(n, seen))
+	if err != nil {
+		return choose.Place{Key: "args", Stage: e.ledger.Switch().Name, Step: step.Name}.Failure(err)
+	}
+	if failure := unsendable(n, step, args, secrets); failure != nil {
+		return failure
+	}
+	action, failure := e.ledger.NextTaskAction(n, args, secrets)
+	if failure == nil {
+		e.ledger.SaveTaskAction(n, action)
+		e.orders.send(n)
+		e.cycle.entries++
+	}
+	return failure
+}
+
+// taskActionEnded moves a task on after the end of its action.
+func (e *Engine) taskActionEnded(n *ledger.Node) {
+	delete(e.view.Silent, n)
+	e.unlock(n)
+	e.agenda.add(n) // its batch may have waited for it
+	a, part := n.LastAction(), n.Part()
+	switch part.FailedAttempts++; {
+	case part.Task != record.TaskActing: // the task was cleared meanwhile
+	case a.State == record.ActionDone:
+		e.taskActionDone(n)
+	case part.FailedAttempts < e.taskStep(n).Retry.Attempts && !a.Unsettled && !failsAgain(a):
+		retry := e.taskStep(n).Retry
+		part.Task, part.Until = record.TaskReady, e.ledger.After(backoff(retry, part.FailedAttempts))
+		e.ledger.SetPart(n, part)
+		e.reportRetry(n, retry.Attempts-part.FailedAttempts, *part.Until)
+	case a.State == record.ActionUnknown:
+		e.ledger.AddEvent(failureEvent(n, record.EventActionUnknown, record.Document{}))
+		e.failTask(n, a.Error)
+	default:
+		e.ledger.AddEvent(failureEvent(n, record.EventActionFailed, record.Document{}))
+		e.failTask(n, a.Error)
+	}
+}
+
+func (e *Engine) taskActionDone(n *ledger.Node) {
+	if step := e.taskStep(n); step.WaitFor != nil || e.confirmsExit(n) {
+		e.ledger.SetTask(n, record.TaskAwaiting, e.ledger.After(step.Timeout))
+	} else {
+		e.passTaskStep(n)
+	}
+}
+
+// confirmsExit reports whether a task is at the last step of exit, and can see that maintenance is no longer on. Without that wait, the next
+// enter could take this run's own maintenance for somebody else's.
+func (e *Engine) confirmsExit(n *ledger.Node) bool {
+	return e.ledger.MaintenanceIs(record.MaintenanceExiting) && n.Part().Step == len(e.ledger.Switch().Steps)-1 && e.ledger.Spec.Maintenance.IsOn() != nil
+}
+
+func (e *Engine) checkTaskEffect(n *ledger.Node, seen *choose.Facts) choose.Outcome {
+	step, missing := e.taskStep(n), ""
+	if e.confirmsExit(n) {
+		if on, known := e.isOn(n, seen); on && known {
+			missing = "!(" + e.ledger.Spec.Maintenance.IsOn().String() + ")"
+		}
+	}
+	if step.WaitFor != nil {
+		if holds, err := e.view.Matches(step.WaitFor.Expr, n, seen); err != nil || !holds {
+			missing = step.WaitFor.String()
+		}
+	}
+	switch {
+	case missing == "":
+		e.passTaskStep(n)
+	case e.ledger.Due(n.Part().Until):
+		e.failTask(n, &record.Error{Code: record.CodeNoEffect, Data: record.Document{"step": step.Name, "wait_for": missing, "timeout": step.Timeout.String()}})
+	default:
+		return choose.Ask
+	}
+	return choose.Open
+}
+
+func (e *Engine) passTaskStep(n *ledger.Node) {
+	part := n.Part()
+	part.Task, part.Step, part.FailedAttempts, part.Until = record.TaskReady, part.Step+1, 0, nil
+	if e.ledger.SetPart(n, part); part.Step == len(e.ledger.Switch().Steps) {
+		e.endTask(n, record.TaskDone)
+	}
+}
+
+func (e *Engine) failTask(n *ledger.Node, err *record.Error) {
+	m := e.ledger.Maintenance()
+	m.FailedOn, m.Failure = n.ID(), err
+	e.ledger.SetMaintenance(m)
+	e.endTask(n, record.TaskFailed)
+}
+
+// endTask ends a node's task; an empty state removes it. A switch on each node needs no further exit where one is done.
+func (e *Engine) endTask(n *ledger.Node, state record.TaskState) {
+	undone := state == record.TaskDone && e.ledger.MaintenanceIs(record.MaintenanceExiting) && e.ledger.Switch().Pick == 0
+	e.ledger.SetPart(n, record.NodeMaintenance{Task: state, Entered: n.Part().Entered && !undone, WasDown: n.Part().WasDown})
+	e.unlock(n)
+}
+
+func (e *Engine) clearTasks() {
+	e.facts.cancel(taskKey)
+	for _, n := range e.ledger.Filter(func(n *ledger.Node) bool { return n.Part().Task != "" }) {
+		e.endTask(n, "")
+	}
+}
+
+// stopTasks stops the actions of all tasks, and reports whether none is in flight.
+func (e *Engine) stopTasks() bool {
+	e.facts.cancel(taskKey)
+	acting := e.ledger.Filter((*ledger.Node).Switches)
+	for _, n := range acting {
+		if n.LastAction().State != record.ActionCancelling {
+			e.ledger.StopAction(n, record.CodeCancelled)
+			e.orders.send(n)
+		}
+	}
+	return len(acting) == 0
+}
+
+// dropSilentTasks gives up the actions of tasks whose agents do not answer: another node can do them sooner. It reports whether there were any.
+func (e *Engine) dropSilentTasks() bool {
+	silent := e.ledger.Filter(func(n *ledger.Node) bool { return n.Switches() && choose.CannotSwitch(e.view, n) != nil })
+	for _, n := range silent {
+		e.giveUp(n, record.CodeAgentLost, record.Document{})
+	}
+	return len(silent) > 0
+}

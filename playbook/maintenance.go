@@ -1,0 +1,83 @@
+package playbook
+
+import (
+	"github.com/replicante-io/playbooks/internal/keys"
+	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Maintenance is what a run switches off while it works, and on again whenever it stops working.
+type Maintenance struct{ Enter, Exit Switch }
+
+// Switch is one direction of a Maintenance.
+type Switch struct {
+	Name  string // record.StageEnter or record.StageExit
+	Steps []Step // at least one
+	Pick  int    // on how many nodes the steps run; 0: on each node
+}
+
+// IsOn returns the expression that says whether maintenance is on: the wait_for of the last step of enter. It is nil if there is none.
+func (m *Maintenance) IsOn() *Expr {
+	if waitFor := m.Enter.Steps[len(m.Enter.Steps)-1].WaitFor; waitFor != nil {
+		return waitFor.Expr
+	}
+	return nil
+}
+
+var maintenanceKeys = &keys.Mapping{
+	Keys: []keys.Key{
+		{Name: "enter", Type: switchKeys, Required: "the steps that begin maintenance", About: "What runs before the run works, and again before it goes on."},
+		{Name: "exit", Type: switchKeys, Required: "the steps that end maintenance", About: "What runs whenever the run stops working."},
+	},
+}
+
+var switchKeys = &keys.Mapping{
+	Example: "{steps: [{name: pause, action: pause-failover}], pick: 1}",
+	Keys: []keys.Key{
+		{Name: "steps", Type: stepsValue, Required: "at least one step", About: "The steps, which must be safe to repeat."},
+		{Name: "pick", Type: countValue, About: "On how many nodes the steps run; another node replaces one that fails. Default: on each node."},
+	},
+}
+
+// maintenance reads spec.maintenance. It returns nil if that is not given.
+func (w *walk) maintenance(spec *object, concurrency record.Concurrency) *Maintenance {
+	if !spec.Given("maintenance") {
+		return nil
+	}
+	o, ok := w.Object(spec.Get("maintenance"), maintenanceKeys)
+	if !ok {
+		return nil
+	}
+	defer o.End()
+	if concurrency == record.Shared {
+		w.Add(spec.Get("concurrency"), yamltree.CodeBadValue, "must be exclusive with maintenance, or one run could end the maintenance of another; remove it")
+	}
+	m := &Maintenance{w.direction(o.Get("enter"), record.StageEnter), w.direction(o.Get("exit"), record.StageExit)}
+	if o.Given("enter") && o.Given("exit") && (m.Enter.Pick == 0) != (m.Exit.Pick == 0) {
+		w.Add(o.Key("exit"), yamltree.CodeBadValue, "enter and exit must both have pick, for a switch of the cluster, or neither, for a switch on each node")
+	}
+	return m
+}
+
+func (w *walk) direction(v yamltree.Value, name string) Switch {
+	s := Switch{Name: name}
+	if !v.Given() {
+		return s
+	}
+	o, ok := w.Object(v, switchKeys)
+	if !ok {
+		return s
+	}
+	defer o.End()
+	s.Pick = o.Int("pick")
+	names := map[string]int{}
+	o.List("steps", func(_ int, v yamltree.Value) {
+		step := w.step(v, -1, names, &Health{})
+		w.refuseKeys(v, "has no meaning in maintenance, which tries another node or tries again", "always", "on_unknown", "lost_after")
+		if waitFor := step.WaitFor; waitFor != nil && (waitFor.Kind != EffectTrue || waitFor.Expr.MentionsBefore()) {
+			w.Add(v.Child("wait_for"), yamltree.CodeBadValue, "must be an expression without before in maintenance, such as 'nodes.all(n, n.attributes.paused)'")
+		}
+		s.Steps = append(s.Steps, step)
+	})
+	return s
+}
