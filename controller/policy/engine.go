@@ -70,6 +70,7 @@ type Engine struct {
 	batches batches
 	queue   queuePlace
 	unwell  map[*ledger.Node]*record.Error // why a node that is being verified has not passed yet
+	refused map[*ledger.Node]string        // see refusal
 }
 
 // cycle is what lasts for one Apply.
@@ -98,6 +99,12 @@ func Load(config Config, run record.Run, spec *playbook.Spec, nodes []record.Run
 	e.view.SetFreezes(config.Freezes)
 	e.facts = factRequests{effects: &e.cycle.effects, open: map[FactKey]FactRequest{}}
 	e.orders.effects, e.batches.changes = &e.cycle.effects, 1
+	e.refused = map[*ledger.Node]string{}
+	for _, n := range l.Nodes {
+		if why := cmp.Or(config.Refused.Nodes[n.ID()], config.Refused.Run); why != "" {
+			e.refused[n] = why
+		}
+	}
 	e.resetGroups()
 	return e, nil
 }
@@ -232,9 +239,7 @@ func (e *Engine) Weight(input Input) int {
 }
 
 // refusal returns why the store has refused the record of a node, or "".
-func (e *Engine) refusal(n *ledger.Node) string {
-	return cmp.Or(e.config.Refused.Nodes[n.ID()], e.config.Refused.Run)
-}
+func (e *Engine) refusal(n *ledger.Node) string { return e.refused[n] }
 
 // endRefused fails what the store has refused. A node whose action may still be running fails when that ends.
 func (e *Engine) endRefused() {
