@@ -51,7 +51,7 @@ func (s *server) checkSchedules(ctx context.Context, up *uploaded) (problems rec
 			if err != nil {
 				return nil, err
 			}
-			problems = append(problems, schedule.UnknownPlaybook(known))
+			problems = append(problems, schedule.UnknownPlaybookAmong(known))
 		case errors.As(err, &wrong):
 			problems = append(problems, schedule.UnusablePlaybook(wrong))
 		case err != nil:

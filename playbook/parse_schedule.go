@@ -165,8 +165,16 @@ func (s *Schedule) Check(spec *Spec) record.Problems {
 	return problems
 }
 
-// UnknownPlaybook is the problem that the playbook, or its revision, does not exist. Known are the playbooks that do.
-func (s *Schedule) UnknownPlaybook(known []string) record.Problem {
+// UnknownPlaybook is the problem that the playbook, or its revision, does not exist.
+func (s *Schedule) UnknownPlaybook() record.Problem {
+	if s.Spec.Revision != 0 {
+		return s.UnknownPlaybookAmong([]string{s.Spec.Playbook})
+	}
+	return s.UnknownPlaybookAmong(nil)
+}
+
+// UnknownPlaybookAmong is UnknownPlaybook with a hint from the names of the playbooks that exist.
+func (s *Schedule) UnknownPlaybookAmong(known []string) record.Problem {
 	cure := cmp.Or(spelling.Hint(s.Spec.Playbook, known), "; apply it first, or together with the schedule")
 	p := record.Problem{Path: "playbook", Code: codeUnknownPlaybook,
 		Message: "playbook: there is no playbook " + yamltree.Quote(s.Spec.Playbook) + cure}

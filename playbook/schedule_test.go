@@ -147,7 +147,7 @@ func TestAScheduleIsCheckedAgainstItsPlaybook(t *testing.T) {
 			t.Errorf("%s: %v", text, problems)
 		}
 	}
-	if p := schedule(t, rest+"  revision: 4\n").UnknownPlaybook([]string{"backup"}); p.Line != 8 || p.Column != 13 || p.Path != "spec.revision" {
+	if p := schedule(t, rest+"  revision: 4\n").UnknownPlaybook(); p.Line != 8 || p.Column != 13 || p.Path != "spec.revision" {
 		t.Errorf("%+v", p)
 	}
 }
