@@ -82,8 +82,10 @@ func (e *Engine) tryBatch(g *group) bool {
 	case choose.CalendarOpen:
 		g.blocked = nil // it gives up its place, and followCalendar sets its wait
 	case choose.MaintenanceAtRest:
+		e.batches.selecting = true // a wait for the guard keeps its deadline
 		e.facts.cancel(key)
 	case choose.LookedAgain:
+		e.batches.selecting = e.batches.selecting || e.ledger.StageWait(record.WaitGuard) != nil // also after a takeover
 		e.lookAgain()
 	case choose.StillWell:
 		moved := e.awaitRecovery(b.Lasting)

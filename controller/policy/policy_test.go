@@ -1061,7 +1061,7 @@ func TestEachWaitHasAnEventWithItsEnd(t *testing.T) {
 		want record.WaitReason
 		ends time.Duration // after start; 0 for a wait that has no end
 	}{
-		"a silent agent": {oneStep, func(w *world) { w.first(policy.AgentSilent{Node: "node-1", Reason: "refused"}) }, record.WaitAgent, time.Minute},
+		"a silent agent": {oneStep, func(w *world) { w.first(policy.AgentSilent{Node: "node-1", Reason: "refused"}) }, record.WaitAgent, 80 * time.Second},
 		"a silent agent that is told to stop": {oneStep, func(w *world) {
 			w.pass(time.Minute)
 			w.first(policy.AgentSilent{Node: "node-1", Reason: "refused"})

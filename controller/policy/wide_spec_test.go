@@ -52,6 +52,7 @@ func wideSpec(t *rapid.T) string {
 	for _, key := range []string{
 		d.key(12, "approval", wideApprovals...),
 		d.key(15, "timeout", "30s", "4m"),
+		d.key(35, "maintenance", d.maintenance()),
 		d.key(10, "windows", "[{cron: '*/3 * * * *', for: 1m}]", "[{cron: '1 * * * *', for: 5m}]"),
 		d.key(70, "membership", "{added: "+oneOf(d, "include", "include", "include", "ignore", "pause", "fail")+
 			d.key(80, "removed", "ignore", "ignore", "fail")+d.key(50, "grace", "10s")+"}"),
@@ -84,6 +85,13 @@ func wideSpec(t *rapid.T) string {
 		fmt.Fprintf(&b, "    - {name: z%d, always: true%s%s%s,\n       steps: %s}\n", i, d.key(40, "on_failure", "continue"), health, d.batching(true), d.steps("c", health, true))
 	}
 	return b.String()
+}
+
+func (d dice) maintenance() string {
+	pick := d.key(70, "pick", "1", "1", "2")
+	return "{enter: {steps: [{name: a, action: x/enter, timeout: 20s" + d.expression(60, "wait_for", `nodes.all(n, n.attributes.paused)`) + "}]" + pick +
+		"}, exit: {steps: [{name: a, action: x/exit, timeout: 20s" + d.key(20, "retry", "{attempts: 2}") + d.expression(10, "when", `node.attributes.paused`) + "}" +
+		oneOf(d, "", "", `, {name: b, timeout: 20s, wait_for: '!node.attributes.paused'}`) + "]" + pick + "}}"
 }
 
 const withoutHealth = ", health: none"
@@ -136,7 +144,11 @@ func (d dice) steps(prefix, health string, results bool) string {
 		unknown = append(unknown, "health")
 	}
 	var steps []string
-	for i := range oneOf(d, 1, 1, 2) {
+	for i := range oneOf(d, 1, 1, 2, 2, 3) {
+		if i > 0 && d.chance(10) {
+			steps = append(steps, fmt.Sprintf(`{name: %s%d, timeout: 1m, wait_for: 'node.status == "HEALTHY"'%s}`, prefix, i, d.key(20, "always", "true")))
+			continue
+		}
 		whens := []string{`node.role == "PRIMARY"`, `node.id != "node-1"`, `nodes.size() > 2`}
 		args := []string{`{text: '${params.text}'}`, `{password: "${secret('admin')}", id: '${node.id}'}`, `{role: '${node.role}'}`, `{share: '${6 / node.attributes.rack}'}`}
 		if results || i > 0 {
@@ -148,6 +160,7 @@ func (d dice) steps(prefix, health string, results bool) string {
 		steps = append(steps, fmt.Sprintf("{name: %s%d, timeout: 1m, action: %s", prefix, i, oneOf(d, "x/t", "x/t", "x/restart", "x/restart", "x/reboot", "agent.replicante.io/test.success"))+
 			d.expression(15, "when", whens...)+d.key(25, "args", args...)+waitFor+d.key(50, "on_unknown", unknown...)+
 			d.key(10, "expect", "'result.payload.bytes > 0'", "'6 / result.payload.bytes > 0'", "'result.exit_code in [0, 1]'")+
+			d.key(25, "always", "true")+d.key(20, "lost_after", "10s", "2m")+
 			d.key(35, "retry", "{attempts: 2, backoff: 0s}", "{attempts: 4, backoff: 3s, max_backoff: 5s}")+"}")
 	}
 	return "[" + strings.Join(steps, ", ") + "]"

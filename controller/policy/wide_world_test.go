@@ -126,6 +126,7 @@ func (w *wideWorld) someNode() string { return oneOf(w.dice, sorted(w.known)...)
 func (w *wideWorld) newNode(name string) record.Node {
 	n := healthy(w.world, name)
 	n.Attributes["rack"], n.Attributes["mixed"] = oneOf[int64](w.dice, 0, 1, 1, 1, 2, 2, 2, 3), oneOf[any](w.dice, "a", int64(1), 1.5, map[string]any{})
+	n.Attributes["paused"] = w.paused
 	n.StoreVersion, n.NoProbe = "1", w.chance(3)
 	if w.startIDs {
 		n.StartID, n.BootID, n.StartTS = "start", "boot", new(w.now)
@@ -244,6 +245,9 @@ func (w *wideWorld) replies() []policy.Input {
 // actionEnd ends a node's action, which has mostly restarted the node.
 func (w *wideWorld) actionEnd(name string, state record.ActionState, code string) policy.Input {
 	in := policy.Ended{Node: name, ActionID: w.orders[name].Action.ID, State: state, Unsettled: state == record.ActionUnknown && w.chance(50)}
+	if state == record.ActionDone {
+		w.carryOut(name)
+	}
 	delete(w.orders, name)
 	if code != "" {
 		in.Error = &record.Error{Code: code, Data: record.Document{"message": "it said " + code}}
@@ -397,7 +401,7 @@ func (w *wideWorld) command(verb record.Verb) policy.Input {
 		c.OverrideLimit, c.Nodes = w.chance(10), oneOf(w.dice, nil, nil, []string{node})
 	case record.VerbResolve:
 		for _, name := range sorted(w.nodes) {
-			if w.nodes[name].State == record.NodeUnknown || w.nodes[name].State == record.NodeRunning && w.chance(50) {
+			if w.nodes[name].State == record.NodeUnknown || w.nodes[name].State == oneOf(w.dice, record.NodeRunning, record.NodeFailed) {
 				node = name
 			}
 		}
@@ -415,6 +419,9 @@ func (w *wideWorld) kill() {
 			w.t.Fatalf("the run does not end after a kill: %s\n%s", w.run.State, w.story())
 		}
 		w.post(c)
+		for _, request := range w.requests() { // maintenance still has to end
+			w.post(w.answer(request))
+		}
 		w.pass(15 * time.Second)
 	}
 }
@@ -432,6 +439,7 @@ func (w *world) checkBasics(commit record.Commit) {
 			}
 		}
 	}
+	w.checkMaintenance(commit)
 	w.store(commit)
 	w.check()
 }

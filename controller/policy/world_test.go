@@ -50,6 +50,7 @@ type world struct {
 	behind   time.Duration                 // how much the leader's clock is behind the times of the records
 	peer     *world                        // another run of the cluster; nil for none
 	shown    map[string]reservation.Holder // what the peer was told that the run has locked
+	paused   bool                          // the cluster is in maintenance
 	approves bool                          // work approves whatever waits for it
 	refused  policy.Refused
 	outdated func() bool                      // whether a limit has refused a lock on outdated facts; nil for never
@@ -498,6 +499,7 @@ func (w *world) take(commit record.Commit, effects policy.Effects) []policy.Inpu
 		if w.run.Seq != seq {
 			w.t.Fatalf("the run's seq is %d, the last event's %d", w.run.Seq, seq)
 		}
+		w.checkMaintenance(commit)
 		w.checkPicks(before, commit.Nodes)
 		old := maps.Clone(w.nodes)
 		for _, n := range commit.Nodes {
@@ -577,6 +579,9 @@ func (w *world) moved(before record.Run, old, n record.RunNode) {
 				w.t.Fatalf("%s starts %s beside %s, which is %s", n.Node, a.Step, last.Step, last.State)
 			}
 		}
+		if a.Pass == record.PassMaintenance || n.Stages[len(n.Stages)-1].Interrupted != nil { // these run whatever happened
+			continue
+		}
 		if afterOutcome(w.run) {
 			w.movedAfterOutcome(before, n, a)
 			continue
@@ -633,6 +638,12 @@ func (w *world) check() {
 		}
 		if inFlight > 1 {
 			w.t.Fatalf("%s has %d actions in flight", n.Node, inFlight)
+		}
+		if inFlight > 0 && n.Actions[len(n.Actions)-1].Pass == record.PassMaintenance { // any node may run it, even while the run is paused
+			inFlight = 0
+			if w.run.State == record.RunPaused {
+				acting--
+			}
 		}
 		if inFlight > 0 && n.State != record.NodeRunning {
 			w.t.Fatalf("%s is %s with an action in flight", n.Node, n.State)
@@ -849,6 +860,9 @@ func (w *world) end(node string, state record.ActionState, code string) {
 	in := policy.Ended{Node: node, ActionID: p.Action.ID, State: state}
 	if code != "" {
 		in.Error = &record.Error{Code: code, Message: "it said " + code}
+	}
+	if state == record.ActionDone {
+		w.carryOut(node)
 	}
 	delete(w.orders, node)
 	w.apply(in)

@@ -102,3 +102,21 @@ func TestARunNamesItsMostImportantWait(t *testing.T) {
 		{"a silent agent before that", "", given(inBatch("a"), pausing, func(f *fixture) { f.view.Silent[f.Node("a")] = choose.Silence{} }), words(record.WaitAgent, "a")},
 	}, func(f *fixture) string { return words(choose.Waiting(f.view, choose.Queue{Behind: "other"})) }, opened)
 }
+
+func TestEveryReasonToExitMaintenanceComesBeforeEntering(t *testing.T) {
+	ready := func(f *fixture) { inBatch("a")(f); actionsDone(f); f.SkipTo(f.Node("a"), 0) }
+	lost := func(f *fixture) { f.SetMaintenance(record.Maintenance{Lost: []string{"d"}}) }
+	table(t, []row{
+		{"no batch yet", "", nil, words(choose.Stay, nil)},
+		{"a step is due", "", given(ready), words(choose.Enter, nil)},
+		{"a node went down", "", given(ready, lost), words(choose.Exit, "node_down")},
+		{"a stop waits for actions", "", given(inBatch("a"), pausing), words(choose.Stay, nil)},
+		{"but not for steps", "", given(ready, pausing), words(choose.Exit, "stopping")},
+		{"batch_pause is work", "batch_pause: 1m", given(done("a")), words(choose.Stay, nil)},
+		{"any other wait is not", "", given(func(f *fixture) { f.SetStageWait(&record.Wait{For: record.WaitGuard}) }), words(choose.Exit, "waiting")},
+		{"the end", "", given(done("abcd"), (*fixture).CloseStage), words(choose.Exit, "done")},
+	}, func(f *fixture) string {
+		direction, why := choose.Maintenance(f.view)
+		return words(direction, why["why"])
+	}, opened)
+}

@@ -115,7 +115,7 @@ func unsettledWait(r *ledger.Records) *record.Wait {
 	return &record.Wait{For: record.WaitUnsettled, Since: r.Now, Node: n.ID(), Data: data}
 }
 
-// silentWait names an agent that does not answer, and when the run stops waiting for it at the latest. That time stays until it has passed.
+// silentWait names an agent that does not answer, and when the run stops waiting for it at the latest. That time never moves later before it has passed.
 func silentWait(v *View) *record.Wait {
 	n := nodeToName(v.Records, record.WaitAgent, maps.Keys(v.Silent))
 	a := n.LastAction()
@@ -124,11 +124,13 @@ func silentWait(v *View) *record.Wait {
 		until = n.LastEntry().Waiting.Until
 	} else if !n.Switched() && v.Step(n).OnUnknown == playbook.UnknownRetry {
 		until = new(until.Add(v.Step(n).Timeout))
+	} else if gone := GraceEnd(v, n); gone != nil && gone.Before(*until) {
+		until = gone
 	}
 	if lost := SilenceEnd(v, n); lost != nil && lost.Before(*until) {
 		until = lost
 	}
-	if old := runWait(v.Records, record.WaitAgent); old != nil && old.Node == n.ID() && !v.Due(old.Until) {
+	if old := runWait(v.Records, record.WaitAgent); old != nil && old.Node == n.ID() && !v.Due(old.Until) && old.Until.Before(*until) {
 		until = old.Until
 	}
 	return &record.Wait{For: record.WaitAgent, Since: v.Now, Until: until, Node: n.ID(),

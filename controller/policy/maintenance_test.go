@@ -1,0 +1,259 @@
+package policy_test
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const inMaintenance = today + `  maintenance:
+    enter: {steps: [{name: enter, action: x/enter, wait_for: 'nodes.all(n, n.attributes.paused)'}], pick: 1}
+    exit: {steps: [{name: exit, action: x/exit}], pick: 1}
+`
+
+// twoSteps returns a stage with the steps a and b, and more keys.
+func twoSteps(keys string) string {
+	return "  stages:\n    - {name: s, steps: [{name: a, action: x/a}, {name: b, action: x/b}], " + keys + "}\n"
+}
+
+func maintained(t *testing.T, nodes int, spec string) *world {
+	w := newWorld(t, nodes, spec)
+	w.setPaused(false)
+	w.members(true)
+	w.admit()
+	return w
+}
+
+func (w *world) setPaused(paused bool) {
+	w.paused = paused
+	for name, n := range w.known {
+		n.Attributes = maps.Clone(n.Attributes)
+		n.Attributes["paused"] = paused
+		w.known[name] = n
+	}
+}
+
+// carryOut gives a node's action its effect on maintenance.
+func (w *world) carryOut(node string) {
+	if a := w.orders[node].Action; a.Pass == record.PassMaintenance {
+		w.setPaused(a.Stage == record.StageEnter)
+	}
+}
+
+// checkMaintenance checks a commit before it is stored: work starts only in maintenance, and a run that stops has left it or says that it has not.
+func (w *world) checkMaintenance(commit record.Commit) {
+	if w.spec.Maintenance == nil {
+		return
+	}
+	state := cmp.Or(commit.Run.Maintenance, &record.Maintenance{State: record.MaintenanceOff}).State
+	on, off := state == record.MaintenanceOn || state == record.MaintenanceAlreadyOn, state == record.MaintenanceOff
+	switching := map[string]bool{}
+	for name, n := range committedNodes(w.nodes, commit) {
+		for i, a := range n.Actions {
+			if a.Pass == record.PassMaintenance && a.State.InFlight() {
+				switching[a.Stage] = true
+			}
+			forward := a.Pass != record.PassMaintenance && a.Pass != record.PassRollback && a.Pass != record.PassCleanup
+			if i >= len(w.nodes[name].Actions) && forward && !on && n.Stages[len(n.Stages)-1].Interrupted == nil {
+				w.t.Fatalf("%s starts step %s while maintenance is %s\n%s", name, a.Step, state, w.story())
+			}
+		}
+		if off && n.Maintenance != nil && n.Maintenance.Entered {
+			w.t.Fatalf("maintenance is OFF although %s has entered\n%s", name, w.story())
+		}
+	}
+	if len(switching) > 1 || commit.Run.State.Final() && !off && state != record.MaintenanceLeftOn || commit.Run.State == record.RunPaused && on {
+		w.t.Fatalf("the run is %s, maintenance is %s, and %v are in flight\n%s", commit.Run.State, state, switching, w.story())
+	}
+}
+
+// does lets the run work for two minutes, or until it orders the last of some steps, which stays in flight. It checks that exactly these were ordered.
+// A last step "-" means that nothing follows.
+func (w *world) does(steps string) (node string) {
+	w.t.Helper()
+	want := strings.Fields(steps)
+	var got []string
+	for range 120 {
+		for _, node := range acting(w) {
+			if w.orders[node].Stop != "" {
+				continue
+			}
+			if got = append(got, w.orders[node].Action.Step); slices.Equal(got, want) {
+				return node
+			}
+			w.end(node, record.ActionDone, "")
+		}
+		w.watch(time.Second)
+	}
+	if !slices.Equal(append(got, "-"), want) {
+		w.t.Fatalf("the run did %v, want %v\n%s", got, want, w.story())
+	}
+	return ""
+}
+
+func (w *world) fails(steps string) {
+	w.t.Helper()
+	w.end(w.does(steps), record.ActionFailed, record.CodeExit)
+}
+
+func (w *world) had(kind record.EventType) bool {
+	return slices.ContainsFunc(w.events, func(e record.Event) bool { return e.Type == kind })
+}
+
+func TestMaintenanceSpansAllBatchesAndEndsBeforeTheCleanup(t *testing.T) {
+	w := maintained(t, 2, inMaintenance+twoSteps("batch_pause: 10s")+"    - {name: z, always: true, steps: [{name: z, action: x/z}]}\n")
+	w.does("enter")
+	w.crash()
+	w.does("enter a b a b exit")
+	w.crash()
+	w.does("exit z z -")
+	w.ended(record.RunDone)
+}
+
+func TestMaintenanceThatWasOnStaysOn(t *testing.T) {
+	w := maintained(t, 1, inMaintenance+twoSteps(""))
+	w.setPaused(true)
+	w.does("a b -")
+	w.ended(record.RunDone)
+}
+
+func TestAPauseEndsTheBatchAndThenMaintenance(t *testing.T) {
+	w := maintained(t, 2, inMaintenance+twoSteps(""))
+	w.does("enter a")
+	w.apply(command(record.VerbPause))
+	w.does("a b exit -")
+	w.ended(record.RunPaused)
+	w.apply(command(record.VerbResume))
+	w.does("enter a b exit -")
+}
+
+func TestMaintenanceEndsWhileTheRunWaits(t *testing.T) {
+	sick := func(w *world) { w.tellStatus("node-3", record.StatusUnhealthy) }
+	well := func(w *world) { w.tellStatus("node-3", record.StatusHealthy) }
+	const two = `targets: 'node.id != "node-3"', `
+	for name, c := range map[string]struct {
+		stages     string
+		hold, free func(*world)
+	}{
+		"guard":           {twoSteps(two + `guard: 'nodes.all(n, n.status == "HEALTHY")'`), sick, well},
+		"default limit":   {twoSteps(two), sick, well},
+		"max_unavailable": {twoSteps(two + "max_unavailable: 1"), sick, well},
+		"freeze":          {twoSteps(two), func(w *world) { w.freeze("f", 0, time.Hour) }, func(w *world) { w.thaw("f") }},
+		"approval": {twoSteps("pick: 1") + "    - {name: t, approval: required, pick: 1, steps: [{name: a, action: x/a}, {name: b, action: x/b}]}\n",
+			func(*world) {}, func(w *world) { w.apply(command(record.VerbApprove)) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := maintained(t, 3, inMaintenance+c.stages)
+			w.does("enter a")
+			c.hold(w)
+			w.does("a b exit -")
+			c.free(w)
+			w.does("enter a b exit -")
+			w.ended(record.RunDone)
+		})
+	}
+}
+
+func TestMaintenanceEndsAtOnceWhenAnotherNodeGoesDown(t *testing.T) {
+	for _, returns := range []bool{true, false} {
+		w := maintained(t, 3, inMaintenance+twoSteps("pick: 1"))
+		w.does("enter a")
+		if w.tellStatus("node-2", record.StatusUnavailable); w.orders["node-3"].Action.Step != "exit" {
+			t.Fatalf("it acts on %v\n%s", acting(w), w.story())
+		}
+		if w.does("a exit -"); returns {
+			w.tellStatus("node-2", record.StatusHealthy)
+			w.does("enter b exit -")
+		} else if w.pass(time.Hour); w.run.State != record.RunFailed || w.run.Error.Code != record.CodeMaintenanceTimeout {
+			t.Errorf("the run is %s: %+v", w.run.State, w.run.Error)
+		}
+	}
+}
+
+func TestMaintenanceEndsWhenTheAgentOfAnActionDies(t *testing.T) {
+	w := maintained(t, 2, inMaintenance+twoSteps(""))
+	w.checks = basicChecks // a new leader would not know of the silence yet
+	if w.apply(policy.AgentSilent{Node: w.does("enter a")}); w.orders["node-2"].Action.Step != "exit" {
+		t.Fatalf("it acts on %v\n%s", acting(w), w.story())
+	}
+}
+
+func TestAFailureEndsMaintenanceAndARetryEntersAgain(t *testing.T) {
+	w := maintained(t, 1, inMaintenance+twoSteps(""))
+	w.fails("enter a b")
+	w.does("exit -")
+	w.ended(record.RunFailed)
+	w.retry()
+	w.admit()
+	w.does("enter b exit -")
+	w.ended(record.RunDone)
+}
+
+func TestARollbackRunsInMaintenance(t *testing.T) {
+	w := maintained(t, 2, inMaintenance+twoSteps("on_failure: rollback, rollback: [{name: undo, action: x/u}]"))
+	w.fails("enter a")
+	w.does("exit enter undo exit -")
+}
+
+func TestAnotherNodeExitsIfOneFailsOrIsSilent(t *testing.T) {
+	w := maintained(t, 3, inMaintenance+twoSteps("pick: 1"))
+	w.fails("enter a b exit")
+	w.apply(policy.AgentSilent{Node: w.does("exit")})
+	w.does("exit -")
+	w.ended(record.RunDone)
+}
+
+func TestARunThatCannotExitSaysSo(t *testing.T) {
+	for _, byHand := range []bool{true, false} {
+		w := maintained(t, 1, inMaintenance+twoSteps(""))
+		w.fails("enter a b exit")
+		if w.fails("exit"); !w.had(record.EventMaintenanceStuck) || w.run.Waiting.For != record.WaitMaintenance {
+			t.Fatalf("it waits for %+v\n%s", w.run.Waiting, w.story())
+		}
+		if byHand {
+			w.setPaused(false)
+			w.does("-")
+			w.ended(record.RunDone)
+			continue
+		}
+		w.pass(time.Hour)
+		w.fails("exit")
+		if w.ended(record.RunFailed); w.run.Error.Code != record.CodeMaintenanceLeftOn || !w.had(record.EventMaintenanceLeftOn) {
+			t.Errorf("%+v\n%s", w.run.Error, w.story())
+		}
+	}
+}
+
+func TestAnEnterThatFailsIsUndone(t *testing.T) {
+	w := maintained(t, 1, inMaintenance+twoSteps(""))
+	w.fails("enter")
+	w.fails("exit") // it was not on
+	w.does("-")
+	if w.want("node-1", record.NodeNotReached); w.run.Error.Code != record.CodeMaintenanceFailed || w.had(record.EventMaintenanceStuck) {
+		t.Errorf("%+v\n%s", w.run.Error, w.story())
+	}
+}
+
+func TestAnEnterThatEndsAfterExitIsUndoneAgain(t *testing.T) {
+	w := maintained(t, 3, inMaintenance+twoSteps("max_failures: 1"))
+	late := w.does("enter")
+	w.apply(policy.AgentSilent{Node: late})
+	w.does("enter a")
+	w.apply(command(record.VerbPause))
+	w.does("a b exit -")
+	w.end(late, record.ActionDone, "")
+	w.does("exit -")
+	w.ended(record.RunPaused)
+}
+
+func TestWithoutPickEachNodeEntersAndExits(t *testing.T) {
+	w := maintained(t, 2, strings.ReplaceAll(inMaintenance, ", pick: 1", "")+twoSteps(""))
+	w.does("enter enter a b a b exit exit -")
+	w.ended(record.RunDone)
+}

@@ -1,0 +1,128 @@
+package policy_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const donor = today + `  stages:
+    - name: s
+      health: none
+      steps: [{name: desync, action: x/a}, {name: dump, action: x/b}, {name: upload, action: x/c}, {name: resync, action: x/d, always: true}]
+`
+
+func TestAStepWithAlwaysRunsAfterAFailureAndARetryBeginsAgain(t *testing.T) {
+	w := maintained(t, 1, donor)
+	w.fails("desync dump")
+	w.crash()
+	w.fails("resync")
+	if w.ended(record.RunFailed); w.nodes["node-1"].Error.Data["step"] != "dump" {
+		t.Errorf("the error is %+v", w.nodes["node-1"].Error)
+	}
+	w.retry()
+	w.admit()
+	w.does("desync dump upload resync -")
+	w.ended(record.RunDone)
+}
+
+func TestAStepWithAlwaysRunsAfterACancelButNotAfterAKill(t *testing.T) {
+	for kill, rest := range map[bool]string{false: "resync -", true: "-"} {
+		w := maintained(t, 2, donor)
+		node, cancel := w.does("desync dump"), command(record.VerbCancel)
+		cancel.Kill = kill
+		w.apply(cancel)
+		w.end(node, record.ActionDone, "")
+		w.does(rest)
+		w.want(node, record.NodeCancelled)
+	}
+}
+
+func TestAStepWithoutAnActionWaits(t *testing.T) {
+	w := maintained(t, 1, today+"  stages: [{name: s, steps: [{name: a, action: x/a}, {name: w, wait_for: node.attributes.paused}, {name: b, action: x/b}]}]\n")
+	if w.does("a -"); w.run.Waiting.For != record.WaitEffect {
+		t.Errorf("it waits for %+v", w.run.Waiting)
+	}
+	w.setPaused(true)
+	w.does("b -")
+	w.ended(record.RunDone)
+}
+
+func TestExpectSeesTheOutput(t *testing.T) {
+	for output, state := range map[[2]string]record.RunState{{"OK", ""}: record.RunDone, {"Failed", ""}: record.RunFailed, {"OK", "oh"}: record.RunFailed} {
+		w := maintained(t, 1, `  stages: [{name: s, health: none, steps: [{name: a, action: x/a, expect: 'result.stdout == "OK" && result.stderr == ""'}]}]`)
+		id := w.orders["node-1"].Action.ID
+		delete(w.orders, "node-1")
+		w.apply(policy.Ended{Node: "node-1", ActionID: id, State: record.ActionDone, StdoutTail: output[0], StderrTail: output[1]})
+		w.ended(state)
+	}
+}
+
+func TestASilentAgentIsAwaitedForLostAfter(t *testing.T) {
+	for keys, patience := range map[string]time.Duration{
+		"timeout: 1h":                     5 * time.Minute,
+		"timeout: 1h, lost_after: 10s":    10 * time.Second,
+		"timeout: 1h, on_unknown: retry":  5 * time.Minute,
+		"timeout: 4m, on_unknown: retry":  5 * time.Minute,
+		"timeout: 1h, on_unknown: health": time.Hour + ledger.StopPatience,
+	} {
+		w := maintained(t, 1, today+"  stages: [{name: s, steps: [{name: a, action: x/a, "+keys+"}]}]\n")
+		w.observe()
+		w.checks = basicChecks // a new leader would not know of the silence yet
+		w.apply(policy.AgentSilent{Node: "node-1"})
+		for until := w.now.Add(patience); w.now.Before(until); w.pass(10 * time.Second) {
+			if wait := w.run.Waiting; wait.For != record.WaitAgent || !wait.Until.Equal(until) {
+				t.Fatalf("%s: at %s it waits for %+v", keys, w.now, wait)
+			}
+		}
+		if n := w.nodes["node-1"]; !n.Unsettled() || n.State != record.NodeUnknown && n.Stages[0].State != record.NodeStageVerifying {
+			t.Errorf("%s: %+v", keys, n)
+		}
+	}
+}
+
+func TestAFailedNodeThatIsAcceptedDoesOnlyWhatIsLeft(t *testing.T) {
+	const later = "    - {name: t, steps: [{name: c, action: x/c}]}\n"
+	for _, c := range []struct {
+		stages, failsAt string
+		state           record.NodeState
+		rest            string
+	}{
+		{twoSteps(""), "a b", record.NodeDone, "a b -"},
+		{twoSteps(""), "a", record.NodeIncomplete, "b a b -"},
+		{twoSteps("") + later, "a b", record.NodeIncomplete, "a b c c -"},
+		{twoSteps("on_failure: pause"), "a b", record.NodeDone, "a b -"},
+		{twoSteps("on_failure: pause"), "a", record.NodeWaiting, "b a b -"},
+		{twoSteps("on_failure: pause") + later, "a b", record.NodeWaiting, "a b c c -"},
+	} {
+		w := maintained(t, 2, today+c.stages)
+		w.fails(c.failsAt)
+		w.resolved = true
+		w.apply(policy.Command{Command: record.Command{Verb: record.VerbResolve, Node: "node-1", State: record.NodeDone}})
+		if w.want("node-1", c.state); w.run.State == record.RunPaused {
+			w.apply(command(record.VerbResume))
+		} else {
+			w.retry()
+			w.admit()
+		}
+		w.does(c.rest)
+		w.ended(record.RunDone)
+	}
+}
+
+func TestAHealthCheckThatTurnsFalseAgainIsAnEvent(t *testing.T) {
+	w := maintained(t, 1, today+twoSteps("health: {settle: 1m}"))
+	w.finish(w.does("a b"), record.StatusUnavailable)
+	for _, status := range []record.Status{record.StatusHealthy, record.StatusUnavailable} {
+		if w.watch(5 * time.Second); w.had(record.EventBatchUnhealthy) {
+			t.Fatal(w.story())
+		}
+		w.tellStatus("node-1", status)
+	}
+	if w.observe(); !w.had(record.EventBatchUnhealthy) {
+		t.Fatal(w.story())
+	}
+}
