@@ -54,7 +54,7 @@ const (
 	EventMaintenanceEntering EventType = "maintenance.entering"
 	EventMaintenanceEntered  EventType = "maintenance.entered" // data.already_on
 	EventMaintenanceExiting  EventType = "maintenance.exiting" // data.why: done, stopping (data.then), waiting (data.for), node_down (data.node), or none
-	EventMaintenanceExited   EventType = "maintenance.exited"
+	EventMaintenanceExited   EventType = "maintenance.exited"  // data.was_stuck
 	EventMaintenanceStuck    EventType = "maintenance.stuck"   // exit keeps failing; data.node, data.error
 	EventMaintenanceLeftOn   EventType = "maintenance.left_on" // the run has given up; data.code, data.about
 )

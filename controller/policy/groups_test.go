@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -159,4 +160,19 @@ func TestACleanupWhoseGroupsCannotBeOrderedEndsTheRun(t *testing.T) {
 	w.admit()
 	w.work()
 	w.ended(record.RunFailed)
+}
+
+func TestANewcomerThatReturnsDuringTheCleanupStaysRemoved(t *testing.T) {
+	w := newWorld(t, 1, `  membership: {removed: ignore}
+  stages:
+    - {name: a, health: none, steps: [{name: a, action: x/t}]}
+    - {name: z, always: true, health: none, steps: [{name: z, action: x/t}]}
+`)
+	w.admit()
+	w.does("a z")
+	w.apply(policy.Members{Present: []record.Node{w.alive("node-2")}})
+	w.members(false, "node-2")
+	w.watch(time.Minute)
+	w.apply(policy.Members{Present: []record.Node{w.alive("node-2")}})
+	w.want("node-2", record.NodeRemoved)
 }

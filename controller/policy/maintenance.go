@@ -132,11 +132,15 @@ func (e *Engine) advanceRound() bool {
 		e.setMaintenance(record.MaintenanceAlreadyOn)
 		e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceEntered, Data: record.Document{"already_on": true}})
 	default:
+		event := record.Event{Type: record.EventMaintenanceExited}
+		if e.ledger.Maintenance().Rounds >= quietRounds {
+			event.Data = record.Document{"was_stuck": true}
+		}
 		e.setMaintenance(record.MaintenanceOff)
 		for _, n := range e.ledger.Nodes {
 			e.ledger.SetPart(n, record.NodeMaintenance{})
 		}
-		e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceExited})
+		e.ledger.AddEvent(event)
 	}
 	return true
 }

@@ -73,6 +73,17 @@ func (w *world) checkMaintenance(commit record.Commit) {
 	}
 }
 
+// checkMaintenanceAtRest checks that a run in maintenance expects an answer or a timer, and that one with maintenance says what else it waits for.
+func (w *world) checkMaintenanceAtRest() {
+	m := w.run.Maintenance
+	if m == nil || w.wake != nil || len(w.asked)+len(w.orders) > 0 {
+		return
+	}
+	if w.checkWaits(false); m.State != record.MaintenanceOff && m.State != record.MaintenanceLeftOn {
+		w.t.Fatalf("nothing moves while maintenance is %s\n%s", m.State, w.story())
+	}
+}
+
 // does lets the run work for two minutes, or until it orders the last of some steps, which stays in flight. It checks that exactly these were ordered.
 // A last step "-" means that nothing follows.
 func (w *world) does(steps string) (node string) {
@@ -227,6 +238,10 @@ func TestARunThatCannotExitSaysSo(t *testing.T) {
 		if w.ended(record.RunFailed); w.run.Error.Code != record.CodeMaintenanceLeftOn || !w.had(record.EventMaintenanceLeftOn) {
 			t.Errorf("%+v\n%s", w.run.Error, w.story())
 		}
+		w.retry()
+		w.admit()
+		w.does("exit -")
+		w.ended(record.RunDone)
 	}
 }
 
@@ -237,6 +252,23 @@ func TestAnEnterThatFailsIsUndone(t *testing.T) {
 	w.does("-")
 	if w.want("node-1", record.NodeNotReached); w.run.Error.Code != record.CodeMaintenanceFailed || w.had(record.EventMaintenanceStuck) {
 		t.Errorf("%+v\n%s", w.run.Error, w.story())
+	}
+}
+
+func TestAnEnterThatFailsBesideARunningActionIsUndone(t *testing.T) {
+	w := maintained(t, 3, inMaintenance+twoSteps("batch: 2"))
+	w.does("enter a")
+	w.end("node-2", record.ActionDone, "")
+	w.end("node-2", record.ActionFailed, record.CodeNeverStarted)
+	w.tellStatus("node-3", record.StatusUnavailable)
+	w.end("node-2", record.ActionDone, "") // exit
+	w.tellStatus("node-3", record.StatusHealthy)
+	for _, node := range []string{"node-3", "node-2"} {
+		w.watch(3 * time.Second)
+		w.end(node, record.ActionFailed, record.CodeExit)
+	}
+	if w.run.Maintenance.State != record.MaintenanceExiting || w.orders["node-1"].Action.Step != "a" {
+		t.Errorf("maintenance is %s\n%s", w.run.Maintenance.State, w.story())
 	}
 }
 

@@ -164,6 +164,9 @@ func (e *Engine) returned(n *ledger.Node) {
 		}
 		return
 	}
+	if e.ledger.Pass.AfterOutcome() { // its stages are over, so only a retry can take it
+		return
+	}
 	state := record.NodePending
 	if len(n.PassedStages()) > 0 {
 		state = record.NodeWaiting

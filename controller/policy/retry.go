@@ -60,7 +60,7 @@ func (e *Engine) nodesToRetry(c Command) ([]*ledger.Node, *record.RejectedError)
 	nodes := e.ledger.Filter(func(n *ledger.Node) bool {
 		return (len(c.Nodes) == 0 || slices.Contains(c.Nodes, n.ID())) && e.whyNoRetry(n) == ""
 	})
-	if len(nodes) == 0 {
+	if len(nodes) == 0 && !e.ledger.MaintenanceIs(record.MaintenanceLeftOn) { // else there is exit to retry
 		unsettled := e.ledger.Filter(func(n *ledger.Node) bool { return e.whyNoRetry(n) == whyUnsettled })
 		return nil, e.rejection(record.CodeNothingToRetry, record.Document{"state": string(e.ledger.Run.State), "unsettled": int64(len(unsettled))})
 	}

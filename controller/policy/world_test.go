@@ -456,6 +456,7 @@ func (w *world) land(commit record.Commit, effects policy.Effects) {
 		}
 		commit, effects, _ = w.engine.Apply(w.now, append(answers, policy.Tick{}))
 	}
+	w.checkMaintenanceAtRest()
 	if w.checks == allChecks {
 		w.checkPicksAtRest()
 		w.checkWaits(len(w.asked) > 0)

@@ -32,7 +32,7 @@ func Maintenance(v *View) (Direction, record.Document) {
 	switch wait := idleWait(v.Records, members); {
 	case len(m.Lost) > 0:
 		return Exit, record.Document{"why": "node_down", "node": m.Lost[0]}
-	case stopping && busy:
+	case stopping && busy && m.Error == nil:
 		return Stay, nil
 	case stopping || m.Error != nil:
 		return Exit, record.Document{"why": "stopping", "then": string(cmp.Or(v.Run.Outcome, record.RunPaused))}

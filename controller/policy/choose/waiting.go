@@ -50,7 +50,7 @@ func mostImportantWait(v *View, queue Queue) *record.Wait {
 		return silentWait(v)
 	case v.Run.AfterTogether && v.Together() != nil:
 		return togetherWait(v.Records)
-	case v.ActionsInFlight > 0 && (v.Run.State == record.RunPausing || v.Ending()):
+	case v.ActionsInFlight > 0 && (v.Run.State == record.RunPausing && !v.Run.AfterTogether || v.Ending()):
 		return actionsWait(v)
 	}
 	if wait := stageWait(v.Records); wait != nil {
