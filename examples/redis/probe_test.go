@@ -1,0 +1,87 @@
+//go:build integration
+
+package redis_test
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/internal/testenv"
+)
+
+func TestTheProbeNamesTheShardsOfARedisCluster(t *testing.T) {
+	first, second, replica := startMember(t), startMember(t), startMember(t)
+	for member, slot := range map[member]string{first: "0", second: "9000"} {
+		member.awaitAnswer(t, "OK", "CLUSTER", "ADDSLOTS", slot)
+		member.awaitAnswer(t, "OK", "CLUSTER", "MEET", "127.0.0.1", replica.port, replica.bus)
+	}
+	first.awaitAnswer(t, "OK", "CLUSTER", "MEET", "127.0.0.1", second.port, second.bus)
+	replica.awaitAnswer(t, "OK", "CLUSTER", "REPLICATE", second.ask("CLUSTER", "MYID"))
+	first.awaitFacts(t, "HEALTHY PRIMARY slot-0:0 votes:2")
+	second.awaitFacts(t, "HEALTHY PRIMARY slot-9000:0 votes:2")
+	replica.awaitFacts(t, "HEALTHY SECONDARY slot-9000:0")
+}
+
+// member is a server of a Redis Cluster that ends with the test.
+type member struct{ port, bus string }
+
+func startMember(t *testing.T) member {
+	t.Helper()
+	const busOffset = 10000 // before Redis 7 it cannot be configured
+	program, dir, port := testenv.Redis(t), t.TempDir(), testenv.FreePort(t)
+	bus := port + busOffset
+	args := []string{"--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--dir", dir, "--cluster-enabled", "yes", "--repl-diskless-sync-delay", "0"}
+	if version, _ := exec.Command(program, "--version").Output(); !strings.Contains(string(version), "v=6.") {
+		bus = testenv.FreePort(t)
+		args = append(args, "--cluster-port", strconv.Itoa(bus))
+	}
+	testenv.NewProgram(t, filepath.Join(dir, "log"), program, args...)
+	m := member{strconv.Itoa(port), strconv.Itoa(bus)}
+	m.awaitAnswer(t, "PONG", "PING")
+	return m
+}
+
+// ask returns the answer to a command, or why there is none.
+func (m member) ask(command ...string) string {
+	out, _ := exec.Command("redis-cli", append([]string{"-p", m.port}, command...)...).CombinedOutput()
+	return strings.TrimSpace(string(out))
+}
+
+func (m member) awaitAnswer(t *testing.T, want string, command ...string) {
+	t.Helper()
+	awaitText(t, want, func() string { return m.ask(command...) })
+}
+
+// awaitFacts waits until the probe reports this status, role, and shards with the copies that they need.
+func (m member) awaitFacts(t *testing.T, want string) {
+	t.Helper()
+	probe := agent.CommandProbe([]string{"env", "REDIS_PORT=" + m.port, "../probes/redis-probe"}, patience, nil)
+	awaitText(t, want, func() string {
+		info, err := probe(t.Context())
+		if err != nil {
+			return err.Error()
+		}
+		facts := info.Status + " " + info.Role
+		for _, shard := range info.Shards {
+			facts += fmt.Sprintf(" %s:%d", shard.ID, shard.MinHealthyCopies)
+		}
+		return facts
+	})
+}
+
+func awaitText(t *testing.T, want string, read func() string) {
+	t.Helper()
+	deadline := time.Now().Add(patience)
+	for got := read(); got != want; got = read() {
+		if time.Now().After(deadline) {
+			t.Fatalf("got %q, want %q", got, want)
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+}
