@@ -3,6 +3,7 @@
 package postgresql_test
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,7 +21,7 @@ func TestAnOldPrimaryJoinsAgainWithoutACopyOfAllData(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", strings.Join(append(installed, os.Getenv("PATH")), ":"))
-	real := filepath.Dir(testenv.Program(t, "postgresql", "pg_rewind"))
+	real := cmp.Or(os.Getenv("POSTGRESQL_BIN"), filepath.Dir(testenv.Program(t, "postgresql", "pg_rewind")))
 	dir, err := os.MkdirTemp("", "rejoin-test-") // a directory of the test's own is closed to the user postgres
 	if err != nil {
 		t.Fatal(err)
