@@ -204,6 +204,7 @@ soak: ## make fuzz; judge random histories of runs (HISTORIES=100000); make chao
 	AWAY=3m go test -tags integration -count=1 -run TestEtcdThatIsAway ./tests/robustness/failover
 	AWAY=10m go test -tags integration -count=1 -timeout 30m -run TestAReceiverThatIsAway ./tests/robustness/failover
 	$(MAKE) upgrade-test
+	tools/other-versions
 	$(MAKE) lab
 	if ((EUID == 0)); then $(MAKE) upgrade-lab; fi
 	$(MAKE) chaos MACHINES=1 DURATION=10m
