@@ -90,7 +90,7 @@ func (e *Engine) startStage(t *choose.TargetsVerdict) {
 	}
 }
 
-// onFailure does what on_failure of the open stage says.
+// onFailure does what on_failure of the open stage says. With continue, choose.Stage never asks for this.
 func (e *Engine) onFailure(err *record.Error) {
 	switch e.ledger.StageSpec().OnFailure {
 	case playbook.FailurePause:

@@ -67,6 +67,7 @@ const (
 //
 // The first case that applies wins, and the order matters. OnFailure comes before FailStage, so that a pause or a rollback is not skipped.
 // Both come before ClosePick and WorkOnGroups, so that a stage which has failed neither ends well nor opens a batch.
+// A new reason to fail also belongs in OverBudget, which holds steps and lock answers until the move is made.
 func Stage(r *ledger.Records, locking bool) (StageMove, *record.Error) {
 	switch {
 	case r.Stage() == nil:

@@ -1,5 +1,6 @@
 // Package choose holds the decisions of a run. Each reads the records and some facts, returns a value, and changes nothing.
-// The engine carries the value out. You can therefore change one decision without reading the engine; its table test shows what it returns.
+// The engine carries the value out. You can change when a decision returns which value without reading the engine; its table test shows the cases.
+// A new kind of value, or another order of the conditions of a batch, needs the engine too.
 //
 // From the whole run down to one node:
 //

@@ -52,7 +52,7 @@ func (r *Records) RunStopwatch() Stopwatch {
 	return Stopwatch{r.Spec.Timeout, &r.Run.TimeoutSince, &r.Run.TimeoutSpentMS}
 }
 
-// Stopwatches lists all stopwatches. Each is started, stopped, carried over a takeover and woken for: a new one needs only a place here.
+// Stopwatches lists all stopwatches. This file alone starts, stops and resets them, and carries them over a takeover.
 func (r *Records) Stopwatches() []Stopwatch { return []Stopwatch{r.RunStopwatch()} }
 
 // working reports whether time counts now. It does while one group works, even if another waits for the calendar.
@@ -88,6 +88,13 @@ func (l *Ledger) KeepTime() {
 	}
 	if l.Due(l.NextHeartbeat()) {
 		l.next.run = true
+	}
+}
+
+// resetStopwatches gives each stopwatch its whole limit again at a resume. The run still has the error that paused it.
+func (l *Ledger) resetStopwatches() {
+	for _, s := range l.Stopwatches() {
+		*s.spentMS = 0
 	}
 }
 

@@ -126,11 +126,9 @@ func (l *Ledger) SetKill(kill bool) { l.change().Kill = kill }
 
 // Resume takes back a pause, and resets the stopwatches.
 func (l *Ledger) Resume() {
+	l.resetStopwatches()
 	run := l.change()
 	run.State, run.AfterTogether, run.Error = record.RunRunning, false, nil
-	for _, s := range l.Stopwatches() {
-		*s.spentMS = 0
-	}
 }
 
 // End gives the run its final state. All its nodes must have ended.
