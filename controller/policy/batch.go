@@ -73,8 +73,10 @@ func (e *Engine) advanceGroup(g *group) bool {
 // tryBatch carries out choose.Batch.
 func (e *Engine) tryBatch(g *group) bool {
 	key := e.selectionKey(g)
+	// A pause or a window ends the wait for a limit. Another try then begins it again.
+	limited := g.refusedAt == e.batches.changes && choose.LimitWait(e.Records(), g.Group) != nil
 	b := choose.Batch(e.view, g.Group, choose.Try{
-		Wanted: e.wanted(), Locking: g.locking > 0, Refused: e.view.AnyHeld(g.blocked) || g.refusedAt == e.batches.changes,
+		Wanted: e.wanted(), Locking: g.locking > 0, Refused: e.view.AnyHeld(g.blocked) || limited,
 		NotAfter: g.notAfter, Seen: e.facts.answers[key],
 	})
 	e.noteMet(g, key, &b)

@@ -632,3 +632,13 @@ func TestANodeThatDiesDuringTheNextStageIsNotPendingThere(t *testing.T) {
 		t.Errorf("stage b counts %v", counts)
 	}
 }
+
+func TestARunWaitsForItsLimitAgainAfterAPause(t *testing.T) {
+	w := newWorld(t, 2, today+`  stages: [{name: s, targets: 'node.id == "node-1"', health: 'node.status == "HEALTHY"', steps: [{name: t, action: x/t}]}]`)
+	w.tellStatus("node-2", record.StatusUnavailable)
+	w.admit()
+	w.apply(command(record.VerbPause))
+	w.apply(command(record.VerbResume))
+	w.pass(time.Hour)
+	w.ended(record.RunFailed)
+}
