@@ -69,6 +69,8 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`is not a valid time`, `never comes`, `time_zone: `, `cron: `, `cannot be given together`, `must be later than from`, `is not a valid cluster`,
 	`name 1 to \d+ patterns`, `tokens for others`, `has no claim`, `nobody logs in without TLS`, `auth\.oidc\.(issuer|client_id) is missing`,
 	`has no command`, `: (name|data_dir) is missing`, `needs one of file, env and credential`, `is not the name of a credential`,
+	`must be exclusive with maintenance`, `must both have pick`, `has no meaning in maintenance`, `without before in maintenance`,
+	`this step only waits`, `may be over before this step begins`,
 	`a binding is for one`, `is not a valid pattern`,
 	`another hook has the name`, `is not a type of events`, `is not a network`, `not by \S+$`, `is not used for (Slack|Alertmanager)`, `secret_file: is missing`,
 	`matchers: (is for|must have)`, `is not a valid name of a label`, `is not a regular expression`, `is not for Alertmanager`,

@@ -70,3 +70,17 @@ spec:
   approval: none
   stages:
     - {name: one, batch: 2, pick: {count: 3, at_least: 1}, health: 'node.status == "HEALTHY"', steps: [{name: s, action: x}]}
+---
+apiVersion: replicante.io/v1
+kind: Playbook
+metadata: {name: in-maintenance}
+spec:
+  maintenance:
+    enter: {steps: [{name: pause, action: pause, wait_for: 'nodes.all(n, n.attributes.paused)'}], pick: 1}
+    exit: {steps: [{name: resume, action: resume}], pick: 1}
+  stages:
+    - name: one
+      steps:
+        - {name: dump, action: dump, expect: '!result.stdout.contains("Failed")', lost_after: 1m}
+        - {name: sync, action: sync, always: true}
+        - {name: synced, wait_for: 'node.status == "HEALTHY"'}
