@@ -62,7 +62,7 @@ func readingsText(v values) string {
 	for i, item := range readings {
 		one, _ := item.(map[string]any)
 		if texts[i] = values(one).text("name") + " is absent"; one["value"] != nil {
-			texts[i] = values(one).text("name") + " is " + values(one).text("value")
+			texts[i] = values(one).text("name") + " is " + strings.TrimRight(values(one).text("value"), "\r\n")
 		}
 	}
 	return strings.Join(texts, ", ")

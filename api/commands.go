@@ -22,7 +22,7 @@ func (s *server) registerCommands() {
 		onRun(s, access.Control, func(in *resumeInput) string { return in.ID }), s.resume)
 	register(s, write(operation(record.VerbCancel, "Cancel a run")), onRun(s, access.Control, func(in *cancelInput) string { return in.ID }), s.cancel)
 	register(s, write(huma.Operation{OperationID: "resolve-node", Method: http.MethodPost,
-		Path: "/runs/{id}/nodes/{node}/resolve", Summary: "Resolve a node whose state is UNKNOWN"}),
+		Path: "/runs/{id}/nodes/{node}/resolve", Summary: "Resolve a node whose state is UNKNOWN, or accept a FAILED one as DONE"}),
 		onRun(s, access.Control, func(in *resolveInput) string { return in.ID }), s.resolve)
 	register(s, write(operation(record.VerbApprove, "Approve a run, or a stage of it, that waits for its approval")), onRun(s, access.Approve, byID),
 		s.simpleCommand(record.VerbApprove))

@@ -20,13 +20,25 @@ func missingEffect(v values, why any) string {
 	return shorten(v.text("wait_for")) + " has not become true"
 }
 
-// effectWaitText is the wait for what a step that has ended is to bring about.
+// waitsForExpression reports whether the wait_for of a step is an expression. Such a step may have no action.
+func waitsForExpression(v values) bool {
+	effect := playbook.Effect(v.text("wait_for"))
+	return effect != playbook.EffectRestart && effect != playbook.EffectReboot
+}
+
+// effectWaitText is the wait for the wait_for of a step.
 func effectWaitText(w *record.Wait, v values) string {
+	if waitsForExpression(v) {
+		return "step " + v.text("step") + " on node " + w.Node + others(v) + " is not done yet: " + missingEffect(v, v["error"]) + until(w)
+	}
 	return "step " + v.text("step") + " on node " + w.Node + others(v) + " has ended, but " + missingEffect(v, v["error"]) + until(w)
 }
 
-// noEffectText is why a step has failed whose action has ended.
+// noEffectText is why a step has failed whose wait_for did not happen.
 func noEffectText(v values) string {
+	if waitsForExpression(v) {
+		return "step " + v.text("step") + " has waited for " + v.text("timeout") + ", but " + missingEffect(v, v["why"])
+	}
 	return "step " + v.text("step") + " has ended, but after " + v.text("timeout") + " " + missingEffect(v, v["why"])
 }
 

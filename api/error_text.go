@@ -269,6 +269,13 @@ func init() {
 			return "the node is gone for " + v.text("grace") + " and its agent at " + v.text("agent_url") + " did not answer in time: it was not known whether step " +
 				v.text("step") + " had ended"
 		},
+		record.CodeAgentLost: func(v values) string {
+			return "its agent" + optional(" at ", v.text("agent_url")) + " was silent" + optional(" for ", v.text("lost_after")) +
+				": it was not known whether step " + v.text("step") + " had ended"
+		},
+		record.CodeMaintenanceFailed:  maintenanceFailedText,
+		record.CodeMaintenanceLeftOn:  leftOnText,
+		record.CodeMaintenanceTimeout: maintenanceTimeoutText,
 		record.CodeForgotten: func(v values) string {
 			return "its agent no longer knows the action of step " + v.text("step") + ", which it had accepted"
 		},
@@ -392,7 +399,7 @@ func init() {
 		record.CauseReturned:       fixed("it is back"),
 		record.CauseRetried:        fixed("it is retried"),
 		record.CodeNodesLeft: func(v values) string {
-			return "what was retried is done; " + plural(v.number("nodes"), "node") + " of the run not: retry them, too"
+			return "the run ended with " + plural(v.number("nodes"), "node") + " not done: a retry does the rest"
 		},
 		record.CauseResolved: resolvedText,
 		record.CauseNodeForgotten: func(v values) string {

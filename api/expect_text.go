@@ -6,5 +6,5 @@ func expectText(v values) string {
 	if with := v.nested("failed_with"); with != "" {
 		text += "; the action failed: " + with
 	}
-	return text + stderrText(v)
+	return text
 }

@@ -27,9 +27,10 @@ type offersInput struct {
 
 // offer is a command that can be given now.
 type offer struct {
-	Verb  record.Verb `json:"verb"`
-	Stage string      `json:"stage,omitempty" doc:"Which the command has to name."`
-	Kill  bool        `json:"kill,omitempty" doc:"The command with kill: actions in flight are stopped."`
+	Verb  record.Verb      `json:"verb"`
+	Stage string           `json:"stage,omitempty" doc:"Which the command has to name."`
+	Kill  bool             `json:"kill,omitempty" doc:"The command with kill: actions in flight are stopped."`
+	State record.NodeState `json:"state,omitempty" doc:"The only state that a resolve may name; absent if it may name either."`
 	// OverrideLimit needs a reason.
 	OverrideLimit bool `json:"override_limit,omitempty" doc:"The command with override_limit: the run goes on however many nodes are down."`
 	Nodes         int  `json:"nodes" doc:"How many nodes it concerns."`
@@ -121,7 +122,7 @@ func offersOf(run *record.Run) (offers []offer) {
 		}
 	}
 	if run.State == record.RunRunning && !ending {
-		add(offer{Verb: record.VerbPause, Nodes: working, Consequence: "no new action starts until the run is resumed" + inFlight(working, "; actions on %s end first")})
+		add(offer{Verb: record.VerbPause, Nodes: working, Consequence: pauseConsequence(run, working)})
 	}
 	if run.State.Final() {
 		return offers
@@ -138,9 +139,22 @@ func offersOf(run *record.Run) (offers []offer) {
 	return offers
 }
 
+func pauseConsequence(run *record.Run, working int) string {
+	text := "no new action starts until the run is resumed"
+	switch m := run.Maintenance; {
+	case m != nil && m.State == record.MaintenanceOn:
+		return "the run finishes its open batch and exits maintenance; then " + text
+	case m != nil && m.State == record.MaintenanceAlreadyOn:
+		return "the run finishes its open batch; then " + text
+	}
+	return text + inFlight(working, "; actions on %s end first")
+}
+
 // offersOfNode are the commands for one node of a run.
 func offersOfNode(run *record.Run, node *record.RunNode) (offers []offer) {
 	switch {
+	case node.Unsettled() && node.Actions[len(node.Actions)-1].Pass == record.PassMaintenance:
+		offers = append(offers, offer{Verb: record.VerbResolve, Nodes: 1, Consequence: "its action of maintenance no longer counts as running; the node keeps its state"})
 	case node.State == record.NodeUnknown || node.Unsettled():
 		text := "the node is released for further actions; the run stays as it ended"
 		if !run.State.Final() {
@@ -149,6 +163,10 @@ func offersOfNode(run *record.Run, node *record.RunNode) (offers []offer) {
 		offers = append(offers, offer{Verb: record.VerbResolve, Nodes: 1, Consequence: text})
 	case run.State.Final() && run.StartTS != nil && node.State.Retried():
 		offers = append(offers, offer{Verb: record.VerbRetry, Nodes: 1, Consequence: "the node will begin again where it was; the others are left alone"})
+	}
+	if node.State == record.NodeFailed && !node.Unsettled() {
+		offers = append(offers, offer{Verb: record.VerbResolve, State: record.NodeDone, Nodes: 1,
+			Consequence: "what failed on the node counts as done, and is not repeated; the run, or a retry of it, does what is left"})
 	}
 	return offers
 }

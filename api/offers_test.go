@@ -76,7 +76,7 @@ func TestANodeOffersTheCommandsThatItTakes(t *testing.T) {
 		{ended, record.RunNode{State: record.NodeDone}, ""},
 		{ended, record.RunNode{State: record.NodeUnknown}, record.VerbResolve},
 		{ended, record.RunNode{State: record.NodeFailed, Actions: unsettled}, record.VerbResolve},
-		{open, record.RunNode{State: record.NodeFailed}, ""},
+		{open, record.RunNode{State: record.NodeFailed}, record.VerbResolve},
 		{open, record.RunNode{State: record.NodeRunning, Actions: unsettled}, record.VerbResolve},
 	} {
 		got := record.Verb("")

@@ -108,6 +108,8 @@ func wrongStateText(v values) string {
 	switch {
 	case verb == record.VerbCancel && v.text("pass") != "":
 		return text + ", and in its " + v.text("pass") + ", which only kill stops"
+	case verb == record.VerbResolve && v.text("node") != "":
+		return text + "; it has to be UNKNOWN; a FAILED node can be resolved as DONE"
 	case verb == record.VerbPause && v.text("outcome") != "":
 		return text + "; a run that is about to end cannot be paused any more"
 	}

@@ -225,7 +225,7 @@ func TestTexts(t *testing.T) {
 				"what": "check", "part": "role", "error": "node.role of d is absent"}}}}),
 		"cannot pause run r: it is DONE; it has to be RUNNING": rejection(&record.RejectedError{Code: record.CodeWrongState,
 			Data: record.Document{"verb": "pause", "run": "r", "state": "DONE", "allowed": []any{"RUNNING"}}}).Detail,
-		"cannot resolve node n of run r: it is DONE; it has to be UNKNOWN": rejection(&record.RejectedError{Code: record.CodeWrongState,
+		"cannot resolve node n of run r: it is DONE; it has to be UNKNOWN; a FAILED node can be resolved as DONE": rejection(&record.RejectedError{Code: record.CodeWrongState,
 			Data: record.Document{"verb": "resolve", "run": "r", "node": "n", "state": "DONE", "allowed": []any{"UNKNOWN"}}}).Detail,
 		"cannot cancel run r: it is RUNNING and ends FAILED, and in its cleanup, which only kill stops": rejection(&record.RejectedError{Code: record.CodeWrongState,
 			Data: record.Document{"verb": "cancel", "run": "r", "state": "RUNNING", "outcome": "FAILED", "pass": "cleanup", "allowed": []any{"RUNNING"}}}).Detail,
@@ -265,7 +265,7 @@ func TestTextsOfSafeDefaults(t *testing.T) {
 				"error": map[string]any{"code": record.CauseNotInEffect, "data": map[string]any{"status": "UNHEALTHY", "status_reason": "loading"}}}}),
 		"step boot has ended, but after 5m0s the datastore has not restarted: its agent did not answer in time": errorText(&record.Error{Code: record.CodeNoEffect,
 			Data: record.Document{"step": "boot", "wait_for": "restart", "timeout": "5m0s", "why": map[string]any{"code": record.CauseNoAnswer}}}),
-		"step up has ended, but after 5m0s node.role != before.role has not become true": errorText(&record.Error{Code: record.CodeNoEffect,
+		"step up has waited for 5m0s, but node.role != before.role has not become true": errorText(&record.Error{Code: record.CodeNoEffect,
 			Data: record.Document{"step": "up", "wait_for": "node.role != before.role", "timeout": "5m0s"}}),
 		"step boot is not started: nobody could see whether its wait_for: restart happens, because the probe does not report start_id; add it to the probe": errorText(
 			&record.Error{Code: record.CodeCannotObserve, Data: record.Document{"step": "boot", "wait_for": "restart", "fact": "start_id"}}),

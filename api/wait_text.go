@@ -63,6 +63,8 @@ func waitText(w *record.Wait) string {
 		return effectWaitText(w, v)
 	case record.WaitHealth:
 		return healthWaitText(w, v)
+	case record.WaitMaintenance:
+		return maintenanceWaitText(w, v)
 	case record.WaitStore:
 		text := "the primary store has not answered since " + clock(w.Since)
 		return text + optional(": ", shorten(v.text("error"))) + "; work continues by itself when it answers again"

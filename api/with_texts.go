@@ -63,6 +63,11 @@ func namedWithTexts(data record.Document) record.Document {
 // runWithTexts is a run with the texts for people.
 func runWithTexts(run record.Run) record.Run {
 	run.Error, run.Waiting = withText(run.Error), waitWithText(run.Waiting)
+	if run.Maintenance != nil {
+		m := *run.Maintenance
+		m.Error, m.Failure = withText(m.Error), withText(m.Failure)
+		run.Maintenance = &m
+	}
 	run.Stages = slices.Clone(run.Stages)
 	for i := range run.Stages {
 		st := &run.Stages[i]
@@ -110,6 +115,11 @@ func nodeWithTexts(n record.RunNode) record.RunNode {
 	n.Stages = slices.Clone(n.Stages)
 	for i := range n.Stages {
 		n.Stages[i].Reason, n.Stages[i].Waiting = nodeErrorText(n.Stages[i].Cause), waitWithText(n.Stages[i].Waiting)
+		if n.Stages[i].Interrupted != nil {
+			interrupted := *n.Stages[i].Interrupted
+			interrupted.Error = withText(interrupted.Error)
+			n.Stages[i].Interrupted = &interrupted
+		}
 	}
 	n.Actions = slices.Clone(n.Actions)
 	for i := range n.Actions {
@@ -148,6 +158,14 @@ func EventWithText(e record.Event) record.Event {
 		message = scheduleReasonText(&record.Error{Code: v.text("code"), Data: about})
 	case e.Type == record.EventRunRollbackFailed:
 		message = rollbackText(v)
+	case e.Type == record.EventBatchUnhealthy:
+		message = gateText(&record.Wait{Stage: e.Stage}, about)
+	case e.Type == record.EventMaintenanceEntered && v["already_on"] == true:
+		message = "the run did not begin this maintenance, and will not end it"
+	case e.Type == record.EventMaintenanceExiting:
+		message = exitReason(v)
+	case e.Type == record.EventMaintenanceStuck:
+		message = stuckText(v)
 	case v.text("code") != "":
 		failure := &record.Error{Code: v.text("code"), Data: about}
 		if message = nodeErrorText(failure); e.Step != "" { // it is named beside the text

@@ -1,0 +1,81 @@
+package api
+
+import (
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// endByHand is the advice for maintenance that a run cannot end.
+const endByHand = "run the commands of maintenance.exit by hand"
+
+// maintenanceWaitText is the wait for enter, for exit, or for a node that went down during maintenance.
+func maintenanceWaitText(w *record.Wait, v values) string {
+	switch record.MaintenanceState(v.text("maintenance")) {
+	case record.MaintenanceEntering:
+		return "maintenance has to begin before the next step" + optional("; ", failedSwitchText(v))
+	case record.MaintenanceExiting:
+		if v.number("rounds") > 0 {
+			return stuckText(v)
+		}
+		return "maintenance has to end first" + optional("; ", failedSwitchText(v))
+	}
+	text := "node " + w.Node + " went down during maintenance, so no step starts" + ownStatusText(v)
+	if w.Until == nil {
+		return text
+	}
+	return text + "; the run continues by itself once the node is back or disabled, and " + onTimeoutText(v) + " at " + clock(*w.Until)
+}
+
+// failedSwitchText is the last failed step of enter or exit, or "".
+func failedSwitchText(v values) string {
+	return optional("on node "+v.text("node")+", ", v.nested("error"))
+}
+
+// switchCause says why a round of enter or exit has failed.
+func switchCause(v values) string {
+	if text := failedSwitchText(v); text != "" {
+		return text
+	}
+	return "too few nodes can run its steps"
+}
+
+func stuckText(v values) string {
+	return "maintenance has not ended after " + plural(v.number("rounds"), "round") + ": " + switchCause(v) +
+		"; the run keeps trying: repair the cause, or " + endByHand
+}
+
+func maintenanceFailedText(v values) string { return "maintenance could not begin: " + switchCause(v) }
+
+func leftOnText(v values) string {
+	why := "an action of maintenance.enter ended after the run"
+	if v.number("rounds") > 0 {
+		why = switchCause(v)
+	}
+	return "maintenance may still be on, and the run will not end it: " + why + "; " + endByHand + optional("; before that: ", v.nested("before"))
+}
+
+func maintenanceTimeoutText(v values) string {
+	text := "node " + v.text("node") + " went down during maintenance, and was not back within " + v.text("timeout") + optional(": ", v.nested("why"))
+	if v.text("on_timeout") == string(playbook.TimeoutPause) {
+		text += "; a resume enters maintenance although it is down"
+	}
+	return text
+}
+
+// exitReason says why a run exits maintenance.
+func exitReason(v values) string {
+	switch v.text("why") {
+	case "done":
+		return "the run has done its work"
+	case "node_down":
+		return "node " + v.text("node") + " went down"
+	case "waiting":
+		return "the run has to wait (" + v.text("for") + ")"
+	case "stopping":
+		if v.text("then") == string(record.RunPaused) {
+			return "the run pauses"
+		}
+		return "the run ends " + v.text("then")
+	}
+	return "it may still be on"
+}
