@@ -466,3 +466,36 @@ func TestEveryEventHasATextForPeople(t *testing.T) {
 		}
 	})
 }
+
+func TestPeopleHearOfMaintenanceThatStaysOnAndOfHealthThatIsLostAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, notify.Hook{Name: "chat", Format: notify.FormatSlack}, notify.Hook{Name: "pager", Format: notify.FormatPagerDuty},
+			notify.Hook{Name: "other", On: []record.EventType{record.EventRunApproved}})
+		w.lead()
+		w.start("r")
+		w.must(w.commit("r", nil, record.Event{Type: record.EventBatchUnhealthy, Stage: "s", Data: record.Document{"batch": int64(1)}},
+			record.Event{Type: record.EventMaintenanceExiting}, record.Event{Type: record.EventMaintenanceStuck}))
+		w.waits("r", record.WaitUnsettled)
+		synctest.Wait()
+		w.must(w.commit("r", func(c *record.Commit) { c.Run.Maintenance = &record.Maintenance{State: record.MaintenanceLeftOn} },
+			record.Event{Type: record.EventMaintenanceLeftOn}, waiting("")))
+		synctest.Wait()
+		w.kill()
+		for _, want := range []string{"batch 1 of stage s is no longer healthy", "cannot exit maintenance", "maintenance was left on"} {
+			if chat := fmt.Sprint(w.bodies("chat")); !strings.Contains(chat, want) {
+				t.Errorf("Slack did not get %q: %s", want, chat)
+			}
+		}
+		var got []any
+		for _, body := range w.bodies("pager") {
+			payload, _ := body["payload"].(map[string]any) // a resolve has none
+			got = append(got, payload["severity"])
+		}
+		if diff := cmp.Diff([]any{"critical", "warning", "critical", "critical"}, got); diff != "" {
+			t.Errorf("PagerDuty (-want +got):\n%s", diff)
+		}
+		if other := w.bodies("other"); len(other) > 0 {
+			t.Errorf("a hook for other events got %v", other)
+		}
+	})
+}

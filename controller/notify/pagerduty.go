@@ -27,12 +27,15 @@ type pagerDutyPayload struct {
 	Details   map[string]any `json:"custom_details"`
 }
 
-// pagerDutyEvent opens an incident for a run that failed or waits for a person, and resolves it when that has ended. A run has one
-// incident at most.
+// pagerDutyEvent opens an incident for a run that failed, cannot exit maintenance or waits for a person, and resolves it when that has ended.
+// A run has one incident at most.
 func pagerDutyEvent(routingKey string, run *record.Run, e *record.Event, page string) pagerDutyBody {
 	body := pagerDutyBody{RoutingKey: routingKey, Action: "resolve", DedupKey: "replicante/" + run.ID}
 	severity := ""
 	switch {
+	case e.Type == record.EventMaintenanceStuck, e.Type == record.EventMaintenanceLeftOn,
+		run.Maintenance != nil && run.Maintenance.State == record.MaintenanceLeftOn: // no later event resolves that
+		severity = "critical"
 	case e.Type == record.EventRunFinished && e.Data["state"] == string(record.RunFailed):
 		severity = "error"
 	case e.Type == record.EventRunWaiting && waitsForPerson(e):

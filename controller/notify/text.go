@@ -46,6 +46,14 @@ var eventTexts = map[record.EventType]string{
 	record.EventActionSettled:     "step {step} of stage {stage} no longer runs on node {node}",
 	record.EventActionCannotStop:  "the agent of node {node} cannot stop step {step} of stage {stage}, which has to end by itself",
 	record.EventStepSkipped:       "step {step} of stage {stage} was skipped on node {node}: its when is false",
+	record.EventBatchUnhealthy:    "batch {batch} of stage {stage} is no longer healthy",
+
+	record.EventMaintenanceEntering: "the run is entering maintenance",
+	record.EventMaintenanceEntered:  "maintenance is on",
+	record.EventMaintenanceExiting:  "the run is exiting maintenance",
+	record.EventMaintenanceExited:   "maintenance is off",
+	record.EventMaintenanceStuck:    "the run cannot exit maintenance",
+	record.EventMaintenanceLeftOn:   "maintenance was left on",
 }
 
 var field = regexp.MustCompile(`\{[a-z_]+\}`)

@@ -98,7 +98,7 @@ groups:
           summary: "{{ $value }} nodes of {{ $labels.cluster }} are unreachable."
           description: "Runs count them as failed. `replictl node list --cluster {{ $labels.cluster }}` says why; `replictl node forget` removes nodes that are gone for good."
       - alert: ReplicanteRunNeedsAPerson
-        expr: max by (for) (replicante_oldest_wait_seconds{for=~"approval|pause"}) > 3600
+        expr: max by (for) (replicante_oldest_wait_seconds{for=~"approval|pause"}) > 3600 or max by (for) (replicante_oldest_wait_seconds{for="maintenance"}) > 600
         labels: {severity: ticket}
         annotations:
           summary: "A run has waited for {{ $value | humanizeDuration }} ({{ $labels.for }})."

@@ -152,6 +152,14 @@ tests:
       - {expr: 'ALERTS{alertname="ReplicanteRunNeedsAPerson"}', eval_time: 62m,
          exp_samples: [{labels: 'ALERTS{alertname="ReplicanteRunNeedsAPerson", alertstate="firing", for="approval", severity="ticket"}', value: 1}]}
 
+  - name: a run cannot exit maintenance
+    interval: 1m
+    input_series:
+      - {series: 'replicante_oldest_wait_seconds{instance="core-1",for="maintenance"}', values: '0+60x20'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="ReplicanteRunNeedsAPerson"})', eval_time: 9m}
+      - {expr: 'count(ALERTS{alertname="ReplicanteRunNeedsAPerson"})', eval_time: 12m, exp_samples: [{labels: '{}', value: 1}]}
+
   - name: each of the others
     interval: 1m
     input_series:
