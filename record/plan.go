@@ -20,6 +20,8 @@ type Plan struct {
 	Together [][]string    `json:"together,omitempty"`
 	Windows  *PlanWindows  `json:"windows,omitempty"` // nil: batches open at any time
 	Stages   []PlanStage   `json:"stages"`
+	// Maintenance is nil if the playbook has none.
+	Maintenance *PlanMaintenance `json:"maintenance,omitempty"`
 	// Undecided are nodes about which it cannot be decided now. A run waits for them at their turn; if it cannot be decided then either, they fail.
 	Undecided []PlanUndecided `json:"undecided,omitempty"`
 	LeftOut   []string        `json:"left_out,omitempty"`  // by where or nodes of the request
@@ -30,6 +32,18 @@ type Plan struct {
 	Warnings []Error `json:"warnings,omitempty"`
 	// Error is why the run would not get to its end, or why the plan does not.
 	Error *Error `json:"error,omitempty"`
+}
+
+// PlanMaintenance is spec.maintenance, as written.
+type PlanMaintenance struct {
+	Enter PlanSwitch `json:"enter"`
+	Exit  PlanSwitch `json:"exit"`
+}
+
+// PlanSwitch is one direction of a PlanMaintenance.
+type PlanSwitch struct {
+	Steps []PlanStep `json:"steps"`
+	Pick  int        `json:"pick,omitempty"` // on how many nodes the steps run; 0: on each node
 }
 
 // PlanFreeze is a freeze, and until when it holds; without an end, it is not known or never.
@@ -127,11 +141,13 @@ type PlanCheck struct {
 
 // PlanStep is a step of a stage, as written.
 type PlanStep struct {
-	Name    string `json:"name"`
-	Action  string `json:"action"`
-	When    string `json:"when,omitempty"`
-	WaitFor string `json:"wait_for,omitempty"`
-	Timeout string `json:"timeout"`
+	Name      string `json:"name"`
+	Action    string `json:"action"` // empty if the step only waits
+	When      string `json:"when,omitempty"`
+	WaitFor   string `json:"wait_for,omitempty"`
+	Timeout   string `json:"timeout"`
+	Always    bool   `json:"always,omitempty"`
+	LostAfter string `json:"lost_after,omitempty"` // empty: the default
 	// AtRunTime is what is known at run time: when, or places in the arguments such as args.peers[0].
 	AtRunTime []string `json:"at_run_time,omitempty"`
 }

@@ -300,9 +300,11 @@ func runNodeNames(ctx context.Context, t *tool, c *client.Client, args []string)
 	return namesInRun(ctx, t, c, args, func(*record.RunNode) bool { return true })
 }
 
-// unknownNodeNames are those of them that can be resolved.
-func unknownNodeNames(ctx context.Context, t *tool, c *client.Client, args []string) ([]string, error) {
-	return namesInRun(ctx, t, c, args, func(n *record.RunNode) bool { return n.State == record.NodeUnknown || n.Unsettled() })
+// resolvableNodeNames are those of them that can be resolved.
+func resolvableNodeNames(ctx context.Context, t *tool, c *client.Client, args []string) ([]string, error) {
+	return namesInRun(ctx, t, c, args, func(n *record.RunNode) bool {
+		return n.State == record.NodeUnknown || n.State == record.NodeFailed || n.Unsettled()
+	})
 }
 
 func namesInRun(ctx context.Context, t *tool, c *client.Client, args []string, wanted func(*record.RunNode) bool) ([]string, error) {

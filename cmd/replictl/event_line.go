@@ -30,6 +30,8 @@ func eventText(e record.Event) string {
 		return stageEventText(e)
 	case "node", "action", "step":
 		return nodeEventText(e)
+	case "maintenance":
+		return maintenanceEventText(e)
 	case "nodes":
 		return nodesEventText(e)
 	}
@@ -157,6 +159,8 @@ func stageEventText(e record.Event) string {
 		return batch + " started" + batchNodes(e.Data)
 	case record.EventBatchChecking:
 		return batch + " waits until its nodes are healthy" + atMost(e.Data)
+	case record.EventBatchUnhealthy:
+		return batch + " is no longer healthy" + because(e.Data)
 	case record.EventBatchFinished:
 		if state := text(e.Data, "state"); state != "" && state != string(record.StageDone) {
 			return batch + " finished: " + state

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -137,6 +138,23 @@ func nodeDown(held record.Document) string {
 	return ""
 }
 
+// nodeToAccept returns the node that failed after an action in a run that has stopped, "NODE" if there are several, or "".
+func nodeToAccept(v view) string {
+	if !v.run.State.Final() && v.run.State != record.RunPaused {
+		return ""
+	}
+	name := ""
+	for i := range v.unwell {
+		if n := &v.unwell[i]; n.State == record.NodeFailed && len(n.Actions) > 0 && !n.Unsettled() {
+			if name != "" {
+				return "NODE"
+			}
+			name = n.Node
+		}
+	}
+	return name
+}
+
 // afterRun is what may be typed about a run in the state that v shows.
 func afterRun(v view) []suggestion {
 	run := &v.run
@@ -149,6 +167,13 @@ func afterRun(v view) []suggestion {
 	}
 	resolve := func(runID, node, purpose string) {
 		add(purpose, "run resolve "+runID+" "+node+" DONE|FAILED --reason WHY")
+	}
+	if m := run.Maintenance; m != nil && (m.State == record.MaintenanceLeftOn || m.Rounds > 0) {
+		add("see the steps that end maintenance", fmt.Sprintf("playbook get %s --revision %d", run.Playbook.Name, run.Playbook.Revision))
+		add("see where they failed", "run nodes "+run.ID)
+	}
+	if w := run.Waiting; w != nil && w.For == record.WaitMaintenance && w.Node != "" {
+		add("leave out node "+w.Node+" while it is repaired", "node disable "+w.Node+" --cluster "+run.Cluster+" --reason WHY")
 	}
 	if run.State == record.RunPaused {
 		resume := "resume it"
@@ -199,6 +224,9 @@ func afterRun(v view) []suggestion {
 		if e := node.Error; e != nil && e.Code == record.CodeUnsettled && text(e.Data, "run") != "" {
 			resolve(text(e.Data, "run"), node.Node, "release node "+node.Node+afterALook)
 		}
+	}
+	if node := nodeToAccept(v); node != "" {
+		add("accept a FAILED node that is well"+afterALook, "run resolve "+run.ID+" "+node+" DONE --reason WHY")
 	}
 	switch {
 	case len(unknown) == 1:

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -116,6 +117,7 @@ func planLines(plan *record.Plan, width int) []string {
 	for i := range plan.Warnings {
 		add("warning: %s", errorLine(&plan.Warnings[i]))
 	}
+	lines = append(lines, planMaintenanceLines(plan.Maintenance)...)
 	for i := range plan.Stages {
 		lines = append(append(lines, ""), planStageLines(&plan.Stages[i], width)...)
 	}
@@ -346,7 +348,7 @@ func number(n int, thing, plural string) string {
 
 // planStepLine is a step with its arguments: those of the first node that gets it.
 func planStepLine(st *record.PlanStage, step *record.PlanStep) string {
-	line := step.Name + ": " + step.Action
+	line := step.Name + ": " + cmp.Or(step.Action, "waits for "+step.WaitFor)
 	var args record.Document
 	first, of, skipped, differ := "", "", 0, false
 	for i := range st.Batches {
@@ -374,8 +376,14 @@ func planStepLine(st *record.PlanStage, step *record.PlanStep) string {
 	if step.When != "" {
 		line += ", when " + step.When
 	}
-	if step.WaitFor != "" {
+	if step.WaitFor != "" && step.Action != "" {
 		line += ", then waits for " + step.WaitFor
+	}
+	if step.Always {
+		line += "; always, also after a failure"
+	}
+	if step.LostAfter != "" {
+		line += "; its agent may be silent for " + step.LostAfter
 	}
 	if len(step.AtRunTime) > 0 {
 		line += "; known at run time: " + strings.Join(step.AtRunTime, ", ")

@@ -12,7 +12,10 @@ import (
 )
 
 func (t *tool) runPause() *cobra.Command {
-	return t.plainCommand(record.VerbPause, "Start no further action until the run is resumed")
+	cmd := t.plainCommand(record.VerbPause, "Start no further action until the run is resumed")
+	cmd.Long = "Start no further action until the run is resumed. Stages that run together end first. A run that is in maintenance finishes\n" +
+		"its open batch and exits maintenance first; it enters again when it is resumed."
+	return cmd
 }
 
 func (t *tool) runResume() *cobra.Command {
@@ -109,7 +112,7 @@ func (t *tool) decide(ctx context.Context, name string, command record.Command, 
 func (t *tool) runCancel() *cobra.Command {
 	command := record.Command{Verb: record.VerbCancel}
 	cmd := &cobra.Command{Use: "cancel RUN", Short: "Cancel a run", Args: needs("RUN"),
-		Long: "End a run: no further action starts. The run waits for the actions in flight, or stops them with --kill. Stages that run\ntogether are ended first, without --kill. What was done is not undone.",
+		Long: "End a run: no further action starts. The run waits for the actions in flight, or stops them with --kill. Stages that run\ntogether are ended first, without --kill. What was done is not undone, but the run exits its maintenance.",
 		RunE: func(cmd *cobra.Command, args []string) error { return t.command(cmd.Context(), args[0], command) }}
 	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
 	cmd.Flags().BoolVar(&command.Kill, "kill", false, "stop the actions in flight instead of waiting for them")
@@ -153,6 +156,9 @@ func writeNotUndone(w io.Writer, run *record.Run) {
 // writeRun writes a run after a command.
 func writeRun(w io.Writer, run *record.Run) {
 	_, _ = fmt.Fprintf(w, "run %s of %s on %s: %s\n", run.ID, run.Playbook.Name, run.Cluster, run.State)
+	for _, line := range maintenanceLines(run) {
+		_, _ = fmt.Fprintln(w, line)
+	}
 	if run.Waiting != nil {
 		_, _ = fmt.Fprintln(w, waitingText(run.Waiting.Message, ""))
 	}

@@ -36,8 +36,9 @@ func (t *tool) runNodes() *cobra.Command {
 				slices.SortFunc(items, func(a, b record.RunNode) int { return record.CompareIDs(a.Node, b.Node) })
 				return t.list(items, table{columns: "NODE\tSTATE\tMEMBERSHIP\tSTAGE\tACTIONS\tREASON", text: "REASON", spare: []string{"ACTIONS", "MEMBERSHIP"}}, len(items), func(i int) []string {
 					n := &items[i]
+					reasons := slices.DeleteFunc([]string{cmp.Or(nodeReason(n), keptReason(n, &run)), maintenanceReason(n)}, func(s string) bool { return s == "" })
 					return []string{n.Node, string(n.State), string(n.Membership), dash(lastStage(n)), strconv.Itoa(len(n.Actions)),
-						dash(strings.Join(strings.Fields(cmp.Or(nodeReason(n), keptReason(n, &run))), " "))}
+						dash(strings.Join(strings.Fields(strings.Join(reasons, "; ")), " "))}
 				})
 			})
 		}}

@@ -14,12 +14,14 @@ import (
 
 func (t *tool) runResolve() *cobra.Command {
 	var reason string
-	cmd := &cobra.Command{Use: "resolve RUN NODE DONE|FAILED --reason WHY", Short: "Decide how an UNKNOWN node ended", Args: needs("RUN", "NODE", "DONE|FAILED"),
+	cmd := &cobra.Command{Use: "resolve RUN NODE DONE|FAILED --reason WHY", Short: "Decide how an UNKNOWN node ended, or accept a FAILED one", Args: needs("RUN", "NODE", "DONE|FAILED"),
 		Long: "Decide how a node ended when it is not known how its action ended. Look at the node first: the run relies on your answer.\n\n" +
 			"DONE: the step counts as done. While its stage is open, the node continues with its next step; after that, DONE is its end.\n" +
 			"FAILED: an attempt that the run still waits for has failed, and is repeated if the step has attempts left (retry); a node that\n" +
 			"is UNKNOWN becomes FAILED. It counts against max_failures as before.\n\n" +
-			"In both cases the action no longer counts as running: other runs may use the node. The state of a run that has ended stays.",
+			"In both cases the action no longer counts as running: other runs may use the node. The state of a run that has ended stays.\n\n" +
+			"DONE also accepts a FAILED node that is well: the step or health check that failed counts as done, and is not repeated. If more is\n" +
+			"left to do on the node, it continues in its open stage, or becomes INCOMPLETE, and run retry does the rest.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			state := record.NodeState(strings.ToUpper(args[2]))
 			if state != record.NodeDone && state != record.NodeFailed {
@@ -31,7 +33,7 @@ func (t *tool) runResolve() *cobra.Command {
 			return t.resolve(cmd.Context(), args[0], record.Command{Verb: record.VerbResolve, Node: args[1], State: state, Reason: reason})
 		}}
 	cmd.Flags().StringVar(&reason, "reason", "", "how you know, recorded with the event")
-	return t.completing(cmd, runNames, unknownNodeNames, fixed(string(record.NodeDone), string(record.NodeFailed)))
+	return t.completing(cmd, runNames, resolvableNodeNames, fixed(string(record.NodeDone), string(record.NodeFailed)))
 }
 
 // resolve sends an operator's decision about a node, and shows what it did.
@@ -56,6 +58,8 @@ func (t *tool) resolve(ctx context.Context, name string, command record.Command)
 func resolvedLine(node *record.RunNode, run *record.Run) string {
 	line := "node " + node.Node + ": " + string(node.State)
 	switch {
+	case node.State == record.NodeIncomplete:
+		line += "; a retry of the ended run does what is left on it: replictl run retry " + run.ID
 	case node.State.Final() && run.State.Final():
 		line += "; the run had ended and stays " + string(run.State) + "; other runs may use the node"
 	case node.State.Final():

@@ -183,6 +183,7 @@ func headLines(v view, now time.Time) []string {
 	if run.Error != nil {
 		lines = append(lines, "error: "+headError(v))
 	}
+	lines = append(lines, maintenanceLines(run)...)
 	if line := rollbackLine(run.Rollback); line != "" {
 		lines = append(lines, line)
 	}
@@ -337,7 +338,7 @@ func stageName(stage *record.RunStage) string {
 
 func passName(stage string, pass record.PassKind, number int) string {
 	switch {
-	case pass == record.PassMain || pass == "":
+	case pass == record.PassMain || pass == record.PassMaintenance || pass == "":
 		return stage
 	case number > 1:
 		return fmt.Sprintf("%s (%s %d)", stage, pass, number)
@@ -466,6 +467,9 @@ func resolvedReason(node *record.RunNode) string {
 
 func workReason(node *record.RunNode) string {
 	if len(node.Stages) > 0 {
+		if stopped := node.Stages[len(node.Stages)-1].Interrupted; stopped != nil && !stopped.Done && stopped.Error != nil {
+			return "it runs its steps with always, after: " + stopped.Error.Message
+		}
 		if w := node.Stages[len(node.Stages)-1].Waiting; w != nil {
 			return w.Message
 		}
@@ -474,7 +478,7 @@ func workReason(node *record.RunNode) string {
 		return node.History[len(node.History)-1].Reason
 	}
 	last := len(node.Actions) - 1
-	if last < 1 || node.Actions[last].FinishTS != nil {
+	if last < 1 || node.Actions[last].FinishTS != nil || node.Actions[last].Pass == record.PassMaintenance {
 		return ""
 	}
 	if before := &node.Actions[last-1]; before.Error != nil && before.Step == node.Actions[last].Step && before.Stage == node.Actions[last].Stage {

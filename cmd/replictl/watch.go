@@ -111,7 +111,7 @@ func (w *watcher) event(event record.Event) {
 	w.lastSeq, w.stale = event.Seq, true
 	if w.lines != nil {
 		// What happens next says that the run continues, and the events about batches say which nodes start.
-		if !endsWait(event) && event.Type != record.EventNodesState {
+		if !endsWait(event) && !waitsForSwitch(event) && event.Type != record.EventNodesState {
 			w.lines.print(event)
 		}
 	}

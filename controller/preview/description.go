@@ -20,6 +20,12 @@ func describe(run record.Run, spec *playbook.Spec, seen *choose.Facts) record.Pl
 		Playbook: record.PlanPlaybook{Name: run.Playbook.Name, Version: run.Playbook.Version, Revision: run.Playbook.Revision},
 		Approval: describeApproval(v, spec.Approval), Together: spec.Together, Windows: describeWindows(spec.Windows, run.CreatedTS),
 	}
+	if m := spec.Maintenance; m != nil {
+		plan.Maintenance = &record.PlanMaintenance{
+			Enter: record.PlanSwitch{Steps: describeSteps(m.Enter.Steps), Pick: m.Enter.Pick},
+			Exit:  record.PlanSwitch{Steps: describeSteps(m.Exit.Steps), Pick: m.Exit.Pick},
+		}
+	}
 	for _, pass := range []record.PassKind{record.PassMain, record.PassCleanup} {
 		for i := range spec.Stages {
 			if stage := &spec.Stages[i]; stage.Always == (pass == record.PassCleanup) {
@@ -91,7 +97,7 @@ func describeApproval(v *choose.View, approval *playbook.Approval) *record.PlanA
 func describeSteps(steps []playbook.Step) []record.PlanStep {
 	var all []record.PlanStep
 	for _, step := range steps {
-		d := record.PlanStep{Name: step.Name, Action: step.Action, Timeout: step.Timeout.String()}
+		d := record.PlanStep{Name: step.Name, Action: step.Action, Timeout: step.Timeout.String(), Always: step.Always, LostAfter: durationText(step.LostAfter)}
 		if step.When != nil {
 			d.When = step.When.String()
 		}

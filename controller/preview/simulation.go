@@ -78,7 +78,7 @@ func assumedStage(s *playbook.Stage, defaults int) playbook.Stage {
 	case health != nil && health.Check == nil:
 		stage.Health = health
 	}
-	for _, step := range s.Steps {
+	for _, step := range s.Steps { // a wait becomes an action without a kind, so the plan lists it for each node
 		args, _ := step.Args.Known()
 		stage.Steps = append(stage.Steps, playbook.Step{Name: step.Name, Action: step.Action, Args: args, When: knownNow(step.When), Timeout: step.Timeout})
 	}
