@@ -78,6 +78,9 @@ export interface Run {
   counts: Counts
   waiting?: Wait
   unsettled?: number
+  maintenance?: {state: string; since: string; rounds?: number; lost?: string[]}
+  /** The run finishes stages that run together, or a batch in maintenance, before it stops. */
+  after_together?: boolean
   created_ts: string
   start_ts?: string
   end_ts?: string
@@ -152,6 +155,8 @@ export interface Offer {
   verb: string
   stage?: string
   kill?: boolean
+  /** The only state that a resolve may name. */
+  state?: string
   /** The run goes on however many nodes are down: it needs a reason. */
   override_limit?: boolean
   nodes: number
@@ -163,6 +168,8 @@ export interface PlanStep {
   action: string
   when?: string
   wait_for?: string
+  always?: boolean
+  lost_after?: string
   timeout: string
 }
 
@@ -196,6 +203,7 @@ export interface Plan {
   approval?: {message?: string}
   windows?: {opens_ts?: string; closes_ts?: string}
   stages: PlanStage[]
+  maintenance?: Record<'enter' | 'exit', {steps: PlanStep[]; pick?: number}>
   undecided?: {node: string; stage?: string; error: Fault}[]
   left_out?: string[]
   untouched?: string[]

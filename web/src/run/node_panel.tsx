@@ -31,8 +31,8 @@ export function NodePanel({live, run, node, close}: {live: Live; run: Run; node:
           {(n.error?.message ?? stage?.waiting?.message) && <p class={n.error ? 'problem' : undefined}>{n.error?.message ?? stage?.waiting?.message}</p>}
           <div class="commands">
             {offers.value.value?.items.map((offer) => (
-              <button key={offer.verb} type="button" class="main" onClick={() => setChosen(offer)}>
-                {offer.verb === 'resolve' ? 'Decide how it ended…' : 'Retry this node…'}
+              <button key={offer.verb} type="button" class={offer.state ? undefined : 'main'} onClick={() => setChosen(offer)}>
+                {offer.state ? 'Accept as done…' : offer.verb === 'resolve' ? 'Decide how it ended…' : 'Retry this node…'}
               </button>
             ))}
           </div>
@@ -146,13 +146,13 @@ interface ResolveProps {
 
 /** Resolve asks how the node ended, after somebody has looked at it. */
 function Resolve({run, live, node, offer, again, close}: ResolveProps): JSX.Element {
-  const [state, setState] = useState('')
+  const [state, setState] = useState(offer.state ?? '')
   return (
     <Confirm
-      title={`How did ${node} end?`}
+      title={offer.state ? `Is ${node} well?` : `How did ${node} end?`}
       facts={[['cluster', <b>{run.cluster}</b>], ['node', node]]}
       consequence={offer.consequence}
-      action="Decide"
+      action={offer.state ? 'Accept' : 'Decide'}
       reason="required"
       line={(reason) => ['run', 'resolve', run.id, node, state || 'DONE|FAILED', '--reason', reason || 'WHY']}
       send={async ({reason, key, waits}) => {
@@ -167,7 +167,7 @@ function Resolve({run, live, node, offer, again, close}: ResolveProps): JSX.Elem
     >
       <fieldset>
         <legend>After a look at the node</legend>
-        {['DONE', 'FAILED'].map((one) => (
+        {(offer.state ? [offer.state] : ['DONE', 'FAILED']).map((one) => (
           <label key={one} class="check">
             <input type="radio" name="state" required value={one} checked={state === one} onChange={() => setState(one)} />
             <State of={one} />

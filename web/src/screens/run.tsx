@@ -11,6 +11,7 @@ import {StartLink} from '../playbooks/start_link'
 import {query, setQuery} from '../router'
 import {Commands} from '../run/commands'
 import {Happened} from '../run/happened'
+import {Maintenance} from '../run/maintenance'
 import {Nodes} from '../run/nodes'
 import {NodePanel} from '../run/node_panel'
 import {Stages} from '../run/stages'
@@ -42,6 +43,7 @@ function RunScreen({named}: {named: Record<string, string>}): JSX.Element {
           <State of={run.state} /> <span>{sentence(run)}</span>
         </p>
         <Hint run={run} />
+        <Maintenance run={run} />
         <Bar counts={run.counts} big />
         <Numbers counts={run.counts} chosen={states} choose={(chosen) => setQuery({state: chosen.join()})} />
         {problem && problem.status > 0 && <p class="problem">{problem.message}</p>}

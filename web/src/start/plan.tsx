@@ -1,5 +1,5 @@
 import type {ComponentChildren, JSX} from 'preact'
-import type {Plan, PlanStage} from '../api/types'
+import type {Plan, PlanStage, PlanStep} from '../api/types'
 import {count} from '../data/runs'
 import {Time} from '../ui/time'
 
@@ -58,6 +58,11 @@ export function PlanView({plan, children}: {plan: Plan; children: ComponentChild
         </p>
       ))}
       {warnings.length > 20 && <p class="warning">and {warnings.length - 20} more</p>}
+      {Object.entries(plan.maintenance ?? {}).map(([name, {steps, pick}]) => (
+        <p key={name} class="soft">
+          {name === 'enter' ? 'Before it works, the run enters maintenance' : 'Whenever it stops working, it exits'} on {pick ? count(pick, 'node') : 'each node'}: {stepsText(steps)}
+        </p>
+      ))}
       <ol class="stages">
         {plan.stages.map((stage) => (
           <li key={stage.pass + stage.name}>
@@ -67,6 +72,15 @@ export function PlanView({plan, children}: {plan: Plan; children: ComponentChild
       </ol>
     </section>
   )
+}
+
+function stepsText(steps: PlanStep[]): string {
+  return steps
+    .map(({name, action, wait_for, always, lost_after}) => {
+      const work = [action, wait_for && `waits for ${wait_for}`].filter(Boolean).join(', then ')
+      return `${name}${always ? ' (always)' : ''}: ${work}${lost_after ? `; its agent may be silent for ${lost_after}` : ''}`
+    })
+    .join(' → ')
 }
 
 function PlannedStage({stage}: {stage: PlanStage}): JSX.Element {
@@ -83,7 +97,7 @@ function PlannedStage({stage}: {stage: PlanStage}): JSX.Element {
           {stage.max_failures > 0 && `, at most ${stage.max_failures} may fail`}
         </span>
       </h3>
-      <p class="soft">{stage.steps.map((step) => `${step.name}: ${step.action}${step.wait_for ? `, then waits for ${step.wait_for}` : ''}`).join(' → ')}</p>
+      <p class="soft">{stepsText(stage.steps)}</p>
       {stage.guard?.holds === false && <p class="warning">Its guard does not hold now: {stage.guard.error?.message}</p>}
       {stage.health?.holds === false && <p class="warning">Its health check does not hold now: {stage.health.error?.message}</p>}
       {stage.error && <p class="warning">{stage.error.message}</p>}

@@ -1,0 +1,33 @@
+import type {JSX} from 'preact'
+import type {Run} from '../api/types'
+import {Time} from '../ui/time'
+
+const sentences: Record<string, string> = {
+  OFF: 'The run does not hold the cluster in maintenance',
+  ENTERING: 'The run is entering maintenance',
+  ON: 'Maintenance is on',
+  ALREADY_ON: 'Maintenance was already on, so the run will not end it',
+  EXITING: 'The run is exiting maintenance',
+  UNSURE: 'Maintenance may be on or off, so the run enters or exits again',
+  LEFT_ON: 'Maintenance was left on',
+}
+
+/** Maintenance says whether the run has its cluster in maintenance, and what to do if it cannot end that. */
+export function Maintenance({run}: {run: Run}): JSX.Element | null {
+  const m = run.maintenance
+  if (!m) return null
+  return (
+    <p class={m.state === 'LEFT_ON' ? 'problem' : m.rounds ? 'warning' : 'soft'}>
+      {sentences[m.state] ?? `Maintenance is ${m.state}`} (since <Time ts={m.since} />).
+      {m.lost && ` Went down while it was on: ${m.lost.join(', ')}.`}
+      {m.state === 'ON' && run.after_together && run.waiting?.for !== 'together' && ' The run finishes its open batch and exits maintenance before it stops.'}
+      {m.state === 'LEFT_ON' && (
+        <>
+          {' '}
+          Look at the cluster, and run the commands of{' '}
+          <a href={`/playbooks/${encodeURIComponent(run.playbook.name)}?revision=${run.playbook.revision}`}>maintenance.exit</a> by hand.
+        </>
+      )}
+    </p>
+  )
+}
