@@ -51,7 +51,8 @@ func leftOnText(v values) string {
 	if v.number("rounds") > 0 {
 		why = switchCause(v)
 	}
-	return "maintenance may still be on, and the run will not end it: " + why + "; " + endByHand + optional("; before that: ", v.nested("before"))
+	return "maintenance may still be on, and the run has given up: " + why + "; " + endByHand + ", or repair the cause and retry the run" +
+		optional("; before that: ", v.nested("before"))
 }
 
 func maintenanceTimeoutText(v values) string {

@@ -119,6 +119,8 @@ func offersOf(run *record.Run) (offers []offer) {
 			if held {
 				override(record.VerbRetry, nodes)
 			}
+		} else if m := run.Maintenance; m != nil && m.State == record.MaintenanceLeftOn {
+			add(offer{Verb: record.VerbRetry, Consequence: "the run tries again to exit maintenance"})
 		}
 	}
 	if run.State == record.RunRunning && !ending {

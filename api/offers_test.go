@@ -40,6 +40,7 @@ func TestARunOffersTheCommandsThatItTakes(t *testing.T) {
 		{"is rolled back", record.Run{State: record.RunRollingBack, Outcome: record.RunFailed, Pass: record.PassRollback}, "cancel!"},
 		{"has failed", record.Run{State: record.RunFailed, StartTS: &begun, Counts: counts}, "retry"},
 		{"is done", record.Run{State: record.RunDone, StartTS: &begun, Counts: map[record.NodeState]int{record.NodeDone: 9}}, ""},
+		{"has left maintenance on", record.Run{State: record.RunFailed, StartTS: &begun, Maintenance: &record.Maintenance{State: record.MaintenanceLeftOn}}, "retry"},
 		{"was rejected", record.Run{State: record.RunCancelled, Counts: map[record.NodeState]int{record.NodeNotReached: 9}}, ""},
 	} {
 		t.Run("a run that "+c.name, func(t *testing.T) {

@@ -186,6 +186,8 @@ func afterRun(v view) []suggestion {
 	}
 	if run.State.Final() && run.StartTS != nil && retryable(run.Counts) > 0 {
 		add("retry the nodes that are not done", "run retry "+run.ID)
+	} else if m := run.Maintenance; run.State.Final() && m != nil && m.State == record.MaintenanceLeftOn {
+		add("try again to exit maintenance", "run retry "+run.ID)
 	}
 	if held := run.HeldByLimit(); held != nil {
 		if node := nodeDown(held.Data); node != "" {

@@ -474,7 +474,8 @@ func TestPeopleHearOfMaintenanceThatStaysOnAndOfHealthThatIsLostAgain(t *testing
 		w.lead()
 		w.start("r")
 		w.must(w.commit("r", nil, record.Event{Type: record.EventBatchUnhealthy, Stage: "s", Data: record.Document{"batch": int64(1)}},
-			record.Event{Type: record.EventMaintenanceExiting}, record.Event{Type: record.EventMaintenanceStuck}))
+			record.Event{Type: record.EventMaintenanceExited}, record.Event{Type: record.EventMaintenanceStuck},
+			record.Event{Type: record.EventMaintenanceExited, Data: record.Document{"was_stuck": true}}))
 		w.waits("r", record.WaitUnsettled)
 		synctest.Wait()
 		w.must(w.commit("r", func(c *record.Commit) { c.Run.Maintenance = &record.Maintenance{State: record.MaintenanceLeftOn} },
@@ -491,7 +492,7 @@ func TestPeopleHearOfMaintenanceThatStaysOnAndOfHealthThatIsLostAgain(t *testing
 			payload, _ := body["payload"].(map[string]any) // a resolve has none
 			got = append(got, payload["severity"])
 		}
-		if diff := cmp.Diff([]any{"critical", "warning", "critical", "critical"}, got); diff != "" {
+		if diff := cmp.Diff([]any{"critical", nil, "warning", "critical", "critical"}, got); diff != "" {
 			t.Errorf("PagerDuty (-want +got):\n%s", diff)
 		}
 		if other := w.bodies("other"); len(other) > 0 {

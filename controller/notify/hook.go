@@ -101,21 +101,23 @@ func (s *sieve) wants(e *record.Event) bool {
 		on = []record.EventType{record.EventBatchStarted, record.EventBatchFinished, record.EventRunWaiting}
 	}
 	if e.Type != record.EventRunWaiting || s.hook.Format == FormatCloudEvents {
-		return slices.Contains(on, e.Type) || s.hook.alsoGets(e.Type)
+		return slices.Contains(on, e.Type) || s.hook.alsoGets(e)
 	}
 	before := s.waits
 	s.waits = waitsForPerson(e)
 	return slices.Contains(on, e.Type) && (before || s.waits)
 }
 
-// alsoGets reports whether the hook gets a type of event without naming it, because the types that it names would mislead without it.
-func (h *hook) alsoGets(event record.EventType) bool {
+// alsoGets reports whether the hook gets an event without naming its type, because the types that it names would mislead without it.
+func (h *hook) alsoGets(e *record.Event) bool {
 	if h.Format == FormatAlertmanager {
 		return false
 	}
-	switch event {
+	switch e.Type {
 	case record.EventMaintenanceStuck, record.EventMaintenanceLeftOn:
 		return slices.Contains(h.On, record.EventRunFinished)
+	case record.EventMaintenanceExited:
+		return e.Data["was_stuck"] == true && slices.Contains(h.On, record.EventRunFinished)
 	case record.EventBatchUnhealthy: // it pages nobody: the batch recovers, or its node fails
 		return h.Format != FormatPagerDuty && (slices.Contains(h.On, record.EventRunWaiting) || slices.Contains(h.On, record.EventBatchChecking))
 	}
