@@ -21,7 +21,7 @@ func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *H
 	s.Name = w.name(o.Get("name"), names)
 	waits := o.Given("wait_for") && !slices.Contains(o.mapping.Keys(), "action")
 	if !waits {
-		s.Action = w.action(o.mapping.Need("action", "a step needs an action"))
+		s.Action = w.action(o.mapping.Need("action", "a step needs an action, or wait_for if it only waits"))
 	}
 	if v := o.Get("args"); v.Given() {
 		s.Args = w.template(v, index)
