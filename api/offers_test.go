@@ -40,6 +40,7 @@ func TestARunOffersTheCommandsThatItTakes(t *testing.T) {
 		{"is rolled back", record.Run{State: record.RunRollingBack, Outcome: record.RunFailed, Pass: record.PassRollback}, "cancel!"},
 		{"has failed", record.Run{State: record.RunFailed, StartTS: &begun, Counts: counts}, "retry"},
 		{"is done", record.Run{State: record.RunDone, StartTS: &begun, Counts: map[record.NodeState]int{record.NodeDone: 9}}, ""},
+		{"has left maintenance on", record.Run{State: record.RunFailed, StartTS: &begun, Maintenance: &record.Maintenance{State: record.MaintenanceLeftOn}}, "retry"},
 		{"was rejected", record.Run{State: record.RunCancelled, Counts: map[record.NodeState]int{record.NodeNotReached: 9}}, ""},
 	} {
 		t.Run("a run that "+c.name, func(t *testing.T) {
@@ -76,7 +77,7 @@ func TestANodeOffersTheCommandsThatItTakes(t *testing.T) {
 		{ended, record.RunNode{State: record.NodeDone}, ""},
 		{ended, record.RunNode{State: record.NodeUnknown}, record.VerbResolve},
 		{ended, record.RunNode{State: record.NodeFailed, Actions: unsettled}, record.VerbResolve},
-		{open, record.RunNode{State: record.NodeFailed}, ""},
+		{open, record.RunNode{State: record.NodeFailed}, record.VerbResolve},
 		{open, record.RunNode{State: record.NodeRunning, Actions: unsettled}, record.VerbResolve},
 	} {
 		got := record.Verb("")
