@@ -10,14 +10,15 @@ const endByHand = "run the commands of maintenance.exit by hand"
 
 // maintenanceWaitText is the wait for enter, for exit, or for a node that went down during maintenance.
 func maintenanceWaitText(w *record.Wait, v values) string {
+	effect := optional("; this has to become true: ", v.text("wait_for"))
 	switch record.MaintenanceState(v.text("maintenance")) {
 	case record.MaintenanceEntering:
-		return "maintenance has to begin before the next step" + optional("; ", failedSwitchText(v))
+		return "maintenance has to begin before the next step" + effect + optional("; ", failedSwitchText(v))
 	case record.MaintenanceExiting:
 		if v.number("rounds") > 0 {
 			return stuckText(v)
 		}
-		return "maintenance has to end first" + optional("; ", failedSwitchText(v))
+		return "maintenance has to end first" + effect + optional("; ", failedSwitchText(v))
 	}
 	text := "node " + w.Node + " went down during maintenance, so no step starts" + ownStatusText(v)
 	if w.Until == nil {

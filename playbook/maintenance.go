@@ -1,10 +1,15 @@
 package playbook
 
 import (
+	"time"
+
 	"github.com/replicante-io/playbooks/internal/keys"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/record"
 )
+
+// switchTimeout is the default timeout of a step in maintenance. It is short, because failover may be off while the step hangs.
+const switchTimeout = time.Minute
 
 // Maintenance is what a run switches off while it works, and on again whenever it stops working.
 type Maintenance struct{ Enter, Exit Switch }
@@ -34,7 +39,7 @@ var maintenanceKeys = &keys.Mapping{
 var switchKeys = &keys.Mapping{
 	Example: "{steps: [{name: pause, action: pause-failover}], pick: 1}",
 	Keys: []keys.Key{
-		{Name: "steps", Type: stepsValue, Required: "enter and exit each need at least one step", About: "The steps, which must be safe to repeat."},
+		{Name: "steps", Type: stepsValue, Required: "enter and exit each need at least one step", About: "The steps, which must be safe to repeat. Their timeout is 1m by default."},
 		{Name: "pick", Type: countValue, About: "On how many nodes the steps run; another node replaces one that fails. Default: on each node."},
 	},
 }
@@ -73,6 +78,9 @@ func (w *walk) direction(v yamltree.Value, name string) Switch {
 	names := map[string]int{}
 	o.List("steps", func(_ int, v yamltree.Value) {
 		step := w.step(v, -1, names, &Health{})
+		if !v.Child("timeout").Given() {
+			step.Timeout = switchTimeout
+		}
 		w.refuseKeys(v, "has no meaning in maintenance, which tries another node or tries again", "always", "on_unknown", "lost_after")
 		if waitFor := step.WaitFor; waitFor != nil && (waitFor.Kind != EffectTrue || waitFor.Expr.MentionsBefore()) {
 			w.Add(v.Child("wait_for"), yamltree.CodeBadValue, "must be an expression without before in maintenance, such as 'nodes.all(n, n.attributes.paused)'")

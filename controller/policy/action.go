@@ -101,6 +101,7 @@ func (e *Engine) endAction(n *ledger.Node, end Ended) {
 		e.taskActionEnded(n)
 		return
 	}
+	e.hastenExit()
 	e.agenda.add(n)
 	switch {
 	case a.State == record.ActionDone:

@@ -145,6 +145,14 @@ func (e *Engine) advanceRound() bool {
 	return true
 }
 
+// hastenExit begins the next round of exit now, because a node that was busy can take part.
+func (e *Engine) hastenExit() {
+	if m := e.ledger.Maintenance(); m.NextTS != nil {
+		m.NextTS = nil
+		e.ledger.SetMaintenance(m)
+	}
+}
+
 // inAHurry reports whether the run has to end now, even if exit keeps failing.
 func (e *Engine) inAHurry() bool {
 	return (e.ledger.Run.Kill || e.view.Unstorable) && e.ledger.Maintenance().Rounds >= quietRounds

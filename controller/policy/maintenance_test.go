@@ -73,13 +73,13 @@ func (w *world) checkMaintenance(commit record.Commit) {
 	}
 }
 
-// checkMaintenanceAtRest checks that a run in maintenance expects an answer or a timer, and that one with maintenance says what else it waits for.
+// checkMaintenanceAtRest checks that a run in maintenance expects an answer or a timer, and that any other run says what else it waits for.
 func (w *world) checkMaintenanceAtRest() {
 	m := w.run.Maintenance
-	if m == nil || w.wake != nil || len(w.asked)+len(w.orders) > 0 {
+	if w.wake != nil || len(w.asked)+len(w.orders) > 0 {
 		return
 	}
-	if w.checkWaits(false); m.State != record.MaintenanceOff && m.State != record.MaintenanceLeftOn {
+	if w.checkWaits(false); m != nil && m.State != record.MaintenanceOff && m.State != record.MaintenanceLeftOn {
 		w.t.Fatalf("nothing moves while maintenance is %s\n%s", m.State, w.story())
 	}
 }
@@ -243,6 +243,24 @@ func TestARunThatCannotExitSaysSo(t *testing.T) {
 		w.does("exit -")
 		w.ended(record.RunDone)
 	}
+}
+
+func TestAnExitWithoutEffectIsTriedOnAnotherNode(t *testing.T) {
+	w := maintained(t, 2, inMaintenance+twoSteps("pick: 1"))
+	first := w.does("enter a b exit")
+	w.end(first, record.ActionDone, "")
+	w.setPaused(true)
+	if wait := w.run.Waiting; wait.Node != first || wait.Data["wait_for"] != "!(nodes.all(n, n.attributes.paused))" || w.does("exit") == first {
+		t.Errorf("it waited for %+v\n%s", wait, w.story())
+	}
+}
+
+func TestExitRunsAsSoonAsTheOnlyNodeIsFree(t *testing.T) {
+	w := maintained(t, 2, inMaintenance+twoSteps(""))
+	w.does("enter a")
+	w.tellStatus("node-2", record.StatusUnreachable)
+	w.pass(6 * time.Minute)
+	w.does("a exit")
 }
 
 func TestAnEnterThatFailsIsUndone(t *testing.T) {

@@ -144,36 +144,30 @@ func (e *Engine) taskActionEnded(n *ledger.Node) {
 }
 
 func (e *Engine) taskActionDone(n *ledger.Node) {
-	if step := e.taskStep(n); step.WaitFor != nil || e.confirmsExit(n) {
+	if step := e.taskStep(n); step.WaitFor != nil || choose.ConfirmsExit(e.Records(), n) {
 		e.ledger.SetTask(n, record.TaskAwaiting, e.ledger.After(step.Timeout))
 	} else {
 		e.passTaskStep(n)
 	}
 }
 
-// confirmsExit reports whether a task is at the last step of exit, and can see that maintenance is no longer on. Without that wait, the next
-// enter could take this run's own maintenance for somebody else's.
-func (e *Engine) confirmsExit(n *ledger.Node) bool {
-	return e.ledger.MaintenanceIs(record.MaintenanceExiting) && n.Part().Step == len(e.ledger.Switch().Steps)-1 && e.ledger.Spec.Maintenance.IsOn() != nil
-}
-
 func (e *Engine) checkTaskEffect(n *ledger.Node, seen *choose.Facts) choose.Outcome {
-	step, missing := e.taskStep(n), ""
-	if e.confirmsExit(n) {
+	step, missing := e.taskStep(n), false
+	if choose.ConfirmsExit(e.Records(), n) {
 		if on, known := e.isOn(n, seen); on && known {
-			missing = "!(" + e.ledger.Spec.Maintenance.IsOn().String() + ")"
+			missing = true
 		}
 	}
 	if step.WaitFor != nil {
 		if holds, err := e.view.Matches(step.WaitFor.Expr, n, seen); err != nil || !holds {
-			missing = step.WaitFor.String()
+			missing = true
 		}
 	}
 	switch {
-	case missing == "":
+	case !missing:
 		e.passTaskStep(n)
 	case e.ledger.Due(n.Part().Until):
-		e.failTask(n, &record.Error{Code: record.CodeNoEffect, Data: record.Document{"step": step.Name, "wait_for": missing, "timeout": step.Timeout.String()}})
+		e.failTask(n, &record.Error{Code: record.CodeNoEffect, Data: record.Document{"step": step.Name, "wait_for": choose.TaskEffect(e.Records(), n), "timeout": step.Timeout.String()}})
 	default:
 		return choose.Ask
 	}

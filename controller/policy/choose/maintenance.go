@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
@@ -199,6 +200,24 @@ func Answering(v *View, seen *Facts) *Facts {
 	return &Facts{Nodes: nodes}
 }
 
+// ConfirmsExit reports whether a task is at the last step of exit, and can see that maintenance is no longer on. Without that wait, the next
+// enter could take this run's own maintenance for somebody else's.
+func ConfirmsExit(r *ledger.Records, n *ledger.Node) bool {
+	return r.MaintenanceIs(record.MaintenanceExiting) && n.Part().Step == len(r.Switch().Steps)-1 && r.Spec.Maintenance.IsOn() != nil
+}
+
+// TaskEffect returns the text of what a task waits for after its action.
+func TaskEffect(r *ledger.Records, n *ledger.Node) string {
+	var parts []string
+	if waitFor := r.Switch().Steps[n.Part().Step].WaitFor; waitFor != nil {
+		parts = append(parts, waitFor.String())
+	}
+	if ConfirmsExit(r, n) {
+		parts = append(parts, "!("+r.Spec.Maintenance.IsOn().String()+")")
+	}
+	return strings.Join(parts, " && ")
+}
+
 // MaintenanceData describes the state of maintenance and its last failure, for waits, errors and events.
 func MaintenanceData(r *ledger.Records) record.Document {
 	m := r.Maintenance()
@@ -215,7 +234,12 @@ func MaintenanceData(r *ledger.Records) record.Document {
 // maintenanceWait returns the wait for enter, for exit, or for a node that was lost in maintenance, or nil.
 func maintenanceWait(r *ledger.Records) *record.Wait {
 	if s := r.Switch(); s != nil {
-		return &record.Wait{For: record.WaitMaintenance, Since: r.Now, Stage: s.Name, Data: MaintenanceData(r)}
+		wait := record.Wait{For: record.WaitMaintenance, Since: r.Now, Stage: s.Name, Data: MaintenanceData(r)}
+		if at := slices.IndexFunc(r.Nodes, func(n *ledger.Node) bool { return n.Part().Task == record.TaskAwaiting }); at >= 0 {
+			n := r.Nodes[at]
+			wait.Node, wait.Until, wait.Data["wait_for"] = n.ID(), n.Part().Until, TaskEffect(r, n)
+		}
+		return &wait
 	}
 	until := LostDeadline(r)
 	if until == nil {
