@@ -250,7 +250,7 @@ func TestAnExitWithoutEffectIsTriedOnAnotherNode(t *testing.T) {
 	first := w.does("enter a b exit")
 	w.end(first, record.ActionDone, "")
 	w.setPaused(true)
-	if wait := w.run.Waiting; wait.Node != first || wait.Data["wait_for"] != "!(nodes.all(n, n.attributes.paused))" || w.does("exit") == first {
+	if wait := w.run.Waiting; wait.Data["wait_for"] != "!(nodes.all(n, n.attributes.paused))" || w.does("exit") == first {
 		t.Errorf("it waited for %+v\n%s", wait, w.story())
 	}
 }

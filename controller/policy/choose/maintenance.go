@@ -236,8 +236,7 @@ func maintenanceWait(r *ledger.Records) *record.Wait {
 	if s := r.Switch(); s != nil {
 		wait := record.Wait{For: record.WaitMaintenance, Since: r.Now, Stage: s.Name, Data: MaintenanceData(r)}
 		if at := slices.IndexFunc(r.Nodes, func(n *ledger.Node) bool { return n.Part().Task == record.TaskAwaiting }); at >= 0 {
-			n := r.Nodes[at]
-			wait.Node, wait.Until, wait.Data["wait_for"] = n.ID(), n.Part().Until, TaskEffect(r, n)
+			wait.Data["wait_for"] = TaskEffect(r, r.Nodes[at])
 		}
 		return &wait
 	}
