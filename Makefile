@@ -58,7 +58,7 @@ COMPUTING := $(WORLDS)|^(TestNoExpressionTakesMuchMemory|TestTheParserAndTheSche
 # -race needs cgo; the programs that the tests build do not.
 RACE := CGO_ENABLED=1 tools/gotest -race -exec 'env CGO_ENABLED=0' -tags integration -count=1 -timeout 20m
 
-.PHONY: help build install packages demo web page-test page-shots test test-loaded compat snapshot generated fuzz same-histories check test-deps integration chaos lab upgrade-test upgrade-lab soak bench
+.PHONY: help build install packages demo web page-test page-shots test test-loaded compat snapshot generated fuzz same-histories check test-deps integration drills chaos lab upgrade-test upgrade-lab soak bench
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
@@ -155,12 +155,15 @@ $(STATICCHECK): tools/go.mod tools/go.sum
 $(GOVULNCHECK): tools/go.mod tools/go.sum
 	cd tools && go build -o ../$@ golang.org/x/vuln/cmd/govulncheck
 
-test-deps: ## install MongoDB, Redis, etcd, PostgreSQL and Chromium for the tests (needs root and the network)
+test-deps: ## install MongoDB, Redis, etcd, PostgreSQL, Patroni, MariaDB and Chromium for the tests (needs root and the network)
 	tools/test-deps
 
-integration: ## run the tests with -race, real servers and kills, except long ones that only compute; REQUIRE=mongo,redis,etcd,postgresql,machine makes skips failures
+integration: ## run the tests with -race, real servers and kills, except long ones that only compute; REQUIRE=mongo,redis,etcd,postgresql,patroni,galera,sentinel,machine makes skips failures
 	$(RACE) -skip '$(COMPUTING)' -p 2 $$(go list -tags integration ./... | grep -vxFf <(go list $(TIMED)))
 	$(RACE) -p 1 $(TIMED)
+
+drills: ## break an upgrade of Patroni in four ways, and measure how long failover stays off (make test-deps)
+	DRILLS=1 REQUIRE=patroni go test -v -vet=off -ldflags=-w -tags integration -count=1 -timeout 30m -run TestFailoverIsSwitchedOnAgain ./tests/recipes
 
 chaos: $(if $(MACHINES),lab-files) ## break replicas, etcd, MongoDB and agents at random and validate the result; DURATION=3m SEED=…; MACHINES=1 for the machines of make lab
 	$(if $(MACHINES),$(LAB) MACHINE_ROOT=$$(tools/machine lab)) go run ./tests/robustness/chaos $(if $(MACHINES),--machines) --duration $(DURATION) --seed $(SEED)
@@ -197,12 +200,13 @@ upgrade-test: ## upgrade an installation from the programs of each version in PR
 upgrade-lab: ## upgrade by the packages of an earlier version, in the lab (needs root)
 	packages=$$(tools/previous packages) && PREVIOUS_PACKAGES=$$packages $(MAKE) lab CASES=TestPackagesOfAnEarlierVersion
 
-soak: ## make fuzz; judge random histories of runs (HISTORIES=100000); make chaos for ten minutes; etcd away for three minutes during a health gate, a hook for ten; make upgrade-test; make lab and, for root, make upgrade-lab; make chaos MACHINES=1 for ten minutes
+soak: ## make fuzz; judge random histories of runs (HISTORIES=100000); make chaos for ten minutes; etcd away for three minutes during a health gate, a hook for ten; make drills; make upgrade-test; make lab and, for root, make upgrade-lab; make chaos MACHINES=1 for ten minutes
 	$(MAKE) fuzz
 	go test -count=1 -timeout 12h -v -run '$(WORLDS)' ./controller/policy -rapid.checks=$$(($(HISTORIES) / 5 + 1))
 	$(MAKE) chaos DURATION=10m
 	AWAY=3m go test -tags integration -count=1 -run TestEtcdThatIsAway ./tests/robustness/failover
 	AWAY=10m go test -tags integration -count=1 -timeout 30m -run TestAReceiverThatIsAway ./tests/robustness/failover
+	$(MAKE) drills
 	$(MAKE) upgrade-test
 	tools/other-versions
 	$(MAKE) lab

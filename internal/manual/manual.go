@@ -24,6 +24,7 @@ var contents = []struct{ Title, File string }{
 	{"Overview", "README.md"},
 	{"Guide", "docs/guide.md"},
 	{"Recipes", "docs/recipes.md"},
+	{"Patroni, Galera, Sentinel", "docs/high-availability.md"},
 	{"Expressions", "docs/expressions.md"},
 	{"Probes", "docs/probes.md"},
 	{"Agents of your own", "docs/agents.md"},

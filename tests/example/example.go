@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -26,26 +27,35 @@ import (
 // patience bounds everything that a test waits for.
 const patience = 10 * time.Minute
 
-// Example is an example with its control plane. The test runs in the example's folder, whose scripts setup.sh, start.sh and stop.sh keep
+// Example is an example with its control plane. Its scripts setup.sh, start.sh and stop.sh keep
 // what they create in $DIR.
 type Example struct {
 	T     *testing.T
 	Dir   string // $DIR
 	Plane *client.Client
 
+	folder  string // of the scripts and playbooks
 	cluster string
 	url     string // of the control plane
 	dir     string // of everything
 	bin     string // of the programs
 	env     []string
-	flags   []string
+	plane   []string // the arguments with which env starts the control plane
 	process *cluster.Process
 	run     string // id
 }
 
 // New builds the programs and starts the control plane and, by the scripts, the nodes of a cluster. env is for the scripts.
 func New(t *testing.T, clusterID string, nodes int, env ...string) *Example {
-	x := &Example{T: t, cluster: clusterID, dir: t.TempDir()}
+	return NewIn(t, ".", clusterID, nodes, env...)
+}
+
+// building lets one example of a process build the programs at a time.
+var building sync.Mutex
+
+// NewIn is New for the example in a folder. Several examples may run side by side.
+func NewIn(t *testing.T, folder, clusterID string, nodes int, env ...string) *Example {
+	x := &Example{T: t, folder: folder, cluster: clusterID, dir: t.TempDir()}
 	if err := os.Chmod(x.dir, 0o755); err != nil { // servers may run as another user
 		t.Fatal(err)
 	}
@@ -59,14 +69,17 @@ func New(t *testing.T, clusterID string, nodes int, env ...string) *Example {
 		t.Fatal(err)
 	}
 	build := exec.Command("go", "build", "-ldflags=-w", "-o", x.bin+"/", "../../cmd/replicore", "../../cmd/repliagent")
-	if out, err := build.CombinedOutput(); err != nil {
+	building.Lock()
+	out, err := build.CombinedOutput()
+	building.Unlock()
+	if err != nil {
 		t.Fatalf("build the programs: %v\n%s", err, out)
 	}
 	etcd, api := testenv.FreePort(t), testenv.FreePort(t)
-	t.Setenv("RCTL_CONFIG", filepath.Join(x.dir, "contexts.yaml"))
-	x.env = slices.Concat(os.Environ(), []string{"BIN=" + x.bin, "DIR=" + x.Dir, fmt.Sprintf("ETCD=http://127.0.0.1:%d", etcd),
+	contexts := "RCTL_CONFIG=" + filepath.Join(x.dir, "contexts.yaml")
+	x.env = slices.Concat(os.Environ(), []string{contexts, "BIN=" + x.bin, "DIR=" + x.Dir, fmt.Sprintf("ETCD=http://127.0.0.1:%d", etcd),
 		"AGENT_PORTS=" + Ports(t, nodes)}, env)
-	x.flags = []string{"dev", "--agents", "0", "--data", filepath.Join(x.dir, "plane"), "--log-level", "info",
+	x.plane = []string{contexts, filepath.Join(x.bin, "replicore"), "dev", "--agents", "0", "--data", filepath.Join(x.dir, "plane"), "--log-level", "info",
 		"--listen", fmt.Sprintf("127.0.0.1:%d", api), "--etcd-listen", fmt.Sprintf("127.0.0.1:%d", etcd)}
 	x.url = fmt.Sprintf("https://127.0.0.1:%d", api)
 	t.Cleanup(x.logOutput)
@@ -122,7 +135,7 @@ func (x *Example) Script(name string, args ...string) {
 		x.T.Fatal(err)
 	}
 	defer out.Close()
-	command := exec.CommandContext(ctx, "./"+name, args...)
+	command := exec.CommandContext(ctx, x.folder+"/"+name, args...)
 	command.Env, command.Stdout, command.Stderr = x.env, out, out
 	if err := command.Run(); err != nil {
 		output, _ := os.ReadFile(out.Name())
@@ -133,7 +146,7 @@ func (x *Example) Script(name string, args ...string) {
 // StartPlane starts the control plane and waits until it leads.
 func (x *Example) StartPlane() {
 	x.T.Helper()
-	x.process = testenv.NewProgram(x.T, filepath.Join(x.dir, "plane.log"), filepath.Join(x.bin, "replicore"), x.flags...)
+	x.process = testenv.NewProgram(x.T, filepath.Join(x.dir, "plane.log"), "env", x.plane...)
 	x.Await("a leader", func() error {
 		access, err := dev.AccessTo(filepath.Join(x.dir, "plane"), x.url)
 		if err == nil {
@@ -168,7 +181,7 @@ func (x *Example) Await(what string, try func() error) {
 // Start applies the playbook in a file of the example and starts it.
 func (x *Example) Start(file, playbook string, params record.Document) {
 	x.T.Helper()
-	data, err := os.ReadFile(file)
+	data, err := os.ReadFile(filepath.Join(x.folder, file))
 	if err != nil {
 		x.T.Fatal(err)
 	}
@@ -184,6 +197,9 @@ func (x *Example) Start(file, playbook string, params record.Document) {
 
 // Follow makes a run that was started otherwise, such as by a schedule, the one that the other methods are about.
 func (x *Example) Follow(runID string) { x.run = runID }
+
+// RunID is the id of the run that the other methods are about.
+func (x *Example) RunID() string { return x.run }
 
 // KillInAction kills the control plane while an action of a step is in flight, and starts it again.
 func (x *Example) KillInAction(step string) {

@@ -56,3 +56,6 @@ func (w *Writer) Stop(t *testing.T) []int {
 	t.Logf("%d writes were acknowledged and %d failed; the longest time without one was %s", len(w.acknowledged), w.failed, w.longest.Round(time.Millisecond))
 	return w.acknowledged
 }
+
+// LongestStall is the longest time between two acknowledged writes. Call it after Stop.
+func (w *Writer) LongestStall() time.Duration { return w.longest }

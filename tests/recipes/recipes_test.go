@@ -1,0 +1,114 @@
+//go:build integration
+
+// Package recipes_test runs the examples of docs/high-availability.md against real servers, while a client writes.
+package recipes_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/example"
+)
+
+// The examples mostly wait, so all run at once: t.Parallel would allow only one per processor. The name is short because it is
+// part of the path of MariaDB's socket.
+func TestNoRowIsLost(t *testing.T) {
+	t.Setenv("LEASE_TTL", "30s") // no agent dies here, however slow the machine is
+	var tests sync.WaitGroup
+	for name, test := range map[string]func(*testing.T){"patroni": testPatroni, "galera": testGalera, "sentinel": testSentinel} {
+		tests.Go(func() { t.Run(name, test) })
+	}
+	tests.Wait()
+}
+
+// installation is an example with three nodes.
+type installation struct {
+	*example.Example
+	name  string   // of its folder and its cluster
+	ports []string // $PORTS; clients use the first three
+}
+
+func install(t *testing.T, name string, ports int, env ...string) installation {
+	list := example.Ports(t, ports)
+	return installation{example.NewIn(t, "../../examples/"+name, name, 3, append(env, "PORTS="+list)...), name, strings.Fields(list)}
+}
+
+// service starts, stops or kills a service of a node.
+func (x installation) service(verb, node, name string) {
+	x.T.Helper()
+	x.Script("../local/service", verb, filepath.Join(x.Dir, node, name))
+}
+
+func (x installation) start(playbook string, params record.Document) {
+	x.T.Helper()
+	x.Start(playbook+".yaml", x.name+"-"+playbook, params)
+}
+
+// run runs a playbook, which has to end in a state.
+func (x installation) run(playbook string, params record.Document, want record.RunState) {
+	x.T.Helper()
+	began := time.Now()
+	x.start(playbook, params)
+	x.awaitEnd(want)
+	x.T.Logf("%s ended %s after %s", playbook, want, time.Since(began).Round(time.Second))
+}
+
+// await is Await at a pace that leaves the processors to the servers.
+func (x installation) await(what string, try func() error) {
+	x.T.Helper()
+	x.Await(what, func() error {
+		err := try()
+		if err != nil {
+			time.Sleep(200 * time.Millisecond)
+		}
+		return err
+	})
+}
+
+func (x installation) awaitEnd(want record.RunState) {
+	x.T.Helper()
+	var run record.Run
+	x.await("the end of the run", func() (err error) {
+		if run, err = x.Plane.Run(x.T.Context(), x.RunID()); err == nil && !run.State.Final() {
+			err = fmt.Errorf("it is %s: %+v", run.State, run.Waiting)
+		}
+		return err
+	})
+	if run.State != want {
+		for _, e := range x.events() {
+			x.T.Log(e.TS.Format(time.TimeOnly), e.Type, e.Node, e.Step, e.Data)
+		}
+		x.T.Fatalf("the run ended %s, not %s: %+v", run.State, want, run.Error)
+	}
+}
+
+func (x installation) events() []record.Event {
+	x.T.Helper()
+	events, err := x.Plane.Events(x.T.Context(), x.RunID(), 0)
+	if err != nil {
+		x.T.Fatal(err)
+	}
+	return events
+}
+
+// checkDone checks how many actions of a step have succeeded, and returns their nodes.
+func (x installation) checkDone(step string, want int) []string {
+	x.T.Helper()
+	var nodes []string
+	for _, n := range x.Nodes() {
+		for _, a := range n.Actions {
+			if a.Step == step && a.State == record.ActionDone {
+				nodes = append(nodes, n.Node)
+			}
+		}
+	}
+	if len(nodes) != want {
+		x.T.Fatalf("step %s was done on %v, not %d times", step, nodes, want)
+	}
+	return nodes
+}
