@@ -1,0 +1,235 @@
+//go:build integration
+
+package operations
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+)
+
+func TestADBANeedsNoWrapperScripts(t *testing.T) {
+	dir := t.TempDir()
+	in := start(t, cluster.Config{Dir: dir, Store: "sqlite://" + filepath.Join(dir, "core.db"), Replicas: 1})
+	var all sync.WaitGroup // they wait more than they work
+	for name, operation := range map[string]func(*database){
+		"pause": pauseEndsMaintenance, "death": deathEndsMaintenance, "already-on": maintenanceOfOthersStays, "output": failedNodeIsAccepted,
+		"wait": stepWaits, "always": stepAlwaysRuns, "lost": agentIsLost, "relapse": relapseIsTold,
+	} {
+		all.Go(func() { t.Run(name, func(t *testing.T) { operation(&database{newDatastore(t, in, name)}) }) })
+	}
+	all.Wait()
+}
+
+// database is a datastore whose failover can be paused. Its agents are programs, and its actions write their names to one log.
+type database struct{ *datastore }
+
+const databaseProbe = `test -e "dead-$node" && exit 1
+status=HEALTHY paused=false
+test -e "sick-$node" && status=UNHEALTHY
+test -e paused-failover && paused=true
+echo "{\"status\": \"$status\", \"attributes\": {\"paused\": $paused}}"`
+
+var databaseActions = map[string]string{
+	"pause":      `touch paused-failover`,
+	"resume":     `rm -f paused-failover`,
+	"work":       `while test -e "held-$node" && kill -0 "$PPID"; do sleep 0.05; done; test ! -e "broken-$node"`,
+	"switchover": `if test -e "broken-$node"; then echo Failed; fi; echo warning >&2`,
+	"sync":       `true`,
+}
+
+const withoutFailover = `
+  maintenance:
+    enter: {steps: [{name: pause, action: pause, wait_for: 'nodes.all(n, n.attributes.paused)'}], pick: 1}
+    exit: {steps: [{name: resume, action: resume}], pick: 1}
+  stages: [{name: change, health: none, steps: [{name: work, action: work}]}]`
+
+// startAgents starts the agents of so many nodes, and waits until they are healthy.
+func (d *database) startAgents(count int) (agents []*cluster.Member) {
+	d.t.Helper()
+	for _, id := range nodeIDs(count) {
+		command := func(script string) string {
+			return fmt.Sprintf("command: [/bin/sh, -c, %q]", fmt.Sprintf("cd '%s' || exit; node=%s\n%s", d.dir, id, script))
+		}
+		yaml := fmt.Sprintf("probe: {%s, interval: 1s, timeout: 1m}\nactions:\n", command(databaseProbe))
+		for name, script := range databaseActions {
+			yaml += fmt.Sprintf("  %s: {%s}\n", name, command("echo "+name+" >>log; "+script))
+		}
+		m, err := d.in.StartAgent(d.t.Context(), d.cluster, id, "a", yaml)
+		if m != nil && m.Process != nil {
+			d.t.Cleanup(m.Kill)
+		}
+		d.must(err)
+		agents = append(agents, m)
+	}
+	d.awaitNodes(count)
+	return agents
+}
+
+// startSpec applies a playbook with this spec, and starts a run of it.
+func (d *database) startSpec(spec string) (id string) {
+	d.t.Helper()
+	d.apply("apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: NAME}\nspec:\n  " + spec)
+	return d.startRun(d.cluster)
+}
+
+// tell gives a run a command that must be accepted.
+func (d *database) tell(args ...string) {
+	d.t.Helper()
+	if _, exit := d.replictl(append([]string{"run"}, args...)...); exit != 0 {
+		d.t.Fatal("the command was refused")
+	}
+}
+
+// log returns the names of the actions that have begun, in their order.
+func (d *database) log() string {
+	text, _ := os.ReadFile(filepath.Join(d.dir, "log")) // absent before the first action
+	return strings.Join(strings.Fields(string(text)), " ")
+}
+
+func (d *database) awaitWork() {
+	d.t.Helper()
+	d.await("the work to begin", func() error { return d.errUnless(strings.Contains(d.log(), "work"), "the log is %q", d.log()) })
+}
+
+func (d *database) checkLog(want string) {
+	d.t.Helper()
+	if got := d.log(); got != want {
+		d.t.Errorf("the actions were %q, not %q", got, want)
+	}
+}
+
+func (d *database) checkFailure(id, node, code string) {
+	d.t.Helper()
+	if n := d.records(id)[node]; n.Error == nil || n.Error.Code != code {
+		d.t.Errorf("%s is %s with %+v, not with %s", node, n.State, n.Error, code)
+	}
+}
+
+func (d *database) awaitEvent(id string, kind record.EventType) {
+	d.t.Helper()
+	d.await("the event "+string(kind), func() error {
+		events, err := d.in.client.Events(d.t.Context(), id, 0)
+		d.must(err)
+		return d.errUnless(slices.ContainsFunc(events, func(e record.Event) bool { return e.Type == kind }), "there are %d others", len(events))
+	})
+}
+
+// awaitWait waits until the JSON of what a run waits for has this key or value, or no longer has it.
+func (d *database) awaitWait(id, value string, has bool) {
+	d.t.Helper()
+	d.await("a change of the wait", func() error {
+		waiting, err := json.Marshal(d.run(id).Waiting)
+		d.must(err)
+		return d.errUnless(strings.Contains(string(waiting), `"`+value+`"`) == has, "it is %s", waiting)
+	})
+}
+
+// pauseEndsMaintenance pauses and resumes a run, which then fails and is retried.
+func pauseEndsMaintenance(d *database) {
+	d.startAgents(2)
+	d.mark("held", "node-1")
+	d.mark("broken", "node-2")
+	id := d.startSpec(withoutFailover)
+	d.awaitWork()
+	d.tell("pause", id)
+	d.clear("held", "node-1")
+	d.ended(id, record.RunPaused)
+	d.checkLog("pause work resume")
+	d.tell("resume", id)
+	d.ended(id, record.RunFailed)
+	d.checkLog("pause work resume pause work resume")
+	d.clear("broken", "node-2")
+	d.tell("retry", id)
+	d.ended(id, record.RunDone)
+	d.checkLog("pause work resume pause work resume pause work resume")
+}
+
+// deathEndsMaintenance has a node die while an action is still running on another one.
+func deathEndsMaintenance(d *database) {
+	d.startAgents(3)
+	d.mark("held", "node-1")
+	id := d.startSpec(withoutFailover)
+	d.awaitWork()
+	d.mark("dead", "node-2")
+	d.awaitEvent(id, record.EventMaintenanceExited)
+	d.checkLog("pause work resume")
+	d.clear("held", "node-1")
+	d.awaitEvent(id, record.EventBatchFinished)
+	d.clear("dead", "node-2")
+	d.ended(id, record.RunDone)
+	d.checkLog("pause work resume pause work work resume")
+}
+
+func maintenanceOfOthersStays(d *database) {
+	d.mark("paused", "failover")
+	d.startAgents(1)
+	d.ended(d.startSpec(withoutFailover), record.RunDone)
+	d.checkLog("work")
+}
+
+// failedNodeIsAccepted fails a node by what its command prints. After an operator has accepted it, a retry does only the rest.
+func failedNodeIsAccepted(d *database) {
+	d.startAgents(2)
+	d.mark("broken", "node-1")
+	id := d.startSpec(`stages: [{name: change, health: none, steps: [
+    {name: switch, action: switchover, expect: '!result.stdout.contains("Failed") && result.stderr.contains("warning")'},
+    {name: sync, action: sync}]}]`)
+	d.ended(id, record.RunFailed)
+	d.checkLog("switchover")
+	d.tell("resolve", id, "node-1", "DONE", "--reason", "it has switched over")
+	d.tell("retry", id)
+	d.ended(id, record.RunDone)
+	d.checkLog("switchover sync switchover sync")
+}
+
+func stepWaits(d *database) {
+	d.startAgents(1)
+	id := d.startSpec(`stages: [{name: change, health: none, steps: [{name: paused, wait_for: node.attributes.paused}, {name: work, action: work}]}]`)
+	d.awaitWait(id, string(record.WaitEffect), true)
+	d.checkLog("")
+	d.mark("paused", "failover")
+	d.ended(id, record.RunDone)
+	d.checkLog("work")
+}
+
+func stepAlwaysRuns(d *database) {
+	d.startAgents(1)
+	d.mark("broken", "node-1")
+	id := d.startSpec(`stages: [{name: backup, health: none, steps: [
+    {name: dump, action: work}, {name: switch, action: switchover}, {name: sync, action: sync, always: true}]}]`)
+	d.ended(id, record.RunFailed)
+	d.checkLog("work sync")
+	d.checkFailure(id, "node-1", "exit")
+}
+
+func agentIsLost(d *database) {
+	agents := d.startAgents(1)
+	d.mark("held", "node-1")
+	id := d.startSpec(`stages: [{name: backup, health: none, steps: [{name: dump, action: work, timeout: 1h, lost_after: 5s}]}]
+  membership: {grace: 1h}`)
+	d.awaitWork()
+	agents[0].Kill()
+	d.ended(id, record.RunFailed)
+	d.checkFailure(id, "node-1", record.CodeAgentLost)
+}
+
+func relapseIsTold(d *database) {
+	d.startAgents(1)
+	d.mark("sick", "node-1")
+	d.awaitStatus(record.StatusUnhealthy, "node-1")
+	id := d.startSpec(`stages: [{name: change, health: {timeout: 1h, interval: 500ms, settle: 30m}, steps: [{name: work, action: work}]}]`)
+	d.awaitWait(id, "named", true)
+	d.clear("sick", "node-1")
+	d.awaitWait(id, "named", false)
+	d.mark("sick", "node-1")
+	d.awaitEvent(id, record.EventBatchUnhealthy)
+}
