@@ -127,6 +127,9 @@ func Run(ctx context.Context, config Config) (Summary, error) {
 	if evidence.Copies, err = traffic.Copies(config.Dir); err != nil {
 		return summary, err
 	}
+	if evidence.Switches, err = traffic.Switches(config.Dir); err != nil {
+		return summary, err
+	}
 	requests, commands, unexpected := operators.Recorded()
 	evidence.Requests, evidence.Commands, evidence.Gentle = requests, commands, gentle(installation)
 	if evidence.Commits, err = validate.ReadCommits(ctx, installation.ReplicaSet.URL, database, since); err != nil {

@@ -32,7 +32,7 @@ func AddWork(config *cluster.Config) error {
 }
 
 // writeDatastores writes a datastore for each agent. Those of a cluster are a ring: each holds a copy of its own shard and of the one before, and
-// every shard needs one of its two copies.
+// every shard needs one of its two copies. Each has two switches: failover, which its cluster shares, and its own alerts.
 func writeDatastores(config *cluster.Config) error {
 	members := map[string][]string{} // by cluster
 	for i := range config.Agents {
@@ -42,9 +42,16 @@ func writeDatastores(config *cluster.Config) error {
 		}
 		members[name] = append(members[name], cluster.NodeID(i))
 	}
-	for _, nodes := range members {
+	for name, nodes := range members {
 		for i, node := range nodes {
 			text := fmt.Sprintf("member %d %d\ncopy shard-%d 1\ncopy shard-%d 1\n", i, len(nodes), i, (i+len(nodes)-1)%len(nodes))
+			for kind, owner := range map[string]string{"failover": name, "alerts": node} {
+				file := kind + "-of-" + owner
+				text += fmt.Sprintf("switch %s %s\n", kind, file)
+				if err := os.WriteFile(switchFile(config.Dir, file), nil, 0o600); err != nil {
+					return err
+				}
+			}
 			if err := os.WriteFile(datastoreOf(config.Dir, node), []byte(text), 0o600); err != nil {
 				return err
 			}
@@ -55,7 +62,7 @@ func writeDatastores(config *cluster.Config) error {
 
 // WriteWork writes what agents execute to the directory of an installation.
 func WriteWork(dir string) error {
-	for _, records := range []string{"executions", "probes", "said", "datastores"} {
+	for _, records := range []string{"executions", "probes", "said", "datastores", "switches"} {
 		if err := os.MkdirAll(filepath.Join(dir, records), 0o700); err != nil {
 			return err
 		}
@@ -86,6 +93,13 @@ func probeOf(dir, node string) string { return filepath.Join(dir, "probes", node
 func saidOf(dir, node string) string { return filepath.Join(dir, "said", node) }
 
 func datastoreOf(dir, node string) string { return filepath.Join(dir, "datastores", node) }
+
+func switchFile(dir, name string) string { return filepath.Join(dir, "switches", name) }
+
+// Switches reads how the switches of the datastores were set, in an installation with this directory.
+func Switches(dir string) (map[string][]validate.Flip, error) {
+	return validate.ReadSwitches(switchFile(dir, "*"))
+}
 
 // Copies reads which copies of shards the datastores hold, in an installation with this directory.
 func Copies(dir string) ([]validate.Copy, error) { return validate.ReadCopies(datastoreOf(dir, "*")) }

@@ -1,6 +1,7 @@
 # The action work: it records its start and its end, takes 20 to 300 ms, fails for args.fail percent of all actions, and writes a
 # payload that nobody can store for args.hostile percent. With a second file, which is the datastore, it is the action restart. All this
-# follows from the action's ID.
+# follows from the action's ID. With args.switch it sets that switch of the datastore to args.to, halfway through: an action that fails or is
+# killed may have done so.
 LC_ALL=C
 file=$1
 record() { echo "$1 $EPOCHREALTIME $REPLICANTE_ACTION_ID $REPLICANTE_NODE_ID $REPLICANTE_TERM $$ $2" >>"$file"; }
@@ -28,10 +29,22 @@ restart() {
   echo "restart $down $up $dies $back" >>"$1"
   ((down > now)) || sleep "$((200 + ms))e-3"
 }
+# flip adds a line to the file of a switch. The last line is its position.
+flip() {
+  local dir=${file%/*/*} what name kept
+  while read -r what name kept; do
+    [ "$what $name" = "switch $REPLICANTE_ARG_SWITCH" ] && echo "$EPOCHREALTIME $REPLICANTE_ACTION_ID $REPLICANTE_ARG_TO" >>"$dir/switches/$kept"
+  done <"$dir/datastores/$REPLICANTE_NODE_ID"
+}
 trap 'end 143' TERM
 record S
 [ -n "$2" ] && restart "$2" && end 0
-sleep "0.$(printf %03d $((20 + 16#${REPLICANTE_ACTION_ID:0:4} % 281)))"
+takes=$((20 + 16#${REPLICANTE_ACTION_ID:0:4} % 281))
+if [ -n "$REPLICANTE_ARG_SWITCH" ]; then
+  sleep "$((takes /= 2))e-3"
+  flip
+fi
+sleep "${takes}e-3"
 ((16#${REPLICANTE_ACTION_ID:9:4} % 100 < ${REPLICANTE_ARG_FAIL:-0})) && end 1
 ((16#${REPLICANTE_ACTION_ID:24:4} % 100 < ${REPLICANTE_ARG_HOSTILE:-0})) && {
   payload $((16#${REPLICANTE_ACTION_ID:28:4} % 7))

@@ -125,7 +125,7 @@ func (h *history) batches() {
 		}
 		for _, n := range h.nodesOf[r.ID] {
 			for j := range n.Actions {
-				if a := h.actions[n.Actions[j].ID]; h.batchOf(a) == nil {
+				if a := h.actions[n.Actions[j].ID]; !a.maintains() && h.batchOf(a) == nil {
 					h.report(a.violation(), "it was saved for stage %s at %s, and its node is in no batch of it", a.Stage, clock(a.StartTS))
 				}
 			}

@@ -17,6 +17,8 @@ type Evidence struct {
 	Told       []Told
 	Requests   []Request
 	Commands   []Command
+	// Switches are the flips of each switch of the datastores, in order. All switches begin on.
+	Switches map[string][]Flip
 	// Commits are those of each run. Without them the records are believed about times.
 	Commits map[string][]Commit
 	// Gentle are the nodes of agents that were slow, restarted, and had wrong clocks, and nothing worse.
@@ -58,6 +60,13 @@ type Said struct {
 	Node   string
 	TS     time.Time
 	Status string
+}
+
+// Flip is one setting of a switch, as the datastore recorded it.
+type Flip struct {
+	TS     time.Time
+	Action string
+	On     bool
 }
 
 // Copy is a copy of a shard that a node holds, whether it is up or not. Needed is how many healthy ones the shard needs.

@@ -144,7 +144,7 @@ func (h *history) lastQueued(r *Run) (queued time.Time, started *time.Time) {
 }
 
 // maxFailures: once more nodes have failed than a stage allows, no batch and no step of the run starts, or none until it is resumed. What undoes
-// the run, and what always runs, does. A retry counts from 0.
+// the run, what always runs, and maintenance do. A retry counts from 0.
 func (h *history) maxFailures() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
@@ -157,7 +157,7 @@ func (h *history) maxFailures() {
 				for _, n := range h.nodesOf[r.ID] {
 					for k := range n.Actions {
 						a := &n.Actions[k]
-						if a.Pass != "rollback" && a.Pass != "cleanup" && a.StartTS.After(x.start) && (x.end == nil || a.StartTS.Before(*x.end)) {
+						if a.Pass != "rollback" && a.Pass != "cleanup" && !a.maintains() && a.StartTS.After(x.start) && (x.end == nil || a.StartTS.Before(*x.end)) {
 							h.report(h.actions[a.ID].violation(), "it was saved at %s, after more nodes of stage %s had failed at %s than may", clock(a.StartTS), spec.Name, clock(x.start))
 						}
 					}
@@ -202,11 +202,11 @@ func (h *history) exceeded(r *Run, spec *StageSpec) []life {
 	return all
 }
 
-// pausedRuns: while a run is PAUSED nothing of it is in flight, and nothing starts.
+// pausedRuns: while a run is PAUSED nothing of it is in flight, and nothing starts. Only an exit of maintenance may: it undoes an enter that ended late.
 func (h *history) pausedRuns() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
-		spans := h.spans(r)
+		spans := slices.DeleteFunc(h.spans(r), func(s span) bool { return s.Stage == "maintenance.exit" })
 		var since *time.Time
 		for _, e := range h.eventsOf[r.ID] {
 			switch e.Type {

@@ -15,6 +15,13 @@ type Spec struct {
 	Approval    any         `bson:"approval"`
 	Together    any         `bson:"together"`
 	Stages      []StageSpec `bson:"stages"`
+	// Maintenance has the keys enter and exit, or none.
+	Maintenance map[string]SwitchSpec `bson:"maintenance"`
+}
+
+// SwitchSpec is one direction of maintenance.
+type SwitchSpec struct {
+	Steps []StepSpec `bson:"steps"`
 }
 
 // StageSpec is a stage of a playbook.
@@ -110,13 +117,15 @@ func (r *Run) stage(name string) *StageSpec {
 
 // step finds the step of an action; nil if the run's playbook has none of this name.
 func (r *Run) step(a *Action) *StepSpec {
-	stage := r.stage(a.Stage)
-	if stage == nil {
-		return nil
-	}
-	steps := stage.Steps
-	if a.Pass == "rollback" {
+	var steps []StepSpec
+	switch stage := r.stage(a.Stage); {
+	case a.maintains():
+		steps = r.Playbook.Spec.Maintenance[strings.TrimPrefix(a.Stage, "maintenance.")].Steps
+	case stage == nil:
+	case a.Pass == "rollback":
 		steps = stage.Rollback
+	default:
+		steps = stage.Steps
 	}
 	if at := slices.IndexFunc(steps, func(s StepSpec) bool { return s.Name == a.Step }); at >= 0 {
 		return &steps[at]

@@ -176,7 +176,7 @@ func (h *history) events() {
 			case "run.finished":
 				finished++
 				ended = e.Data.State
-			case "action.settled", "run.claimed", "run.waiting":
+			case "action.settled", "run.claimed", "run.waiting", "maintenance.left_on":
 			default:
 				if finished > 0 {
 					h.report(Violation{Run: r.ID}, "event %d (%s) happened after its end", e.Seq, e.Type)
@@ -282,7 +282,7 @@ func (h *history) nodeState(r *Run, n *Node) {
 		h.nodeDone(r, n)
 	case "NOT_REACHED":
 		for i := range n.Actions {
-			if executions := h.executions[n.Actions[i].ID]; len(executions) > 0 && n.Actions[i].Pass != "cleanup" {
+			if executions := h.executions[n.Actions[i].ID]; len(executions) > 0 && n.Actions[i].Pass != "cleanup" && !n.Actions[i].maintains() {
 				h.report(h.actions[n.Actions[i].ID].violation(), "its node is NOT_REACHED, and %s", describe(executions))
 			}
 		}

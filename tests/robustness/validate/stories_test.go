@@ -244,6 +244,21 @@ var stories = []struct {
 	rule, name string
 	tell       func() *story
 }{
+	{"", "maintenance ends for a pause, and begins again", func() *story {
+		return failInMaintenance(inMaintenance().flip("exit", "n4").pause().flip("enter", "n4")).flip("exit", "n3").fail()
+	}},
+	{"", "a run says that it has left maintenance on", func() *story {
+		return failInMaintenance(inMaintenance()).event("maintenance.left_on", "", "", Data{}).fail()
+	}},
+	{"nothing is left switched off", "a run ends in maintenance", func() *story { return failInMaintenance(inMaintenance()).fail() }},
+	{"nothing is left switched off", "a run pauses in maintenance", func() *story {
+		return failInMaintenance(inMaintenance().pause()).flip("exit", "n4").fail()
+	}},
+	{"nothing is left switched off", "a run says too early that maintenance has ended", func() *story {
+		return failInMaintenance(inMaintenance()).event("maintenance.exited", "", "", Data{}).flip("exit", "n4").fail()
+	}},
+	{"nothing is left switched off", "a late command switches off after the end", enteredLate},
+	{"", "a run reports a late command after its end", func() *story { return enteredLate().event("maintenance.left_on", "", "", Data{}) }},
 	{"", "a rollback and a cleanup", func() *story { return cleanedUp(rolledBack()).finish("FAILED", "max_failures", "") }},
 	{"rollbacks", "a stage fails and is not rolled back", func() *story {
 		return cleanedUp(failedInTwo()).state("INCOMPLETE", "n1", "n2", "n4").finish("FAILED", "max_failures", "")

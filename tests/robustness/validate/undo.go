@@ -6,14 +6,14 @@ import (
 )
 
 // successOnce: a step that succeeded on a node is not started there again, also by a retry, unless its stage was rolled back meanwhile. Stages
-// that always run do so after each retry.
+// that always run do so after each retry, and maintenance whenever it is needed.
 func (h *history) successOnce() {
 	for i := range h.Nodes {
 		n := &h.Nodes[i]
 		for _, actions := range h.steps(n) {
 			for j := 1; j < len(actions); j++ {
 				before, a := actions[j-1], actions[j]
-				if before.State != "DONE" || before.place() == a.place() && !h.beginsAgain(before, a) || a.Pass == "cleanup" && a.PassNumber > before.PassNumber {
+				if before.State != "DONE" || a.maintains() || before.place() == a.place() && !h.beginsAgain(before, a) || a.Pass == "cleanup" && a.PassNumber > before.PassNumber {
 					continue
 				}
 				between := func(e NodeStage) bool { return e.Name == a.Stage && (e.Pass == "rollback") != (a.Pass == "rollback") }

@@ -49,6 +49,7 @@ var rules = []struct {
 	{"success once", (*history).successOnce},
 	{"rollbacks", (*history).rollbacks},
 	{"cleanups", (*history).cleanups},
+	{"nothing is left switched off", (*history).nothingLeftOff},
 	{"groups", (*history).groups},
 	{"order", (*history).order},
 	{"picks", (*history).picks},
