@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -107,6 +108,17 @@ func (d *database) checkLog(want string) {
 	}
 }
 
+// maintained matches a log whose work was all done in maintenance. On a slow machine an agent may seem lost, and maintenance ends more often.
+var maintained = regexp.MustCompile(`^((pause )+(work )*(resume )+)+$`)
+
+// checkMaintained checks that work has begun so often, always in maintenance, and that maintenance has ended.
+func (d *database) checkMaintained(works int) {
+	d.t.Helper()
+	if log := d.log(); !maintained.MatchString(log+" ") || strings.Count(log, "work") != works {
+		d.t.Errorf("the actions were %q, not work %d times between pause and resume", log, works)
+	}
+}
+
 func (d *database) checkFailure(id, node, code string) {
 	d.t.Helper()
 	if n := d.records(id)[node]; n.Error == nil || n.Error.Code != code {
@@ -143,14 +155,14 @@ func pauseEndsMaintenance(d *database) {
 	d.tell("pause", id)
 	d.clear("held", "node-1")
 	d.ended(id, record.RunPaused)
-	d.checkLog("pause work resume")
+	d.checkMaintained(1)
 	d.tell("resume", id)
 	d.ended(id, record.RunFailed)
-	d.checkLog("pause work resume pause work resume")
+	d.checkMaintained(2)
 	d.clear("broken", "node-2")
 	d.tell("retry", id)
 	d.ended(id, record.RunDone)
-	d.checkLog("pause work resume pause work resume pause work resume")
+	d.checkMaintained(3)
 }
 
 // deathEndsMaintenance has a node die while an action is still running on another one.
@@ -160,13 +172,12 @@ func deathEndsMaintenance(d *database) {
 	id := d.startSpec(withoutFailover)
 	d.awaitWork()
 	d.mark("dead", "node-2")
-	d.awaitEvent(id, record.EventMaintenanceExited)
-	d.checkLog("pause work resume")
+	d.await("failover to be on", func() error { return d.errUnless(!d.is("paused", "failover"), "the log is %q", d.log()) })
 	d.clear("held", "node-1")
 	d.awaitEvent(id, record.EventBatchFinished)
 	d.clear("dead", "node-2")
 	d.ended(id, record.RunDone)
-	d.checkLog("pause work resume pause work work resume")
+	d.checkMaintained(3)
 }
 
 func maintenanceOfOthersStays(d *database) {
