@@ -166,7 +166,9 @@ func (h *history) stagesInOrder() {
 				order = -order
 			}
 			same := b.pass == before.pass && b.place.number == before.place.number
-			if same && order <= 0 || !same && before.pass == "cleanup" && b.pass != "retry" {
+			// A retry that has only a cleanup to repeat opens no batch of its own.
+			retried := b.pass == "retry" || b.pass == "cleanup" && h.retriedBetween(r.ID, before.at, b.at)
+			if same && order <= 0 || !same && before.pass == "cleanup" && !retried {
 				h.report(Violation{Run: r.ID}, "stage %s (%s) began at %s, after stage %s (%s)", b.stage, b.pass, clock(b.at), before.stage, before.pass)
 			}
 		}

@@ -100,8 +100,12 @@ func (h *history) attempts() {
 // beginsAgain reports whether the attempts of a step count from 1 again at a: it is of another pass, or an operator had the run retried.
 // Steps of maintenance are safe to repeat, so each of their attempts stands alone.
 func (h *history) beginsAgain(before, a *action) bool {
-	return a.maintains() || before.place() != a.place() || slices.ContainsFunc(h.eventsOf[a.node.RunID], func(e *Event) bool {
-		return e.Type == "run.retried" && !e.TS.Before(before.StartTS) && !e.TS.After(a.StartTS)
+	return a.maintains() || before.place() != a.place() || h.retriedBetween(a.node.RunID, before.StartTS, a.StartTS)
+}
+
+func (h *history) retriedBetween(run string, from, to time.Time) bool {
+	return slices.ContainsFunc(h.eventsOf[run], func(e *Event) bool {
+		return e.Type == "run.retried" && !e.TS.Before(from) && !e.TS.After(to)
 	})
 }
 

@@ -260,6 +260,11 @@ var stories = []struct {
 	{"nothing is left switched off", "a late command switches off after the end", enteredLate},
 	{"", "a run reports a late command after its end", func() *story { return enteredLate().event("maintenance.left_on", "", "", Data{}) }},
 	{"", "a rollback and a cleanup", func() *story { return cleanedUp(rolledBack()).finish("FAILED", "max_failures", "") }},
+	{"", "a retry repeats only the cleanup", func() *story {
+		s := simple(undo).batch("one", "", "", "n1", "n2").act("", "n1", "n2").batch("one", "", "", "n3", "n4").act("", "n3", "n4").
+			batch("last", "cleanup", "", "n1", "n2", "n3", "n4").act("n3", "n1", "n2", "n3", "n4").finish("FAILED", "nodes_failed", "DONE")
+		return cleanedUp(s.retry()).finish("DONE", "", "DONE")
+	}},
 	{"rollbacks", "a stage fails and is not rolled back", func() *story {
 		return cleanedUp(failedInTwo()).state("INCOMPLETE", "n1", "n2", "n4").finish("FAILED", "max_failures", "")
 	}},
