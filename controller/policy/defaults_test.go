@@ -642,3 +642,18 @@ func TestARunWaitsForItsLimitAgainAfterAPause(t *testing.T) {
 	w.pass(time.Hour)
 	w.ended(record.RunFailed)
 }
+
+func TestALearnerThatIsPromotedHoldsACopy(t *testing.T) {
+	w := newWorld(t, 3, today+"  stages: [{name: s, batch: 3, steps: [{name: t, action: x/t}]}]\n")
+	for _, role := range []string{"LEARNER", "SECONDARY"} {
+		for name, n := range w.known {
+			n.Shards = []record.Shard{{ID: "a", Role: role, MinHealthyCopies: 2}}
+			w.known[name] = n
+		}
+		w.members(true)
+		w.admit()
+	}
+	if w.observe(); len(w.orders) != 1 {
+		t.Errorf("it acts on %v", acting(w))
+	}
+}

@@ -46,13 +46,18 @@ func (e *Engine) updateFacts(facts []record.Node) {
 func (e *Engine) updateFact(n *ledger.Node, fact *record.Node) {
 	old := n.Fact
 	e.ledger.SetFact(n, fact)
-	sameShards := slices.EqualFunc(old.Shards, fact.Shards, func(a, b record.Shard) bool { return a.ID == b.ID })
+	sameShards := slices.EqualFunc(old.Shards, fact.Shards, sameCopy) && slices.EqualFunc(old.LastShards, fact.LastShards, sameCopy)
 	if old.Status != fact.Status || old.Disabled != fact.Disabled || old.NeverHealthy != fact.NeverHealthy || !sameShards {
 		e.statusChanged(n)
 	}
 	if (n.Acts() || n.Unsettled()) && agentURL(&old, n.LastAction()) != agentURL(fact, n.LastAction()) {
 		e.orders.send(n)
 	}
+}
+
+// sameCopy compares what decides about the copies of a shard. A learner that is promoted begins to hold one.
+func sameCopy(a, b record.Shard) bool {
+	return a.ID == b.ID && a.Role == b.Role && a.MinHealthyCopies == b.MinHealthyCopies
 }
 
 // appeared takes in a node with a live key.
