@@ -278,7 +278,7 @@ func (e *Engine) afterSettled(n *ledger.Node, cause *record.Error, actor string)
 	event := n.ActionEvent(record.EventActionSettled, ledger.WithCause(record.Document{"state": string(n.LastAction().State)}, cause))
 	event.Actor = actor
 	if e.ledger.AddEvent(event); n.Switched() {
-		e.taskSettled(n)
+		e.taskSettled(n, cause != nil && cause.Code == record.CauseNodeForgotten)
 		return
 	}
 	if n.BatchEntry() == nil {

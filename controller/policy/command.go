@@ -166,7 +166,7 @@ func (e *Engine) resolve(c Command) *record.RejectedError {
 	e.recordCommand(c, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
 	if n.Unsettled() {
 		if e.writeOff(n); n.Switched() { // that says nothing about its stages
-			e.taskSettled(n)
+			e.taskSettled(n, true)
 			return nil
 		}
 	}

@@ -188,14 +188,16 @@ func (e *Engine) failMaintenance(code string) *record.Error {
 	return m.Error
 }
 
-// taskSettled handles the late end of an action of enter or exit. It may have run after its opposite.
-func (e *Engine) taskSettled(n *ledger.Node) {
+// taskSettled handles the late end of an action of enter or exit. Even one that failed may have taken effect after its opposite.
+// An operator who writes it off vouches that it has not.
+func (e *Engine) taskSettled(n *ledger.Node, writtenOff bool) {
 	if entry := n.BatchEntry(); entry != nil && entry.State == record.NodeStageReady {
 		e.ledger.SetNodeWait(n, nil)
 		e.agenda.add(n)
 	}
 	a, on := n.LastAction(), e.ledger.MaintenanceIs(record.MaintenanceEntering, record.MaintenanceOn, record.MaintenanceAlreadyOn)
-	if a.State != record.ActionDone || on == (a.Stage == record.StageEnter) || e.ledger.MaintenanceIs(record.MaintenanceLeftOn) {
+	harmless := writtenOff || a.Error != nil && a.Error.Code == record.CodeNeverStarted
+	if harmless || on == (a.Stage == record.StageEnter) || e.ledger.MaintenanceIs(record.MaintenanceLeftOn) {
 		return
 	}
 	part := n.Part()

@@ -297,7 +297,8 @@ func TestAnEnterThatEndsAfterExitIsUndoneAgain(t *testing.T) {
 	w.does("enter a")
 	w.apply(command(record.VerbPause))
 	w.does("a b exit -")
-	w.end(late, record.ActionDone, "")
+	w.setPaused(true)
+	w.end(late, record.ActionFailed, record.CodeTimeout)
 	w.does("exit -")
 	w.ended(record.RunPaused)
 }

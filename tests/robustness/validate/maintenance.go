@@ -21,7 +21,7 @@ func (h *history) nothingLeftOff() {
 				on = &flips[i+next].TS
 			}
 			switch stop := h.nextStop(a, off.TS); {
-			case h.gaveUp(a, stop), a.mayStayOff(off):
+			case h.gaveUp(a, stop):
 			case on == nil:
 				h.report(a.violation(), "it switched %s off at %s; it is still off, and the run does not say so", name, clock(off.TS))
 			case stop != nil && on.After(stop.TS.Add(time.Millisecond)): // records have whole milliseconds
@@ -49,12 +49,6 @@ func (h *history) nextStop(a *action, since time.Time) *Event {
 		}
 	}
 	return nil
-}
-
-// mayStayOff reports whether an action switched off after its run had reported it as unsettled, and then failed. A run undoes such a late
-// action only if it ends DONE.
-func (a *action) mayStayOff(off Flip) bool {
-	return a.unknown != nil && off.TS.After(*a.unknown) && a.State != "DONE"
 }
 
 // gaveUp reports whether the run of an action said, after the action and before stop, that it leaves maintenance on. stop may be nil.
