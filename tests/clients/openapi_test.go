@@ -91,7 +91,7 @@ func TestGeneratedClientsStartARun(t *testing.T) {
 		}
 		p.describe(t, filepath.Join(dir, "openapi.json"))
 		run(t, dir, nil, "go", "tool", "ogen", "--target", "api", "--package", "api", "openapi.json")
-		if out := run(t, dir, nil, "go", "run", ".", p.url, p.caFile, p.token, "ogen", "demo"); out != "ogen planned, DONE\n" {
+		if out := run(t, dir, nil, "go", "run", ".", p.url, p.caFile, p.token, "ogen", "demo"); !strings.HasSuffix(out, "ogen planned, DONE\n") { // go may first list what it downloads
 			t.Error(out)
 		}
 	})
