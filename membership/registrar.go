@@ -375,7 +375,9 @@ func (g *registration) mayReplace(value []byte) bool {
 	if g.refused {
 		return false
 	}
-	g.refused, g.refusedAt, g.rival = true, time.Now(), sameJournal || otherMachine
+	// The id of a machine changes with the file of its journal. A new journal in the same boot is no clone, and need not wait for one.
+	sameBoot := other.BootID != "" && other.BootID == r.self.BootID
+	g.refused, g.refusedAt, g.rival = true, time.Now(), sameJournal || otherMachine && !sameBoot
 	problem := "not registered: this node is registered by an agent with another journal; stop that agent, or give this one another node id"
 	switch {
 	case err != nil:
