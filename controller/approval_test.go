@@ -94,3 +94,31 @@ func testLastInTheQueue(t *testing.T, verb record.Verb) {
 	}
 	h.await(later, record.RunDone)
 }
+
+func TestNoRunPassesOneWhoseApprovalIsBeingStored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newInstallation(t, 1, slow)
+		h.apply("approved", "  approval: required\n"+slow)
+		h.lead()
+		defer h.kill()
+		approved := h.start(record.Request{}, record.RunRequest{Playbook: "approved"}).ID
+		synctest.Wait()
+		var later string
+		h.memory.Intercept(func(method string, do func() error) error {
+			if method == "Commit" {
+				h.memory.Intercept(nil)
+				later = h.start(record.Request{}, record.RunRequest{}).ID
+				time.Sleep(time.Second)
+			}
+			return do()
+		})
+		if _, err := h.current.Command(t.Context(), record.Request{Actor: "op"}, approved, record.Command{Verb: record.VerbApprove}); err != nil {
+			t.Fatal(err)
+		}
+		first, second := h.await(approved, record.RunDone), h.await(later, record.RunDone)
+		if !first.QueuedTS.Before(*second.QueuedTS) || second.StartTS.Before(*first.EndTS) {
+			t.Errorf("the approved run was queued at %s and ended at %s; the other one was queued at %s and started at %s",
+				first.QueuedTS, first.EndTS, second.QueuedTS, second.StartTS)
+		}
+	})
+}

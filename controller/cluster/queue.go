@@ -62,14 +62,19 @@ func (c *Capacity) Enter(r *record.Run, ifFree bool) (inTheWay string) {
 	return ""
 }
 
-// NextPlace is a place in the queue after all that were given or taken before, for a run that may enter it now.
-func (c *Capacity) NextPlace() time.Time {
+// Reenter gives an approved or retried run the last place in the queue, and returns its QueuedTS. The run holds the place while the commit
+// that records it is under way, so no later run can pass it.
+func (c *Capacity) Reenter(r *record.Run, tell run) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.nextPlace()
+	one := c.of(r.Cluster)
+	last := &place{id: r.ID, concurrency: r.Concurrency, queued: c.nextPlace(), run: tell}
+	one.places = append(slices.DeleteFunc(one.places, func(p *place) bool { return p.id == r.ID }), last)
+	one.admit()
+	return last.queued
 }
 
-// nextPlace is NextPlace. The caller holds mu.
+// nextPlace returns a place after all that this leader has given or restored. The caller holds mu.
 func (c *Capacity) nextPlace() time.Time {
 	next := c.clock.Now()
 	if after := c.queued.Add(time.Millisecond); next.Before(after) {
@@ -100,7 +105,7 @@ func (c *Capacity) restore(r *record.Run) {
 	one.places = slices.Insert(one.places, at, p)
 }
 
-// Enqueue gives a run that was approved or retried the place that its QueuedTS says, unless it has it, and tells it about it.
+// Enqueue gives a run the place that its QueuedTS says, unless it has it, and tells it about it.
 func (c *Capacity) Enqueue(r *record.Run, tell run) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

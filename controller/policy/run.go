@@ -166,15 +166,26 @@ func (e *Engine) endRun(outcome record.RunState) {
 
 // queuePlace is what the engine knows of the run's place in the queue of its cluster.
 type queuePlace struct {
-	entered, left bool       // the last effect, while the run is PENDING
-	next          *time.Time // see NextPlace
+	entered, left bool // the last effect, while the run is PENDING
+	needed        bool // see NeedsPlace
 	behind        choose.Queue
 }
 
-// NextPlace sets the place in the queue that the run gets if the next Apply or Resume queues it. Without it, the clock decides.
-func (e *Engine) NextPlace(place time.Time) { e.queue.next = &place }
+// NeedsPlace reports whether an approval or a retry has queued the run, and SetPlace has not been called since.
+func (e *Engine) NeedsPlace() bool { return e.queue.needed && e.ledger.Run.State == record.RunPending }
 
-func (e *Engine) lastPlace() time.Time { return *cmp.Or(e.queue.next, &e.ledger.Now) }
+// SetPlace puts the place that the queue has given the run into the last commit, before that is stored.
+func (e *Engine) SetPlace(commit *record.Commit, place time.Time) {
+	e.queue.needed = false
+	e.ledger.Enqueue(place)
+	e.ledger.Amend(commit)
+}
+
+// lastPlace returns the place that a run has until SetPlace is called.
+func (e *Engine) lastPlace() time.Time {
+	e.queue.needed = true
+	return e.ledger.Now
+}
 
 // updateQueue keeps a PENDING run in the queue. During a freeze it leaves, so that it is not in the way of runs that override the freeze.
 func (e *Engine) updateQueue() {

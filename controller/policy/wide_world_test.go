@@ -55,7 +55,7 @@ func wideHistory(t *rapid.T) {
 		} else if !w.run.State.Final() || len(w.orders) > 0 && d.chance(60) {
 			w.proceed()
 		} else if retries--; retries >= 0 {
-			w.post(w.command(oneOf(d, record.VerbRetry, record.VerbRetry, record.VerbResolve)))
+			w.apply(w.command(oneOf(d, record.VerbRetry, record.VerbRetry, record.VerbResolve)))
 			w.members(true)
 		} else {
 			break
@@ -176,28 +176,20 @@ func (w *wideWorld) change(n record.Node) policy.Input {
 	return policy.Members{Present: []record.Node{n}}
 }
 
-// post applies inputs together, as a runner does with its mailbox.
-func (w *wideWorld) post(inputs ...policy.Input) {
-	if w.run.State == record.RunPendingApprove || w.run.State.Final() {
-		w.engine.NextPlace(w.now.Add(time.Millisecond))
-	}
-	w.apply(inputs...)
-}
-
 // proceed does what the run waits for.
 func (w *wideWorld) proceed() {
 	before := w.run.Rev
 	switch {
 	case w.run.Waiting != nil && w.run.Waiting.For == record.WaitApproval:
-		w.post(w.command(record.VerbApprove))
+		w.apply(w.command(record.VerbApprove))
 	case w.run.State == record.RunPending && w.chance(20):
-		w.post(policy.Queue{Behind: "run-0", Needs: oneOf(w.dice, "", record.WaitPause, record.WaitApproval)})
+		w.apply(policy.Queue{Behind: "run-0", Needs: oneOf(w.dice, "", record.WaitPause, record.WaitApproval)})
 	case w.run.State == record.RunPending:
-		w.post(policy.Admit{})
+		w.apply(policy.Admit{})
 	case w.run.State == record.RunPaused, w.run.HeldByLimit() != nil && w.chance(15):
-		w.post(w.command(record.VerbResume))
+		w.apply(w.command(record.VerbResume))
 	default:
-		w.post(w.replies()...)
+		w.apply(w.replies()...)
 	}
 	if w.run.Rev != before {
 		return
@@ -216,7 +208,7 @@ func (w *wideWorld) proceed() {
 func (w *wideWorld) repair() {
 	for _, name := range sorted(w.known) {
 		if w.known[name].Status != record.StatusHealthy && !w.disabled[name] {
-			w.post(w.change(w.newNode(name)))
+			w.apply(w.change(w.newNode(name)))
 		}
 		w.free(name)
 	}
@@ -295,7 +287,7 @@ func (w *wideWorld) disturb() {
 			}
 			inputs = append(inputs, oneOf(w.dice, w.nodeTrouble, w.nodeTrouble, w.actionTrouble, w.actionTrouble, w.anyCommand)())
 		}
-		w.post(inputs...)
+		w.apply(inputs...)
 	}
 }
 
@@ -418,9 +410,9 @@ func (w *wideWorld) kill() {
 		if i == 50 {
 			w.t.Fatalf("the run does not end after a kill: %s\n%s", w.run.State, w.story())
 		}
-		w.post(c)
+		w.apply(c)
 		for _, request := range w.requests() { // maintenance still has to end
-			w.post(w.answer(request))
+			w.apply(w.answer(request))
 		}
 		w.pass(15 * time.Second)
 	}

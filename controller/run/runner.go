@@ -127,7 +127,6 @@ func (r *Runner) Run(ctx context.Context) error {
 }
 
 func (r *Runner) loop(ctx context.Context) error {
-	r.offerPlace()
 	commit, effects := r.engine.Resume(r.Clock.Now())
 	effects, err := r.carryOut(ctx, commit, effects, true)
 	if err != nil {
@@ -149,9 +148,8 @@ func (r *Runner) loop(ctx context.Context) error {
 				inputs[i] = members
 			}
 		}
-		r.offerPlace()
 		commit, next, rejected := r.engine.Apply(r.Clock.Now(), inputs)
-		if err := r.commitWithRetry(ctx, commit); err != nil {
+		if err := r.commit(ctx, commit); err != nil {
 			if errors.As(err, new(*store.RecordError)) {
 				answerAll(posts, answer{err: ErrClosed}) // it is a node's fault: the next runner can carry the commands out
 			} else {
@@ -166,18 +164,11 @@ func (r *Runner) loop(ctx context.Context) error {
 	}
 }
 
-// offerPlace tells the engine which place its run gets if a command, or the end of an approval's time, puts it in the queue of the cluster.
-func (r *Runner) offerPlace() {
-	if run := r.engine.Run(); run.State == record.RunPendingApprove || run.State.Final() {
-		r.engine.NextPlace(r.Capacity.NextPlace())
-	}
-}
-
 // carryOut commits, and carries out the effects. What the cluster's capacity answers to them is given to the engine at once. It returns
 // the last effects, of which WakeAt and Continue are still to be heeded.
 func (r *Runner) carryOut(ctx context.Context, commit record.Commit, effects policy.Effects, resumed bool) (policy.Effects, error) {
 	for {
-		if err := r.commitWithRetry(ctx, commit); err != nil {
+		if err := r.commit(ctx, commit); err != nil {
 			return effects, err
 		}
 		answers := r.execute(ctx, effects, resumed)
@@ -217,6 +208,19 @@ func (r *Runner) stampIfFinished(ctx context.Context) (bool, error) {
 		}
 	}
 	return r.mailbox.CloseIfEmpty(), nil
+}
+
+// commit stores a decision. If that queues the run, the run takes its place first.
+func (r *Runner) commit(ctx context.Context, commit record.Commit) error {
+	if !r.engine.NeedsPlace() {
+		return r.commitWithRetry(ctx, commit)
+	}
+	r.engine.SetPlace(&commit, r.Capacity.Reenter(&commit.Run, r.mailbox))
+	err := r.commitWithRetry(ctx, commit)
+	if err != nil {
+		r.Capacity.Leave(r.cluster, r.id) // if the commit was stored after all, the next runner enters again
+	}
+	return err
 }
 
 // commitWithRetry commits, and repeats the same commit while the store does not answer: no effect is carried out before.

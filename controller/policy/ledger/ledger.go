@@ -149,9 +149,9 @@ func (l *Ledger) Commit() record.Commit {
 	return commit
 }
 
-// Amend adds the changes of the run to the commit that will create it.
-func (l *Ledger) Amend(create *record.Commit) {
-	create.Run, create.Events = l.Run, append(create.Events, l.next.events...)
+// Amend adds the changes of the run to a commit that is not stored yet.
+func (l *Ledger) Amend(commit *record.Commit) {
+	commit.Run, commit.Events = l.Run, append(commit.Events, l.next.events...)
 	l.next = changes{}
 }
 
