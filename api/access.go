@@ -78,7 +78,7 @@ func (s *server) canI(ctx context.Context, in *canInput) (*oneOutput[canAnswer],
 }
 
 func (s *server) tokens(ctx context.Context, in *PageInput) (*listOutput[record.Token], error) {
-	items, next, err := readPage(in.page(), nil, func(page store.Page) ([]record.Token, string, error) { return s.Store.Tokens(ctx, page) })
+	items, next, err := readPage(in.page(), nil, func(page store.Page) ([]record.Token, string, error) { return store.Tokens(ctx, s.Store, page) })
 	for i := range items {
 		items[i].Hash = ""
 	}
@@ -110,7 +110,7 @@ func (s *server) createToken(ctx context.Context, in *createTokenInput) (*oneOut
 func (s *server) saveToken(ctx context.Context, token record.Token) (*oneOutput[record.Token], error) {
 	token.ID, token.CreatedBy, token.CreatedTS = access.TokenID(token.Hash), callerOf(ctx).Actor(), record.Now()
 	if err := s.save(ctx, "token/"+token.ID, func(ctx context.Context, term int64, written *record.RequestRecord) error {
-		return s.Store.SaveToken(ctx, term, token, written)
+		return store.SaveToken(ctx, s.Store, term, token, written)
 	}); errors.Is(err, store.ErrExists) {
 		return nil, fail(http.StatusConflict, "exists", "this token is known already: make another one")
 	} else if err != nil {
@@ -122,7 +122,7 @@ func (s *server) saveToken(ctx context.Context, token record.Token) (*oneOutput[
 
 func (s *server) revokeToken(ctx context.Context, in *idInput) (*struct{}, error) {
 	return nil, s.save(ctx, "token/"+in.ID, func(ctx context.Context, term int64, written *record.RequestRecord) error {
-		return noDocument("token", in.ID, s.Store.RevokeToken(ctx, term, in.ID, record.Now(), written))
+		return noDocument("token", in.ID, store.RevokeToken(ctx, s.Store, term, in.ID, record.Now(), written))
 	})
 }
 
@@ -165,7 +165,7 @@ func (s *server) bind(ctx context.Context, in *bindInput) (*oneOutput[record.Bin
 	}
 	binding.ID = bindingID(&binding)
 	return &oneOutput[record.Binding]{Body: binding}, s.save(ctx, "binding/"+binding.ID, func(ctx context.Context, term int64, written *record.RequestRecord) error {
-		return s.Store.SaveBinding(ctx, term, binding, written)
+		return store.SaveBinding(ctx, s.Store, term, binding, written)
 	})
 }
 
@@ -197,7 +197,7 @@ func (s *server) unbind(ctx context.Context, in *idInput) (*struct{}, error) {
 		return nil, err
 	}
 	return nil, s.save(ctx, "binding/"+in.ID, func(ctx context.Context, term int64, written *record.RequestRecord) error {
-		return noDocument("binding", in.ID, s.Store.DeleteBinding(ctx, term, in.ID, written))
+		return noDocument("binding", in.ID, store.DeleteBinding(ctx, s.Store, term, in.ID, written))
 	})
 }
 

@@ -41,7 +41,7 @@ type controller interface {
 	Forget(ctx context.Context, request record.Request, node record.NodeKey) error
 	// Plan is what Start would begin; it changes nothing.
 	Plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error)
-	// Apply stores documents as store.Store does; they are in force when it returns. It does not look the key up first.
+	// Apply stores documents as store.Apply does; they are in force when it returns. It does not look the key up first.
 	Apply(ctx context.Context, documents record.Documents, written *record.RequestRecord,
 		answer func(record.Documents) string) (record.Documents, error)
 	Suspend(ctx context.Context, request record.Request, schedule string, suspended bool) error

@@ -18,6 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/internal/openid"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
 )
 
 // browsed is a secured plane behind TLS, with a provider where people log in.
@@ -82,7 +83,7 @@ func (b *browsed) alice() {
 
 func TestPeopleLogInAtAProvider(t *testing.T) {
 	b := browse(t)
-	if err := b.Memory.SaveBinding(t.Context(), b.term, record.Binding{ID: "dba", Group: "dba", Role: record.RoleViewer, Clusters: everything, Playbooks: everything}, nil); err != nil {
+	if err := store.SaveBinding(t.Context(), b.Memory, b.term, record.Binding{ID: "dba", Group: "dba", Role: record.RoleViewer, Clusters: everything, Playbooks: everything}, nil); err != nil {
 		t.Fatal(err)
 	}
 	if answer, body := b.get(t, "/api/v1/runs"); answer.StatusCode != 401 {

@@ -142,7 +142,7 @@ func (s *server) ifScheduleStops(ctx context.Context, in *nameInput, text, after
 }
 
 func (s *server) ifScheduleResumed(ctx context.Context, in *nameInput) (string, error) {
-	schedule, err := s.Store.Schedule(ctx, in.Name)
+	schedule, err := store.Schedule(ctx, s.Store, in.Name)
 	if err != nil {
 		return "", noSchedule(in.Name, err)
 	}
@@ -154,7 +154,7 @@ func (s *server) ifScheduleResumed(ctx context.Context, in *nameInput) (string, 
 }
 
 func (s *server) ifFreezeDeleted(ctx context.Context, in *nameInput) (string, error) {
-	freeze, err := s.Store.Freeze(ctx, in.Name)
+	freeze, err := store.Freeze(ctx, s.Store, in.Name)
 	if err != nil {
 		return "", noFreeze(in.Name, err)
 	}
@@ -164,7 +164,7 @@ func (s *server) ifFreezeDeleted(ctx context.Context, in *nameInput) (string, er
 		}
 		return "nothing changes now; it will not begin again at " + clock(*now.NextTS), nil
 	}
-	freezes, _, err := s.Store.Freezes(ctx, store.Page{})
+	freezes, _, err := store.Freezes(ctx, s.Store, store.Page{})
 	if err != nil {
 		return "", err
 	}
@@ -242,7 +242,7 @@ func (s *server) ifDisabled(ctx context.Context, in *nodeInput) (string, error) 
 }
 
 func (s *server) ifEnabled(ctx context.Context, in *nodeInput) (string, error) {
-	known, err := s.Store.Access(ctx)
+	known, err := store.Access(ctx, s.Store)
 	if err != nil {
 		return "", err
 	}

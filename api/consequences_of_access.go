@@ -55,7 +55,7 @@ func (s *server) ifTokenCreated(ctx context.Context, in *ifTokenInput) (string, 
 }
 
 func (s *server) ifTokenRevoked(ctx context.Context, in *idInput) (string, error) {
-	known, err := s.Store.Access(ctx)
+	known, err := store.Access(ctx, s.Store)
 	if err != nil {
 		return "", err
 	}

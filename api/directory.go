@@ -94,7 +94,7 @@ func (d *Directory) refresh(ctx context.Context) error {
 	if err != nil || revision == d.current.Load().revision {
 		return err
 	}
-	read, err := d.store.Access(ctx)
+	read, err := store.Access(ctx, d.store)
 	if err != nil {
 		d.log.Warn("tokens and bindings cannot be read; those that were read before count", "error", err)
 		return err

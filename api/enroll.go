@@ -90,7 +90,7 @@ func (s *server) createEnrollToken(ctx context.Context, in *enrollTokenInput) (*
 		return nil, fail(http.StatusUnprocessableEntity, "bad_value", "body.expire_ts must be in the future, in at most 7 days")
 	}
 	if err := s.save(ctx, "token/"+token.ID, func(ctx context.Context, term int64, written *record.RequestRecord) error {
-		return s.Store.SaveToken(ctx, term, token, written)
+		return store.SaveToken(ctx, s.Store, term, token, written)
 	}); errors.Is(err, store.ErrExists) {
 		return nil, fail(http.StatusConflict, "exists", "this token is known already: make another one")
 	} else if err != nil {
@@ -147,7 +147,7 @@ func (s *server) enroll(ctx context.Context, in *enrollInput) (*oneOutput[issued
 	id, node := access.TokenID(access.HashToken(in.Body.Token)), record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}
 	err = c.Save(ctx, requestOf(ctx), record.AuditTarget{Cluster: node.Cluster, Node: node.Node, Objects: []string{"token/" + id}},
 		func(ctx context.Context, term int64, written *record.RequestRecord) error {
-			_, err := s.Store.UseToken(ctx, term, id, node, record.Now(), written)
+			_, err := store.UseToken(ctx, s.Store, term, id, node, record.Now(), written)
 			return err
 		})
 	if errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrConflict) {

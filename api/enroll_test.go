@@ -11,6 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
 )
 
 func TestANodeEnrolsOnceWithATokenForIt(t *testing.T) {
@@ -25,7 +26,7 @@ func TestANodeEnrolsOnceWithATokenForIt(t *testing.T) {
 	})
 	text := access.NewTokenText()
 	hash := access.HashToken(text)
-	if err := plane.Memory.SaveToken(t.Context(), must(plane.Memory.Term(t.Context())).Term, record.Token{
+	if err := store.SaveToken(t.Context(), plane.Memory, must(plane.Memory.Term(t.Context())).Term, record.Token{
 		ID: access.TokenID(hash), Hash: hash, Kind: record.TokenEnroll, Cluster: "demo", Node: "node-9", CreatedTS: record.Now(), ExpireTS: record.Now().Add(time.Hour),
 	}, nil); err != nil {
 		t.Fatal(err)
@@ -76,7 +77,7 @@ func TestABadCallerKeepsNoNodeAtItsAddressFromEnrolling(t *testing.T) {
 	}
 	text := access.NewTokenText()
 	hash := access.HashToken(text)
-	if err := s.Memory.SaveToken(t.Context(), s.term, record.Token{ID: access.TokenID(hash), Hash: hash, Kind: record.TokenEnroll, Cluster: "demo",
+	if err := store.SaveToken(t.Context(), s.Memory, s.term, record.Token{ID: access.TokenID(hash), Hash: hash, Kind: record.TokenEnroll, Cluster: "demo",
 		CreatedTS: record.Now(), ExpireTS: record.Now().Add(time.Hour)}, nil); err != nil {
 		t.Fatal(err)
 	}

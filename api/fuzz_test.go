@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
 )
 
 // FuzzRequests: whatever is sent, no mistake is the server's own, and nobody without the text of a token gets anything but health.
@@ -25,10 +26,10 @@ func FuzzRequests(f *testing.F) {
 	term := must(plane.Memory.Term(f.Context()))
 	known := record.Token{ID: "t", Name: "t", Kind: record.TokenAPI, Hash: access.HashToken(token), CreatedTS: record.Now(), ExpireTS: record.Now().Add(time.Hour)}
 	binding := record.Binding{ID: "t", Token: "t", Role: record.RoleOperator, Clusters: everything, Playbooks: everything}
-	if err := plane.SaveToken(f.Context(), term.Term, known, nil); err != nil {
+	if err := store.SaveToken(f.Context(), plane.Memory, term.Term, known, nil); err != nil {
 		f.Fatal(err)
 	}
-	if err := plane.SaveBinding(f.Context(), term.Term, binding, nil); err != nil {
+	if err := store.SaveBinding(f.Context(), plane.Memory, term.Term, binding, nil); err != nil {
 		f.Fatal(err)
 	}
 	directory := api.NewDirectory(plane.Memory, record.Access{}, hclog.NewNullLogger())

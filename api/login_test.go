@@ -43,7 +43,7 @@ func secure(t *testing.T) *secured {
 		for name, of := range map[string][2][]string{string(role): {{"demo"}, {"restart"}}, "wide-" + string(role): {everything, everything}} {
 			s.save(t, term.Term, record.Token{ID: name, Name: name, Kind: record.TokenAPI})
 			binding := record.Binding{ID: name, Token: name, Role: role, Clusters: of[0], Playbooks: of[1]}
-			if err := s.Memory.SaveBinding(t.Context(), term.Term, binding, nil); err != nil {
+			if err := store.SaveBinding(t.Context(), s.Memory, term.Term, binding, nil); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -83,7 +83,7 @@ func (s *secured) save(t *testing.T, term int64, token record.Token) {
 	if token.ExpireTS.IsZero() {
 		token.ExpireTS = record.Now().Add(time.Hour)
 	}
-	if err := s.Memory.SaveToken(t.Context(), term, token, nil); err != nil {
+	if err := store.SaveToken(t.Context(), s.Memory, term, token, nil); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -374,7 +374,7 @@ func TestARevokedTokenIsRefusedWithinSeconds(t *testing.T) {
 		s.as(t, "wide-admin", "GET", "/api/v1/runs/"+run.ID+"/events", "", "Accept", "text/event-stream")
 	}()
 	term := must(s.Memory.Term(t.Context()))
-	if err := s.Memory.RevokeToken(t.Context(), term.Term, "wide-admin", record.Now(), nil); err != nil {
+	if err := store.RevokeToken(t.Context(), s.Memory, term.Term, "wide-admin", record.Now(), nil); err != nil {
 		t.Fatal(err)
 	}
 	for begun := time.Now(); s.as(t, "wide-admin", "GET", "/api/v1/leader", "").status != http.StatusUnauthorized; time.Sleep(10 * time.Millisecond) {

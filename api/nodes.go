@@ -154,13 +154,13 @@ func (s *server) disable(ctx context.Context, in *disableInput) (*struct{}, erro
 		disabled.Reason = record.CleanText(in.Body.Reason, record.MaxReason)
 	}
 	return nil, s.saveNode(ctx, node.key(), func(ctx context.Context, term int64, written *record.RequestRecord) error {
-		return s.Store.DisableNode(ctx, term, disabled, written)
+		return store.DisableNode(ctx, s.Store, term, disabled, written)
 	})
 }
 
 func (s *server) enable(ctx context.Context, in *nodeInput) (*struct{}, error) {
 	return nil, s.saveNode(ctx, in.key(), func(ctx context.Context, term int64, written *record.RequestRecord) error {
-		err := s.Store.EnableNode(ctx, term, in.key(), written)
+		err := store.EnableNode(ctx, s.Store, term, in.key(), written)
 		if errors.Is(err, store.ErrNotFound) {
 			return fail(http.StatusNotFound, "not_found", fmt.Sprintf("node %q of cluster %q is not disabled", in.Node, in.Cluster))
 		}

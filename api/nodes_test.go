@@ -5,13 +5,14 @@ import (
 
 	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
 )
 
 func TestANodeIsDisabledUntilItIsEnabled(t *testing.T) {
 	p := apitest.New(t)
 	p.Elect("core-1", "https://core-1:1")
 	h := p.Replica("core-1")
-	disabled := func() []record.DisabledNode { return must(p.Memory.Access(t.Context())).Disabled }
+	disabled := func() []record.DisabledNode { return must(store.Access(t.Context(), p.Memory)).Disabled }
 
 	ok(t, call(t, h, "POST", "/api/v1/clusters/demo/nodes/node-1/disable", `{"reason":"stolen"}`), 204)
 	ok(t, call(t, h, "POST", "/api/v1/clusters/demo/nodes/node-2/disable", ""), 204)

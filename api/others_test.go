@@ -89,10 +89,10 @@ spec: {clusters: ["orders*"], from: 2026-11-27T00:00:00Z, to: 2026-11-30T00:00:0
 	if stored.Playbooks, _, err = p.Playbooks(t.Context(), store.Page{}); err != nil {
 		t.Fatal(err)
 	}
-	if stored.Schedules, _, err = p.Schedules(t.Context(), store.Page{}); err != nil {
+	if stored.Schedules, _, err = store.Schedules(t.Context(), p.Memory, store.Page{}); err != nil {
 		t.Fatal(err)
 	}
-	if stored.Freezes, _, err = p.Freezes(t.Context(), store.Page{}); err != nil {
+	if stored.Freezes, _, err = store.Freezes(t.Context(), p.Memory, store.Page{}); err != nil {
 		t.Fatal(err)
 	}
 	if len(stored.Manifests()) != 3 {

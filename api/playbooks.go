@@ -137,7 +137,7 @@ func (s *server) before(ctx context.Context, up *uploaded) (map[playbook.Documen
 	}
 	for i := range up.Schedules {
 		p := &up.Schedules[i]
-		stored, err := s.Store.Schedule(ctx, p.Name)
+		stored, err := store.Schedule(ctx, s.Store, p.Name)
 		_, changes := store.NextSchedule(&stored, *p)
 		if err := add(kindSchedule, p.Name, stored.Revision, !changes, err); err != nil {
 			return nil, err
@@ -145,7 +145,7 @@ func (s *server) before(ctx context.Context, up *uploaded) (map[playbook.Documen
 	}
 	for i := range up.Freezes {
 		p := &up.Freezes[i]
-		stored, err := s.Store.Freeze(ctx, p.Name)
+		stored, err := store.Freeze(ctx, s.Store, p.Name)
 		_, changes := store.NextFreeze(&stored, *p)
 		if err := add(kindFreeze, p.Name, stored.Revision, !changes, err); err != nil {
 			return nil, err

@@ -221,7 +221,7 @@ func onRun[I any](s *server, permission access.Permission, id func(*I) string) r
 // caller may not read about is one that does not exist.
 func (s *server) onSchedule(permission access.Permission, further ...access.Permission) right[nameInput] {
 	return on(permission, func(ctx context.Context, in *nameInput) (access.Target, error) {
-		schedule, err := s.Store.Schedule(ctx, in.Name)
+		schedule, err := store.Schedule(ctx, s.Store, in.Name)
 		if err != nil {
 			return access.Target{}, err
 		}
@@ -242,7 +242,7 @@ func (s *server) onSchedule(permission access.Permission, further ...access.Perm
 // that does not exist.
 func (s *server) onFreeze(permission access.Permission) right[nameInput] {
 	return on(permission, func(ctx context.Context, in *nameInput) (target access.Target, err error) {
-		freeze, err := s.Store.Freeze(ctx, in.Name)
+		freeze, err := store.Freeze(ctx, s.Store, in.Name)
 		if err != nil {
 			return target, err
 		}
@@ -290,7 +290,7 @@ func (s *server) mayStore(ctx context.Context, documents record.Documents) error
 	}
 	for i := range documents.Schedules {
 		schedules := []record.Schedule{documents.Schedules[i]}
-		before, err := s.Store.Schedule(ctx, documents.Schedules[i].Name)
+		before, err := store.Schedule(ctx, s.Store, documents.Schedules[i].Name)
 		switch {
 		case err == nil && !s.sees(ctx)(before.Spec.Cluster, before.Spec.Playbook):
 			return errTaken("schedule", before.Name)
@@ -310,7 +310,7 @@ func (s *server) mayStore(ctx context.Context, documents record.Documents) error
 	}
 	for i := range documents.Freezes {
 		clusters := documents.Freezes[i].Spec.Clusters
-		before, err := s.Store.Freeze(ctx, documents.Freezes[i].Name)
+		before, err := store.Freeze(ctx, s.Store, documents.Freezes[i].Name)
 		switch {
 		case err == nil && !s.seesFreeze(ctx)(&before):
 			return errTaken("freeze", before.Name)

@@ -106,7 +106,7 @@ func (s *server) specOf(ctx context.Context, up *uploaded, schedule *playbook.Sc
 
 func (s *server) schedules(ctx context.Context, in *PageInput) (*listOutput[warnedSchedule], error) {
 	items, next, err := readPage(in.page(), visible(ctx, s, func(of *record.Schedule) (string, string) { return of.Spec.Cluster, of.Spec.Playbook }), func(page store.Page) ([]record.Schedule, string, error) {
-		return s.Store.Schedules(ctx, page)
+		return store.Schedules(ctx, s.Store, page)
 	})
 	if err == nil {
 		err = s.addRunStates(ctx, items, false)
@@ -168,7 +168,7 @@ func noDocument(kind, name string, err error) error {
 }
 
 func (s *server) schedule(ctx context.Context, in *nameInput) (*oneOutput[warnedSchedule], error) {
-	found, err := s.Store.Schedule(ctx, in.Name)
+	found, err := store.Schedule(ctx, s.Store, in.Name)
 	if err != nil {
 		return nil, noSchedule(in.Name, err)
 	}
@@ -242,7 +242,7 @@ func nextDue(schedule *record.Schedule, now time.Time) *time.Time {
 
 func (s *server) freezes(ctx context.Context, in *PageInput) (*listOutput[record.Freeze], error) {
 	items, next, err := readPage(in.page(), s.seesFreeze(ctx), func(page store.Page) ([]record.Freeze, string, error) {
-		return s.Store.Freezes(ctx, page)
+		return store.Freezes(ctx, s.Store, page)
 	})
 	return list(withTexts(items, freezeNow), next, err)
 }
@@ -264,7 +264,7 @@ func freezeNow(freeze record.Freeze) record.Freeze {
 }
 
 func (s *server) freeze(ctx context.Context, in *nameInput) (*oneOutput[record.Freeze], error) {
-	found, err := s.Store.Freeze(ctx, in.Name)
+	found, err := store.Freeze(ctx, s.Store, in.Name)
 	return &oneOutput[record.Freeze]{Body: freezeNow(found)}, noFreeze(in.Name, err)
 }
 

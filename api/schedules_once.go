@@ -103,7 +103,7 @@ func (s *server) checkLater(ctx context.Context, later *LaterRun) error {
 	case later.IfBusy == "fail":
 		return fail(http.StatusBadRequest, "bad_request", "body.at cannot be given together with if_busy: fail; leave it out, and the run waits for up to "+startWithin)
 	}
-	freezes, _, err := s.Store.Freezes(ctx, store.Page{})
+	freezes, _, err := store.Freezes(ctx, s.Store, store.Page{})
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (s *server) freeName(ctx context.Context, later *LaterRun) (string, error) 
 			end += fmt.Sprint("-", n)
 		}
 		name := strings.TrimRight(later.Playbook[:min(len(later.Playbook), most-len(end))], "-") + end
-		if _, err := s.Store.Schedule(ctx, name); errors.Is(err, store.ErrNotFound) {
+		if _, err := store.Schedule(ctx, s.Store, name); errors.Is(err, store.ErrNotFound) {
 			return name, nil
 		} else if err != nil {
 			return "", err
@@ -155,7 +155,7 @@ func (s *server) freeName(ctx context.Context, later *LaterRun) (string, error) 
 // mayRevoke is the right to delete a schedule. One that starts a single run is deleted by whoever may start that run, too.
 func (s *server) mayRevoke() right[nameInput] {
 	return on(access.Read, func(ctx context.Context, in *nameInput) (access.Target, error) {
-		schedule, err := s.Store.Schedule(ctx, in.Name)
+		schedule, err := store.Schedule(ctx, s.Store, in.Name)
 		if errors.Is(err, store.ErrNotFound) && !s.mayRevokeAny(ctx) {
 			return access.Target{}, s.forbidden(ctx, access.Write, nil)
 		}

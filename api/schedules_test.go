@@ -66,7 +66,7 @@ func TestAScheduleOfWhatDoesNotExistIsRefusedWithItsPlace(t *testing.T) {
 			}
 		}
 	}
-	if _, err := p.Schedule(t.Context(), "nightly"); !errors.Is(err, store.ErrNotFound) {
+	if _, err := store.Schedule(t.Context(), p.Memory, "nightly"); !errors.Is(err, store.ErrNotFound) {
 		t.Fatalf("it was stored: %v", err)
 	}
 	ok(t, call(t, h, "POST", "/api/v1/apply", "---\n"+apitest.Playbook+schedule+"  revision: 1\n"), 200) // the one of the request
@@ -94,7 +94,7 @@ func TestAScheduleShowsItsNextDueTimeAndResults(t *testing.T) {
 	} {
 		first.AddResult(record.ScheduleResult{DueTS: record.Now().Add(-time.Hour), TS: record.Now(), State: record.FiringSkipped, Reason: reason})
 		first.Rev, first.NextTS = first.Rev+1, nil
-		if err := p.SaveSchedule(t.Context(), term.Term, first, nil); err != nil {
+		if err := store.SaveSchedule(t.Context(), p.Memory, term.Term, first, nil); err != nil {
 			t.Fatal(err)
 		}
 		message := read().Results[0].Reason.Message
@@ -130,7 +130,7 @@ func TestAScheduleShowsWhatItWaitsForAndUntilWhen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stored, err := p.Schedule(t.Context(), "nightly")
+	stored, err := store.Schedule(t.Context(), p.Memory, "nightly")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +138,7 @@ func TestAScheduleShowsWhatItWaitsForAndUntilWhen(t *testing.T) {
 	save := func() {
 		t.Helper()
 		stored.Rev++
-		if err := p.SaveSchedule(t.Context(), term.Term, stored, nil); err != nil {
+		if err := store.SaveSchedule(t.Context(), p.Memory, term.Term, stored, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -170,7 +170,7 @@ func TestAScheduleShowsWhatItsRunsAreNow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stored, err := p.Schedule(t.Context(), "nightly")
+	stored, err := store.Schedule(t.Context(), p.Memory, "nightly")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,7 +179,7 @@ func TestAScheduleShowsWhatItsRunsAreNow(t *testing.T) {
 	stored.AddResult(record.ScheduleResult{DueTS: due.Add(time.Hour), TS: due, State: record.FiringStarted, RunID: run.ID})
 	stored.AddResult(record.ScheduleResult{DueTS: due.Add(2 * time.Hour), TS: due, State: record.FiringSkipped, Reason: &record.Error{Code: record.CodeScheduleRunning}})
 	stored.Rev++
-	if err := p.SaveSchedule(t.Context(), term.Term, stored, nil); err != nil {
+	if err := store.SaveSchedule(t.Context(), p.Memory, term.Term, stored, nil); err != nil {
 		t.Fatal(err)
 	}
 	one := into[record.Schedule](t, ok(t, call(t, h, "GET", "/api/v1/schedules/nightly", ""), 200))

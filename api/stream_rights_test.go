@@ -6,6 +6,7 @@ import (
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
 )
 
 // run stores a run of playbook restart in cluster demo.
@@ -41,7 +42,7 @@ func TestAStreamEndsWithTheRightToReadItsRun(t *testing.T) {
 		s.run(t, id)
 		ok(t, s.as(t, "wide-viewer", "GET", "/api/v1/runs/"+id+"/events", ""), 200)
 	}
-	if err := s.Memory.DeleteBinding(t.Context(), s.term, "viewer", nil); err != nil {
+	if err := store.DeleteBinding(t.Context(), s.Memory, s.term, "viewer", nil); err != nil {
 		t.Fatal(err)
 	}
 	<-events.ended

@@ -49,7 +49,7 @@ func (s *server) brokenSchedules(ctx context.Context, up *uploaded, warnings map
 	if len(up.playbooks) == 0 {
 		return nil
 	}
-	stored, _, err := s.Store.Schedules(ctx, store.Page{})
+	stored, _, err := store.Schedules(ctx, s.Store, store.Page{})
 	if err != nil {
 		return fmt.Errorf("list the schedules: %w", err)
 	}

@@ -28,7 +28,7 @@ func (c *Controller) Apply(ctx context.Context, documents record.Documents, writ
 		}
 	}
 	err = t.change(ctx, func() error {
-		stored, err = t.shared.Store.Apply(ctx, t.shared.Term.Term, documents, written.About(targetOf(documents)), answer)
+		stored, err = store.Apply(ctx, t.shared.Store, t.shared.Term.Term, documents, written.About(targetOf(documents)), answer)
 		if err != nil {
 			return err
 		}
@@ -99,7 +99,7 @@ func (c *Controller) Suspend(ctx context.Context, request record.Request, name s
 // suspend is Suspend. A result of the schedule that is stored meanwhile is kept.
 func (t *term) suspend(ctx context.Context, request record.Request, name string, suspended bool, written *record.RequestRecord) error {
 	for {
-		schedule, err := t.shared.Store.Schedule(ctx, name)
+		schedule, err := store.Schedule(ctx, t.shared.Store, name)
 		if err != nil {
 			return fmt.Errorf("read schedule %s: %w", name, err)
 		}
@@ -108,7 +108,7 @@ func (t *term) suspend(ctx context.Context, request record.Request, name string,
 		}
 		schedule.Suspend(suspended, request.Actor, t.wall())
 		schedule.Rev++
-		switch err := t.shared.Store.SaveSchedule(ctx, t.shared.Term.Term, schedule, written); {
+		switch err := store.SaveSchedule(ctx, t.shared.Store, t.shared.Term.Term, schedule, written); {
 		case err == nil:
 			t.scheduler.put(schedule)
 			return nil
@@ -122,7 +122,7 @@ func (t *term) suspend(ctx context.Context, request record.Request, name string,
 func (c *Controller) DeleteSchedule(ctx context.Context, request record.Request, name string) error {
 	_, err := c.write(ctx, request, func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error) {
 		return record.Run{}, t.change(ctx, func() error {
-			if err := t.shared.Store.DeleteSchedule(ctx, t.shared.Term.Term, name, written.About(object("schedule", name))); err != nil {
+			if err := store.DeleteSchedule(ctx, t.shared.Store, t.shared.Term.Term, name, written.About(object("schedule", name))); err != nil {
 				return fmt.Errorf("delete schedule %s: %w", name, err)
 			}
 			t.scheduler.remove(name)
@@ -136,7 +136,7 @@ func (c *Controller) DeleteSchedule(ctx context.Context, request record.Request,
 func (c *Controller) DeleteFreeze(ctx context.Context, request record.Request, name string) error {
 	_, err := c.write(ctx, request, func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error) {
 		return record.Run{}, t.change(ctx, func() error {
-			if err := t.shared.Store.DeleteFreeze(ctx, t.shared.Term.Term, name, written.About(object("freeze", name))); err != nil {
+			if err := store.DeleteFreeze(ctx, t.shared.Store, t.shared.Term.Term, name, written.About(object("freeze", name))); err != nil {
 				return fmt.Errorf("delete freeze %s: %w", name, err)
 			}
 			t.freezes.remove(name)
@@ -190,11 +190,11 @@ func (t *term) change(ctx context.Context, write func() error) error {
 // loadDocuments makes the freezes and schedules known that are stored.
 func (t *term) loadDocuments(ctx context.Context) error {
 	return retryUnavailable(ctx, func() error {
-		schedules, _, err := t.shared.Store.Schedules(ctx, store.Page{})
+		schedules, _, err := store.Schedules(ctx, t.shared.Store, store.Page{})
 		if err != nil {
 			return fmt.Errorf("list the schedules: %w", err)
 		}
-		freezes, _, err := t.shared.Store.Freezes(ctx, store.Page{})
+		freezes, _, err := store.Freezes(ctx, t.shared.Store, store.Page{})
 		if err != nil {
 			return fmt.Errorf("list the freezes: %w", err)
 		}

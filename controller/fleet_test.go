@@ -312,7 +312,7 @@ func (h *installation) applyDocuments(documents record.Documents) error {
 	if err != nil {
 		return err
 	}
-	_, err = h.store.Apply(h.t.Context(), latest.Term, documents, nil, nil)
+	_, err = store.Apply(h.t.Context(), h.store, latest.Term, documents, nil, nil)
 	return err
 }
 

@@ -80,7 +80,9 @@ func (s *scheduler) saveTold(ctx context.Context, schedule record.Schedule, told
 			return nil
 		}
 		schedule.Rev++
-		err := retryUnavailable(ctx, func() error { return s.term.shared.Store.SaveSchedule(ctx, s.term.shared.Term.Term, schedule, nil) })
+		err := retryUnavailable(ctx, func() error {
+			return store.SaveSchedule(ctx, s.term.shared.Store, s.term.shared.Term.Term, schedule, nil)
+		})
 		switch {
 		case err == nil:
 			s.update(schedule)

@@ -35,7 +35,7 @@ func (h *installation) applySchedule(schedule record.Schedule) {
 
 func (h *installation) schedule() record.Schedule {
 	h.t.Helper()
-	schedule, err := h.store.Schedule(h.t.Context(), "s")
+	schedule, err := store.Schedule(h.t.Context(), h.store, "s")
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -392,7 +392,7 @@ func TestAScheduleForASingleRunStartsItOnceAndExpiresWithIt(t *testing.T) {
 		time.Sleep(ttl - 2*time.Hour)
 		h.wantResults("01:30 STARTED")
 		time.Sleep(4 * time.Hour)
-		if _, err := h.store.Schedule(t.Context(), "s"); !errors.Is(err, store.ErrNotFound) {
+		if _, err := store.Schedule(t.Context(), h.store, "s"); !errors.Is(err, store.ErrNotFound) {
 			t.Errorf("it is still there: %v; runs %d", err, len(h.runs()))
 		}
 	})

@@ -235,11 +235,11 @@ func (s *scheduler) expire(ctx context.Context, one *scheduled) error {
 		}
 	}
 	err := s.term.change(ctx, func() error {
-		stored, err := s.term.shared.Store.Schedule(ctx, schedule.Name)
+		stored, err := store.Schedule(ctx, s.term.shared.Store, schedule.Name)
 		if err != nil || stored.Rev != schedule.Rev {
 			return err
 		}
-		if err := s.term.shared.Store.DeleteSchedule(ctx, s.term.shared.Term.Term, schedule.Name, nil); err != nil {
+		if err := store.DeleteSchedule(ctx, s.term.shared.Store, s.term.shared.Term.Term, schedule.Name, nil); err != nil {
 			return err
 		}
 		s.remove(schedule.Name)
@@ -353,7 +353,7 @@ func (s *scheduler) save(ctx context.Context, decided record.Schedule, due []tim
 	next := decided
 	for {
 		next.Rev++
-		err := retryUnavailable(ctx, func() error { return s.term.shared.Store.SaveSchedule(ctx, s.term.shared.Term.Term, next, nil) })
+		err := retryUnavailable(ctx, func() error { return store.SaveSchedule(ctx, s.term.shared.Store, s.term.shared.Term.Term, next, nil) })
 		switch {
 		case err == nil:
 			s.update(next)
@@ -390,7 +390,7 @@ func (s *scheduler) save(ctx context.Context, decided record.Schedule, due []tim
 
 func (s *scheduler) read(ctx context.Context, name string) (schedule record.Schedule, err error) {
 	err = retryUnavailable(ctx, func() (err error) {
-		schedule, err = s.term.shared.Store.Schedule(ctx, name)
+		schedule, err = store.Schedule(ctx, s.term.shared.Store, name)
 		return err
 	})
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
 )
 
 // lookTimeout bounds the look at the nodes of a cluster that a start or a plan needs.
@@ -126,7 +127,7 @@ func (t *term) disabledNodes(ctx context.Context, cluster string) ([]record.Disa
 	if len(known) == 0 {
 		return nil, nil
 	}
-	access, err := t.shared.Store.Access(ctx)
+	access, err := store.Access(ctx, t.shared.Store)
 	if err != nil {
 		return nil, fmt.Errorf("read the disabled nodes: %w", err)
 	}

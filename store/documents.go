@@ -2,12 +2,128 @@ package store
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 
 	"github.com/replicante-io/playbooks/record"
 )
 
-// What every store decides in the same way about schedules and freezes that are applied.
+// The rules for playbooks, schedules and freezes. Each change is a Store.Write, and its request may be nil.
+
+// Apply stores documents, all or none, and returns them as stored. They must differ in kind or name. A playbook gets the next revision of its
+// name, unless the latest has the same Digest. For the others see NextSchedule and NextFreeze. What answer makes of the result is
+// stored under the request's key, in the same write.
+func Apply(ctx context.Context, s Store, term int64, documents record.Documents, request *record.RequestRecord, answer func(record.Documents) string) (record.Documents, error) {
+	var applied record.Documents
+	err := s.Write(ctx, Write{Call: "Apply", Term: term, Do: func(tx Tx) (err error) {
+		if applied, err = applyAll(tx, documents); err != nil {
+			return err
+		}
+		if request == nil || request.Idempotency == nil || answer == nil {
+			return tx.Record(request)
+		}
+		answered, key := *request, *request.Idempotency
+		key.Answer, answered.Idempotency = answer(applied), &key
+		return tx.Record(&answered)
+	}})
+	if err != nil {
+		return record.Documents{}, fmt.Errorf("apply documents: %w", err)
+	}
+	return applied, nil
+}
+
+func applyAll(tx Tx, documents record.Documents) (applied record.Documents, err error) {
+	for _, playbook := range documents.Playbooks {
+		stored, err := applyPlaybook(tx, playbook)
+		if err != nil {
+			return applied, fmt.Errorf("playbook %s: %w", playbook.Name, err)
+		}
+		applied.Playbooks = append(applied.Playbooks, stored)
+	}
+	for _, schedule := range documents.Schedules {
+		stored, err := applyNamed(tx, TableSchedules.key(schedule.Name), schedule, NextSchedule)
+		if err != nil {
+			return applied, fmt.Errorf("schedule %s: %w", schedule.Name, err)
+		}
+		applied.Schedules = append(applied.Schedules, stored)
+	}
+	for _, freeze := range documents.Freezes {
+		stored, err := applyNamed(tx, TableFreezes.key(freeze.Name), freeze, NextFreeze)
+		if err != nil {
+			return applied, fmt.Errorf("freeze %s: %w", freeze.Name, err)
+		}
+		applied.Freezes = append(applied.Freezes, stored)
+	}
+	return applied, nil
+}
+
+func applyPlaybook(tx Tx, playbook record.Playbook) (record.Playbook, error) {
+	latest, err := tx.LatestPlaybook(playbook.Name)
+	if !errors.Is(err, ErrNotFound) && (err != nil || latest.Digest == playbook.Digest) {
+		return latest, err
+	}
+	playbook.Revision = latest.Revision + 1
+	return playbook, tx.AddPlaybook(playbook)
+}
+
+// applyNamed stores what next makes of a document and of the stored one of its name.
+func applyNamed[T any](tx Tx, key Key, applied T, next func(stored *T, applied T) (T, bool)) (T, error) {
+	before, err := find[T](tx, key)
+	if err != nil {
+		return applied, err
+	}
+	stored, changed := next(before, applied)
+	if changed {
+		err = tx.Put(key, stored)
+	}
+	return stored, err
+}
+
+// Schedule reads a schedule, or returns ErrNotFound.
+func Schedule(ctx context.Context, s Store, name string) (record.Schedule, error) {
+	return named[record.Schedule](ctx, s, "Schedule", TableSchedules, name)
+}
+
+// Schedules pages through the schedules by name.
+func Schedules(ctx context.Context, s Store, page Page) ([]record.Schedule, string, error) {
+	return paged(ctx, s, "Schedules", TableSchedules, page, func(schedule *record.Schedule) string { return schedule.Name })
+}
+
+// SaveSchedule replaces a schedule whose Rev is one less. It returns ErrConflict if that has another Rev, and ErrNotFound if there is none.
+func SaveSchedule(ctx context.Context, s Store, term int64, schedule record.Schedule, request *record.RequestRecord) error {
+	return change(ctx, s, Write{Call: "SaveSchedule", Term: term, Shared: true}, request, TableSchedules.key(schedule.Name), func(tx Tx, key Key) error {
+		var stored record.Schedule
+		if err := tx.Get(key, &stored); err != nil {
+			return err
+		}
+		if stored.Rev != schedule.Rev-1 {
+			return fmt.Errorf("it has rev %d, not %d: %w", stored.Rev, schedule.Rev-1, ErrConflict)
+		}
+		return tx.Put(key, schedule)
+	})
+}
+
+// DeleteSchedule deletes a schedule, or returns ErrNotFound.
+func DeleteSchedule(ctx context.Context, s Store, term int64, name string, request *record.RequestRecord) error {
+	return change(ctx, s, Write{Call: "DeleteSchedule", Term: term}, request, TableSchedules.key(name), Tx.Delete)
+}
+
+// Freeze reads a freeze, or returns ErrNotFound.
+func Freeze(ctx context.Context, s Store, name string) (record.Freeze, error) {
+	return named[record.Freeze](ctx, s, "Freeze", TableFreezes, name)
+}
+
+// Freezes pages through the freezes by name.
+func Freezes(ctx context.Context, s Store, page Page) ([]record.Freeze, string, error) {
+	return paged(ctx, s, "Freezes", TableFreezes, page, func(freeze *record.Freeze) string { return freeze.Name })
+}
+
+// DeleteFreeze deletes a freeze, or returns ErrNotFound.
+func DeleteFreeze(ctx context.Context, s Store, term int64, name string, request *record.RequestRecord) error {
+	return change(ctx, s, Write{Call: "DeleteFreeze", Term: term}, request, TableFreezes.key(name), Tx.Delete)
+}
 
 // NextSchedule is the record of a schedule after applied was applied, and whether that changes it. stored is the record before, nil
 // where there is none. What became of due times stays. Where the times change, or the schedule is no longer suspended, no due

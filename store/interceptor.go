@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -9,7 +10,7 @@ import (
 
 // Interceptor is a Store that passes every call of another one, except Maintain and Close, through Call.
 //
-// Call gets the name of the Store's method and do, which makes the call. It runs do once or not at all; what it returns is
+// Call gets the name of the method, or the Call of a Query or Write, and do, which makes the call. It runs do once or not at all; what it returns is
 // the error of the method.
 type Interceptor struct {
 	Store
@@ -64,10 +65,6 @@ func (i *Interceptor) IdempotencyRecord(ctx context.Context, key, digest string)
 	return result(ctx, i, "IdempotencyRecord", func() (record.IdempotencyRecord, error) { return i.Store.IdempotencyRecord(ctx, key, digest) })
 }
 
-func (i *Interceptor) Apply(ctx context.Context, term int64, documents record.Documents, request *record.RequestRecord, answer func(record.Documents) string) (record.Documents, error) {
-	return result(ctx, i, "Apply", func() (record.Documents, error) { return i.Store.Apply(ctx, term, documents, request, answer) })
-}
-
 func (i *Interceptor) Playbook(ctx context.Context, name string, revision int64) (record.Playbook, error) {
 	return result(ctx, i, "Playbook", func() (record.Playbook, error) { return i.Store.Playbook(ctx, name, revision) })
 }
@@ -78,34 +75,6 @@ func (i *Interceptor) Playbooks(ctx context.Context, p Page) ([]record.Playbook,
 
 func (i *Interceptor) Revisions(ctx context.Context, name string, p Page) ([]record.Playbook, string, error) {
 	return page(ctx, i, "Revisions", func() ([]record.Playbook, string, error) { return i.Store.Revisions(ctx, name, p) })
-}
-
-func (i *Interceptor) Schedule(ctx context.Context, name string) (record.Schedule, error) {
-	return result(ctx, i, "Schedule", func() (record.Schedule, error) { return i.Store.Schedule(ctx, name) })
-}
-
-func (i *Interceptor) Schedules(ctx context.Context, p Page) ([]record.Schedule, string, error) {
-	return page(ctx, i, "Schedules", func() ([]record.Schedule, string, error) { return i.Store.Schedules(ctx, p) })
-}
-
-func (i *Interceptor) SaveSchedule(ctx context.Context, term int64, schedule record.Schedule, request *record.RequestRecord) error {
-	return i.Call(ctx, "SaveSchedule", func() error { return i.Store.SaveSchedule(ctx, term, schedule, request) })
-}
-
-func (i *Interceptor) DeleteSchedule(ctx context.Context, term int64, name string, request *record.RequestRecord) error {
-	return i.Call(ctx, "DeleteSchedule", func() error { return i.Store.DeleteSchedule(ctx, term, name, request) })
-}
-
-func (i *Interceptor) Freeze(ctx context.Context, name string) (record.Freeze, error) {
-	return result(ctx, i, "Freeze", func() (record.Freeze, error) { return i.Store.Freeze(ctx, name) })
-}
-
-func (i *Interceptor) Freezes(ctx context.Context, p Page) ([]record.Freeze, string, error) {
-	return page(ctx, i, "Freezes", func() ([]record.Freeze, string, error) { return i.Store.Freezes(ctx, p) })
-}
-
-func (i *Interceptor) DeleteFreeze(ctx context.Context, term int64, name string, request *record.RequestRecord) error {
-	return i.Call(ctx, "DeleteFreeze", func() error { return i.Store.DeleteFreeze(ctx, term, name, request) })
 }
 
 func (i *Interceptor) Create(ctx context.Context, term int64, create record.Commit) error {
@@ -180,18 +149,6 @@ func (i *Interceptor) SaveNodes(ctx context.Context, term int64, nodes []record.
 	return i.Call(ctx, "SaveNodes", func() error { return i.Store.SaveNodes(ctx, term, nodes) })
 }
 
-func (i *Interceptor) ForgetNode(ctx context.Context, term int64, node record.NodeKey, disabled *record.DisabledNode, request *record.RequestRecord) error {
-	return i.Call(ctx, "ForgetNode", func() error { return i.Store.ForgetNode(ctx, term, node, disabled, request) })
-}
-
-func (i *Interceptor) DisableNode(ctx context.Context, term int64, disabled record.DisabledNode, request *record.RequestRecord) error {
-	return i.Call(ctx, "DisableNode", func() error { return i.Store.DisableNode(ctx, term, disabled, request) })
-}
-
-func (i *Interceptor) EnableNode(ctx context.Context, term int64, node record.NodeKey, request *record.RequestRecord) error {
-	return i.Call(ctx, "EnableNode", func() error { return i.Store.EnableNode(ctx, term, node, request) })
-}
-
 func (i *Interceptor) Node(ctx context.Context, key record.NodeKey) (record.Node, error) {
 	return result(ctx, i, "Node", func() (record.Node, error) { return i.Store.Node(ctx, key) })
 }
@@ -212,38 +169,18 @@ func (i *Interceptor) AuditEntries(ctx context.Context, filter AuditFilter, p Pa
 	return page(ctx, i, "AuditEntries", func() ([]record.AuditEntry, string, error) { return i.Store.AuditEntries(ctx, filter, p) })
 }
 
-func (i *Interceptor) Access(ctx context.Context) (record.Access, error) {
-	return result(ctx, i, "Access", func() (record.Access, error) { return i.Store.Access(ctx) })
-}
-
 func (i *Interceptor) AccessRevision(ctx context.Context) (int64, error) {
 	return result(ctx, i, "AccessRevision", func() (int64, error) { return i.Store.AccessRevision(ctx) })
-}
-
-func (i *Interceptor) Tokens(ctx context.Context, p Page) ([]record.Token, string, error) {
-	return page(ctx, i, "Tokens", func() ([]record.Token, string, error) { return i.Store.Tokens(ctx, p) })
-}
-
-func (i *Interceptor) SaveToken(ctx context.Context, term int64, token record.Token, request *record.RequestRecord) error {
-	return i.Call(ctx, "SaveToken", func() error { return i.Store.SaveToken(ctx, term, token, request) })
-}
-
-func (i *Interceptor) UseToken(ctx context.Context, term int64, id string, node record.NodeKey, at time.Time, request *record.RequestRecord) (record.Token, error) {
-	return result(ctx, i, "UseToken", func() (record.Token, error) { return i.Store.UseToken(ctx, term, id, node, at, request) })
-}
-
-func (i *Interceptor) RevokeToken(ctx context.Context, term int64, id string, at time.Time, request *record.RequestRecord) error {
-	return i.Call(ctx, "RevokeToken", func() error { return i.Store.RevokeToken(ctx, term, id, at, request) })
 }
 
 func (i *Interceptor) TouchTokens(ctx context.Context, used map[string]time.Time) error {
 	return i.Call(ctx, "TouchTokens", func() error { return i.Store.TouchTokens(ctx, used) })
 }
 
-func (i *Interceptor) SaveBinding(ctx context.Context, term int64, binding record.Binding, request *record.RequestRecord) error {
-	return i.Call(ctx, "SaveBinding", func() error { return i.Store.SaveBinding(ctx, term, binding, request) })
+func (i *Interceptor) List(ctx context.Context, query Query, each func(Decode) error) error {
+	return i.Call(ctx, cmp.Or(query.Call, "List"), func() error { return i.Store.List(ctx, query, each) })
 }
 
-func (i *Interceptor) DeleteBinding(ctx context.Context, term int64, id string, request *record.RequestRecord) error {
-	return i.Call(ctx, "DeleteBinding", func() error { return i.Store.DeleteBinding(ctx, term, id, request) })
+func (i *Interceptor) Write(ctx context.Context, write Write) error {
+	return i.Call(ctx, cmp.Or(write.Call, "Write"), func() error { return i.Store.Write(ctx, write) })
 }

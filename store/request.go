@@ -43,16 +43,6 @@ func RequestList(request *record.RequestRecord) []record.RequestRecord {
 	return []record.RequestRecord{*request}
 }
 
-// AppliedRequest lists the record of an Apply, if any, with its answer.
-func AppliedRequest(request *record.RequestRecord, answer func(record.Documents) string, applied record.Documents) []record.RequestRecord {
-	requests := RequestList(request)
-	if len(requests) > 0 && requests[0].Idempotency != nil && answer != nil {
-		key := *requests[0].Idempotency
-		key.Answer, requests[0].Idempotency = answer(applied), &key
-	}
-	return requests
-}
-
 // KeysOf are the idempotency records of requests.
 func KeysOf(requests []record.RequestRecord) []record.IdempotencyRecord {
 	var keys []record.IdempotencyRecord

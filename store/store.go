@@ -1,4 +1,5 @@
-// Package store declares the primary store of the control plane.
+// Package store is the primary store of the control plane. Each database implements Store. The rules for playbooks, schedules, freezes,
+// tokens, bindings and disabled nodes are functions above it.
 //
 // Everything that a leader writes about runs is fenced: it names the term in which it is written, and a store in which a
 // later term has claimed the run, or has begun, refuses it with ErrStaleTerm. Reads may be as old as the store's own reads,
@@ -77,11 +78,6 @@ type Store interface {
 	// digest differs.
 	IdempotencyRecord(ctx context.Context, key, digest string) (record.IdempotencyRecord, error)
 
-	// Apply stores documents, all or none, fenced as SaveNodes is, and returns them as they are stored then. A playbook gets the next
-	// revision of its name, except where the latest of its name has the same Digest, which is then returned; a schedule or freeze
-	// replaces the one of its name: see NextSchedule, NextFreeze. A call has at most one of a kind and name. request may be nil; the Answer
-	// under its key is what the caller's answer function makes of the result, inside the same write.
-	Apply(ctx context.Context, term int64, documents record.Documents, request *record.RequestRecord, answer func(record.Documents) string) (record.Documents, error)
 	// Playbook reads a revision; 0 is the latest.
 	Playbook(ctx context.Context, name string, revision int64) (record.Playbook, error)
 	// Playbooks pages through the latest revision of every name, by name.
@@ -89,19 +85,11 @@ type Store interface {
 	// Revisions pages through the revisions of a name, newest first.
 	Revisions(ctx context.Context, name string, page Page) ([]record.Playbook, string, error)
 
-	// Schedule reads a schedule, and Schedules pages through all, by name.
-	Schedule(ctx context.Context, name string) (record.Schedule, error)
-	Schedules(ctx context.Context, page Page) ([]record.Schedule, string, error)
-	// SaveSchedule replaces a schedule whose Rev is one less, fenced as SaveNodes is. ErrConflict where it has another Rev, and
-	// ErrNotFound where it does not exist. request may be nil.
-	SaveSchedule(ctx context.Context, term int64, schedule record.Schedule, request *record.RequestRecord) error
-	// DeleteSchedule deletes a schedule, fenced as SaveNodes is. ErrNotFound where it does not exist. request may be nil.
-	DeleteSchedule(ctx context.Context, term int64, name string, request *record.RequestRecord) error
-	// Freeze reads a freeze, and Freezes pages through all, by name.
-	Freeze(ctx context.Context, name string) (record.Freeze, error)
-	Freezes(ctx context.Context, page Page) ([]record.Freeze, string, error)
-	// DeleteFreeze deletes a freeze as DeleteSchedule does a schedule.
-	DeleteFreeze(ctx context.Context, term int64, name string, request *record.RequestRecord) error
+	// List calls each for the records of a table that the query selects.
+	List(ctx context.Context, query Query, each func(Decode) error) error
+	// Write runs a transaction over tables. It is fenced by the terms record: ErrStaleTerm if a later term has begun. Do is not
+	// running when Write returns.
+	Write(ctx context.Context, write Write) error
 
 	// Create stores a new run, all its node records and its first events, visible at once or not at all. It is fenced by
 	// the terms record. ErrExists if the run exists already, with the same CommitID or another.
@@ -160,13 +148,6 @@ type Store interface {
 
 	// SaveNodes inserts or replaces nodes. It is fenced by the terms record's term, without changing it.
 	SaveNodes(ctx context.Context, term int64, nodes []record.Node) error
-	// ForgetNode deletes a node, fenced as SaveNodes is, and disables it where disabled is not nil. ErrNotFound where it does not exist.
-	// request may be nil.
-	ForgetNode(ctx context.Context, term int64, node record.NodeKey, disabled *record.DisabledNode, request *record.RequestRecord) error
-	// DisableNode disables a node, known or not, fenced as SaveNodes is. request may be nil, here and below.
-	DisableNode(ctx context.Context, term int64, disabled record.DisabledNode, request *record.RequestRecord) error
-	// EnableNode makes a node one that is not disabled. ErrNotFound where it is none.
-	EnableNode(ctx context.Context, term int64, node record.NodeKey, request *record.RequestRecord) error
 	Node(ctx context.Context, key record.NodeKey) (record.Node, error)
 	// Nodes pages through nodes by cluster and node; an empty cluster means all.
 	Nodes(ctx context.Context, cluster string, page Page) ([]record.Node, string, error)
@@ -178,43 +159,18 @@ type Store interface {
 	// AuditEntries pages through the audit, newest first: by ts, then by id.
 	AuditEntries(ctx context.Context, filter AuditFilter, page Page) ([]record.AuditEntry, string, error)
 
-	// Access reads the tokens that can be used now, by id, all bindings, by id, and all disabled nodes. What it returns is at least as new as its Revision.
-	Access(ctx context.Context) (record.Access, error)
-	// AccessRevision reads only Access.Revision.
+	// AccessRevision reads the revision of what Access returns.
 	AccessRevision(ctx context.Context) (int64, error)
-	// Tokens pages through all tokens by id, also those that cannot be used any more; a week after its expire_ts one is deleted.
-	Tokens(ctx context.Context, page Page) ([]record.Token, string, error)
-	// SaveToken stores a new token, fenced as SaveNodes is. ErrExists where its ID is known. request may be nil, here and below.
-	SaveToken(ctx context.Context, term int64, token record.Token, request *record.RequestRecord) error
-	// UseToken uses up a token with which a node enrols, fenced as SaveNodes is, and returns it. One of several calls succeeds: ErrConflict
-	// where it does not enrol that node at that time (see record.Token.Enrols), ErrNotFound where it does not exist. A node that is
-	// disabled is enabled, if the token is newer; else it is ErrConflict.
-	UseToken(ctx context.Context, term int64, id string, node record.NodeKey, at time.Time, request *record.RequestRecord) (record.Token, error)
-	// RevokeToken revokes a token, fenced as SaveNodes is. One that is revoked already keeps its time. ErrNotFound where it does not exist.
-	RevokeToken(ctx context.Context, term int64, id string, at time.Time, request *record.RequestRecord) error
 	// TouchTokens records when tokens were last used, by id, unless a later time is recorded. It is not fenced, and ignores tokens that do
 	// not exist.
 	TouchTokens(ctx context.Context, used map[string]time.Time) error
-	// SaveBinding inserts or replaces a binding, fenced as SaveNodes is.
-	SaveBinding(ctx context.Context, term int64, binding record.Binding, request *record.RequestRecord) error
-	// DeleteBinding deletes a binding, fenced as SaveNodes is. ErrNotFound where it does not exist.
-	DeleteBinding(ctx context.Context, term int64, id string, request *record.RequestRecord) error
 }
-
-// TokenKept is how long after its expire_ts a token is kept.
-const TokenKept = 7 * 24 * time.Hour
 
 // Cluster is how many nodes of a cluster are known.
 type Cluster struct {
 	ClusterID string `json:"cluster_id"`
 	Nodes     int    `json:"nodes"`
 	Present   int    `json:"present"` // of them with a live key
-}
-
-// Page selects a part of a list. Cursor is "" or what the previous part returned; any other cursor is ErrConflict.
-type Page struct {
-	Limit  int // 0: everything
-	Cursor string
 }
 
 // RunFilter selects runs; empty fields select all.

@@ -136,7 +136,7 @@ func (p *Plane) elect(name, advertise string, leading bool) {
 // Apply stores documents.
 func (p *Plane) Apply(ctx context.Context, documents record.Documents, written *record.RequestRecord,
 	answer func(record.Documents) string) (record.Documents, error) {
-	return p.Memory.Apply(ctx, p.term, documents, written, answer)
+	return store.Apply(ctx, p.Memory, p.term, documents, written, answer)
 }
 
 // StoreOld stores a playbook as it was stored before the defaults had versions.
@@ -147,31 +147,35 @@ func (p *Plane) StoreOld(text string) {
 	old := record.Playbook{Name: parsed[0].Name, Version: parsed[0].Version, Spec: parsed[0].Document, CreatedTS: record.Now()}
 	delete(old.Spec, "defaults")
 	old.SetDigest()
-	_, err = p.Memory.Apply(context.Background(), p.term, record.Documents{Playbooks: []record.Playbook{old}}, &record.RequestRecord{}, nil)
+	_, err = store.Apply(context.Background(), p.Memory, p.term, record.Documents{Playbooks: []record.Playbook{old}}, &record.RequestRecord{}, nil)
 	p.must(err)
 }
 
 // Suspend suspends or resumes a schedule.
 func (p *Plane) Suspend(ctx context.Context, request record.Request, name string, suspended bool) error {
 	return p.write(ctx, request, func(written *record.RequestRecord) error {
-		schedule, err := p.Memory.Schedule(ctx, name)
+		schedule, err := store.Schedule(ctx, p.Memory, name)
 		if err != nil {
 			return err
 		}
 		schedule.Suspend(suspended, request.Actor, record.Now())
 		schedule.Rev++
-		return p.SaveSchedule(ctx, p.term, schedule, written)
+		return store.SaveSchedule(ctx, p.Memory, p.term, schedule, written)
 	})
 }
 
 // DeleteSchedule deletes a schedule.
 func (p *Plane) DeleteSchedule(ctx context.Context, request record.Request, name string) error {
-	return p.write(ctx, request, func(written *record.RequestRecord) error { return p.Memory.DeleteSchedule(ctx, p.term, name, written) })
+	return p.write(ctx, request, func(written *record.RequestRecord) error {
+		return store.DeleteSchedule(ctx, p.Memory, p.term, name, written)
+	})
 }
 
 // DeleteFreeze deletes a freeze.
 func (p *Plane) DeleteFreeze(ctx context.Context, request record.Request, name string) error {
-	return p.write(ctx, request, func(written *record.RequestRecord) error { return p.Memory.DeleteFreeze(ctx, p.term, name, written) })
+	return p.write(ctx, request, func(written *record.RequestRecord) error {
+		return store.DeleteFreeze(ctx, p.Memory, p.term, name, written)
+	})
 }
 
 // RetryDelivery has what a hook was not told sent again; nobody sends it.
@@ -374,7 +378,9 @@ func (p *Plane) Command(ctx context.Context, request record.Request, runID strin
 
 // Forget forgets a node.
 func (p *Plane) Forget(ctx context.Context, request record.Request, node record.NodeKey) error {
-	return p.write(ctx, request, func(written *record.RequestRecord) error { return p.ForgetNode(ctx, p.term, node, nil, written) })
+	return p.write(ctx, request, func(written *record.RequestRecord) error {
+		return store.ForgetNode(ctx, p.Memory, p.term, node, nil, written)
+	})
 }
 
 // Change is a change of a run: its state, with an event, and the records of some nodes. An EventNodesState has their names, and the state of

@@ -46,7 +46,7 @@ revoke it then.`}
 		binding := record.Binding{ID: bootstrapName, Token: bootstrapName, Role: record.RoleAdmin, Clusters: []string{"*"}, Playbooks: []string{"*"},
 			CreatedTS: token.CreatedTS}
 		if err := inTerm(ctx, s, func(term int64) error {
-			return errors.Join(s.SaveBinding(ctx, term, binding, nil), s.SaveToken(ctx, term, token, nil))
+			return errors.Join(store.SaveBinding(ctx, s, term, binding, nil), store.SaveToken(ctx, s, term, token, nil))
 		}); err != nil {
 			return err
 		}

@@ -48,7 +48,7 @@ func TestBootstrapWorksWhileAReplicaUsesTheEmbeddedStore(t *testing.T) {
 	if out, err, _ := run(t, "auth", "bootstrap", "--store-url="+url); err != nil || !strings.Contains(out, "rpl_") {
 		t.Fatalf("%q, %v", out, err)
 	}
-	stored, err := replica.Access(t.Context())
+	stored, err := store.Access(t.Context(), replica)
 	if err != nil || len(stored.Tokens) != 1 || len(stored.Bindings) != 1 {
 		t.Errorf("%+v, %v", stored, err)
 	}

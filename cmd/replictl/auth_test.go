@@ -11,6 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
 )
 
 func TestTokensAndRolesAreGivenAndTakenAway(t *testing.T) {
@@ -22,9 +23,9 @@ func TestTokensAndRolesAreGivenAndTakenAway(t *testing.T) {
 	}
 	now := record.Now()
 	for _, err := range []error{
-		d.SaveToken(t.Context(), term.Term, record.Token{ID: "first", Name: "first", Kind: record.TokenAPI, Hash: access.HashToken(text), CreatedTS: now,
+		store.SaveToken(t.Context(), d.Memory, term.Term, record.Token{ID: "first", Name: "first", Kind: record.TokenAPI, Hash: access.HashToken(text), CreatedTS: now,
 			ExpireTS: now.Add(time.Hour)}, nil),
-		d.SaveBinding(t.Context(), term.Term, record.Binding{ID: "first", Token: "first", Role: record.RoleAdmin, Clusters: []string{"*"}, Playbooks: []string{"*"}}, nil),
+		store.SaveBinding(t.Context(), d.Memory, term.Term, record.Binding{ID: "first", Token: "first", Role: record.RoleAdmin, Clusters: []string{"*"}, Playbooks: []string{"*"}}, nil),
 	} {
 		if err != nil {
 			t.Fatal(err)

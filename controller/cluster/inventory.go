@@ -194,7 +194,7 @@ func (v *Inventory) Forget(ctx context.Context, key record.NodeKey, disabled *re
 	case <-ctx.Done():
 		return fmt.Errorf("wait until known nodes are saved: %w", ctx.Err())
 	}
-	err := v.Store.ForgetNode(ctx, v.Term, key, disabled, request)
+	err := store.ForgetNode(ctx, v.Store, v.Term, key, disabled, request)
 	if err == nil || errors.Is(err, store.ErrNotFound) {
 		v.drop(key)
 	}

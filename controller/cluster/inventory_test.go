@@ -20,8 +20,8 @@ type forgettingStore struct {
 	forgetting func()
 }
 
-func (s forgettingStore) ForgetNode(ctx context.Context, term int64, key record.NodeKey, disabled *record.DisabledNode, request *record.RequestRecord) error {
-	err := s.Store.ForgetNode(ctx, term, key, disabled, request)
+func (s forgettingStore) Write(ctx context.Context, write store.Write) error {
+	err := s.Store.Write(ctx, write)
 	s.forgetting()
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/store"
 )
 
 // maxConnections has room for an agent of each of 10,000 nodes, should the other replicas be away.
@@ -91,7 +92,7 @@ func (r *Replica) reportNoToken(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	if known, err := r.store.Access(ctx); err == nil && len(known.Tokens) == 0 {
+	if known, err := store.Access(ctx, r.store); err == nil && len(known.Tokens) == 0 {
 		r.log.Warn("nobody can log in: there is no token; to make one for the first administrator, run: replicore auth bootstrap")
 	}
 }

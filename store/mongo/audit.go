@@ -68,7 +68,7 @@ func (s *Store) AuditEntries(ctx context.Context, filter store.AuditFilter, page
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	const list = "audit"
-	after, ok, err := parseCursor(list, page.Cursor)
+	after, ok, err := store.ParseCursor(list, page.Cursor)
 	if err != nil {
 		return nil, "", fmt.Errorf("list audit entries: %w", err)
 	}
@@ -81,8 +81,8 @@ func (s *Store) AuditEntries(ctx context.Context, filter store.AuditFilter, page
 		}})
 	}
 	find := options.Find().SetSort(bson.D{{Key: "ts", Value: -1}, {Key: "_id", Value: -1}})
-	entries, next, err := readPage(ctx, s.audit, where, find, page.Limit, func(last *record.AuditEntry) position {
-		return position{List: list, Time: last.TS.UnixMilli(), Key: last.ID}
+	entries, next, err := readPage(ctx, s.audit, where, find, page.Limit, func(last *record.AuditEntry) store.Position {
+		return store.Position{List: list, Time: last.TS.UnixMilli(), Key: last.ID}
 	})
 	if err != nil {
 		return nil, "", fmt.Errorf("list audit entries: %w", err)

@@ -77,7 +77,7 @@ func (s *Store) setWaiting(ctx context.Context, term int64, runID string, wait r
 func (s *Store) claim(ctx context.Context, term int64, runID string) (record.Run, []record.RunNode, error) {
 	var run record.Run
 	var nodes []record.RunNode
-	err := s.transactNotifying(ctx, func(ctx context.Context) error {
+	err := s.transactWhile(ctx, func(ctx context.Context) error {
 		var doc runDocument
 		err := s.runs.FindOneAndUpdate(ctx, upTo(term, runID),
 			bson.D{{Key: "$set", Value: bson.D{{Key: "term", Value: term}}}, {Key: "$inc", Value: bson.D{{Key: "rev", Value: 1}}}},
@@ -91,13 +91,14 @@ func (s *Store) claim(ctx context.Context, term int64, runID string) (record.Run
 		run = doc.Run
 		nodes, err = s.allRunNodes(ctx, runID)
 		return err
-	}, func(attempts int) {
+	}, func(attempts int) bool {
 		if attempts%killEvery == 0 { // something of an earlier leader may block it
 			s.mu.Lock()
 			earlier := s.earlier
 			s.mu.Unlock()
 			s.killEarlier(ctx, earlier)
 		}
+		return true
 	})
 	return run, nodes, err
 }

@@ -4,52 +4,51 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
 
-// encodedCommit has the documents of a commit beside its run. They are encoded once, for all attempts.
-type encodedCommit struct {
-	nodes      []encodedDocument
-	events     []any
-	requests   encodedRequests
-	deliveries []record.Delivery
-}
-
-func (s *Store) encodeCommit(commit *record.Commit) (encodedCommit, error) {
-	encoded := encodedCommit{deliveries: commit.Deliveries}
+// encodeCommit returns the change of a commit without its run, which takes size bytes.
+func (s *Store) encodeCommit(term int64, commit *record.Commit, size int) (*change, error) {
+	encoded := &change{runID: commit.Run.ID, term: term, fenced: commit.Fence}
+	encoded.deliveries = slices.Clone(commit.Deliveries)
 	for i := range commit.Nodes {
 		node := &commit.Nodes[i]
 		id := runNodeID(commit.Run.ID, node.Node)
 		raw, err := encode("the record of node "+node.Node, nodeDocument{ID: id, RunNode: *node})
 		if err != nil {
-			return encodedCommit{}, &store.RecordError{Node: node.Node, Err: err}
+			return nil, &store.RecordError{Node: node.Node, Err: err}
 		}
 		encoded.nodes = append(encoded.nodes, encodedDocument{id, raw})
+		size += len(raw)
 	}
 	for i := range commit.Events {
 		event := &commit.Events[i]
 		raw, err := encode(fmt.Sprintf("event %d", event.Seq), eventDocument{ID: eventID(commit.Run.ID, event.Seq), Event: *event})
 		if err != nil && event.Node != "" {
-			return encodedCommit{}, &store.RecordError{Node: event.Node, Err: err}
+			return nil, &store.RecordError{Node: event.Node, Err: err}
 		}
 		if err != nil {
-			return encodedCommit{}, err
+			return nil, err
 		}
 		encoded.events = append(encoded.events, raw)
+		size += len(raw)
 	}
+	encoded.shared = size <= sharedBytes
 	var err error
 	encoded.requests, err = s.encodeRequests(commit.Requests)
 	return encoded, err
 }
 
 // attribute names the node whose record the server does not take, where that can be told.
-func attribute(err error, commit *record.Commit, encoded encodedCommit) error {
+func attribute(err error, commit *record.Commit, encoded *change) error {
 	if !errors.Is(err, store.ErrNotStorable) || errors.As(err, new(*store.RecordError)) {
 		return err
 	}
@@ -59,24 +58,6 @@ func attribute(err error, commit *record.Commit, encoded encodedCommit) error {
 		}
 	}
 	return err
-}
-
-// writeParts writes what a commit has beside its run, in a transaction.
-func (s *Store) writeParts(ctx context.Context, encoded encodedCommit) error {
-	if err := s.insertRequests(ctx, encoded.requests); err != nil {
-		return err
-	}
-	if len(encoded.nodes) > 0 {
-		if err := s.upsert(ctx, s.agents, encoded.nodes); err != nil {
-			return fmt.Errorf("node records: %w", err)
-		}
-	}
-	if len(encoded.events) > 0 {
-		if _, err := s.events.InsertMany(ctx, encoded.events); err != nil {
-			return fmt.Errorf("events: %w", err)
-		}
-	}
-	return s.commitDeliveries(ctx, encoded.deliveries)
 }
 
 // Create implements store.Store.
@@ -96,39 +77,18 @@ func (s *Store) create(ctx context.Context, term int64, create record.Commit) er
 	if err != nil {
 		return err
 	}
-	encoded, err := s.encodeCommit(&create)
+	c, err := s.encodeCommit(term, &create, len(raw))
 	if err != nil {
 		return err
 	}
-	// No node record exists yet: a plain insert does.
-	nodes := make([]any, len(encoded.nodes))
-	for i, node := range encoded.nodes {
-		nodes[i] = node.raw
+	for _, node := range c.nodes { // none exists yet, so a plain insert does
+		c.newNodes = append(c.newNodes, node.raw)
 	}
-	encoded.nodes = nil
-	attempts := 0
-	return s.writeOrExplain(ctx, func() error {
-		return s.transactFenced(ctx, func(ctx context.Context) error {
-			attempts++
-			if _, err := s.runs.InsertOne(ctx, raw); duplicate(err) {
-				return errRefused
-			} else if err != nil {
-				return err
-			}
-			if len(nodes) > 0 {
-				if _, err := s.agents.InsertMany(ctx, nodes); err != nil {
-					return fmt.Errorf("node records: %w", err)
-				}
-			}
-			if err := s.writeParts(ctx, encoded); err != nil {
-				return err
-			}
-			return s.fence(ctx, term)
-		})
-	}, func(ctx context.Context) error {
+	c.newRuns, c.nodes, c.fenced = []any{raw}, nil, true
+	return s.writeOrExplain(ctx, func() error { return s.write(ctx, c) }, func(ctx context.Context) error {
 		requestErr := s.explainRequests(ctx, create.Requests) // before the run is read: see commit
 		stored, err := s.runVersion(ctx, run.ID)
-		if err == nil && stored.CommitID == create.ID && attempts > 1 {
+		if err == nil && stored.CommitID == create.ID && c.inDoubt {
 			return errAlreadyApplied // by an earlier attempt of this call, which got no answer
 		}
 		if refusal := s.explainFence(ctx, term); refusal != nil {
@@ -161,7 +121,7 @@ func (s *Store) commit(ctx context.Context, term int64, commit record.Commit) er
 	if err != nil {
 		return err
 	}
-	encoded, err := s.encodeCommit(&commit)
+	c, err := s.encodeCommit(term, &commit, len(update))
 	if err != nil {
 		return err
 	}
@@ -174,46 +134,25 @@ func (s *Store) commit(ctx context.Context, term int64, commit record.Commit) er
 	if run.FinishTS == nil { // refused at first if the commit reopens the run, which is rare
 		filter = append(filter, bson.E{Key: "finish_ts", Value: nil})
 	}
-	reopens := false
-
-	transact := s.transact
-	if commit.Fence {
-		transact = s.transactFenced
-	}
-	err = s.writeOrExplain(ctx, func() error {
-		return transact(ctx, func(ctx context.Context) error {
-			if result, err := s.runs.UpdateOne(ctx, filter, update); err != nil {
-				return fmt.Errorf("the run: %w", err)
-			} else if result.MatchedCount == 0 {
-				return errRefused
-			}
-			if reopens {
-				if err := s.removeStamps(ctx, run.ID); err != nil {
-					return err
-				}
-			}
-			if err := s.writeParts(ctx, encoded); err != nil {
-				return err
-			}
-			if commit.Fence {
-				return s.fence(ctx, term)
-			}
-			return nil
-		})
-	}, func(ctx context.Context) error {
+	c.runs = updateOne(filter, update)
+	err = s.writeOrExplain(ctx, func() error { return s.write(ctx, c) }, func(ctx context.Context) error {
 		// The requests are read before the run: an earlier attempt that is applied in between writes both.
 		requestErr := s.explainRequests(ctx, commit.Requests)
 		stored, err := s.explainVersion(ctx, term, commit)
 		switch {
 		case err != nil:
 			return err
-		case stored.FinishTS != nil && run.FinishTS == nil && !reopens:
-			reopens, filter = true, decidedOn
+		case stored.FinishTS != nil && run.FinishTS == nil && c.more == nil:
+			c.runs, c.more = updateOne(decidedOn, update), func(ctx context.Context) error { return s.removeStamps(ctx, run.ID) }
 			return nil
 		}
 		return requestErr
 	})
-	return attribute(err, &commit, encoded)
+	return attribute(err, &commit, c)
+}
+
+func updateOne(filter, update any) []mongo.WriteModel {
+	return []mongo.WriteModel{mongo.NewUpdateOneModel().SetFilter(filter).SetUpdate(update)}
 }
 
 // explainVersion is why the run does not take the commit; nil if it does. It returns the version of the run too.
@@ -239,12 +178,23 @@ func (s *Store) explainVersion(ctx context.Context, term int64, commit record.Co
 	return stored, nil
 }
 
-// runVersion is what the writers of a run must agree on.
+// runVersion is what the writers of a run must agree on, and how large it is.
 type runVersion struct {
-	Term     int64      `json:"term"`
-	Rev      int64      `json:"rev"`
-	CommitID string     `json:"commit_id"`
-	FinishTS *time.Time `json:"finish_ts"`
+	Term     int64          `json:"term"`
+	Rev      int64          `json:"rev"`
+	CommitID string         `json:"commit_id"`
+	FinishTS *time.Time     `json:"finish_ts"`
+	Seq      int            `json:"seq"`
+	Counts   map[string]int `json:"counts"`
+}
+
+// records returns how many node records and events the run has.
+func (v *runVersion) records() int {
+	total := v.Seq
+	for _, count := range v.Counts {
+		total += count
+	}
+	return total
 }
 
 // runVersion reads the version of a run as a majority has it.
@@ -252,6 +202,7 @@ func (s *Store) runVersion(ctx context.Context, runID string) (runVersion, error
 	var version runVersion
 	err := s.runs.FindOne(ctx, byID(runID), options.FindOne().SetProjection(bson.D{
 		{Key: "term", Value: 1}, {Key: "rev", Value: 1}, {Key: "commit_id", Value: 1}, {Key: "finish_ts", Value: 1},
+		{Key: "seq", Value: 1}, {Key: "counts", Value: 1},
 	})).Decode(&version)
 	return version, translate(err)
 }

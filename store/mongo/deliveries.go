@@ -2,7 +2,6 @@ package mongo
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -23,64 +22,77 @@ type deliveryDocument struct {
 
 func deliveryID(run, hook string) string { return run + "/" + hook }
 
-// changeDelivery replaces what a hook still has to be told by what change makes of it, in a transaction; nil stands for nothing.
-func (s *Store) changeDelivery(ctx context.Context, run, hook string, change func(*record.Delivery) (*record.Delivery, error)) error {
-	id := deliveryID(run, hook)
-	var doc deliveryDocument
-	var stored *record.Delivery
-	switch err := s.deliveries.FindOne(ctx, byID(id)).Decode(&doc); {
-	case err == nil:
-		stored = &doc.Delivery
-	case !errors.Is(err, mongo.ErrNoDocuments):
-		return err
+// storedDeliveries reads the stored versions of deliveries, by id.
+func (s *Store) storedDeliveries(ctx context.Context, deliveries ...record.Delivery) (map[string]deliveryDocument, error) {
+	var ids []string
+	for _, delivery := range deliveries {
+		ids = append(ids, deliveryID(delivery.RunID, delivery.Hook))
 	}
-	next, err := change(stored)
+	docs, _, err := readPage[deliveryDocument](ctx, s.deliveries, byID(bson.D{{Key: "$in", Value: ids}}), options.Find(), 0, nil)
+	stored := map[string]deliveryDocument{}
+	for _, doc := range docs {
+		stored[doc.ID] = doc
+	}
+	return stored, err
+}
+
+// commitDeliveries writes the deliveries of commits, in their transaction.
+func (s *Store) commitDeliveries(ctx context.Context, committed []record.Delivery) error {
+	if len(committed) == 0 {
+		return nil
+	}
+	stored, err := s.storedDeliveries(ctx, committed...)
 	if err != nil {
 		return err
 	}
-	if next == nil {
-		return deleteOne(ctx, s.deliveries, id)
+	var writes []mongo.WriteModel
+	for _, delivery := range committed {
+		id := deliveryID(delivery.RunID, delivery.Hook)
+		doc, exists := stored[id]
+		var before *record.Delivery
+		if exists {
+			before = &doc.Delivery
+		}
+		doc.ID, doc.Delivery = id, store.CommittedDelivery(before, delivery)
+		writes = append(writes, mongo.NewReplaceOneModel().SetFilter(byID(id)).SetReplacement(doc).SetUpsert(true))
 	}
-	raw, err := encode("what hook "+hook+" has to be told", deliveryDocument{ID: id, Delivery: *next, FinishTS: doc.FinishTS})
-	if err == nil {
-		_, err = s.deliveries.ReplaceOne(ctx, byID(id), raw, options.Replace().SetUpsert(true))
-	}
+	_, err = s.deliveries.BulkWrite(ctx, writes)
 	return err
 }
 
-// commitDeliveries writes those of a commit, in its transaction.
-func (s *Store) commitDeliveries(ctx context.Context, committed []record.Delivery) error {
-	for _, delivery := range committed {
-		err := s.changeDelivery(ctx, delivery.RunID, delivery.Hook, func(stored *record.Delivery) (*record.Delivery, error) {
-			return new(store.CommittedDelivery(stored, delivery)), nil
-		})
-		if err != nil {
-			return fmt.Errorf("what hook %s has to be told: %w", delivery.Hook, err)
-		}
+// saveDelivery replaces or deletes a delivery, in a transaction.
+func (s *Store) saveDelivery(ctx context.Context, delivery record.Delivery) (record.Delivery, error) {
+	where := byID(deliveryID(delivery.RunID, delivery.Hook))
+	var doc deliveryDocument
+	if err := s.deliveries.FindOne(ctx, where).Decode(&doc); err != nil {
+		return record.Delivery{}, err
 	}
-	return nil
+	next, keep, err := store.SavedDelivery(doc.Delivery, delivery)
+	if doc.Delivery = next; err == nil && keep {
+		_, err = s.deliveries.ReplaceOne(ctx, where, doc)
+	} else if err == nil {
+		_, err = s.deliveries.DeleteOne(ctx, where)
+	}
+	return next, err
 }
 
 // SaveDelivery implements store.Store.
 func (s *Store) SaveDelivery(ctx context.Context, term int64, delivery record.Delivery, request *record.RequestRecord) (record.Delivery, error) {
 	var next record.Delivery
-	write := func(ctx context.Context) error {
-		return s.changeDelivery(ctx, delivery.RunID, delivery.Hook, func(stored *record.Delivery) (_ *record.Delivery, err error) {
-			if stored == nil {
-				return nil, store.ErrNotFound
-			}
-			keep := false
-			if next, keep, err = store.SavedDelivery(*stored, delivery); err != nil || !keep {
-				return nil, err
-			}
-			return &next, nil
-		})
+	write := func(ctx context.Context) (err error) {
+		next, err = s.saveDelivery(ctx, delivery)
+		return err
 	}
 	var err error
 	if request == nil {
 		err = s.writeUnderTerm(ctx, term, write)
 	} else {
-		err = s.writeRequested(ctx, term, request, write, nil)
+		err = s.writeFenced(ctx, term, false, func(t *tx) error {
+			if err := t.Record(request); err != nil {
+				return err
+			}
+			return write(t.ctx)
+		})
 	}
 	if err != nil {
 		return next, fmt.Errorf("save what hook %s has to be told about run %s: %w", delivery.Hook, delivery.RunID, err)
@@ -104,7 +116,7 @@ func (s *Store) Deliveries(ctx context.Context, hook string, page store.Page) ([
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	list := "deliveries of " + hook
-	after, ok, err := parseCursor(list, page.Cursor)
+	after, ok, err := store.ParseCursor(list, page.Cursor)
 	if err != nil {
 		return nil, "", fmt.Errorf("list what hooks have to be told: %w", err)
 	}
@@ -115,8 +127,8 @@ func (s *Store) Deliveries(ctx context.Context, hook string, page store.Page) ([
 	if ok {
 		where = append(where, bson.E{Key: "_id", Value: bson.D{{Key: "$gt", Value: after.Key}}})
 	}
-	found, next, err := readPage(ctx, s.deliveries, where, options.Find().SetSort(byID(1)), page.Limit, func(last *record.Delivery) position {
-		return position{List: list, Key: deliveryID(last.RunID, last.Hook)}
+	found, next, err := readPage(ctx, s.deliveries, where, options.Find().SetSort(byID(1)), page.Limit, func(last *record.Delivery) store.Position {
+		return store.Position{List: list, Key: deliveryID(last.RunID, last.Hook)}
 	})
 	if err != nil {
 		return nil, "", fmt.Errorf("list what hooks have to be told: %w", err)

@@ -53,21 +53,9 @@ type (
 		ID              string `bson:"_id"`
 		record.Playbook `bson:",inline"`
 	}
-	scheduleDocument struct {
-		ID              string `bson:"_id"`
-		record.Schedule `bson:",inline"`
-	}
-	freezeDocument struct {
-		ID            string `bson:"_id"`
-		record.Freeze `bson:",inline"`
-	}
 	clusterNodeDocument struct {
 		ID          clusterNodeID `bson:"_id"`
 		record.Node `bson:",inline"`
-	}
-	disabledNodeDocument struct {
-		ID                  clusterNodeID `bson:"_id"`
-		record.DisabledNode `bson:",inline"`
 	}
 	clusterNodeID struct {
 		ClusterID string `bson:"cluster_id"`
@@ -82,14 +70,6 @@ type (
 		ID                string `bson:"_id"`
 		record.AuditEntry `bson:",inline"`
 		ExpireTS          *time.Time `bson:"expire_ts,omitempty"`
-	}
-	tokenDocument struct {
-		ID           string `bson:"_id"`
-		record.Token `bson:",inline"`
-	}
-	bindingDocument struct {
-		ID             string `bson:"_id"`
-		record.Binding `bson:",inline"`
 	}
 	termDocument struct {
 		ID          string `bson:"_id"`
@@ -158,7 +138,7 @@ var mutableRunFields = store.MutableRunFields()
 
 // runUpdate sets every mutable field of the run that is not empty, and removes the others. The run is open again: every commit
 // leaves something to stamp.
-func runUpdate(run record.Run) (bson.D, error) {
+func runUpdate(run record.Run) (bson.Raw, error) {
 	run.Playbook, run.Params, run.Stamped = record.PlaybookCopy{}, nil, false
 	raw, err := encode("run "+run.ID, run)
 	if err != nil {
@@ -176,5 +156,5 @@ func runUpdate(run record.Run) (bson.D, error) {
 	if len(unset) > 0 {
 		update = append(update, bson.E{Key: "$unset", Value: unset})
 	}
-	return update, nil
+	return encode("run "+run.ID, update)
 }

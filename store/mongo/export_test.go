@@ -2,6 +2,7 @@ package mongo
 
 import (
 	"context"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/event"
@@ -24,3 +25,21 @@ func (s *Store) Hold(ctx context.Context, term int64, runID string, held func())
 
 // Monitor observes the commands of a store.
 func (c *Config) Monitor(m *event.CommandMonitor) { c.monitor = m }
+
+// Gather holds back small writes. The function that it returns waits until so many are queued, and then stores them.
+func (s *Store) Gather() (release func(writes int)) {
+	s.transactions.Wait()
+	s.fencedQueue.draining, s.plainQueue.draining = true, true
+	length := func(q *queue) int {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		return len(q.waiting)
+	}
+	return func(writes int) {
+		for length(&s.fencedQueue)+length(&s.plainQueue) < writes {
+			time.Sleep(time.Millisecond)
+		}
+		s.drain(&s.fencedQueue)
+		s.drain(&s.plainQueue)
+	}
+}

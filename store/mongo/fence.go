@@ -58,20 +58,20 @@ func (s *Store) linearized(ctx context.Context, read func(ctx context.Context) e
 // fencedTime is what a fenced write that had to wait must have left to begin.
 const fencedTime = time.Second
 
-// transactFenced runs body in a transaction, one at a time in this process. After a wait that has left too little time it does not begin:
-// where more writes come than can be made, those that are made would else be the ones whose callers are about to give up.
-func (s *Store) transactFenced(ctx context.Context, body func(ctx context.Context) error) error {
+// lockFence waits until no other fenced transaction of this process is under way. It fails if the wait has left too little time.
+// Otherwise, under overload, only the writes whose callers are about to give up would begin.
+func (s *Store) lockFence(ctx context.Context) (unlock func(), err error) {
 	begin := time.Now()
 	select {
 	case s.fencing <- struct{}{}:
-		defer func() { <-s.fencing }()
 	case <-ctx.Done():
-		return fmt.Errorf("%w: waiting for other fenced writes: %w", store.ErrUnavailable, ctx.Err())
+		return nil, fmt.Errorf("%w: waiting for other fenced writes: %w", store.ErrUnavailable, ctx.Err())
 	}
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < min(fencedTime, time.Since(begin)) {
-		return fmt.Errorf("%w: other fenced writes took %s", store.ErrUnavailable, time.Since(begin).Round(time.Millisecond))
+		<-s.fencing
+		return nil, fmt.Errorf("%w: other fenced writes took %s", store.ErrUnavailable, time.Since(begin).Round(time.Millisecond))
 	}
-	return s.transact(ctx, body)
+	return func() { <-s.fencing }, nil
 }
 
 // writeUnderTerm runs write in a transaction that is refused unless term is the latest. Such writes do not wait for each other: one may
@@ -89,50 +89,9 @@ func (s *Store) writeUnderTerm(ctx context.Context, term int64, write func(ctx c
 	}, func(ctx context.Context) error { return s.explainFence(ctx, term) })
 }
 
-// writeFenced runs write in a transaction that is refused unless term is the latest. explain says why write was refused otherwise; it may
-// be nil.
-func (s *Store) writeFenced(ctx context.Context, term int64, write, explain func(ctx context.Context) error) error {
-	ctx, cancel := withTimeout(ctx)
-	defer cancel()
-	return s.writeOrExplain(ctx, func() error {
-		return s.transactFenced(ctx, func(ctx context.Context) error {
-			if err := s.fence(ctx, term); err != nil {
-				return err
-			}
-			return write(ctx)
-		})
-	}, func(ctx context.Context) error {
-		if err := s.explainFence(ctx, term); err != nil || explain == nil {
-			return err
-		}
-		return explain(ctx)
-	})
-}
-
-// writeRequested is writeFenced with the record of the request, which is stored with what write does.
-func (s *Store) writeRequested(ctx context.Context, term int64, request *record.RequestRecord, write, explain func(ctx context.Context) error) error {
-	encoded, err := s.encodeRequests(store.RequestList(request))
-	if err != nil {
-		return err
-	}
-	attempts := 0
-	return s.writeFenced(ctx, term, func(ctx context.Context) error {
-		attempts++
-		if err := s.insertRequests(ctx, encoded); err != nil {
-			return err
-		}
-		return write(ctx)
-	}, func(ctx context.Context) error {
-		if err := s.explainRequest(ctx, request, attempts); err != nil || explain == nil {
-			return err
-		}
-		return explain(ctx)
-	})
-}
-
-// explainRequest is why the record of a request was refused by so many attempts of one call; nil if it is new.
-func (s *Store) explainRequest(ctx context.Context, request *record.RequestRecord, attempts int) error {
-	if attempts > 1 && request != nil && request.Audit != nil {
+// explainRequest returns why the record of a request was refused, or nil if it is new. See change for inDoubt.
+func (s *Store) explainRequest(ctx context.Context, request *record.RequestRecord, inDoubt bool) error {
+	if inDoubt && request != nil && request.Audit != nil {
 		switch recorded, err := s.isAudited(ctx, request.Audit.ID); {
 		case err != nil:
 			return err
@@ -178,3 +137,11 @@ func (s *Store) explainFence(ctx context.Context, term int64) error {
 
 // duplicate reports whether something with the same key existed.
 func duplicate(err error) bool { return mongo.IsDuplicateKeyError(err) }
+
+// refuseDuplicate turns the error of a key that exists into a refusal.
+func refuseDuplicate(err error) error {
+	if duplicate(err) {
+		return errRefused
+	}
+	return err
+}

@@ -17,10 +17,7 @@ func TestAFencedWriteThatHasWaitedTooLongDoesNotBegin(t *testing.T) {
 		time.AfterFunc(9500*time.Millisecond, func() { <-s.fencing })
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		err := s.transactFenced(ctx, func(context.Context) error {
-			t.Error("it has begun")
-			return nil
-		})
+		_, err := s.lockFence(ctx)
 		if !errors.Is(err, store.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%v, want %v at once", err, store.ErrUnavailable)
 		}

@@ -32,59 +32,6 @@ func (s *Store) SaveNodes(ctx context.Context, term int64, nodes []record.Node) 
 	return nil
 }
 
-// ForgetNode implements store.Store.
-func (s *Store) ForgetNode(ctx context.Context, term int64, node record.NodeKey, disabled *record.DisabledNode, request *record.RequestRecord) error {
-	err := s.changeAccess(ctx, term, request, func(ctx context.Context) error {
-		err := deleteOne(ctx, s.nodes, clusterNodeID{ClusterID: node.Cluster, NodeID: node.Node})
-		if err != nil || disabled == nil {
-			return err
-		}
-		return s.disable(ctx, disabled)
-	}, nil)
-	if err != nil {
-		return fmt.Errorf("forget node %s of cluster %s: %w", node.Node, node.Cluster, err)
-	}
-	return nil
-}
-
-func (s *Store) disable(ctx context.Context, node *record.DisabledNode) error {
-	id := clusterNodeID{ClusterID: node.ClusterID, NodeID: node.NodeID}
-	raw, err := encode("the disabled node", disabledNodeDocument{ID: id, DisabledNode: *node})
-	if err == nil {
-		_, err = s.disabled.ReplaceOne(ctx, byID(id), raw, options.Replace().SetUpsert(true))
-	}
-	return err
-}
-
-// DisableNode implements store.Store.
-func (s *Store) DisableNode(ctx context.Context, term int64, disabled record.DisabledNode, request *record.RequestRecord) error {
-	err := s.changeAccess(ctx, term, request, func(ctx context.Context) error { return s.disable(ctx, &disabled) }, nil)
-	if err != nil {
-		return fmt.Errorf("disable node %s of cluster %s: %w", disabled.NodeID, disabled.ClusterID, err)
-	}
-	return nil
-}
-
-// EnableNode implements store.Store.
-func (s *Store) EnableNode(ctx context.Context, term int64, node record.NodeKey, request *record.RequestRecord) error {
-	err := s.changeAccess(ctx, term, request, func(ctx context.Context) error {
-		return deleteOne(ctx, s.disabled, clusterNodeID{ClusterID: node.Cluster, NodeID: node.Node})
-	}, nil)
-	if err != nil {
-		return fmt.Errorf("enable node %s of cluster %s: %w", node.Node, node.Cluster, err)
-	}
-	return nil
-}
-
-// deleteOne deletes a document in a transaction.
-func deleteOne(ctx context.Context, collection *mongo.Collection, id any) error {
-	result, err := collection.DeleteOne(ctx, byID(id))
-	if err == nil && result.DeletedCount == 0 {
-		err = store.ErrNotFound
-	}
-	return err
-}
-
 // Node implements store.Store.
 func (s *Store) Node(ctx context.Context, key record.NodeKey) (record.Node, error) {
 	ctx, cancel := withTimeout(ctx)
@@ -101,7 +48,7 @@ func (s *Store) Nodes(ctx context.Context, cluster string, page store.Page) ([]r
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	list := "nodes of cluster " + cluster
-	after, ok, err := parseCursor(list, page.Cursor)
+	after, ok, err := store.ParseCursor(list, page.Cursor)
 	if err != nil {
 		return nil, "", fmt.Errorf("list nodes: %w", err)
 	}
@@ -116,8 +63,8 @@ func (s *Store) Nodes(ctx context.Context, cluster string, page store.Page) ([]r
 		}})
 	}
 	find := options.Find().SetSort(bson.D{{Key: "cluster_id", Value: 1}, {Key: "node_id", Value: 1}})
-	nodes, next, err := readPage(ctx, s.nodes, where, find, page.Limit, func(node *record.Node) position {
-		return position{List: list, Key: node.ClusterID, More: node.NodeID}
+	nodes, next, err := readPage(ctx, s.nodes, where, find, page.Limit, func(node *record.Node) store.Position {
+		return store.Position{List: list, Key: node.ClusterID, More: node.NodeID}
 	})
 	if err != nil {
 		return nil, "", fmt.Errorf("list nodes: %w", err)

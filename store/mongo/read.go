@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/replicante-io/playbooks/record"
@@ -70,7 +71,7 @@ func (s *Store) Runs(ctx context.Context, filter store.RunFilter, page store.Pag
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	const list = "runs"
-	after, ok, err := parseCursor(list, page.Cursor)
+	after, ok, err := store.ParseCursor(list, page.Cursor)
 	if err != nil {
 		return nil, "", fmt.Errorf("list runs: %w", err)
 	}
@@ -98,8 +99,8 @@ func (s *Store) Runs(ctx context.Context, filter store.RunFilter, page store.Pag
 		}})
 	}
 	find := options.Find().SetProjection(withoutSpec).SetSort(bson.D{{Key: "created_ts", Value: -1}, {Key: "_id", Value: -1}})
-	runs, next, err := readPage(ctx, s.runs, where, find, page.Limit, func(run *record.Run) position {
-		return position{List: list, Time: run.CreatedTS.UnixMilli(), Key: run.ID}
+	runs, next, err := readPage(ctx, s.runs, where, find, page.Limit, func(run *record.Run) store.Position {
+		return store.Position{List: list, Time: run.CreatedTS.UnixMilli(), Key: run.ID}
 	})
 	if err != nil {
 		return nil, "", fmt.Errorf("list runs: %w", err)
@@ -123,7 +124,7 @@ func (s *Store) RunNodes(ctx context.Context, runID string, states []record.Node
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	list := "nodes of " + runID
-	after, _, err := parseCursor(list, page.Cursor)
+	after, _, err := store.ParseCursor(list, page.Cursor)
 	if err != nil {
 		return nil, "", fmt.Errorf("list nodes of run %s: %w", runID, err)
 	}
@@ -131,8 +132,8 @@ func (s *Store) RunNodes(ctx context.Context, runID string, states []record.Node
 	if len(states) > 0 {
 		where = append(where, bson.E{Key: "state", Value: bson.D{{Key: "$in", Value: states}}})
 	}
-	nodes, next, err := readPage(ctx, s.agents, where, options.Find().SetSort(byID(1)), page.Limit, func(node *record.RunNode) position {
-		return position{List: list, Key: node.Node}
+	nodes, next, err := readPage(ctx, s.agents, where, options.Find().SetSort(byID(1)), page.Limit, func(node *record.RunNode) store.Position {
+		return store.Position{List: list, Key: node.Node}
 	})
 	if err == nil && len(nodes) == 0 {
 		err = s.exists(ctx, runID)
@@ -210,4 +211,21 @@ func headOf(raw bson.Raw) record.RunNode {
 // exists is ErrNotFound where there is no such run.
 func (s *Store) exists(ctx context.Context, runID string) error {
 	return translate(s.runs.FindOne(ctx, byID(runID), options.FindOne().SetProjection(byID(1))).Err())
+}
+
+// readPage reads limit items, and returns the cursor of the next page if there are more.
+func readPage[T any](ctx context.Context, collection *mongo.Collection, filter bson.D, find *options.FindOptionsBuilder, limit int, positionOf func(*T) store.Position) ([]T, string, error) {
+	if limit > 0 {
+		find = find.SetLimit(int64(limit) + 1)
+	}
+	cursor, err := collection.Find(ctx, filter, find)
+	if err != nil {
+		return nil, "", translate(err)
+	}
+	var items []T
+	if err := cursor.All(ctx, &items); err != nil {
+		return nil, "", translate(err)
+	}
+	items, next := store.Trim(items, limit, positionOf)
+	return items, next, nil
 }

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"go.mongodb.org/mongo-driver/v2/mongo"
-
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
@@ -28,20 +26,10 @@ func (s *Store) encodeRequests(requests []record.RequestRecord) (encoded encoded
 
 // insertRequests inserts the records of requests, in a transaction. It refuses one that exists.
 func (s *Store) insertRequests(ctx context.Context, encoded encodedRequests) error {
-	for _, part := range []struct {
-		collection *mongo.Collection
-		docs       []any
-	}{{s.keys, encoded.keys}, {s.audit, encoded.audit}} {
-		if len(part.docs) == 0 {
-			continue
-		}
-		if _, err := part.collection.InsertMany(ctx, part.docs); duplicate(err) {
-			return errRefused
-		} else if err != nil {
-			return fmt.Errorf("%s: %w", part.collection.Name(), err)
-		}
+	if err := insert(ctx, s.keys, encoded.keys); err != nil {
+		return refuseDuplicate(err)
 	}
-	return nil
+	return refuseDuplicate(insert(ctx, s.audit, encoded.audit))
 }
 
 // explainRequests is why insertRequests refused one of the requests; nil if all are new.

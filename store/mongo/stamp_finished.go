@@ -16,6 +16,15 @@ import (
 // stampLimit is how many documents one transaction of StampFinished stamps.
 const stampLimit = 1000
 
+// sharedStamps is how many nodes and events a run may have to be stamped in one shared transaction.
+const sharedStamps = 256
+
+// markStamped is the update of a run whose records are all stamped.
+var markStamped = bson.D{
+	{Key: "$set", Value: bson.D{{Key: "stamped", Value: true}, {Key: "open", Value: false}}},
+	{Key: "$unset", Value: bson.D{{Key: "stamps", Value: ""}}},
+}
+
 // StampFinished implements store.Store. Each step is a transaction that also writes the run, so that none can follow the
 // commit that reopens it.
 func (s *Store) StampFinished(ctx context.Context, term int64, runID string) error {
@@ -40,6 +49,39 @@ func (s *Store) stamp(ctx context.Context, term int64, runID string) error {
 		return fmt.Errorf("%w: it is not finished", store.ErrConflict)
 	}
 	unchanged := bson.D{{Key: "_id", Value: runID}, {Key: "rev", Value: stored.Rev}, {Key: "term", Value: stored.Term}, {Key: "finish_ts", Value: *stored.FinishTS}}
+	if stored.records() > sharedStamps {
+		return s.stampInSteps(ctx, runID, unchanged, *stored.FinishTS)
+	}
+	return s.write(ctx, &change{runID: runID, term: term, shared: true, documents: documents{
+		runs: updateOne(unchanged, markStamped), stamps: []runStamp{{runID, *stored.FinishTS}},
+	}})
+}
+
+// runStamp is the finish_ts for all records of a run.
+type runStamp struct {
+	runID  string
+	finish time.Time
+}
+
+// stampRecords stamps all records of small runs, in a transaction.
+func (s *Store) stampRecords(ctx context.Context, stamps []runStamp) error {
+	updates := map[*mongo.Collection][]mongo.WriteModel{}
+	for _, stamp := range stamps {
+		for _, records := range s.recordsOf(stamp.runID) {
+			updates[records.collection] = append(updates[records.collection], mongo.NewUpdateManyModel().
+				SetFilter(bson.D{records.ofRun, withoutFinishTS}).SetUpdate(bson.D{{Key: "$set", Value: bson.D{{Key: "finish_ts", Value: stamp.finish}}}}))
+		}
+	}
+	for collection, models := range updates {
+		if _, err := collection.BulkWrite(ctx, models); err != nil {
+			return fmt.Errorf("stamp %s: %w", collection.Name(), err)
+		}
+	}
+	return nil
+}
+
+// stampInSteps stamps a large run, as long as the filter unchanged selects it.
+func (s *Store) stampInSteps(ctx context.Context, runID string, unchanged bson.D, finish time.Time) error {
 	updateRun := func(ctx context.Context, update any) error {
 		result, err := s.runs.UpdateOne(ctx, unchanged, update)
 		if err == nil && result.MatchedCount == 0 {
@@ -58,7 +100,7 @@ func (s *Store) stamp(ctx context.Context, term int64, runID string) error {
 				if err := updateRun(ctx, bson.D{{Key: "$inc", Value: bson.D{{Key: "stamps", Value: 1}}}}); err != nil {
 					return err
 				}
-				return stamp(ctx, records.collection, step, *stored.FinishTS)
+				return stamp(ctx, records.collection, step, finish)
 			})
 			if err != nil {
 				return err
@@ -74,10 +116,7 @@ func (s *Store) stamp(ctx context.Context, term int64, runID string) error {
 				return err
 			}
 		}
-		return updateRun(ctx, bson.D{
-			{Key: "$set", Value: bson.D{{Key: "stamped", Value: true}, {Key: "open", Value: false}}},
-			{Key: "$unset", Value: bson.D{{Key: "stamps", Value: ""}}},
-		})
+		return updateRun(ctx, markStamped)
 	})
 }
 

@@ -62,6 +62,8 @@ type Store struct {
 	// fencing holds a token while a transaction that changes the terms record runs: two of them would only conflict.
 	fencing  chan struct{}
 	notifier *notifier
+	// Fenced changes have a queue of their own, so that the others never wait for fencing.
+	fencedQueue, plainQueue queue
 
 	mu       sync.Mutex  // guards the following three, and closes closing
 	sessions *sessions   // of the latest term

@@ -1,6 +1,7 @@
 package mongo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,8 @@ const (
 	abortTimeout = 2 * time.Second
 )
 
+var errNotRepeated = errors.New("the transaction was not repeated")
+
 // backoff spaces the tries of what another transaction or the loss of a server prevented.
 func backoff() *retry.Backoff { return retry.New(2*time.Millisecond, 100*time.Millisecond) }
 
@@ -28,11 +31,13 @@ func backoff() *retry.Backoff { return retry.New(2*time.Millisecond, 100*time.Mi
 // Where ctx ends during a commit, the caller gets ErrUnavailable and the commit may be applied: a goroutine waits for its
 // end, keeps the session until then, and is waited for by Close.
 func (s *Store) transact(ctx context.Context, body func(ctx context.Context) error) error {
-	return s.transactNotifying(ctx, body, func(int) {})
+	return s.transactWhile(ctx, body, always)
 }
 
-// transactNotifying is transact. It calls retrying before each further attempt, with the number of attempts that failed.
-func (s *Store) transactNotifying(ctx context.Context, body func(ctx context.Context) error, retrying func(attempts int)) error {
+func always(int) bool { return true }
+
+// transactWhile is transact, but asks again before each further attempt, with the number of attempts that failed.
+func (s *Store) transactWhile(ctx context.Context, body func(ctx context.Context) error, again func(attempts int) bool) error {
 	session, release, err := s.takeSession(ctx)
 	if err != nil {
 		return err
@@ -46,7 +51,7 @@ func (s *Store) transactNotifying(ctx context.Context, body func(ctx context.Con
 		err := body(mongo.NewSessionContext(ctx, session))
 		if err != nil {
 			switch {
-			case ctx.Err() != nil || mongo.IsTimeout(err):
+			case ctx.Err() != nil || mongo.IsTimeout(err) || errors.Is(err, context.Canceled):
 				go s.endTransaction(context.WithoutCancel(ctx), session, release)
 				return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 			case !retryable(err):
@@ -75,10 +80,9 @@ func (s *Store) transactNotifying(ctx context.Context, body func(ctx context.Con
 				return fmt.Errorf("%w: no answer to the commit of a transaction: %w", store.ErrUnavailable, ctx.Err())
 			}
 		}
-		retrying(attempt)
-		if !tries.Wait(ctx) {
+		if !again(attempt) || !tries.Wait(ctx) {
 			go s.endTransaction(context.WithoutCancel(ctx), session, release)
-			return fmt.Errorf("%w: %w: %w", store.ErrUnavailable, ctx.Err(), err)
+			return fmt.Errorf("%w: %w: %w", store.ErrUnavailable, cmp.Or(ctx.Err(), errNotRepeated), err)
 		}
 	}
 }

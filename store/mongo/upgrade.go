@@ -60,10 +60,11 @@ func (s *Store) convertFirstFormat(ctx context.Context, term int64) error {
 			}
 		}
 	}
-	return s.writeFenced(ctx, term, func(ctx context.Context) error {
+	return s.writeFenced(ctx, term, false, func(t *tx) error {
+		ctx := t.ctx
 		_, err := s.terms.UpdateOne(ctx, byID(termsID), bson.D{{Key: "$set", Value: bson.D{{Key: "format", Value: store.Format}}}})
 		return err
-	}, nil)
+	})
 }
 
 // takeStep makes the changes that lead to a schema.
@@ -78,10 +79,11 @@ func (s *Store) takeStep(ctx context.Context, term int64, schema int, step store
 }
 
 func (s *Store) setSchema(ctx context.Context, term int64, schema int, upgrading bool) error {
-	return s.writeFenced(ctx, term, func(ctx context.Context) error {
+	return s.writeFenced(ctx, term, false, func(t *tx) error {
+		ctx := t.ctx
 		_, err := s.terms.UpdateOne(ctx, byID(termsID), bson.D{{Key: "$set", Value: bson.D{{Key: "schema", Value: schema}, {Key: "upgrading", Value: upgrading}}}})
 		return err
-	}, nil)
+	})
 }
 
 // changeAll makes a change to each document of a collection, some of them in each transaction, in the order of their ids.
@@ -89,7 +91,8 @@ func (s *Store) changeAll(ctx context.Context, term int64, collection *mongo.Col
 	filter := bson.D{}
 	for {
 		var last any
-		err := s.writeFenced(ctx, term, func(ctx context.Context) error {
+		err := s.writeFenced(ctx, term, false, func(t *tx) error {
+			ctx := t.ctx
 			last = nil
 			cursor, err := collection.Find(ctx, filter, options.Find().SetSort(byID(1)).SetLimit(upgradedTogether))
 			if err != nil {
@@ -110,7 +113,7 @@ func (s *Store) changeAll(ctx context.Context, term int64, collection *mongo.Col
 				_, err = collection.BulkWrite(ctx, updates)
 			}
 			return err
-		}, nil)
+		})
 		if err != nil || last == nil {
 			return err
 		}

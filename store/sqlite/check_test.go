@@ -211,7 +211,7 @@ func TestEveryCollectionHasAViewWithTheFieldsOfItsRecords(t *testing.T) {
 	if err := s.SaveNodes(t.Context(), term.Term, []record.Node{{NodeID: "n", ClusterID: "c", Status: record.StatusHealthy, Present: true}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Apply(t.Context(), term.Term, record.Documents{Playbooks: []record.Playbook{{Name: "restart", Version: "v", CreatedTS: ts}}}, nil, nil); err != nil {
+	if _, err := store.Apply(t.Context(), s, term.Term, record.Documents{Playbooks: []record.Playbook{{Name: "restart", Version: "v", CreatedTS: ts}}}, nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	db, err := sql.Open("sqlite", address("file", path))
@@ -352,13 +352,13 @@ func TestAFileThatLacksATableSaysHowToAddIt(t *testing.T) {
 	if _, err := db.Exec("DROP VIEW tokens; DROP TABLE tokens_data"); err != nil { // the first version had no tokens
 		t.Fatal(err)
 	}
-	if _, err := s.Access(t.Context()); err == nil || !strings.Contains(err.Error(), "replicore store init") {
+	if _, err := store.Access(t.Context(), s); err == nil || !strings.Contains(err.Error(), "replicore store init") {
 		t.Errorf("before Init: %v", err)
 	}
 	if err := s.Init(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Access(t.Context()); err != nil {
+	if _, err := store.Access(t.Context(), s); err != nil {
 		t.Errorf("after Init: %v", err)
 	}
 }

@@ -3,7 +3,6 @@ package sqlite
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
 	"fmt"
 
 	"github.com/replicante-io/playbooks/record"
@@ -28,43 +27,6 @@ func (s *Store) SaveNodes(ctx context.Context, term int64, nodes []record.Node) 
 		return w.insertMany("INSERT INTO nodes_data (cluster_id, node_id, present, doc) VALUES ",
 			" ON CONFLICT DO UPDATE SET present = excluded.present, doc = excluded.doc", 4, values)
 	})
-}
-
-// ForgetNode deletes a node.
-func (s *Store) ForgetNode(ctx context.Context, term int64, node record.NodeKey, disabled *record.DisabledNode, request *record.RequestRecord) error {
-	return s.changeAccess(ctx, fmt.Sprintf("forget node %s of cluster %s", node.Node, node.Cluster), term, request, func(w *writer) error {
-		err := w.deleteOne("DELETE FROM nodes_data WHERE cluster_id = ? AND node_id = ?", node.Cluster, node.Node)
-		if err != nil || disabled == nil {
-			return err
-		}
-		return w.disable(disabled)
-	})
-}
-
-func (w *writer) disable(node *record.DisabledNode) error {
-	doc, err := json.Marshal(node)
-	if err == nil {
-		_, err = w.exec("INSERT INTO disabled_nodes_data (cluster_id, node_id, doc) VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET doc = excluded.doc",
-			node.ClusterID, node.NodeID, string(doc))
-	}
-	return err
-}
-
-// enable returns ErrNotFound for a node that is not disabled.
-func (w *writer) enable(node record.NodeKey) error {
-	return w.deleteOne("DELETE FROM disabled_nodes_data WHERE cluster_id = ? AND node_id = ?", node.Cluster, node.Node)
-}
-
-// DisableNode disables a node.
-func (s *Store) DisableNode(ctx context.Context, term int64, disabled record.DisabledNode, request *record.RequestRecord) error {
-	return s.changeAccess(ctx, fmt.Sprintf("disable node %s of cluster %s", disabled.NodeID, disabled.ClusterID), term, request,
-		func(w *writer) error { return w.disable(&disabled) })
-}
-
-// EnableNode enables a node.
-func (s *Store) EnableNode(ctx context.Context, term int64, node record.NodeKey, request *record.RequestRecord) error {
-	return s.changeAccess(ctx, fmt.Sprintf("enable node %s of cluster %s", node.Node, node.Cluster), term, request,
-		func(w *writer) error { return w.enable(node) })
 }
 
 // Node reads a node.

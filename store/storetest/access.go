@@ -21,7 +21,7 @@ func token(id string, kind record.TokenKind) record.Token {
 // access reads the access, whose revision must not be less than that before.
 func access(tb testing.TB, s store.Store, before record.Access) record.Access {
 	tb.Helper()
-	now, err := s.Access(tb.Context())
+	now, err := store.Access(tb.Context(), s)
 	must(tb, err)
 	revision, err := s.AccessRevision(tb.Context())
 	must(tb, err)
@@ -48,13 +48,13 @@ func accessFollowsItsChanges(t *testing.T, backend Backend) {
 		tokens   []record.Token
 		bindings []record.Binding
 	}{
-		{"a token is saved", func() error { return s.SaveToken(ctx, term, one, nil) }, []record.Token{one}, nil},
-		{"a session is saved", func() error { return s.SaveToken(ctx, term, session, nil) }, []record.Token{one, session}, nil},
-		{"a token is saved that has expired", func() error { return s.SaveToken(ctx, term, late, nil) }, []record.Token{one, session}, nil},
-		{"a binding is saved", func() error { return s.SaveBinding(ctx, term, binding, nil) }, []record.Token{one, session}, []record.Binding{binding}},
-		{"a binding is replaced", func() error { return s.SaveBinding(ctx, term, changed, nil) }, []record.Token{one, session}, []record.Binding{changed}},
-		{"a token is revoked", func() error { return s.RevokeToken(ctx, term, "a", start, nil) }, []record.Token{session}, []record.Binding{changed}},
-		{"a binding is deleted", func() error { return s.DeleteBinding(ctx, term, binding.ID, nil) }, []record.Token{session}, nil},
+		{"a token is saved", func() error { return store.SaveToken(ctx, s, term, one, nil) }, []record.Token{one}, nil},
+		{"a session is saved", func() error { return store.SaveToken(ctx, s, term, session, nil) }, []record.Token{one, session}, nil},
+		{"a token is saved that has expired", func() error { return store.SaveToken(ctx, s, term, late, nil) }, []record.Token{one, session}, nil},
+		{"a binding is saved", func() error { return store.SaveBinding(ctx, s, term, binding, nil) }, []record.Token{one, session}, []record.Binding{binding}},
+		{"a binding is replaced", func() error { return store.SaveBinding(ctx, s, term, changed, nil) }, []record.Token{one, session}, []record.Binding{changed}},
+		{"a token is revoked", func() error { return store.RevokeToken(ctx, s, term, "a", start, nil) }, []record.Token{session}, []record.Binding{changed}},
+		{"a binding is deleted", func() error { return store.DeleteBinding(ctx, s, term, binding.ID, nil) }, []record.Token{session}, nil},
 	} {
 		before := now
 		must(t, step.change())
@@ -65,13 +65,13 @@ func accessFollowsItsChanges(t *testing.T, backend Backend) {
 			t.Errorf("%s, and the revision stays %d", step.name, now.Revision)
 		}
 	}
-	wantError(t, "save a token again", s.SaveToken(ctx, term, one, nil), store.ErrExists)
-	wantError(t, "revoke a token that is not there", s.RevokeToken(ctx, term, "x", start, nil), store.ErrNotFound)
-	wantError(t, "delete a binding again", s.DeleteBinding(ctx, term, binding.ID, nil), store.ErrNotFound)
-	must(t, s.RevokeToken(ctx, term, "a", *startPlus(time.Minute), nil))
+	wantError(t, "save a token again", store.SaveToken(ctx, s, term, one, nil), store.ErrExists)
+	wantError(t, "revoke a token that is not there", store.RevokeToken(ctx, s, term, "x", start, nil), store.ErrNotFound)
+	wantError(t, "delete a binding again", store.DeleteBinding(ctx, s, term, binding.ID, nil), store.ErrNotFound)
+	must(t, store.RevokeToken(ctx, s, term, "a", *startPlus(time.Minute), nil))
 	one.RevokedTS = &start
 	for _, limit := range []int{0, 1, 2, 3} {
-		tokens := allPages(t, limit, func(page store.Page) ([]record.Token, string, error) { return s.Tokens(ctx, page) })
+		tokens := allPages(t, limit, func(page store.Page) ([]record.Token, string, error) { return store.Tokens(ctx, s, page) })
 		same(t, "all tokens", tokens, []record.Token{one, session, late})
 	}
 }
@@ -81,7 +81,7 @@ func touchedTokensKeepTheLatestUse(t *testing.T, backend Backend) {
 	ctx := t.Context()
 	term := beginTerm(t, s)
 	for _, id := range []string{"a", "b"} {
-		must(t, s.SaveToken(ctx, term, token(id, record.TokenAPI), nil))
+		must(t, store.SaveToken(ctx, s, term, token(id, record.TokenAPI), nil))
 	}
 	before := access(t, s, record.Access{})
 	must(t, s.TouchTokens(ctx, nil))
@@ -104,13 +104,13 @@ func singleUseTokenIsUsedOnce(t *testing.T, backend Backend) {
 		id := fmt.Sprint("enroll-", round)
 		given := token(id, record.TokenEnroll)
 		given.Cluster, given.Node = "orders", "redis-1"
-		must(t, s.SaveToken(ctx, term, given, nil))
+		must(t, store.SaveToken(ctx, s, term, given, nil))
 		var used atomic.Int32
 		var group errgroup.Group
 		for range 8 {
 			group.Go(func() error {
 				entry := audited(id)
-				got, err := s.UseToken(ctx, term, id, record.NodeKey{Cluster: "orders", Node: "redis-1"}, start, &record.RequestRecord{Audit: &entry})
+				got, err := store.UseToken(ctx, s, term, id, record.NodeKey{Cluster: "orders", Node: "redis-1"}, start, &record.RequestRecord{Audit: &entry})
 				if err == nil {
 					used.Add(1)
 					want := given
@@ -134,14 +134,14 @@ func singleUseTokenIsUsedOnce(t *testing.T, backend Backend) {
 	expired.ExpireTS, other.Node = start, "redis-2"
 	for _, unusable := range []record.Token{revoked, expired, other, token("api", record.TokenAPI)} {
 		unusable.Cluster = "orders"
-		must(t, s.SaveToken(ctx, term, unusable, nil))
+		must(t, store.SaveToken(ctx, s, term, unusable, nil))
 	}
-	must(t, s.RevokeToken(ctx, term, "revoked", start, nil))
+	must(t, store.RevokeToken(ctx, s, term, "revoked", start, nil))
 	for _, id := range []string{"revoked", "expired", "other", "api"} {
-		_, err := s.UseToken(ctx, term, id, record.NodeKey{Cluster: "orders", Node: "redis-1"}, start, nil)
+		_, err := store.UseToken(ctx, s, term, id, record.NodeKey{Cluster: "orders", Node: "redis-1"}, start, nil)
 		wantError(t, id, err, store.ErrConflict)
 	}
-	_, err := s.UseToken(ctx, term, "none", record.NodeKey{}, start, nil)
+	_, err := store.UseToken(ctx, s, term, "none", record.NodeKey{}, start, nil)
 	wantError(t, "a token that is not there", err, store.ErrNotFound)
 }
 
@@ -160,29 +160,29 @@ func disabledNodeComesBack(t *testing.T, backend Backend) {
 	}
 	one, two := Filled[record.DisabledNode](), record.DisabledNode{ClusterID: "orders", NodeID: "redis-2", DisabledTS: start}
 	one.ClusterID, one.NodeID = "orders", "redis-1"
-	must(t, s.DisableNode(ctx, term, one, nil))
+	must(t, store.DisableNode(ctx, s, term, one, nil))
 	is("one was disabled", one)
 	one.Reason, one.DisabledTS = "another", start
-	must(t, s.DisableNode(ctx, term, one, nil))
+	must(t, store.DisableNode(ctx, s, term, one, nil))
 	is("it was disabled again", one)
 	must(t, s.SaveNodes(ctx, term, []record.Node{{ClusterID: "orders", NodeID: "redis-2"}}))
-	must(t, s.ForgetNode(ctx, term, two.Key(), &two, nil))
+	must(t, store.ForgetNode(ctx, s, term, two.Key(), &two, nil))
 	is("another one was forgotten", one, two)
-	must(t, s.EnableNode(ctx, term, one.Key(), nil))
+	must(t, store.EnableNode(ctx, s, term, one.Key(), nil))
 	is("the first one was enabled", two)
-	wantError(t, "enable a node that is not disabled", s.EnableNode(ctx, term, one.Key(), nil), store.ErrNotFound)
+	wantError(t, "enable a node that is not disabled", store.EnableNode(ctx, s, term, one.Key(), nil), store.ErrNotFound)
 
 	old, fresh := token("old", record.TokenEnroll), token("fresh", record.TokenEnroll)
 	old.Cluster, fresh.Cluster, fresh.CreatedTS = "orders", "orders", *startPlus(time.Second)
-	must(t, s.SaveToken(ctx, term, old, nil))
-	must(t, s.SaveToken(ctx, term, fresh, nil))
-	_, err := s.UseToken(ctx, term, "old", two.Key(), start, nil)
+	must(t, store.SaveToken(ctx, s, term, old, nil))
+	must(t, store.SaveToken(ctx, s, term, fresh, nil))
+	_, err := store.UseToken(ctx, s, term, "old", two.Key(), start, nil)
 	wantError(t, "enrol with a token that is not newer", err, store.ErrConflict)
 	is("it could not enrol", two)
-	_, err = s.UseToken(ctx, term, "fresh", two.Key(), start, nil)
+	_, err = store.UseToken(ctx, s, term, "fresh", two.Key(), start, nil)
 	must(t, err)
 	is("it has enrolled")
-	_, err = s.UseToken(ctx, term, "old", one.Key(), start, nil)
+	_, err = store.UseToken(ctx, s, term, "old", one.Key(), start, nil)
 	must(t, err)
 }
 
@@ -193,13 +193,13 @@ func oldAccessExpires(t *testing.T, backend Backend) {
 	term := beginTerm(t, s)
 	must(t, s.SaveAudit(ctx, []record.AuditEntry{audited("saved")}))
 	entry := audited("written")
-	must(t, s.SaveBinding(ctx, term, record.Binding{ID: "b"}, &record.RequestRecord{Audit: &entry}))
+	must(t, store.SaveBinding(ctx, s, term, record.Binding{ID: "b"}, &record.RequestRecord{Audit: &entry}))
 	old, expired := token("old", record.TokenAPI), token("expired", record.TokenAPI)
 	old.ExpireTS, expired.ExpireTS = *startPlus(-store.TokenKept - time.Minute), *startPlus(-store.TokenKept + time.Hour)
-	must(t, s.SaveToken(ctx, term, old, nil))
-	must(t, s.SaveToken(ctx, term, expired, nil))
+	must(t, store.SaveToken(ctx, s, term, old, nil))
+	must(t, store.SaveToken(ctx, s, term, expired, nil))
 	eventually(t, "the audit and the token expire", func() bool {
-		tokens, _, err := s.Tokens(ctx, store.Page{})
+		tokens, _, err := store.Tokens(ctx, s, store.Page{})
 		must(t, err)
 		return len(auditOf(t, s, store.AuditFilter{})) == 0 && len(tokens) == 1 && tokens[0].ID == "expired"
 	})

@@ -43,39 +43,43 @@ func auditIsWrittenWithItsWrite(t *testing.T, backend Backend) {
 			return s.Commit(ctx, term, commit)
 		}},
 		{"apply", func(term int64, request *record.RequestRecord) error {
-			_, err := s.Apply(ctx, term, playbooks(revision("p", "1")), request, nil)
+			_, err := store.Apply(ctx, s, term, playbooks(revision("p", "1")), request, nil)
 			return err
 		}},
 		{"save schedule", func(term int64, request *record.RequestRecord) error {
-			return s.SaveSchedule(ctx, term, saved, request)
+			return store.SaveSchedule(ctx, s, term, saved, request)
 		}},
 		{"delete schedule", func(term int64, request *record.RequestRecord) error {
-			return s.DeleteSchedule(ctx, term, "s", request)
+			return store.DeleteSchedule(ctx, s, term, "s", request)
 		}},
-		{"delete freeze", func(term int64, request *record.RequestRecord) error { return s.DeleteFreeze(ctx, term, "f", request) }},
+		{"delete freeze", func(term int64, request *record.RequestRecord) error {
+			return store.DeleteFreeze(ctx, s, term, "f", request)
+		}},
 		{"forget node", func(term int64, request *record.RequestRecord) error {
-			return s.ForgetNode(ctx, term, record.NodeKey{Cluster: "c", Node: "n"}, nil, request)
+			return store.ForgetNode(ctx, s, term, record.NodeKey{Cluster: "c", Node: "n"}, nil, request)
 		}},
 		{"disable node", func(term int64, request *record.RequestRecord) error {
-			return s.DisableNode(ctx, term, record.DisabledNode{ClusterID: "c", NodeID: "n"}, request)
+			return store.DisableNode(ctx, s, term, record.DisabledNode{ClusterID: "c", NodeID: "n"}, request)
 		}},
 		{"enable node", func(term int64, request *record.RequestRecord) error {
-			return s.EnableNode(ctx, term, record.NodeKey{Cluster: "c", Node: "n"}, request)
+			return store.EnableNode(ctx, s, term, record.NodeKey{Cluster: "c", Node: "n"}, request)
 		}},
 		{"save token", func(term int64, request *record.RequestRecord) error {
-			return s.SaveToken(ctx, term, token("t", record.TokenEnroll), request)
+			return store.SaveToken(ctx, s, term, token("t", record.TokenEnroll), request)
 		}},
 		{"use token", func(term int64, request *record.RequestRecord) error {
-			_, err := s.UseToken(ctx, term, "t", record.NodeKey{}, start, request)
+			_, err := store.UseToken(ctx, s, term, "t", record.NodeKey{}, start, request)
 			return err
 		}},
 		{"revoke token", func(term int64, request *record.RequestRecord) error {
-			return s.RevokeToken(ctx, term, "t", start, request)
+			return store.RevokeToken(ctx, s, term, "t", start, request)
 		}},
 		{"save binding", func(term int64, request *record.RequestRecord) error {
-			return s.SaveBinding(ctx, term, record.Binding{ID: "b"}, request)
+			return store.SaveBinding(ctx, s, term, record.Binding{ID: "b"}, request)
 		}},
-		{"delete binding", func(term int64, request *record.RequestRecord) error { return s.DeleteBinding(ctx, term, "b", request) }},
+		{"delete binding", func(term int64, request *record.RequestRecord) error {
+			return store.DeleteBinding(ctx, s, term, "b", request)
+		}},
 	} {
 		before := auditOf(t, s, store.AuditFilter{})
 		entry := audited(write.name)
@@ -111,7 +115,7 @@ func refusedWriteIsNotAudited(t *testing.T, backend Backend) {
 	second.Requests = first.Requests
 	second.Requests[0].Idempotency = nil
 	wantError(t, "commit with an entry that is stored", s.Commit(ctx, term, second), store.ErrExists)
-	wantError(t, "delete what is not there", s.DeleteFreeze(ctx, term, "f", request(record.IdempotencyRecord{Key: "f"})), store.ErrNotFound)
+	wantError(t, "delete what is not there", store.DeleteFreeze(ctx, s, term, "f", request(record.IdempotencyRecord{Key: "f"})), store.ErrNotFound)
 	same(t, "audit", auditOf(t, s, store.AuditFilter{}), want)
 }
 

@@ -24,7 +24,7 @@ func stampedRunExpires(t *testing.T, backend Backend) {
 	unsettled, settled := withKey("unsettled"), withKey("settled")
 	must(t, s.SaveNodes(ctx, term, []record.Node{{NodeID: "n", ClusterID: "c"}}))
 	apply(t, s, revision("p", "1"))
-	must(t, s.ForgetNode(ctx, term, record.NodeKey{Cluster: "c", Node: "n"}, nil, request(record.IdempotencyRecord{Key: "no run", Digest: "d"})))
+	must(t, store.ForgetNode(ctx, s, term, record.NodeKey{Cluster: "c", Node: "n"}, nil, request(record.IdempotencyRecord{Key: "no run", Digest: "d"})))
 
 	// One run ended in the future, so that this test can reopen it before it expires; the others ended long ago.
 	reopened = finish(t, s, term, reopened, record.Now().Add(time.Minute))

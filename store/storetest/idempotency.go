@@ -49,12 +49,12 @@ func usedKeyRefusesWrite(t *testing.T, backend Backend) {
 		wantError(t, "create", s.Create(ctx, term, second), want)
 		_, err := s.Run(ctx, second.Run.ID)
 		wantError(t, "run", err, store.ErrNotFound)
-		_, err = s.Apply(ctx, term, record.Documents{Playbooks: []record.Playbook{{Name: "p", Digest: "d", CreatedTS: start}}}, request(key),
+		_, err = store.Apply(ctx, s, term, record.Documents{Playbooks: []record.Playbook{{Name: "p", Digest: "d", CreatedTS: start}}}, request(key),
 			func(record.Documents) string { return "" })
 		wantError(t, "apply", err, want)
 		_, err = s.Playbook(ctx, "p", 0)
 		wantError(t, "playbook", err, store.ErrNotFound)
-		wantError(t, "forget", s.ForgetNode(ctx, term, node.Key(), nil, request(key)), want)
+		wantError(t, "forget", store.ForgetNode(ctx, s, term, node.Key(), nil, request(key)), want)
 		_, err = s.Node(ctx, node.Key())
 		must(t, err)
 	}
@@ -72,7 +72,7 @@ func failedWriteRecordsNoKey(t *testing.T, backend Backend) {
 	_, err := s.IdempotencyRecord(ctx, "k", "d")
 	wantError(t, "idempotency record", err, store.ErrNotFound)
 	key := record.NodeKey{Cluster: "c", Node: "n"}
-	wantError(t, "forget", s.ForgetNode(ctx, term, key, nil, request(record.IdempotencyRecord{Key: "k", Digest: "d"})), store.ErrNotFound)
+	wantError(t, "forget", store.ForgetNode(ctx, s, term, key, nil, request(record.IdempotencyRecord{Key: "k", Digest: "d"})), store.ErrNotFound)
 	_, err = s.IdempotencyRecord(ctx, "k", "d")
 	wantError(t, "idempotency record", err, store.ErrNotFound)
 	commit := nextCommit(run)

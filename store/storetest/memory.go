@@ -21,11 +21,7 @@ type Memory struct {
 	keys        map[string]memoryKey
 	playbooks   map[string][]record.Playbook // by name, by revision
 	nodes       map[record.NodeKey]record.Node
-	schedules   map[string]record.Schedule
-	freezes     map[string]record.Freeze
-	tokens      map[string]record.Token
-	bindings    map[string]record.Binding
-	disabled    map[record.NodeKey]record.DisabledNode
+	tables      map[store.Table]memoryTable
 	audit       map[string]memoryAudit // by ID
 	interceptor func(op string, do func() error) error
 }
@@ -75,17 +71,13 @@ func newEmptyMemory() *Memory {
 		keys:      map[string]memoryKey{},
 		playbooks: map[string][]record.Playbook{},
 		nodes:     map[record.NodeKey]record.Node{},
-		schedules: map[string]record.Schedule{},
-		freezes:   map[string]record.Freeze{},
-		tokens:    map[string]record.Token{},
-		bindings:  map[string]record.Binding{},
-		disabled:  map[record.NodeKey]record.DisabledNode{},
+		tables:    map[store.Table]memoryTable{},
 		audit:     map[string]memoryAudit{},
 	}
 }
 
-// Intercept passes every later call of a method that writes (BeginTerm, Apply, Create, Claim, Commit, SetWaiting, StampFinished, SaveDelivery, SaveNodes,
-// ForgetNode, DisableNode, EnableNode, SaveSchedule, DeleteSchedule, DeleteFreeze, and those of the audit, tokens and bindings) through interceptor, in the caller's goroutine. It gets the method's name and do, which makes the call: it may
+// Intercept passes every later call of a method that writes through interceptor, in the caller's goroutine.
+// It gets the name of the method, or the Call of a store.Write, and do, which makes the call: it may
 // run do before or after waiting for something, or not at all, and returns the error of the method. nil removes it.
 func (m *Memory) Intercept(interceptor func(method string, do func() error) error) {
 	m.mu.Lock()

@@ -25,39 +25,6 @@ func (m *Memory) SaveNodes(ctx context.Context, term int64, nodes []record.Node)
 	})
 }
 
-// ForgetNode deletes a node.
-func (m *Memory) ForgetNode(ctx context.Context, term int64, node record.NodeKey, disabled *record.DisabledNode, request *record.RequestRecord) error {
-	return m.changeAccess(ctx, "ForgetNode", term, request, func() error {
-		if _, ok := m.nodes[node]; !ok {
-			return fmt.Errorf("node %s of cluster %s: %w", node.Node, node.Cluster, store.ErrNotFound)
-		}
-		delete(m.nodes, node)
-		if disabled != nil {
-			m.disabled[node] = *disabled
-		}
-		return nil
-	})
-}
-
-// DisableNode disables a node.
-func (m *Memory) DisableNode(ctx context.Context, term int64, disabled record.DisabledNode, request *record.RequestRecord) error {
-	return m.changeAccess(ctx, "DisableNode", term, request, func() error {
-		m.disabled[disabled.Key()] = disabled
-		return nil
-	})
-}
-
-// EnableNode enables a node.
-func (m *Memory) EnableNode(ctx context.Context, term int64, node record.NodeKey, request *record.RequestRecord) error {
-	return m.changeAccess(ctx, "EnableNode", term, request, func() error {
-		if _, ok := m.disabled[node]; !ok {
-			return fmt.Errorf("disabled node %s of cluster %s: %w", node.Node, node.Cluster, store.ErrNotFound)
-		}
-		delete(m.disabled, node)
-		return nil
-	})
-}
-
 // Node reads a node.
 func (m *Memory) Node(ctx context.Context, key record.NodeKey) (record.Node, error) {
 	var found record.Node

@@ -10,39 +10,6 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// Apply stores documents.
-func (m *Memory) Apply(ctx context.Context, term int64, documents record.Documents, request *record.RequestRecord, answer func(record.Documents) string) (record.Documents, error) {
-	documents = clone(documents)
-	var applied record.Documents
-	err := m.write(ctx, "Apply", func() error {
-		if err := m.fence(term); err != nil {
-			return err
-		}
-		if err := m.checkRequests(store.RequestList(request)); err != nil {
-			return err
-		}
-		applied = record.Documents{}
-		for _, playbook := range documents.Playbooks {
-			revisions := m.playbooks[playbook.Name]
-			if len(revisions) > 0 && revisions[len(revisions)-1].Digest == playbook.Digest {
-				applied.Playbooks = append(applied.Playbooks, clone(revisions[len(revisions)-1]))
-				continue
-			}
-			playbook.Revision = int64(len(revisions)) + 1
-			m.playbooks[playbook.Name] = append(revisions, playbook)
-			applied.Playbooks = append(applied.Playbooks, clone(playbook))
-		}
-		m.applySchedules(documents.Schedules, &applied)
-		m.applyFreezes(documents.Freezes, &applied)
-		m.putRequests(store.AppliedRequest(request, answer, clone(applied)))
-		return nil
-	})
-	if err != nil {
-		return record.Documents{}, err
-	}
-	return applied, nil
-}
-
 // Playbook reads a revision.
 func (m *Memory) Playbook(ctx context.Context, name string, revision int64) (record.Playbook, error) {
 	var found record.Playbook

@@ -105,10 +105,7 @@ func TestAnInterceptedStorePassesTheSuite(t *testing.T) {
 		open := database.Open
 		database.Open = func(config store.Config) (store.Store, error) {
 			inner, err := open(config)
-			return &store.Interceptor{Store: inner, Call: func(_ context.Context, method string, do func() error) error {
-				if _, there := reflect.TypeFor[store.Store]().MethodByName(method); !there {
-					tb.Errorf("an unknown method %s is called", method)
-				}
+			return &store.Interceptor{Store: inner, Call: func(_ context.Context, _ string, do func() error) error {
 				return do()
 			}}, err
 		}

@@ -23,14 +23,14 @@ func nodesAreSaved(t *testing.T, backend Backend) {
 		must(t, err)
 		same(t, "node", got, want)
 	}
-	must(t, s.ForgetNode(ctx, term, node.Key(), nil, request(record.IdempotencyRecord{Key: "k", Digest: "d", Answer: "{}"})))
+	must(t, store.ForgetNode(ctx, s, term, node.Key(), nil, request(record.IdempotencyRecord{Key: "k", Digest: "d", Answer: "{}"})))
 	_, err := s.Node(ctx, node.Key())
 	wantError(t, "forgotten node", err, store.ErrNotFound)
 	recorded, err := s.IdempotencyRecord(ctx, "k", "d")
 	must(t, err)
 	same(t, "idempotency record", recorded, record.IdempotencyRecord{Key: "k", Digest: "d", Answer: "{}"})
-	wantError(t, "forget again", s.ForgetNode(ctx, term, node.Key(), nil, nil), store.ErrNotFound)
-	must(t, s.ForgetNode(ctx, term, other.Key(), nil, nil))
+	wantError(t, "forget again", store.ForgetNode(ctx, s, term, node.Key(), nil, nil), store.ErrNotFound)
+	must(t, store.ForgetNode(ctx, s, term, other.Key(), nil, nil))
 	left, _, err := s.Nodes(ctx, "", store.Page{})
 	must(t, err)
 	same(t, "nodes that are left", left, []record.Node{})
@@ -78,7 +78,7 @@ func staleNodesAreRefused(t *testing.T, backend Backend) {
 	changed := node
 	changed.Status = record.StatusUnhealthy
 	wantError(t, "save", s.SaveNodes(ctx, term, []record.Node{changed, {NodeID: "m", ClusterID: "c"}}), store.ErrStaleTerm)
-	wantError(t, "forget", s.ForgetNode(ctx, term, node.Key(), nil, nil), store.ErrStaleTerm)
+	wantError(t, "forget", store.ForgetNode(ctx, s, term, node.Key(), nil, nil), store.ErrStaleTerm)
 	left, _, err := s.Nodes(ctx, "", store.Page{})
 	must(t, err)
 	same(t, "nodes", left, []record.Node{node})

@@ -28,7 +28,7 @@ func applyDocuments(tb testing.TB, s store.Store, documents record.Documents) re
 	tb.Helper()
 	latest, err := s.Term(tb.Context())
 	must(tb, err)
-	applied, err := s.Apply(tb.Context(), latest.Term, documents, nil, nil)
+	applied, err := store.Apply(tb.Context(), s, latest.Term, documents, nil, nil)
 	must(tb, err)
 	return applied
 }
@@ -73,7 +73,7 @@ func concurrentApplyMakesNoGaps(t *testing.T, backend Backend) {
 	var group errgroup.Group
 	for i := range 12 {
 		group.Go(func() error {
-			_, err := s.Apply(t.Context(), term, playbooks(revision("one", fmt.Sprint(i)), revision(fmt.Sprint("own-", i), "d")), nil, nil)
+			_, err := store.Apply(t.Context(), s, term, playbooks(revision("one", fmt.Sprint(i)), revision(fmt.Sprint("own-", i), "d")), nil, nil)
 			return err
 		})
 	}
@@ -100,12 +100,12 @@ func applyIsAllOrNone(t *testing.T, backend Backend) {
 		return fmt.Sprint(namesOf(applied.Playbooks, func(p record.Playbook) string { return fmt.Sprint(p.Name, ":", p.Revision) }))
 	}
 	key := record.IdempotencyRecord{Key: "k", Digest: "d"}
-	_, err := s.Apply(ctx, term, playbooks(revision("a", "1"), revision("b", "1")), request(key), answer)
+	_, err := store.Apply(ctx, s, term, playbooks(revision("a", "1"), revision("b", "1")), request(key), answer)
 	must(t, err)
 	recorded, err := s.IdempotencyRecord(ctx, "k", "d")
 	must(t, err)
 	same(t, "recorded key", recorded, record.IdempotencyRecord{Key: "k", Digest: "d", Answer: "[a:1 b:1]"})
-	_, err = s.Apply(ctx, term, playbooks(revision("a", "2"), revision("c", "1")), request(key), answer)
+	_, err = store.Apply(ctx, s, term, playbooks(revision("a", "2"), revision("c", "1")), request(key), answer)
 	wantError(t, "apply under a used key", err, store.ErrExists)
 	latest, err := s.Playbook(ctx, "a", 0)
 	must(t, err)

@@ -34,7 +34,7 @@ func schedulesAreApplied(t *testing.T, backend Backend) {
 	decided.AddResult(record.ScheduleResult{DueTS: *startPlus(1 * time.Second), TS: *startPlus(2 * time.Second), State: record.FiringStarted, RunID: "r"})
 	decided.ResumedBy = "bob"
 	decided.Rev++
-	must(t, s.SaveSchedule(ctx, term, decided, nil))
+	must(t, store.SaveSchedule(ctx, s, term, decided, nil))
 	changed := record.Documents{Schedules: []record.Schedule{schedule("s", "0 3 * * *")}, Freezes: []record.Freeze{freeze("f", "peak")}}
 	changed.Schedules[0].CreatedTS, changed.Schedules[0].AppliedBy = *startPlus(5 * time.Second), "carol"
 	second := applyDocuments(t, s, changed)
@@ -42,10 +42,10 @@ func schedulesAreApplied(t *testing.T, backend Backend) {
 	want.AppliedBy, want.ResumedBy = "carol", ""
 	want.Spec.Cron, want.Revision, want.Rev, want.UpdateTS, want.SinceTS = "0 3 * * *", 2, 3, *startPlus(5 * time.Second), *startPlus(5 * time.Second)
 	same(t, "schedule", second.Schedules[0], want)
-	got, err := s.Schedule(ctx, "s")
+	got, err := store.Schedule(ctx, s, "s")
 	must(t, err)
 	same(t, "stored schedule", got, want)
-	stored, err := s.Freeze(ctx, "f")
+	stored, err := store.Freeze(ctx, s, "f")
 	must(t, err)
 	same(t, "stored freeze", stored, second.Freezes[0])
 	if stored.Revision != 2 || stored.Spec.Reason != "peak" {
@@ -61,22 +61,22 @@ func schedulesAreFenced(t *testing.T, backend Backend) {
 	next := stored.Schedules[0]
 	next.Rev++
 	term := beginTerm(t, s)
-	_, err := s.Apply(ctx, earlier, record.Documents{Freezes: []record.Freeze{freeze("g", "")}}, nil, nil)
+	_, err := store.Apply(ctx, s, earlier, record.Documents{Freezes: []record.Freeze{freeze("g", "")}}, nil, nil)
 	wantError(t, "apply", err, store.ErrStaleTerm)
-	wantError(t, "save", s.SaveSchedule(ctx, earlier, next, nil), store.ErrStaleTerm)
-	wantError(t, "delete a schedule", s.DeleteSchedule(ctx, earlier, "s", nil), store.ErrStaleTerm)
-	wantError(t, "delete a freeze", s.DeleteFreeze(ctx, earlier, "f", nil), store.ErrStaleTerm)
-	must(t, s.SaveSchedule(ctx, term, next, nil))
-	wantError(t, "save the same rev", s.SaveSchedule(ctx, term, next, nil), store.ErrConflict)
+	wantError(t, "save", store.SaveSchedule(ctx, s, earlier, next, nil), store.ErrStaleTerm)
+	wantError(t, "delete a schedule", store.DeleteSchedule(ctx, s, earlier, "s", nil), store.ErrStaleTerm)
+	wantError(t, "delete a freeze", store.DeleteFreeze(ctx, s, earlier, "f", nil), store.ErrStaleTerm)
+	must(t, store.SaveSchedule(ctx, s, term, next, nil))
+	wantError(t, "save the same rev", store.SaveSchedule(ctx, s, term, next, nil), store.ErrConflict)
 	used := record.IdempotencyRecord{Key: "k", Digest: "d"}
-	must(t, s.DeleteSchedule(ctx, term, "s", request(used)))
-	wantError(t, "delete under a used key", s.DeleteFreeze(ctx, term, "f", request(used)), store.ErrExists)
-	must(t, s.DeleteFreeze(ctx, term, "f", nil))
-	wantError(t, "delete again", s.DeleteSchedule(ctx, term, "s", nil), store.ErrNotFound)
-	wantError(t, "save what is deleted", s.SaveSchedule(ctx, term, next, nil), store.ErrNotFound)
-	_, err = s.Schedule(ctx, "s")
+	must(t, store.DeleteSchedule(ctx, s, term, "s", request(used)))
+	wantError(t, "delete under a used key", store.DeleteFreeze(ctx, s, term, "f", request(used)), store.ErrExists)
+	must(t, store.DeleteFreeze(ctx, s, term, "f", nil))
+	wantError(t, "delete again", store.DeleteSchedule(ctx, s, term, "s", nil), store.ErrNotFound)
+	wantError(t, "save what is deleted", store.SaveSchedule(ctx, s, term, next, nil), store.ErrNotFound)
+	_, err = store.Schedule(ctx, s, "s")
 	wantError(t, "schedule", err, store.ErrNotFound)
-	_, err = s.Freeze(ctx, "f")
+	_, err = store.Freeze(ctx, s, "f")
 	wantError(t, "freeze", err, store.ErrNotFound)
 }
 
@@ -87,14 +87,14 @@ func schedulesSurvive(t *testing.T, backend Backend) {
 	saved := applyDocuments(t, s, record.Documents{Schedules: []record.Schedule{schedule("s", "0 2 * * *")}}).Schedules[0]
 	full := Filled[record.Schedule]()
 	full.Name, full.Rev = saved.Name, saved.Rev+1
-	must(t, s.SaveSchedule(ctx, term, full, nil))
-	got, err := s.Schedule(ctx, "s")
+	must(t, store.SaveSchedule(ctx, s, term, full, nil))
+	got, err := store.Schedule(ctx, s, "s")
 	must(t, err)
 	same(t, "schedule", got, full)
 	given := Filled[record.Freeze]()
 	want := applyDocuments(t, s, record.Documents{Freezes: []record.Freeze{given}}).Freezes[0]
 	same(t, "applied freeze", want.Spec, given.Spec)
-	stored, err := s.Freeze(ctx, given.Name)
+	stored, err := store.Freeze(ctx, s, given.Name)
 	must(t, err)
 	same(t, "freeze", stored, want)
 }
@@ -112,9 +112,9 @@ func schedulesArePaged(t *testing.T, backend Backend) {
 	}
 	applyDocuments(t, s, given)
 	for _, limit := range []int{0, 1, 4, 9} {
-		schedules := allPages(t, limit, func(page store.Page) ([]record.Schedule, string, error) { return s.Schedules(ctx, page) })
+		schedules := allPages(t, limit, func(page store.Page) ([]record.Schedule, string, error) { return store.Schedules(ctx, s, page) })
 		same(t, "schedules", namesOf(schedules, func(s record.Schedule) string { return s.Name }), want)
-		freezes := allPages(t, limit, func(page store.Page) ([]record.Freeze, string, error) { return s.Freezes(ctx, page) })
+		freezes := allPages(t, limit, func(page store.Page) ([]record.Freeze, string, error) { return store.Freezes(ctx, s, page) })
 		same(t, "freezes", namesOf(freezes, func(f record.Freeze) string { return f.Name }), want)
 	}
 }

@@ -1,0 +1,113 @@
+package mongo
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/replicante-io/playbooks/store"
+)
+
+const (
+	// maxTogether is how many changes one transaction may have.
+	maxTogether = 64
+	// sharedBytes is the size of the largest commit that shares a transaction.
+	sharedBytes = 128 << 10
+	// sharedTimeout bounds a shared transaction, and so how long it can hold up the next one.
+	sharedTimeout = 5 * time.Second
+)
+
+// write stores a change. Small changes that arrive while a transaction is under way share the next one.
+//
+// A shared transaction is tried once. If it fails for any reason, each caller repeats its change alone, so that a change that is
+// refused or blocked holds up no other. After ErrUnavailable the change may still be stored, and the caller must not touch it again.
+func (s *Store) write(ctx context.Context, c *change) error {
+	if c.shared {
+		c.shared = false
+		select {
+		case stored := <-s.share(ctx, c):
+			if stored {
+				return nil
+			}
+		case <-ctx.Done():
+			return fmt.Errorf("%w: waiting for a shared transaction: %w", store.ErrUnavailable, ctx.Err())
+		}
+	}
+	return s.transactChanges(ctx, []*change{c}, always)
+}
+
+// share queues a change. The channel says whether it is known to be stored.
+func (s *Store) share(ctx context.Context, c *change) <-chan bool {
+	q := &s.plainQueue
+	if c.fenced {
+		q = &s.fencedQueue
+	}
+	stored := make(chan bool, 1)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed() {
+		stored <- false
+	} else if idle := q.add(waiter{c, ctx, stored}); idle {
+		s.transactions.Go(func() { s.drain(q) })
+	}
+	return stored
+}
+
+// drain stores the changes of a queue until it is empty.
+func (s *Store) drain(q *queue) {
+	for group := q.next(); len(group) > 0; group = q.next() {
+		changes := make([]*change, len(group))
+		for i, w := range group {
+			changes[i] = w.change
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), sharedTimeout)
+		err := s.transactChanges(ctx, changes, func(int) bool { return false })
+		cancel()
+		for _, w := range group {
+			w.stored <- err == nil
+		}
+	}
+}
+
+// waiter is a change that waits for its transaction.
+type waiter struct {
+	*change
+	ctx    context.Context
+	stored chan<- bool
+}
+
+// queue has the changes that wait. Each belongs to a blocked caller, which bounds its length.
+type queue struct {
+	mu       sync.Mutex // taken last
+	waiting  []waiter
+	draining bool
+}
+
+// add reports whether the caller has to start draining the queue.
+func (q *queue) add(w waiter) (idle bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	idle, q.draining, q.waiting = !q.draining, true, append(q.waiting, w)
+	return idle
+}
+
+// next takes the changes of the next transaction: of one term, and at most one for each run. It drops those whose callers have gone.
+func (q *queue) next() (group []waiter) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.waiting = slices.DeleteFunc(q.waiting, func(w waiter) bool {
+		if w.ctx.Err() != nil {
+			return true
+		}
+		excludes := func(taken waiter) bool { return taken.term != w.term || w.runID != "" && taken.runID == w.runID }
+		if len(group) == maxTogether || slices.ContainsFunc(group, excludes) {
+			return false
+		}
+		group = append(group, w)
+		return true
+	})
+	q.draining = len(group) > 0
+	return group
+}

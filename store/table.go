@@ -1,0 +1,129 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Table names records of one kind that a database only keeps by key. Their rules are functions of this package.
+type Table string
+
+// The tables, under the names that they have in each database.
+const (
+	TableSchedules Table = "schedules"
+	TableFreezes   Table = "freezes"
+	TableTokens    Table = "tokens"
+	TableBindings  Table = "bindings"
+	TableDisabled  Table = "disabled_nodes"
+	TableNodes     Table = "nodes" // only SaveNodes puts them
+)
+
+// Key names one record. Its parts are a name or id, or the cluster and the id of a node.
+type Key struct {
+	Table Table
+	Parts []string
+}
+
+func (t Table) key(parts ...string) Key { return Key{t, parts} }
+
+// Query selects records of a table, in the order of their keys. Empty fields select all.
+type Query struct {
+	Call         string // names the read in metrics
+	Table        Table
+	Name, After  string     // the key, or what it must be greater than; only for keys of one part
+	ExpiresAfter *time.Time // only for tokens
+	Limit        int
+}
+
+// Decode reads one record into a pointer to its type.
+type Decode func(into any) error
+
+// Write is one transaction over tables.
+type Write struct {
+	Call string // names the write in metrics
+	Term int64
+	// Do may be called again, and then sees nothing of its earlier calls. If it returns an error, nothing is written.
+	Do func(tx Tx) error
+	// Shared says that the write is small and rarely refused, so that it may share a transaction with others.
+	Shared bool
+}
+
+// Tx is a transaction. Do must return every error of it, except ErrNotFound. It must not read a record that it has changed.
+type Tx interface {
+	// Get reads a record, Put inserts or replaces it, and Delete deletes it. Get and Delete return ErrNotFound if there is none.
+	Get(key Key, into any) error
+	Put(key Key, value any) error
+	Delete(key Key) error
+	// LatestPlaybook reads the latest revision of a name, or returns ErrNotFound. AddPlaybook inserts a revision.
+	LatestPlaybook(name string) (record.Playbook, error)
+	AddPlaybook(playbook record.Playbook) error
+	// Record stores the record of a request, which may be nil. It refuses one that is stored already, as Store.Create does.
+	Record(request *record.RequestRecord) error
+	// AccessChanged increments the revision that Store.AccessRevision reads.
+	AccessChanged() error
+}
+
+func list[T any](ctx context.Context, s Store, query Query) (found []T, err error) {
+	err = s.List(ctx, query, func(decode Decode) error {
+		found = append(found, *new(T))
+		return decode(&found[len(found)-1])
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", query.Table, err)
+	}
+	return found, nil
+}
+
+func named[T any](ctx context.Context, s Store, call string, table Table, name string) (none T, err error) {
+	found, err := list[T](ctx, s, Query{Call: call, Table: table, Name: name, Limit: 1})
+	switch {
+	case err != nil:
+		return none, err
+	case len(found) == 0 || name == "":
+		return none, fmt.Errorf("read %s of %s: %w", name, table, ErrNotFound)
+	}
+	return found[0], nil
+}
+
+func paged[T any](ctx context.Context, s Store, call string, table Table, page Page, nameOf func(*T) string) ([]T, string, error) {
+	after, _, err := ParseCursor(string(table), page.Cursor)
+	if err != nil {
+		return nil, "", fmt.Errorf("list %s: %w", table, err)
+	}
+	query := Query{Call: call, Table: table, After: after.Key}
+	if page.Limit > 0 {
+		query.Limit = page.Limit + 1
+	}
+	found, err := list[T](ctx, s, query)
+	found, next := Trim(found, page.Limit, func(last *T) Position { return Position{List: string(table), Key: nameOf(last)} })
+	return found, next, err
+}
+
+// find reads a record in a transaction. It returns nil if there is none.
+func find[T any](tx Tx, key Key) (*T, error) {
+	found := new(T)
+	err := tx.Get(key, found)
+	if errors.Is(err, ErrNotFound) {
+		return nil, nil
+	}
+	return found, err
+}
+
+// change makes a write about one record, and stores the record of its request with it.
+func change(ctx context.Context, s Store, write Write, request *record.RequestRecord, key Key, do func(Tx, Key) error) error {
+	write.Do = func(tx Tx) error {
+		if err := tx.Record(request); err != nil {
+			return err
+		}
+		return do(tx, key)
+	}
+	if err := s.Write(ctx, write); err != nil {
+		return fmt.Errorf("change %s of %s: %w", strings.Join(key.Parts, "/"), key.Table, err)
+	}
+	return nil
+}
