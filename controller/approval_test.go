@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
 )
 
 func TestARunThatWaitsForItsApprovalHoldsNoPlaceInTheQueue(t *testing.T) {
@@ -120,5 +121,31 @@ func TestNoRunPassesOneWhoseApprovalIsBeingStored(t *testing.T) {
 			t.Errorf("the approved run was queued at %s and ended at %s; the other one was queued at %s and started at %s",
 				first.QueuedTS, first.EndTS, second.QueuedTS, second.StartTS)
 		}
+	})
+}
+
+func TestARunWhoseClusterIsFreeIsAdmittedByTheCommitThatCreatesIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newInstallation(t, 2, slow)
+		h.lead()
+		defer func() { h.kill() }()
+		h.memory.Intercept(func(method string, do func() error) error {
+			if method == "Commit" {
+				return store.ErrUnavailable
+			}
+			return do()
+		})
+		first, second := h.start(record.Request{}, record.RunRequest{}), h.start(record.Request{}, record.RunRequest{})
+		if first.State != record.RunRunning || first.StartTS == nil || second.State != record.RunPending {
+			t.Fatalf("the first run is created %s with start_ts %v, the second %s", first.State, first.StartTS, second.State)
+		}
+		h.kill() // the next leader finds only what the creation has stored
+		h.memory.Intercept(nil)
+		h.lead()
+		first, second = h.await(first.ID, record.RunDone), h.await(second.ID, record.RunDone)
+		if second.StartTS.Before(*first.EndTS) {
+			t.Errorf("the first run ended at %s, the second began at %s", first.EndTS, second.StartTS)
+		}
+		h.onceEach()
 	})
 }

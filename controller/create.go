@@ -29,7 +29,7 @@ func (t *term) replay(ctx context.Context, done record.IdempotencyRecord) (recor
 	return run, nil
 }
 
-// start creates a run, with a record for every known node, and queues it.
+// start creates a run, with a record for every known node, and queues it. If its cluster is free, the same commit admits it.
 func (t *term) start(ctx context.Context, request record.Request, start record.RunRequest, written *record.RequestRecord) (record.Run, error) {
 	overridden, err := t.checkFreeze(start)
 	if err != nil {
@@ -51,6 +51,9 @@ func (t *term) start(ctx context.Context, request record.Request, start record.R
 	})}
 	if by := t.enter(&create.Run, start.IfBusy == "fail"); by != "" {
 		return record.Run{}, &record.RejectedError{Code: record.CodeClusterBusy, Data: record.Document{"cluster": start.Cluster, "run": by}}
+	}
+	if t.admit(&create.Run) {
+		policy.StartAtCreation(create, p.spec, t.shared.Clock.Now())
 	}
 	if err := t.create(ctx, create); err != nil {
 		t.shared.Capacity.Leave(create.Run.Cluster, create.Run.ID)
@@ -92,6 +95,12 @@ func (t *term) enter(r *record.Run, ifFree bool) (inTheWay string) {
 		return t.shared.Capacity.InTheWay(r)
 	}
 	return ""
+}
+
+// admit reports whether a new run may start at once, which saves it a commit. A freeze may have begun since the request was checked.
+func (t *term) admit(r *record.Run) bool {
+	frozen, _ := t.freezes.of(r.Cluster).Holding(t.wall())
+	return r.State == record.RunPending && (frozen == nil || r.OverrideFreeze) && t.shared.Capacity.Admit(r)
 }
 
 // create stores a run, and tries again while the store does not answer.

@@ -62,6 +62,19 @@ func (c *Capacity) Enter(r *record.Run, ifFree bool) (inTheWay string) {
 	return ""
 }
 
+// Admit admits a run that has entered the queue, if nothing is in its way, and reports whether it did.
+func (c *Capacity) Admit(r *record.Run) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	one := c.of(r.Cluster)
+	at := slices.IndexFunc(one.places, func(p *place) bool { return p.id == r.ID })
+	if at < 0 || one.blocking(one.places[at]) != nil {
+		return false
+	}
+	one.places[at].admitted = true
+	return true
+}
+
 // Reenter gives an approved or retried run the last place in the queue, and returns its QueuedTS. The run holds the place while the commit
 // that records it is under way, so no later run can pass it.
 func (c *Capacity) Reenter(r *record.Run, tell run) time.Time {

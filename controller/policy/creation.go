@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
@@ -27,6 +28,14 @@ func AwaitApproval(create *record.Commit, spec *playbook.Spec) bool {
 	l.SetRunWait(choose.Waiting(choose.NewView(&l.Records), choose.Queue{}))
 	l.Amend(create)
 	return true
+}
+
+// StartAtCreation starts a new run in the commit that creates it. The caller has found its cluster free, and not frozen.
+func StartAtCreation(create *record.Commit, spec *playbook.Spec, now time.Time) {
+	l := ledger.New(create.Run, spec)
+	l.SetNow(now)
+	l.Start()
+	l.Amend(create)
 }
 
 // Where compiles the expression that restricts a run to some nodes. It returns nil for an empty text.

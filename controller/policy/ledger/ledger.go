@@ -151,6 +151,7 @@ func (l *Ledger) Commit() record.Commit {
 
 // Amend adds the changes of the run to a commit that is not stored yet.
 func (l *Ledger) Amend(commit *record.Commit) {
+	l.Run.UpdateTS = l.Now
 	commit.Run, commit.Events = l.Run, append(commit.Events, l.next.events...)
 	l.next = changes{}
 }
