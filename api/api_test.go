@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/api"
-	"github.com/replicante-io/playbooks/api/apitest"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 // answer is the answer to a call.

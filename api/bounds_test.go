@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/api"
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 func TestAPageOfLargeRecordsEndsEarlyAndIsContinued(t *testing.T) {

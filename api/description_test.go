@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/api/apitest"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 // TestTheDescriptionSaysWhatGeneratedClientsNeed checks the parts on which generators and their clients have failed: see also tests/clients.

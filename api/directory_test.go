@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
-	"github.com/replicante-io/playbooks/store/storetest"
+	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
 func TestACallerWhoLeavesDoesNotKeepTheDirectoryFromBeingRead(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api"
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 func TestANodeEnrolsOnceWithATokenForIt(t *testing.T) {

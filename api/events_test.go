@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 func TestEventsArePaged(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/api"
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 const startDemo = `{"playbook":"restart","cluster":"demo"}`

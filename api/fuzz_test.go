@@ -13,9 +13,9 @@ import (
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api"
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 // FuzzRequests: whatever is sent, no mistake is the server's own, and nobody without the text of a token gets anything but health.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 // livePage is what a page knows of a run by its live stream.

@@ -17,10 +17,10 @@ import (
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api"
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 // secured is a plane whose callers have to log in. Its store has a token for each role, named after it, for cluster demo and playbook

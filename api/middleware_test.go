@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/api"
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/schema"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 func TestPathsAndMethodsThatAreNotServedAreProblems(t *testing.T) {

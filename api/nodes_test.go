@@ -3,9 +3,9 @@ package api_test
 import (
 	"testing"
 
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 func TestANodeIsDisabledUntilItIsEnabled(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api"
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 // cookieOf is what a browser sends after an answer.

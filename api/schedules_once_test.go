@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 // later is a request for a run at a time, with further keys.

@@ -8,11 +8,11 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/api"
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 // withParam is the playbook of apitest with a required param.

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 func TestWhoStartsARevisionWithEarlierDefaultsIsToldWhatItLacks(t *testing.T) {

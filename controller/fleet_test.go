@@ -20,7 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
-	"github.com/replicante-io/playbooks/store/storetest"
+	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
 // fleet is the agents of a test, in memory and in the test's time: an action takes its args.delay, and fails with

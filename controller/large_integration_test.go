@@ -9,9 +9,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/store/mongo"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }

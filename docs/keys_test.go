@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/keys/keystest"
 	"github.com/replicante-io/playbooks/internal/schema"
 	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/tests/keystest"
 )
 
 // TestTheReferenceHasAnExampleForEveryKey looks for each key of the parser's tables in the blocks of YAML of the reference.

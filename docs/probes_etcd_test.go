@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/ca"
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestTheProbeAndTheScriptsOfEtcdWorkWithUsersAndAConfigurationFile(t *testing.T) {

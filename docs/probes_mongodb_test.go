@@ -14,10 +14,10 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestTheProbeOfMongoDBReportsAnArbiterWhereEverybodyElseLogsIn(t *testing.T) {

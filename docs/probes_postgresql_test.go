@@ -15,8 +15,8 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestTheProbeOfPostgreSQLKnowsWhichReplicaIsAheadWithoutAPrimary(t *testing.T) {

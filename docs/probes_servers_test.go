@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // versions are the installed versions of a datastore, each with the directory of its programs: those in the directories given, and what

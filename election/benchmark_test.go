@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/etcd/etcdtest"
+	"github.com/replicante-io/playbooks/tests/etcdtest"
 )
 
 // BenchmarkHandover measures the time from a resignation to the next leader.

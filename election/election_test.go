@@ -18,7 +18,7 @@ import (
 
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/etcd"
-	"github.com/replicante-io/playbooks/internal/etcd/etcdtest"
+	"github.com/replicante-io/playbooks/tests/etcdtest"
 )
 
 const (

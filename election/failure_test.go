@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/etcd"
-	"github.com/replicante-io/playbooks/internal/etcd/etcdtest"
+	"github.com/replicante-io/playbooks/tests/etcdtest"
 )
 
 func TestALeaderSurvivesTheLossOfAnEtcdMemberAndIsReplacedWithoutThatMember(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 	"go.etcd.io/etcd/tests/v3/framework/integration"
 
-	"github.com/replicante-io/playbooks/internal/etcd/etcdtest"
 	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/tests/etcdtest"
 )
 
 func TestNothingIsMissedAcrossARestartOfEtcd(t *testing.T) {

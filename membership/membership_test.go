@@ -13,8 +13,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/tests/v3/framework/integration"
 
-	"github.com/replicante-io/playbooks/internal/etcd/etcdtest"
 	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/tests/etcdtest"
 )
 
 func TestMain(m *testing.M) {

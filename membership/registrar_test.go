@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/replicante-io/playbooks/internal/etcd/etcdtest"
 	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/tests/etcdtest"
 )
 
 type agent struct {

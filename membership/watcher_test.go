@@ -18,8 +18,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/replicante-io/playbooks/internal/etcd"
-	"github.com/replicante-io/playbooks/internal/etcd/etcdtest"
 	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/tests/etcdtest"
 )
 
 func snapshotThenChanges(t *testing.T, k *nodeKeys) {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/client"
 	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestAnAgentThatDoesNotReachItselfAtItsURLSaysSo(t *testing.T) {

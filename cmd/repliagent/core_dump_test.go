@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // TestAnAgentWithSecretsLeavesNoCoreDump aborts an agent with secrets, and one without, which shows that there are core dumps here.

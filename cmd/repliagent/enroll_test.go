@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/access"
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // TestANodeEnrolsWithReplicoreDev has an agent that knows no more than the URL of the replica and a token.

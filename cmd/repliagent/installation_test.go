@@ -15,8 +15,8 @@ import (
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/dev"
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // plane is a control plane in this process, which agents in processes of their own register with.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/client"
 	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // asProgram makes the test binary the program itself.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/internal/bench"
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestFailoverMeasuresTheTimeFromEachKillToTheNextDispatch(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/contexts"
 	"github.com/replicante-io/playbooks/internal/dev"
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // TestReplictlFindsDevByItsContext follows the context through a crash, a start on another port, and an end. Nobody else gets in, and the

@@ -16,8 +16,8 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/etcd/embedded"
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // TestEachProgramReachesOnlyItsKeysInEtcd gives programs their users while they run, and has etcd ask for them then.

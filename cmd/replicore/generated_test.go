@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/replicante-io/playbooks/cmd/cmdtest"
+	"github.com/replicante-io/playbooks/tests/cmdtest"
 )
 
 func TestManPagesAndCompletionsAreCurrent(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestCommandsOfTheDocumentsExist(t *testing.T) {

@@ -21,8 +21,8 @@ import (
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/etcd/embedded"
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // stopTimeout bounds how long a replica takes to end after SIGTERM, whatever it cannot reach.

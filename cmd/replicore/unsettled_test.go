@@ -18,10 +18,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/replicante-io/playbooks/internal/etcd/embedded"
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/store/mongo"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // TestAnUnsettledActionKeepsItsRun runs the real programs with a store in which finished runs are kept for a second. An agent is killed

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/api/apitest"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 // tree writes files, by their paths below a new folder.

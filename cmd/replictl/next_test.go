@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 func commandsOf(suggestions []suggestion) string {

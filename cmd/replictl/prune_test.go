@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/api/apitest"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 func freezeOf(name, labels string) string {

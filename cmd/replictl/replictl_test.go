@@ -18,12 +18,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/contexts"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 // operator runs the tool against a control plane.

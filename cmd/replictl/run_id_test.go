@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 func TestARunIsNamedByABeginningOfItsIDOrAsTheLast(t *testing.T) {

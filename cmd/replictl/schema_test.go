@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/internal/schema"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 // offline is an operator whose server does not exist.

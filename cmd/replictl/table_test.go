@@ -9,8 +9,8 @@ import (
 	"github.com/mattn/go-runewidth"
 	"pgregory.net/rapid"
 
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 // at is a terminal of so many columns.

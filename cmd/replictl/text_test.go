@@ -10,8 +10,8 @@ import (
 
 	"github.com/mattn/go-runewidth"
 
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 const hostile = "SECONDARY\tx\x1b[31m\r\n\u009b2J\u202egnp\u200b\x00"

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/api/apitest"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 func TestWhoStartsAPlaybookWithEarlierDefaultsIsToldTheCure(t *testing.T) {

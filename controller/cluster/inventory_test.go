@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
-	"github.com/replicante-io/playbooks/store/storetest"
+	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
 // forgettingStore calls back while a node is being forgotten.

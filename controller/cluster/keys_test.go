@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
-	"github.com/replicante-io/playbooks/store/storetest"
+	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
 // pickyStore does not take a node with a bad attribute, as MongoDB does not take one with a NUL in a key.

@@ -15,9 +15,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/controller/notify"
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/store/storetest"
+	"github.com/replicante-io/playbooks/tests/storetest"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // realAlertmanager starts the program of that name.

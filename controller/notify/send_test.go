@@ -16,9 +16,9 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/internal/transport/transporttest"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/store/storetest"
+	"github.com/replicante-io/playbooks/tests/storetest"
+	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
 // TestWhatAReceiverDoesIsExplainedWithoutItsURL sends through real connections.

@@ -22,7 +22,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
-	"github.com/replicante-io/playbooks/store/storetest"
+	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
 const (

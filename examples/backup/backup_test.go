@@ -17,9 +17,9 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/api/client"
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/example"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 const playbook = "postgresql-backup"

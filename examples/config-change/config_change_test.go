@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/example"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestABadValueIsRolledBackWhereverItWasAppliedAndLosesNoWrite(t *testing.T) {

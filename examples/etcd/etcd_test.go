@@ -17,9 +17,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/example"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestARollingRestartLosesNoWriteAndRestartsTheLeaderLast(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // TestTheDocumentedCommandsRepairAnEtcdThatIsFull runs those of docs/operations.md.

@@ -16,9 +16,9 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/example"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // pace leaves the machine time for the run: without it, the three servers take all there is.

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/example"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestThePlaybooksLoseNoWriteWhileTheControlPlaneIsKilled(t *testing.T) {

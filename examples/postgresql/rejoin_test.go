@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/tests/example"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // TestAnOldPrimaryJoinsAgainWithoutACopyOfAllData with a pg_rewind that takes the options of PostgreSQL 13 and 14.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestTheProbeNamesTheShardsOfARedisCluster(t *testing.T) {

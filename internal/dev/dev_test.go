@@ -22,11 +22,11 @@ import (
 	"github.com/replicante-io/playbooks/internal/dev"
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/node"
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/store/sqlite"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // life runs a whole installation while do works with it.

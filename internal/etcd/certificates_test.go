@@ -9,7 +9,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/internal/transport/transporttest"
+	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
 // TestTheCertificatesOfMembersAreSeen also where they have expired: no client accepts them then.

@@ -24,7 +24,6 @@ var allowed = map[string][]string{
 	"store":                         {"internal/retry", "record"},
 	"store/mongo":                   {"internal/failpoint", "internal/retry", "record", "store"},
 	"store/sqlite":                  {"record", "store"},
-	"store/storetest":               {"record", "store"},
 	"agent":                         {"agent/wire", "internal/failpoint", "internal/jsonkeys", "internal/retry", "membership"},
 	"agent/wire":                    {},
 	"agent/client":                  {"agent/wire", "internal/failpoint", "internal/jsonkeys", "internal/transport"},
@@ -41,7 +40,6 @@ var allowed = map[string][]string{
 	"api":                  {"access", "api/live", "election", "internal/ca", "internal/calendar", "internal/failpoint", "internal/idempotency", "internal/jsonkeys", "internal/manual", "internal/openid", "internal/retry", "internal/schema", "internal/transport", "membership", "playbook", "record", "store", "web"},
 	"api/live":             {"record", "store"},
 	"api/client":           {"access", "internal/retry", "internal/transport", "record"},
-	"api/apitest":          {"api", "election", "internal/idempotency", "internal/transport", "playbook", "record", "store", "store/storetest"}, // for tests of its clients
 	"internal/calendar":    {},
 	"internal/ca":          {},
 	"internal/contexts":    {},
@@ -49,7 +47,6 @@ var allowed = map[string][]string{
 	"internal/keys":        {"internal/yamltree"},
 	"internal/schema":      {"internal/config", "internal/keys", "playbook"},
 	"internal/yamltree":    {"internal/spelling", "record"},
-	"internal/testenv":     {"tests/robustness/cluster"},
 	"internal/etcd":        {"internal/failpoint", "internal/retry"},
 	"internal/failpoint":   {},
 	"internal/idempotency": {"record", "store"},
@@ -73,21 +70,29 @@ var allowed = map[string][]string{
 
 	"web": {},
 
+	"tests/storetest":           {"record", "store"},
+	"tests/apitest":             {"api", "election", "internal/idempotency", "internal/transport", "playbook", "record", "store", "tests/storetest"}, // for tests of its clients
+	"tests/testenv":             {"tests/robustness/cluster"},
+	"tests/etcdtest":            {},
+	"tests/transporttest":       {"internal/transport"},
+	"tests/keystest":            {"internal/keys"},
+	"tests/generated":           {},
+	"tests/cmdtest":             {},
 	"tests/robustness":          everything,
 	"tests/robustness/cluster":  {"internal/retry"},
 	"tests/robustness/traffic":  {"access", "api/client", "internal/retry", "internal/transport", "record", "tests/robustness/cluster", "tests/robustness/validate"},
 	"tests/robustness/faults":   {"internal/failpoint", "internal/retry", "tests/robustness/cluster"},
 	"tests/robustness/validate": {}, // it judges, and shares no code with what it judges
-	"tests/packages":            {"internal/testenv"},
-	"tests/clients":             {"internal/testenv"},
-	"tests/systemd":             {"internal/testenv"},
+	"tests/packages":            {"tests/testenv"},
+	"tests/clients":             {"tests/testenv"},
+	"tests/systemd":             {"tests/testenv"},
 }
 
 var everything = []string{"*"}
 
 // only lists packages of others, by prefix, with the packages of ours that may import them.
 var only = map[string][]string{
-	"go.etcd.io/etcd/client/":               {"election", "membership", "internal"},
+	"go.etcd.io/etcd/client/":               {"election", "membership", "internal", "tests/etcdtest"},
 	"go.etcd.io/etcd/server/":               {"internal", "tests/robustness"},
 	"go.mongodb.org/mongo-driver/":          {"store/mongo", "tests/robustness"},
 	"modernc.org/sqlite":                    {"store/sqlite"},
@@ -101,7 +106,7 @@ var only = map[string][]string{
 	"github.com/klauspost/compress":         {"api"},
 	"github.com/coreos/go-systemd/":         {"internal/systemd"},
 	"gopkg.in/yaml.v3":                      {"internal/contexts", "internal/yamltree", "cmd/replictl"},
-	"github.com/spf13/cobra":                {"cmd"},
+	"github.com/spf13/cobra":                {"cmd", "tests/cmdtest"},
 	"github.com/yuin/goldmark":              {"internal/manual"},
 }
 
@@ -196,12 +201,26 @@ func sameRule(a, b string) bool {
 
 // TestOnlyProgramsAndTheirTestsLinkTheServerOfEtcd keeps libraries small, and most tests fast to build.
 func TestOnlyProgramsAndTheirTestsLinkTheServerOfEtcd(t *testing.T) {
-	may := []string{"election", "membership", "internal", "cmd", "tests/robustness"}
+	may := []string{"election", "membership", "internal", "cmd", "tests/etcdtest", "tests/robustness"}
 	for _, p := range list(t, "./...") {
 		path := strings.TrimPrefix(p.ImportPath, module)
 		for _, imported := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
 			if (strings.HasPrefix(imported, "go.etcd.io/etcd/server/") || strings.HasPrefix(imported, "go.etcd.io/etcd/tests/")) && !under(path, may) {
 				t.Errorf("%s imports %s: only %v may", path, imported, may)
+			}
+		}
+	}
+}
+
+func TestWhatOnlyTestsUseStandsUnderTests(t *testing.T) {
+	for _, p := range list(t, "./...") {
+		path := strings.TrimPrefix(p.ImportPath, module)
+		for _, imported := range p.Imports {
+			if path == "internal/bench" && imported == module+"tests/robustness/cluster" {
+				continue // replibench failover starts and kills replicas as the tests do
+			}
+			if (imported == "testing" || strings.HasPrefix(imported, module+"tests/")) && !under(path, []string{"tests"}) {
+				t.Errorf("%s imports %s outside its tests", path, imported)
 			}
 		}
 	}

@@ -13,9 +13,9 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/internal/etcd/etcdtest"
 	"github.com/replicante-io/playbooks/internal/node"
 	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/tests/etcdtest"
 )
 
 // TestTheKeyOfANodeSaysWhatItsProbeAndItsMachineReport starts a datastore again, and gives it more shards than a key may have.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/node"
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/internal/transport/transporttest"
 	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
 // leadsToTCP reports whether TCP keepalive can be set on a connection.

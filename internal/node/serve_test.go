@@ -12,7 +12,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/node"
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/internal/transport/transporttest"
+	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
 func TestAnAgentTakesNothingFromBrowsersAndStrangers(t *testing.T) {

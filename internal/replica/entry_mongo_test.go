@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/internal/config"
-	"github.com/replicante-io/playbooks/internal/etcd/etcdtest"
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/etcdtest"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestWhatCannotBeStoredInMongoDBIsRefusedWhereItEnters(t *testing.T) {

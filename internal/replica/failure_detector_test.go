@@ -12,9 +12,9 @@ import (
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/election"
-	"github.com/replicante-io/playbooks/internal/etcd/etcdtest"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/store/storetest"
+	"github.com/replicante-io/playbooks/tests/etcdtest"
+	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
 const slowBook = `

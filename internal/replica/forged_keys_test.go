@@ -21,12 +21,12 @@ import (
 	"github.com/replicante-io/playbooks/agent/client"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/controller/cluster"
-	"github.com/replicante-io/playbooks/internal/etcd/etcdtest"
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/internal/transport/transporttest"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/store/storetest"
+	"github.com/replicante-io/playbooks/tests/etcdtest"
+	"github.com/replicante-io/playbooks/tests/storetest"
+	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
 // TestForgedKeysMakeNodesUnreachableAndNothingElse is an attacker who may write every key of the cluster orders, and has the certificate

@@ -10,7 +10,7 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
-	"github.com/replicante-io/playbooks/store/storetest"
+	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
 // scrape reads a replica's metrics, by name with labels.

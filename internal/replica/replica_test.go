@@ -27,12 +27,12 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/config"
-	"github.com/replicante-io/playbooks/internal/etcd/etcdtest"
 	"github.com/replicante-io/playbooks/internal/node"
 	"github.com/replicante-io/playbooks/internal/replica"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
-	"github.com/replicante-io/playbooks/store/storetest"
+	"github.com/replicante-io/playbooks/tests/etcdtest"
+	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
 func TestReplica(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/config"
-	"github.com/replicante-io/playbooks/internal/etcd/etcdtest"
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/etcdtest"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestRunsWaitForAMongoDBThatIsKilledOrHangs(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/replica"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
-	"github.com/replicante-io/playbooks/store/storetest"
+	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
 func laterSchema(t *testing.T, i *installation) {

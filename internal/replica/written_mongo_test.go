@@ -12,8 +12,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/replicante-io/playbooks/internal/config"
-	"github.com/replicante-io/playbooks/internal/etcd/etcdtest"
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/etcdtest"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestAMongoDBThatAnEarlierVersionHasWrittenIsContinued(t *testing.T) {

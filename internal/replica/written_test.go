@@ -9,10 +9,10 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/replicante-io/playbooks/api/client"
-	"github.com/replicante-io/playbooks/internal/etcd/etcdtest"
 	"github.com/replicante-io/playbooks/internal/replica"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/etcdtest"
 )
 
 // writtenBefore are the stores of earlier versions: see tests/robustness/upgrade/written_test.go.

@@ -18,11 +18,11 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/keys"
-	"github.com/replicante-io/playbooks/internal/keys/keystest"
 	"github.com/replicante-io/playbooks/internal/schema"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/keystest"
 )
 
 // parsers parse a document of each kind.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/internal/transport/transporttest"
+	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
 // BenchmarkConnections measures the processor time that both sides of a request use together: on a kept connection, on a new one that resumes the

@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/internal/transport/transporttest"
+	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
 // TestHandshakesThatGoNoFurtherKeepNobodyOut has more clients stop in the middle of their handshakes than may compute at a time.

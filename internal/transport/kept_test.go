@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/internal/transport/transporttest"
+	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
 func TestServersThatHaveAConnectionKeepItWhereMoreAreAskedInTurn(t *testing.T) {

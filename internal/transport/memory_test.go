@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/internal/transport/transporttest"
+	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
 // TestAKeptConnectionTakesLittleMemory measures both ends of connections to different nodes, whose certificates are all known.

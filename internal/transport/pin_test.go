@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/internal/transport/transporttest"
+	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
 func TestTheRootOfAReplicaIsFoundByWhoHasNoneYet(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/internal/transport/transporttest"
+	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
 // whoCalls answers with the peer, and whether the connection has TLS and resumed a session.

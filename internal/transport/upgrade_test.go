@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/internal/transport/transporttest"
+	"github.com/replicante-io/playbooks/tests/transporttest"
 )
 
 func TestAnUpgradedConnectionOutlivesItsRequestAndEndsWithTheServer(t *testing.T) {

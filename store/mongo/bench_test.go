@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/replicante-io/playbooks/store/storetest"
+	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
 func BenchmarkCreate10000(b *testing.B)       { storetest.BenchmarkCreate10000(b, backend) }

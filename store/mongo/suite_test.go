@@ -7,7 +7,7 @@ import (
 
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/store/mongo"
-	"github.com/replicante-io/playbooks/store/storetest"
+	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
 func backend(tb testing.TB) storetest.Database {

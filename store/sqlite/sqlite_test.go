@@ -8,7 +8,7 @@ import (
 
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/store/sqlite"
-	"github.com/replicante-io/playbooks/store/storetest"
+	"github.com/replicante-io/playbooks/tests/storetest"
 )
 
 // inFile is a database in a file of its own.

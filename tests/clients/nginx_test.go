@@ -19,9 +19,9 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/api"
-	"github.com/replicante-io/playbooks/api/apitest"
 	"github.com/replicante-io/playbooks/internal/ca"
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/apitest"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // host is the name of the proxy in docs/operations.md.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // npm returns a new directory in which Node.js finds these packages, each with its version. They are fetched once for each user of the machine.

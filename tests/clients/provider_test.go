@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/openid"
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 const redirectURL = "http://127.0.0.1:1/login/callback" // nobody is asked there: the browser of the test stops before

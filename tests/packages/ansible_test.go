@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // TestTheAnsibleRoleInstallsEnrolsAndUpdatesAnAgent runs the playbook of docs/operations.md on a machine that is the node, the control plane, and

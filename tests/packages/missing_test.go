@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestWhatIsMissingForPackagesIsNamedBeforeAnythingIsCompiled(t *testing.T) {

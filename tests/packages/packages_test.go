@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 var temporary string

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func testPatroni(t *testing.T) {

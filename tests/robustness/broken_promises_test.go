@@ -13,11 +13,11 @@ import (
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/failpoint"
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/robustness/traffic"
 	"github.com/replicante-io/playbooks/tests/robustness/validate"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // installation is a small one with one run, of one node after the other.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/tests/robustness"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestAMinuteOfFaultsBreaksNoRule(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // TestInstalledUnitsWorkUnderSystemd boots a machine with what `make install` installs.

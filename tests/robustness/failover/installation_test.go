@@ -19,9 +19,9 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/api/client"
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // lease is etcd.lease_ttl of the replicas, unless a test has another one.

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // TestTheDocumentedInstallation follows docs/operations.md from nothing to a run, with the files of deploy/examples: three members of etcd, three

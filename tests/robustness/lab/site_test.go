@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/internal/testenv"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // installed is the installation that all tests use.

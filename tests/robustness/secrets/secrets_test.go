@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/failpoint"
-	"github.com/replicante-io/playbooks/internal/testenv"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
