@@ -43,8 +43,8 @@ PREFIX ?= /usr/local
 BIN ?= bin
 PROGRAMS := replicore repliagent replictl replibench
 
-# The tests that man pages and completions are current, and that write them again with UPDATE=1.
-GENERATED := ^TestManPagesAndCompletionsAreCurrent$$
+# The tests that generated parts of the documents are current. With UPDATE=1 they write them again.
+GENERATED := ^TestGenerated
 
 # Packages whose integration tests measure times: one after the other, beside nothing else.
 TIMED := ./cmd/replibench ./election ./internal/replica ./tests/robustness/failover

@@ -5,5 +5,5 @@ import "embed"
 
 // Documents are README.md, CONTRIBUTING.md, and the folders docs, examples and, in part, deploy.
 //
-//go:embed README.md CONTRIBUTING.md docs/*.md docs/decisions docs/images examples deploy/examples deploy/grafana deploy/prometheus deploy/systemd
+//go:embed README.md CONTRIBUTING.md docs/*.md docs/*/*.md docs/images examples deploy/examples deploy/grafana deploy/prometheus deploy/systemd
 var Documents embed.FS

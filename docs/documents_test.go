@@ -19,11 +19,18 @@ type block struct {
 
 func (b block) String() string { return fmt.Sprintf("%s:%d", b.file, b.line) }
 
+// pages are the documents in this folder.
+func pages(t *testing.T) []string { return matching(t, "*.md", "*/*.md") }
+
 // files are all documents.
 func files(t *testing.T) []string {
+	return append(pages(t), matching(t, "../*.md", "../examples/*/README.md")...)
+}
+
+func matching(t *testing.T, patterns ...string) []string {
 	t.Helper()
 	var found []string
-	for _, pattern := range []string{"*.md", "decisions/*.md", "../*.md", "../examples/*/README.md"} {
+	for _, pattern := range patterns {
 		names, err := filepath.Glob(pattern)
 		if err != nil || len(names) == 0 {
 			t.Fatalf("no documents match %s: %v", pattern, err)

@@ -1,0 +1,37 @@
+package docs_test
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+const (
+	maxPageWords    = 1500 // with its examples
+	maxSectionWords = 200  // without its fenced blocks
+)
+
+var (
+	heading = regexp.MustCompile(`(?m)^#+ .*$`)
+	word    = regexp.MustCompile(`\S*[\p{L}\p{N}]\S*`)
+)
+
+func TestPagesAndSectionsAreShort(t *testing.T) {
+	for _, file := range append(pages(t), "../README.md") {
+		if strings.HasPrefix(filepath.ToSlash(file), "reference/") {
+			continue
+		}
+		text := read(t, file)
+		if words := len(strings.Fields(text)); words > maxPageWords {
+			t.Errorf("%s has %d words: at most %d are allowed", file, words, maxPageWords)
+		}
+		text = unfenced(text)
+		headings := heading.FindAllString(text, -1)
+		for i, section := range heading.Split(text, -1)[1:] {
+			if words := len(word.FindAllString(section, -1)); words > maxSectionWords {
+				t.Errorf("%s: %q has %d words: at most %d are allowed", file, headings[i], words, maxSectionWords)
+			}
+		}
+	}
+}

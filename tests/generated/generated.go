@@ -1,0 +1,36 @@
+// Package generated keeps the parts of the documents current that are made from the code.
+package generated
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+const end = "<!-- end of generated -->\n"
+
+// Part fails unless a file has text between the lines "<!-- generated: NAME -->" and "<!-- end of generated -->".
+// With UPDATE=1 in the environment it writes the text there. make generated does so for all tests named TestGenerated….
+func Part(t testing.TB, file, name, text string) {
+	t.Helper()
+	content, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	begin := "<!-- generated: " + name + " -->\n"
+	before, rest, _ := strings.Cut(string(content), begin)
+	_, after, found := strings.Cut(rest, end)
+	if !found {
+		t.Fatalf("%s lacks the lines %q and %q", file, begin, end)
+	}
+	current := before + begin + "\n" + strings.TrimSpace(text) + "\n\n" + end + after
+	switch {
+	case current == string(content):
+	case os.Getenv("UPDATE") == "":
+		t.Errorf("%s: the part %q is not what the code says: run make generated", file, name)
+	default:
+		if err := os.WriteFile(file, []byte(current), 0o644); err != nil {
+			t.Error(err)
+		}
+	}
+}
