@@ -8,26 +8,33 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The codes of problems that only these documents have, beside those of yamltree. They are stable: programs may rely on them.
+// Problems of playbooks and schedules.
 const (
-	codeUnknownParam  = "unknown_param"  // a param that is not declared
-	codeBadExpression = "bad_expression" // an expression or a template that does not compile
-	codeUnknownStatus = "unknown_status" // an expression compares the status of a node with what no node can have; of what is stored, a warning
+	codeUnknownParam    = "unknown_param"    // An expression uses a param that is not declared, or a value is given for one.
+	codeBadExpression   = "bad_expression"   // An expression or a template does not compile.
+	codeUnknownStatus   = "unknown_status"   // An expression compares a status with one that no node can have. A warning if already stored.
+	codeUnknownPlaybook = "unknown_playbook" // A schedule names a playbook, or a revision, that does not exist.
+	codeNotSupported    = "not_supported"    // Another version stored the schedule's playbook, with something that this one does not know.
+)
 
-	// Of warnings.
-	codeDividedStages = "divided_stages"      // a node may match the targets of neither of two stages, or of both, because what divides them can change
-	codeUnprotected   = "unprotected_restart" // a stage without a health check restarts its nodes
-	codeNoWaitFor     = "no_wait_for"         // a step starts a reboot, and does not wait for it
-	codeEitherDay     = "either_day"          // a cron expression restricts the day of the month and that of the week, and comes on both
-	codePast          = "past"                // the only time at which a schedule starts something has passed
-
-	// Of warnings about what a document meets in an installation.
-	codeBrokenSchedules = "broken_schedules" // schedules of the playbook start nothing with this revision
-	codeUnknownCluster  = "unknown_cluster"  // no node of a cluster is known that a schedule or a freeze names
-	codeFreezeOver      = "freeze_over"      // a freeze has ended already
-
-	codeNotSupported    = "not_supported"    // the playbook of a schedule, stored by another version, has what this one does not know
-	codeUnknownPlaybook = "unknown_playbook" // a schedule names a playbook, or a revision of it, that does not exist
+// Warnings about documents.
+const (
+	// The targets of two stages divide the nodes by something that can change, such as their role. A node may match neither, or both.
+	codeDividedStages = "divided_stages"
+	// A stage with `health: none` restarts its nodes. All of them may be down at once.
+	codeUnprotected = "unprotected_restart"
+	// A step starts a reboot, and does not wait for it.
+	codeNoWaitFor = "no_wait_for"
+	// A `cron` restricts both the day of the month and the day of the week. It is due on either.
+	codeEitherDay = "either_day"
+	// The `at` of a schedule has passed. It starts nothing.
+	codePast = "past"
+	// Schedules that use the latest revision do not fit this one, and start nothing. The message names them and the cure.
+	codeBrokenSchedules = "broken_schedules"
+	// A schedule or freeze names a cluster without known nodes. Or a pattern such as `ordrs-*` matches no cluster, but a similar one does.
+	codeUnknownCluster = "unknown_cluster"
+	// The `to` of a freeze has passed.
+	codeFreezeOver = "freeze_over"
 )
 
 // Documents are what a text contains, of each kind in its order.

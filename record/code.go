@@ -1,146 +1,199 @@
 package record
 
-// Codes of errors, stable for programs. An agent's error keeps the code that its agent gave.
-const (
-	// Of actions.
-	CodeTimeout        = "timeout"         // the attempt did not end within its step's timeout
-	CodeCancelled      = "cancelled"       // of a run too: an operator cancelled it
-	CodeExit           = "exit"            // the command ended with another status than 0
-	CodeFailed         = "failed"          // the agent gave no code
-	CodeExpect         = "expect_false"    // the expect of its step is false; data.expect, data.values, data.failed_with
-	CodeLost           = "lost"            // it was running when its agent's earlier life ended
-	CodeNeverStarted   = "never_started"   // it was only queued then
-	CodeBadPayload     = "bad_payload"     // its agent answered with a payload that cannot be stored
-	CodeBadArgs        = "bad_args"        // its arguments, once their expressions are resolved, cannot be stored
-	CodeRejected       = "rejected"        // the agent does not know the kind, or cannot read the arguments
-	CodeUnreachable    = "unreachable"     // the agent does not answer; nothing was sent
-	CodeUnknown        = "unknown"         // nobody knows how, or whether, it ended
-	CodeNodeLost       = "node_lost"       // its node's key is gone and its agent does not answer
-	CodeAgentLost      = "agent_lost"      // its agent was silent for data.lost_after or, without that, during a step of maintenance
-	CodeForgotten      = "forgotten"       // the agent no longer knows what it had accepted
-	CodeJournalChanged = "journal_changed" // the agent has lost its journal
-	CodeTermRefused    = "term_refused"    // the agent refuses this leader for a term that is not believed
-	CodeConflict       = "conflict"        // the agent has another action under this ID
+// Codes are stable: programs may rely on them. An agent's error keeps the code that its agent gave.
+//
+// make generated writes docs/reference/codes.md from the comments of this file. The first line above a block is a heading. The comment
+// of a constant says what it means and, after "Data:", which keys its data has.
 
-	// Of an action that was not started: its agent does not have a secret that the arguments name, or cannot read it; with data.feature
-	// it is of a version that does not know secrets.
+// Errors of actions.
+const (
+	CodeExit         = "exit"          // The command exited with a status other than 0.
+	CodeExpect       = "expect_false"  // The step's `expect` is false. Data: expect, values, failed_with (the action's own error).
+	CodeTimeout      = "timeout"       // The attempt did not end within the step's `timeout`.
+	CodeCancelled    = "cancelled"     // An operator cancelled the run. The run has this code too.
+	CodeFailed       = "failed"        // The agent reported a failure without a code.
+	CodeLost         = "lost"          // The action was running when its agent stopped.
+	CodeNeverStarted = "never_started" // The action was still queued when its agent stopped.
+	CodeRejected     = "rejected"      // The agent does not know the action, or cannot read its arguments. The step is not tried again.
+	CodeUnreachable  = "unreachable"   // The agent does not answer, or belongs to another node. Nothing was sent.
+	CodeUnknown      = "unknown"       // It is unknown how, or whether, the action ended.
+
+	// The agent lacks a secret that the arguments name, or cannot read it. The command was not started.
+	// Data: feature (if the agent's version does not know secrets).
 	CodeSecret = "secret_unavailable"
+	// The agent was silent for `lost_after`, or during a step of maintenance. The action's end is unknown. Data: lost_after.
+	CodeAgentLost = "agent_lost"
+	// The node's key has been gone for the grace period, and its agent does not answer. The action's end is unknown.
+	CodeNodeLost = "node_lost"
+	// The payload cannot be stored. It has more than 64 levels, more than 256 KiB, or a NUL.
+	CodeBadPayload = "bad_payload"
+	// The resolved arguments have more than 64 levels, more than 1 MiB, or a NUL. Nothing was sent.
+	CodeBadArgs = "bad_args"
+	// The step's payload or arguments would make the node's record larger than 1 MiB. They are left out, and the step is not tried again.
+	CodeRecordTooLarge = "record_too_large"
+	// The primary store refuses a record. A node's record is stored without payload and output; a run ends as far as that can be stored.
+	CodeNotStorable = "record_not_storable"
 
-	// Of nodes.
-	CodeHealthLost     = "health_lost"     // data.stage, data.timeout, data.status, data.status_reason: it had passed the stage, and is no longer HEALTHY
-	CodeNoEffect       = "no_effect"       // data.step, data.wait_for, data.timeout, data.why: its action ended, and what the step waits for did not happen
-	CodeCannotObserve  = "cannot_observe"  // data.step, data.wait_for, data.fact: the node does not report start_id or boot_id, so the step is not started
-	CodeHealthTimeout  = "health_timeout"  // not healthy in time after its steps
-	CodeUnsettled      = "unsettled"       // an earlier action may still be running on it
-	CodeRollbackFailed = "rollback_failed" // data.stage, data.error: the stage could not be rolled back on it
-	CodeCleanupFailed  = "cleanup_failed"  // data.stage, data.error: a stage with always has failed on it
+	CodeForgotten      = "forgotten"       // The agent does not know an action that it had accepted.
+	CodeJournalChanged = "journal_changed" // The agent has lost its journal.
+	CodeTermRefused    = "term_refused"    // The agent refuses the leader. It knows a term that no election can have reached.
+	CodeConflict       = "conflict"        // The agent has another action with this id.
+)
 
-	// Of actions and nodes, which keep everything but the content that is the reason.
-	CodeRecordTooLarge = "record_too_large" // the node's record would be larger than MaxRecord
+// Errors of nodes.
+const (
+	CodeHealthTimeout  = "health_timeout"  // The node was not healthy in time after its steps.
+	CodeHealthLost     = "health_lost"     // The node passed a stage, and did not stay `HEALTHY`. Data: stage, timeout, status, status_reason.
+	CodeNoEffect       = "no_effect"       // The step's `wait_for` did not happen within its `timeout`. Data: step, wait_for, timeout, why.
+	CodeUnsettled      = "unsettled"       // An earlier action may still be running on the node.
+	CodeRollbackFailed = "rollback_failed" // A stage could not be rolled back on the node. Data: stage, error.
+	CodeCleanupFailed  = "cleanup_failed"  // A stage with `always` failed on the node. Data: stage, error.
 
-	// Of runs with maintenance. The first two have data.node and data.error of the last failed step, if there was one.
-	CodeMaintenanceFailed  = "maintenance_failed"  // enter has failed
-	CodeMaintenanceLeftOn  = "maintenance_left_on" // exit has failed for good, or an enter ended after it; data.before is the run's earlier error
-	CodeMaintenanceTimeout = "maintenance_timeout" // data.node went down during maintenance, and was not back within data.timeout
+	// The step was not started. The node does not report the `start_id` or `boot_id` that its `wait_for` needs. Data: step, wait_for, fact.
+	CodeCannotObserve = "cannot_observe"
+)
 
-	// Of actions, nodes and runs.
-	CodeNotStorable = "record_not_storable" // the store does not take the record
+// Errors of expressions.
+//
+// A node, a stage or a run can have them.
+const (
+	CodeExpression  = "expression_error" // An expression failed, and not for an absent fact. Data: part and check (of a health check).
+	CodeFactsAbsent = "facts_absent"     // An expression needs a fact that has been absent for two minutes, although the node answers.
+	CodeUndecidable = "undecidable"      // An expression needs a fact of a node that has been silent or down for the grace period.
+)
 
-	// Of nodes, stages and runs.
-	CodeExpression  = "expression_error" // an expression failed for another reason than an absent fact
-	CodeFactsAbsent = "facts_absent"     // an expression waited in vain for a fact of a node that answers
-	CodeUndecidable = "undecidable"      // the same of a node that does not answer, or whose datastore is down
+// Errors of stages and runs.
+const (
+	CodeNoTargets        = "no_targets"        // A stage has no targets.
+	CodeGuardTimeout     = "guard_timeout"     // A stage's guard did not hold in time. Data: why (its last result).
+	CodeNoCopies         = "no_copies"         // A stage has `min_healthy_copies`, and no node reports shards. The start is refused. Data: stage.
+	CodeMaxFailures      = "max_failures"      // More nodes failed than a stage allows.
+	CodeNodesFailed      = "nodes_failed"      // The run reached its end with failed nodes that `pick` did not replace.
+	CodeApprovalRejected = "approval_rejected" // An operator rejected the run, or one of its stages.
+	CodeApprovalTimeout  = "approval_timeout"  // Nobody approved in time.
+	CodeRunTimeout       = "run_timeout"       // The run took longer than its `timeout`. It pauses.
+	CodeNodeAdded        = "node_added"        // A node appeared, and the playbook says `pause` or `fail`.
+	CodeNodeRemoved      = "node_removed"      // A node was removed, and the playbook says `pause` or `fail`.
 
-	// Of stages and runs.
-	CodeNoTargets        = "no_targets"        // a stage is for no node
-	CodeGuardTimeout     = "guard_timeout"     // the guard of a stage did not hold in time
-	CodeLimitTimeout     = "limit_timeout"     // too many nodes were down for too long; data.stage, data.timeout, data.on_timeout, data.why (cause max_unavailable or copies)
-	CodeNoCopies         = "no_copies"         // data.stage: it sets min_healthy_copies, and no node reports shards
-	CodeMaxFailures      = "max_failures"      // more nodes failed than a stage allows
-	CodePickTooFew       = "pick_too_few"      // a stage cannot pick as many nodes any longer as it has to; data.picked is how many it can at most
-	CodeNodesFailed      = "nodes_failed"      // the run went to its end, and nodes failed
-	CodeNodesLeft        = "nodes_left"        // a retry went to its end, and nodes are not done that it was not for; data.nodes
-	CodeApprovalRejected = "approval_rejected" // an operator rejected the run, or a stage of it
-	CodeApprovalTimeout  = "approval_timeout"  // nobody approved in time
-	CodeRunTimeout       = "run_timeout"       // the run took longer than its playbook allows: it pauses
-	CodeNodeAdded        = "node_added"        // a node appeared, and the playbook says pause or fail
-	CodeNodeRemoved      = "node_removed"      // a node went away, and the playbook says pause or fail
+	// Nodes were down, or copies were missing, for too long. Data: stage, timeout, on_timeout, why (`max_unavailable` or `copies`).
+	CodeLimitTimeout = "limit_timeout"
+	// A stage with `pick` cannot get enough nodes. Data: at_least, picked (the most that it can get), nodes (of the stage), failed.
+	CodePickTooFew = "pick_too_few"
+	// The run reached its end with nodes that are not done. A retry left them out, or they were accepted with work left. Data: nodes.
+	CodeNodesLeft = "nodes_left"
+	// The `enter` of maintenance failed. Data: node and error (of the last failed step).
+	CodeMaintenanceFailed = "maintenance_failed"
+	// The `exit` of maintenance failed for good, or an action of `enter` ended after the run.
+	// Data: node, error, before (the run's earlier error).
+	CodeMaintenanceLeftOn = "maintenance_left_on"
+	// A node went down during maintenance, and did not come back in time. Data: node, timeout.
+	CodeMaintenanceTimeout = "maintenance_timeout"
+)
 
-	// Of plans.
-	CodePlanTime = "plan_time" // there was not enough time for the whole plan; data.within
-	// CodePlanUndecided: it is not known whether a stage finds the nodes that it needs, as it cannot be decided now about some; data.stage,
-	// data.undecided; where it picks also data.at_least and data.picked, how many it can have of the others.
+// Plans that are not complete.
+const (
+	CodePlanTime    = "plan_time"    // There was not enough time for the whole plan. Data: within.
+	CodePlanEndless = "plan_endless" // The run would never end. Data: steps, stage, wait.
+
+	// It is unknown whether a stage finds the nodes that it needs, because some cannot be decided yet.
+	// Data: stage, undecided, at_least and picked (with `pick`).
 	CodePlanUndecided = "plan_undecided"
-	CodeUnseenRole    = "unseen_role"  // a warning: no node has data.role, with which data.path compares; data.roles are those that nodes have
-	CodeUnseenStart   = "unseen_start" // a warning: data.stage restarts data.count nodes (data.nodes) that report no start_id; data.settle
-	CodePlanEndless   = "plan_endless" // the run would wait forever, or not end: data.steps, data.stage, data.wait
 )
 
-// CodeOldDefaults warns of a revision that keeps the defaults of an earlier version: data.playbook, data.revision; data.lacks (message, code,
-// stages) is what today's would change; data.pinned where a schedule names the revision.
-const CodeOldDefaults = "old_defaults"
-
-// Causes of states that are no failures of their own: why a node's record ended as it did, why a node is not healthy, why something
-// waits.
+// Warnings of plans and starts.
 const (
-	CauseNoStage       = "no_stage"       // no stage was for the node
-	CauseNotPicked     = "not_picked"     // the stage had picked enough nodes before it came to this one
-	CauseFailedBefore  = "failed_before"  // data.stage: it failed in that stage, in which another node was picked in its place
-	CauseSubset        = "subset"         // the run was restricted to others; data.where, data.named, data.error
-	CauseRunFailed     = "run_failed"     // the run failed first
-	CauseRunCancelled  = "run_cancelled"  // the run was cancelled first
-	CauseBeforeStep    = "before_step"    // data.stage, data.step: where the node was when the run ended
-	CauseBeforeHealth  = "before_health"  // data.stage: the same, before the stage's health was checked
-	CauseBetween       = "between_stages" // data.after: it has passed that stage, and waits for its next
-	CauseJoined        = "joined"         // the node appeared during the run; data.policy where that left it out
-	CauseRemoved       = "removed"        // its key is gone and its agent does not answer
-	CauseRetried       = "retried"        // an operator has it begin again where it was
-	CauseReopened      = "reopened"       // data.pass, data.stage: it takes part in a rollback or a cleanup
-	CauseReturned      = "returned"       // the node was removed and is back
-	CauseResolved      = "resolved"       // an operator decided
-	CauseNodeForgotten = "node_forgotten" // an operator forgot the node: what might still run on it is written off
+	// An expression compares a role with one that no node of the cluster has. Data: role, path, roles (those that nodes have).
+	CodeUnseenRole = "unseen_role"
+	// A stage restarts nodes that report no `start_id`. Data: stage, count, nodes, settle.
+	CodeUnseenStart = "unseen_start"
+	// A revision keeps the earlier defaults that it was applied with.
+	// Data: playbook, revision, lacks (each with `message`, `code`, `stages`), pinned (if a schedule names the revision).
+	CodeOldDefaults = "old_defaults"
+)
 
-	CauseNoAnswer     = "no_answer"     // the agent did not answer in time
-	CauseStatus       = "status"        // data.status
-	CauseCheckFalse   = "check_false"   // data.check, data.status
-	CauseNotInEffect  = "not_in_effect" // the datastore has not started again, or the machine not booted again; data.status
-	CauseNotRestarted = "not_restarted" // its action is named after a restart that has not been seen yet; it is waited for a while
-	CauseNotEnded     = "not_ended"     // the agent has not reported the end of the action
-	CauseNotSettled   = "not_settled"   // it has not been healthy for long enough
+// Why a node is in its state.
+//
+// These causes are not failures of the node.
+const (
+	CauseNoStage       = "no_stage"       // No stage was for the node.
+	CauseNotPicked     = "not_picked"     // The stage had picked enough other nodes. Data: stage.
+	CauseFailedBefore  = "failed_before"  // The node failed in an earlier stage, where `pick` replaced it. Data: stage.
+	CauseSubset        = "subset"         // The run was started for other nodes. Data: where, named (how many), error.
+	CauseRunFailed     = "run_failed"     // The run failed first.
+	CauseRunCancelled  = "run_cancelled"  // The run was cancelled first.
+	CauseBeforeStep    = "before_step"    // The run ended before this step of the node. Data: stage, step.
+	CauseBeforeHealth  = "before_health"  // The run ended before the node's health check. Data: stage.
+	CauseBetween       = "between_stages" // The node has passed a stage, and waits for its next one. Data: after.
+	CauseJoined        = "joined"         // The node appeared during the run. Data: policy (if that left it out).
+	CauseRemoved       = "removed"        // The node's key is gone, and its agent does not answer.
+	CauseReturned      = "returned"       // The node was removed, and is back.
+	CauseRetried       = "retried"        // An operator retried the node.
+	CauseReopened      = "reopened"       // The node takes part in a rollback or a cleanup. Data: pass, stage.
+	CauseResolved      = "resolved"       // An operator decided how the node ended.
+	CauseNodeForgotten = "node_forgotten" // An operator forgot the node. The run stops waiting for its actions.
+	CauseDisabled      = "disabled"       // An operator disabled the node. Data: by, reason.
+)
 
-	CauseKeyGone = "key_gone" // the node's key is gone: it counts as removed when the wait ends
-	CauseLocked  = "locked"   // data.run has the node locked
-	// As many nodes are out as the stage allows (data.max_unavailable): data.out, of data.nodes; data.named (some): node, status,
-	// status_reason, run, unsettled. With data.default the playbook does not set the limit; then data.group is the group that it is about,
-	// if that is not the whole cluster.
+// Why a node does not count as healthy.
+const (
+	CauseNoAnswer     = "no_answer"     // The agent did not answer in time.
+	CauseStatus       = "status"        // The node's status is not `HEALTHY`. Data: status.
+	CauseCheckFalse   = "check_false"   // The health check is false. Data: check, part, also_false, values, status, false_for.
+	CauseNotInEffect  = "not_in_effect" // The datastore has not restarted, or the machine has not rebooted. Data: status.
+	CauseNotRestarted = "not_restarted" // The action is named like a restart, and none was seen yet. The run waits a while for it.
+	CauseNotEnded     = "not_ended"     // The agent has not reported the end of the action.
+	CauseNotSettled   = "not_settled"   // The node has not been healthy for long enough.
+)
+
+// Why a run waits for a node.
+const (
+	CauseKeyGone = "key_gone" // The node's key is gone. It counts as removed when the wait ends.
+	CauseLocked  = "locked"   // Another run is working on the node. Data: run.
+
+	// As many nodes are out of service as the stage allows. Data: max_unavailable, default (if the playbook sets no limit),
+	// group (if the limit is a group's), nodes, out, named (some, with `node`, `status`, `status_reason`, `run`, `unsettled`).
 	CauseMaxUnavailable = "max_unavailable"
-	// The next batch would leave a shard fewer healthy copies than it needs: data.shard, data.healthy, data.needed, data.copies, data.next (the
-	// node that would be taken out); data.named (some): node, status, status_reason, disabled, run of copies that are missing.
-	CauseCopies   = "copies"
-	CauseDisabled = "disabled" // an operator has disabled the node; data.reason, data.by
+	// The next batch would leave a shard too few healthy copies. Data: shard, copies, healthy, needed, next (the node to take out),
+	// named (some missing copies, with `node`, `status`, `status_reason`, `disabled`, `run`).
+	CauseCopies = "copies"
 )
 
-// Codes of rejected requests.
+// Rejected starts and commands.
+//
+// The API answers with these codes.
 const (
-	CodeNotRetried       = "not_retried"        // data.run, data.node, data.state, data.why: state, unsettled, removed or stage
-	CodeNothingToRetry   = "nothing_to_retry"   // data.run, data.state, data.unsettled
-	CodeOwnRequest       = "own_request"        // data.run, data.requested_by, data.actor: nobody approves what they have asked for
-	CodeWrongState       = "wrong_state"        // data.verb, data.state, data.allowed
-	CodeNotSupported     = "not_supported"      // data.verb
-	CodeNoSuchNode       = "not_found"          // data.run, data.node
-	CodeBadValue         = "bad_value"          // data.field, data.allowed
-	CodeUnknownFeature   = "unknown_feature"    // problems; data.run, or data.playbook and data.revision; data.replicas. Of agents: data.feature, and as an item of data.unknown below
-	CodeFrozen           = "frozen"             // data.cluster, data.freeze, data.why, data.until
-	CodeClusterBusy      = "cluster_busy"       // data.cluster, data.run
-	CodePlaybookNotFound = "playbook_not_found" // data.playbook, data.revision
-	CodeBadParams        = "bad_params"         // problems
-	CodeNoNodes          = "no_nodes"           // data.cluster, data.meant (a known cluster whose name is near)
-	CodeBadWhere         = "bad_where"          // problems
-	CodeUnknownNodes     = "unknown_nodes"      // data.cluster, data.nodes (some), data.count
-	CodeNodesDisabled    = "nodes_disabled"     // data.cluster; data.disabled (some): node, reason, by; data.count
-	CodeNoneSelected     = "none_selected"      // data.cluster, data.where, data.of
-	CodeNodesUndecided   = "nodes_undecided"    // data.cluster, data.where; data.undecided (some): node, error, status, status_reason; data.count
-	CodeUnknownAction    = "unknown_action"     // data.cluster; data.unknown: action, stage, step, nodes (some), count, of; data.known
-	CodeNodePresent      = "node_present"       // data.cluster, data.node
-	CodeNotLeading       = "no_leader"          // the leader is changing
+	CodePlaybookNotFound = "playbook_not_found" // The playbook or its revision does not exist. Data: playbook, revision.
+	CodeNoSuchNode       = "not_found"          // What the request names does not exist. Data: run and node (of a command).
+	CodeBadValue         = "bad_value"          // A value in the request is not allowed. Data: field, allowed.
+	CodeNoNodes          = "no_nodes"           // The cluster has no known nodes. Data: cluster, meant (a cluster with a similar name).
+	CodeBadWhere         = "bad_where"          // The `where` of a start does not compile, or fails. See `problems`.
+	CodeUnknownNodes     = "unknown_nodes"      // A start names nodes that the cluster does not have. Data: cluster, nodes (some), count.
+	CodeNoneSelected     = "none_selected"      // The `where` and the nodes of a start select no node. Data: cluster, where, of.
+	CodeFrozen           = "frozen"             // The cluster is frozen. Data: cluster, freeze, why, until.
+	CodeClusterBusy      = "cluster_busy"       // The start has `if_busy: fail`, and another run is in the way. Data: cluster, run.
+	CodeWrongState       = "wrong_state"        // The state of the run or node does not allow the command. Data: verb, state, allowed.
+	CodeNothingToRetry   = "nothing_to_retry"   // No node of the run can be retried. Data: run, state, unsettled.
+	CodeNodePresent      = "node_present"       // A registered node cannot be forgotten. Data: cluster, node.
+	CodeNotSupported     = "not_supported"      // This version does not support the request. Data: verb.
+	CodeNotLeading       = "no_leader"          // No replica leads; try again. The text says why this replica is not ready.
+
+	// The params do not fit the playbook: see `problems`. Empty required params, keys without a value and unescaped invisible
+	// characters are refused too.
+	CodeBadParams = "bad_params"
+	// A start names disabled nodes. Data: cluster, disabled (some, with `node`, `reason`, `by`), count.
+	CodeNodesDisabled = "nodes_disabled"
+	// The `where` of a start needs facts that a node does not report. The answer names the node and the facts.
+	// Data: cluster, where, undecided (some, with `node`, `error`, `status`, `status_reason`), count.
+	CodeNodesUndecided = "nodes_undecided"
+	// Agents of the cluster do not know an action of the playbook. No run was created.
+	// Data: cluster, unknown (each with `action`, `stage`, `step`, `nodes`, `count`, `of`), known.
+	CodeUnknownAction = "unknown_action"
+	// A replica or agents lack a feature that the document or run needs. Upgrade those that the text names.
+	// Data: run, playbook, revision, replicas, feature and unknown (of agents).
+	CodeUnknownFeature = "unknown_feature"
+	// A named node cannot be retried. It is done, unsettled or removed, or did not fail in the open stage of the paused run.
+	// Data: run, node, state, why (`state`, `unsettled`, `removed` or `stage`).
+	CodeNotRetried = "not_retried"
+	// Nobody may approve a run that they asked for, even through a schedule or a retry. Data: run, requested_by, actor.
+	CodeOwnRequest = "own_request"
 )

@@ -7,56 +7,106 @@ import (
 // EventType says what happened.
 type EventType string
 
-// The types of event.
+// The types of event. make generated writes the comments into docs/reference/events.md.
 const (
+	// The run was created. Data: playbook, revision, nodes (how many), disabled and disabled_total (nodes left out: the first names,
+	// and how many), no_probe and no_probe_total (nodes without a probe).
 	EventRunCreated EventType = "run.created"
+	// The run began.
 	EventRunStarted EventType = "run.started"
-	EventRunWaiting EventType = "run.waiting" // data: the fields of a Wait; empty when the run continues
+	// The run waits. Empty data means that it continues, and `state` alone that an ended run has nothing unsettled left.
+	// Data: for, since, until, message, about (the `data` of the wait), state.
+	EventRunWaiting EventType = "run.waiting"
+	// The run is going to pause. Data: reason, code and message (if it pauses by itself), together (the stages that end first).
 	EventRunPausing EventType = "run.pausing"
-	EventRunPaused  EventType = "run.paused"
+	// The run has paused.
+	EventRunPaused EventType = "run.paused"
+	// The run was resumed. Data: reason.
 	EventRunResumed EventType = "run.resumed"
-	// EventFreezeOverridden: the start overrides freezes; data.freeze, data.why and data.until of the one that holds, data.reason
-	EventFreezeOverridden  EventType = "run.freeze_overridden"
-	EventLimitOverridden   EventType = "run.limit_overridden" // the run goes on however many nodes are down; data.reason
-	EventRunRetried        EventType = "run.retried"          // data.nodes (how many), data.named (at most 100)
-	EventRunCancelling     EventType = "run.cancelling"
-	EventRunRollingBack    EventType = "run.rolling_back"    // data.stage, data.stages, data.nodes
-	EventRunRolledBack     EventType = "run.rolled_back"     // data.rolled_back
-	EventRunRollbackFailed EventType = "run.rollback_failed" // data.rolled_back, data.failed, data.named
-	EventRunClaimed        EventType = "run.claimed"         // a new leader has taken the run over; data.term
-	EventRunFinished       EventType = "run.finished"        // data.state
-	EventRunApproved       EventType = "run.approved"
-	EventRunRejected       EventType = "run.rejected"
-	EventStageApproved     EventType = "stage.approved"
-	EventStageRejected     EventType = "stage.rejected"
-	EventStageStarted      EventType = "stage.started"
-	EventStageFinished     EventType = "stage.finished" // data.state
-	EventBatchStarted      EventType = "batch.started"  // data.batch, data.nodes (at most 100), data.size
-	EventBatchChecking     EventType = "batch.checking" // its health gate opened
-	EventBatchFinished     EventType = "batch.finished" // data.state: DONE, FAILED (a node of it, or the run) or CANCELLED; every batch has one
-	EventNodeState         EventType = "node.state"     // data.state, data.reason
-	// EventNodesState: data.nodes (at most MaxEventNodes) are in data.state, and have entered data.batch of data.group, if there is one.
-	// It and node.state tell every change of the state of a node, the last one for a node being right.
-	EventNodesState    EventType = "nodes.state"
-	EventNodeAdded     EventType = "node.added"
-	EventNodeRemoved   EventType = "node.removed"
-	EventNodeReturned  EventType = "node.returned"
-	EventNodeResolved  EventType = "node.resolved"
-	EventActionFailed  EventType = "action.failed" // data.action, data.attempt, data.code, data.message
-	EventActionRetry   EventType = "action.retry"  // data.attempt, data.next_ts
+	// The start overrides freezes. Data: reason, freeze and why and until (of the freeze that held, if any).
+	EventFreezeOverridden EventType = "run.freeze_overridden"
+	// From here on, the run continues however many nodes are down. Data: reason.
+	EventLimitOverridden EventType = "run.limit_overridden"
+	// An operator retried nodes. Data: nodes (how many), named (the first 100), reason, pass and pass_number (if the run had ended).
+	EventRunRetried EventType = "run.retried"
+	// The run is being cancelled. Data: reason, together (the stages that end first).
+	EventRunCancelling EventType = "run.cancelling"
+	// `stage` failed, and a rollback begins. Data: stages (to roll back), nodes (how many).
+	EventRunRollingBack EventType = "run.rolling_back"
+	// All nodes are rolled back. Data: state, rolled_back.
+	EventRunRolledBack EventType = "run.rolled_back"
+	// Nodes could not be rolled back, or an operator stopped the rollback (`CANCELLED`).
+	// Data: state, rolled_back, failed, named (the first three nodes, with their errors), message.
+	EventRunRollbackFailed EventType = "run.rollback_failed"
+	// A new leader took over the run. Data: term.
+	EventRunClaimed EventType = "run.claimed"
+	// The run has ended. Data: state, code, message.
+	EventRunFinished EventType = "run.finished"
+	// The run was approved. Data: reason, code and message (`approval_timeout`, if nobody decided in time).
+	EventRunApproved EventType = "run.approved"
+	// The run was rejected. Data: reason, code and message (`approval_timeout`, if nobody decided in time).
+	EventRunRejected EventType = "run.rejected"
+
+	// The stage was approved. Data: reason, code and message (`approval_timeout`, if nobody decided in time).
+	EventStageApproved EventType = "stage.approved"
+	// The stage was rejected. Data: reason, code and message (`approval_timeout`, if nobody decided in time).
+	EventStageRejected EventType = "stage.rejected"
+	// The stage began. Data: nodes (how many).
+	EventStageStarted EventType = "stage.started"
+	// The stage has ended. Data: state.
+	EventStageFinished EventType = "stage.finished"
+
+	// A batch was opened. Data: batch, group, size, nodes (the first 100).
+	EventBatchStarted EventType = "batch.started"
+	// The batch's health check began. Data: batch, group, until (its deadline).
+	EventBatchChecking EventType = "batch.checking"
+	// The batch's health check held, and is false again. Data: batch, group, message, about (the `data` of the wait `gate`).
+	EventBatchUnhealthy EventType = "batch.unhealthy"
+	// The batch has ended. Every batch that started gets this event.
+	// Data: batch, group, state (`DONE`; `FAILED` if one of its nodes or the run failed; `CANCELLED` with the run).
+	EventBatchFinished EventType = "batch.finished"
+
+	// The node reached a final state. Data: state, code, message.
+	EventNodeState EventType = "node.state"
+	// Nodes changed their state. If `stage` is set, they entered one of its batches.
+	// Data: state, nodes (at most 1,000 names in one event), batch, group.
+	EventNodesState EventType = "nodes.state"
+	// The node appeared during the run.
+	EventNodeAdded EventType = "node.added"
+	// The node was removed.
+	EventNodeRemoved EventType = "node.removed"
+	// A removed node came back.
+	EventNodeReturned EventType = "node.returned"
+	// An operator decided how the node ended. Data: state, reason.
+	EventNodeResolved EventType = "node.resolved"
+
+	// The step's `when` was false.
+	EventStepSkipped EventType = "step.skipped"
+	// An attempt failed, and another follows. Data: action, attempt, code, message, next_ts, attempts (the last possible one).
+	EventActionRetry EventType = "action.retry"
+	// The last attempt failed. Data: action, attempt, code, message.
+	EventActionFailed EventType = "action.failed"
+	// It is unknown how the action ended. Data: action, attempt, code, message.
 	EventActionUnknown EventType = "action.unknown"
-	EventActionSettled EventType = "action.settled" // an UNKNOWN action is known to have ended
-	EventStepSkipped   EventType = "step.skipped"   // its when was false
+	// The agent was told to stop the action, after a timeout or `run cancel --kill`. It cannot stop actions. Data: action.
+	EventActionCannotStop EventType = "action.cannot_stop"
+	// The agent reported the end of an `UNKNOWN` action, or its node was forgotten.
+	// Data: action, state, code (such as `lost` or `node_forgotten`, unless it is `DONE`).
+	EventActionSettled EventType = "action.settled"
 
-	EventActionCannotStop EventType = "action.cannot_stop" // its agent was told to stop it, and cannot
-	EventBatchUnhealthy   EventType = "batch.unhealthy"    // its health check held, and is false again; data.about as in the wait for the gate
-
+	// The run is entering maintenance. Data: already_on (if the run did not begin it).
 	EventMaintenanceEntering EventType = "maintenance.entering"
-	EventMaintenanceEntered  EventType = "maintenance.entered" // data.already_on
-	EventMaintenanceExiting  EventType = "maintenance.exiting" // data.why: done, stopping (data.then), waiting (data.for), node_down (data.node), or none
-	EventMaintenanceExited   EventType = "maintenance.exited"  // data.was_stuck
-	EventMaintenanceStuck    EventType = "maintenance.stuck"   // exit keeps failing; data.node, data.error
-	EventMaintenanceLeftOn   EventType = "maintenance.left_on" // the run has given up; data.code, data.about
+	// Maintenance is on. Data: already_on (if the run did not begin it).
+	EventMaintenanceEntered EventType = "maintenance.entered"
+	// The run is leaving maintenance.
+	// Data: message, why (`done`; `stopping` with `then`; `waiting` with `for`; `node_down` with `node`; or none).
+	EventMaintenanceExiting EventType = "maintenance.exiting"
+	// Maintenance is off. Data: was_stuck (after `maintenance.stuck`).
+	EventMaintenanceExited EventType = "maintenance.exited"
+	// `exit` keeps failing, and the run keeps trying. Data: rounds, node, error, message.
+	EventMaintenanceStuck EventType = "maintenance.stuck"
+	// The run has given up leaving maintenance. Data: code, message.
+	EventMaintenanceLeftOn EventType = "maintenance.left_on"
 )
 
 // MaxEventNodes bounds how many nodes one event is about.

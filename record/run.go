@@ -16,16 +16,16 @@ type RunState string
 
 // The states of a run. RunDone, RunFailed and RunCancelled are final.
 const (
-	RunPendingApprove RunState = "PENDING_APPROVE"
-	RunPending        RunState = "PENDING" // queued behind another run of the cluster
-	RunRunning        RunState = "RUNNING"
-	RunPausing        RunState = "PAUSING"
-	RunPaused         RunState = "PAUSED"
-	RunCancelling     RunState = "CANCELLING"
-	RunRollingBack    RunState = "ROLLING_BACK"
-	RunDone           RunState = "DONE"
-	RunFailed         RunState = "FAILED"
-	RunCancelled      RunState = "CANCELLED"
+	RunPendingApprove RunState = "PENDING_APPROVE" // An operator has to approve the run. It has no place in the queue yet.
+	RunPending        RunState = "PENDING"         // The run is queued behind another run of its cluster.
+	RunRunning        RunState = "RUNNING"         // The run works or waits. `waiting` says for what.
+	RunPausing        RunState = "PAUSING"         // An operator or the playbook asked for a pause. No new action starts, and those in flight end.
+	RunPaused         RunState = "PAUSED"          // Nothing is in flight. `replictl run resume` continues the run, and `replictl run cancel` ends it.
+	RunCancelling     RunState = "CANCELLING"      // Actions in flight end, or `--kill` stops them. Then the stages with `always` run.
+	RunRollingBack    RunState = "ROLLING_BACK"    // A stage failed, and is being rolled back.
+	RunDone           RunState = "DONE"            // Final. Every node has passed its stages, or no stage was for it.
+	RunFailed         RunState = "FAILED"          // Final. A node is `FAILED` or `UNKNOWN`, or the run could not continue: see `error`.
+	RunCancelled      RunState = "CANCELLED"       // Final. An operator cancelled the run, or it was not approved.
 )
 
 // RunStates are all states of a run.
@@ -40,12 +40,12 @@ type StageState string
 
 // The states of a stage. It is PENDING until the stages before it ended, and NOT_REACHED when the run ended before it began.
 const (
-	StagePending    StageState = "PENDING"
-	StageRunning    StageState = "RUNNING"
-	StageDone       StageState = "DONE"
-	StageFailed     StageState = "FAILED"
-	StageNotReached StageState = "NOT_REACHED"
-	StageCancelled  StageState = "CANCELLED"
+	StagePending    StageState = "PENDING"     // The stage has not begun.
+	StageRunning    StageState = "RUNNING"     // The stage has begun.
+	StageDone       StageState = "DONE"        // The stage has succeeded.
+	StageFailed     StageState = "FAILED"      // The stage has failed.
+	StageNotReached StageState = "NOT_REACHED" // The run ended before the stage began.
+	StageCancelled  StageState = "CANCELLED"   // The run was cancelled during the stage.
 )
 
 // PassKind says why a set of nodes goes through stages.

@@ -12,20 +12,20 @@ type NodeState string
 
 // The states of a node record. All but NodePending, NodeAdded, NodeRunning and NodeWaiting are final.
 const (
-	NodePending        NodeState = "PENDING"
-	NodeAdded          NodeState = "ADDED"   // appeared during the run; the policy has not decided yet
-	NodeRunning        NodeState = "RUNNING" // a step or a gate of it is open
-	NodeWaiting        NodeState = "WAITING" // between its stages
-	NodeDone           NodeState = "DONE"
-	NodeFailed         NodeState = "FAILED"
-	NodeUnknown        NodeState = "UNKNOWN"
-	NodeSkipped        NodeState = "SKIPPED"     // no stage was for it
-	NodeNotReached     NodeState = "NOT_REACHED" // the run ended before anything was done on it
-	NodeIncomplete     NodeState = "INCOMPLETE"  // the run ended after some of its stages or steps
-	NodeCancelled      NodeState = "CANCELLED"
-	NodeRemoved        NodeState = "REMOVED"
-	NodeRolledBack     NodeState = "ROLLED_BACK"
-	NodeRollbackFailed NodeState = "ROLLBACK_FAILED"
+	NodePending        NodeState = "PENDING"         // Nothing was done on the node yet.
+	NodeAdded          NodeState = "ADDED"           // The node appeared during the run. The run has not decided about it yet.
+	NodeRunning        NodeState = "RUNNING"         // The node is in an open batch.
+	NodeWaiting        NodeState = "WAITING"         // The node has finished a stage. Its next stage has not reached it yet.
+	NodeDone           NodeState = "DONE"            // Final. The node has passed all stages that were for it.
+	NodeFailed         NodeState = "FAILED"          // Final. All attempts of a step failed, the health check failed, or the node was unreachable: see `error`.
+	NodeUnknown        NodeState = "UNKNOWN"         // Final. It is unknown how a step ended.
+	NodeSkipped        NodeState = "SKIPPED"         // Final. No stage was for the node.
+	NodeNotReached     NodeState = "NOT_REACHED"     // Final. The run ended before anything was done on the node.
+	NodeIncomplete     NodeState = "INCOMPLETE"      // Final. The run ended after some of the node's stages or steps.
+	NodeCancelled      NodeState = "CANCELLED"       // Final. The run was cancelled while the node was in a batch.
+	NodeRemoved        NodeState = "REMOVED"         // Final. The node was removed before anything was done on it.
+	NodeRolledBack     NodeState = "ROLLED_BACK"     // Final. The work on the node was rolled back.
+	NodeRollbackFailed NodeState = "ROLLBACK_FAILED" // Final. The node could not be rolled back: see `error`.
 )
 
 // Final reports whether a node in this state is done with the run.
@@ -76,21 +76,21 @@ type NodeStageState string
 
 // The states of a node in a stage. Those from READY to CHECKING are those of a member of an open batch.
 const (
-	NodeStagePending    NodeStageState = "PENDING"   // no batch has taken it yet
-	NodeStageReady      NodeStageState = "READY"     // its next step may start
-	NodeStageActing     NodeStageState = "ACTING"    // an action is in flight
-	NodeStageBackoff    NodeStageState = "BACKOFF"   // the next attempt of its step is not due
-	NodeStageSettling   NodeStageState = "SETTLING"  // on_unknown: retry waits for the end of its action to be known
-	NodeStageVerifying  NodeStageState = "VERIFYING" // on_unknown: health decides about its step
-	NodeStageAwaiting   NodeStageState = "AWAITING"  // its action has ended, and what the step waits for has not happened yet
-	NodeStagePassed     NodeStageState = "PASSED"    // it passed all steps and waits for the others of its batch
-	NodeStageChecking   NodeStageState = "CHECKING"  // the health gate of its batch is open
-	NodeStageDone       NodeStageState = "DONE"
-	NodeStageFailed     NodeStageState = "FAILED"
-	NodeStageUnknown    NodeStageState = "UNKNOWN"
-	NodeStageSkipped    NodeStageState = "SKIPPED"
-	NodeStageNotReached NodeStageState = "NOT_REACHED"
-	NodeStageCancelled  NodeStageState = "CANCELLED"
+	NodeStagePending    NodeStageState = "PENDING"     // No batch has taken the node yet.
+	NodeStageReady      NodeStageState = "READY"       // Its next step may start.
+	NodeStageActing     NodeStageState = "ACTING"      // An action is in flight.
+	NodeStageBackoff    NodeStageState = "BACKOFF"     // It waits for the next attempt of its step.
+	NodeStageSettling   NodeStageState = "SETTLING"    // It waits until the end of an action is known (`on_unknown: retry`).
+	NodeStageVerifying  NodeStageState = "VERIFYING"   // Its health decides how its step ended (`on_unknown: health`).
+	NodeStageAwaiting   NodeStageState = "AWAITING"    // Its action has ended, and it waits for the step's `wait_for`.
+	NodeStagePassed     NodeStageState = "PASSED"      // It has passed all steps, and waits for the rest of its batch.
+	NodeStageChecking   NodeStageState = "CHECKING"    // The health of its batch is being checked.
+	NodeStageDone       NodeStageState = "DONE"        // It has passed the stage.
+	NodeStageFailed     NodeStageState = "FAILED"      // It has failed in the stage.
+	NodeStageUnknown    NodeStageState = "UNKNOWN"     // It is unknown how one of its steps ended.
+	NodeStageSkipped    NodeStageState = "SKIPPED"     // The stage left it out.
+	NodeStageNotReached NodeStageState = "NOT_REACHED" // It never had its turn in the stage.
+	NodeStageCancelled  NodeStageState = "CANCELLED"   // The run was cancelled while the node was in a batch.
 )
 
 // InBatch reports whether a node in this state is a member of an open batch.
@@ -194,12 +194,12 @@ type ActionState string
 
 // The states of an action.
 const (
-	ActionSaved      ActionState = "SAVED"      // recorded; it may have been sent
-	ActionRunning    ActionState = "RUNNING"    // its agent has accepted it
-	ActionCancelling ActionState = "CANCELLING" // its agent is being told to stop it
-	ActionDone       ActionState = "DONE"
-	ActionFailed     ActionState = "FAILED"
-	ActionUnknown    ActionState = "UNKNOWN" // it is not known how, or whether, it ended
+	ActionSaved      ActionState = "SAVED"      // The action is stored. It may have been sent.
+	ActionRunning    ActionState = "RUNNING"    // Its agent has accepted it.
+	ActionCancelling ActionState = "CANCELLING" // Its agent is being told to stop it.
+	ActionDone       ActionState = "DONE"       // Final. It has succeeded.
+	ActionFailed     ActionState = "FAILED"     // Final. It has failed.
+	ActionUnknown    ActionState = "UNKNOWN"    // Final. It is unknown how, or whether, it ended.
 )
 
 // InFlight reports whether the run waits for the action.

@@ -154,12 +154,16 @@ const (
 	FiringRejected FiringState = "REJECTED"
 )
 
-// Why a due time started no run. Any other code is that of the rejected start, such as playbook_not_found.
+// Why a schedule started no run.
+//
+// Any other code is that of the rejected start, such as `playbook_not_found`.
 const (
-	// CodeScheduleLate: data.start_within had passed, or data.later had come, the due time that was made up. It waited for data.run, if there is one.
-	CodeScheduleLate    = "late"
-	CodeScheduleRunning = "running" // if_running is skip, and data.run, the last run of the schedule, had not ended
-	CodeScheduleError   = "error"   // the run could not be created; data.error
+	// `start_within` had passed, or a later due time had come. Data: start_within, later, run (that it waited for, if any).
+	CodeScheduleLate = "late"
+	// The schedule has `if_running: skip`, and its last run had not ended. Data: run.
+	CodeScheduleRunning = "running"
+	// The run could not be created. Data: error.
+	CodeScheduleError = "error"
 )
 
 // EventScheduleNotStarted is of what hooks are told when a due time has started no run. It is no event of a run.

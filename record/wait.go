@@ -5,29 +5,47 @@ import "time"
 // WaitReason says what kind of thing something waits for. It is stable.
 type WaitReason string
 
-// What a run, a stage, a group or a node can wait for.
+// What a run, a stage, a group or a node can wait for. make generated writes the comments into docs/reference/states.md.
 const (
-	WaitApproval  WaitReason = "approval"
-	WaitGuard     WaitReason = "guard"
-	WaitWindow    WaitReason = "window"
-	WaitFreeze    WaitReason = "freeze"
-	WaitFacts     WaitReason = "facts"     // an expression needs a fact that is absent
-	WaitNode      WaitReason = "node"      // a node is gone, or locked by another run
-	WaitAgent     WaitReason = "agent"     // an agent with an action in flight does not answer
-	WaitGate      WaitReason = "gate"      // nodes are not healthy yet
-	WaitPause     WaitReason = "pause"     // an operator has to resume the run, or the pause between batches has to end
-	WaitQueue     WaitReason = "queue"     // another run of the cluster is before it
-	WaitStore     WaitReason = "store"     // the primary store does not answer
-	WaitRetry     WaitReason = "retry"     // the next attempt of a step is not due
-	WaitUnsettled WaitReason = "unsettled" // an action may still be running
-	WaitLeader    WaitReason = "leader"    // the leader leaves the run alone: another one has to continue it
-	WaitTogether  WaitReason = "together"  // stages that run together have to end before the run pauses or is cancelled
-	WaitAction    WaitReason = "action"    // actions in flight have to end before the run pauses or ends
-	WaitEffect    WaitReason = "effect"    // an action has ended, and what its step waits for has not happened yet
-	WaitHealth    WaitReason = "health"    // a node that had passed its stage is no longer HEALTHY
+	WaitWindow WaitReason = "window" // No window of the playbook is open. The next batch opens at `until`.
+	WaitPause  WaitReason = "pause"  // An operator has to resume the run, or the pause between two batches has to end.
+	WaitFacts  WaitReason = "facts"  // An expression needs a fact that is absent.
+	WaitAgent  WaitReason = "agent"  // An agent does not answer. It has an action in flight, or its node is next.
+	WaitGate   WaitReason = "gate"   // Nodes of a batch are not healthy yet. `message` says which, and why.
+	WaitStore  WaitReason = "store"  // The primary store does not answer.
 
-	// WaitMaintenance: enter or exit is under way or, if data.maintenance is OFF, a node went down during maintenance.
+	// Another run of the cluster has to end first. Data: run, needs (`pause` or `approval`, if that run waits for an operator).
+	WaitQueue WaitReason = "queue"
+	// An operator has to approve or reject the run, or `stage` if it is set. Data: on_timeout (what follows at `until`).
+	WaitApproval WaitReason = "approval"
+	// The stage's guard does not hold. `message` says which part, and why. Data: on_timeout (what follows at `until`).
+	WaitGuard WaitReason = "guard"
+	// A freeze holds back the run or its next batch. It ends at `until`, or else when it is deleted. Data: freeze, why (its reason).
+	WaitFreeze WaitReason = "freeze"
+	// A node is gone or locked, too many nodes are out, or a shard lacks copies.
+	// Data: code (`key_gone`, `locked`, `max_unavailable` or `copies`, with the data of that code).
+	WaitNode WaitReason = "node"
+	// An action has ended, and its step's `wait_for` has not happened yet. Data: step, wait_for, error (why not).
+	WaitEffect WaitReason = "effect"
+	// `node` passed `stage` and has stopped being `HEALTHY`. It has to recover by `until`. Data: nodes (how many such nodes).
+	WaitHealth WaitReason = "health"
+	// The next attempt of a step is not due yet. Data: attempt (the failed one, with its error), attempts (the last possible one).
+	WaitRetry WaitReason = "retry"
+	// An action of an earlier attempt or run may still be running on `node`. Its agent has to report the end, or an operator has to
+	// resolve the node. Data: actions (how many, if the run has ended).
+	WaitUnsettled WaitReason = "unsettled"
+	// Stages that run together have to end before the run pauses or is cancelled. `stage` is the last of them.
+	// Data: together (all of them), then (the next state).
+	WaitTogether WaitReason = "together"
+	// Actions in flight have to end before the run pauses, is cancelled or fails.
+	// Data: named (some of them), nodes (how many), then (the next state).
+	WaitAction WaitReason = "action"
+	// The `enter` or `exit` of maintenance is under way. If its state is `OFF`, `node` went down during maintenance and has to come back.
+	// Data: maintenance (the state), wait_for (not true yet), rounds (that failed), node and error (of the last failure).
 	WaitMaintenance WaitReason = "maintenance"
+	// This leader cannot continue the run. A leader that can will do so.
+	// Data: code (`unknown_feature` if its version lacks something, `not_storable` if it can neither advance nor end the run).
+	WaitLeader WaitReason = "leader"
 )
 
 // Wait is what something waits for. It is never changed, only replaced. Message is empty in the store: the API makes it from

@@ -15,14 +15,14 @@ import (
 
 // Exit codes.
 const (
-	exitDone        = 0
-	exitError       = 1
-	exitUsage       = 2
-	exitFailed      = 3
-	exitCancelled   = 4
-	exitNoServer    = 5
-	exitNotFinished = 6
-	exitInterrupted = 130
+	exitDone        = 0   // Done. With `--wait`, the run ended `DONE`.
+	exitError       = 1   // An error.
+	exitUsage       = 2   // Wrong usage.
+	exitFailed      = 3   // The run ended `FAILED`.
+	exitCancelled   = 4   // The run ended `CANCELLED`.
+	exitNoServer    = 5   // No server could answer.
+	exitNotFinished = 6   // The run has not ended. It is paused, waits for an approval, or `--wait-timeout` has passed.
+	exitInterrupted = 130 // Interrupted with Ctrl-C. The run continues.
 )
 
 // exit is an error that decides the exit code. One without err is not printed. Next is what can be typed next.

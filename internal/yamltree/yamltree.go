@@ -17,17 +17,19 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The codes of problems. They are stable: programs may rely on them.
+// Problems in the text of a document.
+//
+// These codes and the following ones are in `problems[].code`.
 const (
-	CodeYAML       = "yaml"        // the text is not valid YAML, or uses a feature of YAML that is refused
-	CodeEncoding   = "encoding"    // the text is not UTF-8, or contains control characters
-	CodeTooLarge   = "too_large"   // something exceeds a limit
-	CodeUnknownKey = "unknown_key" // no such key
-	CodeWrongType  = "wrong_type"  // a list instead of a string, and the like
-	CodeMissing    = "missing"     // something required is not there, or has no value
-	CodeDuplicate  = "duplicate"   // a key or a name that is given twice
-	CodeBadName    = "bad_name"    // a name that breaks the rules for names
-	CodeBadValue   = "bad_value"   // the right type, but not an allowed value
+	CodeYAML       = "yaml"        // The text is not valid YAML, or uses an unsupported feature of YAML.
+	CodeEncoding   = "encoding"    // The text is not UTF-8, or has control or invisible characters. Invisible ones are a warning if already stored.
+	CodeTooLarge   = "too_large"   // Something exceeds a limit.
+	CodeUnknownKey = "unknown_key" // The key or name does not exist.
+	CodeWrongType  = "wrong_type"  // A value has the wrong type, such as a list instead of a string.
+	CodeMissing    = "missing"     // Something required is absent, or has no value.
+	CodeDuplicate  = "duplicate"   // A key or name is given twice.
+	CodeBadName    = "bad_name"    // A name breaks the rules for names.
+	CodeBadValue   = "bad_value"   // A value has the right type, but is not allowed.
 )
 
 // maxProblems bounds the problems reported for one file.
