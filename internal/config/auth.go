@@ -13,11 +13,11 @@ import (
 
 // Auth configures who callers are, and what they may do.
 type Auth struct {
-	Bindings []Binding `key:"bindings" only:"file" usage:"who has which role for what, beside what replictl auth bind gives"`
+	Bindings []Binding `key:"bindings" only:"file" usage:"roles that always hold, besides those that replictl auth bind gives"`
 	OIDC     OIDC      `key:"oidc" usage:"the OpenID provider where people log in"`
 	// TrustedProxies are networks, or single addresses.
-	TrustedProxies []string       `key:"trusted_proxies" only:"file" usage:"the networks of the reverse proxies whose header X-Forwarded-For says from which address a caller comes"`
-	JWT            map[string]JWT `key:"jwt" only:"file" usage:"the programs that log in with signed tokens of an issuer, such as a CI system, by the name that bindings give as token"`
+	TrustedProxies []string       `key:"trusted_proxies" only:"file" usage:"networks or addresses of the reverse proxies whose X-Forwarded-For header is trusted"`
+	JWT            map[string]JWT `key:"jwt" only:"file" usage:"programs that log in with an issuer's signed tokens, such as CI jobs; bindings use the name as token"`
 }
 
 // Binding gives a role to one of a user, a group and the tokens of a name.
@@ -25,20 +25,20 @@ type Binding struct {
 	User      string   `key:"user" usage:"the user who has the role"`
 	Group     string   `key:"group" usage:"the group whose users have it"`
 	Token     string   `key:"token" usage:"the name of the tokens that have it"`
-	Role      string   `key:"role" need:"write for example role: viewer" choices:"viewer operator approver author admin delegate" usage:"the role"`
-	Clusters  []string `key:"clusters" usage:"patterns of clusters that it is for; default: all"`
-	Playbooks []string `key:"playbooks" usage:"patterns of playbooks that it is for; default: all"`
+	Role      string   `key:"role" need:"write for example role: viewer" choices:"viewer operator approver author admin delegate" usage:"viewer, operator, approver, author, admin or delegate"`
+	Clusters  []string `key:"clusters" usage:"patterns of the clusters that it applies to (default: all)"`
+	Playbooks []string `key:"playbooks" usage:"patterns of the playbooks that it applies to (default: all)"`
 }
 
 // OIDC is the OpenID provider where people log in; without an issuer there is none.
 type OIDC struct {
 	Issuer           string   `key:"issuer" usage:"URL of the OpenID provider where people log in"`
 	ClientID         string   `key:"client_id" usage:"id of this installation at the provider"`
-	ClientSecretFile string   `key:"client_secret_file" usage:"file with the secret for the provider, if it gave one"`
-	RedirectURL      string   `key:"redirect_url" usage:"URL where the provider sends browsers back to, as registered there (default: api.advertise with /login/callback)"`
-	Scopes           []string `key:"scopes" usage:"what the provider is asked for beside openid, separated by commas"`
+	ClientSecretFile string   `key:"client_secret_file" usage:"file with the client secret, if the provider gave one"`
+	RedirectURL      string   `key:"redirect_url" usage:"URL that the provider sends browsers back to, as registered there (default: api.advertise with /login/callback)"`
+	Scopes           []string `key:"scopes" usage:"scopes to ask for besides openid"`
 	UserClaim        string   `key:"user_claim" usage:"the claim that names a user (default: email, which the provider must say is verified)"`
-	GroupsClaim      string   `key:"groups_claim" usage:"the claim with the groups of a user"`
+	GroupsClaim      string   `key:"groups_claim" usage:"the claim with a user's groups: a list, or an object whose keys are the groups"`
 }
 
 // JWT is which signed tokens are a program's.

@@ -22,80 +22,80 @@ import (
 type Core struct {
 	Name       string     `key:"name" usage:"name of this replica (default: the host name)"`
 	API        API        `key:"api" usage:"where the program serves HTTP"`
-	TLS        TLS        `key:"tls" usage:"what the program proves itself with to other replicas and agents, and whom it trusts"`
+	TLS        TLS        `key:"tls" usage:"the certificate of the replica, and the roots that it trusts"`
 	CA         CA         `key:"ca" usage:"the built-in certificate authority, with which nodes enrol"`
 	Metrics    Metrics    `key:"metrics" usage:"where the program serves its metrics"`
 	Auth       Auth       `key:"auth" usage:"who callers are, and what they may do"`
 	Etcd       Etcd       `key:"etcd" usage:"the etcd to use"`
 	Store      Store      `key:"store" usage:"the primary store to use"`
 	Runs       Runs       `key:"runs" usage:"how long runs are kept"`
-	Audit      Audit      `key:"audit" usage:"how long the audit is kept"`
+	Audit      Audit      `key:"audit" usage:"how long audit entries are kept"`
 	Membership Membership `key:"membership" usage:"what happens to nodes that disappear"`
-	Notify     []Hook     `key:"notify" only:"file" usage:"the hooks that are told what happens to runs"`
+	Notify     []Hook     `key:"notify" only:"file" usage:"the hooks that receive the events of runs"`
 	Log        Log        `key:"log" usage:"what is logged"`
 }
 
 // API is where a program serves HTTP, and the URL under which others reach it.
 type API struct {
 	Listen    string `key:"listen" usage:"address to serve HTTP on"`
-	Advertise string `key:"advertise" usage:"URL under which others reach this address (default: the listen address, with https:// where tls is set)"`
-	Insecure  bool   `key:"insecure" usage:"allow an address that other machines can reach without tls"`
+	Advertise string `key:"advertise" usage:"URL that replicas use to reach this program (default: the listen address, with https:// if tls is set)"`
+	Insecure  bool   `key:"insecure" usage:"allow a listen address that other machines can reach, without tls"`
 	// Hosts are names under which clients reach the address besides that of Advertise: of a load balancer, for example.
-	Hosts []string `key:"hosts" usage:"further host names under which clients call this address, separated by commas"`
+	Hosts []string `key:"hosts" usage:"more host names that clients may use, such as a load balancer's"`
 }
 
 // TLS names the files with what a program proves itself with to others of its installation, and whom it trusts. Where one is set, all
 // are.
 type TLS struct {
-	CertFile string `key:"cert_file" usage:"file with the program's certificate, and those between it and its root"`
+	CertFile string `key:"cert_file" usage:"file with the program's certificate, followed by its intermediate certificates"`
 	KeyFile  string `key:"key_file" usage:"file with the key of the certificate"`
-	CAFile   string `key:"ca_file" usage:"file with the roots that are trusted"`
-	Mode     string `key:"mode" choices:"required optional" usage:"required, or optional while an installation changes to TLS: connections without it are accepted too"`
+	CAFile   string `key:"ca_file" usage:"file with the trusted root certificates"`
+	Mode     string `key:"mode" choices:"required optional" usage:"required, or optional during a change to TLS; optional also accepts plain connections and callers without a login"`
 }
 
 // Files are those for connections to a server of others. None has to be set.
 type Files struct {
-	CertFile string `key:"cert_file" usage:"file with the certificate for it, if it asks for one"`
+	CertFile string `key:"cert_file" usage:"file with the client certificate, if the server asks for one"`
 	KeyFile  string `key:"key_file" usage:"file with the key of the certificate"`
-	CAFile   string `key:"ca_file" usage:"file with the roots that are trusted (default: those of the system)"`
+	CAFile   string `key:"ca_file" usage:"file with the trusted root certificates (default: those of the system)"`
 }
 
 // CA names the files of the authority that issues and renews certificates. Both are set, or neither.
 type CA struct {
-	CertFile string `key:"cert_file" usage:"file with the certificate of the issuing key, and that of its root"`
-	KeyFile  string `key:"key_file" usage:"file with the issuing key"`
+	CertFile string `key:"cert_file" usage:"file with the issuing certificate of the built-in authority and its root: issuing.crt"`
+	KeyFile  string `key:"key_file" usage:"file with the issuing key: issuing.key"`
 }
 
 // Metrics is where a program serves its metrics besides its API.
 type Metrics struct {
-	Listen string `key:"listen" usage:"further address to serve /metrics, /healthz and /readyz on, without TLS"`
+	Listen string `key:"listen" usage:"second address, which serves only /metrics, /healthz and /readyz, without TLS"`
 }
 
 // Etcd is the etcd to use, and the prefix of keys in it.
 type Etcd struct {
-	Endpoints    []string      `key:"endpoints" usage:"URLs of etcd, separated by commas"`
-	Prefix       string        `key:"prefix" usage:"prefix of every key in etcd"`
-	LeaseTTL     time.Duration `key:"lease_ttl" usage:"how long etcd keeps the keys of a program that no longer answers"`
+	Endpoints    []string      `key:"endpoints" usage:"URLs of etcd 3.4 or newer"`
+	Prefix       string        `key:"prefix" usage:"prefix of every key in etcd; one per installation"`
+	LeaseTTL     time.Duration `key:"lease_ttl" usage:"how long etcd keeps the keys of a program that has stopped answering"`
 	Username     string        `key:"username" usage:"user name for etcd"`
 	PasswordFile string        `key:"password_file" usage:"file with the password for etcd"`
-	TLS          Files         `key:"tls" usage:"the files for etcd, where its URLs begin with https:// (default: those of tls)"`
+	TLS          Files         `key:"tls" usage:"the files for etcd, if its URLs begin with https:// (default: those of tls)"`
 }
 
 // Store is the primary store to use.
 type Store struct {
-	URL      string `key:"url" usage:"URL of the primary store: mongodb://… or sqlite:///…"`
+	URL      string `key:"url" usage:"URL of the primary store: mongodb://…?replicaSet=…, or sqlite:///… for a single replica"`
 	Database string `key:"database" usage:"name of the database in MongoDB"`
-	TLS      Files  `key:"tls" usage:"the files for MongoDB, where its URL has tls=true (default: those of tls)"`
+	TLS      Files  `key:"tls" usage:"the files for MongoDB, if its URL has tls=true (default: those of tls)"`
 }
 
 // Runs configures how long runs are kept.
 type Runs struct {
-	FinishedTTL time.Duration `key:"finished_ttl" usage:"how long finished runs are kept"`
+	FinishedTTL time.Duration `key:"finished_ttl" usage:"how long a run is kept after its finish_ts; at least 1h"`
 }
 
 // Audit configures how long the audit is kept.
 type Audit struct {
-	TTL time.Duration `key:"ttl" usage:"how long entries of the audit are kept"`
+	TTL time.Duration `key:"ttl" usage:"how long an audit entry is kept; at least 1h"`
 }
 
 // Membership configures what happens to nodes that disappear.
@@ -116,13 +116,13 @@ type Log struct {
 type Agent struct {
 	Node Node `key:"node" usage:"the node that the agent runs on"`
 	API  API  `key:"api" usage:"where the program serves HTTP"`
-	TLS  TLS  `key:"tls" usage:"what the program proves itself with to replicas, and whom it trusts"`
+	TLS  TLS  `key:"tls" usage:"the certificate of the agent, and the roots that it trusts"`
 	// Replicas are where the agent gets its certificate, and the next ones.
-	Replicas []string           `key:"replicas" usage:"URLs of the control plane's replicas, from which the agent gets its certificate, separated by commas"`
+	Replicas []string           `key:"replicas" usage:"URLs of the replicas that issue the agent's certificate"`
 	Etcd     Etcd               `key:"etcd" usage:"the etcd to use"`
-	DataDir  string             `key:"data_dir" usage:"directory of the agent's journal"`
-	Actions  map[string]Command `key:"actions" only:"file" pattern:"action" usage:"the commands that the agent may run, by name: a playbook names one as its action"`
-	Secrets  map[string]Secret  `key:"secrets" only:"file" pattern:"action" usage:"the secrets that playbooks name as ${secret('NAME')}, by name; only the commands of this node get their values"`
+	DataDir  string             `key:"data_dir" usage:"directory of the agent's journal; never copy or restore it"`
+	Actions  map[string]Command `key:"actions" only:"file" pattern:"action" usage:"the only commands that the agent runs; a step names one as its action"`
+	Secrets  map[string]Secret  `key:"secrets" only:"file" pattern:"action" usage:"the secrets that playbooks name as ${secret('NAME')}, by name; only this node's commands get their values"`
 	Probe    *Probe             `key:"probe" only:"file" usage:"the command that prints the facts of the node"` // nil: none
 	Log      Log                `key:"log" usage:"what is logged"`
 }
@@ -131,14 +131,14 @@ type Agent struct {
 type Node struct {
 	ID         string         `key:"id" pattern:"id" usage:"id of the node, unique in its cluster"`
 	Cluster    string         `key:"cluster" pattern:"id" usage:"id of the cluster"`
-	Attributes map[string]any `key:"attributes" only:"file" usage:"what expressions see as node.attributes"`
+	Attributes map[string]any `key:"attributes" only:"file" usage:"any mapping; expressions see it as node.attributes"`
 }
 
 // Command is a command that an agent may run.
 type Command struct {
 	Command []string      `key:"command" need:"write for example command: [/path/to/program, argument]" usage:"the program, with its arguments"`
-	Timeout time.Duration `key:"timeout" usage:"how long it may take (default: the timeout of the step)"`                    // 0: the timeout of the request
-	User    string        `key:"user" usage:"the user, by name or number, that it runs as (default: the user of the agent)"` // "": the agent's own user
+	Timeout time.Duration `key:"timeout" usage:"how long it may take (default: the timeout of the step)"`                                               // 0: the timeout of the request
+	User    string        `key:"user" usage:"the user that it runs as, by name or number; the agent must then run as root (default: the agent's user)"` // "": the agent's own user
 }
 
 // Secret is where the value of a secret is: exactly one of its fields is set.
@@ -151,7 +151,7 @@ type Secret struct {
 // Probe is the command that reports the state of the node.
 type Probe struct {
 	Command  []string      `key:"command" need:"write for example command: [/path/to/program, argument]" usage:"the program, with its arguments"`
-	Interval time.Duration `key:"interval" usage:"how often it runs at least (default: 5s)"`
+	Interval time.Duration `key:"interval" usage:"the longest time between two probes (default: 5s)"`
 	Timeout  time.Duration `key:"timeout" usage:"how long it may take (default: 10s)"`
 }
 

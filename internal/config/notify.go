@@ -14,16 +14,16 @@ import (
 // Hook is where events of runs are sent.
 type Hook struct {
 	Name       string `key:"name" need:"write for example name: dba-chat" pattern:"id" usage:"name of the hook, as logs, metrics and replictl show it"`
-	Format     string `key:"format" choices:"cloudevents slack pagerduty alertmanager" usage:"what the receiver understands (default: cloudevents)"`
-	URLFile    string `key:"url_file" need:"write the path of a file with the URL of the receiver" usage:"file with the URL of the receiver, which is read whenever something is sent"`
-	SecretFile string `key:"secret_file" usage:"file with the secret that signs, or the integration key of PagerDuty"`
-	CAFile     string `key:"ca_file" usage:"file with the roots that prove the receiver (default: those of the system)"`
+	Format     string `key:"format" choices:"cloudevents slack pagerduty alertmanager" usage:"cloudevents, slack, pagerduty or alertmanager (default: cloudevents)"`
+	URLFile    string `key:"url_file" need:"write the path of a file with the URL of the receiver" usage:"file with the receiver's URL and nothing else; it is read for each message"`
+	SecretFile string `key:"secret_file" usage:"file with the signing secret for cloudevents, or the integration key for pagerduty"`
+	CAFile     string `key:"ca_file" usage:"file with the root certificates that verify the receiver (default: those of the system)"`
 	// Events was called on, which YAML 1.1, and so Ansible, takes for the boolean true.
-	Events    []string `key:"events" was:"on true" usage:"types of events that are sent (default: run.finished, run.waiting and schedule.not_started)"`
-	Clusters  []string `key:"clusters" usage:"patterns of clusters whose runs it is for (default: all)"`
-	Addresses []string `key:"addresses" usage:"networks where the receiver may be (default: all but link-local addresses and those of the metadata services of clouds)"`
+	Events    []string `key:"events" was:"on true" usage:"the event types to send (default: run.finished, run.waiting and schedule.not_started)"`
+	Clusters  []string `key:"clusters" usage:"patterns of the clusters whose events are sent (default: all)"`
+	Addresses []string `key:"addresses" usage:"networks where the receiver may be (default: all except link-local addresses and the metadata services of clouds)"`
 	// Matchers are of the silences in Alertmanager.
-	Matchers map[string]string `key:"matchers" usage:"which alerts a silence is for: by label a regular expression, in which {cluster} and {node} stand for their names (default: {cluster: '{cluster}', node: '{node}'})"`
+	Matchers map[string]string `key:"matchers" usage:"the alerts that alertmanager silences: a regular expression for each label, in which {cluster} and {node} stand for the names (default: {cluster: '{cluster}', node: '{node}'})"`
 }
 
 // The formats of hooks.
@@ -111,7 +111,7 @@ func (h *Hook) check(s *source, key string) {
 	}
 	for _, event := range h.Events {
 		if event != string(record.EventScheduleNotStarted) && !slices.Contains(record.EventTypes, record.EventType(event)) {
-			s.invalid(key+".events", "%q is not a type of events; docs/reference.md lists them, for example run.finished", event)
+			s.invalid(key+".events", "%q is not a type of events; docs/reference/events.md lists them, for example run.finished", event)
 		} else if h.Format == formatPagerDuty && !slices.Contains(defaultEvents, event) {
 			s.invalid(key+".events", "incidents are opened and resolved by run.finished, run.waiting and schedule.not_started, not by %s", event)
 		}

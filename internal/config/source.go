@@ -156,6 +156,9 @@ func addFlags(flags *pflag.FlagSet, defaults any) {
 			continue
 		}
 		value, usage := root.FieldByIndex(k.index), k.usage
+		if value.Kind() == reflect.Slice {
+			usage += ", separated by commas"
+		}
 		if !value.IsZero() {
 			usage += " (default: " + format(value) + ")"
 		}

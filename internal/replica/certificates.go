@@ -10,7 +10,7 @@ import (
 )
 
 var certExpiry = prometheus.NewDesc("replicante_cert_expiry_seconds",
-	"For how long a certificate in the files for TLS, or of a member of etcd, is still valid.", []string{"certificate"}, nil)
+	"Time until a certificate expires that this replica uses or trusts, or that an etcd member shows.", []string{"certificate"}, nil)
 
 // certificates are collected with the time that each has left.
 type certificates struct {

@@ -94,10 +94,20 @@ func (e *leadershipEntry) ended(cause, err error) {
 	}
 }
 
-// These reasons are no faults.
+// Why a replica stopped leading, or did not begin. The first two are not faults. make generated writes the comments into
+// docs/reference/metrics.md.
 const (
-	reasonStopped = "stopped"
-	reasonUpgrade = "upgrade"
+	reasonStopped           = "stopped"            // The replica was asked to stop.
+	reasonUpgrade           = "upgrade"            // All replicas know a later schema of the store, so its records are upgraded.
+	reasonLeaseLost         = "lease_lost"         // etcd did not renew the lease in time, or another replica revoked it.
+	reasonKeyLost           = "key_lost"           // The election key is gone.
+	reasonLaterTerm         = "later_term"         // The store knows a later term.
+	reasonAgentTerm         = "agent_term"         // An agent knows a later term.
+	reasonStoreElsewhere    = "store_elsewhere"    // Another replica reaches the store, and this one does not.
+	reasonStoreUnavailable  = "store_unavailable"  // The store does not answer.
+	reasonStoreUnusable     = "store_unusable"     // The store answers, but cannot be used. `error` says why.
+	reasonOtherInstallation = "other_installation" // etcd belongs to another store, or to none. See `replicore store adopt-etcd`.
+	reasonFailed            = "failed"             // Another error. `error` says which.
 )
 
 // leadershipEnd returns why leading ended: a stable reason for programs, and an error for people. What ended the leadership from outside
@@ -105,27 +115,27 @@ const (
 func leadershipEnd(cause, err error) (reason string, why error) {
 	switch {
 	case errors.Is(cause, etcd.ErrLeaseLost):
-		return "lease_lost", cause
+		return reasonLeaseLost, cause
 	case errors.Is(cause, election.ErrKeyLost):
-		return "key_lost", cause
+		return reasonKeyLost, cause
 	case cause != nil:
 		return reasonStopped, nil
 	case errors.Is(err, errUpgrade):
 		return reasonUpgrade, err
 	case errors.Is(err, errStoreElsewhere):
-		return "store_elsewhere", err
+		return reasonStoreElsewhere, err
 	case errors.As(err, new(*controller.HigherTermError)):
-		return "agent_term", err
+		return reasonAgentTerm, err
 	case errors.Is(err, store.ErrStaleTerm), errors.Is(err, errNotAlone):
-		return "later_term", err
+		return reasonLaterTerm, err
 	case errors.Is(err, ErrOtherInstallation):
-		return "other_installation", err
+		return reasonOtherInstallation, err
 	case errors.Is(err, store.ErrUnusable):
-		return "store_unusable", err
+		return reasonStoreUnusable, err
 	case errors.Is(err, store.ErrUnavailable):
-		return "store_unavailable", err
+		return reasonStoreUnavailable, err
 	case errors.Is(err, election.ErrNotLeader):
-		return "key_lost", err
+		return reasonKeyLost, err
 	}
-	return "failed", err
+	return reasonFailed, err
 }

@@ -23,27 +23,27 @@ type statsCollector struct {
 }
 
 var (
-	runsDesc       = prometheus.NewDesc("replicante_runs", "Runs that have not ended by state, of the leader.", []string{"state"}, nil)
+	runsDesc       = prometheus.NewDesc("replicante_runs", "Runs that have not ended. Leader only.", []string{"state"}, nil)
 	oldestWaitDesc = prometheus.NewDesc("replicante_oldest_wait_seconds",
-		"For how long the run waits that has waited longest, by what for, of the leader.", []string{"for"}, nil)
+		"The longest current wait of a run, for each reason that runs wait for. Leader only.", []string{"for"}, nil)
 	unsettledDesc = prometheus.NewDesc("replicante_unsettled_actions",
-		"Actions of all runs, ended ones too, that may still be running although their ends are not known, of the leader.", nil, nil)
-	nodesDesc = prometheus.NewDesc("replicante_nodes", "Known nodes by cluster and status, of the leader.",
+		"Actions with an unknown end that may still be running, including those of ended runs. Leader only.", nil, nil)
+	nodesDesc = prometheus.NewDesc("replicante_nodes", "Known nodes; OTHER stands for every status that is not a standard one. Leader only.",
 		[]string{"cluster", "status"}, nil)
-	presentDesc = prometheus.NewDesc("replicante_nodes_present", "Known nodes with a live key in etcd by cluster, of the leader.",
+	presentDesc = prometheus.NewDesc("replicante_nodes_present", "Known nodes that are registered in etcd. Leader only.",
 		[]string{"cluster"}, nil)
 	outOfServiceDesc = prometheus.NewDesc("replicante_nodes_out_of_service",
-		"Known nodes that a run has locked or that are not HEALTHY by cluster, of the leader.", []string{"cluster"}, nil)
-	mailboxDesc = prometheus.NewDesc("replicante_mailbox_inputs", "Inputs that wait in the mailboxes of all runs, of the leader.",
+		"Known nodes that a run has locked, or that are not HEALTHY. Leader only.", []string{"cluster"}, nil)
+	mailboxDesc = prometheus.NewDesc("replicante_mailbox_inputs", "Answers of agents, node changes and commands in the mailboxes of runs. Leader only.",
 		nil, nil)
 	dispatcherDesc = prometheus.NewDesc("replicante_dispatcher_queue",
-		"Calls to agents that wait because too many are made at the same time, of the leader.",
+		"Calls to agents that are queued because too many are in flight. Leader only.",
 		nil, nil)
-	effectsDesc = prometheus.NewDesc("replicante_effects_in_flight", "Actions and fact requests of all runs that are in flight by kind, of the leader.",
+	effectsDesc = prometheus.NewDesc("replicante_effects_in_flight", "Actions and requests for facts in flight, by kind: action, facts. Leader only.",
 		[]string{"kind"}, nil)
 	notifyLagDesc = prometheus.NewDesc("replicante_notify_lag_seconds",
-		"How long the event has waited that a hook has not been told for longest, by hook, of the leader.", []string{"hook"}, nil)
-	undeliveredDesc = prometheus.NewDesc("replicante_notify_undelivered", "Runs of which events were given up, by hook, of the leader.", []string{"hook"}, nil)
+		"The longest current wait of an event for its hook; 0 if none waits. Leader only.", []string{"hook"}, nil)
+	undeliveredDesc = prometheus.NewDesc("replicante_notify_undelivered", "Runs with events that were given up. Leader only.", []string{"hook"}, nil)
 )
 
 var openStates = []record.RunState{record.RunPendingApprove, record.RunPending, record.RunRunning, record.RunPausing,
