@@ -55,7 +55,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: etcd refuses writes, so nobody can be elected and no node can register.
-          description: Its database has reached its quota. See "When etcd is full" in operations.md.
+          description: Its database has reached its quota. See "etcd is full" in docs/troubleshooting/control-plane.md.
       - alert: ReplicanteEtcdFillsUp
         # From the metrics of etcd itself.
         expr: max by (instance) (etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes) > 0.7
@@ -63,7 +63,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The database of etcd on {{ $labels.instance }} has reached {{ $value | humanizePercentage }} of its quota."
-          description: At 100 % etcd refuses writes. See "When etcd is full" in operations.md.
+          description: At 100 % etcd refuses writes. See "etcd is full" in docs/troubleshooting/control-plane.md.
       - alert: ReplicanteQueuesGrow
         expr: sum(replicante_mailbox_inputs) + sum(replicante_dispatcher_queue) > 5000
         for: 5m

@@ -46,14 +46,14 @@ tests:
           - exp_labels: {severity: ticket, instance: etcd-1}
             exp_annotations:
               summary: The database of etcd on etcd-1 has reached 80% of its quota.
-              description: At 100 % etcd refuses writes. See "When etcd is full" in operations.md.
+              description: At 100 % etcd refuses writes. See "etcd is full" in docs/troubleshooting/control-plane.md.
       - eval_time: 35m
         alertname: ReplicanteEtcdIsFull
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: etcd refuses writes, so nobody can be elected and no node can register.
-              description: Its database has reached its quota. See "When etcd is full" in operations.md.
+              description: Its database has reached its quota. See "etcd is full" in docs/troubleshooting/control-plane.md.
 
   - name: the certificate of a member of etcd expires, and one of a replica does not
     interval: 1h

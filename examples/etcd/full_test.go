@@ -15,15 +15,15 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// TestTheDocumentedCommandsRepairAnEtcdThatIsFull runs those of docs/operations.md.
+// TestTheDocumentedCommandsRepairAnEtcdThatIsFull runs those of docs/troubleshooting/control-plane.md.
 func TestTheDocumentedCommandsRepairAnEtcdThatIsFull(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/operations.md")
+	guide, err := os.ReadFile("../../docs/troubleshooting/control-plane.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	repair := regexp.MustCompile("(?s)When etcd is full\\*\\*.*?```\n(.*?)```").FindSubmatch(guide)
+	repair := regexp.MustCompile("(?s)\n## etcd is full\n.*?```\n(.*?)```").FindSubmatch(guide)
 	if repair == nil {
-		t.Fatal("docs/operations.md does not say what to do when etcd is full")
+		t.Fatal("docs/troubleshooting/control-plane.md does not say what to do when etcd is full")
 	}
 	testenv.Program(t, "etcd", "etcdctl")
 	const quota = 5_000_000

@@ -53,7 +53,7 @@ spec:
       steps: [{name: work, action: external.agent.replicante.io/work, when: 'run.cluster == "another"', args: {password: "${secret('admin')}"}}]
 `
 
-// TestAnInstallationIsUpgradedAndTakenBackDuringARun replaces one program after the other, in the order of docs/operations.md.
+// TestAnInstallationIsUpgradedAndTakenBackDuringARun replaces one program after the other, in the order of docs/operations/upgrade.md.
 func TestAnInstallationIsUpgradedAndTakenBackDuringARun(t *testing.T) {
 	in := start(t)
 	if in.isNewer(renamed) {
