@@ -66,7 +66,7 @@ func (t *term) leave(ctx context.Context, id string, err error) {
 	t.left[id] = &record.RejectedError{Code: record.CodeNotStorable, Data: record.Document{"run": id, "error": err.Error()}}
 	t.mu.Unlock()
 	t.log.Error("a run can neither be advanced nor ended; this leader leaves it alone, and others of its cluster may wait for it: "+
-		"see \"a run that cannot be stored\" in docs/operations.md", "run", id, "error", err)
+		"see \"a run that cannot be stored\" in docs/troubleshooting.md", "run", id, "error", err)
 	t.recordLeft(ctx, id, record.CodeNotStorable, err)
 }
 

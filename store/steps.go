@@ -40,5 +40,5 @@ func (c *Config) steps() []Step {
 // NewerSchema is why a version that knows schemas up to known cannot use a store.
 func NewerSchema(found, known int) error {
 	return fmt.Errorf("%w: a newer version has changed it to schema %d, and this version knows schema %d: use that version or a later one, or "+
-		"restore a backup from before: see \"Upgrade\" in docs/operations.md", ErrUnusable, found, known)
+		"restore a backup from before: see docs/operations/upgrade.md", ErrUnusable, found, known)
 }

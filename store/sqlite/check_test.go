@@ -260,9 +260,9 @@ func TestViewsHaveNothingThatOlderShellsRefuse(t *testing.T) {
 	}
 }
 
-// TestTheDocumentedWayBackFromATermThatNobodyCanFollow runs the statements of docs/operations.md.
+// TestTheDocumentedWayBackFromATermThatNobodyCanFollow runs the statements of docs/troubleshooting.md.
 func TestTheDocumentedWayBackFromATermThatNobodyCanFollow(t *testing.T) {
-	docs, err := os.ReadFile("../../docs/operations.md")
+	docs, err := os.ReadFile("../../docs/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -289,7 +289,7 @@ func TestTheDocumentedWayBackFromATermThatNobodyCanFollow(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := s.BeginTerm(t.Context(), 0); !errors.Is(err, store.ErrTermOutOfRange) || !strings.Contains(err.Error(), "docs/operations.md") {
+		if _, err := s.BeginTerm(t.Context(), 0); !errors.Is(err, store.ErrTermOutOfRange) || !strings.Contains(err.Error(), "docs/troubleshooting.md") {
 			t.Errorf("with term %d another one begins: %v", bad, err)
 		}
 		if _, err := db.Exec(statements); err != nil {
