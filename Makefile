@@ -45,6 +45,7 @@ PROGRAMS := replicore repliagent replictl replibench
 
 # The tests that generated parts of the documents are current. With UPDATE=1 they write them again.
 GENERATED := ^TestGenerated
+GENERATING := ./cmd/... ./docs
 
 # Packages whose integration tests measure times: one after the other, beside nothing else.
 TIMED := ./cmd/replibench ./election ./internal/replica ./tests/robustness/failover
@@ -65,20 +66,17 @@ help: ## list the targets
 build: ## build the programs into bin/
 	go build -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/...
 
-install: build ## install programs, units, users and examples: DESTDIR=tree PREFIX=/usr for a package
+install: build ## install programs, units, users, man pages and examples: DESTDIR=tree PREFIX=/usr for a package
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/systemd/system $(DESTDIR)$(PREFIX)/share/doc/replicante/examples
 	install $(addprefix $(BIN)/,$(PROGRAMS)) $(DESTDIR)$(PREFIX)/bin
-	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man1 deploy/man/*.1
-	for program in $(PROGRAMS); do \
-		install -D -m 644 deploy/completions/$$program.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/$$program && \
-		install -D -m 644 deploy/completions/$$program.zsh $(DESTDIR)$(PREFIX)/share/zsh/site-functions/_$$program && \
-		install -D -m 644 deploy/completions/$$program.fish $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d/$$program.fish || exit; done
+	umask 022 && for program in $(PROGRAMS); do \
+		GOOS= GOARCH= go run -tags manpages ./cmd/$$program $(DESTDIR)$(PREFIX)/share || exit; done
 	for unit in deploy/systemd/*.service; do \
 		sed 's|/usr/bin/repli|$(PREFIX)/bin/repli|' $$unit >$(DESTDIR)$(PREFIX)/lib/systemd/system/$${unit##*/} || exit; done
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/lib/sysusers.d deploy/sysusers.d/*.conf
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/lib/tmpfiles.d deploy/tmpfiles.d/*.conf
-	install -m 644 docs/*.md $(DESTDIR)$(PREFIX)/share/doc/replicante
-	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/replicante/images docs/images/*.png
+	cd docs && for file in *.md */*.md images/*; do \
+		install -D -m 644 $$file $(abspath $(DESTDIR)$(PREFIX))/share/doc/replicante/$$file || exit; done
 	install -m 644 deploy/examples/*.yaml $(DESTDIR)$(PREFIX)/share/doc/replicante/examples
 	install -D -t $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/probes examples/probes/*
 	install -D -t $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/ansible deploy/ansible/replicante
@@ -110,8 +108,8 @@ test: ## run the tests that need only Go
 test-loaded: ## run the tests of each package TIMES times, beside each other; TIMES=20
 	tools/loaded $(TIMES) ./...
 
-generated: ## write again what is generated and committed: man pages, completions, Grafana dashboards
-	UPDATE=1 go test -vet=off -count=1 -run '$(GENERATED)' ./cmd/...
+generated: ## write again what is generated and committed: the reference, Grafana dashboards
+	UPDATE=1 go test -vet=off -count=1 -run '$(GENERATED)' $(GENERATING)
 	cd tools && go run ./dashboards ../deploy/grafana
 
 web: web/node_modules/.package-lock.json ## build the web page into web/dist, which is committed (needs Node.js)
@@ -137,12 +135,11 @@ check: $(STATICCHECK) $(GOVULNCHECK) ## format, vet, lint, import rules, known v
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "make check: run gofmt -w on:"; echo "$$unformatted"; exit 1; }
 	go vet ./...
 	go vet -tags integration,lab ./...
-	go vet -tags failpoints ./...
+	go vet -tags failpoints,manpages ./...
 	cd tests/page && go vet .
 	$(STATICCHECK) -tags integration,lab ./...
 	$(STATICCHECK) -tags failpoints ./agent ./internal/etcd ./internal/failpoint ./internal/replica ./record ./store/mongo
 	go test -count=1 ./internal/imports
-	go test -vet=off -count=1 -run '$(GENERATED)' ./cmd/...
 	tools/check-deploy
 	tools/check-scripts
 	tools/check-monitoring
@@ -168,7 +165,7 @@ drills: ## break an upgrade of Patroni in four ways, and measure how long failov
 chaos: $(if $(MACHINES),lab-files) ## break replicas, etcd, MongoDB and agents at random and validate the result; DURATION=3m SEED=…; MACHINES=1 for the machines of make lab
 	$(if $(MACHINES),$(LAB) MACHINE_ROOT=$$(tools/machine lab)) go run ./tests/robustness/chaos $(if $(MACHINES),--machines) --duration $(DURATION) --seed $(SEED)
 
-lab: lab-files ## install everything on nine machines as docs/operations.md says; take away their power, network, space and memory, and restore MongoDB (needs root; make test-deps)
+lab: lab-files ## install everything on nine machines as docs/install/high-availability.md says; take away their power, network, space and memory, and restore MongoDB (needs root; make test-deps)
 	REQUIRE=machine,mongo $(LAB) go test -v -vet=off -ldflags=-w -tags lab -count=1 -timeout 30m -run '$(CASES)' ./tests/robustness/lab
 
 # What lab-files has prepared, for the programs that use it.

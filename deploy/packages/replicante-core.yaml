@@ -33,6 +33,14 @@ contents:
   - {src: usr/lib/tmpfiles.d/replicore.conf, dst: /usr/lib/tmpfiles.d/replicore.conf}
   - {src: packages/needrestart/replicore.conf, dst: /etc/needrestart/conf.d/replicore.conf, type: config|noreplace, packager: deb}
   - {src: usr/share/doc/replicante/*.md, dst: /usr/share/doc/replicante/}
+  - {src: usr/share/doc/replicante/datastores, dst: /usr/share/doc/replicante/datastores, type: tree}
+  - {src: usr/share/doc/replicante/decisions, dst: /usr/share/doc/replicante/decisions, type: tree}
+  - {src: usr/share/doc/replicante/install, dst: /usr/share/doc/replicante/install, type: tree}
+  - {src: usr/share/doc/replicante/operations, dst: /usr/share/doc/replicante/operations, type: tree}
+  - {src: usr/share/doc/replicante/playbooks, dst: /usr/share/doc/replicante/playbooks, type: tree}
+  - {src: usr/share/doc/replicante/reference, dst: /usr/share/doc/replicante/reference, type: tree}
+  - {src: usr/share/doc/replicante/security, dst: /usr/share/doc/replicante/security, type: tree}
+  - {src: usr/share/doc/replicante/troubleshooting, dst: /usr/share/doc/replicante/troubleshooting, type: tree}
   - {src: usr/share/doc/replicante/images, dst: /usr/share/doc/replicante/images, type: tree}
   - {src: usr/share/doc/replicante/grafana, dst: /usr/share/doc/replicante/grafana, type: tree}
   - {src: usr/share/doc/replicante/prometheus, dst: /usr/share/doc/replicante/prometheus, type: tree}

@@ -52,6 +52,7 @@ var allowed = map[string][]string{
 	"internal/idempotency": {"record", "store"},
 	"internal/imports":     {},
 	"internal/jsonkeys":    {},
+	"internal/manpages":    {},
 	"internal/openid":      {},
 	"internal/retry":       {},
 	"internal/spelling":    {},
@@ -77,7 +78,6 @@ var allowed = map[string][]string{
 	"tests/transporttest":       {"internal/transport"},
 	"tests/keystest":            {"internal/keys"},
 	"tests/generated":           {},
-	"tests/cmdtest":             {},
 	"tests/robustness":          everything,
 	"tests/robustness/cluster":  {"internal/retry"},
 	"tests/robustness/traffic":  {"access", "api/client", "internal/retry", "internal/transport", "record", "tests/robustness/cluster", "tests/robustness/validate"},
@@ -106,7 +106,7 @@ var only = map[string][]string{
 	"github.com/klauspost/compress":         {"api"},
 	"github.com/coreos/go-systemd/":         {"internal/systemd"},
 	"gopkg.in/yaml.v3":                      {"internal/contexts", "internal/yamltree", "cmd/replictl"},
-	"github.com/spf13/cobra":                {"cmd", "tests/cmdtest"},
+	"github.com/spf13/cobra":                {"cmd", "internal/manpages"},
 	"github.com/yuin/goldmark":              {"internal/manual"},
 }
 
