@@ -24,7 +24,7 @@ func pages(t *testing.T) []string { return matching(t, "*.md", "*/*.md") }
 
 // files are all documents.
 func files(t *testing.T) []string {
-	return append(pages(t), matching(t, "../*.md", "../examples/*/README.md")...)
+	return append(pages(t), matching(t, "../*.md", "../examples/*/README.md", "../tests/robustness/README.md")...)
 }
 
 func matching(t *testing.T, patterns ...string) []string {

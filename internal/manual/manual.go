@@ -1,4 +1,4 @@
-// Package manual shows the documents of this version as web pages, with a search. The pages need no script.
+// Package manual shows the documents of this version as web pages, with a search. The pages work without scripts.
 package manual
 
 import (
@@ -14,7 +14,7 @@ import (
 // Path is where the handler has to be served.
 const Path = "/docs/"
 
-//go:embed page.html style.css
+//go:embed page.html style.css moved.js
 var files embed.FS
 
 var page = template.Must(template.ParseFS(files, "page.html"))
@@ -22,17 +22,17 @@ var page = template.Must(template.ParseFS(files, "page.html"))
 // contents are the documents in the order of the menu.
 var contents = []struct{ Title, File string }{
 	{"Overview", "README.md"},
-	{"Guide", "docs/guide.md"},
-	{"Recipes", "docs/recipes.md"},
-	{"Patroni, Galera, Sentinel", "docs/high-availability.md"},
-	{"Expressions", "docs/expressions.md"},
-	{"Probes", "docs/probes.md"},
-	{"Agents of your own", "docs/agents.md"},
+	{"Concepts", "docs/concepts.md"},
+	{"Playbooks", "docs/playbooks.md"},
+	{"Datastores", "docs/datastores.md"},
+	{"Install", "docs/install.md"},
 	{"Operations", "docs/operations.md"},
-	{"The web page", "docs/page.md"},
-	{"Reference", "docs/reference.md"},
+	{"Security", "docs/security.md"},
+	{"Web page", "docs/page.md"},
+	{"Troubleshooting", "docs/troubleshooting.md"},
+	{"Reference", "docs/reference/README.md"},
 	{"Performance", "docs/performance.md"},
-	{"Evidence", "docs/evidence.md"},
+	{"Comparison", "docs/comparison.md"},
 	{"Examples", "examples"},
 	{"Decisions", "docs/decisions"},
 }
@@ -60,6 +60,7 @@ type view struct {
 	Found          []found       // of a search
 	Searched       bool          // Found is its result
 	Outline        []heading     // of the document
+	Moved          []moved       // headings that the document once had
 	Body           template.HTML // made by goldmark, which escapes HTML of documents
 }
 
@@ -70,7 +71,7 @@ type entry struct {
 
 func (m *Manual) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := fileOf(r.URL.Path)
-	if name == "style.css" {
+	if name == "style.css" || name == "moved.js" {
 		http.ServeFileFS(w, r, files, name)
 		return
 	}
@@ -85,6 +86,10 @@ func (m *Manual) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	info, err := fs.Stat(m.documents, name)
 	switch {
+	case err != nil && len(moves()[name]) > 0:
+		v.Title, v.Moved = "This page has moved", movedFrom(name, nil)
+		v.Body = render("", []byte("# "+v.Title)).html
+		m.show(w, &v)
 	case err != nil:
 		http.NotFound(w, r)
 	case info.IsDir():
@@ -96,10 +101,10 @@ func (m *Manual) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		d := render(name, text)
-		v.Title, v.Outline, v.Body = d.title, d.outline, d.html
+		v.Title, v.Outline, v.Body, v.Moved = d.title, d.outline, d.html, movedFrom(name, d.outline)
 		m.show(w, &v)
 	default:
-		if path.Ext(name) != ".png" {
+		if ext := path.Ext(name); ext != ".png" && ext != ".svg" {
 			w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		}
 		http.ServeFileFS(w, r, m.documents, name)
@@ -135,12 +140,12 @@ func (m *Manual) folder(w http.ResponseWriter, v *view, name string) {
 
 func (m *Manual) show(w http.ResponseWriter, v *view) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'self'; img-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'")
+	w.Header().Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'")
 	w.Header().Set("Cache-Control", "no-cache")
 	_ = page.Execute(w, v) // the client has gone
 }
 
-// urlOf is where a file of the repository is shown: docs/guide.md at /docs/guide, others below /docs/files.
+// urlOf is where a file of the repository is shown: docs/install.md at /docs/install, others below /docs/files.
 func urlOf(file string) string {
 	switch {
 	case file == "README.md":
@@ -157,7 +162,7 @@ func fileOf(url string) string {
 	switch {
 	case name == "":
 		return "README.md"
-	case name == "style.css":
+	case name == "style.css", name == "moved.js":
 		return name
 	case strings.HasPrefix(name, "files/"):
 		return strings.TrimPrefix(name, "files/")

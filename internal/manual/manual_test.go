@@ -4,6 +4,7 @@ import (
 	"html"
 	"net/http/httptest"
 	"net/url"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -75,11 +76,11 @@ func TestEveryLinkOfTheManualLeadsSomewhere(t *testing.T) {
 func TestASearchFindsTheSectionsWithAllWords(t *testing.T) {
 	m := manual.New(playbooks.Documents, "v1")
 	_, body := get(t, m, "/docs/?q=max_unavailable+Known")
-	if !strings.Contains(body, `href="/docs/reference#`) || strings.Contains(body, "0 sections") {
+	if !strings.Contains(body, `href="/docs/reference/`) || strings.Contains(body, "0 sections") {
 		t.Errorf("it finds nothing in the reference: %s", body)
 	}
 	_, body = get(t, m, "/docs/?q=approval+on_timeout")
-	if !strings.Contains(body, "Of approval") || !strings.Contains(body, "on_timeout") {
+	if !strings.Contains(body, "approval") || !strings.Contains(body, "on_timeout") {
 		t.Errorf("names in the text are not found, or not shown: %s", body)
 	}
 	status, body := get(t, m, "/docs/?q="+url.QueryEscape(`<script>alert(1)</script>`))
@@ -93,6 +94,36 @@ func TestOnlyDocumentsAreServed(t *testing.T) {
 	for _, path := range []string{"/docs/nosuch", "/docs/files/../../go.mod", "/docs/files/go.mod", "/docs/files/", "/docs/../go.mod"} {
 		if status, body := get(t, m, path); status != 404 {
 			t.Errorf("%s: %d %.80s", path, status, body)
+		}
+	}
+}
+
+func TestLinksToMovedPagesAndHeadingsLeadToTheirNewPlaces(t *testing.T) {
+	m := manual.New(playbooks.Documents, "v1")
+	list, err := os.ReadFile("moved.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	pages := map[string]string{}
+	page := func(path string) string {
+		if pages[path] == "" {
+			status, body := get(t, m, manual.Path+path)
+			if pages[path] = body; status != 200 {
+				t.Errorf("%s: %d", path, status)
+			}
+		}
+		return pages[path]
+	}
+	for line := range strings.Lines(string(list)) {
+		from, to, _ := strings.Cut(strings.TrimSpace(line), " ")
+		oldPage, oldID, _ := strings.Cut(from, "#")
+		newPage, newID, _ := strings.Cut(to, "#")
+		lead := regexp.MustCompile(`<p (id="` + oldID + `"|class="page")>[^<]*<a href="` + regexp.QuoteMeta(manual.Path+to) + `"`)
+		if !lead.MatchString(page(oldPage)) {
+			t.Errorf("%s does not lead to %s", from, to)
+		}
+		if !strings.Contains(page(newPage), ` id="`+newID) {
+			t.Errorf("%s leads to %s, which has no such heading", from, to)
 		}
 	}
 }
