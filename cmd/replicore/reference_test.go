@@ -4,8 +4,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/tests/generated"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
+
+func TestGeneratedCommandsOfTheReference(t *testing.T) {
+	root, _ := command(nil)
+	generated.Part(t, "../../docs/reference/commands.md", "replicore", generated.Commands(t, root, config.CoreFlags))
+}
 
 func TestCommandsOfTheDocumentsExist(t *testing.T) {
 	for place, words := range testenv.DocumentedCommands(t, "../..", "replicore") {

@@ -1,41 +1,15 @@
 package main
 
 import (
-	"os"
 	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
-
+	"github.com/replicante-io/playbooks/tests/generated"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-func TestTheReferenceListsEveryCommandAndFlag(t *testing.T) {
-	text, err := os.ReadFile("../../docs/reference.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	root := (&tool{}).root()
-	var walk func(cmd *cobra.Command)
-	walk = func(cmd *cobra.Command) {
-		for _, sub := range cmd.Commands() {
-			walk(sub)
-		}
-		path := strings.TrimPrefix(cmd.CommandPath(), "replictl ")
-		if cmd == root || cmd.HasSubCommands() {
-			return
-		}
-		if !strings.Contains(string(text), "`"+path+"`") && !strings.Contains(string(text), "`"+path+" ") {
-			t.Errorf("docs/reference.md does not list replictl %s", path)
-		}
-		cmd.LocalNonPersistentFlags().VisitAll(func(flag *pflag.Flag) {
-			if !strings.Contains(string(text), "--"+flag.Name) && !strings.Contains(string(text), "`-"+flag.Shorthand+"`") && !strings.Contains(string(text), " -"+flag.Shorthand+" ") {
-				t.Errorf("docs/reference.md does not name --%s of replictl %s", flag.Name, path)
-			}
-		})
-	}
-	walk(root)
+func TestGeneratedCommandsOfTheReference(t *testing.T) {
+	generated.Part(t, "../../docs/reference/commands.md", "replictl", generated.Commands(t, (&tool{}).root(), nil))
 }
 
 func TestCommandsOfTheDocumentsExist(t *testing.T) {

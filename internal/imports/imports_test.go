@@ -106,7 +106,7 @@ var only = map[string][]string{
 	"github.com/klauspost/compress":         {"api"},
 	"github.com/coreos/go-systemd/":         {"internal/systemd"},
 	"gopkg.in/yaml.v3":                      {"internal/contexts", "internal/yamltree", "cmd/replictl"},
-	"github.com/spf13/cobra":                {"cmd", "internal/manpages"},
+	"github.com/spf13/cobra":                {"cmd", "internal/manpages", "tests/generated"},
 	"github.com/yuin/goldmark":              {"internal/manual"},
 }
 

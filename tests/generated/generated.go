@@ -4,6 +4,7 @@ package generated
 import (
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -13,6 +14,14 @@ const end = "<!-- end of generated -->\n"
 // With UPDATE=1 in the environment it writes the text there. make generated does so for all tests named TestGenerated….
 func Part(t testing.TB, file, name, text string) {
 	t.Helper()
+	lock, err := os.Open(file) // the tests of several packages may write parts of one file at the same time
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		t.Fatal(err)
+	}
 	content, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

@@ -1,0 +1,11 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/replicante-io/playbooks/tests/generated"
+)
+
+func TestGeneratedCommandsOfTheReference(t *testing.T) {
+	generated.Part(t, "../../docs/reference/commands.md", "replibench", generated.Commands(t, command(), nil))
+}

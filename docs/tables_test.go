@@ -1,0 +1,191 @@
+package docs_test
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/keys"
+	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/tests/generated"
+	"github.com/replicante-io/playbooks/tests/keystest"
+)
+
+// dataKey finds the keys in the part of a comment after "Data:", and what stands beside them.
+var dataKey = regexp.MustCompile(`\([^)]*\)|[a-z_]+`)
+
+// constantTable has a row for each constant. What follows "Data:" in comments gets a column of its own.
+func constantTable(t *testing.T, title string, list []constant) string {
+	rows, columns := [][]string{{title, "meaning", "data"}}, 2
+	for _, c := range list {
+		meaning, data, hasData := strings.Cut(c.comment, " Data: ")
+		if meaning == "" {
+			t.Errorf("the %s %s has no comment", title, c.value)
+		}
+		if hasData {
+			columns = 3
+		}
+		rows = append(rows, []string{"`" + c.value + "`", meaning, dataKey.ReplaceAllStringFunc(strings.TrimSuffix(data, "."), func(s string) string {
+			if s == "and" || s[0] == '(' {
+				return s
+			}
+			return "`" + s + "`"
+		})})
+	}
+	for i := range rows {
+		rows[i] = rows[i][:columns]
+	}
+	return generated.Table(rows)
+}
+
+func byValue(list []constant) []constant {
+	return slices.SortedFunc(slices.Values(list), func(a, b constant) int { return cmp.Compare(a.value, b.value) })
+}
+
+func TestGeneratedTablesOfConstants(t *testing.T) {
+	for _, p := range []struct {
+		page, part, title string
+		list              []constant
+	}{
+		{"states", "runs", "state", declared(t, "../record/run.go", "RunState")},
+		{"states", "stages", "state", declared(t, "../record/run.go", "StageState")},
+		{"states", "nodes", "state", declared(t, "../record/run_node.go", "NodeState")},
+		{"states", "nodes in stages", "state", declared(t, "../record/run_node.go", "NodeStageState")},
+		{"states", "actions", "state", declared(t, "../record/run_node.go", "ActionState")},
+		{"states", "waits", "reason", byValue(declared(t, "../record/wait.go", "WaitReason"))},
+		{"events", "events", "type", byValue(declared(t, "../record/event.go", "EventType"))},
+		{"metrics", "reasons", "reason", declared(t, "../internal/replica/leadership_log.go", "reason")},
+		{"commands", "exit codes", "code", declared(t, "../cmd/replictl/exit.go", "exit")},
+	} {
+		generated.Part(t, "reference/"+p.page+".md", p.part, constantTable(t, p.title, p.list))
+	}
+}
+
+// codes are all codes that users see.
+func codes(t *testing.T) []constant {
+	return slices.Concat(declared(t, "../record/code.go", "C"), declared(t, "../api/codes.go", "code"),
+		declared(t, "../record/schedule.go", "CodeSchedule"), declared(t, "../internal/yamltree/*.go", "Code"), declared(t, "../playbook/*.go", "code"))
+}
+
+// TestGeneratedCodes makes a section of each block of constants. The first line of the block's comment is its heading.
+func TestGeneratedCodes(t *testing.T) {
+	text := ""
+	for rest := codes(t); len(rest) > 0; {
+		n := 1
+		for n < len(rest) && rest[n].block == rest[0].block {
+			n++
+		}
+		heading, about, found := strings.Cut(rest[0].block, ".\n")
+		if !found || strings.Contains(heading, "\n") {
+			t.Errorf("the block of the code %s has no comment that begins with a heading", rest[0].value)
+		}
+		text += "## " + heading + "\n" + about + "\n" + constantTable(t, "code", byValue(rest[:n])) + "\n"
+		rest = rest[n:]
+	}
+	generated.Part(t, "reference/codes.md", "codes", text)
+}
+
+func TestGeneratedMetrics(t *testing.T) {
+	rows := [][]string{{"metric", "type", "labels", "meaning"}}
+	for _, m := range metrics(t) {
+		labels := ""
+		if len(m.labels) > 0 {
+			labels = "`" + strings.Join(m.labels, "`, `") + "`"
+		}
+		rows = append(rows, []string{"`" + m.name + "`", m.kind, labels, m.help})
+	}
+	generated.Part(t, "reference/metrics.md", "metrics", generated.Table(rows))
+}
+
+func TestGeneratedConfiguration(t *testing.T) {
+	for part, program := range map[string]struct {
+		table *keys.Mapping
+		add   func(*pflag.FlagSet)
+	}{"replicore": {config.CoreKeys(), config.CoreFlags}, "repliagent": {config.AgentKeys(), config.AgentFlags}} {
+		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+		program.add(flags)
+		rows := append([][]string{{"key", "default", "meaning"}}, keyRows(t, "", program.table, flags)...)
+		generated.Part(t, "reference/configuration.md", part, generated.Table(rows))
+	}
+}
+
+var statedDefault = regexp.MustCompile(` \(default: (.*)\)\.?$`)
+
+// keyRows has a row for each key that takes a value, and for each list or map of mappings.
+func keyRows(t *testing.T, prefix string, table *keys.Mapping, flags *pflag.FlagSet) (rows [][]string) {
+	for _, key := range table.Keys {
+		path, about, value := prefix+key.Name, statedDefault.ReplaceAllString(key.About, "."), key.About
+		if inner, ok := key.Type.(*keys.Mapping); ok {
+			rows = append(rows, keyRows(t, path+".", inner, flags)...)
+			continue
+		}
+		if about == "" {
+			t.Errorf("the key %s has no usage", path)
+		}
+		if choices, ok := key.Type.(keys.Choice); ok {
+			about = regexp.MustCompile(`(?i)\b(`+strings.Join(choices, "|")+`)\b`).ReplaceAllStringFunc(about, func(choice string) string {
+				return "`" + strings.ToLower(choice) + "`"
+			})
+		}
+		if flag := flags.Lookup(strings.NewReplacer(".", "-", "_", "-").Replace(path)); flag != nil {
+			value = flag.Usage
+		} else if !strings.ContainsAny(path, "[<") {
+			about += " File only."
+		}
+		if key.Of == "" {
+			rows = append(rows, []string{"`" + path + "`", defaultOf(key, value), generated.Plain(about)})
+		}
+		if list, ok := key.Type.(keys.List); ok {
+			if inner, ok := list.Of.(*keys.Mapping); ok {
+				rows = append(rows, keyRows(t, path+"[].", inner, flags)...)
+			}
+		} else if named, ok := key.Type.(keys.Map); ok {
+			if inner, ok := named.Of.(*keys.Mapping); ok {
+				rows = append(rows, keyRows(t, path+".<name>.", inner, flags)...)
+			}
+		}
+	}
+	return rows
+}
+
+// defaultOf is the default that the usage of a key states. A value is set as code, a description is not.
+func defaultOf(key keys.Key, usage string) string {
+	m := statedDefault.FindStringSubmatch(usage)
+	switch {
+	case key.Required != "":
+		return "required"
+	case key.Type == keys.Type(keys.Bool{}) && m == nil:
+		return "`false`"
+	case m == nil:
+		return ""
+	case m[1] == "all" || strings.Contains(m[1], " ") && m[1][0] != '{':
+		return m[1]
+	}
+	return "`" + m[1] + "`"
+}
+
+func TestEveryKeyOfTheConfigurationHasAnExample(t *testing.T) {
+	examples := map[string][]any{}
+	for _, file := range matching(t, "reference/configuration.md", "reference/access.md", "reference/notifications.md") {
+		for _, b := range blocks(t, file) {
+			_, roots := yamltree.Parse(b.String(), []byte(b.text), 1<<20)
+			program := "replicore"
+			if strings.HasPrefix(b.text, "node:") {
+				program = "repliagent"
+			}
+			for _, root := range roots {
+				examples[program] = append(examples[program], root.Decode())
+			}
+		}
+	}
+	for program, table := range map[string]*keys.Mapping{"replicore": config.CoreKeys(), "repliagent": config.AgentKeys()} {
+		if missing := keystest.Unused(table, examples[program]...); len(missing) > 0 {
+			t.Errorf("the reference has no example of these keys of %s: %s", program, strings.Join(missing, ", "))
+		}
+	}
+}

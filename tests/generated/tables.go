@@ -1,0 +1,85 @@
+package generated
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// Table returns a Markdown table. Its first row is the header.
+func Table(rows [][]string) string {
+	var b strings.Builder
+	for i, row := range rows {
+		for _, cell := range row {
+			b.WriteString("| " + strings.ReplaceAll(cell, "|", `\|`) + " ")
+		}
+		b.WriteString("|\n")
+		if i == 0 {
+			b.WriteString(strings.Repeat("|---", len(row)) + "|\n")
+		}
+	}
+	return b.String()
+}
+
+// Plain escapes a text that was not written as Markdown.
+var Plain = strings.NewReplacer("*", `\*`, "<", `\<`, "[", `\[`).Replace
+
+// Commands returns a section for cmd and for each command below it that does something. keys adds the flags that stand for
+// configuration keys: these are linked, not listed. It is nil if the program has none.
+func Commands(t testing.TB, cmd *cobra.Command, keys func(*pflag.FlagSet)) string {
+	configuration := pflag.NewFlagSet("", pflag.ContinueOnError)
+	if keys != nil {
+		keys(configuration)
+	}
+	if cmd.Short == "" {
+		t.Errorf("%s has no description", cmd.CommandPath())
+	}
+	rows, configured := [][]string{{"flag", "meaning"}}, 0
+	cmd.LocalFlags().VisitAll(func(flag *pflag.Flag) {
+		switch {
+		case flag.Usage == "":
+			t.Errorf("--%s of %s has no description", flag.Name, cmd.CommandPath())
+		case configuration.Lookup(flag.Name) != nil && configuration.Lookup(flag.Name).Usage == flag.Usage:
+			configured++
+		case !flag.Hidden:
+			rows = append(rows, flagRow(flag))
+		}
+	})
+	text := ""
+	if len(rows) > 1 || !cmd.HasSubCommands() {
+		text = "### " + cmd.CommandPath() + "\n\n" + Plain(cmd.Short) + "."
+		if usage := strings.TrimSuffix(cmd.UseLine(), " [flags]"); usage != cmd.CommandPath() {
+			text += "\n\nUsage: `" + usage + "`"
+		}
+		text += "\n\n"
+	}
+	if configured > 0 {
+		text += "It also takes [configuration keys](configuration.md) as flags.\n\n"
+	}
+	if len(rows) > 1 {
+		text += Table(rows) + "\n"
+	}
+	for _, sub := range cmd.Commands() {
+		if !sub.Hidden {
+			text += Commands(t, sub, keys)
+		}
+	}
+	return text
+}
+
+func flagRow(flag *pflag.Flag) []string {
+	value, usage := pflag.UnquoteUsage(flag)
+	name := "`" + strings.TrimSpace("--"+flag.Name+" "+strings.ToUpper(value)) + "`"
+	if flag.Shorthand != "" {
+		name = "`-" + flag.Shorthand + "`, " + name
+	}
+	usage = Plain(usage)
+	switch value := strings.Trim(flag.DefValue, "[]"); value {
+	case "", "0", "0s", "false":
+	default:
+		usage += " (default: `" + value + "`)"
+	}
+	return []string{name, usage}
+}
