@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-const expressions = "expressions.md"
+const expressions = "reference/expressions.md"
 
 // sample is the playbook and the facts on which the documents show examples.
 type sample struct {
@@ -183,7 +183,7 @@ func TestArgsOfTheDocumentsBecomeWhatTheySay(t *testing.T) {
 	for _, file := range files(t) {
 		found := blocks(t, file)
 		for i, b := range found {
-			if b.lang != "yaml" || !strings.HasPrefix(b.text, "args:") {
+			if b.lang != "yaml" || !strings.HasPrefix(b.text, "args:") || isExampleOfKey(b) {
 				continue
 			}
 			if i+1 == len(found) || found[i+1].lang != "json" {

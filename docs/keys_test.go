@@ -1,52 +1,301 @@
 package docs_test
 
 import (
+	"cmp"
+	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
-	"github.com/replicante-io/playbooks/internal/schema"
+	"github.com/replicante-io/playbooks/internal/keys"
 	"github.com/replicante-io/playbooks/internal/yamltree"
-	"github.com/replicante-io/playbooks/tests/keystest"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/tests/generated"
 )
 
-// TestTheReferenceHasAnExampleForEveryKey looks for each key of the parser's tables in the blocks of YAML of the reference.
-func TestTheReferenceHasAnExampleForEveryKey(t *testing.T) {
-	s := readSample(t)
-	examples := map[string][]any{}
-	for _, b := range blocks(t, reference) {
-		if b.lang != "yaml" {
-			continue
-		}
-		text, kind := b.text, ""
-		switch key, _, _ := strings.Cut(text, ":"); key {
-		case "- name":
-			text, kind = s.playbook+indented(text, 4), "playbook"
-		case "name", "auth", "notify":
-			kind = "replicore"
-		case "node":
-			kind = "repliagent"
-		}
-		_, roots := yamltree.Parse(b.String(), []byte(text), 1<<20)
-		for _, root := range roots {
-			of := kind
-			if k := root.Child("kind"); k.IsString() {
-				of = strings.ToLower(k.Text())
+// keyPart is a generated part of the reference. It describes one mapping, and the mappings in it that have no part of their own.
+type keyPart struct {
+	file, name string
+	table      *keys.Mapping
+	// An example is proved in a document that consists of head, the example, and those lines of rest whose keys the example lacks.
+	head   string
+	indent int
+	rest   []string
+}
+
+func keyParts() []keyPart {
+	inner := func(m *keys.Mapping, key string) *keys.Mapping { return mappingIn(m.Key(key).Type) }
+	var parts []keyPart
+	for kind, spec := range map[string][]string{
+		"Playbook": {"stages: [{name: stop_primary, steps: [{name: a, action: a}]}, {name: promote, steps: [{name: a, action: a}]}]"},
+		"Schedule": {"playbook: backup", "cluster: orders", `cron: "0 2 * * *"`},
+		"Freeze":   {"clusters: [orders]"},
+	} {
+		file, table := "reference/"+strings.ToLower(kind)+".md", playbook.Keys(kind)
+		top := []string{"apiVersion: replicante.io/v1", "kind: " + kind, "metadata: {name: example}"}
+		parts = append(parts,
+			keyPart{file, "top-level keys", table, "", 0, append(top, "spec: {"+strings.Join(spec, ", ")+"}")},
+			keyPart{file, "keys of spec", inner(table, "spec"), strings.Join(top, "\n") + "\nspec:\n", 2, spec})
+	}
+	const stages = "apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: example}\nspec:\n  stages:\n" +
+		"    - {name: first, steps: [{name: a, action: a}]}\n    -\n"
+	stage := inner(inner(playbook.Keys("Playbook"), "spec"), "stages")
+	return append(parts,
+		keyPart{"reference/stage.md", "keys of a stage", stage, stages, 6, []string{"name: example", "steps: [{name: a, action: a}]"}},
+		keyPart{"reference/step.md", "keys of a step", inner(stage, "steps"), stages + "      name: example\n      steps:\n        -\n", 10,
+			[]string{"name: example", "action: a"}})
+}
+
+// mappingIn returns the mapping that a value of the type, or an item of it, can be. It returns nil if there is none.
+func mappingIn(t keys.Type) *keys.Mapping {
+	switch t := t.(type) {
+	case *keys.Mapping:
+		return t
+	case keys.List:
+		return mappingIn(t.Of)
+	case keys.OneOf:
+		for _, one := range t {
+			if m := mappingIn(one); m != nil {
+				return m
 			}
-			examples[of] = append(examples[of], root.Decode())
 		}
 	}
-	for _, kind := range schema.Kinds {
-		if missing := keystest.Unused(schema.Table(kind), examples[kind]...); len(missing) > 0 {
-			t.Errorf("reference.md has no example of these keys of %s: %s", kind, strings.Join(missing, ", "))
+	return nil
+}
+
+// describedKey is a key in a part.
+type describedKey struct {
+	keys.Key
+	path string // such as health.settle
+	like string // the path of an earlier key with the same keys inside; "": none
+}
+
+// described returns the keys of the part, each followed by the keys inside it.
+func (p keyPart) described() []describedKey {
+	seen := map[*keys.Mapping]string{}
+	for _, other := range keyParts() {
+		seen[other.table] = ""
+	}
+	var found []describedKey
+	var visit func(m *keys.Mapping, prefix string)
+	visit = func(m *keys.Mapping, prefix string) {
+		for _, k := range m.Keys {
+			inner := mappingIn(k.Type)
+			like, known := seen[inner]
+			found = append(found, describedKey{k, prefix + k.Name, like})
+			if inner != nil && !known {
+				seen[inner] = prefix + k.Name
+				visit(inner, prefix+k.Name+".")
+			}
+		}
+	}
+	visit(p.table, "")
+	return found
+}
+
+func TestGeneratedKeysOfPlaybooksSchedulesAndFreezes(t *testing.T) {
+	for _, p := range keyParts() {
+		var index []string
+		var sections, earlier string
+		for _, k := range p.described() {
+			if k.Of != "" {
+				earlier += fmt.Sprintf("| `%s` | %s | `%s` |\n", k.path, keyLink(k.Of), k.Example)
+				continue
+			}
+			if k.path == k.Name {
+				index = append(index, keyLink(k.path))
+			}
+			sections += k.section()
+		}
+		if len(index) > 4 {
+			sections = wrapLines(strings.Join(index, " · ")) + "\n" + sections
+		}
+		if earlier != "" {
+			sections += "### Earlier names\n\nThese names still work. A key cannot be given by both its names.\n\n" +
+				"| earlier name | name | example |\n|---|---|---|\n" + earlier
+		}
+		generated.Part(t, p.file, p.name, sections)
+	}
+}
+
+func keyLink(path string) string {
+	return "[`" + path + "`](#" + strings.ToLower(strings.ReplaceAll(path, ".", "")) + ")"
+}
+
+func (k describedKey) section() string {
+	about := k.About
+	if k.like != "" {
+		about += " It has the same keys as " + keyLink(k.like) + "."
+	}
+	if k.See != "" {
+		about += "\n\nSee " + k.See + "."
+	}
+	level := "###"
+	if k.path != k.Name {
+		level = "####"
+	}
+	return fmt.Sprintf("%s `%s`\n\n%s\n%s\n```yaml\n%s\n```\n\n",
+		level, k.path, wrapLines("**Type:** "+typeInWords(k.Type)+". "+k.defaultInWords()), wrapLines(about), k.Example)
+}
+
+func (k describedKey) defaultInWords() string {
+	if k.Required != "" {
+		return "**Required.**"
+	}
+	value := "none"
+	if d, ok := k.Default.(time.Duration); ok {
+		value = "`" + yamltree.FormatDuration(d) + "`"
+	} else if k.Default != nil {
+		value = fmt.Sprintf("`%v`", k.Default)
+	}
+	return "**Default:** " + cmp.Or(k.Unset, value) + "."
+}
+
+// typeInWords names a type as reference/values.md does.
+func typeInWords(t keys.Type) string {
+	switch t := t.(type) {
+	case keys.Text:
+		if t.Called == "" && t.Most > 0 {
+			return fmt.Sprintf("string (up to %d characters)", t.Most)
+		}
+		return cmp.Or(t.Called, "string")
+	case keys.Bool:
+		return "boolean"
+	case keys.Int:
+		if t.Most >= 1_000_000 {
+			return fmt.Sprintf("integer (at least %d)", t.Least)
+		}
+		return fmt.Sprintf("integer (%d to %d)", t.Least, t.Most)
+	case keys.Amount:
+		return "count or percentage"
+	case keys.Duration:
+		return "duration (" + yamltree.FormatDuration(t.Least) + " to " + yamltree.FormatDuration(t.Most) + ")"
+	case keys.Time:
+		return "time"
+	case keys.Choice:
+		return "`" + strings.Join(t, "`, `") + "`"
+	case keys.List:
+		return fmt.Sprintf("list of up to %d %s", t.Most, t.Items)
+	case keys.Map:
+		if text, ok := t.Of.(keys.Text); ok && t.Most > 0 {
+			return fmt.Sprintf("mapping of up to %d %ss", t.Most, cmp.Or(text.Called, "string"))
+		} else if ok {
+			return "mapping of strings"
+		}
+		return "mapping of any values"
+	case keys.Any:
+		return "any"
+	case *keys.Mapping:
+		return "mapping"
+	case keys.OneOf:
+		var each []string
+		for _, one := range t {
+			each = append(each, typeInWords(one))
+		}
+		return strings.Join(each, ", or ")
+	}
+	panic(fmt.Sprintf("typeInWords has no case for %T: add one", t))
+}
+
+// unbreakable is a word, which may include code with spaces.
+var unbreakable = regexp.MustCompile("(?:`[^`]*`|\\S)+")
+
+// wrapLines breaks the paragraphs and list items of Markdown at 140 characters.
+func wrapLines(text string) string {
+	var b strings.Builder
+	for _, paragraph := range strings.Split(text, "\n") {
+		line, indent := "", ""
+		if strings.HasPrefix(paragraph, "- ") {
+			indent = "  "
+		}
+		for i, word := range unbreakable.FindAllString(paragraph, -1) {
+			switch {
+			case i == 0:
+				line = word
+			case len([]rune(line+word)) < 140:
+				line += " " + word
+			default:
+				b.WriteString(line + "\n")
+				line = indent + word
+			}
+		}
+		b.WriteString(line + "\n")
+	}
+	return b.String()
+}
+
+func TestEveryKeyHasAnExampleThatTheParserAccepts(t *testing.T) {
+	for _, p := range keyParts() {
+		for _, k := range p.described() {
+			name := p.file + ": " + k.path
+			_, roots := yamltree.Parse(name, []byte(k.Example), 1<<20)
+			if k.About == "" || len(roots) != 1 || !usesKey(roots[0].Decode(), strings.Split(k.path, ".")) {
+				t.Errorf("%s needs an About, and an Example that uses the key", name)
+				continue
+			}
+			documents, err := playbook.ParseDocuments(name, []byte(p.around(k.Example, roots[0])))
+			if err != nil {
+				t.Error(err)
+			}
+			for _, parsed := range documents.Playbooks {
+				if warnings := parsed.Spec.Warnings(); len(warnings) > 0 {
+					t.Error(warnings)
+				}
+				checkDownNodesPass(t, block{file: name}, parsed.Spec)
+			}
 		}
 	}
 }
 
-// TestTheReferenceListsWhatAPlaybookWithEarlierDefaultsLacks compares the table with the codes.
-func TestTheReferenceListsWhatAPlaybookWithEarlierDefaultsLacks(t *testing.T) {
-	listed := firstColumn(section(t, reference, "### Of `defaults`"))
-	if known := constants("../playbook/lacks.go", "Lacks")(t); !slices.Equal(slices.Sorted(slices.Values(listed)), known) {
-		t.Errorf("the reference lists %v, and the code has %v", listed, known)
+// usesKey reports whether a value, or an item of it, has the path.
+func usesKey(value any, path []string) bool {
+	if len(path) == 0 {
+		return value != nil
 	}
+	if items, ok := value.([]any); ok {
+		return slices.ContainsFunc(items, func(item any) bool { return usesKey(item, path) })
+	}
+	mapping, _ := value.(map[string]any)
+	return usesKey(mapping[path[0]], path[1:])
+}
+
+// around completes an example to a document.
+func (p keyPart) around(example string, parsed yamltree.Value) string {
+	given := func(key string) bool { return parsed.Child(key).Given() }
+	for _, line := range p.rest {
+		key, _, _ := strings.Cut(line, ":")
+		if replaced := slices.Contains(p.table.Either, key) && slices.ContainsFunc(p.table.Either, given); !replaced && !given(key) {
+			example += "\n" + line
+		}
+	}
+	return p.head + indented(example+"\n", p.indent)
+}
+
+// isExampleOfKey reports whether a block is generated from the table of keys.
+func isExampleOfKey(b block) bool {
+	return slices.ContainsFunc(keyParts(), func(p keyPart) bool {
+		return p.file == b.file && slices.ContainsFunc(p.described(), func(k describedKey) bool { return k.Example+"\n" == b.text })
+	})
+}
+
+// TestGeneratedDifferencesOfEarlierDefaults lists what is reported for a playbook that has every difference.
+func TestGeneratedDifferencesOfEarlierDefaults(t *testing.T) {
+	parsed, err := playbook.Parse("earlier.yaml", []byte(`
+apiVersion: replicante.io/v1
+kind: Playbook
+metadata: {name: earlier}
+spec:
+  defaults: 1
+  stages: [{name: a, targets: 'node.role == "SECONDARY"', batch: 2, guard: 'nodes.size() > 2', steps: [{name: a, action: a}]}]
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	table := "| code | with version 1 |\n|---|---|\n"
+	for _, lack := range parsed[0].Spec.Lacks() {
+		table += "| `" + lack.Code + "` | " + strings.TrimPrefix(lack.Message, "stage a: ") + " |\n"
+	}
+	generated.Part(t, "reference/playbook.md", "earlier defaults", table)
 }

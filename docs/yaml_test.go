@@ -26,6 +26,9 @@ func TestYAMLOfTheDocumentsIsValid(t *testing.T) {
 	count := 0
 	password := file(t, "secret")
 	for _, b := range of(t, "yaml") {
+		if isExampleOfKey(b) { // TestEveryKeyHasAnExampleThatTheParserAccepts
+			continue
+		}
 		count++
 		b.text = strings.ReplaceAll(b.text, "/etc/replicante/etcd-password", password)
 		first, _, _ := strings.Cut(b.text, "\n")

@@ -20,59 +20,117 @@ var (
 )
 
 var (
-	dnsValue     = keys.Text{Most: maxName, Pattern: dnsLabel}
+	dnsValue     = keys.Text{Most: maxName, Pattern: dnsLabel, Called: "DNS label"}
 	windowsValue = keys.List{Of: windowKeys, Items: "windows", Most: maxWindows}
 )
 
-// nameAndLabels are the keys of the metadata of a document that has no more than them.
+// nameAndLabels returns the metadata of a schedule or freeze.
 func nameAndLabels(example string) *keys.Mapping {
 	return &keys.Mapping{Keys: []keys.Key{
-		{Name: "name", Type: dnsValue, Required: "write name: " + example, About: "The name: lower-case letters, digits and -."},
-		{Name: "labels", Type: labelsValue, About: "Labels, for people."},
+		{Name: "name", Type: dnsValue, Required: "write name: " + example,
+			About:   "The name: lower-case letters, digits and `-`.",
+			Example: "metadata: {name: " + example + "}"},
+		{Name: "labels", Type: labelsValue,
+			About:   "Labels of your choice. They have no effect.",
+			Example: "metadata: {name: " + example + ", labels: {team: data}}"},
 	}}
 }
 
-var scheduleKeys = document(kindSchedule, "A playbook that is started at certain times.", "it says which playbook is started, where and when", scheduleMetadataKeys, scheduleSpecKeys)
+var scheduleKeys = document(kindSchedule, "Starts runs of a playbook at set times.", "it says which playbook is started, where and when",
+	`{playbook: backup, cluster: orders, cron: "0 2 * * *"}`, scheduleMetadataKeys, scheduleSpecKeys)
 
 var scheduleMetadataKeys = nameAndLabels("my-schedule")
 
 var scheduleSpecKeys = &keys.Mapping{
 	Either: []string{"cron", "at"},
 	Keys: []keys.Key{
-		{Name: "playbook", Type: dnsValue, Required: "it is the name of the playbook to start", About: "The name of the playbook to start."},
-		{Name: "revision", Type: keys.Int{Least: 1, Most: maxRevision}, About: "The revision to start. Default: the latest at that time."},
-		{Name: "cluster", Type: keys.Text{Most: maxClusterID, Pattern: clusterID}, Required: "it is the cluster on which the playbook is started", About: "The cluster on which it is started."},
-		{Name: "params", Type: keys.Map{Of: keys.Any{}}, About: "Values of the playbook's params."},
-		{Name: "where", Type: textValue, About: "An expression: only nodes for which it is true take part. Default: all."},
-		{Name: "reason", Type: textValue, About: "Why, for people; it is recorded with each run."},
-		{Name: "time_zone", Type: lineValue, Default: "UTC", About: "The time zone of cron, such as Europe/Rome, and of an at without an offset."},
-		{Name: "cron", Type: lineValue, About: "When it is started: minute, hour, day of the month, month, day of the week."},
-		{Name: "at", Type: lineValue, About: "When it is started once, instead of cron, such as 2026-12-29T03:00:00+01:00 or 2026-12-29 03:00."},
-		{Name: "start_within", Type: keys.Duration{Least: time.Second, Most: maxDuration}, Default: time.Hour, About: "How late it may be started, where it could not be started in time; after that it is skipped."},
-		{Name: "if_running", Type: keys.Choice{"skip", "queue"}, Default: "skip", About: "What to do while its previous run has not ended: skip this one, or queue it."},
-		{Name: "suspended", Type: keys.Bool{}, About: "Whether nothing is started. Default: as it was; a new schedule is not suspended."},
+		{Name: "playbook", Type: dnsValue, Required: "it is the name of the playbook to start",
+			About:   "The playbook to start. It must exist, or be applied in the same request (`unknown_playbook`).",
+			Example: "playbook: backup"},
+		{Name: "revision", Type: keys.Int{Least: 1, Most: maxRevision}, Unset: "the latest at the due time",
+			About: "The revision to start. It must exist.\n\n" +
+				"Without this key, a new revision may not fit the schedule: for example, it has a new required param. " +
+				"`apply` and `validate` warn of this (`broken_schedules`). The schedule then starts nothing until you correct it, or set the previous revision.",
+			Example: "revision: 3"},
+		{Name: "cluster", Type: keys.Text{Most: maxClusterID, Pattern: clusterID}, Required: "it is the cluster on which the playbook is started",
+			About:   "The cluster of the runs.",
+			Example: "cluster: orders"},
+		{Name: "params", Type: keys.Map{Of: keys.Any{}},
+			About:   "Values for the playbook's params. `apply` checks them against the playbook.",
+			Example: "params: {keep: 7}"},
+		{Name: "where", Type: keys.Text{Most: maxDescription, Called: "expression"}, Unset: "all nodes",
+			About:   "Limits the runs to the nodes for which the expression is true. `apply` checks it against the playbook.",
+			Example: `where: 'node.attributes.zone == "a"'`,
+			See:     "[A run on part of a cluster](runs.md#a-run-on-part-of-a-cluster)"},
+		{Name: "reason", Type: textValue,
+			About:   "A note for people. Each run records it.",
+			Example: "reason: last night's data"},
+		{Name: "time_zone", Type: lineValue, Default: "UTC",
+			About: "The IANA time zone of `cron`, and of an `at` without an offset. " +
+				"Replicas have their own database of time zones, so all replicas of one version agree.",
+			Example: "time_zone: Europe/Rome",
+			See:     "[Daylight saving time](schedule.md#daylight-saving-time)"},
+		{Name: "cron", Type: lineValue,
+			About:   "When runs start: minute, hour, day of the month, month, day of the week. A schedule needs either `cron` or `at`.",
+			Example: `cron: "0 2 * * *"`,
+			See:     "[Cron expressions](schedule.md#cron-expressions)"},
+		{Name: "at", Type: lineValue,
+			About:   "Starts one run at this time, such as `2026-12-29T03:00:00+01:00` or `2026-12-29 03:00`. Quotes are optional.",
+			Example: "at: 2026-12-29 03:00\ntime_zone: Europe/Rome",
+			See:     "[A single run at a later time](schedule.md#a-single-run-at-a-later-time)"},
+		{Name: "start_within", Type: keys.Duration{Least: time.Second, Most: maxDuration}, Default: time.Hour,
+			About:   "How late a run may start. After that, the due time is skipped.",
+			Example: "start_within: 3h",
+			See:     "[Late starts](schedule.md#late-starts)"},
+		{Name: "if_running", Type: keys.Choice{"skip", "queue"}, Default: "skip",
+			About: "What happens if the schedule's previous run has not ended.\n\n" +
+				"- `skip`: no run starts.\n" +
+				"- `queue`: a run is created at once, and waits for its turn without a time limit.",
+			Example: "if_running: queue"},
+		{Name: "suspended", Type: keys.Bool{}, Unset: "unchanged; `false` for a new schedule",
+			About:   "A suspended schedule starts nothing. If you apply a schedule again without this key, it keeps its state.",
+			Example: "suspended: true"},
 	},
 }
 
-var freezeKeys = document(kindFreeze, "A time in which no run starts and no batch opens in some clusters.", "it says which clusters are frozen, and when", freezeMetadataKeys, freezeSpecKeys)
+var freezeKeys = document(kindFreeze, "A period in which no run starts and no batch opens in some clusters.", "it says which clusters are frozen, and when",
+	"clusters: [orders]", freezeMetadataKeys, freezeSpecKeys)
 
 var freezeMetadataKeys = nameAndLabels("my-freeze")
 
 var freezeSpecKeys = &keys.Mapping{
 	Keys: []keys.Key{
 		{Name: "clusters", Type: keys.List{Of: keys.Text{Most: maxClusterID, Pattern: clusterPattern}, Items: "clusters", Most: maxPatterns},
-			Required: `write which clusters it is for, such as ["orders*"]`, About: "The clusters, by name or pattern: * is any characters, ? is one."},
-		{Name: "from", Type: keys.Time{}, About: "When it begins; default: at once."},
-		{Name: "to", Type: keys.Time{}, About: "When it ends; default: when it is deleted."},
-		{Name: "windows", Type: windowsValue, About: "When it holds again and again, instead of from and to."},
-		{Name: "reason", Type: textValue, About: "Why, for people."},
+			Required: `write which clusters it is for, such as ["orders*"]`,
+			About:    "The frozen clusters, by id or by pattern. `*` matches any characters, and `?` matches one.",
+			Example:  `clusters: [orders, "stock-?"]`},
+		{Name: "from", Type: keys.Time{}, Unset: "at once",
+			About:   "When the freeze begins.",
+			Example: "from: 2026-11-27T00:00:00Z"},
+		{Name: "to", Type: keys.Time{}, Unset: "when the freeze is deleted",
+			About:   "When the freeze ends. It must be later than `from`.",
+			Example: "to: 2026-11-30T00:00:00+01:00"},
+		{Name: "windows", Type: windowsValue,
+			About:   "Makes a recurring freeze: it is in force while one of the windows is open. Not allowed with `from` or `to`.",
+			Example: `windows: [{cron: "0 8 * * 1-5", for: 10h, time_zone: Europe/Rome}]   # office hours`},
+		{Name: "reason", Type: textValue,
+			About:   "A note for people. Anyone whose run is refused sees it.",
+			Example: "reason: peak sales"},
 	},
 }
 
 var windowKeys = &keys.Mapping{
 	Keys: []keys.Key{
-		{Name: "time_zone", Type: lineValue, Default: "UTC", About: "The time zone of cron, such as Europe/Rome."},
-		{Name: "cron", Type: lineValue, Required: `it says when the window opens, such as cron: "0 22 * * *"`, About: "When the window opens: minute, hour, day of the month, month, day of the week."},
-		{Name: "for", Type: keys.Duration{Least: time.Minute, Most: maxDuration}, Required: "it says how long the window is open, such as for: 6h", About: "How long it is open."},
+		{Name: "time_zone", Type: lineValue, Default: "UTC",
+			About:   "The IANA time zone of `cron`.",
+			Example: `windows: [{cron: "0 22 * * *", for: 6h, time_zone: Europe/Rome}]`,
+			See:     "[Daylight saving time](schedule.md#daylight-saving-time)"},
+		{Name: "cron", Type: lineValue, Required: `it says when the window opens, such as cron: "0 22 * * *"`,
+			About:   "When the window opens: minute, hour, day of the month, month, day of the week.",
+			Example: `windows: [{cron: "0 22 * * *", for: 6h}]`,
+			See:     "[Cron expressions](schedule.md#cron-expressions)"},
+		{Name: "for", Type: keys.Duration{Least: time.Minute, Most: maxDuration}, Required: "it says how long the window is open, such as for: 6h",
+			About:   "How long the window stays open.",
+			Example: `windows: [{cron: "0 0 * * SAT", for: 48h}]`},
 	},
 }

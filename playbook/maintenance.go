@@ -3,7 +3,6 @@ package playbook
 import (
 	"time"
 
-	"github.com/replicante-io/playbooks/internal/keys"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -27,21 +26,6 @@ func (m *Maintenance) IsOn() *Expr {
 		return waitFor.Expr
 	}
 	return nil
-}
-
-var maintenanceKeys = &keys.Mapping{
-	Keys: []keys.Key{
-		{Name: "enter", Type: switchKeys, Required: "write the steps that begin maintenance", About: "What runs before the run works, and again before it goes on."},
-		{Name: "exit", Type: switchKeys, Required: "write the steps that end maintenance", About: "What runs whenever the run stops working."},
-	},
-}
-
-var switchKeys = &keys.Mapping{
-	Example: "{steps: [{name: pause, action: pause-failover}], pick: 1}",
-	Keys: []keys.Key{
-		{Name: "steps", Type: stepsValue, Required: "enter and exit each need at least one step", About: "The steps, which must be safe to repeat. Their timeout is 1m by default."},
-		{Name: "pick", Type: countValue, About: "On how many nodes the steps run; another node replaces one that fails. Default: on each node."},
-	},
 }
 
 // maintenance reads spec.maintenance. It returns nil if that is not given.

@@ -1,7 +1,6 @@
 package playbook
 
 import (
-	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/keys"
@@ -23,7 +22,7 @@ func (w *walk) Object(v yamltree.Value, table *keys.Mapping) (o *object, ok bool
 	}
 	mapping, ok := w.Reader.Object(v)
 	for _, k := range table.Keys {
-		if !strings.HasPrefix(k.About, earlierNameOf) {
+		if k.Of == "" { // no message recommends an earlier name
 			mapping.Expect(k.Name)
 		}
 	}

@@ -30,6 +30,9 @@ func (m *Mapping) jsonSchema() map[string]any {
 		if k.About != "" {
 			property["description"] = k.About
 		}
+		if k.Unset != "" {
+			property["description"] = k.About + "\n\nDefault: " + k.Unset + "."
+		}
 		switch value := k.Default.(type) {
 		case nil:
 		case time.Duration:

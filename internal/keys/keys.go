@@ -27,6 +27,9 @@ type Key struct {
 	Required string // what to write where the key is missing; "": the key is optional
 	Default  any    // as the parser returns it; nil: there is none, or About describes it
 	Of       string // the key of which this is another name; "": none
+	Unset    string // the default in words, if Default does not say it all: "all nodes"
+	Example  string // for the reference: YAML that uses the key, written as in the mapping that its page describes
+	See      string // for the reference: Markdown links to longer explanations
 }
 
 // Type is which values a key takes: one of the types below, or a *Mapping.
@@ -36,6 +39,7 @@ type Type interface{ jsonSchema() map[string]any }
 type Text struct {
 	Most    int            // characters; 0: without a limit
 	Pattern *regexp.Regexp // nil: any
+	Called  string         // in the reference, such as "expression"; "": string
 }
 
 // Bool is true or false.

@@ -1,0 +1,234 @@
+package playbook
+
+import (
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/keys"
+)
+
+var stageKeys = &keys.Mapping{
+	Keys: []keys.Key{
+		{Name: "name", Type: nameValue, Required: "a stage needs a name",
+			About:   "The name of the stage: lower-case letters, digits and `_`. It must be unique in the playbook.",
+			Example: "name: restart_replicas"},
+		{Name: "targets", Type: exprValue, Unset: "all nodes",
+			About: "Selects the nodes of the stage. It is decided once, when the stage starts. " +
+				"If no node matches, the run ends `FAILED` (`no_targets`), unless `allow_empty` is `true`.",
+			Example: `targets: 'node.attributes.zone == "a"'`},
+		{Name: "order_by", Type: exprValue, Unset: "by id, `node-2` before `node-10`",
+			About:   "Sorts the nodes: the smallest value comes first, and `false` before `true`. It is decided again before each batch.",
+			Example: `order_by: 'node.role == "PRIMARY"'   # the primary last`,
+			See:     "[Order](expressions.md#order)"},
+		{Name: "groups", Type: groupKeys, Unset: "all nodes are one group",
+			About:   "Divides the nodes into groups, such as racks or shards. A batch never has nodes of two groups.",
+			Example: "groups: {by: node.attributes.zone}\nbatch: [1, \"10%\", \"50%\"]",
+			See:     "[The order of groups](stage.md#the-order-of-groups)"},
+		{Name: "pick", Type: keys.OneOf{countValue, pickKeys}, Unset: "all nodes",
+			About:   "How many nodes are enough. The stage takes the first by `order_by`, and ends when that many are done. An integer is short for `{count: …}`.",
+			Example: "pick: 1",
+			See:     "[How nodes are picked](stage.md#how-nodes-are-picked)"},
+		{Name: "allow_empty", Type: keys.Bool{}, Default: false,
+			About:   "Whether the run continues if `targets` matches no node.",
+			Example: "targets: 'node.attributes.zone == \"c\"'\nallow_empty: true"},
+		{Name: "batch", Type: keys.OneOf{sizeValue, keys.List{Of: sizeValue, Items: "sizes", Most: maxBatch}}, Default: 1,
+			About: "How many nodes the stage takes at a time. A percentage is of all nodes of the stage, rounded down, and at least one.\n\n" +
+				"A list gives the size of each batch in turn, and its last entry repeats. With `groups`, each group goes through the list on its own.",
+			Example: `batch: [1, "25%"]   # one canary, then a quarter at a time`},
+		{Name: "max_failures", Type: limitValue, Default: 0,
+			About: "How many nodes may end `FAILED` or `UNKNOWN` before `on_failure` applies. A percentage is of all nodes of the stage, rounded down.\n\n" +
+				"A run with failed nodes still ends `FAILED`, unless `pick` has replaced them.",
+			Example: `max_failures: "10%"`},
+		{Name: "max_unavailable", Type: sizeValue, Unset: "a limit that follows from `batch` and `max_failures`",
+			About: "How many nodes of the cluster may be out of service when a batch opens, including the batch. " +
+				"A percentage is of the known nodes of the cluster, rounded down, and at least one.",
+			Example: "batch: \"50%\"\nmax_unavailable: \"20%\"",
+			See:     "[How the limit holds a batch](stage.md#how-the-limit-holds-a-batch), and [the default limit](runs.md#what-a-run-leaves-in-service)"},
+		{Name: "min_healthy_copies", Type: countValue, Unset: "what the probe reports, or else `1`",
+			About: "How many healthy copies each shard keeps while a batch is open. If the probe reports a higher number, that applies. " +
+				"A shard with all its copies healthy can always spare one.\n\n" +
+				"Not allowed with `health: none` or `always`. Of stages that run `together`, only the first may have it.",
+			Example: "min_healthy_copies: 2",
+			See:     "[What a run leaves in service](runs.md#what-a-run-leaves-in-service)"},
+		{Name: "guard", Type: keys.OneOf{exprValue, guardKeys},
+			About:   "A condition on the cluster that must hold before each batch opens. An expression is short for `{check: …}`.",
+			Example: `guard: 'nodes.all(n, n.status == "HEALTHY")'`,
+			See:     "[How a guard waits](stage.md#how-a-guard-waits)"},
+		{Name: "approval", Type: approvalValue, Default: approvalNone,
+			About:   "Whether an operator must approve the stage before it starts. A mapping means `required`, and can add a message and a timeout.",
+			Example: "approval: {message: 'is the canary well on ${run.cluster}?', timeout: 24h}",
+			See:     "[Approvals](runs.md#approvals)"},
+		{Name: "health", Type: keys.OneOf{keys.Choice{"none"}, keys.Text{Most: maxExpression, Pattern: notOneWord, Called: "expression"}, healthKeys},
+			Unset: "the nodes are `HEALTHY`",
+			About: "The check that all nodes of a batch must pass after their steps. An expression is short for `{check: …}`.\n\n" +
+				"`none` checks nothing. Use it for steps that take nothing out of service, such as a report.",
+			Example: `health: 'node.status == "HEALTHY" && node.role == "SECONDARY"'`,
+			See:     "[What a run leaves in service](runs.md#what-a-run-leaves-in-service)"},
+		{Name: "steps", Type: stepsValue, Required: "a stage needs at least one step",
+			About:   "What is done on each node, in order. Each node of a batch goes through the steps on its own.",
+			Example: "steps:\n  - {name: upgrade, action: upgrade-redis}\n  - {name: restart, action: restart-redis}",
+			See:     "[the keys of a step](step.md)"},
+		{Name: "batch_pause", Type: pauseValue, Default: time.Duration(0),
+			About:   "The wait between the health check of one batch and the start of the next.",
+			Example: "batch_pause: 5m"},
+		{Name: "rollback", Type: stepsValue,
+			About:   "Steps that undo the stage on the nodes that it has touched. They run only if an `on_failure` asks for a rollback.",
+			Example: "on_failure: rollback\nrollback: [{name: restore, action: restore-config}]",
+			See:     "[Rollback](runs.md#rollback), and [the keys of a step](step.md)"},
+		{Name: "on_failure", Type: keys.Choice{"abort", "continue", "pause", "rollback", "rollback_run"}, Default: string(FailureAbort),
+			Unset: "`abort`; `continue` in a stage with `always`",
+			About: "What happens when more nodes have failed than `max_failures` allows.\n\n" +
+				"- `abort`: no new action starts, and the run ends `FAILED`.\n" +
+				"- `continue`: the stage ignores `max_failures`.\n" +
+				"- `pause`: an operator decides. A resume accepts the failures so far. A resume after any other pause does not.\n" +
+				"- `rollback`: this stage is rolled back, and the run ends `FAILED`.\n" +
+				"- `rollback_run`: this stage and the earlier ones are rolled back, and the run ends `FAILED`.",
+			Example: "on_failure: pause"},
+		{Name: "always", Type: keys.Bool{}, Default: false,
+			About:   "Makes this a cleanup stage. It runs at the end of the run, even after a failure or a cancel.",
+			Example: "always: true",
+			See:     "[Cleanup](runs.md#cleanup)"},
+		{Name: "order", Type: exprValue, Of: "order_by", About: "The earlier name of `order_by`.", Example: "order: node.id"},
+		{Name: "within", Type: exprValue, Of: "groups.by", About: "The earlier name of `groups.by`.", Example: "within: node.attributes.zone"},
+		{Name: "pause", Type: pauseValue, Of: "batch_pause", About: "The earlier name of `batch_pause`.", Example: "pause: 10s"},
+	},
+}
+
+var groupKeys = &keys.Mapping{
+	Example: "{by: node.attributes.zone}",
+	Keys: []keys.Key{
+		{Name: "by", Type: exprValue, Required: "an expression such as node.attributes.zone",
+			About: "Nodes with the same value form a group. The value is a string, an integer or a boolean, of at most 256 bytes. " +
+				"It is decided together with `targets`. A stage has at most 1,000 groups.",
+			Example: "groups: {by: node.attributes.rack}"},
+		{Name: "at_once", Type: sizeValue, Default: 1,
+			About: "How many groups may have an open batch at the same time. A percentage is of the groups, and at least one. " +
+				"Each group has its own batches, pauses and health checks.",
+			Example: `groups: {by: 'node.shards[0].id', at_once: "100%"}   # all shards in parallel, one node of each`},
+	},
+}
+
+var pickKeys = &keys.Mapping{
+	Keys: []keys.Key{
+		{Name: "count", Type: countValue, Required: "how many nodes are enough",
+			About:   "The stage ends when this many nodes are done.",
+			Example: "pick: {count: 3}"},
+		{Name: "at_least", Type: countValue, Unset: "`count`",
+			About: "The fewest nodes that must be done. It cannot be more than `count`. " +
+				"Once the stage can no longer reach it, the run ends `FAILED` (`pick_too_few`), whatever `on_failure` says.",
+			Example: "pick: {count: 3, at_least: 1}"},
+	},
+}
+
+var guardKeys = &keys.Mapping{
+	Keys: []keys.Key{
+		{Name: "check", Type: checkValue, Required: "it must hold before a batch opens",
+			About: "An expression about `nodes`, or several named expressions that must all hold. It cannot use `node`.",
+			Example: `guard:
+  check:
+    quorum: 'nodes.filter(n, n.status == "HEALTHY").size() >= 3'
+    primary: 'nodes.exists_one(n, n.role == "PRIMARY")'`,
+			See: "[When a check is false](stage.md#when-a-check-is-false)"},
+		{Name: "timeout", Type: timeValue, Default: time.Hour,
+			About:   "How long the run waits for the guard, before each batch.",
+			Example: "guard: {check: 'nodes.size() >= 3', timeout: 30m}"},
+		{Name: "on_timeout", Type: keys.Choice{"pause", "fail"}, Default: string(TimeoutFail), Unset: "`fail`; `pause` with `defaults: 1`",
+			About:   "Whether the run pauses or ends `FAILED` if the guard does not hold in time (`guard_timeout`).",
+			Example: "guard: {check: 'nodes.size() >= 3', on_timeout: pause}"},
+	},
+}
+
+var healthKeys = &keys.Mapping{
+	Keys: []keys.Key{
+		{Name: "check", Type: checkValue, Unset: "the node is `HEALTHY`",
+			About: "An expression about each node of the batch, or several named expressions that must all hold.",
+			Example: `health:
+  check:
+    up: 'node.status == "HEALTHY"'
+    lag: 'node.shards.all(s, s.lag.value <= 1000)'`,
+			See: "[When a check is false](stage.md#when-a-check-is-false)"},
+		{Name: "timeout", Type: timeValue, Default: 2 * time.Minute,
+			About:   "How long the nodes have to pass the check. A node that has not passed by then fails.",
+			Example: "health: {timeout: 15m}"},
+		{Name: "interval", Type: timeValue, Default: 2 * time.Second,
+			About:   "How often the run reads the facts of the nodes.",
+			Example: "health: {interval: 10s}"},
+		{Name: "settle", Type: pauseValue, Default: 5 * time.Second, Unset: "`5s`, but at most half of `timeout`; `0s` with `defaults: 1`",
+			About: "How long the check must hold without interruption. It must be shorter than `timeout`. " +
+				"A node passes without this wait if no action ran on it, or only `agent.replicante.io/test.…` actions.",
+			Example: "health: {settle: 30s}"},
+	},
+}
+
+var stepKeys = &keys.Mapping{
+	Example: "{name: restart, action: restart}",
+	AnyOf:   []string{"action", "wait_for"},
+	Keys: []keys.Key{
+		{Name: "name", Type: nameValue, Required: "a step needs a name",
+			About:   "The name of the step: lower-case letters, digits and `_`. It must be unique in the stage.",
+			Example: "name: restart"},
+		{Name: "action", Type: keys.Text{Most: maxLine, Pattern: actionKind},
+			About: "What the agent runs: the name of a command in its configuration, or the full name of any action.\n\n" +
+				"A step without an action only waits. It needs an expression in `wait_for`, and cannot have `args`, `expect`, `retry`, `on_unknown` or `lost_after`.",
+			Example: "action: restart-redis",
+			See:     "[Names of actions](step.md#names-of-actions)"},
+		{Name: "args", Type: keys.Map{Of: keys.Any{}},
+			About:   "The arguments of the action. Strings may contain `${…}`, and may name secrets.",
+			Example: `args: {peer: "${nodes[0].id}", password: "${secret('admin')}", force: true}`,
+			See:     "[Templates](expressions.md#templates), and [how a command gets arguments and secrets](actions.md)"},
+		{Name: "when", Type: exprValue, Unset: "the step always runs",
+			About:   "A node skips the step if this is false.",
+			Example: `when: 'has(node.role) && node.role == "PRIMARY"'`},
+		{Name: "expect", Type: exprValue, Unset: "the action's own verdict",
+			About: "Decides whether an action that ran to its end has succeeded. If it is false, the attempt fails (`expect_false`). " +
+				"If it cannot be evaluated, the step fails without another attempt.",
+			Example: "expect: 'result.exit_code in [0, 3]'",
+			See:     "[`result`](expressions.md#result)"},
+		{Name: "timeout", Type: timeValue, Default: 10 * time.Minute,
+			About:   "How long one attempt may take. After that the agent stops the action, and the attempt fails.",
+			Example: "timeout: 1h"},
+		{Name: "retry", Type: retryKeys, Unset: "one attempt",
+			About:   "How often to try the step, and how long to wait between attempts.",
+			Example: "retry: {attempts: 5, backoff: 10s, max_backoff: 1m}",
+			See:     "[Which attempts count](step.md#which-attempts-count)"},
+		{Name: "on_unknown", Type: keys.Choice{"fail", "retry", "health"}, Default: string(UnknownFail),
+			About: "What happens if nobody knows how the action ended: the agent has lost it, or has stopped answering.\n\n" +
+				"- `fail`: the node ends `UNKNOWN`, and an operator resolves it.\n" +
+				"- `retry`: try again once the agent reports that the action is over. Use it for actions that are safe to repeat.\n" +
+				"- `health`: the step is done if the node passes the stage's health check. Use it for actions that stop the agent, such as a reboot.",
+			Example: "on_unknown: retry",
+			See:     "[Which attempts count](step.md#which-attempts-count), and [the states of a node](states.md)"},
+		{Name: "wait_for", Type: effectValue,
+			About: "What must happen on the node after the action has ended, within the step's `timeout`.\n\n" +
+				"- `restart`: the datastore has restarted.\n" +
+				"- `reboot`: the machine has rebooted.\n" +
+				"- An expression is true. It can compare `node` with `before`, the node before the first attempt.",
+			Example: "wait_for: 'node.store_version != before.store_version'",
+			See:     "[`before`](expressions.md#before)"},
+		{Name: "always", Type: keys.Bool{}, Default: false,
+			About: "The step also runs, at once, after an earlier step has failed on its node. " +
+				"It also runs if the run fails or is cancelled after the node has begun.\n\n" +
+				"It does not run after `cancel --kill`, or while an action on the node is unsettled. " +
+				"The node keeps its first error, and a retry begins at the first step of the stage.",
+			Example: "always: true"},
+		{Name: "lost_after", Type: timeValue, Unset: "`5m`; with `on_unknown: health` or `defaults: 1`, only `timeout` applies",
+			About: "How long the agent may be silent before the end of the action counts as unknown (`agent_lost`). " +
+				"This includes the wait of `on_unknown: retry`.\n\n" +
+				"If the node's key in etcd is gone too, `membership.grace` ends the action earlier. Setting `lost_after` prevents that.",
+			Example: "lost_after: 15m"},
+	},
+}
+
+var retryKeys = &keys.Mapping{
+	Example: "{attempts: 3}",
+	Keys: []keys.Key{
+		{Name: "attempts", Type: keys.Int{Least: 1, Most: maxAttempts}, Default: 1,
+			About:   "The number of attempts, including the first.",
+			Example: "retry: {attempts: 3}"},
+		{Name: "backoff", Type: pauseValue, Default: 5 * time.Second,
+			About:   "The wait before the second attempt. It doubles for each further attempt.",
+			Example: "retry: {attempts: 3, backoff: 30s}"},
+		{Name: "max_backoff", Type: pauseValue, Default: time.Minute, Unset: "`1m`, or `backoff` if that is longer",
+			About:   "The longest wait between two attempts. It must be at least `backoff`.",
+			Example: "retry: {attempts: 10, max_backoff: 5m}"},
+	},
+}
