@@ -65,7 +65,7 @@ func TestTheProbeOfMongoDBReportsAnArbiterWhereEverybodyElseLogsIn(t *testing.T)
 			return nil
 		})
 	}
-	spec := recipe(t, recipes["mongodb"])
+	spec := recipe(t, "mongodb")
 	params, problems := spec.BindParams(record.Document{})
 	if len(problems) > 0 {
 		t.Fatal(problems)

@@ -50,11 +50,11 @@ func await(t *testing.T, what string, try func() error) {
 	}
 }
 
-// stage is one that stands alone under a heading of recipes.md.
-func stage(t *testing.T, heading, name string) *playbook.Stage {
+// stage is one that stands alone on the page of a datastore.
+func stage(t *testing.T, store, name string) *playbook.Stage {
 	t.Helper()
-	for _, b := range blocks(t, "recipes.md") {
-		if strings.HasPrefix(b.text, "- name: "+name+"\n") && strings.Contains(section(t, "recipes.md", heading), b.text) {
+	for _, b := range blocks(t, "datastores/"+store+".md") {
+		if strings.HasPrefix(b.text, "- name: "+name+"\n") {
 			parsed, err := playbook.Parse(b.String(), []byte(readSample(t).playbook+indented(b.text, 4)))
 			if err != nil {
 				t.Fatal(err)
@@ -63,6 +63,6 @@ func stage(t *testing.T, heading, name string) *playbook.Stage {
 			return &stages[len(stages)-1]
 		}
 	}
-	t.Fatalf("recipes.md has no stage %s under %s", name, heading)
+	t.Fatalf("the page of %s has no stage %s", store, name)
 	return nil
 }

@@ -31,7 +31,7 @@ func probe(t *testing.T, timeout time.Duration, argv ...string) agent.Info {
 
 func TestProbesBecomeWhatTheDocumentSays(t *testing.T) {
 	count := 0
-	for line := range strings.Lines(section(t, "probes.md", "## What becomes of it")) {
+	for line := range strings.Lines(section(t, "reference/probes.md", "## What becomes of it")) {
 		cells := strings.Split(line, "|")
 		if len(cells) < 5 || !strings.HasPrefix(cells[1], " `") {
 			continue
@@ -87,8 +87,8 @@ const (
 	down    = "down"
 )
 
-// recipes are the headings of recipes.md.
-var recipes = map[string]string{"redis": "## Redis", "postgresql": "## PostgreSQL", "mongodb": "## MongoDB", "etcd": "## etcd", "kafka": "## Kafka"}
+// stores are the datastores whose tools are recorded in testdata/probes.
+var stores = []string{"redis", "postgresql", "mongodb", "etcd", "kafka"}
 
 // needed are the shards of a replica, with how many healthy copies its probe says they need; 0: it does not say.
 var needed = map[string]string{
@@ -106,7 +106,7 @@ func copies(info agent.Info) string {
 }
 
 func TestTheProbesOfTheExamplesReportWhatTheToolsPrint(t *testing.T) {
-	for store := range recipes {
+	for _, store := range stores {
 		for name, want := range map[string][]string{
 			primary: {wire.StatusHealthy}, replica: {wire.StatusHealthy}, behind: {wire.StatusHealthy, wire.StatusUnhealthy},
 			broken: {wire.StatusUnhealthy, wire.StatusHealthy}, down: {wire.StatusUnavailable},
@@ -257,9 +257,9 @@ func TestTheKafkaProbePrintsLittleOfALargeCluster(t *testing.T) {
 const systemPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 func TestTheRecipesTakeThePrimaryLastAndWaitForReplicas(t *testing.T) {
-	for store, heading := range recipes {
+	for _, store := range stores {
 		t.Run(store, func(t *testing.T) {
-			spec := recipe(t, heading)
+			spec := recipe(t, store)
 			params, problems := spec.BindParams(record.Document{})
 			if len(problems) > 0 {
 				t.Fatal(problems)
@@ -302,11 +302,11 @@ func holds(check *playbook.Check, vars playbook.Vars) (bool, error) {
 	return true, nil
 }
 
-// recipe is the playbook under a heading.
-func recipe(t *testing.T, heading string) *playbook.Spec {
+// recipe is the playbook on the page of a datastore.
+func recipe(t *testing.T, store string) *playbook.Spec {
 	t.Helper()
-	for _, b := range blocks(t, "recipes.md") {
-		if strings.HasPrefix(b.text, "apiVersion:") && strings.Contains(section(t, "recipes.md", heading), b.text) {
+	for _, b := range blocks(t, "datastores/"+store+".md") {
+		if strings.HasPrefix(b.text, "apiVersion:") {
 			parsed, err := playbook.Parse(b.String(), []byte(b.text))
 			if err != nil {
 				t.Fatal(err)
@@ -314,7 +314,7 @@ func recipe(t *testing.T, heading string) *playbook.Spec {
 			return parsed[0].Spec
 		}
 	}
-	t.Fatalf("recipes.md has no playbook under %s", heading)
+	t.Fatalf("the page of %s has no playbook", store)
 	return nil
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""An agent: agent.py CLUSTER NODE ADDRESS:PORT DIRECTORY. See docs/agents.md."""
+"""An agent: agent.py CLUSTER NODE ADDRESS:PORT DIRECTORY. See docs/reference/agent-protocol.md."""
 import json, sqlite3, ssl, subprocess, sys, threading, time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 

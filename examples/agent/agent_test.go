@@ -1,6 +1,6 @@
 //go:build integration
 
-// Package agent_test follows docs/agents.md as a reader would: it runs the commands of the page.
+// Package agent_test follows docs/reference/agent-protocol.md as a reader would: it runs the commands of the page.
 package agent_test
 
 import (
@@ -127,7 +127,7 @@ func newReader(t *testing.T) *reader {
 
 // commands are the lines of the page's blocks of commands.
 func (r *reader) commands() [][]string {
-	_, text, _ := strings.Cut(r.read("docs/agents.md"), "\n## Try the example\n")
+	_, text, _ := strings.Cut(r.read("docs/reference/agent-protocol.md"), "\n## Try the example\n")
 	text, _, _ = strings.Cut(text, "\n## ")
 	var blocks [][]string
 	for i, part := range strings.Split(text, "\n```") {

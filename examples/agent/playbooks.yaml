@@ -1,4 +1,4 @@
-# For the agent of docs/agents.md: one playbook succeeds, one fails, and one takes a while.
+# For the agent of docs/reference/agent-protocol.md: one playbook succeeds, one fails, and one takes a while.
 apiVersion: replicante.io/v1
 kind: Playbook
 metadata: {name: agent-restart}

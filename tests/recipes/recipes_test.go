@@ -1,6 +1,6 @@
 //go:build integration
 
-// Package recipes_test runs the examples of docs/high-availability.md against real servers, while a client writes.
+// Package recipes_test runs the recipes for Patroni, Galera and Sentinel against real servers, while a client writes.
 package recipes_test
 
 import (
