@@ -13,6 +13,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/jsonkeys"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 const (
@@ -81,14 +82,14 @@ func (w *bodyWalk) value(place string, depth int) string {
 		return badNumber(place, t)
 	case json.Delim:
 		if depth > maxBodyDepth {
-			return fmt.Sprintf("%s is nested more than %d levels deep", shorten(place), record.MaxDepth)
+			return fmt.Sprintf("%s is nested more than %d levels deep", text.Shorten(place), record.MaxDepth)
 		}
 		for i := 0; w.decoder.More(); i++ {
 			inner := fmt.Sprintf("%s[%d]", place, i)
 			if t == '{' {
 				key, raw := w.token()
 				name, _ := key.(string)
-				if reason := badText("a key of "+shorten(place), name, raw); reason != "" {
+				if reason := badText("a key of "+text.Shorten(place), name, raw); reason != "" {
 					return reason
 				}
 				inner = place + "." + name
@@ -107,12 +108,12 @@ func (w *bodyWalk) value(place string, depth int) string {
 }
 
 // badText is what is wrong with a text, which raw is as JSON.
-func badText(place, text string, raw []byte) string {
-	if err := record.CheckText(text); err != nil {
-		return shorten(place) + " " + err.Error()
+func badText(place, value string, raw []byte) string {
+	if err := record.CheckText(value); err != nil {
+		return text.Shorten(place) + " " + err.Error()
 	}
 	if halfSurrogate(raw) {
-		return shorten(place) + ` has half of a surrogate pair, such as \ud800, which is no character`
+		return text.Shorten(place) + ` has half of a surrogate pair, such as \ud800, which is no character`
 	}
 	return ""
 }
@@ -146,12 +147,12 @@ func halfSurrogate(raw []byte) bool {
 var wholeNumber = regexp.MustCompile(`^-?[0-9]+$`)
 
 func badNumber(place string, number json.Number) string {
-	text := shorten(number.String())
+	digits := text.Shorten(number.String())
 	if _, err := number.Float64(); err != nil {
-		return shorten(place) + ": " + text + " is too large for a number"
+		return text.Shorten(place) + ": " + digits + " is too large for a number"
 	}
 	if _, err := strconv.ParseInt(number.String(), 10, 64); err != nil && wholeNumber.MatchString(number.String()) {
-		return shorten(place) + ": " + text + " is too large for an integer (64 bits); quote it if it is a text"
+		return text.Shorten(place) + ": " + digits + " is too large for an integer (64 bits); quote it if it is a text"
 	}
 	return ""
 }

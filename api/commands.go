@@ -9,6 +9,7 @@ import (
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func (s *server) registerCommands() {
@@ -129,7 +130,7 @@ func (s *server) command(ctx context.Context, id string, command record.Command)
 	if err != nil {
 		return nil, s.problemOfWrite(ctx, noRun(id, fmt.Errorf("%s run %s: %w", command.Verb, id, err)))
 	}
-	return &runOutput{Body: runWithTexts(run)}, nil
+	return &runOutput{Body: text.ForRun(run)}, nil
 }
 
 // checkOverride rejects an override of the limit on nodes that are down without a reason.

@@ -14,6 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func (s *server) registerConsequences() {
@@ -49,8 +50,8 @@ func foresee[I any](s *server, command, path string, needs right[I], say func(co
 	}
 	register(s, op, needs,
 		func(ctx context.Context, in *I) (*oneOutput[consequence], error) {
-			text, err := say(ctx, in)
-			return &oneOutput[consequence]{Body: consequence{text}}, err
+			message, err := say(ctx, in)
+			return &oneOutput[consequence]{Body: consequence{message}}, err
 		})
 }
 
@@ -68,23 +69,23 @@ func (s *server) ifApplied(ctx context.Context, in *uploadInput) (string, error)
 	}
 	var created, replaced, same []string
 	for _, of := range up.order {
-		text := strings.ToLower(of.Kind) + " " + of.Name
+		message := strings.ToLower(of.Kind) + " " + of.Name
 		switch {
 		case before[of].revision == 0:
-			created = append(created, text)
+			created = append(created, message)
 		case before[of].same:
-			same = append(same, text)
+			same = append(same, message)
 		default:
-			replaced = append(replaced, fmt.Sprintf("%s (revision %d)", text, before[of].revision+1))
+			replaced = append(replaced, fmt.Sprintf("%s (revision %d)", message, before[of].revision+1))
 		}
 	}
 	var parts []string
 	for _, part := range []struct {
-		text string
-		of   []string
+		message string
+		of      []string
 	}{{"new: ", created}, {"changed: ", replaced}, {"as before: ", same}} {
 		if len(part.of) > 0 {
-			parts = append(parts, part.text+firstOf(part.of))
+			parts = append(parts, part.message+firstOf(part.of))
 		}
 	}
 	for _, p := range up.Playbooks {
@@ -115,7 +116,7 @@ func (s *server) ifToldAgain(ctx context.Context, in *notificationInput) (string
 	if delivery.Undelivered != nil {
 		from = delivery.Undelivered.From
 	}
-	return "hook " + in.Hook + " is told of " + plural(delivery.Until-from+1, "event") + " of the run, in their order; some of them it may have got before, under the same ids", nil
+	return "hook " + in.Hook + " is told of " + text.Plural(delivery.Until-from+1, "event") + " of the run, in their order; some of them it may have got before, under the same ids", nil
 }
 
 func (s *server) ifScheduleDeleted(ctx context.Context, in *nameInput) (string, error) {
@@ -126,19 +127,19 @@ func (s *server) ifScheduleSuspended(ctx context.Context, in *nameInput) (string
 	return s.ifScheduleStops(ctx, in, "it starts no run until it is resumed", "")
 }
 
-func (s *server) ifScheduleStops(ctx context.Context, in *nameInput, text, after string) (string, error) {
+func (s *server) ifScheduleStops(ctx context.Context, in *nameInput, message, after string) (string, error) {
 	found, err := s.schedule(ctx, in)
 	if err != nil {
 		return "", err
 	}
 	schedule := found.Body
 	if schedule.NextTS != nil {
-		text += ", also not the one due at " + clock(*schedule.NextTS)
+		message += ", also not the one due at " + text.Time(*schedule.NextTS)
 	}
 	if schedule.LastRunState != "" && !schedule.LastRunState.Final() {
-		text += "; run " + schedule.LastRunID + ", which it has started, continues"
+		message += "; run " + schedule.LastRunID + ", which it has started, continues"
 	}
-	return text + after, nil
+	return message + after, nil
 }
 
 func (s *server) ifScheduleResumed(ctx context.Context, in *nameInput) (string, error) {
@@ -150,7 +151,7 @@ func (s *server) ifScheduleResumed(ctx context.Context, in *nameInput) (string, 
 	if next == nil {
 		return "it starts no run: none of its due times is left", nil
 	}
-	return "its next run starts at " + clock(*next) + "; what it has missed is not made up", nil
+	return "its next run starts at " + text.Time(*next) + "; what it has missed is not made up", nil
 }
 
 func (s *server) ifFreezeDeleted(ctx context.Context, in *nameInput) (string, error) {
@@ -162,7 +163,7 @@ func (s *server) ifFreezeDeleted(ctx context.Context, in *nameInput) (string, er
 		if now.NextTS == nil {
 			return "nothing changes: it is over", nil
 		}
-		return "nothing changes now; it will not begin again at " + clock(*now.NextTS), nil
+		return "nothing changes now; it will not begin again at " + text.Time(*now.NextTS), nil
 	}
 	freezes, _, err := store.Freezes(ctx, s.Store, store.Page{})
 	if err != nil {
@@ -196,18 +197,18 @@ func (s *server) ifFreezeDeleted(ctx context.Context, in *nameInput) (string, er
 	}
 	waiting := 0
 	for i := range runs {
-		if wait := runs[i].Waiting; wait != nil && wait.For == record.WaitFreeze && values(wait.Data).text("freeze") == in.Name {
+		if wait := runs[i].Waiting; wait != nil && wait.For == record.WaitFreeze && wait.Data["freeze"] == in.Name {
 			waiting++
 		}
 	}
-	text := "runs may start again in " + plural(int64(free), "cluster")
+	message := "runs may start again in " + text.Plural(free, "cluster")
 	if waiting > 0 {
-		text += "; " + plural(int64(waiting), "run") + " that it holds may continue at once"
+		message += "; " + text.Plural(waiting, "run") + " that it holds may continue at once"
 	}
 	if held > 0 {
-		text += "; other freezes still hold " + plural(int64(held), "cluster")
+		message += "; other freezes still hold " + text.Plural(held, "cluster")
 	}
-	return text, nil
+	return message, nil
 }
 
 func (s *server) ifForgotten(ctx context.Context, in *nodeInput) (string, error) {
@@ -219,11 +220,11 @@ func (s *server) ifForgotten(ctx context.Context, in *nodeInput) (string, error)
 		return "nothing is done: its agent is there, and only a node that is gone can be forgotten; disable it first", nil
 	}
 	acting, _, err := s.runsOn(ctx, in.key())
-	text := "it is no longer listed, and comes back only when it enrols again or is enabled"
+	message := "it is no longer listed, and comes back only when it enrols again or is enabled"
 	if len(acting) > 0 {
-		return text + "; what " + runsText(acting) + " may still be doing on it is written off: make sure that its machine is off", err
+		return message + "; what " + runsText(acting) + " may still be doing on it is written off: make sure that its machine is off", err
 	}
-	return text, err
+	return message, err
 }
 
 func (s *server) ifDisabled(ctx context.Context, in *nodeInput) (string, error) {
@@ -231,14 +232,14 @@ func (s *server) ifDisabled(ctx context.Context, in *nodeInput) (string, error) 
 		return "", in.notFound(err)
 	}
 	acting, others, err := s.runsOn(ctx, in.key())
-	text := "every replica refuses its certificate within 5 seconds, and runs leave it out"
+	message := "every replica refuses its certificate within 5 seconds, and runs leave it out"
 	if len(acting) > 0 {
-		text += "; the action of " + runsText(acting) + " on it is not stopped, and nobody learns how it ends"
+		message += "; the action of " + runsText(acting) + " on it is not stopped, and nobody learns how it ends"
 	}
 	if len(others) > 0 {
-		text += "; " + runsText(others) + " will not reach it"
+		message += "; " + runsText(others) + " will not reach it"
 	}
-	return text, err
+	return message, err
 }
 
 func (s *server) ifEnabled(ctx context.Context, in *nodeInput) (string, error) {
@@ -251,7 +252,11 @@ func (s *server) ifEnabled(ctx context.Context, in *nodeInput) (string, error) {
 		return "nothing changes: it is not disabled", nil
 	}
 	by := &known.Disabled[i]
-	return "its certificate is accepted again, and runs can act on it from then on; " + by.DisabledBy + " had disabled it" + optional(": ", by.Reason), nil
+	message := "its certificate is accepted again, and runs can act on it from then on; " + by.DisabledBy + " had disabled it"
+	if strings.TrimSpace(by.Reason) != "" {
+		message += ": " + by.Reason
+	}
+	return message, nil
 }
 
 // runsOn are the open runs that a node has a part in: those with an action on it that may be running, and those that are not done with it.
@@ -291,9 +296,9 @@ func runsText(ids []string) string {
 // firstOf are the first items of a list, and how many more there are.
 func firstOf(items []string) string {
 	const named = 5
-	text := strings.Join(items[:min(len(items), named)], ", ")
+	message := strings.Join(items[:min(len(items), named)], ", ")
 	if more := len(items) - named; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
+		message += fmt.Sprintf(" and %d more", more)
 	}
-	return text
+	return message
 }

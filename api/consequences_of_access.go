@@ -9,6 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 type ifEnrolsInput struct {
@@ -22,17 +23,17 @@ func (s *server) ifNodeEnrols(ctx context.Context, in *ifEnrolsInput) (string, e
 	if in.Body.Node == "" {
 		return "whoever has the token gets the certificate of any node of the cluster, once, also of one that exists: name the node if you know it", nil
 	}
-	text := "whoever has the token gets the certificate of node " + in.Body.Node + ", once"
+	message := "whoever has the token gets the certificate of node " + in.Body.Node + ", once"
 	node, err := s.Store.Node(ctx, record.NodeKey{Cluster: in.Cluster, Node: in.Body.Node})
 	switch {
 	case errors.Is(err, store.ErrNotFound):
-		return text + "; there is no node of this name yet", nil
+		return message + "; there is no node of this name yet", nil
 	case err != nil:
 		return "", err
 	case node.Present:
-		return text + "; its agent is there now, with a certificate that stays valid", nil
+		return message + "; its agent is there now, with a certificate that stays valid", nil
 	}
-	return text + ", which is gone now", nil
+	return message + ", which is gone now", nil
 }
 
 type ifTokenInput struct {
@@ -97,11 +98,11 @@ func (s *server) ifBound(ctx context.Context, in *bindInput) (string, error) {
 			nodes += cluster.Nodes
 		}
 	}
-	text := "within 5 seconds, " + bearers(&binding) + " " + doing[binding.Role] + ": now in " + plural(int64(matching), "cluster") + " with " + plural(int64(nodes), "node")
+	message := "within 5 seconds, " + bearers(&binding) + " " + doing[binding.Role] + ": now in " + text.Plural(matching, "cluster") + " with " + text.Plural(nodes, "node")
 	if !slices.Contains(binding.Playbooks, "*") {
-		text += ", with the playbooks " + strings.Join(binding.Playbooks, ", ")
+		message += ", with the playbooks " + strings.Join(binding.Playbooks, ", ")
 	}
-	return text, nil
+	return message, nil
 }
 
 func (s *server) ifUnbound(ctx context.Context, in *idInput) (string, error) {
@@ -118,11 +119,11 @@ func (s *server) ifUnbound(ctx context.Context, in *idInput) (string, error) {
 		return "", err
 	}
 	left := rolesOf(slices.Delete(bindings, i, i+1), &binding)
-	text := "it holds within 5 seconds at every replica, and runs that were started with the role continue; "
+	message := "it holds within 5 seconds at every replica, and runs that were started with the role continue; "
 	if len(left) == 0 {
-		return text + "no role is left to " + bearers(&binding), nil
+		return message + "no role is left to " + bearers(&binding), nil
 	}
-	return text + bearers(&binding) + " is left with: " + strings.Join(left, ", "), nil
+	return message + bearers(&binding) + " is left with: " + strings.Join(left, ", "), nil
 }
 
 // bearers are those to whom a binding gives its role.

@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // While the primary store does not answer, the leader answers reads about its unfinished runs from memory: as the last commit
@@ -172,13 +173,13 @@ func (s *server) readRuns(ctx context.Context, filter store.RunFilter, page stor
 		return err
 	})
 	if !degraded {
-		return list(withTexts(items, runWithTexts), next, err)
+		return list(withTexts(items, text.ForRun), next, err)
 	}
 	items = slices.DeleteFunc(c.CommittedRuns(), func(run record.Run) bool {
 		return keep != nil && !keep(&run) || filter.Cluster != "" && run.Cluster != filter.Cluster || filter.Playbook != "" && run.Playbook.Name != filter.Playbook ||
 			len(filter.States) > 0 && !slices.Contains(filter.States, run.State)
 	})
-	output, err := list(withTexts(items[:min(len(items), page.Limit)], runWithTexts), "", nil)
+	output, err := list(withTexts(items[:min(len(items), page.Limit)], text.ForRun), "", nil)
 	if err == nil {
 		output.Body.Partial = true
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 const listEvents = "list-events"
@@ -73,7 +74,7 @@ func (s *server) events(ctx context.Context, in *eventsInput) (*huma.StreamRespo
 	if err != nil {
 		return nil, noRun(in.ID, err)
 	}
-	page := List[record.Event]{Items: withTexts(events, EventWithText), NextCursor: next}
+	page := List[record.Event]{Items: withTexts(events, text.ForEvent), NextCursor: next}
 	return &huma.StreamResponse{Body: func(ctx huma.Context) {
 		ctx.SetHeader("Content-Type", "application/json")
 		_ = huma.DefaultJSONFormat.Marshal(ctx.BodyWriter(), page) // the client has gone if this fails

@@ -11,6 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api/live"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 const showRun = "show-run-live"
@@ -42,7 +43,7 @@ func (s *server) registerLive() {
 
 // headOfRun is a run without what is large and of no use beside its nodes.
 func headOfRun(run record.Run) any {
-	run = runWithTexts(run)
+	run = text.ForRun(run)
 	run.Playbook.Spec, run.PutBack = nil, nil
 	return run
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/replicante-io/playbooks/api/live"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // beatInterval is how often a live stream says that it is alive, who leads, and how old its data is.
@@ -91,7 +92,7 @@ func (l *liveStream) sendBeat() error {
 		return nil
 	}
 	l.last, l.beaten = now, time.Now()
-	now.Waiting = waitWithText(now.Waiting)
+	now.Waiting = text.ForWait(now.Waiting)
 	data, err := json.Marshal(now)
 	if err != nil {
 		return err

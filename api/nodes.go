@@ -14,6 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func (s *server) registerNodes() {
@@ -60,11 +61,12 @@ func (s *server) withNearCluster(ctx context.Context, err error) error {
 	if !errors.As(err, &rejected) || rejected.Code != record.CodeNoNodes {
 		return err
 	}
-	near := s.nearCluster(ctx, values(rejected.Data).text("cluster"))
+	cluster, _ := rejected.Data["cluster"].(string)
+	near := s.nearCluster(ctx, cluster)
 	if near == "" {
 		return err
 	}
-	return &record.RejectedError{Code: rejected.Code, Data: record.Document{"cluster": rejected.Data["cluster"], "meant": near}}
+	return &record.RejectedError{Code: rejected.Code, Data: record.Document{"cluster": cluster, "meant": near}}
 }
 
 type nodesInput struct {
@@ -80,7 +82,7 @@ func (s *server) nodes(ctx context.Context, in *nodesInput) (*listOutput[record.
 		items[i].Kinds = record.ActionKinds(items[i].Kinds)
 	}
 	if err == nil && len(items) == 0 && in.Cursor == "" {
-		return nil, fail(http.StatusNotFound, "not_found", fmt.Sprintf("there is no known node of cluster %q", in.Cluster)+didYouMean(s.nearCluster(ctx, in.Cluster)))
+		return nil, fail(http.StatusNotFound, "not_found", fmt.Sprintf("there is no known node of cluster %q", in.Cluster)+text.DidYouMean(s.nearCluster(ctx, in.Cluster)))
 	}
 	return list(items, next, err)
 }

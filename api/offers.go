@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func (s *server) registerOffers() {
@@ -87,7 +88,7 @@ func offersOf(run *record.Run) (offers []offer) {
 			nodes = st.Total
 		}
 		add(offer{Verb: record.VerbApprove, Stage: wait.Stage, Nodes: nodes, Consequence: "stage " + wait.Stage + " begins"})
-		add(offer{Verb: record.VerbReject, Stage: wait.Stage, Nodes: left, Consequence: "the run ends; " + plural(int64(left), "node") + " will not go through stage " + wait.Stage})
+		add(offer{Verb: record.VerbReject, Stage: wait.Stage, Nodes: left, Consequence: "the run ends; " + text.Plural(left, "node") + " will not go through stage " + wait.Stage})
 	}
 	held := run.HeldByLimit() != nil
 	override := func(verb record.Verb, nodes int) {
@@ -99,15 +100,15 @@ func offersOf(run *record.Run) (offers []offer) {
 	if run.State == record.RunPaused && !ending {
 		if failed := failedInOpenStage(run); failed > 0 {
 			add(offer{Verb: record.VerbRetry, Nodes: failed,
-				Consequence: plural(int64(failed), "node") + " that failed in the open stage will begin again at the step that failed, and the run continues"})
+				Consequence: text.Plural(failed, "node") + " that failed in the open stage will begin again at the step that failed, and the run continues"})
 		}
 	}
 	if (run.State == record.RunPaused || run.State == record.RunPausing) && !ending {
-		text := "the run continues where each node was: " + plural(int64(left+working), "node") + " left"
+		message := "the run continues where each node was: " + text.Plural(int64(left+working), "node") + " left"
 		if failed := failedInOpenStage(run); failed > 0 {
-			text += ", without those that failed"
+			message += ", without those that failed"
 		}
-		add(offer{Verb: record.VerbResume, Nodes: left + working, Consequence: text})
+		add(offer{Verb: record.VerbResume, Nodes: left + working, Consequence: message})
 		if held {
 			override(record.VerbResume, left+working)
 		}
@@ -115,7 +116,7 @@ func offersOf(run *record.Run) (offers []offer) {
 	if run.State.Final() && run.StartTS != nil {
 		if nodes := notDone(run.Counts); nodes > 0 {
 			add(offer{Verb: record.VerbRetry, Nodes: nodes,
-				Consequence: plural(int64(nodes), "node") + " will begin again where each was, in this same run; those that are done are left alone"})
+				Consequence: text.Plural(nodes, "node") + " will begin again where each was, in this same run; those that are done are left alone"})
 			if held {
 				override(record.VerbRetry, nodes)
 			}
@@ -132,7 +133,7 @@ func offersOf(run *record.Run) (offers []offer) {
 	afterOutcome := run.Pass == record.PassRollback || run.Pass == record.PassCleanup
 	if run.State != record.RunCancelling && !afterOutcome {
 		add(offer{Verb: record.VerbCancel, Nodes: left + working,
-			Consequence: "the run ends for good: nothing begins on " + plural(int64(left), "node") + " that wait" + inFlight(working, "; actions on %s end first")})
+			Consequence: "the run ends for good: nothing begins on " + text.Plural(left, "node") + " that wait" + inFlight(working, "; actions on %s end first")})
 	}
 	if !run.Kill && (working > 0 || afterOutcome || run.State == record.RunCancelling) {
 		add(offer{Verb: record.VerbCancel, Kill: true, Nodes: left + working,
@@ -142,14 +143,14 @@ func offersOf(run *record.Run) (offers []offer) {
 }
 
 func pauseConsequence(run *record.Run, working int) string {
-	text := "no new action starts until the run is resumed"
+	message := "no new action starts until the run is resumed"
 	switch m := run.Maintenance; {
 	case m != nil && m.State == record.MaintenanceOn:
-		return "the run finishes its open batch and exits maintenance; then " + text
+		return "the run finishes its open batch and exits maintenance; then " + message
 	case m != nil && m.State == record.MaintenanceAlreadyOn:
-		return "the run finishes its open batch; then " + text
+		return "the run finishes its open batch; then " + message
 	}
-	return text + inFlight(working, "; actions on %s end first")
+	return message + inFlight(working, "; actions on %s end first")
 }
 
 // offersOfNode are the commands for one node of a run.
@@ -158,11 +159,11 @@ func offersOfNode(run *record.Run, node *record.RunNode) (offers []offer) {
 	case node.Unsettled() && node.Actions[len(node.Actions)-1].Pass == record.PassMaintenance:
 		offers = append(offers, offer{Verb: record.VerbResolve, Nodes: 1, Consequence: "its action of maintenance no longer counts as running; the node keeps its state"})
 	case node.State == record.NodeUnknown || node.Unsettled():
-		text := "the node is released for further actions; the run stays as it ended"
+		message := "the node is released for further actions; the run stays as it ended"
 		if !run.State.Final() {
-			text = "done: the node continues with its next step; failed: it is tried again if the step has attempts left"
+			message = "done: the node continues with its next step; failed: it is tried again if the step has attempts left"
 		}
-		offers = append(offers, offer{Verb: record.VerbResolve, Nodes: 1, Consequence: text})
+		offers = append(offers, offer{Verb: record.VerbResolve, Nodes: 1, Consequence: message})
 	case run.State.Final() && run.StartTS != nil && node.State.Retried():
 		offers = append(offers, offer{Verb: record.VerbRetry, Nodes: 1, Consequence: "the node will begin again where it was; the others are left alone"})
 	}
@@ -178,7 +179,7 @@ func inFlight(nodes int, format string) string {
 	if nodes == 0 {
 		return ""
 	}
-	return fmt.Sprintf(format, plural(int64(nodes), "node"))
+	return fmt.Sprintf(format, text.Plural(nodes, "node"))
 }
 
 // notDone is how many nodes a retry of a run that has ended is for.

@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 	"github.com/replicante-io/playbooks/web"
 )
 
@@ -82,7 +83,7 @@ func (s *server) status(context.Context, *struct{}) (*oneOutput[status], error) 
 	}
 	if wait := s.storeWait(); wait != nil {
 		reason, _ := wait.Data["error"].(string)
-		now.StoreUnavailable = &storeUnavailable{Since: wait.Since, Reason: shorten(reason)}
+		now.StoreUnavailable = &storeUnavailable{Since: wait.Since, Reason: text.Shorten(reason)}
 	}
 	return &oneOutput[status]{Body: now}, nil
 }

@@ -40,3 +40,12 @@ func list[T any](items []T, next string, err error) (*listOutput[T], error) {
 	}
 	return &listOutput[T]{Body: List[T]{Items: items, NextCursor: next}}, nil
 }
+
+// withTexts returns the items, each as fill returns it.
+func withTexts[T any](items []T, fill func(T) T) []T {
+	out := make([]T, len(items))
+	for i := range items {
+		out[i] = fill(items[i])
+	}
+	return out
+}

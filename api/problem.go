@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // Failure is the body of every answer that is not a success: an RFC 9457 problem with a stable code.
@@ -74,17 +75,17 @@ var (
 
 // noLeader is the answer where no replica leads. It says why this one is not ready, such as that etcd does not answer: the reason is probably the same.
 func (s *server) noLeader(ctx context.Context) *Failure {
-	text := "no replica leads at the moment"
+	message := "no replica leads at the moment"
 	if s.NotReady == nil {
-		return fail(http.StatusServiceUnavailable, record.CodeNotLeading, text+": try again in a moment")
+		return fail(http.StatusServiceUnavailable, record.CodeNotLeading, message+": try again in a moment")
 	}
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	reasons := slices.DeleteFunc(s.NotReady(ctx), func(reason string) bool { return reason == NoLeaderKnown })
 	if len(reasons) == 0 {
-		return fail(http.StatusServiceUnavailable, record.CodeNotLeading, text+": try again in a moment")
+		return fail(http.StatusServiceUnavailable, record.CodeNotLeading, message+": try again in a moment")
 	}
-	return fail(http.StatusServiceUnavailable, record.CodeNotLeading, text+", and replica "+s.Name+" is not ready: "+strings.Join(reasons, "; "))
+	return fail(http.StatusServiceUnavailable, record.CodeNotLeading, message+", and replica "+s.Name+" is not ready: "+strings.Join(reasons, "; "))
 }
 
 // NoLeaderKnown is the reason for which a replica is not ready that only repeats that none leads.
@@ -138,6 +139,30 @@ var codesByStatus = map[int]string{
 	http.StatusRequestEntityTooLarge: "body_too_large",
 	http.StatusUnsupportedMediaType:  "unsupported_media_type",
 	http.StatusInternalServerError:   "internal",
+}
+
+// rejection is the answer to a rejected request.
+func rejection(e *record.RejectedError) *Failure {
+	f := fail(rejectionStatus(e.Code), e.Code, text.Rejection(e))
+	f.Problems = e.Problems
+	return f
+}
+
+func rejectionStatus(code string) int {
+	switch code {
+	case record.CodeNotSupported, record.CodeBadValue:
+		return http.StatusBadRequest
+	case record.CodeOwnRequest:
+		return http.StatusForbidden
+	case record.CodeNoSuchNode, record.CodePlaybookNotFound:
+		return http.StatusNotFound
+	case record.CodeBadParams, record.CodeNoNodes, record.CodeBadWhere, record.CodeUnknownNodes, record.CodeNodesDisabled, record.CodeNoCopies,
+		record.CodeNoneSelected, record.CodeNodesUndecided, record.CodeUnknownAction:
+		return http.StatusUnprocessableEntity
+	case record.CodeNotLeading:
+		return http.StatusServiceUnavailable
+	}
+	return http.StatusConflict
 }
 
 // problem is the answer to err. An error that is not expected is logged here.

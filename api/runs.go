@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func (s *server) registerRuns() {
@@ -110,7 +111,7 @@ func (s *server) start(ctx context.Context, in *startInput) (*runOutput, error) 
 	if err != nil {
 		return nil, s.problemOfWrite(ctx, fmt.Errorf("start playbook %s on cluster %s: %w", in.Body.Playbook, in.Body.Cluster, s.withNearCluster(ctx, err)))
 	}
-	return &runOutput{Body: runWithTexts(run)}, nil
+	return &runOutput{Body: text.ForRun(run)}, nil
 }
 
 func (s *server) plan(ctx context.Context, in *startInput) (*oneOutput[record.Plan], error) {
@@ -129,7 +130,7 @@ func (s *server) plan(ctx context.Context, in *startInput) (*oneOutput[record.Pl
 	if err != nil {
 		return nil, fmt.Errorf("plan playbook %s on cluster %s: %w", in.Body.Playbook, in.Body.Cluster, s.withNearCluster(ctx, err))
 	}
-	plan = planWithTexts(plan)
+	plan = text.ForPlan(plan)
 	if of, err := s.Store.Playbook(ctx, plan.Playbook.Name, plan.Playbook.Revision); err == nil { // the plan is worth more than its warnings
 		addWarnings(&plan, s.warningsOf(&of))
 	}
@@ -172,7 +173,7 @@ type runInput struct {
 
 func (s *server) run(ctx context.Context, in *runInput) (*runOutput, error) {
 	run, err := s.readRun(ctx, in.ID)
-	return &runOutput{Body: runWithTexts(run)}, noRun(in.ID, err)
+	return &runOutput{Body: text.ForRun(run)}, noRun(in.ID, err)
 }
 
 // noRun names the run where err is that it does not exist.
@@ -194,7 +195,7 @@ func (s *server) runNodes(ctx context.Context, in *runNodesInput) (*listOutput[r
 		return nil, err
 	}
 	items, next, err := s.readNodes(ctx, in.ID, in.State, in.page())
-	return list(withTexts(items, nodeWithTexts), next, noRun(in.ID, err))
+	return list(withTexts(items, text.ForNode), next, noRun(in.ID, err))
 }
 
 type runNodeInput struct {
@@ -207,5 +208,5 @@ func (s *server) runNode(ctx context.Context, in *runNodeInput) (*oneOutput[reco
 	if errors.Is(err, store.ErrNotFound) {
 		err = fail(http.StatusNotFound, "not_found", fmt.Sprintf("there is no run %q with a node %q", in.ID, in.Node))
 	}
-	return &oneOutput[record.RunNode]{Body: nodeWithTexts(node)}, err
+	return &oneOutput[record.RunNode]{Body: text.ForNode(node)}, err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func (s *server) registerSchedules() {
@@ -211,13 +212,7 @@ func (s *server) suspend(suspended bool) func(context.Context, *nameInput) (*one
 
 // scheduleWithTexts is a schedule with its next due time and the texts for people.
 func scheduleWithTexts(schedule record.Schedule) record.Schedule {
-	schedule.Results = slices.Clone(schedule.Results)
-	for i := range schedule.Results {
-		if reason := schedule.Results[i].Reason; reason != nil {
-			schedule.Results[i].Reason = &record.Error{Code: reason.Code, Message: scheduleReasonText(reason), Data: reason.Data}
-		}
-	}
-	schedule.Waiting = waitingNow(&schedule)
+	schedule = text.ForSchedule(schedule)
 	if !schedule.Spec.Suspended {
 		schedule.NextTS = nextDue(&schedule, record.Now())
 	}

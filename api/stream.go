@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 const (
@@ -159,17 +160,17 @@ func (s *server) readAgain(ctx context.Context, id string) (record.Run, error) {
 
 // sendEvents sends each event as a message.
 func (e *eventStream) sendEvents(events []record.Event) error {
-	var text strings.Builder
+	var messages strings.Builder
 	for i := range events {
-		data, err := json.Marshal(EventWithText(events[i]))
+		data, err := json.Marshal(text.ForEvent(events[i]))
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(&text, "id: %d\ndata: %s\n\n", events[i].Seq, data)
+		fmt.Fprintf(&messages, "id: %d\ndata: %s\n\n", events[i].Seq, data)
 		e.seq, e.last = events[i].Seq, events[i].Type
 		e.finished = e.finished || e.last == record.EventRunFinished
 	}
-	return e.send(text.String())
+	return e.send(messages.String())
 }
 
 // sendWaiting sends what the stream waits for, nil for nothing, where it did not wait before, or did.
@@ -178,7 +179,7 @@ func (e *eventStream) sendWaiting(wait *record.Wait) error {
 		return nil
 	}
 	e.waiting = wait
-	data, err := json.Marshal(map[string]*record.Wait{"waiting": waitWithText(wait)})
+	data, err := json.Marshal(map[string]*record.Wait{"waiting": text.ForWait(wait)})
 	if err != nil {
 		return err
 	}

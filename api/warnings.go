@@ -10,6 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // warnedPlaybook is a revision with what whoever starts it should know; warnedSchedule is a schedule with what the revision lacks that it starts.
@@ -82,31 +83,7 @@ func oldDefaults(p *record.Playbook, lacks []record.Error, pinned bool) []record
 	if pinned {
 		data["pinned"] = true
 	}
-	return []record.Error{*withText(&record.Error{Code: record.CodeOldDefaults, Data: data})}
-}
-
-// maxLacksNamed is how much of what a revision lacks its warning names: the most dangerous.
-const maxLacksNamed = 2
-
-func oldDefaultsText(v values) string {
-	lacks, _ := v["lacks"].([]any)
-	named := values{"lacks": lacks[:min(len(lacks), maxLacksNamed)]}
-	command := "replictl playbook get " + v.text("playbook")
-	text := "playbook " + v.text("playbook") + " revision " + v.text("revision") + " keeps the defaults with which it was applied ("
-	text += named.first("lacks", int64(len(lacks)), "; ", func(one values) string { return one.text("message") }) + "); for those of today: "
-	if v["pinned"] == true {
-		return text + command + " --revision " + v.text("revision") + " | replictl apply -f -, and name the new revision in the schedule"
-	}
-	return text + command + " | replictl apply -f -"
-}
-
-func unseenRoleText(v values) string {
-	return v.text("path") + " compares a role with " + v.text("role") + ", which no node has; their roles are " + v.list("roles", "and")
-}
-
-func unseenStartText(v values) string {
-	return "stage " + v.text("stage") + " misses a restart of " + v.names("nodes", v.number("count")) + " that takes effect later than " + v.text("settle") +
-		" after its command: add start_id to the probe, or wait_for to the step"
+	return []record.Error{*text.ForError(&record.Error{Code: record.CodeOldDefaults, Data: data})}
 }
 
 // warnedSchedules are schedules with what the revisions that they start lack.
@@ -147,7 +124,7 @@ func eitherDay(spec *record.ScheduleSpec) []record.Error {
 // addWarnings adds warnings to those that a plan has.
 func addWarnings(plan *record.Plan, warnings []record.Error) {
 	for _, w := range warnings {
-		if !slices.ContainsFunc(plan.Warnings, func(had record.Error) bool { return had.Code == w.Code && errorText(&had) == w.Message }) {
+		if !slices.ContainsFunc(plan.Warnings, func(had record.Error) bool { return had.Code == w.Code && text.Error(&had) == w.Message }) {
 			plan.Warnings = append(plan.Warnings, w)
 		}
 	}

@@ -36,7 +36,7 @@ func TestAHookIsToldOfAStartThatWasSkippedAlsoByTheNextLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	var err error
-	h.hooks, err = notify.New(notify.Config{Log: hclog.NewNullLogger(), EventText: func(e record.Event) record.Event { return e }, Hooks: []notify.Hook{
+	h.hooks, err = notify.New(notify.Config{Log: hclog.NewNullLogger(), Hooks: []notify.Hook{
 		{Name: "chat", Format: notify.FormatSlack, URLFile: file, Clusters: []string{"*"}, On: []record.EventType{record.EventScheduleNotStarted}}}})
 	if err != nil {
 		t.Fatal(err)

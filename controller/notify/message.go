@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // message is what a receiver is told of an event, in the format of the hook. server is a URL whose page shows the run.
@@ -27,6 +28,17 @@ func (h *hook) message(to *receiver, run *record.Run, e record.Event, installati
 		sign(m.header, to.keys, eventID(&e), time.Now(), m.body)
 	}
 	return m, err
+}
+
+// withMessage is an event whose data has a text for people.
+func withMessage(e record.Event) record.Event {
+	if message, _ := e.Data["message"].(string); message == "" {
+		data := record.Document{}
+		maps.Copy(data, e.Data)
+		data["message"] = text.Summary(&e)
+		e.Data = data
+	}
+	return e
 }
 
 func post(to *receiver, mediaType string, body any) (message, error) {
@@ -60,7 +72,7 @@ func titleOf(run *record.Run, e *record.Event) string {
 		e := *e
 		e.Data = maps.Clone(e.Data)
 		delete(e.Data, "reason") // which is among the details
-		title += ": " + textOf(&e)
+		title += ": " + text.Summary(&e)
 	}
 	return record.CleanText(title, maxTitle)
 }

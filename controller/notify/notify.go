@@ -31,8 +31,6 @@ const (
 // Config is what hooks work with.
 type Config struct {
 	Hooks []Hook
-	// EventText is an event with its text for people, in its data as message.
-	EventText func(record.Event) record.Event
 	// URL is of this replica, whose page shows the runs.
 	URL string
 	// Result is told of every try to send something to a hook; it may be nil.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // againAfter is how long a schedule has to go on for the same reason without a run before hooks are told again: one of every minute would
@@ -51,7 +52,7 @@ func (n *Notifier) TellSchedule(ctx context.Context, name string, schedule *reco
 	case <-ctx.Done():
 		return false
 	}
-	e := n.config.EventText(scheduleEvent(schedule, result))
+	e := text.ForEvent(scheduleEvent(schedule, result))
 	failed := q.hook.try(ctx, func(to *receiver) (message, error) {
 		return q.hook.scheduleMessage(to, schedule, e, n.term.Installation, n.config.URL)
 	})

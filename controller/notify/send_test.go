@@ -88,7 +88,7 @@ func told(t *testing.T, url string, change func(*world, *notify.Hook)) *world {
 		change(w, &hook)
 	}
 	var err error
-	w.hooks, err = notify.New(notify.Config{Hooks: []notify.Hook{hook}, EventText: func(e record.Event) record.Event { return e },
+	w.hooks, err = notify.New(notify.Config{Hooks: []notify.Hook{hook},
 		Log: hclog.New(&hclog.LoggerOptions{Output: w, Level: hclog.Trace})})
 	w.must(err)
 	w.lead()

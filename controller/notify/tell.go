@@ -9,6 +9,7 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // maxEvents is how many events are read at a time to find the next one for a hook: some name a thousand nodes.
@@ -79,7 +80,7 @@ func (q *queue) tellNext(ctx context.Context, e *entry, d *record.Delivery) (tim
 		return time.Time{}, err
 	}
 	failed := q.hook.try(ctx, func(to *receiver) (message, error) {
-		return q.hook.message(to, &run, q.n.config.EventText(*event), q.n.term.Installation, q.n.config.URL)
+		return q.hook.message(to, &run, text.ForEvent(*event), q.n.term.Installation, q.n.config.URL)
 	})
 	if ctx.Err() != nil {
 		return time.Time{}, ctx.Err()

@@ -62,7 +62,7 @@ func (w *world) with(hooks ...notify.Hook) *notify.Hooks {
 	for i := range hooks {
 		w.complete(&hooks[i])
 	}
-	made, err := notify.New(notify.Config{Hooks: hooks, URL: "https://core-1", EventText: func(e record.Event) record.Event { return e },
+	made, err := notify.New(notify.Config{Hooks: hooks, URL: "https://core-1",
 		Log: hclog.New(&hclog.LoggerOptions{Output: w, Level: hclog.Trace})})
 	w.must(err)
 	made.Through(w)

@@ -3,14 +3,13 @@ package replica
 import (
 	"fmt"
 
-	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // openHooks reads the files of the hooks that are told what happens to runs.
 func (r *Replica) openHooks() (*notify.Hooks, error) {
-	config := notify.Config{EventText: api.EventWithText, URL: r.url, Result: r.metrics.notified, Log: r.config.Log}
+	config := notify.Config{URL: r.url, Result: r.metrics.notified, Log: r.config.Log}
 	for i := range r.config.Notify {
 		h := &r.config.Notify[i]
 		hook := notify.Hook{Name: h.Name, Format: notify.Format(h.Format), URLFile: h.URLFile, SecretFile: h.SecretFile, CAFile: h.CAFile,

@@ -1,4 +1,4 @@
-package api
+package text
 
 import (
 	"fmt"
@@ -21,7 +21,7 @@ func limitText(v values) string {
 	if v.number("out") == 1 {
 		is = "is"
 	}
-	most := fmt.Sprintf("max_unavailable is %d of %s", v.number("max_unavailable"), plural(v.number("nodes"), "node"))
+	most := fmt.Sprintf("max_unavailable is %d of %s", v.number("max_unavailable"), Plural(v.number("nodes"), "node"))
 	if v["default"] == true {
 		most = fmt.Sprintf("at most %d%s may be down", v.number("max_unavailable"), optional(" of group ", v.text("group")))
 	}
@@ -44,7 +44,7 @@ func outText(out values) string {
 	if out["disabled"] == true {
 		why = append(why, "disabled")
 	} else if status := out.text("status"); status != "" {
-		why = append(why, status+optional(": ", shorten(out.text("status_reason"))))
+		why = append(why, status+optional(": ", Shorten(out.text("status_reason"))))
 	}
 	switch {
 	case out["unsettled"] == true:
@@ -60,7 +60,7 @@ func outText(out values) string {
 
 // limitWaitText is the wait for fewer nodes to be out, or for more copies to be healthy.
 func limitWaitText(w *record.Wait, v values) string {
-	text := errorText(&record.Error{Code: v.text("code"), Data: w.Data})
+	text := Error(&record.Error{Code: v.text("code"), Data: w.Data})
 	if w.Until == nil { // open batches are in the way, which end by themselves
 		return text + "; the run continues by itself once that has changed"
 	}

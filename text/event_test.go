@@ -1,4 +1,4 @@
-package api
+package text
 
 import (
 	"strings"
@@ -25,7 +25,7 @@ func TestEventsOfMaintenanceAndLostHealthSayWhy(t *testing.T) {
 		{record.EventMaintenanceLeftOn, record.Document{"code": record.CodeMaintenanceLeftOn}, "ended after the run"},
 		{record.EventBatchUnhealthy, record.Document{"about": map[string]any{"unhealthy": int64(1), "named": []any{down}}}, "a (its status is UNAVAILABLE)"},
 	} {
-		if got := values(EventWithText(record.Event{Type: c.event, Data: c.data}).Data).text("message"); !strings.Contains(got, c.want) {
+		if got := values(ForEvent(record.Event{Type: c.event, Data: c.data}).Data).text("message"); !strings.Contains(got, c.want) {
 			t.Errorf("%s says %q, without %q", c.event, got, c.want)
 		}
 	}

@@ -1,4 +1,4 @@
-package api
+package text
 
 import (
 	"github.com/replicante-io/playbooks/playbook"
@@ -24,7 +24,7 @@ func maintenanceWaitText(w *record.Wait, v values) string {
 	if w.Until == nil {
 		return text
 	}
-	return text + "; the run continues by itself once the node is back or disabled, and " + onTimeoutText(v) + " at " + clock(*w.Until)
+	return text + "; the run continues by itself once the node is back or disabled, and " + onTimeoutText(v) + " at " + Time(*w.Until)
 }
 
 // failedSwitchText is the last failed step of enter or exit, or "".
@@ -41,7 +41,7 @@ func switchCause(v values) string {
 }
 
 func stuckText(v values) string {
-	return "maintenance has not ended after " + plural(v.number("rounds"), "round") + ": " + switchCause(v) +
+	return "maintenance has not ended after " + Plural(v.number("rounds"), "round") + ": " + switchCause(v) +
 		"; the run keeps trying: repair the cause, or " + endByHand
 }
 

@@ -1,4 +1,4 @@
-package api
+package text
 
 import (
 	"fmt"
@@ -7,10 +7,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Records hold codes and data; the texts for people are made here, when the API answers.
-
-// errorText is the text of an error, a cause or a reason.
-func errorText(e *record.Error) string {
+// Error returns the text of an error, a cause or a reason. It does not name the step of a failed action.
+func Error(e *record.Error) string {
 	if e == nil {
 		return ""
 	}
@@ -37,9 +35,9 @@ func rawText(data record.Document) string {
 	return fmt.Sprint(map[string]any(data))
 }
 
-// nodeErrorText is errorText where the step of an action is not named beside it.
+// nodeErrorText is Error for places where the step of an action is not named beside the text.
 func nodeErrorText(e *record.Error) string {
-	text := errorText(e)
+	text := Error(e)
 	if e == nil || e.Message != "" || errorTexts[e.Code] != nil || e.Data["step"] == nil {
 		return text
 	}
@@ -68,13 +66,13 @@ func laterText(v values) string {
 	err := errorOf(data)
 	switch state := values(later).text("state"); {
 	case state == "": // an operator's word
-		return "; " + errorText(err)
+		return "; " + Error(err)
 	case state == string(record.ActionDone):
 		return "; its agent reported later that the step is done"
 	case err.Code == record.CodeLost:
-		return "; its agent reported later that the step was lost: " + errorText(err)
+		return "; its agent reported later that the step was lost: " + Error(err)
 	default:
-		return "; its agent reported later that the step has failed: " + errorText(err)
+		return "; its agent reported later that the step has failed: " + Error(err)
 	}
 }
 
@@ -105,105 +103,6 @@ func exitText(v values) string {
 		text += ", " + reason
 	}
 	return text
-}
-
-// values reads the data of an error for its text.
-type values map[string]any
-
-func (v values) text(key string) string {
-	if value, ok := v[key]; ok && value != nil {
-		return fmt.Sprint(value)
-	}
-	return ""
-}
-
-// nested is the text of an error within the data.
-func (v values) nested(key string) string {
-	data, ok := v[key].(map[string]any)
-	if !ok {
-		return ""
-	}
-	return nodeErrorText(errorOf(data))
-}
-
-// agentCause is why an agent does not answer, and then its URL.
-func (v values) agentCause() string {
-	why, at := v.or("error", v.text("status_reason")), v.text("agent_url")
-	if at == "" {
-		return shorten(why)
-	}
-	if i := strings.LastIndex(why, " ("+at); i >= 0 && strings.HasSuffix(why, ")") { // errors of the agents' client end with it
-		why = why[:i]
-	}
-	return strings.TrimSpace(shorten(why) + " (" + at + ")")
-}
-
-// or is a text, or another one where there is none.
-func (v values) or(key, otherwise string) string {
-	if text := v.text(key); text != "" {
-		return text
-	}
-	return otherwise
-}
-
-// errorOf is an error as data holds it.
-func errorOf(data map[string]any) *record.Error {
-	v := values(data)
-	e := &record.Error{Code: v.text("code"), Message: v.text("message")}
-	e.Data, _ = v["data"].(map[string]any)
-	return e
-}
-
-// list is a list of texts, as "a, b or c".
-func (v values) list(key, last string) string {
-	items, _ := v[key].([]any)
-	all := texts(items)
-	if len(all) < 2 {
-		return strings.Join(all, "")
-	}
-	return strings.Join(all[:len(all)-1], ", ") + " " + last + " " + all[len(all)-1]
-}
-
-// names is a list of names, of whose total the data has the first ones only.
-func (v values) names(key string, total int64) string {
-	items, _ := v[key].([]any)
-	if more := total - int64(len(items)); more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(texts(items), ", "), more)
-	}
-	return v.list(key, "and")
-}
-
-func texts(items []any) []string {
-	texts := make([]string, len(items))
-	for i, item := range items {
-		texts[i] = fmt.Sprint(item)
-	}
-	return texts
-}
-
-// first is a text for each item of a list, of whose total the data has the first ones only.
-func (v values) first(key string, total int64, separator string, text func(item values) string) string {
-	items, _ := v[key].([]any)
-	texts := make([]string, len(items))
-	for i, item := range items {
-		one, _ := item.(map[string]any)
-		texts[i] = text(one)
-	}
-	if more := total - int64(len(items)); more > 0 {
-		texts = append(texts, fmt.Sprintf("and %d more", more))
-	}
-	return strings.Join(texts, separator)
-}
-
-// number is a count; 0 where there is none.
-func (v values) number(key string) int64 {
-	switch n := v[key].(type) {
-	case int64:
-		return n
-	case float64:
-		return int64(n)
-	}
-	return 0
 }
 
 func fixed(text string) func(values) string { return func(values) string { return text } }
@@ -326,7 +225,7 @@ func init() {
 			return "stage " + v.text("stage") + ": " + failuresText(v) + "; max_failures is " + v.text("max_failures")
 		},
 		record.CodePickTooFew: func(v values) string {
-			return fmt.Sprintf("stage %s has to pick at least %d of its %s, and can pick %d", v.text("stage"), v.number("at_least"), plural(v.number("nodes"), "node"),
+			return fmt.Sprintf("stage %s has to pick at least %d of its %s, and can pick %d", v.text("stage"), v.number("at_least"), Plural(v.number("nodes"), "node"),
 				v.number("picked")) + optional(": ", pickFailuresText(v))
 		},
 		record.CodeNodesFailed: failuresText,
@@ -399,7 +298,7 @@ func init() {
 		record.CauseReturned:       fixed("it is back"),
 		record.CauseRetried:        fixed("it is retried"),
 		record.CodeNodesLeft: func(v values) string {
-			return "the run ended with " + plural(v.number("nodes"), "node") + " not done: a retry does the rest"
+			return "the run ended with " + Plural(v.number("nodes"), "node") + " not done: a retry does the rest"
 		},
 		record.CauseResolved: resolvedText,
 		record.CauseNodeForgotten: func(v values) string {
@@ -422,13 +321,6 @@ func init() {
 // resolvedText is an operator's decision about a node.
 func resolvedText(v values) string {
 	return "resolved" + optional(" ", v.text("state")) + " by " + v.or("actor", "an operator") + optional(": ", v.text("reason"))
-}
-
-func optional(before, text string) string {
-	if strings.TrimSpace(text) == "" {
-		return ""
-	}
-	return before + text
 }
 
 func onResume(v values, text string) string {
@@ -491,29 +383,6 @@ func termRefusedText(v values) string {
 	return text + "give the agent a new journal: see \"a term that was driven up\" in docs/operations.md"
 }
 
-func healthTimeoutText(v values) string {
-	why := v.nested("why")
-	if v.text("step") != "" {
-		return "it is not known how step " + v.text("step") + " ended, and the node was not healthy within " + v.text("timeout") + ": " + why
-	}
-	if v.text("settle") != "" {
-		return "not healthy for " + v.text("settle") + " within " + v.text("timeout") + " after its steps"
-	}
-	if data, ok := v["why"].(map[string]any); ok && blamesOthers(errorOf(data)) {
-		return "the health check of its batch did not hold within " + v.text("timeout") + ": " + why
-	}
-	return "not healthy within " + v.text("timeout") + " after its steps: " + why
-}
-
-func planUndecidedText(v values) string {
-	what, others := "has a target", "no other node matches"
-	if least := v.number("at_least"); least > 0 {
-		what, others = "can pick "+plural(least, "node"), fmt.Sprintf("of the others it can pick %d", v.number("picked"))
-	}
-	return fmt.Sprintf("it is not known whether stage %s %s: %s cannot be decided about now, and %s", v.text("stage"), what,
-		plural(v.number("undecided"), "node"), others)
-}
-
 // pickFailuresText is failuresText where nodes have failed.
 func pickFailuresText(v values) string {
 	if v.number("failed") == 0 {
@@ -525,7 +394,7 @@ func pickFailuresText(v values) string {
 // failuresText says which nodes failed and why, of those that are named.
 func failuresText(v values) string {
 	failed, nodes := v.number("failed"), v.number("nodes")
-	text := fmt.Sprintf("%d of %s failed", failed, plural(nodes, "node"))
+	text := fmt.Sprintf("%d of %s failed", failed, Plural(nodes, "node"))
 	if named, _ := v["named"].([]any); len(named) == 0 {
 		return text
 	}
@@ -535,4 +404,40 @@ func failuresText(v values) string {
 		}
 		return node.text("node")
 	})
+}
+
+// approvalOf is what an error about an approval is about.
+func approvalOf(v values) string {
+	if v.text("stage") != "" {
+		return "stage " + v.text("stage")
+	}
+	return "the run"
+}
+
+// disabledText is why a run leaves a node out.
+func disabledText(v values) string {
+	return "disabled" + optional(" by ", v.text("by")) + optional(": ", v.text("reason"))
+}
+
+// subsetText says to which nodes a run was restricted.
+func subsetText(v values) string {
+	var to []string
+	if v.number("named") > 0 {
+		to = append(to, Plural(v.number("named"), "node")+" that the start named")
+	}
+	if v.text("where") != "" {
+		to = append(to, "those where "+v.text("where"))
+	}
+	text := "the run was started for " + strings.Join(to, ", of ")
+	if v.text("error") != "" {
+		text += ", which cannot be decided about this node: " + v.text("error") + statusText(v)
+	}
+	return text
+}
+
+func statusText(v values) string {
+	if v.text("status") == "" || v.text("status") == "HEALTHY" {
+		return ""
+	}
+	return " (it is " + v.text("status") + optional(": ", v.text("status_reason")) + ")"
 }

@@ -1,10 +1,9 @@
-package api
+package text
 
 import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"net/http"
 	"strconv"
 	"strings"
 	"testing"
@@ -40,9 +39,9 @@ func constants(t *testing.T, file, prefix string) map[string]string {
 func TestEveryCodeAndCauseHasAText(t *testing.T) {
 	for _, prefix := range []string{"Code", "Cause"} {
 		for name, code := range constants(t, "../record/code.go", prefix) {
-			rejected := rejection(&record.RejectedError{Code: code, Data: record.Document{"x": "y"},
-				Problems: []record.Problem{{Message: "grace is missing"}}}).Detail
-			text := errorText(&record.Error{Code: code, Data: record.Document{"x": "y"}})
+			rejected := Rejection(&record.RejectedError{Code: code, Data: record.Document{"x": "y"},
+				Problems: []record.Problem{{Message: "grace is missing"}}})
+			text := Error(&record.Error{Code: code, Data: record.Document{"x": "y"}})
 			if fallback := code + ": map[x:y]"; text == fallback && strings.HasPrefix(rejected, code+" map") {
 				t.Errorf("record.%s (%s) has no text", name, code)
 			}
@@ -73,11 +72,11 @@ func TestTexts(t *testing.T) {
 		"message": "the command ended with exit status 3"}
 	failed := map[string]any{"node": "node-1", "error": map[string]any{"code": "exit", "data": map[string]any(exit)}}
 	for want, got := range map[string]string{
-		`exit code 3: "could not connect to 10.0.0.1"`: errorText(&record.Error{Code: record.CodeExit, Data: exit}),
-		"exit code 1, the unit makes /usr read-only": errorText(&record.Error{Code: record.CodeExit, Data: record.Document{"exit_code": int64(1),
+		`exit code 3: "could not connect to 10.0.0.1"`: Error(&record.Error{Code: record.CodeExit, Data: exit}),
+		"exit code 1, the unit makes /usr read-only": Error(&record.Error{Code: record.CodeExit, Data: record.Document{"exit_code": int64(1),
 			"message": "the command ended with exit status 1; the unit makes /usr read-only"}}),
-		"exit code 137 (signal 9)": errorText(&record.Error{Code: record.CodeExit, Data: record.Document{"exit_code": int64(137)}}),
-		"it said no":               errorText(&record.Error{Code: record.CodeExit, Data: record.Document{"message": "it said no"}}),
+		"exit code 137 (signal 9)": Error(&record.Error{Code: record.CodeExit, Data: record.Document{"exit_code": int64(137)}}),
+		"it said no":               Error(&record.Error{Code: record.CodeExit, Data: record.Document{"message": "it said no"}}),
 		`step stop failed: exit code 3: "could not connect to 10.0.0.1"`: nodeErrorText(&record.Error{Code: record.CodeExit, Data: exit}),
 		"step stop failed: this action always fails": nodeErrorText(&record.Error{Code: record.CodeFailed,
 			Data: record.Document{"step": "stop", "message": "this action always fails"}}),
@@ -85,11 +84,11 @@ func TestTexts(t *testing.T) {
 			Data: record.Document{"step": "stop", "message": "disk is full"}}),
 		"step stop has an unknown end: it was running when its agent stopped": nodeErrorText(&record.Error{Code: record.CodeLost,
 			Data: record.Document{"step": "stop"}}),
-		"its agent at http://a rejects step stop: args.count is -1; it is not tried again": errorText(&record.Error{Code: record.CodeRejected,
+		"its agent at http://a rejects step stop: args.count is -1; it is not tried again": Error(&record.Error{Code: record.CodeRejected,
 			Data: record.Document{"step": "stop", "agent_url": "http://a", "error": "args.count is -1"}}),
 		"step stop was stopped by its agent: the action did not end within 3s": nodeErrorText(&record.Error{Code: record.CodeTimeout,
 			Data: record.Document{"step": "stop", "message": "the action did not end within 3s"}}),
-		"its agent at http://a cannot stop actions, and did not report in time how step stop ended": errorText(&record.Error{Code: record.CodeUnknown,
+		"its agent at http://a cannot stop actions, and did not report in time how step stop ended": Error(&record.Error{Code: record.CodeUnknown,
 			Data: record.Document{"step": "stop", "agent_url": "http://a", "cannot_stop": true}}),
 		"the run ends CANCELLED once its running actions have been stopped: step s on node n; the agent of n cannot stop actions, so they have to end by themselves": waitText(
 			&record.Wait{For: record.WaitAction, Data: record.Document{"then": "CANCELLED", "kill": true, "nodes": int64(1),
@@ -101,21 +100,21 @@ func TestTexts(t *testing.T) {
 			Data: record.Document{"step": "stop", "message": "the action was stopped by a cancel request"}}),
 		`step stop did not end within 3s: "still waiting"`: nodeErrorText(&record.Error{Code: record.CodeTimeout,
 			Data: record.Document{"step": "stop", "timeout": "3s", "last_stderr_line": "still waiting"}}),
-		"stage s has to pick at least 2 of its 3 nodes, and can pick 1: 2 of 3 nodes failed": errorText(&record.Error{Code: record.CodePickTooFew,
+		"stage s has to pick at least 2 of its 3 nodes, and can pick 1: 2 of 3 nodes failed": Error(&record.Error{Code: record.CodePickTooFew,
 			Data: record.Document{"stage": "s", "nodes": int64(3), "at_least": int64(2), "picked": int64(1), "failed": int64(2)}}),
-		"it is not known whether stage s can pick 2 nodes: 2 nodes cannot be decided about now, and of the others it can pick 1": errorText(&record.Error{
+		"it is not known whether stage s can pick 2 nodes: 2 nodes cannot be decided about now, and of the others it can pick 1": Error(&record.Error{
 			Code: record.CodePlanUndecided, Data: record.Document{"stage": "s", "at_least": int64(2), "picked": int64(1), "undecided": int64(2)}}),
-		"it is not known whether stage s has a target: 1 node cannot be decided about now, and no other node matches": errorText(&record.Error{
+		"it is not known whether stage s has a target: 1 node cannot be decided about now, and no other node matches": Error(&record.Error{
 			Code: record.CodePlanUndecided, Data: record.Document{"stage": "s", "undecided": int64(1)}}),
-		"stage s has to pick at least 2 of its 1 node, and can pick 1": errorText(&record.Error{Code: record.CodePickTooFew,
+		"stage s has to pick at least 2 of its 1 node, and can pick 1": Error(&record.Error{Code: record.CodePickTooFew,
 			Data: record.Document{"stage": "s", "nodes": int64(1), "at_least": int64(2), "picked": int64(1)}}),
-		`stage s: 1 of 3 nodes failed: node-1 (step stop failed: exit code 3: "could not connect to 10.0.0.1"); max_failures is 0`: errorText(&record.Error{Code: record.CodeMaxFailures,
+		`stage s: 1 of 3 nodes failed: node-1 (step stop failed: exit code 3: "could not connect to 10.0.0.1"); max_failures is 0`: Error(&record.Error{Code: record.CodeMaxFailures,
 			Data: record.Document{"stage": "s", "failed": int64(1), "nodes": int64(3), "named": []any{failed}, "max_failures": int64(0)}}),
-		`3 of 9 nodes failed: node-1 (step stop failed: exit code 3: "could not connect to 10.0.0.1"); and 2 more`: errorText(&record.Error{Code: record.CodeNodesFailed,
+		`3 of 9 nodes failed: node-1 (step stop failed: exit code 3: "could not connect to 10.0.0.1"); and 2 more`: Error(&record.Error{Code: record.CodeNodesFailed,
 			Data: record.Document{"failed": int64(3), "nodes": int64(9), "named": []any{failed}}}),
-		"not healthy within 2m0s after its steps: its status is UNHEALTHY": errorText(&record.Error{Code: record.CodeHealthTimeout,
+		"not healthy within 2m0s after its steps: its status is UNHEALTHY": Error(&record.Error{Code: record.CodeHealthTimeout,
 			Data: record.Document{"timeout": "2m0s", "why": map[string]any{"code": "status", "data": map[string]any{"status": "UNHEALTHY"}}}}),
-		"cannot decide order_by of stage s on node n: node.role is absent; waited 2m0s": errorText(&record.Error{Code: record.CodeFactsAbsent,
+		"cannot decide order_by of stage s on node n: node.role is absent; waited 2m0s": Error(&record.Error{Code: record.CodeFactsAbsent,
 			Data: record.Document{"what": "order_by", "stage": "s", "node": "n", "error": "node.role is absent", "waited": "2m0s"}}),
 		"freeze sales keeps the next batch from being opened: peak sales; waiting until 2026-01-01T00:01:00Z": waitText(
 			&record.Wait{For: record.WaitFreeze, Stage: "s", Until: &until, Data: record.Document{"freeze": "sales", "why": "peak sales"}}),
@@ -126,13 +125,13 @@ func TestTexts(t *testing.T) {
 			&record.Wait{For: record.WaitQueue, Data: record.Document{"run": "r", "needs": "pause"}}),
 		"run r of the same cluster has to end first; it waits for an approval: approve or reject it": waitText(
 			&record.Wait{For: record.WaitQueue, Data: record.Document{"run": "r", "needs": "approval"}}),
-		"it appeared during the run (membership.added: ignore)": errorText(&record.Error{Code: record.CauseJoined, Data: record.Document{"policy": "ignore"}}),
+		"it appeared during the run (membership.added: ignore)": Error(&record.Error{Code: record.CauseJoined, Data: record.Document{"policy": "ignore"}}),
 		"the agent of node n does not answer: cannot connect to the agent: connection refused (http://a:1); waiting until 2026-01-01T00:01:00Z": waitText(
 			&record.Wait{For: record.WaitAgent, Node: "n", Until: &until, Data: record.Document{"agent_url": "http://a:1",
 				"error": "cannot connect to the agent: connection refused (http://a:1)"}}),
-		"the agent at http://a:1 is that of node g1: step s was not sent to it; correct agent_url in the node's key in etcd": errorText(&record.Error{
+		"the agent at http://a:1 is that of node g1: step s was not sent to it; correct agent_url in the node's key in etcd": Error(&record.Error{
 			Code: record.CodeUnreachable, Data: record.Document{"agent_url": "http://a:1", "other_node": "g1", "step": "s", "sent": false}}),
-		"its agent did not answer when its turn came: no answer in time (http://a:1); waited 2m0s": errorText(&record.Error{Code: record.CodeUnreachable,
+		"its agent did not answer when its turn came: no answer in time (http://a:1); waited 2m0s": Error(&record.Error{Code: record.CodeUnreachable,
 			Data: record.Document{"agent_url": "http://a:1", "status_reason": "no answer in time (http://a:1/api/unstable/info/node)", "waited": "2m0s"}}),
 		"its agent at http://a did not report in time how step stop ended, nor that it was stopped; its agent reported later that the step was lost: " +
 			"it was running when its agent stopped": nodeErrorText(unknown(map[string]any{"state": "UNKNOWN", "error": map[string]any{"code": "lost"}})),
@@ -142,9 +141,9 @@ func TestTexts(t *testing.T) {
 			unknown(map[string]any{"state": "FAILED", "error": map[string]any{"code": "exit", "data": map[string]any{"step": "stop", "exit_code": int64(3)}}})),
 		"its agent at http://a did not report in time how step stop ended, nor that it was stopped; resolved DONE by ann: it is up": nodeErrorText(
 			unknown(map[string]any{"error": map[string]any{"code": "resolved", "data": map[string]any{"state": "DONE", "actor": "ann", "reason": "it is up"}}})),
-		"resolved by an operator": errorText(&record.Error{Code: record.CauseResolved}),
-		"an agent's own message":  errorText(&record.Error{Code: record.CodeTimeout, Message: "an agent's own message"}),
-		"new_code: map[a:1]":      errorText(&record.Error{Code: "new_code", Data: record.Document{"a": int64(1)}}),
+		"resolved by an operator": Error(&record.Error{Code: record.CauseResolved}),
+		"an agent's own message":  Error(&record.Error{Code: record.CodeTimeout, Message: "an agent's own message"}),
+		"new_code: map[a:1]":      Error(&record.Error{Code: "new_code", Data: record.Document{"a": int64(1)}}),
 		"run r has node n locked for a batch": waitText(&record.Wait{For: record.WaitNode, Node: "n",
 			Data: record.Document{"code": record.CauseLocked, "run": "r"}}),
 		`attempt 2 of 3 of step stop on node n and of 2 more nodes starts at 2026-01-01T00:01:00Z: attempt 1 failed: exit code 3: "could not connect to 10.0.0.1"`: waitText(
@@ -163,35 +162,35 @@ func TestTexts(t *testing.T) {
 		"the health check of stage s does not hold yet: check links is false for c (n.status is UNHEALTHY: no quorum), d (n.role is x; its status is LEAVING), and 5 more": waitText(
 			&record.Wait{For: record.WaitGate, Stage: "s", Data: record.Document{"unhealthy": int64(2), "named": []any{
 				map[string]any{"nodes": int64(2), "error": map[string]any{"code": "check_false", "data": othersFail}}}}}),
-		"the health check of its batch did not hold within 20s: check links is false for c (n.status is UNHEALTHY: no quorum), d (n.role is x; its status is LEAVING), and 5 more": errorText(
+		"the health check of its batch did not hold within 20s: check links is false for c (n.status is UNHEALTHY: no quorum), d (n.role is x; its status is LEAVING), and 5 more": Error(
 			&record.Error{Code: record.CodeHealthTimeout, Data: record.Document{"timeout": "20s", "why": map[string]any{"code": "check_false", "data": othersFail}}}),
-		`nodes.all(n, n.role == "x") is false: nodes is []; so are checks a and b`: errorText(&record.Error{Code: record.CauseCheckFalse, Data: record.Document{
+		`nodes.all(n, n.role == "x") is false: nodes is []; so are checks a and b`: Error(&record.Error{Code: record.CauseCheckFalse, Data: record.Document{
 			"check": `nodes.all(n, n.role == "x")`, "values": []any{reading("nodes", "[]")}, "also_false": []any{"a", "b"}}}),
-		"the run ended before step start of stage restart; done on it: drain and restart/stop": errorText(&record.Error{Code: record.CauseBeforeStep,
+		"the run ended before step start of stage restart; done on it: drain and restart/stop": Error(&record.Error{Code: record.CauseBeforeStep,
 			Data: record.Document{"stage": "restart", "step": "start", "done": []any{"drain", "restart/stop"}}}),
-		"the run failed after stage drain of this node": errorText(&record.Error{Code: record.CauseRunFailed,
+		"the run failed after stage drain of this node": Error(&record.Error{Code: record.CauseRunFailed,
 			Data: record.Document{"after": "drain", "done": []any{"drain"}}}),
-		"it has passed stage drain and waits for its next stage": errorText(&record.Error{Code: record.CauseBetween, Data: record.Document{"after": "drain"}}),
-		"cannot decide check role: node.role of d is absent; d is UNREACHABLE: connection refused": errorText(&record.Error{Code: record.CodeFactsAbsent,
+		"it has passed stage drain and waits for its next stage": Error(&record.Error{Code: record.CauseBetween, Data: record.Document{"after": "drain"}}),
+		"cannot decide check role: node.role of d is absent; d is UNREACHABLE: connection refused": Error(&record.Error{Code: record.CodeFactsAbsent,
 			Data: record.Document{"what": "check", "part": "role", "check": "x", "error": "node.role of d is absent", "undecided_for": []any{
 				map[string]any{"node": "d", "status": "UNREACHABLE", "status_reason": "connection refused"}}}}),
 		"in cluster c, 5 of 9 nodes (n1, n2 and 3 more) do not know action x/a of step a (stage s) or action x/c of step c (stage s); no node knows " +
 			"action x/b of step b (stage s); nothing was started: correct their names, or add them to actions in the configuration of these agents and " +
-			"restart them, or give the stage targets that leave these nodes out; known: x/d, restart, external.agent.replicante.io/go and go": rejection(&record.RejectedError{Code: record.CodeUnknownAction,
+			"restart them, or give the stage targets that leave these nodes out; known: x/d, restart, external.agent.replicante.io/go and go": Rejection(&record.RejectedError{Code: record.CodeUnknownAction,
 			Data: record.Document{"cluster": "c", "known": []any{"x/d", "external.agent.replicante.io/restart", "external.agent.replicante.io/go", "go"}, "unknown": []any{
 				map[string]any{"action": "x/a", "stage": "s", "step": "a", "nodes": []any{"n1", "n2"}, "count": int64(5), "of": int64(9)},
 				map[string]any{"action": "x/b", "stage": "s", "step": "b", "nodes": []any{"n1"}, "count": int64(9), "of": int64(9)},
-				map[string]any{"action": "x/c", "stage": "s", "step": "c", "nodes": []any{"n1", "n2"}, "count": int64(5), "of": int64(9)}}}}).Detail,
+				map[string]any{"action": "x/c", "stage": "s", "step": "c", "nodes": []any{"n1", "n2"}, "count": int64(5), "of": int64(9)}}}}),
 		"in cluster c, no node knows action restart of step a (stage s; did you mean restart-shop?) or action go of step b " +
-			"(stage s); nothing was started: correct their names, or add them to actions in the configuration of these agents and restart them": rejection(&record.RejectedError{Code: record.CodeUnknownAction,
+			"(stage s); nothing was started: correct their names, or add them to actions in the configuration of these agents and restart them": Rejection(&record.RejectedError{Code: record.CodeUnknownAction,
 			Data: record.Document{"cluster": "c", "unknown": []any{
 				map[string]any{"action": "restart", "stage": "s", "step": "a", "nodes": []any{"n1"}, "count": int64(1), "of": int64(1),
 					"meant": "restart-shop"},
-				map[string]any{"action": "go", "stage": "s", "step": "b", "nodes": []any{"n1"}, "count": int64(1), "of": int64(1)}}}}).Detail,
+				map[string]any{"action": "go", "stage": "s", "step": "b", "nodes": []any{"n1"}, "count": int64(1), "of": int64(1)}}}}),
 		"in cluster c, 1 of 2 nodes (n1) does not know action x/a of step a (stage s); nothing was started: correct its name, or add it to actions in the " +
-			"configuration of these agents and restart them, or give the stage targets that leave these nodes out": rejection(&record.RejectedError{
+			"configuration of these agents and restart them, or give the stage targets that leave these nodes out": Rejection(&record.RejectedError{
 			Code: record.CodeUnknownAction, Data: record.Document{"cluster": "c", "unknown": []any{
-				map[string]any{"action": "x/a", "stage": "s", "step": "a", "nodes": []any{"n1"}, "count": int64(1), "of": int64(2)}}}}).Detail,
+				map[string]any{"action": "x/a", "stage": "s", "step": "a", "nodes": []any{"n1"}, "count": int64(1), "of": int64(2)}}}}),
 		"the run is paused once its running actions have ended: step stop on node a, step stop on node b and on 2 more nodes; waiting until 2026-01-01T00:01:00Z": waitText(
 			&record.Wait{For: record.WaitAction, Until: &until, Data: record.Document{"then": "PAUSED", "kill": false, "nodes": int64(4), "named": []any{
 				map[string]any{"node": "a", "step": "stop"}, map[string]any{"node": "b", "step": "stop"}}}}),
@@ -201,13 +200,13 @@ func TestTexts(t *testing.T) {
 		"the run has ended, and step stop may still be running on node a, as may 2 more actions; it is kept until the agent reports the end, " +
 			"or an operator resolves or forgets the node": waitText(&record.Wait{For: record.WaitUnsettled, Node: "a",
 			Data: record.Document{"actions": int64(3), "step": "stop"}}),
-		"playbook p revision 3 needs what not all replicas know, any of which may lead next; upgrade core-2 (1.0) and core-3 (1.1) first: spec.x: unknown key": rejection(
+		"playbook p revision 3 needs what not all replicas know, any of which may lead next; upgrade core-2 (1.0) and core-3 (1.1) first: spec.x: unknown key": Rejection(
 			&record.RejectedError{Code: record.CodeUnknownFeature, Data: record.Document{"playbook": "p", "revision": int64(3),
-				"replicas": []any{"core-2 (1.0)", "core-3 (1.1)"}}, Problems: record.Problems{{Message: "spec.x: unknown key"}}}).Detail,
+				"replicas": []any{"core-2 (1.0)", "core-3 (1.1)"}}, Problems: record.Problems{{Message: "spec.x: unknown key"}}}),
 		"in cluster c, 1 of 2 nodes (n1) does not know secrets, which step a (stage s) needs; nothing was started: upgrade these agents, or give the stage " +
-			"targets that leave these nodes out": rejection(&record.RejectedError{Code: record.CodeUnknownFeature, Data: record.Document{
-			"cluster": "c", "feature": "secrets", "stage": "s", "step": "a", "nodes": []any{"n1"}, "count": int64(1), "of": int64(2)}}).Detail,
-		"its agent is of a version that does not know secrets: upgrade it, then retry": errorText(&record.Error{Code: record.CodeSecret,
+			"targets that leave these nodes out": Rejection(&record.RejectedError{Code: record.CodeUnknownFeature, Data: record.Document{
+			"cluster": "c", "feature": "secrets", "stage": "s", "step": "a", "nodes": []any{"n1"}, "count": int64(1), "of": int64(2)}}),
+		"its agent is of a version that does not know secrets: upgrade it, then retry": Error(&record.Error{Code: record.CodeSecret,
 			Data: record.Document{"step": "a", "feature": "secrets"}}),
 		"the leader is of a version that does not know all that the run needs, and leaves it alone: spec.x: unknown key; upgrade all replicas, " +
 			"or let a newer one lead": waitText(&record.Wait{For: record.WaitLeader,
@@ -220,17 +219,17 @@ func TestTexts(t *testing.T) {
 			For: record.WaitNode, Stage: "s", Data: record.Document{"code": record.CauseMaxUnavailable, "max_unavailable": int64(1), "nodes": int64(12), "out": int64(4),
 				"named": []any{map[string]any{"node": "a", "status": "UNREACHABLE"}, map[string]any{"node": "b", "status": "UNHEALTHY", "run": "r", "unsettled": false},
 					map[string]any{"node": "c", "run": "q", "unsettled": true}}}}),
-		"the guard of stage s did not hold within 1h0m0s: cannot decide check role: node.role of d is absent": errorText(&record.Error{Code: record.CodeGuardTimeout,
+		"the guard of stage s did not hold within 1h0m0s: cannot decide check role: node.role of d is absent": Error(&record.Error{Code: record.CodeGuardTimeout,
 			Data: record.Document{"stage": "s", "timeout": "1h0m0s", "on_timeout": "fail", "why": map[string]any{"code": record.CodeFactsAbsent, "data": map[string]any{
 				"what": "check", "part": "role", "error": "node.role of d is absent"}}}}),
-		"cannot pause run r: it is DONE; it has to be RUNNING": rejection(&record.RejectedError{Code: record.CodeWrongState,
-			Data: record.Document{"verb": "pause", "run": "r", "state": "DONE", "allowed": []any{"RUNNING"}}}).Detail,
-		"cannot resolve node n of run r: it is DONE; it has to be UNKNOWN; a FAILED node can be resolved as DONE": rejection(&record.RejectedError{Code: record.CodeWrongState,
-			Data: record.Document{"verb": "resolve", "run": "r", "node": "n", "state": "DONE", "allowed": []any{"UNKNOWN"}}}).Detail,
-		"cannot cancel run r: it is RUNNING and ends FAILED, and in its cleanup, which only kill stops": rejection(&record.RejectedError{Code: record.CodeWrongState,
-			Data: record.Document{"verb": "cancel", "run": "r", "state": "RUNNING", "outcome": "FAILED", "pass": "cleanup", "allowed": []any{"RUNNING"}}}).Detail,
-		"cannot pause run r: it is RUNNING and ends FAILED; a run that is about to end cannot be paused any more": rejection(&record.RejectedError{Code: record.CodeWrongState,
-			Data: record.Document{"verb": "pause", "run": "r", "state": "RUNNING", "outcome": "FAILED", "allowed": []any{"RUNNING", "PAUSED"}}}).Detail,
+		"cannot pause run r: it is DONE; it has to be RUNNING": Rejection(&record.RejectedError{Code: record.CodeWrongState,
+			Data: record.Document{"verb": "pause", "run": "r", "state": "DONE", "allowed": []any{"RUNNING"}}}),
+		"cannot resolve node n of run r: it is DONE; it has to be UNKNOWN; a FAILED node can be resolved as DONE": Rejection(&record.RejectedError{Code: record.CodeWrongState,
+			Data: record.Document{"verb": "resolve", "run": "r", "node": "n", "state": "DONE", "allowed": []any{"UNKNOWN"}}}),
+		"cannot cancel run r: it is RUNNING and ends FAILED, and in its cleanup, which only kill stops": Rejection(&record.RejectedError{Code: record.CodeWrongState,
+			Data: record.Document{"verb": "cancel", "run": "r", "state": "RUNNING", "outcome": "FAILED", "pass": "cleanup", "allowed": []any{"RUNNING"}}}),
+		"cannot pause run r: it is RUNNING and ends FAILED; a run that is about to end cannot be paused any more": Rejection(&record.RejectedError{Code: record.CodeWrongState,
+			Data: record.Document{"verb": "pause", "run": "r", "state": "RUNNING", "outcome": "FAILED", "allowed": []any{"RUNNING", "PAUSED"}}}),
 	} {
 		if got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
@@ -253,7 +252,7 @@ func TestTextsOfSafeDefaults(t *testing.T) {
 			"2026-01-01T03:12:00Z, then the run fails; if the steps take nothing out of service, write health: none": waitText(&record.Wait{
 			For: record.WaitNode, Stage: "s", Until: &until, Data: limit}),
 		"stage s has waited for 1h0m0s: redis-1 (UNREACHABLE: connection refused), redis-2 (UNHEALTHY) are down, so no other node may be taken out of service " +
-			"(at most 2 of group shard-2 may be down); after a resume it waits again; if the steps take nothing out of service, write health: none": errorText(
+			"(at most 2 of group shard-2 may be down); after a resume it waits again; if the steps take nothing out of service, write health: none": Error(
 			&record.Error{Code: record.CodeLimitTimeout, Data: record.Document{"stage": "s", "timeout": "1h0m0s", "on_timeout": "pause",
 				"why": map[string]any{"code": record.CauseMaxUnavailable, "data": group}}}),
 		"shard orders/7 has 2 of 3 copies healthy and needs 2, so redis-3 may not be taken out of service; missing: redis-1 (UNREACHABLE: connection refused); " +
@@ -263,24 +262,24 @@ func TestTextsOfSafeDefaults(t *testing.T) {
 		"step boot on node a has ended, but the machine has not rebooted: its status is UNHEALTHY: loading; waiting until 2026-01-01T03:12:00Z": waitText(&record.Wait{
 			For: record.WaitEffect, Node: "a", Until: &until, Data: record.Document{"step": "boot", "wait_for": "reboot",
 				"error": map[string]any{"code": record.CauseNotInEffect, "data": map[string]any{"status": "UNHEALTHY", "status_reason": "loading"}}}}),
-		"step boot has ended, but after 5m0s the datastore has not restarted: its agent did not answer in time": errorText(&record.Error{Code: record.CodeNoEffect,
+		"step boot has ended, but after 5m0s the datastore has not restarted: its agent did not answer in time": Error(&record.Error{Code: record.CodeNoEffect,
 			Data: record.Document{"step": "boot", "wait_for": "restart", "timeout": "5m0s", "why": map[string]any{"code": record.CauseNoAnswer}}}),
-		"step up has waited for 5m0s, but node.role != before.role has not become true": errorText(&record.Error{Code: record.CodeNoEffect,
+		"step up has waited for 5m0s, but node.role != before.role has not become true": Error(&record.Error{Code: record.CodeNoEffect,
 			Data: record.Document{"step": "up", "wait_for": "node.role != before.role", "timeout": "5m0s"}}),
-		"step boot is not started: nobody could see whether its wait_for: restart happens, because the probe does not report start_id; add it to the probe": errorText(
+		"step boot is not started: nobody could see whether its wait_for: restart happens, because the probe does not report start_id; add it to the probe": Error(
 			&record.Error{Code: record.CodeCannotObserve, Data: record.Document{"step": "boot", "wait_for": "restart", "fact": "start_id"}}),
 		"a (and 2 more nodes) had passed stage s and is UNAVAILABLE now: no quorum; it has until 2026-01-01T03:12:00Z to recover": waitText(&record.Wait{
 			For: record.WaitHealth, Stage: "s", Node: "a", Until: &until, Data: record.Document{"status": "UNAVAILABLE", "status_reason": "no quorum", "nodes": int64(3)}}),
-		"it had passed stage s and did not stay HEALTHY: it was UNAVAILABLE for longer than 2m0s: no quorum": errorText(&record.Error{Code: record.CodeHealthLost,
+		"it had passed stage s and did not stay HEALTHY: it was UNAVAILABLE for longer than 2m0s: no quorum": Error(&record.Error{Code: record.CodeHealthLost,
 			Data: record.Document{"stage": "s", "timeout": "2m0s", "status": "UNAVAILABLE", "status_reason": "no quorum"}}),
-		"spec.stages[0].targets compares a role with LEADER, which no node has; their roles are PRIMARY and SECONDARY": errorText(&record.Error{
+		"spec.stages[0].targets compares a role with LEADER, which no node has; their roles are PRIMARY and SECONDARY": Error(&record.Error{
 			Code: record.CodeUnseenRole, Data: record.Document{"path": "spec.stages[0].targets", "role": "LEADER", "roles": []any{"PRIMARY", "SECONDARY"}}}),
-		"stage s misses a restart of a, b and 1 more that takes effect later than 5s after its command: add start_id to the probe, or wait_for to the step": errorText(&record.Error{
+		"stage s misses a restart of a, b and 1 more that takes effect later than 5s after its command: add start_id to the probe, or wait_for to the step": Error(&record.Error{
 			Code: record.CodeUnseenStart, Data: record.Document{"stage": "s", "settle": "5s", "count": int64(3), "nodes": []any{"a", "b"}}}),
-		"the node is disabled by ann: new disk": errorText(&record.Error{Code: record.CauseDisabled, Data: record.Document{"by": "ann", "reason": "new disk"}}),
-		"node a of cluster c is disabled by ann: new disk; nothing was started: enable it first, or leave it out": rejection(&record.RejectedError{
+		"the node is disabled by ann: new disk": Error(&record.Error{Code: record.CauseDisabled, Data: record.Document{"by": "ann", "reason": "new disk"}}),
+		"node a of cluster c is disabled by ann: new disk; nothing was started: enable it first, or leave it out": Rejection(&record.RejectedError{
 			Code: record.CodeNodesDisabled, Data: record.Document{"cluster": "c", "count": int64(1), "disabled": []any{
-				map[string]any{"node": "a", "by": "ann", "reason": "new disk"}}}}).Detail,
+				map[string]any{"node": "a", "by": "ann", "reason": "new disk"}}}}),
 	} {
 		if got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
@@ -288,17 +287,11 @@ func TestTextsOfSafeDefaults(t *testing.T) {
 	}
 }
 
-func TestAChangeOfTheLeaderIsWorthAnotherTry(t *testing.T) {
-	if f := rejection(&record.RejectedError{Code: record.CodeNotLeading}); f.Status != http.StatusServiceUnavailable || f.retryAfter == 0 {
-		t.Errorf("%+v", f)
-	}
-}
-
 // TestTextsDoNotChangeWhatIsStored: answers from memory share records with the leader.
 func TestTextsDoNotChangeWhatIsStored(t *testing.T) {
 	run := record.Run{Error: &record.Error{Code: record.CodeNodesFailed}, Waiting: &record.Wait{For: record.WaitPause},
 		Stages: []record.RunStage{{Error: &record.Error{Code: record.CodeNoTargets}, Groups: []record.StageGroup{{Waiting: &record.Wait{For: record.WaitGate}}}}}}
-	shown := runWithTexts(run)
+	shown := ForRun(run)
 	if shown.Error.Message == "" || shown.Waiting.Message == "" || shown.Stages[0].Error.Message == "" || shown.Stages[0].Groups[0].Waiting.Message == "" {
 		t.Errorf("without texts: %+v", shown)
 	}
@@ -307,7 +300,7 @@ func TestTextsDoNotChangeWhatIsStored(t *testing.T) {
 	}
 	node := record.RunNode{Error: &record.Error{Code: record.CodeFailed}, History: []record.NodeChange{{Cause: &record.Error{Code: record.CauseRemoved}}},
 		Actions: []record.Action{{Error: &record.Error{Code: record.CodeFailed}}}, Stages: []record.NodeStage{{Cause: &record.Error{Code: record.CauseRunFailed}}}}
-	seen := nodeWithTexts(node)
+	seen := ForNode(node)
 	if seen.Error.Message == "" || seen.History[0].Reason == "" || seen.Actions[0].Error.Message == "" || seen.Stages[0].Reason == "" {
 		t.Errorf("without texts: %+v", seen)
 	}

@@ -1,6 +1,22 @@
-package api
+package text
 
-import "github.com/replicante-io/playbooks/record"
+import (
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// ForSchedule returns the schedule with the texts of its results and of its wait.
+func ForSchedule(schedule record.Schedule) record.Schedule {
+	schedule.Results = slices.Clone(schedule.Results)
+	for i := range schedule.Results {
+		if reason := schedule.Results[i].Reason; reason != nil {
+			schedule.Results[i].Reason = &record.Error{Code: reason.Code, Message: scheduleReasonText(reason), Data: reason.Data}
+		}
+	}
+	schedule.Waiting = waitingNow(&schedule)
+	return schedule
+}
 
 // scheduleReasonText is why a due time of a schedule has started no run.
 func scheduleReasonText(reason *record.Error) string {
@@ -23,7 +39,7 @@ func scheduleReasonText(reason *record.Error) string {
 	if problems := v.text("problems"); problems != "" {
 		return problems
 	}
-	return rejection(&record.RejectedError{Code: reason.Code, Data: reason.Data}).Detail
+	return Rejection(&record.RejectedError{Code: reason.Code, Data: reason.Data})
 }
 
 // waitingNow is what a schedule waits for, with the text for people; nil where that due time is decided.
@@ -34,29 +50,6 @@ func waitingNow(schedule *record.Schedule) *record.ScheduleWait {
 	wait := *schedule.Waiting
 	until := wait.DueTS.Add(schedule.Spec.Within())
 	wait.UntilTS = &until
-	wait.Message = "run " + wait.RunID + " is in the way of the start that was due at " + clock(wait.DueTS) + "; waiting until " + clock(until) + " (start_within)"
+	wait.Message = "run " + wait.RunID + " is in the way of the start that was due at " + Time(wait.DueTS) + "; waiting until " + Time(until) + " (start_within)"
 	return &wait
-}
-
-// freezeText says what a freeze keeps a run from that was started before.
-func freezeText(w *record.Wait, v values) string {
-	text := "freeze " + v.text("freeze") + " keeps the next batch from being opened" + optional(": ", v.text("why"))
-	if w.Stage == "" {
-		text = "freeze " + v.text("freeze") + " keeps the run from beginning" + optional(": ", v.text("why"))
-	}
-	if w.Until == nil {
-		return text + "; waiting until the freeze is deleted"
-	}
-	return text + until(w)
-}
-
-// frozenText says which freeze keeps a run from being started.
-func frozenText(v values) string {
-	text := "cluster " + v.text("cluster") + " is frozen by freeze " + v.text("freeze") + optional(": ", v.text("why"))
-	if until := v.text("until"); until != "" {
-		text += "; until " + until
-	} else {
-		text += "; until the freeze is deleted"
-	}
-	return text + "; nothing was started: wait, or override the freeze with a reason"
 }

@@ -1,9 +1,8 @@
-package api
+package text
 
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -16,7 +15,7 @@ func waitText(w *record.Wait) string {
 		return queueText(v)
 	case record.WaitPause:
 		if w.Until != nil {
-			return "the pause between batches of stage " + w.Stage + " ends at " + clock(*w.Until)
+			return "the pause between batches of stage " + w.Stage + " ends at " + Time(*w.Until)
 		}
 		if why := v.nested("error"); why != "" {
 			return "an operator has to resume or cancel the run: " + why
@@ -66,8 +65,8 @@ func waitText(w *record.Wait) string {
 	case record.WaitMaintenance:
 		return maintenanceWaitText(w, v)
 	case record.WaitStore:
-		text := "the primary store has not answered since " + clock(w.Since)
-		return text + optional(": ", shorten(v.text("error"))) + "; work continues by itself when it answers again"
+		text := "the primary store has not answered since " + Time(w.Since)
+		return text + optional(": ", Shorten(v.text("error"))) + "; work continues by itself when it answers again"
 	}
 	return string(w.For) + optional(" of stage ", w.Stage) + optional(" on node ", w.Node) + until(w)
 }
@@ -84,11 +83,49 @@ func queueText(v values) string {
 	return text
 }
 
-const maxErrorLength = 300 // characters
+// approvalText is the wait for an approval: of what, with the playbook's message, and what happens when nobody decides.
+func approvalText(w *record.Wait, v values) string {
+	text := "an operator has to approve or reject the run"
+	if w.Stage != "" {
+		text = "an operator has to approve or reject stage " + w.Stage
+	}
+	text += optional(": ", v.text("message"))
+	if w.Until == nil {
+		return text
+	}
+	then := "rejected"
+	if v.text("on_timeout") == "approve" {
+		then = "approved"
+	}
+	return text + "; without a decision it is " + then + " at " + Time(*w.Until)
+}
 
-func shorten(text string) string {
-	if runes := []rune(text); len(runes) > maxErrorLength {
-		return string(runes[:maxErrorLength-1]) + "…"
+// freezeText says what a freeze keeps a run from that was started before.
+func freezeText(w *record.Wait, v values) string {
+	text := "freeze " + v.text("freeze") + " keeps the next batch from being opened" + optional(": ", v.text("why"))
+	if w.Stage == "" {
+		text = "freeze " + v.text("freeze") + " keeps the run from beginning" + optional(": ", v.text("why"))
+	}
+	if w.Until == nil {
+		return text + "; waiting until the freeze is deleted"
+	}
+	return text + until(w)
+}
+
+// togetherText says after which stages a run pauses or is cancelled.
+func togetherText(w *record.Wait, v values) string {
+	items, _ := v["together"].([]any)
+	stages := texts(items)
+	then := "is paused"
+	if v.text("then") == string(record.RunCancelled) {
+		then = "is cancelled"
+	}
+	text := "the run " + then + " once stage " + w.Stage + " has ended: nothing stops between stages that run together"
+	if len(stages) > 0 {
+		text += " (" + strings.Join(stages, ", ") + ")"
+	}
+	if v.text("then") == string(record.RunCancelled) {
+		text += "; what they have done is not undone; cancel with kill ends it now"
 	}
 	return text
 }
@@ -98,7 +135,7 @@ func unsettledText(w *record.Wait, v values) string {
 	case v.number("actions") > 0:
 		text := "the run has ended, and step " + v.text("step") + " may still be running on node " + w.Node
 		if more := v.number("actions") - 1; more > 0 {
-			text += ", as may " + plural(more, "more action")
+			text += ", as may " + Plural(more, "more action")
 		}
 		if v["cannot_stop"] == true {
 			text += "; this agent cannot stop actions"
@@ -129,7 +166,7 @@ func actionText(w *record.Wait, v values) string {
 	}
 	text += strings.Join(steps, ", ")
 	if more := v.number("nodes") - int64(len(named)); more > 0 {
-		text += " and on " + plural(more, "more node")
+		text += " and on " + Plural(more, "more node")
 	}
 	if nodes := v.list("cannot_stop", "and"); nodes != "" {
 		text += "; the agent of " + nodes + " cannot stop actions, so they have to end by themselves"
@@ -140,43 +177,14 @@ func actionText(w *record.Wait, v values) string {
 func retryText(w *record.Wait, v values) string {
 	failed := v.number("attempt")
 	text := fmt.Sprintf("attempt %d of %d of step %s on node %s%s starts at %s: attempt %d failed", failed+1, v.number("attempts"),
-		v.text("step"), w.Node, others(v), clock(*w.Until), failed)
+		v.text("step"), w.Node, others(v), Time(*w.Until), failed)
 	about, _ := v["about"].(map[string]any)
-	return text + optional(": ", errorText(&record.Error{Code: v.text("code"), Data: about}))
-}
-
-func gateText(w *record.Wait, v values) string {
-	if v.text("step") != "" {
-		return "it is not known how step " + v.text("step") + " on node " + w.Node + others(v) + " ended; its health decides" +
-			optional(": ", v.nested("error")) + until(w)
-	}
-	named, _ := v["named"].([]any)
-	if len(named) == 0 {
-		text := "the health check of stage " + w.Stage + " holds, and has to hold" + optional(" for ", v.text("settle")) + " without interruption"
-		if w.Until != nil {
-			text += "; its timeout ends at " + clock(*w.Until)
-		}
-		return text
-	}
-	total, text, separator := v.number("unhealthy"), "nodes of stage "+w.Stage+" are not healthy: ", ", "
-	for _, item := range named {
-		one, _ := item.(map[string]any)
-		total -= max(1, values(one).number("nodes")) - 1
-		if data, _ := one["error"].(map[string]any); blamesOthers(errorOf(data)) {
-			text, separator = "the health check of stage "+w.Stage+" does not hold yet: ", "; "
-		}
-	}
-	return text + v.first("named", total, separator, func(unhealthy values) string {
-		if node := unhealthy.text("node"); node != "" {
-			return node + " (" + unhealthy.nested("error") + ")"
-		}
-		return unhealthy.nested("error")
-	}) + until(w)
+	return text + optional(": ", Error(&record.Error{Code: v.text("code"), Data: about}))
 }
 
 func others(v values) string {
 	if n := v.number("nodes"); n > 1 {
-		return " and of " + plural(n-1, "more node")
+		return " and of " + Plural(n-1, "more node")
 	}
 	return ""
 }
@@ -185,14 +193,5 @@ func until(w *record.Wait) string {
 	if w.Until == nil {
 		return ""
 	}
-	return "; waiting until " + clock(*w.Until)
-}
-
-func clock(t time.Time) string { return t.UTC().Format(time.RFC3339) }
-
-func plural(n int64, of string) string {
-	if n == 1 {
-		return "1 " + of
-	}
-	return fmt.Sprintf("%d %ss", n, of)
+	return "; waiting until " + Time(*w.Until)
 }

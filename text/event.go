@@ -1,12 +1,71 @@
-package notify
+package text
 
 import (
 	"fmt"
-	"maps"
 	"regexp"
+	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/record"
 )
+
+// ForEvent returns the event with the text of its code or wait, as message in its data. Other events stay as they are.
+func ForEvent(e record.Event) record.Event {
+	v := values(e.Data)
+	about, _ := v["about"].(map[string]any)
+	message := ""
+	switch {
+	case v.text("message") != "":
+		return e
+	case e.Type == record.EventRunWaiting && v.text("for") != "":
+		wait := &record.Wait{For: record.WaitReason(v.text("for")), Stage: e.Stage, Node: e.Node, Data: about}
+		wait.Since, _ = time.Parse(time.RFC3339Nano, v.text("since"))
+		if until, err := time.Parse(time.RFC3339Nano, v.text("until")); err == nil {
+			wait.Until = &until
+		}
+		message = waitText(wait)
+	case e.Type == record.EventScheduleNotStarted && v.text("code") != "":
+		message = scheduleReasonText(&record.Error{Code: v.text("code"), Data: about})
+	case e.Type == record.EventRunRollbackFailed:
+		message = rollbackText(v)
+	case e.Type == record.EventBatchUnhealthy:
+		message = gateText(&record.Wait{Stage: e.Stage}, about)
+	case e.Type == record.EventMaintenanceEntered && v["already_on"] == true:
+		message = "the run did not begin this maintenance, and will not end it"
+	case e.Type == record.EventMaintenanceExiting:
+		message = exitReason(v)
+	case e.Type == record.EventMaintenanceStuck:
+		message = stuckText(v)
+	case v.text("code") != "":
+		failure := &record.Error{Code: v.text("code"), Data: about}
+		if message = nodeErrorText(failure); e.Step != "" { // it is named beside the text
+			message = Error(failure)
+		}
+	default:
+		return e
+	}
+	data := make(record.Document, len(e.Data)+1)
+	for key, value := range e.Data {
+		data[key] = value
+	}
+	data["message"] = message
+	e.Data = data
+	return e
+}
+
+// rollbackText says which nodes could not be rolled back, and why, of the first ones.
+func rollbackText(v values) string {
+	named, _ := v["named"].([]any)
+	var reasons []string
+	for _, item := range named {
+		one, _ := item.(map[string]any)
+		reasons = append(reasons, values(one).text("node")+" ("+values(one).nested("error")+")")
+	}
+	if more := v.number("failed") - int64(len(named)); more > 0 {
+		reasons = append(reasons, Plural(more, "more node"))
+	}
+	return strings.Join(reasons, ", ")
+}
 
 // eventTexts say what events mean whose data has no message. In braces are fields of the event and of its data; of a list, how long it is.
 var eventTexts = map[record.EventType]string{
@@ -58,8 +117,8 @@ var eventTexts = map[record.EventType]string{
 
 var field = regexp.MustCompile(`\{[a-z_]+\}`)
 
-// textOf says in a line what an event means, and why, where its data has a reason.
-func textOf(e *record.Event) string {
+// Summary says in one line what an event means. It adds the reason if the event has one.
+func Summary(e *record.Event) string {
 	template, known := eventTexts[e.Type]
 	if !known {
 		return string(e.Type)
@@ -89,15 +148,4 @@ func textOf(e *record.Event) string {
 		text += ": " + reason
 	}
 	return text
-}
-
-// withMessage is an event whose data has a text for people.
-func withMessage(e record.Event) record.Event {
-	if message, _ := e.Data["message"].(string); message == "" {
-		data := record.Document{}
-		maps.Copy(data, e.Data)
-		data["message"] = textOf(&e)
-		e.Data = data
-	}
-	return e
 }

@@ -1,0 +1,14 @@
+package api
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+func TestAChangeOfTheLeaderIsWorthAnotherTry(t *testing.T) {
+	if f := rejection(&record.RejectedError{Code: record.CodeNotLeading}); f.Status != http.StatusServiceUnavailable || f.retryAfter == 0 {
+		t.Errorf("%+v", f)
+	}
+}

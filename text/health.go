@@ -1,0 +1,227 @@
+package text
+
+import (
+	"strings"
+
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+func gateText(w *record.Wait, v values) string {
+	if v.text("step") != "" {
+		return "it is not known how step " + v.text("step") + " on node " + w.Node + others(v) + " ended; its health decides" +
+			optional(": ", v.nested("error")) + until(w)
+	}
+	named, _ := v["named"].([]any)
+	if len(named) == 0 {
+		text := "the health check of stage " + w.Stage + " holds, and has to hold" + optional(" for ", v.text("settle")) + " without interruption"
+		if w.Until != nil {
+			text += "; its timeout ends at " + Time(*w.Until)
+		}
+		return text
+	}
+	total, text, separator := v.number("unhealthy"), "nodes of stage "+w.Stage+" are not healthy: ", ", "
+	for _, item := range named {
+		one, _ := item.(map[string]any)
+		total -= max(1, values(one).number("nodes")) - 1
+		if data, _ := one["error"].(map[string]any); blamesOthers(errorOf(data)) {
+			text, separator = "the health check of stage "+w.Stage+" does not hold yet: ", "; "
+		}
+	}
+	return text + v.first("named", total, separator, func(unhealthy values) string {
+		if node := unhealthy.text("node"); node != "" {
+			return node + " (" + unhealthy.nested("error") + ")"
+		}
+		return unhealthy.nested("error")
+	}) + until(w)
+}
+
+func healthTimeoutText(v values) string {
+	why := v.nested("why")
+	if v.text("step") != "" {
+		return "it is not known how step " + v.text("step") + " ended, and the node was not healthy within " + v.text("timeout") + ": " + why
+	}
+	if v.text("settle") != "" {
+		return "not healthy for " + v.text("settle") + " within " + v.text("timeout") + " after its steps"
+	}
+	if data, ok := v["why"].(map[string]any); ok && blamesOthers(errorOf(data)) {
+		return "the health check of its batch did not hold within " + v.text("timeout") + ": " + why
+	}
+	return "not healthy within " + v.text("timeout") + " after its steps: " + why
+}
+
+// healthWaitText is the wait for nodes that had passed a stage and are no longer healthy.
+func healthWaitText(w *record.Wait, v values) string {
+	text := w.Node
+	if more := v.number("nodes") - 1; more > 0 {
+		text += " (and " + Plural(more, "more node") + ")"
+	}
+	text += " had passed stage " + w.Stage + " and is " + v.text("status") + " now" + optional(": ", Shorten(v.text("status_reason")))
+	if w.Until == nil {
+		return text
+	}
+	return text + "; it has until " + Time(*w.Until) + " to recover"
+}
+
+// healthLostText is why a node has failed that had passed its stage.
+func healthLostText(v values) string {
+	return "it had passed stage " + v.text("stage") + " and did not stay HEALTHY: it was " + v.text("status") + " for longer than " + v.text("timeout") +
+		optional(": ", Shorten(v.text("status_reason")))
+}
+
+// falseText says which part of a check is false and on which values: those of the nodes that it is false for, or the node's own.
+func falseText(v values) string {
+	text := checkName(v) + " is false"
+	if nodes := falseForText(v); nodes != "" {
+		text += " for " + nodes
+	} else {
+		text += optional(": ", readingsText(v)) + ownStatusText(v)
+	}
+	switch also := v.list("also_false", "and"); {
+	case also == "":
+	case strings.Contains(also, " and "):
+		text += "; so are checks " + also
+	default:
+		text += "; so is check " + also
+	}
+	return text
+}
+
+// undecidedText says why a part of a check is neither true nor false, and because of which nodes.
+func undecidedText(v values) string {
+	text := "cannot decide " + checkName(v) + ": " + v.text("error") + ownStatusText(v)
+	nodes, _ := v["undecided_for"].([]any)
+	for _, item := range nodes {
+		one, _ := item.(map[string]any)
+		if node := values(one); node.text("status") != "" && node.text("status") != string(record.StatusHealthy) {
+			text += "; " + node.text("node") + " is " + node.text("status") + optional(": ", Shorten(node.text("status_reason")))
+		}
+	}
+	return text
+}
+
+// checkName is how a part of a check is called: by its name or, where it is the whole check, by the expression.
+func checkName(v values) string {
+	if part := v.text("part"); part != "" {
+		return "check " + part
+	}
+	return Shorten(v.text("check"))
+}
+
+// falseForText names the nodes for which a check over nodes is false, with what was read about each.
+func falseForText(v values) string {
+	return v.first("false_for", v.number("false_for_total"), ", ", func(node values) string {
+		if about := strings.TrimPrefix(readingsText(node)+ownStatusText(node), "; "); about != "" {
+			return node.text("node") + " (" + about + ")"
+		}
+		return node.text("node")
+	})
+}
+
+// readingsText is the values that an expression read.
+func readingsText(v values) string {
+	readings, _ := v["values"].([]any)
+	texts := make([]string, len(readings))
+	for i, item := range readings {
+		one, _ := item.(map[string]any)
+		if texts[i] = values(one).text("name") + " is absent"; one["value"] != nil {
+			texts[i] = values(one).text("name") + " is " + strings.TrimRight(values(one).text("value"), "\r\n")
+		}
+	}
+	return strings.Join(texts, ", ")
+}
+
+// ownStatusText is the status of a node with its reason, as far as the values that were read do not say it.
+func ownStatusText(v values) string {
+	status, reason := v.text("status"), Shorten(v.text("status_reason"))
+	readings, _ := v["values"].([]any)
+	for _, item := range readings {
+		one, _ := item.(map[string]any)
+		if strings.HasSuffix(values(one).text("name"), ".status") && values(one).text("value") == status {
+			return optional(": ", reason)
+		}
+	}
+	if status == "" || status == string(record.StatusHealthy) && reason == "" {
+		return ""
+	}
+	return "; its status is " + status + optional(": ", reason)
+}
+
+// blamesOthers reports whether a node is not healthy for what other nodes are like: a check is false, or cannot be decided, because of
+// them.
+func blamesOthers(why *record.Error) bool {
+	return why.Data["check"] != nil && why.Data["node"] == nil
+}
+
+// expectText says why the expect of a step is false.
+func expectText(v values) string {
+	text := "step " + v.text("step") + ": expect " + v.text("expect") + " is false" + optional(": ", readingsText(v))
+	if with := v.nested("failed_with"); with != "" {
+		text += "; the action failed: " + with
+	}
+	return text
+}
+
+// guardText is the wait for a guard: which part is false or cannot be decided, why, and what happens when it does not hold in time.
+func guardText(w *record.Wait, v values) string {
+	text := "the guard of stage " + w.Stage + " does not hold, so no batch opens" + optional(": ", v.nested("error"))
+	if w.Until == nil {
+		return text
+	}
+	return text + "; the run continues by itself once it holds, and " + onTimeoutText(v) + " at " + Time(*w.Until)
+}
+
+// guardTimeoutText is why a run paused or failed at a guard.
+func guardTimeoutText(v values) string {
+	text := "the guard of stage " + v.text("stage") + " did not hold within " + v.text("timeout") + optional(": ", v.nested("why"))
+	if v.text("on_timeout") == string(playbook.TimeoutPause) {
+		text += "; after a resume it is waited for again"
+	}
+	return text
+}
+
+// missingEffect is what a step waits for that has not happened, and why, as far as that is known.
+func missingEffect(v values, why any) string {
+	text := values{"why": why}.nested("why")
+	switch playbook.Effect(v.text("wait_for")) {
+	case playbook.EffectRestart:
+		return "the datastore has not restarted" + optional(": ", text)
+	case playbook.EffectReboot:
+		return "the machine has not rebooted" + optional(": ", text)
+	}
+	if text != "" {
+		return text
+	}
+	return Shorten(v.text("wait_for")) + " has not become true"
+}
+
+// waitsForExpression reports whether the wait_for of a step is an expression. Such a step may have no action.
+func waitsForExpression(v values) bool {
+	effect := playbook.Effect(v.text("wait_for"))
+	return effect != playbook.EffectRestart && effect != playbook.EffectReboot
+}
+
+// effectWaitText is the wait for the wait_for of a step.
+func effectWaitText(w *record.Wait, v values) string {
+	if waitsForExpression(v) {
+		return "step " + v.text("step") + " on node " + w.Node + others(v) + " is not done yet: " + missingEffect(v, v["error"]) + until(w)
+	}
+	return "step " + v.text("step") + " on node " + w.Node + others(v) + " has ended, but " + missingEffect(v, v["error"]) + until(w)
+}
+
+// noEffectText is why a step has failed whose wait_for did not happen.
+func noEffectText(v values) string {
+	if waitsForExpression(v) {
+		return "step " + v.text("step") + " has waited for " + v.text("timeout") + ", but " + missingEffect(v, v["why"])
+	}
+	return "step " + v.text("step") + " has ended, but after " + v.text("timeout") + " " + missingEffect(v, v["why"])
+}
+
+// cannotObserveText is why a step is not started whose effect nobody could see.
+func cannotObserveText(v values) string {
+	text := "step " + v.text("step") + " is not started: nobody could see whether its wait_for: " + v.text("wait_for") + " happens, because the "
+	if v.text("fact") == "boot_id" {
+		return text + "agent does not report boot_id; upgrade the agent"
+	}
+	return text + "probe does not report " + v.text("fact") + "; add it to the probe"
+}

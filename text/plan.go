@@ -1,0 +1,52 @@
+package text
+
+import (
+	"fmt"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// planEndlessText says where a plan does not come to an end.
+func planEndlessText(v values) string {
+	text := "the plan is not complete: the run would not come to an end" + optional(" in stage ", v.text("stage")) + ", after " + v.text("steps") + " decisions"
+	wait, _ := v["wait"].(map[string]any)
+	if len(wait) == 0 {
+		return text
+	}
+	w := values(wait)
+	about, _ := wait["data"].(map[string]any)
+	return text + "; it waits: " + waitText(&record.Wait{For: record.WaitReason(w.text("for")), Stage: w.text("stage"), Node: w.text("node"), Data: about})
+}
+
+func planUndecidedText(v values) string {
+	what, others := "has a target", "no other node matches"
+	if least := v.number("at_least"); least > 0 {
+		what, others = "can pick "+Plural(least, "node"), fmt.Sprintf("of the others it can pick %d", v.number("picked"))
+	}
+	return fmt.Sprintf("it is not known whether stage %s %s: %s cannot be decided about now, and %s", v.text("stage"), what,
+		Plural(v.number("undecided"), "node"), others)
+}
+
+// maxLacksNamed is how much of what a revision lacks its warning names: the most dangerous.
+const maxLacksNamed = 2
+
+func oldDefaultsText(v values) string {
+	lacks, _ := v["lacks"].([]any)
+	named := values{"lacks": lacks[:min(len(lacks), maxLacksNamed)]}
+	command := "replictl playbook get " + v.text("playbook")
+	text := "playbook " + v.text("playbook") + " revision " + v.text("revision") + " keeps the defaults with which it was applied ("
+	text += named.first("lacks", int64(len(lacks)), "; ", func(one values) string { return one.text("message") }) + "); for those of today: "
+	if v["pinned"] == true {
+		return text + command + " --revision " + v.text("revision") + " | replictl apply -f -, and name the new revision in the schedule"
+	}
+	return text + command + " | replictl apply -f -"
+}
+
+func unseenRoleText(v values) string {
+	return v.text("path") + " compares a role with " + v.text("role") + ", which no node has; their roles are " + v.list("roles", "and")
+}
+
+func unseenStartText(v values) string {
+	return "stage " + v.text("stage") + " misses a restart of " + v.names("nodes", v.number("count")) + " that takes effect later than " + v.text("settle") +
+		" after its command: add start_id to the probe, or wait_for to the step"
+}

@@ -1,0 +1,139 @@
+package text
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// ForError returns the error with its text, which names the step of a failed action.
+func ForError(e *record.Error) *record.Error {
+	if e == nil || e.Message != "" {
+		return e
+	}
+	text := *e
+	text.Message = nodeErrorText(e)
+	return &text
+}
+
+// ofNode is an error with its text, which names the node that it is about.
+func ofNode(e *record.Error) *record.Error {
+	node := values(e.Data).text("node")
+	if e.Message != "" || node == "" {
+		return ForError(e)
+	}
+	return &record.Error{Code: e.Code, Message: "node " + node + ": " + Error(e), Data: e.Data}
+}
+
+// ForWait returns the wait with its text.
+func ForWait(w *record.Wait) *record.Wait {
+	if w == nil || w.Message != "" {
+		return w
+	}
+	text := *w
+	text.Message = waitText(w)
+	if w.For == record.WaitGate {
+		text.Data = namedWithTexts(w.Data)
+	}
+	return &text
+}
+
+// namedWithTexts is the data of a health gate where each node that is named has the text of why it is not healthy, as message.
+func namedWithTexts(data record.Document) record.Document {
+	named, _ := data["named"].([]any)
+	if len(named) == 0 {
+		return data
+	}
+	texts := make([]any, len(named))
+	for i, item := range named {
+		one, _ := item.(map[string]any)
+		text := maps.Clone(one)
+		if why := values(one).nested("error"); why != "" {
+			text["message"] = why
+		}
+		texts[i] = text
+	}
+	data = maps.Clone(data)
+	data["named"] = texts
+	return data
+}
+
+// ForRun returns the run with the texts of its errors and waits.
+func ForRun(run record.Run) record.Run {
+	run.Error, run.Waiting = ForError(run.Error), ForWait(run.Waiting)
+	if run.Maintenance != nil {
+		m := *run.Maintenance
+		m.Error, m.Failure = ForError(m.Error), ForError(m.Failure)
+		run.Maintenance = &m
+	}
+	run.Stages = slices.Clone(run.Stages)
+	for i := range run.Stages {
+		st := &run.Stages[i]
+		st.Error, st.Waiting = ForError(st.Error), ForWait(st.Waiting)
+		st.Groups = slices.Clone(st.Groups)
+		for j := range st.Groups {
+			st.Groups[j].Waiting = ForWait(st.Groups[j].Waiting)
+		}
+	}
+	return run
+}
+
+// ForPlan returns the plan with the texts of its errors and warnings.
+func ForPlan(plan record.Plan) record.Plan {
+	plan.Error = ForError(plan.Error)
+	plan.Warnings = slices.Clone(plan.Warnings)
+	for i := range plan.Warnings {
+		plan.Warnings[i] = *ForError(&plan.Warnings[i])
+	}
+	plan.Stages = slices.Clone(plan.Stages)
+	for i := range plan.Stages {
+		st := &plan.Stages[i]
+		st.Error = ForError(st.Error)
+		if st.Guard != nil && st.Guard.Error != nil {
+			guard := *st.Guard
+			guard.Error = ForError(guard.Error)
+			st.Guard = &guard
+		}
+		if st.Health != nil && st.Health.Error != nil {
+			health := *st.Health
+			health.Error = ofNode(health.Error)
+			st.Health = &health
+		}
+	}
+	plan.Undecided = slices.Clone(plan.Undecided)
+	for i := range plan.Undecided {
+		plan.Undecided[i].Error = ForError(plan.Undecided[i].Error)
+	}
+	return plan
+}
+
+// ForNode returns the record of a node with the texts of its errors, causes and waits.
+func ForNode(n record.RunNode) record.RunNode {
+	n.Error = ForError(n.Error)
+	n.Stages = slices.Clone(n.Stages)
+	for i := range n.Stages {
+		n.Stages[i].Reason, n.Stages[i].Waiting = nodeErrorText(n.Stages[i].Cause), ForWait(n.Stages[i].Waiting)
+		if n.Stages[i].Interrupted != nil {
+			interrupted := *n.Stages[i].Interrupted
+			interrupted.Error = ForError(interrupted.Error)
+			n.Stages[i].Interrupted = &interrupted
+		}
+	}
+	n.Actions = slices.Clone(n.Actions)
+	for i := range n.Actions {
+		if e := n.Actions[i].Error; e != nil {
+			n.Actions[i].Error = &record.Error{Code: e.Code, Message: Error(e), Data: e.Data}
+		}
+	}
+	if n.Before != nil {
+		before := *n.Before
+		before.Reason = nodeErrorText(before.Cause)
+		n.Before = &before
+	}
+	n.History = slices.Clone(n.History)
+	for i := range n.History {
+		n.History[i].Reason = nodeErrorText(n.History[i].Cause)
+	}
+	return n
+}

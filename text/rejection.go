@@ -1,0 +1,264 @@
+package text
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Rejection says why a request was rejected, and what to do.
+func Rejection(e *record.RejectedError) string {
+	v := values(e.Data)
+	switch e.Code {
+	case record.CodeWrongState:
+		return wrongStateText(v)
+	case record.CodeOwnRequest:
+		return ownRequestText(v)
+	case record.CodeNotSupported:
+		return v.text("verb") + " is not supported yet"
+	case record.CodeUnknownFeature:
+		return unknownFeatureText(v) + optional(": ", record.Problems(e.Problems).Error())
+	case record.CodeNotRetried, record.CodeNothingToRetry:
+		return notRetriedText(e.Code, v)
+	case record.CodeNoSuchNode:
+		return "run " + v.text("run") + " has no node " + v.text("node")
+	case record.CodeBadValue:
+		return v.text("field") + " must be " + v.list("allowed", "or")
+	case record.CodeClusterBusy:
+		return "cluster " + v.text("cluster") + " is busy with run " + v.text("run") + "; without if_busy: fail, the run waits in its queue"
+	case record.CodeFrozen:
+		return frozenText(v)
+	case record.CodePlaybookNotFound:
+		if v.text("revision") != "" {
+			return "there is no revision " + v.text("revision") + " of playbook " + v.text("playbook") + "; apply it first"
+		}
+		return "there is no playbook " + v.text("playbook") + "; apply it first"
+	case record.CodeBadParams, record.CodeBadWhere:
+		return record.Problems(e.Problems).Error()
+	case record.CodeNoNodes:
+		return "cluster " + v.text("cluster") + " has no known nodes" + DidYouMean(v.text("meant"))
+	case record.CodeUnknownNodes:
+		return unknownNodesText(v)
+	case record.CodeNodesDisabled:
+		return disabledNodesText(v)
+	case record.CodeNoCopies:
+		return Error(&record.Error{Code: e.Code, Data: e.Data}) + "; nothing was started"
+	case record.CodeNoneSelected:
+		return noneSelectedText(v)
+	case record.CodeNodesUndecided:
+		return undecidedNodesText(v)
+	case record.CodeUnknownAction:
+		return unknownActionText(v)
+	case record.CodeNodePresent:
+		return "node " + v.text("node") + " of cluster " + v.text("cluster") + " has a live key: stop its agent first"
+	case record.CodeNotStorable:
+		return "run " + v.text("run") + " can neither be advanced nor ended: " + v.text("error") +
+			"; see \"a run that cannot be stored\" in docs/operations.md"
+	case record.CodeNotLeading:
+		return "the leader is changing: try again in a moment"
+	}
+	return e.Error()
+}
+
+// unknownFeatureText says what needs something that a replica does not know, and which to upgrade.
+func unknownFeatureText(v values) string {
+	what := "what is applied"
+	switch {
+	case v.text("run") != "":
+		what = "run " + v.text("run")
+	case v.text("playbook") != "":
+		what = "playbook " + v.text("playbook") + " revision " + v.text("revision")
+	}
+	if feature := v.text("feature"); feature != "" {
+		return fmt.Sprintf("in cluster %s, %s %s, which step %s (stage %s) needs; nothing was started: upgrade these agents, or give the stage targets that leave these nodes out",
+			v.text("cluster"), lackingText(v), feature, v.text("step"), v.text("stage"))
+	}
+	if older := v.list("replicas", "and"); older != "" {
+		return what + " needs what not all replicas know, any of which may lead next; upgrade " + older + " first"
+	}
+	return what + " needs what this version of replicore does not know; upgrade all replicas"
+}
+
+// wrongStateText says why a run, or a node of it, does not take a command in its state, and what to do.
+func wrongStateText(v values) string {
+	verb := record.Verb(v.text("verb"))
+	if verb == record.VerbApprove || verb == record.VerbReject {
+		return wrongApprovalText(v)
+	}
+	what := "run " + v.text("run")
+	if v.text("node") != "" {
+		what = "node " + v.text("node") + " of " + what
+	}
+	text := "cannot " + string(verb) + " " + what + ": it is " + v.text("state") + ending(v)
+	switch {
+	case verb == record.VerbCancel && v.text("pass") != "":
+		return text + ", and in its " + v.text("pass") + ", which only kill stops"
+	case verb == record.VerbResolve && v.text("node") != "":
+		return text + "; it has to be UNKNOWN; a FAILED node can be resolved as DONE"
+	case verb == record.VerbPause && v.text("outcome") != "":
+		return text + "; a run that is about to end cannot be paused any more"
+	}
+	text += "; it has to be " + v.list("allowed", "or")
+	if verb == record.VerbCancel && v.text("state") == string(record.RunCancelling) {
+		text += "; with kill, what is in flight is stopped"
+	}
+	return text
+}
+
+// ending says how a run that still runs will end.
+func ending(v values) string {
+	if v.text("state") != string(record.RunRunning) {
+		return ""
+	}
+	return optional(" and ends ", v.text("outcome"))
+}
+
+// wrongApprovalText is why a run, or a stage of it, can be neither approved nor rejected now.
+func wrongApprovalText(v values) string {
+	if v.text("stage") != "" {
+		return "cannot " + v.text("verb") + " stage " + v.text("stage") + " of run " + v.text("run") + ": the stage is " + v.text("state") +
+			" and does not wait for an approval; the run is " + v.text("run_state")
+	}
+	return "cannot " + v.text("verb") + " run " + v.text("run") + ": it is " + v.text("state") + ending(v) +
+		" and does not wait for an approval; it has to be PENDING_APPROVE, or RUNNING with a stage that waits for its approval"
+}
+
+// ownRequestText is why somebody does not approve a run.
+func ownRequestText(v values) string {
+	why := "who applies or resumes a schedule requests its runs, and who retries a run requests it too, as does a program that asks for others"
+	if v.text("requested_by") == v.text("actor") {
+		why = "you have requested it"
+	}
+	return "you cannot approve run " + v.text("run") + ": " + why + "; somebody else has to approve it"
+}
+
+// notRetriedText is why a node, or any node of a run, is not retried.
+func notRetriedText(code string, v values) string {
+	if code == record.CodeNothingToRetry {
+		if v.text("begun") == "false" {
+			return "run " + v.text("run") + " cannot be retried: it ended before it began; start a new one"
+		}
+		text := "no node of run " + v.text("run") + " can be retried"
+		if n := v.number("unsettled"); n > 0 {
+			return text + ": on " + strconv.FormatInt(n, 10) + " of them an action may still be running; resolve these nodes first"
+		}
+		if v.text("state") == string(record.RunPaused) {
+			return text + ": none has failed in its open stage; those of earlier stages can be retried once the run has ended"
+		}
+		return text + ": every node is done or was left out"
+	}
+	text := "node " + v.text("node") + " of run " + v.text("run") + " cannot be retried: "
+	switch v.text("why") {
+	case "unsettled":
+		return text + "an action may still be running on it; resolve it first"
+	case "removed":
+		return text + "it was removed, and has no live key"
+	case "stage":
+		return text + "it did not fail in the open stage; it can be retried once the run has ended"
+	}
+	return text + "it is " + v.text("state")
+}
+
+// frozenText says which freeze keeps a run from being started.
+func frozenText(v values) string {
+	text := "cluster " + v.text("cluster") + " is frozen by freeze " + v.text("freeze") + optional(": ", v.text("why"))
+	if until := v.text("until"); until != "" {
+		text += "; until " + until
+	} else {
+		text += "; until the freeze is deleted"
+	}
+	return text + "; nothing was started: wait, or override the freeze with a reason"
+}
+
+// disabledNodesText names the nodes of a start that are disabled.
+func disabledNodesText(v values) string {
+	text := v.first("disabled", v.number("count"), "; ", func(node values) string {
+		return "node " + node.text("node") + " of cluster " + v.text("cluster") + " is " + disabledText(node)
+	})
+	return text + "; nothing was started: enable it first, or leave it out"
+}
+
+// undecidedNodesText names the nodes about which the where of a start cannot decide.
+func undecidedNodesText(v values) string {
+	text := v.first("undecided", v.number("count"), "; ", func(node values) string {
+		return "node " + node.text("node") + ": " + node.text("error") + statusText(node)
+	})
+	return "where cannot decide about " + Plural(v.number("count"), "node") + " of cluster " + v.text("cluster") + ": " + text +
+		"; nothing was started: try again once they report it, or write what holds without it, such as has(node.role) && node.role == \"PRIMARY\""
+}
+
+// unknownNodesText names nodes that a cluster does not have.
+func unknownNodesText(v values) string {
+	return "cluster " + v.text("cluster") + " has no node " + v.names("nodes", v.number("count")) + "; nothing was started" + DidYouMean(v.text("meant"))
+}
+
+func noneSelectedText(v values) string {
+	text := "none of the " + Plural(v.number("of"), "node") + " of cluster " + v.text("cluster") + " is selected"
+	return text + optional(" by where ", v.text("where")) + "; nothing was started"
+}
+
+// unknownActionText names the actions that agents do not know, those that the same nodes lack together, and what to do.
+func unknownActionText(v values) string {
+	var lacking []string             // who lacks actions
+	actions := map[string][]string{} // by who lacks them
+	everywhere := true
+	unknown, _ := v["unknown"].([]any)
+	for _, item := range unknown {
+		one, _ := item.(map[string]any)
+		u := values(one)
+		who := lackingText(u)
+		if actions[who] == nil {
+			lacking = append(lacking, who)
+		}
+		meant := optional("; did you mean ", u.text("meant"))
+		if meant != "" {
+			meant += "?"
+		}
+		actions[who] = append(actions[who], fmt.Sprintf("action %s of step %s (stage %s%s)", u.text("action"), u.text("step"), u.text("stage"), meant))
+		everywhere = everywhere && u.number("count") == u.number("of")
+	}
+	parts := make([]string, len(lacking))
+	for i, who := range lacking {
+		parts[i] = who + " " + strings.Join(actions[who], " or ")
+	}
+	text := "in cluster " + v.text("cluster") + ", " + strings.Join(parts, "; ") + "; nothing was started: "
+	if len(unknown) == 1 {
+		text += "correct its name, or add it"
+	} else {
+		text += "correct their names, or add them"
+	}
+	text += " to actions in the configuration of these agents and restart them"
+	if !everywhere {
+		text += ", or give the stage targets that leave these nodes out"
+	}
+	return text + optional("; known: ", values{"known": shortest(v["known"])}.list("known", "and"))
+}
+
+// shortest are actions as a playbook can name them: commands without their prefix, unless another action has that name.
+func shortest(known any) []any {
+	actions, _ := known.([]any)
+	names := slices.Clone(actions)
+	for i := range names {
+		name, _ := names[i].(string)
+		if short, command := strings.CutPrefix(name, record.CommandPrefix); command && !slices.Contains(actions, any(short)) {
+			names[i] = short
+		}
+	}
+	return names
+}
+
+// lackingText is which nodes do not know an action.
+func lackingText(unknown values) string {
+	count, of := unknown.number("count"), unknown.number("of")
+	if count == of {
+		return "no node knows"
+	}
+	verb := "do"
+	if count == 1 {
+		verb = "does"
+	}
+	return fmt.Sprintf("%d of %s (%s) %s not know", count, Plural(of, "node"), unknown.names("nodes", count), verb)
+}

@@ -1,0 +1,107 @@
+package text
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// values reads the data of an error for its text.
+type values map[string]any
+
+func (v values) text(key string) string {
+	if value, ok := v[key]; ok && value != nil {
+		return fmt.Sprint(value)
+	}
+	return ""
+}
+
+// nested is the text of an error within the data.
+func (v values) nested(key string) string {
+	data, ok := v[key].(map[string]any)
+	if !ok {
+		return ""
+	}
+	return nodeErrorText(errorOf(data))
+}
+
+// agentCause is why an agent does not answer, and then its URL.
+func (v values) agentCause() string {
+	why, at := v.or("error", v.text("status_reason")), v.text("agent_url")
+	if at == "" {
+		return Shorten(why)
+	}
+	if i := strings.LastIndex(why, " ("+at); i >= 0 && strings.HasSuffix(why, ")") { // errors of the agents' client end with it
+		why = why[:i]
+	}
+	return strings.TrimSpace(Shorten(why) + " (" + at + ")")
+}
+
+// or is a text, or another one where there is none.
+func (v values) or(key, otherwise string) string {
+	if text := v.text(key); text != "" {
+		return text
+	}
+	return otherwise
+}
+
+// list is a list of texts, as "a, b or c".
+func (v values) list(key, last string) string {
+	items, _ := v[key].([]any)
+	all := texts(items)
+	if len(all) < 2 {
+		return strings.Join(all, "")
+	}
+	return strings.Join(all[:len(all)-1], ", ") + " " + last + " " + all[len(all)-1]
+}
+
+// names is a list of names, of whose total the data has the first ones only.
+func (v values) names(key string, total int64) string {
+	items, _ := v[key].([]any)
+	if more := total - int64(len(items)); more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(texts(items), ", "), more)
+	}
+	return v.list(key, "and")
+}
+
+// first is a text for each item of a list, of whose total the data has the first ones only.
+func (v values) first(key string, total int64, separator string, text func(item values) string) string {
+	items, _ := v[key].([]any)
+	texts := make([]string, len(items))
+	for i, item := range items {
+		one, _ := item.(map[string]any)
+		texts[i] = text(one)
+	}
+	if more := total - int64(len(items)); more > 0 {
+		texts = append(texts, fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(texts, separator)
+}
+
+// number is a count; 0 where there is none.
+func (v values) number(key string) int64 {
+	switch n := v[key].(type) {
+	case int64:
+		return n
+	case float64:
+		return int64(n)
+	}
+	return 0
+}
+
+// errorOf is an error as data holds it.
+func errorOf(data map[string]any) *record.Error {
+	v := values(data)
+	e := &record.Error{Code: v.text("code"), Message: v.text("message")}
+	e.Data, _ = v["data"].(map[string]any)
+	return e
+}
+
+func texts(items []any) []string {
+	texts := make([]string, len(items))
+	for i, item := range items {
+		texts[i] = fmt.Sprint(item)
+	}
+	return texts
+}
