@@ -94,7 +94,7 @@ func (s *server) ifApplied(ctx context.Context, in *uploadInput) (string, error)
 			for i := range gained {
 				gained[i] = was.lacks[i].Message
 			}
-			parts = append(parts, p.Name+" gets the defaults of today, so this no longer holds: "+strings.Join(gained, "; "))
+			parts = append(parts, p.Name+" gets the current defaults, so this no longer applies: "+strings.Join(gained, "; "))
 		}
 	}
 	for _, of := range up.order {
@@ -108,7 +108,7 @@ func (s *server) ifApplied(ctx context.Context, in *uploadInput) (string, error)
 func (s *server) ifToldAgain(ctx context.Context, in *notificationInput) (string, error) {
 	delivery, err := s.Store.Delivery(ctx, in.ID, in.Hook)
 	if errors.Is(err, store.ErrNotFound) {
-		return "nothing: there is nothing that hook " + in.Hook + " still has to be told about this run", nil
+		return "nothing changes: hook " + in.Hook + " has no pending events of this run", nil
 	} else if err != nil {
 		return "", err
 	}
@@ -116,7 +116,7 @@ func (s *server) ifToldAgain(ctx context.Context, in *notificationInput) (string
 	if delivery.Undelivered != nil {
 		from = delivery.Undelivered.From
 	}
-	return "hook " + in.Hook + " is told of " + text.Plural(delivery.Until-from+1, "event") + " of the run, in their order; some of them it may have got before, under the same ids", nil
+	return "hook " + in.Hook + " is sent " + text.Plural(delivery.Until-from+1, "event") + " of the run, in order; it may already have received some of them, with the same ids", nil
 }
 
 func (s *server) ifScheduleDeleted(ctx context.Context, in *nameInput) (string, error) {
@@ -134,7 +134,7 @@ func (s *server) ifScheduleStops(ctx context.Context, in *nameInput, message, af
 	}
 	schedule := found.Body
 	if schedule.NextTS != nil {
-		message += ", also not the one due at " + text.Time(*schedule.NextTS)
+		message += ", not even the one due at " + text.Time(*schedule.NextTS)
 	}
 	if schedule.LastRunState != "" && !schedule.LastRunState.Final() {
 		message += "; run " + schedule.LastRunID + ", which it has started, continues"
@@ -151,7 +151,7 @@ func (s *server) ifScheduleResumed(ctx context.Context, in *nameInput) (string, 
 	if next == nil {
 		return "it starts no run: none of its due times is left", nil
 	}
-	return "its next run starts at " + text.Time(*next) + "; what it has missed is not made up", nil
+	return "its next run starts at " + text.Time(*next) + "; missed runs are skipped", nil
 }
 
 func (s *server) ifFreezeDeleted(ctx context.Context, in *nameInput) (string, error) {
@@ -189,7 +189,7 @@ func (s *server) ifFreezeDeleted(ctx context.Context, in *nameInput) (string, er
 		}
 	}
 	if free+held == 0 {
-		return "nothing changes: it is for none of the clusters that are known", nil
+		return "nothing changes: it applies to no known cluster", nil
 	}
 	runs, err := s.Store.OpenRuns(ctx)
 	if err != nil {
@@ -217,12 +217,12 @@ func (s *server) ifForgotten(ctx context.Context, in *nodeInput) (string, error)
 		return "", in.notFound(err)
 	}
 	if node.Present {
-		return "nothing is done: its agent is there, and only a node that is gone can be forgotten; disable it first", nil
+		return "nothing changes: its agent is present, and only a node that is gone can be forgotten; disable it first", nil
 	}
 	acting, _, err := s.runsOn(ctx, in.key())
 	message := "it is no longer listed, and comes back only when it enrols again or is enabled"
 	if len(acting) > 0 {
-		return message + "; what " + runsText(acting) + " may still be doing on it is written off: make sure that its machine is off", err
+		return message + "; actions of " + runsText(acting) + " on it no longer count as running: make sure that its machine is off", err
 	}
 	return message, err
 }

@@ -21,7 +21,7 @@ type ifEnrolsInput struct {
 
 func (s *server) ifNodeEnrols(ctx context.Context, in *ifEnrolsInput) (string, error) {
 	if in.Body.Node == "" {
-		return "whoever has the token gets the certificate of any node of the cluster, once, also of one that exists: name the node if you know it", nil
+		return "whoever has the token gets the certificate of any node of the cluster, once, even of an existing node: name the node if you know it", nil
 	}
 	message := "whoever has the token gets the certificate of node " + in.Body.Node + ", once"
 	node, err := s.Store.Node(ctx, record.NodeKey{Cluster: in.Cluster, Node: in.Body.Node})
@@ -31,7 +31,7 @@ func (s *server) ifNodeEnrols(ctx context.Context, in *ifEnrolsInput) (string, e
 	case err != nil:
 		return "", err
 	case node.Present:
-		return message + "; its agent is there now, with a certificate that stays valid", nil
+		return message + "; its agent is present, and its current certificate stays valid", nil
 	}
 	return message + ", which is gone now", nil
 }
@@ -52,7 +52,7 @@ func (s *server) ifTokenCreated(ctx context.Context, in *ifTokenInput) (string, 
 	if len(roles) == 0 {
 		return "whoever has the token may do nothing yet: no role is given to " + bearers(&subject), nil
 	}
-	return "whoever has the token has what is given to " + bearers(&subject) + ": " + strings.Join(roles, ", "), nil
+	return "whoever has the token has the roles of " + bearers(&subject) + ": " + strings.Join(roles, ", "), nil
 }
 
 func (s *server) ifTokenRevoked(ctx context.Context, in *idInput) (string, error) {
@@ -69,17 +69,17 @@ func (s *server) ifTokenRevoked(ctx context.Context, in *idInput) (string, error
 	case known.Tokens[i].Kind == record.TokenEnroll:
 		return "no node can enrol with it any more; one that has enrolled keeps its certificate", nil
 	}
-	return "every replica refuses it within 5 seconds, and what uses it has to be given another one", nil
+	return "every replica refuses it within 5 seconds; give its users another token", nil
 }
 
 // doing is what those do who have a role.
 var doing = map[record.Role]string{
 	record.RoleViewer:   "sees everything",
 	record.RoleOperator: "starts and controls runs",
-	record.RoleApprover: "approves runs that others have asked for",
+	record.RoleApprover: "approves runs that others have requested",
 	record.RoleAuthor:   "applies playbooks, schedules and freezes",
 	record.RoleAdmin:    "does everything, and grants access",
-	record.RoleDelegate: "asks on behalf of users, as far as these may",
+	record.RoleDelegate: "acts on behalf of users, within their rights",
 }
 
 func (s *server) ifBound(ctx context.Context, in *bindInput) (string, error) {
@@ -119,9 +119,9 @@ func (s *server) ifUnbound(ctx context.Context, in *idInput) (string, error) {
 		return "", err
 	}
 	left := rolesOf(slices.Delete(bindings, i, i+1), &binding)
-	message := "it holds within 5 seconds at every replica, and runs that were started with the role continue; "
+	message := "every replica applies the change within 5 seconds, and runs that were started with the role continue; "
 	if len(left) == 0 {
-		return message + "no role is left to " + bearers(&binding), nil
+		return message + bearers(&binding) + " has no role left", nil
 	}
 	return message + bearers(&binding) + " is left with: " + strings.Join(left, ", "), nil
 }
@@ -136,7 +136,7 @@ func bearers(b *record.Binding) string {
 	case b.Token != "":
 		return "any token named " + b.Token
 	}
-	return "who gets it"
+	return "the recipient"
 }
 
 // rolesOf are the roles that bindings give to those of another one, each once, in the order of their power.

@@ -29,7 +29,7 @@ func TestWhatACommandForAScheduleWouldDoIsSaid(t *testing.T) {
 	foresee := func(command string) string {
 		return foreseen(t, call(t, h, "POST", "/api/v1/schedules/nightly"+command+"/consequence", ""))
 	}
-	expects(t, foresee(""), "starts no further run, also not the one due at 20", "T02:00:00Z", "applying its document again")
+	expects(t, foresee(""), "starts no further run, not even the one due at 20", "T02:00:00Z", "applying its document again")
 	expects(t, foresee("/suspend"), "until it is resumed", "T02:00:00Z")
 	ok(t, call(t, h, "POST", "/api/v1/schedules/nightly/suspend", ""), 200)
 	expects(t, foresee("/resume"), "next run starts at", "T02:00:00Z")
@@ -67,7 +67,7 @@ func TestWhatBecomesOfANodeIsSaid(t *testing.T) {
 	p.Move(run.ID, apitest.Change{State: record.RunRunning, Event: record.EventRunStarted,
 		Nodes: []record.RunNode{{Node: node, State: record.NodeRunning, Actions: []record.Action{{ID: "a", State: record.ActionRunning}}}}})
 	expects(t, foreseen(t, call(t, h, "POST", disable, "")), "the action of run "+run.ID+" on it is not stopped")
-	expects(t, foreseen(t, call(t, h, "POST", "/api/v1/clusters/demo/nodes/"+node+"/consequence", "")), "nothing is done", "disable it first")
+	expects(t, foreseen(t, call(t, h, "POST", "/api/v1/clusters/demo/nodes/"+node+"/consequence", "")), "nothing changes", "disable it first")
 	rejected(t, call(t, h, "POST", "/api/v1/clusters/demo/nodes/nobody/disable/consequence", ""), 404, "not_found", "nobody")
 	enable := "/api/v1/clusters/demo/nodes/" + node + "/enable"
 	expects(t, foreseen(t, call(t, h, "POST", enable+"/consequence", "")), "nothing changes")
@@ -83,16 +83,16 @@ func TestWhatRolesAndTokensWouldOpenIsSaid(t *testing.T) {
 	}
 	role := `{"user":"alice","role":"operator","clusters":["ord*"]}`
 	expects(t, ask("/bindings", role), "user alice starts and controls runs", "1 cluster with 2 nodes")
-	expects(t, ask("/bindings", `{"role":"viewer","playbooks":["restart"]}`), "who gets it sees everything", "2 clusters with 5 nodes", "playbooks restart")
+	expects(t, ask("/bindings", `{"role":"viewer","playbooks":["restart"]}`), "the recipient sees everything", "2 clusters with 5 nodes", "playbooks restart")
 	expects(t, ask("/tokens", `{"name":"ci","user":"alice"}`), "nothing yet", "user alice")
 	binding := into[record.Binding](t, ok(t, s.as(t, "wide-admin", "POST", "/api/v1/bindings", role), 201))
 	expects(t, ask("/tokens", `{"name":"ci","user":"alice"}`), "user alice: operator")
-	expects(t, ask("/bindings/"+binding.ID, ""), "no role is left to user alice")
+	expects(t, ask("/bindings/"+binding.ID, ""), "user alice has no role left")
 	ok(t, s.as(t, "wide-admin", "POST", "/api/v1/bindings", `{"user":"alice","role":"viewer"}`), 201)
 	expects(t, ask("/bindings/"+binding.ID, ""), "user alice is left with: viewer")
 	expects(t, ask("/tokens/wide-viewer", ""), "refuses it within 5 seconds")
 	expects(t, ask("/tokens/unknown", ""), "nothing changes")
-	expects(t, ask("/clusters/orders/enroll-tokens", `{"node":"a"}`), "node a, once", "its agent is there")
+	expects(t, ask("/clusters/orders/enroll-tokens", `{"node":"a"}`), "node a, once", "its agent is present")
 	expects(t, ask("/clusters/orders/enroll-tokens", `{"node":"new"}`), "no node of this name yet")
 	expects(t, ask("/clusters/orders/enroll-tokens", `{}`), "any node")
 	rejected(t, s.as(t, "admin", "POST", "/api/v1/bindings/consequence", `{"user":"alice","role":"viewer"}`), 403, "forbidden")
@@ -119,5 +119,5 @@ func TestWhatAHookIsToldAgainIsSaid(t *testing.T) {
 	path := "/api/v1/runs/" + run.ID + "/notifications/chat/retry/consequence"
 	expects(t, foreseen(t, call(t, h, "POST", path, "")), "nothing")
 	p.GiveUp(run.ID, "chat", "connection refused")
-	expects(t, foreseen(t, call(t, h, "POST", path, "")), "hook chat is told of 1 event of the run")
+	expects(t, foreseen(t, call(t, h, "POST", path, "")), "hook chat is sent 1 event of the run")
 }

@@ -47,7 +47,7 @@ func (s *server) retryNotification(ctx context.Context, in *notificationInput) (
 	}
 	err = c.RetryDelivery(ctx, requestOf(ctx), in.ID, in.Hook)
 	if errors.Is(err, store.ErrNotFound) {
-		return nil, fail(http.StatusNotFound, "not_found", fmt.Sprintf("there is nothing that hook %q still has to be told about run %s, or the leader has no hook of this name", in.Hook, in.ID))
+		return nil, fail(http.StatusNotFound, "not_found", fmt.Sprintf("hook %q has no pending events of run %s, or the leader has no hook of this name", in.Hook, in.ID))
 	}
 	return nil, s.problemOfWrite(ctx, err)
 }

@@ -32,7 +32,7 @@ func TestWhatAHookWasNotToldIsListedAndRetriedOnce(t *testing.T) {
 	if items := listed(""); len(items) != 1 || items[0].Undelivered != nil || !items[0].Pending() || items[0].Rev != 3 {
 		t.Errorf("%+v", items)
 	}
-	rejected(t, call(t, h, "POST", "/api/v1/runs/"+id+"/notifications/other/retry", ""), 404, "not_found", `nothing that hook "other" still has to be told`)
+	rejected(t, call(t, h, "POST", "/api/v1/runs/"+id+"/notifications/other/retry", ""), 404, "not_found", `hook "other" has no pending events`)
 	rejected(t, call(t, h, "POST", "/api/v1/runs/none/notifications/chat/retry", ""), 404, "not_found", "none")
 	entries, _, err := p.AuditEntries(t.Context(), store.AuditFilter{Operation: "retry-notification", Result: record.AuditDone}, store.Page{})
 	if err != nil || len(entries) != 1 {

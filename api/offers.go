@@ -81,7 +81,7 @@ func offersOf(run *record.Run) (offers []offer) {
 	ending := run.Outcome != "" // whatever is still done
 	if wait := run.Waiting; run.State == record.RunPendingApprove {
 		add(offer{Verb: record.VerbApprove, Nodes: left, Consequence: "the run gets its place in the queue of its cluster, and begins when it is its turn"})
-		add(offer{Verb: record.VerbReject, Nodes: left, Consequence: "the run ends without anything done on a node"})
+		add(offer{Verb: record.VerbReject, Nodes: left, Consequence: "the run ends before anything is done on a node"})
 	} else if wait != nil && wait.For == record.WaitApproval && !run.State.Final() {
 		nodes := left
 		if st := openStage(run); st != nil && st.Total > 0 {
@@ -92,7 +92,7 @@ func offersOf(run *record.Run) (offers []offer) {
 	}
 	held := run.HeldByLimit() != nil
 	override := func(verb record.Verb, nodes int) {
-		add(offer{Verb: verb, OverrideLimit: true, Nodes: nodes, Consequence: "the run goes on, and from now on neither nodes that are down nor missing copies hold it"})
+		add(offer{Verb: verb, OverrideLimit: true, Nodes: nodes, Consequence: "the run goes on, and no longer waits for nodes that are down or for missing copies"})
 	}
 	if run.State == record.RunRunning && held && !ending {
 		override(record.VerbResume, left+working)
@@ -116,7 +116,7 @@ func offersOf(run *record.Run) (offers []offer) {
 	if run.State.Final() && run.StartTS != nil {
 		if nodes := notDone(run.Counts); nodes > 0 {
 			add(offer{Verb: record.VerbRetry, Nodes: nodes,
-				Consequence: text.Plural(nodes, "node") + " will begin again where each was, in this same run; those that are done are left alone"})
+				Consequence: text.Plural(nodes, "node") + " will begin again where each stopped, in this same run; nodes that are done are left alone"})
 			if held {
 				override(record.VerbRetry, nodes)
 			}
@@ -133,7 +133,7 @@ func offersOf(run *record.Run) (offers []offer) {
 	afterOutcome := run.Pass == record.PassRollback || run.Pass == record.PassCleanup
 	if run.State != record.RunCancelling && !afterOutcome {
 		add(offer{Verb: record.VerbCancel, Nodes: left + working,
-			Consequence: "the run ends for good: nothing begins on " + text.Plural(left, "node") + " that wait" + inFlight(working, "; actions on %s end first")})
+			Consequence: "the run ends for good: nothing begins on " + text.Plural(left, "waiting node") + inFlight(working, "; actions on %s end first")})
 	}
 	if !run.Kill && (working > 0 || afterOutcome || run.State == record.RunCancelling) {
 		add(offer{Verb: record.VerbCancel, Kill: true, Nodes: left + working,
@@ -157,7 +157,7 @@ func pauseConsequence(run *record.Run, working int) string {
 func offersOfNode(run *record.Run, node *record.RunNode) (offers []offer) {
 	switch {
 	case node.Unsettled() && node.Actions[len(node.Actions)-1].Pass == record.PassMaintenance:
-		offers = append(offers, offer{Verb: record.VerbResolve, Nodes: 1, Consequence: "its action of maintenance no longer counts as running; the node keeps its state"})
+		offers = append(offers, offer{Verb: record.VerbResolve, Nodes: 1, Consequence: "its maintenance action no longer counts as running; the node keeps its state"})
 	case node.State == record.NodeUnknown || node.Unsettled():
 		message := "the node is released for further actions; the run stays as it ended"
 		if !run.State.Final() {
@@ -165,7 +165,7 @@ func offersOfNode(run *record.Run, node *record.RunNode) (offers []offer) {
 		}
 		offers = append(offers, offer{Verb: record.VerbResolve, Nodes: 1, Consequence: message})
 	case run.State.Final() && run.StartTS != nil && node.State.Retried():
-		offers = append(offers, offer{Verb: record.VerbRetry, Nodes: 1, Consequence: "the node will begin again where it was; the others are left alone"})
+		offers = append(offers, offer{Verb: record.VerbRetry, Nodes: 1, Consequence: "the node will begin again where it stopped; the others are left alone"})
 	}
 	if node.State == record.NodeFailed && !node.Unsettled() {
 		offers = append(offers, offer{Verb: record.VerbResolve, State: record.NodeDone, Nodes: 1,

@@ -68,7 +68,7 @@ func (f *Failure) write(w http.ResponseWriter) {
 var (
 	errNotLeader = fail(http.StatusServiceUnavailable, "not_leader",
 		"this replica does not lead, and the request has been forwarded once already: try again in a moment")
-	errTooLarge = fail(http.StatusRequestEntityTooLarge, "body_too_large", "the request's body is too large: it may have 4 MiB, and 12 KiB from a node or without a login")
+	errTooLarge = fail(http.StatusRequestEntityTooLarge, "body_too_large", "the request's body is too large: the limit is 4 MiB, or 12 KiB from a node or without a login")
 	errInDoubt  = fail(http.StatusServiceUnavailable, "in_doubt",
 		"it is not known whether the request was carried out: repeat it with the same Idempotency-Key; it is carried out only once")
 )
@@ -177,7 +177,7 @@ func (s *server) problem(ctx context.Context, err error) error {
 	case errors.Is(err, store.ErrNotFound):
 		return fail(http.StatusNotFound, "not_found", err.Error())
 	case errors.Is(err, store.ErrNotStorable):
-		return fail(http.StatusUnprocessableEntity, "not_storable", err.Error()+": nothing was written; send less, or something else")
+		return fail(http.StatusUnprocessableEntity, "not_storable", err.Error()+": nothing was written; send less data, or change it")
 	case errors.Is(err, store.ErrKeyReused):
 		return fail(http.StatusConflict, "idempotency_key_reused",
 			"this Idempotency-Key was used for another request: use a new key")

@@ -31,15 +31,15 @@ func TestWhoStartsARevisionWithEarlierDefaultsIsToldWhatItLacks(t *testing.T) {
 	schedules := func() []client.WarnedSchedule {
 		return into[items[client.WarnedSchedule]](t, ok(t, call(t, h, "GET", "/api/v1/schedules", ""), 200)).Items
 	}
-	const latest, pinned = "; for those of today: replictl playbook get restart | replictl apply -f -",
-		"; for those of today: replictl playbook get restart --revision 1 | replictl apply -f -, and name the new revision in the schedule"
+	const latest, pinned = "; to get the current defaults: replictl playbook get restart | replictl apply -f -",
+		"; to get the current defaults: replictl playbook get restart --revision 1 | replictl apply -f -, and name the new revision in the schedule"
 	told("the playbook", read().Warnings, latest)
 	told("the plan", plan(), latest)
 	told("the schedule", schedules()[0].Warnings, latest)
 	told("the pinned schedule", schedules()[1].Warnings, pinned)
 
 	consequence := into[struct{ Consequence string }](t, ok(t, call(t, h, "POST", "/api/v1/apply/consequence", apitest.Playbook), 200)).Consequence
-	if !strings.Contains(consequence, "restart gets the defaults of today, so this no longer holds: stage restart: batches open however") {
+	if !strings.Contains(consequence, "restart gets the current defaults, so this no longer applies: stage restart: batches open however") {
 		t.Errorf("the page says %q", consequence)
 	}
 	again := applied(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook))

@@ -84,7 +84,7 @@ var outcomeTexts = map[string]func(values) string{
 	record.CodeNeverStarted: func(v values) string { return v.or("message", "its agent stopped before it began") },
 	record.CodeSecret: func(v values) string {
 		if v.text("feature") != "" {
-			return "its agent is of a version that does not know secrets: upgrade it, then retry"
+			return "its agent is too old to support secrets: upgrade it, then retry"
 		}
 		return v.or("message", "its agent has no such secret")
 	},
@@ -130,13 +130,13 @@ func init() {
 		},
 		record.CodeRecordTooLarge: func(v values) string {
 			return "the record of the node would take more than " + v.text("most") + " bytes with " + v.text("what") + " of step " + v.text("step") +
-				", so that is left out; return or pass less"
+				", so that part is left out; return or pass less data"
 		},
 		record.CodeNotStorable: func(v values) string {
 			if v.text("step") != "" {
-				return "how step " + v.text("step") + " ended cannot be stored, its payload and output are left out: " + v.text("error")
+				return "the result of step " + v.text("step") + " cannot be stored, so its payload and output are left out: " + v.text("error")
 			}
-			return "the primary store does not take the record, however often it is tried: " + v.text("error")
+			return "the primary store keeps refusing the record: " + v.text("error")
 		},
 		record.CodeRejected: func(v values) string {
 			return "its agent" + optional(" at ", v.text("agent_url")) + " rejects step " + v.text("step") + ": " + v.text("error") + "; it is not tried again"
@@ -150,7 +150,7 @@ func init() {
 				if v["sent"] == true {
 					sent = "it is not known whether step " + v.text("step") + ", which may have been sent before, ran"
 				}
-				return "the agent at " + v.text("agent_url") + " is that of node " + v.text("other_node") + ": " + sent +
+				return "the agent at " + v.text("agent_url") + " belongs to node " + v.text("other_node") + ": " + sent +
 					"; correct agent_url in the node's key in etcd"
 			}
 			if v.text("error") != "" {
@@ -162,10 +162,10 @@ func init() {
 			if v["cannot_stop"] == true {
 				return "its agent at " + v.text("agent_url") + " cannot stop actions, and did not report in time how step " + v.text("step") + " ended"
 			}
-			return "its agent at " + v.text("agent_url") + " did not report in time how step " + v.text("step") + " ended, nor that it was stopped"
+			return "its agent at " + v.text("agent_url") + " did not report in time how step " + v.text("step") + " ended, or that it was stopped"
 		},
 		record.CodeNodeLost: func(v values) string {
-			return "the node is gone for " + v.text("grace") + " and its agent at " + v.text("agent_url") + " did not answer in time: it was not known whether step " +
+			return "the node has been gone for " + v.text("grace") + " and its agent at " + v.text("agent_url") + " did not answer in time: it was not known whether step " +
 				v.text("step") + " had ended"
 		},
 		record.CodeAgentLost: func(v values) string {
@@ -182,7 +182,7 @@ func init() {
 			if v["sent"] == true {
 				return "its agent has lost its journal: it is not known whether step " + v.text("step") + " ran"
 			}
-			return "its agent has another journal than the one that step " + v.text("step") + " was meant for; nothing was started"
+			return "its agent's journal has been replaced since step " + v.text("step") + " was prepared; nothing was started"
 		},
 		record.CodeTermRefused: termRefusedText,
 		record.CodeConflict: func(v values) string {
@@ -230,10 +230,10 @@ func init() {
 		},
 		record.CodeNodesFailed: failuresText,
 		record.CodeRunTimeout: func(v values) string {
-			return "the run has taken longer than its timeout of " + v.text("timeout") + "; resume gives it as long again"
+			return "the run has taken longer than its timeout of " + v.text("timeout") + "; resume the run to give it the same time again"
 		},
 		record.CodePlanTime: func(v values) string {
-			return "the plan is not complete: there was time to plan for " + v.text("within") + " only"
+			return "the plan is not complete: planning reached its time limit of " + v.text("within")
 		},
 		record.CodeOldDefaults:   oldDefaultsText,
 		record.CodeUnseenRole:    unseenRoleText,
@@ -253,7 +253,7 @@ func init() {
 			return "node " + v.text("node") + " is gone (membership.removed: " + v.text("policy") + ")" + onResume(v, "a resume continues without it")
 		},
 
-		record.CauseNoStage: fixed("no stage was for it"),
+		record.CauseNoStage: fixed("no stage targeted it"),
 		record.CauseNotPicked: func(v values) string {
 			return "stage " + v.text("stage") + " had picked enough nodes before its turn came"
 		},
@@ -277,7 +277,7 @@ func init() {
 			case "":
 				return "it appeared during the run"
 			case "retry":
-				return "it appeared after the run had ended, and no retry is for it"
+				return "it appeared after the run had ended, so a retry does not include it"
 			case "cleanup":
 				return "it appeared when only stages with always were left"
 			}
@@ -302,7 +302,7 @@ func init() {
 		},
 		record.CauseResolved: resolvedText,
 		record.CauseNodeForgotten: func(v values) string {
-			return "the node was forgotten by " + v.or("actor", "an operator") + ": what might still run on it is written off"
+			return "the node was forgotten by " + v.or("actor", "an operator") + ": its actions no longer count as running"
 		},
 		record.CauseNoAnswer: fixed("its agent did not answer in time"),
 		record.CauseStatus: func(v values) string {
@@ -310,7 +310,7 @@ func init() {
 		},
 		record.CauseCheckFalse: falseText,
 		record.CauseNotRestarted: func(v values) string {
-			return "it has not been seen to restart yet, which is waited for up to " + v.or("timeout", "30s")
+			return "it has not been seen to restart yet; waiting up to " + v.or("timeout", "30s")
 		},
 		record.CauseNotInEffect: func(v values) string { return strings.TrimPrefix(ownStatusText(v), "; ") },
 		record.CauseNotEnded:    fixed("its agent has not reported that the step has ended"),
@@ -370,7 +370,7 @@ func decisionText(v values) string {
 
 func termRefusedText(v values) string {
 	text := "its agent refuses term " + v.text("term") + " of this leader: the highest that it has seen is " + v.text("agent_term") +
-		", which no election can have reached; "
+		", which is too high to come from an election; "
 	if v.number("agent_term") <= v.number("term") {
 		text = "its agent refuses term " + v.text("term") + " of this leader, which is too far above " + v.text("agent_term") +
 			", the highest that it has seen; "
@@ -380,7 +380,7 @@ func termRefusedText(v values) string {
 	} else {
 		text += "step " + v.text("step") + " was not started; "
 	}
-	return text + "give the agent a new journal: see \"a term that was driven up\" in docs/operations.md"
+	return text + "give the agent a new journal: see \"a term that was driven up\" in docs/troubleshooting.md"
 }
 
 // pickFailuresText is failuresText where nodes have failed.
@@ -423,14 +423,14 @@ func disabledText(v values) string {
 func subsetText(v values) string {
 	var to []string
 	if v.number("named") > 0 {
-		to = append(to, Plural(v.number("named"), "node")+" that the start named")
+		to = append(to, Plural(v.number("named"), "named node"))
 	}
 	if v.text("where") != "" {
 		to = append(to, "those where "+v.text("where"))
 	}
 	text := "the run was started for " + strings.Join(to, ", of ")
 	if v.text("error") != "" {
-		text += ", which cannot be decided about this node: " + v.text("error") + statusText(v)
+		text += ", which cannot be decided for this node: " + v.text("error") + statusText(v)
 	}
 	return text
 }

@@ -175,7 +175,7 @@ func guardText(w *record.Wait, v values) string {
 func guardTimeoutText(v values) string {
 	text := "the guard of stage " + v.text("stage") + " did not hold within " + v.text("timeout") + optional(": ", v.nested("why"))
 	if v.text("on_timeout") == string(playbook.TimeoutPause) {
-		text += "; after a resume it is waited for again"
+		text += "; after a resume the run waits for it again"
 	}
 	return text
 }
@@ -219,7 +219,7 @@ func noEffectText(v values) string {
 
 // cannotObserveText is why a step is not started whose effect nobody could see.
 func cannotObserveText(v values) string {
-	text := "step " + v.text("step") + " is not started: nobody could see whether its wait_for: " + v.text("wait_for") + " happens, because the "
+	text := "step " + v.text("step") + " is not started: its wait_for: " + v.text("wait_for") + " cannot be observed, because the "
 	if v.text("fact") == "boot_id" {
 		return text + "agent does not report boot_id; upgrade the agent"
 	}

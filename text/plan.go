@@ -21,9 +21,9 @@ func planEndlessText(v values) string {
 func planUndecidedText(v values) string {
 	what, others := "has a target", "no other node matches"
 	if least := v.number("at_least"); least > 0 {
-		what, others = "can pick "+Plural(least, "node"), fmt.Sprintf("of the others it can pick %d", v.number("picked"))
+		what, others = "can pick "+Plural(least, "node"), fmt.Sprintf("it can pick %d of the others", v.number("picked"))
 	}
-	return fmt.Sprintf("it is not known whether stage %s %s: %s cannot be decided about now, and %s", v.text("stage"), what,
+	return fmt.Sprintf("it is not known whether stage %s %s: the plan cannot decide about %s now, and %s", v.text("stage"), what,
 		Plural(v.number("undecided"), "node"), others)
 }
 
@@ -35,7 +35,7 @@ func oldDefaultsText(v values) string {
 	named := values{"lacks": lacks[:min(len(lacks), maxLacksNamed)]}
 	command := "replictl playbook get " + v.text("playbook")
 	text := "playbook " + v.text("playbook") + " revision " + v.text("revision") + " keeps the defaults with which it was applied ("
-	text += named.first("lacks", int64(len(lacks)), "; ", func(one values) string { return one.text("message") }) + "); for those of today: "
+	text += named.first("lacks", int64(len(lacks)), "; ", func(one values) string { return one.text("message") }) + "); to get the current defaults: "
 	if v["pinned"] == true {
 		return text + command + " --revision " + v.text("revision") + " | replictl apply -f -, and name the new revision in the schedule"
 	}

@@ -56,7 +56,7 @@ func Rejection(e *record.RejectedError) string {
 		return "node " + v.text("node") + " of cluster " + v.text("cluster") + " has a live key: stop its agent first"
 	case record.CodeNotStorable:
 		return "run " + v.text("run") + " can neither be advanced nor ended: " + v.text("error") +
-			"; see \"a run that cannot be stored\" in docs/operations.md"
+			"; see \"a run that cannot be stored\" in docs/troubleshooting.md"
 	case record.CodeNotLeading:
 		return "the leader is changing: try again in a moment"
 	}
@@ -65,7 +65,7 @@ func Rejection(e *record.RejectedError) string {
 
 // unknownFeatureText says what needs something that a replica does not know, and which to upgrade.
 func unknownFeatureText(v values) string {
-	what := "what is applied"
+	what := "the applied document"
 	switch {
 	case v.text("run") != "":
 		what = "run " + v.text("run")
@@ -77,9 +77,9 @@ func unknownFeatureText(v values) string {
 			v.text("cluster"), lackingText(v), feature, v.text("step"), v.text("stage"))
 	}
 	if older := v.list("replicas", "and"); older != "" {
-		return what + " needs what not all replicas know, any of which may lead next; upgrade " + older + " first"
+		return what + " needs a feature that some replicas lack, and any replica may lead next; upgrade " + older + " first"
 	}
-	return what + " needs what this version of replicore does not know; upgrade all replicas"
+	return what + " needs a feature that this version of replicore lacks; upgrade all replicas"
 }
 
 // wrongStateText says why a run, or a node of it, does not take a command in its state, and what to do.
@@ -103,7 +103,7 @@ func wrongStateText(v values) string {
 	}
 	text += "; it has to be " + v.list("allowed", "or")
 	if verb == record.VerbCancel && v.text("state") == string(record.RunCancelling) {
-		text += "; with kill, what is in flight is stopped"
+		text += "; cancel with kill to stop its running actions"
 	}
 	return text
 }
@@ -128,7 +128,7 @@ func wrongApprovalText(v values) string {
 
 // ownRequestText is why somebody does not approve a run.
 func ownRequestText(v values) string {
-	why := "who applies or resumes a schedule requests its runs, and who retries a run requests it too, as does a program that asks for others"
+	why := "you count as its requester, because you applied or resumed its schedule, retried it, or requested it for somebody else"
 	if v.text("requested_by") == v.text("actor") {
 		why = "you have requested it"
 	}
@@ -187,7 +187,7 @@ func undecidedNodesText(v values) string {
 		return "node " + node.text("node") + ": " + node.text("error") + statusText(node)
 	})
 	return "where cannot decide about " + Plural(v.number("count"), "node") + " of cluster " + v.text("cluster") + ": " + text +
-		"; nothing was started: try again once they report it, or write what holds without it, such as has(node.role) && node.role == \"PRIMARY\""
+		"; nothing was started: try again once they report the fact, or allow for its absence, as in has(node.role) && node.role == \"PRIMARY\""
 }
 
 // unknownNodesText names nodes that a cluster does not have.

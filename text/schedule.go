@@ -28,7 +28,7 @@ func scheduleReasonText(reason *record.Error) string {
 			why, within = "run "+by+" was in the way", "run "+by+" was in the way for longer than "
 		}
 		if later := v.text("later"); later != "" {
-			return why + ", and the due time of " + later + " came meanwhile: only the last one is made up"
+			return why + ", and the due time of " + later + " came meanwhile: only the latest due time starts a run"
 		}
 		return within + v.text("start_within") + " (start_within)"
 	case record.CodeScheduleRunning:

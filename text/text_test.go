@@ -102,9 +102,9 @@ func TestTexts(t *testing.T) {
 			Data: record.Document{"step": "stop", "timeout": "3s", "last_stderr_line": "still waiting"}}),
 		"stage s has to pick at least 2 of its 3 nodes, and can pick 1: 2 of 3 nodes failed": Error(&record.Error{Code: record.CodePickTooFew,
 			Data: record.Document{"stage": "s", "nodes": int64(3), "at_least": int64(2), "picked": int64(1), "failed": int64(2)}}),
-		"it is not known whether stage s can pick 2 nodes: 2 nodes cannot be decided about now, and of the others it can pick 1": Error(&record.Error{
+		"it is not known whether stage s can pick 2 nodes: the plan cannot decide about 2 nodes now, and it can pick 1 of the others": Error(&record.Error{
 			Code: record.CodePlanUndecided, Data: record.Document{"stage": "s", "at_least": int64(2), "picked": int64(1), "undecided": int64(2)}}),
-		"it is not known whether stage s has a target: 1 node cannot be decided about now, and no other node matches": Error(&record.Error{
+		"it is not known whether stage s has a target: the plan cannot decide about 1 node now, and no other node matches": Error(&record.Error{
 			Code: record.CodePlanUndecided, Data: record.Document{"stage": "s", "undecided": int64(1)}}),
 		"stage s has to pick at least 2 of its 1 node, and can pick 1": Error(&record.Error{Code: record.CodePickTooFew,
 			Data: record.Document{"stage": "s", "nodes": int64(1), "at_least": int64(2), "picked": int64(1)}}),
@@ -116,9 +116,9 @@ func TestTexts(t *testing.T) {
 			Data: record.Document{"timeout": "2m0s", "why": map[string]any{"code": "status", "data": map[string]any{"status": "UNHEALTHY"}}}}),
 		"cannot decide order_by of stage s on node n: node.role is absent; waited 2m0s": Error(&record.Error{Code: record.CodeFactsAbsent,
 			Data: record.Document{"what": "order_by", "stage": "s", "node": "n", "error": "node.role is absent", "waited": "2m0s"}}),
-		"freeze sales keeps the next batch from being opened: peak sales; waiting until 2026-01-01T00:01:00Z": waitText(
+		"freeze sales blocks the next batch: peak sales; waiting until 2026-01-01T00:01:00Z": waitText(
 			&record.Wait{For: record.WaitFreeze, Stage: "s", Until: &until, Data: record.Document{"freeze": "sales", "why": "peak sales"}}),
-		"freeze sales keeps the run from beginning; waiting until the freeze is deleted": waitText(
+		"freeze sales blocks the start of the run; waiting until the freeze is deleted": waitText(
 			&record.Wait{For: record.WaitFreeze, Data: record.Document{"freeze": "sales"}}),
 		"run r of the same cluster has to end first": waitText(&record.Wait{For: record.WaitQueue, Data: record.Document{"run": "r"}}),
 		"run r of the same cluster has to end first; it is paused: resume or cancel it": waitText(
@@ -129,24 +129,24 @@ func TestTexts(t *testing.T) {
 		"the agent of node n does not answer: cannot connect to the agent: connection refused (http://a:1); waiting until 2026-01-01T00:01:00Z": waitText(
 			&record.Wait{For: record.WaitAgent, Node: "n", Until: &until, Data: record.Document{"agent_url": "http://a:1",
 				"error": "cannot connect to the agent: connection refused (http://a:1)"}}),
-		"the agent at http://a:1 is that of node g1: step s was not sent to it; correct agent_url in the node's key in etcd": Error(&record.Error{
+		"the agent at http://a:1 belongs to node g1: step s was not sent to it; correct agent_url in the node's key in etcd": Error(&record.Error{
 			Code: record.CodeUnreachable, Data: record.Document{"agent_url": "http://a:1", "other_node": "g1", "step": "s", "sent": false}}),
 		"its agent did not answer when its turn came: no answer in time (http://a:1); waited 2m0s": Error(&record.Error{Code: record.CodeUnreachable,
 			Data: record.Document{"agent_url": "http://a:1", "status_reason": "no answer in time (http://a:1/api/unstable/info/node)", "waited": "2m0s"}}),
-		"its agent at http://a did not report in time how step stop ended, nor that it was stopped; its agent reported later that the step was lost: " +
+		"its agent at http://a did not report in time how step stop ended, or that it was stopped; its agent reported later that the step was lost: " +
 			"it was running when its agent stopped": nodeErrorText(unknown(map[string]any{"state": "UNKNOWN", "error": map[string]any{"code": "lost"}})),
-		"its agent at http://a did not report in time how step stop ended, nor that it was stopped; its agent reported later that the step is done": nodeErrorText(
+		"its agent at http://a did not report in time how step stop ended, or that it was stopped; its agent reported later that the step is done": nodeErrorText(
 			unknown(map[string]any{"state": "DONE"})),
-		"its agent at http://a did not report in time how step stop ended, nor that it was stopped; its agent reported later that the step has failed: exit code 3": nodeErrorText(
+		"its agent at http://a did not report in time how step stop ended, or that it was stopped; its agent reported later that the step has failed: exit code 3": nodeErrorText(
 			unknown(map[string]any{"state": "FAILED", "error": map[string]any{"code": "exit", "data": map[string]any{"step": "stop", "exit_code": int64(3)}}})),
-		"its agent at http://a did not report in time how step stop ended, nor that it was stopped; resolved DONE by ann: it is up": nodeErrorText(
+		"its agent at http://a did not report in time how step stop ended, or that it was stopped; resolved DONE by ann: it is up": nodeErrorText(
 			unknown(map[string]any{"error": map[string]any{"code": "resolved", "data": map[string]any{"state": "DONE", "actor": "ann", "reason": "it is up"}}})),
 		"resolved by an operator": Error(&record.Error{Code: record.CauseResolved}),
 		"an agent's own message":  Error(&record.Error{Code: record.CodeTimeout, Message: "an agent's own message"}),
 		"new_code: map[a:1]":      Error(&record.Error{Code: "new_code", Data: record.Document{"a": int64(1)}}),
 		"run r has node n locked for a batch": waitText(&record.Wait{For: record.WaitNode, Node: "n",
 			Data: record.Document{"code": record.CauseLocked, "run": "r"}}),
-		`attempt 2 of 3 of step stop on node n and of 2 more nodes starts at 2026-01-01T00:01:00Z: attempt 1 failed: exit code 3: "could not connect to 10.0.0.1"`: waitText(
+		`attempt 2 of 3 of step stop on node n and 2 more nodes starts at 2026-01-01T00:01:00Z: attempt 1 failed: exit code 3: "could not connect to 10.0.0.1"`: waitText(
 			&record.Wait{For: record.WaitRetry, Node: "n", Until: &until, Data: record.Document{"attempt": int64(1), "attempts": int64(3),
 				"step": "stop", "nodes": int64(3), "code": "exit", "about": map[string]any(exit)}}),
 		"the health check of stage s holds, and has to hold for 5s without interruption; its timeout ends at 2026-01-01T00:01:00Z": waitText(&record.Wait{
@@ -200,15 +200,15 @@ func TestTexts(t *testing.T) {
 		"the run has ended, and step stop may still be running on node a, as may 2 more actions; it is kept until the agent reports the end, " +
 			"or an operator resolves or forgets the node": waitText(&record.Wait{For: record.WaitUnsettled, Node: "a",
 			Data: record.Document{"actions": int64(3), "step": "stop"}}),
-		"playbook p revision 3 needs what not all replicas know, any of which may lead next; upgrade core-2 (1.0) and core-3 (1.1) first: spec.x: unknown key": Rejection(
+		"playbook p revision 3 needs a feature that some replicas lack, and any replica may lead next; upgrade core-2 (1.0) and core-3 (1.1) first: spec.x: unknown key": Rejection(
 			&record.RejectedError{Code: record.CodeUnknownFeature, Data: record.Document{"playbook": "p", "revision": int64(3),
 				"replicas": []any{"core-2 (1.0)", "core-3 (1.1)"}}, Problems: record.Problems{{Message: "spec.x: unknown key"}}}),
 		"in cluster c, 1 of 2 nodes (n1) does not know secrets, which step a (stage s) needs; nothing was started: upgrade these agents, or give the stage " +
 			"targets that leave these nodes out": Rejection(&record.RejectedError{Code: record.CodeUnknownFeature, Data: record.Document{
 			"cluster": "c", "feature": "secrets", "stage": "s", "step": "a", "nodes": []any{"n1"}, "count": int64(1), "of": int64(2)}}),
-		"its agent is of a version that does not know secrets: upgrade it, then retry": Error(&record.Error{Code: record.CodeSecret,
+		"its agent is too old to support secrets: upgrade it, then retry": Error(&record.Error{Code: record.CodeSecret,
 			Data: record.Document{"step": "a", "feature": "secrets"}}),
-		"the leader is of a version that does not know all that the run needs, and leaves it alone: spec.x: unknown key; upgrade all replicas, " +
+		"the leader is too old for this run, and leaves it alone: spec.x: unknown key; upgrade all replicas, " +
 			"or let a newer one lead": waitText(&record.Wait{For: record.WaitLeader,
 			Data: record.Document{"code": record.CodeUnknownFeature, "error": "spec.x: unknown key"}}),
 		"the guard of stage s does not hold, so no batch opens: check links is false for c (n.status is UNHEALTHY: no quorum), d (n.role is x; its status is LEAVING), and 5 more; " +
@@ -266,7 +266,7 @@ func TestTextsOfSafeDefaults(t *testing.T) {
 			Data: record.Document{"step": "boot", "wait_for": "restart", "timeout": "5m0s", "why": map[string]any{"code": record.CauseNoAnswer}}}),
 		"step up has waited for 5m0s, but node.role != before.role has not become true": Error(&record.Error{Code: record.CodeNoEffect,
 			Data: record.Document{"step": "up", "wait_for": "node.role != before.role", "timeout": "5m0s"}}),
-		"step boot is not started: nobody could see whether its wait_for: restart happens, because the probe does not report start_id; add it to the probe": Error(
+		"step boot is not started: its wait_for: restart cannot be observed, because the probe does not report start_id; add it to the probe": Error(
 			&record.Error{Code: record.CodeCannotObserve, Data: record.Document{"step": "boot", "wait_for": "restart", "fact": "start_id"}}),
 		"a (and 2 more nodes) had passed stage s and is UNAVAILABLE now: no quorum; it has until 2026-01-01T03:12:00Z to recover": waitText(&record.Wait{
 			For: record.WaitHealth, Stage: "s", Node: "a", Until: &until, Data: record.Document{"status": "UNAVAILABLE", "status_reason": "no quorum", "nodes": int64(3)}}),

@@ -46,9 +46,9 @@ func waitText(w *record.Wait) string {
 	case record.WaitLeader:
 		if v.text("code") == record.CodeNotStorable {
 			return "the leader can neither advance nor end the run, and leaves it alone: " + v.text("error") +
-				"; see \"a run that cannot be stored\" in docs/operations.md"
+				"; see \"a run that cannot be stored\" in docs/troubleshooting.md"
 		}
-		return "the leader is of a version that does not know all that the run needs, and leaves it alone: " + v.text("error") +
+		return "the leader is too old for this run, and leaves it alone: " + v.text("error") +
 			"; upgrade all replicas, or let a newer one lead"
 	case record.WaitTogether:
 		return togetherText(w, v)
@@ -102,9 +102,9 @@ func approvalText(w *record.Wait, v values) string {
 
 // freezeText says what a freeze keeps a run from that was started before.
 func freezeText(w *record.Wait, v values) string {
-	text := "freeze " + v.text("freeze") + " keeps the next batch from being opened" + optional(": ", v.text("why"))
+	text := "freeze " + v.text("freeze") + " blocks the next batch" + optional(": ", v.text("why"))
 	if w.Stage == "" {
-		text = "freeze " + v.text("freeze") + " keeps the run from beginning" + optional(": ", v.text("why"))
+		text = "freeze " + v.text("freeze") + " blocks the start of the run" + optional(": ", v.text("why"))
 	}
 	if w.Until == nil {
 		return text + "; waiting until the freeze is deleted"
@@ -125,7 +125,7 @@ func togetherText(w *record.Wait, v values) string {
 		text += " (" + strings.Join(stages, ", ") + ")"
 	}
 	if v.text("then") == string(record.RunCancelled) {
-		text += "; what they have done is not undone; cancel with kill ends it now"
+		text += "; their work is not undone; cancel with kill to end the run now"
 	}
 	return text
 }
@@ -184,7 +184,7 @@ func retryText(w *record.Wait, v values) string {
 
 func others(v values) string {
 	if n := v.number("nodes"); n > 1 {
-		return " and of " + Plural(n-1, "more node")
+		return " and " + Plural(n-1, "more node")
 	}
 	return ""
 }

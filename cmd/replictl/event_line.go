@@ -43,7 +43,7 @@ func runEventText(e record.Event) string {
 	case record.EventRunCreated:
 		line := "run created"
 		if disabled := namesOf(e.Data, "disabled"); disabled != "" {
-			line += ", without what is disabled: " + disabled
+			line += ", without the disabled nodes: " + disabled
 		}
 		if unknown := namesOf(e.Data, "no_probe"); unknown != "" {
 			line += "; without a probe, so nothing says whether they are healthy: " + unknown

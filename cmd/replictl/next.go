@@ -228,7 +228,7 @@ func afterRun(v view) []suggestion {
 		}
 	}
 	if node := nodeToAccept(v); node != "" {
-		add("accept a FAILED node that is well"+afterALook, "run resolve "+run.ID+" "+node+" DONE --reason WHY")
+		add("accept a FAILED node that is in fact healthy"+afterALook, "run resolve "+run.ID+" "+node+" DONE --reason WHY")
 	}
 	switch {
 	case len(unknown) == 1:

@@ -26,7 +26,7 @@ func (t *tool) warnOf(items []client.Applied) {
 			t.noteWrapped(record.Problem(w).String())
 		}
 		if len(item.Gained) > 0 {
-			t.noteWrapped(fmt.Sprintf("playbook %s revision %d has the defaults of today, so this no longer holds:", item.Name, item.Revision))
+			t.noteWrapped(fmt.Sprintf("playbook %s revision %d has the current defaults, so this no longer applies:", item.Name, item.Revision))
 		}
 		for _, was := range item.Gained {
 			t.noteWrapped("  " + was.Message)

@@ -253,7 +253,7 @@ func otherNodesAgent(t *testing.T, i *installation, r *running, url string) {
 		return err == nil && run.State.Final()
 	})
 	n, err := r.plane.RunNode(t.Context(), run.ID, "dup")
-	if err != nil || n.State != record.NodeFailed || n.Error.Code != record.CodeUnreachable || !strings.Contains(n.Error.Message, "is that of node a") {
+	if err != nil || n.State != record.NodeFailed || n.Error.Code != record.CodeUnreachable || !strings.Contains(n.Error.Message, "belongs to node a") {
 		t.Errorf("%s, %+v, %v", n.State, n.Error, err)
 	}
 	if _, answer := get(t, url+"/api/unstable/actions/finished"); strings.Contains(answer, "test.success") {

@@ -33,7 +33,7 @@ func TestWhatAHookWasNotToldIsSentAgainFromThePage(t *testing.T) {
 	tab.awaitText("connection refused")
 	tab.click("Send again")
 	tab.awaitText("replictl notify retry chat " + run)
-	tab.awaitText("hook chat is told of 1 event")
+	tab.awaitText("hook chat is sent 1 event")
 	tab.click("Send")
 	tab.await("nothing is undelivered", "!document.body.innerText.includes('did not arrive')")
 	if delivery, err := plane.Delivery(t.Context(), run, "chat"); err != nil || !delivery.Pending() {

@@ -159,7 +159,7 @@ func TestAStrangerIsAskedToLogIn(t *testing.T) {
 	}
 	tab.fill("Token", strings.TrimSpace(string(data)))
 	tab.click("Log in with the token")
-	tab.awaitText("No run was started yet")
+	tab.awaitText("No run has been started yet")
 	if eval[bool](tab, "document.cookie.includes('rpl_') || JSON.stringify(localStorage).includes('rpl_')") {
 		t.Error("scripts can read the token")
 	}

@@ -54,7 +54,7 @@ function Currency(): JSX.Element {
   const leader = status.value?.leader
   const age = oldest.value === undefined ? undefined : Math.max(0, now.value - oldest.value)
   return (
-    <p class="currency" title="The replica that leads, its term, and how long ago everything on this screen was known to be current">
+    <p class="currency" title="The leader, its term, and the age of the data on this screen">
       <span>{leader ? `${leader.name} leads` : 'nobody leads'}</span>
       {leader && <span class="wide">term {leader.term}</span>}
       {unreachableSince.value ? <span class="bad">reconnecting</span> : age !== undefined && <span class={age > 15_000 ? 'age bad' : 'age'}>{span(age)} old</span>}

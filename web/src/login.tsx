@@ -18,7 +18,7 @@ export function LinkForOther(): JSX.Element | null {
   }
   return (
     <p class="trouble" role="status">
-      You are logged in{caller.value && ` as ${nameOf(caller.value)}`}. The link that you have opened logs in anew, perhaps as somebody else.{' '}
+      You are logged in{caller.value && ` as ${nameOf(caller.value)}`}. The link that you opened logs you in again, perhaps as somebody else.{' '}
       <button type="button" onClick={() => void enter()}>
         Log in with the link
       </button>{' '}
@@ -85,7 +85,7 @@ export function Login(): JSX.Element {
         </p>
       )}
       <p class="soft">
-        Whoever uses <code>replictl</code> here gets a link that logs in, without a token to copy: <code>replictl page</code>
+        If you use <code>replictl</code>, this command prints a link that logs you in: <code>replictl page</code>
       </p>
     </section>
   )

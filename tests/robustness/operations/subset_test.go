@@ -38,7 +38,7 @@ spec:
 
 	run = d.startRun(d.cluster, "--node", "node-4", "--node", "node-2")
 	d.finish(run, record.RunDone, "node-1 SKIPPED, node-2 DONE, node-3 SKIPPED, node-4 DONE", "node-1 node-3 node-2 node-4")
-	d.checkReason(run, "node-1", "2 nodes that the start named")
+	d.checkReason(run, "node-1", "2 named nodes")
 
 	if printed, exit := d.replictl("run", "start", d.cluster, "--node", "node-5"); exit != 1 || !strings.Contains(printed, "node-5") {
 		d.t.Errorf("a run for an unknown node was started with exit code %d", exit)

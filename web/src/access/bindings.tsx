@@ -10,16 +10,16 @@ import {scopeOf} from './rights'
 const roles: [string, string][] = [
   ['viewer', 'sees everything'],
   ['operator', 'starts and controls runs'],
-  ['approver', 'approves runs of others'],
+  ['approver', 'approves runs that others request'],
   ['author', 'applies playbooks, schedules and freezes'],
-  ['admin', 'does all of it, and grants access'],
-  ['delegate', 'a program that asks on behalf of users'],
+  ['admin', 'does everything, and grants access'],
+  ['delegate', 'a program that acts on behalf of users'],
 ]
 
 const kinds: [Kind, string][] = [
   ['user', 'A user'],
   ['group', 'All users of a group'],
-  ['token', 'All tokens of a name'],
+  ['token', 'All tokens with a name'],
 ]
 
 type Kind = 'user' | 'group' | 'token'

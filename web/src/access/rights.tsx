@@ -12,8 +12,8 @@ const permissions: [string, string][] = [
   ['reject', 'Reject runs'],
   ['write', 'Apply and delete playbooks, schedules and freezes'],
   ['forget', 'Disable, enable and forget nodes'],
-  ['enroll', 'Make tokens with which nodes enrol'],
-  ['grant', 'Make tokens, and give roles'],
+  ['enroll', 'Create tokens that enrol nodes'],
+  ['grant', 'Create tokens, and give roles'],
   ['audit', 'Read the audit'],
 ]
 

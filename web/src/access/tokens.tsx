@@ -67,7 +67,7 @@ export function Tokens({bindings}: {bindings: Binding[]}): JSX.Element {
           label="Tokens, newest first"
           rows={rows}
           id={(token) => token.id}
-          empty="There is none besides those in replicore.yaml."
+          empty="There are no tokens, apart from any in replicore.yaml."
           columns={[
             {name: 'State', cell: (token) => <Mark like={looks[stateOf(token)]}>{stateOf(token)}</Mark>, width: 100},
             {name: 'Of', cell: (token) => <b>{bearerOf(token)}</b>},
@@ -136,7 +136,7 @@ export function Tokens({bindings}: {bindings: Binding[]}): JSX.Element {
             It is valid until <Time ts={made.expire} />. replictl takes it from <code>RCTL_TOKEN</code>.
           </p>
           {!hasRole(made, bindings) && (
-            <p class="warning">No role is bound to {made.user ? 'this user' : 'tokens of this name'} yet: give one, or the token opens nothing.</p>
+            <p class="warning">No role is bound to {made.user ? 'this user' : 'tokens of this name'} yet. The token allows nothing until you give one.</p>
           )}
         </ShownOnce>
       )}
@@ -183,8 +183,8 @@ function Create({made, close}: {made: (made: Made) => void; close: () => void}):
         <input required value={name} maxLength={200} onInput={(event) => setName(event.currentTarget.value.trim())} />
       </label>
       <label>
-        User whose token it is
-        <input value={user} maxLength={200} placeholder="none: it is a program's" onInput={(event) => setUser(event.currentTarget.value.trim())} />
+        User who owns the token
+        <input value={user} maxLength={200} placeholder="none: the token is for a program" onInput={(event) => setUser(event.currentTarget.value.trim())} />
       </label>
       <Lifetime value={24 * days} choices={[24, 24 * 30, 24 * 90, 24 * 365]} set={(hours) => setDays(hours / 24)} />
     </Confirm>

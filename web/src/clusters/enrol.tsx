@@ -29,7 +29,7 @@ export function EnrolButton({cluster}: {cluster: string}): JSX.Element | null {
       {made && (
         <ShownOnce title={`Token for ${made.node || 'a node'} of ${cluster}`} text={made.text} close={() => setMade(undefined)}>
           <p>
-            On the node, write it to a file that only root can read, and until <Time ts={made.expire} /> run:
+            On the node, write it to a file that only root can read. Then run this before <Time ts={made.expire} />:
           </p>
           <pre tabIndex={0}>repliagent enroll --config /etc/replicante/repliagent.yaml --token - &lt; FILE</pre>
         </ShownOnce>

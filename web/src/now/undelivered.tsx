@@ -62,7 +62,7 @@ export function Undelivered(): JSX.Element | null {
 function Send({of, send}: {of: Delivery; send: () => void}): JSX.Element | null {
   if (!useMay({permission: 'control', cluster: of.cluster, playbook: of.playbook})) return null
   return (
-    <button type="button" class="plain" aria-label={`Send to ${of.hook} what it was not told of run ${of.run_id}`} onClick={send}>
+    <button type="button" class="plain" aria-label={`Send the undelivered events of run ${of.run_id} to ${of.hook}`} onClick={send}>
       Send again…
     </button>
   )

@@ -166,7 +166,7 @@ function Resolve({run, live, node, offer, again, close}: ResolveProps): JSX.Elem
       close={close}
     >
       <fieldset>
-        <legend>After a look at the node</legend>
+        <legend>Look at the node, then choose</legend>
         {(offer.state ? [offer.state] : ['DONE', 'FAILED']).map((one) => (
           <label key={one} class="check">
             <input type="radio" name="state" required value={one} checked={state === one} onChange={() => setState(one)} />

@@ -105,7 +105,7 @@ export function FreezePanel({freeze, again, close}: Props): JSX.Element {
           ],
         ]}
       />
-      <p class="soft">While it holds, no run starts in these clusters, and runs open no batch. What is in flight ends.</p>
+      <p class="soft">During the freeze, no run starts in these clusters, and runs open no batch. Open batches finish.</p>
       <CommandLine args={['freeze', 'get', freeze.name]} />
       {deleting && (
         <Confirm

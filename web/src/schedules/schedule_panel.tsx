@@ -56,7 +56,7 @@ export function SchedulePanel({schedule, again, close}: Props): JSX.Element {
           label="Last due times"
           rows={whole.value.value.results ?? []}
           id={(result) => result.due_ts}
-          empty="None has come yet."
+          empty="It has not been due yet."
           columns={[
             {name: 'Due', cell: (result) => <Time ts={result.due_ts} />},
             {name: 'Result', cell: (result) => <Result {...result} />},

@@ -67,7 +67,7 @@ function Audit(): JSX.Element {
           id={(entry) => entry.id}
           open={setOpen}
           selected={open?.id}
-          empty={Object.values(filter).some(Boolean) ? 'No entry fits.' : 'Nobody has asked for anything yet.'}
+          empty={Object.values(filter).some(Boolean) ? 'No entry matches.' : 'No request has been recorded yet.'}
           columns={[
             {name: 'Result', cell: (entry) => <ResultOf {...entry} />, width: 100},
             {name: 'Time', cell: (entry) => <Time ts={entry.ts} />, width: 160},

@@ -31,7 +31,7 @@ function Clusters(): JSX.Element {
           open={(cluster) => go(pathOf(cluster.cluster_id))}
           empty={
             <>
-              No node was ever seen. <a href="/docs/guide">The guide</a> says how agents are installed.
+              No node has registered yet. See <a href="/docs/install">how to install agents</a>.
             </>
           }
           columns={[

@@ -19,7 +19,7 @@ const day = 24 * 60 * 60 * 1000
 /** needs is why a run needs a person, undefined where it does not. */
 function needs(run: Run): string | undefined {
   if (needsApproval(run)) return isOwn(run) ? 'have somebody else approve it' : 'approve or reject it'
-  if (run.unsettled || run.counts.UNKNOWN) return `look at ${count(Math.max(run.unsettled ?? 0, run.counts.UNKNOWN ?? 0), 'node')} whose end is unknown`
+  if (run.unsettled || run.counts.UNKNOWN) return `look at ${count(Math.max(run.unsettled ?? 0, run.counts.UNKNOWN ?? 0), 'node')} with an unknown result`
   if (run.state === 'PAUSED') return 'resume or cancel it'
   return undefined
 }

@@ -40,7 +40,7 @@ function Playbooks(): JSX.Element {
               'No playbook fits.'
             ) : (
               <>
-                None was applied yet: <code>replictl apply -f FILE</code>
+                No playbook has been applied yet: <code>replictl apply -f FILE</code>
               </>
             )
           }

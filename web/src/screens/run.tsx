@@ -142,7 +142,7 @@ function Hint({run}: {run: Run}): JSX.Element | null {
   if (!needsApproval(run) || (may !== false && !isOwn(run))) return null
   return (
     <p class="warning">
-      {isOwn(run) ? 'You have asked for this run, so somebody else has to approve it' : 'Somebody else has to approve it'}, who has the{' '}
+      {isOwn(run) ? 'You requested this run, so somebody else has to approve it' : 'Somebody else has to approve it'}. That person needs the{' '}
       <a href="/access">role</a> approver or admin.
     </p>
   )

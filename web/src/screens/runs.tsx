@@ -51,7 +51,7 @@ function Runs(): JSX.Element {
               'No run fits.'
             ) : (
               <>
-                No run was started yet. <StartLink inText="Start one" />
+                No run has been started yet. <StartLink inText="Start one" />
               </>
             )
           }

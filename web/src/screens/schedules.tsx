@@ -112,7 +112,7 @@ function Starts({name, spec, results, waiting, warnings}: Schedule): JSX.Element
 function Empty({what}: {what: string}): JSX.Element {
   return (
     <>
-      There is no {what}. <a href="/docs/guide">The guide</a> says how one is written; <code>replictl apply -f FILE</code> stores it.
+      There is no {what}. <a href="/docs/playbooks">The guide</a> shows how to write one; <code>replictl apply -f FILE</code> stores it.
     </>
   )
 }

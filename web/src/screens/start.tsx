@@ -118,7 +118,7 @@ function Start(): JSX.Element {
         </button>
         {playbooks.value.value?.items.length === 0 && (
           <p class="warning">
-            No playbook was applied yet. <a href="/docs/guide">The guide</a> says how one is written; <code>replictl apply -f FILE</code> stores it.
+            No playbook has been applied yet. <a href="/docs/playbooks">The guide</a> shows how to write one; <code>replictl apply -f FILE</code> stores it.
           </p>
         )}
         {!plan && <p class="soft">A plan says which nodes would do what, in which order. It changes nothing.</p>}
@@ -201,7 +201,7 @@ function StartDialog({plan, request, close}: {plan: Plan; request: Request; clos
       ]}
       consequence={
         plan.freeze
-          ? `The cluster is frozen${plan.freeze.reason ? ` (${plan.freeze.reason})` : ''}: the run starts all the same, and no freeze holds it later.`
+          ? `The cluster is frozen${plan.freeze.reason ? ` (${plan.freeze.reason})` : ''}: the run starts anyway, and no freeze holds it later.`
           : plan.behind
             ? `The run waits in the queue until run ${plan.behind} has ended.`
             : plan.approval

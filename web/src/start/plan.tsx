@@ -26,11 +26,11 @@ export function touched(plan: Plan): number {
 export function PlanView({plan, children}: {plan: Plan; children: ComponentChildren}): JSX.Element {
   const warnings = [
     plan.freeze && `The cluster is frozen by ${plan.freeze.name}${plan.freeze.reason ? ': ' + plan.freeze.reason : ''}.`,
-    plan.windows?.opens_ts && 'No window of the playbook is open now: the first batch waits for it.',
+    plan.windows?.opens_ts && 'No window of the playbook is open now: the first batch waits for the next window.',
     plan.error && plan.error.message,
     ...(plan.warnings ?? []).map((one) => one.message),
     ...(plan.disabled ?? []).map((one) => `${one.node_id} is disabled${one.disabled_by ? ' by ' + one.disabled_by : ''}${one.reason ? ': ' + one.reason : ''}. The run leaves it out.`),
-    plan.no_probe?.length && `Nothing says whether ${namesOf(plan.no_probe)} ${plan.no_probe.length === 1 ? 'is' : 'are'} healthy: there is no probe.`,
+    plan.no_probe?.length && `The health of ${namesOf(plan.no_probe)} is not known: there is no probe.`,
     ...(plan.undecided ?? []).map((one) => `${one.node}${one.stage ? ` in stage ${one.stage}` : ''}: ${one.error.message}`),
   ].filter(Boolean) as string[]
   const batches = plan.stages.reduce((sum, stage) => sum + stage.batches.length, 0)
@@ -43,9 +43,9 @@ export function PlanView({plan, children}: {plan: Plan; children: ComponentChild
         {children}
       </div>
       <p class="soft">
-        As the nodes were at <Time ts={plan.observed_ts} />, where every step succeeds.
+        The plan uses the state of the nodes at <Time ts={plan.observed_ts} />, and assumes that every step succeeds.
         {plan.left_out?.length ? ` ${count(plan.left_out.length, 'node')} left out by you.` : ''}
-        {plan.untouched?.length ? ` No stage is for ${count(plan.untouched.length, 'node')}.` : ''}
+        {plan.untouched?.length ? ` No stage targets ${count(plan.untouched.length, 'node')}.` : ''}
       </p>
       {plan.behind && (
         <p class="warning">

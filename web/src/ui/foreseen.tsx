@@ -14,7 +14,7 @@ export function Foreseen({path, body}: Props): JSX.Element {
   const shown = useLast(asked.value.value?.consequence) ?? '…'
   const problem = asked.problem.value
   if (!problem) return <span key={shown}>{shown}</span> // a new one: Chromium does not capitalize a text that changes
-  if (problem.passes) return <>It is not known what follows: {problem.message}</>
+  if (problem.passes) return <>The effect of this command is not known: {problem.message}</>
   return (
     <span class="problem">
       {problem.message}

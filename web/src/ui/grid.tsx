@@ -112,7 +112,7 @@ export function Grid({live, groups, isChosen, selected, open}: Props): JSX.Eleme
       <canvas
         ref={canvas}
         role="img"
-        aria-label={`${count(nodes.names.length, 'node')}; the table has the same`}
+        aria-label={`${count(nodes.names.length, 'node')}; the table lists the same nodes`}
         style={{height: `${height}px`}}
         onMouseMove={(event) => setOver(under(event))}
         onMouseLeave={() => setOver(undefined)}
