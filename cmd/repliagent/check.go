@@ -9,7 +9,7 @@ import (
 )
 
 func checkCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "check --config FILE", Short: "Report what is wrong with a configuration, and start nothing", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "check --config FILE", Short: "Check a configuration without starting the agent", Args: cobra.NoArgs,
 		Example: "  repliagent check --config /etc/replicante/repliagent.yaml"}
 	file := cmd.Flags().String("config", "", "configuration `file` (repliagent.yaml)")
 	config.AgentFlags(cmd.Flags())

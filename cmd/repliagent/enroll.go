@@ -24,9 +24,11 @@ import (
 
 func enrollCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "enroll --config FILE --token TOKEN", Short: "Get the certificate of this node", Args: cobra.NoArgs,
-		Long: `Get the certificate of this node, with a token that replictl node enroll-token has printed. The key is made here and never leaves the
-node. The configuration says who the node is (node), whom to ask (replicas), and where the certificate, its key and the root are
-stored (tls). From then on the agent renews the certificate by itself.`,
+		Long: `Get the certificate of this node, with a token from replictl node enroll-token. The key is created here and never leaves
+the node. Afterwards the agent renews the certificate by itself.
+
+The configuration names the node (node), the replicas to ask (replicas), and the files for the certificate, its key and
+the root (tls).`,
 		Example: "  repliagent enroll --config /etc/replicante/repliagent.yaml --token - < token"}
 	file := cmd.Flags().String("config", "", "configuration `file` (repliagent.yaml)")
 	token := cmd.Flags().String("token", "", "the `token`; - reads it from the standard input, so that no other process sees it")

@@ -42,12 +42,11 @@ func command(hangups <-chan os.Signal) *cobra.Command {
 		Short: "The agent of one node",
 		Long: `repliagent runs the actions that the control plane sends to this node, and reports the state of the node.
 
-It only runs the commands in its configuration. Every key of the configuration that is a single value is also a flag and
-an environment variable: node.id is --node-id and REPLIAGENT_NODE_ID. A flag has precedence over the environment, the
-environment over the file. The file alone has actions (the commands), secrets (where their values are), probe (how it finds
-out how its node is) and node.attributes.
+It runs only the commands in its configuration. Every configuration key with a single value is also a flag and an
+environment variable: node.id is --node-id and REPLIAGENT_NODE_ID. A flag overrides the environment, and the environment
+overrides the file. Only the file can set actions, secrets, probe and node.attributes.
 
-SIGTERM stops it, and the action that is running; SIGHUP has it read its log level and the files for TLS again.
+SIGTERM stops the agent and its running action. SIGHUP reloads the log level and the TLS files.
 
 Exit: 0 stopped by a signal, 1 error.`,
 		Version: version.Text(), Args: cobra.NoArgs, SilenceErrors: true, SilenceUsage: true,

@@ -25,12 +25,12 @@ address is printed as JSON; <url>/starts counts the actions that the agents have
 	c := bench.FleetConfig{Version: version.Text()}
 	flags := cmd.Flags()
 	flags.IntVar(&c.Nodes, "nodes", 1000, "number of nodes")
-	flags.IntVar(&c.Clusters, "clusters", 1, "number of clusters that they are in")
-	flags.StringVar(&c.Cluster, "cluster", "bench", "`name` of their cluster; with several, what their names begin with")
+	flags.IntVar(&c.Clusters, "clusters", 1, "number of clusters that the nodes are in")
+	flags.StringVar(&c.Cluster, "cluster", "bench", "`name` of the nodes' cluster; with several clusters, the prefix of their names")
 	flags.StringVar(&c.Listen, "listen", "127.0.0.1:0", "`address` to listen on; port 0 takes a free one")
 	flags.StringSliceVar(&c.Endpoints, "etcd", nil, "`URLs` of etcd; default: the fleet starts its own etcd")
 	flags.StringVar(&c.Prefix, "prefix", "/replicante", "prefix of the installation's keys in etcd")
-	flags.BoolVar(&c.TLS, "tls", false, "have agents and control plane prove themselves; the address names the files of the control plane")
+	flags.BoolVar(&c.TLS, "tls", false, "use mutual TLS; the printed address names the TLS files for the control plane")
 	flags.StringVar(&c.Command, "command", "", "`program` that the agents run as external.agent.replicante.io/command")
 	untilStdinEnds := flags.Bool("until-stdin-ends", false, "stop when the standard input ends")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {

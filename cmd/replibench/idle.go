@@ -17,17 +17,17 @@ import (
 func idleCommand(log *config.Log) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "idle", Short: "Measure what a control plane uses while nothing happens", Args: cobra.NoArgs,
-		Long: `Start etcd, replicas of the control plane, each in its own process, and the agents of simulated nodes, which the replicas register as
-those of a real installation. Once etcd has had no write for some seconds, measure for a minute which share of a processor each
-replica uses, and count the writes to etcd.`,
+		Long: `Start etcd, replicas of the control plane in processes of their own, and the agents of simulated nodes. The replicas
+register the nodes as in a real installation. Wait until etcd has had no write for some seconds. Then measure the
+processor use of each replica for a minute, and count the writes to etcd.`,
 	}
 	var output string
 	c := bench.IdleConfig{Version: version.Text()}
 	flags := cmd.Flags()
 	flags.IntVar(&c.Nodes, "nodes", 10000, "number of nodes")
 	flags.IntVar(&c.Replicas, "replicas", 1, "number of replicas")
-	flags.BoolVar(&c.Direct, "direct", false, "have the agents use etcd themselves, and not the replicas, to register their nodes")
-	flags.DurationVar(&c.Time, "time", time.Minute, "for how long to measure")
+	flags.BoolVar(&c.Direct, "direct", false, "agents register their nodes directly in etcd, not through the replicas")
+	flags.DurationVar(&c.Time, "time", time.Minute, "how long to measure")
 	flags.StringVar(&c.Store, "store", "", "`URL` of a MongoDB replica set, in which a new database replibench_… is kept; "+
 		"default: SQLite in a temporary directory, for one replica")
 	flags.StringVar(&c.Programs, "programs", "", "`directory` of replicore; default: the directory of this program")

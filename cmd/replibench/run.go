@@ -23,19 +23,22 @@ func runCommand(log *config.Log) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "run", Short: "Measure one run over a simulated fleet against the bare fan-out", Args: cobra.NoArgs,
 		Long: `Start a simulated fleet with its own etcd in another process, and a control plane in this one. Measure on the same fleet:
-- one run over all nodes (one stage, one batch, one step that does nothing, no health gate), from the request until the
-  HTTP interface reports it DONE;
-- with --clusters, a run for each cluster, all at the same time, until all are DONE;
-- the bare fan-out: one POST and one GET per node, with the controller's HTTP client and concurrency but without a store;
-  the median of five (--fan-outs), before and after the run. The ratio is of the run to it;
-- the same with one POST per node, whose answer the agent holds until the action has ended (POST /action?wait=20ms).
-With --ansible, measure also how long Ansible takes to run the same command on as many hosts of an inventory, all of them this machine and
-without SSH (connection local), by its module command and by raw, which needs no Python there.
-With --limits, run the same step again in about 100 batches with groups, order_by, guard and max_unavailable, and compare the
-processor time that the control plane uses per node with that of the first run. All agents are asked for facts before each of
-these batches; what that takes without a control plane is measured, too.
-The memory is the largest that this process, the control plane's, has had until the run was DONE, and by how much that is
-more than at its start, per node.`,
+
+  - one run over all nodes (one stage, one batch, one step that does nothing, no health gate), from the request until the
+    HTTP interface reports it DONE;
+  - with --clusters, a run for each cluster, all at the same time, until all are DONE;
+  - the bare fan-out: one POST and one GET per node, with the controller's HTTP client and concurrency but without a store.
+    The result is the median of five (--fan-outs), before and after the run. The ratio is the run's time divided by it;
+  - the same with one POST per node, whose answer the agent holds until the action has ended (POST /action?wait=20ms).
+
+With --ansible, also measure how long Ansible takes to run the same command on as many hosts. All hosts are this machine,
+without SSH (connection local). Ansible runs once with its module command, and once with raw, which needs no Python.
+
+With --limits, run the same step again in about 100 batches with groups, order_by, guard and max_unavailable. Compare the
+control plane's processor time per node with that of the first run. All agents are asked for facts before each batch;
+the cost of that without a control plane is measured too.
+
+The memory figures are the peak of this process, which holds the control plane, and its growth per node since the start.`,
 	}
 	var fleet bench.FleetConfig
 	var output, profile string
@@ -45,11 +48,11 @@ more than at its start, per node.`,
 	flags.IntVar(&fleet.Clusters, "clusters", 1, "number of clusters that the nodes are in; all have a run at the same time")
 	flags.StringVar(&c.Store, "store", "", "`URL` of a MongoDB replica set, in which a new database replibench_… is kept; "+
 		"default: SQLite in a temporary directory")
-	flags.BoolVar(&fleet.TLS, "tls", true, "have the control plane and each agent prove themselves, in the run and in the bare fan-out")
+	flags.BoolVar(&fleet.TLS, "tls", true, "use mutual TLS between the control plane and each agent, in the run and in the bare fan-out")
 	flags.IntVar(&c.FanOuts, "fan-outs", 5, "number of times that each kind of bare fan-out is measured")
 	flags.StringVar(&fleet.Command, "command", "", "`program` that each agent runs; default: an action that does nothing")
-	flags.BoolVar(&c.Ansible, "ansible", false, "measure also Ansible, which has to be installed: the same command (true without --command) on as many hosts")
-	flags.BoolVar(&c.Limits, "limits", false, "measure also a run in about 100 batches with groups, order_by, guard and max_unavailable")
+	flags.BoolVar(&c.Ansible, "ansible", false, "also measure Ansible, which has to be installed: the same command (true without --command) on as many hosts")
+	flags.BoolVar(&c.Limits, "limits", false, "also measure a run in about 100 batches with groups, order_by, guard and max_unavailable")
 	flags.StringVarP(&output, "output", "o", "text", "text or json")
 	flags.StringVar(&profile, "cpuprofile", "", "write a CPU profile of the control plane during the run to `FILE`")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {

@@ -22,7 +22,7 @@ import (
 const bootstrapName = "bootstrap"
 
 func authCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "auth", Short: "Let the first administrator in", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "auth", Short: "Create the first administrator's token", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(authBootstrapCommand())
 	return cmd
@@ -31,10 +31,10 @@ func authCommand() *cobra.Command {
 func authBootstrapCommand() *cobra.Command {
 	var ttl time.Duration
 	cmd := &cobra.Command{Use: "bootstrap", Short: "Create a token that may do everything, and print it",
-		Long: `Create a token that may do everything, and print it. It is written straight into the primary store, so that an
-administrator can get in who has no other token: the first one, or one who has lost them all. Whoever can read the
-configuration of a replica can do this. Create tokens and bindings for people and programs with it (replictl auth), and
-revoke it then.`}
+		Long: `Create a token that may do everything, and print it. Use it as the first administrator, or when all tokens are lost:
+create tokens and bindings for people and programs (replictl auth), then revoke it.
+
+The token is written straight into the primary store. Anybody who can read the configuration of a replica can do this.`}
 	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "the `duration` after which the token expires")
 	return onStore(cmd, existing(config.LoadStore), &store.Config{Shared: true}, func(ctx context.Context, _ config.Core, s store.Store) error {
 		if ttl <= 0 {

@@ -22,11 +22,11 @@ const defaultAuthority = "/etc/replicante/ca"
 
 func caCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "ca", Short: "The built-in certificate authority", Args: cobra.NoArgs,
-		Long: `The built-in certificate authority, for installations without one of their own.
+		Use: "ca", Short: "Manage the built-in certificate authority", Args: cobra.NoArgs,
+		Long: `Manage the built-in certificate authority, for installations that have none of their own.
 
 Every replica that may lead needs issuing.crt and issuing.key: it issues the certificates of agents, and renews its own.
-root.key is needed only for another issuing key: keep it offline.`,
+root.key is needed only to create a new issuing key: keep it offline.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(caInitCommand(), caIssueCommand(), caShowCommand())
@@ -39,7 +39,7 @@ var dnsLabel = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 func caInitCommand() *cobra.Command {
 	var dir, installation string
 	var newIssuingKey bool
-	cmd := &cobra.Command{Use: "init [--installation NAME]", Short: "Make a root and an issuing key", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "init [--installation NAME]", Short: "Create a root and an issuing key", Args: cobra.NoArgs,
 		Example: "  replicore ca init --installation orders --dir /etc/replicante/ca",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if newIssuingKey {
@@ -73,7 +73,7 @@ Next, a certificate for each replica:
 		}}
 	caDir(cmd, &dir)
 	cmd.Flags().StringVar(&installation, "installation", "replicante", "the `name` of the installation, in all its certificates")
-	cmd.Flags().BoolVar(&newIssuingKey, "new-issuing-key", false, "replace the issuing key of an existing authority; root.key has to be there")
+	cmd.Flags().BoolVar(&newIssuingKey, "new-issuing-key", false, "replace the issuing key of an existing authority; needs root.key")
 	return cmd
 }
 
@@ -103,10 +103,11 @@ func caIssueCommand() *cobra.Command {
 	var node bool
 	var hosts []string
 	var ttl time.Duration
-	cmd := &cobra.Command{Use: "issue NAME --host HOST…", Short: "Make a key and a certificate for a replica, or for a node",
-		Long: `Make a key and a certificate for a replica: NAME.key and NAME.crt, with the root's certificate as ca.crt.
-With --node, NAME is CLUSTER/NODE, and they are for its agent: the usual way for agents is repliagent enroll, where the key
-is made on the node and never leaves it.`,
+	cmd := &cobra.Command{Use: "issue NAME --host HOST…", Short: "Create a key and a certificate for a replica or a node",
+		Long: `Create a key and a certificate for a replica: NAME.key and NAME.crt, with the root's certificate as ca.crt.
+
+With --node, they are for the agent of a node, and NAME is CLUSTER/NODE. Prefer repliagent enroll for agents: it creates
+the key on the node, and the key never leaves it.`,
 		Example: "  replicore ca issue core-1 --host core-1.example --host 10.0.0.1 --out /var/lib/replicante/tls",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -141,7 +142,7 @@ is made on the node and never leaves it.`,
 		}}
 	caDir(cmd, &dir)
 	cmd.Flags().StringVar(&out, "out", ".", "the `directory` to write to")
-	cmd.Flags().StringSliceVar(&hosts, "host", nil, "a `name` or address under which it is called; may be repeated")
+	cmd.Flags().StringSliceVar(&hosts, "host", nil, "a `name` or address that clients use to reach it; may be repeated")
 	cmd.Flags().BoolVar(&node, "node", false, "the certificate is for the agent of a node")
 	cmd.Flags().DurationVar(&ttl, "ttl", ca.Life, "how long the certificate is valid; programs renew it when a third of that is left")
 	return cmd
@@ -161,7 +162,7 @@ func peerNamed(installation, name string, node bool) (transport.Peer, error) {
 
 func caShowCommand() *cobra.Command {
 	var dir string
-	cmd := &cobra.Command{Use: "show [FILE…]", Short: "Show certificates: for whom, until when, and the pin of their key",
+	cmd := &cobra.Command{Use: "show [FILE…]", Short: "Show the subject, expiry and key pin of certificates",
 		RunE: func(cmd *cobra.Command, files []string) error {
 			if len(files) == 0 {
 				files = []string{filepath.Join(dir, ca.RootCertificate), filepath.Join(dir, ca.IssuingCertificate)}

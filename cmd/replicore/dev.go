@@ -24,10 +24,11 @@ func devCommand() *cobra.Command {
 and agents of demo nodes (node-1, node-2 … of cluster demo, in zones a, b and c; node-1 is the primary). The agents know
 the actions agent.replicante.io/test.success, test.fail and test.loop.
 
-The first start stores example playbooks for these nodes, which are yours from then on: replictl playbook list shows them.
+The first start stores example playbooks for these nodes. replictl playbook list shows them, and you may change them.
 
-All connections have TLS, with certificates of an authority of its own, and callers need a token. replictl finds them, and the cluster, in
-the context replicore-dev, which exists while this command runs. It uses that context unless you have chosen another one.`,
+All connections use TLS, with certificates from a private authority, and callers need a token. The context replicore-dev
+gives replictl the root certificate, the token and the cluster. It exists while this command runs. replictl uses it unless
+you have chosen another context.`,
 	}
 	c := dev.Config{Version: version.Text()}
 	var log config.Log

@@ -44,11 +44,12 @@ type etcdUsers struct {
 func etcdInitAuthCommand() *cobra.Command {
 	var users etcdUsers
 	cmd := &cobra.Command{Use: "init-auth [--cluster ID]… [--enable]", Short: "Create users and roles in etcd, for replicas and for the agents of each cluster",
-		Long: `Create users and roles in etcd: one user for all replicas, which may read and write the keys of the installation, and one for
-the agents of each cluster, which may read and write the keys of its nodes and no others. It may be repeated, with other clusters too.
+		Long: `Create users and roles in etcd. All replicas share one user, which may read and write the keys of the installation. The
+agents of each cluster share one user, which may read and write only the keys of that cluster's nodes. You can repeat
+the command, also with other clusters.
 
-Passwords are in files, one for each user: a file that exists is read, one that does not is created with a new password.
-etcd asks nobody for a password before --enable: give all programs theirs first.`,
+Each user has a password file. An existing file is read; a missing file is created with a new password.
+etcd asks for passwords only after --enable: give every program its password first.`,
 		Example: "  replicore etcd init-auth --config /etc/replicante/replicore.yaml --cluster orders",
 		Args:    cobra.NoArgs}
 	file := cmd.Flags().String("config", "", "configuration `file` (replicore.yaml)")
@@ -56,7 +57,7 @@ etcd asks nobody for a password before --enable: give all programs theirs first.
 	cmd.Flags().StringVar(&users.dir, "passwords", "/etc/replicante/etcd", "the `directory` of the files with passwords")
 	cmd.Flags().StringSliceVar(&users.clusters, "cluster", nil, "create a user for the agents of the cluster with this `ID`; may be repeated")
 	cmd.Flags().StringSliceVar(&users.certificates, "certificate", nil, "create a user without a password for the common `NAME` of a replica's certificate, or CLUSTER/NAME of an agent's; may be repeated")
-	cmd.Flags().BoolVar(&users.enable, "enable", false, "have etcd refuse everybody else from now on")
+	cmd.Flags().BoolVar(&users.enable, "enable", false, "turn on authentication: etcd then refuses all other clients")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		// The replicas' own user and its password may not exist yet.
 		if err := errors.Join(cmd.Flags().Set("etcd-username", ""), cmd.Flags().Set("etcd-password-file", "")); err != nil {

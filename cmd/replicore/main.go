@@ -43,8 +43,8 @@ func command(hangups <-chan os.Signal) (root *cobra.Command, entered *bool) {
 		Short: "The control plane: it runs playbooks over the nodes of clusters",
 		Long: `replicore is the control plane: it runs playbooks over the nodes of clusters.
 
-Every key of its configuration that is a single value is also a flag and an environment variable: store.url is
---store-url and REPLICORE_STORE_URL. A flag has precedence over the environment, the environment over the file.
+Every configuration key with a single value is also a flag and an environment variable: store.url is --store-url and
+REPLICORE_STORE_URL. A flag overrides the environment, and the environment overrides the file.
 
 Exit: 0 done, 1 error, 2 usage.`,
 		Version: version.Text(), Args: cobra.NoArgs, SilenceErrors: true, SilenceUsage: true,

@@ -12,7 +12,7 @@ import (
 )
 
 func storeCheckCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "check", Short: "Report what is wrong with the primary store, without changing it"}
+	cmd := &cobra.Command{Use: "check", Short: "Check the primary store without changing it"}
 	return onStore(cmd, config.LoadStore, &store.Config{Shared: true}, func(ctx context.Context, core config.Core, s store.Store) error {
 		problems, err := s.Check(ctx)
 		if err != nil {

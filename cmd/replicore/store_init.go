@@ -13,12 +13,13 @@ import (
 
 func storeInitCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "init", Short: "Create the collections and indexes that are missing in the primary store",
-		Long: "Create the collections and indexes that are missing in the primary store. A leader does the same when it begins to\n" +
-			"lead; use this command to do it, and to see errors, before.\n\n" +
-			"How long finished runs are kept is a setting of the installation, in the store: runs.finished_ttl of the configuration\n" +
-			"counts when the store is created, and with --set-finished-ttl."}
+		Long: `Create the collections and indexes that are missing in the primary store. A new leader does the same; use this command
+to see errors earlier.
+
+The store records how long finished runs are kept. It takes runs.finished_ttl from the configuration when it is created,
+and again with --set-finished-ttl.`}
 	options := &store.Config{}
-	cmd.Flags().BoolVar(&options.SetFinishedTTL, "set-finished-ttl", false, "keep finished runs as long as runs.finished_ttl of the configuration says")
+	cmd.Flags().BoolVar(&options.SetFinishedTTL, "set-finished-ttl", false, "store runs.finished_ttl of the configuration as the time to keep finished runs")
 	return onStore(cmd, config.LoadStore, options, func(ctx context.Context, core config.Core, s store.Store) error {
 		if err := s.Init(ctx); err != nil {
 			return err

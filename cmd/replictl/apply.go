@@ -12,12 +12,14 @@ func (t *tool) apply() *cobra.Command {
 	var prune bool
 	var labels map[string]string
 	cmd := &cobra.Command{Use: "apply -f FILE…", Short: "Store playbooks, schedules and freezes: all of them, or none", Args: cobra.ArbitraryArgs,
-		Long: "Store the playbooks, schedules and freezes in files: all of them, or none if one has a problem. A file may contain several documents;\n" +
-			"- is the standard input. In a folder, the .yaml, .yml and .json files are read, except hidden ones; with -R, also those in its\n" +
-			"subfolders. What has not changed since it was applied gets no new revision.\n\n" +
-			"With --prune, schedules and freezes that have the labels of --label and are in none of the files are deleted afterwards, so that\n" +
-			"a repository decides what there is. Subfolders are always read then. Playbooks stay: they do nothing by themselves, and runs\n" +
-			"refer to them.",
+		Long: `Store the playbooks, schedules and freezes in files: all of them, or none if one has a problem. An unchanged document
+gets no new revision.
+
+A file may contain several documents; - is the standard input. In a folder, the .yaml, .yml and .json files are read,
+except hidden ones. With -R, subfolders are read too.
+
+With --prune, schedules and freezes are deleted afterwards if they have the labels of --label and are in none of the
+files. Subfolders are then always read. Playbooks are never pruned: they do nothing by themselves, and runs refer to them.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if prune != (len(labels) > 0) {
 				return usagef("--prune and --label belong together: --prune --label repo=dba deletes what has the label and is in none of the files")

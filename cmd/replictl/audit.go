@@ -14,7 +14,7 @@ func (t *tool) audit() *cobra.Command {
 	var filter client.AuditFilter
 	var run string
 	var since time.Duration
-	cmd := &cobra.Command{Use: "audit", Short: "List who asked for what, newest first", Args: needs(),
+	cmd := &cobra.Command{Use: "audit", Short: "List the audit: who requested what, newest first", Args: needs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if filter.Limit < 0 {
 				return errNegativeLimit
@@ -51,13 +51,13 @@ func (t *tool) audit() *cobra.Command {
 			})
 		}}
 	flags := cmd.Flags()
-	flags.StringP("cluster", "c", "", "only what was asked about this `cluster`")
-	flags.StringVar(&run, "run", "", "only what was asked about this `run`")
-	flags.StringVar(&filter.Caller, "caller", "", "only what this `caller` asked, or was asked on behalf of this user")
+	flags.StringP("cluster", "c", "", "only requests about this `cluster`")
+	flags.StringVar(&run, "run", "", "only requests about this `run`")
+	flags.StringVar(&filter.Caller, "caller", "", "only requests of this `caller`, or on behalf of this user")
 	flags.StringVar(&filter.Operation, "operation", "", "only this `operation`, such as start-run")
-	flags.StringVar(&filter.Result, "result", "", "only what ended with this `result`: done, rejected or denied")
+	flags.StringVar(&filter.Result, "result", "", "only requests with this `result`: done, rejected or denied")
 	flags.DurationVar(&since, "since", 0, "only the last `duration`, such as 24h")
-	flags.IntVar(&filter.Limit, "limit", 100, "the greatest `number` of entries to list; 0 lists all, as -o json and -o yaml do")
+	flags.IntVar(&filter.Limit, "limit", 100, "the maximum `number` of entries to list; 0 lists all, as -o json and -o yaml do")
 	return t.completing(cmd)
 }
 

@@ -23,7 +23,7 @@ func (t *tool) auth() *cobra.Command {
 }
 
 func (t *tool) whoAmI() *cobra.Command {
-	return &cobra.Command{Use: "whoami", Short: "Show who the control plane takes you for, and your roles", Args: needs(),
+	return &cobra.Command{Use: "whoami", Short: "Show who you are logged in as, and your roles", Args: needs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := t.client()
 			if err != nil {
@@ -101,8 +101,8 @@ Exit: 0 you may, 1 you may not.`,
 			}
 			return &exit{code: exitError}
 		}}
-	cmd.Flags().StringP("cluster", "c", "", "the `cluster` that it is about")
-	cmd.Flags().StringVar(&playbook, "playbook", "", "the `playbook` that it is about")
+	cmd.Flags().StringP("cluster", "c", "", "the `cluster` to check")
+	cmd.Flags().StringVar(&playbook, "playbook", "", "the `playbook` to check")
 	return t.completing(cmd, fixed(permissionNames...))
 }
 
@@ -119,9 +119,11 @@ const defaultTokenLife = 90 * 24 * time.Hour
 func (t *tool) tokenCreate() *cobra.Command {
 	var user string
 	var ttl time.Duration
-	cmd := &cobra.Command{Use: "create CALLER", Short: "Create a token and print it, once", Args: needs("CALLER"),
-		Long: `Create a token and print it, once: the control plane gets only its hash. Bindings give roles to the tokens of a CALLER, or
-to the user whose token it is. Give it to replictl by RCTL_TOKEN, or store it with replictl context set.`,
+	cmd := &cobra.Command{Use: "create CALLER", Short: "Create a token and print it once", Args: needs("CALLER"),
+		Long: `Create a token and print it once. The control plane gets only its hash. Pass the token to replictl in RCTL_TOKEN, or
+store it with replictl context set.
+
+The token has the roles that are bound to the name CALLER. With --user, it has the roles of that user.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if ttl <= 0 {
 				return usagef("--ttl must be more than 0")
@@ -145,7 +147,7 @@ to the user whose token it is. Give it to replictl by RCTL_TOKEN, or store it wi
 			t.printf("%s", text)
 			return nil
 		}}
-	cmd.Flags().StringVar(&user, "user", "", "the `user` whose token it is, who has the roles of the user; default: a program's")
+	cmd.Flags().StringVar(&user, "user", "", "the `user` who owns the token and gives it their roles; without it, the token is for a program")
 	cmd.Flags().DurationVar(&ttl, "ttl", defaultTokenLife, "the `duration` after which it expires, at most 8784h")
 	return t.completing(cmd)
 }
@@ -221,7 +223,7 @@ func whoText(b *record.Binding) string {
 
 func (t *tool) bind() *cobra.Command {
 	var binding record.Binding
-	cmd := &cobra.Command{Use: "bind ROLE", Short: "Give a role to a user, a group or the tokens of a name", Args: needs("ROLE"),
+	cmd := &cobra.Command{Use: "bind ROLE", Short: "Give a role to a user, a group or all tokens with a name", Args: needs("ROLE"),
 		Example: `  replictl auth bind operator --user alice --clusters 'orders-*'
   replictl auth bind viewer --token dashboard`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -240,10 +242,10 @@ func (t *tool) bind() *cobra.Command {
 		}}
 	flags := cmd.Flags()
 	flags.StringVar(&binding.User, "user", "", "the `user` who gets the role")
-	flags.StringVar(&binding.Group, "group", "", "the `group` whose users get it")
-	flags.StringVar(&binding.Token, "token", "", "the `name` of the tokens that get it")
-	flags.StringSliceVar(&binding.Clusters, "clusters", nil, "`patterns` of clusters that it is for, separated by commas (default: all)")
-	flags.StringSliceVar(&binding.Playbooks, "playbooks", nil, "`patterns` of playbooks that it is for, separated by commas (default: all)")
+	flags.StringVar(&binding.Group, "group", "", "the `group` whose users get the role")
+	flags.StringVar(&binding.Token, "token", "", "the `name` of the tokens that get the role")
+	flags.StringSliceVar(&binding.Clusters, "clusters", nil, "`patterns` of the clusters that the role covers, separated by commas (default: all)")
+	flags.StringSliceVar(&binding.Playbooks, "playbooks", nil, "`patterns` of the playbooks that the role covers, separated by commas (default: all)")
 	return t.completing(cmd, fixed(strings.Split(rolesText(record.Roles), " or ")...))
 }
 

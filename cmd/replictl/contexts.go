@@ -87,8 +87,9 @@ func (t *tool) contextUse() *cobra.Command {
 
 func (t *tool) contextSet() *cobra.Command {
 	var tokenFile string
-	cmd := &cobra.Command{Use: "set NAME --server URL [--cluster C]", Short: "Make or change a context", Args: needs("NAME"),
-		Long: "Make or change a context from --server, --ca-file, --cluster, --output and --token-file. The first context becomes the current one.",
+	cmd := &cobra.Command{Use: "set NAME --server URL [--cluster C]", Short: "Create or change a context", Args: needs("NAME"),
+		Long: `Create or change a context from --server, --ca-file, --cluster, --output and --token-file. The first context becomes the
+current one.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file, err := contexts.Read(t.contextsFile)
 			if err != nil {

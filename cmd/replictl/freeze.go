@@ -73,7 +73,7 @@ func periodText(spec *record.FreezeSpec) string {
 
 func (t *tool) freezeGet() *cobra.Command {
 	cmd := &cobra.Command{Use: "get FREEZE", Short: "Show a freeze", Args: needs("FREEZE"),
-		Long: "Show a freeze. What -o yaml prints can be applied again.",
+		Long: "Show a freeze. The output of -o yaml can be applied again.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := t.client()
 			if err != nil {

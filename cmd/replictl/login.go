@@ -26,8 +26,8 @@ const (
 
 func (t *tool) login() *cobra.Command {
 	return &cobra.Command{Use: "login", Short: "Log in with a browser, on this machine or another one", Args: needs(),
-		Long: `Log in with a browser, on this machine or another one: open the address that is printed, log in, and compare the code. The login
-lasts 12 hours and is kept in the context. Without any context, a context "default" is made for --server.`,
+		Long: `Log in with a browser, on this machine or another one: open the printed address, log in, and compare the code. The login
+lasts 12 hours and is kept in the context. If there is no context, one named "default" is created for --server.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			file, name, err := t.ownContext()
 			if err != nil {
@@ -111,7 +111,7 @@ func (t *tool) awaitLogin(ctx context.Context, c *client.Client) error {
 
 func (t *tool) logout() *cobra.Command {
 	return &cobra.Command{Use: "logout", Short: "Forget the token of the context, and end the login", Args: needs(),
-		Long: `Forget the token of the context. One that replictl login made is revoked; another one stays valid.`,
+		Long: "Forget the token of the context. A token from replictl login is revoked; any other token stays valid.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			file, err := contexts.Read(t.contextsFile)
 			if err != nil {

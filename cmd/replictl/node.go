@@ -121,9 +121,10 @@ func nodeLines(n record.Node) [][]string {
 
 func (t *tool) nodeForget() *cobra.Command {
 	cmd := &cobra.Command{Use: "forget NODE [--cluster C]", Short: "Forget a node that is gone for good", Args: needs("NODE"),
-		Long: "Forget a node that is gone for good. What may still run on it, of runs that have ended too, is written off: make sure that\n" +
-			"its machine is off. A node with a live key is not forgotten.\n\n" +
-			"From then on the node is disabled: it comes back when it enrols again, or after replictl node enable.",
+		Long: `Forget a node that is gone for good. Its actions no longer count as running, in open and in finished runs: make sure that
+its machine is off. A node with a live key cannot be forgotten.
+
+A forgotten node is disabled. It comes back when it enrols again, or after replictl node enable.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return t.changeNode(cmd.Context(), args[0], "forgotten", func(c *client.Client, cluster string) error {
 				return c.Forget(cmd.Context(), cluster, args[0])

@@ -12,9 +12,9 @@ import (
 func (t *tool) nodeEnrollToken() *cobra.Command {
 	var node string
 	var ttl time.Duration
-	cmd := &cobra.Command{Use: "enroll-token [--cluster C]", Short: "Create a token with which a node gets its certificate, and print it, once", Args: needs(),
-		Long: `Create a token with which one node gets its certificate, and print it, once. On the node, give it to repliagent enroll. It can be
-used once. Without --node its bearer can be any node of the cluster, also one that exists.`,
+	cmd := &cobra.Command{Use: "enroll-token [--cluster C]", Short: "Create a token that enrols a node, and print it once", Args: needs(),
+		Long: `Create a token that enrols one node, and print it once. On the node, give it to repliagent enroll to get a certificate.
+The token works once. Without --node, it can enrol any node of the cluster, even an existing one.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cluster, err := t.chosenCluster(cmd.Context())
 			if err != nil {
@@ -43,7 +43,7 @@ used once. Without --node its bearer can be any node of the cluster, also one th
 			t.printf("%s", text)
 			return nil
 		}}
-	cmd.Flags().StringVar(&node, "node", "", "the `node` that it is for (default: any of the cluster)")
+	cmd.Flags().StringVar(&node, "node", "", "the `node` that may use the token (default: any of the cluster)")
 	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "the `duration` after which it expires, at most 168h")
 	return t.completing(cmd)
 }

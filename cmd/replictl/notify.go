@@ -12,13 +12,15 @@ import (
 )
 
 func (t *tool) notify() *cobra.Command {
-	return group("notify", "Show and retry what hooks were not told", t.notifyList(), t.notifyRetry())
+	return group("notify", "List and retry undelivered notifications", t.notifyList(), t.notifyRetry())
 }
 
 func (t *tool) notifyList() *cobra.Command {
-	cmd := &cobra.Command{Use: "list [HOOK]", Short: "List what hooks still have to be told of runs", Args: needs("[HOOK]"),
-		Long: `List what hooks still have to be told of runs. TRYING: it is being sent, or tried again. UNDELIVERED: the hook did not take it for a day;
-replictl notify retry sends it again, as long as the run is kept.`,
+	cmd := &cobra.Command{Use: "list [HOOK]", Short: "List the runs whose events have not reached a hook", Args: needs("[HOOK]"),
+		Long: `List the runs whose events have not reached a hook yet.
+
+TRYING: the events are being sent, or will be tried again.
+UNDELIVERED: the hook did not accept them for a day. replictl notify retry sends them again, as long as the run is kept.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := t.client()
 			if err != nil {
@@ -57,9 +59,9 @@ func seqs(from, to int64) string {
 }
 
 func (t *tool) notifyRetry() *cobra.Command {
-	cmd := &cobra.Command{Use: "retry HOOK [RUN]", Short: "Send what a hook was not told again, of one run or of all", Args: needs("HOOK", "[RUN]"),
-		Long: `Send what a hook was not told again, of one run or of all. What waits for its next try is tried now. The hook may get events that it
-has got before, under the same ids.`,
+	cmd := &cobra.Command{Use: "retry HOOK [RUN]", Short: "Send undelivered events to a hook again", Args: needs("HOOK", "[RUN]"),
+		Long: `Send undelivered events to a hook again, of one run or of all runs. Events that wait for their next try are sent now.
+The hook may receive some events twice, with the same ids.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := t.client()
 			if err != nil {
@@ -79,7 +81,7 @@ has got before, under the same ids.`,
 	return t.completing(cmd, hookNames, runNames)
 }
 
-// untold are the runs of which a hook is to be told again.
+// untold returns the runs whose events are sent to a hook again.
 func (t *tool) untold(ctx context.Context, c *client.Client, args []string) ([]string, error) {
 	if len(args) == 2 {
 		run, err := t.runID(ctx, c, args[1])
@@ -90,7 +92,7 @@ func (t *tool) untold(ctx context.Context, c *client.Client, args []string) ([]s
 		return nil, err
 	}
 	if len(items) == 0 {
-		return nil, fmt.Errorf("there is nothing that hook %s still has to be told", args[0])
+		return nil, fmt.Errorf("hook %s has no pending events", args[0])
 	}
 	runs := make([]string, len(items))
 	for i := range items {
@@ -99,7 +101,7 @@ func (t *tool) untold(ctx context.Context, c *client.Client, args []string) ([]s
 	return runs, nil
 }
 
-// hookNames are the hooks that still have to be told something.
+// hookNames are the hooks that have pending events.
 func hookNames(ctx context.Context, _ *tool, c *client.Client, _ []string) ([]string, error) {
 	items, err := c.Notifications(ctx, "")
 	var found []string

@@ -29,7 +29,7 @@ func TestWhatHooksWereNotToldIsShownAndRetried(t *testing.T) {
 	if out := d.ok("notify", "list"); strings.Contains(out, "UNDELIVERED") {
 		t.Errorf("after all retries:\n%s", out)
 	}
-	d.fails(exitError, "nothing that hook pager still has to be told", "notify", "retry", "pager")
+	d.fails(exitError, "hook pager has no pending events", "notify", "retry", "pager")
 	d.fails(exitUsage, "HOOK is missing: the name of a hook", "notify", "retry")
 	if out := d.ok("__complete", "notify", "retry", ""); !strings.Contains(out, "chat") {
 		t.Errorf("completed: %s", out)

@@ -26,8 +26,8 @@ const (
 func (t *tool) plan() *cobra.Command {
 	var flags startFlags
 	cmd := &cobra.Command{Use: "plan PLAYBOOK [--cluster C]", Short: "Show what a run would do, without starting it", Args: needs("PLAYBOOK"),
-		Long: "Show what a run of a playbook on a cluster would do: its stages, the batches of nodes in their order, the arguments, and what stands in\n" +
-			"between. It is what happens where nothing fails and the nodes stay as they are now. Nothing is started or stored.",
+		Long: `Show what a run of a playbook on a cluster would do: its stages, its batches of nodes in order, the arguments, and the
+waits between them. The plan assumes that nothing fails and that the nodes stay as they are. Nothing is started or stored.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return t.showPlan(cmd.Context(), args[0], flags) }}
 	f := cmd.Flags()
 	f.StringP("cluster", "c", "", "the `cluster` to plan for")

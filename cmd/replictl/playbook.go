@@ -10,7 +10,7 @@ import (
 )
 
 func (t *tool) playbook() *cobra.Command {
-	return group("playbook", "Show the playbooks that were applied", t.playbookList(), t.playbookGet(), t.playbookRevisions())
+	return group("playbook", "Show stored playbooks", t.playbookList(), t.playbookGet(), t.playbookRevisions())
 }
 
 func (t *tool) playbookList() *cobra.Command {

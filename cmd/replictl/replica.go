@@ -11,9 +11,10 @@ func (t *tool) replica() *cobra.Command {
 }
 
 func (t *tool) replicaList() *cobra.Command {
-	return &cobra.Command{Use: "list", Short: "List the replicas that are there, the leader first", Args: needs(),
-		Long: "List the replicas that are there, the leader first. While an installation is upgraded, it shows which are left.\n" +
-			"TERM is that of the leader, and SCHEMA the latest schema of the primary store that a replica knows.",
+	return &cobra.Command{Use: "list", Short: "List the running replicas, the leader first", Args: needs(),
+		Long: `List the running replicas, the leader first. During an upgrade, the list shows which replicas still have the old version.
+
+TERM is the leader's term. SCHEMA is the latest schema of the primary store that the replica knows.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := t.client()
 			if err != nil {

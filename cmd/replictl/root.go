@@ -117,7 +117,7 @@ Exit codes:
 	root.SetFlagErrorFunc(wrongFlag)
 	flags := root.PersistentFlags()
 	flags.StringSliceP("server", "s", []string{"http://127.0.0.1:16016"}, "`URL`s of the control plane's replicas, separated by commas")
-	flags.String("ca-file", "", "the `file` with the roots that vouch for the servers (default: those of the system)")
+	flags.String("ca-file", "", "the `file` with the root certificates that verify the servers (default: those of the system)")
 	flags.String("context", "", "the `name` of the context to use")
 	flags.String("config", "", "the `file` with contexts (default: replictl/config.yaml in the user's configuration directory)")
 	flags.StringP("output", "o", "table", "table, json or yaml")

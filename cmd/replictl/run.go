@@ -12,8 +12,8 @@ func (t *tool) run() *cobra.Command {
 		t.runRetry(), t.runResolve())
 	cmd.Long = `Start, watch and control runs.
 
-A RUN is the id of a run, a beginning of it that no other run has, or "last": the newest run, of the cluster of --cluster or the
-settings if there is one.`
+RUN is the id of a run, a unique prefix of an id, or "last". "last" is the newest run; if --cluster or the settings name
+a cluster, it is the newest run of that cluster.`
 	for _, sub := range cmd.Commands() {
 		if firstArgument(sub) == "RUN" {
 			sub.Flags().StringP("cluster", "c", "", "the `cluster` whose newest run is meant by last")

@@ -21,8 +21,10 @@ func (t *tool) runPause() *cobra.Command {
 func (t *tool) runResume() *cobra.Command {
 	command := record.Command{Verb: record.VerbResume}
 	cmd := &cobra.Command{Use: "resume RUN", Short: "Continue a paused run, or one that waits because nodes are down", Args: needs("RUN"),
-		Long: "Continue a paused run. With --override-limit, it goes on however many nodes are down, and whatever copies of shards are missing; a run that\n" +
-			"waits for that need not be paused.",
+		Long: `Continue a paused run.
+
+With --override-limit, the run no longer waits for nodes that are down or for missing copies of shards. This also works
+on a run that waits for them and is not paused.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkOverride(command.OverrideLimit, command.Reason); err != nil {
 				return err
@@ -36,7 +38,7 @@ func (t *tool) runResume() *cobra.Command {
 
 // overrideLimit adds the flag to override the limit on nodes that are down.
 func overrideLimit(cmd *cobra.Command, set *bool) {
-	cmd.Flags().BoolVar(set, "override-limit", false, "go on however many nodes are down, and whatever copies are missing; --reason is required")
+	cmd.Flags().BoolVar(set, "override-limit", false, "do not wait for nodes that are down or for missing copies; --reason is required")
 }
 
 // checkOverride refuses that flag without a reason.
@@ -57,13 +59,13 @@ func (t *tool) plainCommand(verb record.Verb, short string) *cobra.Command {
 }
 
 func (t *tool) runApprove() *cobra.Command {
-	return t.approvalCommand(record.VerbApprove, "Let a run, or a stage of it, start that waits for its approval",
-		"Let a run start, or a stage of it, that waits for its approval. Without --stage it is for what waits now; where that is a stage, the tool\nnames it, and on a terminal it asks first.")
+	return t.approvalCommand(record.VerbApprove, "Approve a run or a stage that waits for approval",
+		"Approve a run or a stage that waits for approval. Without --stage, this approves whatever waits now. If that is a stage,\nreplictl names it, and on a terminal asks first.")
 }
 
 func (t *tool) runReject() *cobra.Command {
 	return t.approvalCommand(record.VerbReject, "End a run that waits for an approval",
-		"Reject a run, or a stage of it, that waits for its approval: the run ends CANCELLED. What its earlier stages have done is not undone.\nWithout --stage it is for what waits now, as with approve.")
+		"Reject a run or a stage that waits for approval: the run ends CANCELLED. The work of earlier stages is not undone.\nWithout --stage, this rejects whatever waits now.")
 }
 
 // approvalCommand sends a command about a run, or a stage of it, that waits for its approval.
@@ -71,7 +73,7 @@ func (t *tool) approvalCommand(verb record.Verb, short, long string) *cobra.Comm
 	command, yes := record.Command{Verb: verb}, false
 	cmd := &cobra.Command{Use: string(verb) + " RUN", Short: short, Long: long, Args: needs("RUN"),
 		RunE: func(cmd *cobra.Command, args []string) error { return t.decide(cmd.Context(), args[0], command, yes) }}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask, also without --stage")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask, even without --stage")
 	cmd.Flags().StringVar(&command.Stage, "stage", "", "the `stage` that waits for its approval")
 	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
 	return t.completing(cmd, runNames)
@@ -112,7 +114,8 @@ func (t *tool) decide(ctx context.Context, name string, command record.Command, 
 func (t *tool) runCancel() *cobra.Command {
 	command := record.Command{Verb: record.VerbCancel}
 	cmd := &cobra.Command{Use: "cancel RUN", Short: "Cancel a run", Args: needs("RUN"),
-		Long: "End a run: no further action starts. The run waits for the actions in flight, or stops them with --kill. Stages that run\ntogether are ended first, without --kill. What was done is not undone, but the run exits its maintenance.",
+		Long: `Cancel a run: no further action starts. The run waits for its running actions, and for stages that run together to end.
+With --kill, it stops them instead. Finished work is not undone, but the run exits its maintenance.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return t.command(cmd.Context(), args[0], command) }}
 	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
 	cmd.Flags().BoolVar(&command.Kill, "kill", false, "stop the actions in flight instead of waiting for them")

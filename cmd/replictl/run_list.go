@@ -48,7 +48,7 @@ func (t *tool) runList() *cobra.Command {
 	cmd.Flags().StringP("cluster", "c", "", "only runs on this `cluster`")
 	cmd.Flags().StringVar(&filter.Playbook, "playbook", "", "only runs of this `playbook`")
 	cmd.Flags().StringSliceVar(&filter.States, "state", nil, "only runs in these `states`, separated by commas")
-	cmd.Flags().IntVar(&filter.Limit, "limit", 100, "the greatest `number` of runs to list; 0 lists all, as -o json and -o yaml do")
+	cmd.Flags().IntVar(&filter.Limit, "limit", 100, "the maximum `number` of runs to list; 0 lists all, as -o json and -o yaml do")
 	return t.completing(cmd)
 }
 

@@ -43,7 +43,7 @@ func (t *tool) runNodes() *cobra.Command {
 			})
 		}}
 	cmd.Flags().StringSliceVar(&states, "state", nil, "only nodes in these `states`, separated by commas")
-	cmd.Flags().IntVar(&limit, "limit", 0, "the greatest `number` of nodes to list; 0 lists all")
+	cmd.Flags().IntVar(&limit, "limit", 0, "the maximum `number` of nodes to list; 0 lists all")
 	return t.completing(cmd, runNames)
 }
 

@@ -15,13 +15,19 @@ import (
 func (t *tool) runResolve() *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{Use: "resolve RUN NODE DONE|FAILED --reason WHY", Short: "Decide how an UNKNOWN node ended, or accept a FAILED one", Args: needs("RUN", "NODE", "DONE|FAILED"),
-		Long: "Decide how a node ended when it is not known how its action ended. Look at the node first: the run relies on your answer.\n\n" +
-			"DONE: the step counts as done. While its stage is open, the node continues with its next step; after that, DONE is its end.\n" +
-			"FAILED: an attempt that the run still waits for has failed, and is repeated if the step has attempts left (retry); a node that\n" +
-			"is UNKNOWN becomes FAILED. It counts against max_failures as before.\n\n" +
-			"In both cases the action no longer counts as running: other runs may use the node. The state of a run that has ended stays.\n\n" +
-			"DONE also accepts a FAILED node that is well: the step or health check that failed counts as done, and is not repeated. If more is\n" +
-			"left to do on the node, it continues in its open stage, or becomes INCOMPLETE, and run retry does the rest.",
+		Long: `Decide how an UNKNOWN node ended, or accept a FAILED one. Look at the node first: the run relies on your answer.
+
+If the result of the node's action is not known:
+
+  DONE    The step counts as done. If its stage is still open, the node continues with its next step. Otherwise the node
+          ends DONE.
+  FAILED  If the run still waits for the attempt, the attempt fails, and is repeated if the step has attempts left (retry).
+          An UNKNOWN node becomes FAILED, and still counts against max_failures.
+
+In both cases the action no longer counts as running, so other runs may use the node. A run that has ended keeps its state.
+
+DONE also accepts a FAILED node that is in fact healthy. The step or health check that failed counts as done, and is not
+repeated. If the node has work left, it continues in its open stage, or becomes INCOMPLETE; run retry then does the rest.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			state := record.NodeState(strings.ToUpper(args[2]))
 			if state != record.NodeDone && state != record.NodeFailed {

@@ -17,13 +17,15 @@ func (t *tool) runRetry() *cobra.Command {
 	var wait bool
 	var timeout time.Duration
 	var revision string
-	cmd := &cobra.Command{Use: "retry RUN", Short: "Have the nodes that are not done begin again where they were", Args: needs("RUN"),
-		Long: "Have the nodes of a run that has ended, or is paused, begin again at the step that failed; a node that is done is left alone.\n\n" +
-			"A run that has ended is queued again, and takes these nodes through the stages that are left for them. Of a paused run, the nodes that\n" +
-			"failed in its open stage are put back, and the run is resumed. Budgets start again from zero, and batches begin with the first size again.\n" +
-			"A node on which an action may still be running has to be resolved first.\n\n" +
-			"The run keeps its revision of the playbook. With --revision, a run that has ended stays as it is, and a new run of that revision does the\n" +
-			"nodes that are not done, each from its first step, with the same params.",
+	cmd := &cobra.Command{Use: "retry RUN", Short: "Retry the nodes that are not done, from where they stopped", Args: needs("RUN"),
+		Long: `Retry a run that has ended or is paused. Each node that is not done begins again at the step that failed.
+
+A run that has ended is queued again, and takes these nodes through their remaining stages. A paused run puts back the
+nodes that failed in its open stage, and resumes. Budgets start again from zero, and batches start again at the first size.
+If an action may still be running on a node, resolve that node first.
+
+The run keeps its revision of the playbook. With --revision, a run that has ended stays as it is. A new run of that
+revision then takes the nodes that are not done, each from its first step, with the same params.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if timeout < 0 {
 				return usagef("--wait-timeout cannot be negative")
@@ -39,8 +41,8 @@ func (t *tool) runRetry() *cobra.Command {
 			return t.retry(cmd.Context(), args[0], command, revision, wait || timeout > 0, timeout)
 		}}
 	f := cmd.Flags()
-	f.StringArrayVar(&command.Nodes, "node", nil, "a `node` that is retried; repeatable; without it all that are not done")
-	f.StringVar(&revision, "revision", "", "do the nodes that are not done with this `revision` of the playbook, a number or latest")
+	f.StringArrayVar(&command.Nodes, "node", nil, "a `node` to retry; repeatable; without it, all nodes that are not done")
+	f.StringVar(&revision, "revision", "", "retry in a new run with this `revision` of the playbook, a number or latest")
 	f.StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
 	overrideLimit(cmd, &command.OverrideLimit)
 	f.BoolVarP(&wait, "wait", "w", false, "wait until the run ends")

@@ -32,9 +32,11 @@ type startFlags struct {
 func (t *tool) runStart() *cobra.Command {
 	var flags startFlags
 	cmd := &cobra.Command{Use: "start PLAYBOOK [--cluster C]", Short: "Run a playbook on a cluster", Args: needs("PLAYBOOK"),
-		Long: "Run a playbook on a cluster. With --wait, show the run until it ends; the exit code says how it ended.\n\n" +
-			"With --at, the run starts at that time, once: a schedule is made for it, which replictl schedule delete revokes. The time is in your time\n" +
-			"zone where it has no offset: 03:00 (the next one), '2026-12-29 03:00', 2026-12-29T03:00:00+01:00, or a distance such as +2h or +6d.",
+		Long: `Run a playbook on a cluster. With --wait, show the run until it ends; the exit code says how it ended.
+
+With --at, the run starts once, at that time. This creates a schedule; replictl schedule delete revokes it. Write the time
+as 03:00 (the next one), '2026-12-29 03:00', 2026-12-29T03:00:00+01:00, or relative to now, such as +2h or +6d. A time
+without an offset is in your time zone.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return t.start(cmd.Context(), args[0], flags) }}
 	f := cmd.Flags()
 	f.StringP("cluster", "c", "", "the `cluster` to run on")
@@ -43,7 +45,7 @@ func (t *tool) runStart() *cobra.Command {
 	f.StringArrayVar(&flags.nodes, "node", nil, "run only on this `node`; repeatable")
 	f.StringVar(&flags.reason, "reason", "", "the reason, recorded with the run")
 	f.StringVar(&flags.ifBusy, "if-busy", "", "what to do while another run of the cluster is in the way: queue (default) or fail")
-	f.BoolVar(&flags.override, "override-freeze", false, "start it also in a cluster that is frozen; --reason is required")
+	f.BoolVar(&flags.override, "override-freeze", false, "start even if the cluster is frozen; --reason is required")
 	overrideLimit(cmd, &flags.pastLimit)
 	f.Int64Var(&flags.revision, "revision", 0, "the revision of the playbook; 0 is the latest")
 	f.StringVar(&flags.at, "at", "", "start it at this `time`, such as 03:00, '2026-12-29 03:00' or +2h")

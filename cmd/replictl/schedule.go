@@ -107,8 +107,8 @@ func resultText(r record.ScheduleResult) string {
 }
 
 func (t *tool) scheduleGet() *cobra.Command {
-	cmd := &cobra.Command{Use: "get SCHEDULE", Short: "Show a schedule, its next due time and what became of the last ones", Args: needs("SCHEDULE"),
-		Long: "Show a schedule, its next due time and what became of the last ones. What -o yaml prints can be applied again.",
+	cmd := &cobra.Command{Use: "get SCHEDULE", Short: "Show a schedule, its next due time and its last results", Args: needs("SCHEDULE"),
+		Long: "Show a schedule, its next due time and its last results. The output of -o yaml can be applied again.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := t.client()
 			if err != nil {
@@ -168,9 +168,9 @@ func scheduleLines(s *record.Schedule) [][]string {
 }
 
 func (t *tool) scheduleSuspend(suspended bool) *cobra.Command {
-	verb, short := "resume", "Have a suspended schedule start runs again; what it has missed is not made up"
+	verb, short := "resume", "Resume a suspended schedule; missed runs are skipped"
 	if suspended {
-		verb, short = "suspend", "Have a schedule start no run until it is resumed"
+		verb, short = "suspend", "Suspend a schedule: it starts no run until it is resumed"
 	}
 	cmd := &cobra.Command{Use: verb + " SCHEDULE", Short: short, Args: needs("SCHEDULE"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -32,7 +32,7 @@ func (t *tool) validate() *cobra.Command {
 			})
 		}}
 	from.addFlags(cmd)
-	cmd.Flags().BoolVar(&offline, "offline", false, "check here, without a server")
+	cmd.Flags().BoolVar(&offline, "offline", false, "check locally, without a server")
 	return cmd
 }
 
