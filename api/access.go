@@ -26,14 +26,14 @@ func (s *server) registerAccess() {
 	register(s, huma.Operation{OperationID: "list-tokens", Method: http.MethodGet, Path: "/tokens",
 		Summary: "List the tokens, also those that have expired or were revoked"}, onKnown(access.Grant, all[PageInput]), s.tokens)
 	register(s, write(huma.Operation{OperationID: "create-token", Method: http.MethodPost, Path: "/tokens", DefaultStatus: http.StatusCreated,
-		Summary: "Have a token accepted. Its text stays with who makes it: rpl_ and 43 random characters or more; only its SHA-256 is sent."}),
+		Summary: "Register a token by its SHA-256. The caller creates and keeps its text: rpl_ and at least 43 random characters."}),
 		onKnown(access.Grant, all[createTokenInput]), s.createToken)
 	register(s, write(huma.Operation{OperationID: "revoke-token", Method: http.MethodDelete, Path: "/tokens/{id}",
 		Summary: "Revoke a token: every replica refuses it within 5 seconds"}), onKnown(access.Grant, all[idInput]), s.revokeToken)
 	register(s, huma.Operation{OperationID: "list-bindings", Method: http.MethodGet, Path: "/bindings",
 		Summary: "List who has which role for what, as far as the caller may grant it"}, somewhere[struct{}](access.Grant), s.listBindings)
 	register(s, write(huma.Operation{OperationID: "bind", Method: http.MethodPost, Path: "/bindings", DefaultStatus: http.StatusCreated,
-		Summary: "Give a role to a user, a group or the tokens of a name"}), somewhere[bindInput](access.Grant), s.bind)
+		Summary: "Give a role to a user, a group or all tokens with a name"}), somewhere[bindInput](access.Grant), s.bind)
 	register(s, write(huma.Operation{OperationID: "unbind", Method: http.MethodDelete, Path: "/bindings/{id}",
 		Summary: "Take a role away"}), somewhere[idInput](access.Grant), s.unbind)
 }
@@ -87,8 +87,8 @@ func (s *server) tokens(ctx context.Context, in *PageInput) (*listOutput[record.
 
 type createTokenInput struct {
 	Body struct {
-		Name     string    `json:"name" minLength:"1" maxLength:"200" doc:"Which bindings name; several tokens may have one name."`
-		User     string    `json:"user,omitempty" maxLength:"200" doc:"Whose token it is; a program's has none."`
+		Name     string    `json:"name" minLength:"1" maxLength:"200" doc:"The name that bindings refer to; several tokens may have one name."`
+		User     string    `json:"user,omitempty" maxLength:"200" doc:"The user who owns the token; absent for a program's token."`
 		Hash     string    `json:"hash" pattern:"^[0-9a-f]{64}$" doc:"The SHA-256 of the token, in hex."`
 		ExpireTS time.Time `json:"expire_ts" doc:"In at most 366 days."`
 	}

@@ -14,7 +14,7 @@ import (
 
 func (s *server) registerAudit() {
 	register(s, huma.Operation{OperationID: "list-audit", Method: http.MethodGet, Path: "/audit",
-		Summary: "List the audit, newest first: who asked for what, and what became of it"}, onKnown(access.Audit, func(in *auditInput) access.Target { return access.Target{Cluster: in.Cluster} }), s.audit)
+		Summary: "List the audit, newest first: who requested what, and the result"}, onKnown(access.Audit, func(in *auditInput) access.Target { return access.Target{Cluster: in.Cluster} }), s.audit)
 }
 
 type auditInput struct {

@@ -61,7 +61,7 @@ var (
 
 func (s *server) registerBrowser(mux *http.ServeMux) {
 	register(s, onLeader(huma.Operation{OperationID: "create-own-token", Method: http.MethodPost, Path: "/own-token", DefaultStatus: http.StatusCreated,
-		Summary: "Have a token accepted for the person who has logged in with a browser, for 12 hours. Browsers and replictl login do this."}),
+		Summary: "Register a token for 12 hours, for the person who has logged in with a browser. Browsers and replictl login do this."}),
 		somewhere[ownTokenInput](access.Known), s.createOwnToken)
 	register(s, onLeader(huma.Operation{OperationID: "revoke-own-token", Method: http.MethodDelete, Path: "/own-token",
 		Summary: "Revoke the token, or the session, that the request is made with"}), somewhere[struct{}](access.Known), s.revokeOwnToken)

@@ -29,7 +29,7 @@ func (s *server) registerCommands() {
 		s.simpleCommand(record.VerbApprove))
 	register(s, write(operation(record.VerbReject, "Reject a run, or a stage of it, that waits for its approval: the run is cancelled")),
 		onRun(s, access.Reject, byID), s.simpleCommand(record.VerbReject))
-	register(s, write(operation(record.VerbRetry, "Have the nodes of a paused or ended run that are not done begin again where they were")),
+	register(s, write(operation(record.VerbRetry, "Retry a paused or ended run: nodes that are not done begin again where they stopped")),
 		onRun(s, access.Control, func(in *retryInput) string { return in.ID }), s.retry)
 }
 
@@ -57,7 +57,7 @@ type resumeInput struct {
 	Body *struct {
 		Stage         string `json:"stage,omitempty"`
 		Reason        string `json:"reason,omitempty"`
-		OverrideLimit bool   `json:"override_limit,omitempty" doc:"Go on however many nodes are down, and whatever copies are missing. It needs a reason."`
+		OverrideLimit bool   `json:"override_limit,omitempty" doc:"Do not wait for nodes that are down or for missing copies. It needs a reason."`
 	} `nameHint:"Resume"`
 }
 
@@ -90,7 +90,7 @@ type retryInput struct {
 	Body *struct {
 		Nodes         []string `json:"nodes,omitempty" minItems:"1" maxItems:"10000" doc:"Only these; without it all that are not done."`
 		Reason        string   `json:"reason,omitempty"`
-		OverrideLimit bool     `json:"override_limit,omitempty" doc:"Go on however many nodes are down, and whatever copies are missing. It needs a reason."`
+		OverrideLimit bool     `json:"override_limit,omitempty" doc:"Do not wait for nodes that are down or for missing copies. It needs a reason."`
 	} `nameHint:"Retry"`
 }
 

@@ -32,12 +32,12 @@ var (
 
 func (s *server) registerEnrolment() {
 	register(s, write(huma.Operation{OperationID: "create-enroll-token", Method: http.MethodPost, Path: "/clusters/{id}/enroll-tokens", DefaultStatus: http.StatusCreated,
-		Summary: "Have a token accepted with which one node gets its certificate, once"}),
+		Summary: "Register a token that enrols one node, once"}),
 		onKnown(access.Enroll, func(in *enrollTokenInput) access.Target { return access.Target{Cluster: in.Cluster} }), s.createEnrollToken)
 	register(s, write(huma.Operation{OperationID: "enroll", Method: http.MethodPost, Path: "/enroll",
 		Summary: "Get the certificate of a node, with a token for it"}), somewhere[enrollInput](access.Known), s.enroll)
 	register(s, huma.Operation{OperationID: "renew", Method: http.MethodPost, Path: "/renew",
-		Summary: "Get another certificate in the place of the one that the caller shows"}, somewhere[renewInput](access.Known), s.renew)
+		Summary: "Renew the caller's certificate"}, somewhere[renewInput](access.Known), s.renew)
 }
 
 // authority is the present one. It is read at each use: its files may be replaced at any time.

@@ -15,7 +15,7 @@ func (s *server) registerHealth() {
 	register(s, huma.Operation{OperationID: "leader", Method: http.MethodGet, Path: "/leader",
 		Summary: "Get the replica that leads"}, somewhere[struct{}](access.Known), s.leader)
 	register(s, huma.Operation{OperationID: "list-replicas", Method: http.MethodGet, Path: "/replicas",
-		Summary: "List the replicas that are there, the leader first"}, somewhere[struct{}](access.Known), s.replicas)
+		Summary: "List the running replicas, the leader first"}, somewhere[struct{}](access.Known), s.replicas)
 	huma.Register(s.api, huma.Operation{OperationID: "healthz", Method: http.MethodGet, Path: "/healthz",
 		Summary: "Check that this replica is alive"}, s.healthz)
 	huma.Register(s.api, huma.Operation{OperationID: "readyz", Method: http.MethodGet, Path: "/readyz",

@@ -15,15 +15,15 @@ import (
 
 func (s *server) registerNotifications() {
 	register(s, huma.Operation{OperationID: "list-notifications", Method: http.MethodGet, Path: "/notifications",
-		Summary: "List what hooks still have to be told, by run: what is being sent or tried again, and what was given up"},
+		Summary: "List the pending and undelivered events of hooks, by run"},
 		somewhere[notificationsInput](access.Read), s.notifications)
 	register(s, write(huma.Operation{OperationID: "retry-notification", Method: http.MethodPost, Path: "/runs/{id}/notifications/{hook}/retry",
-		Summary: "Send what a hook was not told of a run again, and what waits for its next try, now"}),
+		Summary: "Send the pending and undelivered events of a run to a hook now"}),
 		onRun(s, access.Control, func(in *notificationInput) string { return in.ID }), s.retryNotification)
 }
 
 type notificationsInput struct {
-	Hook string `query:"hook" doc:"Only what this hook has to be told."`
+	Hook string `query:"hook" doc:"Only the events of this hook."`
 	PageInput
 }
 

@@ -38,7 +38,7 @@ var (
 		"the link was used already, or is older than 10 minutes: replictl page prints another one")
 	errBadToken = fail(http.StatusUnauthorized, "unauthenticated",
 		"the token is not valid: it is not complete, was revoked, or has expired")
-	errNoToken = fail(http.StatusForbidden, "forbidden", "only who has a token can have a browser logged in with it")
+	errNoToken = fail(http.StatusForbidden, "forbidden", "only a caller with a token can log a browser in")
 )
 
 func (s *server) registerPage(mux *http.ServeMux) {

@@ -162,7 +162,7 @@ func (up *uploaded) applied(stored record.Documents, before map[playbook.Documen
 		item := Applied{Revision: p.Revision, Version: p.Version, Created: p.Revision > before[name].revision && p.CreatedTS.Equal(up.Playbooks[0].CreatedTS)}
 		if _, has := p.Spec["defaults"]; !has && up.playbooks[p.Name].Spec.Defaults >= playbook.DefaultsNow {
 			item.Warnings = append(item.Warnings, record.Problem{Code: record.CodeOldDefaults, Message: "playbook " + p.Name +
-				" is stored with earlier defaults, because not all replicas know those of today; apply it again once all are upgraded"})
+				" is stored with earlier defaults, because some replicas do not know the current ones; apply it again once all are upgraded"})
 		} else if item.Created {
 			item.Gained = before[name].lacks
 		}

@@ -23,7 +23,7 @@ func (s *server) registerSchedules() {
 	register(s, huma.Operation{OperationID: "list-schedules", Method: http.MethodGet, Path: "/schedules",
 		Summary: "List the schedules by name"}, somewhere[PageInput](access.Read), s.schedules)
 	register(s, huma.Operation{OperationID: "get-schedule", Method: http.MethodGet, Path: "/schedules/{name}",
-		Summary: "Get a schedule, with its next due time and what became of the last ones"}, s.onSchedule(access.Read), s.schedule)
+		Summary: "Get a schedule, with its next due time and its last results"}, s.onSchedule(access.Read), s.schedule)
 	register(s, write(huma.Operation{OperationID: "start-run-later", Method: http.MethodPost, Path: "/schedules", DefaultStatus: http.StatusCreated,
 		Summary: "Start a run at a time: make a schedule that starts it once"}), onKnown(access.Start, (*laterInput).target), s.startLater)
 	register(s, write(huma.Operation{OperationID: "delete-schedule", Method: http.MethodDelete, Path: "/schedules/{name}",
@@ -31,7 +31,7 @@ func (s *server) registerSchedules() {
 	register(s, write(huma.Operation{OperationID: "suspend-schedule", Method: http.MethodPost, Path: "/schedules/{name}/suspend",
 		Summary: "Suspend a schedule: it starts no run until it is resumed"}), s.onSchedule(access.Write), s.suspend(true))
 	register(s, write(huma.Operation{OperationID: "resume-schedule", Method: http.MethodPost, Path: "/schedules/{name}/resume",
-		Summary: "Resume a suspended schedule; what it has missed meanwhile is not made up"}), s.onSchedule(access.Write, access.Start), s.suspend(false))
+		Summary: "Resume a suspended schedule; missed runs are skipped"}), s.onSchedule(access.Write, access.Start), s.suspend(false))
 	register(s, huma.Operation{OperationID: "list-freezes", Method: http.MethodGet, Path: "/freezes",
 		Summary: "List the freezes by name"}, somewhere[PageInput](access.Read), s.freezes)
 	register(s, huma.Operation{OperationID: "get-freeze", Method: http.MethodGet, Path: "/freezes/{name}",

@@ -90,7 +90,7 @@ var outcomeTexts = map[string]func(values) string{
 	},
 }
 
-// exitText is how a command ended. Shells and agents report one that a signal ended as 128 and the number of the signal.
+// exitText says how a command ended. After a signal, shells and agents report 128 plus the signal's number.
 func exitText(v values) string {
 	if v.text("exit_code") == "" {
 		return v.or("message", "the command failed")
@@ -383,7 +383,7 @@ func termRefusedText(v values) string {
 	return text + "give the agent a new journal: see \"a term that was driven up\" in docs/troubleshooting.md"
 }
 
-// pickFailuresText is failuresText where nodes have failed.
+// pickFailuresText is failuresText, or empty if no node has failed.
 func pickFailuresText(v values) string {
 	if v.number("failed") == 0 {
 		return ""

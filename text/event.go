@@ -67,7 +67,7 @@ func rollbackText(v values) string {
 	return strings.Join(reasons, ", ")
 }
 
-// eventTexts say what events mean whose data has no message. In braces are fields of the event and of its data; of a list, how long it is.
+// eventTexts are the templates of Summary. Braces name a field of the event or of its data; a list stands for its length.
 var eventTexts = map[record.EventType]string{
 	record.EventRunCreated:        "the run was created",
 	record.EventRunStarted:        "the run started",

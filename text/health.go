@@ -147,8 +147,7 @@ func ownStatusText(v values) string {
 	return "; its status is " + status + optional(": ", reason)
 }
 
-// blamesOthers reports whether a node is not healthy for what other nodes are like: a check is false, or cannot be decided, because of
-// them.
+// blamesOthers reports whether a check is false, or cannot be decided, because of other nodes.
 func blamesOthers(why *record.Error) bool {
 	return why.Data["check"] != nil && why.Data["node"] == nil
 }
@@ -217,7 +216,7 @@ func noEffectText(v values) string {
 	return "step " + v.text("step") + " has ended, but after " + v.text("timeout") + " " + missingEffect(v, v["why"])
 }
 
-// cannotObserveText is why a step is not started whose effect nobody could see.
+// cannotObserveText says that a step is not started because its effect cannot be observed.
 func cannotObserveText(v values) string {
 	text := "step " + v.text("step") + " is not started: its wait_for: " + v.text("wait_for") + " cannot be observed, because the "
 	if v.text("fact") == "boot_id" {

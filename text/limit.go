@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// limitText says which nodes are out, and that no other may be taken out of service: as many are as may be.
+// limitText says which nodes use up the limit on nodes that are out of service.
 func limitText(v values) string {
 	named, _ := v["named"].([]any)
 	how := "down"
@@ -82,7 +82,7 @@ func limitTimeoutText(v values) string {
 	return text + unlimitedText(data)
 }
 
-// unlimitedText is what an author does whose steps need no limit, where the playbook does not set it.
+// unlimitedText tells the author how to drop a default limit that the steps may not need.
 func unlimitedText(v values) string {
 	if v["default"] != true || v["restarts"] == true {
 		return ""

@@ -27,7 +27,7 @@ func planUndecidedText(v values) string {
 		Plural(v.number("undecided"), "node"), others)
 }
 
-// maxLacksNamed is how much of what a revision lacks its warning names: the most dangerous.
+// maxLacksNamed is how many missing defaults a warning names. The most dangerous come first.
 const maxLacksNamed = 2
 
 func oldDefaultsText(v values) string {

@@ -200,7 +200,7 @@ func noneSelectedText(v values) string {
 	return text + optional(" by where ", v.text("where")) + "; nothing was started"
 }
 
-// unknownActionText names the actions that agents do not know, those that the same nodes lack together, and what to do.
+// unknownActionText names the actions that agents do not know, grouped by the nodes that lack them, and says what to do.
 func unknownActionText(v values) string {
 	var lacking []string             // who lacks actions
 	actions := map[string][]string{} // by who lacks them

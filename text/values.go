@@ -38,7 +38,7 @@ func (v values) agentCause() string {
 	return strings.TrimSpace(Shorten(why) + " (" + at + ")")
 }
 
-// or is a text, or another one where there is none.
+// or returns the text under key, or otherwise if there is none.
 func (v values) or(key, otherwise string) string {
 	if text := v.text(key); text != "" {
 		return text
@@ -56,7 +56,7 @@ func (v values) list(key, last string) string {
 	return strings.Join(all[:len(all)-1], ", ") + " " + last + " " + all[len(all)-1]
 }
 
-// names is a list of names, of whose total the data has the first ones only.
+// names lists the names under key, and says how many of total are missing from the data.
 func (v values) names(key string, total int64) string {
 	items, _ := v[key].([]any)
 	if more := total - int64(len(items)); more > 0 {
@@ -65,7 +65,7 @@ func (v values) names(key string, total int64) string {
 	return v.list(key, "and")
 }
 
-// first is a text for each item of a list, of whose total the data has the first ones only.
+// first joins a text for each item under key, and says how many of total are missing from the data.
 func (v values) first(key string, total int64, separator string, text func(item values) string) string {
 	items, _ := v[key].([]any)
 	texts := make([]string, len(items))

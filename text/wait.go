@@ -100,7 +100,7 @@ func approvalText(w *record.Wait, v values) string {
 	return text + "; without a decision it is " + then + " at " + Time(*w.Until)
 }
 
-// freezeText says what a freeze keeps a run from that was started before.
+// freezeText is the wait of an existing run for the end of a freeze.
 func freezeText(w *record.Wait, v values) string {
 	text := "freeze " + v.text("freeze") + " blocks the next batch" + optional(": ", v.text("why"))
 	if w.Stage == "" {

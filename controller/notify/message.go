@@ -30,7 +30,7 @@ func (h *hook) message(to *receiver, run *record.Run, e record.Event, installati
 	return m, err
 }
 
-// withMessage is an event whose data has a text for people.
+// withMessage returns the event with its summary as message, unless it has a message.
 func withMessage(e record.Event) record.Event {
 	if message, _ := e.Data["message"].(string); message == "" {
 		data := record.Document{}
