@@ -17,4 +17,4 @@ peer-transport-security:                        # only the members have certific
 pre-vote: true                                  # a member that was cut off does not disturb the others; the default from 3.5 on
 auto-compaction-mode: periodic                  # nodes write their keys when they change: earlier values are kept for 5 minutes
 auto-compaction-retention: "5m"
-quota-backend-bytes: 4294967296                 # when the database has 4 GiB, etcd refuses writes: see "When etcd is full" in operations.md
+quota-backend-bytes: 4294967296                 # when the database has 4 GiB, etcd refuses writes: see "etcd is full" in troubleshooting/control-plane.md

@@ -89,7 +89,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The certificate of etcd at {{ $labels.certificate }} expires in {{ $value | humanizeDuration }}."
-          description: Nobody renews it by itself. When the certificates of etcd expire, nobody can lead. See "Certificates of etcd" in operations.md.
+          description: Nobody renews it by itself. When the certificates of etcd expire, nobody can lead. See "Renew the certificates of etcd" in security/certificates.md.
       - alert: ReplicanteNodesUnreachable
         expr: sum by (cluster) (replicante_nodes{status="UNREACHABLE"}) > 0
         for: 10m

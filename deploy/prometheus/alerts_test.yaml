@@ -68,7 +68,7 @@ tests:
           - exp_labels: {severity: ticket, certificate: "https://etcd-1.example:2379"}
             exp_annotations:
               summary: The certificate of etcd at https://etcd-1.example:2379 expires in 29d 23h 0m 0s.
-              description: Nobody renews it by itself. When the certificates of etcd expire, nobody can lead. See "Certificates of etcd" in operations.md.
+              description: Nobody renews it by itself. When the certificates of etcd expire, nobody can lead. See "Renew the certificates of etcd" in security/certificates.md.
 
   - name: a hook does not take messages, and one gave some up
     interval: 1m
