@@ -84,7 +84,8 @@ var allowed = map[string][]string{
 	"tests/robustness/traffic":  {"access", "api/client", "internal/retry", "internal/transport", "record", "tests/robustness/cluster", "tests/robustness/validate"},
 	"tests/robustness/faults":   {"internal/failpoint", "internal/retry", "tests/robustness/cluster"},
 	"tests/robustness/validate": {}, // it judges, and shares no code with what it judges
-	"tests/packages":            {"tests/testenv"},
+	"tests/walkthrough":         {},
+	"tests/packages":            {"tests/testenv", "tests/walkthrough"},
 	"tests/clients":             {"tests/testenv"},
 	"tests/systemd":             {"tests/testenv"},
 }

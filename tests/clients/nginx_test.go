@@ -24,12 +24,12 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// host is the name of the proxy in docs/operations.md.
+// host is the name of the proxy in docs/install/proxy.md.
 const host = "playbooks.example.com"
 
 var documented = regexp.MustCompile("(?s)```nginx\n(.*?)```")
 
-// proxied starts nginx, with the configuration of docs/operations.md, in front of a replica. It returns where nginx listens, and the directory with
+// proxied starts nginx, with the configuration of docs/install/proxy.md, in front of a replica. It returns where nginx listens, and the directory with
 // ca.crt.
 func proxied(t *testing.T) (address, dir string) {
 	t.Helper()
@@ -56,13 +56,13 @@ func proxied(t *testing.T) (address, dir string) {
 	replica.StartTLS()
 	t.Cleanup(replica.Close)
 
-	text, err := os.ReadFile("../../docs/operations.md")
+	text, err := os.ReadFile("../../docs/install/proxy.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	block := documented.FindSubmatch(text)
 	if block == nil {
-		t.Fatal("docs/operations.md has no configuration of nginx")
+		t.Fatal("docs/install/proxy.md has no configuration of nginx")
 	}
 	address = fmt.Sprintf("127.0.0.1:%d", testenv.FreePort(t))
 	config := strings.NewReplacer("listen 443 ssl", "listen "+address+" ssl", "/etc/nginx/playbooks.crt", dir+"/own.crt", "/etc/nginx/playbooks.key", dir+"/own.key",

@@ -5,32 +5,28 @@ package packages
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
-// TestTheAnsibleRoleInstallsEnrolsAndUpdatesAnAgent runs the playbook of docs/operations.md on a machine that is the node, the control plane, and
+// TestTheAnsibleRoleInstallsEnrolsAndUpdatesAnAgent runs the playbook of docs/install/ansible.md on a machine that is the node, the control plane, and
 // where Ansible runs.
 func TestTheAnsibleRoleInstallsEnrolsAndUpdatesAnAgent(t *testing.T) {
 	root := testenv.Machine(t, "../../tools/machine", "ansible")
 	run(t, "cp", "-a", "testdata/ansible/root", root)
 	run(t, "cp", "-a", packages(t), filepath.Join(root, "srv/replicante"))
-	guide, err := os.ReadFile("../../docs/operations.md")
+	playbook, err := walkthrough.File("install/ansible.md", "agents.yml")
 	if err != nil {
 		t.Fatal(err)
-	}
-	playbook := regexp.MustCompile("(?s)```yaml\n(- hosts: .*?)```").FindSubmatch(guide)
-	if playbook == nil {
-		t.Fatal("docs/operations.md has no playbook of Ansible")
 	}
 	here := strings.NewReplacer(
 		"https://packages.example/replicante", "file:/srv/replicante",
 		"https://core-1.example:16016, https://core-2.example:16016, https://core-3.example:16016", "https://127.0.0.1:16016",
 		"[/usr/bin/systemctl, restart, redis-server], timeout: 60s", "[/srv/action], timeout: 1h",
-	).Replace(string(playbook[1]))
+	).Replace(playbook)
 	if err := os.WriteFile(filepath.Join(root, "srv/agents.yml"), []byte(here), 0o644); err != nil {
 		t.Fatal(err)
 	}

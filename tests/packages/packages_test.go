@@ -41,17 +41,21 @@ func packages(t *testing.T) string {
 	return filepath.Join(temporary, "dist")
 }
 
-// TestPackagesAreInstalledUpgradedRemovedAndPurged uses the packages on a machine that gets nothing else.
+// TestPackagesAreInstalledUpgradedRemovedAndPurged uses the packages on a machine that gets nothing else. It follows
+// docs/install.md, goes on to TLS as docs/install/many-nodes.md says, and installs again as docs/install/packages.md says.
 func TestPackagesAreInstalledUpgradedRemovedAndPurged(t *testing.T) {
 	root := testenv.Machine(t, "../../tools/machine")
 	run(t, "cp", "-a", "testdata/root", root)
-	run(t, "cp", "-a", packages(t), filepath.Join(root, "root/dist"))
-	readme(t, filepath.Join(root, "root/readme"))
+	run(t, "cp", "-a", packages(t), filepath.Join(root, "srv/replicante"))
+	writeSteps(t, filepath.Join(root, "root/one-machine"), "install.md")
+	writeSteps(t, filepath.Join(root, "root/many-nodes"), "install/many-nodes.md", "-        created", "- unchanged") // it has the playbook by then
+	writeSteps(t, filepath.Join(root, "root/again"), "install/packages.md")
 	want := strings.TrimSpace(`
+packages=as shown
 installed=installed installed installed installed
 enabled=disabled disabled
 without_configuration=inactive inactive
-readme=DONE
+one_machine=as shown
 configured=active active
 configuration=/etc/replicante:750:root:replicore /etc/replicante/repliagent.yaml:600:root:root /etc/replicante/replicore.yaml:640:root:replicore
 upgraded=99 99
@@ -61,10 +65,13 @@ advice=systemctl restart replicore systemctl restart repliagent
 kept=# a comment of the operator
 running=/usr/bin/replicore /usr/bin/repliagent
 playbook=DONE
+many_nodes=as shown
 removed=inactive inactive
-data=/etc/replicante/repliagent.yaml /etc/replicante/replicore.yaml /var/lib/replicante-agent/journal.db /var/lib/replicante/core.db
-agent_purged=/etc/replicante/replicore.yaml /var/lib/replicante
+data=/etc/replicante/repliagent.yaml /etc/replicante/replicore.yaml /var/lib/replicante-agent/journal.db /var/lib/replicante-agent/tls /var/lib/replicante/core.db
+agent_purged=/etc/replicante/ca /etc/replicante/replicore.yaml /var/lib/replicante
 purged=
+again=as shown
+leader=core-1
 complete=yes`)
 	if got, all := testenv.Boot(t, root); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s\nall:\n%s", got, want, all)

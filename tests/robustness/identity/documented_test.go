@@ -10,123 +10,107 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
-// TestTheDocumentedInstallation follows docs/operations.md from nothing to a run, with the files of deploy/examples: three members of etcd, three
-// replicas and three nodes, and MongoDB, all with TLS and users.
-func TestTheDocumentedInstallation(t *testing.T) {
-	s := newSite(t)
-	three := func(do func(i string)) {
-		for _, i := range []string{"1", "2", "3"} {
-			do(i)
-		}
-	}
-
-	s.run("admin", "replicore ca init --installation orders --dir ca")
-	s.run("admin", "replicore ca init --installation etcd --dir etcd-ca")
-	three(func(i string) {
-		s.run("admin", "replicore ca issue etcd-"+i+" --host etcd-"+i+".example --dir etcd-ca --out etcd-"+i+" --ttl 8760h")
-		for _, file := range []string{"etcd-" + i + ".crt", "etcd-" + i + ".key", "ca.crt"} {
-			s.copy("admin", "etcd-"+i+"/"+file, "etcd-"+i, "/etc/etcd/"+file)
-		}
-		// Only the list of all members is the same for each.
-		s.write("etcd-"+i, "/etc/etcd/etcd.yaml", s.example("etcd-1.yaml"), "cluster: etcd-1=https://etcd-1.", "cluster: etcd-1=https://etcd-1.", "etcd-1", "etcd-"+i)
-	})
-	three(func(i string) { s.launch("etcd-"+i, "etcd --config-file /etc/etcd/etcd.yaml") })
-
+// TestTheDocumentedInstallationWithHighAvailability follows its page from nothing to a run: three members of etcd, three replicas, three
+// nodes, and MongoDB, all with TLS and users. Then it follows the pages about security.
+func TestTheDocumentedInstallationWithHighAvailability(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 0)
 	set, authority := s.mongo()
-	three(func(i string) {
-		core := "core-" + i
-		members := regexp.MustCompile(`mongodb://[^"]*`)
-		s.write(core, "/etc/replicante/replicore.yaml", members.ReplaceAllString(s.example(core+".yaml"), set.URL))
-		s.write(core, "/etc/replicante/db-ca.crt", s.read(authority.Roots()))
-		s.copy("admin", "etcd-ca/root.crt", core, "/etc/replicante/etcd-ca.crt")
-		s.copy("admin", "ca/issuing.crt", core, "/etc/replicante/ca/issuing.crt")
-		s.copy("admin", "ca/issuing.key", core, "/etc/replicante/ca/issuing.key")
-		s.run(core, "runuser -u replicore -- replicore ca issue "+core+" --host "+core+".example --dir /etc/replicante/ca --out /var/lib/replicante/tls")
-	})
-	s.run("core-1", "replicore etcd init-auth --config /etc/replicante/replicore.yaml --passwords /etc/replicante/etcd --enable")
-	for _, other := range []string{"core-2", "core-3"} {
-		s.copy("core-1", "/etc/replicante/etcd/replicante", other, "/etc/replicante/etcd/replicante")
-	}
-	s.run("core-1", "replicore store init --config /etc/replicante/replicore.yaml")
-	s.run("core-1", "replicore store check --config /etc/replicante/replicore.yaml")
-	three(func(i string) { s.launch("core-"+i, "replicore server --config /etc/replicante/replicore.yaml") })
-	three(func(i string) {
-		s.retry("core-"+i, "curl --cacert /var/lib/replicante/tls/ca.crt https://core-"+i+".example:16016/readyz", "ready")
-	})
+	s.store = set.URL
+	s.write(walkthrough.Admin, "db-ca.crt", s.read(authority.Roots()))
 
-	s.run("core-1", "replicore auth bootstrap --config /etc/replicante/replicore.yaml > token")
-	s.copy("core-1", "token", "admin", "token")
-	s.run("admin", "replictl context set orders --cluster orders --ca-file ca/root.crt "+
-		"--server https://core-1.example:16016,https://core-2.example:16016,https://core-3.example:16016 --token-file token")
-	s.retry("admin", "replictl auth bind admin --user alice", "")
-	s.run("admin", "replictl auth token create laptop --user alice > alice.token")
-	s.run("admin", "replictl context set orders --token-file alice.token")
-
-	three(func(i string) {
-		node := "redis-" + i
-		s.write(node, "/etc/replicante/repliagent.yaml", s.example("repliagent.yaml")+"data_dir: /var/lib/replicante-agent\n", "redis-1", node,
-			"/usr/bin/systemctl, restart, redis-server", `/bin/sh, -c, "echo restarted >> `+s.path(node, "restarts")+`"`,
-			", user: redis", "", "/usr/local/sbin/redis-probe", s.path(node, "probe"))
-		s.write(node, "/etc/replicante/admin.pw", "secret")
-		s.write(node, "probe", `#!/bin/sh
-echo "{\"status\": \"HEALTHY\", \"start_id\": \"start $(cat `+s.path(node, "restarts")+` 2>/dev/null | wc -l)\"}"
-`)
-		s.retry("admin", "replictl node enroll-token --cluster orders --node "+node+" > "+node+".token", "")
-		s.copy("admin", node+".token", node, node+".token")
-		s.run(node, "repliagent enroll --config /etc/replicante/repliagent.yaml --token - < "+node+".token")
-		s.launch(node, "repliagent --config /etc/replicante/repliagent.yaml")
-	})
-	s.retry("admin", "replictl node list", "redis-1", "redis-2", "redis-3")
-
-	playbook := regexp.MustCompile("(?s)```yaml\n(apiVersion.*?)```").FindStringSubmatch(s.guide)
-	if playbook == nil {
-		t.Fatal("the guide has no playbook")
-	}
-	s.write("admin", "restart.yaml", playbook[1])
-	s.run("admin", "replictl apply -f restart.yaml")
-	if printed := s.run("admin", "replictl run start restart --wait"); !strings.Contains(printed, "DONE") {
-		t.Errorf("the run ended otherwise:\n%s", printed)
-	}
-	three(func(i string) {
-		if restarts := s.read(s.path("redis-"+i, "restarts")); restarts != "restarted\n" {
-			t.Errorf("redis-%s: %q", i, restarts)
+	nodes := []string{"redis-1", "redis-2", "redis-3"}
+	for _, step := range s.steps("install/high-availability.md") {
+		if !strings.HasSuffix(step.Section, "Join the nodes") {
+			s.follow(step)
+			continue
 		}
-	})
-
-	// Who has no token gets no further.
-	stranger := cluster.Authority{Dir: s.path("core-1", "/var/lib/replicante/tls")}
-	for path, want := range map[string]int{"/healthz": http.StatusOK, "/api/v1/runs": http.StatusUnauthorized, "/api/v1/whoami": http.StatusUnauthorized} {
-		if got, err := status(stranger.Client(""), s.translate("core-1", "https://core-1.example:16016")+path); got != want {
-			t.Errorf("without a token %s answers %d, %v", path, got, err)
+		for _, node := range nodes {
+			s.follow(step.Replace("redis-1", node))
 		}
 	}
+	s.restartedOnce(nodes...)
+	s.refusesStrangers()
+
+	s.follow(s.steps("security.md")...)
+	s.follow(s.steps("security/certificates.md")...)
 }
 
-// site has a directory and an address for each machine of the guide.
+// TestTheDocumentedInstallationWithManyNodes joins a second machine to a replica with SQLite. Then it gives etcd users.
+func TestTheDocumentedInstallationWithManyNodes(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 10)
+	s.follow(s.steps("install/many-nodes.md")...)
+	s.restartedOnce("redis-1")
+	s.refusesStrangers()
+
+	s.follow(s.steps("security/etcd.md")...)
+}
+
+// site has a directory and a loopback address for each machine of a page. It stands in for their packages, systemd and Redis:
+// tests/packages and tests/robustness/lab follow the same pages with the real ones.
 type site struct {
-	t        *testing.T
-	dir      string
-	guide    string
-	programs string
-	network  int
+	t         *testing.T
+	dir       string
+	addresses *strings.Replacer // from the beginning of a host name to that of its address
+	names     *strings.Replacer // from an address to its host name
+	store     string            // URL of MongoDB
 }
 
-func newSite(t *testing.T) *site {
+// newSite makes a site. Sites that run at the same time need subnets that are at least 10 apart.
+func newSite(t *testing.T, subnet int) *site {
 	t.Helper()
 	if err := build(); err != nil {
 		t.Fatal(err)
 	}
-	s := &site{t: t, dir: t.TempDir(), programs: programs, network: 1 + os.Getpid()%250}
-	s.guide = s.read("../../../docs/operations.md")
+	s := &site{t: t, dir: t.TempDir()}
+	s.prepare(walkthrough.Admin)
+	var addresses, names []string
+	for i, kind := range []string{"etcd", "core", "redis"} {
+		network := fmt.Sprintf("127.%d.%d.", 1+os.Getpid()%250, subnet+i+1)
+		addresses = append(addresses, kind+"-", network)
+		for _, n := range []string{"1", "2", "3"} {
+			names = append(names, network+n, kind+"-"+n+".example")
+			s.prepare(kind + "-" + n)
+		}
+	}
+	s.addresses, s.names = strings.NewReplacer(addresses...), strings.NewReplacer(names...)
 	return s
+}
+
+// prepare gives a machine the directories and files that packages would bring.
+func (s *site) prepare(machine string) {
+	s.t.Helper()
+	for _, dir := range []string{"", "/etc/default", "/etc/replicante", "/usr/local/sbin", "/var/lib/replicante"} {
+		if err := os.MkdirAll(s.path(machine, dir), 0o700); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	restarts := s.path(machine, "restarts")
+	s.write(machine, "restarts", "")
+	s.write(machine, "/usr/bin/systemctl", "#!/bin/sh\necho \"$*\" >>"+restarts+"\n")
+	s.write(machine, "/usr/share/doc/replicante/examples/probes/redis-probe", `#!/bin/sh
+echo '{"status": "HEALTHY", "role": "PRIMARY", "store_version": "7.0.15", "start_id": "start '$(wc -l <`+restarts+`)'"}'
+`)
+}
+
+func (s *site) steps(page string) []walkthrough.Step {
+	s.t.Helper()
+	steps, err := walkthrough.Steps(page)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return steps
 }
 
 func (s *site) read(path string) string {
@@ -138,9 +122,7 @@ func (s *site) read(path string) string {
 	return string(text)
 }
 
-func (s *site) example(name string) string { return s.read("../../../deploy/examples/" + name) }
-
-// path is where a file of a machine is: one that begins with / is not in the home directory.
+// path is where a file of a machine is. A relative one is in the home directory.
 func (s *site) path(machine, file string) string {
 	if strings.HasPrefix(file, "/") {
 		return filepath.Join(s.dir, machine, file)
@@ -148,24 +130,7 @@ func (s *site) path(machine, file string) string {
 	return filepath.Join(s.dir, machine, "home", file)
 }
 
-var (
-	hosts  = regexp.MustCompile(`\b(etcd|core|redis)-([0-9])\.example`)
-	places = regexp.MustCompile(`/(etc|var/lib)/(replicante|etcd)`)
-)
-
-// translate has a text of the guide mean the directory of a machine, and the addresses of all of them.
-func (s *site) translate(machine, text string) string {
-	address := func(host string) string {
-		parts := hosts.FindStringSubmatch(host)
-		return fmt.Sprintf("127.%d.%d.%s", s.network, len(parts[1]), parts[2]) // the names are not of the same length
-	}
-	text = strings.ReplaceAll(text, "--host ", "--host 127.0.0.1 --host ") // where all connections come from, which etcd compares
-	text = places.ReplaceAllStringFunc(text, func(place string) string { return s.path(machine, place) })
-	return hosts.ReplaceAllStringFunc(strings.ReplaceAll(text, "0.0.0.0", machine+".example"), address)
-}
-
-// write writes a file of a machine, in which it replaces texts first.
-func (s *site) write(machine, file, text string, replacements ...string) {
+func (s *site) write(machine, file, text string) {
 	s.t.Helper()
 	path := s.path(machine, file)
 	mode := fs.FileMode(0o600)
@@ -175,78 +140,121 @@ func (s *site) write(machine, file, text string, replacements ...string) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		s.t.Fatal(err)
 	}
-	if err := os.WriteFile(path, []byte(s.translate(machine, strings.NewReplacer(replacements...).Replace(text))), mode); err != nil {
+	if err := os.WriteFile(path, []byte(text), mode); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-func (s *site) copy(from, file, to, as string) {
-	s.t.Helper()
-	s.write(to, as, s.read(s.path(from, file)))
+var (
+	hosts    = regexp.MustCompile(`\b(etcd|core|redis)-([0-9]|\$[Nn])\.example`)
+	places   = regexp.MustCompile(`([ \[]|sqlite://)(/(?:etc|usr|var)/)`)
+	storeURL = regexp.MustCompile(`mongodb://[^"]*`)
+)
+
+// translate makes a text of a page use the directory of a machine, and the addresses of the site.
+func (s *site) translate(machine, text string) string {
+	text = walkthrough.CopyLocally(places.ReplaceAllString(text, "${1}"+filepath.Join(s.dir, machine)+"${2}"), s.path)
+	text = strings.NewReplacer(
+		"0.0.0.0", machine+".example",
+		"127.0.0.1", machine+".example",
+		"--host etcd-", "--host 127.0.0.1 --host etcd-", // etcd compares the certificate of a peer with where its connection comes from
+		"runuser -u replicore -- ", "",
+	).Replace(text)
+	text = hosts.ReplaceAllStringFunc(text, func(host string) string { return s.addresses.Replace(strings.TrimSuffix(host, ".example")) })
+	return storeURL.ReplaceAllLiteralString(text, s.store)
 }
 
-var number = regexp.MustCompile(`-[123]\b`)
+// standIns keep a step from changing the machine that runs the test.
+const standIns = "apt-get() { :; }; systemctl() { :; }; systemd-tmpfiles() { :; }; chown() { :; }\n"
 
-// command is one of the guide, which has it for the first machine.
-func (s *site) command(machine, text string) *exec.Cmd {
+// follow runs each step on its machines, and compares what it prints with the page.
+func (s *site) follow(steps ...walkthrough.Step) {
 	s.t.Helper()
-	if !strings.Contains(s.guide, number.ReplaceAllString(text, "-1")) && !strings.Contains(s.guide, text) {
-		s.t.Fatalf("the guide does not say: %s", text)
-	}
-	home := s.path(machine, "")
-	if err := os.MkdirAll(home, 0o700); err != nil {
-		s.t.Fatal(err)
-	}
-	command := exec.CommandContext(s.t.Context(), "/bin/sh", "-c", strings.TrimPrefix(s.translate(machine, text), "runuser -u replicore -- "))
-	command.Dir = home
-	command.Env = append(os.Environ(), "HOME="+home, "PATH="+s.programs+":"+os.Getenv("PATH"))
-	return command
-}
-
-func (s *site) run(machine, text string) string {
-	s.t.Helper()
-	printed, err := s.command(machine, text).CombinedOutput()
-	if err != nil {
-		s.t.Fatalf("%s: %s: %v\n%s", machine, text, err, printed)
-	}
-	return string(printed)
-}
-
-// retry runs a command until it succeeds and prints all of want.
-func (s *site) retry(machine, text string, want ...string) {
-	s.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(200 * time.Millisecond) {
-		printed, err := s.command(machine, text).CombinedOutput()
-		missing := err != nil
-		for _, w := range want {
-			missing = missing || !strings.Contains(string(printed), w)
+	for _, step := range steps {
+		for _, machine := range step.Machines {
+			s.run(machine, step.On(machine))
+			s.startUnits(machine, step)
 		}
-		if !missing {
+	}
+}
+
+func (s *site) run(machine string, step walkthrough.Step) {
+	s.t.Helper()
+	shown := regexp.MustCompile(step.Pattern())
+	for deadline := time.Now().Add(patience); ; time.Sleep(200 * time.Millisecond) {
+		command := exec.CommandContext(s.t.Context(), "bash", "-ec", standIns+s.translate(machine, step.Text))
+		command.Dir = s.path(machine, "")
+		command.Env = []string{"HOME=" + command.Dir, "PATH=" + programs + ":" + os.Getenv("PATH")}
+		output, err := command.CombinedOutput()
+		printed := strings.NewReplacer(command.Dir, "/root", filepath.Join(s.dir, machine), "").Replace(s.names.Replace(string(output)))
+		switch {
+		case err == nil && shown.MatchString(printed):
+			return
+		case step.IsCheck() && time.Now().Before(deadline):
+		case err != nil:
+			s.t.Fatalf("%s on %s: %v\n%s", step.Place, machine, err, printed)
+		default:
+			s.t.Errorf("%s on %s printed:\n%s\nThe page shows:\n%s", step.Place, machine, printed, step.Shown)
 			return
 		}
-		if time.Now().After(deadline) {
-			s.t.Fatalf("%s: %s: %v\n%s", machine, text, err, printed)
-		}
 	}
 }
 
-// launch starts a program that runs until the test ends: one of the guide, or what a unit starts.
-func (s *site) launch(machine, text string) {
+// startUnits starts the programs that a step has told systemd to start.
+func (s *site) startUnits(machine string, step walkthrough.Step) {
 	s.t.Helper()
-	if err := os.MkdirAll(s.path(machine, ""), 0o700); err != nil {
-		s.t.Fatal(err)
+	commands := step.Commands()
+	starts := func(unit string) bool {
+		return slices.Contains(commands, "systemctl enable --now "+unit) || slices.Contains(commands, "systemctl restart "+unit)
 	}
-	args := strings.Fields(s.translate(machine, text))
-	process, err := cluster.StartProcess(s.path(machine, "log"), []string{"HOME=" + s.path(machine, "")}, filepath.Join(s.programs, args[0]), args[1:]...)
+	switch {
+	case starts("replicore"):
+		s.launch(machine, "replicore", "server --config /etc/replicante/replicore.yaml")
+	case starts("repliagent"):
+		s.launch(machine, "repliagent", "--config /etc/replicante/repliagent.yaml --data-dir /var/lib/replicante-agent")
+	case starts("etcd") && strings.Contains(step.Text, "--config-file /etc/etcd/etcd.yaml"):
+		s.launch(machine, "etcd", "--config-file /etc/etcd/etcd.yaml")
+	case starts("etcd"):
+		s.launch(machine, "etcd", "--data-dir /var/lib/etcd --listen-peer-urls http://127.0.0.1:2380 "+
+			"--listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379",
+			strings.Fields(s.read(s.path(machine, "/etc/default/etcd")))...)
+	}
+}
+
+// launch starts a program that runs until the test ends.
+func (s *site) launch(machine, program, args string, env ...string) {
+	s.t.Helper()
+	process, err := cluster.StartProcess(s.path(machine, program+".log"), append(env, "HOME="+s.path(machine, "")),
+		filepath.Join(programs, program), strings.Fields(s.translate(machine, args))...)
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	s.t.Cleanup(func() {
 		process.Kill()
 		if s.t.Failed() {
-			s.t.Logf("%s printed at the end:\n%s", machine, process.LogTail())
+			s.t.Logf("%s on %s printed at the end:\n%s", program, machine, process.LogTail())
 		}
 	})
+}
+
+func (s *site) restartedOnce(nodes ...string) {
+	s.t.Helper()
+	for _, node := range nodes {
+		if restarts := s.read(s.path(node, "restarts")); restarts != "restart redis-server\n" {
+			s.t.Errorf("%s: %q", node, restarts)
+		}
+	}
+}
+
+// refusesStrangers checks that a caller without a token gets nothing but the health of a replica.
+func (s *site) refusesStrangers() {
+	s.t.Helper()
+	stranger := cluster.Authority{Dir: s.path("core-1", "/var/lib/replicante/tls")}
+	for path, want := range map[string]int{"/healthz": http.StatusOK, "/api/v1/runs": http.StatusUnauthorized, "/api/v1/whoami": http.StatusUnauthorized} {
+		if got, err := status(stranger.Client(""), s.translate("core-1", "https://core-1.example:16016")+path); got != want {
+			s.t.Errorf("without a token %s answers %d, %v", path, got, err)
+		}
+	}
 }
 
 // mongo starts MongoDB, which has an authority of its own.

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 )
 
-// TestAnInstallationWithoutTLSChangesToItWhileItWorks follows the procedure of docs/operations.md. After each restart of a program a
+// TestAnInstallationWithoutTLSChangesToItWhileItWorks follows the procedure of docs/security/certificates.md. After each restart of a program a
 // run has to reach all nodes.
 func TestAnInstallationWithoutTLSChangesToItWhileItWorks(t *testing.T) {
 	in := start(t, cluster.Config{Agents: 2})

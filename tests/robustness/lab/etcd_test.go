@@ -4,27 +4,12 @@ package lab
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 )
-
-// lost are the commands of the guide for a part that is lost, which begins with a title.
-func (s *Site) lost(title string) ([]string, error) {
-	section, err := readSection("When something is lost")
-	if err != nil {
-		return nil, err
-	}
-	_, about, found := strings.Cut(string(section), "\n**"+title)
-	if !found {
-		return nil, errors.New("the guide does not say what to do about " + title)
-	}
-	about, _, _ = strings.Cut(about, "\n**")
-	return guide(about).commands(), nil
-}
 
 func TestAMemberOfEtcdWhoseMachineIsLostIsReplaced(t *testing.T) {
 	underLoad(t, func(ctx context.Context, s *Site, runs *Runs) error {
@@ -35,12 +20,8 @@ func TestAMemberOfEtcdWhoseMachineIsLostIsReplaced(t *testing.T) {
 		if err := os.RemoveAll(filepath.Join(lost.Root(), "var/lib/etcd/member")); err != nil {
 			return err
 		}
-		commands, err := s.lost("The machine of a member of etcd.")
-		if err != nil {
-			return err
-		}
 		var variables string
-		for _, c := range commands {
+		for _, c := range s.guide.replaceMember {
 			if strings.HasPrefix(c, "export ") {
 				variables += c + "\n"
 			} else if err := eventually(ctx, s.Cores[0].Run, variables+c, ""); err != nil { // etcd may have to elect a leader first
@@ -81,14 +62,10 @@ func TestRunsContinueWithAnEtcdThatWasSetUpAgain(t *testing.T) {
 				return err
 			}
 		}
-		commands, err := s.lost("The quorum of etcd.")
-		if err != nil {
+		if err := runAll(ctx, s.Cores[0].Run, s.guide.adoptEtcd); err != nil {
 			return err
 		}
-		if err := runAll(ctx, s.Cores[0].Run, commands); err != nil {
-			return err
-		}
-		_, err = runs.NextStart(ctx, time.Now())
+		_, err := runs.NextStart(ctx, time.Now())
 		return err
 	})
 }

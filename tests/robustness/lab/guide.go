@@ -1,84 +1,76 @@
 package lab
 
 import (
+	"errors"
 	"fmt"
-	"regexp"
+	"slices"
 	"strings"
 
-	playbooks "github.com/replicante-io/playbooks"
+	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
-// guide is docs/operations.md. What it has people type is taken from it and run as it is.
-type guide string
+// guide is what the manual has people type. The lab runs it as it is.
+type guide struct {
+	repository   walkthrough.Step   // tells apt where the packages are
+	controlPlane []walkthrough.Step // from nothing to a login
+	token        walkthrough.Step   // makes the token of redis-1, and copies it there
+	installAgent walkthrough.Step
+	enrol        []string           // on redis-1, once its agent is configured; the last command starts the agent
+	run          []walkthrough.Step // runs a playbook
+
+	upgrade       []string // of one replica: install, restart, check
+	backupConfig  string   // for mongodump
+	backup        []string
+	restore       []string
+	replaceMember []string // of etcd
+	adoptEtcd     []string // after etcd was set up again
+}
 
 func readGuide() (guide, error) {
-	text, err := playbooks.Documents.ReadFile("docs/operations.md")
-	return guide(text), err
+	var g guide
+	err := errors.Join(g.readInstallation(), g.readOperations())
+	return g, err
 }
 
-// readSection is the section of the guide with this title.
-func readSection(title string) (guide, error) {
-	text, err := readGuide()
+func (g *guide) readInstallation() error {
+	first, err := walkthrough.Steps("install.md")
 	if err != nil {
-		return "", err
+		return err
 	}
-	return text.section(title)
+	g.repository = first[0]
+	steps, err := walkthrough.Steps("install/high-availability.md")
+	if err != nil {
+		return err
+	}
+	join := slices.IndexFunc(steps, func(s walkthrough.Step) bool { return strings.HasSuffix(s.Section, "Join the nodes") })
+	run := slices.IndexFunc(steps, func(s walkthrough.Step) bool { return strings.HasSuffix(s.Section, "Run a playbook") })
+	if join < 0 || run != join+3 {
+		return errors.New("the manual does not join a node in three steps, and then run a playbook")
+	}
+	g.controlPlane, g.run = steps[:join], steps[run:]
+	g.token, g.installAgent, g.enrol = steps[join], steps[join+1], steps[join+2].Commands()
+	return nil
 }
 
-var (
-	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
-	block   = regexp.MustCompile("(?ms)^ *```([a-z]*)\n(.*?)^ *```$")
-	comment = regexp.MustCompile(` {2,}#.*$`)
-)
-
-// section is the text below a heading, until the next one.
-func (g guide) section(title string) (guide, error) {
-	all := heading.FindAllStringSubmatchIndex(string(g), -1)
-	for i, at := range all {
-		if string(g[at[2]:at[3]]) != title {
-			continue
-		}
-		end := len(g)
-		if i+1 < len(all) {
-			end = all[i+1][0]
-		}
-		return g[at[1]:end], nil
+// readOperations finds blocks by their text, so that they can move between pages.
+func (g *guide) readOperations() error {
+	blocks, err := walkthrough.Blocks("operations.md", "operations/*.md", "troubleshooting.md", "troubleshooting/*.md")
+	if err != nil {
+		return err
 	}
-	return "", fmt.Errorf("the guide has no section %q", title)
-}
-
-// step is the text of a step with this number.
-func (g guide) step(n int) (guide, error) {
-	_, text, found := strings.Cut(string(g), fmt.Sprintf("\n**%d. ", n))
-	if !found {
-		return "", fmt.Errorf("the guide has no step %d", n)
-	}
-	text, _, _ = strings.Cut(text, fmt.Sprintf("\n**%d. ", n+1))
-	return guide(text), nil
-}
-
-// commands are the lines of the blocks that are commands.
-func (g guide) commands() []string {
-	var all []string
-	for _, b := range block.FindAllStringSubmatch(string(g), -1) {
-		if b[1] != "" {
-			continue
+	find := func(text string) walkthrough.Block {
+		found := slices.DeleteFunc(slices.Clone(blocks), func(b walkthrough.Block) bool { return !strings.Contains(b.Text, text) })
+		if len(found) != 1 {
+			err = errors.Join(err, fmt.Errorf("the manual has %d blocks with %q instead of one", len(found), text))
+			return walkthrough.Block{}
 		}
-		for line := range strings.Lines(b[2]) {
-			if line = strings.TrimSpace(comment.ReplaceAllString(strings.TrimRight(line, "\n"), "")); line != "" {
-				all = append(all, line)
-			}
-		}
+		return found[0]
 	}
-	return all
-}
-
-// file is the first block in a language, such as yaml.
-func (g guide) file(language string) (string, error) {
-	for _, b := range block.FindAllStringSubmatch(string(g), -1) {
-		if b[1] == language {
-			return b[2], nil
-		}
-	}
-	return "", fmt.Errorf("the guide has no %s here", language)
+	g.upgrade = find("apt-get install replicante-core").Commands()
+	g.backupConfig = find("mongodb://backup:").Text
+	g.backup = find("mongodump ").Commands()
+	g.restore = slices.Concat(find("systemctl stop replicore").Commands(), find("mongorestore ").Commands(), find("systemctl start replicore").Commands())
+	g.replaceMember = find("etcdctl member add").Commands()
+	g.adoptEtcd = find("replicore etcd init-auth").Commands()
+	return err
 }

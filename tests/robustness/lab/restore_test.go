@@ -62,7 +62,7 @@ func (s *Site) loseWhatFollowsADump(t *testing.T) error {
 	if err := tell(record.VerbPause, paused); err != nil {
 		return err
 	}
-	if err := s.documented(ctx, "Back up"); err != nil {
+	if err := s.documented(ctx, s.guide.backup); err != nil {
 		return err
 	}
 	dumped := time.Now()
@@ -86,7 +86,7 @@ func (s *Site) loseWhatFollowsADump(t *testing.T) error {
 	if err != nil {
 		return err
 	}
-	if err := s.documented(ctx, "Restore the store"); err != nil {
+	if err := s.documented(ctx, s.guide.restore); err != nil {
 		return err
 	}
 	restored := time.Now()
@@ -140,14 +140,8 @@ func awaitRun(ctx context.Context, c *client.Client, id string, until func(recor
 // installMongoTools puts the programs that dump and restore MongoDB on the first machine of the control plane, with the configuration that the guide has for
 // them.
 func (s *Site) installMongoTools(ctx context.Context) error {
-	section, err := readSection("Back up")
-	if err != nil {
-		return err
-	}
-	config, err := section.file("yaml")
-	if err != nil {
-		return err
-	}
+	var err error
+	config := s.guide.backupConfig
 	m := s.Cores[0]
 	for _, tool := range []string{"mongodump", "mongorestore"} {
 		err = errors.Join(err, run(ctx, "install", filepath.Join(s.config.Tools, tool), filepath.Join(m.Root(), "usr/local/bin")))
@@ -156,14 +150,10 @@ func (s *Site) installMongoTools(ctx context.Context) error {
 		m.Write("/root/backup.yaml", config, 0o600), m.Write("/root/restore.yaml", strings.Replace(config, "backup:", "root:", 1), 0o600))
 }
 
-// documented runs the commands of a section that are for MongoDB: those of systemctl on all machines of the control plane, the others on the first.
-func (s *Site) documented(ctx context.Context, title string) error {
-	section, err := readSection(title)
-	if err != nil {
-		return err
-	}
+// documented runs commands of the guide: those of systemctl on all machines of the control plane, the others on the first.
+func (s *Site) documented(ctx context.Context, commands []string) error {
 	on := map[string][]*Machine{"systemctl": s.Cores, "replicore": s.Cores[:1], "mongodump": s.Cores[:1], "mongorestore": s.Cores[:1]}
-	for _, c := range section.commands() {
+	for _, c := range commands {
 		program, _, _ := strings.Cut(c, " ")
 		if err := each(on[program], func(_ int, m *Machine) error {
 			_, err := m.Run(ctx, c)

@@ -33,7 +33,7 @@ func Prepared(base, mongod string) Config {
 }
 
 // Site is an installation on the machines of a lab: three of the control plane, each with a member of etcd, and three of each datastore. It
-// is installed by what docs/operations.md says. This process is the machine of its administrator, and of MongoDB.
+// is installed as docs/install/high-availability.md says. This process is the machine of its administrator, and of MongoDB.
 type Site struct {
 	*Lab
 	Cores   []*Machine
@@ -54,8 +54,7 @@ type Site struct {
 	}
 
 	config Config
-	guide  guide // how the control plane is installed, step by step
-	start  guide // how programs are installed
+	guide  guide
 }
 
 // datastore is a cluster of nodes.
@@ -80,13 +79,7 @@ func Install(ctx context.Context, config Config) (*Site, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Site{config: config, broken: map[*Machine]bool{}}
-	if s.guide, err = text.section("Install the control plane, step by step"); err != nil {
-		return nil, err
-	}
-	if s.start, err = text.section("Install the programs"); err != nil {
-		return nil, err
-	}
+	s := &Site{config: config, guide: text, broken: map[*Machine]bool{}}
 	if s.Lab, err = New(ctx, config.Base, config.Packages, hosts); err != nil {
 		return nil, err
 	}
@@ -120,7 +113,7 @@ func (s *Site) install(ctx context.Context, hosts map[string]string) error {
 		if err := machines[i].PowerOn(ctx); err != nil {
 			return err
 		}
-		if err := s.installPackage(ctx, machines[i], i < 3); err != nil || i < 3 {
+		if _, err := machines[i].Run(ctx, s.script(s.guide.repository.Text)); err != nil || i < 3 {
 			return err
 		}
 		return s.configureNode(ctx, machines[i], datastores[i/3-1])
@@ -128,7 +121,7 @@ func (s *Site) install(ctx context.Context, hosts map[string]string) error {
 		return err
 	}
 	s.Cores, s.Nodes = machines[:3], machines[3:]
-	for _, step := range []func(context.Context) error{s.makeAuthorities, s.startEtcd, s.configureReplicas, s.secureEtcd, s.startReplicas, s.logIn, s.enrol, s.AwaitHealthy} {
+	for _, step := range []func(context.Context) error{s.installControlPlane, s.enrol, s.AwaitHealthy} {
 		if err := step(ctx); err != nil {
 			return err
 		}

@@ -4,8 +4,6 @@ package lab
 
 import (
 	"context"
-	"os"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -35,22 +33,7 @@ func site(t *testing.T) *Site {
 
 func TestTheGuideInstallsAControlPlaneThatRestartsDatastores(t *testing.T) {
 	s := site(t)
-	playbook, err := s.guide.file("yaml")
-	if err != nil {
+	if err := s.follow(t.Context(), s.guide.run...); err != nil { // replictl succeeds only if the run ends DONE
 		t.Fatal(err)
-	}
-	if err := os.WriteFile(s.home()+"/restart.yaml", []byte(playbook), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	commands, err := s.commands(9, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range commands {
-		printed, err := s.Admin(t.Context(), c)
-		if err != nil || strings.Contains(c, "--wait") && !strings.Contains(printed, "DONE") {
-			t.Errorf("%s: %v\n%s", c, err, printed)
-		}
-		t.Log(printed)
 	}
 }

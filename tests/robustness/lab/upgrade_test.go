@@ -20,14 +20,7 @@ import (
 // replaceReplicas installs another version on the machines of the control plane and restarts it there, as the guide says: one after the other, the
 // leader last. install is the command for a package.
 func (s *Site) replaceReplicas(ctx context.Context, install func(name string) string) error {
-	section, err := readSection("Upgrade")
-	if err != nil {
-		return err
-	}
-	commands := section.commands()
-	if len(commands) != 3 || commands[0] != "apt-get install replicante-core" || !strings.Contains(commands[2], "/readyz") {
-		return fmt.Errorf("the guide upgrades a replica by other commands: %q", commands)
-	}
+	commands := s.guide.upgrade
 	leader, err := s.leader(ctx)
 	if err != nil {
 		return err

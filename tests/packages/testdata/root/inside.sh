@@ -1,8 +1,8 @@
-# Runs on the machine, which has the apt repository in /root/dist and no network. It writes what it found to /root/result; lines with # are
-# for people. /root/readme has what README.md says, after the packages were made.
+# Runs on the machine, which has the apt repository in /srv/replicante and no network. It writes what it found to /root/result; lines with # are
+# for people. The directories in /root have the steps of pages, as writeSteps writes them.
 cd /root
 exec >/root/result 2>/root/errors
-export RCTL_SERVER=http://127.0.0.1:16016 DEBIAN_FRONTEND=noninteractive
+export HOME=/root DEBIAN_FRONTEND=noninteractive
 
 apt() { apt-get -qq -o Dpkg::Use-Pty=0 -y "$@" >>/root/errors; }
 wait_for() { for _ in $(seq 300); do "$@" >/dev/null 2>&1 && return; sleep 0.2; done; echo "# not within 60s: $*"; }
@@ -10,27 +10,46 @@ say() { echo "$1=$(echo ${*:2})"; }
 pids() { systemctl show -p MainPID --value replicore repliagent; }
 programs() { for pid in $(pids); do readlink "/proc/$pid/exe"; done; }
 run_playbook() { replictl run start restart --cluster orders --yes --wait >/root/run 2>&1 && echo DONE || { echo FAILED; sed 's/^/# /' /root/run; }; }
+# prints runs a step and compares its output. The pages leave out that of apt-get and systemctl; all their machines are this one.
+prints() (
+  apt-get() { command apt-get "$@" >>/root/errors 2>&1; }
+  systemctl() { command systemctl "$@" >>/root/errors 2>&1; }
+  scp() { :; }
+  export -f apt-get systemctl scp
+  bash -e "$1.sh" >"$1.out" 2>&1 && printf '\0' | cat "$1.out" - | grep -Pzqf "$1.pattern"
+)
+# follow NAME STEP… says whether the steps print what their page shows.
+follow() {
+  local step result="as shown"
+  for step in "${@:2}"; do
+    step=${step%.sh}
+    [ -e "$step.check" ] && wait_for prints "$step"
+    prints "$step" || { result="not as shown"; sed "s|^|# $step: |" "$step.out"; }
+  done
+  say "$1" "$result"
+}
 # upgrade installs the same programs under a later version.
 upgrade() {
   for package in core agent; do
-    dpkg-deb -R dist/replicante-${package}_*.deb /root/$package
+    dpkg-deb -R /srv/replicante/replicante-${package}_*.deb /root/$package
     sed -i 's/^Version: .*/Version: 99/' /root/$package/DEBIAN/control
     dpkg-deb -Zgzip -z1 -b /root/$package /root/$package.deb >>/root/errors
   done
   apt-get -o Dpkg::Use-Pty=0 install -y /root/core.deb /root/agent.deb >/root/upgrade
 }
 
-echo "deb [trusted=yes] file:/root/dist ./" >/etc/apt/sources.list
+rm /etc/apt/sources.list # it reaches nothing else
+echo 127.0.0.1 core-1.example redis-1.example >>/etc/hosts
 echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/99yes
-apt update
-. readme/1.sh >>errors
+follow packages one-machine/0[12].sh
 apt install replicante-bench
 say installed $(dpkg-query -W -f '${db:Status-Status} ' 'replicante-*')
 say enabled $(systemctl is-enabled replicore repliagent)
 systemctl start replicore repliagent
 say without_configuration $(systemctl is-active replicore repliagent)
 
-for step in 2 3 4 5; do . readme/$step.sh >>run; done && say readme DONE || say readme "$(sed 's/^/# /' run)"
+follow one_machine one-machine/0[3-9].sh
+cp /etc/replicante/replicore.yaml /root
 say configured $(systemctl is-active replicore repliagent)
 systemd-tmpfiles --create --prefix=/etc/replicante
 say configuration $(stat -c '%n:%a:%U:%G' /etc/replicante /etc/replicante/*)
@@ -48,6 +67,7 @@ systemctl restart replicore repliagent
 say running $(programs)
 wait_for healthy
 say playbook "$(run_playbook)"
+follow many_nodes many-nodes/*.sh
 
 apt remove replicante-core replicante-agent
 say removed $(systemctl is-active replicore repliagent)
@@ -56,7 +76,16 @@ apt purge replicante-agent
 say agent_purged $(ls -d /etc/replicante/* /var/lib/replicante*)
 apt purge replicante-core
 apt purge replicante-ctl replicante-bench
-say purged $(find / -xdev '(' -name '*repli*' -o -lname '*repli*' ')' -not -path '/root/*' -not -path '/var/lib/apt/lists/*')
+say purged $(find / -xdev '(' -name '*repli*' -o -lname '*repli*' ')' -not -path '/root/*' -not -path '/var/lib/apt/lists/*' \
+  -not -path '/srv/*' -not -path '/etc/apt/*')
+
+apt install replicante-core replicante-ctl
+cp /root/replicore.yaml /etc/replicante
+follow again again/*.sh
+systemctl start replicore
+leader() { replictl leader --config /root/no-contexts | grep -o '^core-1'; }
+wait_for leader
+say leader "$(leader)"
 sed 's/^/# /' /root/errors
 journalctl -u replicore -u repliagent --no-pager | tail -n 40 | sed 's/^/# /'
 echo complete=yes

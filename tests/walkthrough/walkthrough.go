@@ -1,0 +1,178 @@
+// Package walkthrough reads the pages that people follow step by step, so that tests can run their commands and compare the output.
+//
+// A step is a block of the language sh. A first line such as "# On core-1, core-2 and core-3" names its machines. A block of the language text
+// after it shows what it prints; without one, it prints nothing.
+package walkthrough
+
+import (
+	"fmt"
+	"io/fs"
+	"regexp"
+	"strings"
+
+	playbooks "github.com/replicante-io/playbooks"
+)
+
+// Admin is the machine of a step that names no other: the reader's own.
+const Admin = "admin"
+
+// Block is a fenced block of a page.
+type Block struct {
+	Place    string // page and line
+	Section  string // the heading above it
+	Language string
+	Text     string
+}
+
+// Blocks returns the fenced blocks of all pages that match the patterns, which are relative to docs.
+func Blocks(patterns ...string) ([]Block, error) {
+	var all []Block
+	for _, pattern := range patterns {
+		pages, err := fs.Glob(playbooks.Documents, "docs/"+pattern)
+		if err != nil || len(pages) == 0 {
+			return nil, fmt.Errorf("no page matches docs/%s", pattern)
+		}
+		for _, page := range pages {
+			text, err := playbooks.Documents.ReadFile(page)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, parse(page, string(text))...)
+		}
+	}
+	return all, nil
+}
+
+func parse(page, text string) []Block {
+	var (
+		all             []Block
+		open            *Block
+		section, indent string
+	)
+	for i, line := range strings.Split(text, "\n") {
+		before, language, fence := strings.Cut(line, "```")
+		fence = fence && strings.TrimSpace(before) == ""
+		switch {
+		case fence && open == nil:
+			open, indent = &Block{Place: fmt.Sprintf("%s:%d", page, i+1), Section: section, Language: language}, before
+		case fence:
+			all, open = append(all, *open), nil
+		case open != nil:
+			open.Text += strings.TrimPrefix(line, indent) + "\n"
+		case strings.HasPrefix(line, "#"):
+			section = strings.TrimLeft(line, "# ")
+		}
+	}
+	return all
+}
+
+var (
+	heredoc = regexp.MustCompile(`(?ms)^cat >>? (\S+) <<'?EOF'?\n(.*?)^EOF\n`)
+	comment = regexp.MustCompile(`(^| {2,})#.*`)
+)
+
+// Commands returns the lines of the block, without comments and without the files that it writes with cat.
+func (b Block) Commands() []string {
+	var all []string
+	for line := range strings.Lines(heredoc.ReplaceAllString(b.Text, "")) {
+		if line = strings.TrimSpace(comment.ReplaceAllString(line, "")); line != "" {
+			all = append(all, line)
+		}
+	}
+	return all
+}
+
+// File returns what a page writes into a file with cat, before the shell has expanded its variables.
+func File(page, name string) (string, error) {
+	blocks, err := Blocks(page)
+	if err != nil {
+		return "", err
+	}
+	for _, b := range blocks {
+		for _, found := range heredoc.FindAllStringSubmatch(b.Text, -1) {
+			if found[1] == name {
+				return found[2], nil
+			}
+		}
+	}
+	return "", fmt.Errorf("docs/%s does not write %s", page, name)
+}
+
+// Step is a block that people paste into a shell. Its Text begins with what earlier steps have exported on its machine.
+type Step struct {
+	Block
+	Machines []string
+	Shown    string // what it prints on the first of them
+}
+
+var (
+	machine = regexp.MustCompile(`[a-z]+-[0-9]`)
+	export  = regexp.MustCompile(`(?m)^export .*\n`)
+)
+
+// Steps returns the steps of a page, which is relative to docs.
+func Steps(page string) ([]Step, error) {
+	blocks, err := Blocks(page)
+	if err != nil {
+		return nil, err
+	}
+	var steps []Step
+	exported := map[string]string{}
+	for i, b := range blocks {
+		if b.Language != "sh" {
+			continue
+		}
+		step := Step{Block: b, Machines: []string{Admin}}
+		if first, _, _ := strings.Cut(b.Text, "\n"); strings.HasPrefix(first, "# On ") && machine.MatchString(first) {
+			step.Machines = machine.FindAllString(first, -1)
+		}
+		step.Text = exported[step.Machines[0]] + b.Text
+		exported[step.Machines[0]] += strings.Join(export.FindAllString(b.Text, -1), "")
+		if i+1 < len(blocks) && blocks[i+1].Language == "text" {
+			step.Shown = blocks[i+1].Text
+		}
+		steps = append(steps, step)
+	}
+	if len(steps) == 0 {
+		return nil, fmt.Errorf("docs/%s has no steps", page)
+	}
+	return steps, nil
+}
+
+// On returns the step for one of its machines: N is the number of that machine.
+func (s Step) On(name string) Step {
+	s.Text = strings.Replace(s.Text, "\nN=1\n", "\nN="+name[len(name)-1:]+"\n", 1)
+	s.Shown = strings.ReplaceAll(s.Shown, s.Machines[0], name)
+	s.Machines = []string{name}
+	return s
+}
+
+// Replace returns the step with other names, as a reader repeats it for another node. It takes pairs, as strings.NewReplacer does.
+func (s Step) Replace(pairs ...string) Step {
+	replacer := strings.NewReplacer(pairs...)
+	s.Text, s.Shown = replacer.Replace(s.Text), replacer.Replace(s.Shown)
+	s.Machines = strings.Fields(replacer.Replace(strings.Join(s.Machines, " ")))
+	return s
+}
+
+var check = regexp.MustCompile(`^(N=|export |curl |replictl (node list|audit))`)
+
+// IsCheck reports whether the step only looks at something. It may have to be repeated until it prints what the page shows.
+func (s Step) IsCheck() bool {
+	for _, c := range s.Commands() {
+		if !check.MatchString(c) {
+			return false
+		}
+	}
+	return true
+}
+
+var remote = regexp.MustCompile(`root@(\S+)\.example:(\S*)`)
+
+// CopyLocally turns the scp commands of a script into cp. path says where a file of a machine is; a relative one is in the home of root.
+func CopyLocally(script string, path func(machine, file string) string) string {
+	return remote.ReplaceAllStringFunc(strings.ReplaceAll(script, "scp ", "cp "), func(target string) string {
+		parts := remote.FindStringSubmatch(target)
+		return path(parts[1], parts[2])
+	})
+}

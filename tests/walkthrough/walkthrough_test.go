@@ -1,0 +1,60 @@
+package walkthrough
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	playbooks "github.com/replicante-io/playbooks"
+)
+
+func TestAnOutputMayDifferFromThePageInIdsAndTimesOnly(t *testing.T) {
+	const shown = "token de10f49b054eaf5b  expires at 2030-01-01T10:00:00Z\n…\nDONE after 6s: {…}\n"
+	for _, c := range []struct {
+		shown, printed string
+		same           bool
+	}{
+		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\nDONE after 1m2s: {a}\n", true},
+		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\none\ntwo\nDONE after 6s: {}\n", true},
+		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\nFAILED after 6s: {}\n", false},
+		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\nDONE after 6s: {}\nmore\n", false},
+		{shown, "token none expires at 2031-02-03T04:05:06Z\nDONE after 6s: {}\n", false},
+		{"", "", true},
+		{"", "something\n", false},
+	} {
+		if same := regexp.MustCompile(Step{Shown: c.shown}.Pattern()).MatchString(c.printed); same != c.same {
+			t.Errorf("%q is taken for %q: %t", c.printed, c.shown, same)
+		}
+	}
+}
+
+// TestTheExamplesHaveTheSettingsOfThePage compares deploy/examples with the files that an installation is tested with.
+func TestTheExamplesHaveTheSettingsOfThePage(t *testing.T) {
+	for _, c := range []struct {
+		example, file, n string
+		hasMore          bool
+	}{
+		{"etcd-1.yaml", "/etc/etcd/etcd.yaml", "1", false},
+		{"core-1.yaml", "/etc/replicante/replicore.yaml", "1", false},
+		{"core-2.yaml", "/etc/replicante/replicore.yaml", "2", false},
+		{"core-3.yaml", "/etc/replicante/replicore.yaml", "3", false},
+		{"repliagent.yaml", "/etc/replicante/repliagent.yaml", "1", true},
+	} {
+		written, err := File("install/high-availability.md", c.file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, err := playbooks.Documents.ReadFile("deploy/examples/" + c.example)
+		if err != nil {
+			t.Fatal(err)
+		}
+		page, example := Block{Text: strings.ReplaceAll(written, "$N", c.n)}.Commands(), Block{Text: string(text)}.Commands()
+		if c.hasMore {
+			example = slices.DeleteFunc(example, func(line string) bool { return !slices.Contains(page, line) })
+		}
+		if !slices.Equal(page, example) {
+			t.Errorf("%s has\n%q\nand the page\n%q", c.example, example, page)
+		}
+	}
+}
