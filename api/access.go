@@ -112,7 +112,7 @@ func (s *server) saveToken(ctx context.Context, token record.Token) (*oneOutput[
 	if err := s.save(ctx, "token/"+token.ID, func(ctx context.Context, term int64, written *record.RequestRecord) error {
 		return store.SaveToken(ctx, s.Store, term, token, written)
 	}); errors.Is(err, store.ErrExists) {
-		return nil, fail(http.StatusConflict, "exists", "this token is known already: make another one")
+		return nil, fail(http.StatusConflict, codeExists, "this token is known already: make another one")
 	} else if err != nil {
 		return nil, err
 	}

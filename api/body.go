@@ -31,15 +31,15 @@ func checkBody(r *http.Request, body []byte) *Failure {
 		return nil
 	}
 	if !utf8.Valid(body) {
-		return fail(http.StatusBadRequest, "bad_request", fmt.Sprintf("the request's body is not UTF-8: see byte %d", len(validStart(body))))
+		return fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("the request's body is not UTF-8: see byte %d", len(validStart(body))))
 	}
 	w := &bodyWalk{body: body, decoder: json.NewDecoder(bytes.NewReader(body))}
 	w.decoder.UseNumber()
 	if reason := w.value("body", 1); reason != "" {
-		return fail(http.StatusBadRequest, "bad_request", reason)
+		return fail(http.StatusBadRequest, codeBadRequest, reason)
 	}
 	if err := jsonkeys.Check(body); err != nil {
-		return fail(http.StatusBadRequest, "bad_request", "the request's body is not valid: "+err.Error())
+		return fail(http.StatusBadRequest, codeBadRequest, "the request's body is not valid: "+err.Error())
 	}
 	return nil
 }
@@ -160,7 +160,7 @@ func badNumber(place string, number json.Number) string {
 // checkReason rejects a reason that is too long.
 func checkReason(reason string) error {
 	if len(reason) > maxReason {
-		return fail(http.StatusBadRequest, "bad_request", fmt.Sprintf("body.reason must be at most %d bytes", maxReason))
+		return fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("body.reason must be at most %d bytes", maxReason))
 	}
 	return nil
 }

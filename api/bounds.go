@@ -31,10 +31,10 @@ const (
 )
 
 var (
-	errBusy        = fail(http.StatusServiceUnavailable, "busy", "this replica is busy with other requests: try again in a moment")
-	errManyPlans   = fail(http.StatusServiceUnavailable, "busy", "the leader is making other plans: try again in a moment")
-	errManyLive    = fail(http.StatusServiceUnavailable, "busy", "this replica shows live runs of as many nodes as it may: try again in a moment, or at another replica")
-	errManyStreams = fail(http.StatusServiceUnavailable, "busy", fmt.Sprintf(
+	errBusy        = fail(http.StatusServiceUnavailable, codeBusy, "this replica is busy with other requests: try again in a moment")
+	errManyPlans   = fail(http.StatusServiceUnavailable, codeBusy, "the leader is making other plans: try again in a moment")
+	errManyLive    = fail(http.StatusServiceUnavailable, codeBusy, "this replica shows live runs of as many nodes as it may: try again in a moment, or at another replica")
+	errManyStreams = fail(http.StatusServiceUnavailable, codeBusy, fmt.Sprintf(
 		"this replica sends as many event streams as it may (%d): try again in a moment, or at another replica", maxStreams))
 )
 

@@ -49,14 +49,14 @@ const (
 )
 
 var (
-	errNoProvider = fail(http.StatusNotFound, "no_provider",
+	errNoProvider = fail(http.StatusNotFound, codeNoProvider,
 		"this installation has no provider where people log in (auth.oidc); use a token: replictl auth token create makes one")
-	errProviderAway = fail(http.StatusServiceUnavailable, "provider_unavailable",
+	errProviderAway = fail(http.StatusServiceUnavailable, codeProviderUnavailable,
 		"the provider where people log in does not answer: try again in a moment")
-	errLoginRefused = fail(http.StatusUnauthorized, "login_refused",
+	errLoginRefused = fail(http.StatusUnauthorized, codeLoginRefused,
 		"the login was refused, or took longer than 10 minutes: begin it again; the log of the replica says why")
-	errNoPerson = fail(http.StatusForbidden, "forbidden", "only people who have logged in with a browser can do this")
-	errBadHash  = fail(http.StatusBadRequest, "bad_request", "the address is not complete: copy all of what replictl login printed")
+	errNoPerson = fail(http.StatusForbidden, codeForbidden, "only people who have logged in with a browser can do this")
+	errBadHash  = fail(http.StatusBadRequest, codeBadRequest, "the address is not complete: copy all of what replictl login printed")
 )
 
 func (s *server) registerBrowser(mux *http.ServeMux) {

@@ -136,7 +136,7 @@ func (s *server) command(ctx context.Context, id string, command record.Command)
 // checkOverride rejects an override of the limit on nodes that are down without a reason.
 func checkOverride(override bool, reason string) error {
 	if override && reason == "" {
-		return fail(http.StatusBadRequest, "bad_request", "body.reason is required with body.override_limit")
+		return fail(http.StatusBadRequest, codeBadRequest, "body.reason is required with body.override_limit")
 	}
 	return nil
 }

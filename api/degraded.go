@@ -107,7 +107,7 @@ func (s *server) readNodes(ctx context.Context, id string, states []record.NodeS
 	memory := s.committedRun(id)
 	after, continued := strings.CutPrefix(page.Cursor, memoryCursor)
 	if continued && memory == nil {
-		return nil, "", fail(http.StatusServiceUnavailable, "store_unavailable",
+		return nil, "", fail(http.StatusServiceUnavailable, codeStoreUnavailable,
 			"this list was begun by a leader that no longer leads: read it again from its beginning")
 	}
 	inMemory := memory != nil && (continued || page.Cursor == "")

@@ -24,9 +24,9 @@ const enrollPath = "/api/v1/enroll"
 const enrolling = "a node that enrols"
 
 var (
-	errNoAuthority = fail(http.StatusNotFound, "no_authority",
+	errNoAuthority = fail(http.StatusNotFound, codeNoAuthority,
 		"this replica has no certificate authority: set ca.cert_file and ca.key_file, or issue certificates with your own")
-	errNotEnrolled = fail(http.StatusUnauthorized, "unauthenticated",
+	errNotEnrolled = fail(http.StatusUnauthorized, codeUnauthenticated,
 		"the token does not enrol this node: it is for another one, was used, has expired or was revoked; make another one with replictl node enroll-token")
 )
 
@@ -48,7 +48,7 @@ func (s *server) authority() (*ca.Authority, error) {
 	authority, err := s.Authority()
 	if err != nil {
 		s.Log.Error("the certificate authority cannot be used", "error", err)
-		return nil, fail(http.StatusServiceUnavailable, "no_authority", "this replica cannot read its certificate authority: see its log")
+		return nil, fail(http.StatusServiceUnavailable, codeNoAuthority, "this replica cannot read its certificate authority: see its log")
 	}
 	return authority, nil
 }
@@ -92,7 +92,7 @@ func (s *server) createEnrollToken(ctx context.Context, in *enrollTokenInput) (*
 	if err := s.save(ctx, "token/"+token.ID, func(ctx context.Context, term int64, written *record.RequestRecord) error {
 		return store.SaveToken(ctx, s.Store, term, token, written)
 	}); errors.Is(err, store.ErrExists) {
-		return nil, fail(http.StatusConflict, "exists", "this token is known already: make another one")
+		return nil, fail(http.StatusConflict, codeExists, "this token is known already: make another one")
 	} else if err != nil {
 		return nil, err
 	}
@@ -187,7 +187,7 @@ func (s *server) renew(ctx context.Context, in *renewInput) (*oneOutput[issued],
 	peer, proven := transport.PeerOf(ctx)
 	present := transport.CertificatesOf(ctx)
 	if !proven || peer.IsController() || len(present) == 0 {
-		return nil, fail(http.StatusForbidden, "forbidden", "only the agent of a node, with its present certificate, gets another one")
+		return nil, fail(http.StatusForbidden, codeForbidden, "only the agent of a node, with its present certificate, gets another one")
 	}
 	if !s.Directory.Read(ctx) { // another replica may have disabled the node just now
 		return nil, fmt.Errorf("read which nodes are disabled: %w", store.ErrUnavailable)
@@ -196,7 +196,7 @@ func (s *server) renew(ctx context.Context, in *renewInput) (*oneOutput[issued],
 		return nil, errDisabled
 	}
 	if _, err := s.Store.Node(ctx, record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}); errors.Is(err, store.ErrNotFound) {
-		return nil, fail(http.StatusForbidden, "not_known", fmt.Sprintf("%s is not known: its certificate is not renewed; start its agent, or enrol it again", peer))
+		return nil, fail(http.StatusForbidden, codeNotKnown, fmt.Sprintf("%s is not known: its certificate is not renewed; start its agent, or enrol it again", peer))
 	} else if err != nil {
 		return nil, err
 	}

@@ -52,7 +52,7 @@ func (s *server) events(ctx context.Context, in *eventsInput) (*huma.StreamRespo
 		}
 		seq, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || seq < 0 {
-			return nil, fail(http.StatusBadRequest, "bad_cursor", name+" is not the seq of an event")
+			return nil, fail(http.StatusBadRequest, codeBadCursor, name+" is not the seq of an event")
 		}
 		after = max(after, seq)
 	}

@@ -51,7 +51,7 @@ func (s *server) forward(w http.ResponseWriter, r *http.Request, body []byte, re
 	forwarded, err := http.NewRequestWithContext(transport.ExpectController(ctx), r.Method,
 		strings.TrimSuffix(leader.Advertise, "/")+r.URL.RequestURI(), bytes.NewReader(body))
 	if err != nil {
-		return fail(http.StatusServiceUnavailable, "leader_unreachable",
+		return fail(http.StatusServiceUnavailable, codeLeaderUnreachable,
 			"the leader "+leader.Name+" advertises "+leader.Advertise+", which is not a valid URL: correct api.advertise there")
 	}
 	for _, name := range []string{"Content-Type", "Accept", "Prefer", headerKey} {
@@ -69,7 +69,7 @@ func (s *server) forward(w http.ResponseWriter, r *http.Request, body []byte, re
 		s.Log.Debug("forward failed", "leader", leader.Name, "path", r.URL.Path, "error", err)
 		var dial *net.OpError
 		if errors.As(err, &dial) && dial.Op == "dial" {
-			return fail(http.StatusServiceUnavailable, "leader_unreachable",
+			return fail(http.StatusServiceUnavailable, codeLeaderUnreachable,
 				"the leader "+leader.Name+" cannot be reached at "+leader.Advertise+": nothing was changed; try again in a moment")
 		}
 		return errInDoubt

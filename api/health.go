@@ -61,7 +61,7 @@ func (s *server) readyz(ctx context.Context, _ *struct{}) (*oneOutput[Health], e
 	defer cancel()
 	if s.NotReady != nil {
 		if reasons := s.NotReady(ctx); len(reasons) > 0 {
-			return nil, fail(http.StatusServiceUnavailable, "not_ready", "this replica is not ready: "+strings.Join(reasons, "; "))
+			return nil, fail(http.StatusServiceUnavailable, codeNotReady, "this replica is not ready: "+strings.Join(reasons, "; "))
 		}
 	}
 	health := s.health()

@@ -37,17 +37,17 @@ const (
 )
 
 var (
-	errNoLogin = fail(http.StatusUnauthorized, "unauthenticated",
+	errNoLogin = fail(http.StatusUnauthorized, codeUnauthenticated,
 		"log in first: the request has no valid token, session or certificate")
-	errSignedToken = fail(http.StatusUnauthorized, "unauthenticated",
+	errSignedToken = fail(http.StatusUnauthorized, codeUnauthenticated,
 		"the signed token is not accepted: the log of this replica says why")
-	errTokensAway = fail(http.StatusServiceUnavailable, "store_unavailable",
+	errTokensAway = fail(http.StatusServiceUnavailable, codeStoreUnavailable,
 		"this replica does not know the token, and the primary store does not answer: try again in a moment, or at another replica")
-	errManyLogins = fail(http.StatusTooManyRequests, "too_many_requests",
+	errManyLogins = fail(http.StatusTooManyRequests, codeTooManyRequests,
 		"the login is not valid, and too many such requests came from this address: try again in a minute")
-	errDisabled = fail(http.StatusForbidden, "node_disabled",
+	errDisabled = fail(http.StatusForbidden, codeNodeDisabled,
 		"the certificate is of a node that is disabled, or was forgotten: enrol it again with a new token, or run replictl node enable")
-	errBadCaller = fail(http.StatusBadRequest, "bad_caller", "the header "+headerOnBehalf+" must be given once, with the name of a user: 1 to 200 bytes of text; leave it out to ask for the program itself")
+	errBadCaller = fail(http.StatusBadRequest, codeBadCaller, "the header "+headerOnBehalf+" must be given once, with the name of a user: 1 to 200 bytes of text; leave it out to ask for the program itself")
 )
 
 // openPaths are answered without a login.
@@ -141,7 +141,7 @@ func (s *server) identify(r *http.Request) (record.Caller, *Failure) {
 	case given && s.Programs != nil && openid.IsSigned(bearer):
 		name, subject, err := s.Programs.Identify(r.Context(), bearer)
 		if errors.Is(err, openid.ErrUnavailable) {
-			return caller, fail(http.StatusServiceUnavailable, "provider_unavailable", "the issuer of the token does not answer: try again in a moment")
+			return caller, fail(http.StatusServiceUnavailable, codeProviderUnavailable, "the issuer of the token does not answer: try again in a moment")
 		} else if err != nil {
 			if !s.refusals.many(address) {
 				s.Log.Info("signed token refused", "address", address, "error", err)
@@ -227,7 +227,7 @@ func decodeCaller(text string) (caller record.Caller, _ *Failure) {
 		err = json.Unmarshal(raw, &caller)
 	}
 	if err != nil || caller.Kind == "" {
-		return record.Caller{}, fail(http.StatusBadRequest, "bad_caller", "the header "+headerCaller+" cannot be read: are all replicas of the same version?")
+		return record.Caller{}, fail(http.StatusBadRequest, codeBadCaller, "the header "+headerCaller+" cannot be read: are all replicas of the same version?")
 	}
 	return caller, nil
 }

@@ -60,7 +60,7 @@ func (s *server) middleware(mux *http.ServeMux) http.Handler {
 			if out.started {
 				panic(http.ErrAbortHandler)
 			}
-			fail(http.StatusInternalServerError, "internal", "internal error: see the log of this replica").write(w)
+			fail(http.StatusInternalServerError, codeInternal, "internal error: see the log of this replica").write(w)
 		}()
 		s.Log.Trace("request", "method", r.Method, "path", r.URL.Path)
 		// Unless a handler says otherwise, an answer is for its caller alone and, opened in a browser, no page: nobody frames it, and nothing
@@ -105,7 +105,7 @@ func notServed(handler http.Handler, w http.ResponseWriter, r *http.Request) {
 			w.WriteHeader(http.StatusNoContent)
 			return
 		}
-		fail(http.StatusMethodNotAllowed, "method_not_allowed",
+		fail(http.StatusMethodNotAllowed, codeMethodNotAllowed,
 			"method "+r.Method+" is not allowed for "+r.URL.Path+"; allowed: "+allow).write(w)
 		return
 	}
@@ -113,7 +113,7 @@ func notServed(handler http.Handler, w http.ResponseWriter, r *http.Request) {
 	if !strings.HasPrefix(r.URL.Path, "/api/v1/") {
 		detail += ": the API is under /api/v1 and described by /openapi.json"
 	}
-	fail(http.StatusNotFound, "no_such_path", detail).write(w)
+	fail(http.StatusNotFound, codeNoSuchPath, detail).write(w)
 }
 
 // headerWriter keeps the status and the headers of an answer, and drops its body.

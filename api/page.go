@@ -34,11 +34,11 @@ const (
 )
 
 var (
-	errBadCode = fail(http.StatusUnauthorized, "login_refused",
+	errBadCode = fail(http.StatusUnauthorized, codeLoginRefused,
 		"the link was used already, or is older than 10 minutes: replictl page prints another one")
-	errBadToken = fail(http.StatusUnauthorized, "unauthenticated",
+	errBadToken = fail(http.StatusUnauthorized, codeUnauthenticated,
 		"the token is not valid: it is not complete, was revoked, or has expired")
-	errNoToken = fail(http.StatusForbidden, "forbidden", "only a caller with a token can log a browser in")
+	errNoToken = fail(http.StatusForbidden, codeForbidden, "only a caller with a token can log a browser in")
 )
 
 func (s *server) registerPage(mux *http.ServeMux) {
@@ -170,7 +170,7 @@ func (s *server) loginState(w http.ResponseWriter, r *http.Request) {
 func (s *server) loginWithToken(w http.ResponseWriter, r *http.Request) {
 	var by struct{ Token, Code string }
 	if err := json.NewDecoder(r.Body).Decode(&by); err != nil {
-		fail(http.StatusBadRequest, "bad_request", "the body must be JSON with a token or a code").write(w)
+		fail(http.StatusBadRequest, codeBadRequest, "the body must be JSON with a token or a code").write(w)
 		return
 	}
 	token, failure := by.Token, errBadToken

@@ -30,7 +30,7 @@ type listOutput[T any] struct {
 // list is the answer for a page that the store has read.
 func list[T any](items []T, next string, err error) (*listOutput[T], error) {
 	if errors.Is(err, store.ErrConflict) {
-		return nil, fail(http.StatusBadRequest, "bad_cursor", "query.cursor is not the next_cursor of an earlier page")
+		return nil, fail(http.StatusBadRequest, codeBadCursor, "query.cursor is not the next_cursor of an earlier page")
 	}
 	if err != nil {
 		return nil, err

@@ -66,10 +66,10 @@ func (f *Failure) write(w http.ResponseWriter) {
 }
 
 var (
-	errNotLeader = fail(http.StatusServiceUnavailable, "not_leader",
+	errNotLeader = fail(http.StatusServiceUnavailable, codeNotLeader,
 		"this replica does not lead, and the request has been forwarded once already: try again in a moment")
-	errTooLarge = fail(http.StatusRequestEntityTooLarge, "body_too_large", "the request's body is too large: the limit is 4 MiB, or 12 KiB from a node or without a login")
-	errInDoubt  = fail(http.StatusServiceUnavailable, "in_doubt",
+	errTooLarge = fail(http.StatusRequestEntityTooLarge, codeBodyTooLarge, "the request's body is too large: the limit is 4 MiB, or 12 KiB from a node or without a login")
+	errInDoubt  = fail(http.StatusServiceUnavailable, codeInDoubt,
 		"it is not known whether the request was carried out: repeat it with the same Idempotency-Key; it is carried out only once")
 )
 
@@ -99,7 +99,7 @@ func failureOfBody(err error) *Failure {
 	case errors.Is(err, transport.ErrBusy):
 		return errBusy
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return fail(http.StatusRequestTimeout, "request_timeout", "the request's body did not arrive in time")
+		return fail(http.StatusRequestTimeout, codeRequestTimeout, "the request's body did not arrive in time")
 	}
 	return nil
 }
@@ -134,11 +134,11 @@ func init() {
 
 // codesByStatus are the codes of requests that are rejected before they reach a handler.
 var codesByStatus = map[int]string{
-	http.StatusBadRequest:            "bad_request",
-	http.StatusRequestTimeout:        "request_timeout",
-	http.StatusRequestEntityTooLarge: "body_too_large",
-	http.StatusUnsupportedMediaType:  "unsupported_media_type",
-	http.StatusInternalServerError:   "internal",
+	http.StatusBadRequest:            codeBadRequest,
+	http.StatusRequestTimeout:        codeRequestTimeout,
+	http.StatusRequestEntityTooLarge: codeBodyTooLarge,
+	http.StatusUnsupportedMediaType:  codeUnsupportedMediaType,
+	http.StatusInternalServerError:   codeInternal,
 }
 
 // rejection is the answer to a rejected request.
@@ -177,21 +177,21 @@ func (s *server) problem(ctx context.Context, err error) error {
 	case errors.Is(err, store.ErrNotFound):
 		return fail(http.StatusNotFound, "not_found", err.Error())
 	case errors.Is(err, store.ErrNotStorable):
-		return fail(http.StatusUnprocessableEntity, "not_storable", err.Error()+": nothing was written; send less data, or change it")
+		return fail(http.StatusUnprocessableEntity, codeNotStorable, err.Error()+": nothing was written; send less data, or change it")
 	case errors.Is(err, store.ErrKeyReused):
-		return fail(http.StatusConflict, "idempotency_key_reused",
+		return fail(http.StatusConflict, codeIdempotencyKeyReused,
 			"this Idempotency-Key was used for another request: use a new key")
 	case errors.Is(err, store.ErrUnavailable):
-		return fail(http.StatusServiceUnavailable, "store_unavailable", err.Error()+": try again in a moment")
+		return fail(http.StatusServiceUnavailable, codeStoreUnavailable, err.Error()+": try again in a moment")
 	case errors.Is(err, store.ErrUnusable):
-		return fail(http.StatusServiceUnavailable, "store_unusable", err.Error())
+		return fail(http.StatusServiceUnavailable, codeStoreUnusable, err.Error())
 	case errors.Is(err, store.ErrStaleTerm), errors.Is(err, store.ErrConflict):
 		return errInDoubt
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), ctx.Err() != nil:
-		return fail(http.StatusServiceUnavailable, "timeout", "no answer in time: try again in a moment")
+		return fail(http.StatusServiceUnavailable, codeTimeout, "no answer in time: try again in a moment")
 	}
 	s.Log.Error("request failed", "error", err)
-	return fail(http.StatusInternalServerError, "internal", "internal error: "+err.Error())
+	return fail(http.StatusInternalServerError, codeInternal, "internal error: "+err.Error())
 }
 
 // problemOfWrite replaces the error of a write by errInDoubt where the write may have been carried out: this replica has

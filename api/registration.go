@@ -16,7 +16,7 @@ import (
 // relay has this replica keep the key of the node whose agent asks for it, for as long as that holds the connection.
 func (s *server) relay(w http.ResponseWriter, r *http.Request) {
 	if s.Relay == nil || r.Header.Get("Upgrade") != membership.RelayProtocol {
-		fail(http.StatusUpgradeRequired, "bad_request", "only agents call "+membership.RelayPath).write(w)
+		fail(http.StatusUpgradeRequired, codeBadRequest, "only agents call "+membership.RelayPath).write(w)
 		return
 	}
 	caller := callerOf(r.Context())
@@ -36,7 +36,7 @@ func (s *server) relay(w http.ResponseWriter, r *http.Request) {
 			s.Log.Warn("agent not registered", "caller", caller.Actor(), "address", caller.Address, "error", err)
 		}
 	}); err != nil {
-		fail(http.StatusHTTPVersionNotSupported, "bad_request", "registrations need HTTP/1.1").write(w)
+		fail(http.StatusHTTPVersionNotSupported, codeBadRequest, "registrations need HTTP/1.1").write(w)
 	}
 }
 

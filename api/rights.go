@@ -126,7 +126,7 @@ func (s *server) forbidden(ctx context.Context, permission access.Permission, ta
 	if target != nil {
 		scope = " for " + of("cluster", target.Cluster) + " and " + of("playbook", target.Playbook)
 	}
-	return fail(http.StatusForbidden, "forbidden", fmt.Sprintf("%s may not do this: it needs the role %s%s%s", who, strings.Join(roles, " or "), scope, hint))
+	return fail(http.StatusForbidden, codeForbidden, fmt.Sprintf("%s may not do this: it needs the role %s%s%s", who, strings.Join(roles, " or "), scope, hint))
 }
 
 // sees returns whether the caller may read about something of a cluster and a playbook; nil: everything.
@@ -274,7 +274,7 @@ func (s *server) seesFreeze(ctx context.Context) func(*record.Freeze) bool {
 
 // errTaken refuses to replace what the caller may not see: only that there is such a thing can be told.
 func errTaken(kind, name string) error {
-	return fail(http.StatusForbidden, "forbidden", fmt.Sprintf("a %s that you may not see has the name %q: choose another name", kind, name))
+	return fail(http.StatusForbidden, codeForbidden, fmt.Sprintf("a %s that you may not see has the name %q: choose another name", kind, name))
 }
 
 // mayStore refuses documents that the caller may not store, each for its playbook and its clusters. A schedule starts runs: it needs the

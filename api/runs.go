@@ -53,29 +53,29 @@ type runOutput = oneOutput[record.Run]
 func checkStart(ctx context.Context, in *startInput) error {
 	switch {
 	case in.Body.Playbook == "":
-		return fail(http.StatusBadRequest, "bad_request", "body.playbook is required")
+		return fail(http.StatusBadRequest, codeBadRequest, "body.playbook is required")
 	case in.Body.Cluster == "":
-		return fail(http.StatusBadRequest, "bad_request", "body.cluster is required")
+		return fail(http.StatusBadRequest, codeBadRequest, "body.cluster is required")
 	case in.Body.Revision < 0:
-		return fail(http.StatusBadRequest, "bad_request", "body.revision must be at least 1, or 0 for the latest")
+		return fail(http.StatusBadRequest, codeBadRequest, "body.revision must be at least 1, or 0 for the latest")
 	case !slices.Contains([]string{"", "queue", "fail"}, in.Body.IfBusy):
-		return fail(http.StatusBadRequest, "bad_request", "body.if_busy must be queue or fail")
+		return fail(http.StatusBadRequest, codeBadRequest, "body.if_busy must be queue or fail")
 	case len(in.Body.Where) > maxWhere:
-		return fail(http.StatusBadRequest, "bad_request", fmt.Sprintf("body.where must be at most %d bytes", maxWhere))
+		return fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("body.where must be at most %d bytes", maxWhere))
 	case len(in.Body.Nodes) > maxStartNodes:
-		return fail(http.StatusBadRequest, "bad_request", fmt.Sprintf("body.nodes must be at most %d; use where to select more", maxStartNodes))
+		return fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("body.nodes must be at most %d; use where to select more", maxStartNodes))
 	}
 	if err := checkReason(in.Body.Reason); err != nil {
 		return err
 	}
 	if in.Body.OverrideFreeze && in.Body.Reason == "" {
-		return fail(http.StatusBadRequest, "bad_request", "body.reason is required with body.override_freeze")
+		return fail(http.StatusBadRequest, codeBadRequest, "body.reason is required with body.override_freeze")
 	}
 	if err := checkOverride(in.Body.OverrideLimit, in.Body.Reason); err != nil {
 		return err
 	}
 	if err := record.CheckStorable(in.Body.Params, maxParams); err != nil {
-		return fail(http.StatusBadRequest, "bad_request", "body.params: "+err.Error())
+		return fail(http.StatusBadRequest, codeBadRequest, "body.params: "+err.Error())
 	}
 	slices.SortFunc(in.Body.Nodes, record.CompareIDs)
 	in.Body.Nodes = slices.Compact(in.Body.Nodes)
@@ -152,7 +152,7 @@ func checkStates[S ~string](states, all []S) error {
 			for i, name := range all {
 				names[i] = string(name)
 			}
-			return fail(http.StatusBadRequest, "bad_request",
+			return fail(http.StatusBadRequest, codeBadRequest,
 				fmt.Sprintf("query.state: there is no state %q; the states are %s", state, strings.Join(names, ", ")))
 		}
 	}

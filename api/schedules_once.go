@@ -97,11 +97,11 @@ func (s *server) checkLater(ctx context.Context, later *LaterRun) error {
 	now := record.Now()
 	switch {
 	case !later.At.After(now):
-		return fail(http.StatusBadRequest, "bad_request", fmt.Sprintf("body.at: %s has passed: it is %s", later.At.Format(time.RFC3339), now.In(later.At.Location()).Format(time.RFC3339)))
+		return fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("body.at: %s has passed: it is %s", later.At.Format(time.RFC3339), now.In(later.At.Location()).Format(time.RFC3339)))
 	case later.OverrideFreeze || later.OverrideLimit:
-		return fail(http.StatusBadRequest, "bad_request", "body.at cannot be given together with override_freeze or override_limit: what holds then is not known yet")
+		return fail(http.StatusBadRequest, codeBadRequest, "body.at cannot be given together with override_freeze or override_limit: what holds then is not known yet")
 	case later.IfBusy == "fail":
-		return fail(http.StatusBadRequest, "bad_request", "body.at cannot be given together with if_busy: fail; leave it out, and the run waits for up to "+startWithin)
+		return fail(http.StatusBadRequest, codeBadRequest, "body.at cannot be given together with if_busy: fail; leave it out, and the run waits for up to "+startWithin)
 	}
 	freezes, _, err := store.Freezes(ctx, s.Store, store.Page{})
 	if err != nil {
@@ -116,7 +116,7 @@ func (s *server) checkLater(ctx context.Context, later *LaterRun) error {
 		if end := period.Ends(later.At); end != nil {
 			until = ", until " + end.In(later.At.Location()).Format(time.RFC3339)
 		}
-		return fail(http.StatusBadRequest, "bad_request", fmt.Sprintf("cluster %s is frozen at that time by freeze %s%s: choose another time", later.Cluster, freezes[i].Name, until))
+		return fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("cluster %s is frozen at that time by freeze %s%s: choose another time", later.Cluster, freezes[i].Name, until))
 	}
 	return nil
 }

@@ -86,12 +86,12 @@ func (s *server) readDocuments(ctx context.Context, in *uploadInput) (*uploaded,
 		return nil, err
 	}
 	if problems = append(problems, wrong...); len(problems) > 0 {
-		failure := fail(http.StatusUnprocessableEntity, "invalid_playbook", problemCount(len(problems)))
+		failure := fail(http.StatusUnprocessableEntity, codeInvalidPlaybook, problemCount(len(problems)))
 		failure.Problems = problems
 		return nil, failure
 	}
 	if len(up.order) == 0 {
-		return nil, fail(http.StatusUnprocessableEntity, "no_playbook", "the request contains no playbook, schedule or freeze")
+		return nil, fail(http.StatusUnprocessableEntity, codeNoPlaybook, "the request contains no playbook, schedule or freeze")
 	}
 	up.warnings, err = s.warningsOfUpload(ctx, up)
 	return up, err
@@ -143,7 +143,7 @@ func filesOf(in *uploadInput) ([]file, *Failure) {
 	if media != "multipart/form-data" {
 		name := in.File
 		if !printableName(name) {
-			return nil, fail(http.StatusBadRequest, "bad_request", "query.file: a file name must be at most 255 printable characters")
+			return nil, fail(http.StatusBadRequest, codeBadRequest, "query.file: a file name must be at most 255 printable characters")
 		}
 		return []file{{name: name, data: in.RawBody}}, nil
 	}
@@ -155,16 +155,16 @@ func filesOf(in *uploadInput) ([]file, *Failure) {
 			return files, nil
 		}
 		if err != nil {
-			return nil, fail(http.StatusBadRequest, "bad_request", "the form cannot be read: "+err.Error())
+			return nil, fail(http.StatusBadRequest, codeBadRequest, "the form cannot be read: "+err.Error())
 		}
 		data, err := io.ReadAll(part)
 		if err != nil {
-			return nil, fail(http.StatusBadRequest, "bad_request", "the form cannot be read: "+err.Error())
+			return nil, fail(http.StatusBadRequest, codeBadRequest, "the form cannot be read: "+err.Error())
 		}
 		_, header, _ := mime.ParseMediaType(part.Header.Get("Content-Disposition"))
 		name := header["filename"] // with its folders, which part.FileName drops
 		if !printableName(name) {
-			return nil, fail(http.StatusBadRequest, "bad_request", "a file name must be at most 255 printable characters")
+			return nil, fail(http.StatusBadRequest, codeBadRequest, "a file name must be at most 255 printable characters")
 		}
 		files = append(files, file{name: name, data: data})
 	}

@@ -72,7 +72,7 @@ func (s *server) toLeader(ctx huma.Context, next func(huma.Context)) {
 	}
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
-		failure := fail(http.StatusBadRequest, "bad_request", "the request's body ended early")
+		failure := fail(http.StatusBadRequest, codeBadRequest, "the request's body ended early")
 		if known := failureOfBody(err); known != nil {
 			failure = known
 		}
@@ -108,10 +108,10 @@ func requestFor(r *http.Request, operation string) (record.Request, *Failure) {
 	caller, call := callerOf(r.Context()), callOf(r.Context())
 	request := record.Request{Actor: caller.Actor(), Caller: caller, Call: call.text, RequestID: call.id, Operation: operation, Key: r.Header.Get(headerKey)}
 	if !transport.Printable(request.Key, maxKey) {
-		return request, fail(http.StatusBadRequest, "bad_idempotency_key", "an Idempotency-Key must be at most 200 printable ASCII characters")
+		return request, fail(http.StatusBadRequest, codeBadIdempotencyKey, "an Idempotency-Key must be at most 200 printable ASCII characters")
 	}
 	if strings.HasPrefix(request.Key, record.ScheduleKeys) {
-		return request, fail(http.StatusBadRequest, "bad_idempotency_key", "an Idempotency-Key cannot begin with "+record.ScheduleKeys+
+		return request, fail(http.StatusBadRequest, codeBadIdempotencyKey, "an Idempotency-Key cannot begin with "+record.ScheduleKeys+
 			": such keys are those of the runs that schedules start")
 	}
 	return request, nil
