@@ -75,8 +75,6 @@ func TestTheReferenceNamesTheDataOfEvents(t *testing.T) {
 	}
 }
 
-const reference = "reference.md"
-
 var names = regexp.MustCompile("`([A-Za-z0-9_.]+)`")
 
 func TestDocumentsAlertsAndDashboardsUseMetricsThatExist(t *testing.T) {
