@@ -9,7 +9,7 @@ import (
 var masks = []string{
 	`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`,
 	`\b[0-9a-f]{8}-[0-9a-f-]{27}\b`,
-	`\b[0-9a-f]{32}\b`,
+	`\b[A-Z2-7]{26}\b`,
 	`\b[0-9a-f]{16}\b`,
 	`\b\d+\.\d+\.\d+\.\d+\b`,
 	`\b\d+\.\d+\.\d+\b`,
@@ -20,7 +20,7 @@ var masks = []string{
 var variable = regexp.MustCompile(`…|` + strings.Join(masks, "|"))
 
 // delays are lines that a slow machine may print anywhere: further events, such as a wait or a new leader, and notes about retries.
-const delays = `(?:(?:\d{4}-\d\d-\d\dT|.*(?:trying again|\[WARN\])).*\n)*`
+const delays = `(?:(?:\d{4}-\d\d-\d\dT|.*(?:waiting|trying again|\[WARN\])).*\n)*`
 
 // Pattern returns a regular expression, for Go and for grep -P, that matches what the page shows with any ids, times, addresses and
 // versions. A line "…" stands for any lines; within a line, "…" stands for any text.

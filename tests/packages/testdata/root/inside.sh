@@ -23,7 +23,7 @@ follow() {
   local step result="as shown"
   for step in "${@:2}"; do
     step=${step%.sh}
-    [ -e "$step.check" ] && wait_for prints "$step"
+    [ -e "$step.check" ] && [ -z "$(wait_for prints "$step")" ] && continue
     prints "$step" || { result="not as shown"; sed "s|^|# $step: |" "$step.out"; }
   done
   say "$1" "$result"
