@@ -20,7 +20,7 @@ var masks = []string{
 var variable = regexp.MustCompile(`…|` + strings.Join(masks, "|"))
 
 // delays are lines that a slow machine may print anywhere: further events, such as a wait or a new leader, and notes about retries.
-const delays = `(?:(?:\d{4}-\d\d-\d\dT|.*(?:waiting|trying again|\[WARN\])).*\n)*`
+const delays = `(?:(?:\d{4}-\d\d-\d\dT|.*(?:waiting|run continues|trying again|\[WARN\])).*\n)*`
 
 // Pattern returns a regular expression, for Go and for grep -P, that matches what the page shows with any ids, times, addresses and
 // versions. A line "…" stands for any lines; within a line, "…" stands for any text.
