@@ -24,6 +24,8 @@ const (
 	Enroll  Permission = "enroll" // make tokens with which nodes enrol
 	Grant   Permission = "grant"  // other tokens, and bindings
 	Audit   Permission = "audit"  // read the audit
+	// Describe is to apply and delete the documents of clusters, whose rules hold for every playbook.
+	Describe Permission = "describe"
 	// OnBehalf is to ask on behalf of users: what is asked needs the permissions of the user as well.
 	OnBehalf Permission = "on-behalf"
 )
@@ -33,7 +35,7 @@ var permissions = map[record.Role][]Permission{
 	record.RoleOperator: {Read, Start, Control},
 	record.RoleApprover: {Read, Approve, Reject},
 	record.RoleAuthor:   {Read, Write},
-	record.RoleAdmin:    {Read, Start, Control, Approve, Reject, Write, Forget, Enroll, Grant, Audit},
+	record.RoleAdmin:    {Read, Start, Control, Approve, Reject, Write, Forget, Enroll, Grant, Audit, Describe},
 	record.RoleDelegate: {OnBehalf},
 }
 

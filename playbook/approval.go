@@ -8,6 +8,7 @@ import (
 	"cel.dev/cel-go/common/ast"
 
 	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Approval says that an operator must approve first.
@@ -15,6 +16,18 @@ type Approval struct {
 	Message   *Message      // nil: none
 	Timeout   time.Duration // 0: it is waited for without end
 	OnTimeout ApprovalTimeout
+}
+
+// Planned returns the approval as a plan shows it. It is nil for none.
+func (a *Approval) Planned(v Vars) *record.PlanApproval {
+	if a == nil {
+		return nil
+	}
+	planned := &record.PlanApproval{Message: a.Message.Known().Text(v)}
+	if a.Timeout > 0 {
+		planned.Timeout, planned.OnTimeout = a.Timeout.String(), string(a.OnTimeout)
+	}
+	return planned
 }
 
 // The kinds of approval that are written as one word.

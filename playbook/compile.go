@@ -80,7 +80,13 @@ func (s *scope) compile(text string, k want, stage int) (*Expr, []issue) {
 	}
 	env := s.env(k)
 	clear(s.missed)
-	checked, bad := env.Compile(text)
+	checked, bad := env.Parse(text)
+	if bad.Err() == nil {
+		if issues := s.usesHidden(text, checked.NativeRep()); len(issues) > 0 {
+			return nil, issues
+		}
+		checked, bad = env.Check(checked)
+	}
 	if bad.Err() != nil {
 		return nil, s.explain(text, bad.Errors(), k)
 	}
@@ -116,6 +122,20 @@ func plan(env *cel.Env, checked *ast.AST) (cel.Program, error) {
 		return nil, fmt.Errorf("matches %w", err)
 	}
 	return env.PlanProgram(checked, append(options, cel.EvalOptions(cel.OptOptimize))...)
+}
+
+// usesHidden finds variables that the scope hides.
+func (s *scope) usesHidden(text string, parsed *ast.AST) (issues []issue) {
+	if len(s.hidden) == 0 {
+		return nil
+	}
+	ast.PostOrderVisit(parsed.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
+		if why := s.hidden[x.AsIdent()]; why != "" {
+			place := parsed.SourceInfo().GetStartLocation(x.ID())
+			issues = append(issues, issue{character(text, place), codeBadExpression, "cannot use " + x.AsIdent() + ": " + why})
+		}
+	}))
+	return issues
 }
 
 // tooEarly finds references to results of stages that run after this one.
@@ -236,7 +256,7 @@ func (s *scope) noField(of, field string) (code, message string) {
 }
 
 func (s *scope) unknownName(text, name string, k want) string {
-	known := []string{"params", "run", "node", "nodes", "results"}
+	known := []string{"params", "run", "cluster", "node", "nodes", "results"}
 	if regexp.MustCompile(`\b` + regexp.QuoteMeta(name) + `\s*\(`).MatchString(text) {
 		if name == "secret" {
 			return misusedSecret(k)

@@ -36,7 +36,7 @@ const (
 	maxValue = 1 << 20
 )
 
-// Vars are the variables of an expression: params, run, node, nodes, results and, of a wait_for, before, with a Document's values. A param may
+// Vars are the variables of an expression: params, run, cluster, node, nodes, results and, of a wait_for, before, with a Document's values. A param may
 // also be a time.Duration. A fact that is missing, nil or "" is absent. A variable that is missing is empty, and one that is a
 // func() any is made when an expression mentions it.
 type Vars = map[string]any
@@ -230,7 +230,7 @@ func (v variables) ResolveName(name string) (any, bool) {
 	found := v[name]
 	if found == nil {
 		switch name {
-		case "params", "run", "results", "node", "before", "result":
+		case "params", "run", "cluster", "results", "node", "before", "result":
 			return noObject, true
 		case "nodes":
 			return []any{}, true
@@ -351,6 +351,8 @@ func native(v ref.Val, left *int, depth int) (any, error) {
 		return v.Duration, nil
 	case types.Timestamp:
 		return v.Time.UTC(), nil
+	case labels:
+		return native(v.labelsMap, left, depth)
 	case traits.Mapper:
 		object := map[string]any{}
 		for it := v.Iterator(); it.HasNext() == types.True; {

@@ -37,6 +37,9 @@ func (c Clusters) unknown(name string, at record.Problem, follows string) record
 
 // UnknownCluster is the warning that an installation does not know the cluster of the schedule; nothing where it does.
 func (s *Schedule) UnknownCluster(clusters Clusters) record.Problems {
+	if record.IsPattern(s.Spec.Cluster) { // it may be for clusters that are still to come
+		return nil
+	}
 	return clusters.unknown(s.Spec.Cluster, s.at(record.Problem{Path: "cluster"}), "schedule "+s.Name+" starts nothing")
 }
 
@@ -45,7 +48,7 @@ func (f *Freeze) UnknownClusters(clusters Clusters) record.Problems {
 	var warnings record.Problems
 	for i, name := range f.Spec.Clusters {
 		at, follows := record.Problem{Path: fmt.Sprintf("spec.clusters[%d]", i)}, "freeze "+f.Name+" holds nothing there"
-		if !strings.ContainsAny(name, "*?") {
+		if !record.IsPattern(name) {
 			warnings = append(warnings, clusters.unknown(name, at, follows)...)
 		} else if near := clusters.nearPattern(name); near != "" { // any other may be for clusters that are still to come
 			at.Code, at.Message = codeUnknownCluster, "no known cluster matches "+yamltree.Quote(name)+", so "+follows+"; did you mean "+near+"?"

@@ -11,7 +11,8 @@ import (
 // Keys returns the table of keys for a kind of document, or nil for an unknown kind. The table has every rule that needs no expression
 // and no second key. The parser, the JSON Schema and docs/reference are made from it: after a change, run make generated.
 func Keys(kind string) *keys.Mapping {
-	return map[string]*keys.Mapping{kindPlaybook: playbookKeys, kindSchedule: scheduleKeys, kindFreeze: freezeKeys}[kind]
+	return map[string]*keys.Mapping{kindPlaybook: playbookKeys, kindSchedule: scheduleKeys, kindFreeze: freezeKeys,
+		kindCluster: clusterKeys, kindCampaign: campaignKeys}[kind]
 }
 
 const (
@@ -20,6 +21,8 @@ const (
 	kindPlaybook = "Playbook"
 	kindSchedule = "Schedule"
 	kindFreeze   = "Freeze"
+	kindCluster  = "Cluster"
+	kindCampaign = "Campaign"
 
 	maxLine        = 256  // of names and the like, in characters
 	maxDescription = 4096 // characters

@@ -20,8 +20,9 @@ var (
 )
 
 var (
-	dnsValue     = keys.Text{Most: maxName, Pattern: dnsLabel, Called: "DNS label"}
-	windowsValue = keys.List{Of: windowKeys, Items: "windows", Most: maxWindows}
+	dnsValue      = keys.Text{Most: maxName, Pattern: dnsLabel, Called: "DNS label"}
+	selectorValue = keys.Map{Of: lineValue, Names: labelsValue.Names, Least: 1}
+	windowsValue  = keys.List{Of: windowKeys, Items: "windows", Most: maxWindows}
 )
 
 // nameAndLabels returns the metadata of a schedule or freeze.
@@ -43,6 +44,7 @@ var scheduleMetadataKeys = nameAndLabels("my-schedule")
 
 var scheduleSpecKeys = &keys.Mapping{
 	Either: []string{"cron", "at"},
+	AnyOf:  []string{"cluster", "selector"},
 	Keys: []keys.Key{
 		{Name: "playbook", Type: dnsValue, Required: "it is the name of the playbook to start",
 			About:   "The playbook to start. It must exist, or be applied in the same request (`unknown_playbook`).",
@@ -52,9 +54,15 @@ var scheduleSpecKeys = &keys.Mapping{
 				"Without this key, a new revision may not fit the schedule: for example, it has a new required param. " +
 				"`apply` and `validate` warn of this (`broken_schedules`). The schedule then starts nothing until you correct it, or set the previous revision.",
 			Example: "revision: 3"},
-		{Name: "cluster", Type: keys.Text{Most: maxClusterID, Pattern: clusterID}, Required: "it is the cluster on which the playbook is started",
-			About:   "The cluster of the runs.",
+		{Name: "cluster", Type: keys.Text{Most: maxClusterID, Pattern: clusterPattern}, Unset: "all, with `selector`",
+			About: "The cluster of the runs. A schedule needs `cluster` or `selector`.\n\n" +
+				"A pattern such as `\"redis-*\"` starts the playbook in each cluster that matches. For a campaign, it limits the clusters; `\"*\"` allows all.",
 			Example: "cluster: orders"},
+		{Name: "selector", Type: selectorValue,
+			About: "Starts the playbook in each cluster that has all these labels. For a campaign, it limits the clusters.\n\n" +
+				"The runs of one due time are the children of one campaign. Each starts as soon as its cluster is free. " +
+				"A cluster that is not free within `start_within` is skipped, unless `if_running` is `queue`.",
+			Example: "selector: {engine: redis}"},
 		{Name: "params", Type: keys.Map{Of: keys.Any{}},
 			About:   "Values for the playbook's params. `apply` checks them against the playbook.",
 			Example: "params: {keep: 7}"},
@@ -99,11 +107,15 @@ var freezeKeys = document(kindFreeze, "A period in which no run starts and no ba
 var freezeMetadataKeys = nameAndLabels("my-freeze")
 
 var freezeSpecKeys = &keys.Mapping{
+	AnyOf: []string{"clusters", "selector"},
 	Keys: []keys.Key{
 		{Name: "clusters", Type: keys.List{Of: keys.Text{Most: maxClusterID, Pattern: clusterPattern}, Items: "clusters", Most: maxPatterns},
-			Required: `write which clusters it is for, such as ["orders*"]`,
-			About:    "The frozen clusters, by id or by pattern. `*` matches any characters, and `?` matches one.",
-			Example:  `clusters: [orders, "stock-?"]`},
+			Unset:   "all, with `selector`",
+			About:   "The frozen clusters, by id or by pattern. `*` matches any characters, and `?` matches one. A freeze needs `clusters` or `selector`.",
+			Example: `clusters: [orders, "stock-?"]`},
+		{Name: "selector", Type: selectorValue,
+			About:   "Freezes only the clusters that have all these labels. A change of labels takes effect at once.",
+			Example: "selector: {env: production}"},
 		{Name: "from", Type: keys.Time{}, Unset: "at once",
 			About:   "When the freeze begins.",
 			Example: "from: 2026-11-27T00:00:00Z"},

@@ -2,6 +2,7 @@ package playbook
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/yamltree"
@@ -39,9 +40,10 @@ const (
 
 // Documents are what a text contains, of each kind in its order.
 type Documents struct {
-	Playbooks []*Playbook
+	Playbooks []*Playbook // and campaigns
 	Schedules []*Schedule
 	Freezes   []*Freeze
+	Clusters  []*Cluster
 }
 
 // ParseDocuments reads every document of a YAML or JSON text. The error, when there is one, is record.Problems: everything that is
@@ -93,6 +95,14 @@ func (w *walk) document(root yamltree.Value, documents *Documents) (kind string,
 		f, name := w.freeze(root)
 		documents.Freezes = append(documents.Freezes, f)
 		return kind, name
+	case kindCluster:
+		c, name := w.cluster(root)
+		documents.Clusters = append(documents.Clusters, c)
+		return kind, name
+	case kindCampaign: // it shares its names with playbooks
+		p, name := w.campaign(root)
+		documents.Playbooks = append(documents.Playbooks, p)
+		return kindPlaybook, name
 	}
 	p, name := w.playbook(root)
 	documents.Playbooks = append(documents.Playbooks, p)
@@ -101,18 +111,31 @@ func (w *walk) document(root yamltree.Value, documents *Documents) (kind string,
 
 // Load compiles the spec of a playbook's Document. The error, when it is record.Problems, has no lines and columns.
 func Load(spec record.Document) (*Spec, error) {
+	read := (*walk).spec
+	if record.IsCampaign(spec) {
+		read, spec = (*walk).campaignSpec, maps.Clone(spec)
+		delete(spec, "kind")
+	}
+	var loaded *Spec
+	if err := load(spec, func(w *walk, v yamltree.Value) { loaded = read(w, v) }); err != nil {
+		return nil, err
+	}
+	return loaded, nil
+}
+
+// load passes a stored spec to read, and returns the problems that it finds.
+func load(spec record.Document, read func(*walk, yamltree.Value)) error {
 	reader, root, err := yamltree.Load(map[string]any(spec))
 	if err != nil {
-		return nil, fmt.Errorf("read the spec of a playbook: %w", err)
+		return fmt.Errorf("read a stored spec: %w", err)
 	}
 	if !root.Given() {
-		return nil, reader.Problems()
+		return reader.Problems()
 	}
 	w := newWalk(reader)
 	w.stored = true
-	loaded := w.spec(root.At("spec"))
-	if problems := w.Problems(); len(problems) > 0 {
-		return nil, problems
+	if read(w, root.At("spec")); len(w.Problems()) > 0 {
+		return w.Problems()
 	}
-	return loaded, nil
+	return nil
 }

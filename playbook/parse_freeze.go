@@ -57,6 +57,12 @@ func (w *walk) freezeSpec(v yamltree.Value) record.FreezeSpec {
 	o.List("clusters", func(_ int, v yamltree.Value) {
 		spec.Clusters = append(spec.Clusters, w.clusterPattern(v))
 	})
+	if spec.Selector = w.selector(o.Get("selector")); len(spec.Clusters) == 0 {
+		spec.Clusters = []string{record.AllClusters}
+	}
+	if !o.Given("selector") {
+		o.mapping.Need("clusters", `write which clusters it is for, such as ["orders*"]`)
+	}
 	from, to := o.Get("from"), o.Get("to")
 	spec.From, spec.To = w.time(from), w.time(to)
 	if spec.From != nil && spec.To != nil && !spec.From.Before(*spec.To) {

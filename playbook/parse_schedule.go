@@ -65,7 +65,14 @@ func (w *walk) scheduleSpec(v yamltree.Value, s *Schedule) {
 		spec.Revision = int64(o.Int("revision"))
 		s.place(w, "revision", v)
 	}
-	spec.Cluster = w.clusterID(o.Get("cluster"))
+	switch spec.Selector = w.selector(o.Get("selector")); {
+	case o.Get("cluster").IsString() && record.IsPattern(o.Get("cluster").Text()):
+		spec.Cluster = w.clusterPattern(o.Get("cluster"))
+	case o.Given("selector") && !o.Given("cluster"):
+		spec.Cluster = record.AllClusters
+	default:
+		spec.Cluster = w.clusterID(o.mapping.Need("cluster", "it is the cluster on which the playbook is started"))
+	}
 	s.place(w, "cluster", o.Get("cluster"))
 	if v := o.Get("params"); v.Given() {
 		spec.Params = w.scheduleParams(v, s)
@@ -155,7 +162,9 @@ func (s *Schedule) Check(spec *Spec) record.Problems {
 	if len(problems) == 0 {
 		problems = spec.CheckGiven(s.Spec.Params)
 	}
-	if _, given := s.places["where"]; given {
+	if _, given := s.places["where"]; given && spec.IsCampaign() {
+		problems = append(problems, record.Problem{Path: "where", Code: yamltree.CodeBadValue, Message: "where: selects nodes, but a campaign takes clusters; use selector"})
+	} else if given {
 		_, wrong := spec.ParseWhere(s.Spec.Where)
 		problems = append(problems, wrong...)
 	}

@@ -54,11 +54,11 @@ func (w *walk) kind(o *object) bool {
 	if !ok || text == kindPlaybook {
 		return !v.Given() || ok
 	}
-	hint, near := "", spelling.Nearest(text, []string{kindPlaybook, kindSchedule, kindFreeze})
+	hint, near := "", spelling.Nearest(text, []string{kindPlaybook, kindSchedule, kindFreeze, kindCluster, kindCampaign})
 	if near != "" {
 		hint = "; did you mean " + near + "?"
 	}
-	w.Add(v, yamltree.CodeBadValue, "must be %s, %s or %s, not %s%s", kindPlaybook, kindSchedule, kindFreeze, yamltree.Quote(text), hint)
+	w.Add(v, yamltree.CodeBadValue, "must be Playbook, Schedule, Freeze, Cluster or Campaign, not %s%s", yamltree.Quote(text), hint)
 	return near == kindPlaybook
 }
 

@@ -26,7 +26,7 @@ func (w *walk) stage(v yamltree.Value, index int, names map[string]int) Stage {
 		s.Pick = w.pick(o)
 	}
 	s.AllowEmpty = o.Bool("allow_empty")
-	s.Batch = w.batch(o)
+	s.Batch = w.sizes(o, "batch")
 	s.MaxFailures = o.Amount("max_failures")
 	if o.Given("max_unavailable") {
 		limit := o.Amount("max_unavailable")
@@ -106,13 +106,13 @@ func (w *walk) groups(v yamltree.Value, index int) *Groups {
 	return g
 }
 
-// batch reads a batch size, or a list of them.
-func (w *walk) batch(stage *object) []Amount {
-	if !stage.Get("batch").IsList() {
-		return []Amount{stage.Amount("batch")}
+// sizes reads a size, or a list of them.
+func (w *walk) sizes(stage *object, key string) []Amount {
+	if !stage.Get(key).IsList() {
+		return []Amount{stage.Amount(key)}
 	}
 	var sizes []Amount
-	stage.List("batch", func(_ int, v yamltree.Value) {
+	stage.List(key, func(_ int, v yamltree.Value) {
 		size, _ := w.amount(v, sizeValue)
 		sizes = append(sizes, size)
 	})

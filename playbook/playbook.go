@@ -71,7 +71,8 @@ type Stage struct {
 	BatchPause       time.Duration // between two batches
 	OnFailure        OnFailure
 	Rollback         []Step
-	Always           bool // it runs at the end of the run, whatever happened
+	Always           bool      // it runs at the end of the run, whatever happened
+	Run              *ChildRun // only in a campaign, instead of Steps
 }
 
 // Groups divides the nodes of a stage. A batch never spans two groups.

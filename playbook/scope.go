@@ -30,6 +30,7 @@ const (
 	typeShard   = "a shard"
 	typeLag     = "a lag"
 	typeRun     = "the run"
+	typeCluster = "the cluster"
 	typeParams  = "the params"
 	typeResults = "the results"
 	typeStage   = "the results of stage "
@@ -143,7 +144,10 @@ var factShapes = sync.OnceValue(func() map[string]*shape {
 	end.fact("result", "error", cel.ObjectType(typeError), plainObject)
 	failure.fact("error", "code", cel.StringType, nil)
 	failure.fact("error", "message", cel.StringType, nil)
-	return map[string]*shape{typeNode: node, typeShard: shard, typeLag: lag, typeRun: run, typeResult: result, typeEnd: end, typeError: failure}
+	cluster := &shape{}
+	cluster.always("id", cel.StringType, "", nil)
+	cluster.always("labels", cel.MapType(cel.StringType, cel.StringType), newLabels(nil), nil)
+	return map[string]*shape{typeCluster: cluster, typeNode: node, typeShard: shard, typeLag: lag, typeRun: run, typeResult: result, typeEnd: end, typeError: failure}
 })
 
 // paramTypes are the types of params in expressions.
@@ -203,6 +207,16 @@ type scope struct {
 	bytes   int      // how many more bytes of expressions are allowed
 	// missed maps a field to the type that was last asked for it and does not have it.
 	missed map[string]string
+	// hidden has the variables that expressions must not use, each with the reason.
+	hidden map[string]string
+}
+
+// hide refuses variables in all expressions of the scope.
+func (s *scope) hide(why string, variables ...string) {
+	s.hidden = map[string]string{}
+	for _, name := range variables {
+		s.hidden[name] = why
+	}
 }
 
 // newScope returns the scope of a playbook with these params and stages.
@@ -293,6 +307,7 @@ var language = sync.OnceValue(func() *cel.Env {
 		cel.EnableMacroCallTracking(),
 		cel.Variable("params", cel.ObjectType(typeParams)),
 		cel.Variable("run", cel.ObjectType(typeRun)),
+		cel.Variable("cluster", cel.ObjectType(typeCluster)),
 		cel.Variable("nodes", cel.ListType(cel.ObjectType(typeNode))),
 		cel.Variable("results", cel.ObjectType(typeResults)),
 	)

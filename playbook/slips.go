@@ -34,6 +34,11 @@ func places() []place {
 
 // hint is what to write instead of an unknown key of a mapping; "" where only the names of its keys can be told.
 func hint(table *keys.Mapping, key string) string {
+	if table == campaignSpecKeys || table == campaignStageKeys {
+		if instead := notForClusters[key]; instead != "" {
+			return instead
+		}
+	}
 	names := table.Names()
 	for _, meant := range otherNames[key] {
 		if slices.Contains(names, meant) {

@@ -29,6 +29,7 @@ const (
 	CallerNode       CallerKind = "node"
 	CallerController CallerKind = "controller"
 	CallerSchedule   CallerKind = "schedule"
+	CallerCampaign   CallerKind = "campaign"
 	CallerAnonymous  CallerKind = "anonymous" // the installation has no login
 )
 

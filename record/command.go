@@ -46,6 +46,10 @@ type Command struct {
 	State  NodeState `json:"state,omitempty"` // of resolve: DONE or FAILED
 	// OverrideLimit is of resume and retry: see RunRequest. It needs a Reason.
 	OverrideLimit bool `json:"override_limit,omitempty"`
+	// All is of pause and resume of a campaign: it pauses the open children too, or resumes those that were paused so.
+	All bool `json:"all,omitempty"`
+	// Latest is of the retry of a campaign: new children of the latest revisions do the nodes that are not finished.
+	Latest bool `json:"latest,omitempty"`
 }
 
 // LastCommand is a command that an operator gave a run as a whole.

@@ -80,6 +80,11 @@ const (
 	// An operator decided how the node ended. Data: state, reason.
 	EventNodeResolved EventType = "node.resolved"
 
+	// A campaign started or retried its run in the cluster `node`. Data: run, playbook, revision, retried.
+	EventChildStarted EventType = "child.started"
+	// The run of a campaign in the cluster `node` waits for a person. Data: run, needs (`pause` or `approval`).
+	EventChildWaiting EventType = "child.waiting"
+
 	// The step's `when` was false.
 	EventStepSkipped EventType = "step.skipped"
 	// An attempt failed, and another follows. Data: action, attempt, code, message, next_ts, attempts (the last possible one).
@@ -119,7 +124,7 @@ var EventTypes = []EventType{
 	EventRunFinished, EventRunApproved, EventRunRejected, EventStageApproved, EventStageRejected, EventStageStarted,
 	EventStageFinished, EventBatchStarted, EventBatchChecking, EventBatchFinished, EventNodeState, EventNodesState,
 	EventNodeAdded, EventNodeRemoved, EventNodeReturned, EventNodeResolved, EventActionFailed, EventActionRetry, EventActionUnknown, EventActionSettled,
-	EventStepSkipped, EventActionCannotStop, EventBatchUnhealthy,
+	EventStepSkipped, EventActionCannotStop, EventBatchUnhealthy, EventChildStarted, EventChildWaiting,
 	EventMaintenanceEntering, EventMaintenanceEntered, EventMaintenanceExiting, EventMaintenanceExited, EventMaintenanceStuck, EventMaintenanceLeftOn,
 }
 

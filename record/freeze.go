@@ -25,7 +25,8 @@ type FreezeNow struct {
 
 // FreezeSpec is which clusters are frozen, and when: in Windows or, where there are none, from From, or at once, until To, or until it is deleted.
 type FreezeSpec struct {
-	Clusters []string   `json:"clusters"` // patterns: * stands for any characters, ? for one
+	Clusters []string   `json:"clusters"`           // patterns: * stands for any characters, ? for one
+	Selector Selector   `json:"selector,omitempty"` // only those of Clusters that have these labels
 	From     *time.Time `json:"from,omitempty"`
 	To       *time.Time `json:"to,omitempty"`
 	Windows  []Window   `json:"windows,omitempty"`

@@ -1,6 +1,8 @@
 package record
 
-// Manifest is a playbook, schedule or freeze as a document that can be applied.
+import "maps"
+
+// Manifest is a stored document in the form that can be applied.
 type Manifest struct {
 	APIVersion string           `json:"apiVersion"`
 	Kind       string           `json:"kind"`
@@ -22,7 +24,17 @@ func manifest(kind string, metadata ManifestMetadata, spec any) Manifest {
 
 // Manifest is the playbook as it was applied.
 func (p *Playbook) Manifest() Manifest {
-	return manifest("Playbook", ManifestMetadata{p.Name, p.Version, p.Source, p.Labels}, p.Spec)
+	kind, spec := "Playbook", p.Spec
+	if IsCampaign(spec) {
+		kind, spec = KindCampaign, maps.Clone(spec)
+		delete(spec, "kind")
+	}
+	return manifest(kind, ManifestMetadata{p.Name, p.Version, p.Source, p.Labels}, spec)
+}
+
+// Manifest is the document of the cluster as it was applied.
+func (c *Cluster) Manifest() Manifest {
+	return manifest("Cluster", ManifestMetadata{Name: c.Name, Labels: c.Labels}, c.Spec)
 }
 
 // Manifest is the schedule as it was applied, with its defaults.
@@ -53,6 +65,9 @@ func (d *Documents) Manifests() []Manifest {
 	}
 	for i := range d.Freezes {
 		all = append(all, d.Freezes[i].Manifest())
+	}
+	for i := range d.Clusters {
+		all = append(all, d.Clusters[i].Manifest())
 	}
 	return all
 }

@@ -20,6 +20,8 @@ type Plan struct {
 	Together [][]string    `json:"together,omitempty"`
 	Windows  *PlanWindows  `json:"windows,omitempty"` // nil: batches open at any time
 	Stages   []PlanStage   `json:"stages"`
+	// Campaign is set in the plan of a campaign. Stages is empty then.
+	Campaign *PlanCampaign `json:"campaign,omitempty"`
 	// Maintenance is nil if the playbook has none.
 	Maintenance *PlanMaintenance `json:"maintenance,omitempty"`
 	// Undecided are nodes about which it cannot be decided now. A run waits for them at their turn; if it cannot be decided then either, they fail.

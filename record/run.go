@@ -166,6 +166,12 @@ type Run struct {
 	EndTS    *time.Time `json:"end_ts,omitempty"`
 	FinishTS *time.Time `json:"finish_ts,omitempty"`
 
+	// Campaign is set in the run of a campaign, and Parent in the runs that it starts.
+	Campaign *Campaign `json:"campaign,omitempty"`
+	Parent   *Parent   `json:"parent,omitempty"`
+	// Kept withholds FinishTS. A child is kept until its campaign has ended, and a campaign until it has let its children go.
+	Kept bool `json:"kept,omitempty"`
+
 	// Concurrency is the playbook's, beside the run's head so that the queue needs no playbook.
 	Concurrency Concurrency `json:"concurrency,omitempty"`
 	// Pass, PassNumber and StageIndex say where the run is: in which pass, at which of its stages.

@@ -157,6 +157,10 @@ type RunNode struct {
 	History    []NodeChange `json:"history,omitempty"`
 	FinishTS   *time.Time   `json:"finish_ts,omitempty"`
 
+	// In the run of a campaign, Node is a cluster. Labels are those that it had when a stage first selected it, and Children its runs.
+	Labels   map[string]string `json:"labels,omitempty"`
+	Children []Child           `json:"children,omitempty"`
+
 	// Newcomer is true for a node that appeared, or came back, during the run: it takes part in the passes of newcomers.
 	Newcomer bool `json:"newcomer,omitempty"`
 	// MeantFor is the stage that was for the node when the run began, where the first stage was not: the node goes through it before the

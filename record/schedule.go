@@ -10,6 +10,7 @@ type Documents struct {
 	Playbooks []Playbook
 	Schedules []Schedule
 	Freezes   []Freeze
+	Clusters  []Cluster
 }
 
 // Schedule starts runs of a playbook at times. What was applied is its Spec; the leader keeps in it what became of its due times.
@@ -70,9 +71,11 @@ const MaxScheduleResults = 10
 
 // ScheduleSpec is what a schedule does. Its defaults are filled in.
 type ScheduleSpec struct {
-	Playbook string   `json:"playbook"`
-	Revision int64    `json:"revision,omitempty"` // of the playbook; 0: the latest at the time
-	Cluster  string   `json:"cluster"`
+	Playbook string `json:"playbook"`
+	Revision int64  `json:"revision,omitempty"` // of the playbook; 0: the latest at the time
+	Cluster  string `json:"cluster"`            // a pattern, if the schedule has a Selector or starts a campaign
+	// Selector selects clusters by their labels. One run of a campaign then starts the playbook in each of them.
+	Selector Selector `json:"selector,omitempty"`
 	Params   Document `json:"params,omitempty"`
 	Where    string   `json:"where,omitempty"`
 	Reason   string   `json:"reason,omitempty"` // why, for people; its runs have it

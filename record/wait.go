@@ -43,6 +43,14 @@ const (
 	// The `enter` or `exit` of maintenance is under way. If its state is `OFF`, `node` went down during maintenance and has to come back.
 	// Data: maintenance (the state), wait_for (not true yet), rounds (that failed), node and error (of the last failure).
 	WaitMaintenance WaitReason = "maintenance"
+	// No remaining cluster of a campaign can begin now. `node` is the one that can begin first, at `until` if that is known.
+	// Data: clusters (how many), for (`queue`, `window` or `freeze`), about (the data of that wait).
+	WaitCluster WaitReason = "cluster"
+	// A campaign waits for children that need a person, or that have to end before it pauses or ends. `node` is the cluster of one.
+	// Data: run, needs (`pause` or `approval`), clusters (how many), max_failures (if they use it up), then (the next state).
+	WaitChild WaitReason = "child"
+	// The `wait_after` of a campaign's stage has not passed. `stage` is the next one. Data: after, wait_after.
+	WaitAfter WaitReason = "wait_after"
 	// This leader cannot continue the run. A leader that can will do so.
 	// Data: code (`unknown_feature` if its version lacks something, `not_storable` if it can neither advance nor end the run).
 	WaitLeader WaitReason = "leader"

@@ -24,7 +24,7 @@ func Access(ctx context.Context, s Store) (access record.Access, err error) {
 	if access.Tokens, err = list[record.Token](ctx, s, Query{Call: "Access", Table: TableTokens, ExpiresAfter: &now}); err != nil {
 		return record.Access{}, err
 	}
-	if access.Bindings, err = list[record.Binding](ctx, s, Query{Call: "Access", Table: TableBindings}); err != nil {
+	if access.Bindings, err = Bindings(ctx, s); err != nil {
 		return record.Access{}, err
 	}
 	if access.Disabled, err = list[record.DisabledNode](ctx, s, Query{Call: "Access", Table: TableDisabled}); err != nil {
@@ -32,6 +32,11 @@ func Access(ctx context.Context, s Store) (access record.Access, err error) {
 	}
 	access.Tokens = slices.DeleteFunc(access.Tokens, func(token record.Token) bool { return !token.Usable(now) })
 	return access, nil
+}
+
+// Bindings reads all bindings.
+func Bindings(ctx context.Context, s Store) ([]record.Binding, error) {
+	return list[record.Binding](ctx, s, Query{Call: "Access", Table: TableBindings})
 }
 
 // changeAccess is change for what Access reads.

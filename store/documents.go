@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The rules for playbooks, schedules and freezes. Each change is a Store.Write, and its request may be nil.
+// The rules for playbooks, schedules, freezes and the documents of clusters. Each change is a Store.Write, and its request may be nil.
 
 // Apply stores documents, all or none, and returns them as stored. They must differ in kind or name. A playbook gets the next revision of its
 // name, unless the latest has the same Digest. For the others see NextSchedule and NextFreeze. What answer makes of the result is
@@ -55,6 +55,13 @@ func applyAll(tx Tx, documents record.Documents) (applied record.Documents, err 
 			return applied, fmt.Errorf("freeze %s: %w", freeze.Name, err)
 		}
 		applied.Freezes = append(applied.Freezes, stored)
+	}
+	for _, cluster := range documents.Clusters {
+		stored, err := applyNamed(tx, TableClusters.key(cluster.Name), cluster, NextCluster)
+		if err != nil {
+			return applied, fmt.Errorf("cluster %s: %w", cluster.Name, err)
+		}
+		applied.Clusters = append(applied.Clusters, stored)
 	}
 	return applied, nil
 }
@@ -123,6 +130,34 @@ func Freezes(ctx context.Context, s Store, page Page) ([]record.Freeze, string, 
 // DeleteFreeze deletes a freeze, or returns ErrNotFound.
 func DeleteFreeze(ctx context.Context, s Store, term int64, name string, request *record.RequestRecord) error {
 	return change(ctx, s, Write{Call: "DeleteFreeze", Term: term}, request, TableFreezes.key(name), Tx.Delete)
+}
+
+// ClusterDocument reads the document of a cluster, or returns ErrNotFound.
+func ClusterDocument(ctx context.Context, s Store, name string) (record.Cluster, error) {
+	return named[record.Cluster](ctx, s, "ClusterDocument", TableClusters, name)
+}
+
+// ClusterDocuments pages through the documents of clusters by name.
+func ClusterDocuments(ctx context.Context, s Store, page Page) ([]record.Cluster, string, error) {
+	return paged(ctx, s, "ClusterDocuments", TableClusters, page, func(cluster *record.Cluster) string { return cluster.Name })
+}
+
+// DeleteClusterDocument deletes the document of a cluster, or returns ErrNotFound.
+func DeleteClusterDocument(ctx context.Context, s Store, term int64, name string, request *record.RequestRecord) error {
+	return change(ctx, s, Write{Call: "DeleteClusterDocument", Term: term}, request, TableClusters.key(name), Tx.Delete)
+}
+
+// NextCluster returns the record of a cluster after a document was applied, and whether that changes it. Stored is nil if there was none.
+func NextCluster(stored *record.Cluster, applied record.Cluster) (record.Cluster, bool) {
+	applied.Revision, applied.UpdateTS = 1, applied.CreatedTS
+	if stored == nil {
+		return applied, true
+	}
+	if sameJSON(stored.Labels, applied.Labels) && sameJSON(stored.Spec, applied.Spec) {
+		return *stored, false
+	}
+	applied.CreatedTS, applied.Revision = stored.CreatedTS, stored.Revision+1
+	return applied, true
 }
 
 // NextSchedule is the record of a schedule after applied was applied, and whether that changes it. stored is the record before, nil

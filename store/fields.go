@@ -11,6 +11,7 @@ import (
 // immutableRunFields are the stored names of the fields of a run that no commit changes.
 var immutableRunFields = []string{
 	"id", "cluster", "playbook", "params", "where", "nodes", "override_freeze", "reason", "requested_by", "idempotency_key", "created_ts", "concurrency",
+	"parent",
 }
 
 var immutableRunIndexes = func() [][]int {

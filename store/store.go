@@ -179,6 +179,9 @@ type RunFilter struct {
 	Cluster  string
 	Playbook string
 	States   []record.RunState
+	// Parent selects the children of a campaign's run. NoChildren leaves out the children of all.
+	Parent     string
+	NoChildren bool
 	// For selects the runs whose cluster and playbook the patterns of one of these bindings match.
 	For []record.Binding
 }

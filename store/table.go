@@ -17,6 +17,7 @@ type Table string
 const (
 	TableSchedules Table = "schedules"
 	TableFreezes   Table = "freezes"
+	TableClusters  Table = "clusters"
 	TableTokens    Table = "tokens"
 	TableBindings  Table = "bindings"
 	TableDisabled  Table = "disabled_nodes"

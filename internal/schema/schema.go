@@ -9,7 +9,7 @@ import (
 )
 
 // Kinds are the kinds of files, in the order in which they are listed.
-var Kinds = []string{"playbook", "schedule", "freeze", "replicore", "repliagent"}
+var Kinds = []string{"playbook", "schedule", "freeze", "cluster", "campaign", "replicore", "repliagent"}
 
 // Table is the table of keys of a kind; nil for one that is not known.
 func Table(kind string) *keys.Mapping {
@@ -20,6 +20,10 @@ func Table(kind string) *keys.Mapping {
 		return playbook.Keys("Schedule")
 	case "freeze":
 		return playbook.Keys("Freeze")
+	case "cluster":
+		return playbook.Keys("Cluster")
+	case "campaign":
+		return playbook.Keys("Campaign")
 	case "replicore":
 		return config.CoreKeys()
 	case "repliagent":

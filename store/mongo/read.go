@@ -85,6 +85,12 @@ func (s *Store) Runs(ctx context.Context, filter store.RunFilter, page store.Pag
 	if filter.Playbook != "" {
 		where = append(where, bson.E{Key: "playbook.name", Value: filter.Playbook})
 	}
+	if filter.Parent != "" {
+		where = append(where, bson.E{Key: "parent.run_id", Value: filter.Parent})
+	}
+	if filter.NoChildren {
+		where = append(where, bson.E{Key: "parent", Value: nil})
+	}
 	if len(filter.States) > 0 {
 		where = append(where, bson.E{Key: "state", Value: bson.D{{Key: "$in", Value: filter.States}}})
 	}

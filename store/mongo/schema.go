@@ -58,6 +58,7 @@ func (s *Store) schema(term record.Term) []collectionSchema {
 		{s.nodes, []index{{name: "by_name", keys: bson.D{{Key: "cluster_id", Value: 1}, {Key: "node_id", Value: 1}}, unique: true}}},
 		{s.schedules, nil},
 		{s.freezes, nil},
+		{s.table(store.TableClusters), nil},
 		{s.audit, []index{
 			{name: "expiry", keys: bson.D{{Key: "expire_ts", Value: 1}}, expires: 1},
 			{name: "newest", keys: bson.D{{Key: "ts", Value: -1}, {Key: "_id", Value: -1}}},

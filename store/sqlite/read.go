@@ -50,6 +50,12 @@ func (s *Store) Runs(ctx context.Context, filter store.RunFilter, page store.Pag
 	if filter.Playbook != "" {
 		where.and("doc ->> '$.playbook.name' = ?", filter.Playbook)
 	}
+	if filter.Parent != "" {
+		where.and("doc ->> '$.parent.run_id' = ?", filter.Parent)
+	}
+	if filter.NoChildren {
+		where.and("doc ->> '$.parent.run_id' IS NULL")
+	}
 	andFor(&where, filter.For)
 	andOneOf(&where, "id", filter.IDs)
 	andOneOf(&where, "state", filter.States)

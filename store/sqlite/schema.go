@@ -67,6 +67,7 @@ var tables = []table{
 	},
 	{name: "schedules", keys: "name TEXT", primary: "name", fields: store.FieldNames[record.Schedule](), options: "WITHOUT ROWID"},
 	{name: "freezes", keys: "name TEXT", primary: "name", fields: store.FieldNames[record.Freeze](), options: "WITHOUT ROWID"},
+	{name: "clusters", keys: "name TEXT", primary: "name", fields: store.FieldNames[record.Cluster](), options: "WITHOUT ROWID"},
 	{name: "bindings", keys: "id TEXT", primary: "id", fields: store.FieldNames[record.Binding](), options: "WITHOUT ROWID"},
 	{name: "disabled_nodes", keys: "cluster_id TEXT, node_id TEXT", primary: "cluster_id, node_id", fields: store.FieldNames[record.DisabledNode](), options: "WITHOUT ROWID"},
 	{name: "tokens", keys: "id TEXT, expire_ms INTEGER", primary: "id", fields: store.FieldNames[record.Token](), options: "WITHOUT ROWID"},

@@ -72,6 +72,7 @@ func (m *Memory) Runs(ctx context.Context, filter store.RunFilter, page store.Pa
 			if (len(filter.IDs) == 0 || slices.Contains(filter.IDs, run.ID)) &&
 				(filter.Cluster == "" || filter.Cluster == run.Cluster) &&
 				(filter.Playbook == "" || filter.Playbook == run.Playbook.Name) &&
+				(filter.Parent == "" || run.Parent != nil && run.Parent.RunID == filter.Parent) && (!filter.NoChildren || run.Parent == nil) &&
 				(len(filter.States) == 0 || slices.Contains(filter.States, run.State)) &&
 				(len(filter.For) == 0 || isFor(filter.For, run)) {
 				found = append(found, head(*run))

@@ -1,0 +1,149 @@
+package playbook
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// A campaign is a Spec whose stages take clusters. Of a Stage it uses Name, Targets, OrderBy, AllowEmpty, Batch (at_once), MaxFailures,
+// OnFailure, Approval and Run.
+
+// ChildRun is what a stage of a campaign starts in each of its clusters.
+type ChildRun struct {
+	Playbook  string
+	Params    *Template     // nil: none
+	WaitAfter time.Duration // before the next stage
+
+	written any            // the key run
+	place   record.Problem // of Playbook
+}
+
+// Same reports whether two stages start the same thing.
+func (r *ChildRun) Same(other *ChildRun) bool { return reflect.DeepEqual(r.written, other.written) }
+
+// Problem returns a problem with the playbook that the stage names, at its place in the text.
+func (r *ChildRun) Problem(message string) record.Problem {
+	p := r.place
+	p.Code, p.Message = codeUnknownPlaybook, "playbook: "+message
+	return p
+}
+
+// IsCampaign reports whether the stages take clusters instead of nodes.
+func (s *Spec) IsCampaign() bool { return len(s.Stages) > 0 && s.Stages[0].Run != nil }
+
+// Children returns the playbooks that a campaign starts, by name.
+func (s *Spec) Children() []string {
+	names := map[string]bool{}
+	for i := range s.Stages {
+		if run := s.Stages[i].Run; run != nil {
+			names[run.Playbook] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(names))
+}
+
+// Everywhere returns the stored spec of a campaign that starts a playbook in all its clusters at once, whatever fails.
+func Everywhere(playbook string) record.Document {
+	return record.Document{"kind": record.KindCampaign, "stages": []any{map[string]any{
+		"name": "clusters", "at_once": "100%", "on_failure": string(FailureContinue), "run": map[string]any{"playbook": playbook},
+	}}}
+}
+
+// campaign reads a document. It also returns the value of the campaign's name, if that is valid.
+func (w *walk) campaign(root yamltree.Value) (p *Playbook, name yamltree.Value) {
+	p = &Playbook{}
+	o, _ := w.Object(root, campaignKeys)
+	w.constant(o, "apiVersion")
+	w.constant(o, "kind")
+	if v := o.Get("metadata"); v.Given() {
+		name = w.metadata(v, p)
+	}
+	if v := o.Get("spec"); v.Given() {
+		if p.Spec = w.campaignSpec(v); v.IsMapping() {
+			p.Document = v.Decode().(map[string]any)
+			p.Document["kind"] = record.KindCampaign
+		}
+	}
+	o.End()
+	return p, name
+}
+
+func (w *walk) campaignSpec(v yamltree.Value) *Spec {
+	spec := &Spec{Defaults: DefaultsNow}
+	o, ok := w.Object(v, campaignSpecKeys)
+	if !ok {
+		return spec
+	}
+	defer o.End()
+	w.advise()
+	w.version = DefaultsNow
+	spec.Description, _ = o.Text("description")
+	names := map[string]int{}
+	o.List("params", func(_ int, v yamltree.Value) { spec.Params = append(spec.Params, w.param(v, names)) })
+	w.scope = newScope(spec.Params, nil)
+	w.scope.hide("a campaign takes clusters, and sees cluster, params and run", "node", "nodes", "results")
+	spec.Approval = w.approval(o, -1)
+	names = map[string]int{}
+	o.List("stages", func(i int, v yamltree.Value) { spec.Stages = append(spec.Stages, w.campaignStage(v, i, names)) })
+	spec.warnings = w.advice.Problems()
+	return spec
+}
+
+func (w *walk) campaignStage(v yamltree.Value, index int, names map[string]int) Stage {
+	s := Stage{Run: &ChildRun{}}
+	o, ok := w.Object(v, campaignStageKeys)
+	if !ok {
+		return s
+	}
+	defer o.End()
+	s.Name = w.name(o.Get("name"), names)
+	s.Targets = w.expr(o.Get("targets"), wantBool, index)
+	s.OrderBy = w.expr(o.Get("order_by"), wantComparable, index)
+	s.AllowEmpty = o.Bool("allow_empty")
+	s.Batch = w.sizes(o, "at_once")
+	s.MaxFailures = o.Amount("max_failures")
+	s.OnFailure = choice[OnFailure](o, "on_failure")
+	s.Approval = w.approval(o, index)
+	s.Run.WaitAfter = o.Duration("wait_after")
+	if v := o.Get("run"); v.Given() {
+		w.childRun(v, index, s.Run)
+	}
+	return s
+}
+
+func (w *walk) childRun(v yamltree.Value, index int, run *ChildRun) {
+	o, ok := w.Object(v, childRunKeys)
+	if !ok {
+		return
+	}
+	defer o.End()
+	run.written = v.Decode()
+	run.Playbook, _ = w.dnsName(o.Get("playbook"))
+	run.place = w.Problem(o.Get("playbook"), "", "")
+	if v := o.Get("params"); v.Given() {
+		if run.Params = w.template(v, index); run.Params.NamesSecrets() {
+			w.Add(v, yamltree.CodeBadValue, "cannot name a secret, because params are stored; name it in the args of the playbook")
+		}
+	}
+}
+
+// notForClusters has the keys of playbooks that a campaign refuses, each with what to do instead.
+var notForClusters = map[string]string{
+	"pick":            "a campaign takes every cluster that a stage is for; choose fewer with targets",
+	"together":        "the runs of different clusters cannot be kept from stopping; put together into the playbook",
+	"rollback":        "each cluster is rolled back by its own run; put rollback into the playbook",
+	"always":          "each cluster is cleaned up by its own run; put always into the playbook",
+	"batch":           "write at_once",
+	"batch_pause":     "clusters are not taken in batches; wait_after pauses between stages",
+	"steps":           "a stage of a campaign starts a playbook: write run: {playbook: <name>}",
+	"groups":          "give each group of clusters a stage of its own",
+	"guard":           "a guard is about the nodes of one cluster; put it into the playbook, or into the Cluster",
+	"health":          "health is about nodes; put it into the playbook",
+	"max_unavailable": "it counts nodes; put it into the playbook or the Cluster, and limit clusters with at_once",
+	"maintenance":     "it is about one cluster; put it into the playbook",
+}

@@ -1,0 +1,102 @@
+package playbook
+
+import (
+	"github.com/replicante-io/playbooks/internal/calendar"
+	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Cluster is a document of kind Cluster. Its rules hold for every run in the cluster, in addition to those of the run's playbook.
+type Cluster struct {
+	Name     string
+	Labels   map[string]string
+	Document record.Document // the spec as written
+
+	Description    string
+	Windows        calendar.Windows // none: always open
+	MaxUnavailable *Amount          // nil: no limit of its own
+	Guard          *Guard           // nil: none
+
+	// Unreadable is true if LoadCluster has failed: the cluster has rules that this version does not know.
+	Unreadable bool
+
+	warnings record.Problems
+}
+
+// Warnings are what is probably wrong with the document, although it is accepted.
+func (c *Cluster) Warnings() record.Problems { return c.warnings }
+
+// cluster reads a document. It also returns the value of the cluster's name, if that is valid.
+func (w *walk) cluster(root yamltree.Value) (c *Cluster, name yamltree.Value) {
+	c = &Cluster{Document: record.Document{}}
+	w.advise()
+	o, _ := w.Object(root, clusterKeys)
+	w.constant(o, "apiVersion")
+	w.constant(o, "kind")
+	if v := o.Get("metadata"); v.Given() {
+		if m, ok := w.Object(v, clusterMetadataKeys); ok {
+			if c.Name = w.clusterID(m.Get("name")); c.Name != "" {
+				name = m.Get("name")
+			}
+			if v := m.Get("labels"); v.Given() {
+				c.Labels = w.labels(v)
+			}
+			m.End()
+		}
+	}
+	if v := o.Get("spec"); v.Given() {
+		if w.clusterSpec(v, c); v.IsMapping() {
+			c.Document = v.Decode().(map[string]any)
+		}
+	}
+	o.End()
+	c.warnings = w.advice.Problems()
+	return c, name
+}
+
+func (w *walk) clusterSpec(v yamltree.Value, c *Cluster) {
+	o, ok := w.Object(v, clusterSpecKeys)
+	if !ok {
+		return
+	}
+	defer o.End()
+	w.version, w.scope = DefaultsNow, newScope(nil, nil)
+	w.scope.hide("the guard of a cluster holds for all playbooks", "params", "results")
+	c.Description, _ = o.Text("description")
+	c.Windows = w.windows(o.Get("windows"))
+	if o.Given("max_unavailable") {
+		c.MaxUnavailable = new(o.Amount("max_unavailable"))
+	}
+	if v := o.Get("guard"); v.Given() {
+		c.Guard = w.guard(v, 0)
+	}
+}
+
+// LoadCluster compiles a stored document. If that fails, the result has only the name and the labels.
+func LoadCluster(stored record.Cluster) (*Cluster, error) {
+	c := &Cluster{Name: stored.Name, Labels: stored.Labels, Document: stored.Spec}
+	if len(stored.Spec) == 0 {
+		return c, nil
+	}
+	loaded := *c
+	err := load(stored.Spec, func(w *walk, spec yamltree.Value) {
+		w.advise()
+		w.clusterSpec(spec, &loaded)
+	})
+	if c.Unreadable = err != nil; c.Unreadable {
+		return c, err
+	}
+	return &loaded, nil
+}
+
+// selector reads labels that select clusters. It is nil if v is not given.
+func (w *walk) selector(v yamltree.Value) record.Selector {
+	if !v.Given() {
+		return nil
+	}
+	labels := w.labels(v)
+	if o, ok := w.Reader.Object(v); ok && len(o.Keys()) == 0 {
+		w.Add(v, yamltree.CodeBadValue, `has no labels; name one, such as {env: production}, or remove the key`)
+	}
+	return labels
+}

@@ -1,0 +1,150 @@
+package record
+
+import "time"
+
+// A campaign is stored as a revision of a playbook, and its run as a run. The node records of that run stand for clusters, and its Cluster
+// is a pattern of them. Each cluster gets an ordinary run: a child.
+
+const (
+	// KindCampaign is the value of the key kind in the stored spec of a campaign. A version that lacks campaigns refuses that key.
+	KindCampaign = "Campaign"
+	// AllClusters is the Cluster of a campaign's run that may take any cluster.
+	AllClusters = "*"
+)
+
+// IsCampaign reports whether a stored spec is that of a campaign.
+func IsCampaign(spec Document) bool { return spec["kind"] == KindCampaign }
+
+// Campaign is what only the run of a campaign has. It is replaced, never changed.
+type Campaign struct {
+	// Revisions has the revision that children get, by playbook. Only a retry changes it.
+	Revisions map[string]int64 `json:"revisions"`
+	// Selector limits the campaign to clusters with these labels.
+	Selector Selector `json:"selector,omitempty"`
+	// Implicit is true if a schedule starts a playbook in the clusters of its selector. Children then get the run's own params and where.
+	Implicit bool `json:"implicit,omitempty"`
+	// StartBy is the latest time at which a child may start, unless it is retried; nil: any.
+	StartBy *time.Time `json:"start_by,omitempty"`
+	// Waves has, by stage, how many entries of at_once were used before the last retry.
+	Waves map[string]int `json:"waves,omitempty"`
+	// StartedBy is the caller whose rights each child needs; nil if a schedule has started the campaign. The API omits it.
+	StartedBy *Caller `json:"started_by,omitempty"`
+	// Approvals are those that people have given. The API omits them.
+	Approvals []Approval `json:"approvals,omitempty"`
+	// Attention names the first clusters whose children wait for a person, and AttentionTotal counts them all.
+	Attention      []Attention `json:"attention,omitempty"`
+	AttentionTotal int         `json:"attention_total,omitempty"`
+}
+
+// Approval says who has approved a stage of a campaign or, without a Stage, all of it.
+type Approval struct {
+	Stage string `json:"stage,omitempty"`
+	By    Caller `json:"by"`
+}
+
+// Attention is a child that waits for a person.
+type Attention struct {
+	Cluster string     `json:"cluster"`
+	RunID   string     `json:"run_id"`
+	Needs   WaitReason `json:"needs"` // pause or approval
+}
+
+// Parent is the run of a campaign that has started a child, and the stage that did.
+type Parent struct {
+	RunID    string `json:"run_id"`
+	Campaign string `json:"campaign"`
+	Stage    string `json:"stage"`
+}
+
+// Child is what a campaign knows of one of its runs. All above State is stored before the run is created, and never changes once it may exist.
+type Child struct {
+	RunID    string   `json:"run_id"`
+	Stage    string   `json:"stage"`
+	Playbook string   `json:"playbook"`
+	Revision int64    `json:"revision"`
+	Params   Document `json:"params,omitempty"`
+	// From is an earlier child: this one is only for the nodes that it has not finished.
+	From string `json:"from,omitempty"`
+
+	// State is empty until the run exists.
+	State RunState `json:"state,omitempty"`
+	// Begun is true once the run has left the queue of its cluster.
+	Begun bool `json:"begun,omitempty"`
+	// Needs is pause or approval while the run waits for a person.
+	Needs WaitReason `json:"needs,omitempty"`
+	// Order is what the run still has to be told, and Then what follows it. Orders counts them, so that each takes effect once.
+	Order  ChildOrder `json:"order,omitempty"`
+	Then   ChildOrder `json:"then,omitempty"`
+	Orders int        `json:"orders,omitempty"`
+	// PausedWith is true while the run is paused because its campaign is.
+	PausedWith bool `json:"paused_with,omitempty"`
+	// Replaced is true if the run is cancelled to make room for one of another revision.
+	Replaced bool `json:"replaced,omitempty"`
+}
+
+// ChildOrder is what a campaign tells a child.
+type ChildOrder string
+
+// The orders.
+const (
+	OrderStart  ChildOrder = "start"
+	OrderRetry  ChildOrder = "retry"
+	OrderPause  ChildOrder = "pause"
+	OrderResume ChildOrder = "resume"
+	OrderCancel ChildOrder = "cancel"
+	OrderKill   ChildOrder = "kill"
+)
+
+// Child returns the latest child of a cluster in a campaign, or nil.
+func (n *RunNode) Child() *Child {
+	if len(n.Children) == 0 {
+		return nil
+	}
+	return &n.Children[len(n.Children)-1]
+}
+
+// NeedsOperator returns WaitPause or WaitApproval if the run cannot go on without a person. Otherwise it returns "".
+func (r *Run) NeedsOperator() WaitReason {
+	switch {
+	case r.State == RunPaused:
+		return WaitPause
+	case r.State == RunPendingApprove, r.State == RunRunning && r.Waiting != nil && r.Waiting.For == WaitApproval:
+		return WaitApproval
+	}
+	return ""
+}
+
+// Rests reports whether a child has ended, and only its campaign keeps it from being finished. It needs no runner then.
+func (r *Run) Rests() bool { return r.Parent != nil && r.Kept && r.State.Final() && r.Unsettled == 0 }
+
+// PlanCampaign is what a campaign would do, by the labels of now.
+type PlanCampaign struct {
+	Stages []PlanCampaignStage `json:"stages"`
+	// Unselected are the clusters that no stage is for.
+	Unselected []string `json:"unselected,omitempty"`
+	// WithoutNodes are selected clusters that have no nodes, or only disabled ones. They are skipped.
+	WithoutNodes []string `json:"without_nodes,omitempty"`
+}
+
+// PlanCampaignStage is what a stage of a campaign would do.
+type PlanCampaignStage struct {
+	Name        string        `json:"name"`
+	Playbook    string        `json:"playbook"`
+	Revision    int64         `json:"revision"`
+	Approval    *PlanApproval `json:"approval,omitempty"`
+	AtOnce      []int         `json:"at_once"` // the last entry holds for all further clusters
+	MaxFailures int           `json:"max_failures"`
+	OnFailure   string        `json:"on_failure"`
+	WaitAfter   string        `json:"wait_after,omitempty"`
+	Clusters    []PlanCluster `json:"clusters"` // in their order
+}
+
+// PlanCluster is a cluster in the plan of a campaign.
+type PlanCluster struct {
+	Cluster string   `json:"cluster"`
+	Params  Document `json:"params,omitempty"`
+	// Waiting is why a child could not begin there now; others would be taken first.
+	Waiting *Wait `json:"waiting,omitempty"`
+	// Error is why its params cannot be made.
+	Error *Error `json:"error,omitempty"`
+}

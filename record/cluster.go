@@ -1,0 +1,27 @@
+package record
+
+import "time"
+
+// Cluster is a document of kind Cluster: the labels of a cluster, and the rules that hold for every run in it.
+type Cluster struct {
+	Name     string            `json:"name"`     // the id of the cluster
+	Revision int64             `json:"revision"` // from 1; it grows with every change of what was applied
+	Labels   map[string]string `json:"labels,omitempty"`
+	// Spec is the spec as it was written.
+	Spec      Document  `json:"spec"`
+	CreatedTS time.Time `json:"created_ts"`
+	UpdateTS  time.Time `json:"update_ts"` // of the last revision
+}
+
+// Selector selects the clusters that have all these labels. A missing label counts as an empty text. An empty selector selects all.
+type Selector map[string]string
+
+// Selects reports whether a cluster with these labels is selected.
+func (s Selector) Selects(labels map[string]string) bool {
+	for name, value := range s {
+		if labels[name] != value {
+			return false
+		}
+	}
+	return true
+}
