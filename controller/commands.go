@@ -18,9 +18,20 @@ const handoverPause = 20 * time.Millisecond
 
 // command passes an operator's command to the run's runner and waits for its answer.
 func (t *term) command(ctx context.Context, request record.Request, runID string, command record.Command, written *record.RequestRecord) (record.Run, error) {
+	revisions, err := t.revisionsOfRetry(ctx, runID, command)
+	if err != nil {
+		return record.Run{}, err
+	}
+	caller := request.Caller
+	caller.Address = ""
+	return t.tell(ctx, runID, policy.Command{Command: command, Actor: request.Actor, Also: request.Also(),
+		Anonymous: caller.Kind == record.CallerAnonymous, Caller: caller, Revisions: revisions, Request: written})
+}
+
+// tell gives an input to the run's runner, and returns the run once the result is committed.
+func (t *term) tell(ctx context.Context, runID string, input policy.Input) (record.Run, error) {
 	for {
-		answer, err := t.tryCommand(ctx, runID, policy.Command{Command: command, Actor: request.Actor, Also: request.Also(),
-			Anonymous: request.Caller.Kind == record.CallerAnonymous, Request: written})
+		answer, err := t.tryTell(ctx, runID, input)
 		if !errors.Is(err, run.ErrClosed) {
 			return answer, err
 		}
@@ -30,17 +41,17 @@ func (t *term) command(ctx context.Context, request record.Request, runID string
 	}
 }
 
-// tryCommand gives the command to the run's runner. Where the run had ended and needed none, it makes one; that runs only once it has
-// its command: a runner that finds nothing to do ends.
-func (t *term) tryCommand(ctx context.Context, runID string, command policy.Command) (record.Run, error) {
+// tryTell is one try of tell. If the run had ended and needed no runner, it makes one. That runs only once it has its input, because a
+// runner that finds nothing to do ends.
+func (t *term) tryTell(ctx context.Context, runID string, input policy.Input) (record.Run, error) {
 	r, err := t.runnerOf(runID)
 	if err != nil {
 		return record.Run{}, err
 	}
 	if r != nil {
-		return r.Command(ctx, command)
+		return r.Post(ctx, input)(ctx)
 	}
-	wait, err := t.revive(ctx, runID, command)
+	wait, err := t.revive(ctx, runID, input)
 	if err != nil {
 		return record.Run{}, err
 	}
@@ -54,8 +65,8 @@ func (t *term) runnerOf(runID string) (*run.Runner, error) {
 	return t.runners[runID], t.left[runID]
 }
 
-// revive makes a runner for a run that has ended, with its first command. It returns what waits for the answer.
-func (t *term) revive(ctx context.Context, runID string, command policy.Command) (wait func(ctx context.Context) (record.Run, error), err error) {
+// revive makes a runner for a run that has ended, with its first input. It returns what waits for the answer.
+func (t *term) revive(ctx context.Context, runID string, input policy.Input) (wait func(ctx context.Context) (record.Run, error), err error) {
 	select {
 	case t.reviving <- struct{}{}:
 		defer func() { <-t.reviving }()
@@ -63,13 +74,13 @@ func (t *term) revive(ctx context.Context, runID string, command policy.Command)
 		return nil, ctx.Err()
 	}
 	if r, err := t.runnerOf(runID); r != nil || err != nil {
-		return func(ctx context.Context) (record.Run, error) { return r.Command(ctx, command) }, err
+		return func(ctx context.Context) (record.Run, error) { return r.Post(ctx, input)(ctx) }, err
 	}
 	ended, err := t.shared.Store.Run(ctx, runID)
 	if err != nil {
 		return nil, fmt.Errorf("read run %s: %w", runID, err)
 	}
-	if ended.FinishTS == nil { // it has a runner, or is about to have one
+	if ended.FinishTS == nil && !ended.Rests() { // it has a runner, or is about to have one
 		return nil, fmt.Errorf("run %s is being taken over: %w", runID, store.ErrUnavailable)
 	}
 	c, err := t.claim(ctx, runID)
@@ -77,7 +88,7 @@ func (t *term) revive(ctx context.Context, runID string, command policy.Command)
 		return nil, err
 	}
 	r := t.runner(c, policy.Refused{})
-	wait = r.Post(ctx, command)
+	wait = r.Post(ctx, input)
 	if !t.own(r) {
 		r.Close() // the term is over
 	}

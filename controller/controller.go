@@ -128,7 +128,7 @@ func (c *Controller) current() (*term, error) {
 // idempotency key, answers the same run.
 func (c *Controller) Start(ctx context.Context, request record.Request, start record.RunRequest) (record.Run, error) {
 	return c.write(ctx, request, func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error) {
-		return t.start(ctx, request, start, written)
+		return t.start(ctx, request, launch{RunRequest: start}, written)
 	})
 }
 

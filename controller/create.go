@@ -30,18 +30,17 @@ func (t *term) replay(ctx context.Context, done record.IdempotencyRecord) (recor
 }
 
 // start creates a run, with a record for every known node, and queues it. If its cluster is free, the same commit admits it.
-func (t *term) start(ctx context.Context, request record.Request, start record.RunRequest, written *record.RequestRecord) (record.Run, error) {
-	overridden, err := t.checkFreeze(start)
-	if err != nil {
-		return record.Run{}, err
-	}
+func (t *term) start(ctx context.Context, request record.Request, start launch, written *record.RequestRecord) (record.Run, error) {
 	p, err := t.prepare(ctx, request, start, false)
 	if err != nil {
 		return record.Run{}, err
 	}
+	if p.planError != nil {
+		return record.Run{}, &record.RejectedError{Code: p.planError.Code, Data: p.planError.Data}
+	}
 	create := p.create
-	if overridden != nil {
-		create.Add(*overridden, request.Actor)
+	if p.overridden != nil {
+		create.Add(*p.overridden, request.Actor)
 	}
 	if start.OverrideLimit {
 		create.Add(record.Event{Type: record.EventLimitOverridden, Data: record.Document{"reason": start.Reason}}, request.Actor)
@@ -88,6 +87,9 @@ func (t *term) ownPlaced(ctx context.Context, r *run.Runner) record.Run {
 
 // enter gives a new run its place in the queue, unless it has to be approved first. With ifFree it is refused where another run is in the way now.
 func (t *term) enter(r *record.Run, ifFree bool) (inTheWay string) {
+	if r.Campaign != nil { // only its children are queued
+		return ""
+	}
 	if r.State != record.RunPendingApprove {
 		return t.shared.Capacity.Enter(r, ifFree)
 	}
@@ -99,8 +101,8 @@ func (t *term) enter(r *record.Run, ifFree bool) (inTheWay string) {
 
 // admit reports whether a new run may start at once, which saves it a commit. A freeze may have begun since the request was checked.
 func (t *term) admit(r *record.Run) bool {
-	frozen, _ := t.freezes.of(r.Cluster).Holding(t.wall())
-	return r.State == record.RunPending && (frozen == nil || r.OverrideFreeze) && t.shared.Capacity.Admit(r)
+	frozen, _ := t.rules.of(r.Cluster).Freezes.Holding(t.wall())
+	return r.State == record.RunPending && (r.Campaign != nil || (frozen == nil || r.OverrideFreeze) && t.shared.Capacity.Admit(r))
 }
 
 // create stores a run, and tries again while the store does not answer.
@@ -128,26 +130,61 @@ type prepared struct {
 	create *record.Commit
 	spec   *playbook.Spec
 	known  []record.Node // without those that are disabled
+	// overridden is the event of a start that overrides freezes; nil if it does not.
+	overridden *record.Event
+	// Of a campaign: what it would do, and why it would not get to its end.
+	plan      *record.PlanCampaign
+	planError *record.Error
 }
 
-// prepare makes a run, with its own copy of the playbook and a record for every known node. With looks, it asks all agents for fresh facts.
-func (t *term) prepare(ctx context.Context, request record.Request, start record.RunRequest, looks bool) (*prepared, error) {
-	applied, spec, err := t.playbook(ctx, start)
+// prepare makes a run, with its own copy of the playbook. For a plan it asks all agents for fresh facts, and a freeze is no reason to refuse.
+func (t *term) prepare(ctx context.Context, request record.Request, start launch, plans bool) (*prepared, error) {
+	applied, spec, err := t.playbook(ctx, start.RunRequest)
 	if err != nil {
 		return nil, err
 	}
+	isCampaign := spec.IsCampaign() || start.spreads(&request)
+	overridden, frozen := t.checkFreeze(start.RunRequest)
+	if frozen != nil && !plans && !isCampaign { // a campaign passes over frozen clusters
+		return nil, frozen
+	}
 	params, problems := spec.BindParams(start.Params)
-	if len(problems) == 0 && request.Caller.Kind != record.CallerSchedule { // what is stored keeps working
+	if len(problems) == 0 && !stored(&request) {
 		problems = spec.CheckGiven(start.Params)
 	}
 	if len(problems) > 0 {
 		return nil, &record.RejectedError{Code: record.CodeBadParams, Problems: problems}
 	}
-	known := slices.DeleteFunc(t.shared.Inventory.Known(start.Cluster), func(n record.Node) bool { return n.Disabled })
+	var p *prepared
+	if isCampaign {
+		p, err = t.prepareCampaign(ctx, request, start, applied, spec, params)
+	} else {
+		p, err = t.prepareNodes(ctx, request, start, applied, spec, params, plans)
+	}
+	if err != nil {
+		return nil, err
+	}
+	p.overridden = overridden
+	return p, nil
+}
+
+// stored reports whether a request repeats what was accepted earlier. That keeps working, whatever has been forbidden since.
+func stored(request *record.Request) bool {
+	return request.Caller.Kind == record.CallerSchedule || request.Caller.Kind == record.CallerCampaign
+}
+
+// enabledNodes returns the known nodes of a cluster that are not disabled.
+func (t *term) enabledNodes(cluster string) []record.Node {
+	return slices.DeleteFunc(t.shared.Inventory.Known(cluster), func(n record.Node) bool { return n.Disabled })
+}
+
+// prepareNodes makes the run of a playbook, with a record for every known node. With looks, it asks all agents for fresh facts.
+func (t *term) prepareNodes(ctx context.Context, request record.Request, start launch, applied record.Playbook, spec *playbook.Spec, params record.Document, looks bool) (*prepared, error) {
+	known := t.enabledNodes(start.Cluster)
 	if len(known) == 0 {
 		return nil, &record.RejectedError{Code: record.CodeNoNodes, Data: record.Document{"cluster": start.Cluster}}
 	}
-	if request.Caller.Kind != record.CallerSchedule { // what is stored keeps working
+	if !stored(&request) {
 		if _, wrong := spec.ParseWhere(start.Where); start.Where != "" && len(wrong) > 0 {
 			return nil, &record.RejectedError{Code: record.CodeBadWhere, Problems: wrong}
 		}
@@ -156,39 +193,26 @@ func (t *term) prepare(ctx context.Context, request record.Request, start record
 	if err != nil {
 		return nil, err
 	}
-	if err := checkDisabled(start, disabled); err != nil {
+	if err := checkDisabled(start.RunRequest, disabled); err != nil {
 		return nil, err
 	}
 	if err := checkCopies(spec, t.shared.Inventory.Known(start.Cluster)); err != nil {
 		return nil, err
 	}
-	selected, known, err := t.selectNodes(ctx, spec, params, start, known, looks)
+	selected, known, err := t.selectNodes(ctx, spec, params, start.RunRequest, known, looks)
 	if err != nil {
 		return nil, err
 	}
 	if applied.Spec, err = t.resolveActions(ctx, applied.Spec, spec, selectedOf(known, selected)); err != nil {
 		return nil, err
 	}
-	id, err := uuid.NewV7()
+	create, err := t.newRun(request, start, applied, params)
 	if err != nil {
 		return nil, err
 	}
-	now, term := t.shared.Clock.Now(), t.shared.Term.Term
-	run := record.Run{
-		ID: id.String(), Cluster: start.Cluster, Params: params, State: record.RunPending, Reason: start.Reason,
-		Where: start.Where, Nodes: start.Nodes, OverrideFreeze: start.OverrideFreeze, OverrideLimit: start.OverrideLimit,
-		Playbook: record.PlaybookCopy{
-			Name: applied.Name, Version: applied.Version, Revision: applied.Revision, Source: applied.Source, Spec: applied.Spec,
-		},
-		RequestedBy: request.Actor, AlsoRequestedBy: request.Also(), IdempotencyKey: request.Key, Term: term, CreatedTS: now, UpdateTS: now,
-		Counts: map[record.NodeState]int{record.NodePending: len(selected)}, Concurrency: spec.Concurrency,
-		Stages: policy.NewStages(spec), Seq: 1, Rev: 1, CommitID: fmt.Sprintf("%d.1", term),
-	}
-	create := &record.Commit{ID: run.CommitID, Run: run, Nodes: make([]record.RunNode, len(known)), Events: []record.Event{{
-		RunID: run.ID, Seq: 1, TS: now, Type: record.EventRunCreated, Actor: request.Actor, Data: record.Document{
-			"playbook": applied.Name, "revision": applied.Revision, "nodes": int64(len(selected)),
-		},
-	}}}
+	run := &create.Run
+	run.Counts, run.Concurrency, run.Stages = map[record.NodeState]int{record.NodePending: len(selected)}, spec.Concurrency, policy.NewStages(spec)
+	create.Nodes, create.Events[0].Data["nodes"] = make([]record.RunNode, len(known)), int64(len(selected))
 	for i := range known {
 		create.Nodes[i] = record.RunNode{
 			RunID: run.ID, Cluster: run.Cluster, Node: known[i].NodeID,
@@ -198,8 +222,37 @@ func (t *term) prepare(ctx context.Context, request record.Request, start record
 	leaveOut(create, selected)
 	leaveDisabled(create, disabled)
 	nameWithoutProbe(create, selected, known)
-	policy.AwaitApproval(create, spec)
-	return &prepared{create, spec, known}, nil
+	if start.approvedBy != "" {
+		policy.Preapprove(create, spec, start.approvedBy)
+	} else {
+		policy.AwaitApproval(create, spec)
+	}
+	return &prepared{create: create, spec: spec, known: known}, nil
+}
+
+// newRun returns the commit that creates a run, without its stages and nodes.
+func (t *term) newRun(request record.Request, start launch, applied record.Playbook, params record.Document) (*record.Commit, error) {
+	if start.id == "" {
+		id, err := uuid.NewV7()
+		if err != nil {
+			return nil, err
+		}
+		start.id = id.String()
+	}
+	now, term := t.shared.Clock.Now(), t.shared.Term.Term
+	run := record.Run{
+		ID: start.id, Cluster: start.Cluster, Params: params, State: record.RunPending, Reason: start.Reason,
+		Where: start.Where, Nodes: start.Nodes, OverrideFreeze: start.OverrideFreeze, OverrideLimit: start.OverrideLimit,
+		Playbook: record.PlaybookCopy{
+			Name: applied.Name, Version: applied.Version, Revision: applied.Revision, Source: applied.Source, Spec: applied.Spec,
+		},
+		RequestedBy: request.Actor, AlsoRequestedBy: request.Also(), IdempotencyKey: request.Key, Term: term, CreatedTS: now, UpdateTS: now,
+		Parent: start.parent, Kept: start.parent != nil, Seq: 1, Rev: 1, CommitID: fmt.Sprintf("%d.1", term),
+	}
+	return &record.Commit{ID: run.CommitID, Run: run, Events: []record.Event{{
+		RunID: run.ID, Seq: 1, TS: now, Type: record.EventRunCreated, Actor: request.Actor,
+		Data: record.Document{"playbook": applied.Name, "revision": applied.Revision},
+	}}}, nil
 }
 
 // playbook is the revision that a run is requested of.

@@ -32,9 +32,8 @@ func (c *Controller) Apply(ctx context.Context, documents record.Documents, writ
 		if err != nil {
 			return err
 		}
-		if len(stored.Freezes) > 0 {
-			t.freezes.put(stored.Freezes)
-			t.freezesChanged()
+		if len(stored.Freezes)+len(stored.Clusters) > 0 {
+			t.putRules(stored, false)
 		}
 		for _, schedule := range stored.Schedules {
 			t.scheduler.put(schedule)
@@ -81,6 +80,9 @@ func targetOf(documents record.Documents) record.AuditTarget {
 	}
 	for _, freeze := range documents.Freezes {
 		target.Objects = append(target.Objects, "freeze/"+freeze.Name)
+	}
+	for _, cluster := range documents.Clusters {
+		target.Objects = append(target.Objects, "cluster/"+cluster.Name)
 	}
 	target.Objects = target.Objects[:min(len(target.Objects), record.MaxAuditObjects)]
 	return target
@@ -139,8 +141,23 @@ func (c *Controller) DeleteFreeze(ctx context.Context, request record.Request, n
 			if err := store.DeleteFreeze(ctx, t.shared.Store, t.shared.Term.Term, name, written.About(object("freeze", name))); err != nil {
 				return fmt.Errorf("delete freeze %s: %w", name, err)
 			}
-			t.freezes.remove(name)
-			t.freezesChanged()
+			t.changeRules(func(r *rules) { delete(r.freezes, name) })
+			return nil
+		})
+	})
+	return err
+}
+
+// DeleteCluster deletes the document of a cluster. Its nodes stay.
+func (c *Controller) DeleteCluster(ctx context.Context, request record.Request, name string) error {
+	_, err := c.write(ctx, request, func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error) {
+		return record.Run{}, t.change(ctx, func() error {
+			about := object("cluster", name)
+			about.Cluster = name
+			if err := store.DeleteClusterDocument(ctx, t.shared.Store, t.shared.Term.Term, name, written.About(about)); err != nil {
+				return fmt.Errorf("delete the document of cluster %s: %w", name, err)
+			}
+			t.changeRules(func(r *rules) { delete(r.clusters, name) })
 			return nil
 		})
 	})
@@ -187,7 +204,7 @@ func (t *term) change(ctx context.Context, write func() error) error {
 	return err
 }
 
-// loadDocuments makes the freezes and schedules known that are stored.
+// loadDocuments makes the stored freezes, schedules and documents of clusters known.
 func (t *term) loadDocuments(ctx context.Context) error {
 	return retryUnavailable(ctx, func() error {
 		schedules, _, err := store.Schedules(ctx, t.shared.Store, store.Page{})
@@ -198,8 +215,11 @@ func (t *term) loadDocuments(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("list the freezes: %w", err)
 		}
-		t.freezes.set(freezes)
-		t.freezesChanged()
+		clusters, _, err := store.ClusterDocuments(ctx, t.shared.Store, store.Page{})
+		if err != nil {
+			return fmt.Errorf("list the documents of clusters: %w", err)
+		}
+		t.putRules(record.Documents{Freezes: freezes, Clusters: clusters}, true)
 		t.scheduler.set(schedules)
 		return nil
 	})

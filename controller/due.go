@@ -87,12 +87,12 @@ func (s *scheduler) tryDecide(ctx context.Context, schedule *record.Schedule, re
 			return skipped(record.CodeScheduleRunning, record.Document{"run": schedule.LastRunID}), err
 		}
 	}
-	start := record.RunRequest{Playbook: schedule.Spec.Playbook, Revision: schedule.Spec.Revision, Cluster: schedule.Spec.Cluster,
-		Params: schedule.Spec.Params, Where: schedule.Spec.Where, Reason: schedule.Spec.Reason}
+	start := launch{selector: schedule.Spec.Selector, RunRequest: record.RunRequest{Playbook: schedule.Spec.Playbook, Revision: schedule.Spec.Revision,
+		Cluster: schedule.Spec.Cluster, Params: schedule.Spec.Params, Where: schedule.Spec.Where, Reason: schedule.Spec.Reason}}
 	if schedule.Spec.IfRunning == record.IfRunningSkip {
-		start.IfBusy = "fail"
+		start.IfBusy, start.startBy = "fail", new(at.Add(schedule.Spec.Within()))
 		if schedule.InTheWay(at) != "" {
-			if err := s.stillBusy(ctx, start); err != nil {
+			if err := s.stillBusy(ctx, start.RunRequest); err != nil {
 				return record.ScheduleResult{}, err
 			}
 		}
@@ -130,7 +130,7 @@ func (s *scheduler) stillBusy(ctx context.Context, start record.RunRequest) erro
 	return nil
 }
 
-// isRunning reports whether a run has not ended.
+// isRunning reports whether a run has not ended. If a schedule is for several clusters, one that is still busy must not keep the others.
 func (s *scheduler) isRunning(ctx context.Context, runID string) (bool, error) {
 	if runID == "" {
 		return false, nil
@@ -139,7 +139,7 @@ func (s *scheduler) isRunning(ctx context.Context, runID string) (bool, error) {
 	if errors.Is(err, store.ErrNotFound) { // it has expired
 		return false, nil
 	}
-	return err == nil && !run.State.Final(), err
+	return err == nil && !run.State.Final() && (run.Campaign == nil || !run.Campaign.Implicit), err
 }
 
 // late is the result of a due time that came too late for the reason that is the value of key, and names the run for which it has waited.

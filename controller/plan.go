@@ -42,9 +42,12 @@ func (c *Controller) Plan(ctx context.Context, request record.Request, start rec
 }
 
 func (t *term) plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error) {
-	p, err := t.prepare(ctx, request, start, true)
+	p, err := t.prepare(ctx, request, launch{RunRequest: start}, true)
 	if err != nil {
 		return record.Plan{}, err
+	}
+	if p.plan != nil {
+		return campaignPlan(p), nil
 	}
 	create, known := p.create, p.known
 	behind := t.shared.Capacity.InTheWay(&create.Run)
@@ -75,7 +78,7 @@ func (t *term) plan(ctx context.Context, request record.Request, start record.Ru
 		return record.Plan{}, err
 	}
 	plan.Warnings = planWarnings(p.spec, known)
-	if held, until := t.freezes.of(start.Cluster).Holding(t.wall()); held != nil {
+	if held, until := t.rules.of(start.Cluster).Freezes.Holding(t.wall()); held != nil {
 		plan.Freeze = &record.PlanFreeze{Name: held.Name, Reason: held.Spec.Reason, Until: until}
 	}
 	return plan, nil

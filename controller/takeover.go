@@ -53,15 +53,23 @@ func (t *term) takeOver(ctx context.Context, ready func(open int)) error {
 	case <-ctx.Done():
 		return nil
 	}
-	for _, r := range runners {
-		t.own(r)
+	for _, campaigns := range []bool{false, true} { // a campaign asks the runners of its children
+		for _, r := range runners {
+			if r.IsCampaign() == campaigns {
+				t.own(r)
+			}
+		}
 	}
 	ready(len(runners))
+	t.spawn(func(ctx context.Context) error { return t.releaseOrphans(ctx, open) })
 	return nil
 }
 
-// takeOverRun claims an open run and makes its runner; nil for one that is left alone, or has expired.
+// takeOverRun claims an open run and makes its runner; nil for one that is left alone, has expired, or rests.
 func (t *term) takeOverRun(ctx context.Context, head *record.Run) (*run.Runner, error) {
+	if head.Rests() {
+		return nil, nil
+	}
 	left, err := t.leaveUnknown(ctx, head.ID)
 	if left || errors.Is(err, store.ErrNotFound) {
 		return nil, nil
@@ -79,7 +87,7 @@ func (t *term) takeOverRun(ctx context.Context, head *record.Run) (*run.Runner, 
 	if readable {
 		head = &c.run
 	}
-	if !head.State.Final() && head.State != record.RunPendingApprove { // what is unsettled of an ended one keeps its node, and no place in the queue
+	if !head.State.Final() && head.State != record.RunPendingApprove && head.Campaign == nil { // what is unsettled of an ended one keeps its node, and no place in the queue
 		t.shared.Capacity.Restore(head)
 	}
 	if !readable {

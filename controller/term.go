@@ -31,7 +31,8 @@ type term struct {
 
 	knownToOthers  func(ctx context.Context, documents record.Documents) error
 	notifier       *notify.Notifier
-	freezes        freezes
+	rules          rules
+	children       *children
 	scheduler      *scheduler
 	wall           func() time.Time                            // the wall clock: schedules and freezes follow it
 	scheduleResult func(state record.FiringState, code string) // may be nil
@@ -45,9 +46,10 @@ type term struct {
 	fail context.CancelCauseFunc
 
 	// mu is taken after the inventory's lock, which calls members, and before those of mailboxes.
-	mu      sync.Mutex
-	runners map[string]*run.Runner
-	left    map[string]error // runs that this version cannot advance, with why
+	mu        sync.Mutex
+	runners   map[string]*run.Runner
+	campaigns map[string]bool  // the runners that are of campaigns
+	left      map[string]error // runs that this version cannot advance, with why
 
 	// reviving holds one token, which is taken while an ended run is claimed for a command: two commands make one runner.
 	reviving chan struct{}
@@ -61,14 +63,15 @@ func newTerm(config Config, of record.Term) *term {
 	t := &term{
 		grace: config.Grace, log: config.Log.With("term", of.Term),
 		work: make(chan func(ctx context.Context) error), over: make(chan struct{}),
-		fail:     func(error) {},
-		runners:  map[string]*run.Runner{},
-		left:     map[string]error{},
-		setAside: map[record.NodeKey]bool{},
-		reviving: make(chan struct{}, 1),
-		changing: make(chan struct{}, 1), scheduleResult: config.ScheduleResult, knownToOthers: config.KnownToOthers,
+		fail:      func(error) {},
+		runners:   map[string]*run.Runner{},
+		left:      map[string]error{},
+		campaigns: map[string]bool{},
+		setAside:  map[record.NodeKey]bool{},
+		reviving:  make(chan struct{}, 1),
+		changing:  make(chan struct{}, 1), scheduleResult: config.ScheduleResult, knownToOthers: config.KnownToOthers,
 	}
-	t.scheduler = newScheduler(t)
+	t.scheduler, t.children = newScheduler(t), newChildren(t)
 	if t.wall = config.Wall; t.wall == nil {
 		t.wall = clock.Now
 	}
@@ -80,9 +83,12 @@ func newTerm(config Config, of record.Term) *term {
 			Store: config.Store, Agents: config.Agents, Term: of.Term, Clock: clock, ForgetAfter: config.ForgetAfter,
 			Concurrency: config.Concurrency, Log: t.log, Changed: t.members,
 		}),
-		HigherTerm: t.higherTerm, Freezes: t.freezes.of,
+		HigherTerm: t.higherTerm, Rules: t.rules.of, Children: t.children, ChildCommitted: t.childCommitted,
 	}
-	t.shared.Capacity.Left = t.scheduler.runLeft
+	t.shared.Capacity.Left = func(cluster string) {
+		t.scheduler.runLeft(cluster)
+		t.wakeCampaigns()
+	}
 	for _, node := range config.SetAside {
 		t.setAside[node] = false
 	}
@@ -185,7 +191,9 @@ func (t *term) own(r *run.Runner) bool {
 		t.mu.Unlock()
 		return false
 	}
-	t.runners[r.ID()] = r
+	if t.runners[r.ID()] = r; r.IsCampaign() {
+		t.campaigns[r.ID()] = true
+	}
 	t.mu.Unlock()
 	if !t.spawn(func(ctx context.Context) error { return t.keep(ctx, r) }) {
 		t.disown(r)
@@ -198,6 +206,7 @@ func (t *term) disown(r *run.Runner) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.runners, r.ID())
+	delete(t.campaigns, r.ID())
 }
 
 // keep runs a run's runner until the run needs none, and claims the run again whenever its engine is in doubt. A run that is gone from
@@ -276,7 +285,7 @@ func (t *term) runner(c claimed, refused policy.Refused) *run.Runner {
 // members tells the runs of a cluster which of its nodes have a live key.
 func (t *term) members(cluster string, complete bool, present []record.Node, gone []string) {
 	for _, r := range t.all() {
-		if r.Cluster() == cluster {
+		if r.Cluster() == cluster && !r.IsCampaign() {
 			r.Members(complete, present, gone)
 		}
 	}

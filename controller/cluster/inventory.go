@@ -226,6 +226,18 @@ func (v *Inventory) Present(key record.NodeKey) bool {
 	return known != nil && known.Present
 }
 
+// Clusters returns the clusters that have known nodes.
+func (v *Inventory) Clusters() (clusters []string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for cluster, nodes := range v.nodes {
+		if len(nodes) > 0 {
+			clusters = append(clusters, cluster)
+		}
+	}
+	return clusters
+}
+
 // Names are the ids of a cluster's known nodes, sorted.
 func (v *Inventory) Names(cluster string) []string {
 	v.mu.Lock()

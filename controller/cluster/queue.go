@@ -25,17 +25,6 @@ type Before struct {
 	Needs record.WaitReason
 }
 
-// needsOperator is Before.Needs of a run.
-func needsOperator(r *record.Run) record.WaitReason {
-	switch {
-	case r.State == record.RunPaused:
-		return record.WaitPause
-	case r.State == record.RunRunning && r.Waiting != nil && r.Waiting.For == record.WaitApproval:
-		return record.WaitApproval
-	}
-	return ""
-}
-
 func (p *place) compare(other *place) int {
 	return cmp.Or(p.queued.Compare(other.queued), cmp.Compare(p.id, other.id))
 }
@@ -107,7 +96,7 @@ func (c *Capacity) Restore(r *record.Run) {
 // restore is Restore. The caller holds mu.
 func (c *Capacity) restore(r *record.Run) {
 	one := c.of(r.Cluster)
-	p := &place{id: r.ID, concurrency: r.Concurrency, queued: r.CreatedTS, admitted: r.State != record.RunPending, needs: needsOperator(r)}
+	p := &place{id: r.ID, concurrency: r.Concurrency, queued: r.CreatedTS, admitted: r.State != record.RunPending, needs: r.NeedsOperator()}
 	if r.QueuedTS != nil {
 		p.queued = *r.QueuedTS
 	}
@@ -207,7 +196,7 @@ func (one *capacity) admit() {
 
 // Committed takes note of how a run is now, and tells those that wait for it where an operator has to act on it, or has done so.
 func (c *Capacity) Committed(r *record.Run) {
-	needs := needsOperator(r)
+	needs := r.NeedsOperator()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	one := c.clusters[r.Cluster]

@@ -66,46 +66,50 @@ func (e *Engine) deny(stage string, err *record.Error) record.Event {
 }
 
 func (e *Engine) approve(c Command) *record.RejectedError {
-	stage, rejected := e.approvalFor(c)
-	if rejected != nil {
-		return rejected
-	}
-	if !c.Anonymous && e.ledger.RequestedBy(c.Actor) {
-		return e.rejection(record.CodeOwnRequest, record.Document{"requested_by": e.ledger.Run.RequestedBy, "actor": c.Actor})
-	}
-	e.recordCommand(c, e.grant(stage))
-	return nil
-}
-
-func (e *Engine) reject(c Command) *record.RejectedError {
-	stage, rejected := e.approvalFor(c)
+	stage, rejected := c.Approves(e.ledger)
 	if rejected == nil {
-		e.recordCommand(c, e.deny(stage, &record.Error{Code: record.CodeApprovalRejected, Data: withText(e.cancelData(c), "stage", stage)}))
+		c.Record(e.ledger, e.grant(stage))
 	}
 	return rejected
 }
 
-// approvalFor returns the open approval that a command answers.
-func (e *Engine) approvalFor(c Command) (stage string, rejected *record.RejectedError) {
-	switch current := e.ledger.StageSpec().Name; {
-	case e.ledger.Run.State == record.RunPendingApprove && c.Stage == "":
+// Approves is Answers for an approval. Nobody approves what they have asked for.
+func (c Command) Approves(l *ledger.Ledger) (stage string, rejected *record.RejectedError) {
+	if stage, rejected = c.Answers(l); rejected == nil && !c.Anonymous && l.RequestedBy(c.Actor) {
+		return "", c.Rejection(l, record.CodeOwnRequest, record.Document{"requested_by": l.Run.RequestedBy, "actor": c.Actor})
+	}
+	return stage, rejected
+}
+
+func (e *Engine) reject(c Command) *record.RejectedError {
+	stage, rejected := c.Answers(e.ledger)
+	if rejected == nil {
+		c.Record(e.ledger, e.deny(stage, &record.Error{Code: record.CodeApprovalRejected, Data: withText(e.cancelData(c), "stage", stage)}))
+	}
+	return rejected
+}
+
+// Answers returns the open approval that a command answers.
+func (c Command) Answers(l *ledger.Ledger) (stage string, rejected *record.RejectedError) {
+	switch current := l.StageSpec().Name; {
+	case l.Run.State == record.RunPendingApprove && c.Stage == "":
 		return "", nil
-	case e.ledger.Running() && e.ledger.StageWait(record.WaitApproval) != nil && cmp.Or(c.Stage, current) == current:
+	case l.Running() && l.StageWait(record.WaitApproval) != nil && cmp.Or(c.Stage, current) == current:
 		return current, nil
 	case c.Stage == "":
-		return "", e.wrongState(c, record.RunPendingApprove, record.RunRunning)
+		return "", c.WrongState(l, record.RunPendingApprove, record.RunRunning)
 	}
-	for _, st := range slices.Backward(e.ledger.Run.Stages) {
+	for _, st := range slices.Backward(l.Run.Stages) {
 		if st.Name == c.Stage {
-			rejected = e.wrongState(c)
+			rejected = c.WrongState(l)
 			maps.Copy(rejected.Data, record.Document{
-				"stage": c.Stage, "run_state": string(e.ledger.Run.State), "state": string(st.State), "allowed": []any{string(record.StagePending)}})
+				"stage": c.Stage, "run_state": string(l.Run.State), "state": string(st.State), "allowed": []any{string(record.StagePending)}})
 			return "", rejected
 		}
 	}
 	var names []any
-	for i := range e.ledger.Spec.Stages {
-		names = append(names, e.ledger.Spec.Stages[i].Name)
+	for i := range l.Spec.Stages {
+		names = append(names, l.Spec.Stages[i].Name)
 	}
 	return "", &record.RejectedError{Code: record.CodeBadValue, Data: record.Document{"field": "stage", "allowed": names}}
 }

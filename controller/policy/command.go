@@ -24,46 +24,58 @@ func (e *Engine) onCommand(c Command) *record.RejectedError {
 	if handle == nil {
 		return &record.RejectedError{Code: record.CodeNotSupported, Data: record.Document{"verb": string(c.Verb)}}
 	}
+	if c.All {
+		return c.Rejection(e.ledger, record.CodeNotForCampaign, record.Document{"what": "all", "campaign": false})
+	}
 	rejected := handle(e, c)
-	if run := &e.ledger.Run; rejected == nil && c.Request != nil {
-		e.ledger.AddRequest(*c.Request.About(record.AuditTarget{Cluster: run.Cluster, Playbook: run.Playbook.Name, RunID: run.ID, Stage: c.Stage, Node: c.Node}))
+	if rejected == nil {
+		c.Audit(e.ledger)
 	}
 	return rejected
 }
 
-// rejection returns a refusal that names the run.
-func (e *Engine) rejection(code string, data record.Document) *record.RejectedError {
-	data["run"] = e.ledger.Run.ID
+// The exported methods of Command serve the engine of campaigns too.
+
+// Audit puts the record of the command's request into the next commit.
+func (c Command) Audit(l *ledger.Ledger) {
+	if run := &l.Run; c.Request != nil {
+		l.AddRequest(*c.Request.About(record.AuditTarget{Cluster: run.Cluster, Playbook: run.Playbook.Name, RunID: run.ID, Stage: c.Stage, Node: c.Node}))
+	}
+}
+
+// Rejection returns a refusal that names the run.
+func (Command) Rejection(l *ledger.Ledger, code string, data record.Document) *record.RejectedError {
+	data["run"] = l.Run.ID
 	return &record.RejectedError{Code: code, Data: data}
 }
 
-// wrongState rejects a command that the run's state does not allow.
-func (e *Engine) wrongState(c Command, allowed ...record.RunState) *record.RejectedError {
-	data := record.Document{"verb": string(c.Verb), "state": string(e.ledger.Run.State), "allowed": ledger.ListData(allowed)}
-	if e.ledger.Run.Outcome != "" && !e.ledger.Ended() {
-		if data["outcome"] = string(e.ledger.Run.Outcome); e.ledger.Pass.AfterOutcome() {
-			data["pass"] = string(e.ledger.Pass.Kind)
+// WrongState rejects a command that the run's state does not allow.
+func (c Command) WrongState(l *ledger.Ledger, allowed ...record.RunState) *record.RejectedError {
+	data := record.Document{"verb": string(c.Verb), "state": string(l.Run.State), "allowed": ledger.ListData(allowed)}
+	if l.Run.Outcome != "" && !l.Ended() {
+		if data["outcome"] = string(l.Run.Outcome); l.Pass.AfterOutcome() {
+			data["pass"] = string(l.Pass.Kind)
 		}
 	}
-	return e.rejection(record.CodeWrongState, data)
+	return c.Rejection(l, record.CodeWrongState, data)
 }
 
-// recordCommand adds the event of a command, with its actor and reason.
-func (e *Engine) recordCommand(c Command, event record.Event) {
+// Record adds the event of a command, with its actor and reason.
+func (c Command) Record(l *ledger.Ledger, event record.Event) {
 	if event.Node == "" {
-		e.ledger.SetLastCommand(c.Command, c.Actor)
+		l.SetLastCommand(c.Command, c.Actor)
 	}
 	data := withText(record.Document{}, "reason", c.Reason)
 	maps.Copy(data, event.Data)
 	event.Actor, event.Data = c.Actor, data
-	e.ledger.AddEvent(event)
+	l.AddEvent(event)
 }
 
 func (e *Engine) pause(c Command) *record.RejectedError {
 	if !e.ledger.Running() {
-		return e.wrongState(c, record.RunRunning)
+		return c.WrongState(e.ledger, record.RunRunning)
 	}
-	e.recordCommand(c, record.Event{Type: record.EventRunPausing, Data: e.stopSoon(record.RunPausing)})
+	c.Record(e.ledger, record.Event{Type: record.EventRunPausing, Data: e.stopSoon(record.RunPausing)})
 	return nil
 }
 
@@ -71,10 +83,10 @@ func (e *Engine) resume(c Command) *record.RejectedError {
 	paused := e.ledger.Run.State == record.RunPaused || e.ledger.Run.State == record.RunPausing
 	held := c.OverrideLimit && e.ledger.Run.State == record.RunRunning && e.ledger.Run.HeldByLimit() != nil
 	if !paused && !held {
-		return e.wrongState(c, record.RunPaused, record.RunPausing)
+		return c.WrongState(e.ledger, record.RunPaused, record.RunPausing)
 	}
 	if e.overrideLimit(c); paused {
-		e.recordCommand(c, record.Event{Type: record.EventRunResumed})
+		c.Record(e.ledger, record.Event{Type: record.EventRunResumed})
 		e.unpause()
 	}
 	return nil
@@ -84,7 +96,7 @@ func (e *Engine) resume(c Command) *record.RejectedError {
 func (e *Engine) overrideLimit(c Command) {
 	if c.OverrideLimit {
 		e.ledger.OverrideLimit()
-		e.recordCommand(c, record.Event{Type: record.EventLimitOverridden})
+		c.Record(e.ledger, record.Event{Type: record.EventLimitOverridden})
 		e.dropLimitWaits(e.batches.groups...)
 		e.retryRefused()
 	}
@@ -121,7 +133,7 @@ func (e *Engine) unpause() {
 // cancel ends the run. Once it is cancelled, rolling back or cleaning up, only a first kill changes anything.
 func (e *Engine) cancel(c Command) *record.RejectedError {
 	if e.ledger.Ended() || (e.ledger.Run.State == record.RunCancelling || e.ledger.Pass.AfterOutcome()) && (e.ledger.Run.Kill || !c.Kill) {
-		return e.wrongState(c, record.RunPendingApprove, record.RunPending, record.RunRunning, record.RunPausing, record.RunPaused)
+		return c.WrongState(e.ledger, record.RunPendingApprove, record.RunPending, record.RunRunning, record.RunPausing, record.RunPaused)
 	}
 	e.ledger.SetError(&record.Error{Code: record.CodeCancelled, Data: e.cancelData(c)})
 	e.cancelRollback()
@@ -134,7 +146,7 @@ func (e *Engine) cancel(c Command) *record.RejectedError {
 	} else {
 		event.Data = e.stopSoon(record.RunCancelling)
 	}
-	e.recordCommand(c, event)
+	c.Record(e.ledger, event)
 	return nil
 }
 
@@ -156,14 +168,14 @@ func (e *Engine) resolve(c Command) *record.RejectedError {
 	n := e.ledger.Node(c.Node)
 	switch {
 	case n == nil:
-		return e.rejection(record.CodeNoSuchNode, record.Document{"node": c.Node})
+		return c.Rejection(e.ledger, record.CodeNoSuchNode, record.Document{"node": c.Node})
 	case c.State != record.NodeDone && c.State != record.NodeFailed:
 		return &record.RejectedError{Code: record.CodeBadValue, Data: record.Document{"field": "state", "allowed": []any{"DONE", "FAILED"}}}
 	case n.State != record.NodeUnknown && !n.Unsettled() && (n.State != record.NodeFailed || c.State != record.NodeDone):
-		return e.rejection(record.CodeWrongState, record.Document{
+		return c.Rejection(e.ledger, record.CodeWrongState, record.Document{
 			"verb": string(c.Verb), "node": c.Node, "state": string(n.State), "allowed": []any{string(record.NodeUnknown)}})
 	}
-	e.recordCommand(c, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
+	c.Record(e.ledger, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
 	if n.Unsettled() {
 		if e.writeOff(n); n.Switched() { // that says nothing about its stages
 			e.taskSettled(n, true)

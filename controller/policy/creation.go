@@ -30,6 +30,25 @@ func AwaitApproval(create *record.Commit, spec *playbook.Spec) bool {
 	return true
 }
 
+// Preapprove gives a new run all the approvals that its playbook wants, in the name of somebody who has approved its campaign.
+func Preapprove(create *record.Commit, spec *playbook.Spec, approver string) {
+	l := ledger.New(create.Run, spec)
+	approved := func(event record.Event) {
+		event.Actor, event.Data = approver, record.Document{"reason": "with campaign " + create.Run.Parent.Campaign}
+		l.AddEvent(event)
+	}
+	if spec.Approval != nil {
+		approved(record.Event{Type: record.EventRunApproved})
+	}
+	for i, stage := range l.Pass.Stages {
+		if stage.Approval != nil {
+			l.Preapprove(i)
+			approved(record.Event{Type: record.EventStageApproved, Stage: stage.Name})
+		}
+	}
+	l.Amend(create)
+}
+
 // StartAtCreation starts a new run in the commit that creates it. The caller has found its cluster free, and not frozen.
 func StartAtCreation(create *record.Commit, spec *playbook.Spec, now time.Time) {
 	l := ledger.New(create.Run, spec)

@@ -40,7 +40,8 @@ type Config struct {
 	// Claimed is true after a takeover, and when this leader has had to read the run again.
 	Claimed bool
 	Refused Refused
-	Freezes choose.Freezes // of the run's cluster
+	Freezes choose.Freezes    // of the run's cluster
+	Cluster *playbook.Cluster // its document; nil: it has none
 	// CommitBytes replaces the constant of that name, unless it is 0.
 	CommitBytes int
 	// Simulated is true in a preview: see choose.View.
@@ -98,6 +99,7 @@ func Load(config Config, run record.Run, spec *playbook.Spec, nodes []record.Run
 	e := &Engine{config: config, where: where, ledger: l, view: choose.NewView(&l.Records), unwell: map[*ledger.Node]*record.Error{}}
 	e.view.Grace, e.view.Simulated, e.view.Unstorable = cmp.Or(spec.Membership.Grace, config.Grace), config.Simulated, config.Refused.Run != ""
 	e.view.SetFreezes(config.Freezes)
+	e.view.SetCluster(config.Cluster)
 	e.facts = factRequests{effects: &e.cycle.effects, open: map[FactKey]FactRequest{}}
 	e.orders.effects, e.batches.changes = &e.cycle.effects, 1
 	e.refused = map[*ledger.Node]string{}

@@ -8,6 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/controller/reservation"
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -27,6 +28,12 @@ type Queue choose.Queue
 
 // Freezes replace the freezes of the cluster.
 type Freezes choose.Freezes
+
+// Cluster replaces the document of the cluster. It is nil if there is none.
+type Cluster struct{ *playbook.Cluster }
+
+// Keep says whether the run's campaign keeps it from being finished.
+type Keep bool
 
 // Members reports which nodes have a live key.
 type Members struct {
@@ -83,8 +90,10 @@ type Unlocked struct{ Nodes []string }
 type Command struct {
 	record.Command
 	Actor     string
-	Also      []string              // see record.Request.Also
-	Anonymous bool                  // the installation has no login, so actors cannot be told apart
+	Also      []string // see record.Request.Also
+	Anonymous bool     // the installation has no login, so actors cannot be told apart
+	Caller    record.Caller
+	Revisions map[string]int64      // for the children of a campaign that is retried; nil: as they are
 	Request   *record.RequestRecord // committed with the command's changes
 }
 
@@ -92,6 +101,8 @@ func (Tick) input()         {}
 func (Admit) input()        {}
 func (Queue) input()        {}
 func (Freezes) input()      {}
+func (Cluster) input()      {}
+func (Keep) input()         {}
 func (Members) input()      {}
 func (Facts) input()        {}
 func (Assumed) input()      {}
@@ -114,6 +125,10 @@ func (e *Engine) take(input Input) *record.RejectedError {
 		e.queue.behind = choose.Queue(in)
 	case Freezes:
 		e.view.SetFreezes(choose.Freezes(in))
+	case Cluster:
+		e.view.SetCluster(in.Cluster)
+	case Keep:
+		e.ledger.Keep(bool(in))
 	case Members:
 		e.onMembers(in)
 	case Facts:

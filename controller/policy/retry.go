@@ -30,9 +30,9 @@ func (e *Engine) retry(c Command) *record.RejectedError {
 	data := record.Document{"nodes": int64(len(ids)), "named": ledger.ListData(ids[:min(len(ids), ledger.MaxEventNames)])}
 	if e.ledger.Ended() {
 		e.ledger.Reopen(e.lastPlace(), e.stagesToRetry(nodes))
-		e.recordCommand(c, record.Event{Type: record.EventRunRetried, Data: e.ledger.WithPass(data)})
+		c.Record(e.ledger, record.Event{Type: record.EventRunRetried, Data: e.ledger.WithPass(data)})
 	} else {
-		e.recordCommand(c, record.Event{Type: record.EventRunRetried, Data: data})
+		c.Record(e.ledger, record.Event{Type: record.EventRunRetried, Data: data})
 		e.ledger.AddEvent(record.Event{Type: record.EventRunResumed, Actor: c.Actor, Data: record.Document{}})
 		e.unpause()
 	}
@@ -43,18 +43,18 @@ func (e *Engine) retry(c Command) *record.RejectedError {
 // nodesToRetry returns the nodes that a command names, or else all that can be retried.
 func (e *Engine) nodesToRetry(c Command) ([]*ledger.Node, *record.RejectedError) {
 	if !e.ledger.Ended() && (e.ledger.Run.State != record.RunPaused || e.ledger.Run.Outcome != "") {
-		return nil, e.wrongState(c, record.RunPaused, record.RunFailed, record.RunCancelled, record.RunDone)
+		return nil, c.WrongState(e.ledger, record.RunPaused, record.RunFailed, record.RunCancelled, record.RunDone)
 	}
 	if e.ledger.Run.StartTS == nil { // it may not even have been approved
-		return nil, e.rejection(record.CodeNothingToRetry, record.Document{"state": string(e.ledger.Run.State), "begun": false})
+		return nil, c.Rejection(e.ledger, record.CodeNothingToRetry, record.Document{"state": string(e.ledger.Run.State), "begun": false})
 	}
 	for _, id := range c.Nodes {
 		n := e.ledger.Node(id)
 		if n == nil {
-			return nil, e.rejection(record.CodeNoSuchNode, record.Document{"node": id})
+			return nil, c.Rejection(e.ledger, record.CodeNoSuchNode, record.Document{"node": id})
 		}
 		if why := e.whyNoRetry(n); why != "" {
-			return nil, e.rejection(record.CodeNotRetried, record.Document{"node": id, "state": string(n.State), "why": why})
+			return nil, c.Rejection(e.ledger, record.CodeNotRetried, record.Document{"node": id, "state": string(n.State), "why": why})
 		}
 	}
 	nodes := e.ledger.Filter(func(n *ledger.Node) bool {
@@ -62,7 +62,7 @@ func (e *Engine) nodesToRetry(c Command) ([]*ledger.Node, *record.RejectedError)
 	})
 	if len(nodes) == 0 && !e.ledger.MaintenanceIs(record.MaintenanceLeftOn) { // else there is exit to retry
 		unsettled := e.ledger.Filter(func(n *ledger.Node) bool { return e.whyNoRetry(n) == whyUnsettled })
-		return nil, e.rejection(record.CodeNothingToRetry, record.Document{"state": string(e.ledger.Run.State), "unsettled": int64(len(unsettled))})
+		return nil, c.Rejection(e.ledger, record.CodeNothingToRetry, record.Document{"state": string(e.ledger.Run.State), "unsettled": int64(len(unsettled))})
 	}
 	return nodes, nil
 }

@@ -18,7 +18,7 @@ func describe(run record.Run, spec *playbook.Spec, seen *choose.Facts) record.Pl
 	plan := record.Plan{
 		Cluster: run.Cluster, Params: run.Params, Where: run.Where, Only: run.Nodes, ObservedTS: run.CreatedTS,
 		Playbook: record.PlanPlaybook{Name: run.Playbook.Name, Version: run.Playbook.Version, Revision: run.Playbook.Revision},
-		Approval: describeApproval(v, spec.Approval), Together: spec.Together, Windows: describeWindows(spec.Windows, run.CreatedTS),
+		Approval: spec.Approval.Planned(v.RunVars()), Together: spec.Together, Windows: describeWindows(spec.Windows, run.CreatedTS),
 	}
 	if m := spec.Maintenance; m != nil {
 		plan.Maintenance = &record.PlanMaintenance{
@@ -38,7 +38,7 @@ func describe(run record.Run, spec *playbook.Spec, seen *choose.Facts) record.Pl
 
 func describeStage(v *choose.View, stage *playbook.Stage, pass record.PassKind, seen *choose.Facts) record.PlanStage {
 	d := record.PlanStage{
-		Name: stage.Name, Pass: pass, Approval: describeApproval(v, stage.Approval), OnFailure: string(stage.OnFailure),
+		Name: stage.Name, Pass: pass, Approval: stage.Approval.Planned(v.RunVars()), OnFailure: string(stage.OnFailure),
 		AtRunTime: targetsAtRunTime(stage), Batches: []record.PlanBatch{}, BatchPause: durationText(stage.BatchPause),
 		Steps: describeSteps(stage.Steps), Rollback: describeSteps(stage.Rollback),
 		Guard: describeGuard(v, stage.Guard, seen), Health: describeHealth(v, stage, seen),
@@ -81,17 +81,6 @@ func sharded(seen *choose.Facts) bool {
 		}
 	}
 	return false
-}
-
-func describeApproval(v *choose.View, approval *playbook.Approval) *record.PlanApproval {
-	if approval == nil {
-		return nil
-	}
-	d := &record.PlanApproval{Message: approval.Message.Known().Text(v.RunVars())}
-	if approval.Timeout > 0 {
-		d.Timeout, d.OnTimeout = approval.Timeout.String(), string(approval.OnTimeout)
-	}
-	return d
 }
 
 func describeSteps(steps []playbook.Step) []record.PlanStep {

@@ -115,6 +115,7 @@ func separateAll(nodes []record.RunNode) []record.RunNode {
 // separate is a record that shares nothing with the engine that the engine changes: a history is only added to.
 func separate(n record.RunNode) record.RunNode {
 	n.Stages, n.Actions, n.History = slices.Clone(n.Stages), slices.Clone(n.Actions), slices.Clip(n.History)
+	n.Children = slices.Clone(n.Children)
 	return n
 }
 

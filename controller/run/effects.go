@@ -117,10 +117,11 @@ func (r *Runner) Members(complete bool, present []record.Node, gone []string) {
 	r.mailbox.Members(complete, present, gone)
 }
 
-// Freezes tells the run all freezes of its cluster. It does not block.
-func (r *Runner) Freezes(freezes choose.Freezes) { r.mailbox.Freezes(freezes) }
+// Rules tells the run the rules of its cluster. It does not block.
+func (r *Runner) Rules(rules choose.Rules) { r.mailbox.merge(func(w *merged) { w.rules = &rules }) }
 
-// Post gives the run what an operator wants, also before it runs, and returns what waits for the answer.
+// Post gives the run what an operator wants, also before it runs, and returns what waits for the commit. A command that the run's
+// state does not allow is a *record.RejectedError. ErrClosed means that the runner has ended first.
 func (r *Runner) Post(ctx context.Context, input policy.Input) (wait func(ctx context.Context) (record.Run, error)) {
 	p := post{input: input, answer: make(chan answer, 1)}
 	err := r.mailbox.Put(ctx, p)
@@ -130,12 +131,6 @@ func (r *Runner) Post(ctx context.Context, input policy.Input) (wait func(ctx co
 		}
 		return p.wait(ctx)
 	}
-}
-
-// Command tells the run what an operator wants, and returns the run once that is committed. A command that the run's state does not
-// allow is a *record.RejectedError. ErrClosed means that the runner has ended first.
-func (r *Runner) Command(ctx context.Context, command policy.Command) (record.Run, error) {
-	return r.Post(ctx, command)(ctx)
 }
 
 // Forget has what may still run on a node written off, and returns once that is committed: an operator forgets the node. ErrClosed

@@ -22,6 +22,7 @@ var ErrClosed = errors.New("the runner has ended")
 type post struct {
 	input  policy.Input
 	answer chan answer // nil or buffered
+	news   *news       // for a campaign; may be nil
 }
 
 type answer struct {
@@ -46,7 +47,9 @@ type merged struct {
 	present  map[string]record.Node
 	gone     map[string]struct{}
 	unlocked map[string]struct{}
-	freezes  *choose.Freezes
+	rules    *choose.Rules
+	children map[string]record.Run // of a campaign
+	wake     bool
 	admit    bool
 	behind   cluster.Before
 	queued   bool
@@ -124,11 +127,6 @@ func (m *mailbox) Unlocked(node string) {
 	})
 }
 
-// Freezes reports all freezes of the cluster.
-func (m *mailbox) Freezes(freezes choose.Freezes) {
-	m.merge(func(w *merged) { w.freezes = &freezes })
-}
-
 // Queued tells the run behind which run it is queued, or, where there is none, that it may begin.
 func (m *mailbox) Queued(behind cluster.Before) {
 	m.merge(func(w *merged) { w.admit, w.behind, w.queued = behind.Run == "", behind, behind.Run != "" })
@@ -157,8 +155,11 @@ func (w *merged) take() []post {
 		}
 		posts = append(posts, post{input: unlocked})
 	}
-	if w.freezes != nil {
-		posts = append(posts, post{input: policy.Freezes(*w.freezes)})
+	if w.rules != nil {
+		posts = append(posts, post{input: policy.Freezes(w.rules.Freezes)}, post{input: policy.Cluster{Cluster: w.rules.Document}})
+	}
+	if w.children != nil || w.wake {
+		posts = append(posts, w.campaignNews())
 	}
 	if w.admit {
 		posts = append(posts, post{input: policy.Admit{}})

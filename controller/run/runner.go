@@ -37,8 +37,11 @@ type Shared struct {
 	Inventory *cluster.Inventory
 	Capacity  *cluster.Capacity
 	Term      record.Term
-	// Freezes are those of a cluster, which a runner reads when it begins; after that it is told by its method Freezes.
-	Freezes func(cluster string) choose.Freezes
+	// Rules returns those of a cluster. A runner reads them when it begins; after that its method Rules is called.
+	Rules func(cluster string) choose.Rules
+	// Children serves campaigns. ChildCommitted is called after each commit of a run that has a Parent, and must not block.
+	Children       children
+	ChildCommitted func(child record.Run)
 	// Clock measures the whole term: elapsed time is the leader's own.
 	Clock record.Clock
 	// HigherTerm is told of a term that a node's agent knows and that is later than Term. It is false where the leader continues
@@ -59,15 +62,16 @@ type Config struct {
 // Runner owns one run: it is the only writer of the run's records.
 type Runner struct {
 	Shared
-	id        string
-	cluster   string
-	policy    policy.Config
-	spec      *playbook.Spec
-	log       hclog.Logger
-	mailbox   *mailbox
-	committed *committed
-	actions   atomic.Int64 // that are being sent, followed or stopped
-	requests  atomic.Int64 // for facts, that are being asked
+	id         string
+	cluster    string
+	isCampaign bool
+	policy     policy.Config
+	spec       *playbook.Spec
+	log        hclog.Logger
+	mailbox    *mailbox
+	committed  *committed
+	actions    atomic.Int64 // that are being sent, followed or stopped
+	requests   atomic.Int64 // for facts, that are being asked
 
 	// Of Run, which alone uses them.
 	engine   *policy.Engine
@@ -87,7 +91,7 @@ type dispatched struct {
 // New makes the runner of a run as a claim has read it, or as it was created.
 func New(config Config) *Runner {
 	r := &Runner{
-		Shared: config.Shared, id: config.Run.ID, cluster: config.Run.Cluster, policy: config.Policy, spec: config.Spec,
+		Shared: config.Shared, id: config.Run.ID, cluster: config.Run.Cluster, isCampaign: config.Run.Campaign != nil, policy: config.Policy, spec: config.Spec,
 		log: config.Log.With("run", config.Run.ID), mailbox: newMailbox(), stamped: config.Run.Stamped,
 		committed: newCommitted(config.Run, config.Nodes),
 		dispatch:  map[string]dispatched{}, asking: map[policy.FactKey]context.CancelFunc{},
@@ -113,16 +117,19 @@ func (r *Runner) Run(ctx context.Context) error {
 			return fmt.Errorf("load the playbook of run %s: %w", run.ID, err)
 		}
 	}
-	config := r.policy
-	config.Freezes = r.Shared.Freezes(r.cluster)
+	ctx, cancel := context.WithCancel(ctx)
+	defer r.work.Wait()
+	defer cancel()
+	if r.isCampaign {
+		return r.runCampaign(ctx, run, nodes)
+	}
+	config, rules := r.policy, r.Shared.Rules(r.cluster)
+	config.Freezes, config.Cluster = rules.Freezes, rules.Document
 	if r.engine, err = policy.Load(config, run, r.spec, nodes, r.Inventory.Known(r.cluster)); err != nil {
 		return err
 	}
 	r.Capacity.Attach(r.cluster, r.id, r.mailbox)
 	r.Inventory.WithPresent(r.cluster, func(present []record.Node) { r.mailbox.Members(true, present, nil) })
-	ctx, cancel := context.WithCancel(ctx)
-	defer r.work.Wait()
-	defer cancel()
 	return r.loop(ctx)
 }
 
@@ -133,7 +140,7 @@ func (r *Runner) loop(ctx context.Context) error {
 		return err
 	}
 	for {
-		if done, err := r.stampIfFinished(ctx); done || err != nil {
+		if done, err := r.stampIfFinished(ctx, new(r.engine.Run())); done || err != nil {
 			return err
 		}
 		posts, ok := r.mailbox.Drain(ctx, r.Clock, effects.WakeAt, effects.Continue, r.engine.Weight)
@@ -157,7 +164,7 @@ func (r *Runner) loop(ctx context.Context) error {
 			}
 			return err
 		}
-		r.answer(posts, rejected)
+		answerEach(posts, r.engine.Run(), rejected)
 		if effects, err = r.carryOut(ctx, record.Commit{}, next, false); err != nil {
 			return err
 		}
@@ -182,16 +189,15 @@ func (r *Runner) carryOut(ctx context.Context, commit record.Commit, effects pol
 
 // stampIfFinished gives up the place of a run that has ended, stamps the records of one that is finished, and reports whether nothing is
 // left to do for it.
-func (r *Runner) stampIfFinished(ctx context.Context) (bool, error) {
-	run := r.engine.Run()
-	if run.State.Final() && !r.ended {
+func (r *Runner) stampIfFinished(ctx context.Context, run *record.Run) (bool, error) {
+	if run.State.Final() && !r.ended && !r.isCampaign {
 		r.ended = true
 		r.Capacity.Ended(r.cluster, r.id)
 		r.Capacity.Leave(r.cluster, r.id)
 	}
 	r.ended = run.State.Final()
 	if run.FinishTS == nil {
-		return false, nil
+		return run.Rests() && r.mailbox.CloseIfEmpty(), nil
 	}
 	for backoff := store.Backoff(); !r.stamped; {
 		failpoint.Point(failpoint.Stamping)
@@ -252,12 +258,16 @@ func (r *Runner) commitWithRetry(ctx context.Context, commit record.Commit) erro
 	failpoint.Point(failpoint.Committed)
 	r.committed.take(&commit)
 	r.Capacity.Committed(&commit.Run)
+	if commit.Run.Parent != nil {
+		r.ChildCommitted(Snapshot(commit.Run))
+	}
 	r.stamped = false
 	logEvents(r.log, commit.Events)
 	return nil
 }
 
-func (r *Runner) answer(posts []post, rejected map[int]*record.RejectedError) {
+// answerEach answers posts with a run, or with the refusal at their index.
+func answerEach(posts []post, run record.Run, rejected map[int]*record.RejectedError) {
 	for i, p := range posts {
 		if p.answer == nil {
 			continue
@@ -265,7 +275,7 @@ func (r *Runner) answer(posts []post, rejected map[int]*record.RejectedError) {
 		if refusal := rejected[i]; refusal != nil {
 			p.answer <- answer{err: refusal}
 		} else {
-			p.answer <- answer{run: Snapshot(r.engine.Run())}
+			p.answer <- answer{run: Snapshot(run)}
 		}
 	}
 }

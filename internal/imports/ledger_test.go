@@ -23,7 +23,7 @@ var owned = []string{
 
 func TestOnlyTheLedgerChangesRecords(t *testing.T) {
 	c := newChecker(t)
-	for _, p := range list(t, "./controller/policy", "./controller/policy/choose", "./controller/preview") {
+	for _, p := range list(t, "./controller/policy", "./controller/policy/choose", "./controller/campaign", "./controller/preview") {
 		sources := map[string]any{}
 		for _, name := range p.GoFiles {
 			sources[filepath.Join(p.Dir, name)] = nil

@@ -17,7 +17,7 @@ const (
 
 func TestThePolicyHasSmallFilesAndFunctions(t *testing.T) {
 	files := 0
-	for _, p := range list(t, "./controller/policy/...", "./controller/preview") {
+	for _, p := range list(t, "./controller/policy/...", "./controller/campaign", "./controller/preview") {
 		for _, name := range p.GoFiles {
 			files++
 			set := token.NewFileSet()

@@ -111,3 +111,18 @@ func NextFreeze(v *View) *time.Time {
 	}
 	return v.freezes.next(v.WallClock())
 }
+
+// Rules are what holds for every run in a cluster.
+type Rules struct {
+	Freezes  Freezes
+	Document *playbook.Cluster // nil: none
+}
+
+// ClosedAtStart returns the freeze or window for which a run of a playbook would have to wait before its first batch, or nil.
+func ClosedAtStart(rules Rules, spec *playbook.Spec, overrideFreeze, overrideLimit bool, now time.Time) *record.Wait {
+	l := ledger.New(record.Run{CreatedTS: now, OverrideFreeze: overrideFreeze, OverrideLimit: overrideLimit}, spec)
+	v := NewView(&l.Records)
+	v.SetFreezes(rules.Freezes)
+	v.SetCluster(rules.Document)
+	return v.closed()
+}

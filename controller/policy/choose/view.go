@@ -15,6 +15,7 @@
 package choose
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -74,11 +75,13 @@ type View struct {
 	// LookedAfter is how many batches had opened when all agents were last asked whether their nodes are still well.
 	LookedAfter int
 
-	freezes Freezes
-	steps   playbook.Steps // bounds expressions over many nodes, for one moment
+	freezes  Freezes
+	document *playbook.Cluster // of the cluster; never nil
+	steps    playbook.Steps    // bounds expressions over many nodes, for one moment
 
 	// Memos. They make decisions faster, not different.
 	runVar     map[string]any
+	clusterVar map[string]any
 	calendar   calendarMemo
 	cluster    *clusterState
 	order      ledger.PerNode[orderMemo]
@@ -93,10 +96,12 @@ type Silence struct {
 
 // NewView returns a view of records.
 func NewView(r *ledger.Records) *View {
-	return &View{
+	v := &View{
 		Records: r, Locked: map[*ledger.Node]bool{}, Holders: map[string]reservation.Holder{}, Silent: map[*ledger.Node]Silence{},
 		runVar: map[string]any{"id": r.Run.ID, "cluster": r.Run.Cluster, "playbook": r.Run.Playbook.Name, "requested_by": r.Run.RequestedBy},
 	}
+	v.SetCluster(nil)
+	return v
 }
 
 // TimeChanged tells the view that Now has changed.
@@ -107,6 +112,12 @@ func (v *View) StatusChanged() { v.cluster = nil }
 
 // SetFreezes replaces the freezes of the cluster.
 func (v *View) SetFreezes(freezes Freezes) { v.freezes, v.calendar = freezes, calendarMemo{} }
+
+// SetCluster replaces the document of the cluster. It is nil if there is none.
+func (v *View) SetCluster(document *playbook.Cluster) {
+	v.document, v.calendar = cmp.Or(document, &playbook.Cluster{}), calendarMemo{}
+	v.clusterVar = playbook.ClusterVar(v.Run.Cluster, v.document.Labels)
+}
 
 // Facts are one observation of some nodes. A nil *Facts means that nobody was asked.
 type Facts struct {
@@ -142,7 +153,7 @@ func (f *Facts) Node(id string) *record.Node {
 
 // RunVars returns the variables that every expression sees.
 func (v *View) RunVars() playbook.Vars {
-	return playbook.Vars{"params": map[string]any(v.Run.Params), "run": v.runVar}
+	return playbook.Vars{"params": map[string]any(v.Run.Params), "run": v.runVar, "cluster": v.clusterVar}
 }
 
 // Vars returns the variables of an expression about a node or, if n is nil, about the cluster. Facts that were not reported are absent.

@@ -142,9 +142,9 @@ func (l *Ledger) End(state record.RunState, err *record.Error) {
 	l.AddEvent(record.Event{Type: record.EventRunFinished, Data: WithCause(record.Document{"state": string(state)}, err)})
 }
 
-// StampFinish sets finish_ts once the run has ended and none of its actions is unsettled. It clears it after a retry.
+// StampFinish sets finish_ts once the run has ended and none of its actions is unsettled, unless it is kept. It clears it after a retry.
 func (l *Ledger) StampFinish() {
-	switch finished := l.Ended() && l.Run.Unsettled == 0; {
+	switch finished := l.Ended() && l.Run.Unsettled == 0 && !l.Run.Kept; {
 	case finished && l.Run.FinishTS == nil:
 		l.change().FinishTS = new(l.Now)
 	case !finished && l.Run.FinishTS != nil:

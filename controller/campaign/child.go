@@ -1,0 +1,283 @@
+package campaign
+
+import (
+	"cmp"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// maxAttention bounds how many waiting children the run's record names.
+const maxAttention = 20
+
+// followed reports whether the campaign waits for the end of a cluster's child.
+func followed(n *ledger.Node) bool {
+	entry := n.LastEntry()
+	return entry != nil && entry.State == record.NodeStageActing
+}
+
+// works reports whether a cluster's child goes on without a person.
+func works(n *ledger.Node) bool {
+	return followed(n) && (n.Child().Order != "" || n.Child().Needs == "")
+}
+
+func needsPerson(n *ledger.Node) bool { return followed(n) && !works(n) }
+
+// startChild continues a cluster's child, or makes a new one. It returns false if the cluster has failed instead.
+func (e *Engine) startChild(stage *playbook.Stage, n *ledger.Node, wave int) bool {
+	revision, last := e.ledger.Run.Campaign.Revisions[stage.Run.Playbook], n.Child()
+	if last != nil && last.Stage != stage.Name {
+		last = nil
+	}
+	params, err := e.params(stage, n)
+	if err != nil {
+		e.failCluster(n, err)
+		return false
+	}
+	next := record.Child{
+		RunID: record.ActionID(e.ledger.Run.ID, n.ID(), stage.Name, record.PassMain, "run", len(n.Children)+1),
+		Stage: stage.Name, Playbook: stage.Run.Playbook, Revision: revision, Params: params,
+	}
+	order := record.OrderStart
+	switch {
+	case last == nil:
+		e.ledger.AddChild(n, next)
+	case last.State == "": // it was never created
+		next.RunID, next.From, next.Orders = last.RunID, last.From, last.Orders
+		e.ledger.SetChild(n, next)
+	case last.Begun && last.Revision == revision:
+		order = record.OrderRetry
+	case !last.State.Final(): // it has to end first, and the cluster then gets another turn
+		replaced := *last
+		replaced.Replaced, order = true, record.OrderCancel
+		e.ledger.SetChild(n, replaced)
+	default:
+		if next.From = last.From; last.Begun {
+			next.From = last.RunID
+		}
+		e.ledger.AddChild(n, next)
+	}
+	e.ledger.SetWave(n, n.LastEntry(), wave)
+	e.follow(n)
+	e.tell(n, order)
+	return true
+}
+
+// follow makes the campaign wait for the end of a cluster's child.
+func (e *Engine) follow(n *ledger.Node) {
+	e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageActing, nil)
+	e.ledger.SetNodeError(n, nil)
+	e.ledger.SetNode(n, record.NodeRunning, nil)
+}
+
+// tell records an order for a cluster's child. It follows one that may be under way.
+func (e *Engine) tell(n *ledger.Node, order record.ChildOrder) {
+	child := *n.Child()
+	if child.Order == "" || child.Order == record.OrderPause && e.sent[child.RunID] != child.Orders {
+		child.Order, child.Orders = order, child.Orders+1
+	} else {
+		child.Then = order
+	}
+	e.ledger.SetChild(n, child)
+}
+
+// giveOrders makes effects of the orders that are not being carried out yet. A queued run cannot be paused, so that order waits.
+func (e *Engine) giveOrders() {
+	for _, n := range e.ledger.Nodes {
+		child := n.Child()
+		if child == nil || child.Order == "" || e.sent[child.RunID] == child.Orders || child.Order == record.OrderPause && child.State == record.RunPending {
+			continue
+		}
+		e.sent[child.RunID] = child.Orders
+		e.effects.Orders = append(e.effects.Orders, Order{Cluster: n.ID(), Child: *child, Withdrawn: begins(child.Order) && !e.ledger.Running()})
+	}
+}
+
+func begins(order record.ChildOrder) bool {
+	return order == record.OrderStart || order == record.OrderRetry
+}
+
+// onResult takes the end of an order.
+func (e *Engine) onResult(result Result) {
+	n := e.ledger.Node(result.Cluster)
+	child := *n.Child()
+	if child.RunID != result.Child.RunID || child.Orders != result.Child.Orders {
+		return
+	}
+	order, then := child.Order, child.Then
+	child.Order, child.Then = "", ""
+	if e.remember(result.Run); result.Refusal != nil || result.Deferred {
+		child.PausedWith = false
+	}
+	e.ledger.SetChild(n, child)
+	switch run := e.children[child.RunID]; {
+	case !begins(order):
+	case result.Deferred && (then == "" || run == nil || run.State.Final()):
+		e.requeue(n, nil)
+		return
+	case result.Deferred:
+	case result.Refusal == nil:
+		data := record.Document{"run": child.RunID, "playbook": child.Playbook, "revision": child.Revision}
+		if order == record.OrderRetry {
+			data["retried"] = true
+		}
+		e.ledger.AddEvent(record.Event{Type: record.EventChildStarted, Node: n.ID(), Stage: child.Stage, Data: data})
+	case result.Refusal.Code == record.CodeNothingToRetry && repaired(cmp.Or(run, e.children[child.From])):
+		e.passCluster(n, nil)
+		return
+	case run == nil || run.State.Final() && run.State != record.RunDone:
+		e.failCluster(n, &record.Error{Code: record.CodeChildRefused, Data: record.Document{"playbook": child.Playbook, "error": ledger.ErrorData(result.Refusal)}})
+		return
+	}
+	if then != "" {
+		e.tell(n, then)
+	}
+	e.sync(n)
+}
+
+// repaired reports whether people have accepted all nodes that a run had left unfinished. Run may be nil.
+func repaired(run *record.Run) bool {
+	if run == nil {
+		return false
+	}
+	for state, count := range run.Counts {
+		if count > 0 && state != record.NodeDone && state != record.NodeSkipped {
+			return false
+		}
+	}
+	return run.State.Final() && run.Counts[record.NodeDone] > 0 && run.Unsettled == 0
+}
+
+// remember keeps the latest state of a child. Run may be nil.
+func (e *Engine) remember(run *record.Run) {
+	if run != nil && (e.children[run.ID] == nil || e.children[run.ID].Rev < run.Rev) {
+		e.children[run.ID] = run
+	}
+}
+
+// observe takes in a commit of a child.
+func (e *Engine) observe(run *record.Run) {
+	e.remember(run)
+	if n := e.ledger.Node(run.Cluster); n != nil && n.Child() != nil && n.Child().RunID == run.ID {
+		e.sync(n)
+	}
+}
+
+// sync makes a cluster's record agree with its child, whoever has changed that. So a child that people repair counts as repaired.
+func (e *Engine) sync(n *ledger.Node) {
+	child, entry := *n.Child(), n.LastEntry()
+	run := e.children[child.RunID]
+	if run == nil || e.ledger.Ended() || begins(child.Order) || entry.Name != child.Stage || entry.State == record.NodeStageDone {
+		return
+	}
+	if needs := run.NeedsOperator(); needs != "" && needs != child.Needs && (!child.PausedWith || run.Error != nil) {
+		e.ledger.AddEvent(record.Event{Type: record.EventChildWaiting, Node: n.ID(), Stage: child.Stage, Data: record.Document{"run": run.ID, "needs": string(needs)}})
+	}
+	stopped := run.State == record.RunPausing || run.State == record.RunPaused
+	child.PausedWith = child.PausedWith && (child.Order != "" || stopped && run.Error == nil)
+	child.State, child.Begun, child.Needs = run.State, run.StartTS != nil, run.NeedsOperator()
+	e.ledger.SetChild(n, child)
+	switch {
+	case child.Order != "" && (child.Order != record.OrderPause || !run.State.Final()): // its result comes first
+	case run.State == record.RunDone:
+		e.dropOrders(n)
+		e.passCluster(n, nil)
+	case !run.State.Final():
+		if !followed(n) && run.State != record.RunPaused {
+			e.follow(n)
+		}
+	case followed(n):
+		e.dropOrders(n)
+		e.childEnded(n, run)
+	}
+}
+
+// dropOrders takes back a pause that has come too late.
+func (e *Engine) dropOrders(n *ledger.Node) {
+	child := *n.Child()
+	child.Order, child.Then, child.PausedWith = "", "", false
+	child.Orders++ // no result matches any more
+	e.ledger.SetChild(n, child)
+}
+
+// childEnded takes the end of a child that is not DONE.
+func (e *Engine) childEnded(n *ledger.Node, run *record.Run) {
+	data := record.Document{"run": run.ID, "state": string(run.State)}
+	if run.Error != nil {
+		data["error"] = ledger.ErrorData(run.Error)
+	}
+	switch {
+	case run.State == record.RunCancelled && e.ledger.Run.Outcome == record.RunCancelled:
+		e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageCancelled, &record.Error{Code: record.CauseRunCancelled})
+		e.ledger.SetNode(n, record.NodeCancelled, n.LastEntry().Cause)
+	case n.Child().Replaced:
+		e.requeue(n, nil)
+	default:
+		e.failCluster(n, &record.Error{Code: record.CodeChildFailed, Data: data})
+	}
+}
+
+// requeue makes a cluster wait for another turn in its last stage.
+func (e *Engine) requeue(n *ledger.Node, cause *record.Error) {
+	state := record.NodePending
+	if entry := n.LastEntry(); entry != nil && entry.State != record.NodeStageDone {
+		e.ledger.SetEntry(n, entry, record.NodeStagePending, cause)
+		e.ledger.SetWave(n, entry, 0)
+	}
+	if len(n.Stages) > 0 && n.Stages[0].State == record.NodeStageDone {
+		state = record.NodeWaiting
+	}
+	e.ledger.SetNodeError(n, nil)
+	e.ledger.SetNode(n, state, cause)
+}
+
+func (e *Engine) failCluster(n *ledger.Node, err *record.Error) {
+	e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageFailed, err)
+	e.ledger.SetNodeError(n, err)
+	e.ledger.SetNode(n, record.NodeFailed, err)
+}
+
+// passCluster ends a cluster's part in its last stage well. A cluster that was repaired late may have missed its next stage.
+func (e *Engine) passCluster(n *ledger.Node, cause *record.Error) {
+	entry := n.LastEntry()
+	index, after := e.ledger.SpecIndex(entry.Name), &record.Error{Code: record.CauseBetween, Data: record.Document{"after": entry.Name}}
+	e.ledger.SetEntry(n, entry, record.NodeStageDone, cause)
+	e.ledger.SetNodeError(n, nil)
+	if st := &e.ledger.Run.Stages[index]; st.AcceptedFailures > st.Counts[record.NodeFailed] {
+		e.ledger.AcceptFailedClusters(index, st.Counts[record.NodeFailed])
+	}
+	switch next := e.nextStage(n, index+1); {
+	case next < 0:
+		e.ledger.SetNode(n, record.NodeDone, cause)
+	case next < e.ledger.Run.StageIndex || e.ledger.Ended():
+		e.ledger.SetNode(n, record.NodeIncomplete, after)
+	default:
+		if e.ledger.SetNode(n, record.NodeWaiting, after); next == e.ledger.Run.StageIndex && e.ledger.StageOpen() {
+			e.ledger.SelectCluster(n, n.Labels)
+			e.ordered = nil
+		}
+	}
+}
+
+// waitForChildren makes the campaign wait for the children of some clusters.
+func (e *Engine) waitForChildren(clusters []*ledger.Node, data record.Document) {
+	child := clusters[0].Child()
+	data["run"], data["clusters"] = child.RunID, int64(len(clusters))
+	if needsPerson(clusters[0]) {
+		data["needs"] = string(child.Needs)
+	}
+	e.wait = &record.Wait{For: record.WaitChild, Stage: child.Stage, Node: clusters[0].ID(), Data: data}
+}
+
+// noteAttention names the children that wait for a person in the run's record, so that lists can show them first.
+func (e *Engine) noteAttention() {
+	paused := e.ledger.Run.State == record.RunPausing || e.ledger.Run.State == record.RunPaused
+	waiting := e.ledger.Filter(func(n *ledger.Node) bool { return needsPerson(n) && !(paused && n.Child().PausedWith) })
+	e.changeCampaign(func(c *record.Campaign) {
+		c.Attention, c.AttentionTotal = nil, len(waiting)
+		for _, n := range waiting[:min(len(waiting), maxAttention)] {
+			c.Attention = append(c.Attention, record.Attention{Cluster: n.ID(), RunID: n.Child().RunID, Needs: n.Child().Needs})
+		}
+	})
+}

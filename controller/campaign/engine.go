@@ -1,0 +1,286 @@
+// Package campaign is the engine of a campaign: a run whose nodes are clusters, and whose work is to start a child run in each.
+//
+// Like package policy it uses no clock, network, log or store, and it changes its records through a ledger. Apply returns one commit, and
+// the orders to carry out once that is stored. Orders follow from the records, so a new leader gives them again.
+//
+// These rules hold for any order of inputs:
+//
+//   - The id of a child is stored before the child is created. A cluster gets another child only after the last one has ended.
+//   - A child starts or is retried only while the campaign runs, its stage is within its budget, at_once has room, and the cluster could
+//     begin it at once.
+//   - A cluster that is done with a stage is not taken by that stage again.
+package campaign
+
+import (
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Fleet is what the leader knows of clusters now. Its methods must not block.
+type Fleet interface {
+	// Clusters returns all that have nodes or a document.
+	Clusters() []string
+	Labels(cluster string) map[string]string
+	// HasNodes reports whether the cluster has a node that is not disabled.
+	HasNodes(cluster string) bool
+	// Hold returns why a run of a revision could not begin in the cluster now, or nil. The run Own is not in its way.
+	Hold(cluster string, start Start) *record.Wait
+}
+
+// Start describes a child for Fleet.Hold.
+type Start struct {
+	Playbook                      string
+	Revision                      int64
+	Own                           string
+	OverrideFreeze, OverrideLimit bool
+}
+
+// Inputs are what has happened since the last Apply.
+type Inputs struct {
+	Children     []record.Run // as they were committed, in any order
+	Results      []Result
+	Commands     []policy.Command
+	RulesChanged bool // freezes, or the documents of clusters
+	Released     bool // no child is kept any more
+}
+
+// Order is what a child has to be told. Carry it out once under Child.RunID and Child.Orders, and answer with a Result.
+type Order struct {
+	Cluster string
+	Child   record.Child
+	// Withdrawn says that a start or retry is no longer wanted. An earlier leader may have carried it out already.
+	Withdrawn bool
+}
+
+// Result is how an Order has ended.
+type Result struct {
+	Order
+	Run      *record.Run   // the child afterwards; nil if it does not exist
+	Deferred bool          // nothing was done: the cluster could not begin after all, or the order was withdrawn
+	Refusal  *record.Error // nothing was done, and another try would end the same way
+}
+
+// Effects are what the runner does once the commit of the same Apply is stored.
+type Effects struct {
+	Orders []Order
+	WakeAt *time.Time // when the engine needs another Apply at the latest; nil: never
+}
+
+// Engine advances one campaign. It is not safe for concurrent use. Drop it if one of its commits fails.
+type Engine struct {
+	ledger *ledger.Ledger
+	view   *choose.View
+	fleet  Fleet
+
+	// Known only in memory. A new leader learns it again.
+	children map[string]*record.Run // the latest that is known, by id
+	sent     map[string]int         // the number of the order that is being carried out, by child
+	holds    map[*ledger.Node]*record.Wait
+	ordered  []*ledger.Node // the clusters of the open stage in their order; nil: not sorted yet
+
+	// Of one Apply.
+	effects Effects
+	wait    *record.Wait
+}
+
+// Load returns the engine of stored records, which it then owns.
+func Load(run record.Run, spec *playbook.Spec, clusters []record.RunNode, fleet Fleet) (*Engine, error) {
+	l, err := ledger.Load(run, spec, clusters, nil)
+	if err != nil {
+		return nil, err
+	}
+	return &Engine{
+		ledger: l, view: choose.NewView(&l.Records), fleet: fleet,
+		children: map[string]*record.Run{}, sent: map[string]int{}, holds: map[*ledger.Node]*record.Wait{},
+	}, nil
+}
+
+// Run returns the run as of the last Apply. The caller must not change what it points to.
+func (e *Engine) Run() record.Run { return e.ledger.Run }
+
+// Children returns the ids of all children that exist, or may.
+func (e *Engine) Children() (ids []string) {
+	for _, n := range e.ledger.Nodes {
+		for i := range n.Children {
+			ids = append(ids, n.Children[i].RunID)
+		}
+	}
+	return ids
+}
+
+// Resume is called once, before the first Apply. That Apply must be given all Children as they are stored.
+func (e *Engine) Resume(now time.Time, claimed bool) {
+	e.ledger.AlignClock(now)
+	if e.ledger.SetNow(now); claimed && !e.ledger.Ended() {
+		e.ledger.ForgiveAbsence()
+		e.ledger.AddEvent(record.Event{Type: record.EventRunClaimed, Data: record.Document{"term": e.ledger.Run.Term}})
+	}
+}
+
+// Apply returns one commit, and the effects to carry out once it is stored. The map has the refused commands by their index.
+func (e *Engine) Apply(now time.Time, in Inputs) (record.Commit, Effects, map[int]*record.RejectedError) {
+	e.ledger.SetNow(now)
+	e.effects, e.wait = Effects{}, nil
+	if in.RulesChanged {
+		clear(e.holds)
+	}
+	if in.Released && e.ledger.Ended() {
+		e.ledger.Keep(false)
+	}
+	for i := range in.Children {
+		e.observe(&in.Children[i])
+	}
+	for _, result := range in.Results {
+		e.onResult(result)
+	}
+	rejected := map[int]*record.RejectedError{}
+	for i, command := range in.Commands {
+		if refusal := e.onCommand(command); refusal != nil {
+			rejected[i] = refusal
+		}
+	}
+	for !e.ledger.Ended() && e.advance() {
+		e.wait = nil
+	}
+	e.finish()
+	return e.ledger.Commit(), e.effects, rejected
+}
+
+// advance makes at most one move, and reports whether it did. If not, it has set what the campaign waits for.
+func (e *Engine) advance() bool {
+	run := &e.ledger.Run
+	switch working := e.ledger.Filter(works); {
+	case run.State == record.RunPendingApprove:
+		return e.awaitApproval(e.ledger.Spec.Approval, "", run.ApprovalUntil)
+	case run.State == record.RunPaused:
+		e.wait = &record.Wait{For: record.WaitPause, Data: record.Document{}}
+		if run.Error != nil {
+			e.wait.Data["error"] = ledger.ErrorData(run.Error)
+		}
+		return false
+	case e.ledger.Running() && e.ledger.Stage() != nil:
+		return e.advanceStage()
+	case len(working) > 0:
+		then := run.Outcome
+		if run.State == record.RunPausing {
+			then = record.RunPaused
+		}
+		e.waitForChildren(working, withText(record.Document{}, "then", string(then)))
+		return false
+	case run.State == record.RunPausing:
+		e.ledger.SetState(record.RunPaused)
+		e.ledger.DropStageWait(record.WaitApproval)
+		e.ledger.AddEvent(record.Event{Type: record.EventRunPaused})
+	default:
+		e.end()
+	}
+	return true
+}
+
+// finish derives what follows from all decisions together.
+func (e *Engine) finish() {
+	e.giveOrders()
+	e.noteAttention()
+	e.ledger.ReportStates()
+	e.ledger.StampFinish()
+	if old := e.ledger.Run.Waiting; e.wait != nil {
+		wait := *e.wait
+		if wait.Since = e.ledger.Now; old != nil && old.For == wait.For && old.Stage == wait.Stage {
+			wait.Since = old.Since
+		}
+		e.wait = &wait
+	}
+	e.ledger.SetRunWait(e.wait)
+	e.ledger.KeepTime()
+	e.wakeAt(e.ledger.NextHeartbeat())
+}
+
+// wakeAt asks for an Apply at a time of the records, which may be nil.
+func (e *Engine) wakeAt(at *time.Time) {
+	if at != nil && (e.effects.WakeAt == nil || at.Add(-e.ledger.Offset).Before(*e.effects.WakeAt)) {
+		e.effects.WakeAt = new(at.Add(-e.ledger.Offset))
+	}
+}
+
+// changeCampaign replaces the record that only a campaign has. Change must replace its maps and slices, not change them.
+func (e *Engine) changeCampaign(change func(*record.Campaign)) {
+	campaign := *e.ledger.Run.Campaign
+	change(&campaign)
+	e.ledger.SetCampaign(campaign)
+}
+
+// end ends the campaign. No child may be at work.
+func (e *Engine) end() {
+	outcome, why := e.ledger.Run.Outcome, e.ledger.Run.Error
+	for _, n := range e.ledger.Nodes {
+		e.endCluster(n, outcome)
+	}
+	failed := e.ledger.Filter((*ledger.Node).Failed)
+	left := e.ledger.Filter(func(n *ledger.Node) bool { return n.State.Retried() })
+	switch {
+	case outcome == record.RunCancelled, outcome == record.RunFailed && (len(left) > 0 || why.Code != record.CodeClustersFailed):
+	case len(failed) > 0:
+		outcome, why = record.RunFailed, failedError(failed)
+	case len(left) > 0:
+		outcome, why = record.RunFailed, &record.Error{Code: record.CodeClustersLeft, Data: record.Document{"clusters": int64(len(left))}}
+	default: // also if people have repaired all that had failed
+		outcome, why = record.RunDone, nil
+	}
+	for st := e.ledger.Stage(); st != nil; st = e.ledger.Stage() {
+		switch {
+		case st.StartTS == nil:
+			e.ledger.CloseClusterStage(record.StageNotReached)
+		case outcome == record.RunCancelled && st.State == record.StageRunning:
+			e.ledger.CloseClusterStage(record.StageCancelled)
+		default:
+			e.ledger.CloseClusterStage(e.stageEnd(e.ledger.Run.StageIndex))
+		}
+	}
+	for i := range e.ledger.Run.Stages {
+		if e.ledger.Run.Stages[i].State == record.StageFailed {
+			e.ledger.SetStageState(i, e.stageEnd(i))
+		}
+	}
+	e.ledger.End(outcome, why)
+}
+
+// endCluster gives a cluster its final state at the end of the campaign.
+func (e *Engine) endCluster(n *ledger.Node, outcome record.RunState) {
+	if n.State.Final() {
+		return
+	}
+	state, cause := record.NodeNotReached, &record.Error{Code: record.CauseRunFailed}
+	if outcome == record.RunCancelled {
+		cause.Code = record.CauseRunCancelled
+	}
+	entry := n.LastEntry()
+	if entry != nil && entry.State != record.NodeStageDone {
+		e.ledger.SetEntry(n, entry, record.NodeStageNotReached, cause)
+	}
+	switch child := n.Child(); {
+	case child != nil && child.Needs != "" && entry.State != record.NodeStageDone:
+		state, cause = record.NodeIncomplete, &record.Error{Code: record.CauseChildWaits, Data: record.Document{"run": child.RunID, "needs": string(child.Needs)}}
+	case child != nil && child.State != "" || len(n.Children) > 1:
+		state = record.NodeIncomplete
+	case entry == nil && e.nextStage(n, 0) < 0, entry == nil && outcome == "":
+		state, cause = record.NodeSkipped, &record.Error{Code: record.CauseRelabelled, Data: record.Document{"stage": n.MeantFor}}
+	}
+	e.ledger.SetNode(n, state, cause)
+}
+
+func failedError(failed []*ledger.Node) *record.Error {
+	return &record.Error{Code: record.CodeClustersFailed, Data: record.Document{"failed": int64(len(failed)), "named": choose.NameFailed(failed)}}
+}
+
+// withText adds a text to data, unless it is empty.
+func withText(data record.Document, key, text string) record.Document {
+	if text != "" {
+		data[key] = text
+	}
+	return data
+}

@@ -1,0 +1,237 @@
+package campaign
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Covers reports whether a cluster is among those that the run of a campaign was started for.
+func Covers(run *record.Run, fleet Fleet, cluster string) bool {
+	return record.MatchesCluster([]string{run.Cluster}, cluster) && (len(run.Nodes) == 0 || slices.Contains(run.Nodes, cluster)) &&
+		run.Campaign.Selector.Selects(fleet.Labels(cluster))
+}
+
+// labels returns the labels that decide about a cluster. They stop changing when a stage selects it.
+func (e *Engine) labels(n *ledger.Node) map[string]string {
+	if len(n.Stages) > 0 {
+		return n.Labels
+	}
+	return e.fleet.Labels(n.ID())
+}
+
+func (e *Engine) vars(cluster string, labels map[string]string) playbook.Vars {
+	vars := e.view.RunVars()
+	vars["cluster"] = playbook.ClusterVar(cluster, labels)
+	return vars
+}
+
+// targets reports whether the targets of a stage select a cluster.
+func (e *Engine) targets(stage *playbook.Stage, cluster string, labels map[string]string) (bool, *record.Error) {
+	if selected := e.ledger.Run.Campaign.Selector.Selects(labels); !selected || stage.Targets == nil {
+		return selected, nil
+	}
+	selected, err := stage.Targets.Bool(e.vars(cluster, labels))
+	if err != nil {
+		return false, choose.Place{Key: "targets", Stage: stage.Name, Node: cluster}.Failure(err)
+	}
+	return selected, nil
+}
+
+// isFor reports whether a stage has to take a cluster. It does not if an earlier stage has started the same run there.
+func (e *Engine) isFor(stage *playbook.Stage, n *ledger.Node) (bool, *record.Error) {
+	for i := range n.Stages {
+		if e.ledger.Spec.Stages[e.ledger.SpecIndex(n.Stages[i].Name)].Run.Same(stage.Run) {
+			return false, nil
+		}
+	}
+	return e.targets(stage, n.ID(), e.labels(n))
+}
+
+// nextStage returns the index of the first stage, from one on, that is for a cluster or cannot decide; -1 if there is none.
+func (e *Engine) nextStage(n *ledger.Node, from int) int {
+	for i := from; i < len(e.ledger.Spec.Stages); i++ {
+		if selected, err := e.isFor(&e.ledger.Spec.Stages[i], n); selected || err != nil {
+			return i
+		}
+	}
+	return -1
+}
+
+// selection is what the current stage takes if it opens now.
+type selection struct {
+	fresh   []*ledger.Node // without a part in the stage so far
+	added   []string       // clusters that the run does not know yet
+	resumed int            // that have a part in it from before a retry
+	matched bool           // targets select a cluster, whatever has become of that
+}
+
+func (s *selection) empty() bool { return len(s.fresh)+len(s.added)+s.resumed == 0 }
+
+// selectClusters decides which clusters the current stage takes. Only when it first opens does it take clusters that are new to the campaign.
+func (e *Engine) selectClusters() (s selection, err *record.Error) {
+	stage, first := e.ledger.StageSpec(), e.ledger.Stage().StartTS == nil
+	for _, n := range e.ledger.Nodes {
+		if entry := n.EntryIn(stage.Name); entry != nil {
+			if s.matched = true; entry.State == record.NodeStagePending || entry.State == record.NodeStageActing {
+				s.resumed++
+			}
+			continue
+		}
+		matches, err := e.targets(stage, n.ID(), e.labels(n))
+		if err != nil {
+			return s, err
+		}
+		s.matched = s.matched || matches
+		last := n.LastEntry()
+		ready := last == nil && (!n.State.Final() || n.State == record.NodeSkipped && first) ||
+			last != nil && last.State == record.NodeStageDone && !n.State.Final() && e.ledger.SpecIndex(last.Name) < e.ledger.Run.StageIndex
+		if selected, _ := e.isFor(stage, n); matches && ready && selected {
+			s.fresh = append(s.fresh, n)
+		}
+	}
+	for _, cluster := range e.fleet.Clusters() {
+		if !first || e.ledger.Node(cluster) != nil || !Covers(&e.ledger.Run, e.fleet, cluster) {
+			continue
+		}
+		if matches, err := e.targets(stage, cluster, e.fleet.Labels(cluster)); err != nil {
+			return s, err
+		} else if matches {
+			s.matched, s.added = true, append(s.added, cluster)
+		}
+	}
+	return s, nil
+}
+
+// sorted returns clusters in the order of a stage.
+func (e *Engine) sorted(stage *playbook.Stage, clusters []*ledger.Node) ([]*ledger.Node, *record.Error) {
+	if stage.OrderBy == nil {
+		return clusters, nil
+	}
+	keys := map[*ledger.Node]any{}
+	for _, n := range clusters {
+		var err error
+		if keys[n], err = stage.OrderBy.Value(e.vars(n.ID(), e.labels(n))); err != nil {
+			return nil, choose.Place{Key: "order_by", Stage: stage.Name, Node: n.ID()}.Failure(err)
+		}
+	}
+	var failure error
+	slices.SortStableFunc(clusters, func(a, b *ledger.Node) int {
+		order, err := playbook.Compare(keys[a], keys[b])
+		failure = cmp.Or(failure, err)
+		return order
+	})
+	if failure != nil {
+		return nil, choose.Place{Key: "order_by", Stage: stage.Name}.Failure(failure)
+	}
+	return clusters, nil
+}
+
+// params returns the params of a stage's child in a cluster.
+func (e *Engine) params(stage *playbook.Stage, n *ledger.Node) (record.Document, *record.Error) {
+	if e.ledger.Run.Campaign.Implicit {
+		return e.ledger.Run.Params, nil
+	}
+	params, _, err := stage.Run.Params.Resolve(e.vars(n.ID(), e.labels(n)))
+	if err == nil {
+		err = record.CheckStorable(params, maxParams)
+	}
+	if err != nil {
+		return nil, choose.Place{Key: "run.params", Stage: stage.Name, Node: n.ID()}.Failure(err)
+	}
+	return params, nil
+}
+
+// maxParams bounds the params of a child, in bytes. Each cluster's record holds them.
+const maxParams = 16 << 10
+
+// Create completes the commit that creates the run of a campaign: it gets a record for each cluster that it covers, and starts or asks for
+// its approval. It also returns what the campaign would do if nothing failed or changed, or why it could not get to its end.
+func Create(create *record.Commit, spec *playbook.Spec, fleet Fleet) (*record.PlanCampaign, *record.Error) {
+	run := &create.Run
+	for _, cluster := range fleet.Clusters() {
+		if Covers(run, fleet, cluster) {
+			create.Nodes = append(create.Nodes, record.RunNode{
+				RunID: run.ID, Cluster: run.Cluster, Node: cluster, State: record.NodePending, Membership: record.MemberKnown,
+			})
+		}
+	}
+	slices.SortFunc(create.Nodes, func(a, b record.RunNode) int { return cmp.Compare(a.Node, b.Node) })
+	run.Stages, run.Kept, run.Counts = ledger.MainPass(spec).NewRecords(), true, map[record.NodeState]int{}
+	trial := *run
+	trial.Stages, trial.Counts = ledger.MainPass(spec).NewRecords(), map[record.NodeState]int{}
+	e, _ := Load(trial, spec, create.Nodes, fleet) // each stage has its record
+	plan, err := e.plan()
+	for i := range create.Nodes {
+		n := &create.Nodes[i]
+		if stages := e.ledger.Node(n.Node).Stages; len(stages) > 0 {
+			n.MeantFor = stages[0].Name
+		} else {
+			n.State, plan.Unselected = record.NodeSkipped, append(plan.Unselected, n.Node)
+			n.History = []record.NodeChange{{State: n.State, TS: run.CreatedTS, Cause: &record.Error{Code: record.CauseUnselected}}}
+		}
+		if run.Counts[n.State]++; n.MeantFor != "" && !fleet.HasNodes(n.Node) {
+			plan.WithoutNodes = append(plan.WithoutNodes, n.Node)
+		}
+	}
+	return plan, err
+}
+
+// plan selects the clusters of all stages, one after the other. It spoils the engine's records.
+func (e *Engine) plan() (*record.PlanCampaign, *record.Error) {
+	plan := &record.PlanCampaign{Stages: []record.PlanCampaignStage{}}
+	for e.ledger.Stage() != nil {
+		stage := e.ledger.StageSpec()
+		s, err := e.selectClusters()
+		if err == nil && !s.matched && !stage.AllowEmpty {
+			err = noClusters(stage)
+		}
+		if err == nil {
+			s.fresh, err = e.sorted(stage, s.fresh)
+		}
+		if err != nil {
+			return plan, err
+		}
+		planned := e.describe(stage, len(s.fresh))
+		for _, n := range s.fresh {
+			e.ledger.SelectCluster(n, e.labels(n))
+			e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageDone, nil)
+			if e.fleet.HasNodes(n.ID()) {
+				cluster := record.PlanCluster{Cluster: n.ID(), Waiting: e.hold(stage, n)}
+				cluster.Params, cluster.Error = e.params(stage, n)
+				planned.Clusters = append(planned.Clusters, cluster)
+			}
+		}
+		plan.Stages = append(plan.Stages, planned)
+		e.ledger.CloseClusterStage(record.StageDone)
+	}
+	return plan, nil
+}
+
+// describe returns the plan of a stage, without its clusters.
+func (e *Engine) describe(stage *playbook.Stage, total int) record.PlanCampaignStage {
+	planned := record.PlanCampaignStage{
+		Name: stage.Name, Playbook: stage.Run.Playbook, Revision: e.ledger.Run.Campaign.Revisions[stage.Run.Playbook],
+		Approval: stage.Approval.Planned(e.view.RunVars()), MaxFailures: stage.MaxFailures.Of(total), OnFailure: string(stage.OnFailure),
+		Clusters: []record.PlanCluster{},
+	}
+	for _, size := range stage.Batch {
+		planned.AtOnce = append(planned.AtOnce, max(1, size.Of(total)))
+	}
+	if stage.Run.WaitAfter > 0 {
+		planned.WaitAfter = stage.Run.WaitAfter.String()
+	}
+	return planned
+}
+
+func noClusters(stage *playbook.Stage) *record.Error {
+	data := record.Document{"stage": stage.Name}
+	if stage.Targets != nil {
+		data["targets"] = stage.Targets.String()
+	}
+	return &record.Error{Code: record.CodeNoClusters, Data: data}
+}

@@ -1,0 +1,194 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/campaign"
+	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/run"
+	"github.com/replicante-io/playbooks/internal/spelling"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// launch is a request for a run, with what only schedules and campaigns add to it.
+type launch struct {
+	record.RunRequest
+	// Of a schedule.
+	selector record.Selector
+	startBy  *time.Time
+	// Of a child.
+	id         string
+	parent     *record.Parent
+	approvedBy string
+}
+
+// spreads reports whether a schedule starts its playbook in several clusters.
+func (l *launch) spreads(request *record.Request) bool {
+	return request.Caller.Kind == record.CallerSchedule && (len(l.selector) > 0 || record.IsPattern(l.Cluster))
+}
+
+// prepareCampaign makes the run of a campaign, or of a playbook that a schedule starts in several clusters.
+func (t *term) prepareCampaign(ctx context.Context, request record.Request, start launch, applied record.Playbook, spec *playbook.Spec, params record.Document) (*prepared, error) {
+	about := record.Campaign{Selector: start.selector, Implicit: !spec.IsCampaign()}
+	var err error
+	switch {
+	case about.Implicit:
+		about.Revisions, about.StartBy = map[string]int64{applied.Name: applied.Revision}, start.startBy
+		applied.Spec = playbook.Everywhere(applied.Name)
+		if spec, err = playbook.Load(applied.Spec); err == nil {
+			err = t.children.Prepare(ctx, about.Revisions)
+		}
+	case start.Where != "":
+		err = notForCampaign("where", true)
+	default:
+		about.Revisions, err = t.latestRevisions(ctx, spec.Children())
+	}
+	if err == nil {
+		err = t.checkClusters(start.RunRequest)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if caller := request.Caller; caller.Kind != record.CallerSchedule && caller.Kind != "" {
+		caller.Address = ""
+		about.StartedBy = &caller
+	}
+	create, err := t.newRun(request, start, applied, params)
+	if err != nil {
+		return nil, err
+	}
+	create.Run.Campaign = &about
+	p := &prepared{create: create, spec: spec}
+	p.plan, p.planError = campaign.Create(create, spec, t.children)
+	create.Events[0].Data["nodes"] = int64(create.Run.Counts[record.NodePending])
+	policy.AwaitApproval(create, spec)
+	return p, t.checkChildParams(ctx, p.plan)
+}
+
+func notForCampaign(what string, isCampaign bool) error {
+	return &record.RejectedError{Code: record.CodeNotForCampaign, Data: record.Document{"what": what, "campaign": isCampaign}}
+}
+
+// latestRevisions returns the latest revision of each playbook that a campaign starts.
+func (t *term) latestRevisions(ctx context.Context, playbooks []string) (map[string]int64, error) {
+	revisions := map[string]int64{}
+	for _, name := range playbooks {
+		applied, spec, err := t.playbook(ctx, record.RunRequest{Playbook: name})
+		if err != nil {
+			return nil, err
+		}
+		if spec.IsCampaign() {
+			return nil, &record.RejectedError{Code: record.CodeNotForCampaign, Data: record.Document{"what": "child", "campaign": true, "playbook": name}}
+		}
+		revisions[name] = applied.Revision
+	}
+	return revisions, t.children.Prepare(ctx, revisions)
+}
+
+// checkClusters refuses the start of a campaign that names clusters which are not known.
+func (t *term) checkClusters(start record.RunRequest) error {
+	known := t.children.Clusters()
+	named := start.Nodes
+	if !record.IsPattern(start.Cluster) {
+		named = append(slices.Clip(named), start.Cluster)
+	}
+	for _, cluster := range named {
+		if _, found := slices.BinarySearch(known, cluster); !found {
+			data := record.Document{"cluster": cluster}
+			if near := spelling.Nearest(cluster, known); near != "" && record.MatchesCluster([]string{start.Cluster}, near) {
+				data["meant"] = near
+			}
+			return &record.RejectedError{Code: record.CodeNoNodes, Data: data}
+		}
+	}
+	return nil
+}
+
+// checkChildParams refuses a campaign whose params do not fit one of its playbooks, before any cluster is touched.
+func (t *term) checkChildParams(ctx context.Context, plan *record.PlanCampaign) error {
+	for _, stage := range plan.Stages {
+		spec, err := t.children.spec(ctx, stage.Playbook, stage.Revision)
+		if err != nil {
+			return err
+		}
+		for _, cluster := range stage.Clusters {
+			_, problems := spec.BindParams(cluster.Params)
+			if cluster.Error != nil {
+				problems = record.Problems{{Path: "params", Code: cluster.Error.Code, Message: fmt.Sprint(cluster.Error.Data["error"])}}
+			}
+			for i := range problems {
+				problems[i].Message = fmt.Sprintf("stage %s, playbook %s in cluster %s: %s", stage.Name, stage.Playbook, cluster.Cluster, problems[i].Message)
+			}
+			if len(problems) > 0 {
+				return &record.RejectedError{Code: record.CodeBadParams, Problems: problems}
+			}
+		}
+	}
+	return nil
+}
+
+// campaignPlan returns the plan of a campaign.
+func campaignPlan(p *prepared) record.Plan {
+	r := &p.create.Run
+	return record.Plan{
+		Cluster: r.Cluster, Playbook: record.PlanPlaybook{Name: r.Playbook.Name, Version: r.Playbook.Version, Revision: r.Playbook.Revision},
+		Params: r.Params, Only: r.Nodes, ObservedTS: r.CreatedTS, Stages: []record.PlanStage{}, Campaign: p.plan, Error: p.planError,
+		Approval: p.spec.Approval.Planned(playbook.Vars{"params": r.Params}),
+	}
+}
+
+// revisionsOfRetry returns the revisions that a retry asks for; nil if it keeps those that the campaign has.
+func (t *term) revisionsOfRetry(ctx context.Context, runID string, command record.Command) (map[string]int64, error) {
+	if !command.Latest {
+		return nil, nil
+	}
+	r, err := t.shared.Store.Run(ctx, runID)
+	if err != nil {
+		return nil, fmt.Errorf("read run %s: %w", runID, err)
+	}
+	if r.Campaign == nil {
+		return nil, notForCampaign("latest", false)
+	}
+	return t.latestRevisions(ctx, slices.Sorted(maps.Keys(r.Campaign.Revisions)))
+}
+
+// childCommitted tells a campaign that one of its children has changed.
+func (t *term) childCommitted(child record.Run) {
+	if parent, _ := t.runnerOf(child.Parent.RunID); parent != nil {
+		child.Playbook.Spec, child.Stages = nil, nil
+		parent.Child(child)
+	}
+}
+
+// wakeCampaigns has all campaigns look at their clusters again.
+func (t *term) wakeCampaigns() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id := range t.campaigns {
+		t.runners[id].Wake()
+	}
+}
+
+// releaseOrphans lets children expire whose campaign is gone, or was finished by a version that does not know campaigns.
+func (t *term) releaseOrphans(ctx context.Context, open []record.Run) error {
+	isOpen := map[string]bool{}
+	for i := range open {
+		isOpen[open[i].ID] = open[i].Kept || open[i].FinishTS == nil
+	}
+	var orphans []string
+	for i := range open {
+		if child := &open[i]; child.Kept && child.Parent != nil && !isOpen[child.Parent.RunID] {
+			orphans = append(orphans, child.ID)
+		}
+	}
+	if err := t.children.Keep(ctx, orphans, false); err != nil && ctx.Err() == nil && !errors.Is(err, run.ErrClosed) {
+		t.log.Warn("runs of a campaign that is gone cannot be made to expire", "error", err)
+	}
+	return nil
+}

@@ -1,0 +1,112 @@
+package ledger
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// The changes in this file are for the run of a campaign, whose nodes stand for clusters. It has only the main pass: a retry rewinds it.
+
+// EntryIn returns the part of a cluster in a stage, or nil.
+func (n *Node) EntryIn(stage string) *record.NodeStage {
+	if at := slices.IndexFunc(n.Stages, func(entry record.NodeStage) bool { return entry.Name == stage }); at >= 0 {
+		return &n.Stages[at]
+	}
+	return nil
+}
+
+// SetCampaign replaces what only a campaign has, if it differs.
+func (l *Ledger) SetCampaign(campaign record.Campaign) {
+	if !reflect.DeepEqual(*l.Run.Campaign, campaign) {
+		l.change().Campaign = &campaign
+	}
+}
+
+// Keep withholds finish_ts, or stops doing so.
+func (l *Ledger) Keep(kept bool) {
+	if l.Run.Kept != kept {
+		l.change().Kept = kept
+	}
+}
+
+// SelectCluster makes a cluster pending in the current stage. The first stage to select it records its labels.
+func (l *Ledger) SelectCluster(n *Node, labels map[string]string) {
+	if len(n.Stages) == 0 {
+		n.Labels = labels
+	}
+	st := l.changeStage()
+	if st.Counts == nil {
+		st.Counts = map[record.NodeState]int{}
+	}
+	st.Total++
+	st.Counts[record.NodePending]++
+	n.Stages = append(n.Stages, record.NodeStage{Name: st.Name, Pass: st.Pass, PassNumber: st.PassNumber, State: record.NodeStagePending})
+	l.mark(n)
+}
+
+// OpenClusterStage opens the current stage, for the first time or after a retry. Its clusters must be selected.
+func (l *Ledger) OpenClusterStage() {
+	st := l.changeStage()
+	if st.State, st.Waiting, st.EndTS, st.Error = record.StageRunning, nil, nil, nil; st.StartTS == nil {
+		st.StartTS = new(l.Now)
+	}
+	l.AddEvent(record.Event{Type: record.EventStageStarted, Stage: st.Name, Data: record.Document{"nodes": int64(st.Total)}})
+}
+
+// CloseClusterStage gives the current stage its end, and moves on to the next.
+func (l *Ledger) CloseClusterStage(state record.StageState) {
+	if st := l.changeStage(); st.StartTS != nil && st.EndTS == nil {
+		l.endStage(st, state)
+	} else {
+		st.State, st.Waiting = state, nil
+	}
+	l.Run.StageIndex++
+}
+
+// SetStageState corrects the state of a stage that has ended.
+func (l *Ledger) SetStageState(stage int, state record.StageState) {
+	l.change().Stages[stage].State = state
+}
+
+// SetWave records with which entry of at_once a cluster starts, counted over all retries. It is 0 for a cluster that has to start again.
+func (l *Ledger) SetWave(n *Node, entry *record.NodeStage, wave int) {
+	st := l.StageRecord(entry.Name, entry.Pass, entry.PassNumber)
+	entry.Batch, st.Batch, n.entered = wave, max(st.Batch, wave), wave > 0
+	st.Batches, l.next.run = st.Batch, true
+	l.mark(n)
+}
+
+// AcceptFailedClusters records how many failures of a stage do not count against its budget.
+func (l *Ledger) AcceptFailedClusters(stage, accepted int) {
+	l.change().Stages[stage].AcceptedFailures = accepted
+}
+
+// AddChild records a child before it is created.
+func (l *Ledger) AddChild(n *Node, child record.Child) {
+	n.Children = append(n.Children, child)
+	l.mark(n)
+}
+
+// SetChild replaces the record of the latest child, if it differs.
+func (l *Ledger) SetChild(n *Node, child record.Child) {
+	if !reflect.DeepEqual(*n.Child(), child) {
+		*n.Child() = child
+		l.mark(n)
+	}
+}
+
+// Rewind makes a campaign run again from its first stage. With unapprove, its stages need their approvals again.
+func (l *Ledger) Rewind(unapprove bool) {
+	run := l.change()
+	l.next.fence = l.next.fence || l.Ended()
+	run.State, run.EndTS, run.Outcome, run.Error, run.Kill, run.Kept, run.StageIndex = record.RunRunning, nil, "", nil, false, true, 0
+	for i := range run.Stages {
+		st := &run.Stages[i]
+		st.State, st.Waiting, st.Approved = record.StagePending, nil, st.Approved && !unapprove
+	}
+}
+
+// Preapprove records the approval of a stage of a new child.
+func (l *Ledger) Preapprove(stage int) { l.change().Stages[stage].Approved = true }

@@ -1,0 +1,142 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/replicante-io/playbooks/controller/campaign"
+	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// children is how the runner of a campaign reaches other runs. Each call retries while the store does not answer, until its context ends.
+type children interface {
+	campaign.Fleet
+	// Prepare loads what Hold needs to know of revisions.
+	Prepare(ctx context.Context, revisions map[string]int64) error
+	// Read returns those of some runs that exist, as they were last committed.
+	Read(ctx context.Context, ids []string) ([]record.Run, error)
+	// Carry carries an order out.
+	Carry(ctx context.Context, parent record.Run, order campaign.Order) (campaign.Result, error)
+	// Keep keeps children from expiring, or lets them go.
+	Keep(ctx context.Context, ids []string, kept bool) error
+}
+
+// news is what only the runner of a campaign is told.
+type news struct {
+	children []record.Run
+	result   *campaign.Result
+	kept     *bool // the end of a call of Keep
+	err      error // ends the runner
+}
+
+// keeping is what the runner knows of whether its children are kept.
+type keeping struct{ known, kept, changing bool }
+
+// runCampaign is Run for a campaign.
+func (r *Runner) runCampaign(ctx context.Context, run record.Run, clusters []record.RunNode) error {
+	engine, err := campaign.Load(run, r.spec, clusters, r.Children)
+	if err != nil {
+		return err
+	}
+	var in campaign.Inputs
+	if err = r.Children.Prepare(ctx, run.Campaign.Revisions); err == nil {
+		in.Children, err = r.Children.Read(ctx, engine.Children())
+	}
+	if err != nil {
+		return fmt.Errorf("read the children of run %s: %w", r.id, err)
+	}
+	engine.Resume(r.Clock.Now(), r.policy.Claimed)
+	keep := keeping{known: !run.Kept}
+	for commands := []post(nil); ; {
+		commit, effects, rejected := engine.Apply(r.Clock.Now(), in)
+		if err := r.commitWithRetry(ctx, commit); err != nil {
+			answerAll(commands, answer{err: err})
+			return err
+		}
+		run = Snapshot(engine.Run())
+		answerEach(commands, run, rejected)
+		for _, order := range effects.Orders {
+			parent := run
+			r.report(ctx, func() news {
+				result, err := r.Children.Carry(ctx, parent, order)
+				return news{result: &result, err: err}
+			})
+		}
+		if kept := !run.State.Final(); !keep.changing && (!keep.known || keep.kept != kept) {
+			ids := engine.Children()
+			keep.changing = true
+			r.report(ctx, func() news { return news{kept: &kept, err: r.Children.Keep(ctx, ids, kept)} })
+		}
+		if done, err := r.stampIfFinished(ctx, &run); done || err != nil {
+			return err
+		}
+		posts, ok := r.mailbox.Drain(ctx, r.Clock, effects.WakeAt, false, func(policy.Input) int { return 0 })
+		if !ok {
+			return nil
+		}
+		if in, commands, err = campaignInputs(posts, &keep); err != nil {
+			answerAll(commands, answer{err: ErrClosed})
+			return err
+		}
+	}
+}
+
+// report does work beside the runner, and tells it the result.
+func (r *Runner) report(ctx context.Context, work func() news) {
+	r.work.Go(func() {
+		if result := work(); ctx.Err() == nil {
+			_ = r.mailbox.Put(ctx, post{input: policy.Tick{}, news: &result}) // fails only if the runner has ended
+		}
+	})
+}
+
+// campaignInputs sorts posts into the inputs of a campaign. It also returns the posts of its commands, in their order.
+func campaignInputs(posts []post, keep *keeping) (in campaign.Inputs, commands []post, err error) {
+	var others []post
+	for _, p := range posts {
+		switch input := p.input.(type) {
+		case policy.Command:
+			in.Commands, commands = append(in.Commands, input), append(commands, p)
+			continue
+		case policy.Freezes:
+			in.RulesChanged = true
+		}
+		if others = append(others, p); p.news == nil {
+			continue
+		}
+		in.Children, err = append(in.Children, p.news.children...), errors.Join(err, p.news.err)
+		if p.news.result != nil {
+			in.Results = append(in.Results, *p.news.result)
+		}
+		if p.news.kept != nil {
+			*keep = keeping{known: true, kept: *p.news.kept}
+		}
+	}
+	in.Released = keep.known && !keep.kept && !keep.changing
+	return in, append(commands, others...), err
+}
+
+// Child tells the runner of a campaign that one of its children has made a commit. It does not block.
+func (r *Runner) Child(child record.Run) {
+	r.mailbox.merge(func(w *merged) {
+		if w.children == nil {
+			w.children = map[string]record.Run{}
+		}
+		w.children[child.ID] = child
+	})
+}
+
+// Wake has the runner of a campaign look at its clusters again. It does not block.
+func (r *Runner) Wake() { r.mailbox.merge(func(w *merged) { w.wake = true }) }
+
+// IsCampaign reports whether the run is that of a campaign.
+func (r *Runner) IsCampaign() bool { return r.isCampaign }
+
+// campaignNews returns what was merged for a campaign as a post.
+func (w *merged) campaignNews() post {
+	return post{input: policy.Tick{}, news: &news{children: slices.Collect(maps.Values(w.children))}}
+}
