@@ -20,6 +20,8 @@ type Plan struct {
 	Together [][]string    `json:"together,omitempty"`
 	Windows  *PlanWindows  `json:"windows,omitempty"` // nil: batches open at any time
 	Stages   []PlanStage   `json:"stages"`
+	// Rules come from the document of the cluster; nil if it has none. They hold in addition, in stages that have a health check.
+	Rules *PlanRules `json:"cluster_rules,omitempty"`
 	// Campaign is set in the plan of a campaign. Stages is empty then.
 	Campaign *PlanCampaign `json:"campaign,omitempty"`
 	// Maintenance is nil if the playbook has none.
@@ -34,6 +36,14 @@ type Plan struct {
 	Warnings []Error `json:"warnings,omitempty"`
 	// Error is why the run would not get to its end, or why the plan does not.
 	Error *Error `json:"error,omitempty"`
+}
+
+// PlanRules are the rules of a cluster. Overridden is true if the request overrides them.
+type PlanRules struct {
+	Windows        *PlanWindows `json:"windows,omitempty"`
+	MaxUnavailable int          `json:"max_unavailable,omitempty"` // 0: no limit
+	Guard          *PlanGuard   `json:"guard,omitempty"`
+	Overridden     bool         `json:"overridden,omitempty"`
 }
 
 // PlanMaintenance is spec.maintenance, as written.
