@@ -26,6 +26,8 @@ const (
 type Maintenance struct {
 	State MaintenanceState `json:"state"`
 	Since time.Time        `json:"since"`
+	// AlreadyOn is true if the run found maintenance on, and has not switched it since. With OFF, it has left it as it was.
+	AlreadyOn bool `json:"already_on,omitempty"`
 	// Rounds counts the failed rounds of exit. NextTS is when the next one begins; nil during a round.
 	Rounds int        `json:"rounds,omitempty"`
 	NextTS *time.Time `json:"next_ts,omitempty"`
