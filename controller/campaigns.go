@@ -67,7 +67,7 @@ func (t *term) prepareCampaign(ctx context.Context, request record.Request, star
 	p := &prepared{create: create, spec: spec}
 	p.plan, p.planError = campaign.Create(create, spec, t.children)
 	create.Events[0].Data["nodes"] = int64(create.Run.Counts[record.NodePending])
-	policy.AwaitApproval(create, spec)
+	policy.AwaitApproval(create, spec, nil)
 	return p, t.checkChildParams(ctx, p.plan)
 }
 

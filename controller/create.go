@@ -225,7 +225,7 @@ func (t *term) prepareNodes(ctx context.Context, request record.Request, start l
 	if start.approvedBy != "" {
 		policy.Preapprove(create, spec, start.approvedBy)
 	} else {
-		policy.AwaitApproval(create, spec)
+		policy.AwaitApproval(create, spec, t.rules.of(start.Cluster).Document)
 	}
 	return &prepared{create: create, spec: spec, known: known}, nil
 }

@@ -51,7 +51,8 @@ func (t *term) plan(ctx context.Context, request record.Request, start record.Ru
 	}
 	create, known := p.create, p.known
 	behind := t.shared.Capacity.InTheWay(&create.Run)
-	simulation, err := preview.New(create, p.spec, known, t.grace)
+	rules := t.rules.of(start.Cluster)
+	simulation, err := preview.New(create, p.spec, rules.Document, known, t.grace)
 	if err != nil {
 		return record.Plan{}, err
 	}
@@ -78,7 +79,7 @@ func (t *term) plan(ctx context.Context, request record.Request, start record.Ru
 		return record.Plan{}, err
 	}
 	plan.Warnings = planWarnings(p.spec, known)
-	if held, until := t.rules.of(start.Cluster).Freezes.Holding(t.wall()); held != nil {
+	if held, until := rules.Freezes.Holding(t.wall()); held != nil {
 		plan.Freeze = &record.PlanFreeze{Name: held.Name, Reason: held.Spec.Reason, Until: until}
 	}
 	return plan, nil

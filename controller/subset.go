@@ -37,7 +37,7 @@ func (t *term) selectNodes(ctx context.Context, spec *playbook.Spec, params reco
 	}
 	run := record.Run{Cluster: start.Cluster, Params: params, Where: start.Where, Nodes: start.Nodes}
 	run.Playbook.Name = start.Playbook
-	selected, undecided, err := policy.SelectNodes(run, where, known)
+	selected, undecided, err := policy.SelectNodes(run, t.rules.of(start.Cluster).Document, where, known)
 	if err != nil {
 		return nil, nil, &record.RejectedError{Code: record.CodeBadWhere, Problems: record.Problems{{
 			Path: "where", Code: record.CodeExpression, Message: "where: " + err.Error()}}}

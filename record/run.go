@@ -144,7 +144,7 @@ type Run struct {
 	Where          string       `json:"where,omitempty"`           // the run is for the nodes for which it was true at the start
 	Nodes          []string     `json:"nodes,omitempty"`           // the run is for these nodes only
 	OverrideFreeze bool         `json:"override_freeze,omitempty"` // freezes do not keep the run
-	OverrideLimit  bool         `json:"override_limit,omitempty"`  // neither the default limit on nodes that are down nor missing copies keep the run
+	OverrideLimit  bool         `json:"override_limit,omitempty"`  // the default limit, missing copies and the rules of the cluster do not hold the run
 	State          RunState     `json:"state"`
 	Reason         string       `json:"reason,omitempty"`
 	Error          *Error       `json:"error,omitempty"`
@@ -212,20 +212,24 @@ type Run struct {
 // Open reports whether the leader still has work with the run: it is not finished, or its records are not all stamped.
 func (r *Run) Open() bool { return r.FinishTS == nil || !r.Stamped }
 
-// HeldByLimit is what of the cluster keeps the run from going on, where an operator can override that: too many nodes are down for a limit that
-// the playbook does not set (CauseMaxUnavailable), or a shard lacks copies (CauseCopies). It is nil where nothing of that does, or has ended the run,
-// and where only open batches are in the way: these end by themselves.
+// HeldByLimit returns what holds the run, or has ended it, if an operator can override that: too many nodes are down for a limit that the
+// playbook does not set (CauseMaxUnavailable), a shard lacks copies (CauseCopies), or the cluster's document has a closed window or a false guard.
+// For these two the code is the reason of the wait, or CodeGuardTimeout. It returns nil if only open batches are in the way: these end by themselves.
 func (r *Run) HeldByLimit() *Error {
 	var why Error
-	if w := r.Waiting; w != nil && w.For == WaitNode && w.Until != nil {
+	if w := r.Waiting; w != nil && (w.For == WaitWindow || w.For == WaitGuard) {
+		why = Error{Code: string(w.For), Data: w.Data}
+	} else if w != nil && w.For == WaitNode && w.Until != nil {
 		why.Code, _ = w.Data["code"].(string)
 		why.Data = w.Data
+	} else if r.Error != nil && r.Error.Code == CodeGuardTimeout {
+		why = *r.Error
 	} else if r.Error != nil && r.Error.Code == CodeLimitTimeout {
 		cause, _ := r.Error.Data["why"].(map[string]any)
 		why.Code, _ = cause["code"].(string)
 		why.Data, _ = cause["data"].(map[string]any)
 	}
-	if why.Code == CauseCopies || why.Code == CauseMaxUnavailable && why.Data["default"] == true {
+	if why.Code == CauseCopies || why.Code == CauseMaxUnavailable && why.Data["default"] == true || why.Data["cluster_rule"] == true {
 		return &why
 	}
 	return nil

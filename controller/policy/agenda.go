@@ -193,6 +193,7 @@ func (e *Engine) nextWake() *time.Time {
 	next.add(e.ledger.Maintenance().NextTS)
 	next.add(choose.LostDeadline(e.Records()))
 	next.add(shifted(choose.NextFreeze(e.view), e.ledger.Offset))
+	next.add(shifted(choose.NextSearch(e.view), e.ledger.Offset))
 	if e.ledger.Progresses() && e.ledger.Stage() != nil {
 		e.addStageDeadlines(&next)
 	}

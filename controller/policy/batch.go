@@ -126,13 +126,13 @@ func (e *Engine) noteMet(g *group, key FactKey, b *choose.BatchVerdict) {
 	if !b.Met(choose.GuardHolds) {
 		return
 	}
-	if e.ledger.StageSpec().Guard != nil {
+	if choose.Guarded(e.view) {
 		e.askSelection(key)
 		e.ledger.SetStageWait(nil)
 	}
 	if b.Need != nil {
 		e.askSelection(key, b.Need.Nodes...)
-	} else if !choose.SharesFacts(e.Records()) {
+	} else if !choose.SharesFacts(e.view) {
 		e.facts.cancel(key)
 	}
 	for _, w := range b.TurnWaits {
@@ -244,7 +244,7 @@ func (e *Engine) awaitLimit(g *group, in LockAnswer) {
 		e.facts.cancel(key)
 	case len(in.Out) > 0:
 		e.batches.refusedOn = e.facts.open[key].ID
-		e.ledger.SetGroupWait(g.Group, choose.OverLimit(e.Records(), g.Group, in.Limit, in.Out))
+		e.ledger.SetGroupWait(g.Group, choose.OverLimit(e.view, g.Group, in.Limit, in.Out))
 	default:
 		if _, wait := choose.Spare(e.view, g.Group, e.ledger.Named(in.Nodes), in.Beside); wait != nil {
 			e.ledger.SetGroupWait(g.Group, wait)

@@ -92,9 +92,12 @@ func (e *Engine) resume(c Command) *record.RejectedError {
 	return nil
 }
 
-// overrideLimit lets the run go on past nodes that are down and copies that are missing, if the command says so.
+// overrideLimit lets the run go on past nodes that are down, copies that are missing and the rules of its cluster, if the command says so.
 func (e *Engine) overrideLimit(c Command) {
 	if c.OverrideLimit {
+		if choose.ClusterAsksAll(e.view) {
+			e.reselect()
+		}
 		e.ledger.OverrideLimit()
 		c.Record(e.ledger, record.Event{Type: record.EventLimitOverridden})
 		e.dropLimitWaits(e.batches.groups...)

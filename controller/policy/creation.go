@@ -19,13 +19,16 @@ func NewStages(spec *playbook.Spec) []record.RunStage { return ledger.MainPass(s
 
 // AwaitApproval makes a new run wait for its approval if the playbook wants one, and reports whether it does.
 // Such a run has no place in the queue of its cluster until it is approved.
-func AwaitApproval(create *record.Commit, spec *playbook.Spec) bool {
+// Cluster is the document of that cluster, or nil.
+func AwaitApproval(create *record.Commit, spec *playbook.Spec, cluster *playbook.Cluster) bool {
 	if spec.Approval == nil {
 		return false
 	}
 	l := ledger.New(create.Run, spec)
 	l.RequireApproval(spec.Approval.Timeout)
-	l.SetRunWait(choose.Waiting(choose.NewView(&l.Records), choose.Queue{}))
+	view := choose.NewView(&l.Records)
+	view.SetCluster(cluster)
+	l.SetRunWait(choose.Waiting(view, choose.Queue{}))
 	l.Amend(create)
 	return true
 }
@@ -75,10 +78,11 @@ type Undecided struct {
 	Err  error
 }
 
-// SelectNodes returns the known nodes that a run is for, by its list of nodes and by where, which may be nil.
+// SelectNodes returns the known nodes that a run is for, by its list of nodes and by where. Where and cluster may be nil.
 // It fails if where fails for any other reason than an absent fact.
-func SelectNodes(run record.Run, where *playbook.Expr, known []record.Node) (selected map[string]bool, undecided []Undecided, err error) {
+func SelectNodes(run record.Run, cluster *playbook.Cluster, where *playbook.Expr, known []record.Node) (selected map[string]bool, undecided []Undecided, err error) {
 	view, seen := choose.NewView(&ledger.New(run, &playbook.Spec{}).Records), choose.NewFacts(0, known)
+	view.SetCluster(cluster)
 	selected = map[string]bool{}
 	for i := range known {
 		id := known[i].NodeID

@@ -188,7 +188,7 @@ func (e *Engine) observe(in Facts) *choose.Facts {
 
 // selectionKey returns the key of the facts by which a group selects its next batch.
 func (e *Engine) selectionKey(g *group) FactKey {
-	if choose.SharesFacts(e.Records()) {
+	if choose.SharesFacts(e.view) {
 		g = nil
 	}
 	return e.stageKey(ForSelection, g)
@@ -201,12 +201,12 @@ func (e *Engine) askSelection(key FactKey, nodes ...string) {
 	if e.facts.open[key].Every != every && e.facts.answers[key] == nil {
 		e.facts.cancel(key)
 	}
-	e.facts.ask(key, every, choose.AsksAll(e.Records()) || e.ledger.StageSpec().OrderBy.NeedsAllNodes(), nodes...)
+	e.facts.ask(key, every, choose.AsksAll(e.view) || e.ledger.StageSpec().OrderBy.NeedsAllNodes(), nodes...)
 }
 
 // spendSelection drops the answer that one group has used. A shared answer stays for the other groups.
 func (e *Engine) spendSelection(key FactKey) {
-	if !choose.SharesFacts(e.Records()) {
+	if !choose.SharesFacts(e.view) {
 		e.facts.spend(key)
 	}
 }

@@ -126,7 +126,7 @@ func (e *Engine) take(input Input) *record.RejectedError {
 	case Freezes:
 		e.view.SetFreezes(choose.Freezes(in))
 	case Cluster:
-		e.view.SetCluster(in.Cluster)
+		e.onCluster(in.Cluster)
 	case Keep:
 		e.ledger.Keep(bool(in))
 	case Members:

@@ -25,7 +25,7 @@ func (w *world) planned() record.Plan {
 		create.Nodes = append(create.Nodes, clone(w.t, w.nodes[name]))
 	}
 	known := slices.SortedFunc(maps.Values(w.known), func(a, b record.Node) int { return record.CompareIDs(a.NodeID, b.NodeID) })
-	s, err := preview.New(&create, w.spec, known, 30*time.Second)
+	s, err := preview.New(&create, w.spec, w.cluster, known, 30*time.Second)
 	if err != nil {
 		w.t.Fatalf("simulate: %v", err)
 	}

@@ -105,7 +105,7 @@ func (e *Engine) onFailure(err *record.Error) {
 
 // onTimeout does what on_timeout says after the stage has waited too long for its guard or a limit.
 func (e *Engine) onTimeout(err *record.Error) {
-	if _, onTimeout := choose.Patience(e.Records()); onTimeout == playbook.TimeoutFail {
+	if err.Data["on_timeout"] == string(playbook.TimeoutFail) {
 		e.failStage(err)
 	} else {
 		e.pauseNow(err)
@@ -165,6 +165,7 @@ func (e *Engine) leaveUnpicked(n *ledger.Node, entry *record.NodeStage) {
 
 // advanceGroups advances the groups that have a place of at_once, gives the free places to others, and closes the stage when all are done.
 func (e *Engine) advanceGroups() bool {
+	e.dropLiftedWaits()
 	open := choose.CalendarAllows(e.view)
 	if open && e.facts.answers[e.selectionKey(nil)] == nil { // new facts get their chance first
 		if err := choose.Overdue(e.Records(), e.batches.guardSeen); err != nil {
@@ -228,7 +229,7 @@ func (e *Engine) followCalendar(open bool) {
 
 // nextGroups carries out choose.Turn, and returns the groups that get the free places.
 func (e *Engine) nextGroups(places int) ([]*ledger.Group, choose.Outcome) {
-	if places <= 0 || choose.FillsLimit(e.Records()) {
+	if places <= 0 || choose.FillsLimit(e.view) {
 		e.dropLimitWaits(e.batches.groups...)
 		return nil, choose.Open
 	}
@@ -242,7 +243,7 @@ func (e *Engine) nextGroups(places int) ([]*ledger.Group, choose.Outcome) {
 		if pending {
 			idle, g.notAfter = append(idle, g.Group), nil
 		}
-		if pending && enough || !pending && !choose.SharesFacts(e.Records()) {
+		if pending && enough || !pending && !choose.SharesFacts(e.view) {
 			e.facts.cancel(e.selectionKey(g))
 		}
 	}
@@ -274,17 +275,17 @@ func (e *Engine) tryBatches(turn []*ledger.Group) bool {
 		if e.tryBatch(g) {
 			return true
 		}
-		if g.locking > 0 && e.ledger.StageSpec().Guard != nil && !e.guardOutlastsLocks() {
+		if g.locking > 0 && choose.Guarded(e.view) && !e.guardOutlastsLocks() {
 			break // the next group needs facts that show what this batch has done
 		}
 	}
 	switch key := e.selectionKey(nil); {
-	case !choose.SharesFacts(e.Records()):
+	case !choose.SharesFacts(e.view):
 	case !e.batches.selecting:
 		e.ledger.DropStageWait(record.WaitGuard)
 		e.facts.cancel(key)
 	default:
-		if e.facts.spend(key); e.facts.isOpen(key) && choose.AsksAll(e.Records()) {
+		if e.facts.spend(key); e.facts.isOpen(key) && choose.AsksAll(e.view) {
 			e.askSelection(key) // its interval may have changed
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/reservation"
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -79,6 +80,9 @@ func (w *wideWorld) create() bool {
 	w.bytes, w.disabled = oneOf(w.dice, 0, 0, 0, 1, 2000), map[string]bool{}
 	w.run.Params = record.Document{"lag": int64(10), "zero": int64(0), "text": w.text()}
 	w.run.RequestedBy, w.run.OverrideLimit, w.run.OverrideFreeze = "op", w.chance(5), w.chance(10)
+	if w.chance(25) {
+		w.cluster = w.anyDocument()
+	}
 	if w.chance(20) {
 		w.run.Where = oneOf(w.dice, `node.attributes.zone != "a"`, `node.role == "SECONDARY"`, `node.id != "node-2"`, `nodes.size() > 1 && node.role != "PRIMARY"`, `6 / node.attributes.rack > 0`)
 	}
@@ -89,7 +93,7 @@ func (w *wideWorld) create() bool {
 	if err != nil {
 		w.t.Fatalf("where: %v", err)
 	}
-	selected, undecided, err := policy.SelectNodes(w.run, where, known)
+	selected, undecided, err := policy.SelectNodes(w.run, w.cluster, where, known)
 	tracing.add("selected", []any{selected, fmt.Sprint(err), choose.UnseenRestarts(w.spec, known)})
 	for _, u := range undecided {
 		tracing.add("undecided", []any{u.Node.NodeID, u.Err.Error()})
@@ -103,6 +107,13 @@ func (w *wideWorld) create() bool {
 		}
 	}
 	return w.run.Counts[record.NodePending] > 0
+}
+
+// anyDocument draws the rules of the cluster.
+func (w *wideWorld) anyDocument() *playbook.Cluster {
+	return clusterDocument(w.t, oneOf(w.dice, "", "", `windows: [{cron: "*/5 * * * *", for: 2m}], `, `windows: [{cron: "3 * * * *", for: 30m}], `)+
+		oneOf(w.dice, "", "max_unavailable: 1, ", "max_unavailable: 2, ", `max_unavailable: "50%", `)+
+		oneOf(w.dice, "", "", allUp, `guard: {check: 'nodes.exists_one(n, n.role == "PRIMARY")', timeout: 1m, on_timeout: pause}`))
 }
 
 func (w *wideWorld) skip(name string, cause *record.Error) {
@@ -271,7 +282,10 @@ func (w *wideWorld) disturb() {
 		tracing.add("refused", w.refused)
 		w.load(true)
 	case 2:
-		if w.chance(50) {
+		if w.chance(40) {
+			w.cluster = oneOf(w.dice, nil, w.anyDocument(), w.anyDocument())
+			w.apply(policy.Cluster{Cluster: w.cluster})
+		} else if w.chance(50) {
 			w.freeze(oneOf(w.dice, "a", "b"), oneOf(w.dice, 0, 10*time.Second), oneOf(w.dice, time.Minute, 5*time.Minute))
 		} else {
 			w.thaw("a")
@@ -424,6 +438,7 @@ func (w *world) checkBasics(commit record.Commit) {
 		w.t.Fatalf("commit %s does not follow %s", commit.ID, w.run.CommitID)
 	}
 	w.checkStates(commit)
+	w.checkClusterWindows(commit)
 	for _, n := range commit.Nodes {
 		for i := len(w.nodes[n.Node].Actions); i < len(n.Actions); i++ {
 			if w.started[n.Actions[i].ID] || i > 0 && n.Actions[i-1].Unsettled {

@@ -60,6 +60,7 @@ type world struct {
 	// unsettled are the nodes on which an action ever was.
 	unsettled map[string]bool
 	frozen    []record.Freeze          // the freezes of the cluster
+	cluster   *playbook.Cluster        // its document; nil for none
 	disabled  map[string]bool          // nodes that an operator keeps out
 	limits    map[string][]record.Node // what was reported for the next batches of a stage, with all nodes
 	guardedIn int64                    // the revision in which they allowed a batch; 0: they are newer
@@ -194,7 +195,7 @@ func newWorld(t tb, n int, spec string) *world {
 	}
 	w.run.Stages = policy.NewStages(p.Spec)
 	create := record.Commit{Run: w.run}
-	if policy.AwaitApproval(&create, p.Spec) {
+	if policy.AwaitApproval(&create, p.Spec, nil) {
 		w.run, w.events = create.Run, create.Events
 	}
 	for i := range n {
@@ -265,7 +266,7 @@ func (w *world) fresh(claim bool) *policy.Engine {
 	run.Playbook = record.PlaybookCopy{} // it never changes
 	run = copied(run)
 	run.Playbook = w.run.Playbook
-	plan, err := policy.Load(policy.Config{Grace: 30 * time.Second, Claimed: claim, Refused: w.refused, CommitBytes: w.bytes, Freezes: w.freezes()}, run, w.spec, nodes,
+	plan, err := policy.Load(policy.Config{Grace: 30 * time.Second, Claimed: claim, Refused: w.refused, CommitBytes: w.bytes, Freezes: w.freezes(), Cluster: w.cluster}, run, w.spec, nodes,
 		slices.Collect(maps.Values(w.facts)))
 	if err != nil {
 		w.t.Fatalf("load: %v", err)

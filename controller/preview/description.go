@@ -13,12 +13,14 @@ import (
 )
 
 // describe returns the part of a plan that needs no simulation: what the playbook says, and whether its checks hold now.
-func describe(run record.Run, spec *playbook.Spec, seen *choose.Facts) record.Plan {
+func describe(run record.Run, spec *playbook.Spec, cluster *playbook.Cluster, seen *choose.Facts) record.Plan {
 	v := choose.NewView(&ledger.New(run, spec).Records)
+	v.SetCluster(cluster)
 	plan := record.Plan{
 		Cluster: run.Cluster, Params: run.Params, Where: run.Where, Only: run.Nodes, ObservedTS: run.CreatedTS,
 		Playbook: record.PlanPlaybook{Name: run.Playbook.Name, Version: run.Playbook.Version, Revision: run.Playbook.Revision},
 		Approval: spec.Approval.Planned(v.RunVars()), Together: spec.Together, Windows: describeWindows(spec.Windows, run.CreatedTS),
+		Rules: describeRules(v, cluster, seen),
 	}
 	if m := spec.Maintenance; m != nil {
 		plan.Maintenance = &record.PlanMaintenance{
@@ -34,6 +36,17 @@ func describe(run record.Run, spec *playbook.Spec, seen *choose.Facts) record.Pl
 		}
 	}
 	return plan
+}
+
+// describeRules returns nil for a cluster without rules.
+func describeRules(v *choose.View, cluster *playbook.Cluster, seen *choose.Facts) *record.PlanRules {
+	if cluster == nil || len(cluster.Windows) == 0 && cluster.MaxUnavailable == nil && cluster.Guard == nil {
+		return nil
+	}
+	return &record.PlanRules{
+		Windows: describeWindows(cluster.Windows, v.Run.CreatedTS), MaxUnavailable: choose.ClusterLimit(cluster, len(seen.Nodes)),
+		Guard: describeGuard(v, cluster.Guard, seen), Overridden: v.Run.OverrideLimit,
+	}
 }
 
 func describeStage(v *choose.View, stage *playbook.Stage, pass record.PassKind, seen *choose.Facts) record.PlanStage {

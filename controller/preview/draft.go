@@ -194,6 +194,9 @@ func (d *draft) finishStage(stage *record.PlanStage, r *ledger.Records, seen *ch
 		slices.SortFunc(batch.Nodes, func(a, b record.PlanNode) int { return record.CompareIDs(a.Node, b.Node) })
 	}
 	failures, guarded := 0, stage.Guard != nil && stage.Guard.Error != nil // a false guard holds the run before nodes have their turn
+	if rules := d.Rules; rules != nil && rules.Guard != nil && rules.Guard.Error != nil && !rules.Overridden {
+		guarded = guarded || stage.Health != nil && stage.Pass != record.PassCleanup
+	}
 	for _, u := range d.Undecided {
 		if u.Stage == stage.Name {
 			if stage.Undecided++; !guarded || choose.UndecidedTarget(u.Error) {

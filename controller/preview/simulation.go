@@ -1,9 +1,11 @@
 // Package preview computes what a run would do: its record.Plan. It runs the real engine over a run that is never stored.
 //
-// The facts stay as they were seen. Every action succeeds, every guard and health check holds, every approval is given, and every lock is granted.
+// The facts stay as they were seen. Every action succeeds, every guard and health check holds, every window is open, and every approval is given.
+// Locks are granted up to the cluster's max_unavailable, as if no node were down.
 package preview
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -33,18 +35,21 @@ type Simulation struct {
 	asked   []policy.FactRequest // the open requests
 	due     []policy.FactRequest // those to answer now
 	started []policy.ActionOrder // actions that have not ended
+	locked  map[string]bool
 	steps   int
 	idle    int // steps since the last change
 }
 
 // New begins the preview of the run that a commit would create. Known are the current facts of its nodes. It leaves spec unchanged.
-func New(create *record.Commit, spec *playbook.Spec, known []record.Node, grace time.Duration) (*Simulation, error) {
-	run, assumed := create.Run, assumedSpec(spec)
-	s := &Simulation{facts: choose.NewFacts(0, known), now: run.CreatedTS}
-	s.draft = newDraft(describe(run, spec, s.facts), spec)
+// Cluster is the document of the run's cluster, or nil.
+func New(create *record.Commit, spec *playbook.Spec, cluster *playbook.Cluster, known []record.Node, grace time.Duration) (*Simulation, error) {
+	run, config := create.Run, policy.Config{Grace: grace, Simulated: true, Cluster: assumedCluster(cluster)}
+	assumed := assumedSpec(spec, cluster != nil && cluster.MaxUnavailable != nil && !run.OverrideLimit)
+	s := &Simulation{facts: choose.NewFacts(0, known), now: run.CreatedTS, locked: map[string]bool{}}
+	s.draft = newDraft(describe(run, spec, cluster, s.facts), spec)
 	run.State, run.Where, run.Waiting, run.ApprovalUntil, run.Stages = record.RunPending, "", nil, nil, policy.NewStages(assumed)
 	var err error
-	if s.engine, err = policy.Load(policy.Config{Grace: grace, Simulated: true}, run, assumed, create.Nodes, known); err != nil {
+	if s.engine, err = policy.Load(config, run, assumed, create.Nodes, known); err != nil {
 		return nil, err
 	}
 	s.take(s.engine.Resume(s.now))
@@ -52,19 +57,32 @@ func New(create *record.Commit, spec *playbook.Spec, known []record.Node, grace 
 	return s, nil
 }
 
+// assumedCluster returns the document that a simulation runs with. It has only what shapes batches.
+func assumedCluster(cluster *playbook.Cluster) *playbook.Cluster {
+	if cluster == nil {
+		return nil
+	}
+	assumed := &playbook.Cluster{Labels: cluster.Labels, MaxUnavailable: cluster.MaxUnavailable}
+	if cluster.Guard != nil {
+		assumed.Guard = &playbook.Guard{Check: &playbook.Check{}}
+	}
+	return assumed
+}
+
 // assumedSpec returns the playbook that a simulation runs. It omits the stages whose nodes are known only at run time.
-func assumedSpec(spec *playbook.Spec) *playbook.Spec {
+// Limited is true if the cluster has a max_unavailable for the run.
+func assumedSpec(spec *playbook.Spec, limited bool) *playbook.Spec {
 	assumed := &playbook.Spec{Defaults: spec.Defaults, Membership: spec.Membership, Together: spec.Together}
 	for i := range spec.Stages {
 		if stage := &spec.Stages[i]; len(targetsAtRunTime(stage)) == 0 {
-			assumed.Stages = append(assumed.Stages, assumedStage(stage, spec.Defaults))
+			assumed.Stages = append(assumed.Stages, assumedStage(stage, spec.Defaults, limited && choose.Ruled(stage)))
 		}
 	}
 	return assumed
 }
 
 // assumedStage returns the stage that a simulation runs. It has only the keys that shape batches, and none that can hold or fail a run.
-func assumedStage(s *playbook.Stage, defaults int) playbook.Stage {
+func assumedStage(s *playbook.Stage, defaults int, limited bool) playbook.Stage {
 	stage := playbook.Stage{
 		Name: s.Name, Always: s.Always, Targets: s.Targets, AllowEmpty: s.AllowEmpty, Groups: s.Groups, Pick: s.Pick, OrderBy: knownNow(s.OrderBy),
 		Batch: s.Batch, BatchPause: s.BatchPause, MinHealthyCopies: s.MinHealthyCopies, MaxFailures: s.MaxFailures, OnFailure: playbook.FailureContinue,
@@ -72,8 +90,11 @@ func assumedStage(s *playbook.Stage, defaults int) playbook.Stage {
 	if s.Guard != nil { // it always holds, but still makes groups share their facts
 		stage.Guard = &playbook.Guard{Check: &playbook.Check{}}
 	}
+	if limited { // the lower of the two limits shapes the batches
+		stage.MaxUnavailable = s.MaxUnavailable
+	}
 	switch health := s.Health; {
-	case health != nil && defaults >= 2:
+	case health != nil && (defaults >= 2 || limited):
 		stage.Health = &playbook.Health{Timeout: health.Timeout, Interval: health.Interval}
 	case health != nil && health.Check == nil:
 		stage.Health = health
@@ -141,6 +162,9 @@ func (s *Simulation) take(commit record.Commit, effects policy.Effects) {
 	for _, key := range effects.CancelFacts {
 		s.asked = slices.DeleteFunc(s.asked, func(r policy.FactRequest) bool { return r.Key == key })
 	}
+	for _, id := range effects.UnlockNodes {
+		delete(s.locked, id)
+	}
 	s.effects, s.due = effects, effects.RequestFacts
 	s.asked, s.started = append(s.asked, s.due...), append(s.started, effects.StartActions...)
 	s.draft.add(s.engine.Records(), &commit, effects.StartActions)
@@ -151,7 +175,7 @@ func (s *Simulation) take(commit record.Commit, effects policy.Effects) {
 func (s *Simulation) answers() []policy.Input {
 	var inputs []policy.Input
 	for _, request := range s.effects.LockNodes {
-		inputs = append(inputs, policy.LockAnswer{LockRequest: request, Answer: reservation.Answer{Locked: request.Nodes}})
+		inputs = append(inputs, policy.LockAnswer{LockRequest: request, Answer: s.lock(request.Request)})
 	}
 	for _, request := range s.due {
 		inputs = append(inputs, policy.Assumed{Key: request.Key, ID: request.ID, Seen: s.facts})
@@ -165,6 +189,22 @@ func (s *Simulation) answers() []policy.Input {
 	}
 	s.started = s.started[:0]
 	return inputs
+}
+
+// lock grants as many nodes as the limit of the request leaves room for.
+func (s *Simulation) lock(request reservation.Request) (answer reservation.Answer) {
+	for _, id := range request.Nodes {
+		if request.Limit != nil && !s.locked[id] && len(s.locked) >= request.Limit.Most {
+			break
+		}
+		s.locked[id], answer.Locked = true, append(answer.Locked, id)
+	}
+	if len(answer.Locked) == 0 {
+		for _, id := range slices.Sorted(maps.Keys(s.locked)) {
+			answer.Out = append(answer.Out, reservation.Out{Node: id, Holder: reservation.Holder{RunID: "preview"}})
+		}
+	}
+	return answer
 }
 
 // passTime moves on to the next moment at which something may change. It returns false if nothing ever will.

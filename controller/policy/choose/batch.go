@@ -21,7 +21,7 @@ const (
 	LookedAgain                        // the agents of a small cluster were asked after the last batch
 	StillWell                          // all nodes that have passed are still HEALTHY
 	RoomInLimit                        // the run's own batches do not use up max_unavailable
-	GuardHolds                         // on fresh facts of all nodes
+	GuardHolds                         // the stage's and the cluster's, on fresh facts of all nodes
 	FactsKnown                         // the facts for order_by, health and max_unavailable have arrived
 	NodesReady                         // a node whose turn it is answers, and none has waited for too long
 	Spared                             // the default limit and the copies of shards allow the first of them
@@ -140,7 +140,7 @@ func (b *batch) stillWell() Outcome {
 	return b.Lasting.Outcome
 }
 
-func (b *batch) roomInLimit() Outcome { return waitIf(FillsLimit(b.view.Records)) }
+func (b *batch) roomInLimit() Outcome { return waitIf(FillsLimit(b.view)) }
 
 func (b *batch) guardHolds() Outcome {
 	guard := Guard(b.view, b.try.Seen)
@@ -151,7 +151,7 @@ func (b *batch) guardHolds() Outcome {
 func (b *batch) factsKnown() Outcome {
 	b.selection = newSelection(b.view, b.group, b.try)
 	var ask []string
-	if ask, b.orderErr = b.selection.needs(); len(ask) == 0 && b.view.StageSpec().MaxUnavailable == nil {
+	if ask, b.orderErr = b.selection.needs(); len(ask) == 0 && !limited(b.view) {
 		return Open
 	}
 	if b.Need, b.Seen = (&Need{Nodes: ask}), b.try.Seen; b.Seen == nil {

@@ -1,6 +1,7 @@
 package choose
 
 import (
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
@@ -55,31 +56,76 @@ func (fs Freezes) next(after time.Time) *time.Time {
 	return first
 }
 
+// maxOpenings bounds one search for a time at which the windows of both the playbook and the cluster are open.
+const maxOpenings = 200
+
 type calendarMemo struct {
-	known bool
-	wait  *record.Wait
+	known, ruled bool
+	wait         *record.Wait
+	searched     *time.Time // how far a search got that found no common opening
 }
 
 // closed returns the wait for the end of a freeze or else for the next window. It is nil if the calendar is open.
-func (v *View) closed() *record.Wait {
-	if v.calendar.known {
+func (v *View) closed() *record.Wait { return v.closedWith(len(v.document.Windows) > 0 && v.ruled()) }
+
+// closedWith is closed, with the windows of the cluster if ruled is true.
+func (v *View) closedWith(ruled bool) *record.Wait {
+	if v.calendar.known && v.calendar.ruled == ruled {
 		return v.calendar.wait
 	}
-	v.calendar.known = true
+	v.calendar = calendarMemo{known: true, ruled: ruled}
 	if held, until := v.freezes.Holding(v.WallClock()); held != nil && !v.Run.OverrideFreeze {
 		data := record.Document{"freeze": held.Name}
 		if held.Spec.Reason != "" {
 			data["why"] = held.Spec.Reason
 		}
 		v.calendar.wait = &record.Wait{For: record.WaitFreeze, Since: v.Now, Until: until, Data: data}
-	} else if windows := v.Spec.Windows; len(windows) > 0 && !windows.Open(v.WallClock()) {
-		wait := record.Wait{For: record.WaitWindow, Since: v.Now}
-		if opens, found := windows.Opens(v.WallClock()); found {
-			wait.Until = &opens
-		}
+		return v.calendar.wait
+	}
+	opens := nextOpen(v.Spec.Windows, v.WallClock())
+	if opens != nil && ruled && !isOpen(v.document.Windows, *opens) {
+		wait := record.Wait{For: record.WaitWindow, Since: v.Now, Data: record.Document{clusterRule: true}}
+		wait.Until, v.calendar.searched = bothOpen(v.Spec.Windows, v.document.Windows, *opens)
 		v.calendar.wait = &wait
+	} else if !isOpen(v.Spec.Windows, v.WallClock()) {
+		v.calendar.wait = &record.Wait{For: record.WaitWindow, Since: v.Now, Until: opens}
 	}
 	return v.calendar.wait
+}
+
+func isOpen(windows calendar.Windows, at time.Time) bool {
+	return len(windows) == 0 || windows.Open(at)
+}
+
+// nextOpen returns the first time, from the given one on, at which windows are open, or nil.
+func nextOpen(windows calendar.Windows, from time.Time) *time.Time {
+	if isOpen(windows, from) {
+		return &from
+	}
+	if opens, found := windows.Opens(from); found {
+		return &opens
+	}
+	return nil
+}
+
+// bothOpen returns the first time, from the given one on, at which a and b are both open. If it gives up, searched is how far it got.
+func bothOpen(a, b calendar.Windows, from time.Time) (opens, searched *time.Time) {
+	at := &from
+	for range maxOpenings {
+		if at = nextOpen(b, *at); at == nil || isOpen(a, *at) {
+			return at, nil
+		}
+		a, b = b, a
+	}
+	return nil, at
+}
+
+// NextSearch returns when to search again for a common opening of the playbook's and the cluster's windows, by the leader's own clock, or nil.
+func NextSearch(v *View) *time.Time {
+	if !v.Progresses() || v.closed() == nil {
+		return nil
+	}
+	return v.calendar.searched
 }
 
 // CalendarAllows reports whether freezes and windows let a batch open. They never hold a rollback or a cleanup, nor stages that run
@@ -119,10 +165,11 @@ type Rules struct {
 }
 
 // ClosedAtStart returns the freeze or window for which a run of a playbook would have to wait before its first batch, or nil.
+// The windows of the cluster count if any stage has a health check: the run would soon stand in the queue of its cluster until they open.
 func ClosedAtStart(rules Rules, spec *playbook.Spec, overrideFreeze, overrideLimit bool, now time.Time) *record.Wait {
 	l := ledger.New(record.Run{CreatedTS: now, OverrideFreeze: overrideFreeze, OverrideLimit: overrideLimit}, spec)
 	v := NewView(&l.Records)
 	v.SetFreezes(rules.Freezes)
 	v.SetCluster(rules.Document)
-	return v.closed()
+	return v.closedWith(!overrideLimit && slices.ContainsFunc(l.Pass.Stages, Ruled))
 }

@@ -21,30 +21,44 @@ type GuardVerdict struct {
 	Err     *record.Error // with Fail
 }
 
-// Guard evaluates the guard of the open stage. Seen are facts of all nodes from after the last batch opened, or nil.
+// Guard evaluates the guards of the open stage and of the cluster. Seen are facts of all nodes from after the last batch opened, or nil.
 func Guard(v *View, seen *Facts) GuardVerdict {
-	guard := v.StageSpec().Guard
-	if guard == nil {
-		return GuardVerdict{Outcome: Open}
+	for _, guard := range v.guards() {
+		if seen == nil {
+			return GuardVerdict{Outcome: Ask}
+		}
+		if why := Check(v, guard.Check, nil, seen); why != nil {
+			return falseGuard(v, guard, why)
+		}
 	}
-	if seen == nil {
-		return GuardVerdict{Outcome: Ask}
+	return GuardVerdict{Outcome: Open}
+}
+
+// falseGuard begins or continues the wait for a guard. Each guard has its own time.
+func falseGuard(v *View, guard *playbook.Guard, why *record.Error) GuardVerdict {
+	wait := v.NewWait(record.WaitGuard, guard.Timeout, "", record.Document{"error": ledger.ErrorData(why), "on_timeout": string(guard.OnTimeout)})
+	if guard != v.StageSpec().Guard {
+		wait.Data[clusterRule], wait.Data["timeout"] = true, guard.Timeout.String()
 	}
-	why := Check(v, guard.Check, nil, seen)
-	if why == nil {
-		return GuardVerdict{Outcome: Open}
-	}
-	wait := *v.NewWait(record.WaitGuard, guard.Timeout, "", record.Document{"error": ledger.ErrorData(why), "on_timeout": string(guard.OnTimeout)})
-	if old := v.StageWait(record.WaitGuard); old != nil {
+	if old := v.StageWait(record.WaitGuard); old != nil && ByClusterRule(old) == ByClusterRule(wait) {
 		wait.Since, wait.Until = old.Since, old.Until
 	}
 	if v.Due(wait.Until) {
-		return GuardVerdict{Fail, &wait, overdue(v.Records, record.CodeGuardTimeout, wait.Data["error"])}
+		return GuardVerdict{Fail, wait, guardTimeout(v.Records, wait)}
 	}
-	return GuardVerdict{Outcome: Wait, Wait: &wait}
+	return GuardVerdict{Outcome: Wait, Wait: wait}
 }
 
-// GuardHoldsWithout reports whether the guard would still hold if some nodes were down. If so, the next group may use the same facts.
+// guardTimeout returns the error of a wait for a guard whose time is over.
+func guardTimeout(r *ledger.Records, wait *record.Wait) *record.Error {
+	err := overdue(r, record.CodeGuardTimeout, wait.Data["error"])
+	if ByClusterRule(wait) {
+		err.Data[clusterRule], err.Data["timeout"], err.Data["on_timeout"] = true, wait.Data["timeout"], wait.Data["on_timeout"]
+	}
+	return err
+}
+
+// GuardHoldsWithout reports whether the guards would still hold if some nodes were down. If so, the next group may use the same facts.
 func GuardHoldsWithout(v *View, down map[string]bool, seen *Facts) bool {
 	if seen == nil {
 		return false
@@ -57,10 +71,14 @@ func GuardHoldsWithout(v *View, down map[string]bool, seen *Facts) bool {
 	}
 	vars := v.Vars(nil, seen)
 	vars["nodes"] = nodes
-	return !slices.ContainsFunc(v.StageSpec().Guard.Check.Parts, func(part playbook.CheckPart) bool {
-		holds, err := v.steps.Bool(part.Expr, vars)
-		return err != nil || !holds
-	})
+	for _, guard := range v.guards() {
+		for _, part := range guard.Check.Parts {
+			if holds, err := v.steps.Bool(part.Expr, vars); err != nil || !holds {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // Deadline returns when the wait for a check ends. A leader that has had no answer yet waits a little longer.

@@ -11,7 +11,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Three limits bound the nodes that are out of service. The cluster checks an explicit max_unavailable, on fresh facts, when it locks nodes.
+// Three limits bound the nodes that are out of service. The cluster checks an explicit max_unavailable, of the stage or of its own
+// document, on fresh facts when it locks nodes.
 // An admission checks the other two by the statuses in the node keys: the default limit, and the copies of shards (copies.go).
 
 // defaultPatience is how long a batch waits for a limit if its stage has no guard.
@@ -19,7 +20,7 @@ const defaultPatience = time.Hour
 
 // Reservation returns the lock request for the nodes of a group's next batch.
 func Reservation(v *View, g *ledger.Group, nodes []*ledger.Node, seen *Facts) reservation.Request {
-	request := reservation.Request{Nodes: ledger.IDs(nodes), Limit: explicitLimit(v.Records, seen), Idle: v.StageSpec().Health == nil}
+	request := reservation.Request{Nodes: ledger.IDs(nodes), Limit: explicitLimit(v, seen), Idle: v.StageSpec().Health == nil}
 	if protects(v.Records) {
 		request.Admit = func(ids []string, locked map[string]reservation.Holder) int {
 			fit, _ := admitted(v, g, v.Named(ids), locked)
@@ -37,20 +38,25 @@ func MaxUnavailable(stage *playbook.Stage, nodes int) int {
 	return max(1, stage.MaxUnavailable.Of(nodes))
 }
 
-func explicitLimit(r *ledger.Records, seen *Facts) *reservation.Limit {
-	if r.StageSpec().MaxUnavailable == nil || seen == nil {
+// limited reports whether the stage or the cluster has a max_unavailable for the next batch.
+func limited(v *View) bool { return v.StageSpec().MaxUnavailable != nil || v.clusterLimit(1) > 0 }
+
+func explicitLimit(v *View, seen *Facts) *reservation.Limit {
+	if !limited(v) || seen == nil {
 		return nil
 	}
-	return &reservation.Limit{Most: MaxUnavailable(r.StageSpec(), len(seen.Nodes)), Known: seen.Nodes}
+	most, _ := v.mostOut(len(seen.Nodes))
+	return &reservation.Limit{Most: most, Known: seen.Nodes}
 }
 
 // FillsLimit reports whether the run's own open batches use up max_unavailable. No agent is asked until one of them has ended.
-func FillsLimit(r *ledger.Records) bool {
-	most, open := MaxUnavailable(r.StageSpec(), len(r.Nodes)), 0
+func FillsLimit(v *View) bool {
+	most, _ := v.mostOut(len(v.Nodes))
 	if most == 0 {
 		return false
 	}
-	for _, g := range r.Groups {
+	open := 0
+	for _, g := range v.Groups {
 		open += g.Working + g.Passed + len(g.Chosen)
 	}
 	return open >= most
@@ -251,7 +257,7 @@ func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reserv
 }
 
 // OverLimit returns the wait of a group whose lock request exceeded max_unavailable. It has a deadline if a node is down that no run has locked.
-func OverLimit(r *ledger.Records, g *ledger.Group, limit *reservation.Limit, out []reservation.Out) *record.Wait {
+func OverLimit(v *View, g *ledger.Group, limit *reservation.Limit, out []reservation.Out) *record.Wait {
 	named := []any{}
 	for _, o := range out[:min(len(out), MaxNamed)] {
 		item := map[string]any{"node": o.Node}
@@ -263,11 +269,15 @@ func OverLimit(r *ledger.Records, g *ledger.Group, limit *reservation.Limit, out
 		}
 		named = append(named, item)
 	}
-	wait := newLimitWait(r, g)
+	wait := newLimitWait(v.Records, g)
 	wait.Data = record.Document{"code": record.CauseMaxUnavailable, "max_unavailable": int64(limit.Most), "nodes": int64(len(limit.Known)),
 		"out": int64(len(out)), "named": named}
-	if down := slices.IndexFunc(out, func(o reservation.Out) bool { return o.Holder.RunID == "" }); down >= 0 && r.SafeDefaults() {
-		patience, onTimeout := Patience(r)
+	_, ofCluster := v.mostOut(len(limit.Known))
+	if ofCluster {
+		wait.Data[clusterRule] = true
+	}
+	if down := slices.IndexFunc(out, func(o reservation.Out) bool { return o.Holder.RunID == "" }); down >= 0 && (v.SafeDefaults() || ofCluster) {
+		patience, onTimeout := Patience(v.Records)
 		wait.Node, wait.Until, wait.Data["on_timeout"] = out[down].Node, new(wait.Since.Add(patience)), string(onTimeout)
 	}
 	return &wait
@@ -294,11 +304,15 @@ func Patience(r *ledger.Records) (time.Duration, playbook.OnTimeout) {
 // GuardSeen is false until this leader has evaluated the guard itself; it gets some more time for that.
 func Overdue(r *ledger.Records, guardSeen bool) *record.Error {
 	if w := r.StageWait(record.WaitGuard); w != nil && r.Due(Deadline(w, guardSeen)) {
-		return overdue(r, record.CodeGuardTimeout, w.Data["error"])
+		return guardTimeout(r, w)
 	}
 	for _, g := range r.Groups {
 		if w := LimitWait(r, g); w != nil && r.Due(w.Until) {
-			return overdue(r, record.CodeLimitTimeout, map[string]any{"code": w.Data["code"], "data": map[string]any(w.Data)})
+			err := overdue(r, record.CodeLimitTimeout, map[string]any{"code": w.Data["code"], "data": map[string]any(w.Data)})
+			if ByClusterRule(w) {
+				err.Data[clusterRule] = true
+			}
+			return err
 		}
 	}
 	return nil

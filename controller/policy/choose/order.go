@@ -21,14 +21,12 @@ func AtOnce(r *ledger.Records) int {
 	return 1
 }
 
-// AsksAll reports whether the stage has a guard or a max_unavailable, which need facts of all nodes before each batch.
-func AsksAll(r *ledger.Records) bool {
-	return r.StageSpec().Guard != nil || r.StageSpec().MaxUnavailable != nil
-}
+// AsksAll reports whether the stage or the cluster has a guard or a max_unavailable, which need facts of all nodes before each batch.
+func AsksAll(v *View) bool { return Guarded(v) || limited(v) }
 
 // SharesFacts reports whether all groups of the open stage select their batches on one observation.
-func SharesFacts(r *ledger.Records) bool {
-	return AsksAll(r) || len(r.Stage().Groups) > 1 && ReadsFacts(r.StageSpec().OrderBy)
+func SharesFacts(v *View) bool {
+	return AsksAll(v) || len(v.Stage().Groups) > 1 && ReadsFacts(v.StageSpec().OrderBy)
 }
 
 // TurnVerdict says in which order idle groups get the free places of at_once.
@@ -79,7 +77,7 @@ func Turn(v *View, idle []*ledger.Group, seen *Facts) TurnVerdict {
 }
 
 func turnNeed(v *View, groups []*ledger.Group) *Need {
-	if !SharesFacts(v.Records) {
+	if !SharesFacts(v) {
 		return nil
 	}
 	var present []string

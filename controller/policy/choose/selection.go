@@ -81,7 +81,7 @@ func rank(v *View, seen *Facts) func(*ledger.Node) int {
 			return 0
 		}
 	}
-	if limit := explicitLimit(v.Records, seen); limit == nil || seen.countDown() < limit.Most {
+	if limit := explicitLimit(v, seen); limit == nil || seen.countDown() < limit.Most {
 		return nil
 	}
 	return func(n *ledger.Node) int {

@@ -7,7 +7,7 @@
 //	Run, Stage      what comes next, by priority         progress.go
 //	Targets         which nodes a stage is for           targets.go
 //	Turn            which group is next                  order.go
-//	Batch           whether a batch may open             batch.go, which calls calendar.go, check.go, selection.go and limit.go
+//	Batch           whether a batch may open             batch.go, which calls calendar.go, check.go, selection.go, limit.go and rules.go
 //	Health, Lasting whether nodes are well, and stay so  health.go
 //	NodeEnd, RunEnd how nodes and the run end            end.go
 //	Maintenance     whether to enter or exit             maintenance.go

@@ -168,7 +168,7 @@ func (l *Ledger) SetPutBack(nodes []string) { l.change().PutBack = nodes }
 // SetRollback replaces the record of the run's rollback.
 func (l *Ledger) SetRollback(rollback record.RunRollback) { l.change().Rollback = &rollback }
 
-// OverrideLimit records that neither the default limit nor missing copies hold the run.
+// OverrideLimit records that the default limit, missing copies and the rules of the cluster do not hold the run.
 func (l *Ledger) OverrideLimit() { l.change().OverrideLimit = true }
 
 // SetLastCommand records an operator's command for the whole run.

@@ -1,0 +1,89 @@
+package choose
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// The document of a cluster adds its windows, its guard and its max_unavailable to those of the playbook. This file says where they apply.
+
+// clusterRule is the key that marks the data of a wait or an error which is due to the document.
+const clusterRule = "cluster_rule"
+
+// ByClusterRule reports whether a wait, which may be nil, is due to the document of the cluster.
+func ByClusterRule(w *record.Wait) bool { return w != nil && w.Data[clusterRule] == true }
+
+// Ruled reports whether a stage is one that the rules of a cluster are for: it has a health check, and is not a cleanup.
+func Ruled(stage *playbook.Stage) bool { return stage.Health != nil && !stage.Always }
+
+// ruled reports whether the rules of the cluster hold the next batch of the current stage.
+func (v *View) ruled() bool {
+	return !v.Run.OverrideLimit && !v.Pass.AfterOutcome() && !v.LaterTogether() && v.Stage() != nil && Ruled(v.StageSpec())
+}
+
+// Describes reports whether a document, which may be nil, says the same as the one that the view has.
+func (v *View) Describes(document *playbook.Cluster) bool {
+	if document == nil {
+		document = &playbook.Cluster{}
+	}
+	return reflect.DeepEqual(document.Document, v.document.Document) && reflect.DeepEqual(document.Labels, v.document.Labels)
+}
+
+// ClusterAsksAll reports whether the cluster has a guard or a limit that holds the current stage.
+func ClusterAsksAll(v *View) bool { return v.clusterGuard() != nil || v.clusterLimit(1) > 0 }
+
+// clusterGuard returns the guard of the cluster if it holds the current stage, or nil.
+func (v *View) clusterGuard() *playbook.Guard {
+	if v.document.Guard == nil || !v.ruled() {
+		return nil
+	}
+	return v.document.Guard
+}
+
+// guards returns the guards of the next batch. The stage's own comes first, because no operator can override it.
+func (v *View) guards() []*playbook.Guard {
+	return slices.DeleteFunc([]*playbook.Guard{v.StageSpec().Guard, v.clusterGuard()}, func(g *playbook.Guard) bool { return g == nil })
+}
+
+// Guarded reports whether the stage or the cluster has a guard for the next batch.
+func Guarded(v *View) bool { return v.StageSpec().Guard != nil || v.clusterGuard() != nil }
+
+// ClusterLimit returns the max_unavailable of a cluster of so many nodes, or 0 if it has none.
+func ClusterLimit(document *playbook.Cluster, nodes int) int {
+	if document.MaxUnavailable == nil {
+		return 0
+	}
+	return max(1, document.MaxUnavailable.Of(nodes))
+}
+
+// clusterLimit is ClusterLimit if that holds the current stage, and otherwise 0.
+func (v *View) clusterLimit(nodes int) int {
+	if v.document.MaxUnavailable == nil || !v.ruled() {
+		return 0
+	}
+	return ClusterLimit(v.document, nodes)
+}
+
+// mostOut returns the lower max_unavailable of the stage and the cluster, or 0 if neither has one. A tie counts as the stage's.
+func (v *View) mostOut(nodes int) (most int, ofCluster bool) {
+	own, cluster := MaxUnavailable(v.StageSpec(), nodes), v.clusterLimit(nodes)
+	if cluster > 0 && (own == 0 || cluster < own) {
+		return cluster, true
+	}
+	return own, false
+}
+
+// GuardLifted reports whether the stage waits for a guard of the cluster that was removed or overridden, or has another timeout by now.
+func GuardLifted(v *View) bool {
+	w, guard := v.StageWait(record.WaitGuard), v.clusterGuard()
+	return ByClusterRule(w) && (guard == nil || w.Data["timeout"] != guard.Timeout.String() || w.Data["on_timeout"] != string(guard.OnTimeout))
+}
+
+// LimitLifted reports whether a group waits for a limit of the cluster that was removed or overridden.
+func LimitLifted(v *View, g *ledger.Group) bool {
+	return ByClusterRule(LimitWait(v.Records, g)) && v.clusterLimit(1) == 0
+}
