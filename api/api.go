@@ -47,6 +47,7 @@ type controller interface {
 	Suspend(ctx context.Context, request record.Request, schedule string, suspended bool) error
 	DeleteSchedule(ctx context.Context, request record.Request, name string) error
 	DeleteFreeze(ctx context.Context, request record.Request, name string) error
+	DeleteCluster(ctx context.Context, request record.Request, name string) error
 	// Save has something stored that no run depends on: save is called with the term and with what has to be stored with it.
 	Save(ctx context.Context, request record.Request, about record.AuditTarget,
 		save func(ctx context.Context, term int64, written *record.RequestRecord) error) error
@@ -158,6 +159,7 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 	s.registerConsequences()
 	s.registerEvents()
 	s.registerLive()
+	s.registerClusters()
 	s.registerNodes()
 	s.registerAccess()
 	s.registerAudit()

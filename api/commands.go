@@ -9,7 +9,6 @@ import (
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 func (s *server) registerCommands() {
@@ -18,7 +17,8 @@ func (s *server) registerCommands() {
 			Path: "/runs/{id}/" + string(verb), Summary: summary}
 	}
 	byID := func(in *commandInput) string { return in.ID }
-	register(s, write(operation(record.VerbPause, "Pause a run: it starts nothing until it is resumed")), onRun(s, access.Control, byID), s.simpleCommand(record.VerbPause))
+	register(s, write(operation(record.VerbPause, "Pause a run: it starts nothing until it is resumed")),
+		onRun(s, access.Control, func(in *pauseInput) string { return in.ID }), s.pause)
 	register(s, write(operation(record.VerbResume, "Resume a paused run, or one that waits because nodes are down")),
 		onRun(s, access.Control, func(in *resumeInput) string { return in.ID }), s.resume)
 	register(s, write(operation(record.VerbCancel, "Cancel a run")), onRun(s, access.Control, func(in *cancelInput) string { return in.ID }), s.cancel)
@@ -52,19 +52,37 @@ func (s *server) simpleCommand(verb record.Verb) func(context.Context, *commandI
 	}
 }
 
+type pauseInput struct {
+	ID   string `path:"id"`
+	Body *struct {
+		Stage  string `json:"stage,omitempty"`
+		Reason string `json:"reason,omitempty"`
+		All    bool   `json:"all,omitempty" doc:"For a campaign: pause its open children too."`
+	} `nameHint:"Pause"`
+}
+
+func (s *server) pause(ctx context.Context, in *pauseInput) (*runOutput, error) {
+	command := record.Command{Verb: record.VerbPause}
+	if in.Body != nil {
+		command.Stage, command.Reason, command.All = in.Body.Stage, in.Body.Reason, in.Body.All
+	}
+	return s.command(ctx, in.ID, command)
+}
+
 type resumeInput struct {
 	ID   string `path:"id"`
 	Body *struct {
 		Stage         string `json:"stage,omitempty"`
 		Reason        string `json:"reason,omitempty"`
 		OverrideLimit bool   `json:"override_limit,omitempty" doc:"Do not wait for nodes that are down or for missing copies. It needs a reason."`
+		All           bool   `json:"all,omitempty" doc:"For a campaign: resume the children that were paused with it too."`
 	} `nameHint:"Resume"`
 }
 
 func (s *server) resume(ctx context.Context, in *resumeInput) (*runOutput, error) {
 	command := record.Command{Verb: record.VerbResume}
 	if in.Body != nil {
-		command.Stage, command.Reason, command.OverrideLimit = in.Body.Stage, in.Body.Reason, in.Body.OverrideLimit
+		command.Stage, command.Reason, command.OverrideLimit, command.All = in.Body.Stage, in.Body.Reason, in.Body.OverrideLimit, in.Body.All
 	}
 	return s.command(ctx, in.ID, command)
 }
@@ -91,13 +109,14 @@ type retryInput struct {
 		Nodes         []string `json:"nodes,omitempty" minItems:"1" maxItems:"10000" doc:"Only these; without it all that are not done."`
 		Reason        string   `json:"reason,omitempty"`
 		OverrideLimit bool     `json:"override_limit,omitempty" doc:"Do not wait for nodes that are down or for missing copies. It needs a reason."`
+		Latest        bool     `json:"latest,omitempty" doc:"For a campaign: new children of the latest revisions do the nodes that are not done."`
 	} `nameHint:"Retry"`
 }
 
 func (s *server) retry(ctx context.Context, in *retryInput) (*runOutput, error) {
 	command := record.Command{Verb: record.VerbRetry}
 	if in.Body != nil {
-		command.Nodes, command.Reason, command.OverrideLimit = in.Body.Nodes, in.Body.Reason, in.Body.OverrideLimit
+		command.Nodes, command.Reason, command.OverrideLimit, command.Latest = in.Body.Nodes, in.Body.Reason, in.Body.OverrideLimit, in.Body.Latest
 	}
 	return s.command(ctx, in.ID, command)
 }
@@ -130,7 +149,7 @@ func (s *server) command(ctx context.Context, id string, command record.Command)
 	if err != nil {
 		return nil, s.problemOfWrite(ctx, noRun(id, fmt.Errorf("%s run %s: %w", command.Verb, id, err)))
 	}
-	return &runOutput{Body: text.ForRun(run)}, nil
+	return &runOutput{Body: shownRun(run)}, nil
 }
 
 // checkOverride rejects an override of the limit on nodes that are down without a reason.

@@ -23,6 +23,7 @@ func (s *server) registerConsequences() {
 	foresee(s, "suspend-schedule", "/schedules/{name}/suspend", s.onSchedule(access.Write), s.ifScheduleSuspended)
 	foresee(s, "resume-schedule", "/schedules/{name}/resume", s.onSchedule(access.Write, access.Start), s.ifScheduleResumed)
 	foresee(s, "delete-freeze", "/freezes/{name}", s.onFreeze(access.Write), s.ifFreezeDeleted)
+	foresee(s, "delete-cluster", "/clusters/{id}", onKnown(access.Describe, (*clusterInput).target), s.ifClusterDeleted)
 	foresee(s, "retry-notification", "/runs/{id}/notifications/{hook}/retry", onRun(s, access.Control, func(in *notificationInput) string { return in.ID }), s.ifToldAgain)
 	foresee(s, "forget-node", "/clusters/{id}/nodes/{node}", onKnown(access.Forget, (*nodeInput).target), s.ifForgotten)
 	foresee(s, "disable-node", "/clusters/{id}/nodes/{node}/disable", onKnown(access.Forget, (*nodeInput).target), s.ifDisabled)
@@ -69,7 +70,7 @@ func (s *server) ifApplied(ctx context.Context, in *uploadInput) (string, error)
 	}
 	var created, replaced, same []string
 	for _, of := range up.order {
-		message := strings.ToLower(of.Kind) + " " + of.Name
+		message := strings.ToLower(up.kind(of)) + " " + of.Name
 		switch {
 		case before[of].revision == 0:
 			created = append(created, message)
@@ -169,7 +170,7 @@ func (s *server) ifFreezeDeleted(ctx context.Context, in *nameInput) (string, er
 	if err != nil {
 		return "", err
 	}
-	clusters, err := s.clusters(ctx, nil)
+	clusters, err := s.clusters(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -178,11 +179,11 @@ func (s *server) ifFreezeDeleted(ctx context.Context, in *nameInput) (string, er
 		return f.Name == in.Name || now != nil && !now.Holds
 	})
 	free, held := 0, 0
-	for _, cluster := range clusters.Body.Items {
-		if !record.MatchesCluster(freeze.Spec.Clusters, cluster.ClusterID) {
+	for _, cluster := range clusters {
+		if !isFrozenBy(&freeze, cluster.ClusterID, cluster.Labels) {
 			continue
 		}
-		if slices.ContainsFunc(others, func(f record.Freeze) bool { return record.MatchesCluster(f.Spec.Clusters, cluster.ClusterID) }) {
+		if slices.ContainsFunc(others, func(f record.Freeze) bool { return isFrozenBy(&f, cluster.ClusterID, cluster.Labels) }) {
 			held++
 		} else {
 			free++
@@ -266,7 +267,7 @@ func (s *server) runsOn(ctx context.Context, key record.NodeKey) (acting, others
 		return nil, nil, err
 	}
 	for i := range runs {
-		if runs[i].Cluster != key.Cluster {
+		if runs[i].Cluster != key.Cluster || runs[i].Campaign != nil {
 			continue
 		}
 		node, err := s.Store.RunNode(ctx, runs[i].ID, key.Node)

@@ -87,12 +87,12 @@ func (s *server) ifBound(ctx context.Context, in *bindInput) (string, error) {
 	if err := s.mayGrant(ctx, &binding); err != nil {
 		return "", err
 	}
-	clusters, err := s.clusters(ctx, nil)
+	clusters, err := s.clusters(ctx)
 	if err != nil {
 		return "", err
 	}
 	matching, nodes := 0, 0
-	for _, cluster := range clusters.Body.Items {
+	for _, cluster := range clusters {
 		if record.MatchesCluster(binding.Clusters, cluster.ClusterID) {
 			matching++
 			nodes += cluster.Nodes

@@ -13,7 +13,6 @@ import (
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // While the primary store does not answer, the leader answers reads about its unfinished runs from memory: as the last commit
@@ -164,6 +163,9 @@ func (s *server) readRuns(ctx context.Context, filter store.RunFilter, page stor
 	keep := visible(ctx, s, func(run *record.Run) (string, string) { return run.Cluster, run.Playbook.Name })
 	if keep != nil {
 		filter.For = access.Reading(callerOf(ctx), s.Directory.bindings())
+		for i := range filter.For { // so that the store also finds campaigns, whose cluster is *
+			filter.For[i].Clusters = append(slices.Clip(filter.For[i].Clusters), "?")
+		}
 	}
 	c := s.controller()
 	degraded, err := s.read(ctx, c != nil && page.Cursor == "", s.storeWait() != nil, func(ctx context.Context) (err error) {
@@ -173,13 +175,14 @@ func (s *server) readRuns(ctx context.Context, filter store.RunFilter, page stor
 		return err
 	})
 	if !degraded {
-		return list(withTexts(items, text.ForRun), next, err)
+		return list(withTexts(items, shownRun), next, err)
 	}
 	items = slices.DeleteFunc(c.CommittedRuns(), func(run record.Run) bool {
 		return keep != nil && !keep(&run) || filter.Cluster != "" && run.Cluster != filter.Cluster || filter.Playbook != "" && run.Playbook.Name != filter.Playbook ||
-			len(filter.States) > 0 && !slices.Contains(filter.States, run.State)
+			len(filter.States) > 0 && !slices.Contains(filter.States, run.State) ||
+			filter.NoChildren && run.Parent != nil || filter.Parent != "" && (run.Parent == nil || run.Parent.RunID != filter.Parent)
 	})
-	output, err := list(withTexts(items[:min(len(items), page.Limit)], text.ForRun), "", nil)
+	output, err := list(withTexts(items[:min(len(items), page.Limit)], shownRun), "", nil)
 	if err == nil {
 		output.Body.Partial = true
 	}

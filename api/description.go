@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -38,6 +39,13 @@ func complete(description *huma.OpenAPI) {
 			}
 		}
 	}
+	for _, name := range []string{"RunRequest", "LaterRun"} { // a campaign needs no cluster
+		schemas[name].Required = slices.DeleteFunc(schemas[name].Required, func(key string) bool { return key == "cluster" })
+		schemas[name].Properties["cluster"].Description = "Required for a playbook. For a campaign it is a pattern, by default *."
+		schemas[name].PrecomputeMessages()
+	}
+	delete(schemas["Campaign"].Properties, "started_by") // see shownRun
+	delete(schemas["Campaign"].Properties, "approvals")
 	// ogen names both the field params of a plan, and the parameters of the operation plan, PlanParams.
 	schemas["Plan"].Extensions = map[string]any{"x-ogen-name": "RunPlan"}
 	for name, schema := range schemas {

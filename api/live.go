@@ -11,7 +11,6 @@ import (
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api/live"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 const showRun = "show-run-live"
@@ -43,7 +42,7 @@ func (s *server) registerLive() {
 
 // headOfRun is a run without what is large and of no use beside its nodes.
 func headOfRun(run record.Run) any {
-	run = text.ForRun(run)
+	run = shownRun(run)
 	run.Playbook.Spec, run.PutBack = nil, nil
 	return run
 }

@@ -103,6 +103,7 @@ var needs = map[string]access.Permission{
 	"get-run-grid": access.Read, "show-run-live": access.Read,
 	"pause-run": access.Control, "resume-run": access.Control, "cancel-run": access.Control, "retry-run": access.Control, "resolve-node": access.Control,
 	"approve-run": access.Approve, "reject-run": access.Reject, "list-run-commands": access.Read,
+	"get-cluster": access.Read, "delete-cluster": access.Describe,
 	"list-clusters": access.Read, "list-nodes": access.Read, "get-node": access.Read, "forget-node": access.Forget, "disable-node": access.Forget, "enable-node": access.Forget, "leader": access.Known, "list-replicas": access.Known, "status": access.Known,
 	"create-login-code": access.Known, "whoami": access.Known, "can-i": access.Known, "create-own-token": access.Known, "revoke-own-token": access.Known, "list-audit": access.Audit,
 	"list-notifications": access.Read, "retry-notification": access.Control,
@@ -112,7 +113,7 @@ var needs = map[string]access.Permission{
 }
 
 // forAll are operations that are for no single cluster or no single playbook.
-var forAll = []string{"apply", "forget-node", "disable-node", "enable-node", "list-audit", "create-enroll-token", "list-tokens", "create-token", "revoke-token", "unbind"}
+var forAll = []string{"apply", "delete-cluster", "forget-node", "disable-node", "enable-node", "list-audit", "create-enroll-token", "list-tokens", "create-token", "revoke-token", "unbind"}
 
 func createToken(text string, life time.Duration) string {
 	return fmt.Sprintf(`{"name":"ci","hash":%q,"expire_ts":%q}`, access.HashToken(text), time.Now().Add(life).UTC().Format(time.RFC3339))

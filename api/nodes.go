@@ -11,15 +11,12 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/replicante-io/playbooks/access"
-	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
 )
 
 func (s *server) registerNodes() {
-	register(s, huma.Operation{OperationID: "list-clusters", Method: http.MethodGet, Path: "/clusters",
-		Summary: "List the clusters of known nodes"}, somewhere[struct{}](access.Read), s.clusters)
 	register(s, huma.Operation{OperationID: "list-nodes", Method: http.MethodGet, Path: "/clusters/{id}/nodes",
 		Summary: "List the known nodes of a cluster by name"},
 		onKnown(access.Read, func(in *nodesInput) access.Target { return access.Target{Cluster: in.Cluster} }), s.nodes)
@@ -32,41 +29,6 @@ func (s *server) registerNodes() {
 		onKnown(access.Forget, func(in *disableInput) access.Target { return access.Target{Cluster: in.Cluster} }), s.disable)
 	register(s, write(huma.Operation{OperationID: "enable-node", Method: http.MethodPost, Path: "/clusters/{id}/nodes/{node}/enable",
 		Summary: "Enable a node that was disabled or forgotten"}), onKnown(access.Forget, (*nodeInput).target), s.enable)
-}
-
-func (s *server) clusters(ctx context.Context, _ *struct{}) (*listOutput[store.Cluster], error) {
-	clusters, err := s.Store.Clusters(ctx)
-	if sees := s.sees(ctx); sees != nil {
-		clusters = slices.DeleteFunc(clusters, func(c store.Cluster) bool { return !sees(c.ClusterID, "") })
-	}
-	return list(clusters, "", err)
-}
-
-// nearCluster is the known cluster that was probably meant by the name of none, of those that the caller may see; "" where there is none.
-func (s *server) nearCluster(ctx context.Context, name string) string {
-	known, err := s.clusters(ctx, nil)
-	if err != nil { // the answer is worth more than its hint
-		return ""
-	}
-	var clusters playbook.Clusters
-	for i := range known.Body.Items {
-		clusters.Known = append(clusters.Known, known.Body.Items[i].ClusterID)
-	}
-	return clusters.Near(name)
-}
-
-// withNearCluster adds to the rejection of a start in a cluster that nobody knows which one was probably meant.
-func (s *server) withNearCluster(ctx context.Context, err error) error {
-	var rejected *record.RejectedError
-	if !errors.As(err, &rejected) || rejected.Code != record.CodeNoNodes {
-		return err
-	}
-	cluster, _ := rejected.Data["cluster"].(string)
-	near := s.nearCluster(ctx, cluster)
-	if near == "" {
-		return err
-	}
-	return &record.RejectedError{Code: rejected.Code, Data: record.Document{"cluster": cluster, "meant": near}}
 }
 
 type nodesInput struct {

@@ -34,7 +34,9 @@ type offer struct {
 	State record.NodeState `json:"state,omitempty" doc:"The only state that a resolve may name; absent if it may name either."`
 	// OverrideLimit needs a reason.
 	OverrideLimit bool `json:"override_limit,omitempty" doc:"The command with override_limit: the run goes on however many nodes are down."`
-	Nodes         int  `json:"nodes" doc:"How many nodes it concerns."`
+	All           bool `json:"all,omitempty" doc:"The command with all: it is for the children of the campaign too."`
+	Latest        bool `json:"latest,omitempty" doc:"The command with latest: the campaign continues with the latest revisions."`
+	Nodes         int  `json:"nodes" doc:"How many nodes it concerns; in a campaign, how many clusters."`
 	// Consequence is for people.
 	Consequence string `json:"consequence"`
 }
@@ -55,15 +57,9 @@ func (s *server) offers(ctx context.Context, in *offersInput) (*listOutput[offer
 	if err != nil {
 		return nil, noRun(in.ID, err)
 	}
-	offers := offersOf(&run)
-	if in.Node != "" {
-		node, err := s.readNode(ctx, in.ID, in.Node)
-		if errors.Is(err, store.ErrNotFound) {
-			return nil, fail(http.StatusNotFound, "not_found", fmt.Sprintf("there is no run %q with a node %q", in.ID, in.Node))
-		} else if err != nil {
-			return nil, err
-		}
-		offers = offersOfNode(&run, &node)
+	offers, err := s.offersFor(ctx, &run, in.Node)
+	if err != nil {
+		return nil, err
 	}
 	caller, bindings := callerOf(ctx), s.Directory.bindings()
 	target := access.Target{Cluster: run.Cluster, Playbook: run.Playbook.Name}
@@ -71,6 +67,27 @@ func (s *server) offers(ctx context.Context, in *offersInput) (*listOutput[offer
 	return list(slices.DeleteFunc(offers, func(o offer) bool {
 		return own && o.Verb == record.VerbApprove || !access.Can(caller, bindings, permissionFor(o.Verb), target)
 	}), "", nil)
+}
+
+// offersFor returns the commands for a run or, if one is named, for a node of it.
+func (s *server) offersFor(ctx context.Context, run *record.Run, name string) ([]offer, error) {
+	switch {
+	case name == "" && run.Campaign == nil:
+		return offersOf(run), nil
+	case name == "":
+		open, err := s.openChildren(ctx, run.ID)
+		return offersOfCampaign(run, open), err
+	}
+	node, err := s.readNode(ctx, run.ID, name)
+	switch {
+	case errors.Is(err, store.ErrNotFound):
+		return nil, fail(http.StatusNotFound, "not_found", fmt.Sprintf("there is no run %q with a node %q", run.ID, name))
+	case err != nil:
+		return nil, err
+	case run.Campaign != nil:
+		return offersOfCluster(run, &node), nil
+	}
+	return offersOfNode(run, &node), nil
 }
 
 // offersOf are the commands that a run takes in its state: first what it waits for, last what ends it.
@@ -175,11 +192,14 @@ func offersOfNode(run *record.Run, node *record.RunNode) (offers []offer) {
 }
 
 // inFlight is a part of a sentence about nodes that are worked on, empty where there are none.
-func inFlight(nodes int, format string) string {
-	if nodes == 0 {
+func inFlight(nodes int, format string) string { return counted(nodes, "node", format) }
+
+// counted formats a count with its noun. It returns "" for 0.
+func counted(count int, noun, format string) string {
+	if count == 0 {
 		return ""
 	}
-	return fmt.Sprintf(format, text.Plural(nodes, "node"))
+	return fmt.Sprintf(format, text.Plural(count, noun))
 }
 
 // notDone is how many nodes a retry of a run that has ended is for.

@@ -40,11 +40,11 @@ type appliedOutput struct {
 
 func (s *server) registerPlaybooks() {
 	register(s, upload(write(huma.Operation{OperationID: "apply", Method: http.MethodPost, Path: "/apply",
-		Summary: "Apply playbooks, schedules and freezes: store all of them, or none"})), somewhere[uploadInput](access.Write), s.apply)
+		Summary: "Apply documents: store all of them, or none"})), somewhere[uploadInput](access.Write), s.apply)
 	register(s, upload(huma.Operation{OperationID: "validate", Method: http.MethodPost, Path: "/validate",
-		Summary: "Validate playbooks, schedules and freezes: check them as apply does, and store nothing"}), somewhere[uploadInput](access.Read), s.validate)
+		Summary: "Validate documents: check them as apply does, and store nothing"}), somewhere[uploadInput](access.Read), s.validate)
 	register(s, huma.Operation{OperationID: "list-playbooks", Method: http.MethodGet, Path: "/playbooks",
-		Summary: "List the latest revision of every playbook"}, somewhere[PageInput](access.Read), s.playbooks)
+		Summary: "List the latest revision of every playbook and campaign"}, somewhere[PageInput](access.Read), s.playbooks)
 	register(s, huma.Operation{OperationID: "get-playbook", Method: http.MethodGet, Path: "/playbooks/{name}",
 		Summary: "Get a revision of a playbook"},
 		onKnown(access.Read, func(in *playbookInput) access.Target { return access.Target{Playbook: in.Name} }), s.playbook)
@@ -151,6 +151,14 @@ func (s *server) before(ctx context.Context, up *uploaded) (map[playbook.Documen
 			return nil, err
 		}
 	}
+	for i := range up.Clusters {
+		p := &up.Clusters[i]
+		stored, err := store.ClusterDocument(ctx, s.Store, p.Name)
+		_, changes := store.NextCluster(&stored, *p)
+		if err := add(kindCluster, p.Name, stored.Revision, !changes, err); err != nil {
+			return nil, err
+		}
+	}
 	return before, nil
 }
 
@@ -160,7 +168,7 @@ func (up *uploaded) applied(stored record.Documents, before map[playbook.Documen
 	for _, p := range stored.Playbooks {
 		name := playbook.DocumentName{Kind: kindPlaybook, Name: p.Name}
 		item := Applied{Revision: p.Revision, Version: p.Version, Created: p.Revision > before[name].revision && p.CreatedTS.Equal(up.Playbooks[0].CreatedTS)}
-		if _, has := p.Spec["defaults"]; !has && up.playbooks[p.Name].Spec.Defaults >= playbook.DefaultsNow {
+		if _, has := p.Spec["defaults"]; !has && !record.IsCampaign(p.Spec) && up.playbooks[p.Name].Spec.Defaults >= playbook.DefaultsNow {
 			item.Warnings = append(item.Warnings, record.Problem{Code: record.CodeOldDefaults, Message: "playbook " + p.Name +
 				" is stored with earlier defaults, because some replicas do not know the current ones; apply it again once all are upgraded"})
 		} else if item.Created {
@@ -176,11 +184,15 @@ func (up *uploaded) applied(stored record.Documents, before map[playbook.Documen
 		name := playbook.DocumentName{Kind: kindFreeze, Name: p.Name}
 		of[name] = Applied{Revision: p.Revision, Created: p.Revision > before[name].revision && p.UpdateTS.Equal(up.Freezes[0].CreatedTS)}
 	}
+	for _, p := range stored.Clusters {
+		name := playbook.DocumentName{Kind: kindCluster, Name: p.Name}
+		of[name] = Applied{Revision: p.Revision, Created: p.Revision > before[name].revision && p.UpdateTS.Equal(up.Clusters[0].CreatedTS)}
+	}
 	items := make([]Applied, len(up.order))
 	for i, name := range up.order {
 		items[i] = of[name]
 		items[i].Warnings = slices.Concat(up.warnings[name], items[i].Warnings)
-		items[i].Kind, items[i].Name = name.Kind, name.Name
+		items[i].Kind, items[i].Name = up.kind(name), name.Name
 	}
 	return items
 }
@@ -193,7 +205,7 @@ func (s *server) validate(ctx context.Context, in *uploadInput) (*appliedOutput,
 	out := &appliedOutput{}
 	out.Body.Items = []Applied{}
 	for _, name := range up.order {
-		item := Applied{Kind: name.Kind, Name: name.Name}
+		item := Applied{Kind: up.kind(name), Name: name.Name}
 		item.Warnings = up.warnings[name]
 		if p := up.playbooks[name.Name]; p != nil && name.Kind == kindPlaybook {
 			item.Version = p.Version
@@ -203,11 +215,25 @@ func (s *server) validate(ctx context.Context, in *uploadInput) (*appliedOutput,
 	return out, nil
 }
 
-func (s *server) playbooks(ctx context.Context, in *PageInput) (*listOutput[record.Playbook], error) {
+// Playbook is a revision of a playbook or a campaign.
+type Playbook struct {
+	record.Playbook
+	Kind string `json:"kind" doc:"Playbook or Campaign."`
+}
+
+func withKinds(revisions []record.Playbook) []Playbook {
+	items := make([]Playbook, len(revisions))
+	for i := range revisions {
+		items[i] = Playbook{revisions[i], kindOf(revisions[i].Spec)}
+	}
+	return items
+}
+
+func (s *server) playbooks(ctx context.Context, in *PageInput) (*listOutput[Playbook], error) {
 	items, next, err := readPage(in.page(), visible(ctx, s, func(p *record.Playbook) (string, string) { return "", p.Name }), func(page store.Page) ([]record.Playbook, string, error) {
 		return s.Store.Playbooks(ctx, page)
 	})
-	return list(items, next, err)
+	return list(withKinds(items), next, err)
 }
 
 type playbookInput struct {
@@ -230,7 +256,7 @@ func (s *server) playbook(ctx context.Context, in *playbookInput) (*oneOutput[wa
 	if err != nil {
 		return nil, err
 	}
-	return &oneOutput[warnedPlaybook]{Body: warnedPlaybook{found, s.warningsOf(&found)}}, nil
+	return &oneOutput[warnedPlaybook]{Body: warnedPlaybook{Playbook{found, kindOf(found.Spec)}, s.warningsOf(&found)}}, nil
 }
 
 type revisionsInput struct {
@@ -238,12 +264,12 @@ type revisionsInput struct {
 	PageInput
 }
 
-func (s *server) revisions(ctx context.Context, in *revisionsInput) (*listOutput[record.Playbook], error) {
+func (s *server) revisions(ctx context.Context, in *revisionsInput) (*listOutput[Playbook], error) {
 	items, next, err := readPage(in.page(), nil, func(page store.Page) ([]record.Playbook, string, error) {
 		return s.Store.Revisions(ctx, in.Name, page)
 	})
 	if errors.Is(err, store.ErrNotFound) || err == nil && len(items) == 0 && in.Cursor == "" {
 		return nil, fail(http.StatusNotFound, "not_found", fmt.Sprintf("there is no playbook %q", in.Name))
 	}
-	return list(items, next, err)
+	return list(withKinds(items), next, err)
 }

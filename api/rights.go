@@ -288,6 +288,11 @@ func (s *server) mayStore(ctx context.Context, documents record.Documents) error
 			return err
 		}
 	}
+	for i := range documents.Clusters {
+		if err := s.allow(ctx, access.Describe, access.Target{Cluster: documents.Clusters[i].Name}); err != nil {
+			return err
+		}
+	}
 	for i := range documents.Schedules {
 		schedules := []record.Schedule{documents.Schedules[i]}
 		before, err := store.Schedule(ctx, s.Store, documents.Schedules[i].Name)

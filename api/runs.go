@@ -20,7 +20,7 @@ import (
 
 func (s *server) registerRuns() {
 	register(s, write(huma.Operation{OperationID: "start-run", Method: http.MethodPost, Path: "/runs",
-		DefaultStatus: http.StatusCreated, Summary: "Start a run of a playbook on a cluster"}), onKnown(access.Start, (*startInput).target), s.start)
+		DefaultStatus: http.StatusCreated, Summary: "Start a run of a playbook on a cluster, or of a campaign"}), mayStart(s, (*startInput).request), s.start)
 	register(s, huma.Operation{OperationID: "list-runs", Method: http.MethodGet, Path: "/runs",
 		Summary: "List runs, newest first, without their playbooks' specs"}, somewhere[runsInput](access.Read), s.runs)
 	register(s, huma.Operation{OperationID: "get-run", Method: http.MethodGet, Path: "/runs/{id}",
@@ -30,7 +30,7 @@ func (s *server) registerRuns() {
 	register(s, huma.Operation{OperationID: "get-run-node", Method: http.MethodGet, Path: "/runs/{id}/nodes/{node}",
 		Summary: "Get the record of one node of a run"}, onRun(s, access.Read, func(in *runNodeInput) string { return in.ID }), s.runNode)
 	register(s, onLeader(huma.Operation{OperationID: "plan", Method: http.MethodPost, Path: "/plan",
-		Summary: "Plan a run: what it would do. Nothing is started or stored"}), onKnown(access.Start, (*startInput).target), s.plan)
+		Summary: "Plan a run: what it would do. Nothing is started or stored"}), mayStart(s, (*startInput).request), s.plan)
 }
 
 type startInput struct {
@@ -38,9 +38,7 @@ type startInput struct {
 	Body   record.RunRequest
 }
 
-func (in *startInput) target() access.Target {
-	return access.Target{Cluster: in.Body.Cluster, Playbook: in.Body.Playbook}
-}
+func (in *startInput) request() *record.RunRequest { return &in.Body }
 
 const (
 	maxWhere      = 16 << 10 // bytes
@@ -50,35 +48,36 @@ const (
 type runOutput = oneOutput[record.Run]
 
 // checkStart rejects a request for a run, or for the plan of one, that is not complete or too large.
-func checkStart(ctx context.Context, in *startInput) error {
+func (s *server) checkStart(ctx context.Context, start *record.RunRequest) error {
+	if err := s.defaultCluster(ctx, start); err != nil {
+		return err
+	}
 	switch {
-	case in.Body.Playbook == "":
+	case start.Playbook == "":
 		return fail(http.StatusBadRequest, codeBadRequest, "body.playbook is required")
-	case in.Body.Cluster == "":
-		return fail(http.StatusBadRequest, codeBadRequest, "body.cluster is required")
-	case in.Body.Revision < 0:
+	case start.Revision < 0:
 		return fail(http.StatusBadRequest, codeBadRequest, "body.revision must be at least 1, or 0 for the latest")
-	case !slices.Contains([]string{"", "queue", "fail"}, in.Body.IfBusy):
+	case !slices.Contains([]string{"", "queue", "fail"}, start.IfBusy):
 		return fail(http.StatusBadRequest, codeBadRequest, "body.if_busy must be queue or fail")
-	case len(in.Body.Where) > maxWhere:
+	case len(start.Where) > maxWhere:
 		return fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("body.where must be at most %d bytes", maxWhere))
-	case len(in.Body.Nodes) > maxStartNodes:
+	case len(start.Nodes) > maxStartNodes:
 		return fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("body.nodes must be at most %d; use where to select more", maxStartNodes))
 	}
-	if err := checkReason(in.Body.Reason); err != nil {
+	if err := checkReason(start.Reason); err != nil {
 		return err
 	}
-	if in.Body.OverrideFreeze && in.Body.Reason == "" {
+	if start.OverrideFreeze && start.Reason == "" {
 		return fail(http.StatusBadRequest, codeBadRequest, "body.reason is required with body.override_freeze")
 	}
-	if err := checkOverride(in.Body.OverrideLimit, in.Body.Reason); err != nil {
+	if err := checkOverride(start.OverrideLimit, start.Reason); err != nil {
 		return err
 	}
-	if err := record.CheckStorable(in.Body.Params, maxParams); err != nil {
+	if err := record.CheckStorable(start.Params, maxParams); err != nil {
 		return fail(http.StatusBadRequest, codeBadRequest, "body.params: "+err.Error())
 	}
-	slices.SortFunc(in.Body.Nodes, record.CompareIDs)
-	in.Body.Nodes = slices.Compact(in.Body.Nodes)
+	slices.SortFunc(start.Nodes, record.CompareIDs)
+	start.Nodes = slices.Compact(start.Nodes)
 	return checkParamsVisible(ctx)
 }
 
@@ -98,7 +97,7 @@ func checkParamsVisible(ctx context.Context) error {
 }
 
 func (s *server) start(ctx context.Context, in *startInput) (*runOutput, error) {
-	if err := checkStart(ctx, in); err != nil {
+	if err := s.checkStart(ctx, &in.Body); err != nil {
 		return nil, err
 	}
 	c, err := s.leading()
@@ -111,11 +110,11 @@ func (s *server) start(ctx context.Context, in *startInput) (*runOutput, error) 
 	if err != nil {
 		return nil, s.problemOfWrite(ctx, fmt.Errorf("start playbook %s on cluster %s: %w", in.Body.Playbook, in.Body.Cluster, s.withNearCluster(ctx, err)))
 	}
-	return &runOutput{Body: text.ForRun(run)}, nil
+	return &runOutput{Body: shownRun(run)}, nil
 }
 
 func (s *server) plan(ctx context.Context, in *startInput) (*oneOutput[record.Plan], error) {
-	if err := checkStart(ctx, in); err != nil {
+	if err := s.checkStart(ctx, &in.Body); err != nil {
 		return nil, err
 	}
 	if !s.plans.tryTake() {
@@ -140,6 +139,8 @@ func (s *server) plan(ctx context.Context, in *startInput) (*oneOutput[record.Pl
 type runsInput struct {
 	Cluster  string            `query:"cluster"`
 	Playbook string            `query:"playbook"`
+	Children bool              `query:"children" doc:"Also list the runs that campaigns have started. A cluster or a campaign implies it."`
+	Campaign string            `query:"campaign" doc:"Only the children of the campaign's run with this id."`
 	State    []record.RunState `query:"state" doc:"One state or several, separated by commas."`
 	PageInput
 }
@@ -163,7 +164,8 @@ func (s *server) runs(ctx context.Context, in *runsInput) (*listOutput[record.Ru
 	if err := checkStates(in.State, record.RunStates); err != nil {
 		return nil, err
 	}
-	filter := store.RunFilter{Cluster: in.Cluster, Playbook: in.Playbook, States: in.State}
+	filter := store.RunFilter{Cluster: in.Cluster, Playbook: in.Playbook, States: in.State,
+		Parent: in.Campaign, NoChildren: !in.Children && in.Campaign == "" && in.Cluster == ""}
 	return s.readRuns(ctx, filter, in.page())
 }
 
@@ -173,7 +175,7 @@ type runInput struct {
 
 func (s *server) run(ctx context.Context, in *runInput) (*runOutput, error) {
 	run, err := s.readRun(ctx, in.ID)
-	return &runOutput{Body: text.ForRun(run)}, noRun(in.ID, err)
+	return &runOutput{Body: shownRun(run)}, noRun(in.ID, err)
 }
 
 // noRun names the run where err is that it does not exist.

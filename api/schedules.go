@@ -25,7 +25,7 @@ func (s *server) registerSchedules() {
 	register(s, huma.Operation{OperationID: "get-schedule", Method: http.MethodGet, Path: "/schedules/{name}",
 		Summary: "Get a schedule, with its next due time and its last results"}, s.onSchedule(access.Read), s.schedule)
 	register(s, write(huma.Operation{OperationID: "start-run-later", Method: http.MethodPost, Path: "/schedules", DefaultStatus: http.StatusCreated,
-		Summary: "Start a run at a time: make a schedule that starts it once"}), onKnown(access.Start, (*laterInput).target), s.startLater)
+		Summary: "Start a run at a time: make a schedule that starts it once"}), mayStart(s, (*laterInput).request), s.startLater)
 	register(s, write(huma.Operation{OperationID: "delete-schedule", Method: http.MethodDelete, Path: "/schedules/{name}",
 		Summary: "Delete a schedule; runs that it has started continue"}), s.mayRevoke(), s.deleteSchedule)
 	register(s, write(huma.Operation{OperationID: "suspend-schedule", Method: http.MethodPost, Path: "/schedules/{name}/suspend",
@@ -240,6 +240,11 @@ func (s *server) freezes(ctx context.Context, in *PageInput) (*listOutput[record
 		return store.Freezes(ctx, s.Store, page)
 	})
 	return list(withTexts(items, freezeNow), next, err)
+}
+
+// isFrozenBy reports whether a freeze is for a cluster with these labels.
+func isFrozenBy(freeze *record.Freeze, cluster string, labels map[string]string) bool {
+	return record.MatchesCluster(freeze.Spec.Clusters, cluster) && freeze.Spec.Selector.Selects(labels)
 }
 
 // freezeNow is a freeze with whether it holds.

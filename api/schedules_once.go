@@ -26,9 +26,7 @@ type laterInput struct {
 	Body LaterRun
 }
 
-func (in *laterInput) target() access.Target {
-	return access.Target{Cluster: in.Body.Cluster, Playbook: in.Body.Playbook}
-}
+func (in *laterInput) request() *record.RunRequest { return &in.Body.RunRequest }
 
 // startWithin is how late a run starts at most that was requested for a time.
 const startWithin = "1h"
@@ -64,10 +62,13 @@ func (s *server) storeLater(ctx context.Context, later *LaterRun, written *recor
 	if !s.plans.tryTake() {
 		return "", errManyPlans
 	}
-	_, err = c.Plan(ctx, requestOf(ctx), later.RunRequest)
+	plan, err := c.Plan(ctx, requestOf(ctx), later.RunRequest)
 	s.plans.leave()
 	if err != nil {
 		return "", err
+	}
+	if plan.Campaign != nil && plan.Error != nil {
+		return "", &record.RejectedError{Code: plan.Error.Code, Data: plan.Error.Data}
 	}
 	at := record.Time(later.At)
 	schedule := record.Schedule{CreatedTS: record.Now(), AppliedBy: callerOf(ctx).Actor(), Spec: record.ScheduleSpec{
@@ -91,7 +92,7 @@ func (s *server) storeLater(ctx context.Context, later *LaterRun, written *recor
 
 // checkLater rejects what cannot be started later, or not at that time.
 func (s *server) checkLater(ctx context.Context, later *LaterRun) error {
-	if err := checkStart(ctx, &startInput{Body: later.RunRequest}); err != nil {
+	if err := s.checkStart(ctx, &later.RunRequest); err != nil {
 		return err
 	}
 	now := record.Now()
@@ -103,13 +104,30 @@ func (s *server) checkLater(ctx context.Context, later *LaterRun) error {
 	case later.IfBusy == "fail":
 		return fail(http.StatusBadRequest, codeBadRequest, "body.at cannot be given together with if_busy: fail; leave it out, and the run waits for up to "+startWithin)
 	}
+	switch kind, err := s.storedKind(ctx, later.Playbook); {
+	case err != nil:
+		return err
+	case kind != record.KindCampaign:
+		return s.checkFrozenLater(ctx, later)
+	case len(later.Nodes) > 0:
+		return fail(http.StatusBadRequest, codeBadRequest, "body.at cannot be given together with the clusters of a campaign in nodes; give a pattern as cluster")
+	}
+	return nil // a campaign passes over frozen clusters
+}
+
+// checkFrozenLater rejects a start at a time when its cluster is frozen.
+func (s *server) checkFrozenLater(ctx context.Context, later *LaterRun) error {
+	document, err := store.ClusterDocument(ctx, s.Store, later.Cluster)
+	if err != nil && !errors.Is(err, store.ErrNotFound) {
+		return err
+	}
 	freezes, _, err := store.Freezes(ctx, s.Store, store.Page{})
 	if err != nil {
 		return err
 	}
 	for i := range freezes {
 		period, err := playbook.PeriodOf(&freezes[i].Spec)
-		if err != nil || !record.MatchesCluster(freezes[i].Spec.Clusters, later.Cluster) || !period.Holds(later.At) {
+		if err != nil || !isFrozenBy(&freezes[i], later.Cluster, document.Labels) || !period.Holds(later.At) {
 			continue
 		}
 		until := "; it has no end"

@@ -28,7 +28,7 @@ type uploadInput struct {
 // upload describes the ways to send documents. Several files are the parts of a form, each with its file name.
 func upload(op huma.Operation) huma.Operation {
 	// Without schemas: huma would parse a body that has one.
-	op.RequestBody = &huma.RequestBody{Description: "Playbooks, schedules and freezes: one or several documents.", Content: map[string]*huma.MediaType{
+	op.RequestBody = &huma.RequestBody{Description: "Playbooks, campaigns, schedules, freezes and clusters: one or several documents.", Content: map[string]*huma.MediaType{
 		"text/yaml": {}, "multipart/form-data": {},
 	}}
 	return op
@@ -39,13 +39,15 @@ type file struct {
 	data []byte
 }
 
-// uploaded is what an upload contains: of each file in its order, the playbooks first, then the schedules, then the freezes.
+// uploaded is what an upload contains: of each file in its order, playbooks and campaigns first, then schedules, freezes and clusters.
 type uploaded struct {
 	record.Documents
-	order     []playbook.DocumentName
+	order     []playbook.DocumentName // a campaign has the kind Playbook here, because they share their names
+	files     playbook.Names
 	playbooks map[string]*playbook.Playbook // by name
 	schedules []*playbook.Schedule
 	freezes   []*playbook.Freeze
+	clusters  []*playbook.Cluster
 	warnings  map[playbook.DocumentName]record.Problems
 }
 
@@ -54,7 +56,16 @@ const (
 	kindPlaybook = "Playbook"
 	kindSchedule = "Schedule"
 	kindFreeze   = "Freeze"
+	kindCluster  = "Cluster"
 )
+
+// kind returns the kind that a document was written with.
+func (up *uploaded) kind(name playbook.DocumentName) string {
+	if name.Kind == kindPlaybook {
+		return kindOf(up.playbooks[name.Name].Document)
+	}
+	return name.Kind
+}
 
 // readDocuments makes records of an upload, or finds all its problems.
 func (s *server) readDocuments(ctx context.Context, in *uploadInput) (*uploaded, error) {
@@ -66,9 +77,8 @@ func (s *server) readDocuments(ctx context.Context, in *uploadInput) (*uploaded,
 	if failure != nil {
 		return nil, failure
 	}
-	up := &uploaded{playbooks: map[string]*playbook.Playbook{}}
+	up := &uploaded{playbooks: map[string]*playbook.Playbook{}, files: playbook.Names{}}
 	var problems record.Problems
-	from := playbook.Names{}
 	now := record.Now()
 	for _, f := range files {
 		parsed, err := playbook.ParseDocuments(f.name, f.data)
@@ -78,14 +88,17 @@ func (s *server) readDocuments(ctx context.Context, in *uploadInput) (*uploaded,
 		}
 		problems = append(problems, found...)
 		if err == nil {
-			problems = append(problems, up.add(f.name, parsed, from, now, callerOf(ctx).Actor())...)
+			problems = append(problems, up.add(f.name, parsed, now, callerOf(ctx).Actor())...)
 		}
 	}
-	wrong, err := s.checkSchedules(ctx, up)
-	if err != nil {
-		return nil, err
+	for _, check := range []func(context.Context, *uploaded) (record.Problems, error){s.checkCampaigns, s.checkSchedules} {
+		wrong, err := check(ctx, up)
+		if err != nil {
+			return nil, err
+		}
+		problems = append(problems, wrong...)
 	}
-	if problems = append(problems, wrong...); len(problems) > 0 {
+	if len(problems) > 0 {
 		failure := fail(http.StatusUnprocessableEntity, codeInvalidPlaybook, problemCount(len(problems)))
 		failure.Problems = problems
 		return nil, failure
@@ -93,15 +106,16 @@ func (s *server) readDocuments(ctx context.Context, in *uploadInput) (*uploaded,
 	if len(up.order) == 0 {
 		return nil, fail(http.StatusUnprocessableEntity, codeNoPlaybook, "the request contains no playbook, schedule or freeze")
 	}
+	var err error
 	up.warnings, err = s.warningsOfUpload(ctx, up)
 	return up, err
 }
 
-// add makes records of the documents of a file. from says in which file each document was found before.
-func (up *uploaded) add(file string, parsed playbook.Documents, from playbook.Names, now time.Time, by string) (problems record.Problems) {
+// add makes records of the documents of a file.
+func (up *uploaded) add(file string, parsed playbook.Documents, now time.Time, by string) (problems record.Problems) {
 	first := func(kind, name string) bool {
 		key := playbook.DocumentName{Kind: kind, Name: name}
-		if problem := from.Add(file, key); problem != nil {
+		if problem := up.files.Add(file, key); problem != nil {
 			problems = append(problems, *problem)
 			return false
 		}
@@ -126,6 +140,12 @@ func (up *uploaded) add(file string, parsed playbook.Documents, from playbook.Na
 		if first(kindFreeze, p.Name) {
 			up.freezes = append(up.freezes, p)
 			up.Freezes = append(up.Freezes, record.Freeze{Name: p.Name, Labels: p.Labels, Spec: p.Spec, CreatedTS: now})
+		}
+	}
+	for _, p := range parsed.Clusters {
+		if first(kindCluster, p.Name) {
+			up.clusters = append(up.clusters, p)
+			up.Clusters = append(up.Clusters, record.Cluster{Name: p.Name, Labels: p.Labels, Spec: p.Document, CreatedTS: now})
 		}
 	}
 	return problems

@@ -17,22 +17,31 @@ func (s *server) warningsOfUpload(ctx context.Context, up *uploaded) (map[playbo
 	if err := s.brokenSchedules(ctx, up, warnings); err != nil {
 		return nil, err
 	}
-	if len(up.schedules)+len(up.freezes) == 0 {
+	if len(up.schedules)+len(up.freezes)+len(up.clusters) == 0 {
 		return warnings, nil
 	}
-	known, err := s.Store.Clusters(ctx)
+	known, err := s.clusters(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the clusters: %w", err)
 	}
-	clusters := playbook.Clusters{}
-	sees := s.sees(ctx)
-	if sees != nil {
+	clusters := playbook.Clusters{Labels: map[string]map[string]string{}}
+	if sees := s.sees(ctx); sees != nil {
 		clusters.Hidden = func(cluster string) bool { return !sees(cluster, "") }
 	}
 	for i := range known {
-		if sees == nil || sees(known[i].ClusterID, "") {
+		if known[i].Nodes > 0 {
 			clusters.Known = append(clusters.Known, known[i].ClusterID)
 		}
+		if known[i].Revision > 0 {
+			clusters.Labels[known[i].ClusterID] = known[i].Labels
+		}
+	}
+	for _, cluster := range up.clusters {
+		clusters.Labels[cluster.Name] = cluster.Labels
+	}
+	misspelt := clusters.Misspelt(up.clusters)
+	for _, cluster := range up.clusters {
+		warnings[playbook.DocumentName{Kind: kindCluster, Name: cluster.Name}] = slices.Concat(cluster.Warnings(), misspelt[cluster.Name])
 	}
 	now := record.Now()
 	for _, schedule := range up.schedules {

@@ -15,7 +15,7 @@ import (
 
 // warnedPlaybook is a revision with what whoever starts it should know; warnedSchedule is a schedule with what the revision lacks that it starts.
 type warnedPlaybook struct {
-	record.Playbook
+	Playbook
 	Warnings []record.Error `json:"warnings,omitempty"`
 }
 
@@ -49,7 +49,7 @@ func (a *adviser) about(p *record.Playbook) advice {
 	var found advice
 	if spec, err := playbook.Load(p.Spec); err == nil { // else it is of a later version
 		found.warnings = spec.Warnings()
-		if _, chosen := p.Spec["defaults"]; !chosen {
+		if _, chosen := p.Spec["defaults"]; !chosen && !spec.IsCampaign() {
 			found.lacks = spec.Lacks()
 		}
 	}

@@ -2,6 +2,7 @@ package playbook
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -12,7 +13,9 @@ import (
 
 // Clusters are those that somebody who applies a document may know of.
 type Clusters struct {
-	Known []string
+	Known []string // that have nodes
+	// Labels has an entry for each cluster with a document.
+	Labels map[string]map[string]string
 	// Hidden reports whether it must not be told if a cluster is known; nil: of none.
 	Hidden func(cluster string) bool
 }
@@ -22,7 +25,7 @@ func (c Clusters) Near(name string) string { return spelling.Nearest(name, c.Kno
 
 // unknown are the warning that no node of a cluster is known which a document names at a place, and what follows; none where there is one.
 func (c Clusters) unknown(name string, at record.Problem, follows string) record.Problems {
-	if slices.Contains(c.Known, name) || c.Hidden != nil && c.Hidden(name) {
+	if _, described := c.Labels[name]; described || slices.Contains(c.Known, name) || c.Hidden != nil && c.Hidden(name) {
 		return nil
 	}
 	at.Code = codeUnknownCluster
@@ -37,10 +40,11 @@ func (c Clusters) unknown(name string, at record.Problem, follows string) record
 
 // UnknownCluster is the warning that an installation does not know the cluster of the schedule; nothing where it does.
 func (s *Schedule) UnknownCluster(clusters Clusters) record.Problems {
-	if record.IsPattern(s.Spec.Cluster) { // it may be for clusters that are still to come
-		return nil
+	at, follows := s.at(record.Problem{Path: "cluster"}), "schedule "+s.Name+" starts nothing"
+	if warnings := clusters.unmatched(s.Spec.Cluster, at, follows); len(warnings) > 0 {
+		return warnings
 	}
-	return clusters.unknown(s.Spec.Cluster, s.at(record.Problem{Path: "cluster"}), "schedule "+s.Name+" starts nothing")
+	return clusters.unselected([]string{s.Spec.Cluster}, s.Spec.Selector, s.at(record.Problem{Path: "selector"}), follows)
 }
 
 // UnknownClusters are the warnings that an installation does not know clusters which the freeze names.
@@ -48,11 +52,64 @@ func (f *Freeze) UnknownClusters(clusters Clusters) record.Problems {
 	var warnings record.Problems
 	for i, name := range f.Spec.Clusters {
 		at, follows := record.Problem{Path: fmt.Sprintf("spec.clusters[%d]", i)}, "freeze "+f.Name+" holds nothing there"
-		if !record.IsPattern(name) {
-			warnings = append(warnings, clusters.unknown(name, at, follows)...)
-		} else if near := clusters.nearPattern(name); near != "" { // any other may be for clusters that are still to come
-			at.Code, at.Message = codeUnknownCluster, "no known cluster matches "+yamltree.Quote(name)+", so "+follows+"; did you mean "+near+"?"
-			warnings = append(warnings, at)
+		warnings = append(warnings, clusters.unmatched(name, at, follows)...)
+	}
+	return append(warnings, clusters.unselected(f.Spec.Clusters, f.Spec.Selector, record.Problem{Path: "spec.selector"}, "freeze "+f.Name+" holds nothing")...)
+}
+
+// unmatched is unknown for a name or a pattern. A pattern without a similar one may be for clusters that are still to come.
+func (c Clusters) unmatched(name string, at record.Problem, follows string) record.Problems {
+	if !record.IsPattern(name) {
+		return c.unknown(name, at, follows)
+	}
+	near := c.nearPattern(name)
+	if near == "" {
+		return nil
+	}
+	at.Code, at.Message = codeUnknownCluster, "no known cluster matches "+yamltree.Quote(name)+", so "+follows+"; did you mean "+near+"?"
+	return record.Problems{at}
+}
+
+// unselected returns the warning that a selector selects none of the clusters that match some patterns.
+func (c Clusters) unselected(patterns []string, selector record.Selector, at record.Problem, follows string) record.Problems {
+	selects := func(cluster string) bool {
+		return record.MatchesCluster(patterns, cluster) && selector.Selects(c.Labels[cluster])
+	}
+	if len(selector) == 0 || slices.ContainsFunc(slices.AppendSeq(slices.Clip(c.Known), maps.Keys(c.Labels)), selects) {
+		return nil
+	}
+	var terms []string
+	for _, name := range slices.Sorted(maps.Keys(selector)) {
+		terms = append(terms, name+"="+selector[name])
+	}
+	at.Code = codeUnknownCluster
+	at.Message = "selector " + strings.Join(terms, ",") + " selects no known cluster, so " + follows + "; to see the labels: replictl cluster list"
+	return record.Problems{at}
+}
+
+// maxMisspelt bounds how many documents Misspelt compares with all clusters.
+const maxMisspelt = 100
+
+// Misspelt returns warnings, by name, about documents of clusters without nodes whose names resemble that of a cluster without a document.
+// Any other may be for a cluster that is still to come.
+func (c Clusters) Misspelt(documents []*Cluster) map[string]record.Problems {
+	hasNodes, warnings := map[string]bool{}, map[string]record.Problems{}
+	var undescribed []string
+	for _, cluster := range c.Known {
+		hasNodes[cluster] = true
+		if _, described := c.Labels[cluster]; !described {
+			undescribed = append(undescribed, cluster)
+		}
+	}
+	compared := 0
+	for _, document := range documents {
+		if hasNodes[document.Name] || compared == maxMisspelt || c.Hidden != nil && c.Hidden(document.Name) {
+			continue
+		}
+		compared++
+		if near := spelling.Nearest(document.Name, undescribed); near != "" {
+			warnings[document.Name] = record.Problems{{Path: "metadata.name", Code: codeUnknownCluster,
+				Message: "no node of cluster " + yamltree.Quote(document.Name) + " is known, so its document holds for nothing yet; did you mean " + near + "?"}}
 		}
 	}
 	return warnings
@@ -65,7 +122,7 @@ func (c Clusters) nearPattern(pattern string) string {
 		return ""
 	}
 	var prefixes []string
-	for _, cluster := range c.Known {
+	for _, cluster := range slices.Concat(c.Known, slices.Sorted(maps.Keys(c.Labels))) {
 		if strings.HasPrefix(cluster, prefix) {
 			return ""
 		}

@@ -23,3 +23,9 @@ func (n Names) Add(file string, document DocumentName) *record.Problem {
 	n[document] = file
 	return nil
 }
+
+// Taken returns the problem that a document has the name of a stored one of another kind. Playbooks and campaigns share their names.
+func (n Names) Taken(document DocumentName, kind string) record.Problem {
+	return record.Problem{File: n[document], Line: 1, Column: 1, Path: "metadata.name", Code: yamltree.CodeDuplicate,
+		Message: fmt.Sprintf("%s is the name of a %s, and a name cannot change between playbook and campaign: choose another name", document.Name, strings.ToLower(kind))}
+}

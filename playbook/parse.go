@@ -32,7 +32,7 @@ const (
 	codePast = "past"
 	// Schedules that use the latest revision do not fit this one, and start nothing. The message names them and the cure.
 	codeBrokenSchedules = "broken_schedules"
-	// A schedule or freeze names a cluster without known nodes. Or a pattern such as `ordrs-*` matches no cluster, but a similar one does.
+	// A schedule or freeze names an unknown cluster, or its selector selects none. Or a document or a pattern such as `ordrs-*` is for no cluster, but a similar one is.
 	codeUnknownCluster = "unknown_cluster"
 	// The `to` of a freeze has passed.
 	codeFreezeOver = "freeze_over"

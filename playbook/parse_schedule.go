@@ -74,6 +74,7 @@ func (w *walk) scheduleSpec(v yamltree.Value, s *Schedule) {
 		spec.Cluster = w.clusterID(o.mapping.Need("cluster", "it is the cluster on which the playbook is started"))
 	}
 	s.place(w, "cluster", o.Get("cluster"))
+	s.place(w, "selector", o.Get("selector"))
 	if v := o.Get("params"); v.Given() {
 		spec.Params = w.scheduleParams(v, s)
 	}

@@ -47,11 +47,15 @@ type WarnedSchedule struct {
 	Warnings []record.Error `json:"warnings,omitempty"`
 }
 
-// Cluster is a cluster of known nodes.
+// Cluster is a cluster that has known nodes, a document, or both.
 type Cluster struct {
 	ClusterID string `json:"cluster_id"`
 	Nodes     int    `json:"nodes"`
 	Present   int    `json:"present"` // of them with a live key
+	// Labels, Description and Revision are those of its document. Revision is 0 if it has none.
+	Labels      map[string]string `json:"labels,omitempty"`
+	Description string            `json:"description,omitempty"`
+	Revision    int64             `json:"revision,omitempty"`
 }
 
 // Leader is the replica that leads; its term is 0 before it has announced one.
@@ -70,6 +74,9 @@ type RunFilter struct {
 	Cluster, Playbook string
 	States            []string
 	Limit             int
+	// The runs that campaigns have started are left out, unless Children, Campaign or Cluster is set. Campaign is the id of a run.
+	Children bool
+	Campaign string
 }
 
 // Keys of answers.
@@ -136,7 +143,7 @@ func (c *Client) Revisions(ctx context.Context, name string) ([]record.Playbook,
 	return all[record.Playbook](ctx, c, join("playbooks", name, "revisions"), nil, 0)
 }
 
-// Start starts a run.
+// Start starts a run. A campaign needs no cluster.
 func (c *Client) Start(ctx context.Context, start record.RunRequest) (record.Run, error) {
 	return c.write(ctx, "/runs", start, "")
 }
@@ -193,7 +200,10 @@ func (c *Client) Run(ctx context.Context, runID string) (record.Run, error) {
 
 // Runs lists runs, newest first.
 func (c *Client) Runs(ctx context.Context, filter RunFilter) ([]record.Run, error) {
-	query := queryOf(map[string]string{"cluster": filter.Cluster, "playbook": filter.Playbook, "state": strings.Join(filter.States, ",")})
+	query := queryOf(map[string]string{"cluster": filter.Cluster, "playbook": filter.Playbook, "state": strings.Join(filter.States, ","), "campaign": filter.Campaign})
+	if filter.Children {
+		query.Set("children", "true")
+	}
 	return all[record.Run](ctx, c, "/runs", query, filter.Limit)
 }
 
@@ -228,9 +238,24 @@ func (c *Client) Created(ctx context.Context, runID string) (record.Event, error
 	return first[0], nil
 }
 
-// Clusters lists the clusters of known nodes.
-func (c *Client) Clusters(ctx context.Context) ([]Cluster, error) {
-	return all[Cluster](ctx, c, "/clusters", nil, 0)
+// Clusters lists the clusters that have known nodes or a document.
+func (c *Client) Clusters(ctx context.Context) ([]Cluster, error) { return c.SelectClusters(ctx, "") }
+
+// SelectClusters lists the clusters whose labels match a selector such as "engine=redis,env!=staging". An empty one matches all.
+func (c *Client) SelectClusters(ctx context.Context, selector string) ([]Cluster, error) {
+	return all[Cluster](ctx, c, "/clusters", queryOf(map[string]string{"selector": selector}), 0)
+}
+
+// ClusterDocument reads the document of a cluster.
+func (c *Client) ClusterDocument(ctx context.Context, cluster string) (record.Cluster, error) {
+	var answer record.Cluster
+	err := c.call(ctx, request{method: http.MethodGet, path: join("clusters", cluster), want: wantDocument}, &answer)
+	return answer, err
+}
+
+// DeleteCluster deletes the document of a cluster. Its nodes stay.
+func (c *Client) DeleteCluster(ctx context.Context, cluster string) error {
+	return c.remove(ctx, join("clusters", cluster))
 }
 
 // Nodes lists the known nodes of a cluster by name.
@@ -286,7 +311,7 @@ func (c *Client) WarnedSchedules(ctx context.Context) ([]WarnedSchedule, error) 
 	return all[WarnedSchedule](ctx, c, "/schedules", nil, 0)
 }
 
-// wantDocument are keys of a schedule or freeze.
+// wantDocument are keys of a schedule, a freeze or the document of a cluster.
 var wantDocument = []string{"name", "revision", "spec"}
 
 // Schedule reads a schedule.

@@ -38,6 +38,16 @@ spec:
         - {name: restart, action: agent.replicante.io/test.success}
 `
 
+// Campaign is a campaign named everywhere, which starts Playbook.
+const Campaign = `apiVersion: replicante.io/v1
+kind: Campaign
+metadata: {name: everywhere}
+spec:
+  stages:
+    - name: restart
+      run: {playbook: restart}
+`
+
 // Plane is a control plane of replicas on one store. It is the controller of the replica that leads.
 type Plane struct {
 	*storetest.Memory
@@ -175,6 +185,13 @@ func (p *Plane) DeleteSchedule(ctx context.Context, request record.Request, name
 func (p *Plane) DeleteFreeze(ctx context.Context, request record.Request, name string) error {
 	return p.write(ctx, request, func(written *record.RequestRecord) error {
 		return store.DeleteFreeze(ctx, p.Memory, p.term, name, written)
+	})
+}
+
+// DeleteCluster deletes the document of a cluster.
+func (p *Plane) DeleteCluster(ctx context.Context, request record.Request, name string) error {
+	return p.write(ctx, request, func(written *record.RequestRecord) error {
+		return store.DeleteClusterDocument(ctx, p.Memory, p.term, name, written)
 	})
 }
 
@@ -336,18 +353,60 @@ func (p *Plane) create(ctx context.Context, request record.Request, start record
 		State:    record.RunRunning, RequestedBy: request.Actor, IdempotencyKey: request.Key, Term: p.term, CreatedTS: now,
 		StartTS: &now, UpdateTS: now, Rev: 1, Seq: 1, Counts: map[record.NodeState]int{}, CommitID: uuid.NewString(),
 		Stages: []record.RunStage{{Name: "restart", State: record.StagePending}}}
-	known, _, err := p.Memory.Nodes(ctx, start.Cluster, store.Page{})
+	if record.IsCampaign(playbook.Spec) {
+		run.Campaign = &record.Campaign{StartedBy: &request.Caller, Approvals: []record.Approval{{By: request.Caller}}}
+	}
+	known, err := p.members(ctx, &run)
 	if err != nil {
 		return run, err
 	}
 	commit := record.Commit{ID: run.CommitID, Fence: true, Events: []record.Event{{RunID: run.ID, Seq: 1, TS: now, Type: record.EventRunCreated}}}
 	for _, node := range known {
-		commit.Nodes = append(commit.Nodes, record.RunNode{RunID: run.ID, Cluster: run.Cluster, Node: node.NodeID,
+		commit.Nodes = append(commit.Nodes, record.RunNode{RunID: run.ID, Cluster: run.Cluster, Node: node,
 			State: record.NodePending, Membership: record.MemberKnown})
 		run.Counts[record.NodePending]++
 	}
 	commit.Run, commit.Requests = run, []record.RequestRecord{*written.About(targetOf(&run))}
 	return run, p.Create(ctx, p.term, commit)
+}
+
+// members returns the nodes of a new run or, of a campaign, its clusters.
+func (p *Plane) members(ctx context.Context, run *record.Run) (names []string, err error) {
+	if run.Campaign != nil {
+		clusters, err := p.Clusters(ctx)
+		for _, cluster := range clusters {
+			if record.MatchesCluster([]string{run.Cluster}, cluster.ClusterID) {
+				names = append(names, cluster.ClusterID)
+			}
+		}
+		return names, err
+	}
+	nodes, _, err := p.Memory.Nodes(ctx, run.Cluster, store.Page{})
+	for i := range nodes {
+		names = append(names, nodes[i].NodeID)
+	}
+	return names, err
+}
+
+// StartChild gives a cluster of a campaign a run of the playbook restart, in a state. It returns the id of that run.
+func (p *Plane) StartChild(campaignID, cluster string, state record.RunState) string {
+	p.t.Helper()
+	ctx, now := context.Background(), record.Now()
+	parent, err := p.Run(ctx, campaignID)
+	p.must(err)
+	run := record.Run{ID: record.ActionID(campaignID, cluster, "restart", record.PassMain, "run", 1), Cluster: cluster,
+		Playbook: record.PlaybookCopy{Name: "restart", Revision: 1}, Parent: &record.Parent{RunID: campaignID, Campaign: parent.Playbook.Name, Stage: "restart"},
+		State: state, Term: p.term, CreatedTS: now, StartTS: &now, UpdateTS: now, Rev: 1, Seq: 1, CommitID: uuid.NewString()}
+	p.must(p.Create(ctx, p.term, record.Commit{ID: run.CommitID, Fence: true, Run: run, Events: []record.Event{{RunID: run.ID, Seq: 1, TS: now, Type: record.EventRunCreated}}}))
+	child := record.Child{RunID: run.ID, Stage: "restart", Playbook: "restart", Revision: 1, State: state, Begun: true, Needs: run.NeedsOperator()}
+	change := Change{State: parent.State, Event: record.EventNodesState, Campaign: parent.Campaign,
+		Nodes: []record.RunNode{{Node: cluster, State: record.NodeRunning, Membership: record.MemberKnown, Children: []record.Child{child}}}}
+	if child.Needs != "" {
+		change.Campaign.Attention = append(change.Campaign.Attention, record.Attention{Cluster: cluster, RunID: run.ID, Needs: child.Needs})
+		change.Campaign.AttentionTotal++
+	}
+	p.Move(campaignID, change)
+	return run.ID
 }
 
 func targetOf(run *record.Run) record.AuditTarget {
@@ -393,6 +452,8 @@ type Change struct {
 	Error  *record.Error
 	// Waiting is what the run waits for since.
 	Waiting *record.Wait
+	// Campaign replaces that of the run, unless it is nil.
+	Campaign *record.Campaign
 }
 
 // Move changes a run. A final state ends it.
@@ -416,6 +477,9 @@ func (p *Plane) move(ctx context.Context, runID string, written *record.RequestR
 	run.Rev, run.Seq, run.CommitID, run.State, run.UpdateTS = run.Rev+1, run.Seq+1, commit.ID, change.State, now
 	if change.Stages != nil {
 		run.Stages = change.Stages
+	}
+	if change.Campaign != nil {
+		run.Campaign = change.Campaign
 	}
 	run.Error, run.Waiting = change.Error, change.Waiting
 	for i := range change.Nodes {

@@ -52,7 +52,7 @@ func start(ctx context.Context, url, caFile string, as token, playbook, cluster 
 	if _, err := client.Apply(ctx, files, api.ApplyParams{}); err != nil {
 		return fmt.Errorf("apply: %w", err)
 	}
-	request := &api.RunRequest{Playbook: playbook, Cluster: cluster}
+	request := &api.RunRequest{Playbook: playbook, Cluster: api.NewOptString(cluster)}
 	plan, err := client.Plan(ctx, request, api.PlanParams{})
 	if err != nil {
 		return fmt.Errorf("plan: %w", err)
