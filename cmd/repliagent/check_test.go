@@ -31,3 +31,47 @@ func TestCheckReportsWhatIsWrongWithAConfiguration(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckWarnsOfCommandsThatCannotBeStarted(t *testing.T) {
+	dir := t.TempDir()
+	write := func(name, text string, mode os.FileMode) string {
+		path := filepath.Join(dir, name)
+		if err := os.WriteFile(path, []byte(text), mode); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	for program, want := range map[string]string{
+		"sh":                                     "",
+		write("good", "#!/bin/sh -e\n", 0o700):   "",
+		write("crlf", "#!/bin/sh\r\n", 0o700):    "has Windows line ends",
+		write("bom", "\ufeff#!/bin/sh\n", 0o700): "begins with a byte-order mark",
+		write("wide", "\xff\xfe#\x00", 0o700):    "is UTF-16",
+		write("bare", "echo\n", 0o700):           "does not begin with #!",
+		write("other", "#!/no/shell\n", 0o700):   "needs /no/shell",
+		write("plain", "#!/bin/sh\n", 0o600):     "is not executable",
+		filepath.Join(dir, "absent"):             "does not exist",
+		dir:                                      "is not a file",
+		"no-such-program":                        "is not in the PATH",
+	} {
+		file := write("agent.yaml", "node: {id: n1, cluster: c}\netcd: {endpoints: ['http://127.0.0.1:1']}\n"+
+			"actions: {a: {command: ['"+program+"']}}\nprobe: {command: ['"+program+"']}\n", 0o600)
+		output := &bytes.Buffer{}
+		check := command(nil)
+		check.SetArgs([]string{"check", "--config", file})
+		check.SetOut(output)
+		check.SetErr(output)
+		if err := check.Execute(); err != nil {
+			t.Fatal(err)
+		}
+		got := output.String()
+		if (got == "the configuration has no problems\n") != (want == "") {
+			t.Errorf("%s is reported as %q", program, got)
+		}
+		for _, key := range []string{"actions.a", "probe"} {
+			if want != "" && !strings.Contains(got, "warning: "+key+".command: "+program+" "+want) {
+				t.Errorf("%s of %s is reported as %q, without %q", program, key, got, want)
+			}
+		}
+	}
+}
