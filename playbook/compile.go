@@ -32,6 +32,7 @@ func (w *walk) expr(v yamltree.Value, k want, stage int) *Expr {
 		}
 		return nil
 	}
+	w.CheckLoneTag(v)
 	text := v.Text()
 	if strings.HasPrefix(strings.TrimSpace(text), "${") {
 		w.Add(v, codeBadExpression, "is already an expression; write it without ${ and }")

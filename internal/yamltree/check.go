@@ -63,7 +63,7 @@ func (c *treeCheck) visit(n *yaml.Node, depth int) treeSize {
 	if n.Style&yaml.TaggedStyle != 0 {
 		hint := "remove it, and quote the value if it is a string"
 		if !strings.HasPrefix(n.Tag, "!!") {
-			hint = "text that begins with ! has to be quoted"
+			hint = negationHint
 		}
 		c.addOnce(Value{node: n}, CodeYAML, "the tag %s is not supported; %s", Quote(n.Tag), hint)
 	}

@@ -19,12 +19,42 @@ func (r *Reader) CheckText(v Value) {
 	if !v.IsString() || r.Reported(v) {
 		return
 	}
+	r.CheckLoneTag(v)
 	if at, found := r.notVisible(v); at >= 0 {
 		r.newer().AddInside(v, at, CodeEncoding, "%s", invisibleProblem(found))
 	}
 	if quote := wrapped.FindStringSubmatch(v.Text()); quote != nil && r.plain(v) {
 		r.newer().Add(v, CodeBadValue, `%s is not a quote in YAML, but part of the text; use " or '`, quote[1])
 	}
+}
+
+// CheckLoneTag reports a string without quotes that begins with ! and a space. YAML takes that for an empty tag and drops it, which would turn
+// an expression into its opposite.
+func (r *Reader) CheckLoneTag(v Value) {
+	if v.IsString() && r.plain(v) && r.text.loneTagAt(v.node.Line, v.node.Column) {
+		r.newer().Add(v, CodeYAML, "YAML would drop the !; %s", negationHint)
+	}
+}
+
+// loneTag is a ! on its own, with the anchor that may come before it.
+var loneTag = regexp.MustCompile(`(?:&[\w-]+[ \t]+)?!(?:[ \t]|$)`)
+
+// loneTagAt reports whether a loneTag begins at a place. It searches the text only once.
+func (t *text) loneTagAt(line, column int) bool {
+	if t.loneTags == nil {
+		t.loneTags = map[[2]int]bool{}
+		for number := 1; number <= len(t.starts); number++ {
+			content, from, at := t.line(number), 0, 1
+			if !strings.Contains(content, "!") {
+				continue
+			}
+			for _, found := range loneTag.FindAllStringIndex(content, -1) {
+				from, at = found[0], at+utf8.RuneCountInString(content[from:found[0]])
+				t.loneTags[[2]int{number, at}] = true
+			}
+		}
+	}
+	return t.loneTags[[2]int{line, column}]
 }
 
 // CheckTexts is CheckText for every string in v.

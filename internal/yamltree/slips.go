@@ -28,6 +28,25 @@ func nameInvisible(r rune) string {
 	return fmt.Sprintf("invisible character (U+%04X)", r)
 }
 
+// invisibleCure says what to do about an invisible character.
+func invisibleCure(r rune) string {
+	if r == 0xfeff {
+		return "remove it; if two files were joined here, put a line with --- between them"
+	}
+	return "replace it with a space, or remove it"
+}
+
+// innerMark is a byte order mark at the start of a later document, before or after its ---.
+var innerMark = regexp.MustCompile(`(?m)^(---(?:[ \t].*)?\r?\n(?:[ \t]*(?:#.*)?\r?\n)*)\x{feff}|^\x{feff}(---|#|%YAML)`)
+
+// withoutInnerMarks removes the byte order marks of files that were joined. YAML allows one for each document, but the parser does not.
+func withoutInnerMarks(content string) string {
+	if !strings.Contains(content, "\ufeff") {
+		return content
+	}
+	return innerMark.ReplaceAllString(content, "$1$2")
+}
+
 // invisibleHint names the first invisible character of a line, for a problem in that line: the problem may be that it is there.
 func (t *text) invisibleHint(line int) string {
 	content := t.line(line)
@@ -36,8 +55,7 @@ func (t *text) invisibleHint(line int) string {
 		return ""
 	}
 	r, _ := utf8.DecodeRuneInString(content[at:])
-	return fmt.Sprintf("; column %d of this line is a %s: replace it with a space, or remove it",
-		utf8.RuneCountInString(content[:at])+1, nameInvisible(r))
+	return fmt.Sprintf("; column %d of this line is a %s: %s", utf8.RuneCountInString(content[:at])+1, nameInvisible(r), invisibleCure(r))
 }
 
 // checkVisible reports invisible characters of a scalar that is written without quotes, where nobody means them: around the text,
@@ -61,8 +79,8 @@ func (c *treeCheck) checkVisible(n *yaml.Node, key bool) {
 	r, _ := utf8.DecodeRuneInString(text[first:])
 	place := *n
 	place.Line, place.Column = c.text.inside(n, utf8.RuneCountInString(text[:first]))
-	c.addOnce(Value{node: n}, CodeEncoding, "column %d of this line is a %s: replace it with a space, or remove it; if it is meant, quote the text",
-		place.Column, nameInvisible(r))
+	c.addOnce(Value{node: n}, CodeEncoding, "column %d of this line is a %s: %s; if it is meant, quote the text",
+		place.Column, nameInvisible(r), invisibleCure(r))
 }
 
 // checkSpaceAfterColon reports {a:1}, which is a key without a value.
@@ -99,6 +117,7 @@ var failureHints = []struct{ failure, hint string }{
 	{"did not find expected ',' or", "inside {…} and […], text that contains a comma, a colon, a bracket or a quote has to be quoted as a whole"},
 	{"did not find expected node content", "a value is missing, or a bracket or comma is too many"},
 	{"could not find expected ':'", "a key is followed by a colon and a space, as in batch: 1"},
+	{"did not find expected comment or line break", "text that begins with > or | has to be quoted"},
 	{anchorFailure, "text that begins with * or & has to be quoted"},
 	{"found unexpected end of stream", "a quote is opened and not closed"},
 }
@@ -120,17 +139,36 @@ const quotedPartHint = "text that begins with a quote ends with the next one: pu
 // invisibleSeparator is an invisible character where a space separates a key from its value, or indents.
 var invisibleSeparator = regexp.MustCompile(`(^[ \t]*|: *|- *)[\p{Cf}\x{a0}\x{2000}-\x{200a}\x{202f}\x{205f}\x{3000}]`)
 
+// reservedStart is a value that begins with a character that YAML reserves, such as the ! of a negation.
+var reservedStart = regexp.MustCompile(`(?:^ *(?:- +)+|(?:^ *(?:- +)*|[{,] *)[\w.-]+: +(?:\[ *)?)(?:&[\w-]+ +)?([!@%` + "`])")
+
+const negationHint = "text that begins with ! has to be quoted: put the expression in quotes, as in '!has(node.role)'"
+
+// reservedHint is the hint for a value that begins with a reserved character.
+func reservedHint(first string) string {
+	switch first {
+	case "!":
+		return negationHint
+	case "`":
+		return "text that begins with ` has to be quoted: put it in quotes, as in 'text'; backticks are not quotes in YAML"
+	}
+	return "text that begins with " + first + " has to be quoted: put it in quotes"
+}
+
 // slip is the hint for a syntax error near a line, and its column there: for what people write who know other tools. The
 // parser may notice it in the line after it.
 func (t *text) slip(line int) (at, column int, hint string) {
 	if strings.HasPrefix(t.line(line), "```") {
 		return line, 1, "``` belongs to the Markdown that the text was copied from: remove these lines"
 	}
+	if found := reservedStart.FindStringSubmatchIndex(unquoted(t.line(line))); found != nil {
+		return line, utf8.RuneCountInString(t.line(line)[:found[2]]) + 1, reservedHint(t.line(line)[found[2]:found[3]])
+	}
 	for _, at := range []int{line, line - 1, line + 1} {
 		content := unquoted(t.line(at))
 		if found := invisibleSeparator.FindStringIndex(content); found != nil {
 			r, size := utf8.DecodeLastRuneInString(content[:found[1]])
-			return at, utf8.RuneCountInString(content[:found[1]-size]) + 1, "a " + nameInvisible(r) + " is not a space in YAML: replace it with one"
+			return at, utf8.RuneCountInString(content[:found[1]-size]) + 1, "a " + nameInvisible(r) + " is not a space in YAML: " + invisibleCure(r)
 		}
 		if found := quotedPart.FindStringSubmatchIndex(t.line(at)); found != nil {
 			return at, utf8.RuneCountInString(t.line(at)[:found[2]]) + 1, quotedPartHint

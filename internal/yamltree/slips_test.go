@@ -23,7 +23,15 @@ func TestCommonSlipsAreNamedWithTheirPlace(t *testing.T) {
 		"a: *redis\n":                              "1:4 if it is a text, it has to be quoted",
 		"a: b\nc:1\nd: e\n":                        "2:1 a colon and a space",
 		"```yaml\na: b\n```\n":                     "1:1 Markdown",
-		"a: @b\n":                                  "1:1 has to be quoted",
+		"a: @b\n":                                  "1:4 begins with @ has to be quoted",
+		"a: `b`\n":                                 "1:4 backticks are not quotes",
+		"a: [%b]\n":                                "1:5 begins with % has to be quoted",
+		"a: >= 1\n":                                "1:1 begins with > or | has to be quoted",
+		"a: b\nc: !d.contains(\"e\")\n":            "2:4 put the expression in quotes",
+		"- a: !has(b) && c\n":                      "1:6 put the expression in quotes",
+		"a: !has(b)\n":                             "1:4 put the expression in quotes",
+		"- {a: b, c: !has(d), e: f}\n":             "1:13 put the expression in quotes",
+		"a: b\n\ufeffa: d\n":                       "2:1 put a line with --- between them",
 		"a:\n\tb: c\n":                             "2:1 tabs",
 		"a:\u00a0b\nc: d\n":                        "1:3 a no-break space (U+00A0) is not a space",
 		"a:\n  \u00a0b: c\n":                       "2:3 column 3 of this line is a no-break space (U+00A0)",
@@ -40,6 +48,15 @@ func TestCommonSlipsAreNamedWithTheirPlace(t *testing.T) {
 		place, message, _ := strings.Cut(want, " ")
 		if !strings.Contains(found, message) || !strings.Contains("\n"+found, "\n"+place+" ") {
 			t.Errorf("%q: got %q, wanted %q", text, found, want)
+		}
+	}
+}
+
+func TestEachOfJoinedFilesMayHaveAByteOrderMark(t *testing.T) {
+	for _, joint := range []string{"---\n\ufeff", "---\r\n\r\n\ufeff", "--- # next\n\ufeff", "\ufeff---\n", "\ufeff# next\n---\n", "---\n\ufeff---\n"} {
+		reader, roots := yamltree.Parse("x.yaml", []byte("\ufeffa: b\n"+joint+"a: c\n"), 1000)
+		if len(reader.Problems()) > 0 || len(roots) != 2 || roots[1].Child("a").Text() != "c" {
+			t.Errorf("%q: %d documents, %v", joint, len(roots), reader.Problems())
 		}
 	}
 }

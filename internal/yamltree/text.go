@@ -11,6 +11,8 @@ import (
 type text struct {
 	content string
 	starts  []int // where each line starts, in bytes
+
+	loneTags map[[2]int]bool // by line and column; nil until loneTagAt needs them
 }
 
 func newText(content string) *text {
