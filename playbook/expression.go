@@ -327,6 +327,20 @@ func (e *Expr) mentions() {
 	e.node, e.facts, e.runtime = nodes > 0, nodes > cheap, e.runtime || runs > known
 }
 
+// readsVerdict reports whether the expression may read result.exit_code or result.error. Any use of result but for another field counts.
+func (e *Expr) readsVerdict() bool {
+	uses, otherFields := 0, 0
+	isResult := func(x ast.Expr) bool { return x.Kind() == ast.IdentKind && x.AsIdent() == "result" }
+	ast.PostOrderVisit(e.ast.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
+		if isResult(x) {
+			uses++
+		} else if x.Kind() == ast.SelectKind && isResult(x.AsSelect().Operand()) && !slices.Contains([]string{"exit_code", "error"}, x.AsSelect().FieldName()) {
+			otherFields++
+		}
+	}))
+	return uses > otherFields
+}
+
 // native converts a value of CEL. Left bounds how much it may contain.
 func native(v ref.Val, left *int, depth int) (any, error) {
 	*left--

@@ -26,6 +26,8 @@ const (
 	codeUnprotected = "unprotected_restart"
 	// A step starts a reboot, and does not wait for it.
 	codeNoWaitFor = "no_wait_for"
+	// An `expect` reads neither `result.exit_code` nor `result.error`. A command that has crashed may count as done.
+	codeUncheckedExit = "unchecked_exit"
 	// A `cron` restricts both the day of the month and the day of the week. It is due on either.
 	codeEitherDay = "either_day"
 	// The `at` of a schedule has passed. It starts nothing.

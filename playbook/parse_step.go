@@ -46,6 +46,10 @@ func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *H
 		w.advice.Add(o.Get("action"), codeNoWaitFor, "a command that starts a reboot returns before the machine goes down, and the node still looks healthy; "+
 			"write wait_for: reboot, so that nothing follows before it has booted again")
 	}
+	if s.Expect != nil && !s.Expect.readsVerdict() {
+		w.advice.Add(o.Get("expect"), codeUncheckedExit, "it replaces the action's own verdict, so a command that fails or is killed may count as done; "+
+			"write result.exit_code == 0 && (…), or !has(result.error) && (…) if the action is not a command")
+	}
 	if health == nil && restarts(s.Action) {
 		w.advice.Add(o.Get("action"), codeUnprotected, "the stage has health: none, so it may take down all nodes one after the other; leave out health: none")
 	}

@@ -90,6 +90,22 @@ func TestARebootThatNothingWaitsForIsWarnedOf(t *testing.T) {
 	}
 }
 
+func TestAnExpectThatIgnoresHowTheActionEndedIsWarnedOf(t *testing.T) {
+	for expect, warned := range map[string]bool{
+		`!result.stdout.contains("Failed")`:           true,
+		`!result.stdout.contains("result.exit_code")`: true,
+		`!has(result.payload.error)`:                  true,
+		`true`:                                        true,
+		`result.exit_code == 0 && !result.stdout.contains("Failed")`: false,
+		`!has(result.error) && result.payload.ok`:                    false,
+	} {
+		warnings := parse(t, "STEP\n          expect: '"+expect+"'\n")[0].Spec.Warnings()
+		if warned != (len(warnings) == 1) || warned && (warnings[0].Code != "unchecked_exit" || !strings.Contains(warnings[0].Message, "write result.exit_code == 0 &&")) {
+			t.Errorf("%s: %v", expect, warnings)
+		}
+	}
+}
+
 func TestWarningsAreOfTheirOwnDocument(t *testing.T) {
 	named := func(name, text string) string {
 		return strings.Replace(expand(text), "{name: x}", "{name: "+name+"}", 1)

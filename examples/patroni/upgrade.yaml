@@ -29,7 +29,7 @@ spec:
           when: 'has(node.role) && node.role == "PRIMARY"'
           args: {candidate: '${nodes.filter(n, n.status == "HEALTHY" && n.attributes.sync)[0].store_id}'}
           # patronictl exits with 0 after a failure, too. If it has stopped waiting for the result, the next step decides.
-          expect: 'result.stdout.contains("Successfully switched over") || result.stdout.contains("status unknown")'
+          expect: 'result.exit_code == 0 && (result.stdout.contains("Successfully switched over") || result.stdout.contains("status unknown"))'
           retry: {attempts: 3}
         - name: demoted
           when: 'node.id in results.upgrade.switchover && results.upgrade.switchover[node.id].state == "DONE"'
@@ -37,7 +37,7 @@ spec:
           timeout: 5m
         - name: restart
           action: restart-postgresql
-          expect: 'result.stdout.contains("Success: restart")'
+          expect: 'result.exit_code == 0 && result.stdout.contains("Success: restart")'
           retry: {attempts: 5, backoff: 2s}               # Patroni refuses while it is busy with the member
           on_unknown: retry
           lost_after: 1m

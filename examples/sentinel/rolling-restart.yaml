@@ -28,7 +28,7 @@ spec:
         - name: pause                                     # SENTINEL FAILOVER does not stop the old primary from acknowledging writes
           action: pause-writes
           when: &primary 'has(node.role) && node.role == "PRIMARY"'
-          expect: &ok 'result.stdout.startsWith("OK")'    # redis-cli exits with 0 after an error, too
+          expect: &ok 'result.exit_code == 0 && result.stdout.startsWith("OK")'    # redis-cli exits with 0 after an error, too
           timeout: 30s
         - name: caught_up
           when: *primary
@@ -37,7 +37,7 @@ spec:
         - name: failover
           action: failover
           when: *primary
-          expect: 'result.stdout.startsWith("OK") || result.stdout.startsWith("INPROG")'
+          expect: 'result.exit_code == 0 && (result.stdout.startsWith("OK") || result.stdout.startsWith("INPROG"))'
           retry: {attempts: 4, backoff: 1s}
           timeout: 30s
         - name: promoted
