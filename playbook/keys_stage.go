@@ -180,7 +180,9 @@ var stepKeys = &keys.Mapping{
 			Example: `when: 'has(node.role) && node.role == "PRIMARY"'`},
 		{Name: "expect", Type: exprValue, Unset: "the action's own verdict",
 			About: "Decides whether an action that ran to its end has succeeded. If it is false, the attempt fails (`expect_false`). " +
-				"If it cannot be evaluated, the step fails without another attempt.",
+				"If it cannot be evaluated, the step fails without another attempt.\n\n" +
+				"It replaces the action's own verdict. An expression that reads neither `result.exit_code` nor `result.error` may accept a command " +
+				"that has crashed, and causes the warning `unchecked_exit`.",
 			Example: "expect: 'result.exit_code in [0, 3]'",
 			See:     "[`result`](expressions.md#result)"},
 		{Name: "timeout", Type: timeValue, Default: 10 * time.Minute,
@@ -207,12 +209,17 @@ var stepKeys = &keys.Mapping{
 		{Name: "always", Type: keys.Bool{}, Default: false,
 			About: "The step also runs, at once, after an earlier step has failed on its node. " +
 				"It also runs if the run fails or is cancelled after the node has begun.\n\n" +
-				"It does not run after `cancel --kill`, or while an action on the node is unsettled. " +
-				"The node keeps its first error, and a retry begins at the first step of the stage.",
+				"The node keeps its first error, and a retry begins at the first step of the stage.\n\n" +
+				"In these cases the step does not run, and the run names it as outstanding (`always_left`):\n\n" +
+				"- The run is paused. A resume runs the step, and so does a cancel.\n" +
+				"- The node ends while its action is unsettled, for example because its agent has died. Resolve the node, then retry the run.\n" +
+				"- The run is cancelled with `--kill`. A retry runs the step.",
 			Example: "always: true"},
 		{Name: "lost_after", Type: timeValue, Unset: "`5m`; with `on_unknown: health` or `defaults: 1`, only `timeout` applies",
 			About: "How long the agent may be silent before the end of the action counts as unknown (`agent_lost`). " +
 				"This includes the wait of `on_unknown: retry`.\n\n" +
+				"The time begins when the leader notices the silence. That takes about 3 seconds if the agent's process has ended, " +
+				"and up to 15 seconds if it hangs or is cut off.\n\n" +
 				"If the node's key in etcd is gone too, `membership.grace` ends the action earlier. Setting `lost_after` prevents that.",
 			Example: "lost_after: 15m"},
 	},

@@ -8,7 +8,7 @@ type WaitReason string
 // What a run, a stage, a group or a node can wait for. make generated writes the comments into docs/reference/states.md.
 const (
 	WaitWindow WaitReason = "window" // No window of the playbook is open. The next batch opens at `until`.
-	WaitPause  WaitReason = "pause"  // An operator has to resume the run, or the pause between two batches has to end.
+	WaitPause  WaitReason = "pause"  // An operator has to resume the run, or the pause between two batches has to end. Data: named (nodes with `always_left`), nodes (how many).
 	WaitFacts  WaitReason = "facts"  // An expression needs a fact that is absent.
 	WaitAgent  WaitReason = "agent"  // An agent does not answer. It has an action in flight, or its node is next.
 	WaitGate   WaitReason = "gate"   // Nodes of a batch are not healthy yet. `message` says which, and why.

@@ -24,7 +24,18 @@ func Error(e *record.Error) string {
 	} else if text = v.text("message"); text == "" { // else it is an agent's own code
 		return e.Code + optional(": ", rawText(e.Data))
 	}
-	return text + stderrText(v) + laterText(v)
+	return text + stderrText(v) + laterText(v) + optional("; ", alwaysLeftText(v))
+}
+
+// alwaysLeftText names the steps with always that are outstanding on a node, or is "".
+func alwaysLeftText(v values) string {
+	switch steps, _ := v["always_left"].([]any); len(steps) {
+	case 0:
+		return ""
+	case 1:
+		return "step " + v.list("always_left", "and") + " has always: true, and is outstanding"
+	}
+	return "steps " + v.list("always_left", "and") + " have always: true, and are outstanding"
 }
 
 // rawText is the data of an error whose code this version does not know.

@@ -75,7 +75,7 @@ func falseText(v values) string {
 	if nodes := falseForText(v); nodes != "" {
 		text += " for " + nodes
 	} else {
-		text += optional(": ", readingsText(v)) + ownStatusText(v)
+		text += newReadingsText(v, text) + ownStatusText(v)
 	}
 	switch also := v.list("also_false", "and"); {
 	case also == "":
@@ -131,6 +131,14 @@ func readingsText(v values) string {
 	return strings.Join(texts, ", ")
 }
 
+// newReadingsText is readingsText after a colon, or "" if that would repeat the verdict: an expression may be nothing but one value.
+func newReadingsText(v values, verdict string) string {
+	if readings := readingsText(v); readings != verdict {
+		return optional(": ", readings)
+	}
+	return ""
+}
+
 // ownStatusText is the status of a node with its reason, as far as the values that were read do not say it.
 func ownStatusText(v values) string {
 	status, reason := v.text("status"), Shorten(v.text("status_reason"))
@@ -154,7 +162,8 @@ func blamesOthers(why *record.Error) bool {
 
 // expectText says why the expect of a step is false.
 func expectText(v values) string {
-	text := "step " + v.text("step") + ": expect " + v.text("expect") + " is false" + optional(": ", readingsText(v))
+	verdict := v.text("expect") + " is false"
+	text := "step " + v.text("step") + ": expect " + verdict + newReadingsText(v, verdict)
 	if with := v.nested("failed_with"); with != "" {
 		text += "; the action failed: " + with
 	}

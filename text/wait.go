@@ -17,10 +17,7 @@ func waitText(w *record.Wait) string {
 		if w.Until != nil {
 			return "the pause between batches of stage " + w.Stage + " ends at " + Time(*w.Until)
 		}
-		if why := v.nested("error"); why != "" {
-			return "an operator has to resume or cancel the run: " + why
-		}
-		return "an operator has to resume or cancel the run"
+		return "an operator has to resume or cancel the run" + optional(": ", v.nested("error")) + heldAlwaysText(v)
 	case record.WaitGuard:
 		return guardText(w, v)
 	case record.WaitWindow:
@@ -69,6 +66,23 @@ func waitText(w *record.Wait) string {
 		return text + optional(": ", Shorten(v.text("error"))) + "; work continues by itself when it answers again"
 	}
 	return string(w.For) + optional(" of stage ", w.Stage) + optional(" on node ", w.Node) + until(w)
+}
+
+// heldAlwaysText names the steps with always that a pause holds back, or is "".
+func heldAlwaysText(v values) string {
+	named, _ := v["named"].([]any)
+	if len(named) == 0 {
+		return ""
+	}
+	nodes := make([]string, len(named))
+	for i, item := range named {
+		one, _ := item.(map[string]any)
+		nodes[i] = values(one).text("node") + " (" + values(one).list("always_left", "and") + ")"
+	}
+	if more := v.number("nodes") - int64(len(named)); more > 0 {
+		nodes = append(nodes, "and "+Plural(more, "more node"))
+	}
+	return "; steps with always are outstanding on " + strings.Join(nodes, ", ") + ": a resume, or a cancel without kill, runs them"
 }
 
 // queueText names the run that has to end first, and what an operator has to do for that.

@@ -20,6 +20,9 @@ func maintenanceLines(run *record.Run) []string {
 		return nil
 	}
 	line := "maintenance: " + string(m.State) + " since " + when(&m.Since) + maintenanceNotes[m.State]
+	if m.State == record.MaintenanceOff && m.AlreadyOn {
+		line = "maintenance: it was on before the run, and the run has left it as it was"
+	}
 	if m.NextTS != nil {
 		line += "; the next round begins at " + when(m.NextTS)
 	}

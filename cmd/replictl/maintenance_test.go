@@ -22,6 +22,7 @@ func TestMaintenanceShowsInRunsNodesAndPlans(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
 		{head(leftOn), "run the commands of maintenance.exit by hand"},
 		{fmt.Sprint(afterRun(leftOn)), "replictl run nodes r"},
+		{head(view{run: record.Run{Maintenance: &record.Maintenance{State: record.MaintenanceOff, AlreadyOn: true}}}), "maintenance: it was on before the run"},
 		{head(pausing), "finishes its open batch"},
 		{maintenanceReason(&node), "maintenance.exit/resume FAILED: exit code 1"},
 		{plan, "enter on 1 node: step pause: x\n"},

@@ -314,11 +314,13 @@ func TestADecisionAboutANodeSaysWhatFollows(t *testing.T) {
 		"node a: DONE; the run had ended and stays FAILED; other runs may use the node":    {record.RunNode{State: record.NodeDone}, record.RunFailed},
 		"node a: FAILED; nothing more is done on it in this run; other runs may use it":    {record.RunNode{State: record.NodeFailed}, record.RunRunning},
 		"node a: WAITING; it continues with its next step, in the next batch of its stage": {record.RunNode{State: record.NodeWaiting}, record.RunRunning},
+		"node a: FAILED; steps with always are outstanding on it (sync), and a retry runs them: replictl run retry r": {record.RunNode{State: record.NodeFailed,
+			Error: &record.Error{Data: record.Document{"always_left": []any{"sync"}}}}, record.RunFailed},
 		"node a: RUNNING; it continues: attempt 2 of 3 starts at 12:00": {record.RunNode{State: record.NodeRunning,
 			Stages: []record.NodeStage{{Waiting: wait}}}, record.RunRunning},
 	} {
 		c.node.Node = "a"
-		if got := resolvedLine(&c.node, &record.Run{State: c.run}); got != want {
+		if got := resolvedLine(&c.node, &record.Run{ID: "r", State: c.run}); got != want {
 			t.Errorf("%q, wanted %q", got, want)
 		}
 	}

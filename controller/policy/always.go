@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
@@ -71,6 +72,19 @@ func (e *Engine) unwound(n *ledger.Node, complete bool) {
 		e.ledger.EndUnwinding(n, complete && !skipped)
 		e.agenda.add(n)
 	}
+}
+
+// withAlwaysLeft returns why a node ends, together with the steps with always that it leaves outstanding from an index on.
+func (e *Engine) withAlwaysLeft(n *ledger.Node, entry *record.NodeStage, from int, why *record.Error) *record.Error {
+	left := e.ledger.AlwaysLeft(n, entry, from)
+	if why == nil || len(left) == 0 {
+		return why
+	}
+	more := *why
+	more.Data = record.Document{}
+	maps.Copy(more.Data, why.Data)
+	more.Data["always_left"] = ledger.ListData(left)
+	return &more
 }
 
 // attendMembers puts all members of open batches on the agenda.

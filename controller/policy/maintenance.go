@@ -102,7 +102,8 @@ func (e *Engine) entered() bool {
 // setMaintenance changes the state, which ends all tasks and may let steps start.
 func (e *Engine) setMaintenance(state record.MaintenanceState) {
 	m := e.ledger.Maintenance()
-	e.ledger.SetMaintenance(record.Maintenance{State: state, Since: e.ledger.Now, Error: m.Error, Lost: m.Lost, LostTS: m.LostTS})
+	alreadyOn := state == record.MaintenanceAlreadyOn || m.AlreadyOn && (state == record.MaintenanceOff || state == record.MaintenanceEntering)
+	e.ledger.SetMaintenance(record.Maintenance{State: state, Since: e.ledger.Now, AlreadyOn: alreadyOn, Error: m.Error, Lost: m.Lost, LostTS: m.LostTS})
 	e.giveBack(e.ledger.DropChosen()) // a task would unlock them
 	e.clearTasks()
 	e.attendMembers()

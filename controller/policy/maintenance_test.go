@@ -131,7 +131,32 @@ func TestMaintenanceThatWasOnStaysOn(t *testing.T) {
 	w := maintained(t, 1, inMaintenance+twoSteps(""))
 	w.setPaused(true)
 	w.does("a b -")
-	w.ended(record.RunDone)
+	if w.ended(record.RunDone); !w.run.Maintenance.AlreadyOn {
+		t.Errorf("the run has forgotten that it was on: %+v", w.run.Maintenance)
+	}
+}
+
+func TestMaintenanceThatEndedDuringAPauseBecomesTheRunsOwn(t *testing.T) {
+	w := maintained(t, 2, inMaintenance+twoSteps(""))
+	w.setPaused(true)
+	w.does("a")
+	w.apply(command(record.VerbPause))
+	w.does("a b -")
+	w.setPaused(false)
+	w.apply(command(record.VerbResume))
+	w.does("enter a b exit -")
+	if w.ended(record.RunDone); w.run.Maintenance.AlreadyOn {
+		t.Errorf("%+v", w.run.Maintenance)
+	}
+}
+
+func TestANodeThatWentDownInMaintenanceStillHasItsTurn(t *testing.T) {
+	w := maintained(t, 2, inMaintenance+twoSteps("batch_pause: 10s"))
+	w.end(w.does("enter a b"), record.ActionDone, "")
+	w.tellStatus("node-2", record.StatusUnavailable)
+	if node := w.does("exit enter a"); node != "node-2" {
+		t.Errorf("it acts on %s\n%s", node, w.story())
+	}
 }
 
 func TestAPauseEndsTheBatchAndThenMaintenance(t *testing.T) {

@@ -52,6 +52,7 @@ func (e *Engine) endNode(n *ledger.Node, state record.NodeState, err *record.Err
 	e.ensurePendingEntry(n)
 	if entry := e.ledger.Entry(n); entry != nil && (entry.State == record.NodeStagePending || entry.State.InBatch()) {
 		e.facts.cancelSteps(n)
+		err = e.withAlwaysLeft(n, entry, entry.Step+1, err)
 		e.ledger.SetEntry(n, entry, record.NodeStageState(state), err)
 	}
 	if n.Reopened() {
@@ -121,6 +122,7 @@ func (e *Engine) finishNode(n *ledger.Node, outcome record.RunState) {
 	}
 	end, member := choose.NodeEnd(e.Records(), n, outcome), n.BatchEntry() != nil
 	if end.Entry != "" {
+		end.Cause = e.withAlwaysLeft(n, n.LastEntry(), n.LastEntry().Step, end.Cause)
 		e.ledger.SetEntry(n, n.LastEntry(), end.Entry, end.EntryCause)
 	}
 	if end.Failure {
@@ -132,35 +134,44 @@ func (e *Engine) finishNode(n *ledger.Node, outcome record.RunState) {
 }
 
 // resolveNode takes a node out of UNKNOWN. If it is resolved DONE while its stage is open, it continues after the step in doubt.
-// Otherwise the decision is its end.
+// After that stage, see acceptNode.
 func (e *Engine) resolveNode(n *ledger.Node, state record.NodeState, cause *record.Error) {
-	if state == record.NodeDone {
-		e.ledger.SetNodeError(n, nil)
-	}
 	switch entry := n.LastEntry(); {
 	case entry == nil || entry.State != record.NodeStageUnknown:
 	case state == record.NodeDone && e.ledger.StageOpen() && e.ledger.IsCurrent(entry) && !e.ledger.Ending() && !e.ledger.Pass.AfterOutcome():
+		e.ledger.SetNodeError(n, nil)
 		e.ledger.Requeue(n, entry.Step+1, cause)
 		state = record.NodeWaiting
-	default:
+	case state != record.NodeDone || entry != n.LastWork():
 		e.ledger.SetEntry(n, entry, record.NodeStageState(state), cause)
+	}
+	if state == record.NodeDone {
+		e.acceptNode(n, cause)
+		return
 	}
 	e.ledger.SetNode(n, state, cause)
 	e.ledger.RecountPicked()
 }
 
-// acceptNode takes an operator's word that a FAILED node is well. The step that failed counts as done; without one, the whole stage does.
-// The node goes on with what is left if the run is still there. Otherwise it is INCOMPLETE, and a retry does the rest.
+// acceptNode takes an operator's word that a FAILED or UNKNOWN node is well. The step at which it stopped counts as done; without one, the whole
+// stage does. The node goes on with what is left if the run is still there. Otherwise it is INCOMPLETE, and a retry does the rest.
 func (e *Engine) acceptNode(n *ledger.Node, cause *record.Error) {
 	e.ledger.SetNodeError(n, nil)
 	entry := n.LastWork()
 	open := entry != nil && e.ledger.StageOpen() && e.ledger.IsCurrent(entry) && !e.ledger.Ending()
-	if entry != nil && entry.State == record.NodeStageFailed {
+	if entry != nil && (entry.State == record.NodeStageFailed || entry.State == record.NodeStageUnknown) {
 		steps := e.ledger.SpecOf(entry.Name).Steps
 		step := min(entry.Step+1, len(steps))
+		left := e.ledger.AlwaysLeft(n, entry, step)
 		onlyAlwaysLeft := !slices.ContainsFunc(steps[step:], func(s playbook.Step) bool { return !s.Always })
-		if entry.Batch == 0 || entry.Interrupted != nil && onlyAlwaysLeft {
+		switch unwound := entry.Interrupted != nil && onlyAlwaysLeft; {
+		case entry.Batch == 0 || unwound && len(left) == 0:
 			step = len(steps)
+		case unwound:
+			step = slices.IndexFunc(steps, func(s playbook.Step) bool { return s.Name == left[0] })
+		}
+		if !open {
+			cause = e.withAlwaysLeft(n, entry, step, cause)
 		}
 		if e.ledger.AcceptEntry(n, entry, step, cause); open && step < len(steps) {
 			e.ledger.Requeue(n, step, cause)

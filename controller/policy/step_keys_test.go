@@ -1,6 +1,7 @@
 package policy_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -38,6 +39,87 @@ func TestAStepWithAlwaysRunsAfterACancelButNotAfterAKill(t *testing.T) {
 		w.end(node, record.ActionDone, "")
 		w.does(rest)
 		w.want(node, record.NodeCancelled)
+		w.wantAlwaysLeft(node, map[bool]string{false: "<nil>", true: "[resync]"}[kill])
+	}
+}
+
+func (w *world) resolveAs(node string, state record.NodeState) {
+	w.resolved = true
+	w.apply(policy.Command{Command: record.Command{Verb: record.VerbResolve, Node: node, State: state}})
+}
+
+// wantAlwaysLeft checks which steps the cause of a node's state calls outstanding.
+func (w *world) wantAlwaysLeft(node, steps string) {
+	w.t.Helper()
+	history := w.nodes[node].History
+	if got := fmt.Sprint(history[len(history)-1].Cause.Data["always_left"]); got != steps {
+		w.t.Fatalf("%s are outstanding, want %s\n%s", got, steps, w.story())
+	}
+}
+
+func TestAResolvedNodeIsNotDoneWhileStepsAreLeft(t *testing.T) {
+	const (
+		later   = "    - {name: t, health: none, steps: [{name: t, action: x/t}]}\n"
+		cleanup = "    - {name: z, always: true, health: none, steps: [{name: z, action: x/z}]}\n"
+	)
+	for _, c := range []struct {
+		spec, lostAt, left string
+		as, state          record.NodeState
+		rest               string
+	}{
+		{donor, "desync dump upload", "[resync]", record.NodeDone, record.NodeIncomplete, "resync -"},
+		{donor, "desync dump", "[resync]", record.NodeDone, record.NodeIncomplete, "upload resync -"},
+		{donor, "desync dump upload", "[resync]", record.NodeFailed, record.NodeFailed, "upload resync -"},
+		{donor + cleanup, "desync dump upload", "[resync]", record.NodeDone, record.NodeIncomplete, "resync z -"},
+		{donor + later, "desync dump upload resync", "<nil>", record.NodeDone, record.NodeIncomplete, "t -"},
+	} {
+		w := maintained(t, 1, c.spec)
+		id := w.orders[w.does(c.lostAt)].Action.ID
+		delete(w.orders, "node-1")
+		w.apply(policy.Ended{Node: "node-1", ActionID: id, State: record.ActionUnknown, Unsettled: true, Error: &record.Error{Code: record.CodeForgotten}})
+		w.does("-")
+		w.ended(record.RunFailed)
+		w.wantAlwaysLeft("node-1", c.left)
+		w.resolveAs("node-1", c.as)
+		if w.want("node-1", c.state); c.as == record.NodeDone {
+			w.wantAlwaysLeft("node-1", c.left)
+		}
+		w.retry()
+		w.admit()
+		w.does(c.rest)
+		w.ended(record.RunDone)
+	}
+}
+
+func TestAnAcceptedNodeIsDoneOnlyIfItsStepWithAlwaysHasSucceeded(t *testing.T) {
+	w := maintained(t, 1, donor)
+	w.fails("desync dump upload")
+	w.does("resync -")
+	w.resolveAs("node-1", record.NodeDone)
+	w.want("node-1", record.NodeDone)
+
+	w = maintained(t, 1, donor)
+	w.fails("desync dump upload")
+	w.fails("resync")
+	w.resolveAs("node-1", record.NodeDone)
+	w.want("node-1", record.NodeIncomplete)
+	w.retry()
+	w.admit()
+	w.does("resync -")
+	w.ended(record.RunDone)
+}
+
+func TestAPausedRunNamesTheStepsWithAlwaysThatItHoldsBack(t *testing.T) {
+	for verb, rest := range map[record.Verb]string{record.VerbResume: "upload resync desync", record.VerbCancel: "resync -"} {
+		w := maintained(t, 2, donor)
+		w.does("desync dump")
+		w.apply(command(record.VerbPause))
+		w.does("dump -")
+		if w.crash(); fmt.Sprint(w.run.Waiting.Data) != "map[named:[map[always_left:[resync] node:node-1]] nodes:1]" {
+			t.Errorf("it waits for %+v", w.run.Waiting)
+		}
+		w.apply(command(verb))
+		w.does(rest)
 	}
 }
 

@@ -41,11 +41,7 @@ func mostImportantWait(v *View, queue Queue) *record.Wait {
 	case maintenanceWait(v.Records) != nil:
 		return maintenanceWait(v.Records)
 	case v.Run.State == record.RunPaused:
-		data := record.Document{}
-		if v.Run.Error != nil {
-			data["error"] = ledger.ErrorData(v.Run.Error)
-		}
-		return &record.Wait{For: record.WaitPause, Since: v.Now, Data: data}
+		return pauseWait(v.Records)
 	case len(v.Silent) > 0:
 		return silentWait(v)
 	case v.Run.AfterTogether && v.Together() != nil:
@@ -60,6 +56,29 @@ func mostImportantWait(v *View, queue Queue) *record.Wait {
 		return wait
 	}
 	return recoveryWait(v.Records)
+}
+
+// pauseWait is the wait of a paused run. It names the members of batches whose steps with always the pause holds back.
+func pauseWait(r *ledger.Records) *record.Wait {
+	data := record.Document{}
+	if r.Run.Error != nil {
+		data["error"] = ledger.ErrorData(r.Run.Error)
+	}
+	var named []any
+	held := 0
+	for _, n := range r.Members() {
+		left := r.AlwaysLeft(n, n.LastEntry(), n.LastEntry().Step)
+		if len(left) == 0 {
+			continue
+		}
+		if held++; held <= MaxNamed {
+			named = append(named, map[string]any{"node": n.ID(), "always_left": ledger.ListData(left)})
+		}
+	}
+	if held > 0 {
+		data["named"], data["nodes"] = named, int64(held)
+	}
+	return &record.Wait{For: record.WaitPause, Since: r.Now, Data: data}
 }
 
 // runWait returns the current wait of the run if it has this reason, or nil.

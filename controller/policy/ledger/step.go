@@ -66,6 +66,31 @@ func (l *Ledger) AcceptEntry(n *Node, entry *record.NodeStage, step int, cause *
 	l.SetEntry(n, entry, state, cause)
 }
 
+// AlwaysLeft returns the names of the steps with always, from an index on, that are outstanding in an entry in which an action has run. After
+// unwinding these are the steps that did not succeed. Rollbacks and cleanups have none, because no retry continues them.
+func (r *Records) AlwaysLeft(n *Node, entry *record.NodeStage, from int) []string {
+	if afterOutcome(entry.Pass) || n.LastActionOf(entry) == nil {
+		return nil
+	}
+	var names []string
+	steps := r.SpecOf(entry.Name).Steps
+	for _, step := range steps[min(from, len(steps)):] {
+		if !step.Always {
+			continue
+		}
+		left := entry.Interrupted == nil
+		for i := range n.Actions {
+			if a := &n.Actions[i]; a.Step == step.Name && BelongsTo(a, entry) {
+				left = a.State != record.ActionDone
+			}
+		}
+		if left {
+			names = append(names, step.Name)
+		}
+	}
+	return names
+}
+
 // Unwinding reports whether a member of a batch has stopped, and now runs only its steps with always.
 func (n *Node) Unwinding() bool {
 	entry := n.BatchEntry()
