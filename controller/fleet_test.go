@@ -366,8 +366,13 @@ func (h *installation) leadAs(term record.Term) {
 	go func() { ended <- leader.Run(ctx, term) }()
 }
 
+// key is the key of a node. One that is called orders.1 is in the cluster orders, any other in c.
 func (h *installation) key(name string) membership.Change {
-	return membership.Change{Node: membership.Node{NodeID: name, ClusterID: "c", AgentURL: "http://" + name, JournalID: "j", Kinds: h.keys[name]}}
+	cluster, _, named := strings.Cut(name, ".")
+	if !named {
+		cluster = "c"
+	}
+	return membership.Change{Node: membership.Node{NodeID: name, ClusterID: cluster, AgentURL: "http://" + name, JournalID: "j", Kinds: h.keys[name]}}
 }
 
 // kill ends the leader, whatever it is doing.
