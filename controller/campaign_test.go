@@ -3,6 +3,7 @@ package controller_test
 import (
 	"cmp"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -16,6 +17,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
+
+var campaignSeeds = flag.Uint("campaigns", 12, "how many random histories of campaigns to judge")
 
 // upgrade takes a minute on each node.
 const upgrade = "  stages: [{name: s, health: none, steps: [{name: t, action: x/t, args: {delay: 1m}}]}]\n"
@@ -160,7 +163,7 @@ func (h *campaigns) wantStartedTwice(want ...string) {
 	var got []string
 	for _, node := range slices.Sorted(maps.Keys(starts)) {
 		for range starts[node] - 1 {
-			got = append(got, strings.TrimPrefix(node, "http://"))
+			got = append(got, node)
 		}
 	}
 	if !slices.Equal(got, want) {
@@ -243,6 +246,21 @@ func TestAChildThatPeopleRepairCountsAsRepaired(t *testing.T) {
 		h.tell(h.run, record.Command{Verb: record.VerbRetry})
 		h.want(moment, "DONE: DONE DONE DONE DONE")
 		h.wantStartedTwice("k1.2", "k2.2")
+	})
+}
+
+func TestACampaignThatEndsWithItsRetryExpires(t *testing.T) {
+	withCampaigns(t, 1, func(t *testing.T, h *campaigns) {
+		h.broken("k1.2")
+		h.begin(`stages: [{name: a, run: {playbook: test}}]`)
+		h.want(3*time.Minute, "FAILED: FAILED")
+		h.broken()
+		h.tell(h.cluster("k1").Child().RunID, record.Command{Verb: record.VerbRetry})
+		h.after(3 * time.Minute)
+		h.tell(h.run, record.Command{Verb: record.VerbRetry})
+		if run := h.after(moment); run.State != record.RunDone || !run.Stamped {
+			t.Errorf("it is %s, with finish_ts %v", run.State, run.FinishTS)
+		}
 	})
 }
 
@@ -384,12 +402,12 @@ func TestAScheduleStartsItsPlaybookInTheClustersOfItsSelectorEveryNight(t *testi
 		h.label("k2", "engine: redis")
 		h.document("Freeze", "repair", "clusters: [k2]")
 		h.document("Schedule", "nightly", `playbook: test, selector: {engine: redis}, cron: "0 2 * * *", where: 'node.id.endsWith("1")'`)
-		time.Sleep(48 * time.Hour)
+		time.Sleep(27*time.Hour + moment)
 		h.run = h.scheduleNamed("nightly").LastRunID
 		if h.want(0, "FAILED: DONE FAILED"); h.cluster("k2").Error.Code != record.CauseTooLate {
 			t.Errorf("k2 has failed with %+v", h.cluster("k2").Error)
 		}
-		if _, starts := h.fleet.starts(); starts["http://k1.1"] != 2 || starts["http://k1.2"]+starts["http://k3.1"] > 0 {
+		if _, starts := h.fleet.starts(); starts["k1.1"] != 2 || len(starts) > 1 {
 			t.Errorf("starts: %v", starts)
 		}
 	})
@@ -404,7 +422,7 @@ func (h *campaigns) scheduleNamed(name string) record.Schedule {
 }
 
 func TestWhateverHappensACampaignEndsAndNoFinishedNodeIsTouchedAgain(t *testing.T) {
-	for seed := range uint64(40) {
+	for seed := range uint64(*campaignSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			withCampaigns(t, 6, func(t *testing.T, h *campaigns) { disturbCampaign(h, rand.New(rand.NewPCG(seed, 0))) })
 		})

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/replicante-io/playbooks/controller/campaign"
 	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/controller/policy"
@@ -256,6 +257,9 @@ func (t *term) keep(ctx context.Context, r *run.Runner) error {
 func (t *term) drop(r *run.Runner) {
 	t.shared.Capacity.RestoreLocks(r.Cluster(), r.ID(), nil, nil)
 	t.shared.Capacity.Leave(r.Cluster(), r.ID())
+	if last := r.Committed(); last.Parent != nil {
+		t.childCommitted(campaign.Gone(last))
+	}
 	t.log.Warn("a run is gone from the primary store: somebody deleted it; it is over, and its nodes are free for other runs",
 		"run", r.ID(), "cluster", r.Cluster())
 }

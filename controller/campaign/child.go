@@ -2,6 +2,7 @@ package campaign
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/playbook"
@@ -124,6 +125,9 @@ func (e *Engine) onResult(result Result) {
 		}
 		e.ledger.AddEvent(record.Event{Type: record.EventChildStarted, Node: n.ID(), Stage: child.Stage, Data: data})
 	case result.Refusal.Code == record.CodeNothingToRetry && repaired(cmp.Or(run, e.children[child.From])):
+		if run == nil {
+			e.ledger.DropChild(n)
+		}
 		e.passCluster(n, nil)
 		return
 	case run == nil || run.State.Final() && run.State != record.RunDone:
@@ -136,7 +140,7 @@ func (e *Engine) onResult(result Result) {
 	e.sync(n)
 }
 
-// repaired reports whether people have accepted all nodes that a run had left unfinished. Run may be nil.
+// repaired reports whether people have accepted all nodes that a run had left unfinished, and nothing else was wrong. Run may be nil.
 func repaired(run *record.Run) bool {
 	if run == nil {
 		return false
@@ -146,7 +150,8 @@ func repaired(run *record.Run) bool {
 			return false
 		}
 	}
-	return run.State.Final() && run.Counts[record.NodeDone] > 0 && run.Unsettled == 0
+	forNodes := []string{record.CodeMaxFailures, record.CodeNodesFailed, record.CodeNodesLeft, record.CodeCancelled}
+	return run.State.Final() && run.Counts[record.NodeDone] > 0 && run.Unsettled == 0 && (run.Error == nil || slices.Contains(forNodes, run.Error.Code))
 }
 
 // remember keeps the latest state of a child. Run may be nil.

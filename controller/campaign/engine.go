@@ -113,13 +113,27 @@ func (e *Engine) Children() (ids []string) {
 	return ids
 }
 
-// Resume is called once, before the first Apply. That Apply must be given all Children as they are stored.
-func (e *Engine) Resume(now time.Time, claimed bool) {
+// Resume is called once, before the first Apply, with all Children that exist.
+func (e *Engine) Resume(now time.Time, claimed bool, children []record.Run) {
 	e.ledger.AlignClock(now)
 	if e.ledger.SetNow(now); claimed && !e.ledger.Ended() {
 		e.ledger.ForgiveAbsence()
 		e.ledger.AddEvent(record.Event{Type: record.EventRunClaimed, Data: record.Document{"term": e.ledger.Run.Term}})
 	}
+	for i := range children {
+		e.observe(&children[i])
+	}
+	for _, n := range e.ledger.Filter(followed) {
+		if child := n.Child(); child.State != "" && e.children[child.RunID] == nil {
+			e.observe(new(Gone(record.Run{ID: child.RunID, Cluster: n.ID()})))
+		}
+	}
+}
+
+// Gone returns what a campaign is told of a child that somebody has deleted from the store. It counts as a run that never began.
+func Gone(child record.Run) record.Run {
+	return record.Run{ID: child.ID, Cluster: child.Cluster, Parent: child.Parent, Rev: child.Rev + 1, State: record.RunFailed,
+		Error: &record.Error{Code: record.CodeNoSuchNode, Data: record.Document{"run": child.ID}}}
 }
 
 // Apply returns one commit, and the effects to carry out once it is stored. The map has the refused commands by their index.

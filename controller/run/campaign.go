@@ -29,12 +29,25 @@ type children interface {
 type news struct {
 	children []record.Run
 	result   *campaign.Result
-	kept     *bool // the end of a call of Keep
-	err      error // ends the runner
+	kept     *int64 // the end of a call of Keep: see keeping
+	err      error  // ends the runner
 }
 
 // keeping is what the runner knows of whether its children are kept.
-type keeping struct{ known, kept, changing bool }
+type keeping struct {
+	done     *int64 // the endOf the run for which Keep has last ended; nil: not known
+	changing bool
+}
+
+// endOf tells the ends of a run apart: each needs its own release of the children. It is 0 while the run has not ended.
+func endOf(run *record.Run) int64 {
+	if run.State.Final() {
+		return run.Seq
+	}
+	return 0
+}
+
+func (k *keeping) fits(run *record.Run) bool { return k.done != nil && *k.done == endOf(run) }
 
 // runCampaign is Run for a campaign.
 func (r *Runner) runCampaign(ctx context.Context, run record.Run, clusters []record.RunNode) error {
@@ -42,15 +55,16 @@ func (r *Runner) runCampaign(ctx context.Context, run record.Run, clusters []rec
 	if err != nil {
 		return err
 	}
-	var in campaign.Inputs
+	var stored []record.Run
 	if err = r.Children.Prepare(ctx, run.Campaign.Revisions); err == nil {
-		in.Children, err = r.Children.Read(ctx, engine.Children())
+		stored, err = r.Children.Read(ctx, engine.Children())
 	}
 	if err != nil {
 		return fmt.Errorf("read the children of run %s: %w", r.id, err)
 	}
-	engine.Resume(r.Clock.Now(), r.policy.Claimed)
-	keep := keeping{known: !run.Kept}
+	engine.Resume(r.Clock.Now(), r.policy.Claimed, stored)
+	var in campaign.Inputs
+	var keep keeping
 	for commands := []post(nil); ; {
 		commit, effects, rejected := engine.Apply(r.Clock.Now(), in)
 		if err := r.commitWithRetry(ctx, commit); err != nil {
@@ -66,10 +80,10 @@ func (r *Runner) runCampaign(ctx context.Context, run record.Run, clusters []rec
 				return news{result: &result, err: err}
 			})
 		}
-		if kept := !run.State.Final(); !keep.changing && (!keep.known || keep.kept != kept) {
-			ids := engine.Children()
+		if run.Kept && !keep.changing && !keep.fits(&run) {
+			ids, end := engine.Children(), endOf(&run)
 			keep.changing = true
-			r.report(ctx, func() news { return news{kept: &kept, err: r.Children.Keep(ctx, ids, kept)} })
+			r.report(ctx, func() news { return news{kept: &end, err: r.Children.Keep(ctx, ids, end == 0)} })
 		}
 		if done, err := r.stampIfFinished(ctx, &run); done || err != nil {
 			return err
@@ -82,6 +96,7 @@ func (r *Runner) runCampaign(ctx context.Context, run record.Run, clusters []rec
 			answerAll(commands, answer{err: ErrClosed})
 			return err
 		}
+		in.Released = run.State.Final() && keep.fits(&run)
 	}
 }
 
@@ -94,7 +109,7 @@ func (r *Runner) report(ctx context.Context, work func() news) {
 	})
 }
 
-// campaignInputs sorts posts into the inputs of a campaign. It also returns the posts of its commands, in their order.
+// campaignInputs sorts posts into the inputs of a campaign. It returns the posts again, those of the commands first and in their order.
 func campaignInputs(posts []post, keep *keeping) (in campaign.Inputs, commands []post, err error) {
 	var others []post
 	for _, p := range posts {
@@ -113,10 +128,9 @@ func campaignInputs(posts []post, keep *keeping) (in campaign.Inputs, commands [
 			in.Results = append(in.Results, *p.news.result)
 		}
 		if p.news.kept != nil {
-			*keep = keeping{known: true, kept: *p.news.kept}
+			*keep = keeping{done: p.news.kept}
 		}
 	}
-	in.Released = keep.known && !keep.kept && !keep.changing
 	return in, append(commands, others...), err
 }
 

@@ -123,6 +123,9 @@ func (r *Runner) Run(ctx context.Context) error {
 	if r.isCampaign {
 		return r.runCampaign(ctx, run, nodes)
 	}
+	if run.Parent != nil { // the runner before may have stored a commit without learning of it
+		r.ChildCommitted(Snapshot(run))
+	}
 	config, rules := r.policy, r.Shared.Rules(r.cluster)
 	config.Freezes, config.Cluster = rules.Freezes, rules.Document
 	if r.engine, err = policy.Load(config, run, r.spec, nodes, r.Inventory.Known(r.cluster)); err != nil {

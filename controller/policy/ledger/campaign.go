@@ -89,6 +89,12 @@ func (l *Ledger) AddChild(n *Node, child record.Child) {
 	l.mark(n)
 }
 
+// DropChild removes the record of the latest child, which was never created.
+func (l *Ledger) DropChild(n *Node) {
+	n.Children = n.Children[:len(n.Children)-1]
+	l.mark(n)
+}
+
 // SetChild replaces the record of the latest child, if it differs.
 func (l *Ledger) SetChild(n *Node, child record.Child) {
 	if !reflect.DeepEqual(*n.Child(), child) {
