@@ -200,6 +200,7 @@ upgrade-lab: ## upgrade by the packages of an earlier version, in the lab (needs
 soak: ## make fuzz; judge random histories of runs (HISTORIES=100000); make chaos for ten minutes; etcd away for three minutes during a health gate, a hook for ten; make drills; make upgrade-test; make lab and, for root, make upgrade-lab; make chaos MACHINES=1 for ten minutes
 	$(MAKE) fuzz
 	go test -count=1 -timeout 12h -v -run '$(WORLDS)' ./controller/policy -rapid.checks=$$(($(HISTORIES) / 5 + 1))
+	go test -count=1 -timeout 1h -run TestWhateverHappensACampaign ./controller -campaigns=2000
 	$(MAKE) chaos DURATION=10m
 	AWAY=3m go test -tags integration -count=1 -run TestEtcdThatIsAway ./tests/robustness/failover
 	AWAY=10m go test -tags integration -count=1 -timeout 30m -run TestAReceiverThatIsAway ./tests/robustness/failover

@@ -32,6 +32,8 @@ func keyParts() []keyPart {
 		"Playbook": {"stages: [{name: stop_primary, steps: [{name: a, action: a}]}, {name: promote, steps: [{name: a, action: a}]}]"},
 		"Schedule": {"playbook: backup", "cluster: orders", `cron: "0 2 * * *"`},
 		"Freeze":   {"clusters: [orders]"},
+		"Cluster":  {"description: orders"},
+		"Campaign": {"stages: [{name: all, run: {playbook: upgrade}}]"},
 	} {
 		file, table := "reference/"+strings.ToLower(kind)+".md", playbook.Keys(kind)
 		top := []string{"apiVersion: replicante.io/v1", "kind: " + kind, "metadata: {name: example}"}
@@ -42,7 +44,10 @@ func keyParts() []keyPart {
 	const stages = "apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: example}\nspec:\n  stages:\n" +
 		"    - {name: first, steps: [{name: a, action: a}]}\n    -\n"
 	stage := inner(inner(playbook.Keys("Playbook"), "spec"), "stages")
+	const campaign = "apiVersion: replicante.io/v1\nkind: Campaign\nmetadata: {name: example}\nspec:\n  stages:\n    -\n"
 	return append(parts,
+		keyPart{"reference/campaign.md", "keys of a stage", inner(inner(playbook.Keys("Campaign"), "spec"), "stages"), campaign, 6,
+			[]string{"name: example", "run: {playbook: upgrade}"}},
 		keyPart{"reference/stage.md", "keys of a stage", stage, stages, 6, []string{"name: example", "steps: [{name: a, action: a}]"}},
 		keyPart{"reference/step.md", "keys of a step", inner(stage, "steps"), stages + "      name: example\n      steps:\n        -\n", 10,
 			[]string{"name: example", "action: a"}})
@@ -95,7 +100,7 @@ func (p keyPart) described() []describedKey {
 	return found
 }
 
-func TestGeneratedKeysOfPlaybooksSchedulesAndFreezes(t *testing.T) {
+func TestGeneratedKeysOfDocuments(t *testing.T) {
 	for _, p := range keyParts() {
 		var index []string
 		var sections, earlier string

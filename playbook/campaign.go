@@ -123,8 +123,10 @@ func (w *walk) childRun(v yamltree.Value, index int, run *ChildRun) {
 	}
 	defer o.End()
 	run.written = v.Decode()
-	run.Playbook, _ = w.dnsName(o.Get("playbook"))
-	run.place = w.Problem(o.Get("playbook"), "", "")
+	var name yamltree.Value
+	if run.Playbook, name = w.dnsName(o.Get("playbook")); name.Given() {
+		run.place = w.Problem(name, "", "")
+	}
 	if v := o.Get("params"); v.Given() {
 		if run.Params = w.template(v, index); run.Params.NamesSecrets() {
 			w.Add(v, yamltree.CodeBadValue, "cannot name a secret, because params are stored; name it in the args of the playbook")

@@ -81,7 +81,7 @@ var campaignStageKeys = &keys.Mapping{Keys: []keys.Key{
 		Example: "on_failure: pause"},
 	{Name: "approval", Type: approvalValue, Default: approvalNone,
 		About:   "An operator has to approve the stage before it begins. That covers the approvals of its children, where the approver may give them.",
-		Example: "approval: {message: Staging has run for a day. Go on?}"},
+		Example: `approval: {message: "Staging has run for a day. Go on?"}`},
 	{Name: "run", Type: childRunKeys, Required: "write run: {playbook: <name>}",
 		About:   "The run to start in each cluster.",
 		Example: "run: {playbook: upgrade}"},

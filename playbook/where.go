@@ -6,7 +6,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Where compiles the expression that says for which nodes a run of the playbook is, as it is stored. It sees params, run, node and nodes.
+// Where compiles the expression that says for which nodes a run of the playbook is, as it is stored. It sees params, run, cluster, node and nodes.
 func (s *Spec) Where(text string) (*Expr, record.Problems) {
 	e, issues := newScope(s.Params, nil).compile(text, wantBool, 0)
 	return where(e, issues)

@@ -24,6 +24,8 @@ var contents = []struct{ Title, File string }{
 	{"Overview", "README.md"},
 	{"Concepts", "docs/concepts.md"},
 	{"Playbooks", "docs/playbooks.md"},
+	{"Clusters", "docs/clusters.md"},
+	{"Campaigns", "docs/campaigns.md"},
 	{"Datastores", "docs/datastores.md"},
 	{"Install", "docs/install.md"},
 	{"Operations", "docs/operations.md"},

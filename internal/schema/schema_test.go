@@ -27,7 +27,7 @@ import (
 
 // parsers parse a document of each kind.
 var parsers = map[string]func(t *rapid.T, document []byte) error{
-	"playbook": parse, "schedule": parse, "freeze": parse,
+	"playbook": parse, "schedule": parse, "freeze": parse, "cluster": parse, "campaign": parse,
 	"replicore": func(t *rapid.T, document []byte) error {
 		_, err := config.LoadCore(written(t, document), nil)
 		return err

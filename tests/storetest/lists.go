@@ -21,6 +21,9 @@ func runsArePaged(t *testing.T, backend Backend) {
 		commit.Run.Cluster = fmt.Sprint("cluster-", i%2)
 		commit.Run.Playbook.Name = fmt.Sprint("playbook-", i%3)
 		commit.Run.State = []record.RunState{record.RunPending, record.RunRunning, record.RunPaused}[i%3]
+		if i%4 > 1 {
+			commit.Run.Parent = &record.Parent{RunID: fmt.Sprint("campaign-", i%4)}
+		}
 		commit.Run.CreatedTS = start.Add(time.Duration(i/2) * 100 * time.Millisecond) // pairs of one moment
 		must(t, s.Create(t.Context(), term, commit))
 		runs = append(runs, commit.Run)
@@ -34,12 +37,17 @@ func runsArePaged(t *testing.T, backend Backend) {
 		"in two states":   {States: []record.RunState{record.RunPaused, record.RunPending}},
 		"of everything":   {Cluster: "cluster-0", Playbook: "playbook-0", States: []record.RunState{record.RunPending}},
 		"of no such name": {Cluster: "cluster"},
+		"of a campaign":   {Parent: "campaign-2"},
+		"of no campaign":  {NoChildren: true},
 		"by their ids":    {IDs: []string{runs[2].ID, runs[17].ID, "none"}},
 		"for bindings": {For: []record.Binding{{Clusters: []string{"x", "c*-1"}, Playbooks: []string{"playbook-?"}},
 			{Clusters: []string{"*"}, Playbooks: []string{"playbook-2"}}, {Clusters: []string{"cluster.0"}, Playbooks: []string{"*"}}}},
 	} {
 		var want []string
 		for _, run := range runs {
+			if filter.NoChildren && run.Parent != nil || filter.Parent != "" && (run.Parent == nil || run.Parent.RunID != filter.Parent) {
+				continue
+			}
 			if (filter.IDs == nil || slices.Contains(filter.IDs, run.ID)) && (filter.Cluster == "" || filter.Cluster == run.Cluster) && (filter.Playbook == "" || filter.Playbook == run.Playbook.Name) &&
 				(filter.States == nil || slices.Contains(filter.States, run.State)) && (filter.For == nil || run.Cluster == "cluster-1" || run.Playbook.Name == "playbook-2") {
 				want = append(want, run.ID)

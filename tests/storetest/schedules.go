@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -116,5 +117,26 @@ func schedulesArePaged(t *testing.T, backend Backend) {
 		same(t, "schedules", namesOf(schedules, func(s record.Schedule) string { return s.Name }), want)
 		freezes := allPages(t, limit, func(page store.Page) ([]record.Freeze, string, error) { return store.Freezes(ctx, s, page) })
 		same(t, "freezes", namesOf(freezes, func(f record.Freeze) string { return f.Name }), want)
+	}
+}
+
+func clustersAreApplied(t *testing.T, backend Backend) {
+	s, ctx := open(t, backend), t.Context()
+	term := beginTerm(t, s)
+	given := record.Cluster{Name: "Orders_1.eu", Labels: map[string]string{"a.b/c": "d"}, Spec: record.Document{"max_unavailable": int64(1)}, CreatedTS: start}
+	for _, step := range []struct {
+		label    string
+		revision int64
+	}{{"d", 1}, {"d", 1}, {"e", 2}} {
+		given.Labels = map[string]string{"a.b/c": step.label}
+		applied := applyDocuments(t, s, record.Documents{Clusters: []record.Cluster{given}}).Clusters
+		same(t, "revision", applied[0].Revision, step.revision)
+		stored, _, err := store.ClusterDocuments(ctx, s, store.Page{})
+		must(t, err)
+		same(t, "clusters", stored, applied)
+	}
+	must(t, store.DeleteClusterDocument(ctx, s, term, given.Name, nil))
+	if _, err := store.ClusterDocument(ctx, s, given.Name); !errors.Is(err, store.ErrNotFound) {
+		t.Errorf("a deleted document: %v", err)
 	}
 }

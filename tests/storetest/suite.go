@@ -93,6 +93,7 @@ var tests = []struct {
 	{"schedules and freezes of a stale term are refused", schedulesAreFenced},
 	{"every field of a schedule and a freeze survives a round trip", schedulesSurvive},
 	{"schedules and freezes are paged", schedulesArePaged},
+	{"documents of clusters are applied and deleted", clustersAreApplied},
 
 	{"runs are paged and filtered, newest first", runsArePaged},
 	{"node records are paged and filtered by name", runNodesArePaged},

@@ -7,3 +7,8 @@ apiVersion: replicante.io/v1
 kind: Freeze
 metadata: {name: mornings}
 spec: {clusters: ["*"], windows: [{cron: "0 6 * * *", for: 4h, time_zone: Europe/Rome}]}
+---
+apiVersion: replicante.io/v1
+kind: Freeze
+metadata: {name: production}
+spec: {selector: {env: production}}

@@ -18,3 +18,8 @@ apiVersion: replicante.io/v1
 kind: Schedule
 metadata: {name: once}
 spec: {playbook: backup, cluster: orders, at: "2026-12-29 03:00", time_zone: Europe/Rome}
+---
+apiVersion: replicante.io/v1
+kind: Schedule
+metadata: {name: everywhere}
+spec: {playbook: backup, selector: {engine: redis}, cron: "0 2 * * *"}
