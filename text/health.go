@@ -33,7 +33,18 @@ func gateText(w *record.Wait, v values) string {
 			return node + " (" + unhealthy.nested("error") + ")"
 		}
 		return unhealthy.nested("error")
-	}) + until(w)
+	}) + alsoDownText(v) + until(w)
+}
+
+// alsoDownText names the nodes of earlier batches that are down during a health check.
+func alsoDownText(v values) string {
+	text := ""
+	nodes, _ := v["also_down"].([]any)
+	for _, item := range nodes {
+		node, _ := item.(map[string]any)
+		text += "; " + values(node).text("node") + " had passed and is " + values(node).text("status") + " now"
+	}
+	return text
 }
 
 func healthTimeoutText(v values) string {

@@ -151,6 +151,9 @@ func TestTexts(t *testing.T) {
 				"step": "stop", "nodes": int64(3), "code": "exit", "about": map[string]any(exit)}}),
 		"the health check of stage s holds, and has to hold for 5s without interruption; its timeout ends at 2026-01-01T00:01:00Z": waitText(&record.Wait{
 			For: record.WaitGate, Stage: "s", Until: &until, Data: record.Document{"nodes": int64(1), "unhealthy": int64(0), "settle": "5s"}}),
+		"nodes of stage s are not healthy: n (its agent did not answer in time); m had passed and is UNAVAILABLE now": waitText(&record.Wait{
+			For: record.WaitGate, Stage: "s", Data: record.Document{"unhealthy": int64(1), "also_down": []any{map[string]any{"node": "m", "status": "UNAVAILABLE"}},
+				"named": []any{map[string]any{"node": "n", "error": map[string]any{"code": "no_answer"}}}}}),
 		"nodes of stage s are not healthy: n (its agent did not answer in time), and 2 more; waiting until 2026-01-01T00:01:00Z": waitText(&record.Wait{
 			For: record.WaitGate, Stage: "s", Until: &until, Data: record.Document{"nodes": int64(5), "unhealthy": int64(3),
 				"named": []any{map[string]any{"node": "n", "error": map[string]any{"code": "no_answer"}}}}}),

@@ -263,6 +263,7 @@ func (e *Engine) onUnlocked(in Unlocked) {
 		}
 		e.agenda.add(n)
 	}
+	e.forgetLook() // the other run may have left the nodes in any state
 	e.retryRefused()
 }
 

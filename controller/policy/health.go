@@ -84,6 +84,12 @@ func (e *Engine) lookAgain() {
 	e.facts.ask(lastingKey, factsEvery, true)
 }
 
+// forgetLook has all agents asked again before the next batch. A node may have gone down while the run stood still, and its key may not say so yet.
+func (e *Engine) forgetLook() {
+	e.view.LookedAfter = choose.NotLooked
+	e.facts.cancel(lastingKey)
+}
+
 // awaitRecovery carries out choose.Lasting, and reports whether a node has failed. If its stage has ended, that is not rolled back.
 func (e *Engine) awaitRecovery(lasting choose.LastingVerdict) bool {
 	for _, n := range lasting.Recovering {

@@ -26,6 +26,7 @@ func (e *Engine) retry(c Command) *record.RejectedError {
 		e.ledger.AddRequesters(append([]string{c.Actor}, c.Also...)...)
 	}
 	e.overrideLimit(c)
+	e.forgetLook()
 	ids := ledger.IDs(nodes)
 	data := record.Document{"nodes": int64(len(ids)), "named": ledger.ListData(ids[:min(len(ids), ledger.MaxEventNames)])}
 	if e.ledger.Ended() {

@@ -96,6 +96,7 @@ func (e *Engine) stopAsking() {
 	e.cycle.effects.WithdrawLocks = true
 	clear(e.view.Holders) // the cluster no longer reports when they are free
 	e.ledger.DropStageWait(record.WaitGuard)
+	e.forgetLook()
 	e.facts.cancelIf(func(r FactRequest) bool { return r.Key.Purpose != ForRemoval || e.ledger.Ended() })
 	if e.nextAlways(0) >= 0 { // these go on, and ask again
 		e.attendMembers()

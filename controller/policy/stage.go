@@ -213,6 +213,7 @@ func (e *Engine) followCalendar(open bool) {
 		switch {
 		case e.hasPlace(g):
 		case !open && len(e.ledger.Pending(g.Group)) > 0:
+			e.forgetLook()
 			e.facts.cancel(e.selectionKey(g))
 			for _, n := range e.ledger.Pending(g.Group) {
 				if n.WaitsAtTurn() {

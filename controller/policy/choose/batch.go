@@ -18,7 +18,7 @@ const (
 	CalendarOpen                       // no freeze holds, and a window is open
 	MaintenanceAtRest                  // neither enter nor exit is under way, and no pause waits for the open batches
 	WorthTrying                        // no lock request is under way, and something has changed since the last refusal
-	LookedAgain                        // the agents of a small cluster were asked after the last batch
+	LookedAgain                        // the agents of a small cluster were asked since the run began or went on, and after the last batch
 	StillWell                          // all nodes that have passed are still HEALTHY
 	RoomInLimit                        // the run's own batches do not use up max_unavailable
 	GuardHolds                         // the stage's and the cluster's, on fresh facts of all nodes
@@ -127,7 +127,7 @@ func (b *batch) maintenanceAtRest() Outcome { return waitIf(maintenanceHoldsBatc
 func (b *batch) worthTrying() Outcome { return waitIf(b.try.Locking || b.try.Refused) }
 
 func (b *batch) lookedAgain() Outcome {
-	if b.view.StageSpec().Health != nil && NeedsLook(b.view) {
+	if b.view.StageSpec().Health != nil && (NeedsLook(b.view) || limitNeedsLook(b.view)) {
 		return Ask
 	}
 	return Open

@@ -142,6 +142,9 @@ func gateData(v *View, members []*ledger.Node, reasons map[*ledger.Node]*unmet, 
 	data := record.Document{"nodes": int64(len(members)), "unhealthy": int64(len(reasons))}
 	if len(named) > 0 {
 		data["named"] = named
+		if down := passedAndDown(v.Records); len(down) > 0 {
+			data["also_down"] = down
+		}
 		return data
 	}
 	var settle time.Duration
@@ -152,14 +155,35 @@ func gateData(v *View, members []*ledger.Node, reasons map[*ledger.Node]*unmet, 
 	return data
 }
 
-// fewNodes is the size of the largest cluster whose agents are all asked before Lasting decides. In larger ones the node keys decide, whose
-// statuses are as old as the interval of the probes.
+// passedAndDown names a few nodes that have passed and are down now. UNHEALTHY does not count: replicas are so while their primary restarts.
+func passedAndDown(r *ledger.Records) (named []any) {
+	for _, n := range r.Lost() {
+		fact := currentStatus(n)
+		if down := fact.Status == record.StatusUnavailable || fact.Status == record.StatusUnreachable; down && len(named) < MaxNamed {
+			named = append(named, WithStatus(map[string]any{"node": n.ID()}, fact))
+		}
+	}
+	return named
+}
+
+// fewNodes is the size of the largest cluster whose agents are all asked before Lasting and the default limit decide. In larger ones the node
+// keys decide, whose statuses are as old as the interval of the probes.
 const fewNodes = 100
+
+// NotLooked is View.LookedAfter before the first look at all agents, and once the run has stood still after the last.
+const NotLooked = -1
 
 // NeedsLook reports whether all agents have to be asked before Lasting decides.
 func NeedsLook(v *View) bool {
-	return v.SafeDefaults() && !v.Simulated && mustLast(v.Records) && len(v.Nodes) <= fewNodes && v.LookedAfter != v.BatchesOpened() &&
-		slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool { return n.PassedWell() != nil })
+	return lookDue(v) && v.SafeDefaults() && mustLast(v.Records) && slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool { return n.PassedWell() != nil })
+}
+
+// limitNeedsLook reports whether all agents have to be asked before the default limit and the copies of shards admit a batch.
+// A guard or a max_unavailable asks them anyway.
+func limitNeedsLook(v *View) bool { return lookDue(v) && protects(v.Records) && !AsksAll(v) }
+
+func lookDue(v *View) bool {
+	return !v.Simulated && len(v.Nodes) <= fewNodes && v.LookedAfter != v.BatchesOpened()
 }
 
 func mustLast(r *ledger.Records) bool { return !r.Pass.AfterOutcome() && !r.LaterTogether() }

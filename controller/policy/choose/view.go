@@ -72,7 +72,7 @@ type View struct {
 	Locked     map[*ledger.Node]bool         // by this run
 	Holders    map[string]reservation.Holder // other runs, by node
 	Silent     map[*ledger.Node]Silence      // agents of actions that do not answer
-	// LookedAfter is how many batches had opened when all agents were last asked whether their nodes are still well.
+	// LookedAfter is how many batches had opened when all agents were last asked whether their nodes are still well, or NotLooked.
 	LookedAfter int
 
 	freezes  Freezes
@@ -100,6 +100,7 @@ func NewView(r *ledger.Records) *View {
 		Records: r, Locked: map[*ledger.Node]bool{}, Holders: map[string]reservation.Holder{}, Silent: map[*ledger.Node]Silence{},
 		runVar: map[string]any{"id": r.Run.ID, "cluster": r.Run.Cluster, "playbook": r.Run.Playbook.Name, "requested_by": r.Run.RequestedBy},
 	}
+	v.LookedAfter = NotLooked
 	v.SetCluster(nil)
 	return v
 }
