@@ -264,6 +264,19 @@ func TestACampaignThatEndsWithItsRetryExpires(t *testing.T) {
 	})
 }
 
+func TestAChildThatIsDeletedFromTheStoreFailsItsCluster(t *testing.T) {
+	withCampaigns(t, 2, func(t *testing.T, h *campaigns) {
+		h.begin(`stages: [{name: a, max_failures: 2, run: {playbook: test}}]`)
+		h.after(moment)
+		h.memory.Delete(h.cluster("k1").Child().RunID)
+		h.want(time.Minute+moment, "RUNNING: FAILED RUNNING")
+		h.kill()
+		h.memory.Delete(h.cluster("k2").Child().RunID)
+		h.lead()
+		h.want(moment, "FAILED: FAILED FAILED")
+	})
+}
+
 func TestAPausedChildUsesUpTheBudgetUntilSomebodyDecides(t *testing.T) {
 	withCampaigns(t, 4, func(t *testing.T, h *campaigns) {
 		h.document("Playbook", "test", `stages: [{name: s, health: none, on_failure: pause, steps: [{name: t, action: x/t}]}]`)
