@@ -36,17 +36,18 @@ func Guard(v *View, seen *Facts) GuardVerdict {
 
 // falseGuard begins or continues the wait for a guard. Each guard has its own time.
 func falseGuard(v *View, guard *playbook.Guard, why *record.Error) GuardVerdict {
-	wait := v.NewWait(record.WaitGuard, guard.Timeout, "", record.Document{"error": ledger.ErrorData(why), "on_timeout": string(guard.OnTimeout)})
-	if guard != v.StageSpec().Guard {
+	wait := *v.NewWait(record.WaitGuard, guard.Timeout, "", record.Document{"error": ledger.ErrorData(why), "on_timeout": string(guard.OnTimeout)})
+	ofCluster := guard != v.StageSpec().Guard
+	if ofCluster {
 		wait.Data[clusterRule], wait.Data["timeout"] = true, guard.Timeout.String()
 	}
-	if old := v.StageWait(record.WaitGuard); old != nil && ByClusterRule(old) == ByClusterRule(wait) {
+	if old := v.StageWait(record.WaitGuard); old != nil && ByClusterRule(old) == ofCluster {
 		wait.Since, wait.Until = old.Since, old.Until
 	}
 	if v.Due(wait.Until) {
-		return GuardVerdict{Fail, wait, guardTimeout(v.Records, wait)}
+		return GuardVerdict{Fail, &wait, guardTimeout(v.Records, &wait)}
 	}
-	return GuardVerdict{Outcome: Wait, Wait: wait}
+	return GuardVerdict{Outcome: Wait, Wait: &wait}
 }
 
 // guardTimeout returns the error of a wait for a guard whose time is over.
