@@ -2,6 +2,7 @@ package text
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 
 	"github.com/replicante-io/playbooks/record"
@@ -327,6 +328,7 @@ func init() {
 		record.CauseNotEnded:    fixed("its agent has not reported that the step has ended"),
 		record.CauseNotSettled:  fixed("it has not been healthy for long enough"),
 	}
+	maps.Copy(errorTexts, campaignTexts())
 }
 
 // resolvedText is an operator's decision about a node.
@@ -376,6 +378,9 @@ func decisionText(v values) string {
 	if text == "" {
 		text = v.text("what")
 	}
+	if v["campaign"] == true {
+		return text + optional(" for cluster ", v.text("node"))
+	}
 	return text + optional(" on node ", v.text("node"))
 }
 
@@ -406,6 +411,9 @@ func pickFailuresText(v values) string {
 func failuresText(v values) string {
 	failed, nodes := v.number("failed"), v.number("nodes")
 	text := fmt.Sprintf("%d of %s failed", failed, Plural(nodes, "node"))
+	if failed > nodes { // a retry of some nodes: the others had failed before
+		text = Plural(failed, "node") + " failed, including those that were not retried"
+	}
 	if named, _ := v["named"].([]any); len(named) == 0 {
 		return text
 	}

@@ -26,6 +26,8 @@ func ForEvent(e record.Event) record.Event {
 		message = waitText(wait)
 	case e.Type == record.EventScheduleNotStarted && v.text("code") != "":
 		message = scheduleReasonText(&record.Error{Code: v.text("code"), Data: about})
+	case e.Type == record.EventChildWaiting:
+		message = "run " + v.text("run") + " in cluster " + e.Node + " " + needsText(v)
 	case e.Type == record.EventRunRollbackFailed:
 		message = rollbackText(v)
 	case e.Type == record.EventBatchUnhealthy:
@@ -107,6 +109,9 @@ var eventTexts = map[record.EventType]string{
 	record.EventStepSkipped:       "step {step} of stage {stage} was skipped on node {node}: its when is false",
 	record.EventBatchUnhealthy:    "batch {batch} of stage {stage} is no longer healthy",
 
+	record.EventChildStarted: "a run started in cluster {node}",
+	record.EventChildWaiting: "its run in cluster {node} waits for a person",
+
 	record.EventMaintenanceEntering: "the run is entering maintenance",
 	record.EventMaintenanceEntered:  "maintenance is on",
 	record.EventMaintenanceExiting:  "the run is exiting maintenance",
@@ -119,6 +124,10 @@ var field = regexp.MustCompile(`\{[a-z_]+\}`)
 
 // Summary says in one line what an event means. It adds the reason if the event has one.
 func Summary(e *record.Event) string {
+	return summary(e, func(template string) string { return template })
+}
+
+func summary(e *record.Event, adapt func(template string) string) string {
 	template, known := eventTexts[e.Type]
 	if !known {
 		return string(e.Type)
@@ -126,7 +135,7 @@ func Summary(e *record.Event) string {
 	if e.Type == record.EventRunWaiting && e.Data["state"] != nil {
 		template = "nothing of the run is unsettled any more"
 	}
-	text := field.ReplaceAllStringFunc(template, func(name string) string {
+	text := field.ReplaceAllStringFunc(adapt(template), func(name string) string {
 		switch name = name[1 : len(name)-1]; name {
 		case "node":
 			return e.Node

@@ -183,20 +183,20 @@ func expectText(v values) string {
 
 // guardText is the wait for a guard: which part is false or cannot be decided, why, and what happens when it does not hold in time.
 func guardText(w *record.Wait, v values) string {
-	text := "the guard of stage " + w.Stage + " does not hold, so no batch opens" + optional(": ", v.nested("error"))
-	if w.Until == nil {
-		return text
+	text := guardOf(w.Stage, v) + " does not hold, so no batch opens" + optional(": ", v.nested("error"))
+	if w.Until != nil {
+		text += "; the run continues by itself once it holds, and " + onTimeoutText(v) + " at " + Time(*w.Until)
 	}
-	return text + "; the run continues by itself once it holds, and " + onTimeoutText(v) + " at " + Time(*w.Until)
+	return text + ruleText(v)
 }
 
 // guardTimeoutText is why a run paused or failed at a guard.
 func guardTimeoutText(v values) string {
-	text := "the guard of stage " + v.text("stage") + " did not hold within " + v.text("timeout") + optional(": ", v.nested("why"))
+	text := guardOf(v.text("stage"), v) + " did not hold within " + v.text("timeout") + optional(": ", v.nested("why"))
 	if v.text("on_timeout") == string(playbook.TimeoutPause) {
 		text += "; after a resume the run waits for it again"
 	}
-	return text
+	return text + ruleText(v)
 }
 
 // missingEffect is what a step waits for that has not happened, and why, as far as that is known.

@@ -22,7 +22,9 @@ func limitText(v values) string {
 		is = "is"
 	}
 	most := fmt.Sprintf("max_unavailable is %d of %s", v.number("max_unavailable"), Plural(v.number("nodes"), "node"))
-	if v["default"] == true {
+	if v[clusterRule] == true {
+		most = "the cluster's " + most
+	} else if v["default"] == true {
 		most = fmt.Sprintf("at most %d%s may be down", v.number("max_unavailable"), optional(" of group ", v.text("group")))
 	}
 	return fmt.Sprintf("%s %s %s, so no other node may be taken out of service (%s)", v.first("named", v.number("out"), ", ", outText), is, how, most)
@@ -68,7 +70,7 @@ func limitWaitText(w *record.Wait, v values) string {
 	if v.text("on_timeout") != "" {
 		text += ", then the run " + onTimeoutText(v)
 	}
-	return text + unlimitedText(v)
+	return text + unlimitedText(v) + ruleText(v)
 }
 
 // limitTimeoutText is why a run paused or failed at the limit.
@@ -79,7 +81,7 @@ func limitTimeoutText(v values) string {
 	if v.text("on_timeout") == string(playbook.TimeoutPause) {
 		text += "; after a resume it waits again"
 	}
-	return text + unlimitedText(data)
+	return text + unlimitedText(data) + ruleText(data)
 }
 
 // unlimitedText tells the author how to drop a default limit that the steps may not need.

@@ -81,7 +81,11 @@ func ForRun(run record.Run) record.Run {
 
 // ForPlan returns the plan with the texts of its errors and warnings.
 func ForPlan(plan record.Plan) record.Plan {
-	plan.Error = ForError(plan.Error)
+	plan.Error, plan.Campaign = ForError(plan.Error), forCampaignPlan(plan.Campaign)
+	if plan.Rules != nil && plan.Rules.Guard != nil {
+		rules, guard := *plan.Rules, *plan.Rules.Guard
+		guard.Error, rules.Guard, plan.Rules = ForError(guard.Error), &guard, &rules
+	}
 	plan.Warnings = slices.Clone(plan.Warnings)
 	for i := range plan.Warnings {
 		plan.Warnings[i] = *ForError(&plan.Warnings[i])

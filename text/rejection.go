@@ -24,7 +24,7 @@ func Rejection(e *record.RejectedError) string {
 	case record.CodeNotRetried, record.CodeNothingToRetry:
 		return notRetriedText(e.Code, v)
 	case record.CodeNoSuchNode:
-		return "run " + v.text("run") + " has no node " + v.text("node")
+		return "run " + v.text("run") + " has no " + v.noun() + " " + v.text("node")
 	case record.CodeBadValue:
 		return v.text("field") + " must be " + v.list("allowed", "or")
 	case record.CodeClusterBusy:
@@ -32,13 +32,21 @@ func Rejection(e *record.RejectedError) string {
 	case record.CodeFrozen:
 		return frozenText(v)
 	case record.CodePlaybookNotFound:
+		if v.text("newest") != "" {
+			return "there is no revision " + v.text("revision") + " of playbook " + v.text("playbook") + "; the newest is " + v.text("newest")
+		}
 		if v.text("revision") != "" {
 			return "there is no revision " + v.text("revision") + " of playbook " + v.text("playbook") + "; apply it first"
 		}
 		return "there is no playbook " + v.text("playbook") + "; apply it first"
 	case record.CodeBadParams, record.CodeBadWhere:
 		return record.Problems(e.Problems).Error()
+	case record.CodeNoClusters, record.CodeNoRight, record.CodeNotForCampaign, record.CodeExpression:
+		return Error(&record.Error{Code: e.Code, Data: e.Data})
 	case record.CodeNoNodes:
+		if record.IsPattern(v.text("cluster")) {
+			return v.text("cluster") + " is a pattern, but a playbook runs in one cluster; a campaign takes several"
+		}
 		return "cluster " + v.text("cluster") + " has no known nodes" + DidYouMean(v.text("meant"))
 	case record.CodeUnknownNodes:
 		return unknownNodesText(v)
@@ -90,13 +98,13 @@ func wrongStateText(v values) string {
 	}
 	what := "run " + v.text("run")
 	if v.text("node") != "" {
-		what = "node " + v.text("node") + " of " + what
+		what = v.noun() + " " + v.text("node") + " of " + what
 	}
 	text := "cannot " + string(verb) + " " + what + ": it is " + v.text("state") + ending(v)
 	switch {
 	case verb == record.VerbCancel && v.text("pass") != "":
 		return text + ", and in its " + v.text("pass") + ", which only kill stops"
-	case verb == record.VerbResolve && v.text("node") != "":
+	case verb == record.VerbResolve && v.text("node") != "" && v["campaign"] != true:
 		return text + "; it has to be UNKNOWN; a FAILED node can be resolved as DONE"
 	case verb == record.VerbPause && v.text("outcome") != "":
 		return text + "; a run that is about to end cannot be paused any more"
@@ -141,7 +149,10 @@ func notRetriedText(code string, v values) string {
 		if v.text("begun") == "false" {
 			return "run " + v.text("run") + " cannot be retried: it ended before it began; start a new one"
 		}
-		text := "no node of run " + v.text("run") + " can be retried"
+		text := "no " + v.noun() + " of run " + v.text("run") + " can be retried"
+		if v["campaign"] == true {
+			return text + ": none has failed or is paused"
+		}
 		if n := v.number("unsettled"); n > 0 {
 			return text + ": on " + strconv.FormatInt(n, 10) + " of them an action may still be running; resolve these nodes first"
 		}
@@ -150,7 +161,7 @@ func notRetriedText(code string, v values) string {
 		}
 		return text + ": every node is done or was left out"
 	}
-	text := "node " + v.text("node") + " of run " + v.text("run") + " cannot be retried: "
+	text := v.noun() + " " + v.text("node") + " of run " + v.text("run") + " cannot be retried: "
 	switch v.text("why") {
 	case "unsettled":
 		return text + "an action may still be running on it; resolve it first"

@@ -21,6 +21,9 @@ func waitText(w *record.Wait) string {
 	case record.WaitGuard:
 		return guardText(w, v)
 	case record.WaitWindow:
+		if v[clusterRule] == true {
+			return "no window of the cluster is open for the next batch" + until(w) + ruleText(v)
+		}
 		return "no window of the playbook is open for the next batch" + until(w)
 	case record.WaitFreeze:
 		return freezeText(w, v)
@@ -61,6 +64,12 @@ func waitText(w *record.Wait) string {
 		return healthWaitText(w, v)
 	case record.WaitMaintenance:
 		return maintenanceWaitText(w, v)
+	case record.WaitCluster:
+		return clusterWaitText(w, v)
+	case record.WaitChild:
+		return childWaitText(w, v)
+	case record.WaitAfter:
+		return "stage " + w.Stage + " begins " + v.text("wait_after") + " after stage " + v.text("after") + " (wait_after)" + until(w)
 	case record.WaitStore:
 		text := "the primary store has not answered since " + Time(w.Since)
 		return text + optional(": ", Shorten(v.text("error"))) + "; work continues by itself when it answers again"

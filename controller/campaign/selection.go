@@ -30,6 +30,13 @@ func (e *Engine) vars(cluster string, labels map[string]string) playbook.Vars {
 	return vars
 }
 
+// undecided returns the error of an expression. It is marked so that its text speaks of a cluster.
+func undecided(place choose.Place, err error) *record.Error {
+	failure := place.Failure(err)
+	failure.Data["campaign"] = true
+	return failure
+}
+
 // targets reports whether the targets of a stage select a cluster.
 func (e *Engine) targets(stage *playbook.Stage, cluster string, labels map[string]string) (bool, *record.Error) {
 	if selected := e.ledger.Run.Campaign.Selector.Selects(labels); !selected || stage.Targets == nil {
@@ -37,7 +44,7 @@ func (e *Engine) targets(stage *playbook.Stage, cluster string, labels map[strin
 	}
 	selected, err := stage.Targets.Bool(e.vars(cluster, labels))
 	if err != nil {
-		return false, choose.Place{Key: "targets", Stage: stage.Name, Node: cluster}.Failure(err)
+		return false, undecided(choose.Place{Key: "targets", Stage: stage.Name, Node: cluster}, err)
 	}
 	return selected, nil
 }
@@ -116,7 +123,7 @@ func (e *Engine) sorted(stage *playbook.Stage, clusters []*ledger.Node) ([]*ledg
 	for _, n := range clusters {
 		var err error
 		if keys[n], err = stage.OrderBy.Value(e.vars(n.ID(), e.labels(n))); err != nil {
-			return nil, choose.Place{Key: "order_by", Stage: stage.Name, Node: n.ID()}.Failure(err)
+			return nil, undecided(choose.Place{Key: "order_by", Stage: stage.Name, Node: n.ID()}, err)
 		}
 	}
 	var failure error
@@ -126,7 +133,7 @@ func (e *Engine) sorted(stage *playbook.Stage, clusters []*ledger.Node) ([]*ledg
 		return order
 	})
 	if failure != nil {
-		return nil, choose.Place{Key: "order_by", Stage: stage.Name}.Failure(failure)
+		return nil, undecided(choose.Place{Key: "order_by", Stage: stage.Name}, failure)
 	}
 	return clusters, nil
 }
@@ -141,7 +148,7 @@ func (e *Engine) params(stage *playbook.Stage, n *ledger.Node) (record.Document,
 		err = record.CheckStorable(params, maxParams)
 	}
 	if err != nil {
-		return nil, choose.Place{Key: "run.params", Stage: stage.Name, Node: n.ID()}.Failure(err)
+		return nil, undecided(choose.Place{Key: "run.params", Stage: stage.Name, Node: n.ID()}, err)
 	}
 	return params, nil
 }

@@ -45,7 +45,9 @@ func (c Command) Audit(l *ledger.Ledger) {
 
 // Rejection returns a refusal that names the run.
 func (Command) Rejection(l *ledger.Ledger, code string, data record.Document) *record.RejectedError {
-	data["run"] = l.Run.ID
+	if data["run"] = l.Run.ID; l.Run.Campaign != nil { // its text says cluster for node
+		data["campaign"] = true
+	}
 	return &record.RejectedError{Code: code, Data: data}
 }
 

@@ -1,0 +1,175 @@
+package text
+
+import (
+	"strings"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// In the run of a campaign, nodes stand for clusters. Data that does not show this by its code has campaign: true.
+
+// noun returns what the run that the data is about takes.
+func (v values) noun() string {
+	if v["campaign"] == true {
+		return "cluster"
+	}
+	return "node"
+}
+
+// campaignTexts returns the texts of the codes that only campaigns have.
+func campaignTexts() map[string]func(values) string {
+	return map[string]func(values) string{
+		record.CodeChildFailed: func(v values) string {
+			return "run " + v.text("run") + " ended " + v.text("state") + optional(": ", v.nested("error"))
+		},
+		record.CodeChildRefused: func(v values) string {
+			why, _ := v["error"].(map[string]any)
+			return "its run of " + v.text("playbook") + " was refused: " + scheduleReasonText(errorOf(why))
+		},
+		record.CodeNoClusters: func(v values) string {
+			return "stage " + v.text("stage") + " is for no cluster" + optional(": none matches ", v.text("targets")) +
+				"; check the labels of the clusters, or give the stage allow_empty: true"
+		},
+		record.CodeClustersFailed: clustersFailedText,
+		record.CodeClustersLeft: func(v values) string {
+			return "the campaign ended with " + Plural(v.number("clusters"), "cluster") + " not done: a retry does the rest"
+		},
+		record.CodeNoRight: func(v values) string {
+			return v.text("caller") + ", who started the campaign, may not start " + v.text("playbook") + " in cluster " + v.text("cluster") +
+				": grant the role operator there, then retry"
+		},
+		record.CodeNotForCampaign: notForCampaignText,
+
+		record.CauseUnselected: fixed("no stage is for it"),
+		record.CauseRelabelled: func(v values) string {
+			return "stage " + v.text("stage") + " was for it at the start, but its labels have changed"
+		},
+		record.CauseWithoutNodes: fixed("it has no nodes, or only disabled ones"),
+		record.CauseTooLate: func(v values) string {
+			return "it could not begin within the start_within of the schedule: " + holdText(v.text("for"), nil)
+		},
+		record.CauseChildWaits: func(v values) string {
+			return "the campaign ended while run " + v.text("run") + " still " + needsText(v)
+		},
+	}
+}
+
+// needsText says what a child needs a person for: "is paused" or "waits for an approval".
+func needsText(v values) string {
+	if v.text("needs") == string(record.WaitApproval) {
+		return "waits for an approval"
+	}
+	return "is paused"
+}
+
+// clustersFailedText names the clusters without their errors, which are those of whole runs.
+func clustersFailedText(v values) string {
+	named := v.first("named", v.number("failed"), ", ", func(cluster values) string { return cluster.text("node") })
+	text := Plural(v.number("failed"), "cluster") + " failed" + optional(": ", named)
+	if v.text("stage") == "" {
+		return text
+	}
+	return "stage " + v.text("stage") + ": " + text + "; max_failures is " + v.text("max_failures")
+}
+
+func notForCampaignText(v values) string {
+	switch v.text("what") {
+	case "where":
+		return "where selects nodes, but a campaign takes clusters: give a pattern as its cluster, or name clusters as its nodes"
+	case "child":
+		return v.text("playbook") + " is a campaign, and a campaign starts only playbooks"
+	case "override_limit":
+		return "a limit holds the run of one cluster, not its campaign: override it in that run"
+	}
+	return v.text("what") + " is only for the run of a campaign, and this is the run of a playbook"
+}
+
+// holdText says why a cluster cannot begin its run. About is the data of that wait, and may be nil.
+func holdText(reason string, about values) string {
+	switch record.WaitReason(reason) {
+	case record.WaitQueue:
+		return "another run" + optional(" ", about.text("run")) + " has to end first"
+	case record.WaitFreeze:
+		return "it is frozen" + optional(" by freeze ", about.text("freeze")) + optional(": ", about.text("why"))
+	case record.WaitWindow:
+		if about[clusterRule] == true {
+			return "no window of the cluster is open"
+		}
+		return "no window is open"
+	}
+	return reason
+}
+
+func clusterWaitText(w *record.Wait, v values) string {
+	about, _ := v["about"].(map[string]any)
+	text := "cluster " + w.Node + " cannot begin now"
+	if n := v.number("clusters"); n > 1 {
+		text = "none of the " + Plural(n, "remaining cluster") + " can begin now, such as " + w.Node
+	}
+	return text + ": " + holdText(v.text("for"), about) + until(w)
+}
+
+func childWaitText(w *record.Wait, v values) string {
+	run, more := "run "+v.text("run")+" in cluster "+w.Node, ""
+	if n := v.number("clusters"); n > 1 {
+		more = " (and " + Plural(n-1, "more run") + ")"
+	}
+	switch then := v.text("then"); {
+	case v.text("needs") != "" && v.text("max_failures") != "":
+		return run + " " + needsText(v) + more + ", which uses up max_failures of " + v.text("max_failures") +
+			": no further cluster begins until an operator decides"
+	case v.text("needs") != "":
+		return run + " " + needsText(v) + more + ": an operator has to decide"
+	case then == string(record.RunPaused):
+		return "the campaign is paused once " + run + more + " has ended or is paused"
+	default:
+		return "the campaign ends" + optional(" ", then) + " once " + run + more + " has ended"
+	}
+}
+
+// forCampaignPlan returns the plan of a campaign, which may be nil, with its texts.
+func forCampaignPlan(plan *record.PlanCampaign) *record.PlanCampaign {
+	if plan == nil {
+		return nil
+	}
+	shown := *plan
+	shown.Stages = make([]record.PlanCampaignStage, len(plan.Stages))
+	for i, stage := range plan.Stages {
+		stage.Clusters = append([]record.PlanCluster{}, stage.Clusters...)
+		for j := range stage.Clusters {
+			cluster := &stage.Clusters[j]
+			if cluster.Error = ForError(cluster.Error); cluster.Waiting != nil {
+				wait := *cluster.Waiting
+				wait.Message = holdText(string(wait.For), values(wait.Data)) + until(&wait)
+				cluster.Waiting = &wait
+			}
+		}
+		shown.Stages[i] = stage
+	}
+	return &shown
+}
+
+// inClusters turns a template of eventTexts into that for a campaign.
+var inClusters = strings.NewReplacer("{node", "{node", "node", "cluster", "the run", "the campaign", "its actions", "its runs", "its cluster is", "clusters are")
+
+// CampaignSummary is Summary for an event of a campaign's run.
+func CampaignSummary(e *record.Event) string { return summary(e, inClusters.Replace) }
+
+// clusterRule is the key that marks a wait or an error which is due to the document of the cluster.
+const clusterRule = "cluster_rule"
+
+// ruleText ends a text if a rule of the cluster is its reason.
+func ruleText(v values) string {
+	if v[clusterRule] != true {
+		return ""
+	}
+	return "; this is a rule of the cluster, which --override-limit --reason WHY overrides"
+}
+
+// guardOf names the guard that holds a stage.
+func guardOf(stage string, v values) string {
+	if v[clusterRule] == true {
+		return "the guard of the cluster"
+	}
+	return "the guard of stage " + stage
+}
