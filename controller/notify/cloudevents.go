@@ -35,11 +35,13 @@ type cloudEventAbout struct {
 	RequestedBy string                   `json:"requested_by,omitempty"`
 	Counts      map[record.NodeState]int `json:"counts"`
 	CreatedTS   time.Time                `json:"created_ts"`
+	Campaign    bool                     `json:"campaign,omitempty"` // its counts are of clusters
+	Parent      *record.Parent           `json:"parent,omitempty"`
 }
 
 func cloudEvent(installation string, run *record.Run, e *record.Event) cloudEventBody {
 	about := cloudEventAbout{ID: run.ID, Cluster: run.Cluster, Playbook: run.Playbook, State: run.State, Reason: run.Reason,
-		RequestedBy: run.RequestedBy, Counts: run.Counts, CreatedTS: run.CreatedTS}
+		RequestedBy: run.RequestedBy, Counts: run.Counts, CreatedTS: run.CreatedTS, Campaign: run.Campaign != nil, Parent: run.Parent}
 	about.Playbook.Spec = nil
 	return cloudEventBody{
 		SpecVersion: "1.0", ID: eventID(e), Source: "urn:replicante:" + installation, Type: "io.replicante." + string(e.Type),

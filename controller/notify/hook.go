@@ -35,6 +35,7 @@ type Hook struct {
 	CAFile              string             // the roots that prove the receiver; "": those of the system
 	On                  []record.EventType // the events that it is told of
 	Clusters            []string           // patterns
+	Children            bool               // it is told of the runs that campaigns start, too
 	Addresses           []netip.Prefix     // where the receiver may be; none: everywhere but at addresses that are refused by default
 	Matchers            map[string]string  // of silences: the regular expression of each label, with {cluster} and {node}; none: DefaultMatchers
 }
@@ -86,13 +87,19 @@ func newHook(given Hook, log hclog.Logger) (*hook, error) {
 // sieve finds, among the events of a run in their order, those that a hook is told of.
 type sieve struct {
 	hook *hook
+	run  *record.Run
 	// waits is whether the run waited for a person before.
 	waits bool
 }
 
-// wants reports whether the hook is told of the next event. People are told only of waits that one of them has to end, and of their end.
-// These change what is silenced, as batches do.
+// wants reports whether the hook is told of the next event.
 func (s *sieve) wants(e *record.Event) bool {
+	return s.names(e) && (s.run.Parent == nil || s.hook.followsChildren() || s.hook.addsToCampaign(e))
+}
+
+// names reports whether the hook is for the type of the next event. People are told only of waits that one of them has to end, and of their end.
+// These change what is silenced, as batches do.
+func (s *sieve) names(e *record.Event) bool {
 	on := s.hook.On
 	if s.hook.Format == FormatAlertmanager {
 		if e.Type == record.EventNodeState { // nobody works any longer on a node that failed: its alerts have to be heard
@@ -118,6 +125,8 @@ func (h *hook) alsoGets(e *record.Event) bool {
 		return slices.Contains(h.On, record.EventRunFinished)
 	case record.EventMaintenanceExited:
 		return e.Data["was_stuck"] == true && slices.Contains(h.On, record.EventRunFinished)
+	case record.EventChildWaiting: // unless the child tells of it
+		return slices.Contains(h.On, record.EventRunWaiting) && !h.followsChildren()
 	case record.EventBatchUnhealthy: // it pages nobody: the batch recovers, or its node fails
 		return h.Format != FormatPagerDuty && (slices.Contains(h.On, record.EventRunWaiting) || slices.Contains(h.On, record.EventBatchChecking))
 	}

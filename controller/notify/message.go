@@ -22,7 +22,7 @@ func (h *hook) message(to *receiver, run *record.Run, e record.Event, installati
 	case FormatPagerDuty:
 		return post(to, "application/json", pagerDutyEvent(to.routingKey, run, &e, pageOf(server, run)))
 	}
-	e = withMessage(e)
+	e = withMessage(run, e)
 	m, err := post(to, "application/cloudevents+json; charset=utf-8", cloudEvent(installation, run, &e))
 	if err == nil {
 		sign(m.header, to.keys, eventID(&e), time.Now(), m.body)
@@ -31,14 +31,21 @@ func (h *hook) message(to *receiver, run *record.Run, e record.Event, installati
 }
 
 // withMessage returns the event with its summary as message, unless it has a message.
-func withMessage(e record.Event) record.Event {
+func withMessage(run *record.Run, e record.Event) record.Event {
 	if message, _ := e.Data["message"].(string); message == "" {
 		data := record.Document{}
 		maps.Copy(data, e.Data)
-		data["message"] = text.Summary(&e)
+		data["message"] = summaryOf(run, &e)
 		e.Data = data
 	}
 	return e
+}
+
+func summaryOf(run *record.Run, e *record.Event) string {
+	if run.Campaign != nil {
+		return text.CampaignSummary(e)
+	}
+	return text.Summary(e)
 }
 
 func post(to *receiver, mediaType string, body any) (message, error) {
@@ -59,6 +66,11 @@ const (
 // titleOf says in a line what has happened.
 func titleOf(run *record.Run, e *record.Event) string {
 	title := "run of " + run.Playbook.Name + " in cluster " + run.Cluster
+	if run.Campaign != nil {
+		title = "campaign " + run.Playbook.Name
+	} else if run.Parent != nil {
+		title += " (campaign " + run.Parent.Campaign + ")"
+	}
 	switch state, _ := e.Data["state"].(string); {
 	case e.Type == record.EventRunFinished:
 		title += " ended " + state
@@ -72,7 +84,7 @@ func titleOf(run *record.Run, e *record.Event) string {
 		e := *e
 		e.Data = maps.Clone(e.Data)
 		delete(e.Data, "reason") // which is among the details
-		title += ": " + text.Summary(&e)
+		title += ": " + summaryOf(run, &e)
 	}
 	return record.CleanText(title, maxTitle)
 }
@@ -87,7 +99,9 @@ func detailsOf(run *record.Run, e *record.Event) string {
 		parts = append(parts, reason)
 	}
 	if e.Type == record.EventRunFinished {
-		if counts := countsOf(run); counts != "" {
+		if counts := countsOf(run); counts != "" && run.Campaign != nil {
+			parts = append(parts, "clusters: "+counts)
+		} else if counts != "" {
 			parts = append(parts, "nodes: "+counts)
 		}
 	}

@@ -40,6 +40,9 @@ func pagerDutyEvent(routingKey string, run *record.Run, e *record.Event, page st
 		severity = "error"
 	case e.Type == record.EventRunWaiting && waitsForPerson(e):
 		severity = "warning"
+	case e.Type == record.EventChildWaiting: // the incident is the child's, whose events resolve it
+		child, _ := e.Data["run"].(string)
+		severity, body.DedupKey = "warning", "replicante/"+child
 	default:
 		return body
 	}

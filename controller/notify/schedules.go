@@ -31,7 +31,7 @@ func (n *Notifier) OfSchedule(schedule *record.Schedule, result *record.Schedule
 	var hooks []string
 	for _, q := range n.queues {
 		h := q.hook
-		if slices.Contains(h.On, record.EventScheduleNotStarted) && record.MatchesCluster(h.Clusters, schedule.Spec.Cluster) &&
+		if slices.Contains(h.On, record.EventScheduleNotStarted) && h.isForSchedule(schedule.Spec.Cluster) &&
 			h.Format != FormatAlertmanager && (!started || h.Format == FormatPagerDuty) {
 			hooks = append(hooks, h.Name)
 		}

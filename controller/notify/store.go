@@ -63,10 +63,10 @@ func (n *Notifier) commit(commit record.Commit, write func(record.Commit) error)
 
 // deliveryOf is what the hook has to be told of a commit, if that is anything. waits is whether the run waited for a person before it.
 func (h *hook) deliveryOf(commit *record.Commit, waits bool) (delivery record.Delivery, any bool) {
-	if !record.MatchesCluster(h.Clusters, commit.Run.Cluster) {
+	if !h.isFor(&commit.Run) {
 		return delivery, false
 	}
-	sieve := sieve{hook: h, waits: waits}
+	sieve := sieve{hook: h, run: &commit.Run, waits: waits}
 	for i := range commit.Events {
 		e := &commit.Events[i]
 		if !sieve.wants(e) {

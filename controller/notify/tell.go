@@ -68,16 +68,16 @@ func (q *queue) tellNext(ctx context.Context, e *entry, d *record.Delivery) (tim
 	if q.hook.Format == FormatAlertmanager {
 		return q.silenceBatch(ctx, e, d)
 	}
-	event, err := q.nextEvent(ctx, d)
+	run, err := q.n.store.Run(ctx, d.RunID)
+	if err != nil {
+		return time.Time{}, err
+	}
+	event, err := q.nextEvent(ctx, d, &run)
 	if err != nil {
 		return time.Time{}, err
 	}
 	if event == nil { // the hook is no longer for them
 		return time.Time{}, q.delivered(ctx, e, d, d.Until)
-	}
-	run, err := q.n.store.Run(ctx, d.RunID)
-	if err != nil {
-		return time.Time{}, err
 	}
 	failed := q.hook.try(ctx, func(to *receiver) (message, error) {
 		return q.hook.message(to, &run, text.ForEvent(*event), q.n.term.Installation, q.n.config.URL)
@@ -108,9 +108,9 @@ func (q *queue) refused(ctx context.Context, e *entry, d *record.Delivery, seq i
 }
 
 // nextEvent is the next event of which the hook has to be told; nil where there is none up to d.Until.
-func (q *queue) nextEvent(ctx context.Context, d *record.Delivery) (*record.Event, error) {
+func (q *queue) nextEvent(ctx context.Context, d *record.Delivery, run *record.Run) (*record.Event, error) {
 	// The event before the next one says whether the run waited for a person; where it does not say, it may have.
-	after, sieve := max(d.Seq-1, 0), sieve{hook: q.hook, waits: true}
+	after, sieve := max(d.Seq-1, 0), sieve{hook: q.hook, run: run, waits: true}
 	for limit := 2; after < d.Until; limit = maxEvents { // most often the next one is for the hook
 		events, err := q.n.store.Events(ctx, d.RunID, after, limit)
 		if err != nil {

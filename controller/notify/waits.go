@@ -9,6 +9,8 @@ func needsPerson(reason record.WaitReason, ends bool, about map[string]any) bool
 		return true
 	case record.WaitPause, record.WaitUnsettled:
 		return !ends
+	case record.WaitChild:
+		return about["needs"] != nil
 	case record.WaitMaintenance: // with an end, a node went down and has to be repaired
 		return ends
 	case record.WaitNode: // with an end, nodes are down that have to be repaired before

@@ -21,6 +21,7 @@ type Hook struct {
 	// Events was called on, which YAML 1.1, and so Ansible, takes for the boolean true.
 	Events    []string `key:"events" was:"on true" usage:"the event types to send (default: run.finished, run.waiting and schedule.not_started)"`
 	Clusters  []string `key:"clusters" usage:"patterns of the clusters whose events are sent (default: all)"`
+	Children  bool     `key:"children" usage:"whether the events of the runs that campaigns start are sent too; always true for a hook with clusters"`
 	Addresses []string `key:"addresses" usage:"networks where the receiver may be (default: all except link-local addresses and the metadata services of clouds)"`
 	// Matchers are of the silences in Alertmanager.
 	Matchers map[string]string `key:"matchers" usage:"the alerts that alertmanager silences: a regular expression for each label, in which {cluster} and {node} stand for the names (default: {cluster: '{cluster}', node: '{node}'})"`
