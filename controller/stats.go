@@ -12,6 +12,9 @@ import (
 // Stats counts what a leader works on.
 type Stats struct {
 	Runs map[record.RunState]int // that have not ended, as their last commits left them
+	// Campaigns are not among Runs, but their children are. WaitingChildren are those that wait for a person.
+	Campaigns       map[record.RunState]int
+	WaitingChildren int
 	// Waiting is, for each thing that runs wait for, since when the one waits that has waited longest.
 	Waiting  map[record.WaitReason]time.Time
 	Clusters map[string]cluster.Stats // of known nodes
@@ -33,11 +36,16 @@ func (c *Controller) Stats() (Stats, bool) {
 		return Stats{}, false
 	}
 	stats := Stats{Runs: map[record.RunState]int{}, Waiting: map[record.WaitReason]time.Time{}, DispatcherQueue: t.shared.Limiter.Len(),
-		Hooks: t.notifier.Stats()}
+		Campaigns: map[record.RunState]int{}, Hooks: t.notifier.Stats()}
 	for _, r := range t.all() {
 		state, waiting, unsettled := r.Counted()
 		if !state.Final() {
-			stats.Runs[state]++
+			if campaign := r.Campaign(); campaign != nil {
+				stats.Campaigns[state]++
+				stats.WaitingChildren += campaign.AttentionTotal
+			} else {
+				stats.Runs[state]++
+			}
 			if waiting != nil {
 				if oldest, ok := stats.Waiting[waiting.For]; !ok || waiting.Since.Before(oldest) {
 					stats.Waiting[waiting.For] = waiting.Since

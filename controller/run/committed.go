@@ -120,3 +120,10 @@ func separate(n record.RunNode) record.RunNode {
 }
 
 func byName(n record.RunNode, name string) int { return cmp.Compare(n.Node, name) }
+
+// Campaign is what only the run of a campaign has, as the last commit left it; nil for another run. It must not be changed.
+func (r *Runner) Campaign() *record.Campaign {
+	r.committed.mu.Lock()
+	defer r.committed.mu.Unlock()
+	return r.committed.run.Campaign
+}

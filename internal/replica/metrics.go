@@ -158,7 +158,9 @@ func (s countedStore) Commit(ctx context.Context, term int64, commit record.Comm
 	for i := range commit.Events {
 		switch commit.Events[i].Type {
 		case record.EventRunFinished:
-			s.m.ended.WithLabelValues(string(commit.Run.State)).Inc()
+			if commit.Run.Campaign == nil {
+				s.m.ended.WithLabelValues(string(commit.Run.State)).Inc()
+			}
 		case record.EventRunRolledBack, record.EventRunRollbackFailed:
 			s.m.rollbacks.WithLabelValues(string(commit.Run.Rollback.State)).Inc()
 		}

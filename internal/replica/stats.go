@@ -24,6 +24,8 @@ type statsCollector struct {
 
 var (
 	runsDesc       = prometheus.NewDesc("replicante_runs", "Runs that have not ended. Leader only.", []string{"state"}, nil)
+	campaignsDesc  = prometheus.NewDesc("replicante_campaigns", "Campaigns that have not ended. Only their children count as runs. Leader only.", []string{"state"}, nil)
+	childrenDesc   = prometheus.NewDesc("replicante_campaign_children_waiting", "Children of open campaigns that are paused or wait for an approval. Leader only.", nil, nil)
 	oldestWaitDesc = prometheus.NewDesc("replicante_oldest_wait_seconds",
 		"The longest current wait of a run, for each reason that runs wait for. Leader only.", []string{"for"}, nil)
 	unsettledDesc = prometheus.NewDesc("replicante_unsettled_actions",
@@ -54,7 +56,7 @@ var statuses = []record.Status{record.StatusHealthy, record.StatusUnhealthy, rec
 
 func (c statsCollector) Describe(descs chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{runsDesc, oldestWaitDesc, unsettledDesc, nodesDesc, presentDesc, outOfServiceDesc, mailboxDesc, dispatcherDesc, effectsDesc,
-		notifyLagDesc, undeliveredDesc} {
+		notifyLagDesc, undeliveredDesc, campaignsDesc, childrenDesc} {
 		descs <- desc
 	}
 }
@@ -69,7 +71,9 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	for _, state := range openStates {
 		gauge(runsDesc, stats.Runs[state], string(state))
+		gauge(campaignsDesc, stats.Campaigns[state], string(state))
 	}
+	gauge(childrenDesc, stats.WaitingChildren)
 	for reason, since := range stats.Waiting {
 		out <- prometheus.MustNewConstMetric(oldestWaitDesc, prometheus.GaugeValue, max(0, time.Since(since).Seconds()), string(reason))
 	}
