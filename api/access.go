@@ -58,7 +58,7 @@ func (s *server) whoAmI(ctx context.Context, _ *struct{}) (*oneOutput[whoAmI], e
 }
 
 type canInput struct {
-	Permission access.Permission `query:"permission" required:"true" enum:"read,start,control,approve,reject,write,forget,enroll,grant,audit"`
+	Permission access.Permission `query:"permission" required:"true" enum:"read,start,control,approve,reject,write,forget,enroll,grant,audit,describe"`
 	Cluster    string            `query:"cluster" doc:"Default: any."`
 	Playbook   string            `query:"playbook" doc:"Default: any."`
 }

@@ -109,7 +109,11 @@ func offersOf(run *record.Run) (offers []offer) {
 	}
 	held := run.HeldByLimit() != nil
 	override := func(verb record.Verb, nodes int) {
-		add(offer{Verb: verb, OverrideLimit: true, Nodes: nodes, Consequence: "the run goes on, and no longer waits for nodes that are down or for missing copies"})
+		message := "the run goes on, and no longer waits for nodes that are down or for missing copies"
+		if run.HeldByLimit().Data["cluster_rule"] == true {
+			message += ", or for the rules of its cluster"
+		}
+		add(offer{Verb: verb, OverrideLimit: true, Nodes: nodes, Consequence: message})
 	}
 	if run.State == record.RunRunning && held && !ending {
 		override(record.VerbResume, left+working)

@@ -248,6 +248,9 @@ type oneOutput[T any] struct {
 func (s *server) playbook(ctx context.Context, in *playbookInput) (*oneOutput[warnedPlaybook], error) {
 	found, err := s.Store.Playbook(ctx, in.Name, in.Revision)
 	if errors.Is(err, store.ErrNotFound) {
+		if newest, err := s.Store.Playbook(ctx, in.Name, 0); err == nil {
+			return nil, fail(http.StatusNotFound, "not_found", fmt.Sprintf("there is no revision %d of playbook %q; the newest is %d", in.Revision, in.Name, newest.Revision))
+		}
 		if in.Revision > 0 {
 			return nil, fail(http.StatusNotFound, "not_found", fmt.Sprintf("there is no revision %d of playbook %q", in.Revision, in.Name))
 		}

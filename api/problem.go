@@ -157,7 +157,7 @@ func rejectionStatus(code string) int {
 	case record.CodeNoSuchNode, record.CodePlaybookNotFound:
 		return http.StatusNotFound
 	case record.CodeBadParams, record.CodeNoNodes, record.CodeBadWhere, record.CodeUnknownNodes, record.CodeNodesDisabled, record.CodeNoCopies,
-		record.CodeNoneSelected, record.CodeNodesUndecided, record.CodeUnknownAction:
+		record.CodeNoneSelected, record.CodeNodesUndecided, record.CodeUnknownAction, record.CodeNoClusters, record.CodeNotForCampaign, record.CodeExpression:
 		return http.StatusUnprocessableEntity
 	case record.CodeNotLeading:
 		return http.StatusServiceUnavailable

@@ -108,7 +108,7 @@ func (s *server) start(ctx context.Context, in *startInput) (*runOutput, error) 
 	request.Placed = strings.Contains(in.Prefer, "wait=")
 	run, err := c.Start(ctx, request, in.Body)
 	if err != nil {
-		return nil, s.problemOfWrite(ctx, fmt.Errorf("start playbook %s on cluster %s: %w", in.Body.Playbook, in.Body.Cluster, s.withNearCluster(ctx, err)))
+		return nil, s.problemOfWrite(ctx, fmt.Errorf("start playbook %s on cluster %s: %w", in.Body.Playbook, in.Body.Cluster, s.withHints(ctx, err)))
 	}
 	return &runOutput{Body: shownRun(run)}, nil
 }
@@ -127,13 +127,27 @@ func (s *server) plan(ctx context.Context, in *startInput) (*oneOutput[record.Pl
 	}
 	plan, err := c.Plan(ctx, requestOf(ctx), in.Body)
 	if err != nil {
-		return nil, fmt.Errorf("plan playbook %s on cluster %s: %w", in.Body.Playbook, in.Body.Cluster, s.withNearCluster(ctx, err))
+		return nil, fmt.Errorf("plan playbook %s on cluster %s: %w", in.Body.Playbook, in.Body.Cluster, s.withHints(ctx, err))
 	}
 	plan = text.ForPlan(plan)
 	if of, err := s.Store.Playbook(ctx, plan.Playbook.Name, plan.Playbook.Revision); err == nil { // the plan is worth more than its warnings
 		addWarnings(&plan, s.warningsOf(&of))
 	}
 	return &oneOutput[record.Plan]{Body: plan}, nil
+}
+
+// withHints adds to the rejection of a start what was probably meant: the newest revision, or a similar cluster.
+func (s *server) withHints(ctx context.Context, err error) error {
+	var rejected *record.RejectedError
+	if !errors.As(err, &rejected) || rejected.Code != record.CodePlaybookNotFound {
+		return s.withNearCluster(ctx, err)
+	}
+	name, _ := rejected.Data["playbook"].(string)
+	newest, unread := s.Store.Playbook(ctx, name, 0)
+	if unread != nil || rejected.Data["revision"] == nil {
+		return err
+	}
+	return &record.RejectedError{Code: rejected.Code, Data: record.Document{"playbook": name, "revision": rejected.Data["revision"], "newest": newest.Revision}}
 }
 
 type runsInput struct {
