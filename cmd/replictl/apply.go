@@ -11,15 +11,16 @@ func (t *tool) apply() *cobra.Command {
 	var from sources
 	var prune bool
 	var labels map[string]string
-	cmd := &cobra.Command{Use: "apply -f FILE…", Short: "Store playbooks, schedules and freezes: all of them, or none", Args: cobra.ArbitraryArgs,
-		Long: `Store the playbooks, schedules and freezes in files: all of them, or none if one has a problem. An unchanged document
+	cmd := &cobra.Command{Use: "apply -f FILE…", Short: "Store playbooks, campaigns, schedules, freezes and clusters: all of them, or none", Args: cobra.ArbitraryArgs,
+		Long: `Store the documents in files: all of them, or none if one has a problem. An unchanged document
 gets no new revision.
 
 A file may contain several documents; - is the standard input. In a folder, the .yaml, .yml and .json files are read,
 except hidden ones. With -R, subfolders are read too.
 
-With --prune, schedules and freezes are deleted afterwards if they have the labels of --label and are in none of the
-files. Subfolders are then always read. Playbooks are never pruned: they do nothing by themselves, and runs refer to them.`,
+With --prune, schedules, freezes and documents of clusters are deleted afterwards if they have the labels of --label and
+are in none of the files. Subfolders are then always read. Playbooks and campaigns are never pruned: they do nothing by
+themselves, and runs refer to them.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if prune != (len(labels) > 0) {
 				return usagef("--prune and --label belong together: --prune --label repo=dba deletes what has the label and is in none of the files")
@@ -54,7 +55,7 @@ files. Subfolders are then always read. Playbooks are never pruned: they do noth
 			}), err)
 		}}
 	from.addFlags(cmd)
-	cmd.Flags().BoolVar(&prune, "prune", false, "delete schedules and freezes with the labels of --label that are in none of the files")
+	cmd.Flags().BoolVar(&prune, "prune", false, "delete schedules, freezes and clusters with the labels of --label that are in none of the files")
 	cmd.Flags().StringToStringVarP(&labels, "label", "l", nil, "a `label` as key=value, for --prune; repeatable")
 	return cmd
 }

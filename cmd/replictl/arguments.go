@@ -21,6 +21,7 @@ var arguments = map[string]string{
 	"PLAYBOOK":    "the name of a playbook; to see the playbooks: replictl playbook list",
 	"SCHEDULE":    "the name of a schedule; to see the schedules: replictl schedule list",
 	"FREEZE":      "the name of a freeze; to see the freezes: replictl freeze list",
+	"CLUSTER":     "the name of a cluster; to see the clusters: replictl cluster list",
 	"NODE":        "the name of a node; to see the nodes of a cluster: replictl node list --cluster C",
 	"NAME":        "the name of a context; to see the contexts: replictl context list",
 	"HOOK":        "the name of a hook, as notify in replicore.yaml has it; to see those with something to send: replictl notify list",

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -66,6 +67,9 @@ func callerText(caller *record.Caller) string {
 	if caller.OnBehalfOf != "" {
 		return caller.OnBehalfOf + " (by " + caller.Name + ")"
 	}
+	if name, _, _ := strings.Cut(caller.Name, "/"); caller.Kind == record.CallerCampaign { // the id of its run follows
+		return name + " (campaign)"
+	}
 	return caller.Actor()
 }
 
@@ -80,7 +84,7 @@ func targetText(target *record.AuditTarget) string {
 	if len(target.Objects) > 0 {
 		parts = append(parts, list(target.Objects))
 	}
-	if target.RunID == "" && target.Cluster != "" {
+	if target.RunID == "" && target.Cluster != "" && !slices.Contains(target.Objects, "cluster/"+target.Cluster) {
 		parts = append(parts, "of cluster "+target.Cluster)
 	}
 	return strings.Join(parts, " ")

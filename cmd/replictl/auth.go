@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -62,7 +63,7 @@ func scopeText(b *record.Binding) string {
 	return "for " + of("clusters", b.Clusters) + " and " + of("playbooks", b.Playbooks)
 }
 
-var permissionNames = []string{"read", "start", "control", "approve", "reject", "write", "forget", "enroll", "grant", "audit"}
+var permissionNames = []string{"read", "start", "control", "approve", "reject", "write", "forget", "enroll", "grant", "audit", "describe"}
 
 func (t *tool) canI() *cobra.Command {
 	var playbook string
@@ -259,12 +260,33 @@ func (t *tool) removeByID(use, short, done string, source names, remove func(*cl
 				return err
 			}
 			if err := remove(c, cmd.Context(), args[0]); err != nil {
+				if what == "TOKEN" {
+					return t.byTokenName(cmd.Context(), c, args[0], err)
+				}
 				return err
 			}
 			t.printf("%s %s %s", strings.ToLower(what), args[0], done)
 			return nil
 		}}
 	return t.completing(cmd, source)
+}
+
+// byTokenName replaces the error that no token has an id, if tokens have it as their name.
+func (t *tool) byTokenName(ctx context.Context, c *client.Client, name string, err error) error {
+	if refused := new(client.Error); !errors.As(err, &refused) || refused.Code != notFound {
+		return err
+	}
+	tokens, _ := c.Tokens(ctx) // the error is worth more than its hint
+	var next []suggestion
+	for i := range tokens {
+		if tokens[i].Name == name && tokens[i].Usable(time.Now()) {
+			next = append(next, suggestion{"revoke the one created at " + when(&tokens[i].CreatedTS), "auth token revoke " + tokens[i].ID})
+		}
+	}
+	if len(next) == 0 {
+		return err
+	}
+	return &exit{code: exitError, err: errors.New(name + " is the name of a token, but revoke takes its id; nothing was revoked"), next: next}
 }
 
 func tokenIDs(ctx context.Context, _ *tool, c *client.Client, _ []string) ([]string, error) {

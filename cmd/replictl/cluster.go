@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,27 +12,65 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/record"
 )
 
 func (t *tool) cluster() *cobra.Command {
-	return group("cluster", "Show the clusters with known nodes", t.clusterList())
+	return group("cluster", "Show clusters, and delete their documents", t.clusterList(), t.clusterGet(),
+		t.deleteCommand("cluster", "Delete the document of a cluster, with its labels and rules; its nodes stay", clusterNames, (*client.Client).DeleteCluster))
 }
 
 func (t *tool) clusterList() *cobra.Command {
-	return &cobra.Command{Use: "list", Short: "List the clusters", Args: needs(),
+	var selector []string
+	cmd := &cobra.Command{Use: "list", Short: "List the clusters", Args: needs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := t.client()
 			if err != nil {
 				return err
 			}
-			items, err := c.Clusters(cmd.Context())
+			items, err := c.SelectClusters(cmd.Context(), strings.Join(selector, ","))
 			if err != nil {
 				return err
 			}
-			return t.list(items, table{columns: "CLUSTER\tNODES\tPRESENT"}, len(items), func(i int) []string {
-				return []string{items[i].ClusterID, strconv.Itoa(items[i].Nodes), strconv.Itoa(items[i].Present)}
+			as, columns := table{columns: "CLUSTER\tNODES\tPRESENT"}, 3
+			if slices.ContainsFunc(items, func(c client.Cluster) bool { return c.Revision > 0 }) {
+				as, columns = table{columns: as.columns + "\tLABELS\tDESCRIPTION", text: "DESCRIPTION"}, 5
+			}
+			return t.list(items, as, len(items), func(i int) []string {
+				c := &items[i]
+				return []string{c.ClusterID, strconv.Itoa(c.Nodes), strconv.Itoa(c.Present), dash(labelsText(c.Labels)), dash(oneLine(c.Description))}[:columns]
 			})
 		}}
+	cmd.Flags().StringArrayVarP(&selector, "selector", "l", nil, "only clusters with these `labels`, such as engine=redis,env!=staging; repeatable")
+	return cmd
+}
+
+func (t *tool) clusterGet() *cobra.Command {
+	cmd := &cobra.Command{Use: "get CLUSTER", Short: "Show the document of a cluster: its labels and rules", Args: needs("CLUSTER"),
+		Long: "Show the document of a cluster: its labels and rules. The output of -o yaml can be applied again.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := t.client()
+			if err != nil {
+				return err
+			}
+			found, err := c.ClusterDocument(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			if t.format == "yaml" {
+				return writeManifest(t.out, found.Manifest())
+			}
+			lines := [][]string{{"Cluster:", found.Name + " revision " + strconv.FormatInt(found.Revision, 10)}, {"Labels:", dash(labelsText(found.Labels))}}
+			for _, key := range [][2]string{{"Description:", "description"}, {"Windows:", "windows"}, {"Max unavailable:", "max_unavailable"}, {"Guard:", "guard"}} {
+				value, isText := found.Spec[key[1]].(string)
+				if !isText && found.Spec[key[1]] != nil {
+					value = jsonText(found.Spec[key[1]])
+				}
+				lines = append(lines, []string{key[0], dash(oneLine(value))})
+			}
+			return t.one(found, func(w io.Writer) { _, _ = io.WriteString(w, rows(lines)) })
+		}}
+	return t.completing(cmd, clusterNames)
 }
 
 const (
@@ -42,8 +81,23 @@ const (
 )
 
 // chosenCluster is the cluster that a command needs: the one that is named or, where the caller can see exactly one, that.
-func (t *tool) chosenCluster(ctx context.Context) (string, error) {
-	if t.settings.cluster != "" {
+func (t *tool) chosenCluster(ctx context.Context) (string, error) { return t.clusterFor(ctx, "") }
+
+// isCampaign reports whether a name, which may be empty, is that of a campaign. If the server refuses to say, it refuses the start too.
+func (t *tool) isCampaign(ctx context.Context, c *client.Client, name string) (bool, error) {
+	if name == "" {
+		return false, nil
+	}
+	found, err := c.Playbook(ctx, name, 0)
+	if refused := new(client.Error); errors.As(err, &refused) && (refused.Code == notFound || refused.Code == "forbidden") {
+		return false, nil
+	}
+	return record.IsCampaign(found.Spec), err
+}
+
+// clusterFor is chosenCluster for the start of a playbook or a campaign. Only --cluster narrows a campaign.
+func (t *tool) clusterFor(ctx context.Context, name string) (string, error) {
+	if t.settings.cluster != "" && (name == "" || t.settings.clusterGiven) {
 		return t.settings.cluster, nil
 	}
 	missing := errors.New("the cluster is missing: give it with --cluster, RCTL_CLUSTER or a context; to see the clusters: replictl cluster list")
@@ -51,9 +105,20 @@ func (t *tool) chosenCluster(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if t.settings.cluster != "" {
+		if campaign, err := t.isCampaign(ctx, c, name); err != nil || campaign {
+			return record.AllClusters, err
+		}
+		return t.settings.cluster, nil
+	}
 	asking, cancel := context.WithTimeout(ctx, clustersTimeout)
 	defer cancel()
+	campaign := false
 	found, err := c.Clusters(asking)
+	if err == nil {
+		campaign, err = t.isCampaign(asking, c, name)
+	}
+	found = slices.DeleteFunc(found, func(c client.Cluster) bool { return c.Nodes == 0 })
 	var refused *client.Error
 	switch {
 	case ctx.Err() != nil:
@@ -62,6 +127,8 @@ func (t *tool) chosenCluster(ctx context.Context) (string, error) {
 		return "", err
 	case err != nil:
 		return "", usagef("the clusters could not be read from %s: %w\n%w", list(t.servers), err, missing)
+	case campaign:
+		return record.AllClusters, nil
 	case len(found) == 0:
 		return "", &exit{code: exitUsage, err: missing}
 	case len(found) > 1:

@@ -32,6 +32,8 @@ func eventText(e record.Event) string {
 		return nodeEventText(e)
 	case "maintenance":
 		return maintenanceEventText(e)
+	case "child":
+		return childEventText(e)
 	case "nodes":
 		return nodesEventText(e)
 	}

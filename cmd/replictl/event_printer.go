@@ -11,8 +11,9 @@ import (
 
 // eventPrinter prints events, one per line. Nodes on which nothing was done, and that end together, share a line.
 type eventPrinter struct {
-	to   io.Writer
-	kept []record.Event // that share a line, which is not printed yet
+	to       io.Writer
+	campaign bool           // its nodes are clusters
+	kept     []record.Event // that share a line, which is not printed yet
 }
 
 func (p *eventPrinter) print(event record.Event) {
@@ -23,7 +24,14 @@ func (p *eventPrinter) print(event record.Event) {
 		p.kept = append(p.kept, event)
 		return
 	}
-	_, _ = fmt.Fprintln(p.to, eventLine(event))
+	p.write(event.Type, eventLine(event))
+}
+
+func (p *eventPrinter) write(kind record.EventType, line string) {
+	if p.campaign {
+		line = inClusters(kind, line)
+	}
+	_, _ = fmt.Fprintln(p.to, line)
 }
 
 // flush prints what is kept.
@@ -31,13 +39,13 @@ func (p *eventPrinter) flush() {
 	switch kept := p.kept; len(kept) {
 	case 0:
 	case 1:
-		_, _ = fmt.Fprintln(p.to, eventLine(kept[0]))
+		p.write(kept[0].Type, eventLine(kept[0]))
 	default:
 		names := make([]string, len(kept))
 		for i, event := range kept {
 			names[i] = event.Node
 		}
-		_, _ = fmt.Fprintln(p.to, cut(kept[0].TS.UTC().Format(time.RFC3339)+"  "+nodesText(untouchedText(kept[0]), names), maxEventLine))
+		p.write(record.EventNodesState, cut(kept[0].TS.UTC().Format(time.RFC3339)+"  "+nodesText(untouchedText(kept[0]), names), maxEventLine))
 	}
 	p.kept = nil
 }

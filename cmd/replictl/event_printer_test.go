@@ -37,7 +37,7 @@ func TestARunThatWaitsForSomethingElseDoesNotContinue(t *testing.T) {
 	waiting := func(message string) record.Event {
 		return record.Event{TS: started, Type: record.EventRunWaiting, Data: record.Document{"message": message}}
 	}
-	writeEvents(&out, []record.Event{waiting("an approval"), {TS: started, Type: record.EventRunApproved}, waiting(""),
+	(&eventPrinter{to: &out}).printAll([]record.Event{waiting("an approval"), {TS: started, Type: record.EventRunApproved}, waiting(""),
 		waiting("run x of the same cluster has to end first"), waiting(""), {TS: started, Type: record.EventRunStarted}, waiting("a guard"), waiting("")})
 	const want = `2026-03-01T12:00:00Z  waiting: an approval
 2026-03-01T12:00:00Z  run approved

@@ -60,7 +60,7 @@ func exitOf(run record.Run) error {
 
 // flagWords is a message of the API in the words of the command line.
 func flagWords(message string) string {
-	return strings.NewReplacer("query.state: ", "--state: ", "if_busy: fail", "--if-busy fail",
+	return strings.NewReplacer("query.state: ", "--state: ", "query.selector: ", "--selector: ", "if_busy: fail", "--if-busy fail",
 		"query.permission: expected value to be", "PERMISSION must be", "body.role: expected value to be", "ROLE must be").Replace(message)
 }
 

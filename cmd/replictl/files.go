@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/internal/spelling"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -114,7 +115,7 @@ func (t *tool) readNamed(all *fileSet, name string, recursive bool) error {
 	}
 	info, err := os.Stat(name)
 	if err != nil {
-		return unreadable(name, err)
+		return fmt.Errorf("%w%s", unreadable(name, err), fileHint(name))
 	}
 	if !info.IsDir() {
 		if !all.firstVisit(name) {
@@ -125,6 +126,13 @@ func (t *tool) readNamed(all *fileSet, name string, recursive bool) error {
 	found, err := findFiles(name, recursive)
 	if err != nil {
 		return err
+	}
+	skipped := slices.DeleteFunc(found.below, func(path string) bool {
+		entries, _ := os.ReadDir(path) // only for a hint
+		return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.IsDir() || isDocument(e.Name()) })
+	})
+	if len(skipped) > 0 && t.format == "table" {
+		t.noteWrapped("subfolders are not read without -R: " + list(skipped))
 	}
 	all.hidden = append(all.hidden, found.hidden...)
 	for _, path := range found.paths {
@@ -139,6 +147,22 @@ func (t *tool) readNamed(all *fileSet, name string, recursive bool) error {
 		}
 	}
 	return nil
+}
+
+// fileHint offers the file that was probably meant by a path that does not exist.
+func fileHint(path string) string {
+	folder, name := filepath.Split(path)
+	entries, _ := os.ReadDir(filepath.Clean(folder)) // only for a hint
+	var names []string
+	for _, entry := range entries {
+		if isDocument(entry.Name()) {
+			names = append(names, entry.Name())
+		}
+	}
+	if near := spelling.Nearest(name, names); near != "" && near != name {
+		return "; did you mean " + folder + near + "?"
+	}
+	return ""
 }
 
 // hasOnlyComments reports whether a text has comments and no document. An empty file is an error, even in a folder: what should have written it has

@@ -14,7 +14,7 @@ type folder struct {
 	paths  []string // of files to read, in the order of their names
 	hidden []string // of hidden files with the same extensions
 	root   string
-	below  bool            // there are subfolders that were not searched
+	below  []string        // subfolders that were not searched
 	seen   map[string]bool // folders by their real paths
 }
 
@@ -34,7 +34,7 @@ func findFiles(root string, recursive bool) (*folder, error) {
 	}
 	if len(f.paths) == 0 {
 		hint := ""
-		if f.below {
+		if len(f.below) > 0 {
 			hint = "; -R reads its subfolders too"
 		}
 		return nil, fmt.Errorf("%s contains no .yaml, .yml or .json file%s", root, hint)
@@ -73,7 +73,7 @@ func (f *folder) search(path, real string, recursive bool, depth int) error {
 		case err != nil:
 			return unreadable(below, err)
 		case info.IsDir() && !recursive:
-			f.below = true
+			f.below = append(f.below, below)
 		case info.IsDir():
 			if err := f.searchBelow(below, filepath.Join(real, entry.Name()), entry, depth); err != nil {
 				return err

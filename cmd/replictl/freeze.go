@@ -31,7 +31,7 @@ func (t *tool) freezeList() *cobra.Command {
 			}
 			return t.list(items, table{columns: "FREEZE\tNOW\tCLUSTERS\tWHEN\tREASON", text: "REASON"}, len(items), func(i int) []string {
 				f := items[i]
-				return []string{f.Name, nowText(f.Now), list(f.Spec.Clusters), periodText(&f.Spec), dash(oneLine(f.Spec.Reason))}
+				return []string{f.Name, nowText(f.Now), selectedText(list(f.Spec.Clusters), f.Spec.Selector), periodText(&f.Spec), dash(oneLine(f.Spec.Reason))}
 			})
 		}}
 }
@@ -87,7 +87,7 @@ func (t *tool) freezeGet() *cobra.Command {
 				return writeManifest(t.out, f.Manifest())
 			}
 			return t.one(f, func(w io.Writer) {
-				_, _ = io.WriteString(w, rows([][]string{{"Freeze:", f.Name + " revision " + strconv.FormatInt(f.Revision, 10)}, {"Clusters:", strings.Join(f.Spec.Clusters, ", ")},
+				_, _ = io.WriteString(w, rows([][]string{{"Freeze:", f.Name + " revision " + strconv.FormatInt(f.Revision, 10)}, {"Clusters:", selectedText(strings.Join(f.Spec.Clusters, ", "), f.Spec.Selector)},
 					{"Now:", nowText(f.Now)}, {"When:", periodText(&f.Spec)}, {"Reason:", dash(oneLine(f.Spec.Reason))}}))
 			})
 		}}

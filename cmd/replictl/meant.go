@@ -16,6 +16,7 @@ const maxMeant = 5
 // synonyms are the commands that do what words of other tools stand for: their last words, or all of them.
 var synonyms = map[string][]string{
 	"backup":   {"run start"},
+	"campaign": {"run start", "run list", "playbook list"},
 	"check":    {"validate"},
 	"config":   {"context"},
 	"create":   {"apply", "create"},
@@ -56,7 +57,7 @@ func commandHint(cmd *cobra.Command, args []string) string {
 		return "; did you mean " + either(alike) + "?"
 	case !cmd.HasParent():
 		return ""
-	case elsewhere[word] != "" && slices.Contains([]string{"playbook", "schedule", "freeze"}, cmd.Name()):
+	case elsewhere[word] != "" && slices.Contains([]string{"playbook", "schedule", "freeze", "cluster"}, cmd.Name()):
 		return "; did you mean replictl " + elsewhere[word] + "?"
 	case word == "logs":
 		return "; did you mean replictl run logs?"

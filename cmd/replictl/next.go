@@ -70,7 +70,9 @@ func afterError(code, path string, args []string, cluster string) []suggestion {
 		return []suggestion{{"see the clusters with known nodes", "cluster list"}}
 	case code == record.CodeUnknownAction:
 		return []suggestion{{"see the actions that a node has", "node get NODE --cluster " + cluster}}
-	case code == notFound && (group == "schedule" || group == "freeze"):
+	case code == record.CodeNoClusters:
+		return []suggestion{{"see the labels", "cluster list"}}
+	case code == notFound && (group == "schedule" || group == "freeze" || group == "cluster"):
 		return []suggestion{{"see the " + group + "s", group + " list"}}
 	case code == record.CodeUnknownNodes, code == notFound && group == "node":
 		return []suggestion{{"see the known nodes", "node list --cluster " + cluster}}
@@ -155,6 +157,18 @@ func nodeToAccept(v view) string {
 	return name
 }
 
+// afterApproval is what may be typed if a run waits for an approval.
+func afterApproval(run *record.Run) []suggestion {
+	if !waitsForApproval(run) {
+		return nil
+	}
+	stage := ""
+	if run.Waiting != nil && run.Waiting.Stage != "" {
+		stage = " --stage " + run.Waiting.Stage
+	}
+	return []suggestion{{"approve it", "run approve " + run.ID + stage}, {"reject it, which ends the run", "run reject " + run.ID + stage + " --reason WHY"}}
+}
+
 // afterRun is what may be typed about a run in the state that v shows.
 func afterRun(v view) []suggestion {
 	run := &v.run
@@ -164,6 +178,9 @@ func afterRun(v view) []suggestion {
 		if !slices.ContainsFunc(all, func(other suggestion) bool { return other.command == command }) {
 			all = append(all, s)
 		}
+	}
+	if run.Campaign != nil {
+		return append(afterApproval(run), afterCampaign(v)...)
 	}
 	resolve := func(runID, node, purpose string) {
 		add(purpose, "run resolve "+runID+" "+node+" DONE|FAILED --reason WHY")
@@ -197,16 +214,13 @@ func afterRun(v view) []suggestion {
 		if run.State.Final() {
 			verb = "retry"
 		}
-		add("go on although nodes are down", "run "+verb+" "+run.ID+" --override-limit --reason WHY")
-	}
-	if waitsForApproval(run) {
-		stage := ""
-		if run.Waiting != nil && run.Waiting.Stage != "" {
-			stage = " --stage " + run.Waiting.Stage
+		purpose := "go on although nodes are down"
+		if held.Data["cluster_rule"] == true {
+			purpose = "override the rules of the cluster"
 		}
-		add("approve it", "run approve "+run.ID+stage)
-		add("reject it, which ends the run", "run reject "+run.ID+stage+" --reason WHY")
+		add(purpose, "run "+verb+" "+run.ID+" --override-limit --reason WHY")
 	}
+	all = append(all, afterApproval(run)...)
 	if w := run.Waiting; w != nil && w.For == record.WaitQueue && text(w.Data, "run") != "" {
 		add("see what that run waits for", "run get "+text(w.Data, "run"))
 		if record.WaitReason(text(w.Data, "needs")) == record.WaitPause {
@@ -242,6 +256,9 @@ func afterRun(v view) []suggestion {
 			runID = run.ID
 		}
 		resolve(runID, w.Node, "stop waiting for node "+w.Node+afterALook)
+	}
+	if run.Parent != nil {
+		add("see its campaign", "run get "+run.Parent.RunID)
 	}
 	return all
 }

@@ -27,7 +27,10 @@ func (t *tool) plan() *cobra.Command {
 	var flags startFlags
 	cmd := &cobra.Command{Use: "plan PLAYBOOK [--cluster C]", Short: "Show what a run would do, without starting it", Args: needs("PLAYBOOK"),
 		Long: `Show what a run of a playbook on a cluster would do: its stages, its batches of nodes in order, the arguments, and the
-waits between them. The plan assumes that nothing fails and that the nodes stay as they are. Nothing is started or stored.`,
+waits between them. The plan assumes that nothing fails and that the nodes stay as they are. Nothing is started or stored.
+
+PLAYBOOK may be a campaign. It is for all clusters, unless --cluster gives a pattern or --node names some. The cluster of
+a context or of RCTL_CLUSTER does not narrow it.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return t.showPlan(cmd.Context(), args[0], flags) }}
 	f := cmd.Flags()
 	f.StringP("cluster", "c", "", "the `cluster` to plan for")
@@ -39,7 +42,7 @@ waits between them. The plan assumes that nothing fails and that the nodes stay 
 }
 
 func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) error {
-	cluster, err := t.chosenCluster(ctx)
+	cluster, err := t.clusterFor(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -80,9 +83,13 @@ func planLines(plan *record.Plan, width int) []string {
 	if plan.Playbook.Version != "" {
 		version = " (" + plan.Playbook.Version + ")"
 	}
-	lines := []string{fmt.Sprintf("%s revision %d%s on %s", plan.Playbook.Name, plan.Playbook.Revision, version, plan.Cluster)}
+	lines := []string{fmt.Sprintf("%s revision %d%s on %s", plan.Playbook.Name, plan.Playbook.Revision, version, placeText(plan.Cluster))}
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
-	add("as of %s, where nothing fails and the nodes stay as they are", when(&plan.ObservedTS))
+	same := "nodes"
+	if plan.Campaign != nil {
+		same = "clusters"
+	}
+	add("as of %s, where nothing fails and the %s stay as they are", when(&plan.ObservedTS), same)
 	if len(plan.Params) > 0 {
 		add("params: %s", asJSON(plan.Params))
 	}
@@ -108,6 +115,7 @@ func planLines(plan *record.Plan, width int) []string {
 	if plan.Windows != nil {
 		add("windows: %s", windowLine(plan.Windows))
 	}
+	lines = append(lines, ruleLines(plan.Rules)...)
 	if plan.Approval != nil {
 		add("approval: before the run begins%s", approvalLine(plan.Approval))
 	}
@@ -120,6 +128,9 @@ func planLines(plan *record.Plan, width int) []string {
 	lines = append(lines, planMaintenanceLines(plan.Maintenance)...)
 	for i := range plan.Stages {
 		lines = append(append(lines, ""), planStageLines(&plan.Stages[i], width)...)
+	}
+	if plan.Campaign != nil {
+		lines = append(lines, campaignPlanLines(plan.Campaign, width)...)
 	}
 	lines = append(lines, planNodeLines(plan)...)
 	if plan.Error != nil {
@@ -243,7 +254,9 @@ func pickLine(st *record.PlanStage) string {
 	if pick.AtLeast < pick.Count {
 		line += fmt.Sprintf(", and at least %d", pick.AtLeast)
 	}
-	line += "; where one fails, the next takes its place"
+	if st.MaxFailures > 0 || st.OnFailure == "continue" {
+		line += "; where one fails, the next takes its place"
+	}
 	if st.AtOnce > 1 {
 		line += "; which group gives the last ones depends on which is faster"
 	}

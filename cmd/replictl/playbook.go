@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -10,11 +11,11 @@ import (
 )
 
 func (t *tool) playbook() *cobra.Command {
-	return group("playbook", "Show stored playbooks", t.playbookList(), t.playbookGet(), t.playbookRevisions())
+	return group("playbook", "Show stored playbooks and campaigns", t.playbookList(), t.playbookGet(), t.playbookRevisions())
 }
 
 func (t *tool) playbookList() *cobra.Command {
-	return &cobra.Command{Use: "list", Short: "List the playbooks", Args: needs(),
+	return &cobra.Command{Use: "list", Short: "List the playbooks and campaigns", Args: needs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := t.client()
 			if err != nil {
@@ -45,9 +46,18 @@ func (t *tool) playbookRevisions() *cobra.Command {
 }
 
 func (t *tool) revisions(items []record.Playbook) error {
-	return t.list(items, table{columns: "PLAYBOOK\tREVISION\tVERSION\tAPPLIED\tSOURCE", text: "SOURCE"}, len(items), func(i int) []string {
+	as := table{columns: "PLAYBOOK\tREVISION\tVERSION\tAPPLIED\tSOURCE", text: "SOURCE"}
+	kinds := slices.ContainsFunc(items, func(p record.Playbook) bool { return record.IsCampaign(p.Spec) })
+	if kinds {
+		as.columns = strings.Replace(as.columns, "\t", "\tKIND\t", 1)
+	}
+	return t.list(items, as, len(items), func(i int) []string {
 		p := items[i]
-		return []string{p.Name, strconv.FormatInt(p.Revision, 10), dash(p.Version), when(&p.CreatedTS), dash(sourceText(p.Source))}
+		row := []string{p.Name, strconv.FormatInt(p.Revision, 10), dash(p.Version), when(&p.CreatedTS), dash(sourceText(p.Source))}
+		if kinds {
+			row = slices.Insert(row, 1, p.Manifest().Kind)
+		}
+		return row
 	})
 }
 

@@ -33,7 +33,7 @@ type labelled struct {
 	remove     func(context.Context, string) error
 }
 
-// inHidden returns the paths of hidden files by the schedules and freezes in them. Hidden files that cannot be read are not the user's documents.
+// inHidden returns the paths of hidden files by the documents in them. Hidden files that cannot be read are not the user's documents.
 func inHidden(paths []string) map[playbook.DocumentName]string {
 	found := map[playbook.DocumentName]string{}
 	for _, path := range paths {
@@ -51,11 +51,14 @@ func inHidden(paths []string) map[playbook.DocumentName]string {
 		for _, f := range parsed.Freezes {
 			found[playbook.DocumentName{Kind: "Freeze", Name: f.Name}] = path
 		}
+		for _, c := range parsed.Clusters {
+			found[playbook.DocumentName{Kind: "Cluster", Name: c.Name}] = path
+		}
 	}
 	return found
 }
 
-// prune deletes the schedules and freezes with these labels that are not among those that were applied. It keeps those in hidden files, which
+// prune deletes the documents with these labels that are not among those that were applied. It keeps those in hidden files, which
 // earlier versions applied.
 func (t *tool) prune(ctx context.Context, c *client.Client, labels map[string]string, items []applied, hidden map[playbook.DocumentName]string) ([]applied, error) {
 	stored, err := pruned(ctx, c)
@@ -98,12 +101,21 @@ func pruned(ctx context.Context, c *client.Client) ([]labelled, error) {
 	if err != nil {
 		return nil, err
 	}
+	clusters, err := c.Clusters(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var all []labelled
 	for _, s := range schedules {
 		all = append(all, labelled{"Schedule", s.Name, s.Labels, c.DeleteSchedule})
 	}
 	for _, f := range freezes {
 		all = append(all, labelled{"Freeze", f.Name, f.Labels, c.DeleteFreeze})
+	}
+	for _, cluster := range clusters {
+		if cluster.Revision > 0 {
+			all = append(all, labelled{"Cluster", cluster.ClusterID, cluster.Labels, c.DeleteCluster})
+		}
 	}
 	return all, nil
 }

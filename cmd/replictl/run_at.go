@@ -122,7 +122,7 @@ func (t *tool) startLater(ctx context.Context, c *client.Client, start record.Ru
 		return err
 	}
 	return t.one(s, func(w io.Writer) {
-		_, _ = fmt.Fprintf(w, "schedule %s starts %s revision %d on %s at %s\n", s.Name, s.Spec.Playbook, s.Spec.Revision, s.Spec.Cluster, atText(at, time.Now()))
+		_, _ = fmt.Fprintf(w, "schedule %s starts %s revision %d on %s at %s\n", s.Name, s.Spec.Playbook, s.Spec.Revision, placeText(s.Spec.Cluster), atText(at, time.Now()))
 		width := maxSuggestion
 		if t.draws {
 			width, _ = t.size()

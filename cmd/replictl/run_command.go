@@ -12,10 +12,16 @@ import (
 )
 
 func (t *tool) runPause() *cobra.Command {
-	cmd := t.plainCommand(record.VerbPause, "Start no further action until the run is resumed")
-	cmd.Long = "Start no further action until the run is resumed. Stages that run together end first. A run that is in maintenance finishes\n" +
-		"its open batch and exits maintenance first; it enters again when it is resumed."
-	return cmd
+	command := record.Command{Verb: record.VerbPause}
+	cmd := &cobra.Command{Use: "pause RUN", Short: "Start no further action until the run is resumed", Args: needs("RUN"),
+		Long: `Start no further action until the run is resumed. Stages that run together end first. A run that is in maintenance finishes
+its open batch and exits maintenance first; it enters again when it is resumed.
+
+A campaign begins no further cluster. Its open runs go on, unless --all pauses them too.`,
+		RunE: func(cmd *cobra.Command, args []string) error { return t.command(cmd.Context(), args[0], command) }}
+	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
+	cmd.Flags().BoolVar(&command.All, "all", false, "pause the open runs of a campaign too")
+	return t.completing(cmd, runNames)
 }
 
 func (t *tool) runResume() *cobra.Command {
@@ -32,13 +38,14 @@ on a run that waits for them and is not paused.`,
 			return t.command(cmd.Context(), args[0], command)
 		}}
 	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
+	cmd.Flags().BoolVar(&command.All, "all", false, "also resume the runs of a campaign that pause --all has paused")
 	overrideLimit(cmd, &command.OverrideLimit)
 	return t.completing(cmd, runNames)
 }
 
 // overrideLimit adds the flag to override the limit on nodes that are down.
 func overrideLimit(cmd *cobra.Command, set *bool) {
-	cmd.Flags().BoolVar(set, "override-limit", false, "do not wait for nodes that are down or for missing copies; --reason is required")
+	cmd.Flags().BoolVar(set, "override-limit", false, "do not wait for nodes that are down, for missing copies, or for the rules of the cluster; --reason is required")
 }
 
 // checkOverride refuses that flag without a reason.
@@ -47,15 +54,6 @@ func checkOverride(override bool, reason string) error {
 		return usagef("--override-limit requires --reason: why the cluster can spare more nodes")
 	}
 	return nil
-}
-
-// plainCommand sends a command that has no flags but its reason.
-func (t *tool) plainCommand(verb record.Verb, short string) *cobra.Command {
-	command := record.Command{Verb: verb}
-	cmd := &cobra.Command{Use: string(verb) + " RUN", Short: short, Args: needs("RUN"),
-		RunE: func(cmd *cobra.Command, args []string) error { return t.command(cmd.Context(), args[0], command) }}
-	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
-	return t.completing(cmd, runNames)
 }
 
 func (t *tool) runApprove() *cobra.Command {
@@ -152,13 +150,13 @@ func writeNotUndone(w io.Writer, run *record.Run) {
 		}
 	}
 	if touched > 0 {
-		_, _ = fmt.Fprintf(w, "what was done on %d of %d nodes is not undone: replictl run nodes %s\n", touched, all, run.ID)
+		_, _ = fmt.Fprintf(w, "what was done on %d of %d %ss is not undone: replictl run nodes %s\n", touched, all, noun(run), run.ID)
 	}
 }
 
 // writeRun writes a run after a command.
 func writeRun(w io.Writer, run *record.Run) {
-	_, _ = fmt.Fprintf(w, "run %s of %s on %s: %s\n", run.ID, run.Playbook.Name, run.Cluster, run.State)
+	_, _ = fmt.Fprintf(w, "run %s of %s on %s: %s\n", run.ID, run.Playbook.Name, placeText(run.Cluster), run.State)
 	for _, line := range maintenanceLines(run) {
 		_, _ = fmt.Fprintln(w, line)
 	}

@@ -18,20 +18,23 @@ func (t *tool) runEvents() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return t.one(items, func(w io.Writer) { writeEvents(w, items) })
+				run, err := c.Run(cmd.Context(), runID)
+				if err != nil {
+					return err
+				}
+				return t.one(items, func(w io.Writer) { (&eventPrinter{to: w, campaign: run.Campaign != nil}).printAll(items) })
 			})
 		}}
 	cmd.Flags().Int64Var(&after, "after", 0, "only the events after this `number`")
 	return t.completing(cmd, runNames)
 }
 
-// writeEvents writes events, one per line. A run that at once waits for something else has not continued.
-func writeEvents(w io.Writer, items []record.Event) {
-	events := eventPrinter{to: w}
+// printAll prints events, one per line. A run that at once waits for something else has not continued.
+func (p *eventPrinter) printAll(items []record.Event) {
 	for i, event := range items {
 		if !endsWait(event) || i == len(items)-1 || items[i+1].Type != record.EventRunWaiting {
-			events.print(event)
+			p.print(event)
 		}
 	}
-	events.flush()
+	p.flush()
 }

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/google/uuid"
@@ -20,19 +22,15 @@ func (t *tool) runID(ctx context.Context, c *client.Client, name string) (string
 	if uuid.Validate(name) == nil {
 		return name, nil
 	}
-	filter := client.RunFilter{}
 	if name == lastRun {
-		filter.Cluster, filter.Limit = t.settings.cluster, 1
+		return t.lastRunID(ctx, c)
 	}
-	runs, err := c.Runs(ctx, filter)
+	runs, err := c.Runs(ctx, client.RunFilter{Children: true})
+	if refused := new(client.Error); errors.As(err, &refused) && refused.Status == http.StatusBadRequest { // a version without campaigns
+		runs, err = c.Runs(ctx, client.RunFilter{})
+	}
 	if err != nil {
 		return "", err
-	}
-	if name == lastRun {
-		if len(runs) == 0 {
-			return "", noRun("there is no run" + ofCluster(t.settings.cluster))
-		}
-		return runs[0].ID, nil
 	}
 	found := []string{}
 	for i := range runs {
@@ -50,6 +48,39 @@ func (t *tool) runID(ctx context.Context, c *client.Client, name string) (string
 		return found[0], nil
 	}
 	return "", usagef("%q is the beginning of the ids of %d runs: %s; write more of the one that you mean", name, len(found), list(found))
+}
+
+// lastRunID returns the newest run that is not a child.
+func (t *tool) lastRunID(ctx context.Context, c *client.Client) (string, error) {
+	for _, limit := range []int{recentRuns, 0} {
+		runs, err := t.runsInSettings(ctx, c, client.RunFilter{Cluster: t.settings.cluster, Limit: limit})
+		if err != nil {
+			return "", err
+		}
+		if at := slices.IndexFunc(runs, func(r record.Run) bool { return r.Parent == nil }); at >= 0 {
+			return runs[at].ID, nil
+		}
+	}
+	return "", noRun("there is no run" + ofCluster(t.settings.cluster))
+}
+
+// runsInSettings lists runs. If their cluster comes from a context or the environment, it adds the campaigns that cover it.
+func (t *tool) runsInSettings(ctx context.Context, c *client.Client, filter client.RunFilter) ([]record.Run, error) {
+	runs, err := c.Runs(ctx, filter)
+	if err != nil || filter.Cluster == "" || t.settings.clusterGiven {
+		return runs, err
+	}
+	cluster := filter.Cluster
+	filter.Cluster, filter.Children = "", false
+	others, err := c.Runs(ctx, filter)
+	runs = append(runs, slices.DeleteFunc(others, func(r record.Run) bool {
+		return r.Cluster == cluster || !record.MatchesCluster([]string{r.Cluster}, cluster)
+	})...)
+	slices.SortStableFunc(runs, func(a, b record.Run) int { return b.CreatedTS.Compare(a.CreatedTS) })
+	if filter.Limit > 0 {
+		runs = runs[:min(len(runs), filter.Limit)]
+	}
+	return runs, err
 }
 
 func ofCluster(cluster string) string {

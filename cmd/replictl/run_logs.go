@@ -14,6 +14,8 @@ import (
 
 // actionLog is what an action of a node printed and returned.
 type actionLog struct {
+	Cluster  string             `json:"cluster,omitempty"` // with RunID, in the logs of a campaign
+	RunID    string             `json:"run_id,omitempty"`
 	Node     string             `json:"node"`
 	Stage    string             `json:"stage"`
 	Pass     record.PassKind    `json:"pass"`
@@ -30,7 +32,7 @@ type actionLog struct {
 func (t *tool) runLogs() *cobra.Command {
 	cmd := &cobra.Command{Use: "logs RUN [NODE]", Short: "Show what the actions of a run printed and returned", Args: needs("RUN", "[NODE]"),
 		Long: `Show each action of a run, or of one of its nodes: how it ended, the last part of its standard output and error, and its
-payload. For an attempt that was retried, only how it ended is kept.`,
+payload. For an attempt that was retried, only how it ended is kept. For a campaign, NODE is a cluster.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return t.withRun(cmd.Context(), args[0], func(c *client.Client, runID string) error {
 				nodes, err := c.RunNodes(cmd.Context(), runID, nil, 0)
@@ -43,8 +45,17 @@ payload. For an attempt that was retried, only how it ended is kept.`,
 						known, logs = true, append(logs, logsOf(&nodes[i])...)
 					}
 				}
+				run, err := c.Run(cmd.Context(), runID)
+				if err != nil {
+					return err
+				}
 				if !known {
-					return noRun(fmt.Sprintf("run %s has no node %q", runID, args[1]))
+					return noRun(fmt.Sprintf("run %s has no %s %q", runID, noun(&run), args[1]))
+				}
+				if run.Campaign != nil {
+					if logs, err = childLogs(cmd.Context(), c, nodes, strings.Join(args[1:], "")); err != nil {
+						return err
+					}
 				}
 				return t.one(logs, func(w io.Writer) { writeLogs(w, logs) })
 			})
@@ -67,6 +78,9 @@ func writeLogs(w io.Writer, logs []actionLog) {
 	}
 	for i := range logs {
 		log := &logs[i]
+		if log.RunID != "" && (i == 0 || logs[i-1].RunID != log.RunID) {
+			_, _ = fmt.Fprintf(w, "cluster %s, run %s:\n", log.Cluster, log.RunID)
+		}
 		line := fmt.Sprintf("%s  %s/%s  attempt %d  %s", log.Node, passName(log.Stage, log.Pass, 0), log.Step, log.Attempt, log.State)
 		if log.ExitCode != nil && (log.Error == nil || log.Error.Code != record.CodeExit || log.Error.Data["exit_code"] == nil) { // its error says it
 			line += fmt.Sprintf("  exit code %d", *log.ExitCode)
@@ -101,5 +115,5 @@ func followed(logs []actionLog, i int) bool {
 		return false
 	}
 	this, next := &logs[i], &logs[i+1]
-	return this.Node == next.Node && this.Stage == next.Stage && this.Pass == next.Pass && this.Step == next.Step
+	return this.RunID == next.RunID && this.Node == next.Node && this.Stage == next.Stage && this.Pass == next.Pass && this.Step == next.Step
 }

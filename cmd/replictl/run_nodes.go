@@ -15,7 +15,7 @@ import (
 func (t *tool) runNodes() *cobra.Command {
 	var states []string
 	var limit int
-	cmd := &cobra.Command{Use: "nodes RUN", Short: "List the nodes of a run", Args: needs("RUN"),
+	cmd := &cobra.Command{Use: "nodes RUN", Short: "List the nodes of a run, or the clusters of a campaign", Args: needs("RUN"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 0 {
 				return errNegativeLimit
@@ -25,13 +25,12 @@ func (t *tool) runNodes() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				items = cutList(t, items, limit, "nodes")
-				run := record.Run{}
-				atWork := func(n record.RunNode) bool { return n.State == record.NodeRunning && nodeReason(&n) == "" }
-				if t.format == "table" && slices.ContainsFunc(items, atWork) {
-					if run, err = c.Run(cmd.Context(), runID); err != nil {
-						return err
-					}
+				run, err := c.Run(cmd.Context(), runID)
+				if err != nil {
+					return err
+				}
+				if items = cutList(t, items, limit, noun(&run)+"s"); run.Campaign != nil {
+					return t.listClusters(items)
 				}
 				slices.SortFunc(items, func(a, b record.RunNode) int { return record.CompareIDs(a.Node, b.Node) })
 				return t.list(items, table{columns: "NODE\tSTATE\tMEMBERSHIP\tSTAGE\tACTIONS\tREASON", text: "REASON", spare: []string{"ACTIONS", "MEMBERSHIP"}}, len(items), func(i int) []string {

@@ -54,7 +54,10 @@ func (t *tool) resolve(ctx context.Context, name string, command record.Command)
 			return fmt.Errorf("node %s of run %s is resolved as %s, but cannot be shown: %w", command.Node, runID, command.State, err)
 		}
 		return t.one(run, func(w io.Writer) {
-			writeRun(w, &run)
+			if writeRun(w, &run); run.Campaign != nil {
+				writeResolvedCluster(w, &node)
+				return
+			}
 			_, _ = fmt.Fprintln(w, resolvedLine(&node, &run))
 		})
 	})

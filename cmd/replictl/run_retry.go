@@ -25,7 +25,10 @@ nodes that failed in its open stage, and resumes. Budgets start again from zero,
 If an action may still be running on a node, resolve that node first.
 
 The run keeps its revision of the playbook. With --revision, a run that has ended stays as it is. A new run of that
-revision then takes the nodes that are not done, each from its first step, with the same params.`,
+revision then takes the nodes that are not done, each from its first step, with the same params.
+
+A campaign can be retried while it runs, and --node names its clusters. Their runs continue where they stopped. With
+--revision latest, the same campaign starts new runs for their unfinished nodes, and uses the latest playbooks from then on.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if timeout < 0 {
 				return usagef("--wait-timeout cannot be negative")
@@ -52,7 +55,11 @@ revision then takes the nodes that are not done, each from its first step, with 
 
 func (t *tool) retry(ctx context.Context, name string, command record.Command, revision string, wait bool, timeout time.Duration) error {
 	return t.withRun(ctx, name, func(c *client.Client, runID string) error {
-		if revision != "" {
+		run, err := c.Run(ctx, runID)
+		if err != nil {
+			return err
+		}
+		if revision != "" && run.Campaign == nil {
 			started, is, err := t.retryWith(ctx, c, runID, revision, command)
 			switch {
 			case err != nil:
@@ -63,11 +70,14 @@ func (t *tool) retry(ctx context.Context, name string, command record.Command, r
 				return t.writeRetried(runID, &started)
 			}
 		}
-		run, err := c.Command(ctx, runID, command)
+		if run.Campaign != nil {
+			run, err = t.retryCampaign(ctx, c, runID, command, revision)
+		} else if run, err = c.Command(ctx, runID, command); err == nil {
+			t.noteNewerRevision(ctx, c, &run)
+		}
 		if err != nil {
 			return err
 		}
-		t.noteNewerRevision(ctx, c, &run)
 		if !wait {
 			return t.one(run, func(w io.Writer) { writeRun(w, &run) })
 		}

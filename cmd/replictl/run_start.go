@@ -31,12 +31,15 @@ type startFlags struct {
 
 func (t *tool) runStart() *cobra.Command {
 	var flags startFlags
-	cmd := &cobra.Command{Use: "start PLAYBOOK [--cluster C]", Short: "Run a playbook on a cluster", Args: needs("PLAYBOOK"),
+	cmd := &cobra.Command{Use: "start PLAYBOOK [--cluster C]", Short: "Run a playbook on a cluster, or a campaign on many", Args: needs("PLAYBOOK"),
 		Long: `Run a playbook on a cluster. With --wait, show the run until it ends; the exit code says how it ended.
 
 With --at, the run starts once, at that time. This creates a schedule; replictl schedule delete revokes it. Write the time
 as 03:00 (the next one), '2026-12-29 03:00', 2026-12-29T03:00:00+01:00, or relative to now, such as +2h or +6d. A time
-without an offset is in your time zone.`,
+without an offset is in your time zone.
+
+PLAYBOOK may be a campaign. It is for all clusters, unless --cluster gives a pattern or --node names some. The cluster of
+a context or of RCTL_CLUSTER does not narrow it.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return t.start(cmd.Context(), args[0], flags) }}
 	f := cmd.Flags()
 	f.StringP("cluster", "c", "", "the `cluster` to run on")
@@ -56,10 +59,6 @@ without an offset is in your time zone.`,
 }
 
 func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
-	cluster, err := t.chosenCluster(ctx)
-	if err != nil {
-		return err
-	}
 	switch {
 	case flags.ifBusy != "" && flags.ifBusy != "queue" && flags.ifBusy != "fail":
 		return usagef("%q is not a valid --if-busy: use queue or fail", flags.ifBusy)
@@ -72,6 +71,10 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 		return err
 	}
 	at, err := readAt(flags, time.Now())
+	if err != nil {
+		return err
+	}
+	cluster, err := t.clusterFor(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -90,14 +93,19 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 		return err
 	}
 	t.warn(found.Warnings)
-	if t.asks && !flags.yes {
-		if err := t.confirm(ctx, c, applied, cluster, flags, at); err != nil {
-			return err
-		}
-	}
 	start := record.RunRequest{Playbook: name, Revision: applied.Revision, Cluster: cluster, Params: params,
 		Where: flags.where, Nodes: flags.nodes,
 		Reason: flags.reason, IfBusy: flags.ifBusy, OverrideFreeze: flags.override, OverrideLimit: flags.pastLimit}
+	switch {
+	case !t.asks || flags.yes:
+	case record.IsCampaign(applied.Spec):
+		err = t.confirmCampaign(ctx, c, start, at)
+	default:
+		err = t.confirm(ctx, c, applied, cluster, flags, at)
+	}
+	if err != nil {
+		return err
+	}
 	if !at.IsZero() {
 		return t.startLater(ctx, c, start, at)
 	}
@@ -121,7 +129,7 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 
 // writeStarted writes a run that was started, and what it waits for. Its hints take at most width columns.
 func writeStarted(w io.Writer, run *record.Run, width int) {
-	_, _ = fmt.Fprintf(w, "run %s of %s revision %d on %s: %s\n", run.ID, run.Playbook.Name, run.Playbook.Revision, run.Cluster, run.State)
+	_, _ = fmt.Fprintf(w, "run %s of %s revision %d on %s: %s\n", run.ID, run.Playbook.Name, run.Playbook.Revision, placeText(run.Cluster), run.State)
 	if run.Error != nil { // it ended at once
 		_, _ = fmt.Fprintln(w, "  "+run.Error.Message)
 	}

@@ -36,7 +36,7 @@ func (t *tool) scheduleList() *cobra.Command {
 			}
 			return t.list(items, table{columns: "SCHEDULE\tPLAYBOOK\tCLUSTER\tCRON\tTIME ZONE\tNEXT\tLAST\tRESULT", text: "RESULT", spare: []string{"LAST", "TIME ZONE"}}, len(items), func(i int) []string {
 				s := items[i]
-				return []string{s.Name, s.Spec.Playbook, s.Spec.Cluster, cronText(&s.Spec), s.Spec.TimeZone, nextText(&s.Schedule), when(lastDue(&s.Schedule)), lastResult(&s.Schedule)}
+				return []string{s.Name, s.Spec.Playbook, selectedText(s.Spec.Cluster, s.Spec.Selector), cronText(&s.Spec), s.Spec.TimeZone, nextText(&s.Schedule), when(lastDue(&s.Schedule)), lastResult(&s.Schedule)}
 			})
 		}}
 }
@@ -145,7 +145,7 @@ func scheduleLines(s *record.Schedule) [][]string {
 			times[1] += " (" + atText(*at, now) + ")"
 		}
 	}
-	lines := [][]string{{"Schedule:", s.Name + " revision " + strconv.FormatInt(s.Revision, 10)}, {"Playbook:", playbook}, {"Cluster:", s.Spec.Cluster},
+	lines := [][]string{{"Schedule:", s.Name + " revision " + strconv.FormatInt(s.Revision, 10)}, {"Playbook:", playbook}, {"Cluster:", selectedText(s.Spec.Cluster, s.Spec.Selector)},
 		{"Params:", params}, {"Where:", dash(s.Spec.Where)}, times, {"Start within:", s.Spec.StartWithin},
 		{"If running:", string(s.Spec.IfRunning)}, {"Next:", nextText(s)}}
 	if s.Spec.Reason != "" {
@@ -208,6 +208,9 @@ func (t *tool) deleteCommand(kind, short string, source names, remove func(*clie
 				return err
 			}
 			return t.one(map[string]any{"kind": kind, "name": args[0], "deleted": true}, func(w io.Writer) {
+				if kind == "cluster" {
+					_, _ = fmt.Fprint(w, "the document of ")
+				}
 				_, _ = fmt.Fprintf(w, "%s %s is deleted\n", kind, args[0])
 			})
 		}}

@@ -20,6 +20,7 @@ import (
 type settings struct {
 	servers                   []string
 	token, cluster, caFile    string
+	clusterGiven              bool // by --cluster
 	format                    string
 	logLevel, logFormat       string
 	contextName, contextsFile string
@@ -100,7 +101,7 @@ func (s *settings) load(flags *pflag.FlagSet) error {
 	if err := s.readContext(v, flags, file); err != nil {
 		return err
 	}
-	s.servers = v.servers()
+	s.servers, s.clusterGiven = v.servers(), flags.Changed("cluster")
 	s.cluster, s.token, s.format, s.caFile = v.text("cluster"), v.text("token"), v.text("output"), v.text("ca_file")
 	s.logLevel, s.logFormat = v.text("log-level"), v.text("log-format")
 	switch {

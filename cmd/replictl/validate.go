@@ -13,7 +13,7 @@ import (
 func (t *tool) validate() *cobra.Command {
 	var from sources
 	var offline bool
-	cmd := &cobra.Command{Use: "validate -f FILE…", Short: "Check playbooks, schedules and freezes without storing them", Args: cobra.ArbitraryArgs,
+	cmd := &cobra.Command{Use: "validate -f FILE…", Short: "Check documents without storing them", Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			found, err := t.read(from, args)
 			if err != nil {

@@ -15,6 +15,7 @@ import (
 func validateOffline(files []client.File) (items []client.Applied, unchecked []string, err error) {
 	var problems record.Problems
 	var schedules []*playbook.Schedule
+	var campaigns []*playbook.Playbook
 	playbooks := map[string]*playbook.Playbook{}
 	from := playbook.Names{}
 	for _, f := range files {
@@ -38,7 +39,9 @@ func validateOffline(files []client.File) (items []client.Applied, unchecked []s
 			for _, w := range p.Spec.Warnings() {
 				items[len(items)-1].Warnings = append(items[len(items)-1].Warnings, client.Problem(w))
 			}
-			playbooks[p.Name] = p
+			if playbooks[p.Name] = p; p.Spec.IsCampaign() {
+				items[len(items)-1].Kind, campaigns = record.KindCampaign, append(campaigns, p)
+			}
 		}
 		for _, s := range documents.Schedules {
 			add("Schedule", s.Name, "")
@@ -51,6 +54,19 @@ func validateOffline(files []client.File) (items []client.Applied, unchecked []s
 			add("Freeze", f.Name, "")
 			for _, w := range f.Warnings(time.Now()) {
 				items[len(items)-1].Warnings = append(items[len(items)-1].Warnings, client.Problem(w))
+			}
+		}
+		for _, c := range documents.Clusters {
+			add("Cluster", c.Name, "")
+			for _, w := range c.Warnings() {
+				items[len(items)-1].Warnings = append(items[len(items)-1].Warnings, client.Problem(w))
+			}
+		}
+	}
+	for _, campaign := range campaigns {
+		for _, stage := range campaign.Spec.Stages {
+			if p := playbooks[stage.Run.Playbook]; p != nil && p.Spec.IsCampaign() {
+				problems = append(problems, stage.Run.Problem(fmt.Sprintf("%q is a campaign, and a campaign starts only playbooks; copy its stages instead", p.Name)))
 			}
 		}
 	}

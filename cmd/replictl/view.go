@@ -16,6 +16,7 @@ type view struct {
 	run         record.Run
 	unwell      []record.RunNode // some of the nodes that are in one of record.UnwellStates
 	resolved    []record.RunNode // those that the run's error names and that an operator has resolved as DONE since
+	open        []record.RunNode // some clusters of a campaign whose runs are open
 	disabled    string           // the nodes that the run leaves out because they are disabled
 	noProbe     string           // those that have no probe
 	lost        error            // why the stream of events was interrupted; nil while it is open
@@ -27,6 +28,9 @@ const maxUnwell = 8
 
 // readUnwell reads the nodes that are not well, if there are any.
 func (v *view) readUnwell(ctx context.Context, c *client.Client) error {
+	if err := v.readOpen(ctx, c); err != nil {
+		return err
+	}
 	v.unwell = nil
 	halfway := len(record.UnwellStates) - 1
 	for _, states := range [][]record.NodeState{record.UnwellStates[:halfway], record.UnwellStates[halfway:]} {
@@ -94,7 +98,7 @@ func draw(v view, width, most int, now time.Time) []string {
 	for _, line := range stageLines(&v.run, width) {
 		lines = append(lines, cut(line, width))
 	}
-	for _, line := range append(stageErrorLines(&v.run), unwellLines(v)...) {
+	for _, line := range slices.Concat(stageErrorLines(&v.run), attentionLines(&v.run), unwellLines(v), openLines(v)) {
 		lines = append(lines, wrap(line, width, most)...)
 	}
 	return lines
@@ -158,10 +162,11 @@ func suggestionLines(suggestions []suggestion, width int) []string {
 func headLines(v view, now time.Time) []string {
 	run := &v.run
 	lines := []string{
-		fmt.Sprintf("run %s  %s revision %d on %s", run.ID, run.Playbook.Name, run.Playbook.Revision, run.Cluster),
+		fmt.Sprintf("run %s  %s revision %d on %s", run.ID, run.Playbook.Name, run.Playbook.Revision, placeText(run.Cluster)),
 		string(run.State) + age(run, now),
 		timesLine(run),
 	}
+	lines = append(lines, familyLines(run)...)
 	if run.Where != "" {
 		lines = append(lines, "where: "+run.Where)
 	}
@@ -285,7 +290,7 @@ func timesLine(run *record.Run) string {
 	if run.EndTS != nil {
 		line += ", ended at " + when(run.EndTS)
 	}
-	if run.EndTS != nil && run.FinishTS != nil && run.FinishTS.Sub(*run.EndTS) >= time.Second {
+	if run.EndTS != nil && run.FinishTS != nil && run.Parent == nil && run.Campaign == nil && run.FinishTS.Sub(*run.EndTS) >= time.Second {
 		line += ", nothing unsettled since " + when(run.FinishTS)
 	}
 	return line
@@ -307,7 +312,14 @@ const stageColumns = 33
 
 // stageLines are one line per stage and pass, and one for all nodes. The counts come first; the bar gets the width that they leave.
 func stageLines(run *record.Run, width int) []string {
-	longest, counted := len("nodes"), len(counts(run.Counts))
+	if run.Campaign != nil { // it has no batches
+		plain := *run
+		plain.Stages, run = slices.Clone(run.Stages), &plain
+		for i := range plain.Stages {
+			plain.Stages[i].Batch = 0
+		}
+	}
+	longest, counted := len(noun(run)+"s"), len(counts(run.Counts))
 	for i := range run.Stages {
 		longest, counted = max(longest, len(stageName(&run.Stages[i]))), max(counted, len(counts(run.Stages[i].Counts)))
 	}
@@ -324,7 +336,7 @@ func stageLines(run *record.Run, width int) []string {
 		stage := &run.Stages[i]
 		lines = append(lines, stageLine(stage, longest, bar))
 	}
-	lines = append(lines, fmt.Sprintf("  %-*s  %-11s  %-11s %s%s", longest, "nodes", "", "", meter(run.Counts, 0, bar), counts(run.Counts)))
+	lines = append(lines, fmt.Sprintf("  %-*s  %-11s  %-11s %s%s", longest, noun(run)+"s", "", "", meter(run.Counts, 0, bar), counts(run.Counts)))
 	if marks := legend(run); bar >= minMeter && marks != "" {
 		lines = append(lines, fmt.Sprintf("  %-*s  %s", longest, "bars", marks))
 	}

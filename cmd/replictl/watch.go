@@ -51,6 +51,7 @@ func (w *watcher) watch(ctx context.Context, connect func(stream)) (record.Run, 
 	}
 	w.shown, w.stale = view{run: run}, true
 	if w.lines != nil {
+		w.lines.campaign = run.Campaign != nil
 		defer w.lines.flush()
 	}
 
@@ -104,7 +105,7 @@ func (w *watcher) show(ctx context.Context, updates <-chan func(), ended <-chan 
 
 // blocked reports whether only an operator can move the run.
 func blocked(run record.Run) bool {
-	return run.State == record.RunPaused || waitsForApproval(&run)
+	return run.State == record.RunPaused || waitsForApproval(&run) || waitsForChild(&run)
 }
 
 func (w *watcher) event(event record.Event) {

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/apitest"
+)
+
+const demoDocument = "apiVersion: replicante.io/v1\nkind: Cluster\nmetadata: {name: demo, labels: {engine: redis}}\nspec: {max_unavailable: 1}\n"
+
+func (d *operator) shows(text string, wanted ...string) {
+	d.t.Helper()
+	for _, want := range wanted {
+		if !strings.Contains(strings.Join(strings.Fields(text), " "), want) {
+			d.t.Errorf("%q is missing in\n%s", want, text)
+		}
+	}
+}
+
+func TestTheDocumentOfAClusterIsAppliedShownAndPruned(t *testing.T) {
+	d := newOperator(t)
+	d.Nodes("other", "node-1")
+	d.write(d.file, apitest.Playbook+"---\n"+apitest.Campaign+"---\n"+demoDocument)
+	for _, args := range [][]string{{"validate", "--offline"}, {"validate"}, {"apply"}} {
+		d.shows(d.ok(append(args, "-f", d.file)...), "Campaign everywhere", "Cluster demo")
+	}
+	d.shows(d.ok("playbook", "list"), "everywhere Campaign", "restart Playbook")
+	if out := d.ok("cluster", "list", "-l", "engine=redis"); strings.Contains(out, "other") || !strings.Contains(out, "engine=redis") {
+		t.Error(out)
+	}
+	d.shows(d.ok("cluster", "get", "demo"), "Max unavailable: 1")
+	d.write(d.file, d.ok("cluster", "get", "demo", "-o", "yaml"))
+	d.shows(d.ok("apply", "-f", d.file), "unchanged")
+	d.shows(d.ok("cluster", "delete", "demo"), "the document of cluster demo is deleted")
+	d.ok("apply", "-f", d.file)
+	d.write(d.file, apitest.Playbook)
+	d.shows(d.ok("apply", "-f", d.file, "--prune", "-l", "engine=redis"), "Cluster demo - - deleted")
+}
+
+func TestOnlyTheFlagNarrowsACampaign(t *testing.T) {
+	d := newOperator(t)
+	d.write(d.file, apitest.Playbook+"---\n"+apitest.Campaign)
+	d.ok("apply", "-f", d.file)
+	d.Planned(record.Plan{Cluster: "*", Stages: []record.PlanStage{}, Campaign: &record.PlanCampaign{Unselected: []string{"x"}, WithoutNodes: []string{"y"},
+		Stages: []record.PlanCampaignStage{{Name: "s", AtOnce: []int{1, 5}, Clusters: []record.PlanCluster{
+			{Cluster: "a"}, {Cluster: "b", Waiting: &record.Wait{For: record.WaitFreeze, Data: record.Document{"freeze": "sales"}}}}}}}})
+	d.ok("run", "start", "everywhere")
+	t.Setenv("RCTL_CLUSTER", "demo")
+	d.shows(d.ok("plan", "everywhere"), "on all clusters", "stage s: 2 clusters", "at once: 1, then 5", "a - can begin", "b - it is frozen by freeze sales",
+		"no stage is for: 1 cluster: x", "without nodes, so skipped: 1 cluster: y")
+	d.ok("run", "start", "everywhere", "--at", "+2h")
+	d.ok("run", "start", "everywhere", "--cluster", "de*")
+	d.ok("run", "start", "restart")
+	_, starts, _ := d.Received()
+	for i, want := range []string{"*", "*", "*", "de*", "demo"} {
+		if starts[i].Cluster != want {
+			t.Errorf("request %d is for %q, not %q", i, starts[i].Cluster, want)
+		}
+	}
+}
+
+func TestACampaignShowsItsChildrenAndTakesTheCommandsOfRuns(t *testing.T) {
+	d := newOperator(t)
+	d.Nodes("other", "node-1")
+	d.write(d.file, apitest.Playbook+"---\n"+apitest.Campaign)
+	d.ok("apply", "-f", d.file)
+	id := read[record.Run](t, d.ok("run", "start", "everywhere", "-o", "json")).ID
+	running, paused := d.StartChild(id, "demo", record.RunRunning), d.StartChild(id, "other", record.RunPaused)
+	d.shows(d.ok("run", "get", "last"), "other needs a person: run "+paused+" is paused demo: run "+running, "replictl run get "+paused, "clusters [")
+	d.shows(d.ok("run", "nodes", id), "REASON other RUNNING - "+paused+" its run is paused demo RUNNING - "+running)
+	d.shows(d.ok("run", "events", id), "cluster other: RUNNING")
+	d.shows(d.ok("run", "get", paused[:13]), "of campaign everywhere, run "+id)
+	d.fails(exitError, `has no cluster "x"`, "run", "logs", id, "x")
+	if out := d.ok("run", "list"); strings.Contains(out, paused) || !strings.Contains(out, "a person is needed in 1 cluster") {
+		t.Error(out)
+	}
+	d.shows(d.ok("run", "list", "--children"), id, paused, "child of everywhere")
+	t.Setenv("RCTL_CLUSTER", "demo")
+	d.shows(d.ok("run", "list"), id, running)
+	d.shows(d.ok("run", "list", "--campaign", "last"), paused, running)
+	d.ok("run", "pause", "last", "--all")
+	d.ok("run", "resume", id, "--all")
+	d.shows(d.ok("run", "retry", id, "--revision", "latest"), id)
+	d.fails(exitUsage, "only --revision latest", "run", "retry", id, "--revision", "1")
+	if _, starts, got := d.Received(); len(starts) != 1 || !got[0].All || !got[1].All || !got[2].Latest {
+		t.Errorf("%+v %+v", starts, got)
+	}
+	d.Move(id, apitest.Change{State: record.RunRunning, Event: record.EventRunWaiting,
+		Waiting: &record.Wait{For: record.WaitChild, Node: "other", Data: record.Document{"run": paused, "needs": "pause"}}})
+	d.fails(exitNotFinished, "run get "+paused, "run", "watch", id)
+}
+
+func TestSmallMistakesGetAHint(t *testing.T) {
+	d := newOperator(t)
+	folder := filepath.Dir(d.file)
+	if err := os.Mkdir(filepath.Join(folder, "more"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	d.write(filepath.Join(folder, "more", "demo.yaml"), demoDocument)
+	d.shows(d.run("apply", "-f", folder).err, "not read without -R")
+	d.fails(exitError, "did you mean "+d.file+"?", "apply", "-f", filepath.Join(folder, "restart.yml"))
+	d.fails(exitError, "the newest is 1", "run", "start", "restart", "--revision", "9")
+	d.Fail(&record.RejectedError{Code: record.CodePlaybookNotFound, Data: record.Document{"playbook": "restart", "revision": int64(9)}})
+	d.fails(exitError, "the newest is 1", "plan", "restart", "--revision", "9")
+	if line := pickLine(&record.PlanStage{Pick: &record.PlanPick{Count: 1}, OnFailure: "abort"}); strings.Contains(line, "takes its place") {
+		t.Error(line)
+	}
+}
