@@ -16,10 +16,8 @@ func TestACampaignSpeaksForItsChildren(t *testing.T) {
 			notify.Hook{Name: "team", Format: notify.FormatSlack, Clusters: []string{"orders"}}, notify.Hook{Name: "pager", Format: notify.FormatPagerDuty})
 		w.lead()
 		defer w.kill()
-		w.start("parent")
-		w.start("child")
-		w.must(w.commit("child", func(c *record.Commit) { c.Run.Parent = &record.Parent{RunID: "parent", Campaign: "restart"} }))
-		w.must(w.commit("parent", func(c *record.Commit) { c.Run.Cluster, c.Run.Campaign = record.AllClusters, &record.Campaign{} }))
+		w.start("parent", func(run *record.Run) { run.Cluster, run.Campaign = record.AllClusters, &record.Campaign{} })
+		w.start("child", func(run *record.Run) { run.Parent = &record.Parent{RunID: "parent", Campaign: "restart"} })
 		for _, step := range []func(){
 			func() { w.waits("child", record.WaitPause) },
 			func() {

@@ -169,11 +169,14 @@ func (w *world) claim() {
 }
 
 // start creates a run.
-func (w *world) start(id string) {
+func (w *world) start(id string, changes ...func(*record.Run)) {
 	w.t.Helper()
 	now := record.Now()
 	run := record.Run{ID: id, Cluster: "orders", Playbook: record.PlaybookCopy{Name: "restart", Revision: 3}, State: record.RunRunning, Term: w.term,
 		Seq: 1, Rev: 1, CommitID: id + ".1", CreatedTS: now, UpdateTS: now, RequestedBy: "alice", Concurrency: record.Exclusive}
+	for _, change := range changes {
+		change(&run)
+	}
 	w.must(w.writes.Create(w.t.Context(), w.term, record.Commit{ID: run.CommitID, Run: run,
 		Events: []record.Event{{RunID: id, Seq: 1, TS: now, Type: record.EventRunCreated}}}))
 	w.heads[id] = run
