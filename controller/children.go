@@ -28,8 +28,9 @@ const (
 
 // children is what campaigns know of clusters, and how they start and command their runs.
 type children struct {
-	term  *term
-	calls chan struct{} // holds a token for each call
+	term       *term
+	configured []record.Binding
+	calls      chan struct{} // holds a token for each call
 
 	mu    sync.Mutex // no other lock is taken under it
 	specs map[revision]*playbook.Spec
@@ -40,8 +41,8 @@ type revision struct {
 	number   int64
 }
 
-func newChildren(t *term) *children {
-	return &children{term: t, calls: make(chan struct{}, maxChildCalls), specs: map[revision]*playbook.Spec{}}
+func newChildren(t *term, configured []record.Binding) *children {
+	return &children{term: t, configured: configured, calls: make(chan struct{}, maxChildCalls), specs: map[revision]*playbook.Spec{}}
 }
 
 // Clusters implements campaign.Fleet. They are sorted.
@@ -252,6 +253,7 @@ func (c *children) checkRights(ctx context.Context, parent *record.Run, order ca
 	if err != nil {
 		return "", err
 	}
+	bindings = append(bindings, c.configured...)
 	target := access.Target{Cluster: order.Cluster, Playbook: order.Child.Playbook}
 	if by := parent.Campaign.StartedBy; by != nil && !access.Can(*by, bindings, access.Start, target) {
 		return "", &record.RejectedError{Code: record.CodeNoRight, Data: record.Document{"caller": by.Actor(), "cluster": target.Cluster, "playbook": target.Playbook}}

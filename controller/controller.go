@@ -66,6 +66,8 @@ type Config struct {
 	Wall func() time.Time
 	// ScheduleResult is told what became of each due time of a schedule, with the code of the reason; it may be nil.
 	ScheduleResult func(state record.FiringState, code string)
+	// Bindings are those of the configuration. They hold beside the stored ones when a campaign starts a child.
+	Bindings []record.Binding
 	// Hooks are told what happens to runs; nil: nobody is.
 	Hooks *notify.Hooks
 	// KnownToOthers rejects documents that not all replicas know, so that any of them can lead next; nil: there are no others.

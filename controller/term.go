@@ -72,7 +72,7 @@ func newTerm(config Config, of record.Term) *term {
 		reviving:  make(chan struct{}, 1),
 		changing:  make(chan struct{}, 1), scheduleResult: config.ScheduleResult, knownToOthers: config.KnownToOthers,
 	}
-	t.scheduler, t.children = newScheduler(t), newChildren(t)
+	t.scheduler, t.children = newScheduler(t), newChildren(t, config.Bindings)
 	if t.wall = config.Wall; t.wall == nil {
 		t.wall = clock.Now
 	}

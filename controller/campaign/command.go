@@ -55,7 +55,7 @@ func (e *Engine) pause(c policy.Command) *record.RejectedError {
 		return c.WrongState(e.ledger, record.RunRunning)
 	}
 	e.ledger.Stop(record.RunPausing)
-	c.Record(e.ledger, record.Event{Type: record.EventRunPausing, Data: withAll(c)})
+	c.Report(e.ledger, record.Event{Type: record.EventRunPausing, Data: withAll(c)})
 	for _, n := range e.ledger.Filter(followed) {
 		child := *n.Child()
 		moves := begins(child.Order) || child.Order == record.OrderResume || child.State == record.RunRunning || child.State == record.RunPending
@@ -78,7 +78,7 @@ func (e *Engine) resume(c policy.Command) *record.RejectedError {
 		e.ledger.AcceptFailedClusters(e.ledger.Run.StageIndex, e.ledger.Stage().Counts[record.NodeFailed])
 	}
 	e.ledger.Resume()
-	c.Record(e.ledger, record.Event{Type: record.EventRunResumed, Data: withAll(c)})
+	c.Report(e.ledger, record.Event{Type: record.EventRunResumed, Data: withAll(c)})
 	for _, n := range with {
 		e.tell(n, record.OrderResume)
 	}
@@ -92,7 +92,7 @@ func (e *Engine) cancel(c policy.Command) *record.RejectedError {
 	}
 	e.ledger.SetKill(c.Kill)
 	e.stop(&record.Error{Code: record.CodeCancelled, Data: byWhom(c)})
-	c.Record(e.ledger, record.Event{Type: record.EventRunCancelling})
+	c.Report(e.ledger, record.Event{Type: record.EventRunCancelling})
 	return nil
 }
 
@@ -137,7 +137,7 @@ func (e *Engine) retry(c policy.Command) *record.RejectedError {
 	})
 	e.ledger.Rewind(revised)
 	ids := ledger.IDs(clusters)
-	c.Record(e.ledger, record.Event{Type: record.EventRunRetried, Data: record.Document{
+	c.Report(e.ledger, record.Event{Type: record.EventRunRetried, Data: record.Document{
 		"nodes": int64(len(ids)), "named": ledger.ListData(ids[:min(len(ids), ledger.MaxEventNames)]),
 	}})
 	for _, n := range clusters {
@@ -194,7 +194,7 @@ func (e *Engine) resolve(c policy.Command) *record.RejectedError {
 		return c.Rejection(e.ledger, record.CodeWrongState, record.Document{
 			"verb": string(c.Verb), "node": c.Node, "state": string(n.State), "allowed": []any{string(record.NodeFailed)}})
 	}
-	c.Record(e.ledger, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
+	c.Report(e.ledger, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
 	e.passCluster(n, &record.Error{Code: record.CauseResolved, Data: withText(byWhom(c), "state", string(c.State))})
 	return nil
 }
@@ -253,7 +253,7 @@ func (e *Engine) approve(c policy.Command) *record.RejectedError {
 	if rejected != nil {
 		return rejected
 	}
-	c.Record(e.ledger, answer(stage, true))
+	c.Report(e.ledger, answer(stage, true))
 	e.grant(stage)
 	e.changeCampaign(func(campaign *record.Campaign) {
 		campaign.Approvals = append(slices.Clip(campaign.Approvals), record.Approval{Stage: stage, By: c.Caller})
@@ -264,7 +264,7 @@ func (e *Engine) approve(c policy.Command) *record.RejectedError {
 func (e *Engine) reject(c policy.Command) *record.RejectedError {
 	stage, rejected := c.Answers(e.ledger)
 	if rejected == nil {
-		c.Record(e.ledger, answer(stage, false))
+		c.Report(e.ledger, answer(stage, false))
 		e.stop(&record.Error{Code: record.CodeApprovalRejected, Data: withText(byWhom(c), "stage", stage)})
 	}
 	return rejected

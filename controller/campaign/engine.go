@@ -23,7 +23,7 @@ import (
 
 // Fleet is what the leader knows of clusters now. Its methods must not block.
 type Fleet interface {
-	// Clusters returns all that have nodes or a document.
+	// Clusters returns all that have nodes or a document, sorted. The caller owns the slice.
 	Clusters() []string
 	Labels(cluster string) map[string]string
 	// HasNodes reports whether the cluster has a node that is not disabled.
@@ -172,10 +172,11 @@ func (e *Engine) advance() bool {
 	case run.State == record.RunPendingApprove:
 		return e.awaitApproval(e.ledger.Spec.Approval, "", run.ApprovalUntil)
 	case run.State == record.RunPaused:
-		e.wait = &record.Wait{For: record.WaitPause, Data: record.Document{}}
+		data := record.Document{}
 		if run.Error != nil {
-			e.wait.Data["error"] = ledger.ErrorData(run.Error)
+			data["error"] = ledger.ErrorData(run.Error)
 		}
+		e.wait = &record.Wait{For: record.WaitPause, Data: data}
 		return false
 	case e.ledger.Running() && e.ledger.Stage() != nil:
 		return e.advanceStage()
@@ -237,9 +238,11 @@ func (e *Engine) end() {
 	failed := e.ledger.Filter((*ledger.Node).Failed)
 	left := e.ledger.Filter(func(n *ledger.Node) bool { return n.State.Retried() })
 	switch {
-	case outcome == record.RunCancelled, outcome == record.RunFailed && (len(left) > 0 || why.Code != record.CodeClustersFailed):
+	case outcome == record.RunCancelled, outcome == record.RunFailed && why.Code != record.CodeClustersFailed:
+	case outcome == record.RunFailed && e.spare() < 0: // more may have failed since
+		why = e.budgetError()
 	case len(failed) > 0:
-		outcome, why = record.RunFailed, failedError(failed)
+		outcome, why = record.RunFailed, &record.Error{Code: record.CodeClustersFailed, Data: failures(failed)}
 	case len(left) > 0:
 		outcome, why = record.RunFailed, &record.Error{Code: record.CodeClustersLeft, Data: record.Document{"clusters": int64(len(left))}}
 	default: // also if people have repaired all that had failed
@@ -287,8 +290,8 @@ func (e *Engine) endCluster(n *ledger.Node, outcome record.RunState) {
 	e.ledger.SetNode(n, state, cause)
 }
 
-func failedError(failed []*ledger.Node) *record.Error {
-	return &record.Error{Code: record.CodeClustersFailed, Data: record.Document{"failed": int64(len(failed)), "named": choose.NameFailed(failed)}}
+func failures(failed []*ledger.Node) record.Document {
+	return record.Document{"failed": int64(len(failed)), "named": choose.NameFailed(failed)}
 }
 
 // withText adds a text to data, unless it is empty.

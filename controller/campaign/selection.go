@@ -10,8 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Covers reports whether a cluster is among those that the run of a campaign was started for.
-func Covers(run *record.Run, fleet Fleet, cluster string) bool {
+// covers reports whether a cluster is among those that the run of a campaign was started for.
+func covers(run *record.Run, fleet Fleet, cluster string) bool {
 	return record.MatchesCluster([]string{run.Cluster}, cluster) && (len(run.Nodes) == 0 || slices.Contains(run.Nodes, cluster)) &&
 		run.Campaign.Selector.Selects(fleet.Labels(cluster))
 }
@@ -102,7 +102,7 @@ func (e *Engine) selectClusters() (s selection, err *record.Error) {
 		}
 	}
 	for _, cluster := range e.fleet.Clusters() {
-		if !first || e.ledger.Node(cluster) != nil || !Covers(&e.ledger.Run, e.fleet, cluster) {
+		if !first || e.ledger.Node(cluster) != nil || !covers(&e.ledger.Run, e.fleet, cluster) {
 			continue
 		}
 		if matches, err := e.targets(stage, cluster, e.fleet.Labels(cluster)); err != nil {
@@ -156,35 +156,25 @@ func (e *Engine) params(stage *playbook.Stage, n *ledger.Node) (record.Document,
 // maxParams bounds the params of a child, in bytes. Each cluster's record holds them.
 const maxParams = 16 << 10
 
-// Create completes the commit that creates the run of a campaign: it gets a record for each cluster that it covers, and starts or asks for
-// its approval. It also returns what the campaign would do if nothing failed or changed, or why it could not get to its end.
+// Create completes the commit that creates the run of a campaign: it gets a record for each cluster that it covers.
+// It also returns what the campaign would do if nothing failed or changed, or why it could not get to its end.
 func Create(create *record.Commit, spec *playbook.Spec, fleet Fleet) (*record.PlanCampaign, *record.Error) {
-	run := &create.Run
-	for _, cluster := range fleet.Clusters() {
-		if Covers(run, fleet, cluster) {
-			create.Nodes = append(create.Nodes, record.RunNode{
-				RunID: run.ID, Cluster: run.Cluster, Node: cluster, State: record.NodePending, Membership: record.MemberKnown,
-			})
-		}
-	}
-	slices.SortFunc(create.Nodes, func(a, b record.RunNode) int { return cmp.Compare(a.Node, b.Node) })
-	run.Stages, run.Kept, run.Counts = ledger.MainPass(spec).NewRecords(), true, map[record.NodeState]int{}
-	trial := *run
-	trial.Stages, trial.Counts = ledger.MainPass(spec).NewRecords(), map[record.NodeState]int{}
-	e, _ := Load(trial, spec, create.Nodes, fleet) // each stage has its record
+	clusters := slices.DeleteFunc(fleet.Clusters(), func(cluster string) bool { return !covers(&create.Run, fleet, cluster) })
+	trial := *create
+	ledger.CreateCampaign(&trial, spec, clusters, func(string) string { return spec.Stages[0].Name })
+	e, _ := Load(trial.Run, spec, trial.Nodes, fleet) // each stage has its record
 	plan, err := e.plan()
-	for i := range create.Nodes {
-		n := &create.Nodes[i]
-		if stages := e.ledger.Node(n.Node).Stages; len(stages) > 0 {
-			n.MeantFor = stages[0].Name
-		} else {
-			n.State, plan.Unselected = record.NodeSkipped, append(plan.Unselected, n.Node)
-			n.History = []record.NodeChange{{State: n.State, TS: run.CreatedTS, Cause: &record.Error{Code: record.CauseUnselected}}}
+	ledger.CreateCampaign(create, spec, clusters, func(cluster string) string {
+		stages := e.ledger.Node(cluster).Stages
+		if len(stages) == 0 {
+			plan.Unselected = append(plan.Unselected, cluster)
+			return ""
 		}
-		if run.Counts[n.State]++; n.MeantFor != "" && !fleet.HasNodes(n.Node) {
-			plan.WithoutNodes = append(plan.WithoutNodes, n.Node)
+		if !fleet.HasNodes(cluster) {
+			plan.WithoutNodes = append(plan.WithoutNodes, cluster)
 		}
-	}
+		return stages[0].Name
+	})
 	return plan, err
 }
 

@@ -22,8 +22,7 @@ func (e *Engine) advanceStage() bool {
 	}
 	stage, st := e.ledger.StageSpec(), e.ledger.Stage()
 	limited := stage.OnFailure != playbook.FailureContinue
-	spare := stage.MaxFailures.Of(st.Total) + st.AcceptedFailures - st.Counts[record.NodeFailed]
-	waiting := e.inStage(needsPerson)
+	spare, waiting := e.spare(), e.inStage(needsPerson)
 	switch {
 	case limited && spare < 0:
 		e.overBudget(stage)
@@ -118,10 +117,22 @@ func (e *Engine) failStage(err *record.Error) {
 	e.ledger.Fail(err)
 }
 
+// spare returns how many more clusters of the current stage may fail. It is negative if too many have.
+func (e *Engine) spare() int {
+	st := e.ledger.Stage()
+	return e.ledger.StageSpec().MaxFailures.Of(st.Total) + st.AcceptedFailures - st.Counts[record.NodeFailed]
+}
+
+func (e *Engine) budgetError() *record.Error {
+	stage := e.ledger.StageSpec()
+	data := failures(e.ledger.Filter(func(n *ledger.Node) bool { return n.Failed() && n.LastEntry().Name == stage.Name }))
+	data["stage"], data["max_failures"] = stage.Name, int64(stage.MaxFailures.Of(e.ledger.Stage().Total))
+	return &record.Error{Code: record.CodeClustersFailed, Data: data}
+}
+
 // overBudget does what on_failure says.
 func (e *Engine) overBudget(stage *playbook.Stage) {
-	err := failedError(e.ledger.Filter(func(n *ledger.Node) bool { return n.Failed() && n.LastEntry().Name == stage.Name }))
-	err.Data["stage"], err.Data["max_failures"] = stage.Name, int64(stage.MaxFailures.Of(e.ledger.Stage().Total))
+	err := e.budgetError()
 	if stage.OnFailure == playbook.FailureAbort {
 		e.ledger.Fail(err)
 		return
@@ -229,11 +240,11 @@ func (e *Engine) waitForClusters(held []*ledger.Node) {
 		}
 	}
 	hold := e.holds[first]
-	e.wait = &record.Wait{For: record.WaitCluster, Stage: e.ledger.StageSpec().Name, Node: first.ID(), Until: hold.Until,
-		Data: record.Document{"clusters": int64(len(held)), "for": string(hold.For)}}
+	data := record.Document{"clusters": int64(len(held)), "for": string(hold.For)}
 	if len(hold.Data) > 0 {
-		e.wait.Data["about"] = map[string]any(hold.Data)
+		data["about"] = map[string]any(hold.Data)
 	}
+	e.wait = &record.Wait{For: record.WaitCluster, Stage: e.ledger.StageSpec().Name, Node: first.ID(), Until: hold.Until, Data: data}
 	if hold.Until != nil {
 		e.wakeAt(new(hold.Until.Add(e.ledger.Offset)))
 	}

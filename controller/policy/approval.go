@@ -68,7 +68,7 @@ func (e *Engine) deny(stage string, err *record.Error) record.Event {
 func (e *Engine) approve(c Command) *record.RejectedError {
 	stage, rejected := c.Approves(e.ledger)
 	if rejected == nil {
-		c.Record(e.ledger, e.grant(stage))
+		c.Report(e.ledger, e.grant(stage))
 	}
 	return rejected
 }
@@ -84,7 +84,7 @@ func (c Command) Approves(l *ledger.Ledger) (stage string, rejected *record.Reje
 func (e *Engine) reject(c Command) *record.RejectedError {
 	stage, rejected := c.Answers(e.ledger)
 	if rejected == nil {
-		c.Record(e.ledger, e.deny(stage, &record.Error{Code: record.CodeApprovalRejected, Data: withText(e.cancelData(c), "stage", stage)}))
+		c.Report(e.ledger, e.deny(stage, &record.Error{Code: record.CodeApprovalRejected, Data: withText(e.cancelData(c), "stage", stage)}))
 	}
 	return rejected
 }

@@ -62,8 +62,8 @@ func (c Command) WrongState(l *ledger.Ledger, allowed ...record.RunState) *recor
 	return c.Rejection(l, record.CodeWrongState, data)
 }
 
-// Record adds the event of a command, with its actor and reason.
-func (c Command) Record(l *ledger.Ledger, event record.Event) {
+// Report adds the event of a command, with its actor and reason.
+func (c Command) Report(l *ledger.Ledger, event record.Event) {
 	if event.Node == "" {
 		l.SetLastCommand(c.Command, c.Actor)
 	}
@@ -77,7 +77,7 @@ func (e *Engine) pause(c Command) *record.RejectedError {
 	if !e.ledger.Running() {
 		return c.WrongState(e.ledger, record.RunRunning)
 	}
-	c.Record(e.ledger, record.Event{Type: record.EventRunPausing, Data: e.stopSoon(record.RunPausing)})
+	c.Report(e.ledger, record.Event{Type: record.EventRunPausing, Data: e.stopSoon(record.RunPausing)})
 	return nil
 }
 
@@ -88,7 +88,7 @@ func (e *Engine) resume(c Command) *record.RejectedError {
 		return c.WrongState(e.ledger, record.RunPaused, record.RunPausing)
 	}
 	if e.overrideLimit(c); paused {
-		c.Record(e.ledger, record.Event{Type: record.EventRunResumed})
+		c.Report(e.ledger, record.Event{Type: record.EventRunResumed})
 		e.unpause()
 	}
 	return nil
@@ -101,7 +101,7 @@ func (e *Engine) overrideLimit(c Command) {
 			e.reselect()
 		}
 		e.ledger.OverrideLimit()
-		c.Record(e.ledger, record.Event{Type: record.EventLimitOverridden})
+		c.Report(e.ledger, record.Event{Type: record.EventLimitOverridden})
 		e.dropLimitWaits(e.batches.groups...)
 		e.retryRefused()
 	}
@@ -151,7 +151,7 @@ func (e *Engine) cancel(c Command) *record.RejectedError {
 	} else {
 		event.Data = e.stopSoon(record.RunCancelling)
 	}
-	c.Record(e.ledger, event)
+	c.Report(e.ledger, event)
 	return nil
 }
 
@@ -180,7 +180,7 @@ func (e *Engine) resolve(c Command) *record.RejectedError {
 		return c.Rejection(e.ledger, record.CodeWrongState, record.Document{
 			"verb": string(c.Verb), "node": c.Node, "state": string(n.State), "allowed": []any{string(record.NodeUnknown)}})
 	}
-	c.Record(e.ledger, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
+	c.Report(e.ledger, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
 	if n.Unsettled() {
 		if e.writeOff(n); n.Switched() { // that says nothing about its stages
 			e.taskSettled(n, true)

@@ -31,9 +31,9 @@ func (e *Engine) retry(c Command) *record.RejectedError {
 	data := record.Document{"nodes": int64(len(ids)), "named": ledger.ListData(ids[:min(len(ids), ledger.MaxEventNames)])}
 	if e.ledger.Ended() {
 		e.ledger.Reopen(e.lastPlace(), e.stagesToRetry(nodes))
-		c.Record(e.ledger, record.Event{Type: record.EventRunRetried, Data: e.ledger.WithPass(data)})
+		c.Report(e.ledger, record.Event{Type: record.EventRunRetried, Data: e.ledger.WithPass(data)})
 	} else {
-		c.Record(e.ledger, record.Event{Type: record.EventRunRetried, Data: data})
+		c.Report(e.ledger, record.Event{Type: record.EventRunRetried, Data: data})
 		e.ledger.AddEvent(record.Event{Type: record.EventRunResumed, Actor: c.Actor, Data: record.Document{}})
 		e.unpause()
 	}

@@ -4,10 +4,26 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // The changes in this file are for the run of a campaign, whose nodes stand for clusters. It has only the main pass: a retry rewinds it.
+
+// CreateCampaign gives a new campaign its stages, and a record for each cluster. MeantFor returns the first stage for a cluster, or "".
+func CreateCampaign(create *record.Commit, spec *playbook.Spec, clusters []string, meantFor func(cluster string) string) {
+	run := &create.Run
+	run.Stages, run.Kept, run.Counts = MainPass(spec).NewRecords(), true, map[record.NodeState]int{}
+	for _, cluster := range clusters {
+		n := record.RunNode{RunID: run.ID, Cluster: run.Cluster, Node: cluster, State: record.NodePending, Membership: record.MemberKnown, MeantFor: meantFor(cluster)}
+		if n.MeantFor == "" {
+			n.State = record.NodeSkipped
+			n.History = []record.NodeChange{{State: n.State, TS: run.CreatedTS, Cause: &record.Error{Code: record.CauseUnselected}}}
+		}
+		run.Counts[n.State]++
+		create.Nodes = append(create.Nodes, n)
+	}
+}
 
 // EntryIn returns the part of a cluster in a stage, or nil.
 func (n *Node) EntryIn(stage string) *record.NodeStage {
