@@ -48,6 +48,8 @@ type FleetConfig struct {
 	Log      hclog.Logger
 	// Ready is called once all agents answer and, without Replicas, are registered.
 	Ready func(Fleet)
+	// Starting is called before an agent runs an action, by several goroutines. The action waits for it to return. It may be nil.
+	Starting func(cluster, node string, action wire.Action)
 }
 
 // Fleet is the address of a fleet.
@@ -181,8 +183,14 @@ func newFleet(ctx context.Context, c FleetConfig) (*fleet, error) {
 		actions = map[string]agent.Command{"command": {Command: []string{c.Command}}}
 	}
 	for i := range c.Nodes {
+		cluster := clusterOf(i, c.Cluster, c.Clusters)
+		start := func(action wire.Action) {
+			if f.start(action); c.Starting != nil {
+				c.Starting(cluster, nodeID(i), action)
+			}
+		}
 		a := agent.New(agent.Config{Actions: actions,
-			NodeID: nodeID(i), ClusterID: clusterOf(i, c.Cluster, c.Clusters), Attributes: attributes(i), Probe: probe, OnStart: f.start, Version: wire.AgentVersion{Number: c.Version},
+			NodeID: nodeID(i), ClusterID: cluster, Attributes: attributes(i), Probe: probe, OnStart: start, Version: wire.AgentVersion{Number: c.Version},
 		})
 		if err := a.Open(ctx); err != nil {
 			return nil, err

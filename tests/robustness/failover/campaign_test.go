@@ -1,0 +1,270 @@
+//go:build integration
+
+package failover
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/internal/bench"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+)
+
+// campaignPatience is how long a step of these tests may take on a busy machine.
+const campaignPatience = 3 * time.Minute
+
+// upgradeShops is a playbook and its campaign. To fill in: the nodes that need the fleet's command, and at_once.
+const upgradeShops = `
+apiVersion: replicante.io/v1
+kind: Playbook
+metadata: {name: upgrade}
+spec:
+  stages:
+    - name: upgrade
+      health: {settle: 0s}
+      steps:
+        - {name: convert, when: 'node.id in [%s]', action: external.agent.replicante.io/command}
+        - {name: upgrade, action: agent.replicante.io/test.success}
+---
+apiVersion: replicante.io/v1
+kind: Campaign
+metadata: {name: upgrade-shops}
+spec:
+  stages:
+    - name: all
+      at_once: %s
+      max_failures: 3
+      run: {playbook: upgrade}
+`
+
+// shop is the name of a simulated cluster, by its number from 1.
+func shop(number int) string { return fmt.Sprintf("shop-%05d", number) }
+
+// shops are simulated clusters.
+type shops struct {
+	mu     sync.Mutex
+	starts map[shopStep]int
+}
+
+// shopStep is a step of the playbook upgrade on one node.
+type shopStep struct{ cluster, node, step string }
+
+// started returns how often the agents have started each step.
+func (s *shops) started() map[shopStep]int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.starts)
+}
+
+// startShops serves simulated clusters until the test ends. Their agents call hold before each action.
+func (in *installation) startShops(clusters, size int, command string, hold func(cluster string)) *shops {
+	in.t.Helper()
+	s := &shops{starts: map[shopStep]int{}}
+	ctx, stop := context.WithCancel(context.Background())
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		err := bench.RunFleet(ctx, bench.FleetConfig{
+			Nodes: clusters * size, Clusters: clusters, Cluster: "shop", Listen: "127.0.0.1:0", Endpoints: in.Endpoints, Prefix: "/replicante",
+			Command: command, Log: hclog.NewNullLogger(),
+			Starting: func(cluster, node string, action wire.Action) {
+				s.mu.Lock()
+				s.starts[shopStep{cluster, node, action.Metadata[wire.MetaStep]}]++
+				s.mu.Unlock()
+				hold(cluster)
+			},
+		})
+		if err != nil {
+			in.t.Errorf("serve the simulated clusters: %v", err)
+		}
+	})
+	in.t.Cleanup(func() {
+		stop()
+		serving.Wait()
+	})
+	in.await("the control plane knows all simulated nodes", campaignPatience, func() bool {
+		known, _ := in.client.Clusters(in.t.Context())
+		present := 0
+		for _, c := range known {
+			present += c.Present
+		}
+		return present == clusters*size+len(in.Nodes)
+	})
+	return s
+}
+
+func (in *installation) apply(format string, args ...any) {
+	in.t.Helper()
+	_, err := in.client.Apply(in.t.Context(), []client.File{{Name: "test.yaml", Data: fmt.Appendf(nil, format, args...)}})
+	in.must(err)
+}
+
+func (in *installation) startCampaign() string {
+	in.t.Helper()
+	run, err := in.client.Start(in.t.Context(), record.RunRequest{Playbook: "upgrade-shops", Cluster: "shop-*"})
+	in.must(err)
+	return run.ID
+}
+
+// awaitCampaign waits until something holds for a campaign, and returns its run.
+func (in *installation) awaitCampaign(id, what string, holds func(record.Run) bool) record.Run {
+	in.t.Helper()
+	for deadline := time.Now().Add(campaignPatience); ; time.Sleep(50 * time.Millisecond) {
+		run := in.readRun(id)
+		if holds(run) {
+			return run
+		}
+		if time.Now().After(deadline) || run.FinishTS != nil {
+			in.t.Fatalf("waited until %s; the campaign is %s with clusters %v and error %+v, and waits for %+v", what, run.State, run.Counts, run.Error, run.Waiting)
+		}
+	}
+}
+
+func finished(run record.Run) bool { return run.FinishTS != nil }
+
+func TestACampaignOverHundredsOfClustersSurvivesFiveLeadersAndStopsAtItsBudget(t *testing.T) {
+	const clusters, size, atOnce, kills, startsPerTerm = 300, 5, 30, 5, 180
+	broken := []int{40, 100, 160, 220}
+	lastBroken := broken[len(broken)-1]
+	in := start(t, cluster.Config{Etcds: 1, Replicas: 2, Mongods: 1, Agents: 1})
+
+	// The third node of each broken cluster needs a command that fails until the repair.
+	command := filepath.Join(t.TempDir(), "convert")
+	in.must(os.WriteFile(command, []byte("#!/bin/sh\ntest -e \"$0.repaired\"\n"), 0o700))
+	var brokenNodes []string
+	for _, number := range broken {
+		brokenNodes = append(brokenNodes, fmt.Sprintf(`"node-%06d"`, 2*clusters+number))
+	}
+	// On a machine of any speed, no leader gets far beyond its share of the actions, and no later cluster overtakes the last broken one.
+	permits, overBudget := make(chan struct{}, clusters*size), make(chan struct{})
+	fleet := in.startShops(clusters, size, command, func(cluster string) {
+		gate := permits
+		if cluster > shop(lastBroken) {
+			gate = overBudget
+		}
+		select {
+		case <-gate:
+		case <-t.Context().Done():
+		}
+	})
+	permit := func(actions int) {
+		for range actions {
+			permits <- struct{}{}
+		}
+	}
+	in.apply(upgradeShops, strings.Join(brokenNodes, ", "), `[1, 5, "10%"]`)
+
+	id := in.startCampaign()
+	firstTerm := in.readRun(id).Term
+	permit(2 * atOnce) // so that the leader dies at work
+	for i := range kills {
+		permit(startsPerTerm)
+		in.await("the leader has done its share", campaignPatience, func() bool { return len(fleet.started()) >= (i+1)*startsPerTerm })
+		in.killLeader()
+	}
+	close(permits)
+	in.awaitCampaign(id, "all broken clusters have failed", func(run record.Run) bool { return run.Counts[record.NodeFailed] >= len(broken) })
+	close(overBudget)
+	run := in.awaitCampaign(id, "it has finished", finished)
+	if run.State != record.RunFailed || run.Error.Code != record.CodeClustersFailed || run.Term < firstTerm+kills {
+		t.Fatalf("the campaign began in term %d, and ended %s in term %d: %+v", firstTerm, run.State, run.Term, run.Error)
+	}
+
+	before, upgraded, children := fleet.started(), map[string]int{}, map[string]string{}
+	for step, times := range before {
+		if times != 1 {
+			t.Errorf("%+v was started %d times", step, times)
+		}
+		if step.step == "upgrade" {
+			upgraded[step.cluster]++
+		}
+	}
+	for _, n := range in.nodes(id) {
+		var number int
+		_, err := fmt.Sscanf(n.Node, "shop-%d", &number)
+		in.must(err)
+		state, nodes, runs := record.NodeDone, size, 1
+		switch {
+		case slices.Contains(broken, number):
+			state, nodes = record.NodeFailed, 2
+		case number >= lastBroken+atOnce, number > lastBroken && n.State != record.NodeDone: // the others may have had a slot before the failure
+			state, nodes, runs = record.NodeNotReached, 0, 0
+		}
+		if n.State != state || upgraded[n.Node] != nodes || len(n.Children) != runs {
+			t.Errorf("%s is %s with %d upgraded nodes and %d children, instead of %s with %d and %d: %+v", n.Node, n.State, upgraded[n.Node], len(n.Children), state, nodes, runs, n.Error)
+		}
+		if child := n.Child(); child != nil {
+			children[n.Node] = child.RunID
+		}
+	}
+
+	in.must(os.WriteFile(command+".repaired", nil, 0o600))
+	_, err := in.client.Command(t.Context(), id, record.Command{Verb: record.VerbRetry})
+	in.must(err)
+	if run = in.awaitCampaign(id, "its retry has finished", finished); run.State != record.RunDone || run.Counts[record.NodeDone] != clusters {
+		t.Fatalf("the retry ended %s with clusters %v: %+v", run.State, run.Counts, run.Error)
+	}
+	after := fleet.started()
+	if want := clusters*size + len(broken); len(after) != want {
+		t.Errorf("the agents have started %d different steps instead of %d", len(after), want)
+	}
+	for step, times := range after {
+		if want := map[string]int{"convert": 2, "upgrade": 1}[step.step]; times != want {
+			t.Errorf("%+v was started %d times instead of %d; %d before the retry", step, times, want, before[step])
+		}
+	}
+	for _, n := range in.nodes(id) {
+		if len(n.Children) != 1 || children[n.Node] != "" && children[n.Node] != n.Child().RunID {
+			t.Errorf("%s has the children %+v; before the retry it had %q", n.Node, n.Children, children[n.Node])
+		}
+	}
+}
+
+func TestAWindowAndAFreezeHoldUpNoOtherCluster(t *testing.T) {
+	const clusters, size = 5, 2
+	const document = "apiVersion: replicante.io/v1\nkind: Cluster\nmetadata: {name: %s}\nspec: {%s}\n"
+	in := start(t, cluster.Config{Etcds: 1, Replicas: 1, Mongods: 1, Agents: 1})
+	fleet := in.startShops(clusters, size, "/bin/true", func(string) {})
+	in.apply(upgradeShops, `"none"`, "1")
+	// The held clusters come first, and there is only one slot.
+	in.apply(document, shop(1), fmt.Sprintf(`windows: [{cron: "0 12 * * %d", for: 1h}]`, time.Now().UTC().AddDate(0, 0, 3).Weekday()))
+	in.apply("apiVersion: replicante.io/v1\nkind: Freeze\nmetadata: {name: sales}\nspec: {clusters: [%s], reason: sales}\n", shop(2))
+
+	id := in.startCampaign()
+	awaitHeld := func(held int) {
+		t.Helper()
+		run := in.awaitCampaign(id, fmt.Sprintf("only %d clusters are left", held), func(run record.Run) bool {
+			return run.Counts[record.NodeDone] >= clusters-held && run.Waiting != nil && run.Waiting.For == record.WaitCluster
+		})
+		if run.Waiting.Node != shop(1) || run.Waiting.Until == nil || time.Until(*run.Waiting.Until) < 48*time.Hour {
+			t.Errorf("the campaign does not wait for the window of %s: %+v", shop(1), run.Waiting)
+		}
+		for _, n := range in.nodes(id) {
+			if n.Node <= shop(held) && (n.State != record.NodePending || len(n.Children) > 0) {
+				t.Errorf("%s is held, and is %s with the children %+v", n.Node, n.State, n.Children)
+			}
+		}
+		if started := fleet.started(); len(started) != (clusters-held)*size {
+			t.Errorf("%d clusters are held, and the agents have started %v", held, started)
+		}
+	}
+	awaitHeld(2)
+	in.must(in.client.DeleteFreeze(t.Context(), "sales"))
+	awaitHeld(1)
+	in.apply(document, shop(1), "description: always open")
+	if run := in.awaitCampaign(id, "it has finished", finished); run.State != record.RunDone || len(fleet.started()) != clusters*size {
+		t.Errorf("the campaign ended %s, and the agents have started %v", run.State, fleet.started())
+	}
+}
