@@ -26,6 +26,8 @@ STORES ?= ""
 DURATION ?= 3m
 SEED ?= 0
 MACHINES ?=
+# Whether the operators of make chaos run campaigns.
+CAMPAIGNS ?=
 # From which versions make upgrade-test upgrades: those whose data and commands have to keep working.
 PREVIOUS ?= 23920b0 6ba8d61
 # Which tests make lab runs.
@@ -162,8 +164,8 @@ integration: ## run the tests with -race, real servers and kills, except long on
 drills: ## break an upgrade of Patroni in four ways, and measure how long failover stays off (make test-deps)
 	DRILLS=1 REQUIRE=patroni go test -v -vet=off -ldflags=-w -tags integration -count=1 -timeout 30m -run TestFailoverIsSwitchedOnAgain ./tests/recipes
 
-chaos: $(if $(MACHINES),lab-files) ## break replicas, etcd, MongoDB and agents at random and validate the result; DURATION=3m SEED=…; MACHINES=1 for the machines of make lab
-	$(if $(MACHINES),$(LAB) MACHINE_ROOT=$$(tools/machine lab)) go run ./tests/robustness/chaos $(if $(MACHINES),--machines) --duration $(DURATION) --seed $(SEED)
+chaos: $(if $(MACHINES),lab-files) ## break replicas, etcd, MongoDB and agents at random and validate the result; DURATION=3m SEED=…; CAMPAIGNS=1 during campaigns; MACHINES=1 for the machines of make lab
+	$(if $(MACHINES),$(LAB) MACHINE_ROOT=$$(tools/machine lab)) go run ./tests/robustness/chaos $(if $(MACHINES),--machines) $(if $(CAMPAIGNS),--campaigns) --duration $(DURATION) --seed $(SEED)
 
 lab: lab-files ## install everything on nine machines as docs/install/high-availability.md says; take away their power, network, space and memory, and restore MongoDB (needs root; make test-deps)
 	REQUIRE=machine,mongo $(LAB) go test -v -vet=off -ldflags=-w -tags lab -count=1 -timeout 30m -run '$(CASES)' ./tests/robustness/lab
@@ -197,11 +199,12 @@ upgrade-test: ## upgrade an installation from the programs of each version in PR
 upgrade-lab: ## upgrade by the packages of an earlier version, in the lab (needs root)
 	packages=$$(tools/previous packages) && PREVIOUS_PACKAGES=$$packages $(MAKE) lab CASES=TestPackagesOfAnEarlierVersion
 
-soak: ## make fuzz; judge random histories of runs (HISTORIES=100000); make chaos for ten minutes; etcd away for three minutes during a health gate, a hook for ten; make drills; make upgrade-test; make lab and, for root, make upgrade-lab; make chaos MACHINES=1 for ten minutes
+soak: ## make fuzz; judge random histories of runs (HISTORIES=100000); make chaos for ten minutes, and again with CAMPAIGNS=1; etcd away for three minutes during a health gate, a hook for ten; make drills; make upgrade-test; make lab and, for root, make upgrade-lab; make chaos MACHINES=1 for ten minutes
 	$(MAKE) fuzz
 	go test -count=1 -timeout 12h -v -run '$(WORLDS)' ./controller/policy -rapid.checks=$$(($(HISTORIES) / 5 + 1))
 	go test -count=1 -timeout 1h -run TestWhateverHappensACampaign ./controller -campaigns=2000
 	$(MAKE) chaos DURATION=10m
+	$(MAKE) chaos CAMPAIGNS=1 DURATION=10m
 	AWAY=3m go test -tags integration -count=1 -run TestEtcdThatIsAway ./tests/robustness/failover
 	AWAY=10m go test -tags integration -count=1 -timeout 30m -run TestAReceiverThatIsAway ./tests/robustness/failover
 	$(MAKE) drills

@@ -36,6 +36,8 @@ type Config struct {
 	// SettleTimeout bounds how long runs may take to end once the faults are over and everything runs again.
 	SettleTimeout time.Duration
 	LeaseTTL      time.Duration
+	// Campaigns has the operators run campaigns, and fewer runs of their own.
+	Campaigns bool
 
 	Replicas, Etcds, Mongods, Agents int
 
@@ -47,10 +49,12 @@ type Config struct {
 type Summary struct {
 	Seed       uint64               `json:"seed"`
 	Seconds    float64              `json:"seconds"`
-	Faults     map[string]int       `json:"faults"` // by kind
-	Missed     int                  `json:"missed"` // faults that found nothing to break, or came too late
-	Runs       map[string]int       `json:"runs"`   // by final state
-	Starts     int                  `json:"starts"` // of commands
+	Faults     map[string]int       `json:"faults"`              // by kind
+	Missed     int                  `json:"missed"`              // faults that found nothing to break, or came too late
+	Runs       map[string]int       `json:"runs"`                // by final state
+	Campaigns  int                  `json:"campaigns,omitempty"` // among Runs
+	Children   int                  `json:"children,omitempty"`  // among Runs
+	Starts     int                  `json:"starts"`              // of commands
 	Takeovers  int64                `json:"takeovers"`
 	Violations []validate.Violation `json:"violations"`
 	Dir        string               `json:"dir"`
@@ -162,7 +166,14 @@ func (s *Summary) judge(begin time.Time, before, evidence validate.Evidence, inj
 	s.Seconds = time.Since(begin).Round(100 * time.Millisecond).Seconds()
 	s.Runs = map[string]int{}
 	for i := range evidence.Runs {
-		s.Runs[evidence.Runs[i].State]++
+		r := &evidence.Runs[i]
+		s.Runs[r.State]++
+		if r.Campaign != nil {
+			s.Campaigns++
+		}
+		if r.Parent != nil {
+			s.Children++
+		}
 	}
 }
 
@@ -221,6 +232,7 @@ func (c Config) operators(ctx context.Context, installation *cluster.Installatio
 	if err != nil {
 		return nil, err
 	}
+	operators.Campaigns = c.Campaigns
 	return operators, operators.Apply(ctx)
 }
 

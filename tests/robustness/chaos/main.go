@@ -43,8 +43,13 @@ func run(ctx context.Context) int {
 	flag.IntVar(&config.Agents, "agents", 20, "how many agents")
 	flag.StringVar(&config.Dir, "dir", "", "`directory` for everything that is written; default: a temporary one, which is kept after a violation")
 	flag.BoolVar(&machines, "machines", false, "break machines, which make chaos MACHINES=1 has prepared, and not only processes; the sizes and lease-ttl are those of package lab")
+	flag.BoolVar(&config.Campaigns, "campaigns", false, "have the operators run campaigns, and fewer runs of their own")
 	flag.StringVar(&output, "o", "text", "text or json")
 	flag.Parse()
+	if machines && config.Campaigns {
+		fmt.Fprintln(os.Stderr, "chaos: --campaigns does not work with --machines")
+		return 2
+	}
 	if machines && !lab.Inside() {
 		code, err := lab.Enter()
 		if err != nil {
@@ -110,6 +115,9 @@ func show(w io.Writer, s robustness.Summary) {
 	fmt.Fprintf(w, "%5d  takeovers\n", s.Takeovers)
 	for _, state := range slices.Sorted(maps.Keys(s.Runs)) {
 		fmt.Fprintf(w, "%5d  runs %s\n", s.Runs[state], state)
+	}
+	if s.Campaigns > 0 {
+		fmt.Fprintf(w, "%5d  of these runs are campaigns, and %d their children\n", s.Campaigns, s.Children)
 	}
 	fmt.Fprintf(w, "%5d  starts of commands\n", s.Starts)
 	for _, v := range s.Violations {

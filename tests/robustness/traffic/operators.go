@@ -3,6 +3,7 @@
 package traffic
 
 import (
+	"cmp"
 	"context"
 	"embed"
 	"errors"
@@ -36,6 +37,9 @@ const (
 
 // Operators send requests through any replica. What they do follows from a seed.
 type Operators struct {
+	// Campaigns has them run campaigns too. Set it before Apply.
+	Campaigns bool
+
 	clusters  []string
 	clients   map[string]*client.Client // by cluster
 	approver  *client.Client            // somebody else, as nobody approves a run that they have requested
@@ -87,6 +91,9 @@ func (o *Operators) Apply(ctx context.Context) error {
 		return fmt.Errorf("make the approver: %w", err)
 	}
 	files := append(Playbooks(), client.File{Name: "schedules.yaml", Data: schedules})
+	if o.Campaigns {
+		files = append(files, o.campaignFiles()...)
+	}
 	if _, err := o.clients[o.clusters[0]].Apply(ctx, files); err != nil {
 		return fmt.Errorf("apply the playbooks and schedules: %w", err)
 	}
@@ -148,6 +155,9 @@ func (o *Operators) SuspendSchedules(ctx context.Context) error {
 // Run sends requests until ctx ends. It waits for the answers to what it has sent.
 func (o *Operators) Run(ctx context.Context) {
 	var all sync.WaitGroup
+	if o.Campaigns {
+		all.Go(func() { o.runCampaigns(ctx, rand.New(rand.NewPCG(o.seed, 300))) })
+	}
 	for i, cluster := range o.clusters {
 		all.Go(func() { o.startRuns(ctx, cluster, rand.New(rand.NewPCG(o.seed, uint64(100+i)))) })
 		all.Go(func() { o.commandRuns(ctx, cluster, rand.New(rand.NewPCG(o.seed, uint64(200+i)))) })
@@ -177,12 +187,19 @@ func (o *Operators) StartExtraRun() {
 	}
 }
 
-// startRuns keeps a cluster busy.
+// startRuns keeps a cluster busy. With campaigns it leaves gaps: a child starts only in a cluster whose queue is free.
 func (o *Operators) startRuns(ctx context.Context, cluster string, random *rand.Rand) {
 	playbooks := o.playbooks[cluster]
+	most := maxOpenRuns
+	if o.Campaigns {
+		most = 1
+	}
 	for n := 1; ctx.Err() == nil; {
+		if o.Campaigns && !retry.Sleep(ctx, time.Duration(5+random.IntN(20))*time.Second) {
+			return
+		}
 		open, err := o.openRuns(ctx, cluster)
-		if err == nil && len(open) < maxOpenRuns {
+		if err == nil && len(open) < most {
 			o.start(context.WithoutCancel(ctx), record.RunRequest{
 				Playbook: playbooks[random.IntN(len(playbooks))], Cluster: cluster, Reason: fmt.Sprintf("%s %d", cluster, n),
 			})
@@ -193,8 +210,13 @@ func (o *Operators) startRuns(ctx context.Context, cluster string, random *rand.
 	}
 }
 
+// clientFor returns the client of a cluster. Campaigns, whose cluster is a pattern, use that of the first.
+func (o *Operators) clientFor(cluster string) *client.Client {
+	return cmp.Or(o.clients[cluster], o.clients[o.clusters[0]])
+}
+
 func (o *Operators) start(ctx context.Context, request record.RunRequest) {
-	run, err := o.clients[request.Cluster].Start(ctx, request)
+	run, err := o.clientFor(request.Cluster).Start(ctx, request)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.requests = append(o.requests, validate.Request{Reason: request.Reason, RunID: run.ID})
@@ -213,19 +235,23 @@ func rejection(err error) *client.Error {
 }
 
 func (o *Operators) openRuns(ctx context.Context, cluster string) ([]record.Run, error) {
+	return o.runs(ctx, client.RunFilter{Cluster: cluster, States: openStates()})
+}
+
+func openStates() []string {
 	var open []string
 	for _, state := range record.RunStates {
 		if !state.Final() {
 			open = append(open, string(state))
 		}
 	}
-	return o.runs(ctx, client.RunFilter{Cluster: cluster, States: open})
+	return open
 }
 
 func (o *Operators) runs(ctx context.Context, filter client.RunFilter) ([]record.Run, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	return o.clients[filter.Cluster].Runs(ctx, filter)
+	return o.clientFor(filter.Cluster).Runs(ctx, filter)
 }
 
 // commandRuns gives commands to runs of a cluster.
@@ -280,6 +306,9 @@ func (o *Operators) answer(ctx context.Context, runs []record.Run, approve bool)
 
 // ContinueAll resumes every paused run, and approves what waits for it.
 func (o *Operators) ContinueAll(ctx context.Context) {
+	if o.Campaigns {
+		o.continueCampaigns(ctx)
+	}
 	for _, cluster := range o.clusters {
 		if open, err := o.openRuns(ctx, cluster); err == nil {
 			o.answer(ctx, open, true)
@@ -297,7 +326,7 @@ func (o *Operators) resume(ctx context.Context, runs []record.Run) {
 }
 
 func (o *Operators) command(ctx context.Context, run *record.Run, command record.Command) {
-	caller := o.clients[run.Cluster]
+	caller := o.clientFor(run.Cluster)
 	if command.Verb == record.VerbApprove {
 		caller = o.approver
 	}

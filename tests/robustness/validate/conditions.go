@@ -8,9 +8,10 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 )
 
+func wanted(approval any) bool { return approval != nil && approval != "none" }
+
 // approvals: neither a run nor a stage that has to be approved begins before it was.
 func (h *history) approvals() {
-	wanted := func(approval any) bool { return approval != nil && approval != "none" }
 	for i := range h.Runs {
 		r := &h.Runs[i]
 		approved := map[string]bool{} // by stage; "" is the run

@@ -107,6 +107,22 @@ type Run struct {
 	Unsettled      int            `bson:"unsettled"`
 	Seq            int64          `bson:"seq"`
 	Stamped        bool           `bson:"stamped"`
+	// Campaign is set in the run of a campaign: its Cluster is a pattern, and its nodes are clusters. Parent is set in the runs that it starts.
+	Campaign *struct{} `bson:"campaign"`
+	Parent   *Parent   `bson:"parent"`
+}
+
+// Parent is the run of a campaign that has started a child, and the stage that did.
+type Parent struct {
+	RunID string `bson:"run_id"`
+	Stage string `bson:"stage"`
+}
+
+// Child is what a campaign has recorded about one of its runs.
+type Child struct {
+	RunID string `bson:"run_id"`
+	Stage string `bson:"stage"`
+	State string `bson:"state"` // empty until the campaign knows that the run exists
 }
 
 // Waiting is what a run waits for.
@@ -161,6 +177,7 @@ type Node struct {
 	Member   string      `bson:"membership"`
 	Stages   []NodeStage `bson:"stages"`
 	Actions  []Action    `bson:"actions"`
+	Children []Child     `bson:"children"` // of a cluster in a campaign
 	FinishTS *time.Time  `bson:"finish_ts"`
 }
 
@@ -230,6 +247,7 @@ type Data struct {
 	State  string `bson:"state"`
 	Code   string `bson:"code"`
 	Term   int64  `bson:"term"`
+	Reason any    `bson:"reason"`
 
 	Pass       string `bson:"pass"` // "": main
 	PassNumber int    `bson:"pass_number"`

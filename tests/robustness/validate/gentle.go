@@ -38,7 +38,7 @@ func (h *history) gentleFaults() {
 	}
 	for i := range h.Runs {
 		r := &h.Runs[i]
-		if !clusters[r.Cluster] || r.State != "FAILED" {
+		if !clusters[r.Cluster] || r.State != "FAILED" || r.Campaign != nil {
 			continue
 		}
 		if r.Error == nil || r.Error.Code != "max_failures" && r.Error.Code != "nodes_failed" {

@@ -33,6 +33,7 @@ type StageSpec struct {
 	Guard          any        `bson:"guard"`
 	Pick           any        `bson:"pick"`
 	Batch          any        `bson:"batch"`
+	AtOnce         any        `bson:"at_once"` // of a campaign
 	MaxFailures    any        `bson:"max_failures"`
 	MaxUnavailable any        `bson:"max_unavailable"`
 	MinHealthy     int        `bson:"min_healthy_copies"`
@@ -63,10 +64,12 @@ type StepSpec struct {
 func (r *Run) exclusive() bool { return r.Playbook.Spec.Concurrency != "shared" }
 
 // size is how many nodes a batch (from 1) of a stage of total nodes may have.
-func (s *StageSpec) size(batch, total int) int {
-	amount := s.Batch
+func (s *StageSpec) size(batch, total int) int { return sizeAt(s.Batch, batch, total) }
+
+// sizeAt reads a size, or the entry (from 1) of a list of sizes. The last entry holds for all further ones.
+func sizeAt(amount any, entry, total int) int {
 	if list, ok := amount.(bson.A); ok && len(list) > 0 {
-		amount = list[min(max(batch, 1), len(list))-1]
+		amount = list[min(max(entry, 1), len(list))-1]
 	}
 	if amount == nil {
 		return 1

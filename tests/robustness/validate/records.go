@@ -22,7 +22,9 @@ func (h *history) requestedOnce() {
 		if r.Reason == "" && !strings.HasPrefix(r.RequestedBy, "schedule/") {
 			h.report(Violation{Run: r.ID}, "it has no reason, and no schedule has started it")
 		}
-		byReason[r.Reason] = append(byReason[r.Reason], r.ID)
+		if r.Parent == nil { // a child has the reason of its campaign
+			byReason[r.Reason] = append(byReason[r.Reason], r.ID)
+		}
 		if other := keys[r.IdempotencyKey]; other != "" || r.IdempotencyKey == "" {
 			h.report(Violation{Run: r.ID}, "its idempotency key %q is also that of run %q", r.IdempotencyKey, other)
 		}
@@ -61,8 +63,10 @@ func (h *history) commands() {
 	}
 	for key := range most {
 		n, before := 0, ""
+		campaign := h.runs[key.run] != nil && h.runs[key.run].Campaign != nil
 		for _, e := range h.eventsOf[key.run] {
-			if slices.Contains(types[key.verb], e.Type) && e.Actor != "" && before != "run.retried" { // which resumes a paused run
+			// A retry resumes a paused run, but not a campaign.
+			if slices.Contains(types[key.verb], e.Type) && e.Actor != "" && !e.byCampaign() && (before != "run.retried" || campaign) {
 				n++
 			}
 			before = e.Type
@@ -157,6 +161,7 @@ func (h *history) events() {
 		events := h.eventsOf[r.ID]
 		var last time.Time
 		started, finished, ended := 0, 0, ""
+		retried, resolved := false, false
 		for j, e := range events {
 			if e.Seq != int64(j+1) {
 				h.report(Violation{Run: r.ID}, "event %d is number %d of its events", e.Seq, j+1)
@@ -166,6 +171,17 @@ func (h *history) events() {
 				h.report(Violation{Run: r.ID}, "event %d (%s) says that it happened at %s, before the one before at %s", e.Seq, e.Type, clock(e.Says), clock(last))
 			}
 			last = e.Says
+			if r.Campaign != nil {
+				// A retry with new revisions needs a new approval. A failed cluster can be resolved after the end.
+				retried = e.Type == "run.retried" || retried && e.Type != "run.started"
+				resolved = e.Type == "node.resolved" || resolved && e.Type == "nodes.state"
+				if retried && e.Type == "run.approved" {
+					started = 0
+				}
+				if resolved {
+					continue
+				}
+			}
 			switch e.Type {
 			case "run.retried":
 				if finished > 0 { // it begins again
@@ -279,7 +295,9 @@ func (h *history) states() {
 func (h *history) nodeState(r *Run, n *Node) {
 	switch n.State {
 	case "DONE":
-		h.nodeDone(r, n)
+		if r.Campaign == nil { // else see doneClusters
+			h.nodeDone(r, n)
+		}
 	case "NOT_REACHED":
 		for i := range n.Actions {
 			if executions := h.executions[n.Actions[i].ID]; len(executions) > 0 && n.Actions[i].Pass != "cleanup" && !n.Actions[i].maintains() {

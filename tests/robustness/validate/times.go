@@ -131,6 +131,19 @@ func (t timeline) stored(says time.Time) time.Time {
 	return t[at].Stored.Add(says.Sub(t[at].Says))
 }
 
+// latest returns the latest time that a translated time of a run may stand for: several commits can say the same time.
+func (h *history) latest(run string, stored time.Time) time.Time {
+	commits := h.Commits[run]
+	at := slices.IndexFunc(commits, func(c Commit) bool { return c.Stored.Equal(stored) })
+	if at < 0 {
+		return stored
+	}
+	for at+1 < len(commits) && commits[at+1].Says.Equal(commits[at].Says) {
+		at++
+	}
+	return commits[at].Stored
+}
+
 func (t timeline) translate(times ...*time.Time) {
 	for _, says := range times {
 		if says != nil && !says.IsZero() {
@@ -148,7 +161,7 @@ func (e *Evidence) translate() {
 	timelines := map[string]timeline{}
 	for run, commits := range e.Commits {
 		// A time that is said twice is that of the first commit.
-		timelines[run] = slices.CompactFunc(timeline(commits), func(a, b Commit) bool { return a.Says.Equal(b.Says) })
+		timelines[run] = slices.CompactFunc(slices.Clone(timeline(commits)), func(a, b Commit) bool { return a.Says.Equal(b.Says) })
 	}
 	for i := range e.Runs {
 		if r := &e.Runs[i]; len(timelines[r.ID]) > 0 {

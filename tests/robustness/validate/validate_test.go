@@ -326,6 +326,9 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 	for _, s := range stories {
 		tested[s.rule] = true
 	}
+	for _, s := range campaignStories {
+		tested[s.rule] = true
+	}
 	for _, test := range tests {
 		tested[test.rule] = true
 		t.Run(test.rule+"/"+test.name, func(t *testing.T) {
