@@ -1,5 +1,7 @@
 // What the page uses of the API's answers about what was applied: see /openapi.json.
 
+import type {Labels} from './types'
+
 export interface Source {
   repository?: string
   commit?: string
@@ -13,8 +15,21 @@ export interface Revision {
   version?: string
   source?: Source
   labels?: Record<string, string>
-  spec: {description?: string}
+  spec: {kind?: string; description?: string}
   created_ts: string
+}
+
+/** ClusterSpec is the spec of a Cluster document, as it was written. */
+export interface ClusterSpec {
+  description?: string
+  windows?: {cron: string; for: string; time_zone?: string}[]
+  max_unavailable?: number | string
+  guard?: unknown
+}
+
+export interface ClusterDocument {
+  labels?: Labels
+  spec: ClusterSpec
 }
 
 export interface ScheduleResult {
@@ -34,6 +49,7 @@ export interface Schedule {
     playbook: string
     revision?: number
     cluster: string
+    selector?: Labels
     params?: Record<string, unknown>
     where?: string
     /** Absent where it starts once, at that time. */
@@ -61,6 +77,7 @@ export interface Freeze {
   revision: number
   spec: {
     clusters: string[]
+    selector?: Labels
     from?: string
     to?: string
     windows?: {cron: string; for: string; time_zone: string}[]

@@ -59,6 +59,27 @@ export interface Stage {
   end_ts?: string
 }
 
+export type Labels = Record<string, string>
+
+/** Campaign is what only the run of a campaign has. The nodes of that run are clusters, and its cluster is a pattern. */
+export interface Campaign {
+  /** The revision that children get, by playbook. */
+  revisions: Record<string, number>
+  selector?: Labels
+  /** The first children that wait for a person. */
+  attention?: {cluster: string; run_id: string; needs: string}[]
+  attention_total?: number
+}
+
+/** Child is a run of a campaign in one cluster. It has no state until it exists. */
+export interface Child {
+  run_id: string
+  stage: string
+  playbook: string
+  revision: number
+  state?: string
+}
+
 export interface Run {
   id: string
   cluster: string
@@ -87,6 +108,8 @@ export interface Run {
   finish_ts?: string
   last_command?: {verb: string; actor?: string; reason?: string; ts: string}
   seq: number
+  campaign?: Campaign
+  parent?: {run_id: string; campaign: string; stage: string}
 }
 
 export interface Action {
@@ -117,6 +140,8 @@ export interface RunNode {
   error?: Fault
   stages?: {name: string; pass: string; group?: string; batch: number; state: string; reason?: string; waiting?: Wait}[]
   actions?: Action[]
+  labels?: Labels
+  children?: Child[]
   history?: {state: string; ts: string; reason?: string}[]
 }
 
@@ -132,7 +157,7 @@ export interface Playbook {
   name: string
   revision: number
   version?: string
-  spec: {description?: string; params?: Param[]}
+  spec: {kind?: string; description?: string; params?: Param[]}
   created_ts: string
 }
 
@@ -140,6 +165,8 @@ export interface Cluster {
   cluster_id: string
   nodes: number
   present: number
+  labels?: Labels
+  description?: string
 }
 
 export interface Status {
@@ -159,6 +186,10 @@ export interface Offer {
   state?: string
   /** The run goes on however many nodes are down: it needs a reason. */
   override_limit?: boolean
+  /** Of a campaign: the command concerns its open children too. */
+  all?: boolean
+  /** Of a campaign: the retry uses the latest revisions. */
+  latest?: boolean
   nodes: number
   consequence: string
 }
@@ -194,6 +225,23 @@ export interface PlanStage {
   error?: Fault
 }
 
+export interface CampaignStage {
+  name: string
+  playbook: string
+  revision: number
+  approval?: {message?: string}
+  at_once: number[]
+  max_failures: number
+  wait_after?: string
+  clusters: {cluster: string; params?: Record<string, unknown>; waiting?: Wait; error?: Fault}[]
+}
+
+export interface CampaignPlan {
+  stages: CampaignStage[]
+  unselected?: string[]
+  without_nodes?: string[]
+}
+
 export interface Plan {
   cluster: string
   playbook: {name: string; version?: string; revision: number}
@@ -203,6 +251,12 @@ export interface Plan {
   approval?: {message?: string}
   windows?: {opens_ts?: string; closes_ts?: string}
   stages: PlanStage[]
+  campaign?: CampaignPlan
+  cluster_rules?: {
+    windows?: {windows: {cron: string; for: string; time_zone: string}[]; opens_ts?: string}
+    max_unavailable?: number
+    guard?: PlanStage['guard']
+  }
   maintenance?: Record<'enter' | 'exit', {steps: PlanStep[]; pick?: number}>
   undecided?: {node: string; stage?: string; error: Fault}[]
   left_out?: string[]

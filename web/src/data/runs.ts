@@ -1,4 +1,5 @@
 import type {Counts, Run} from '../api/types'
+import {scopeOf} from '../clusters/selector'
 
 /** Runs in these states have not ended. */
 export const openStates = ['PENDING_APPROVE', 'PENDING', 'RUNNING', 'PAUSING', 'PAUSED', 'CANCELLING', 'ROLLING_BACK']
@@ -27,6 +28,16 @@ export function count(n: number, one: string): string {
   return `${n.toLocaleString('en')} ${one}${n === 1 ? '' : 's'}`
 }
 
+export const isCampaign = (playbook: {spec: {kind?: string}}): boolean => playbook.spec.kind === 'Campaign'
+
+/** unitOf is what a run goes through. */
+export const unitOf = (run: Run): string => (run.campaign ? 'cluster' : 'node')
+
+export const capital = (word: string): string => word[0]!.toUpperCase() + word.slice(1)
+
+/** placeOf names the cluster of a run, or the clusters that a campaign may take. */
+export const placeOf = (run: Run): string => (run.campaign ? scopeOf([run.cluster], run.campaign.selector) : run.cluster)
+
 /** needsApproval: the run, or a stage of it, waits for somebody's decision. */
 export function needsApproval(run: Run): boolean {
   return run.state === 'PENDING_APPROVE' || (!isFinal(run) && run.waiting?.for === 'approval')
@@ -41,18 +52,18 @@ export function openStage(run: Run): Run['stages'][number] | undefined {
 export function sentence(run: Run): string {
   if (run.waiting?.message) return run.waiting.message
   if (run.error?.message) return run.error.message
-  if (isFinal(run)) return outcome(run.counts)
+  if (isFinal(run)) return outcome(run.counts, unitOf(run))
   const stage = openStage(run)
   const main = run.stages.filter(({pass}) => pass === 'main')
   const which = stage?.pass === 'main' && main.length > 1 ? ` (${main.indexOf(stage) + 1} of ${main.length})` : ''
-  return stage ? `stage ${stage.name}${which}, ${batches(stage)}` : ''
+  return stage ? `stage ${stage.name}${which}, ${run.campaign ? outcome(stage.counts ?? {}, 'cluster') : batches(stage)}` : ''
 }
 
 /** outcome says how the nodes of a run ended. */
-function outcome(counts: Counts): string {
+function outcome(counts: Counts, unit: string): string {
   const done = counts.DONE ?? 0
   const all = total(counts)
-  return done === all ? `${count(all, 'node')} done` : `${done.toLocaleString('en')} of ${count(all, 'node')} done`
+  return done === all ? `${count(all, unit)} done` : `${done.toLocaleString('en')} of ${count(all, unit)} done`
 }
 
 /** batches says how far a stage is. */

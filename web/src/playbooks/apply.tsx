@@ -5,7 +5,7 @@ import {useMaySomewhere} from '../data/rights'
 import {Confirm} from '../ui/confirm'
 import {Foreseen} from '../ui/foreseen'
 
-/** ApplyButton stores playbooks, schedules and freezes, for who may do that. */
+/** ApplyButton stores documents of any kind, for who may do that. */
 export function ApplyButton({again}: {again: () => void}): JSX.Element | null {
   const may = useMaySomewhere({permission: 'write'})
   const [applying, setApplying] = useState(false)
@@ -28,7 +28,7 @@ function Apply({again, close}: {again: () => void; close: () => void}): JSX.Elem
   }
   return (
     <Confirm
-      title="Apply playbooks, schedules and freezes"
+      title="Apply playbooks, campaigns, clusters, schedules and freezes"
       facts={[]}
       consequence={written.trim() ? <Foreseen path="/apply" body={written} /> : 'All documents are stored, or none if one has a problem.'}
       action="Apply"

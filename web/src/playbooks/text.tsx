@@ -8,10 +8,10 @@ import {lines} from './yaml'
 const around = 3
 
 /** textOf is a revision as it can be applied. */
-function textOf({name, version, source, labels, spec}: Revision): string[] {
+function textOf({name, version, source, labels, spec: {kind = 'Playbook', ...spec}}: Revision): string[] {
   return lines({
     apiVersion: 'replicante.io/v1',
-    kind: 'Playbook',
+    kind,
     metadata: {name, ...(version && {version}), ...(source && {source}), ...(labels && {labels})},
     spec,
   })

@@ -2,6 +2,7 @@ import type {JSX} from 'preact'
 import {read} from '../api/client'
 import type {List, Run} from '../api/types'
 import {useLoaded} from '../data/load'
+import {unitOf} from '../data/runs'
 import {wordsOf} from '../ui/state'
 import {Table} from '../ui/table'
 import {Time} from '../ui/time'
@@ -38,7 +39,7 @@ export function Happened({run}: {run: Run}): JSX.Element {
           {name: 'When', cell: (event) => <Time ts={event.ts} />},
           {name: 'What', cell: (event) => event.type.replaceAll('.', ' ')},
           {name: 'Where', cell: (event) => [event.stage, event.node, event.step].filter(Boolean).join(' / ')},
-          {name: 'Details', cell: details, grows: true},
+          {name: 'Details', cell: (event) => details(event, unitOf(run)), grows: true},
         ]}
       />
     </details>
@@ -50,8 +51,8 @@ function says({type, data}: Event): boolean {
   return type !== 'run.waiting' || data?.message !== undefined
 }
 
-function details(event: Event): string {
+function details(event: Event, unit: string): string {
   const {message, reason, state, batch, nodes} = event.data ?? {}
-  const parts = [typeof state === 'string' && wordsOf(state), batch !== undefined && `batch ${batch}`, Array.isArray(nodes) ? nodes.slice(0, 5).join(', ') + (nodes.length > 5 ? ' …' : '') : nodes !== undefined && `${nodes} nodes`, message, reason, event.actor && `by ${event.actor}`]
+  const parts = [typeof state === 'string' && wordsOf(state), batch !== undefined && `batch ${batch}`, Array.isArray(nodes) ? nodes.slice(0, 5).join(', ') + (nodes.length > 5 ? ' …' : '') : nodes !== undefined && `${nodes} ${unit}s`, message, reason, event.actor && `by ${event.actor}`]
   return parts.filter(Boolean).join('; ')
 }

@@ -1,10 +1,13 @@
-import type {JSX} from 'preact'
+import type {ComponentChildren, JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import {read, write} from '../api/client'
 import type {Action, List, Offer, Run, RunNode} from '../api/types'
+import {Children} from '../campaigns/children'
+import {flagsOf, Variant} from '../campaigns/variant'
+import {LabelLinks} from '../clusters/links'
 import type {Live} from '../data/live'
-import {useLoaded} from '../data/load'
-import {isFinal} from '../data/runs'
+import {useLast, useLoaded} from '../data/load'
+import {capital, isFinal, unitOf} from '../data/runs'
 import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
 import {Panel} from '../ui/panel'
@@ -12,36 +15,36 @@ import {Problems} from '../ui/problems'
 import {State} from '../ui/state'
 import {Lasting, Time} from '../ui/time'
 
-/** NodePanel is all that is known of one node in the run, beside the run. */
+/** NodePanel is all that is known of one node in the run, or of one cluster in a campaign, beside the run. */
 export function NodePanel({live, run, node, close}: {live: Live; run: Run; node: string; close: () => void}): JSX.Element {
   const path = `/runs/${run.id}/nodes/${encodeURIComponent(node)}`
   const record = useLoaded(path + isFinal(run), () => read<RunNode>(path), isFinal(run) ? 0 : 2000)
-  const offers = useLoaded(path + run.state + record.value.value?.state, () => read<List<Offer>>(`/runs/${run.id}/commands`, {node}), 0)
+  const offers = useLoaded(path + run.state + record.value.value?.state + record.value.value?.children?.at(-1)?.state, () => read<List<Offer>>(`/runs/${run.id}/commands`, {node}), 0)
   const [chosen, setChosen] = useState<Offer>()
   const n = record.value.value
   const stage = n?.stages?.findLast((stage) => stage.batch > 0)
   return (
-    <Panel kind="Node" name={node} close={close}>
+    <Panel kind={capital(unitOf(run))} name={node} close={close}>
       <Problems of={[record]} />
       {n && (
         <>
           <p>
-            <State of={n.state} /> {stage && `in stage ${stage.name}, batch ${stage.batch}${stage.group ? ' of ' + stage.group : ''}`}
+            <State of={n.state} /> {stage && `in stage ${stage.name}${run.campaign ? '' : ', batch ' + stage.batch}${stage.group ? ' of ' + stage.group : ''}`}
           </p>
+          {n.labels && (
+            <p>
+              <LabelLinks of={n.labels} />
+            </p>
+          )}
           {(n.error?.message ?? stage?.waiting?.message) && <p class={n.error ? 'problem' : undefined}>{n.error?.message ?? stage?.waiting?.message}</p>}
           <div class="commands">
-            {offers.value.value?.items.map((offer) => (
+            {offers.value.value?.items.filter((offer) => !offer.latest).map((offer) => (
               <button key={offer.verb} type="button" class={offer.state ? undefined : 'main'} onClick={() => setChosen(offer)}>
-                {offer.state ? 'Accept as done…' : offer.verb === 'resolve' ? 'Decide how it ended…' : 'Retry this node…'}
+                {offer.state ? 'Accept as done…' : offer.verb === 'resolve' ? 'Decide how it ended…' : `Retry this ${unitOf(run)}…`}
               </button>
             ))}
           </div>
-          <h3>Attempts</h3>
-          {(n.actions ?? []).length === 0 && <p class="empty">No action was sent to it.</p>}
-          {(n.actions ?? []).toReversed().map((action, i) => (
-            <Attempt key={action.id} action={action} open={i === 0} />
-          ))}
-          <CommandLine args={['run', 'logs', run.id, node]} />
+          {run.campaign ? <Children cluster={node} of={n.children} /> : <Attempts run={run} node={n} />}
           <h3>History</h3>
           <ol class="history">
             {(n.history ?? []).toReversed().map((change, i) => (
@@ -53,25 +56,25 @@ export function NodePanel({live, run, node, close}: {live: Live; run: Run; node:
         </>
       )}
       {chosen?.verb === 'resolve' && <Resolve run={run} live={live} node={node} offer={chosen} again={record.again} close={() => setChosen(undefined)} />}
-      {chosen?.verb === 'retry' && (
-        <Confirm
-          title={`Retry ${node}?`}
-          facts={[['cluster', <b>{run.cluster}</b>], ['node', node]]}
-          consequence={chosen.consequence}
-          action="Retry"
-          line={(reason) => ['run', 'retry', run.id, '--node', node, ...(reason ? ['--reason', reason] : [])]}
-          send={async ({reason, key, waits}) => {
-            try {
-              await write('POST', `/runs/${run.id}/retry`, {nodes: [node], reason: reason || undefined}, key, waits)
-            } finally {
-              void live.look()
-              record.again()
-            }
-          }}
-          close={() => setChosen(undefined)}
-        />
-      )}
+      {chosen?.verb === 'retry' && <Retry run={run} live={live} node={node} offer={chosen} latest={offers.value.value?.items.find((offer) => offer.latest)} again={record.again} close={() => setChosen(undefined)} />}
     </Panel>
+  )
+}
+
+function factsOf(run: Run, node: string): [string, ComponentChildren][] {
+  return run.campaign ? [['campaign', run.playbook.name], ['cluster', <b>{node}</b>]] : [['cluster', <b>{run.cluster}</b>], ['node', node]]
+}
+
+function Attempts({run, node: {node, actions = []}}: {run: Run; node: RunNode}): JSX.Element {
+  return (
+    <>
+      <h3>Attempts</h3>
+      {actions.length === 0 && <p class="empty">No action was sent to it.</p>}
+      {actions.toReversed().map((action, i) => (
+        <Attempt key={action.id} action={action} open={i === 0} />
+      ))}
+      <CommandLine args={['run', 'logs', run.id, node]} />
+    </>
   )
 }
 
@@ -135,7 +138,7 @@ function Output({name, text}: {name: string; text: string | undefined}): JSX.Ele
   )
 }
 
-interface ResolveProps {
+interface CommandProps {
   run: Run
   live: Live
   node: string
@@ -144,13 +147,39 @@ interface ResolveProps {
   close: () => void
 }
 
+function Retry({run, live, node, offer, latest: offered, again, close}: CommandProps & {latest: Offer | undefined}): JSX.Element {
+  const [varies, setVaries] = useState(false)
+  const latest = useLast(offered)
+  const given = varies && latest ? latest : offer
+  return (
+    <Confirm
+      title={`Retry ${node}?`}
+      facts={factsOf(run, node)}
+      consequence={given.consequence}
+      action="Retry"
+      line={(reason) => ['run', 'retry', run.id, '--node', node, ...flagsOf(given), ...(reason ? ['--reason', reason] : [])]}
+      send={async ({reason, key, waits}) => {
+        try {
+          await write('POST', `/runs/${run.id}/retry`, {nodes: [node], latest: given.latest, reason: reason || undefined}, key, waits)
+        } finally {
+          void live.look()
+          again()
+        }
+      }}
+      close={close}
+    >
+      {latest && <Variant of={latest} checked={varies} set={setVaries} />}
+    </Confirm>
+  )
+}
+
 /** Resolve asks how the node ended, after somebody has looked at it. */
-function Resolve({run, live, node, offer, again, close}: ResolveProps): JSX.Element {
+function Resolve({run, live, node, offer, again, close}: CommandProps): JSX.Element {
   const [state, setState] = useState(offer.state ?? '')
   return (
     <Confirm
       title={offer.state ? `Is ${node} well?` : `How did ${node} end?`}
-      facts={[['cluster', <b>{run.cluster}</b>], ['node', node]]}
+      facts={factsOf(run, node)}
       consequence={offer.consequence}
       action={offer.state ? 'Accept' : 'Decide'}
       reason="required"
@@ -166,7 +195,7 @@ function Resolve({run, live, node, offer, again, close}: ResolveProps): JSX.Elem
       close={close}
     >
       <fieldset>
-        <legend>Look at the node, then choose</legend>
+        <legend>Look at the {unitOf(run)}, then choose</legend>
         {(offer.state ? [offer.state] : ['DONE', 'FAILED']).map((one) => (
           <label key={one} class="check">
             <input type="radio" name="state" required value={one} checked={state === one} onChange={() => setState(one)} />

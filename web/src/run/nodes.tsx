@@ -6,7 +6,7 @@ import {byAttribute, byBatch, byState, type Batch, type Column, type NodeGroup} 
 import type {Live} from '../data/live'
 import {useLast, useLoaded} from '../data/load'
 import type {RunNodes} from '../data/nodes'
-import {nodeStates} from '../data/runs'
+import {capital, nodeStates, unitOf} from '../data/runs'
 import {query, setQuery} from '../router'
 import {Grid} from '../ui/grid'
 import {State, wordsOf} from '../ui/state'
@@ -44,11 +44,12 @@ function All({live, run, nodes, states, selected, open}: Props & {nodes: RunNode
   }, [chosen, nodes])
   const attributes = useAttributes(run, nodes)
   const groups = useGroups(attributes, run, nodes, order, changes)
+  const unit = unitOf(run)
   const all = nodes.names.length.toLocaleString('en')
   return (
     <section>
       <h2>
-        Nodes <span class="soft">{chosen.length === nodes.names.length ? all : `${chosen.length.toLocaleString('en')} of ${all}`}</span>
+        {capital(unit)}s <span class="soft">{chosen.length === nodes.names.length ? all : `${chosen.length.toLocaleString('en')} of ${all}`}</span>
       </h2>
       <form class="filter" onSubmit={(event) => event.preventDefault()}>
         <label>
@@ -58,7 +59,7 @@ function All({live, run, nodes, states, selected, open}: Props & {nodes: RunNode
         <label>
           order
           <select onChange={(event) => setQuery({order: event.currentTarget.value})}>
-            {[['', 'by name'], ['state', 'by state'], ['batch', 'by batch'], ...Object.keys(attributes).map((name) => ['attribute.' + name, 'by ' + name])].map(([value, name]) => (
+            {[['', 'by name'], ['state', 'by state'], ...(run.campaign ? [] : [['batch', 'by batch']]), ...Object.keys(attributes).map((name) => ['attribute.' + name, 'by ' + name])].map(([value, name]) => (
               <option key={value} value={value} selected={value === order}>
                 {name}
               </option>
@@ -75,19 +76,19 @@ function All({live, run, nodes, states, selected, open}: Props & {nodes: RunNode
       </form>
       {asTable ? (
         <Table
-          label="Nodes"
+          label={capital(unit) + 's'}
           rows={order ? groups.flatMap((group) => group.places).filter(isChosen) : chosen}
           id={(place) => nodes.names[place]!}
           open={(place) => open(nodes.names[place]!)}
           selected={selected}
-          empty="No node fits."
+          empty={`No ${unit} fits.`}
           columns={[
             {name: 'State', cell: (place) => <State of={nodes.at(place).state} />},
-            {name: 'Node', cell: (place) => nodes.names[place], grows: true},
+            {name: capital(unit), cell: (place) => nodes.names[place], grows: true},
           ]}
         />
       ) : (
-        <Grid live={live} groups={groups} isChosen={isChosen} selected={selected} open={open} />
+        <Grid live={live} unit={unit} groups={groups} isChosen={isChosen} selected={selected} open={open} />
       )}
     </section>
   )

@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import type {Run, Stage} from '../api/types'
-import {batches} from '../data/runs'
+import {batches, capital, unitOf} from '../data/runs'
 import {Bar} from '../ui/progress'
 import {State} from '../ui/state'
 import {Table} from '../ui/table'
@@ -20,9 +20,11 @@ export function Stages({run, said}: {run: Run; said: string}): JSX.Element {
         columns={[
           {name: 'State', cell: (stage) => <State of={stage.state} />},
           {name: 'Stage', cell: nameOf},
-          {name: 'Batch', cell: (stage) => (stage.batch ? batches(stage).replace('batch ', '') : ''), number: true},
+          run.campaign
+            ? {name: 'Done', cell: (stage) => (stage.total ? `${stage.counts?.DONE ?? 0} of ${stage.total}` : ''), number: true}
+            : {name: 'Batch', cell: (stage) => (stage.batch ? batches(stage).replace('batch ', '') : ''), number: true},
           {name: 'What it does or waits for', cell: (stage) => <Doing stage={stage} said={said} paused={run.state === 'PAUSED'} />, grows: true},
-          {name: 'Nodes', cell: (stage) => <Bar counts={stage.counts ?? {}} />, wide: true},
+          {name: capital(unitOf(run)) + 's', cell: (stage) => <Bar counts={stage.counts ?? {}} />, wide: true},
           {name: 'Took', cell: (stage) => <Lasting from={stage.start_ts} to={stage.end_ts} />, wide: true, number: true},
         ]}
       />

@@ -2,7 +2,7 @@ import type {JSX} from 'preact'
 import {read} from '../api/client'
 import type {List, Run, RunNode} from '../api/types'
 import {useLoaded} from '../data/load'
-import {count, unwellStates} from '../data/runs'
+import {capital, count, unitOf, unwellStates} from '../data/runs'
 import {State} from '../ui/state'
 import {Table} from '../ui/table'
 
@@ -26,19 +26,19 @@ function UnwellNodes({run, number, open, selected}: {run: Run; number: number; o
       </h2>
       {rows && (
         <Table
-          label="Nodes that need a person"
+          label={`${capital(unitOf(run))}s that need a person`}
           rows={rows}
           id={(node) => node.node}
           open={(node) => open(node.node)}
           selected={selected}
           columns={[
             {name: 'State', cell: (node) => <State of={node.state} />},
-            {name: 'Node', cell: (node) => <b>{node.node}</b>},
+            {name: capital(unitOf(run)), cell: (node) => <b>{node.node}</b>},
             {name: 'Why', cell: (node) => node.error?.message, grows: true},
           ]}
         />
       )}
-      {number > shown && <p class="soft">and {count(number - shown, 'more node')}: choose a state above to see all</p>}
+      {number > shown && <p class="soft">and {count(number - shown, 'more ' + unitOf(run))}: choose a state above to see all</p>}
     </section>
   )
 }

@@ -2,6 +2,8 @@ import type {ComponentChildren, JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import {write} from '../api/client'
 import type {Freeze} from '../api/documents'
+import {Scope} from '../clusters/links'
+import {scopeOf} from '../clusters/selector'
 import {useMay} from '../data/rights'
 import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
@@ -74,7 +76,7 @@ interface Props {
 }
 
 export function FreezePanel({freeze, again, close}: Props): JSX.Element {
-  const {clusters, reason} = freeze.spec
+  const {clusters, selector, reason} = freeze.spec
   const may = useMay(...clusters.map((cluster) => ({permission: 'write', cluster})))
   const [deleting, setDeleting] = useState(false)
   const path = '/freezes/' + encodeURIComponent(freeze.name)
@@ -95,7 +97,7 @@ export function FreezePanel({freeze, again, close}: Props): JSX.Element {
       <Facts
         of={[
           ['reason', reason],
-          ['clusters', clusters.join(', ')],
+          ['clusters', <Scope patterns={clusters} selector={selector} />],
           ['when', <Period {...freeze} />],
           [
             'applied',
@@ -110,7 +112,7 @@ export function FreezePanel({freeze, again, close}: Props): JSX.Element {
       {deleting && (
         <Confirm
           title={`Delete ${freeze.name}?`}
-          facts={[['clusters', <b>{clusters.join(', ')}</b>], ...(reason ? ([['reason', reason]] as [string, string][]) : [])]}
+          facts={[['clusters', <b>{scopeOf(clusters, selector)}</b>], ...(reason ? ([['reason', reason]] as [string, string][]) : [])]}
           consequence={<Foreseen path={path} />}
           action="Delete"
           danger

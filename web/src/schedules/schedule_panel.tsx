@@ -2,6 +2,8 @@ import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import {read, write} from '../api/client'
 import type {Schedule} from '../api/documents'
+import {Scope} from '../clusters/links'
+import {scopeOf} from '../clusters/selector'
 import {useLoaded} from '../data/load'
 import {useMay} from '../data/rights'
 import {CommandLine} from '../ui/command_line'
@@ -34,7 +36,7 @@ export function SchedulePanel({schedule, again, close}: Props): JSX.Element {
         of={[
           ['playbook', <a href={'/playbooks/' + encodeURIComponent(spec.playbook)}>{spec.playbook}</a>],
           ['revision', spec.revision ? String(spec.revision) : 'the latest at the time'],
-          ['cluster', <a href={'/clusters/' + encodeURIComponent(spec.cluster)}>{spec.cluster}</a>],
+          ['cluster', <Scope patterns={[spec.cluster]} selector={spec.selector} />],
           ['params', pairs(spec.params)],
           ['where', spec.where && <code>{spec.where}</code>],
           ['reason', spec.reason],
@@ -135,7 +137,7 @@ function Commands({schedule, again}: {schedule: Schedule; again: () => void}): J
         <Confirm
           title={`${titles[verb]} ${schedule.name}?`}
           facts={[
-            ['cluster', <b>{cluster}</b>],
+            ['cluster', <b>{scopeOf([cluster], schedule.spec.selector)}</b>],
             ['playbook', playbook],
           ]}
           consequence={<Foreseen path={command} />}

@@ -1,13 +1,18 @@
 import type {JSX} from 'preact'
 import {useMemo} from 'preact/hooks'
+import {problemFrom, read} from '../api/client'
+import type {ClusterDocument} from '../api/documents'
 import type {Node} from '../api/nodes'
 import type {Counts} from '../api/types'
 import {EnrolButton} from '../clusters/enrol'
 import {LastSeen} from '../clusters/last_seen'
+import {LabelLinks, pathOf} from '../clusters/links'
 import {NodePanel} from '../clusters/node_panel'
 import {byName, byStatus} from '../clusters/order'
+import {hasRules, Rules} from '../clusters/rules'
 import {greatestLag, statusOf} from '../clusters/statuses'
 import {useAll} from '../data/all'
+import {useLoaded} from '../data/load'
 import {StartLink} from '../playbooks/start_link'
 import {query, setQuery} from '../router'
 import {pairs} from '../ui/facts'
@@ -22,6 +27,8 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
   const cluster = named.cluster!
   const path = `/clusters/${encodeURIComponent(cluster)}/nodes`
   const all = useAll<Node>(path)
+  const described = useLoaded('document of ' + cluster, () => readDocument(cluster), 10_000)
+  const {labels, spec = {}} = described.value.value ?? {}
   const nodes = all.value.value
   const inOrderOfNames = query.value.get('order') === 'name'
   const text = query.value.get('find') ?? ''
@@ -55,7 +62,20 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
           <EnrolButton cluster={cluster} />
         </div>
       </div>
-      <Problems of={[all]} />
+      {(labels || spec.description) && (
+        <p>
+          <LabelLinks of={labels} /> {spec.description}
+        </p>
+      )}
+      {hasRules(spec) && (
+        <section>
+          <h2>
+            Rules <span class="soft">for every run, in addition to those of its playbook</span>
+          </h2>
+          <Rules of={spec} />
+        </section>
+      )}
+      <Problems of={[all, described]} />
       {nodes && (
         <>
           <Bar counts={counts} big />
@@ -80,7 +100,7 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
             id={(node) => node.node_id}
             open={(node) => setQuery({node: node.node_id})}
             selected={open}
-            empty="No node fits."
+            empty={nodes.length ? 'No node fits.' : 'The cluster has no nodes.'}
             columns={[
               {name: 'Status', cell: (node) => <State of={statusOf(node)} />, width: 130},
               {name: 'Node', cell: (node) => <b>{node.node_id}</b>, width: 160},
@@ -96,6 +116,16 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
       )}
     </WithPanel>
   )
+}
+
+/** readDocument returns an empty document for a cluster that has none. */
+async function readDocument(cluster: string): Promise<ClusterDocument> {
+  try {
+    return await read<ClusterDocument>(pathOf(cluster))
+  } catch (error) {
+    if (problemFrom(error).status === 404) return {spec: {}}
+    throw error
+  }
 }
 
 const texts = new WeakMap<Node, string>()

@@ -1,44 +1,76 @@
 import type {JSX} from 'preact'
-import {read} from '../api/client'
+import {useMemo} from 'preact/hooks'
+import {pathWith, read} from '../api/client'
 import type {Cluster, List, Run} from '../api/types'
+import {RunLink} from '../campaigns/mark'
+import {LabelLinks, pathOf} from '../clusters/links'
+import {selects, termsOf} from '../clusters/selector'
 import {useLoaded} from '../data/load'
 import {openStates} from '../data/runs'
-import {go} from '../router'
+import {ApplyButton} from '../playbooks/apply'
+import {go, query, setQuery} from '../router'
 import {Mark} from '../ui/mark'
 import {Problems} from '../ui/problems'
 import {State} from '../ui/state'
-import {Table} from '../ui/table'
+import {isLong, Table} from '../ui/table'
 import type {Screen} from './screen'
 
 const shownRuns = 3
 
-export function pathOf(cluster: string): string {
-  return '/clusters/' + encodeURIComponent(cluster)
-}
-
 function Clusters(): JSX.Element {
   const clusters = useLoaded('clusters', () => read<List<Cluster>>('/clusters'), 5000)
-  const runs = useLoaded('open runs', () => read<List<Run>>('/runs', {state: openStates.join(), limit: 1000}), 5000)
+  const runs = useLoaded('open runs', () => read<List<Run>>('/runs', {state: openStates.join(), children: 'true', limit: 1000}), 5000)
+  const all = clusters.value.value?.items
+  const text = query.value.get('find') ?? ''
+  const labels = query.value.get('selector') ?? ''
+  const selector = termsOf(labels)
+  const rows = useMemo(() => {
+    const wanted = text.toLowerCase()
+    return all?.filter((one) => selects(selector ?? [], one.labels) && `${one.cluster_id} ${one.description ?? ''}`.toLowerCase().includes(wanted))
+  }, [all, text, labels])
+  const open = runs.value.value?.items.filter((run) => !run.campaign) ?? []
+  const described = useMemo(() => all?.some((one) => one.description || one.labels), [all])
   return (
     <>
-      <h1>Clusters</h1>
+      <div class="title">
+        <h1>
+          Clusters {all && rows && <span class="soft">{(rows.length < all.length ? rows.length.toLocaleString('en') + ' of ' : '') + all.length.toLocaleString('en')}</span>}
+        </h1>
+        <ApplyButton again={clusters.again} />
+      </div>
+      <form class="filter" onSubmit={(event) => event.preventDefault()}>
+        <label>
+          find
+          <input type="search" data-find value={text} placeholder="name or description" onInput={(event) => setQuery({find: event.currentTarget.value})} />
+        </label>
+        <label>
+          labels
+          <input type="search" size={32} value={labels} placeholder="engine=redis,env=staging" onInput={(event) => setQuery({selector: event.currentTarget.value})} />
+        </label>
+      </form>
+      {!selector && <p class="soft" role="status">Write labels as name=value or name!=value, separated by commas. Until then they do not filter.</p>}
       <Problems of={[clusters, runs]} />
-      {clusters.value.value && (
+      {rows && (
         <Table
           label="Clusters"
-          rows={clusters.value.value.items}
+          rows={rows}
           id={(cluster) => cluster.cluster_id}
           open={(cluster) => go(pathOf(cluster.cluster_id))}
           empty={
-            <>
-              No node has registered yet. See <a href="/docs/install">how to install agents</a>.
-            </>
+            all!.length ? (
+              'No cluster fits.'
+            ) : (
+              <>
+                No node has registered yet. See <a href="/docs/install">how to install agents</a>.
+              </>
+            )
           }
           columns={[
             {name: 'Cluster', cell: (cluster) => <a href={pathOf(cluster.cluster_id)}>{cluster.cluster_id}</a>, width: 240},
             {name: 'Nodes', cell: (cluster) => cluster.nodes.toLocaleString('en'), number: true, width: 70},
             {name: 'Agents', cell: (cluster) => <Agents of={cluster} />, width: 150},
-            {name: 'Runs in progress', cell: (cluster) => <Runs of={runs.value.value?.items.filter((run) => run.cluster === cluster.cluster_id) ?? []} />, grows: true},
+            ...(described ? [{name: 'Labels and description', cell: (cluster: Cluster) => <><LabelLinks of={cluster.labels} within={selector} /> {cluster.description}</>, grows: true}] : []),
+            {name: 'Runs in progress', cell: (cluster) => <Runs of={open.filter((run) => run.cluster === cluster.cluster_id)} shown={isLong(rows) ? 1 : shownRuns} />, grows: !described},
           ]}
         />
       )}
@@ -47,19 +79,20 @@ function Clusters(): JSX.Element {
 }
 
 function Agents({of}: {of: Cluster}): JSX.Element {
+  if (of.nodes === 0) return <Mark like="SKIPPED">none</Mark>
   const gone = of.nodes - of.present
   return gone ? <Mark like="INCOMPLETE">{gone.toLocaleString('en')} gone</Mark> : <Mark like="HEALTHY">all there</Mark>
 }
 
-function Runs({of}: {of: Run[]}): JSX.Element {
+function Runs({of, shown}: {of: Run[]; shown: number}): JSX.Element {
   return (
     <>
-      {of.slice(0, shownRuns).map((run) => (
+      {of.slice(0, shown).map((run, i) => (
         <div key={run.id}>
-          <State of={run.state} /> <a href={'/runs/' + run.id}>{run.playbook.name}</a>
+          <State of={run.state} /> <RunLink run={run} />{' '}
+          {i === shown - 1 && of.length > shown && <a href={pathWith('/runs', {cluster: run.cluster})}>and {of.length - shown} more</a>}
         </div>
       ))}
-      {of.length > shownRuns && <a href={'/runs?cluster=' + encodeURIComponent(of[0]!.cluster)}>and {of.length - shownRuns} more</a>}
     </>
   )
 }

@@ -1,9 +1,10 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {read} from '../api/client'
 import type {List, Run} from '../api/types'
+import {RunLink} from '../campaigns/mark'
 import {useLoaded} from '../data/load'
 import {isOwn} from '../data/status'
-import {count, needsApproval, openStates, sentence} from '../data/runs'
+import {count, needsApproval, openStates, placeOf, sentence} from '../data/runs'
 import {Undelivered} from '../now/undelivered'
 import {StartLink} from '../playbooks/start_link'
 import {go} from '../router'
@@ -19,6 +20,7 @@ const day = 24 * 60 * 60 * 1000
 /** needs is why a run needs a person, undefined where it does not. */
 function needs(run: Run): string | undefined {
   if (needsApproval(run)) return isOwn(run) ? 'have somebody else approve it' : 'approve or reject it'
+  if (run.campaign?.attention_total) return `look at ${count(run.campaign.attention_total, 'waiting run')}`
   if (run.unsettled || run.counts.UNKNOWN) return `look at ${count(Math.max(run.unsettled ?? 0, run.counts.UNKNOWN ?? 0), 'node')} with an unknown result`
   if (run.state === 'PAUSED') return 'resume or cancel it'
   return undefined
@@ -26,10 +28,10 @@ function needs(run: Run): string | undefined {
 
 const columns: Column<Run>[] = [
   {name: 'State', cell: (run) => <State of={run.state} />, width: 130},
-  {name: 'Run', cell: (run) => <a href={'/runs/' + run.id}>{run.playbook.name}</a>, width: 200},
-  {name: 'Cluster', cell: (run) => run.cluster, width: 140},
+  {name: 'Run', cell: (run) => <RunLink run={run} />, width: 200},
+  {name: 'Cluster', cell: placeOf, width: 140},
   {name: 'What it does or waits for', cell: sentence, grows: true},
-  {name: 'Nodes', cell: (run) => <Bar counts={run.counts} />, wide: true, width: 140},
+  {name: 'Progress', cell: (run) => <Bar counts={run.counts} />, wide: true, width: 140},
 ]
 
 const columnsOfFailed = columns.map((column) => (column.grows ? {...column, name: 'Why'} : column))

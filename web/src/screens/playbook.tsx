@@ -1,8 +1,10 @@
 import type {JSX} from 'preact'
 import {read} from '../api/client'
 import type {Revision} from '../api/documents'
+import {CampaignMark} from '../campaigns/mark'
 import {useLoaded, type Loaded} from '../data/load'
 import {usePages} from '../data/pages'
+import {isCampaign} from '../data/runs'
 import {SourceLink} from '../playbooks/source'
 import {RevisionText} from '../playbooks/text'
 import {StartLink} from '../playbooks/start_link'
@@ -30,7 +32,7 @@ function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
     <>
       <div class="title">
         <h1>
-          <a href="/playbooks">Playbooks</a> <span class="soft">/</span> {name}
+          <a href="/playbooks">Playbooks</a> <span class="soft">/</span> {name} {isCampaign(newest) && <CampaignMark />}
         </h1>
         <StartLink playbook={name} />
       </div>

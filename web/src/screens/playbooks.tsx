@@ -1,6 +1,8 @@
 import type {JSX} from 'preact'
 import type {Revision} from '../api/documents'
+import {CampaignMark} from '../campaigns/mark'
 import {useAll} from '../data/all'
+import {isCampaign} from '../data/runs'
 import {ApplyButton} from '../playbooks/apply'
 import {SourceLink} from '../playbooks/source'
 import {go, query, setQuery} from '../router'
@@ -15,7 +17,7 @@ function Playbooks(): JSX.Element {
   const all = useAll<Revision>('/playbooks')
   const text = query.value.get('find') ?? ''
   const wanted = text.toLowerCase()
-  const rows = all.value.value?.filter((one) => `${one.name} ${one.spec.description ?? ''}`.toLowerCase().includes(wanted))
+  const rows = all.value.value?.filter((one) => `${one.name} ${isCampaign(one) ? 'campaign' : ''} ${one.spec.description ?? ''}`.toLowerCase().includes(wanted))
   return (
     <>
       <div class="title">
@@ -45,7 +47,7 @@ function Playbooks(): JSX.Element {
             )
           }
           columns={[
-            {name: 'Playbook', cell: (playbook) => <a href={pathOf(playbook)}>{playbook.name}</a>},
+            {name: 'Playbook', cell: (playbook) => <><a href={pathOf(playbook)}>{playbook.name}</a> {isCampaign(playbook) && <CampaignMark />}</>},
             {name: 'What it does', cell: (playbook) => playbook.spec.description, grows: true},
             {name: 'Revision', cell: (playbook) => playbook.revision, number: true},
             {name: 'Version', cell: (playbook) => playbook.version, wide: true},

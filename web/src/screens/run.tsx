@@ -2,6 +2,9 @@ import type {JSX} from 'preact'
 import {useLayoutEffect, useMemo} from 'preact/hooks'
 import {read} from '../api/client'
 import type {List, Run} from '../api/types'
+import {Attention} from '../campaigns/children'
+import {CampaignMark} from '../campaigns/mark'
+import {pathOf, Scope} from '../clusters/links'
 import {Live} from '../data/live'
 import {useLoaded} from '../data/load'
 import {useMay} from '../data/rights'
@@ -35,18 +38,29 @@ function RunScreen({named}: {named: Record<string, string>}): JSX.Element {
       <div class="content">
         <div class="title">
           <h1>
-            {run.playbook.name} <span class="soft">on</span> <a href={'/clusters/' + encodeURIComponent(run.cluster)}>{run.cluster}</a>
+            {run.playbook.name} <span class="soft">on</span> <Scope patterns={[run.cluster]} selector={run.campaign?.selector} /> {run.campaign && <CampaignMark />}
           </h1>
           <Commands live={live} run={run} />
         </div>
         <p class="sentence">
           <State of={run.state} /> <span>{sentence(run)}</span>
         </p>
+        {(run.waiting ?? run.error)?.data?.cluster_rule === true && (
+          <p class="soft">
+            This is due to a <a href={pathOf(run.cluster)}>rule of the cluster</a>, not of the playbook.
+          </p>
+        )}
+        {run.parent && (
+          <p class="soft">
+            Started by stage {run.parent.stage} of the campaign <a href={`/runs/${run.parent.run_id}?node=${encodeURIComponent(run.cluster)}`}>{run.parent.campaign}</a>.
+          </p>
+        )}
         <Hint run={run} />
         <Maintenance run={run} />
         <Bar counts={run.counts} big />
         <Numbers counts={run.counts} chosen={states} choose={(chosen) => setQuery({state: chosen.join()})} />
         {problem && problem.status > 0 && <p class="problem">{problem.message}</p>}
+        <Attention run={run} />
         <Unwell run={run} open={open} selected={node} />
         <Stages run={run} said={sentence(run)} />
         <Nodes live={live} run={run} states={states} open={open} selected={node} />
@@ -55,18 +69,23 @@ function RunScreen({named}: {named: Record<string, string>}): JSX.Element {
           <Fact name="run">
             <code>{run.id}</code>
           </Fact>
-          <Fact name="playbook">
+          <Fact name={run.campaign ? 'campaign' : 'playbook'}>
             <a href={`/playbooks/${encodeURIComponent(run.playbook.name)}?revision=${run.playbook.revision}`}>
               {run.playbook.name}, revision {run.playbook.revision}
             </a>
             {run.playbook.version && `, version ${run.playbook.version}`}
-            {isFinal(run) && (
+            {isFinal(run) && !run.campaign?.selector && (
               <>
                 {' · '}
                 <StartLink inText="Start it again" playbook={run.playbook.name} cluster={run.cluster} query={queryOf(run)} />
               </>
             )}
           </Fact>
+          {run.campaign && (
+            <Fact name="starts">
+              {Object.entries(run.campaign.revisions).map(([name, revision]) => `${name}, revision ${revision}`).join('; ')} · <a href={'/runs?campaign=' + run.id}>Its runs</a>
+            </Fact>
+          )}
           {Object.keys(run.params ?? {}).length > 0 && (
             <Fact name="params">
               <code>{Object.entries(run.params!).map(([name, value]) => `${name}=${JSON.stringify(value)}`).join(' ')}</code>

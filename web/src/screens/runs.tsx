@@ -1,8 +1,9 @@
 import type {JSX} from 'preact'
 import type {Run} from '../api/types'
+import {RunLink} from '../campaigns/mark'
 import {placeAt} from '../data/history'
 import {usePages} from '../data/pages'
-import {runStates, sentence} from '../data/runs'
+import {placeOf, runStates, sentence} from '../data/runs'
 import {StartLink} from '../playbooks/start_link'
 import {go, query, setQuery} from '../router'
 import {Problems} from '../ui/problems'
@@ -14,7 +15,9 @@ import type {Screen} from './screen'
 
 function Runs(): JSX.Element {
   const filter = {cluster: query.value.get('cluster') ?? '', playbook: query.value.get('playbook') ?? '', state: query.value.get('state') ?? ''}
-  const pages = usePages<Run>('/runs', {...filter, limit: 100}, (run) => placeAt(run.created_ts, run.id), 5000)
+  const campaign = query.value.get('campaign') ?? ''
+  const children = query.value.get('children') === 'true'
+  const pages = usePages<Run>('/runs', {...filter, campaign, children: children ? 'true' : undefined, limit: 100}, (run) => placeAt(run.created_ts, run.id), 5000)
 
   return (
     <>
@@ -33,7 +36,18 @@ function Runs(): JSX.Element {
             ))}
           </select>
         </label>
+        {!campaign && !filter.cluster && (
+          <label class="check">
+            <input type="checkbox" checked={children} onChange={(event) => setQuery({children: event.currentTarget.checked ? 'true' : undefined})} />
+            also the runs that campaigns started
+          </label>
+        )}
       </form>
+      {campaign && (
+        <p>
+          These are the runs of <a href={'/runs/' + encodeURIComponent(campaign)}>one campaign</a>. <a href="/runs">Show all runs</a>
+        </p>
+      )}
       <Problems of={[pages.newest]} />
       {pages.newer && (
         <button type="button" onClick={pages.newer}>
@@ -47,7 +61,7 @@ function Runs(): JSX.Element {
           id={(run) => run.id}
           open={(run) => go('/runs/' + run.id)}
           empty={
-            Object.values(filter).some(Boolean) ? (
+            campaign || Object.values(filter).some(Boolean) ? (
               'No run fits.'
             ) : (
               <>
@@ -57,10 +71,10 @@ function Runs(): JSX.Element {
           }
           columns={[
             {name: 'State', cell: (run) => <State of={run.state} />},
-            {name: 'Run', cell: (run) => <a href={'/runs/' + run.id}>{run.playbook.name}</a>},
-            {name: 'Cluster', cell: (run) => run.cluster},
+            {name: 'Run', cell: (run) => <RunLink run={run} />},
+            {name: 'Cluster', cell: placeOf},
             {name: 'What it does, or how it ended', cell: sentence, grows: true},
-            {name: 'Nodes', cell: (run) => <Bar counts={run.counts} />, wide: true},
+            {name: 'Progress', cell: (run) => <Bar counts={run.counts} />, wide: true},
             {name: 'Created', cell: (run) => <Ago ts={run.created_ts} />, wide: true},
             {name: 'Took', cell: (run) => <Lasting from={run.start_ts} to={run.end_ts} />, wide: true, number: true},
             {name: 'By', cell: (run) => run.requested_by, wide: true},

@@ -1,5 +1,6 @@
 import type {JSX} from 'preact'
 import type {Freeze, Schedule} from '../api/documents'
+import {scopeOf} from '../clusters/selector'
 import {useAll} from '../data/all'
 import {ApplyButton} from '../playbooks/apply'
 import {query, setQuery} from '../router'
@@ -78,7 +79,7 @@ function Schedules(): JSX.Element {
                 ),
                 grows: true,
               },
-              {name: 'Clusters', cell: (one) => one.spec.clusters.join(', '), wide: true},
+              {name: 'Clusters', cell: (one) => scopeOf(one.spec.clusters, one.spec.selector), wide: true},
               {name: 'When', cell: (one) => <Period {...one} />, wide: true},
             ]}
           />
@@ -98,7 +99,7 @@ function Starts({name, spec, results, waiting, warnings}: Schedule): JSX.Element
   const reason = waiting ? waiting.message : results?.[0]?.reason?.message
   return (
     <>
-      <b>{name}</b> starts {spec.playbook} on {spec.cluster}
+      <b>{name}</b> starts {spec.playbook} on {scopeOf([spec.cluster], spec.selector)}
       {reason && <div class="soft">{reason}</div>}
       {warnings?.map(({message}) => (
         <div key={message} class="soft">

@@ -1,9 +1,11 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import {ask, problemFrom, read, write, type Problem} from '../api/client'
-import type {Cluster, List, Param, Plan, Playbook, Run} from '../api/types'
+import type {CampaignPlan, Cluster, List, Param, Plan, Playbook, Run} from '../api/types'
+import {CampaignPlanView, taken} from '../campaigns/plan'
+import {isPattern, scopeOf} from '../clusters/selector'
 import {useLoaded} from '../data/load'
-import {count} from '../data/runs'
+import {count, isCampaign} from '../data/runs'
 import {go, query, setQuery} from '../router'
 import {mayWait, PlanView, touched} from '../start/plan'
 import {Confirm} from '../ui/confirm'
@@ -31,8 +33,9 @@ function Start(): JSX.Element {
 
   const given = new URLSearchParams(query.value)
   const only = clusters.value.value?.items
-  if (!given.get('cluster') && only?.length === 1) given.set('cluster', only[0]!.cluster_id)
   const playbook = playbooks.value.value?.items.find((one) => one.name === given.get('playbook'))
+  const campaign = playbook !== undefined && isCampaign(playbook)
+  if (!campaign && !given.get('cluster') && only?.length === 1) given.set('cluster', only[0]!.cluster_id)
   const params = playbook?.spec.params ?? []
   const request = playbook && requestOf(playbook, given)
   const what = JSON.stringify(request ?? null)
@@ -43,7 +46,7 @@ function Start(): JSX.Element {
     setPlanning(true)
     try {
       const latest = await ask<Plan>('/plan', request)
-      const isSame = JSON.stringify(latest.stages) === JSON.stringify(plan!.stages)
+      const isSame = workOf(latest) === workOf(plan!)
       setPlanned({of: what, plan: latest, changed: !isSame})
       setStarting(isSame)
       setProblem(undefined)
@@ -65,6 +68,25 @@ function Start(): JSX.Element {
     setPlanning(false)
   }
 
+  const choose = (name: string): void => {
+    const next = playbooks.value.value?.items.find((one) => one.name === name)
+    const otherKind = playbook && next && isCampaign(next) !== campaign // what limits one kind means something else to the other
+    setQuery({playbook: name, ...(otherKind ? {nodes: undefined, where: undefined, cluster: isPattern(given.get('cluster') ?? '') ? undefined : query.value.get('cluster') ?? undefined} : {})})
+  }
+
+  const actions = (
+    <>
+      <button type="button" class="main" disabled={planning} onClick={() => void begin()}>
+        Start this {campaign ? 'campaign' : 'run'}…
+      </button>
+      {planned?.changed && (
+        <p class="warning" role="status">
+          {campaign ? 'The clusters have' : 'The cluster has'} changed since you saw the plan. This is what would happen now.
+        </p>
+      )}
+    </>
+  )
+
   return (
     <>
       <h1>Start a run</h1>
@@ -72,26 +94,34 @@ function Start(): JSX.Element {
       <form class="start" onSubmit={makePlan}>
         <label>
           Playbook
-          <select required data-find onChange={(event) => setQuery({playbook: event.currentTarget.value})}>
+          <select required data-find onChange={(event) => choose(event.currentTarget.value)}>
             <option value="" />
             {playbooks.value.value?.items.map((one) => (
               <option key={one.name} value={one.name} selected={one.name === given.get('playbook')}>
                 {one.name}
+                {isCampaign(one) && ' (campaign)'}
               </option>
             ))}
           </select>
         </label>
-        <label>
-          Cluster
-          <select required onChange={(event) => setQuery({cluster: event.currentTarget.value})}>
-            <option value="" />
-            {clusters.value.value?.items.map((one) => (
-              <option key={one.cluster_id} value={one.cluster_id} selected={one.cluster_id === given.get('cluster')}>
-                {one.cluster_id} ({count(one.nodes, 'node')})
-              </option>
-            ))}
-          </select>
-        </label>
+        {campaign ? (
+          <label>
+            Clusters (optional): a pattern of their names, such as shop-*
+            <input value={given.get('cluster') ?? ''} placeholder="*" onInput={(event) => setQuery({cluster: event.currentTarget.value.trim()})} />
+          </label>
+        ) : (
+          <label>
+            Cluster
+            <select required onChange={(event) => setQuery({cluster: event.currentTarget.value})}>
+              <option value="" />
+              {clusters.value.value?.items.map((one) => (
+                <option key={one.cluster_id} value={one.cluster_id} selected={one.cluster_id === given.get('cluster')}>
+                  {one.cluster_id} ({count(one.nodes, 'node')})
+                </option>
+              ))}
+            </select>
+          </label>
+        )}
         {playbook && (
           <p class="soft">
             {playbook.spec.description} Revision {playbook.revision}, stored <Time ts={playbook.created_ts} />.
@@ -101,16 +131,18 @@ function Start(): JSX.Element {
           <ParamField key={playbook!.name + param.name} param={param} value={given.get('p.' + param.name) ?? ''} />
         ))}
         {playbook && (
-          <details open={given.has('where') || given.has('nodes')}>
-            <summary>Only a part of the cluster</summary>
+          <details key={campaign} open={given.has('where') || given.has('nodes')}>
+            <summary>{campaign ? 'Only some clusters' : 'Only a part of the cluster'}</summary>
             <label>
-              Nodes, separated by commas
+              {campaign ? 'Names' : 'Nodes'}, separated by commas
               <input defaultValue={given.get('nodes') ?? ''} onChange={(event) => setQuery({nodes: event.currentTarget.value.trim()})} />
             </label>
-            <label>
-              Nodes for which this is true
-              <input defaultValue={given.get('where') ?? ''} placeholder={'node.attributes.zone == "a"'} onChange={(event) => setQuery({where: event.currentTarget.value.trim()})} />
-            </label>
+            {!campaign && (
+              <label>
+                Nodes for which this is true
+                <input defaultValue={given.get('where') ?? ''} placeholder={'node.attributes.zone == "a"'} onChange={(event) => setQuery({where: event.currentTarget.value.trim()})} />
+              </label>
+            )}
           </details>
         )}
         <button class={plan ? undefined : 'main'} disabled={planning}>
@@ -121,7 +153,7 @@ function Start(): JSX.Element {
             No playbook has been applied yet. <a href="/docs/playbooks">The guide</a> shows how to write one; <code>replictl apply -f FILE</code> stores it.
           </p>
         )}
-        {!plan && <p class="soft">A plan says which nodes would do what, in which order. It changes nothing.</p>}
+        {!plan && <p class="soft">A plan says which {campaign ? 'clusters' : 'nodes'} would do what, in which order. It changes nothing.</p>}
       </form>
       {problem?.of === what && (
         <div class="problem" role="alert">
@@ -133,21 +165,15 @@ function Start(): JSX.Element {
           ))}
         </div>
       )}
-      {plan && request && (
-        <PlanView plan={plan}>
-          <button type="button" class="main" disabled={planning} onClick={() => void begin()}>
-            Start this run…
-          </button>
-          {planned?.changed && (
-            <p class="warning" role="status">
-              The cluster has changed since you saw the plan. This is what would happen now.
-            </p>
-          )}
-        </PlanView>
-      )}
+      {plan && (plan.campaign ? <CampaignPlanView plan={plan} campaign={plan.campaign}>{actions}</CampaignPlanView> : <PlanView plan={plan}>{actions}</PlanView>)}
       {starting && plan && request && <StartDialog plan={plan} request={request} close={() => setStarting(false)} />}
     </>
   )
+}
+
+/** workOf is the part of a plan that must not change between reading it and starting. What a cluster waits for may change. */
+function workOf({stages, campaign}: Plan): string {
+  return JSON.stringify(campaign?.stages.map((stage) => ({...stage, clusters: stage.clusters.map((one) => [one.cluster, one.params])})) ?? stages)
 }
 
 function requestOf(playbook: Playbook, given: URLSearchParams): Request {
@@ -160,9 +186,9 @@ function requestOf(playbook: Playbook, given: URLSearchParams): Request {
   return {
     playbook: playbook.name,
     revision: playbook.revision, // what is planned is what is started
-    cluster: given.get('cluster') ?? '',
+    cluster: given.get('cluster') || (isCampaign(playbook) ? '*' : ''),
     params,
-    ...(given.get('where') ? {where: given.get('where')!} : {}),
+    ...(given.get('where') && !isCampaign(playbook) ? {where: given.get('where')!} : {}),
     ...(nodes.length ? {nodes} : {}),
   }
 }
@@ -188,16 +214,23 @@ function ParamField({param, value}: {param: Param; value: string}): JSX.Element 
   )
 }
 
+function beginningOf({stages}: CampaignPlan): string {
+  const first = stages.find((stage) => stage.clusters.length > 0)
+  if (!first) return 'No cluster would get a run.'
+  if (first.approval) return `No run starts before somebody else has approved stage ${first.name}.`
+  return `The campaign begins with ${count(Math.min(first.at_once[0] ?? 1, first.clusters.length), 'cluster')} of stage ${first.name}.`
+}
+
 function StartDialog({plan, request, close}: {plan: Plan; request: Request; close: () => void}): JSX.Element {
-  const nodes = touched(plan)
+  const {campaign} = plan
   const [pastLimit, setPastLimit] = useState(false)
   return (
     <Confirm
       title={`Start ${request.playbook}?`}
       facts={[
-        ['cluster', <b>{request.cluster}</b>],
-        ['playbook', `${request.playbook} revision ${request.revision}`],
-        ['concerns', count(nodes, 'node')],
+        [campaign ? 'clusters' : 'cluster', <b>{scopeOf([request.cluster])}</b>],
+        [campaign ? 'campaign' : 'playbook', `${request.playbook} revision ${request.revision}`],
+        ['concerns', campaign ? count(taken(campaign), 'cluster') : count(touched(plan), 'node')],
       ]}
       consequence={
         plan.freeze
@@ -206,13 +239,15 @@ function StartDialog({plan, request, close}: {plan: Plan; request: Request; clos
             ? `The run waits in the queue until run ${plan.behind} has ended.`
             : plan.approval
               ? 'Nothing happens on a node before somebody else has approved the run.'
-              : `The run begins at once with ${count(plan.stages[0]?.batches[0]?.nodes.length ?? 0, 'node')} of stage ${plan.stages[0]?.name}.`
+              : campaign
+                ? beginningOf(campaign)
+                : `The run begins at once with ${count(plan.stages[0]?.batches[0]?.nodes.length ?? 0, 'node')} of stage ${plan.stages[0]?.name}.`
       }
       action="Start"
       danger={plan.freeze !== undefined || pastLimit}
       reason={plan.freeze || pastLimit ? 'required' : 'optional'}
       line={(reason) => [
-        'run', 'start', request.playbook, '--cluster', request.cluster, '--revision', String(request.revision),
+        'run', 'start', request.playbook, ...(request.cluster === '*' ? [] : ['--cluster', request.cluster]), '--revision', String(request.revision),
         ...Object.entries(request.params).flatMap(([name, value]) => ['-p', `${name}=${value}`]),
         ...(request.where ? ['--where', request.where] : []),
         ...(request.nodes ?? []).flatMap((node) => ['--node', node]),
@@ -227,7 +262,7 @@ function StartDialog({plan, request, close}: {plan: Plan; request: Request; clos
       }}
       close={close}
     >
-      {mayWait(plan) && <PastLimit checked={pastLimit} set={setPastLimit} />}
+      {mayWait(plan) && <PastLimit rules={plan.cluster_rules !== undefined} checked={pastLimit} set={setPastLimit} />}
     </Confirm>
   )
 }

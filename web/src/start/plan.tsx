@@ -1,5 +1,6 @@
 import type {ComponentChildren, JSX} from 'preact'
 import type {Plan, PlanStage, PlanStep} from '../api/types'
+import {Rules} from '../clusters/rules'
 import {count} from '../data/runs'
 import {Time} from '../ui/time'
 
@@ -12,9 +13,9 @@ function namesOf(names: string[]): string {
 const shownBatches = 50
 const shownNodes = 30
 
-/** mayWait: nodes are down now that a stage needs, so that it may wait for them. */
+/** mayWait: nodes are down now that a stage needs, so that it may wait for them, or rules of the cluster may hold it. */
 export function mayWait(plan: Plan): boolean {
-  return plan.stages.some((stage) => stage.health?.holds === false && (stage.default_limit || stage.keeps_copies))
+  return plan.cluster_rules !== undefined || plan.stages.some((stage) => stage.health?.holds === false && (stage.default_limit || stage.keeps_copies))
 }
 
 /** touched is how many nodes a plan does something on. */
@@ -24,9 +25,12 @@ export function touched(plan: Plan): number {
 
 /** PlanView is what a run would do; children are what to do about it. */
 export function PlanView({plan, children}: {plan: Plan; children: ComponentChildren}): JSX.Element {
+  const rules = plan.cluster_rules
   const warnings = [
     plan.freeze && `The cluster is frozen by ${plan.freeze.name}${plan.freeze.reason ? ': ' + plan.freeze.reason : ''}.`,
     plan.windows?.opens_ts && 'No window of the playbook is open now: the first batch waits for the next window.',
+    rules?.windows?.opens_ts && 'No window of the cluster is open now: the first batch waits for the next window.',
+    rules?.guard?.holds === false && `The guard of the cluster does not hold now: ${rules.guard.error?.message}`,
     plan.error && plan.error.message,
     ...(plan.warnings ?? []).map((one) => one.message),
     ...(plan.disabled ?? []).map((one) => `${one.node_id} is disabled${one.disabled_by ? ' by ' + one.disabled_by : ''}${one.reason ? ': ' + one.reason : ''}. The run leaves it out.`),
@@ -58,6 +62,14 @@ export function PlanView({plan, children}: {plan: Plan; children: ComponentChild
         </p>
       ))}
       {warnings.length > 20 && <p class="warning">and {warnings.length - 20} more</p>}
+      {rules && (
+        <section>
+          <h3>
+            Rules of the cluster <span class="soft">in addition to those of the playbook, in stages with a health check</span>
+          </h3>
+          <Rules of={{...rules, windows: rules.windows?.windows}} />
+        </section>
+      )}
       {Object.entries(plan.maintenance ?? {}).map(([name, {steps, pick}]) => (
         <p key={name} class="soft">
           {name === 'enter' ? 'Before it works, the run enters maintenance' : 'Whenever it stops working, it exits'} on {pick ? count(pick, 'node') : 'each node'}: {stepsText(steps)}

@@ -9,6 +9,8 @@ import {wordsOf} from './state'
 
 interface Props {
   live: Live
+  /** What a cell stands for: node or cluster. */
+  unit: string
   /** The nodes in the order in which they are drawn; labels are drawn where there are several groups. */
   groups: NodeGroup[]
   /** Nodes that are not chosen are pale. */
@@ -21,7 +23,7 @@ interface Props {
 const mostLabels = 40
 
 /** Grid draws each node as one cell. The table of nodes has the same for who does not see it. */
-export function Grid({live, groups, isChosen, selected, open}: Props): JSX.Element {
+export function Grid({live, unit, groups, isChosen, selected, open}: Props): JSX.Element {
   const canvas = useRef<HTMLCanvasElement>(null)
   const [width, setWidth] = useState(0)
   const [over, setOver] = useState<number>()
@@ -112,7 +114,7 @@ export function Grid({live, groups, isChosen, selected, open}: Props): JSX.Eleme
       <canvas
         ref={canvas}
         role="img"
-        aria-label={`${count(nodes.names.length, 'node')}; the table lists the same nodes`}
+        aria-label={`${count(nodes.names.length, unit)}; the table lists the same ${unit}s`}
         style={{height: `${height}px`}}
         onMouseMove={(event) => setOver(under(event))}
         onMouseLeave={() => setOver(undefined)}
@@ -121,7 +123,7 @@ export function Grid({live, groups, isChosen, selected, open}: Props): JSX.Eleme
           if (place !== undefined) open(nodes.names[place]!)
         }}
       />
-      <p class="soft">{over === undefined ? 'Click a node to see what was done on it.' : `${nodes.names[over]}: ${wordsOf(nodes.at(over).state)}`}</p>
+      <p class="soft">{over === undefined ? `Click a ${unit} to see what was done on it.` : `${nodes.names[over]}: ${wordsOf(nodes.at(over).state)}`}</p>
     </div>
   )
 }

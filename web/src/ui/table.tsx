@@ -29,26 +29,29 @@ const many = 200
 const rowHeight = 30
 const around = 12 // rows that exist above and below those that are seen
 
+/** isLong tells whether each of these rows gets one line only. */
+export const isLong = (rows: unknown[]): boolean => rows.length > many
+
 /** Table has rows that j and k go through, and Enter opens. */
 export function Table<T>({label, columns, rows, id, open, selected, empty}: Props<T>): JSX.Element {
   const box = useRef<HTMLDivElement>(null)
   const [top, setTop] = useState(0)
   const [height, setHeight] = useState(600)
-  const isLong = rows.length > many
+  const long = isLong(rows)
   useLayoutEffect(() => {
-    if (isLong && box.current) setHeight(box.current.clientHeight)
-  }, [isLong])
+    if (long && box.current) setHeight(box.current.clientHeight)
+  }, [long])
   if (rows.length === 0) return <p class="empty">{empty ?? 'None.'}</p>
-  const first = isLong ? Math.max(0, Math.min(Math.floor(top / rowHeight), rows.length - 1) - around) : 0
-  const last = isLong ? Math.min(rows.length, Math.ceil((top + height) / rowHeight) + around) : rows.length
+  const first = long ? Math.max(0, Math.min(Math.floor(top / rowHeight), rows.length - 1) - around) : 0
+  const last = long ? Math.min(rows.length, Math.ceil((top + height) / rowHeight) + around) : rows.length
   return (
     <div
-      class={isLong ? 'table long' : 'table'}
+      class={long ? 'table long' : 'table'}
       ref={box}
-      tabIndex={isLong ? 0 : undefined}
-      role={isLong ? 'region' : undefined}
-      aria-label={isLong ? label : undefined}
-      onScroll={isLong ? (event) => setTop(event.currentTarget.scrollTop) : undefined}
+      tabIndex={long ? 0 : undefined}
+      role={long ? 'region' : undefined}
+      aria-label={long ? label : undefined}
+      onScroll={long ? (event) => setTop(event.currentTarget.scrollTop) : undefined}
     >
       <table aria-label={label} aria-rowcount={rows.length + 1}>
         <thead>

@@ -1,0 +1,81 @@
+import type {ComponentChildren, JSX} from 'preact'
+import type {CampaignPlan, CampaignStage, Plan} from '../api/types'
+import {pathOf} from '../clusters/links'
+import {count} from '../data/runs'
+import {pairs} from '../ui/facts'
+import {Table} from '../ui/table'
+
+/** taken is how many clusters get a run. */
+export function taken(campaign: CampaignPlan): number {
+  return new Set(campaign.stages.flatMap((stage) => stage.clusters.map((one) => one.cluster))).size
+}
+
+/** CampaignPlanView is what a campaign would do; children are what to do about it. */
+export function CampaignPlanView({plan, campaign, children}: {plan: Plan; campaign: CampaignPlan; children: ComponentChildren}): JSX.Element {
+  return (
+    <section class="plan">
+      <div class="title">
+        <h2>
+          Plan: {count(taken(campaign), 'cluster')} in {count(campaign.stages.length, 'stage')}
+        </h2>
+        {children}
+      </div>
+      <p class="soft">The plan uses the labels that the clusters have now, and assumes that every run succeeds.</p>
+      {[plan.error, ...(plan.warnings ?? [])].map((one, i) => one && <p key={i} class="warning">{one.message}</p>)}
+      <LeftOut why="No stage selects" clusters={campaign.unselected} />
+      <LeftOut why="Without nodes, and so skipped:" clusters={campaign.without_nodes} />
+      <ol class="stages">
+        {campaign.stages.map((stage) => (
+          <li key={stage.name}>
+            <PlannedStage stage={stage} />
+          </li>
+        ))}
+      </ol>
+    </section>
+  )
+}
+
+const shownNames = 10
+
+/** LeftOut names all clusters that get no run for a reason. A long list is folded. */
+function LeftOut({why, clusters = []}: {why: string; clusters: string[] | undefined}): JSX.Element | null {
+  if (clusters.length === 0) return null
+  const text = `${why} ${count(clusters.length, 'cluster')}`
+  if (clusters.length <= shownNames) return <p class="warning">{`${text} (${clusters.join(', ')}).`}</p>
+  return (
+    <details class="warning">
+      <summary>{text}</summary>
+      {clusters.join(', ')}
+    </details>
+  )
+}
+
+function PlannedStage({stage}: {stage: CampaignStage}): JSX.Element {
+  return (
+    <>
+      <h3>
+        {stage.name}{' '}
+        <span class="soft">
+          {count(stage.clusters.length, 'cluster')}
+          {stage.approval && ', after an approval'}, {stage.at_once.join(', then ')} at once
+          {stage.max_failures > 0 && `, at most ${stage.max_failures} may fail`}
+        </span>
+      </h3>
+      <p class="soft">
+        Each gets a run of <a href={`/playbooks/${encodeURIComponent(stage.playbook)}?revision=${stage.revision}`}>{stage.playbook}</a>, revision {stage.revision}.
+        {stage.wait_after && ` The next stage waits for ${stage.wait_after}.`}
+      </p>
+      <Table
+        label={'Clusters of stage ' + stage.name}
+        rows={stage.clusters}
+        id={(one) => one.cluster}
+        empty="It selects no cluster."
+        columns={[
+          {name: 'Cluster', cell: (one) => <a href={pathOf(one.cluster)}>{one.cluster}</a>, width: 240},
+          {name: 'Params', cell: (one) => pairs(one.params), wide: true},
+          {name: 'Could it begin now?', cell: (one) => (one.error ? <span class="problem">{one.error.message}</span> : one.waiting ? (one.waiting.message ?? 'no: ' + one.waiting.for) : 'yes'), grows: true},
+        ]}
+      />
+    </>
+  )
+}
