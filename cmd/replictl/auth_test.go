@@ -42,6 +42,8 @@ func TestTokensAndRolesAreGivenAndTakenAway(t *testing.T) {
 	if out := d.ok("auth", "whoami"); !strings.Contains(out, "first (token)") || !strings.Contains(out, "admin for all clusters and all playbooks") {
 		t.Error(out)
 	}
+	d.ok("auth", "token", "create", "by-name")
+	d.fails(exitError, "revoke takes its id; nothing was revoked\n  to revoke the one created at", "auth", "token", "revoke", "by-name")
 	d.ok("apply", "-f", d.file)
 	made := strings.TrimSpace(d.ok("auth", "token", "create", "ci", "--ttl", "1h"))
 	if !strings.HasPrefix(made, access.TokenPrefix) || strings.ContainsAny(made, " \n") {
