@@ -220,7 +220,7 @@ func (h *history) wavesBeforeRetry(t turn) (waves int) {
 	return waves
 }
 
-// decisions splits the events of a campaign into what was decided together. The states of clusters are reported last, in no useful order.
+// decisions splits the events of a campaign into what was decided together. Turns are reported last, whenever they were decided.
 func (h *history) decisions(r *Run) [][]*Event {
 	var all [][]*Event
 	var last *Event
@@ -248,18 +248,20 @@ func (h *history) failedClusters() {
 					exceeded = exceeded || e.Data.Code == "clusters_failed"
 				case "run.resumed", "run.retried":
 					accepts, exceeded = accepts || exceeded || e.Type == "run.retried", false
-				case "nodes.state":
+				case "nodes.state": // states that are not final
 					for _, cluster := range texts(e.Data.Nodes) {
 						delete(failed[stageOf[cluster]], cluster)
 						if e.Stage != "" {
 							stageOf[cluster] = e.Stage
 						}
-						if stage := stageOf[cluster]; e.Data.State == "FAILED" {
-							if failed[stage] == nil {
-								failed[stage] = map[string]bool{}
-							}
-							failed[stage][cluster] = true
-						}
+					}
+				case "node.state":
+					stage := stageOf[e.Node]
+					if failed[stage] == nil {
+						failed[stage] = map[string]bool{}
+					}
+					if delete(failed[stage], e.Node); e.Data.State == "FAILED" {
+						failed[stage][e.Node] = true
 					}
 				}
 			}

@@ -61,6 +61,9 @@ func (f *fleet) state(cluster, state string, wave int) *fleet {
 	if n.State, n.Stages[0].State = state, state; wave > 0 {
 		e.Stage = "all"
 	}
+	if !slices.Contains(openNodes, state) {
+		e.Type, e.Node, e.Data.Nodes = "node.state", cluster, nil
+	}
 	return f.write(e)
 }
 

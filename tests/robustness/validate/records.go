@@ -174,7 +174,7 @@ func (h *history) events() {
 			if r.Campaign != nil {
 				// A retry with new revisions needs a new approval. A failed cluster can be resolved after the end.
 				retried = e.Type == "run.retried" || retried && e.Type != "run.started"
-				resolved = e.Type == "node.resolved" || resolved && e.Type == "nodes.state"
+				resolved = e.Type == "node.resolved" || resolved && (e.Type == "node.state" || e.Type == "nodes.state")
 				if retried && e.Type == "run.approved" {
 					started = 0
 				}
