@@ -41,7 +41,7 @@ func (s *server) clusters(ctx context.Context) ([]Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	documents, _, err := store.ClusterDocuments(ctx, s.Store, store.Page{})
+	documents, err := store.ClusterHeads(ctx, s.Store)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (s *server) clusters(ctx context.Context) ([]Cluster, error) {
 			at, clusters = len(clusters), append(clusters, Cluster{Cluster: store.Cluster{ClusterID: documents[i].Name}})
 		}
 		clusters[at].Labels, clusters[at].Revision = documents[i].Labels, documents[i].Revision
-		clusters[at].Description, _ = documents[i].Spec["description"].(string)
+		clusters[at].Description = documents[i].Spec.Description
 	}
 	slices.SortFunc(clusters, func(a, b Cluster) int { return cmp.Compare(a.ClusterID, b.ClusterID) })
 	if sees := s.sees(ctx); sees != nil {

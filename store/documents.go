@@ -142,6 +142,21 @@ func ClusterDocuments(ctx context.Context, s Store, page Page) ([]record.Cluster
 	return paged(ctx, s, "ClusterDocuments", TableClusters, page, func(cluster *record.Cluster) string { return cluster.Name })
 }
 
+// ClusterHead is what lists show of the document of a cluster. It is much cheaper to decode than a whole spec.
+type ClusterHead struct {
+	Name     string            `json:"name"`
+	Revision int64             `json:"revision"`
+	Labels   map[string]string `json:"labels"`
+	Spec     struct {
+		Description string `json:"description"`
+	} `json:"spec"`
+}
+
+// ClusterHeads lists the heads of all documents of clusters by name.
+func ClusterHeads(ctx context.Context, s Store) ([]ClusterHead, error) {
+	return list[ClusterHead](ctx, s, Query{Call: "ClusterDocuments", Table: TableClusters})
+}
+
 // DeleteClusterDocument deletes the document of a cluster, or returns ErrNotFound.
 func DeleteClusterDocument(ctx context.Context, s Store, term int64, name string, request *record.RequestRecord) error {
 	return change(ctx, s, Write{Call: "DeleteClusterDocument", Term: term}, request, TableClusters.key(name), Tx.Delete)

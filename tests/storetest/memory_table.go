@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
 	"reflect"
 	"slices"
@@ -17,6 +18,13 @@ type memoryTable map[string]any
 func tableKey(key store.Key) string { return strings.Join(key.Parts, "\x00") }
 
 func decode(value, into any) error {
+	if reflect.TypeOf(into).Elem() != reflect.TypeOf(value) { // a type with some of its fields
+		text, err := json.Marshal(value)
+		if err != nil {
+			return err
+		}
+		return json.Unmarshal(text, into)
+	}
 	reflect.ValueOf(into).Elem().Set(deep(reflect.ValueOf(value)))
 	return nil
 }

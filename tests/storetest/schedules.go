@@ -134,6 +134,9 @@ func clustersAreApplied(t *testing.T, backend Backend) {
 		stored, _, err := store.ClusterDocuments(ctx, s, store.Page{})
 		must(t, err)
 		same(t, "clusters", stored, applied)
+		heads, err := store.ClusterHeads(ctx, s)
+		must(t, err)
+		same(t, "heads", heads, []store.ClusterHead{{Name: given.Name, Revision: step.revision, Labels: given.Labels}})
 	}
 	must(t, store.DeleteClusterDocument(ctx, s, term, given.Name, nil))
 	if _, err := store.ClusterDocument(ctx, s, given.Name); !errors.Is(err, store.ErrNotFound) {
