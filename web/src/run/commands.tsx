@@ -84,9 +84,9 @@ function Command({offer, kill, past, variant: offered, run, live, close}: Comman
   const given = kills && kill ? kill : pastLimit && past ? past : varies && variant ? variant : offer
   return (
     <Confirm
-      title={`${titles[offer.verb] ?? offer.verb}${given.stage ? ` stage ${given.stage} of` : ''} ${run.playbook.name} on ${placeOf(run)}?`}
+      title={`${titles[offer.verb] ?? offer.verb}${given.stage ? ` stage ${given.stage} of` : ''} ${run.campaign ? 'the campaign ' + run.playbook.name : `${run.playbook.name} on ${run.cluster}`}?`}
       facts={[
-        [run.campaign ? 'clusters' : 'cluster', <b>{placeOf(run)}</b>],
+        [run.campaign ? 'selects from' : 'cluster', <b>{placeOf(run)}</b>],
         ['state', <State of={run.state} />],
         ...(given.stage ? ([['stage', given.stage]] as [string, string][]) : []),
         ['concerns', count(given.nodes, unitOf(run))],

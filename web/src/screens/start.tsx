@@ -228,7 +228,7 @@ function StartDialog({plan, request, close}: {plan: Plan; request: Request; clos
     <Confirm
       title={`Start ${request.playbook}?`}
       facts={[
-        [campaign ? 'clusters' : 'cluster', <b>{scopeOf([request.cluster])}</b>],
+        [campaign ? 'selects from' : 'cluster', <b>{scopeOf([request.cluster])}</b>],
         [campaign ? 'campaign' : 'playbook', `${request.playbook} revision ${request.revision}`],
         ['concerns', campaign ? count(taken(campaign), 'cluster') : count(touched(plan), 'node')],
       ]}
