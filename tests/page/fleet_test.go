@@ -74,7 +74,7 @@ func TestThePageShowsAFleetAsReplictlDoes(t *testing.T) {
 			}
 		}
 	})
-	startFleet(t, in, nodes)
+	startFleet(t, "--cluster", "fleet", "--nodes", strconv.Itoa(nodes), "--etcd", strings.Join(in.Endpoints, ","))
 	replictl := func(input string, args ...string) string {
 		t.Helper()
 		out, exit, err := in.Replictl(t.Context(), "fleet", input, args...)
@@ -135,11 +135,11 @@ func TestThePageShowsAFleetAsReplictlDoes(t *testing.T) {
 	}
 }
 
-// startFleet registers simulated nodes.
-func startFleet(t *testing.T, in *cluster.Installation, nodes int) {
+// startFleet registers simulated nodes. Flags are those of replibench fleet.
+func startFleet(t *testing.T, flags ...string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-	fleet := exec.CommandContext(ctx, filepath.Join(in.Programs, "replibench"), "fleet", "--cluster", "fleet", "--nodes", strconv.Itoa(nodes), "--etcd", strings.Join(in.Endpoints, ","))
+	fleet := exec.CommandContext(ctx, program(t, "replibench"), append([]string{"fleet"}, flags...)...)
 	out, err := fleet.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -20,6 +20,7 @@ type installation struct {
 	t       *testing.T
 	home    string
 	listen  string
+	flags   []string
 	process *exec.Cmd
 	output  *output
 }
@@ -54,19 +55,24 @@ func program(t *testing.T, name string) string {
 	return path
 }
 
-// install starts an installation with 12 nodes, in which some examples are stored.
-func install(t *testing.T) *installation {
+// install starts an installation with 12 nodes, in which some examples are stored. Flags are those of replicore dev.
+func install(t *testing.T, flags ...string) *installation {
+	t.Helper()
+	in := &installation{t: t, home: t.TempDir(), listen: freeAddress(t), flags: flags}
+	in.start()
+	t.Cleanup(in.kill)
+	in.replictl("apply", "-f", "../../examples/rolling-restart.yaml", "-f", "../../examples/failing-node.yaml", "-f", "../../examples/approved-stage.yaml")
+	return in
+}
+
+func freeAddress(t *testing.T) string {
 	t.Helper()
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	in := &installation{t: t, home: t.TempDir(), listen: free.Addr().String()}
-	_ = free.Close()
-	in.start()
-	t.Cleanup(in.kill)
-	in.replictl("apply", "-f", "../../examples/rolling-restart.yaml", "-f", "../../examples/failing-node.yaml", "-f", "../../examples/approved-stage.yaml")
-	return in
+	defer free.Close()
+	return free.Addr().String()
 }
 
 func (in *installation) environment() []string {
@@ -82,6 +88,7 @@ func (in *installation) environment() []string {
 func (in *installation) start() {
 	in.t.Helper()
 	in.process = exec.Command(program(in.t, "replicore"), "dev", "--agents", "12", "--data", filepath.Join(in.home, "data"), "--listen", in.listen)
+	in.process.Args = append(in.process.Args, in.flags...)
 	in.output = &output{}
 	in.process.Env, in.process.Stdout, in.process.Stderr = in.environment(), in.output, in.output
 	if err := in.process.Start(); err != nil {

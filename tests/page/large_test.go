@@ -15,9 +15,10 @@ import (
 
 // large is a control plane with one run of many nodes, whose states change all the time.
 type large struct {
-	nodes   int
-	done    atomic.Int64
-	streams atomic.Int64
+	nodes    int
+	clusters int
+	done     atomic.Int64
+	streams  atomic.Int64
 }
 
 const largeRun = "01a298b2-0000-7000-8000-000000000000"
@@ -43,6 +44,13 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer(map[string]string{"name": "alice", "kind": "user"})
 	case "/api/v1/status":
 		answer(map[string]any{"replica": "core-1", "version": "test", "ts": time.Now(), "leader": map[string]any{"name": "core-1", "term": 1}})
+	case "/api/v1/clusters":
+		clusters := make([]any, l.clusters)
+		for i := range clusters {
+			clusters[i] = map[string]any{"cluster_id": fmt.Sprintf("shop-%04d", i), "nodes": 5, "present": 5, "description": "orders of a web shop",
+				"labels": map[string]string{"engine": []string{"redis", "postgres"}[i%2], "env": "production", "tier": fmt.Sprint(i % 5)}}
+		}
+		answer(map[string]any{"items": clusters, "next_cursor": ""})
 	case "/api/v1/runs/" + largeRun:
 		answer(l.head())
 	case "/api/v1/runs/" + largeRun + "/grid":
@@ -119,6 +127,20 @@ func TestThePageShows50000NodesAsTheyChange(t *testing.T) {
 	if elements := eval[int](tab, "document.querySelectorAll('*').length"); elements > 2000 {
 		t.Errorf("with the table, the page has %d elements", elements)
 	}
+}
+
+// TestThePageFilters5000Clusters. How long it takes is only logged: the machine may be busy.
+func TestThePageFilters5000Clusters(t *testing.T) {
+	server := httptest.NewServer(&large{clusters: 5000})
+	t.Cleanup(server.Close)
+	tab := openTab(t, openBrowser(t), server.URL+"/clusters")
+	tab.awaitText("Clusters 5,000")
+	if elements := eval[int](tab, "document.querySelectorAll('*').length"); elements > 2000 {
+		t.Errorf("the page has %d elements", elements)
+	}
+	t.Logf("a click on a label filters in %.0f ms", eval[float64](tab, `new Promise((resolve) => {
+		const began = performance.now(); document.querySelector('a.label').click(); requestAnimationFrame(() => setTimeout(() => resolve(performance.now() - began))) })`))
+	tab.awaitText("2,500 of 5,000")
 }
 
 // TestManyTabsLeaveConnectionsForEachOther: a browser has six to a server, and each stream takes one.

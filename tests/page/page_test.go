@@ -2,6 +2,7 @@ package page_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
@@ -109,10 +110,29 @@ func TestThePageIsLiveAgainAfterItsReplicaWasKilled(t *testing.T) {
 	tab.await("the run is done", state("done"))
 }
 
+const axeScript = "../../web/node_modules/axe-core/axe.min.js"
+
+// checkWithAxe reports what axe-core finds on the screen.
+func (tab *tab) checkWithAxe(screen string) {
+	tab.t.Helper()
+	if !eval[bool](tab, "'axe' in window") {
+		axe, err := os.ReadFile(axeScript)
+		if err != nil {
+			tab.t.Logf("SKIPPED: %v: make web installs it", err)
+			return
+		}
+		eval[bool](tab, string(axe)+"; true")
+	}
+	found := eval[string](tab, `axe.run().then((r) => JSON.stringify(r.violations.map((v) => ({id: v.id, help: v.help, nodes: v.nodes.map((n) => n.html + ' ' + n.failureSummary)}))))`)
+	var violations []any
+	if err := json.Unmarshal([]byte(found), &violations); err != nil || len(violations) > 0 {
+		tab.t.Errorf("%s: %v %s", screen, err, found)
+	}
+}
+
 // TestAxeFindsNothing: see https://github.com/dequelabs/axe-core.
 func TestAxeFindsNothing(t *testing.T) {
-	axe, err := os.ReadFile("../../web/node_modules/axe-core/axe.min.js")
-	if err != nil {
+	if _, err := os.Stat(axeScript); err != nil {
 		t.Skipf("SKIPPED: %v: make web installs it", err)
 	}
 	in := install(t)
@@ -136,12 +156,7 @@ func TestAxeFindsNothing(t *testing.T) {
 				tab.click("Retry")
 				tab.awaitText("Retry failing-node on demo?")
 			}
-			eval[bool](tab, string(axe)+"; true")
-			found := eval[string](tab, `axe.run().then((r) => JSON.stringify(r.violations.map((v) => ({id: v.id, help: v.help, nodes: v.nodes.map((n) => n.html + ' ' + n.failureSummary)}))))`)
-			var violations []any
-			if err := json.Unmarshal([]byte(found), &violations); err != nil || len(violations) > 0 {
-				t.Errorf("%s, dark: %v: %v %s", path, dark, err, found)
-			}
+			tab.checkWithAxe(fmt.Sprintf("%s, dark: %v", path, dark))
 		}
 	}
 }
