@@ -82,7 +82,7 @@ func Can(caller record.Caller, bindings []record.Binding, permission Permission,
 		return false
 	}
 	match := covers
-	if permission == Read {
+	if permission == Read && (target.Playbook == "" || !record.IsPattern(target.Cluster)) { // a campaign shows the errors of all its clusters
 		match = overlaps
 	}
 	if caller.OnBehalfOf != "" {

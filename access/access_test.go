@@ -98,6 +98,8 @@ func TestARoleIsForItsClustersAndPlaybooks(t *testing.T) {
 		{"orders*", "restart", access.Read, access.Target{Playbook: "restart"}, true}, // the playbook is of no cluster
 		{"orders*", "restart", access.Read, access.Target{Playbook: "backup"}, false},
 		{"orders*", "restart", access.Read, access.Target{Cluster: "orders"}, true},
+		{"orders*", "*", access.Read, access.Target{Cluster: "*", Playbook: "campaign"}, false},
+		{"orders*", "*", access.Read, access.Target{Cluster: "orders-eu*", Playbook: "campaign"}, true},
 		{"", "", access.Read, access.Target{}, false},
 
 		{"orders*", "*", access.Write, access.Target{Playbook: "restart"}, false}, // other clusters run it as well

@@ -17,7 +17,7 @@ const (
 	codeBadIdempotencyKey    = "bad_idempotency_key"    // The `Idempotency-Key` is not valid.
 	codeIdempotencyKeyReused = "idempotency_key_reused" // The `Idempotency-Key` was used for another request.
 	codeInvalidPlaybook      = "invalid_playbook"       // The text has problems. See `problems`.
-	codeNoPlaybook           = "no_playbook"            // The text contains no playbook, schedule or freeze.
+	codeNoPlaybook           = "no_playbook"            // The text contains no playbook or other document.
 	codeNotStorable          = "not_storable"           // The primary store refuses the write, such as params that are too large. Nothing was written.
 	codeExists               = "exists"                 // The token to create is already known. Make another one.
 

@@ -104,7 +104,7 @@ func (s *server) readDocuments(ctx context.Context, in *uploadInput) (*uploaded,
 		return nil, failure
 	}
 	if len(up.order) == 0 {
-		return nil, fail(http.StatusUnprocessableEntity, codeNoPlaybook, "the request contains no playbook, schedule or freeze")
+		return nil, fail(http.StatusUnprocessableEntity, codeNoPlaybook, "the request contains no playbook or other document")
 	}
 	var err error
 	up.warnings, err = s.warningsOfUpload(ctx, up)

@@ -54,7 +54,7 @@ func ParseDocuments(file string, data []byte) (Documents, error) {
 	reader, roots := yamltree.Parse(file, data, record.MaxPlaybookText)
 	if len(roots) == 0 && len(reader.Problems()) == 0 {
 		return Documents{}, record.Problems{{File: file, Line: 1, Column: 1, Code: yamltree.CodeMissing,
-			Message: "the text contains no playbook, schedule or freeze"}}
+			Message: "the text contains no playbook or other document"}}
 	}
 	w := newWalk(reader)
 	var documents Documents

@@ -83,7 +83,7 @@ func (t *tool) read(s sources, args []string) (*fileSet, error) {
 		}
 	}
 	if len(all.files) == 0 {
-		return nil, fmt.Errorf("%s: the files contain no playbook, schedule or freeze, only comments", list(names))
+		return nil, fmt.Errorf("%s: the files contain no playbook or other document, only comments", list(names))
 	}
 	return all, nil
 }

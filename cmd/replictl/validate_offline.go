@@ -78,7 +78,7 @@ func validateOffline(files []client.File) (items []client.Applied, unchecked []s
 		}
 	}
 	if len(problems) == 0 && len(items) == 0 {
-		return nil, nil, errors.New("the files contain no playbook, schedule or freeze")
+		return nil, nil, errors.New("the files contain no playbook or other document")
 	}
 	if len(problems) == 0 {
 		return items, unchecked, nil
