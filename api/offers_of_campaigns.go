@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"slices"
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -61,8 +60,7 @@ func offersOfCampaign(run *record.Run, open openChildren) (offers []offer) {
 		add(record.VerbApprove, left, "stage "+wait.Stage+" begins"+covers).Stage = wait.Stage
 		add(record.VerbReject, left, "the campaign ends; "+text.Plural(left, "cluster")+" will not go through stage "+wait.Stage).Stage = wait.Stage
 	}
-	stageFailed := run.State.Final() && slices.ContainsFunc(run.Stages, func(st record.RunStage) bool { return st.Error != nil })
-	if again := notDone(run.Counts) + open.paused; takesRetry(run) && (again > 0 || stageFailed) {
+	if again := notDone(run.Counts) + open.paused; takesRetry(run) && (again > 0 || run.State == record.RunFailed) {
 		again += open.pausedWith
 		turn := "the campaign continues, with another turn for " + text.Plural(again, "cluster")
 		add(record.VerbRetry, again, turn+": their runs continue where they stopped; what is done is left alone")

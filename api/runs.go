@@ -178,8 +178,10 @@ func (s *server) runs(ctx context.Context, in *runsInput) (*listOutput[record.Ru
 	if err := checkStates(in.State, record.RunStates); err != nil {
 		return nil, err
 	}
+	sees := s.sees(ctx)
+	seesCampaigns := sees == nil || sees(record.AllClusters, "*") // others would see neither a campaign nor its children
 	filter := store.RunFilter{Cluster: in.Cluster, Playbook: in.Playbook, States: in.State,
-		Parent: in.Campaign, NoChildren: !in.Children && in.Campaign == "" && in.Cluster == ""}
+		Parent: in.Campaign, NoChildren: seesCampaigns && !in.Children && in.Campaign == "" && in.Cluster == ""}
 	return s.readRuns(ctx, filter, in.page())
 }
 

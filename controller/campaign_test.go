@@ -277,6 +277,30 @@ func TestAChildThatIsDeletedFromTheStoreFailsItsCluster(t *testing.T) {
 	})
 }
 
+func TestAPausedFirstClusterHoldsTheNextSize(t *testing.T) {
+	withCampaigns(t, 3, func(t *testing.T, h *campaigns) {
+		h.begin(`stages: [{name: a, at_once: [1, 2], max_failures: 3, run: {playbook: test}}]`)
+		h.after(moment)
+		h.tell(h.cluster("k1").Child().RunID, record.Command{Verb: record.VerbPause})
+		h.want(5*time.Minute, "RUNNING for child: RUNNING PENDING PENDING")
+	})
+}
+
+func TestChildrenStartInTheWindowsOfTheirCampaignAndPeopleCanResolveClusters(t *testing.T) {
+	withCampaigns(t, 2, func(t *testing.T, h *campaigns) {
+		h.broken("k2.1")
+		h.begin(`windows: [{cron: "0 1 * * *", for: 1h}], stages: [{name: a, run: {playbook: test}}]`)
+		h.want(59*time.Minute, "RUNNING for cluster: PENDING PENDING")
+		resolve := record.Command{Verb: record.VerbResolve, Node: "k1", State: record.NodeDone, Reason: "by hand"}
+		h.tell(h.run, resolve)
+		h.want(5*time.Minute, "FAILED: DONE FAILED")
+		resolve.Node = "k2"
+		h.tell(h.run, resolve)
+		h.tell(h.run, record.Command{Verb: record.VerbRetry})
+		h.want(moment, "DONE: DONE DONE")
+	})
+}
+
 func TestAPausedChildUsesUpTheBudgetUntilSomebodyDecides(t *testing.T) {
 	withCampaigns(t, 4, func(t *testing.T, h *campaigns) {
 		h.document("Playbook", "test", `stages: [{name: s, health: none, on_failure: pause, steps: [{name: t, action: x/t}]}]`)
@@ -390,7 +414,9 @@ func TestRightsAreCheckedWhenEachChildStarts(t *testing.T) {
 
 func TestACampaignThatCannotWorkIsRefusedBeforeAnyClusterIsTouched(t *testing.T) {
 	withCampaigns(t, 2, func(t *testing.T, h *campaigns) {
+		h.label("ghost", "env: staging")
 		for stage, code := range map[string]string{
+			`run: {playbook: test}, targets: 'cluster.id == "ghost"'`:          record.CodeNoClusters,
 			`run: {playbook: nosuch}`:                                          record.CodePlaybookNotFound,
 			`run: {playbook: all}`:                                             record.CodeNotForCampaign,
 			`run: {playbook: test, params: {version: "7"}}`:                    record.CodeBadParams,

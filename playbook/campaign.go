@@ -85,6 +85,7 @@ func (w *walk) campaignSpec(v yamltree.Value) *Spec {
 	spec.Description, _ = o.Text("description")
 	names := map[string]int{}
 	o.List("params", func(_ int, v yamltree.Value) { spec.Params = append(spec.Params, w.param(v, names)) })
+	spec.Windows = w.windows(o.Get("windows"))
 	w.scope = newScope(spec.Params, nil)
 	w.scope.hide("a campaign takes clusters, and sees cluster, params and run", "node", "nodes", "results")
 	spec.Approval = w.approval(o, -1)
@@ -140,6 +141,7 @@ var notForClusters = map[string]string{
 	"together":        "the runs of different clusters cannot be kept from stopping; put together into the playbook",
 	"rollback":        "each cluster is rolled back by its own run; put rollback into the playbook",
 	"always":          "each cluster is cleaned up by its own run; put always into the playbook",
+	"windows":         "windows are a key of spec, of the playbook, or of the Cluster",
 	"batch":           "write at_once",
 	"batch_pause":     "clusters are not taken in batches; wait_after pauses between stages",
 	"steps":           "a stage of a campaign starts a playbook: write run: {playbook: <name>}",

@@ -79,7 +79,7 @@ func notForCampaignText(v values) string {
 	case "child":
 		return v.text("playbook") + " is a campaign, and a campaign starts only playbooks"
 	case "override_limit":
-		return "a limit holds the run of one cluster, not its campaign: override it in that run"
+		return "a limit holds the run of one cluster, not its campaign: override it in that run. If the cluster has none yet, start one there, and resolve the cluster in the campaign"
 	}
 	return v.text("what") + " is only for the run of a campaign, and this is the run of a playbook"
 }

@@ -175,14 +175,13 @@ func (e *Engine) clustersToRetry(c policy.Command) ([]*ledger.Node, *record.Reje
 		}
 	}
 	clusters := e.ledger.Filter(func(n *ledger.Node) bool { return can(n) && (len(c.Nodes) == 0 || slices.Contains(c.Nodes, n.ID())) })
-	stageFailed := e.ledger.Ended() && slices.ContainsFunc(run.Stages, func(st record.RunStage) bool { return st.Error != nil })
-	if len(clusters) == 0 && !stageFailed {
+	if len(clusters) == 0 && run.State != record.RunFailed { // else a stage is to be tried again, or people have resolved all that had failed
 		return nil, c.Rejection(e.ledger, record.CodeNothingToRetry, record.Document{"state": string(run.State), "unsettled": int64(0)})
 	}
 	return clusters, nil
 }
 
-// resolve takes an operator's word that a failed cluster is done with its stage.
+// resolve takes an operator's word that a cluster is done with its stage. It has failed there, or still waits for its turn.
 func (e *Engine) resolve(c policy.Command) *record.RejectedError {
 	n := e.ledger.Node(c.Node)
 	switch {
@@ -190,7 +189,7 @@ func (e *Engine) resolve(c policy.Command) *record.RejectedError {
 		return c.Rejection(e.ledger, record.CodeNoSuchNode, record.Document{"node": c.Node})
 	case c.State != record.NodeDone:
 		return &record.RejectedError{Code: record.CodeBadValue, Data: record.Document{"field": "state", "allowed": []any{"DONE"}}}
-	case n.State != record.NodeFailed:
+	case n.State != record.NodeFailed && (n.LastEntry() == nil || n.LastEntry().State != record.NodeStagePending):
 		return c.Rejection(e.ledger, record.CodeWrongState, record.Document{
 			"verb": string(c.Verb), "node": c.Node, "state": string(n.State), "allowed": []any{string(record.NodeFailed)}})
 	}

@@ -74,7 +74,7 @@ type selection struct {
 	fresh   []*ledger.Node // without a part in the stage so far
 	added   []string       // clusters that the run does not know yet
 	resumed int            // that have a part in it from before a retry
-	matched bool           // targets select a cluster, whatever has become of that
+	matched bool           // targets select a cluster that has nodes, whatever has become of that
 }
 
 func (s *selection) empty() bool { return len(s.fresh)+len(s.added)+s.resumed == 0 }
@@ -93,7 +93,7 @@ func (e *Engine) selectClusters() (s selection, err *record.Error) {
 		if err != nil {
 			return s, err
 		}
-		s.matched = s.matched || matches
+		s.matched = s.matched || matches && e.fleet.HasNodes(n.ID())
 		last := n.LastEntry()
 		ready := last == nil && (!n.State.Final() || n.State == record.NodeSkipped && first) ||
 			last != nil && last.State == record.NodeStageDone && !n.State.Final() && e.ledger.SpecIndex(last.Name) < e.ledger.Run.StageIndex
@@ -108,7 +108,7 @@ func (e *Engine) selectClusters() (s selection, err *record.Error) {
 		if matches, err := e.targets(stage, cluster, e.fleet.Labels(cluster)); err != nil {
 			return s, err
 		} else if matches {
-			s.matched, s.added = true, append(s.added, cluster)
+			s.matched, s.added = s.matched || e.fleet.HasNodes(cluster), append(s.added, cluster)
 		}
 	}
 	return s, nil

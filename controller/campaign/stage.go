@@ -3,6 +3,7 @@ package campaign
 import (
 	"time"
 
+	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
@@ -143,19 +144,17 @@ func (e *Engine) overBudget(stage *playbook.Stage) {
 }
 
 // room returns how many children may start now, and in which wave. Each entry of at_once but the last is a wave that ends before the next.
-// A child that waits for a person has ended for this purpose: it uses up the budget instead.
+// A child that waits for a person keeps its wave open, but takes no room: it uses up the budget instead.
 func (e *Engine) room() (room, wave int) {
 	stage, from := e.ledger.StageSpec(), e.ledger.Run.Campaign.Waves[e.ledger.StageSpec().Name]
-	taken, working := map[int]int{}, map[int]int{}
+	taken, open := map[int]int{}, map[int]bool{}
 	for _, n := range e.ledger.Nodes {
 		if entry := n.EntryIn(stage.Name); entry != nil {
 			taken[entry.Batch]++
+			open[entry.Batch] = open[entry.Batch] || entry.State == record.NodeStageActing
 		}
 	}
 	all := e.inStage(works)
-	for _, n := range all {
-		working[n.LastEntry().Batch]++
-	}
 	for i, amount := range stage.Batch {
 		size, wave := max(1, amount.Of(e.ledger.Stage().Total)), from+i+1
 		switch {
@@ -163,7 +162,7 @@ func (e *Engine) room() (room, wave int) {
 			return size - len(all), wave
 		case taken[wave] < size:
 			return size - max(taken[wave], len(all)), wave
-		case working[wave] > 0:
+		case open[wave]:
 			return 0, wave
 		}
 	}
@@ -222,7 +221,11 @@ func (e *Engine) hold(stage *playbook.Stage, n *ledger.Node) *record.Wait {
 		start.Own = child.RunID
 	}
 	delete(e.holds, n)
-	if hold := e.fleet.Hold(n.ID(), start); hold != nil {
+	hold := choose.ClosedAtStart(choose.Rules{}, e.ledger.Spec, false, false, e.ledger.WallClock()) // the campaign's own windows
+	if hold == nil {
+		hold = e.fleet.Hold(n.ID(), start)
+	}
+	if hold != nil {
 		e.holds[n] = &record.Wait{For: hold.For, Since: e.ledger.Now, Until: hold.Until, Data: hold.Data}
 	}
 	return e.holds[n]

@@ -4,6 +4,7 @@ metadata: {name: upgrade-redis, version: "1", labels: {team: data}, source: {rep
 spec:
   description: everywhere
   params: [{name: version, type: string, required: true}, {name: drain, type: bool, default: true}]
+  windows: [{cron: "0 9 * * 1-4", for: 6h, time_zone: Europe/Rome}]
   approval: {message: Go on, timeout: 1h, on_timeout: reject}
   stages:
     - name: production
