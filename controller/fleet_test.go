@@ -397,6 +397,9 @@ func (h *installation) start(request record.Request, start record.RunRequest) re
 func (h *installation) await(id string, state record.RunState) record.Run {
 	h.t.Helper()
 	deadline := time.Now().Add(time.Hour)
+	if state == record.RunRunning { // a run may be created RUNNING: let it open its first batch
+		time.Sleep(10 * time.Millisecond)
+	}
 	for {
 		run, err := h.store.Run(h.t.Context(), id)
 		if err != nil {
