@@ -54,7 +54,7 @@ var scheduleSpecKeys = &keys.Mapping{
 				"Without this key, a new revision may not fit the schedule: for example, it has a new required param. " +
 				"`apply` and `validate` warn of this (`broken_schedules`). The schedule then starts nothing until you correct it, or set the previous revision.",
 			Example: "revision: 3"},
-		{Name: "cluster", Type: keys.Text{Most: maxClusterID, Pattern: clusterPattern}, Unset: "all, with `selector`",
+		{Name: "cluster", Type: keys.Text{Most: maxClusterID}, Unset: "all, with `selector`",
 			About: "The cluster of the runs. A schedule needs `cluster` or `selector`.\n\n" +
 				"A pattern such as `\"redis-*\"` starts the playbook in each cluster that matches. For a campaign, it limits the clusters; `\"*\"` allows all.",
 			Example: "cluster: orders"},

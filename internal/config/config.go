@@ -38,7 +38,7 @@ type Core struct {
 // API is where a program serves HTTP, and the URL under which others reach it.
 type API struct {
 	Listen    string `key:"listen" usage:"address to serve HTTP on"`
-	Advertise string `key:"advertise" usage:"URL that replicas use to reach this program (default: the listen address, with https:// if tls is set)"`
+	Advertise string `key:"advertise" usage:"URL that replicas use to reach this program (default: the listen address, with https:// where tls is set)"`
 	Insecure  bool   `key:"insecure" usage:"allow a listen address that other machines can reach, without tls"`
 	// Hosts are names under which clients reach the address besides that of Advertise: of a load balancer, for example.
 	Hosts []string `key:"hosts" usage:"more host names that clients may use, such as a load balancer's"`
