@@ -52,11 +52,15 @@ GENERATING := ./cmd/... ./docs
 # Packages whose integration tests measure times: one after the other, beside nothing else.
 TIMED := ./cmd/replibench ./election ./internal/replica ./tests/robustness/failover
 
+# Packages without goroutines or integration tests. make test runs them; -race could find nothing in them.
+SEQUENTIAL := ./access ./controller/policy/choose ./internal/calendar ./internal/config ./internal/imports ./internal/jsonkeys ./internal/manual \
+	./internal/schema ./internal/spelling ./internal/yamltree ./record ./store ./tests/robustness/validate ./tests/walkthrough ./text ./web
+
 # The tests that judge random histories.
 WORLDS := ^(TestRecordsStayConsistentUnderAnyPlaybookAndInput|TestWhateverHappensBudgetsHoldAndNothingStartsTwice|TestRetriesLeadToTheEnd|TestTwoRunsOfOneClusterKeepTheirLimitsTogether|TestAPlanIsTheBatchesThatARunTakesWhereNothingFails)$$
 
 # Long tests of one goroutine. make test runs them; -race could find nothing in them.
-COMPUTING := $(WORLDS)|^(TestNoExpressionTakesMuchMemory|TestTheParserAndTheSchemaAgreeOnRandomDocuments)$$
+COMPUTING := $(WORLDS)|^TestNoExpressionTakesMuchMemory$$
 
 # -race needs cgo; the programs that the tests build do not.
 RACE := CGO_ENABLED=1 tools/gotest -race -exec 'env CGO_ENABLED=0' -tags integration -count=1 -timeout 20m
@@ -157,8 +161,8 @@ $(GOVULNCHECK): tools/go.mod tools/go.sum
 test-deps: ## install MongoDB, Redis, etcd, PostgreSQL, Patroni, MariaDB and Chromium for the tests (needs root and the network)
 	tools/test-deps
 
-integration: ## run the tests with -race, real servers and kills, except long ones that only compute; REQUIRE=mongo,redis,etcd,postgresql,patroni,galera,sentinel,machine makes skips failures
-	$(RACE) -skip '$(COMPUTING)' -p 2 $$(go list -tags integration ./... | grep -vxFf <(go list $(TIMED)))
+integration: ## run the tests with -race, real servers and kills, except those that only compute; REQUIRE=mongo,redis,etcd,postgresql,patroni,galera,sentinel,machine makes skips failures
+	$(RACE) -skip '$(COMPUTING)' -p 2 $$(go list -tags integration ./... | grep -vxFf <(go list $(TIMED) $(SEQUENTIAL)))
 	$(RACE) -p 1 $(TIMED)
 
 drills: ## break an upgrade of Patroni in four ways, and measure how long failover stays off (make test-deps)
