@@ -62,13 +62,20 @@ func agentDies(x patroni) {
 	x.service("start", node, "agent")
 }
 
-// The next leader continues the run, so the run stops working only at the end of its stage.
+// The next leader continues the run, which then works until its last batch ends. If a node has not registered again by the takeover, the run
+// leaves maintenance at once, and the time counts from the fault.
 func controlPlaneDies(x patroni) {
 	x.start("upgrade", x.upgrade)
 	x.awaitAction("restart", record.ActionRunning)
+	fault := time.Now()
 	x.Kill()
 	x.StartPlane()
-	x.checkFailoverOn(func() time.Time { return x.lastEvent("batch.finished") })
+	x.checkFailoverOn(func() time.Time {
+		if finished := x.lastEvent("batch.finished"); finished.After(fault) {
+			return finished
+		}
+		return fault
+	})
 }
 
 func diskIsFull(x patroni) {
