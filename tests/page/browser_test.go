@@ -46,6 +46,8 @@ func openBrowser(t *testing.T) context.Context {
 type tab struct {
 	t   *testing.T
 	ctx context.Context
+	// clicks counts the calls of click and clickOn. A test that presses the mouse in another way adds to it.
+	clicks int
 }
 
 // watching notes what the browser has refused by the policy of the page, what went wrong in its scripts, and when the nodes of a run were drawn.
@@ -60,7 +62,7 @@ func openTab(t *testing.T, browser context.Context, url string, options ...chrom
 	t.Helper()
 	ctx, end := chromedp.NewContext(browser, options...)
 	t.Cleanup(end)
-	tab := &tab{t, ctx}
+	tab := &tab{t: t, ctx: ctx}
 	if _, err := chromedp.Call(ctx, page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{Source: watching}); err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +148,13 @@ func found(selector, text string) string {
 // click presses the button, link or row that begins with a text.
 func (tab *tab) click(text string) {
 	tab.t.Helper()
-	element := found("button, a, summary, tr[data-row], label", text)
+	tab.clickOn(text, found("button, a, summary, tr[data-row], label", text))
+}
+
+// clickOn presses the element that a JavaScript expression finds. text names it.
+func (tab *tab) clickOn(text, element string) {
+	tab.t.Helper()
+	tab.clicks++
 	for end := time.Now().Add(patience); ; {
 		tab.await("something to press: "+text, element)
 		at := eval[[]float64](tab, `(() => { const e = `+element+`; sessionStorage.setItem('pressed', 'no'); e.addEventListener('click', () => sessionStorage.setItem('pressed', 'yes'), {capture: true, once: true});

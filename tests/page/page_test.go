@@ -1,7 +1,6 @@
 package page_test
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"regexp"
@@ -108,26 +107,6 @@ func TestThePageIsLiveAgainAfterItsReplicaWasKilled(t *testing.T) {
 	in.start()
 	tab.await("the page has connected again", "!document.body.innerText.includes('Reconnecting') && document.querySelector('.currency').innerText.includes('term 2')")
 	tab.await("the run is done", state("done"))
-}
-
-const axeScript = "../../web/node_modules/axe-core/axe.min.js"
-
-// checkWithAxe reports what axe-core finds on the screen.
-func (tab *tab) checkWithAxe(screen string) {
-	tab.t.Helper()
-	if !eval[bool](tab, "'axe' in window") {
-		axe, err := os.ReadFile(axeScript)
-		if err != nil {
-			tab.t.Logf("SKIPPED: %v: make web installs it", err)
-			return
-		}
-		eval[bool](tab, string(axe)+"; true")
-	}
-	found := eval[string](tab, `axe.run().then((r) => JSON.stringify(r.violations.map((v) => ({id: v.id, help: v.help, nodes: v.nodes.map((n) => n.html + ' ' + n.failureSummary)}))))`)
-	var violations []any
-	if err := json.Unmarshal([]byte(found), &violations); err != nil || len(violations) > 0 {
-		tab.t.Errorf("%s: %v %s", screen, err, found)
-	}
 }
 
 // TestAxeFindsNothing: see https://github.com/dequelabs/axe-core.

@@ -1,0 +1,65 @@
+package page_test
+
+import (
+	"encoding/json"
+	"os"
+	"strings"
+)
+
+// widths are those of a phone, a tablet and a laptop.
+var widths = []int64{390, 1024, 1440}
+
+// longName returns a name of 63 characters, the most that a name may have. A browser finds no place in its padding to break the line.
+func longName(prefix string) string { return prefix + strings.Repeat("w", 63-len(prefix)) }
+
+// tooWide lists what has to be scrolled sideways: the page, a dialog, a panel or a table. Code and the navigation may scroll.
+const tooWide = `new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn))).then(() =>
+	[document.documentElement, ...document.querySelectorAll('dialog[open], aside, .table')].filter((box) => box.getClientRects().length && box.scrollWidth > box.clientWidth + 1).map((box) => {
+		const edge = box.getBoundingClientRect().left + box.clientWidth + 1
+		const sticksOut = (e) => e.getBoundingClientRect().right > edge || (e.scrollWidth > e.clientWidth + 1 && e.getBoundingClientRect().left + e.scrollWidth > edge && getComputedStyle(e).overflowX === 'visible')
+		const culprit = [...box.querySelectorAll('*')].findLast((e) => !e.closest('nav, thead') && sticksOut(e))
+		return box.localName + '.' + box.className + ' by ' + (box.scrollWidth - box.clientWidth) + ' px: ' + culprit?.outerHTML.slice(0, 200)
+	}))`
+
+// checkWidths reports at which widths the screen is wider than the window. The window then has its earlier size again.
+func (tab *tab) checkWidths(screen string) {
+	tab.t.Helper()
+	before := eval[[]int64](tab, "[innerWidth, innerHeight]")
+	for _, width := range widths {
+		tab.size(width, 900)
+		for _, what := range eval[[]string](tab, tooWide) {
+			tab.t.Errorf("%s is too wide for %d px: %s", screen, width, what)
+		}
+	}
+	tab.size(before[0], before[1])
+}
+
+// inClicks reports if a task takes more than so many clicks. Typing is free, and so is fill.
+func (tab *tab) inClicks(most int, task func()) {
+	tab.t.Helper()
+	before := tab.clicks
+	task()
+	if took := tab.clicks - before; took > most {
+		tab.t.Errorf("the task takes %d clicks, want at most %d", took, most)
+	}
+}
+
+const axeScript = "../../web/node_modules/axe-core/axe.min.js"
+
+// checkWithAxe reports what axe-core finds on the screen.
+func (tab *tab) checkWithAxe(screen string) {
+	tab.t.Helper()
+	if !eval[bool](tab, "'axe' in window") {
+		axe, err := os.ReadFile(axeScript)
+		if err != nil {
+			tab.t.Logf("SKIPPED: %v: make web installs it", err)
+			return
+		}
+		eval[bool](tab, string(axe)+"; true")
+	}
+	found := eval[string](tab, `axe.run({resultTypes: ['violations']}).then((r) => JSON.stringify(r.violations.map((v) => ({id: v.id, help: v.help, nodes: v.nodes.map((n) => n.html + ' ' + n.failureSummary)}))))`)
+	var violations []any
+	if err := json.Unmarshal([]byte(found), &violations); err != nil || len(violations) > 0 {
+		tab.t.Errorf("%s: %v %s", screen, err, found)
+	}
+}
