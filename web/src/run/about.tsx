@@ -1,0 +1,98 @@
+import type {ComponentChildren, JSX} from 'preact'
+import {read} from '../api/client'
+import type {List, Run} from '../api/types'
+import {useLoaded} from '../data/load'
+import {isFinal} from '../data/runs'
+import {StartLink} from '../playbooks/start_link'
+import {Ago, Lasting, Time} from '../ui/time'
+
+/** About says how the run was started, by whom, and how long it has taken. */
+export function About({run}: {run: Run}): JSX.Element {
+  return (
+    <dl class="facts about">
+      <Fact name="run">
+        <code>{run.id}</code>
+      </Fact>
+      <Fact name={run.campaign ? 'campaign' : 'playbook'}>
+        <a href={`/playbooks/${encodeURIComponent(run.playbook.name)}?revision=${run.playbook.revision}`}>
+          {run.playbook.name}, revision {run.playbook.revision}
+        </a>
+        {run.playbook.version && `, version ${run.playbook.version}`}
+        {isFinal(run) && !run.campaign?.selector && (
+          <>
+            {' · '}
+            <StartLink inText="Start it again" playbook={run.playbook.name} cluster={run.cluster} query={queryOf(run)} />
+          </>
+        )}
+      </Fact>
+      {run.campaign && (
+        <Fact name="starts">
+          {Object.entries(run.campaign.revisions).map(([name, revision]) => `${name}, revision ${revision}`).join('; ')} · <a href={'/runs?campaign=' + run.id}>Its runs</a>
+        </Fact>
+      )}
+      {Object.keys(run.params ?? {}).length > 0 && (
+        <Fact name="params">
+          <code>{Object.entries(run.params!).map(([name, value]) => `${name}=${JSON.stringify(value)}`).join(' ')}</code>
+        </Fact>
+      )}
+      {run.where && (
+        <Fact name="where">
+          <code>{run.where}</code>
+        </Fact>
+      )}
+      {run.nodes && <Fact name="only">{run.nodes.join(', ')}</Fact>}
+      <LeftOut run={run} />
+      {run.override_limit && <Fact name="limit">overridden: it goes on however many nodes are down</Fact>}
+      <Fact name="requested">
+        {run.requested_by && `by ${run.requested_by}, `}
+        <Time ts={run.created_ts} />
+        {run.reason && `: ${run.reason}`}
+      </Fact>
+      {run.start_ts && (
+        <Fact name={isFinal(run) ? 'took' : 'running for'}>
+          <Lasting from={run.start_ts} to={run.end_ts} />
+          {run.end_ts && (
+            <>
+              , ended <Ago ts={run.end_ts} />
+            </>
+          )}
+        </Fact>
+      )}
+      {run.last_command && (
+        <Fact name="last command">
+          {run.last_command.verb} by {run.last_command.actor}, <Ago ts={run.last_command.ts} />
+          {run.last_command.reason && `: ${run.last_command.reason}`}
+        </Fact>
+      )}
+    </dl>
+  )
+}
+
+/** LeftOut are the nodes that were disabled when the run was created, as the event of that says. */
+function LeftOut({run}: {run: Run}): JSX.Element | null {
+  const isAny = Boolean(run.counts.SKIPPED)
+  const created = useLoaded(`created ${run.id} ${isAny}`, async () => (isAny ? read<List<{data?: {disabled?: string[]; disabled_total?: number}}>>(`/runs/${run.id}/events`, {after: 0, limit: 1}) : undefined), 0)
+  const {disabled = [], disabled_total: total = 0} = created.value.value?.items[0]?.data ?? {}
+  if (disabled.length === 0) return null
+  return (
+    <Fact name="disabled">
+      {disabled.join(', ')}
+      {total > disabled.length && ` and ${total - disabled.length} more`}: left out
+    </Fact>
+  )
+}
+
+/** queryOf is how a run was started, for the screen that starts runs. */
+function queryOf({params = {}, where, nodes}: Run): Record<string, string | undefined> {
+  const texts = Object.entries(params).map(([name, value]) => ['p.' + name, typeof value === 'string' ? value : JSON.stringify(value)])
+  return {...Object.fromEntries(texts), where, nodes: nodes?.join()}
+}
+
+function Fact({name, children}: {name: string; children: ComponentChildren}): JSX.Element {
+  return (
+    <div>
+      <dt>{name}</dt>
+      <dd>{children}</dd>
+    </div>
+  )
+}
