@@ -34,6 +34,7 @@ type Leader struct {
 	Term      int64  `json:"term"`
 	Version   string `json:"version,omitempty"` // of the program; absent from one that does not announce it
 	Schema    int    `json:"schema,omitempty"`  // the latest of the primary store that it knows
+	Tunnels   bool   `json:"tunnels,omitempty"` // it reaches agents that have no port
 }
 
 // Config is what a Candidate needs.
@@ -45,6 +46,7 @@ type Config struct {
 	Instance  string
 	Version   string
 	Schema    int
+	Tunnels   bool
 	TTL       time.Duration          // of the lease, in whole seconds
 	TLS       *transport.Credentials // for calls of other replicas; nil: none
 	Log       hclog.Logger
@@ -67,7 +69,7 @@ func New(c Config) *Candidate {
 	return &Candidate{
 		client:   c.Client,
 		prefix:   strings.TrimSuffix(c.Prefix, "/") + "/election/controller/",
-		self:     Leader{Name: c.Name, Advertise: c.Advertise, Instance: c.Instance, Version: c.Version, Schema: c.Schema},
+		self:     Leader{Name: c.Name, Advertise: c.Advertise, Instance: c.Instance, Version: c.Version, Schema: c.Schema, Tunnels: c.Tunnels},
 		ttl:      c.TTL,
 		log:      log,
 		queue:    newQueue(),

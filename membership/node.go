@@ -41,6 +41,16 @@ type Node struct {
 	// MachineID identifies the machine and the agent's journal on it: two machines never share one, not even a machine and its clone.
 	MachineID string `json:"machine_id,omitempty"`
 	Machine   string `json:"machine,omitempty"` // name and addresses of the machine, for people
+	// Connection is through which the agent is reached if it has no port; else nil. The relay writes it.
+	Connection *Connection `json:"connection,omitempty"`
+}
+
+// Connection is one that an agent holds to a replica.
+type Connection struct {
+	Replica  string `json:"replica"`  // its name, for people
+	Instance string `json:"instance"` // of its process, as in the election
+	// Number grows with each connection of one process of the agent.
+	Number int64 `json:"number"`
 }
 
 // Shard is one shard that a node holds.

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -77,6 +78,7 @@ func (r *Registrar) UpdateAtOnce(n Node) { r.update(n, true) }
 
 func (r *Registrar) update(n Node, atOnce bool) {
 	n.NodeID, n.ClusterID, n.JournalID, n.MachineID = r.self.NodeID, r.self.ClusterID, r.self.JournalID, r.self.MachineID
+	n.Connection = r.self.Connection
 	r.keyValue.update(n, atOnce)
 }
 
@@ -270,8 +272,14 @@ func (g *registration) put(ctx context.Context, lease clientv3.LeaseID) (again b
 		if own && clientv3.LeaseID(current.Lease) == lease && bytes.Equal(current.Value, value) {
 			return false, nil
 		}
-		if !own && !g.mayReplace(current.Value) {
-			return false, g.announce(ctx, lease)
+		if !own {
+			switch newer := g.compareConnections(current.Value); {
+			case newer < 0:
+				r.report("no longer registered through this connection: the agent has opened a newer one", false)
+				return false, nil
+			case newer == 0 && !g.mayReplace(current.Value):
+				return false, g.announce(ctx, lease)
+			}
 		}
 	}
 	g.sent, g.revision = value, 0
@@ -352,6 +360,18 @@ func (g *registration) remove(ctx context.Context) bool {
 	_, err = r.client.Txn(ctx).
 		If(clientv3.Compare(clientv3.ModRevision(r.key), "=", answer.Kvs[0].ModRevision)).Then(clientv3.OpDelete(r.key)).Commit()
 	return err == nil
+}
+
+// compareConnections is positive if a key names an older connection of the same process of the agent, and negative if it names a newer
+// one. It is 0 for any other key. The registration of an old connection may be slow, and must not undo that of the next.
+func (g *registration) compareConnections(value []byte) int {
+	own := &g.registrar.self
+	var other Node
+	if own.Connection == nil || json.Unmarshal(value, &other) != nil || other.Connection == nil ||
+		other.JournalID != own.JournalID || other.MachineID != own.MachineID || other.BootID != own.BootID || !other.StartTS.Equal(own.StartTS) {
+		return 0
+	}
+	return cmp.Compare(own.Connection.Number, other.Connection.Number)
 }
 
 // mayReplace reports whether a key that somebody else put may be overwritten: it is of this journal and machine, and this

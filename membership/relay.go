@@ -2,6 +2,7 @@ package membership
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,6 +25,8 @@ import (
 // lease_ttl. Lines are needed only to notice a program that hangs, or a proxy in between whose other connection has failed: they are rare, and
 // the relay's lease is so long that a key outlives a relay that hangs until its agent has found another one. Where one of the two cannot set
 // TCP keepalive, or does not know of it, the agent sends a line in each third of its lease_ttl.
+//
+// An agent without a port sends the same lines in a tunnel. That has pings of its own, so lines are sent only when there is news.
 
 // relayRequest is a line of an agent. An empty one says that it is still there.
 type relayRequest struct {
@@ -39,6 +42,13 @@ type relayAnswer struct {
 	NextMS     int    `json:"next_ms,omitempty"` // after how many milliseconds the agent's next line is due; 0: a third of its lease_ttl
 	Registered bool   `json:"registered,omitempty"`
 	Problem    string `json:"problem,omitempty"` // why the node is not registered
+}
+
+// Registers reports whether the last of a relay's lines says that the node is registered.
+func Registers(lines []byte) bool {
+	lines = bytes.TrimSpace(lines)
+	var last relayAnswer
+	return json.Unmarshal(lines[bytes.LastIndexByte(lines, '\n')+1:], &last) == nil && last.Registered
 }
 
 // RelayPath is where a replica serves a Relay, to connections that change to RelayProtocol.
@@ -82,11 +92,42 @@ func NewRelay(client *clientv3.Client, prefix string, log hclog.Logger) *Relay {
 // lease lasts: it goes on with another relay meanwhile. When ctx ends, the key stays until the lease has expired. allowed refuses a node
 // that the agent is not. Serve closes conn. Its error is why the agent was refused.
 func (r *Relay) Serve(ctx context.Context, conn net.Conn, buffered io.Reader, allowed func(cluster, node string) error) error {
-	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	lines := bufio.NewScanner(buffered)
+	s := &relaySession{conn: conn, timed: conn, lines: scanLines(buffered), patience: minRelayTTL}
+	return r.serve(ctx, s, nil, func(n *Node) error { return allowed(n.ClusterID, n.NodeID) })
+}
+
+// ServeTunnel is Serve for the registration in a tunnel, which the key then names. admit is called before the key is put, and may refuse
+// the node. The caller has reads of conn fail when ctx ends or the agent hangs. Writes must not block.
+func (r *Relay) ServeTunnel(ctx context.Context, conn io.ReadWriteCloser, tunnel Connection, admit func(*Node) error) error {
+	return r.serve(ctx, &relaySession{conn: conn, lines: scanLines(conn)}, &tunnel, admit)
+}
+
+// Read returns what the key of a node says; the zero Node if there is none.
+func (r *Relay) Read(ctx context.Context, cluster, node string) (Node, error) {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	name := key(r.shared.prefix, cluster, node)
+	answer, err := r.shared.client.Get(ctx, name)
+	if err != nil {
+		return Node{}, fmt.Errorf("read %s: %w", name, err)
+	}
+	if len(answer.Kvs) == 0 {
+		return Node{}, nil
+	}
+	n, _ := decode(cluster, node, answer.Kvs[0].Value) // a key that cannot be read counts as absent
+	return n, nil
+}
+
+func scanLines(from io.Reader) *bufio.Scanner {
+	lines := bufio.NewScanner(from)
 	lines.Buffer(make([]byte, 0, firstLine), maxLine)
-	s := &relaySession{conn: conn, lines: lines, patience: minRelayTTL}
+	return lines
+}
+
+func (r *Relay) serve(ctx context.Context, s *relaySession, tunnel *Connection, admit func(*Node) error) error {
+	conn := s.conn
+	defer func() { _ = conn.Close() }()
 	first, err := s.read()
 	if err != nil {
 		return fmt.Errorf("read what is to be registered: %w", err)
@@ -98,12 +139,13 @@ func (r *Relay) Serve(ctx context.Context, conn net.Conn, buffered io.Reader, al
 	s.patience = ttl
 	node, err := decodeRelayed(first.Node)
 	if err == nil {
-		err = allowed(node.ClusterID, node.NodeID)
+		node.Connection = tunnel
+		err = admit(&node)
 	}
 	if err != nil {
 		return s.refuse(err)
 	}
-	if first.Keepalive && setKeepalive(conn, ttl) {
+	if first.Keepalive && setKeepalive(conn, ttl) && tunnel == nil {
 		s.interval = max(ttl, minSharedLease) * 4 / 9
 		s.patience = s.interval + slot + lineTimeout
 		s.write(s.next())
@@ -148,7 +190,9 @@ func (r *Relay) Serve(ctx context.Context, conn net.Conn, buffered io.Reader, al
 			}
 			registrar.update(changed, request.AtOnce)
 		}
-		s.write(s.next())
+		if tunnel == nil {
+			s.write(s.next())
+		}
 	}
 }
 
@@ -175,7 +219,8 @@ func decodeRelayed(value []byte) (Node, error) {
 
 // relaySession is one connection of a relay.
 type relaySession struct {
-	conn     net.Conn
+	conn     io.WriteCloser
+	timed    net.Conn // conn, for its deadlines; nil in a tunnel
 	lines    *bufio.Scanner
 	patience time.Duration // with the agent's next line
 	interval time.Duration // between rare lines; 0: they are frequent
@@ -185,8 +230,10 @@ type relaySession struct {
 
 // read is the next line of the agent.
 func (s *relaySession) read() (request relayRequest, err error) {
-	if err := s.conn.SetReadDeadline(time.Now().Add(s.patience)); err != nil {
-		return request, err
+	if s.timed != nil {
+		if err := s.timed.SetReadDeadline(time.Now().Add(s.patience)); err != nil {
+			return request, err
+		}
 	}
 	if !s.lines.Scan() {
 		return request, errors.Join(s.lines.Err(), io.ErrUnexpectedEOF)
@@ -208,7 +255,9 @@ func (s *relaySession) write(answer relayAnswer) {
 	line, _ := json.Marshal(answer) // texts only
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	_ = s.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
+	if s.timed != nil {
+		_ = s.timed.SetWriteDeadline(time.Now().Add(writeTimeout))
+	}
 	_, _ = s.conn.Write(append(line, '\n'))
 }
 

@@ -23,7 +23,12 @@ type RemoteConfig struct {
 	TTL     time.Duration // for how long the node stays registered when its agent is away, in whole seconds
 	Node    Node
 	Log     hclog.Logger
+	// Tunnels is set if Connect returns registrations in tunnels. Connect then bounds its own time, and a tunnel notices a relay that hangs.
+	Tunnels bool
 }
+
+// ErrMoved ends a connection for which Connect has the next one ready. It is no failure.
+var ErrMoved = errors.New("the agent moves to another replica")
 
 // Remote has relays keep the key of one node. It is used as a Registrar.
 type Remote struct {
@@ -56,6 +61,9 @@ func (r *Remote) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
+		if errors.Is(err, ErrMoved) {
+			continue
+		}
 		outage.Failed(err)
 		backoff.Wait(ctx)
 	}
@@ -64,13 +72,20 @@ func (r *Remote) Run(ctx context.Context) error {
 
 // attempt has one relay keep the key, until that fails or ctx ends.
 func (r *Remote) attempt(ctx context.Context, registered func()) error {
-	connecting, cancel := context.WithTimeout(ctx, r.config.TTL)
-	defer cancel()
+	connecting := ctx
+	if !r.config.Tunnels {
+		var cancel context.CancelFunc
+		connecting, cancel = context.WithTimeout(ctx, r.config.TTL)
+		defer cancel()
+	}
 	conn, err := r.config.Connect(connecting)
 	if err != nil {
 		return err
 	}
 	s := newRemoteSession(conn, r.config.TTL)
+	if r.config.Tunnels {
+		s.untime()
+	}
 	defer s.close()
 	reading, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -83,6 +98,9 @@ func (r *Remote) attempt(ctx context.Context, registered func()) error {
 		select {
 		case <-ctx.Done():
 			stop()
+			if s.untimed {
+				s.silent.Reset(2 * removeTimeout)
+			}
 			if s.send(relayRequest{Leave: true}) == nil {
 				<-failed // the relay closes the connection once the key is gone
 			}
@@ -107,9 +125,10 @@ func (r *Remote) attempt(ctx context.Context, registered func()) error {
 
 // remoteSession is one connection to a relay.
 type remoteSession struct {
-	conn   io.ReadWriteCloser
-	next   *time.Timer // fires when a line is due
-	silent *time.Timer // closes the connection of a relay that does not answer
+	conn    io.ReadWriteCloser
+	next    *time.Timer // fires when a line is due
+	silent  *time.Timer // closes the connection of a relay that does not answer
+	untimed bool        // no line is ever due
 
 	mu       sync.Mutex
 	interval time.Duration // between two lines
@@ -121,6 +140,13 @@ type remoteSession struct {
 func newRemoteSession(conn io.ReadWriteCloser, ttl time.Duration) *remoteSession {
 	return &remoteSession{conn: conn, interval: ttl / 3, timeout: ttl / 3, waiting: true,
 		next: time.NewTimer(ttl / 3), silent: time.AfterFunc(2*ttl/3, func() { _ = conn.Close() })}
+}
+
+// untime is for a session in a tunnel. It is called before anything is sent.
+func (s *remoteSession) untime() {
+	s.untimed = true
+	s.next.Stop()
+	s.silent.Stop()
 }
 
 // close is to be called when the session is over.
@@ -145,15 +171,22 @@ func (s *remoteSession) send(request relayRequest) error {
 	if err != nil {
 		return err
 	}
+	if !s.untimed {
+		s.expect()
+	}
+	_, err = s.conn.Write(append(line, '\n'))
+	return err
+}
+
+// expect begins to wait for the answer to a line.
+func (s *remoteSession) expect() {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.next.Reset(s.interval)
 	if !s.waiting {
 		s.waiting = true
 		s.silent.Reset(s.timeout)
 	}
-	s.mu.Unlock()
-	_, err = s.conn.Write(append(line, '\n'))
-	return err
 }
 
 // read delivers the answers that report something until the connection fails, and drops them once ctx has ended.
@@ -165,7 +198,9 @@ func (s *remoteSession) read(ctx context.Context, answers chan<- relayAnswer) er
 		if err := json.Unmarshal(lines.Bytes(), &answer); err != nil {
 			return fmt.Errorf("the answer is not one of a replica: %w", err)
 		}
-		s.answered(time.Duration(answer.NextMS) * time.Millisecond)
+		if !s.untimed {
+			s.answered(time.Duration(answer.NextMS) * time.Millisecond)
+		}
 		if !answer.Registered && answer.Problem == "" {
 			continue
 		}
@@ -173,6 +208,9 @@ func (s *remoteSession) read(ctx context.Context, answers chan<- relayAnswer) er
 		case answers <- answer:
 		case <-ctx.Done():
 		}
+	}
+	if s.untimed && lines.Err() != nil {
+		return lines.Err()
 	}
 	return errors.Join(lines.Err(), errors.New("the replica no longer answers"))
 }

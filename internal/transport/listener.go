@@ -89,7 +89,10 @@ func (l *boundedListener) observe(c net.Conn, state http.ConnState) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.forget(conn)
-	if state == http.StateIdle && !conn.closed {
+	if state == http.StateHijacked {
+		l.release(conn)
+	}
+	if state == http.StateIdle && !conn.released {
 		conn.idle = l.idle.PushBack(conn)
 		l.room.Signal()
 	}
@@ -103,15 +106,25 @@ func (l *boundedListener) forget(conn *boundedConn) {
 	}
 }
 
-// boundedConn makes room when it is closed.
+// release makes room for another connection, once. The caller holds mu.
+func (l *boundedListener) release(conn *boundedConn) {
+	if !conn.released {
+		conn.released = true
+		l.open--
+		l.forget(conn)
+		l.room.Signal()
+	}
+}
+
+// boundedConn makes room when it is closed or upgraded.
 type boundedConn struct {
 	net.Conn
 	listener *boundedListener
 	turn     turn
 
 	// Under the listener's mu.
-	idle   *list.Element // nil while a request is answered
-	closed bool
+	idle     *list.Element // nil while a request is answered
+	released bool
 }
 
 // NetConn is the connection that was accepted, as of a tls.Conn.
@@ -122,12 +135,7 @@ func (c *boundedConn) Close() error {
 	c.turn.leave(true)
 	l := c.listener
 	l.mu.Lock()
-	if !c.closed {
-		c.closed = true
-		l.open--
-		l.forget(c)
-		l.room.Signal()
-	}
+	l.release(c)
 	l.mu.Unlock()
 	return c.Conn.Close()
 }

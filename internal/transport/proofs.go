@@ -2,9 +2,11 @@ package transport
 
 import (
 	"crypto/sha256"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
@@ -70,4 +72,43 @@ func (m *material) prove(chain []*x509.Certificate, usage x509.ExtKeyUsage) (Pee
 	}
 	m.proofs.byChain.Add(what, proof{peer, until})
 	return peer, nil
+}
+
+// Trust says whether the other side of a lasting connection is still trusted. The zero value, of a connection without a certificate, always is.
+type Trust struct {
+	credentials *Credentials
+	chain       []*x509.Certificate
+	usage       x509.ExtKeyUsage
+}
+
+// TrustClient returns the Trust in the client of a connection that a Server has accepted.
+func (c *Credentials) TrustClient(conn net.Conn) Trust {
+	return Trust{c, certificatesOn(conn), x509.ExtKeyUsageClientAuth}
+}
+
+// TrustServer returns the Trust in the server of a connection that a client has dialled.
+func (c *Credentials) TrustServer(conn net.Conn) Trust {
+	return Trust{c, certificatesOn(conn), x509.ExtKeyUsageServerAuth}
+}
+
+// Check fails if the roots that the files have now no longer vouch for the other side.
+func (t Trust) Check() error {
+	if t.credentials == nil || len(t.chain) == 0 {
+		return nil
+	}
+	if _, err := t.credentials.current.Load().prove(t.chain, t.usage); err != nil {
+		return fmt.Errorf("its certificate is no longer trusted: %w", err)
+	}
+	return nil
+}
+
+// certificatesOn returns the certificates of the other side of conn, or of a connection under it.
+func certificatesOn(conn net.Conn) []*x509.Certificate {
+	switch conn := conn.(type) {
+	case interface{ ConnectionState() tls.ConnectionState }:
+		return conn.ConnectionState().PeerCertificates
+	case interface{ NetConn() net.Conn }:
+		return certificatesOn(conn.NetConn())
+	}
+	return nil
 }

@@ -45,6 +45,12 @@ func ExpectNode(ctx context.Context, cluster, node string) context.Context {
 	return context.WithValue(ctx, expectedKey{}, Peer{Cluster: cluster, Node: node})
 }
 
+// ExpectedNode returns the node that ExpectNode has named.
+func ExpectedNode(ctx context.Context) (cluster, node string) {
+	peer, _ := ctx.Value(expectedKey{}).(Peer)
+	return peer.Cluster, peer.Node
+}
+
 // ExpectController is ExpectNode for a replica of the control plane, whichever it is.
 func ExpectController(ctx context.Context) context.Context {
 	return context.WithValue(ctx, expectedKey{}, Peer{Controller: anyController})

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -38,7 +40,8 @@ func withUpgrades(ctx context.Context) (_ context.Context, end func()) {
 
 // Upgrade changes the connection of a request of a Server to another protocol. The handler is to return then, so that nothing of the request
 // takes memory for as long as the connection lasts. serve has to close it, and to read from received, which begins with what the client has
-// sent already. Its context ends when the Server stops, which waits for serve.
+// sent already. Its context ends when the Server stops, which waits for serve. The connection no longer counts against MaxConnections:
+// the caller bounds how many it upgrades.
 func Upgrade(w http.ResponseWriter, r *http.Request, protocol string, serve func(ctx context.Context, conn net.Conn, received io.Reader)) error {
 	u, ok := r.Context().Value(upgradesKey{}).(*upgrades)
 	if !ok || r.Context().Err() != nil {
@@ -77,4 +80,40 @@ func Upgrade(w http.ResponseWriter, r *http.Request, protocol string, serve func
 		serve(ctx, conn, received)
 	})
 	return nil
+}
+
+// UpgradeError is the answer of a server that does not change to another protocol.
+type UpgradeError struct {
+	URL    string
+	Status int
+	Body   []byte // at most maxRefusal bytes
+}
+
+const maxRefusal = 1 << 10
+
+func (e *UpgradeError) Error() string {
+	return fmt.Sprintf("%s answered %d %s: %s", e.URL, e.Status, http.StatusText(e.Status), bytes.TrimSpace(e.Body))
+}
+
+// DialUpgrade connects to url and changes to another protocol. ctx bounds only that. If the server refuses, the error is an *UpgradeError.
+func DialUpgrade(ctx context.Context, client *http.Client, url, protocol string, header http.Header) (*Upgraded, error) {
+	var used net.Conn
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { used = got.Conn }})
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(request.Header, header)
+	request.Header.Set("Connection", "Upgrade")
+	request.Header.Set("Upgrade", protocol)
+	answer, err := client.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	if _, upgraded := answer.Body.(io.Writer); upgraded && answer.StatusCode == http.StatusSwitchingProtocols {
+		return NewUpgraded(used, answer.Body), nil
+	}
+	text, _ := io.ReadAll(io.LimitReader(answer.Body, maxRefusal))
+	_ = answer.Body.Close()
+	return nil, &UpgradeError{URL: url, Status: answer.StatusCode, Body: text}
 }

@@ -1,0 +1,104 @@
+package transport
+
+import (
+	"context"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+)
+
+// A reversed connection speaks HTTP/2, and the side that dialled is the server.
+
+const (
+	// pingEvery is how long a reversed connection may be silent before its client pings, and pingTimeout how long the answer may take. Pings
+	// notice a program that hangs, and keep proxies from closing an idle connection. The server pings only if the client has not.
+	pingEvery   = 40 * time.Second
+	pingTimeout = 10 * time.Second
+	serverPing  = pingEvery + time.Second
+	// smallestFrame and smallTable keep the buffers of a connection small: a replica holds one for each agent.
+	smallestFrame = 16 << 10
+	smallTable    = 128
+)
+
+func reversedProtocols() *http.Protocols {
+	var protocols http.Protocols
+	protocols.SetUnencryptedHTTP2(true) // TLS, if any, began before the upgrade
+	return &protocols
+}
+
+func reversedConfig(ping time.Duration) *http.HTTP2Config {
+	return &http.HTTP2Config{MaxReadFrameSize: smallestFrame, MaxDecoderHeaderTableSize: smallTable, MaxEncoderHeaderTableSize: smallTable,
+		SendPingTimeout: ping, PingTimeout: pingTimeout}
+}
+
+// ServeReversed answers requests on conn until it is closed. It returns at once. Bodies may have maxBody bytes.
+func ServeReversed(conn net.Conn, handler http.Handler, maxBody int64) {
+	server := &http.Server{Handler: http.MaxBytesHandler(handler, maxBody), Protocols: reversedProtocols(), HTTP2: reversedConfig(serverPing),
+		MaxHeaderBytes: maxHeader, ErrorLog: quiet}
+	_ = server.Serve(&onlyConn{conn: conn}) // ends at its second Accept
+}
+
+// quiet drops what net/http logs of a broken connection: its owner reports that.
+var quiet = log.New(io.Discard, "", 0)
+
+// onlyConn is a listener that accepts one connection.
+type onlyConn struct {
+	conn  net.Conn
+	taken bool
+}
+
+func (l *onlyConn) Accept() (net.Conn, error) {
+	if l.taken {
+		return nil, net.ErrClosed
+	}
+	l.taken = true
+	return l.conn, nil
+}
+
+func (l *onlyConn) Close() error   { return nil }
+func (l *onlyConn) Addr() net.Addr { return l.conn.LocalAddr() }
+
+type reversedKey struct{}
+
+var reversed = &http.Transport{
+	Protocols: reversedProtocols(), HTTP2: reversedConfig(pingEvery), MaxResponseHeaderBytes: maxHeader, DisableCompression: true,
+	DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return ctx.Value(reversedKey{}).(net.Conn), nil
+	},
+}
+
+// CallReversed returns the client of a connection whose other side uses ServeReversed. It never repeats a request, and closes conn when
+// that fails.
+func CallReversed(ctx context.Context, conn net.Conn) (*http.ClientConn, error) {
+	return reversed.NewClientConn(context.WithValue(ctx, reversedKey{}, conn), "http", "reversed:80")
+}
+
+// Upgraded is a connection after its upgrade.
+type Upgraded struct {
+	net.Conn
+	received io.Reader
+	closing  sync.Once
+	closed   chan struct{}
+}
+
+// NewUpgraded returns conn, read through received.
+func NewUpgraded(conn net.Conn, received io.Reader) *Upgraded {
+	return &Upgraded{Conn: conn, received: received, closed: make(chan struct{})}
+}
+
+func (c *Upgraded) Read(p []byte) (int, error) { return c.received.Read(p) }
+
+// Close implements net.Conn.
+func (c *Upgraded) Close() error {
+	c.closing.Do(func() { close(c.closed) })
+	return c.Conn.Close()
+}
+
+// Closed returns a channel that Close closes.
+func (c *Upgraded) Closed() <-chan struct{} { return c.closed }
+
+// NetConn is the connection that was upgraded, as of a tls.Conn.
+func (c *Upgraded) NetConn() net.Conn { return c.Conn }
