@@ -27,6 +27,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/openid"
 	"github.com/replicante-io/playbooks/internal/schema"
 	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/internal/tunnel"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -91,8 +92,8 @@ type Config struct {
 	Name, Instance, Version string
 	// Metrics serves /metrics, if it is not nil.
 	Metrics http.Handler
-	// Relay registers the nodes of agents that do not use etcd themselves; nil: none.
-	Relay *membership.Relay
+	// Hub takes the lasting connections of agents and of other replicas; nil: none are taken.
+	Hub *tunnel.Hub
 	// TLS is for calls of the leader; nil: none.
 	TLS *transport.Credentials
 	Log hclog.Logger

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"io"
 	"reflect"
 	"slices"
 	"strings"
@@ -43,8 +44,9 @@ type Directory struct {
 	reading          sync.Mutex // held while the store is read; before mu
 	readAt, failedAt time.Time  // when the last look that succeeded began, and when the last one failed
 
-	mu   sync.Mutex
-	used map[string]time.Time // when tokens were last used, by id, as far as that is not stored
+	mu        sync.Mutex
+	used      map[string]time.Time         // when tokens were last used, by id, as far as that is not stored
+	connected map[io.Closer]record.NodeKey // the lasting connections of agents
 }
 
 type accessList struct {
@@ -59,7 +61,8 @@ type accessList struct {
 
 // NewDirectory makes a directory that knows only its own tokens and bindings until Run has read the store. Later it knows both.
 func NewDirectory(s store.Store, own record.Access, log hclog.Logger) *Directory {
-	d := &Directory{store: s, log: log, own: own, changed: make(chan struct{}, 1), refusals: make(chan record.AuditEntry, maxWaitingAudit), used: map[string]time.Time{}}
+	d := &Directory{store: s, log: log, own: own, changed: make(chan struct{}, 1), refusals: make(chan record.AuditEntry, maxWaitingAudit), used: map[string]time.Time{},
+		connected: map[io.Closer]record.NodeKey{}}
 	d.current.Store(d.list(record.Access{Revision: -1}))
 	return d
 }
@@ -107,6 +110,7 @@ func (d *Directory) refresh(ctx context.Context) error {
 	}
 	d.current.Store(list)
 	close(before.others)
+	d.disconnect(list.disabled)
 	return nil
 }
 
@@ -131,17 +135,30 @@ func (d *Directory) Disabled() (nodes map[record.NodeKey]*record.DisabledNode, o
 	return list.disabled, list.others
 }
 
-// awaitDisabled returns once a node is disabled, or ctx ends.
-func (d *Directory) awaitDisabled(ctx context.Context, node record.NodeKey) {
-	for {
-		nodes, others := d.Disabled()
-		if nodes[node] != nil {
-			return
-		}
-		select {
-		case <-others:
-		case <-ctx.Done():
-			return
+// whenDisabled closes conn once a node is disabled, unless stop was called before.
+func (d *Directory) whenDisabled(node record.NodeKey, conn io.Closer) (stop func()) {
+	d.mu.Lock()
+	d.connected[conn] = node
+	d.mu.Unlock()
+	if nodes, _ := d.Disabled(); nodes[node] != nil {
+		_ = conn.Close()
+	}
+	return func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		delete(d.connected, conn)
+	}
+}
+
+// disconnect closes the connections of disabled nodes.
+func (d *Directory) disconnect(disabled map[record.NodeKey]*record.DisabledNode) {
+	var closing sync.WaitGroup
+	defer closing.Wait()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for conn, node := range d.connected {
+		if disabled[node] != nil {
+			closing.Go(func() { _ = conn.Close() })
 		}
 	}
 }

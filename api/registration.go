@@ -6,38 +6,68 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"sync"
 
 	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/internal/tunnel"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// relay has this replica keep the key of the node whose agent asks for it, for as long as that holds the connection.
+// relay takes the lasting connections of agents, and the links of other replicas.
 func (s *server) relay(w http.ResponseWriter, r *http.Request) {
-	if s.Relay == nil || r.Header.Get("Upgrade") != membership.RelayProtocol {
-		fail(http.StatusUpgradeRequired, codeBadRequest, "only agents call "+membership.RelayPath).write(w)
+	caller, protocol := callerOf(r.Context()), r.Header.Get("Upgrade")
+	serve, failure := s.acceptUpgrade(r, protocol)
+	if failure != nil {
+		failure.write(w)
 		return
 	}
-	caller := callerOf(r.Context())
-	peer, proven := transport.PeerOf(r.Context())
-	if err := transport.Upgrade(w, r, membership.RelayProtocol, func(ctx context.Context, conn net.Conn, received io.Reader) {
-		ctx, end := context.WithCancel(ctx)
-		var watching sync.WaitGroup
-		defer watching.Wait()
-		defer end()
-		if proven && s.Directory != nil {
-			watching.Go(func() {
-				defer func() { _ = conn.Close() }()
-				s.Directory.awaitDisabled(ctx, record.NodeKey{Cluster: peer.Cluster, Node: peer.Node})
-			})
+	peer, _ := transport.PeerOf(r.Context())
+	if err := transport.Upgrade(w, r, protocol, func(ctx context.Context, conn net.Conn, received io.Reader) {
+		upgraded := transport.NewUpgraded(conn, received)
+		if peer.Node != "" && s.Directory != nil {
+			defer s.Directory.whenDisabled(record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}, upgraded)()
 		}
-		if err := s.Relay.Serve(ctx, conn, received, mayRegister(caller)); err != nil {
+		if err := serve(ctx, upgraded); err != nil && protocol == tunnel.ProtocolSecond {
+			s.Log.Warn("the output of a command cannot be read", "caller", caller.Actor(), "address", caller.Address, "error", err)
+		} else if err != nil {
 			s.Log.Warn("agent not registered", "caller", caller.Actor(), "address", caller.Address, "error", err)
 		}
 	}); err != nil {
 		fail(http.StatusHTTPVersionNotSupported, codeBadRequest, "registrations need HTTP/1.1").write(w)
 	}
+}
+
+// acceptUpgrade returns what serves the connection of a request once it has changed to protocol.
+func (s *server) acceptUpgrade(r *http.Request, protocol string) (tunnel.Serve, *Failure) {
+	caller := callerOf(r.Context())
+	peer, proven := transport.PeerOf(r.Context())
+	unproven := caller.Kind == record.CallerAnonymous // where nobody has to log in
+	var serve tunnel.Serve
+	var err error
+	switch {
+	case s.Hub == nil:
+	case protocol == membership.RelayProtocol:
+		serve, err = s.Hub.AcceptRegistration(mayRegister(caller))
+	case protocol == tunnel.ProtocolLink && !unproven && !peer.IsController():
+		return nil, fail(http.StatusForbidden, codeForbidden, "only replicas open links")
+	case protocol == tunnel.ProtocolLink:
+		serve, err = s.Hub.AcceptLink(r.Header)
+	case (protocol == tunnel.ProtocolAgent || protocol == tunnel.ProtocolSecond) && !unproven && !proven:
+		return nil, fail(http.StatusForbidden, codeForbidden, "an agent needs the certificate of its node")
+	case protocol == tunnel.ProtocolAgent:
+		serve, err = s.Hub.AcceptAgent(r.Header, mayRegister(caller))
+	case protocol == tunnel.ProtocolSecond:
+		serve, err = s.Hub.AcceptSecond(r.Header)
+	}
+	switch {
+	case errors.Is(err, tunnel.ErrBadUpgrade):
+		return nil, fail(http.StatusBadRequest, codeBadRequest, err.Error())
+	case err != nil:
+		return nil, fail(http.StatusServiceUnavailable, codeBusy, err.Error())
+	case serve == nil:
+		return nil, fail(http.StatusUpgradeRequired, codeBadRequest, "only agents call "+membership.RelayPath)
+	}
+	return serve, nil
 }
 
 // mayRegister returns why a caller may not register a node: only its own agent may, where callers have certificates.

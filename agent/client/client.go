@@ -45,6 +45,8 @@ type Config struct {
 	IdleTimeout time.Duration
 	// TLS proves that an agent is that of its node; nil: nothing does.
 	TLS *transport.Credentials
+	// Tunnels reaches the agents whose URL is wire.NoPort; nil: nothing does. Its error is wire.ErrNotSent if no part of a request was sent.
+	Tunnels http.RoundTripper
 }
 
 // maxRejection bounds an answer that is not a success; maxQuote, what an error quotes of it.
@@ -73,11 +75,33 @@ func New(cfg Config) *Client {
 	if cfg.IdleTimeout <= 0 {
 		cfg.IdleTimeout = 90 * time.Second
 	}
-	return &Client{http: transport.NewClient(transport.ClientConfig{
+	client := transport.NewClient(transport.ClientConfig{
 		Peer: failpoint.Agents, DialTimeout: cfg.DialTimeout,
 		IdlePerHost: cfg.IdlePerHost, PerHost: cfg.PerHost, Servers: cfg.Agents, IdleTimeout: cfg.IdleTimeout,
 		KeepSpare: true, TLS: cfg.TLS,
-	})}
+	})
+	client.Transport = routed{direct: client.Transport, tunnels: cfg.Tunnels}
+	return &Client{http: client}
+}
+
+// routed is the one place where an agent with an address and one without differ.
+type routed struct{ direct, tunnels http.RoundTripper }
+
+var noPortHost = strings.TrimPrefix(wire.NoPort, "http://")
+
+func (r routed) RoundTrip(request *http.Request) (*http.Response, error) {
+	switch {
+	case request.URL.Host != noPortHost:
+		return r.direct.RoundTrip(request)
+	case r.tunnels == nil:
+		return nil, fmt.Errorf("%w: it has no port", wire.ErrNotSent)
+	}
+	return r.tunnels.RoundTrip(request)
+}
+
+// CloseIdleConnections is for http.Client.
+func (r routed) CloseIdleConnections() {
+	r.direct.(interface{ CloseIdleConnections() }).CloseIdleConnections()
 }
 
 // Refusing is a client with the same connections that does not call the agents of nodes for which refuse returns an error: the call ends
@@ -199,7 +223,7 @@ func (c *Client) do(ctx context.Context, agent wire.Agent, method string, path [
 			c.http.CloseIdleConnections() // for those that are wanted now
 			err = fmt.Errorf("%w: %w", wire.ErrCannotCall, err)
 		}
-		if !connected.Load() {
+		if !connected.Load() && request.URL.Host != noPortHost { // a tunnel says itself that it has sent nothing
 			return fmt.Errorf("%w: %w (%s)", wire.ErrNotSent, err, at())
 		}
 		return fmt.Errorf("%w (%s)", err, at())
@@ -230,6 +254,9 @@ func (c *Client) do(ctx context.Context, agent wire.Agent, method string, path [
 
 // where names an agent in errors, after the cause: by its URL, and what was asked for where that is not one action.
 func where(agentURL string, path []string) string {
+	if agentURL == wire.NoPort {
+		return "the agent dials out"
+	}
 	name := strings.TrimRight(agentURL, "/")
 	if path[0] == "action" {
 		return name

@@ -11,7 +11,8 @@ import (
 var (
 	// ErrNotSent means that no part of a request reached the agent.
 	ErrNotSent = errors.New("cannot connect to the agent")
-	// ErrCannotCall means that the caller itself lacks what it takes to connect. It says nothing about the agent.
+	// ErrCannotCall means that the caller lacks what it takes to connect, or cannot reach the replica that holds the agent's connection.
+	// It says nothing about the agent.
 	ErrCannotCall = errors.New("no agent can be called")
 	// ErrBadURL means that no agent can be called at the URL, now or later. It comes with ErrNotSent.
 	ErrBadURL = errors.New("the agent's URL is not valid")
@@ -34,6 +35,12 @@ func (e *RejectedError) Unwrap() error { return ErrRejected }
 
 // Agent is an agent that is called: where it is, and of which node it has to be.
 type Agent struct{ URL, Cluster, Node string }
+
+// NoPort is the URL of an agent that listens on no port. It is reached through the connection that it holds to a replica.
+//
+// The name never resolves (RFC 6761), but the URL is valid. A leader of an earlier version takes such an agent for one that does not answer.
+// With an invalid URL, it would conclude that an action was never sent.
+const NoPort = "http://dials-out.invalid"
 
 // Base is the path of the API under an agent's URL.
 const Base = "/api/unstable"

@@ -107,12 +107,16 @@ func run(ctx context.Context, c config.Agent, own credentials, log hclog.Logger)
 	if err != nil {
 		return err
 	}
-	listener, err := net.Listen("tcp", c.API.Listen)
-	if err != nil {
-		return fmt.Errorf("listen on api.listen: %w", err)
+	var listener net.Listener // nil: the agent has no port
+	address, url := c.API.Listen, wire.NoPort
+	if address != config.ListenNone {
+		if listener, err = net.Listen("tcp", address); err != nil {
+			return fmt.Errorf("listen on api.listen: %w", err)
+		}
+		address, url = listener.Addr().String(), advertised(c, listener)
 	}
 	config := node.Config{
-		Agent: agentConfig(c, reaper, log), URL: advertised(c, listener), CheckURL: true, TLS: own.peers, Version: version.Text(),
+		Agent: agentConfig(c, reaper, log), URL: url, CheckURL: listener != nil, TLS: own.peers, Version: version.Text(),
 		Prefix: c.Etcd.Prefix, Replicas: c.Replicas, TTL: c.Etcd.LeaseTTL, Log: log,
 	}
 	if len(c.Etcd.Endpoints) > 0 {
@@ -127,9 +131,15 @@ func run(ctx context.Context, c config.Agent, own credentials, log hclog.Logger)
 		defer func() { _ = config.Etcd.Close() }()
 	}
 	n := node.New(config)
-	log.Info("agent starts", "node", c.Node.ID, "cluster", c.Node.Cluster, "listen", listener.Addr().String(), "version", version.Text())
+	log.Info("agent starts", "node", c.Node.ID, "cluster", c.Node.Cluster, "listen", address, "version", version.Text())
 	work, ctx := errgroup.WithContext(ctx)
-	work.Go(func() error { return node.Serve(ctx, listener, n.Handler(), 1, c.API.Names(), own.peers, log) })
+	// The queue is answered from memory, so a slow disk or command does not trigger the watchdog.
+	const watched = wire.Base + "/actions/queue"
+	alive := systemd.Handles(n.Handler(), watched)
+	if listener != nil {
+		alive = systemd.Answers(listener.Addr(), watched, own.peers)
+		work.Go(func() error { return node.Serve(ctx, listener, n.Handler(), 1, c.API.Names(), own.peers, log) })
+	}
 	work.Go(func() error { return n.Run(ctx) })
 	work.Go(func() error { return reaper.Run(ctx) })
 	for _, one := range []*transport.Credentials{own.peers, own.etcd} {
@@ -147,8 +157,7 @@ func run(ctx context.Context, c config.Agent, own credentials, log hclog.Logger)
 	work.Go(func() error {
 		select {
 		case <-n.Agent().Ready():
-			// The queue is answered from memory, so a slow disk or command does not trigger the watchdog.
-			systemd.Notify(ctx, systemd.Answers(listener.Addr(), wire.Base+"/actions/queue", own.peers))
+			systemd.Notify(ctx, alive)
 		case <-ctx.Done():
 		}
 		return nil

@@ -52,13 +52,17 @@ func (a *Agent) check(s *source) {
 	checkID(s, "node.id", a.Node.ID)
 	checkID(s, "node.cluster", a.Node.Cluster)
 	a.TLS.check(s)
-	a.API.check(s, a.TLS)
+	if a.API.Listen == ListenNone {
+		a.checkNoPort(s)
+	} else {
+		a.API.check(s, a.TLS)
+	}
 	for _, replica := range a.Replicas {
 		if u, ok := webURL(replica); !ok || u.Scheme+"://" != a.TLS.Scheme() && a.TLS.Mode != TLSOptional || u.Path != "" && u.Path != "/" {
 			s.invalid("replicas", "%q is not a valid URL of a replica; write for example %score-1:16016", hideSecrets(replica), a.TLS.Scheme())
 		}
 	}
-	if len(a.Etcd.Endpoints) == 0 && len(a.Replicas) == 0 {
+	if len(a.Etcd.Endpoints) == 0 && len(a.Replicas) == 0 && a.API.Listen != ListenNone {
 		s.missing("etcd.endpoints")
 	}
 	a.Etcd.check(s)
@@ -88,6 +92,29 @@ func (a *Agent) check(s *source) {
 		}
 	}
 	a.Log.check(s)
+}
+
+// checkNoPort checks an agent that is reached only through its connection to a replica.
+func (a *Agent) checkNoPort(s *source) {
+	if len(a.Replicas) == 0 {
+		s.invalid("api.listen", "none needs replicas to connect to; write for example replicas: [%score-1:16016]", a.TLS.Scheme())
+	}
+	if len(a.Etcd.Endpoints) > 0 {
+		s.invalid("etcd.endpoints", "an agent with api.listen: none registers through the replicas; remove etcd.endpoints")
+	}
+	if a.API.Advertise != "" {
+		s.invalid("api.advertise", "an agent with api.listen: none has no address; remove api.advertise")
+	}
+	if a.API.Insecure || a.TLS.Used() && a.TLS.Mode != TLSOptional {
+		return
+	}
+	for _, replica := range a.Replicas {
+		if u, ok := webURL(replica); ok && !loopback(u.Hostname()) {
+			s.invalid("replicas", "the agent would run commands for whoever answers at %s, because TLS is not required; set tls.cert_file, "+
+				"tls.key_file and tls.ca_file without tls.mode, or set api.insecure: true if the network is trusted", hideSecrets(replica))
+			return
+		}
+	}
 }
 
 func (c Secret) check(s *source, name string) {
@@ -143,6 +170,8 @@ func checkID(s *source, key, id string) {
 func (a API) check(s *source, t TLS) {
 	host, port, splits := splitListen(a.Listen)
 	switch {
+	case a.Listen == ListenNone:
+		s.invalid("api.listen", "none is for agents; a replica needs an address, for example 127.0.0.1:16016")
 	case !splits:
 		s.invalid("api.listen", "%q is not a valid address; write for example 127.0.0.1:16016", a.Listen)
 	case !a.Insecure && !loopback(host) && !t.Used():

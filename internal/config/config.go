@@ -44,6 +44,9 @@ type API struct {
 	Hosts []string `key:"hosts" usage:"more host names that clients may use, such as a load balancer's"`
 }
 
+// ListenNone is the api.listen of an agent that opens no port. It is reached through the connection that it holds to a replica.
+const ListenNone = "none"
+
 // TLS names the files with what a program proves itself with to others of its installation, and whom it trusts. Where one is set, all
 // are.
 type TLS struct {

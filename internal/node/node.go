@@ -19,13 +19,14 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/internal/tunnel"
 	"github.com/replicante-io/playbooks/membership"
 )
 
 // Config says what the node is, and where it is registered.
 type Config struct {
 	Agent agent.Config // OnInfo, Warning and Version are set here
-	URL   string       // of the agent, as others reach it
+	URL   string       // of the agent, as others reach it; with wire.NoPort they reach it through its connection to a replica
 	// CheckURL has the agent call itself under its URL, and warn while that fails.
 	CheckURL bool
 	// TLS is the node's own; nil: none.
@@ -121,7 +122,13 @@ func (n *Node) Run(ctx context.Context) error {
 			return nil
 		case <-n.agent.Ready():
 		}
-		registrar := n.register()
+		var dialer *tunnel.Dialer
+		if n.config.URL == wire.NoPort {
+			dialer = tunnel.NewDialer(tunnel.DialerConfig{Replicas: n.config.Replicas, Cluster: n.config.Agent.ClusterID,
+				Node: n.config.Agent.NodeID, Handler: n.Handler(), MaxBody: agent.MaxBody, TLS: n.config.TLS, Log: n.config.Log.Named("tunnel")})
+			defer dialer.Close()
+		}
+		registrar := n.register(dialer)
 		if n.config.CheckURL {
 			work.Go(func() error {
 				n.checkAddress(ctx)
@@ -133,8 +140,8 @@ func (n *Node) Run(ctx context.Context) error {
 	return work.Wait()
 }
 
-// register makes the registrar, with what has been published so far.
-func (n *Node) register() registrar {
+// register makes the registrar, with what has been published so far. dialer is nil if the agent has a port.
+func (n *Node) register(dialer *tunnel.Dialer) registrar {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.reported.JournalID, n.reported.MachineID = n.agent.JournalID(), n.agent.MachineID()
@@ -142,9 +149,13 @@ func (n *Node) register() registrar {
 		n.reported.Machine = machine()
 	}
 	if n.config.Etcd == nil {
-		n.registrar = membership.NewRemote(membership.RemoteConfig{
+		remote := membership.RemoteConfig{
 			Connect: ConnectRelays(n.config.Replicas, n.config.TLS), TTL: n.config.TTL, Node: n.reported, Log: n.config.Log,
-		})
+		}
+		if dialer != nil {
+			remote.Connect, remote.Tunnels = dialer.Connect, true
+		}
+		n.registrar = membership.NewRemote(remote)
 		return n.registrar
 	}
 	n.registrar = membership.NewRegistrar(membership.RegistrarConfig{

@@ -2,12 +2,8 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
-	"net/http"
-	"net/http/httptrace"
 	"strings"
 	"time"
 
@@ -35,35 +31,12 @@ func (r *relays) connect(ctx context.Context) (io.ReadWriteCloser, error) {
 	}
 	url := strings.TrimRight(r.urls[r.next%len(r.urls)], "/")
 	r.next++
-	var conn relayConn
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { conn.used = got.Conn }})
-	request, err := http.NewRequestWithContext(transport.ExpectController(ctx), http.MethodGet, url+membership.RelayPath, nil)
-	if err != nil {
-		return nil, err
-	}
-	request.Header.Set("Connection", "Upgrade")
-	request.Header.Set("Upgrade", membership.RelayProtocol)
 	client := transport.NewClient(transport.ClientConfig{
 		Peer: failpoint.Replica, DialTimeout: 3 * time.Second, HeaderTimeout: 5 * time.Second, NewConnections: true, TLS: r.tls,
 	})
-	answer, err := client.Do(request)
+	conn, err := transport.DialUpgrade(transport.ExpectController(ctx), client, url+membership.RelayPath, membership.RelayProtocol, nil)
 	if err != nil {
 		return nil, err
 	}
-	if upgraded, ok := answer.Body.(io.ReadWriteCloser); ok && answer.StatusCode == http.StatusSwitchingProtocols {
-		conn.ReadWriteCloser = upgraded
-		return conn, nil
-	}
-	text, _ := io.ReadAll(io.LimitReader(answer.Body, 1<<10))
-	_ = answer.Body.Close()
-	return nil, fmt.Errorf("%s answered %s: %s", url, answer.Status, text)
+	return conn, nil
 }
-
-// relayConn is a connection after its upgrade.
-type relayConn struct {
-	io.ReadWriteCloser
-	used net.Conn
-}
-
-// NetConn is the connection that was upgraded, as of a tls.Conn.
-func (c relayConn) NetConn() net.Conn { return c.used }

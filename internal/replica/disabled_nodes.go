@@ -19,6 +19,7 @@ func (r *Replica) watchNodes(ctx context.Context, deliver func(membership.Update
 			return nil
 		}
 	}
+	defer r.hub.Unfollow()
 	for ctx.Err() == nil {
 		if err := r.watchOnce(ctx, deliver); err != nil {
 			return err
@@ -43,6 +44,7 @@ func (r *Replica) watchOnce(ctx context.Context, deliver func(membership.Update)
 	defer cancel()
 	watcher := membership.NewWatcher(membership.WatcherConfig{Client: r.etcd, Prefix: r.config.Etcd.Prefix, Log: r.config.Log})
 	return watcher.Run(ctx, func(update membership.Update) error {
+		r.hub.Follow(&update)
 		markDisabled(&update, disabled)
 		return deliver(update)
 	})

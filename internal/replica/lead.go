@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	agentclient "github.com/replicante-io/playbooks/agent/client"
 	"github.com/replicante-io/playbooks/controller"
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/failpoint"
@@ -69,13 +68,11 @@ func (r *Replica) lead(ctx context.Context, l *election.Leadership) (err error) 
 
 // control runs the controller, for the API to use, until ctx ends, the controller fails, or this replica steps down.
 func (r *Replica) control(ctx context.Context, term record.Term, ready func(openRuns int)) error {
-	agents := r.config.Agents
-	if agents == nil {
-		agents = agentclient.New(agentclient.Config{TLS: r.config.Credentials.Peers})
-		defer agents.Close()
+	if r.config.Agents == nil {
+		defer r.agents.Close() // only a leader needs its idle connections
 	}
 	c := controller.New(controller.Config{
-		Store: r.store, Agents: tracedAgents{countedAgents{agents.Refusing(r.refuseDisabled), r.metrics}, r.tracer}, Watch: r.watchNodes, Log: r.config.Log.Named("controller"),
+		Store: r.store, Agents: tracedAgents{countedAgents{r.agents.Refusing(r.refuseDisabled), r.metrics}, r.tracer}, Watch: r.watchNodes, Log: r.config.Log.Named("controller"),
 		Grace: r.config.Membership.Grace, ForgetAfter: r.config.Membership.ForgetAfter,
 		StoreUnavailable: r.monitor.Unavailable, Ready: ready, SetAside: slices.Collect(maps.Keys(r.raisedTerm)),
 		Wall: record.Now, ScheduleResult: r.metrics.scheduleResult, Hooks: r.hooks, KnownToOthers: r.others.Know,

@@ -26,6 +26,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/openid"
 	"github.com/replicante-io/playbooks/internal/tracing"
+	"github.com/replicante-io/playbooks/internal/tunnel"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
@@ -34,7 +35,7 @@ import (
 type Config struct {
 	config.Core
 	Credentials Credentials
-	// Agents is the client of all agents; nil: each term has its own.
+	// Agents is the client of all agents; nil: the replica makes one.
 	Agents *agentclient.Client
 	// Alone is set where the replica is the only one of its installation, with an etcd of its own that is empty at every start;
 	// nil: it is one of several.
@@ -79,6 +80,8 @@ type Replica struct {
 	etcd            *clientv3.Client
 	candidate       *election.Candidate
 	others          *api.Others
+	hub             *tunnel.Hub
+	agents          *agentclient.Client
 	tracer          *tracing.Tracer // nil: there are no traces
 	directory       *api.Directory
 	provider        *openid.Provider // nil: none
@@ -109,6 +112,7 @@ func New(config Config) *Replica {
 	}
 	r.metrics = newMetrics(r.storeUnavailable, r.stats, certificates{config.Credentials,
 		&etcd.MemberCertificates{Endpoints: config.Etcd.Endpoints, TLS: config.Credentials.Etcd.ByName}})
+	r.metrics.registry.MustRegister(hubCollector{func() *tunnel.Hub { return r.hub }})
 	r.history = &leadershipLog{log: r.log, metrics: r.metrics}
 	return r
 }
@@ -145,6 +149,10 @@ func (r *Replica) Run(ctx context.Context) (err error) {
 	parts.Go(func() error { return r.maintainStore(background) })
 	parts.Go(func() error {
 		r.directory.Run(background)
+		return nil
+	})
+	parts.Go(func() error {
+		r.hub.Run(background)
 		return nil
 	})
 	parts.Go(func() error { return r.followLeaders(background) })

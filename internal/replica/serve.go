@@ -12,12 +12,16 @@ import (
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/store"
 )
 
-// maxConnections has room for an agent of each of 10,000 nodes, should the other replicas be away.
-const maxConnections = 12_000
+// connections divides the files that a process may open. Callers are operators, programs, other replicas, and agents until they are
+// upgraded. Agents can never take their share, nor that of the store, etcd and files.
+func connections(files int) (callers, agents int) {
+	callers = min(max(files/8, 64), 4096)
+	own := min(max(files/50, 64), 1024)
+	return callers, min(max(files-callers-own, 1), 100_000)
+}
 
 // drainTimeout is how long requests may take to end once the replica stops.
 const drainTimeout = 3 * time.Second
@@ -25,16 +29,17 @@ const drainTimeout = 3 * time.Second
 // serve answers requests until ctx ends, and then lets those that are open end. Once the port is closed, before that, only
 // requests on connections that exist are answered. It fails where the port can no longer be used.
 func (r *Replica) serve(ctx context.Context) error {
+	callers, _ := connections(transport.MaxDescriptors())
 	config := transport.ServerConfig{
 		Handler: api.New(api.Config{
 			Store: r.store, Leader: r.leader, LeaderChanged: r.candidate.Changed, Replicas: r.candidate.All, NotReady: r.NotReady, StoreUnavailable: r.monitor.Unavailable,
 			Directory: r.directory, Login: login(r.config.TLS), Provider: r.provider, Programs: r.programs, Name: r.config.Name,
 			Proxies: r.config.Auth.Proxies(), Authority: authority(r.config.CA), Instance: r.instance, Version: r.config.Version,
-			Relay:   membership.NewRelay(r.etcd, r.config.Etcd.Prefix, r.config.Log),
+			Hub:     r.hub,
 			Metrics: r.metrics.handler(), TLS: r.config.Credentials.Peers, Log: r.config.Log.Named("api"),
 		}, r.controller),
 		Guard:          api.Guard(append(r.config.API.Names(), r.url)),
-		MaxConnections: maxConnections, MaxBody: api.MaxBody, DrainTimeout: drainTimeout, TLS: r.config.Credentials.Peers, ForPeople: true, Log: r.log,
+		MaxConnections: callers, MaxBody: api.MaxBody, DrainTimeout: drainTimeout, TLS: r.config.Credentials.Peers, ForPeople: true, Log: r.log,
 	}
 	if r.metricsListener == nil {
 		return transport.NewServer(config).Serve(ctx, r.listener)

@@ -1,18 +1,23 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"strings"
 
+	agentclient "github.com/replicante-io/playbooks/agent/client"
 	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/internal/tracing"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/internal/tunnel"
 	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
@@ -64,10 +69,23 @@ func (r *Replica) start(ctx context.Context) (err error) {
 	}
 	r.candidate = election.New(election.Config{
 		Client: r.etcd, Prefix: r.config.Etcd.Prefix, Name: r.config.Name, Advertise: r.url, Instance: r.instance, Version: r.config.Version, Schema: r.schema,
-		TTL: r.config.Etcd.LeaseTTL, TLS: r.config.Credentials.Peers, Log: r.config.Log,
+		Tunnels: true, TTL: r.config.Etcd.LeaseTTL, TLS: r.config.Credentials.Peers, Log: r.config.Log,
 	})
 	r.others = api.NewOthers(r.candidate.Others, r.config.Name, r.config.Version, r.config.Credentials.Peers, r.log)
+	r.hub = r.newHub()
+	r.agents = cmp.Or(r.config.Agents, agentclient.New(agentclient.Config{TLS: r.config.Credentials.Peers, Tunnels: r.hub}))
 	return nil
+}
+
+func (r *Replica) newHub() *tunnel.Hub {
+	_, agents := connections(transport.MaxDescriptors())
+	return tunnel.NewHub(tunnel.HubConfig{
+		Name: r.config.Name, Instance: r.instance, URL: r.url, Replicas: r.candidate.All, MaxAgents: agents,
+		Relay: membership.NewRelay(r.etcd, r.config.Etcd.Prefix, r.config.Log),
+		// A leader that has died is silent too, until its lease ends.
+		Patience: max(tunnel.Patience, r.config.Etcd.LeaseTTL+tunnel.Patience/2),
+		TLS:      r.config.Credentials.Peers, Log: r.config.Log.Named("tunnel"),
+	})
 }
 
 // close closes what start opened.

@@ -26,3 +26,31 @@ func Answers(listening net.Addr, path string, tls *transport.Credentials) func(c
 		return true
 	}
 }
+
+// Handles is Answers for a program without a port: it calls the handler itself.
+func Handles(handler http.Handler, path string) func(context.Context) bool {
+	return func(ctx context.Context) bool {
+		request, err := http.NewRequestWithContext(ctx, http.MethodGet, path, nil)
+		if err != nil {
+			return false
+		}
+		handled := make(chan struct{})
+		go func() { // not waited for: if it hangs, systemd ends the program
+			defer close(handled)
+			handler.ServeHTTP(discarded{}, request)
+		}()
+		select {
+		case <-handled:
+			return true
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// discarded is an answer that nobody reads.
+type discarded struct{}
+
+func (discarded) Header() http.Header         { return http.Header{} }
+func (discarded) WriteHeader(int)             {}
+func (discarded) Write(p []byte) (int, error) { return len(p), nil }

@@ -1,0 +1,94 @@
+package tunnel
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/replicante-io/playbooks/election"
+)
+
+const (
+	// spreadPerAgent is the time between two agents that go to other replicas, on average.
+	spreadPerAgent = 2 * time.Millisecond
+	// minSpread keeps even a few agents from coming at the same moment.
+	minSpread = 100 * time.Millisecond
+	// announcingAtOnce bounds the announcements in flight.
+	announcingAtOnce = 64
+)
+
+// audience is what a replica's agents were last told.
+type audience struct {
+	instances []string
+	agents    int64
+	left      time.Time // when they were asked to leave
+}
+
+// outdated reports whether the agents need a new announcement, and then assumes that they get it. A replica that is gone is no reason:
+// the others are busy with its agents.
+func (a *audience) outdated(h *Hub, replicas []election.Leader) bool {
+	outdated := false
+	instances := make([]string, len(replicas))
+	for i, r := range replicas {
+		instances[i] = r.Instance
+		outdated = outdated || !slices.Contains(a.instances, r.Instance)
+	}
+	a.instances = instances
+	agents := h.agents.Load()
+	if spread(agents) >= 2*spread(a.agents) {
+		outdated = true
+	}
+	// Agents need their whole spread to leave, and an announcement begins it anew.
+	if h.cutOff.Load() && time.Since(a.left) > h.config.Patience+spread(agents) {
+		outdated, a.left = true, time.Now()
+	}
+	if outdated || agents < a.agents {
+		a.agents = agents
+	}
+	return outdated
+}
+
+func spread(agents int64) time.Duration {
+	return min(max(time.Duration(agents)*spreadPerAgent, minSpread), maxSpread)
+}
+
+// announcement returns what agents are told now, encoded.
+func (h *Hub) announcement() []byte {
+	a := announcement{Self: h.config.URL, SpreadMS: int(spread(h.agents.Load()).Milliseconds()), Leave: h.cutOff.Load()}
+	for _, r := range h.config.Replicas() {
+		a.Replicas = append(a.Replicas, r.Advertise)
+	}
+	encoded, _ := json.Marshal(a) // texts and numbers only
+	return encoded
+}
+
+// announceAll tells all agents of this replica the news, once for each token in due. One that misses it loses only a hint.
+func (h *Hub) announceAll(due <-chan struct{}) {
+	for {
+		select {
+		case <-due:
+		case <-h.life.Done():
+			return
+		}
+		h.mu.Lock()
+		tunnels := slices.Collect(maps.Values(h.tunnels))
+		h.mu.Unlock()
+		news := h.announcement()
+		var telling errgroup.Group
+		telling.SetLimit(announcingAtOnce)
+		for _, t := range tunnels {
+			telling.Go(func() error {
+				ctx, cancel := context.WithTimeout(h.life, time.Second)
+				defer cancel()
+				t.exchange(ctx, &message{Method: http.MethodPost, Path: pathReplicas, body: news})
+				return nil
+			})
+		}
+		_ = telling.Wait() // none fails
+	}
+}

@@ -1,0 +1,133 @@
+package tunnel
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/membership"
+)
+
+// route is where the tunnel of a node is, by its key. The zero route is of a node without one.
+type route struct {
+	instance, journal string
+	number            int64
+}
+
+func routeOf(n *membership.Node) route {
+	if n.Connection == nil {
+		return route{}
+	}
+	return route{instance: n.Connection.Instance, journal: n.JournalID, number: n.Connection.Number}
+}
+
+// routes has the routes of all nodes while this replica watches their keys.
+type routes struct {
+	mu     sync.RWMutex
+	byNode map[[2]string]route // nil while nothing is watched
+}
+
+// Follow takes in changes of the nodes' keys. From the first complete update until Unfollow, the hub reads no key from etcd.
+func (h *Hub) Follow(update *membership.Update) {
+	r := &h.routes
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if update.Complete {
+		r.byNode = map[[2]string]route{}
+	}
+	for i := range update.Changes {
+		n := &update.Changes[i].Node
+		if key := [2]string{n.ClusterID, n.NodeID}; n.Connection == nil {
+			delete(r.byNode, key)
+		} else if r.byNode != nil {
+			r.byNode[key] = routeOf(n)
+		}
+	}
+}
+
+// Unfollow forgets what Follow has taken in.
+func (h *Hub) Unfollow() {
+	h.routes.mu.Lock()
+	defer h.routes.mu.Unlock()
+	h.routes.byNode = nil
+}
+
+func (h *Hub) route(ctx context.Context, cluster, node string) (route, error) {
+	h.routes.mu.RLock()
+	found, followed := h.routes.byNode[[2]string{cluster, node}], h.routes.byNode != nil
+	h.routes.mu.RUnlock()
+	if followed {
+		return found, nil
+	}
+	n, err := h.config.Relay.Read(ctx, cluster, node)
+	return routeOf(&n), err
+}
+
+// RoundTrip sends a request to the agent of the node that its context names (transport.ExpectNode). It never repeats one.
+//
+// The error is wire.ErrNotSent only if the agent has certainly not got the request. It is wire.ErrCannotCall if the fault lies with
+// the replica that holds the tunnel: the agent will go to another.
+func (h *Hub) RoundTrip(r *http.Request) (*http.Response, error) {
+	ctx := r.Context()
+	call := &message{Method: r.Method, Path: r.URL.RequestURI()}
+	call.Cluster, call.Node = transport.ExpectedNode(ctx)
+	if r.Body != nil {
+		defer func() { _ = r.Body.Close() }()
+		var err error
+		if call.body, err = io.ReadAll(io.LimitReader(r.Body, maxBody)); err != nil { // the agent rejects far less than that
+			return nil, fmt.Errorf("%w: %w", wire.ErrNotSent, err)
+		}
+	}
+	if strings.HasSuffix(r.URL.Path, "/output") {
+		return h.roundTripSecond(ctx, call)
+	}
+	answer, err := h.call(ctx, call)
+	if err != nil {
+		return nil, err
+	}
+	return &http.Response{
+		Status: strconv.Itoa(answer.Status) + " " + http.StatusText(answer.Status), StatusCode: answer.Status, Header: http.Header{},
+		Body: io.NopCloser(bytes.NewReader(answer.body)), ContentLength: int64(len(answer.body)), Request: r,
+	}, nil
+}
+
+// call sends a request through the tunnel that the node's key names.
+func (h *Hub) call(ctx context.Context, call *message) (*message, error) {
+	route, err := h.route(ctx, call.Cluster, call.Node)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w: %w", wire.ErrNotSent, wire.ErrCannotCall, err)
+	}
+	call.Journal, call.Number = route.journal, route.number
+	var answer *message
+	if route.instance == "" {
+		answer = &message{Error: "it has no connection to the control plane", NotSent: true}
+	} else if route.instance == h.config.Instance {
+		answer = h.exchange(ctx, call)
+	} else if l := h.link(route.instance); l != nil {
+		answer = l.exchange(ctx, call)
+	} else {
+		answer = &message{Error: "this replica stops", NotSent: true, Away: true}
+	}
+	if answer.Status != 0 {
+		return answer, nil
+	}
+	err = errors.New(answer.Error)
+	if !answer.NotSent && ctx.Err() != nil {
+		err = ctx.Err()
+	}
+	if answer.Away {
+		err = fmt.Errorf("%w: %w", wire.ErrCannotCall, err)
+	}
+	if answer.NotSent {
+		err = fmt.Errorf("%w: %w", wire.ErrNotSent, err)
+	}
+	return nil, err
+}

@@ -1,0 +1,164 @@
+package tunnel
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/membership"
+)
+
+var errTunnelClosed = errors.New("the connection to the replica has ended")
+
+// session is the agent's side of one tunnel. It is read and written as the connection of a membership.Remote.
+type session struct {
+	dialer *Dialer
+	url    string
+	conn   *transport.Upgraded
+	trust  transport.Trust
+
+	opened     chan struct{}     // closed when the replica has asked for the registration
+	announced  chan announcement // holds the latest
+	registered context.Context   // until the registration ends
+	unregister context.CancelCauseFunc
+	dismissed  atomic.Bool // the relay has answered with a problem, or has not answered at all
+	answers    *io.PipeReader
+	answering  *io.PipeWriter
+
+	mu    sync.Mutex          // held while a line is written
+	asked bool                // for the registration
+	lines http.ResponseWriter // nil unless the registration is open
+}
+
+func newSession(d *Dialer, url string, conn *transport.Upgraded) *session {
+	s := &session{dialer: d, url: url, conn: conn, trust: d.config.TLS.TrustServer(conn),
+		opened: make(chan struct{}), announced: make(chan announcement, 1)}
+	s.registered, s.unregister = context.WithCancelCause(d.life)
+	s.answers, s.answering = io.Pipe()
+	s.dismissed.Store(true)
+	return s
+}
+
+// serve answers the replica until the registration has ended, and after a move for drainTime longer.
+func (s *session) serve() {
+	transport.ServeReversed(s.conn, s, s.dialer.config.MaxBody)
+	select {
+	case <-s.conn.Closed():
+	case <-s.registered.Done():
+	}
+	s.finish(errTunnelClosed)
+	if errors.Is(context.Cause(s.registered), membership.ErrMoved) {
+		select {
+		case <-time.After(drainTime):
+		case <-s.conn.Closed():
+		case <-s.dialer.life.Done():
+		}
+	}
+	_ = s.conn.Close()
+}
+
+// finish ends the registration. The first reason counts.
+func (s *session) finish(reason error) {
+	s.unregister(reason)
+	_ = s.answering.CloseWithError(context.Cause(s.registered))
+}
+
+func (s *session) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if err := s.trust.Check(); err != nil {
+		s.finish(err)
+		panic(http.ErrAbortHandler)
+	}
+	switch r.URL.Path {
+	case pathRegistration:
+		s.serveRegistration(w, r)
+	case pathAnswers:
+		s.takeAnswers(r.Body)
+	case pathReplicas:
+		s.takeAnnouncement(w, r)
+	case pathSecond:
+		s.dialer.dialSecond(w, r, s.url)
+	default:
+		s.dialer.config.Handler.ServeHTTP(w, r)
+	}
+}
+
+func (s *session) serveRegistration(w http.ResponseWriter, r *http.Request) {
+	if !s.takeAnnouncement(w, r) {
+		return
+	}
+	s.mu.Lock()
+	again := s.asked
+	if !again {
+		_ = http.NewResponseController(w).Flush() // a failure ends the request's context
+		s.asked, s.lines = true, w
+	}
+	s.mu.Unlock()
+	if again {
+		http.Error(w, "a tunnel has one registration", http.StatusConflict)
+		return
+	}
+	close(s.opened)
+	select {
+	case <-r.Context().Done():
+		s.finish(errTunnelClosed)
+	case <-s.registered.Done():
+	}
+	s.mu.Lock()
+	s.lines = nil
+	s.mu.Unlock()
+}
+
+// takeAnswers passes the relay's lines on to whoever reads s.
+func (s *session) takeAnswers(body io.Reader) {
+	lines, err := io.ReadAll(body)
+	if err != nil {
+		return
+	}
+	s.dismissed.Store(!membership.Registers(lines))
+	_, _ = s.answering.Write(lines) // fails once the registration has ended
+}
+
+func (s *session) takeAnnouncement(w http.ResponseWriter, r *http.Request) bool {
+	var a announcement
+	if err := json.NewDecoder(r.Body).Decode(&a); err != nil {
+		http.Error(w, "the announcement is not valid: "+err.Error(), http.StatusBadRequest)
+		return false
+	}
+	for {
+		select {
+		case s.announced <- a:
+			return true
+		case <-s.announced:
+		}
+	}
+}
+
+// Read reads the relay's lines.
+func (s *session) Read(p []byte) (int, error) { return s.answers.Read(p) }
+
+// Write sends lines to the relay.
+func (s *session) Write(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.lines == nil {
+		return 0, context.Cause(s.registered)
+	}
+	n, err := s.lines.Write(p)
+	return n, errors.Join(err, http.NewResponseController(s.lines).Flush())
+}
+
+// Close ends the registration, and with it the tunnel.
+func (s *session) Close() error {
+	s.finish(errTunnelClosed)
+	return nil
+}
+
+// NetConn is the connection of the tunnel, as of a tls.Conn.
+func (s *session) NetConn() net.Conn { return s.conn }
