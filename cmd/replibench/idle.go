@@ -27,6 +27,7 @@ processor use of each replica for a minute, and count the writes to etcd.`,
 	flags.IntVar(&c.Nodes, "nodes", 10000, "number of nodes")
 	flags.IntVar(&c.Replicas, "replicas", 1, "number of replicas")
 	flags.BoolVar(&c.Direct, "direct", false, "agents register their nodes directly in etcd, not through the replicas")
+	flags.BoolVar(&c.NoPort, "no-port", false, "agents have no port, as with api.listen: none")
 	flags.DurationVar(&c.Time, "time", time.Minute, "how long to measure")
 	flags.StringVar(&c.Store, "store", "", "`URL` of a MongoDB replica set, in which a new database replibench_… is kept; "+
 		"default: SQLite in a temporary directory, for one replica")
@@ -40,6 +41,8 @@ processor use of each replica for a minute, and count the writes to etcd.`,
 			return errors.New("--replicas must be at least 1")
 		case c.Replicas > 1 && c.Store == "":
 			return errors.New("--store is missing: several replicas need a MongoDB replica set")
+		case c.Direct && c.NoPort:
+			return errors.New("--direct and --no-port exclude each other: agents without a port register through the replicas")
 		case c.Time < time.Second:
 			return errors.New("--time must be at least 1s")
 		case output != "text" && output != "json":

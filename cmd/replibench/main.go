@@ -38,6 +38,6 @@ Exit: 0 done, 1 error.`,
 	var log config.Log
 	root.PersistentFlags().StringVar(&log.Level, "log-level", "warn", "trace, debug, info, warn or error")
 	root.PersistentFlags().StringVar(&log.Format, "log-format", "text", "text or json")
-	root.AddCommand(runCommand(&log), failoverCommand(), idleCommand(&log), fleetCommand(&log))
+	root.AddCommand(runCommand(&log), failoverCommand(), idleCommand(&log), fleetCommand(&log), partCommand(&log))
 	return root
 }

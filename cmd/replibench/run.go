@@ -38,10 +38,14 @@ With --limits, run the same step again in about 100 batches with groups, order_b
 control plane's processor time per node with that of the first run. All agents are asked for facts before each batch;
 the cost of that without a control plane is measured too.
 
+With --replicas, start that many replicas in processes of their own. The agents have no port and dial them. The bare
+fan-out then goes through the replicas too, and the memory is that of all replicas together.
+
 The memory figures are the peak of this process, which holds the control plane, and its growth per node since the start.`,
 	}
 	var fleet bench.FleetConfig
 	var output, profile string
+	replicas := bench.ReplicasConfig{StartPart: startPart}
 	c := bench.Config{Version: version.Text()}
 	flags := cmd.Flags()
 	flags.IntVar(&fleet.Nodes, "nodes", 1000, "number of nodes")
@@ -53,6 +57,9 @@ The memory figures are the peak of this process, which holds the control plane, 
 	flags.StringVar(&fleet.Command, "command", "", "`program` that each agent runs; default: an action that does nothing")
 	flags.BoolVar(&c.Ansible, "ansible", false, "also measure Ansible, which has to be installed: the same command (true without --command) on as many hosts")
 	flags.BoolVar(&c.Limits, "limits", false, "also measure a run in about 100 batches with groups, order_by, guard and max_unavailable")
+	flags.IntVar(&replicas.Replicas, "replicas", 0, "number of replicas, which agents without a port dial; default: one in this process, which dials the agents")
+	flags.StringVar(&replicas.Programs, "programs", "", "with --replicas, the `directory` of replicore; default: the directory of this program")
+	flags.BoolVar(&replicas.Kill, "kill", false, "with several replicas, kill a follower at the end, and measure when the others hold its agents")
 	flags.StringVarP(&output, "output", "o", "text", "text or json")
 	flags.StringVar(&profile, "cpuprofile", "", "write a CPU profile of the control plane during the run to `FILE`")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
@@ -63,18 +70,37 @@ The memory figures are the peak of this process, which holds the control plane, 
 			return errors.New("--clusters must be at least 1, and at most --nodes")
 		case c.FanOuts < 1:
 			return errors.New("--fan-outs must be at least 1")
+		case replicas.Replicas < 0:
+			return errors.New("--replicas must not be negative")
+		case replicas.Replicas > 1 && c.Store == "":
+			return errors.New("--store is missing: several replicas need a MongoDB replica set")
+		case replicas.Kill && replicas.Replicas < 2:
+			return errors.New("--kill needs --replicas 2 or more")
+		case replicas.Replicas > 0 && (profile != "" || c.Limits):
+			return errors.New("--cpuprofile and --limits measure this process: leave out --replicas")
 		case output != "text" && output != "json":
 			return fmt.Errorf("--output must be text or json, not %q", output)
 		}
 		if c.Ansible {
 			fleet.Command = cmp.Or(fleet.Command, "true")
 		}
+		c.Log = log.Logger("replibench", os.Stderr)
+		if replicas.Replicas > 0 {
+			if replicas.Programs, err = programsIn(replicas.Programs); err != nil {
+				return err
+			}
+			c.Fleet, replicas.TLS = bench.Fleet{Nodes: fleet.Nodes, Clusters: fleet.Clusters, Command: fleet.Command}, fleet.TLS
+			result, err := bench.RunReplicas(cmd.Context(), c, replicas)
+			if err != nil {
+				return err
+			}
+			return show(cmd.OutOrStdout(), output, result)
+		}
 		var end func() error
 		if c.Fleet, end, err = startFleet(cmd.Context(), fleet); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, end()) }()
-		c.Log = log.Logger("replibench", os.Stderr)
 		if profile != "" {
 			if c.Measuring, err = profiler(profile); err != nil {
 				return err
@@ -148,6 +174,16 @@ func show(w io.Writer, output string, r bench.Result) error {
 	if _, err := fmt.Fprintf(w, "%d nodes: run %.3f s, %.3f s of processor time; bare fan-out %.3f s by POST and GET, ratio %.2f; %.3f s by POST with a wait; %d starts; %d MiB, %.1f KiB a node\n",
 		r.Nodes, r.RunS, r.ProcessorS, r.FloorS, r.Ratio, r.FloorPostS, r.Starts, r.RSSMB, r.NodeKiB); err != nil {
 		return err
+	}
+	if s := r.Replicas; s != nil {
+		text := fmt.Sprintf("%d replicas: %.1f KiB for each connected agent; processor time of the run: leader %.1f s, followers %.1f s, agents %.1f s\n",
+			s.Replicas, s.AgentKiB, s.LeaderS, s.FollowersS, s.AgentsS)
+		if s.MovedS > 0 {
+			text += fmt.Sprintf("a follower was killed: the others held its %d agents after %.1f s\n", s.Moved, s.MovedS)
+		}
+		if _, err := io.WriteString(w, text); err != nil {
+			return err
+		}
 	}
 	if a := r.Ansible; a != nil {
 		if _, err := fmt.Fprintf(w, "ansible, %d forks, connection local: %.3f s by module command, %.3f s by module raw; the run is %.0f and %.0f times as fast\n",

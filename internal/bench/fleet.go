@@ -26,6 +26,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/etcd/embedded"
 	"github.com/replicante-io/playbooks/internal/node"
+	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/membership"
 )
 
@@ -45,11 +46,15 @@ type FleetConfig struct {
 	// Replicas are URLs of the control plane through which each node is registered, as agents do without a connection to etcd; without any
 	// the fleet writes the keys of all nodes itself.
 	Replicas []string
-	Log      hclog.Logger
+	// NoPort has the agents reached through these connections too.
+	NoPort bool
+	Log    hclog.Logger
 	// Ready is called once all agents answer and, without Replicas, are registered.
 	Ready func(Fleet)
 	// Starting is called before an agent runs an action, by several goroutines. The action waits for it to return. It may be nil.
 	Starting func(cluster, node string, action wire.Action)
+
+	first int // the number of the first node
 }
 
 // Fleet is the address of a fleet.
@@ -63,6 +68,8 @@ type Fleet struct {
 	Command   string   `json:"command,omitempty"`
 	// Certificates are for its control plane; nil: connections have no TLS.
 	Certificates *Certificates `json:"certificates,omitempty"`
+
+	parts []string // the URLs of its processes, in the place of URL, if its agents have no port
 }
 
 // Starts counts the actions that a fleet's agents have started.
@@ -95,7 +102,11 @@ func (f Fleet) action() string {
 
 // agent is that of a node.
 func (f Fleet) agent(i int) wire.Agent {
-	return wire.Agent{URL: agentURL(f.URL, i), Cluster: clusterOf(i, f.Cluster, f.Clusters), Node: nodeID(i)}
+	a := wire.Agent{URL: agentURL(f.URL, i), Cluster: clusterOf(i, f.Cluster, f.Clusters), Node: nodeID(i)}
+	if f.parts != nil {
+		a.URL = wire.NoPort
+	}
+	return a
 }
 
 // attributes are those of a node.
@@ -182,7 +193,8 @@ func newFleet(ctx context.Context, c FleetConfig) (*fleet, error) {
 	if c.Command != "" {
 		actions = map[string]agent.Command{"command": {Command: []string{c.Command}}}
 	}
-	for i := range c.Nodes {
+	for n := range c.Nodes {
+		i := c.first + n
 		cluster := clusterOf(i, c.Cluster, c.Clusters)
 		start := func(action wire.Action) {
 			if f.start(action); c.Starting != nil {
@@ -211,14 +223,17 @@ func (f *fleet) start(action wire.Action) {
 	}
 }
 
+// agent returns the agent of a node for a request, and counts a question for facts.
+func (f *fleet) agent(r *http.Request, node string) *agent.Agent {
+	if strings.HasSuffix(r.URL.Path, "/info/node") {
+		f.asked.Add(1)
+	}
+	return f.agents[node]
+}
+
 func (f *fleet) handler() http.Handler {
 	mux := http.NewServeMux()
-	agent.Mount(mux, "/agents/{agent}", func(r *http.Request) *agent.Agent {
-		if strings.HasSuffix(r.URL.Path, "/info/node") {
-			f.asked.Add(1)
-		}
-		return f.agents[r.PathValue("agent")]
-	})
+	agent.Mount(mux, "/agents/{agent}", func(r *http.Request) *agent.Agent { return f.agent(r, r.PathValue("agent")) })
 	mux.HandleFunc("GET /starts", func(w http.ResponseWriter, _ *http.Request) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -267,6 +282,9 @@ func (f *fleet) node(i int, url string) membership.Node {
 func (f *fleet) registerThrough(ctx context.Context, at Fleet) error {
 	if f.config.Ready != nil {
 		f.config.Ready(at)
+	}
+	if f.config.NoPort {
+		return f.dialOut(ctx, dialEvery, func(int) (*transport.Credentials, error) { return nil, nil })
 	}
 	work, ctx := errgroup.WithContext(ctx)
 	for i := range f.config.Nodes {

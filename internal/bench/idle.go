@@ -28,7 +28,9 @@ type IdleConfig struct {
 	Store    string        // URL of a primary store; "" takes SQLite, for one replica
 	Programs string        // directory of replicore
 	// Direct has the nodes registered in etcd without the replicas, as agents that use etcd themselves do.
-	Direct  bool
+	Direct bool
+	// NoPort has the agents reached through their connections to the replicas.
+	NoPort  bool
 	Version string
 	Log     hclog.Logger
 }
@@ -87,8 +89,8 @@ func Idle(ctx context.Context, c IdleConfig) (result IdleResult, err error) {
 		err = errors.Join(err, work.Wait())
 	}()
 	ready := make(chan Fleet, 1)
-	agents := FleetConfig{Nodes: c.Nodes, Cluster: "bench", Listen: "127.0.0.1:0", Endpoints: in.Endpoints, Prefix: "/replicante",
-		Version: c.Version, Log: c.Log, Ready: func(f Fleet) { ready <- f }}
+	agents := FleetConfig{Nodes: c.Nodes, Cluster: "bench", Listen: "127.0.0.1:0", Endpoints: in.Endpoints, Prefix: prefix,
+		NoPort: c.NoPort, Version: c.Version, Log: c.Log, Ready: func(f Fleet) { ready <- f }}
 	if !c.Direct {
 		agents.Replicas = in.Servers()
 	}

@@ -55,10 +55,10 @@ func (c Config) measureLimits(ctx context.Context, api *client.Client, plain spe
 	if err != nil {
 		return nil, err
 	}
-	if err := awaitIdle(ctx); err != nil {
+	if err := c.awaitIdle(ctx); err != nil {
 		return nil, err
 	}
-	used := processorTime()
+	used := c.plane.processorTime()
 	_, err = fanOut(ctx, c.Fleet, controller.Concurrency, func(ctx context.Context, agent wire.Agent) error {
 		_, err := c.agents.NodeInfo(ctx, agent)
 		return err
@@ -66,14 +66,14 @@ func (c Config) measureLimits(ctx context.Context, api *client.Client, plain spe
 	if err != nil {
 		return nil, fmt.Errorf("bare questions: %w", err)
 	}
-	question := c.Fleet.perNode(processorTime() - used)
+	question := c.Fleet.perNode(c.plane.processorTime() - used)
 	result := &Limits{
 		PlainMS: c.Fleet.perNode(plain.processor), LimitsMS: c.Fleet.perNode(limited.processor),
 		Asked: float64(after.Asked-before.Asked) / float64(c.Fleet.Nodes),
 	}
 	result.AskingMS = result.Asked * question
 	result.Ratio = result.LimitsMS / result.PlainMS
-	if err := awaitIdle(ctx); err != nil {
+	if err := c.awaitIdle(ctx); err != nil {
 		return nil, err
 	}
 	checked, err := c.run(ctx, api, "checked", checkedBatches)

@@ -34,8 +34,32 @@ func processorTimeOf(pid int) (time.Duration, error) {
 	return time.Duration(user+system) * tick, nil
 }
 
-// peakMemory is the largest resident memory that this process has had, in KiB.
-func peakMemory() (int, error) { return memoryOf(os.Getpid(), "VmHWM") }
+// processes are those that are measured together, by their IDs.
+type processes []int
+
+// processorTime is what they have used so far. One that has ended counts nothing.
+func (p processes) processorTime() (sum time.Duration) {
+	for _, pid := range p {
+		used := processorTime() // more exact
+		if pid != os.Getpid() {
+			used, _ = processorTimeOf(pid)
+		}
+		sum += used
+	}
+	return sum
+}
+
+// memory is the sum of their memoryOf.
+func (p processes) memory(name string) (sum int, err error) {
+	for _, pid := range p {
+		kib, err := memoryOf(pid, name)
+		if err != nil {
+			return 0, err
+		}
+		sum += kib
+	}
+	return sum, nil
+}
 
 // memoryOf is a line of a process's status (proc(5)), in KiB.
 func memoryOf(pid int, name string) (int, error) {

@@ -42,6 +42,7 @@ type Config struct {
 	Measuring func() (measured func())
 
 	agents *agentclient.Client // of the control plane and of the bare fan-out, so that both find the same connections
+	plane  processes           // of the control plane, the leader first
 }
 
 // Result is what was measured.
@@ -69,6 +70,8 @@ type Result struct {
 	Ansible *Ansible `json:"ansible,omitempty"`
 	// Limits is the second run, where it was asked for.
 	Limits *Limits `json:"limits,omitempty"`
+	// Replicas is set if the control plane had processes of its own.
+	Replicas *Replicas `json:"replicas,omitempty"`
 }
 
 const (
@@ -104,7 +107,8 @@ const plainBatch = `      batch: "100%"
 
 // Run starts a control plane in this process on the fleet's etcd, and measures one run over all nodes.
 func Run(ctx context.Context, c Config) (result Result, err error) {
-	initial, err := peakMemory()
+	c.plane = processes{os.Getpid()}
+	initial, err := c.plane.memory("VmHWM")
 	if err != nil {
 		return Result{}, err
 	}
@@ -147,19 +151,19 @@ func Run(ctx context.Context, c Config) (result Result, err error) {
 	}()
 	select {
 	case url := <-serving:
-		return c.measure(ctx, url, initial)
+		api, err := client.New(client.Config{Servers: []string{url}, Version: c.Version})
+		if err != nil {
+			return Result{}, err
+		}
+		return c.measure(ctx, api, initial)
 	case err := <-ended:
 		ended = nil
 		return Result{}, err
 	}
 }
 
-// measure measures against the control plane at url, whose process had initial KiB of memory at its start.
-func (c Config) measure(ctx context.Context, url string, initial int) (Result, error) {
-	api, err := client.New(client.Config{Servers: []string{url}, Version: c.Version})
-	if err != nil {
-		return Result{}, err
-	}
+// measure measures against a control plane that had initial KiB of memory at its start.
+func (c Config) measure(ctx context.Context, api *client.Client, initial int) (Result, error) {
 	if err := c.Fleet.awaitKnown(ctx, api); err != nil {
 		return Result{}, err
 	}
@@ -177,7 +181,7 @@ func (c Config) measure(ctx context.Context, url string, initial int) (Result, e
 	if err := floors.measure(ctx, c, c.FanOuts-c.FanOuts/2); err != nil {
 		return Result{}, err
 	}
-	if err := awaitIdle(ctx); err != nil {
+	if err := c.awaitIdle(ctx); err != nil {
 		return Result{}, err
 	}
 	before, err := c.Fleet.count(ctx)
@@ -188,7 +192,7 @@ func (c Config) measure(ctx context.Context, url string, initial int) (Result, e
 	if err != nil {
 		return Result{}, err
 	}
-	rss, err := peakMemory()
+	rss, err := c.plane.memory("VmHWM")
 	if err != nil {
 		return Result{}, err
 	}
@@ -196,7 +200,7 @@ func (c Config) measure(ctx context.Context, url string, initial int) (Result, e
 	if err != nil {
 		return Result{}, err
 	}
-	if err := awaitIdle(ctx); err != nil { // the records of the run are still being stamped
+	if err := c.awaitIdle(ctx); err != nil { // the records of the run are still being stamped
 		return Result{}, err
 	}
 	if err := floors.measure(ctx, c, c.FanOuts/2); err != nil {
@@ -261,7 +265,7 @@ func (c Config) run(ctx context.Context, api *client.Client, name, keys string) 
 	if _, err := api.Apply(ctx, []client.File{{Name: name, Data: []byte(text)}}); err != nil {
 		return spent{}, fmt.Errorf("apply playbook %s: %w", name, err)
 	}
-	begin, used := time.Now(), processorTime()
+	begin, used := time.Now(), c.plane.processorTime()
 	runs := make([]record.Run, c.Fleet.Clusters)
 	starting, startCtx := errgroup.WithContext(ctx)
 	starting.SetLimit(startsAtOnce)
@@ -290,7 +294,7 @@ func (c Config) run(ctx context.Context, api *client.Client, name, keys string) 
 		}
 		return true, nil
 	})
-	took := spent{time.Since(begin), processorTime() - used}
+	took := spent{time.Since(begin), c.plane.processorTime() - used}
 	c.Log.Info("run", "playbook", name, "runs", len(runs), "took", took.time, "processor", took.processor)
 	return took, err
 }
@@ -305,7 +309,7 @@ func (f *floors) measure(ctx context.Context, c Config, n int) error {
 			wait time.Duration
 			took *[]time.Duration
 		}{{0, &f.postAndGet}, {postWait, &f.post}} {
-			used := processorTime()
+			used := c.plane.processorTime()
 			took, err := fanOut(ctx, c.Fleet, controller.Concurrency, func(ctx context.Context, agent wire.Agent) error {
 				return act(ctx, c.agents, c.Fleet.action(), agent, kind.wait)
 			})
@@ -313,7 +317,7 @@ func (f *floors) measure(ctx context.Context, c Config, n int) error {
 				return err
 			}
 			*kind.took = append(*kind.took, took)
-			c.Log.Info("bare fan-out", "wait", kind.wait, "took", took, "processor", processorTime()-used)
+			c.Log.Info("bare fan-out", "wait", kind.wait, "took", took, "processor", c.plane.processorTime()-used)
 		}
 	}
 	return nil
@@ -321,6 +325,20 @@ func (f *floors) measure(ctx context.Context, c Config, n int) error {
 
 // count asks the fleet how many actions it has started.
 func (f Fleet) count(ctx context.Context) (starts Starts, err error) {
+	if f.parts == nil {
+		return f.countAt(ctx, f.URL)
+	}
+	for _, url := range f.parts {
+		part, err := f.countAt(ctx, url)
+		if err != nil {
+			return starts, err
+		}
+		starts.Starts, starts.Distinct, starts.Asked = starts.Starts+part.Starts, starts.Distinct+part.Distinct, starts.Asked+part.Asked
+	}
+	return starts, nil
+}
+
+func (f Fleet) countAt(ctx context.Context, url string) (starts Starts, err error) {
 	client := transport.ClientConfig{NewConnections: true}
 	if files := f.Certificates; files != nil {
 		client.TLS, err = transport.NewCredentials(transport.TLSFiles{CertFile: files.CertFile, KeyFile: files.KeyFile, CAFile: files.CAFile,
@@ -330,7 +348,7 @@ func (f Fleet) count(ctx context.Context) (starts Starts, err error) {
 		}
 		ctx = transport.ExpectNode(ctx, f.agent(0).Cluster, nodeID(0)) // one server has them all
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, f.URL+"/starts", nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/starts", nil)
 	if err != nil {
 		return starts, err
 	}
@@ -359,13 +377,16 @@ func await(ctx context.Context, every time.Duration, what string, check func(con
 	}
 }
 
-// awaitIdle waits until this process uses hardly any processor time.
-func awaitIdle(ctx context.Context) error {
-	used := processorTime()
+// awaitIdle waits until the control plane uses hardly any processor time: no more than it takes to ping its agents.
+func (c Config) awaitIdle(ctx context.Context) error {
+	used, first := c.plane.processorTime(), true
+	idle := 20*time.Millisecond + time.Duration(c.Fleet.Nodes*len(c.Fleet.parts))*time.Microsecond/2
 	return await(ctx, 200*time.Millisecond, "the control plane to be idle", func(context.Context) (bool, error) {
 		before := used
-		used = processorTime()
-		return before != used && used-before < 20*time.Millisecond, nil
+		used = c.plane.processorTime()
+		calm := !first && used-before < idle
+		first = false
+		return calm, nil
 	})
 }
 

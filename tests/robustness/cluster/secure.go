@@ -60,7 +60,7 @@ func (in *Installation) secureEtcd(ctx context.Context, name string) (flags []st
 
 // etcdFiles is the end of the key etcd in a configuration.
 func (in *Installation) etcdFiles() string {
-	if !in.TLS {
+	if !in.TLS || len(in.Etcds) == 0 {
 		return ""
 	}
 	certificate, key := in.ForEtcd.Pair(Tester)
