@@ -162,6 +162,7 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 	s.registerLive()
 	s.registerClusters()
 	s.registerNodes()
+	s.registerNodeSearch()
 	s.registerAccess()
 	s.registerAudit()
 	s.registerNotifications()

@@ -34,7 +34,7 @@ func TestAClusterIsDescribedSelectedAndDeleted(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 	}
-	const coming, demo, plain = "{{coming 0 0} map[engine:redis] about coming 1}", "{{demo 3 3} map[engine:redis env:production] about demo 1}", "{{plain 1 1} map[]  0}"
+	const coming, demo, plain = "{{coming 0 0 0  0} map[engine:redis] about coming 1}", "{{demo 3 3 0  0} map[engine:redis env:production] about demo 1}", "{{plain 1 1 0  0} map[]  0}"
 	for selector, want := range map[string][]string{
 		"": {coming, demo, plain}, "engine=redis": {coming, demo}, "engine==redis, env = production": {demo},
 		"env!=production": {coming, plain}, "engine=": {plain}, "env=a,env=production": nil,

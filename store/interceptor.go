@@ -161,6 +161,10 @@ func (i *Interceptor) Clusters(ctx context.Context) ([]Cluster, error) {
 	return result(ctx, i, "Clusters", func() ([]Cluster, error) { return i.Store.Clusters(ctx) })
 }
 
+func (i *Interceptor) FindNodes(ctx context.Context, search NodeSearch, limit int) ([]NodeHead, error) {
+	return result(ctx, i, "FindNodes", func() ([]NodeHead, error) { return i.Store.FindNodes(ctx, search, limit) })
+}
+
 func (i *Interceptor) SaveAudit(ctx context.Context, entries []record.AuditEntry) error {
 	return i.Call(ctx, "SaveAudit", func() error { return i.Store.SaveAudit(ctx, entries) })
 }

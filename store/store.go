@@ -153,6 +153,9 @@ type Store interface {
 	Nodes(ctx context.Context, cluster string, page Page) ([]record.Node, string, error)
 	// Clusters counts nodes by cluster, by name.
 	Clusters(ctx context.Context) ([]Cluster, error)
+	// FindNodes returns at most limit nodes of any cluster. The shortest names come first, as they are closest to what was searched; then the
+	// order is by name and cluster.
+	FindNodes(ctx context.Context, search NodeSearch, limit int) ([]NodeHead, error)
 
 	// SaveAudit stores the entries of requests that wrote nothing. It is not fenced, and may be repeated: an entry is stored once.
 	SaveAudit(ctx context.Context, entries []record.AuditEntry) error
@@ -171,6 +174,10 @@ type Cluster struct {
 	ClusterID string `json:"cluster_id"`
 	Nodes     int    `json:"nodes"`
 	Present   int    `json:"present"` // of them with a live key
+	// Unhealthy counts the nodes that are neither HEALTHY nor disabled. FirstUnhealthy is the least of their names.
+	Unhealthy      int    `json:"unhealthy,omitempty"`
+	FirstUnhealthy string `json:"first_unhealthy,omitempty"`
+	Disabled       int    `json:"disabled,omitempty"`
 }
 
 // RunFilter selects runs; empty fields select all.

@@ -52,6 +52,10 @@ type Cluster struct {
 	ClusterID string `json:"cluster_id"`
 	Nodes     int    `json:"nodes"`
 	Present   int    `json:"present"` // of them with a live key
+	// Unhealthy counts the nodes that are neither HEALTHY nor disabled, and FirstUnhealthy names one. Older replicas send none of the three.
+	Unhealthy      int    `json:"unhealthy,omitempty"`
+	FirstUnhealthy string `json:"first_unhealthy,omitempty"`
+	Disabled       int    `json:"disabled,omitempty"`
 	// Labels, Description and Revision are those of its document. Revision is 0 if it has none.
 	Labels      map[string]string `json:"labels,omitempty"`
 	Description string            `json:"description,omitempty"`

@@ -3,6 +3,8 @@ package mongo
 import (
 	"context"
 	"fmt"
+	"regexp"
+	"strings"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -76,14 +78,22 @@ func (s *Store) Nodes(ctx context.Context, cluster string, page store.Page) ([]r
 func (s *Store) Clusters(ctx context.Context) ([]store.Cluster, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
+	count := func(condition any) bson.D {
+		return bson.D{{Key: "$sum", Value: bson.D{{Key: "$cond", Value: bson.A{condition, 1, 0}}}}}
+	}
+	unhealthy := bson.D{{Key: "$and", Value: bson.A{
+		bson.D{{Key: "$ne", Value: bson.A{"$status", string(record.StatusHealthy)}}}, bson.D{{Key: "$not", Value: bson.A{"$disabled"}}}}}}
 	cursor, err := s.nodes.Aggregate(ctx, mongo.Pipeline{
 		{{Key: "$group", Value: bson.D{
 			{Key: "_id", Value: "$cluster_id"},
 			{Key: "nodes", Value: bson.D{{Key: "$sum", Value: 1}}},
-			{Key: "present", Value: bson.D{{Key: "$sum", Value: bson.D{{Key: "$cond", Value: bson.A{"$present", 1, 0}}}}}},
+			{Key: "present", Value: count("$present")},
+			{Key: "unhealthy", Value: count(unhealthy)},
+			{Key: "first_unhealthy", Value: bson.D{{Key: "$min", Value: bson.D{{Key: "$cond", Value: bson.A{unhealthy, "$node_id", nil}}}}}},
+			{Key: "disabled", Value: count("$disabled")},
 		}}},
 		{{Key: "$sort", Value: byID(1)}},
-		{{Key: "$project", Value: bson.D{{Key: "cluster_id", Value: "$_id"}, {Key: "nodes", Value: 1}, {Key: "present", Value: 1}}}},
+		{{Key: "$set", Value: bson.D{{Key: "cluster_id", Value: "$_id"}}}},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("count clusters: %w", translate(err))
@@ -93,4 +103,38 @@ func (s *Store) Clusters(ctx context.Context) ([]store.Cluster, error) {
 		return nil, fmt.Errorf("count clusters: %w", translate(err))
 	}
 	return clusters, nil
+}
+
+// FindNodes implements store.Store.
+func (s *Store) FindNodes(ctx context.Context, search store.NodeSearch, limit int) ([]store.NodeHead, error) {
+	ctx, cancel := withTimeout(ctx)
+	defer cancel()
+	var all, words, clusters bson.A
+	for _, word := range search.Words {
+		part := bson.Regex{Pattern: regexp.QuoteMeta(word), Options: "i"}
+		words = append(words, part)
+		all = append(all, bson.D{{Key: "$or", Value: bson.A{bson.D{{Key: "node_id", Value: part}}, bson.D{{Key: "cluster_id", Value: part}}}}})
+	}
+	where := bson.D{{Key: "node_id", Value: bson.D{{Key: "$in", Value: words}}}, {Key: "$and", Value: all}}
+	for _, pattern := range search.Clusters {
+		clusters = append(clusters, bson.Regex{Pattern: "^" + strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(pattern)) + "$"})
+	}
+	if len(clusters) > 0 {
+		where = append(where, bson.E{Key: "cluster_id", Value: bson.D{{Key: "$in", Value: clusters}}})
+	}
+	cursor, err := s.nodes.Aggregate(ctx, mongo.Pipeline{
+		{{Key: "$match", Value: where}},
+		{{Key: "$project", Value: bson.D{{Key: "_id", Value: 0}, {Key: "cluster_id", Value: 1}, {Key: "node_id", Value: 1}, {Key: "status", Value: 1},
+			{Key: "role", Value: 1}, {Key: "disabled", Value: 1}, {Key: "length", Value: bson.D{{Key: "$strLenCP", Value: "$node_id"}}}}}},
+		{{Key: "$sort", Value: bson.D{{Key: "length", Value: 1}, {Key: "node_id", Value: 1}, {Key: "cluster_id", Value: 1}}}},
+		{{Key: "$limit", Value: limit}},
+	})
+	if err != nil {
+		return nil, fmt.Errorf("find nodes: %w", translate(err))
+	}
+	var heads []store.NodeHead
+	if err := cursor.All(ctx, &heads); err != nil {
+		return nil, fmt.Errorf("find nodes: %w", translate(err))
+	}
+	return heads, nil
 }

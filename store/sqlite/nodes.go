@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"strings"
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -59,13 +60,42 @@ func (s *Store) Nodes(ctx context.Context, cluster string, page store.Page) ([]r
 
 // Clusters counts nodes by cluster.
 func (s *Store) Clusters(ctx context.Context) ([]store.Cluster, error) {
+	const (
+		disabled  = "doc ->> '$.disabled' IS 1"
+		unhealthy = "doc ->> '$.status' != 'HEALTHY' AND doc ->> '$.disabled' IS NOT 1"
+	)
 	var clusters []store.Cluster
-	err := s.read(ctx, "list clusters", "SELECT cluster_id, count(*), sum(present) FROM nodes_data GROUP BY cluster_id ORDER BY cluster_id", nil,
+	err := s.read(ctx, "list clusters", `SELECT cluster_id, count(*), sum(present), sum(`+unhealthy+`),
+		coalesce(min(node_id) FILTER (WHERE `+unhealthy+`), ''), sum(`+disabled+`) FROM nodes_data GROUP BY cluster_id ORDER BY cluster_id`, nil,
 		func(row *sql.Rows) error {
-			var cluster store.Cluster
-			err := row.Scan(&cluster.ClusterID, &cluster.Nodes, &cluster.Present)
-			clusters = append(clusters, cluster)
+			var c store.Cluster
+			err := row.Scan(&c.ClusterID, &c.Nodes, &c.Present, &c.Unhealthy, &c.FirstUnhealthy, &c.Disabled)
+			clusters = append(clusters, c)
 			return err
 		})
 	return clusters, err
+}
+
+// FindNodes searches nodes by name.
+func (s *Store) FindNodes(ctx context.Context, search store.NodeSearch, limit int) ([]store.NodeHead, error) {
+	var where conditions
+	andAny := func(term string, values []string) {
+		if len(values) == 0 {
+			return
+		}
+		args := make([]any, len(values))
+		for i := range values {
+			args[i] = values[i]
+		}
+		where.and("("+strings.TrimSuffix(strings.Repeat(term+" OR ", len(values)), " OR ")+")", args...)
+	}
+	andAny("instr(lower(node_id), lower(?))", search.Words)
+	for _, word := range search.Words {
+		where.and("(instr(lower(node_id), lower(?)) OR instr(lower(cluster_id), lower(?)))", word, word)
+	}
+	andAny("cluster_id GLOB ?", search.Clusters)
+	var heads []store.NodeHead
+	err := s.read(ctx, "find nodes", "SELECT doc FROM nodes_data WHERE "+where.String()+" ORDER BY length(node_id), node_id, cluster_id LIMIT ?",
+		append(where.args, limit), appendJSON(&heads))
+	return heads, err
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -69,9 +71,17 @@ func (m *Memory) Clusters(ctx context.Context) ([]store.Cluster, error) {
 			if counts[key.Cluster] == nil {
 				counts[key.Cluster] = &store.Cluster{ClusterID: key.Cluster}
 			}
-			counts[key.Cluster].Nodes++
+			c := counts[key.Cluster]
+			c.Nodes++
 			if node.Present {
-				counts[key.Cluster].Present++
+				c.Present++
+			}
+			switch {
+			case node.Disabled:
+				c.Disabled++
+			case node.Status != record.StatusHealthy:
+				c.Unhealthy++
+				c.FirstUnhealthy = min(cmp.Or(c.FirstUnhealthy, key.Node), key.Node)
 			}
 		}
 		for _, name := range slices.Sorted(maps.Keys(counts)) {
@@ -80,4 +90,24 @@ func (m *Memory) Clusters(ctx context.Context) ([]store.Cluster, error) {
 		return nil
 	})
 	return clusters, err
+}
+
+// FindNodes searches nodes by name.
+func (m *Memory) FindNodes(ctx context.Context, search store.NodeSearch, limit int) ([]store.NodeHead, error) {
+	has := func(name, word string) bool { return strings.Contains(strings.ToLower(name), strings.ToLower(word)) }
+	var found []store.NodeHead
+	err := m.locked(ctx, func() error {
+		for key, node := range m.nodes {
+			if slices.ContainsFunc(search.Words, func(word string) bool { return has(key.Node, word) }) &&
+				!slices.ContainsFunc(search.Words, func(word string) bool { return !has(key.Node, word) && !has(key.Cluster, word) }) &&
+				(len(search.Clusters) == 0 || record.MatchesCluster(search.Clusters, key.Cluster)) {
+				found = append(found, store.NodeHead{ClusterID: key.Cluster, NodeID: key.Node, Status: node.Status, Role: node.Role, Disabled: node.Disabled})
+			}
+		}
+		return nil
+	})
+	slices.SortFunc(found, func(a, b store.NodeHead) int {
+		return cmp.Or(cmp.Compare(utf8.RuneCountInString(a.NodeID), utf8.RuneCountInString(b.NodeID)), cmp.Compare(a.NodeID, b.NodeID), cmp.Compare(a.ClusterID, b.ClusterID))
+	})
+	return found[:min(len(found), limit)], err
 }

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/replicante-io/playbooks/record"
@@ -60,6 +61,50 @@ func nodesArePaged(t *testing.T, backend Backend) {
 	clusters, err := s.Clusters(ctx)
 	must(t, err)
 	same(t, "clusters", clusters, []store.Cluster{{ClusterID: "a", Nodes: 8, Present: 4}, {ClusterID: "a.b", Nodes: 8, Present: 4}, {ClusterID: "b", Nodes: 8, Present: 8}})
+}
+
+func unhealthyNodesAreCounted(t *testing.T, backend Backend) {
+	s := open(t, backend)
+	must(t, s.SaveNodes(t.Context(), beginTerm(t, s), []record.Node{
+		{ClusterID: "a", NodeID: "1", Status: record.StatusHealthy, Present: true},
+		{ClusterID: "a", NodeID: "2", Status: record.StatusUnreachable, Disabled: true},
+		{ClusterID: "a", NodeID: "3", Status: record.StatusUnhealthy, Present: true},
+		{ClusterID: "a", NodeID: "4", Status: record.StatusUnreachable},
+		{ClusterID: "b", NodeID: "1", Status: record.StatusHealthy, Present: true, Attributes: record.Document{"status": "UNHEALTHY", "disabled": true}},
+	}))
+	clusters, err := s.Clusters(t.Context())
+	must(t, err)
+	same(t, "clusters", clusters, []store.Cluster{
+		{ClusterID: "a", Nodes: 4, Present: 2, Unhealthy: 2, FirstUnhealthy: "3", Disabled: 1}, {ClusterID: "b", Nodes: 1, Present: 1}})
+}
+
+func nodesAreFound(t *testing.T, backend Backend) {
+	s := open(t, backend)
+	must(t, s.SaveNodes(t.Context(), beginTerm(t, s), []record.Node{
+		{ClusterID: "cache", NodeID: "Redis-10"}, {ClusterID: "shop", NodeID: "redis-1"}, {ClusterID: "cache", NodeID: "redis-1"},
+		{ClusterID: "shop", NodeID: "pg.1", Status: record.StatusUnhealthy, Role: "PRIMARY", Disabled: true},
+	}))
+	for _, c := range []struct {
+		words, clusters string
+		limit           int
+		want            string
+	}{
+		{"rEdis-1", "", 9, "cache/redis-1 shop/redis-1 cache/Redis-10"},
+		{"redis", "", 1, "cache/redis-1"},
+		{"1 sho", "", 9, "shop/pg.1 shop/redis-1"},
+		{"shop", "", 9, ""},
+		{"redis", "x s?o*", 1, "shop/redis-1"},
+		{".", "", 9, "shop/pg.1"},
+		{"%", "", 9, ""},
+		{"(", "", 9, ""},
+	} {
+		found, err := s.FindNodes(t.Context(), store.NodeSearch{Words: strings.Fields(c.words), Clusters: strings.Fields(c.clusters)}, c.limit)
+		must(t, err)
+		same(t, "nodes with "+c.words, strings.Join(namesOf(found, func(n store.NodeHead) string { return n.ClusterID + "/" + n.NodeID }), " "), c.want)
+	}
+	found, err := s.FindNodes(t.Context(), store.NodeSearch{Words: []string{"pg"}}, 9)
+	must(t, err)
+	same(t, "head", found, []store.NodeHead{{ClusterID: "shop", NodeID: "pg.1", Status: record.StatusUnhealthy, Role: "PRIMARY", Disabled: true}})
 }
 
 func staleNodesAreRefused(t *testing.T, backend Backend) {

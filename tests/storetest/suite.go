@@ -112,6 +112,8 @@ var tests = []struct {
 
 	{"nodes are saved, replaced and forgotten", nodesAreSaved},
 	{"nodes are paged and counted by cluster", nodesArePaged},
+	{"unhealthy and disabled nodes are counted by cluster", unhealthyNodesAreCounted},
+	{"nodes are found across clusters by parts of their names", nodesAreFound},
 	{"nodes of a stale term are refused", staleNodesAreRefused},
 
 	{"the audit entry of a request is stored with what the request does, once", auditIsWrittenWithItsWrite},
