@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	maxSearchWords = 8
-	// maxSearched is how many nodes a search reads when the store cannot tell which ones the caller may see.
-	maxSearched = 5000
+	maxFindWords = 8
+	// maxNodesRead is how many nodes a search reads when the store cannot tell which ones the caller may see.
+	maxNodesRead = 5000
 )
 
 func (s *server) registerNodeSearch() {
@@ -39,8 +39,8 @@ type foundNodes struct {
 func (s *server) findNodes(ctx context.Context, in *findNodesInput) (*oneOutput[foundNodes], error) {
 	search := store.NodeSearch{Words: strings.Fields(in.Find)}
 	switch {
-	case len(search.Words) == 0 || len(search.Words) > maxSearchWords:
-		return nil, fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("query.find must have 1 to %d words", maxSearchWords))
+	case len(search.Words) == 0 || len(search.Words) > maxFindWords:
+		return nil, fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("query.find must have 1 to %d words", maxFindWords))
 	case !utf8.ValidString(in.Find) || strings.ContainsFunc(strings.Join(search.Words, ""), unicode.IsControl):
 		return nil, fail(http.StatusBadRequest, codeBadRequest, "query.find must be UTF-8 without control characters")
 	}
@@ -53,7 +53,7 @@ func (s *server) findNodes(ctx context.Context, in *findNodesInput) (*oneOutput[
 	hidden := func(node store.NodeHead) bool { return sees != nil && !sees(node.ClusterID, "") }
 	found, err := s.Store.FindNodes(ctx, search, in.Limit+1)
 	if err == nil && slices.ContainsFunc(found, hidden) {
-		found, err = s.Store.FindNodes(ctx, search, maxSearched)
+		found, err = s.Store.FindNodes(ctx, search, maxNodesRead)
 	}
 	if err != nil {
 		return nil, err
