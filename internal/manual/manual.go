@@ -14,7 +14,7 @@ import (
 // Path is where the handler has to be served.
 const Path = "/docs/"
 
-//go:embed page.html style.css moved.js
+//go:embed page.html style.css moved.js keys.js
 var files embed.FS
 
 var page = template.Must(template.ParseFS(files, "page.html"))
@@ -73,7 +73,7 @@ type entry struct {
 
 func (m *Manual) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := fileOf(r.URL.Path)
-	if name == "style.css" || name == "moved.js" {
+	if isOwnFile(name) {
 		http.ServeFileFS(w, r, files, name)
 		return
 	}
@@ -158,13 +158,18 @@ func urlOf(file string) string {
 	return Path + "files/" + file
 }
 
+// isOwnFile reports whether a name is that of a style or a script of the manual itself.
+func isOwnFile(name string) bool {
+	return name == "style.css" || name == "moved.js" || name == "keys.js"
+}
+
 // fileOf is the file that a URL shows.
 func fileOf(url string) string {
 	name := strings.Trim(strings.TrimPrefix(path.Clean(url), strings.TrimSuffix(Path, "/")), "/")
 	switch {
 	case name == "":
 		return "README.md"
-	case name == "style.css", name == "moved.js":
+	case isOwnFile(name):
 		return name
 	case strings.HasPrefix(name, "files/"):
 		return strings.TrimPrefix(name, "files/")

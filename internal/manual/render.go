@@ -17,6 +17,10 @@ import (
 
 var markdown = goldmark.New(goldmark.WithExtensions(extension.GFM), goldmark.WithParserOptions(parser.WithAutoHeadingID()))
 
+// accessible lets a keyboard scroll code and tables, and keeps screen readers from announcing empty headings. The text of a document is
+// escaped, so only tags match.
+var accessible = strings.NewReplacer("<pre>", `<pre tabindex="0">`, "<table>", `<table tabindex="0">`, "<th></th>", "<td></td>")
+
 // document is a Markdown file as HTML.
 type document struct {
 	title   string
@@ -59,7 +63,7 @@ func render(file string, source []byte) document {
 	if err := markdown.Renderer().Render(&html, source, root); err != nil {
 		panic(err) // a buffer takes everything
 	}
-	d.html = template.HTML(html.String())
+	d.html = template.HTML(accessible.Replace(html.String()))
 	return d
 }
 
