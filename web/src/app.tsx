@@ -1,31 +1,42 @@
 import {useSignal} from '@preact/signals'
 import type {JSX} from 'preact'
-import {useEffect} from 'preact/hooks'
+import {useEffect, useLayoutEffect, useRef} from 'preact/hooks'
 import {Header} from './header'
 import {LinkForOther, Login} from './login'
 import {isIn, login} from './data/status'
-import {path} from './router'
+import {Jump, jumped} from './jump/jump'
+import {path, visits} from './router'
 import {screenFor} from './screens'
 import {Dialog} from './ui/dialog'
 import {keys, listenToKeys} from './ui/keys'
+import {subject} from './ui/title'
 
 export function App(): JSX.Element {
   const helps = useSignal(false)
-  useEffect(() => listenToKeys(() => (helps.value = true)), [])
+  const jumps = useSignal(false)
+  const help = (): void => void (helps.value = true)
+  const jump = (): void => void (jumps.value = isIn.peek())
+  useLayoutEffect(() => listenToKeys(help, jump), [])
   const found = screenFor(path.value)
+  const title = isIn.value ? [subject.value || Object.values(found?.named ?? {}).join(' '), found?.screen.title ?? 'Not found'] : []
   useEffect(() => {
-    document.title = (found ? found.screen.title + ' – ' : '') + 'Replicante Playbooks'
-  }, [found?.screen])
+    document.title = [...title, 'Replicante Playbooks'].filter(Boolean).join(' – ')
+  }, [title.join()])
+  const main = useRef<HTMLElement>(null)
+  useLayoutEffect(() => {
+    if (visits.value > 0 && !main.current!.contains(document.activeElement)) main.current!.focus({preventScroll: true})
+  }, [visits.value])
   return (
     <>
       <a class="skip" href="#main">
         Skip to the content
       </a>
-      <Header help={() => (helps.value = true)} />
+      <Header help={help} jump={jump} />
       {isIn.value && <LinkForOther />}
-      <main id="main" tabIndex={-1}>
-        {!isIn.value ? login.value && <Login /> : found ? <found.screen.view key={path.value} named={found.named} /> : <p>There is nothing at {path.value}.</p>}
+      <main id="main" tabIndex={-1} ref={main}>
+        {!isIn.value ? login.value && <Login /> : found ? <found.screen.view key={path.value + ' ' + jumped.value} named={found.named} /> : <p>There is nothing at {path.value}.</p>}
       </main>
+      {jumps.value && <Jump help={help} close={() => (jumps.value = false)} />}
       {helps.value && (
         <Dialog title="Keys" close={() => (helps.value = false)}>
           <dl class="facts">

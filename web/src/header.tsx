@@ -1,16 +1,17 @@
 import type {JSX} from 'preact'
 import {useEffect, useRef} from 'preact/hooks'
 import {loggedOut, logOut} from './api/client'
-import {keep, kept, now, utc} from './data/clock'
-import {oldest} from './data/freshness'
+import {utc} from './data/clock'
+import {staleness} from './data/freshness'
 import {useMaySomewhere} from './data/rights'
 import {caller, isIn, login, status, unreachableSince} from './data/status'
+import {theme, themes} from './data/theme'
 import {path} from './router'
 import {screenFor, screens} from './screens'
 import {span, Time} from './ui/time'
 
 /** Header says where the reader is, and always how current the page is and who leads. */
-export function Header({help}: {help: () => void}): JSX.Element {
+export function Header({help, jump}: {help: () => void; jump: () => void}): JSX.Element {
   return (
     <>
       <header>
@@ -18,6 +19,11 @@ export function Header({help}: {help: () => void}): JSX.Element {
           <img src="/assets/icon.svg" alt="" width="16" height="16" /> Playbooks
         </a>
         {isIn.value ? <Screens /> : <nav />}
+        {isIn.value && (
+          <button type="button" class="to-jump" aria-keyshortcuts="/ Control+K" onClick={jump}>
+            Jump to… <kbd aria-hidden="true">/</kbd>
+          </button>
+        )}
         {isIn.value && <Currency />}
         <Settings help={help} />
       </header>
@@ -49,15 +55,15 @@ function Screens(): JSX.Element {
   )
 }
 
-/** Currency is who leads, in which term, and how old the data on the screen is. */
+/** Currency is who leads, in which term, and how old the data on the screen is if it is not live. */
 function Currency(): JSX.Element {
   const leader = status.value?.leader
-  const age = oldest.value === undefined ? undefined : Math.max(0, now.value - oldest.value)
+  const age = staleness.value
   return (
-    <p class="currency" title="The leader, its term, and the age of the data on this screen">
-      <span>{leader ? `${leader.name} leads` : 'nobody leads'}</span>
+    <p class="currency" title="The leader, its term, and whether the data on this screen is current">
+      <span class="leader">{leader ? `${leader.name} leads` : 'nobody leads'}</span>
       {leader && <span class="wide">term {leader.term}</span>}
-      {unreachableSince.value ? <span class="bad">reconnecting</span> : age !== undefined && <span class={age > 15_000 ? 'age bad' : 'age'}>{span(age)} old</span>}
+      {unreachableSince.value ? <span class="bad">reconnecting</span> : age !== undefined && <span class={age ? 'bad' : undefined}>{age ? span(age) + ' old' : 'live'}</span>}
     </p>
   )
 }
@@ -87,15 +93,6 @@ function Trouble(): JSX.Element | null {
   return null
 }
 
-const themes = ['light dark', 'light', 'dark']
-const themeNames = ['as the system', 'light', 'dark']
-
-function setTheme(theme: string): void {
-  document.documentElement.style.colorScheme = theme
-  keep('theme', theme)
-}
-setTheme(kept('theme') ?? themes[0]!)
-
 function Settings({help}: {help: () => void}): JSX.Element {
   const out = async (): Promise<void> => {
     await logOut()
@@ -116,10 +113,10 @@ function Settings({help}: {help: () => void}): JSX.Element {
         </label>
         <label>
           Colours
-          <select value={kept('theme') ?? themes[0]} onChange={(event) => setTheme(event.currentTarget.value)}>
-            {themes.map((theme, i) => (
-              <option key={theme} value={theme}>
-                {themeNames[i]}
+          <select value={theme.value} onChange={(event) => (theme.value = event.currentTarget.value)}>
+            {themes.map(([scheme, name]) => (
+              <option key={scheme} value={scheme}>
+                {name}
               </option>
             ))}
           </select>

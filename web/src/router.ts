@@ -1,19 +1,29 @@
-import {signal} from '@preact/signals'
+import {batch, signal} from '@preact/signals'
 
 // What is shown is in the address, so that a link shows somebody else the same.
 
 export const path = signal(location.pathname)
 export const query = signal(new URLSearchParams(location.search))
 
+/** visits counts how often the reader has gone to another address. */
+export const visits = signal(0)
+
 function changed(): void {
   path.value = location.pathname
   query.value = new URLSearchParams(location.search)
 }
 
+function visited(): void {
+  batch(() => {
+    changed()
+    visits.value++
+  })
+}
+
 /** go shows another screen. */
 export function go(to: string): void {
   history.pushState(null, '', to)
-  changed()
+  visited()
   scrollTo(0, 0)
 }
 
@@ -49,12 +59,12 @@ function decode(text: string): string {
 
 /** followLinks has links to screens shown without loading the page again. */
 export function followLinks(isScreen: (path: string) => boolean): void {
-  addEventListener('popstate', changed)
+  addEventListener('popstate', visited)
   document.addEventListener('click', (event) => {
     const link = (event.target as Element).closest('a')
     if (!link || event.defaultPrevented || event.button !== 0 || event.metaKey || event.ctrlKey || event.shiftKey || event.altKey) return
     const to = new URL(link.href)
-    if (link.target || link.hasAttribute('download') || to.origin !== location.origin || !isScreen(to.pathname)) return
+    if (link.target || to.hash || link.hasAttribute('download') || to.origin !== location.origin || !isScreen(to.pathname)) return
     event.preventDefault()
     go(to.pathname + to.search)
   })

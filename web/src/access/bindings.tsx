@@ -2,6 +2,8 @@ import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import type {Binding} from '../api/access'
 import {write} from '../api/client'
+import {provider} from '../data/status'
+import {useAsked} from '../jump/asked'
 import {Confirm} from '../ui/confirm'
 import {Foreseen} from '../ui/foreseen'
 import {Table} from '../ui/table'
@@ -32,12 +34,15 @@ function whom(binding: Binding): string {
 interface Props {
   bindings: Binding[]
   again: () => void
+  /** Called with a user who was given a role, and has no provider to log in at. */
+  needsToken: (user: string) => void
 }
 
 /** Bindings are who has which role, as far as the caller may grant it. */
-export function Bindings({bindings, again}: Props): JSX.Element {
+export function Bindings({bindings, again, needsToken}: Props): JSX.Element {
   const [binding, setBinding] = useState(false)
   const [removing, setRemoving] = useState<Binding>()
+  useAsked(['bind'], () => setBinding(true))
   return (
     <section>
       <div class="title">
@@ -91,14 +96,14 @@ export function Bindings({bindings, again}: Props): JSX.Element {
           close={() => setRemoving(undefined)}
         />
       )}
-      {binding && <Bind again={again} close={() => setBinding(false)} />}
+      {binding && <Bind again={again} needsToken={needsToken} close={() => setBinding(false)} />}
     </section>
   )
 }
 
 const patternsOf = (text: string): string[] => text.split(/[\s,]+/).filter(Boolean)
 
-function Bind({again, close}: {again: () => void; close: () => void}): JSX.Element {
+function Bind({again, needsToken, close}: Omit<Props, 'bindings'> & {close: () => void}): JSX.Element {
   const [kind, setKind] = useState<Kind>('user')
   const [name, setName] = useState('')
   const [role, setRole] = useState('viewer')
@@ -122,6 +127,7 @@ function Bind({again, close}: {again: () => void; close: () => void}): JSX.Eleme
       send={async ({key, waits}) => {
         try {
           await write('POST', '/bindings', {[kind]: name, role, ...shown}, key, waits)
+          if (kind === 'user' && !provider.value) needsToken(name)
         } finally {
           again()
         }
@@ -142,6 +148,13 @@ function Bind({again, close}: {again: () => void; close: () => void}): JSX.Eleme
         Name
         <input required value={name} maxLength={200} onInput={(event) => setName(event.currentTarget.value.trim())} />
       </label>
+      {!provider.value && kind !== 'token' && (
+        <p class="warning">
+          {kind === 'user'
+            ? `There is no OpenID provider here, so ${name || 'the user'} also needs a token to log in.`
+            : 'There is no OpenID provider here, and only a provider tells who is in a group. Give the role to a user instead.'}
+        </p>
+      )}
       <label>
         Role
         <select value={role} onChange={(event) => setRole(event.currentTarget.value)}>

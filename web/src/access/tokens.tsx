@@ -34,13 +34,20 @@ function purposeOf(token: Token): string {
   return token.kind === 'session' ? 'a browser' : 'the API' + (token.user && token.name ? `, as ${token.name}` : '')
 }
 
+interface Props {
+  bindings: Binding[]
+  /** A user who was just given a role, and can log in only with a token. */
+  newcomer: string | undefined
+}
+
 /** Tokens are all that were accepted, for who may make others. */
-export function Tokens({bindings}: {bindings: Binding[]}): JSX.Element {
+export function Tokens({bindings, newcomer}: Props): JSX.Element {
   const tokens = useAll<Token>('/tokens')
   const everything = query.value.get('tokens') === 'all'
   const rows = (tokens.value.value ?? []).filter((token) => everything || stateOf(token) === 'valid').sort((a, b) => (a.created_ts < b.created_ts ? 1 : -1))
   const [revoking, setRevoking] = useState<Token>()
-  const [creating, setCreating] = useState(false)
+  const [creating, setCreating] = useState<{user: string}>()
+  const lacksToken = newcomer && tokens.value.value?.every((token) => token.user !== newcomer || stateOf(token) !== 'valid')
   const [made, setMade] = useState<Made>()
   return (
     <section>
@@ -55,12 +62,22 @@ export function Tokens({bindings}: {bindings: Binding[]}): JSX.Element {
             </select>
           </label>
           {canMakeSecrets && (
-            <button type="button" onClick={() => setCreating(true)}>
+            <button type="button" onClick={() => setCreating({user: ''})}>
               Create a token…
             </button>
           )}
         </div>
       </div>
+      {lacksToken && (
+        <p class="warning" role="status">
+          {newcomer} has a role now, but cannot log in without a token.{' '}
+          {canMakeSecrets && (
+            <button type="button" ref={reveal} onClick={() => setCreating({user: newcomer})}>
+              Create a token for {newcomer}…
+            </button>
+          )}
+        </p>
+      )}
       <Problems of={[tokens]} />
       {tokens.value.value && (
         <Table
@@ -82,8 +99,8 @@ export function Tokens({bindings}: {bindings: Binding[]}): JSX.Element {
               ),
               wide: true,
             },
-            {name: 'Last used', cell: (token) => <Ago ts={token.last_use_ts} />, wide: true},
-            {name: 'Expires', cell: (token) => <Ago ts={token.expire_ts} />, wide: true},
+            {name: 'Last used', cell: (token) => <Ago ts={token.last_use_ts} />, when: true},
+            {name: 'Expires', cell: (token) => <Ago ts={token.expire_ts} />, when: true},
             {
               name: 'Change',
               cell: (token) =>
@@ -123,11 +140,12 @@ export function Tokens({bindings}: {bindings: Binding[]}): JSX.Element {
       )}
       {creating && (
         <Create
+          owner={creating.user}
           made={(made) => {
             setMade(made)
             tokens.again()
           }}
-          close={() => setCreating(false)}
+          close={() => setCreating(undefined)}
         />
       )}
       {made && (
@@ -144,6 +162,8 @@ export function Tokens({bindings}: {bindings: Binding[]}): JSX.Element {
   )
 }
 
+const reveal = (element: HTMLElement | null): void => void element?.scrollIntoView({block: 'nearest'})
+
 interface Made {
   text: string
   name: string
@@ -156,11 +176,11 @@ function hasRole({name, user}: Made, bindings: Binding[]): boolean {
   return bindings.some((binding) => (user ? binding.user === user : binding.token === name))
 }
 
-function Create({made, close}: {made: (made: Made) => void; close: () => void}): JSX.Element {
+function Create({owner, made, close}: {owner: string; made: (made: Made) => void; close: () => void}): JSX.Element {
   const opened = useMemo(Date.now, [])
   const secret = useMemo(newSecret, [])
-  const [name, setName] = useState('')
-  const [user, setUser] = useState('')
+  const [name, setName] = useState(owner)
+  const [user, setUser] = useState(owner)
   const [days, setDays] = useState(90)
   return (
     <Confirm

@@ -1,4 +1,6 @@
 import {signal} from '@preact/signals'
+import {utc} from '../data/clock'
+import {restamp} from '../data/stamp'
 import {Problem, problemFrom, problemOf} from './problem'
 
 export * from './problem'
@@ -36,11 +38,12 @@ async function call<T>(method: string, path: string, timeout: number, body?: unk
   }
   if (!answer.ok) {
     const problem = await problemOf(answer)
+    problem.message = restamp({detail: problem.message}, utc.peek()).detail
     if (problem.code === 'unauthenticated') loggedOut.value = true
     throw problem
   }
   try {
-    return answer.status === 204 ? (undefined as T) : await answer.json()
+    return answer.status === 204 ? (undefined as T) : restamp(await answer.json(), utc.peek())
   } catch (error) {
     throw problemFrom(error)
   }

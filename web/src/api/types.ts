@@ -103,6 +103,7 @@ export interface Run {
   /** The run finishes stages that run together, or a batch in maintenance, before it stops. */
   after_together?: boolean
   created_ts: string
+  queued_ts?: string
   start_ts?: string
   end_ts?: string
   finish_ts?: string
@@ -165,6 +166,10 @@ export interface Cluster {
   cluster_id: string
   nodes: number
   present: number
+  /** Nodes that are neither healthy nor disabled, and the name of one. */
+  unhealthy?: number
+  first_unhealthy?: string
+  disabled?: number
   labels?: Labels
   description?: string
 }

@@ -32,6 +32,21 @@ export function selects(terms: Term[], labels: Labels = {}): boolean {
 
 export const isPattern = (cluster: string): boolean => /[*?]/.test(cluster)
 
+/** matches tells whether one of the patterns stands for a name. In a pattern, * stands for any characters and ? for one. */
+export function matches(patterns: string[], name: string): boolean {
+  return patterns.some((pattern) => {
+    let [p, n, star, taken] = [0, 0, -1, 0]
+    while (n < name.length) {
+      if (pattern[p] === '*') [star, taken] = [p++, n]
+      else if (pattern[p] === '?' || pattern[p] === name[n]) [p, n] = [p + 1, n + 1]
+      else if (star >= 0) [p, n] = [star + 1, ++taken]
+      else return false
+    }
+    while (pattern[p] === '*') p++
+    return p === pattern.length
+  })
+}
+
 /** scopeOf names the clusters that match the patterns and have the labels. */
 export function scopeOf(patterns: string[], selector: Labels = {}): string {
   const labels = selectorText(selector)

@@ -1,12 +1,12 @@
 import {signal} from '@preact/signals'
 import {useEffect, useMemo} from 'preact/hooks'
-import {problemFrom, read, type Problem} from '../api/client'
+import {pathWith, problemFrom, read, type Problem, type Query} from '../api/client'
 import type {List} from '../api/types'
+import {onZoneChange} from './clock'
 import {current, gone} from './freshness'
 import type {Loaded} from './load'
 
 const pageSize = 1000
-const every = 5000
 /** A long list is read again after so many times as long as it took: reading it is not all that the replica does. */
 const rest = 10
 
@@ -19,7 +19,11 @@ class All<T> implements Loaded<T[]> {
   private timer = 0
   private round = 0 // of the latest read: answers of earlier ones are dropped
 
-  constructor(private path: string) {}
+  constructor(
+    private path: string,
+    private query: Query,
+    private every: number,
+  ) {}
 
   again = (): void => {
     clearTimeout(this.timer)
@@ -28,12 +32,12 @@ class All<T> implements Loaded<T[]> {
 
   private async readAll(round: number): Promise<void> {
     const began = performance.now()
-    let pause = every
+    let pause = this.every
     try {
       const items: T[] = []
       let cursor = ''
       do {
-        const page = await read<List<T>>(this.path, {limit: pageSize, cursor})
+        const page = await read<List<T>>(this.path, {...this.query, limit: pageSize, cursor})
         if (round !== this.round) return
         items.push(...page.items)
         cursor = page.next_cursor
@@ -43,8 +47,8 @@ class All<T> implements Loaded<T[]> {
       this.partial.value = false
       this.problem.value = undefined
       const took = performance.now() - began
-      current(this, took) // its beginning is as old
-      pause = Math.max(every, rest * took)
+      pause = Math.max(this.every, rest * took)
+      current(this, took, pause + 2 * took) // its beginning is as old
     } catch (error) {
       if (round !== this.round) return
       this.problem.value = problemFrom(error)
@@ -59,8 +63,10 @@ class All<T> implements Loaded<T[]> {
       if (!document.hidden) this.again()
     }
     document.addEventListener('visibilitychange', shown)
+    const unwatch = onZoneChange(this.again) // sentences have times
     this.again()
     return () => {
+      unwatch()
       document.removeEventListener('visibilitychange', shown)
       clearTimeout(this.timer)
       this.round++
@@ -70,8 +76,8 @@ class All<T> implements Loaded<T[]> {
 }
 
 /** useAll reads a whole list now, and again while the page is visible. */
-export function useAll<T>(path: string): All<T> {
-  const all = useMemo(() => new All<T>(path), [path])
+export function useAll<T>(path: string, query: Query = {}, every = 5000): All<T> {
+  const all = useMemo(() => new All<T>(path, query, every), [pathWith(path, query)])
   useEffect(() => all.start(), [all])
   return all
 }

@@ -13,6 +13,15 @@ export const utc = signal(kept('times') === 'utc')
 
 utc.subscribe((value) => keep('times', value ? 'utc' : 'local'))
 
+/** onZoneChange calls changed whenever the reader chooses the other zone, until the returned function is called. */
+export function onZoneChange(changed: () => void): () => void {
+  let known = utc.peek()
+  return utc.subscribe((value) => {
+    if (value !== known) changed()
+    known = value
+  })
+}
+
 /** kept is a setting of this browser; one that refuses to keep any has none. */
 export function kept(name: string): string | null {
   try {

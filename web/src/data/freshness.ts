@@ -1,12 +1,18 @@
 import {computed, signal} from '@preact/signals'
+import {now} from './clock'
 
-// Each source of what is on the screen says when it was last known to be current. The header shows the oldest.
+// Each source of what is on the screen says when it was last known to be current, and when it will say so again.
+// The screen is live while no source is late.
 
-const sources = signal<ReadonlyMap<object, number>>(new Map())
+/** grace is how late a source may be: requests take time. */
+const grace = 10_000
 
-/** current records that what a source shows was current so many milliseconds ago. */
-export function current(source: object, age = 0): void {
-  sources.value = new Map(sources.peek()).set(source, Date.now() - age)
+const sources = signal<ReadonlyMap<object, {at: number; due: number}>>(new Map())
+
+/** current records that what a source shows was current age milliseconds ago, and is renewed after every milliseconds. */
+export function current(source: object, age = 0, every = 5000): void {
+  const at = Date.now() - age
+  sources.value = new Map(sources.peek()).set(source, {at, due: at + every + grace})
 }
 
 /** gone forgets a source that is no longer shown. */
@@ -15,5 +21,7 @@ export function gone(source: object): void {
   if (rest.delete(source)) sources.value = rest
 }
 
-/** oldest is when all that is shown was last current, undefined where nothing was read yet. */
-export const oldest = computed(() => (sources.value.size ? Math.min(...sources.value.values()) : undefined))
+/** staleness is the age of the oldest source that is late, 0 if none is, and undefined if nothing was read yet. */
+export const staleness = computed(() =>
+  sources.value.size ? Math.max(...[...sources.value.values()].map(({at, due}) => (now.value > due ? now.value - at : 0))) : undefined,
+)

@@ -1,9 +1,11 @@
 import {signal} from '@preact/signals'
 import {loggedOut, problemFrom, read, type Problem} from '../api/client'
 import type {Run} from '../api/types'
+import {onZoneChange, utc} from './clock'
 import {current, gone} from './freshness'
 import {bytesOf, RunNodes, type Legend} from './nodes'
 import {isFinal} from './runs'
+import {restamp} from './stamp'
 import {heard} from './status'
 import {streamPlace} from './stream_place'
 
@@ -58,9 +60,11 @@ export class Live {
 
   start(): () => void {
     document.addEventListener('visibilitychange', this.visibility)
+    const unwatch = onZoneChange(this.visibility) // its sentences have times
     this.connect()
     return () => {
       this.stopped = true
+      unwatch()
       document.removeEventListener('visibilitychange', this.visibility)
       this.close()
       gone(this)
@@ -107,7 +111,7 @@ export class Live {
           if (this.source !== source) return
           this.watch()
           try {
-            await take(JSON.parse(event.data))
+            await take(restamp(JSON.parse(event.data), utc.peek()))
           } catch {
             this.retry()
           }

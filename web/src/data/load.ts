@@ -1,6 +1,7 @@
 import {signal, type ReadonlySignal, type Signal} from '@preact/signals'
 import {useEffect, useMemo, useRef} from 'preact/hooks'
 import {problemFrom, type Problem} from '../api/client'
+import {onZoneChange} from './clock'
 import {current, gone} from './freshness'
 
 export interface Loaded<T> {
@@ -35,7 +36,7 @@ class Poll<T> implements Loaded<T> {
     this.value.value = value
     this.problem.value = undefined
     this.failures = 0
-    if (this.every > 0) current(this) // what is read once is shown with its time, or never changes
+    if (this.every > 0) current(this, 0, this.every) // what is read once is shown with its time, or never changes
     this.next(this.every)
   }
 
@@ -55,8 +56,10 @@ class Poll<T> implements Loaded<T> {
       if (!document.hidden) this.again()
     }
     document.addEventListener('visibilitychange', shown)
+    const unwatch = onZoneChange(this.again) // sentences have times
     this.again()
     return () => {
+      unwatch()
       document.removeEventListener('visibilitychange', shown)
       clearTimeout(this.timer)
       this.round++

@@ -1,5 +1,6 @@
 import type {Binding, Who} from '../api/access'
 import {pathWith, read} from '../api/client'
+import {matches} from '../clusters/selector'
 import {useLoaded} from './load'
 
 export interface Right {
@@ -30,14 +31,11 @@ export function useMaySomewhere(right: Right): boolean | undefined {
   return useLoaded('somewhere ' + pathWith('', {...right}), () => maySomewhere(right), 0).value.value
 }
 
-async function maySomewhere(right: Right): Promise<boolean> {
+export async function maySomewhere(right: Right): Promise<boolean> {
   const {allowed, roles} = await askRight(right) // for all that it does not name
   if (allowed) return true
   const {bindings} = await read<Who & {bindings: Binding[] | null}>('/whoami')
   return (bindings ?? []).some((binding) => roles.includes(binding.role) && fits(binding.playbooks, right.playbook) && fits(binding.clusters, right.cluster))
 }
 
-/** fits: in a pattern, * stands for any characters and ? for one. */
-function fits(patterns: string[], name: string | undefined): boolean {
-  return name === undefined || patterns.some((pattern) => new RegExp(`^${pattern.replace(/[.]/g, '\\.').replaceAll('*', '.*').replaceAll('?', '.')}$`).test(name))
-}
+const fits = (patterns: string[], name: string | undefined): boolean => name === undefined || matches(patterns, name)

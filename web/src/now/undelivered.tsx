@@ -30,7 +30,7 @@ export function Undelivered(): JSX.Element | null {
           {name: 'Run', cell: (one) => <a href={'/runs/' + one.run_id}>{one.playbook}</a>, width: 200},
           {name: 'Cluster', cell: (one) => one.cluster, width: 140},
           {name: 'Why', cell: (one) => one.undelivered!.reason, grows: true},
-          {name: 'Since', cell: (one) => <Ago ts={one.undelivered!.since_ts} />, wide: true, width: 130},
+          {name: 'Since', cell: (one) => <Ago ts={one.undelivered!.since_ts} />, when: true, width: 130},
           {name: 'Change', cell: (one) => <Send of={one} send={() => setAgain(one)} />, width: 130},
         ]}
       />

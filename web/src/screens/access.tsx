@@ -1,4 +1,5 @@
 import type {JSX} from 'preact'
+import {useState} from 'preact/hooks'
 import {Bindings} from '../access/bindings'
 import {readHeld, Rights, type Held} from '../access/rights'
 import {Tokens} from '../access/tokens'
@@ -59,12 +60,21 @@ function You({who, held}: Self): JSX.Element {
 /** Others are who else has access: tokens are for who may grant everything. */
 function Others({tokens}: {tokens: boolean}): JSX.Element {
   const bindings = useLoaded('bindings', () => read<List<Binding>>('/bindings'), 10_000)
+  const [newcomer, setNewcomer] = useState<string>()
   const items = bindings.value.value?.items
   return (
     <>
       <Problems of={[bindings]} />
-      {items && <Bindings bindings={items} again={bindings.again} />}
-      {tokens && <Tokens bindings={items ?? []} />}
+      {items && <Bindings bindings={items} again={bindings.again} needsToken={setNewcomer} />}
+      {tokens ? (
+        <Tokens bindings={items ?? []} newcomer={newcomer} />
+      ) : (
+        newcomer && (
+          <p class="warning" role="status">
+            {newcomer} has a role now, and needs a token to log in. An admin of all clusters and playbooks can create one.
+          </p>
+        )
+      )}
     </>
   )
 }

@@ -100,7 +100,7 @@ function About({run_id, playbook, cluster, node, stage, objects}: AuditEntry['ta
   const parts = [stage && 'stage ' + stage, node && 'node ' + node, objects?.join(', ')].filter(Boolean)
   return (
     <>
-      {run_id ? <a href={'/runs/' + run_id}>{playbook ?? 'run'}</a> : playbook}
+      {run_id ? <a class="in-text" href={'/runs/' + run_id}>{playbook ?? 'run'}</a> : playbook}
       {(run_id || playbook) && parts.length > 0 && ', '}
       {parts.join(', ')}
       {cluster && ` on ${cluster}`}

@@ -109,7 +109,7 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
               ...(hasLag ? [{name: 'Lag', cell: greatestLag, wide: true, number: true}] : []),
               {name: 'Attributes', cell: (node) => pairs(node.attributes), wide: true},
               {name: 'Version', cell: (node) => node.store_version, wide: true},
-              {name: 'Last seen', cell: (node) => <LastSeen of={node} />, wide: true, number: true, width: 110},
+              {name: 'Last seen', cell: (node) => <LastSeen of={node} />, when: true, number: true, width: 110},
             ]}
           />
         </>

@@ -3,13 +3,13 @@ import {useMemo} from 'preact/hooks'
 import {pathWith, read} from '../api/client'
 import type {Cluster, List, Run} from '../api/types'
 import {RunLink} from '../campaigns/mark'
+import {Health} from '../clusters/health'
 import {LabelLinks, pathOf} from '../clusters/links'
 import {selects, termsOf} from '../clusters/selector'
 import {useLoaded} from '../data/load'
 import {openStates} from '../data/runs'
 import {ApplyButton} from '../playbooks/apply'
 import {go, query, setQuery} from '../router'
-import {Mark} from '../ui/mark'
 import {Problems} from '../ui/problems'
 import {State} from '../ui/state'
 import {isLong, Table} from '../ui/table'
@@ -30,6 +30,7 @@ function Clusters(): JSX.Element {
   }, [all, text, labels])
   const open = runs.value.value?.items.filter((run) => !run.campaign) ?? []
   const described = useMemo(() => all?.some((one) => one.description || one.labels), [all])
+  const anyGone = useMemo(() => all?.some((one) => one.present < one.nodes), [all])
   return (
     <>
       <div class="title">
@@ -68,7 +69,8 @@ function Clusters(): JSX.Element {
           columns={[
             {name: 'Cluster', cell: (cluster) => <a href={pathOf(cluster.cluster_id)}>{cluster.cluster_id}</a>, width: 240},
             {name: 'Nodes', cell: (cluster) => cluster.nodes.toLocaleString('en'), number: true, width: 70},
-            {name: 'Agents', cell: (cluster) => <Agents of={cluster} />, width: 150},
+            {name: 'Health', cell: (cluster) => <Health of={cluster} />, width: 150},
+            ...(anyGone ? [{name: 'Agents gone', cell: (cluster: Cluster) => cluster.nodes - cluster.present || '', number: true, wide: true}] : []),
             ...(described ? [{name: 'Labels and description', cell: (cluster: Cluster) => <><LabelLinks of={cluster.labels} within={selector} /> {cluster.description}</>, grows: true}] : []),
             {name: 'Runs in progress', cell: (cluster) => <Runs of={open.filter((run) => run.cluster === cluster.cluster_id)} shown={isLong(rows) ? 1 : shownRuns} />, grows: !described},
           ]}
@@ -76,12 +78,6 @@ function Clusters(): JSX.Element {
       )}
     </>
   )
-}
-
-function Agents({of}: {of: Cluster}): JSX.Element {
-  if (of.nodes === 0) return <Mark like="SKIPPED">none</Mark>
-  const gone = of.nodes - of.present
-  return gone ? <Mark like="INCOMPLETE">{gone.toLocaleString('en')} gone</Mark> : <Mark like="HEALTHY">all there</Mark>
 }
 
 function Runs({of, shown}: {of: Run[]; shown: number}): JSX.Element {

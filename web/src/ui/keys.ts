@@ -1,7 +1,9 @@
 // Keys that work everywhere, but not while somebody types or a dialog is open.
 
 export const keys: [string, string][] = [
-  ['/', 'find'],
+  ['/', 'jump to a node, cluster, playbook, run or command'],
+  ['Ctrl-K', 'the same, also while you type'],
+  ['f', 'filter this screen'],
   ['j k', 'next, previous row'],
   ['Enter', 'open the row'],
   ['n', 'next thing that needs a person'],
@@ -18,16 +20,25 @@ function step(selector: string, by: 1 | -1): void {
   next?.scrollIntoView({block: 'nearest'})
 }
 
-export function listenToKeys(help: () => void): void {
+export function listenToKeys(help: () => void, jump: () => void): void {
   addEventListener('keydown', (event) => {
     const target = event.target as HTMLElement
-    if (event.ctrlKey || event.metaKey || event.altKey || document.querySelector('dialog[open]')) return
+    if (event.defaultPrevented || event.altKey || document.querySelector('dialog[open]')) return
+    if (event.ctrlKey || event.metaKey) {
+      if (event.key !== 'k') return
+      event.preventDefault()
+      return jump()
+    }
+    if (target.isContentEditable) return
     if (target.closest('input, textarea, select')) {
       if (event.key === 'Escape') target.blur()
       return
     }
     switch (event.key) {
       case '/':
+        jump()
+        break
+      case 'f':
         document.querySelector<HTMLElement>('[data-find]')?.focus()
         break
       case 'j':

@@ -6,6 +6,8 @@ export interface Column<T> {
   cell: (row: T) => ComponentChildren
   /** Left out where the screen is narrow. */
   wide?: boolean
+  /** A time. Unlike a wide column it stays on a phone, with its name before it. */
+  when?: boolean
   /** Numbers are aligned on their right. */
   number?: boolean
   /** As much width as there is. */
@@ -76,8 +78,8 @@ export function Table<T>({label, columns, rows, id, open, selected, empty}: Prop
               onClick={open && ((event) => (event.target as Element).closest('a, button') || getSelection()?.toString() || open(row))}
             >
               {columns.map((column) => (
-                <td key={column.name} class={classOf(column)} data-name={column.number ? column.name : undefined}>
-                  {column.cell(row)}
+                <td key={column.name} class={classOf(column)} data-name={column.number || column.when ? column.name : undefined}>
+                  {column.grows ? column.cell(row) : <span class="fit">{column.cell(row)}</span>}
                 </td>
               ))}
             </tr>
@@ -94,5 +96,5 @@ function Space({rows}: {rows: number}): JSX.Element {
 }
 
 function classOf<T>(column: Column<T>): string | undefined {
-  return [column.wide && 'wide', column.number && 'number', column.grows && 'grows'].filter(Boolean).join(' ') || undefined
+  return [column.wide && 'wide', column.when && 'when', column.number && 'number', column.grows && 'grows'].filter(Boolean).join(' ') || undefined
 }

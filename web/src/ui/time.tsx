@@ -1,5 +1,6 @@
 import type {JSX} from 'preact'
 import {now, utc} from '../data/clock'
+import {stamp} from '../data/stamp'
 
 const units: [number, string][] = [
   [86400, 'd'],
@@ -20,28 +21,6 @@ export function span(ms: number): string {
     if (parts.length === 2) break
   }
   return parts.join(' ')
-}
-
-const pad = (n: number): string => String(n).padStart(2, '0')
-
-/** stamp is a time with its date, where that is not today's, and with its zone. */
-function stamp(ts: string | number, inUTC: boolean, full = false): string {
-  const at = new Date(ts)
-  const parts = inUTC
-    ? [at.getUTCFullYear(), at.getUTCMonth(), at.getUTCDate(), at.getUTCHours(), at.getUTCMinutes(), at.getUTCSeconds()]
-    : [at.getFullYear(), at.getMonth(), at.getDate(), at.getHours(), at.getMinutes(), at.getSeconds()]
-  const [year, month, day, hour, minute, second] = parts as [number, number, number, number, number, number]
-  const date = `${year}-${pad(month + 1)}-${pad(day)}`
-  const today = new Date()
-  const isToday = inUTC ? today.toISOString().startsWith(date) : today.toDateString() === at.toDateString()
-  const time = `${pad(hour)}:${pad(minute)}:${pad(second)}`
-  return (full || !isToday ? date + ' ' : '') + time + (full ? ' ' + zone(at, inUTC) : inUTC ? 'Z' : '')
-}
-
-function zone(at: Date, inUTC: boolean): string {
-  const offset = inUTC ? 0 : -at.getTimezoneOffset()
-  if (offset === 0) return 'UTC'
-  return `UTC${offset < 0 ? '−' : '+'}${pad(Math.floor(Math.abs(offset) / 60))}:${pad(Math.abs(offset) % 60)}`
 }
 
 const both = (ts: string | number): string => `${stamp(ts, true, true)}\n${stamp(ts, false, true)}`

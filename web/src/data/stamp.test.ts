@@ -1,0 +1,16 @@
+import assert from 'node:assert/strict'
+import {test} from 'node:test'
+import {restamp} from './stamp'
+
+process.env.TZ = 'Asia/Tokyo'
+
+test('times in sentences are shown in the chosen zone', () => {
+  const answer = () => ({items: [{waiting: {message: 'frozen; waiting until 2020-01-02T20:00:00Z.', until: '2020-01-02T20:00:00Z'}}]})
+  assert.deepEqual(restamp(answer(), false).items[0].waiting, {message: 'frozen; waiting until 2020-01-03 05:00:00.', until: '2020-01-02T20:00:00Z'})
+  assert.equal(restamp(answer(), true).items[0].waiting.message, 'frozen; waiting until 2020-01-02 20:00:00Z.')
+})
+
+test('what people wrote stays as it is', () => {
+  const answer = {args: {message: 'at 2020-01-02T20:00:00Z'}, message: 'no 2020-01-02T20:00:00Z.tar, "2020-01-02T20:00:00Z" or 2020-99-02T20:00:00Z'}
+  assert.deepEqual(restamp(structuredClone(answer), false), answer)
+})

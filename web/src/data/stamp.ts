@@ -1,0 +1,44 @@
+const pad = (n: number): string => String(n).padStart(2, '0')
+
+/** stamp is a time with its date, if that is not today's. With full, it always has its date and its zone. */
+export function stamp(ts: string | number, inUTC: boolean, full = false): string {
+  const at = new Date(ts)
+  const parts = inUTC
+    ? [at.getUTCFullYear(), at.getUTCMonth(), at.getUTCDate(), at.getUTCHours(), at.getUTCMinutes(), at.getUTCSeconds()]
+    : [at.getFullYear(), at.getMonth(), at.getDate(), at.getHours(), at.getMinutes(), at.getSeconds()]
+  const [year, month, day, hour, minute, second] = parts as [number, number, number, number, number, number]
+  const date = `${year}-${pad(month + 1)}-${pad(day)}`
+  const today = new Date()
+  const isToday = inUTC ? today.toISOString().startsWith(date) : today.toDateString() === at.toDateString()
+  const time = `${pad(hour)}:${pad(minute)}:${pad(second)}`
+  return (full || !isToday ? date + ' ' : '') + time + (full ? ' ' + zone(at, inUTC) : inUTC ? 'Z' : '')
+}
+
+function zone(at: Date, inUTC: boolean): string {
+  const offset = inUTC ? 0 : -at.getTimezoneOffset()
+  if (offset === 0) return 'UTC'
+  return `UTC${offset < 0 ? '−' : '+'}${pad(Math.floor(Math.abs(offset) / 60))}:${pad(Math.abs(offset) % 60)}`
+}
+
+/** A time as the server writes it, between words. One in quotes or in a file name is somebody's own text. */
+const serverTime = /(?<=^|[\s(])\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ(?=$|[\s)]|[,;:.](?:\s|$))/g
+const sentences = new Set(['message', 'consequence', 'detail'])
+/** Below these keys is what people or agents wrote. */
+const verbatim = new Set(['spec', 'args', 'params', 'payload', 'attributes', 'labels', 'data', 'approval'])
+
+/** restamp rewrites the times in the sentences of an answer as the page shows all others. It changes the answer in place. */
+export function restamp<T>(answer: T, inUTC: boolean): T {
+  if (typeof answer !== 'object' || answer === null) return answer
+  if (Array.isArray(answer)) {
+    for (const item of answer) restamp(item, inUTC)
+    return answer
+  }
+  const fields = answer as Record<string, unknown>
+  for (const key in fields) {
+    const value = fields[key]
+    if (typeof value !== 'string') {
+      if (!verbatim.has(key)) restamp(value, inUTC)
+    } else if (sentences.has(key)) fields[key] = value.replace(serverTime, (ts) => (Number.isNaN(Date.parse(ts)) ? ts : stamp(ts, inUTC)))
+  }
+  return answer
+}

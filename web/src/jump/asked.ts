@@ -1,0 +1,21 @@
+import {signal} from '@preact/signals'
+import {useEffect} from 'preact/hooks'
+import {visits} from '../router'
+
+const asked = signal<{command: string; visit: number} | undefined>()
+
+/** askFor has the screen that was just visited open the dialog of a command, once it can. Nothing is carried out without that dialog. */
+export function askFor(command: string): void {
+  asked.value = {command, visit: visits.peek()}
+}
+
+/** useAsked calls open when the reader has jumped to one of these commands. */
+export function useAsked(commands: string[], open: (command: string) => void): void {
+  const wish = asked.value
+  const command = wish?.visit === visits.value && commands.includes(wish.command) ? wish.command : undefined
+  useEffect(() => {
+    if (command === undefined) return
+    asked.value = undefined
+    open(command)
+  }, [command])
+}

@@ -1,0 +1,26 @@
+/** wordsOf splits what was typed. A slash separates too, as in shop/node-1. */
+export const wordsOf = (text: string): string[] => text.toLowerCase().split(/[\s/]+/).filter(Boolean).slice(0, 8)
+
+/** Ranks of a name, the best first. */
+export const [equal, begins, contains, elsewhere] = [0, 1, 2, 3]
+
+/** rankOf says how well the words fit a name; they may also be in the rest. It is undefined if a word is in neither. */
+export function rankOf(words: string[], name: string, rest = ''): number | undefined {
+  const lower = name.toLowerCase()
+  const all = lower + ' ' + rest.toLowerCase()
+  if (!words.every((word) => all.includes(word))) return undefined
+  if (words.includes(lower) || words.join(' ') === lower) return equal
+  if (words.some((word) => lower.startsWith(word))) return begins
+  return words.some((word) => lower.includes(word)) ? contains : elsewhere
+}
+
+/** best returns the items that fit, the best first. Equal ones keep their order. */
+export function best<T>(items: T[], rank: (item: T) => number | undefined, most: number): {item: T; rank: number}[] {
+  return items
+    .flatMap((item) => {
+      const found = rank(item)
+      return found === undefined ? [] : [{item, rank: found}]
+    })
+    .sort((a, b) => a.rank - b.rank)
+    .slice(0, most)
+}

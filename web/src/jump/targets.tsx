@@ -1,0 +1,186 @@
+import type {ComponentChildren} from 'preact'
+import {useEffect, useMemo, useState} from 'preact/hooks'
+import {pathWith, read} from '../api/client'
+import type {Revision} from '../api/documents'
+import type {Cluster, List, Offer, Run} from '../api/types'
+import {Health} from '../clusters/health'
+import {pathOf} from '../clusters/links'
+import {selectorText} from '../clusters/selector'
+import {useAll} from '../data/all'
+import {utc} from '../data/clock'
+import {useLast, useLoaded} from '../data/load'
+import {useMaySomewhere} from '../data/rights'
+import {capital, isFinal, needsApproval, openStates, placeOf} from '../data/runs'
+import {theme, themes} from '../data/theme'
+import {screens} from '../screens'
+import {State} from '../ui/state'
+import {Ago} from '../ui/time'
+import {begins, best, elsewhere, equal, rankOf} from './rank'
+
+/** Target is something that the reader can jump to: an address, perhaps with the dialog of a command there, or an action. */
+export interface Target {
+  id: string
+  name: string
+  about?: ComponentChildren
+  to?: string
+  command?: string
+  act?: () => void
+  rank: number
+}
+
+export interface Group {
+  title: string
+  targets: Target[]
+  /** More fit than are shown. */
+  more?: boolean
+}
+
+interface NodeHead {
+  cluster_id: string
+  node_id: string
+  status: string
+  disabled?: boolean
+}
+
+/** most is how many targets a group shows. */
+const most = 6
+/** pause is how long typing has to stop before the server is asked. */
+const pause = 120
+const verbs = ['approve', 'reject', 'pause', 'resume', 'retry', 'cancel']
+const wholeID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/
+
+const titleOf = (run: Run): string => `${run.playbook.name} on ${placeOf(run)}`
+const rankOfRun = (words: string[], run: Run): number | undefined => {
+  if (words.length === 1 && words[0]!.length >= 6 && run.id.startsWith(words[0]!)) return equal
+  const rank = rankOf(words, run.playbook.name, [run.cluster, run.reason, run.requested_by, run.state].join(' '))
+  return rank === undefined ? undefined : Math.max(rank, begins) // a playbook of that name comes first
+}
+
+/** useTargets finds what fits the words, the group with the best target first. pending is true while answers for these words are missing. */
+export function useTargets(words: string[], help: () => void): {groups: Group[]; pending: boolean; problem: string | undefined} {
+  const typed = words.join(' ')
+  const [settled, setSettled] = useState(typed)
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(typed), pause)
+    return () => clearTimeout(timer)
+  }, [typed])
+
+  const clusters = useLoaded('clusters', () => read<List<Cluster>>('/clusters'), 0)
+  const playbooks = useAll<Revision>('/playbooks', {}, 60_000)
+  const open = useLoaded('open', () => read<List<Run>>('/runs', {state: openStates.join(), children: 'true', limit: 500}), 0)
+  const recent = useLoaded('recent', () => read<List<Run>>('/runs', {limit: 100}), 0)
+  const nodes = useLoaded('nodes ' + settled, async () => (settled ? read<{items: NodeHead[]; more?: boolean}>('/nodes', {find: settled, limit: most}) : {items: [], more: false}), 0)
+  const older = useLoaded('runs ' + settled, () => findRuns(settled), 0)
+  const foundNodes = useLast(nodes.value.value)
+  const foundRuns = useLast(older.value.value)
+  const runs = useMemo(
+    () => [...new Map([...(open.value.value?.items ?? []), ...(recent.value.value?.items ?? []), ...(foundRuns ?? [])].map((run) => [run.id, run])).values()],
+    [open.value.value, recent.value.value, foundRuns],
+  )
+
+  // Only the server knows which commands a run takes from this reader. It is asked about the run on the screen, or those named after a verb.
+  const [first = '', ...others] = settled.split(' ')
+  const here = location.pathname.split('/')[2]
+  const hasVerb = first.length >= 3 && verbs.some((verb) => verb.startsWith(first))
+  const candidates = runs.filter((run) => (hasVerb ? mayTake(run, first) && rankOfRun(others, run) !== undefined : run.id === here))
+  const commanded = best(candidates, (run) => (run.id === here ? 0 : 1), most).map(({item}) => item)
+  const offers = useLoaded('offers ' + commanded.map((run) => run.id).join(), () => Promise.all(commanded.map(commandsOf)), 0)
+  const may = {start: useMaySomewhere({permission: 'start'}), audit: useMaySomewhere({permission: 'audit'}), grant: useMaySomewhere({permission: 'grant'})}
+
+  const books = playbooks.value.value ?? []
+  const commands: Omit<Target, 'rank' | 'id'>[] = [
+    ...(offers.value.value?.flat() ?? []),
+    ...screens.filter((screen) => screen.listed && (!screen.needs || may[screen.needs])).map((screen) => ({name: 'Go to ' + screen.title, to: screen.path})),
+    ...(may.start && typed ? books.map(({name}) => ({name: `Start ${name}…`, to: pathWith('/start', {playbook: name})})) : []),
+    ...(may.grant ? [{name: 'Give a role…', to: '/access', command: 'bind'}] : []),
+    {name: utc.value ? 'Show local times' : 'Show times in UTC', act: () => (utc.value = !utc.value)},
+    ...themes.map(([scheme, name]) => ({name: 'Colours: ' + name, act: () => (theme.value = scheme)})),
+    {name: 'Show the keys', act: help},
+  ]
+
+  const group = <T,>(title: string, items: T[], rank: (item: T) => number | undefined, target: (item: T) => Omit<Target, 'rank' | 'id'>, limit = most): Group => {
+    const found = best(items, rank, limit + 1)
+    const targets = found.slice(0, limit).map(({item, rank}) => {
+      const made = target(item)
+      return {...made, rank, id: [title, made.name, made.to].join()}
+    })
+    return {title, targets, more: found.length > limit}
+  }
+  const groups = [
+    group(
+      'Clusters',
+      typed ? (clusters.value.value?.items ?? []) : [],
+      (one) => rankOf(words, one.cluster_id, `${selectorText(one.labels ?? {})} ${one.description ?? ''}`),
+      (one) => ({name: one.cluster_id, about: <Health of={one} />, to: pathOf(one.cluster_id)}),
+    ),
+    group(
+      'Playbooks',
+      typed ? books : [],
+      (one) => rankOf(words, one.name, one.spec.description),
+      (one) => ({name: one.name, about: one.spec.description, to: '/playbooks/' + encodeURIComponent(one.name)}),
+    ),
+    {
+      ...group(
+        'Nodes',
+        typed ? (foundNodes?.items ?? []) : [],
+        (one) => rankOf(words, one.node_id, one.cluster_id),
+        (one) => ({
+          name: one.node_id,
+          about: (
+            <>
+              {one.cluster_id} <State of={one.disabled ? 'DISABLED' : one.status} />
+            </>
+          ),
+          to: pathWith(pathOf(one.cluster_id), {node: one.node_id}),
+        }),
+      ),
+      more: foundNodes?.more,
+    },
+    group(
+      'Runs',
+      typed ? runs : runs.filter((run) => !isFinal(run) && !run.parent),
+      (run) => rankOfRun(words, run),
+      (run) => ({
+        name: titleOf(run),
+        about: (
+          <>
+            <Ago ts={run.created_ts} /> <State of={run.state} />
+          </>
+        ),
+        to: '/runs/' + run.id,
+      }),
+    ),
+    group('Commands', commands, ({name}) => rankOf(words, name.replace(/^Go to /, ''), 'go to'), (one) => one, typed ? most : 12),
+  ]
+    .filter(({targets}) => targets.length > 0)
+    .sort((a, b) => a.targets[0]!.rank - b.targets[0]!.rank)
+  if (typed) groups.push({title: 'Documentation', targets: [{id: 'docs', name: `Search for “${typed}”`, rank: elsewhere, act: () => location.assign(pathWith('/docs/', {q: typed}))}]})
+
+  const sources = [clusters, playbooks, open, recent, nodes, older, offers]
+  return {
+    groups,
+    pending: typed !== settled || sources.some((source) => !source.value.value && !source.problem.value),
+    problem: sources.find((source) => source.problem.value)?.problem.value?.message,
+  }
+}
+
+/** findRuns asks the server for runs that are too old to be among the recent ones. */
+async function findRuns(typed: string): Promise<Run[]> {
+  if (wholeID.test(typed)) return read<Run>('/runs/' + typed).then((run) => [run], () => [])
+  return []
+}
+
+/** mayTake leaves out the runs that cannot take a verb, of which this is the beginning. */
+function mayTake(run: Run, verb: string): boolean {
+  if (isFinal(run)) return run.state !== 'DONE' && 'retry'.startsWith(verb)
+  if ('approve'.startsWith(verb) || 'reject'.startsWith(verb)) return needsApproval(run)
+  if ('resume'.startsWith(verb)) return run.state.startsWith('PAUS') || Boolean(run.campaign)
+  return true
+}
+
+async function commandsOf(run: Run): Promise<Omit<Target, 'rank' | 'id'>[]> {
+  const {items} = await read<List<Offer>>(`/runs/${run.id}/commands`)
+  return verbs
+    .filter((verb) => items.some((offer) => offer.verb === verb))
+    .map((verb) => ({name: `${capital(verb)} ${titleOf(run)}…`, about: <State of={run.state} />, to: '/runs/' + run.id, command: verb}))
+}

@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict'
+import {test} from 'node:test'
+import {comingUntil, sorted, tilesOf} from './picture'
+
+const run = (id, state, more = {}) => ({id, state, cluster: 'a', counts: {}, created_ts: '2026-01-01T00:00:00Z', ...more})
+const ids = (runs) => runs.map((one) => one.id).join(' ')
+
+test('runs are divided by what they do, and queued ones stand in their order', () => {
+  const {person, running, queued} = sorted(
+    [
+      run('retried', 'PENDING', {queued_ts: '2026-01-02T00:00:00Z'}),
+      run('waits', 'PENDING'),
+      run('campaign', 'RUNNING', {campaign: {}}),
+      run('child', 'RUNNING', {parent: {run_id: 'campaign'}}),
+      run('orphan', 'RUNNING', {parent: {run_id: 'hidden'}}),
+      run('paused', 'PAUSED'),
+    ],
+    [run('unknown', 'FAILED', {counts: {UNKNOWN: 1}}), run('failed', 'FAILED'), run('paused', 'FAILED', {unsettled: 1})],
+  )
+  assert.deepEqual([person, running, queued].map(ids), ['paused unknown', 'campaign orphan', 'waits retried'])
+})
+
+test('tiles come by urgency, with the freezes that hold there', () => {
+  const clusters = [{cluster_id: 'shop-0'}, {cluster_id: 'shop-1', labels: {env: 'live'}}, {cluster_id: 'a', labels: {env: 'live'}}, {cluster_id: 'z', unhealthy: 1}]
+  const freezes = [{spec: {clusters: ['s*p-?'], selector: {env: 'live'}}, now: {holds: true}}, {spec: {clusters: ['*']}, now: {holds: false}}]
+  const tiles = tilesOf(clusters, freezes, [run('1', 'PENDING'), run('2', 'RUNNING')])
+  assert.deepEqual(tiles.map((tile) => [tile.cluster.cluster_id, tile.freezes.length, ids(tile.runs)]), [['z', 0, ''], ['a', 0, '2 1'], ['shop-1', 1, ''], ['shop-0', 0, '']])
+})
+
+test('what comes later, or never, is left out', () => {
+  const schedules = [{next_ts: '2026-01-01T03:00:00Z'}, {next_ts: '2026-01-03T00:00:00Z'}, {}]
+  const coming = comingUntil(Date.parse('2026-01-02'), schedules, [{now: {holds: true, until_ts: '2026-01-01T02:00:00Z'}}, {now: {holds: true}}])
+  assert.deepEqual(coming.map(({ts}) => ts), ['2026-01-01T02:00:00Z', '2026-01-01T03:00:00Z'])
+})

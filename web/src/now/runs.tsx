@@ -1,0 +1,102 @@
+import type {ComponentChildren, JSX} from 'preact'
+import {pathWith, read} from '../api/client'
+import type {List, Run, RunNode} from '../api/types'
+import {RunLink} from '../campaigns/mark'
+import {useLoaded} from '../data/load'
+import {count, isFinal, needsApproval, placeOf, sentence, unitOf} from '../data/runs'
+import {isOwn} from '../data/status'
+import {go} from '../router'
+import {Bar} from '../ui/progress'
+import {Said} from '../ui/said'
+import {State} from '../ui/state'
+import {Table} from '../ui/table'
+import {Ago} from '../ui/time'
+import {Part} from './part'
+import {needsPerson, unknownOf} from './picture'
+
+/** maxNamed is up to how many runs their unknown nodes are named: that takes a request for each. */
+const maxNamed = 20
+
+interface Props {
+  title: string
+  runs: Run[]
+  /** The names of the columns that say why, and when. */
+  why: string
+  when: string
+  needs?: boolean
+  empty?: ComponentChildren
+}
+
+/** Runs is one list of runs on Now. */
+export function Runs({title, runs, why, when, needs, empty}: Props): JSX.Element {
+  return (
+    <Part title={title} rows={runs} needs={needs}>
+      {(rows) => (
+        <Table
+          label={title}
+          rows={rows}
+          id={(run) => run.id}
+          open={(run) => go('/runs/' + run.id)}
+          empty={empty}
+          columns={[
+            {name: 'State', cell: (run) => <State of={needsApproval(run) ? 'PENDING_APPROVE' : run.state} />, width: 140},
+            {name: 'Run', cell: (run) => <RunLink run={run} />, width: 150},
+            {name: 'Cluster', cell: placeOf, width: 100},
+            {name: why, cell: (run) => <Why run={run} needs={needs} named={rows.length <= maxNamed} />, grows: true},
+            {name: 'Progress', cell: (run) => <Bar counts={run.counts} />, wide: true, width: 92},
+            {name: when, cell: (run) => <Ago ts={sinceOf(run)} />, when: true, width: 120},
+          ]}
+        />
+      )}
+    </Part>
+  )
+}
+
+function sinceOf(run: Run): string {
+  if (isFinal(run) && run.end_ts) return run.end_ts
+  return (needsPerson(run) ? run.waiting?.since : run.state === 'PENDING' ? run.queued_ts : run.start_ts) ?? run.created_ts
+}
+
+function Why({run, needs, named}: {run: Run; needs: boolean | undefined; named: boolean}): JSX.Element {
+  return (
+    <>
+      {needs && (
+        <div class="to-do">
+          <ToDo run={run} named={named} />
+        </div>
+      )}
+      <Said text={sentence(run)} />
+    </>
+  )
+}
+
+function ToDo({run, named}: {run: Run; named: boolean}): JSX.Element {
+  if (needsApproval(run)) return <>{isOwn(run) ? 'Have somebody else approve it' : 'Approve or reject it'}</>
+  if (run.campaign?.attention_total) return <>Look at {count(run.campaign.attention_total, 'waiting run')}</>
+  if (unknownOf(run) === 0) return <>Resume or cancel it</>
+  return (
+    <>
+      Look at {count(unknownOf(run), unitOf(run))} with an unknown result{named && <Unknown run={run} />}
+    </>
+  )
+}
+
+/** Unknown links to the first nodes of a run whose end is unknown. */
+function Unknown({run}: {run: Run}): JSX.Element {
+  const nodes = useLoaded(`unknown ${run.id} ${run.counts.UNKNOWN}`, () => read<List<RunNode>>(`/runs/${run.id}/nodes`, {state: 'UNKNOWN', limit: 3}), 0)
+  const names = nodes.value.value?.items.map(({node}) => node) ?? []
+  if (names.length === 0 && run.waiting?.for === 'unsettled' && run.waiting.node) names.push(run.waiting.node)
+  return (
+    <>
+      {names.map((node, i) => (
+        <span key={node}>
+          {i ? ', ' : ': '}
+          <a class="in-text" href={pathWith('/runs/' + run.id, {node})}>
+            {node}
+          </a>
+        </span>
+      ))}
+      {names.length > 0 && unknownOf(run) > names.length && ', …'}
+    </>
+  )
+}

@@ -1,0 +1,110 @@
+import type {JSX} from 'preact'
+import {pathWith} from '../api/client'
+import {Health} from '../clusters/health'
+import {pathOf} from '../clusters/links'
+import {count, needsApproval} from '../data/runs'
+import {query, setQuery} from '../router'
+import {Bar} from '../ui/progress'
+import {Sign, wordsOf} from '../ui/state'
+import {Time} from '../ui/time'
+import {More} from './part'
+import {kinds, needsPerson, type Tile} from './picture'
+
+/** shown is how many tiles there are until the reader asks for all. */
+const shown = 10
+const shownRuns = 2
+
+const signs: Record<string, string> = {unhealthy: 'UNHEALTHY', busy: 'RUNNING', frozen: 'PAUSED', quiet: 'HEALTHY'}
+
+export const showsAllTiles = (): boolean => query.value.has('all')
+
+/** Tiles are the clusters, the most urgent first. If there are many, they are counted by kind, and each count is a filter. */
+export function Tiles({tiles}: {tiles: Tile[]}): JSX.Element {
+  const many = tiles.length > shown
+  const chosen = Object.entries(kinds).find(([kind]) => many && kind === query.value.get('clusters'))
+  const fitting = chosen ? tiles.filter(chosen[1]) : tiles
+  const all = showsAllTiles()
+  const more = (all || fitting.length > shown) && <More all={all} of={fitting.length} set={(all) => setQuery({all: all ? 'clusters' : ''})} />
+  return (
+    <section>
+      <h2>
+        Clusters {tiles.length > 0 && <span class="soft">{tiles.length.toLocaleString('en')}</span>} {more}
+      </h2>
+      {many && (
+        <p class="kinds">
+          {Object.entries(kinds).map(([kind, is]) => (
+            <button key={kind} type="button" class="plain" aria-pressed={kind === chosen?.[0]} onClick={() => setQuery({clusters: kind === chosen?.[0] ? '' : kind})}>
+              <Sign state={signs[kind]!} />
+              <b>{tiles.filter(is).length.toLocaleString('en')}</b> {kind}
+            </button>
+          ))}
+        </p>
+      )}
+      {tiles.length === 0 ? (
+        <p class="empty">
+          No node has registered yet. See <a href="/docs/install">how to install agents</a>.
+        </p>
+      ) : (
+        <ul class="tiles">
+          {(all ? fitting : fitting.slice(0, shown)).map((tile) => (
+            <ClusterTile key={tile.cluster.cluster_id} tile={tile} />
+          ))}
+        </ul>
+      )}
+    </section>
+  )
+}
+
+function ClusterTile({tile}: {tile: Tile}): JSX.Element {
+  const {cluster, freezes, runs} = tile
+  const path = pathOf(cluster.cluster_id)
+  const tone = kinds.unhealthy(tile) ? 'bad' : runs.some(needsPerson) ? 'warn' : kinds.busy(tile) ? 'busy' : kinds.frozen(tile) ? 'warn' : ''
+  return (
+    <li class={'tile ' + tone}>
+      <h3>
+        <a href={path}>{cluster.cluster_id}</a> <span class="soft">{count(cluster.nodes, 'node')}</span>
+      </h3>
+      <div>
+        <Health of={cluster} />
+        {cluster.first_unhealthy && (
+          <a href={pathWith(path, {node: cluster.first_unhealthy})} title={cluster.first_unhealthy}>
+            {cluster.first_unhealthy}
+            {cluster.unhealthy! > 1 && ', …'}
+          </a>
+        )}
+      </div>
+      {freezes.slice(0, 1).map(({name, spec, now}) => (
+        <div key={name} title={spec.reason}>
+          <span class="state warn">
+            <Sign state="PAUSED" />
+            frozen
+          </span>
+          <a href={pathWith('/schedules', {freeze: name})}>{name}</a>
+          {freezes.length > 1 ? (
+            <span class="soft">and {freezes.length - 1} more</span>
+          ) : (
+            now?.until_ts && (
+              <span class="soft">
+                until <Time ts={now.until_ts} />
+              </span>
+            )
+          )}
+        </div>
+      ))}
+      {runs.slice(0, shownRuns).map((run) => {
+        const state = needsApproval(run) ? 'PENDING_APPROVE' : run.state
+        return (
+          <div key={run.id}>
+            <Sign state={state} />
+            <a href={'/runs/' + run.id} title={run.playbook.name}>
+              {run.playbook.name}
+            </a>
+            <span class="soft">{state === 'PENDING' ? 'queued' : wordsOf(state)}</span>
+            {state === 'RUNNING' && <Bar counts={run.counts} />}
+          </div>
+        )
+      })}
+      {runs.length > shownRuns && <a href={pathWith('/runs', {cluster: cluster.cluster_id})}>and {count(runs.length - shownRuns, 'more run')}</a>}
+    </li>
+  )
+}
