@@ -16,7 +16,7 @@ func TestACampaignIsRunFromThePage(t *testing.T) {
 	tab := openTab(t, openBrowser(t), in.link())
 
 	tab.click("Clusters")
-	tab.await("all agents are there", "document.body.innerText.match(/\\t2\\s+all there/g).length === 3")
+	tab.await("all nodes are healthy", "document.body.innerText.match(/\\t2\\s+all healthy/g).length === 3")
 	tab.click("engine=redis")
 	tab.awaitText("Clusters 3 of 5")
 	if selector := eval[string](tab, "new URLSearchParams(location.search).get('selector')"); selector != "engine=redis" {

@@ -47,7 +47,7 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/api/v1/clusters":
 		clusters := make([]any, l.clusters)
 		for i := range clusters {
-			clusters[i] = map[string]any{"cluster_id": fmt.Sprintf("shop-%04d", i), "nodes": 5, "present": 5, "description": "orders of a web shop",
+			clusters[i] = map[string]any{"cluster_id": fmt.Sprintf("shop-%04d", i), "nodes": 5, "present": 5, "unhealthy": i % 250 / 249, "description": "orders of a web shop",
 				"labels": map[string]string{"engine": []string{"redis", "postgres"}[i%2], "env": "production", "tier": fmt.Sprint(i % 5)}}
 		}
 		answer(map[string]any{"items": clusters, "next_cursor": ""})

@@ -40,7 +40,7 @@ func TestOnAPhoneEverythingIsInSight(t *testing.T) {
 	tab.awaitText("this action always fails")
 	tab.size(360, 740)
 	for path, ready := range map[string]string{
-		"/": "this action always fails", "/runs": "this action always fails", "/clusters": "all there", "/clusters/demo": "node-12", "/playbooks": "One node fails",
+		"/": "this action always fails", "/runs": "this action always fails", "/clusters": "all healthy", "/clusters/demo": "node-12", "/playbooks": "One node fails",
 		"/schedules": "peak season", "/audit": "start-run", "/access": "tokens named dev",
 	} {
 		tab.visit(in.url(path))
