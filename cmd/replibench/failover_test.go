@@ -4,6 +4,7 @@ package main
 
 import (
 	"encoding/json"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -28,5 +29,26 @@ func TestFailoverMeasuresTheTimeFromEachKillToTheNextDispatch(t *testing.T) {
 	}
 	if len(got.DispatchS) != 2 || got.MedianS <= 0 || got.MaxS < got.MedianS || got.Starts < 40 || got.Starts%40 != 0 {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestARunOverAgentsWithoutAPortIsMeasuredAndThenTheirMove(t *testing.T) {
+	programs := t.TempDir()
+	if out, err := exec.Command("go", "build", "-o", programs+string(filepath.Separator), "../replicore").CombinedOutput(); err != nil {
+		t.Fatalf("build: %v\n%s", err, out)
+	}
+	run := exec.CommandContext(t.Context(), os.Args[0], "run", "--store", testenv.MongoSet(t, 1).URL, "--programs", programs,
+		"--nodes", "60", "--replicas", "2", "--fan-outs", "1", "--kill", "-o", "json")
+	run.Stderr = os.Stderr
+	out, err := run.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got bench.Result
+	if err := json.Unmarshal(out, &got); err != nil {
+		t.Fatalf("%v in %s", err, out)
+	}
+	if r := got.Replicas; got.Starts != 60 || got.FloorS <= 0 || r == nil || r.Moved == 0 || r.Moved == 60 || r.MovedS > 60 {
+		t.Errorf("%s", out)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // TestMain runs the test's program as replibench where the command under test, or a test, starts it so.
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && (os.Args[1] == "fleet" || os.Args[1] == "idle") {
+	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-") {
 		main()
 		return
 	}

@@ -18,7 +18,7 @@ import (
 // connections divides the files that a process may open. Callers are operators, programs, other replicas, and agents until they are
 // upgraded. Agents can never take their share, nor that of the store, etcd and files.
 func connections(files int) (callers, agents int) {
-	callers = min(max(files/8, 64), 4096)
+	callers = min(max(files/8, 64), 12_000)
 	own := min(max(files/50, 64), 1024)
 	return callers, min(max(files-callers-own, 1), 100_000)
 }
