@@ -113,6 +113,18 @@ func (i *Interceptor) Runs(ctx context.Context, filter RunFilter, p Page) ([]rec
 	return page(ctx, i, "Runs", func() ([]record.Run, string, error) { return i.Store.Runs(ctx, filter, p) })
 }
 
+func (i *Interceptor) RunSummaries(ctx context.Context, filter RunFilter, p Page) ([]record.RunSummary, string, error) {
+	return page(ctx, i, "RunSummaries", func() ([]record.RunSummary, string, error) { return i.Store.RunSummaries(ctx, filter, p) })
+}
+
+func (i *Interceptor) NodeFailures(ctx context.Context, runID string, limit int) ([]record.NodeFailure, error) {
+	return result(ctx, i, "NodeFailures", func() ([]record.NodeFailure, error) { return i.Store.NodeFailures(ctx, runID, limit) })
+}
+
+func (i *Interceptor) NodeInRuns(ctx context.Context, node string, runIDs []string) ([]record.RunNode, error) {
+	return result(ctx, i, "NodeInRuns", func() ([]record.RunNode, error) { return i.Store.NodeInRuns(ctx, node, runIDs) })
+}
+
 func (i *Interceptor) RunNode(ctx context.Context, runID, node string) (record.RunNode, error) {
 	return result(ctx, i, "RunNode", func() (record.RunNode, error) { return i.Store.RunNode(ctx, runID, node) })
 }

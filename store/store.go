@@ -124,6 +124,13 @@ type Store interface {
 	Run(ctx context.Context, runID string) (record.Run, error)
 	// Runs pages through run heads (without Playbook.Spec), newest first: by created_ts, then by id.
 	Runs(ctx context.Context, filter RunFilter, page Page) ([]record.Run, string, error)
+	// RunSummaries pages through the summaries of runs, in the order of Runs. Its cursors hold a SummaryPosition. It ignores filter.Scan.
+	RunSummaries(ctx context.Context, filter RunFilter, page Page) ([]record.RunSummary, string, error)
+	// NodeFailures reads the FirstFailure of at most limit nodes of a run, by node name. An index finds them, however many nodes the run has.
+	// A run that does not exist has none.
+	NodeFailures(ctx context.Context, runID string, limit int) ([]record.NodeFailure, error)
+	// NodeInRuns reads the records that one node has in some runs, in any order. It skips runs that lack the node or do not exist.
+	NodeInRuns(ctx context.Context, node string, runIDs []string) ([]record.RunNode, error)
 	RunNode(ctx context.Context, runID, node string) (record.RunNode, error)
 	// RunNodes pages through a run's node records by node name. ErrNotFound where there is no such run.
 	RunNodes(ctx context.Context, runID string, states []record.NodeState, page Page) ([]record.RunNode, string, error)
@@ -178,19 +185,6 @@ type Cluster struct {
 	Unhealthy      int    `json:"unhealthy,omitempty"`
 	FirstUnhealthy string `json:"first_unhealthy,omitempty"`
 	Disabled       int    `json:"disabled,omitempty"`
-}
-
-// RunFilter selects runs; empty fields select all.
-type RunFilter struct {
-	IDs      []string
-	Cluster  string
-	Playbook string
-	States   []record.RunState
-	// Parent selects the children of a campaign's run. NoChildren leaves out the children of all.
-	Parent     string
-	NoChildren bool
-	// For selects the runs whose cluster and playbook the patterns of one of these bindings match.
-	For []record.Binding
 }
 
 // AuditFilter selects entries of the audit; empty fields select all.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -75,8 +76,11 @@ func (s *Store) existsWithTimeout(ctx context.Context, runID string) error {
 	return s.exists(ctx, runID)
 }
 
-// Maintain implements store.Store: it feeds Follow. Expiry is done by TTL indexes.
+// Maintain implements store.Store: it builds late indexes, and feeds Follow. Expiry is done by TTL indexes.
 func (s *Store) Maintain(ctx context.Context) error {
+	var building sync.WaitGroup
+	defer building.Wait()
+	building.Go(func() { s.buildLateIndexes(ctx) })
 	select {
 	case <-ctx.Done():
 		return nil

@@ -3,10 +3,7 @@ package mongo
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
-	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -47,71 +44,6 @@ func (s *Store) Run(ctx context.Context, runID string) (record.Run, error) {
 		return record.Run{}, fmt.Errorf("run %s: %w", runID, translate(err))
 	}
 	return run, nil
-}
-
-// anyOf selects runs whose cluster and playbook the patterns of one of the bindings match.
-func anyOf(bindings []record.Binding) bson.D {
-	matches := func(patterns []string) bson.D {
-		expressions := make(bson.A, len(patterns))
-		for i, pattern := range patterns {
-			text := strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(pattern))
-			expressions[i] = bson.Regex{Pattern: "^" + text + "$"}
-		}
-		return bson.D{{Key: "$in", Value: expressions}}
-	}
-	alternatives := make(bson.A, len(bindings))
-	for i := range bindings {
-		alternatives[i] = bson.D{{Key: "cluster", Value: matches(bindings[i].Clusters)}, {Key: "playbook.name", Value: matches(bindings[i].Playbooks)}}
-	}
-	return bson.D{{Key: "$or", Value: alternatives}}
-}
-
-// Runs implements store.Store.
-func (s *Store) Runs(ctx context.Context, filter store.RunFilter, page store.Page) ([]record.Run, string, error) {
-	ctx, cancel := withTimeout(ctx)
-	defer cancel()
-	const list = "runs"
-	after, ok, err := store.ParseCursor(list, page.Cursor)
-	if err != nil {
-		return nil, "", fmt.Errorf("list runs: %w", err)
-	}
-	where := bson.D{}
-	if len(filter.IDs) > 0 {
-		where = append(where, bson.E{Key: "_id", Value: bson.D{{Key: "$in", Value: filter.IDs}}})
-	}
-	if filter.Cluster != "" {
-		where = append(where, bson.E{Key: "cluster", Value: filter.Cluster})
-	}
-	if filter.Playbook != "" {
-		where = append(where, bson.E{Key: "playbook.name", Value: filter.Playbook})
-	}
-	if filter.Parent != "" {
-		where = append(where, bson.E{Key: "parent.run_id", Value: filter.Parent})
-	}
-	if filter.NoChildren {
-		where = append(where, bson.E{Key: "parent", Value: nil})
-	}
-	if len(filter.States) > 0 {
-		where = append(where, bson.E{Key: "state", Value: bson.D{{Key: "$in", Value: filter.States}}})
-	}
-	if len(filter.For) > 0 {
-		where = append(where, bson.E{Key: "$and", Value: bson.A{anyOf(filter.For)}})
-	}
-	if ok {
-		created := time.UnixMilli(after.Time)
-		where = append(where, bson.E{Key: "$or", Value: bson.A{
-			bson.D{{Key: "created_ts", Value: bson.D{{Key: "$lt", Value: created}}}},
-			bson.D{{Key: "created_ts", Value: created}, {Key: "_id", Value: bson.D{{Key: "$lt", Value: after.Key}}}},
-		}})
-	}
-	find := options.Find().SetProjection(withoutSpec).SetSort(bson.D{{Key: "created_ts", Value: -1}, {Key: "_id", Value: -1}})
-	runs, next, err := readPage(ctx, s.runs, where, find, page.Limit, func(run *record.Run) store.Position {
-		return store.Position{List: list, Time: run.CreatedTS.UnixMilli(), Key: run.ID}
-	})
-	if err != nil {
-		return nil, "", fmt.Errorf("list runs: %w", err)
-	}
-	return runs, next, nil
 }
 
 // RunNode implements store.Store.

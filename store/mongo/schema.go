@@ -26,6 +26,8 @@ type index struct {
 	expires int32 // seconds; 0: records do not expire by it
 	// earlier is the index of this name that the first released version has made, where that was another; Init replaces it.
 	earlier *index
+	// late is true if Maintain may build the index in place of Init: see late_indexes.go.
+	late bool
 }
 
 // collectionSchema is a collection that the database must have.
@@ -49,10 +51,12 @@ func (s *Store) schema(term record.Term) []collectionSchema {
 			runExpiry,
 			{name: "newest", keys: bson.D{{Key: "created_ts", Value: -1}, {Key: "_id", Value: -1}}},
 			{name: "newest_of_cluster", keys: bson.D{{Key: "cluster", Value: 1}, {Key: "created_ts", Value: -1}, {Key: "_id", Value: -1}}},
+			{name: "newest_of_playbook", late: true,
+				keys: bson.D{{Key: "playbook.name", Value: 1}, {Key: "created_ts", Value: -1}, {Key: "_id", Value: -1}, {Key: "cluster", Value: 1}}},
 			{name: "open", keys: bson.D{{Key: "open", Value: 1}}, partial: open,
 				earlier: &index{keys: bson.D{{Key: "open", Value: 1}, {Key: "created_ts", Value: 1}, {Key: "_id", Value: 1}}, partial: open}},
 		}},
-		{s.agents, []index{expiry}},
+		{s.agents, []index{expiry, {name: "failed", keys: failedKeys, partial: bson.D{everFailed}, late: true}}},
 		{s.events, []index{expiry}},
 		{s.deliveries, []index{expiry}},
 		{s.nodes, []index{{name: "by_name", keys: bson.D{{Key: "cluster_id", Value: 1}, {Key: "node_id", Value: 1}}, unique: true}}},
@@ -211,24 +215,39 @@ type existingIndex struct {
 	Expires *float64 `bson:"expireAfterSeconds"`
 }
 
-// compare lists how the indexes of a collection differ from what is wanted.
+// compare lists how the indexes of a collection differ from what is wanted. A large collection may lack its late indexes.
 func (s *Store) compare(ctx context.Context, want collectionSchema) ([]difference, error) {
-	name := want.collection.Name()
-	cursor, err := want.collection.Indexes().List(ctx)
+	all, err := listIndexes(ctx, want.collection)
 	if err != nil {
-		return nil, fmt.Errorf("list the indexes of %s: %w", name, err)
-	}
-	var all []existingIndex
-	if err := cursor.All(ctx, &all); err != nil {
-		return nil, fmt.Errorf("list the indexes of %s: %w", name, err)
+		return nil, err
 	}
 	var differences []difference
 	for _, index := range want.indexes {
-		if d, differs := compareIndex(want.collection, index, all); differs {
+		d, differs := compareIndex(want.collection, index, all)
+		if d.missing != nil && index.late {
+			large, err := isLarge(ctx, want.collection)
+			if err != nil {
+				return nil, err
+			}
+			differs = !large
+		}
+		if differs {
 			differences = append(differences, d)
 		}
 	}
 	return differences, nil
+}
+
+func listIndexes(ctx context.Context, collection *mongo.Collection) ([]existingIndex, error) {
+	var all []existingIndex
+	cursor, err := collection.Indexes().List(ctx)
+	if err == nil {
+		err = cursor.All(ctx, &all)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list the indexes of %s: %w", collection.Name(), err)
+	}
+	return all, nil
 }
 
 // compareIndex is how the index of a collection differs from what is wanted, if it does.

@@ -91,7 +91,7 @@ func andFor(c *conditions, bindings []record.Binding) {
 			}
 			return "(" + strings.TrimSuffix(strings.Repeat(column+" GLOB ? OR ", len(patterns)), " OR ") + ")"
 		}
-		alternatives = append(alternatives, matches("cluster", bindings[i].Clusters)+" AND "+matches("doc ->> '$.playbook.name'", bindings[i].Playbooks))
+		alternatives = append(alternatives, matches("cluster", bindings[i].Clusters)+" AND "+matches(playbookOfRun, bindings[i].Playbooks))
 	}
 	if len(alternatives) > 0 {
 		c.terms = append(c.terms, "("+strings.Join(alternatives, " OR ")+")")

@@ -33,39 +33,6 @@ func (s *Store) Run(ctx context.Context, runID string) (record.Run, error) {
 	return run, err
 }
 
-// Runs pages through runs, newest first.
-func (s *Store) Runs(ctx context.Context, filter store.RunFilter, page store.Page) ([]record.Run, string, error) {
-	var where conditions
-	if page.Cursor != "" {
-		var created int64
-		var id string
-		if err := parseCursor(page.Cursor, "runs", &created, &id); err != nil {
-			return nil, "", err
-		}
-		where.and("(created_ms, id) < (?, ?)", created, id)
-	}
-	if filter.Cluster != "" {
-		where.and("cluster = ?", filter.Cluster)
-	}
-	if filter.Playbook != "" {
-		where.and("doc ->> '$.playbook.name' = ?", filter.Playbook)
-	}
-	if filter.Parent != "" {
-		where.and("doc ->> '$.parent.run_id' = ?", filter.Parent)
-	}
-	if filter.NoChildren {
-		where.and("doc ->> '$.parent.run_id' IS NULL")
-	}
-	andFor(&where, filter.For)
-	andOneOf(&where, "id", filter.IDs)
-	andOneOf(&where, "state", filter.States)
-	var runs []record.Run
-	err := s.read(ctx, "list runs", "SELECT doc FROM playbook_runs_data WHERE "+where.String()+" ORDER BY created_ms DESC, id DESC LIMIT ?",
-		append(where.args, limitOf(page)), appendJSON(&runs))
-	runs, next := trim(runs, page, func(last record.Run) string { return formatCursor("runs", last.CreatedTS.UnixMilli(), last.ID) })
-	return runs, next, err
-}
-
 // RunNode reads one node record.
 func (s *Store) RunNode(ctx context.Context, runID, node string) (record.RunNode, error) {
 	what := fmt.Sprintf("read node %s of run %s", node, runID)

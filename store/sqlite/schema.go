@@ -86,6 +86,8 @@ var indexes = []string{
 	"audit_expiring ON audit_data (expire_ms) WHERE expire_ms IS NOT NULL",
 	"playbook_runs_by_age ON playbook_runs_data (created_ms, id)",
 	"playbook_runs_by_cluster ON playbook_runs_data (cluster, created_ms, id)",
+	"playbook_runs_by_playbook ON playbook_runs_data (" + playbookOfRun + ", created_ms, id, cluster)",
+	"playbook_run_agents_failed ON playbook_run_agents_data (run_id, node) WHERE " + everFailed,
 	"playbook_runs_open ON playbook_runs_data (id) WHERE open",
 	"playbook_runs_finished ON playbook_runs_data (finish_ms) WHERE finish_ms IS NOT NULL",
 	"idempotency_keys_by_run ON idempotency_keys_data (run_id) WHERE run_id IS NOT NULL",

@@ -23,6 +23,8 @@ func (s *Store) Init(ctx context.Context) error {
 
 func (f *file) init(ctx context.Context, settings store.Config) error {
 	if f.ready.Load() {
+		// A new index of a large file may take longer than the caller waits. If that rolled it back, no later attempt would get further.
+		ctx := context.WithoutCancel(ctx)
 		return f.begin(ctx, func(w *writer) error {
 			if err := w.createMissing(ctx); err != nil { // of a file that an earlier version has made
 				return err

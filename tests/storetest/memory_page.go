@@ -62,31 +62,6 @@ func (m *Memory) OpenRuns(ctx context.Context) ([]record.Run, error) {
 	return open, err
 }
 
-// Runs pages through runs, newest first.
-func (m *Memory) Runs(ctx context.Context, filter store.RunFilter, page store.Page) ([]record.Run, string, error) {
-	var found []record.Run
-	var next string
-	err := m.locked(ctx, func() (err error) {
-		for _, kept := range m.runs {
-			run := &kept.run
-			if (len(filter.IDs) == 0 || slices.Contains(filter.IDs, run.ID)) &&
-				(filter.Cluster == "" || filter.Cluster == run.Cluster) &&
-				(filter.Playbook == "" || filter.Playbook == run.Playbook.Name) &&
-				(filter.Parent == "" || run.Parent != nil && run.Parent.RunID == filter.Parent) && (!filter.NoChildren || run.Parent == nil) &&
-				(len(filter.States) == 0 || slices.Contains(filter.States, run.State)) &&
-				(len(filter.For) == 0 || isFor(filter.For, run)) {
-				found = append(found, head(*run))
-			}
-		}
-		slices.SortFunc(found, func(a, b record.Run) int { return older(b, a) })
-		found, next, err = readPage("runs", found, page, func(run record.Run) string {
-			return descending(run.CreatedTS.UnixMilli()) + inverse(run.ID)
-		})
-		return err
-	})
-	return found, next, err
-}
-
 // isFor reports whether a run is of a cluster and a playbook that one of the bindings is for.
 func isFor(bindings []record.Binding, run *record.Run) bool {
 	matches := func(patterns []string, name string) bool {

@@ -102,6 +102,13 @@ var tests = []struct {
 	{"a cursor of another list is refused", badCursorIsRefused},
 	{"events are read after a number and up to a limit", eventsAreRead},
 
+	{"runs are found by their time and by parts of their texts", runsAreFoundByTimeAndText},
+	{"a search looks at a bounded number of runs, and its cursor continues it", searchIsBoundedAndContinued},
+	{"summaries are those of the runs", summariesAreThoseOfTheRuns},
+	{"the first failure of each node is found, also after a retry", failuresOutliveRetries},
+	{"statistics cover the last runs that a reader sees", statsCoverTheLastRuns},
+	{"what runs did to a node is paged", nodeRunsArePaged},
+
 	{"following delivers each event once and in order", followDeliversInOrder},
 	{"following ends with its context and with deliver's error", followEnds},
 	{"a replica follows what another one writes", replicaFollows},
