@@ -155,6 +155,7 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 	s.registerPlaybooks()
 	s.registerSchedules()
 	s.registerRuns()
+	s.registerStats()
 	s.registerCommands()
 	s.registerOffers()
 	s.registerConsequences()

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
@@ -161,15 +160,14 @@ func (s *server) readRuns(ctx context.Context, filter store.RunFilter, page stor
 	var items []record.Run
 	var next string
 	keep := visible(ctx, s, func(run *record.Run) (string, string) { return run.Cluster, run.Playbook.Name })
-	if keep != nil {
-		filter.For = access.Reading(callerOf(ctx), s.Directory.bindings())
-		for i := range filter.For { // so that the store also finds campaigns, whose cluster is *
-			filter.For[i].Clusters = append(slices.Clip(filter.For[i].Clusters), "?")
-		}
-	}
+	filter.For = s.reader(ctx).For
+	reads := 0
 	c := s.controller()
 	degraded, err := s.read(ctx, c != nil && page.Cursor == "", s.storeWait() != nil, func(ctx context.Context) (err error) {
 		items, next, err = readPage(page, keep, func(page store.Page) ([]record.Run, string, error) {
+			if reads++; filter.Scan > 0 && reads > searchReads {
+				return nil, page.Cursor, nil // ends the page
+			}
 			return s.Store.Runs(ctx, filter, page)
 		})
 		return err
@@ -178,9 +176,7 @@ func (s *server) readRuns(ctx context.Context, filter store.RunFilter, page stor
 		return list(withTexts(items, shownRun), next, err)
 	}
 	items = slices.DeleteFunc(c.CommittedRuns(), func(run record.Run) bool {
-		return keep != nil && !keep(&run) || filter.Cluster != "" && run.Cluster != filter.Cluster || filter.Playbook != "" && run.Playbook.Name != filter.Playbook ||
-			len(filter.States) > 0 && !slices.Contains(filter.States, run.State) ||
-			filter.NoChildren && run.Parent != nil || filter.Parent != "" && (run.Parent == nil || run.Parent.RunID != filter.Parent)
+		return keep != nil && !keep(&run) || !filter.Matches(&run)
 	})
 	output, err := list(withTexts(items[:min(len(items), page.Limit)], shownRun), "", nil)
 	if err == nil {

@@ -100,6 +100,7 @@ var needs = map[string]access.Permission{
 	"list-schedules": access.Read, "start-run-later": access.Start, "get-schedule": access.Read, "delete-schedule": access.Write, "suspend-schedule": access.Write, "resume-schedule": access.Write,
 	"list-freezes": access.Read, "get-freeze": access.Read, "delete-freeze": access.Write,
 	"start-run": access.Start, "plan": access.Start, "list-runs": access.Read, "get-run": access.Read, "list-run-nodes": access.Read, "get-run-node": access.Read, "list-events": access.Read,
+	"get-playbook-stats": access.Read, "list-node-runs": access.Read, "suggest-run-filters": access.Read,
 	"get-run-grid": access.Read, "show-run-live": access.Read,
 	"pause-run": access.Control, "resume-run": access.Control, "cancel-run": access.Control, "retry-run": access.Control, "resolve-node": access.Control,
 	"approve-run": access.Approve, "reject-run": access.Reject, "list-run-commands": access.Read,

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,10 +9,12 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/internal/calendar"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -156,7 +159,49 @@ type runsInput struct {
 	Children bool              `query:"children" doc:"Also list the runs that campaigns have started. A cluster or a campaign implies it."`
 	Campaign string            `query:"campaign" doc:"Only the children of the campaign's run with this id."`
 	State    []record.RunState `query:"state" doc:"One state or several, separated by commas."`
+
+	Since       string `query:"since" maxLength:"64" doc:"Only runs created at this time or later: an RFC 3339 time, or an age such as 7d or 12h."`
+	Until       string `query:"until" maxLength:"64" doc:"Only runs created before this time, written as for since."`
+	RequestedBy string `query:"requested_by" maxLength:"200" doc:"A part of the name of anybody who requested the run, in any case."`
+	Reason      string `query:"reason" maxLength:"200" doc:"A part of the run's reason, in any case."`
+	Search      string `query:"search" maxLength:"200" doc:"Up to 8 words. Each is a part of the run's playbook, cluster, reason or requested_by, in any case, or at least 6 characters that its id begins with."`
 	PageInput
+}
+
+// Bounds of a search for a part of a text. A page that reaches one may be short or empty, and has a cursor.
+const (
+	maxSearchWords = 8
+	searchScan     = 5000 // runs that one read of the store looks at
+	searchReads    = 3    // reads for one page
+)
+
+// filter checks the query, and returns what it selects.
+func (in *runsInput) filter(now time.Time) (store.RunFilter, error) {
+	filter := store.RunFilter{Cluster: in.Cluster, Playbook: in.Playbook, States: slices.Compact(slices.Sorted(slices.Values(in.State))), Parent: in.Campaign,
+		RequestedBy: strings.TrimSpace(in.RequestedBy), Reason: strings.TrimSpace(in.Reason), Words: strings.Fields(in.Search)}
+	if filter.HasText() {
+		filter.Scan = searchScan
+	}
+	past := func(name, value string, into *time.Time) (err error) {
+		if value == "" {
+			return nil
+		}
+		if *into, err = calendar.ParsePast(value, now); err != nil {
+			return fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("query.%s: %q %v", name, value, err))
+		}
+		return nil
+	}
+	err := cmp.Or(checkStates(in.State, record.RunStates), past("since", in.Since, &filter.Since), past("until", in.Until, &filter.Until),
+		checkTexts("query.requested_by", in.RequestedBy, "query.reason", in.Reason, "query.search", in.Search))
+	switch {
+	case err != nil:
+		return filter, err
+	case len(filter.Words) > maxSearchWords:
+		return filter, fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("query.search must have at most %d words", maxSearchWords))
+	case in.Since != "" && in.Until != "" && !filter.Since.Before(filter.Until):
+		return filter, fail(http.StatusBadRequest, codeBadRequest, "query.since must be before query.until")
+	}
+	return filter, nil
 }
 
 // checkStates rejects a state that does not exist: it would select nothing.
@@ -175,13 +220,13 @@ func checkStates[S ~string](states, all []S) error {
 }
 
 func (s *server) runs(ctx context.Context, in *runsInput) (*listOutput[record.Run], error) {
-	if err := checkStates(in.State, record.RunStates); err != nil {
+	filter, err := in.filter(record.Now())
+	if err != nil {
 		return nil, err
 	}
 	sees := s.sees(ctx)
 	seesCampaigns := sees == nil || sees(record.AllClusters, "*") // others would see neither a campaign nor its children
-	filter := store.RunFilter{Cluster: in.Cluster, Playbook: in.Playbook, States: in.State,
-		Parent: in.Campaign, NoChildren: seesCampaigns && !in.Children && in.Campaign == "" && in.Cluster == ""}
+	filter.NoChildren = seesCampaigns && !in.Children && in.Campaign == "" && in.Cluster == ""
 	return s.readRuns(ctx, filter, in.page())
 }
 

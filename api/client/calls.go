@@ -81,6 +81,11 @@ type RunFilter struct {
 	// The runs that campaigns have started are left out, unless Children, Campaign or Cluster is set. Campaign is the id of a run.
 	Children bool
 	Campaign string
+	// Since selects the runs that were created at this time or later, and Until those before it.
+	Since, Until time.Time
+	// RequestedBy and Reason are parts of these texts, in any case. Each word of Search is a part of the playbook, the cluster, the reason
+	// or the requester, or begins the id.
+	RequestedBy, Reason, Search string
 }
 
 // Keys of answers.
@@ -204,7 +209,13 @@ func (c *Client) Run(ctx context.Context, runID string) (record.Run, error) {
 
 // Runs lists runs, newest first.
 func (c *Client) Runs(ctx context.Context, filter RunFilter) ([]record.Run, error) {
-	query := queryOf(map[string]string{"cluster": filter.Cluster, "playbook": filter.Playbook, "state": strings.Join(filter.States, ","), "campaign": filter.Campaign})
+	query := queryOf(map[string]string{"cluster": filter.Cluster, "playbook": filter.Playbook, "state": strings.Join(filter.States, ","), "campaign": filter.Campaign,
+		"requested_by": filter.RequestedBy, "reason": filter.Reason, "search": filter.Search})
+	for name, at := range map[string]time.Time{"since": filter.Since, "until": filter.Until} {
+		if !at.IsZero() {
+			query.Set(name, at.UTC().Format(time.RFC3339Nano))
+		}
+	}
 	if filter.Children {
 		query.Set("children", "true")
 	}

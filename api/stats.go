@@ -1,0 +1,114 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
+)
+
+func (s *server) registerStats() {
+	register(s, huma.Operation{OperationID: "get-playbook-stats", Method: http.MethodGet, Path: "/playbooks/{name}/stats",
+		Summary: "Get the statistics of a playbook: how long its last runs took, and what failed"},
+		onKnown(access.Read, func(in *statsInput) access.Target { return access.Target{Playbook: in.Name} }), s.playbookStats)
+	register(s, huma.Operation{OperationID: "list-node-runs", Method: http.MethodGet, Path: "/clusters/{id}/nodes/{node}/runs",
+		Summary: "List what runs did to a node, the newest run first"},
+		onKnown(access.Read, func(in *nodeRunsInput) access.Target { return access.Target{Cluster: in.Cluster} }), s.nodeRuns)
+	register(s, huma.Operation{OperationID: "suggest-run-filters", Method: http.MethodGet, Path: "/run-suggestions",
+		Summary: "Suggest values to filter runs by: who requested the newest runs, and why"}, somewhere[suggestionsInput](access.Read), s.runSuggestions)
+}
+
+// reader limits a read of runs to those that the caller may see.
+func (s *server) reader(ctx context.Context) store.Reader {
+	reader := store.Reader{Sees: s.sees(ctx)}
+	if reader.Sees != nil {
+		reader.For = access.Reading(callerOf(ctx), s.Directory.bindings())
+		for i := range reader.For { // so that the store also finds campaigns, whose cluster is *
+			reader.For[i].Clusters = append(slices.Clip(reader.For[i].Clusters), "?")
+		}
+	}
+	return reader
+}
+
+type statsInput struct {
+	Name    string `path:"name"`
+	Cluster string `query:"cluster" maxLength:"200" doc:"Only runs on this cluster count."`
+	Limit   int    `query:"limit" default:"50" minimum:"1" maximum:"200" doc:"How many of the last runs count."`
+	Brief   bool   `query:"brief" doc:"Leave out the steps and nodes that fail."`
+}
+
+func (s *server) playbookStats(ctx context.Context, in *statsInput) (*oneOutput[record.PlaybookStats], error) {
+	if err := checkTexts("path.name", in.Name, "query.cluster", in.Cluster); err != nil {
+		return nil, err
+	}
+	stats, err := store.PlaybookStats(ctx, s.Store, store.StatsQuery{Reader: s.reader(ctx), Playbook: in.Name, Cluster: in.Cluster, Limit: in.Limit, Brief: in.Brief})
+	if err == nil && len(stats.Runs) == 0 {
+		if _, err = s.Store.Playbook(ctx, in.Name, 0); errors.Is(err, store.ErrNotFound) {
+			return nil, fail(http.StatusNotFound, "not_found", fmt.Sprintf("there is no playbook %q", in.Name))
+		}
+	}
+	for i := range stats.Steps {
+		stats.Steps[i].Last.Error = text.ForError(stats.Steps[i].Last.Error)
+	}
+	for i := range stats.Nodes {
+		stats.Nodes[i].Last.Error = text.ForError(stats.Nodes[i].Last.Error)
+	}
+	return &oneOutput[record.PlaybookStats]{Body: stats}, err
+}
+
+type nodeRunsInput struct {
+	Cluster string `path:"id"`
+	Node    string `path:"node"`
+	PageInput
+}
+
+// maxNodeRuns bounds a page of a node's runs.
+const maxNodeRuns = 100
+
+func (s *server) nodeRuns(ctx context.Context, in *nodeRunsInput) (*listOutput[record.NodeRun], error) {
+	if err := checkTexts("path.id", in.Cluster, "path.node", in.Node); err != nil {
+		return nil, err
+	}
+	node := nodeInput{in.Cluster, in.Node}
+	items, next, err := store.NodeRuns(ctx, s.Store, s.reader(ctx), node.key(), store.Page{Limit: min(in.Limit, maxNodeRuns), Cursor: in.Cursor})
+	if err == nil && len(items) == 0 && in.Cursor == "" { // a forgotten node keeps its history
+		if _, err = s.Store.Node(ctx, node.key()); errors.Is(err, store.ErrNotFound) {
+			return nil, s.otherCase(ctx, &node)
+		}
+	}
+	for i := range items {
+		items[i].Error = text.ForError(items[i].Error)
+	}
+	return list(items, next, err)
+}
+
+type suggestionsInput struct {
+	Cluster  string `query:"cluster" maxLength:"200" doc:"Only from runs on this cluster."`
+	Playbook string `query:"playbook" maxLength:"200" doc:"Only from runs of this playbook."`
+}
+
+func (s *server) runSuggestions(ctx context.Context, in *suggestionsInput) (*oneOutput[record.RunSuggestions], error) {
+	if err := checkTexts("query.cluster", in.Cluster, "query.playbook", in.Playbook); err != nil {
+		return nil, err
+	}
+	suggestions, err := store.RunSuggestions(ctx, s.Store, s.reader(ctx), store.RunFilter{Cluster: in.Cluster, Playbook: in.Playbook})
+	return &oneOutput[record.RunSuggestions]{Body: suggestions}, err
+}
+
+// checkTexts refuses a text that a store cannot look for. Its arguments are pairs of a place in the request and the text there.
+func checkTexts(pairs ...string) error {
+	for pair := range slices.Chunk(pairs, 2) {
+		if err := record.CheckText(pair[1]); err != nil {
+			return fail(http.StatusBadRequest, codeBadRequest, pair[0]+" "+err.Error())
+		}
+	}
+	return nil
+}
