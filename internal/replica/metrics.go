@@ -18,7 +18,7 @@ import (
 )
 
 // metrics are a replica's own; each replica has a registry, so that several fit into a process. No label has more values
-// than there are clusters.
+// than there are clusters, or than maxMeasuredPlaybooks.
 type metrics struct {
 	registry       *prometheus.Registry
 	leading, term  prometheus.Gauge
@@ -35,6 +35,7 @@ type metrics struct {
 	etcdErrors     *prometheus.CounterVec // call, code
 	schedules      *prometheus.CounterVec // state, reason
 	told, notTold  *prometheus.CounterVec // hook
+	playbooks      *playbookMetrics
 }
 
 // takeoverBuckets and commitBuckets are in seconds.
@@ -44,11 +45,13 @@ var (
 )
 
 // newMetrics makes the metrics of a replica. stats returns false while the replica does not lead.
-func newMetrics(storeUnavailable func() bool, stats func() (controller.Stats, bool), credentials certificates) *metrics {
+func newMetrics(storeUnavailable func() bool, stats func() (controller.Stats, bool), credentials certificates, playbooks *playbookMetrics) *metrics {
 	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: "replicante_" + name, Help: help}, labels)
 	}
 	m := &metrics{
+		playbooks: playbooks,
+
 		registry: prometheus.NewRegistry(),
 		leading:  prometheus.NewGauge(prometheus.GaugeOpts{Name: "replicante_leading", Help: "1 while this replica leads."}),
 		term:     prometheus.NewGauge(prometheus.GaugeOpts{Name: "replicante_term", Help: "The latest term that this replica began."}),
@@ -78,7 +81,7 @@ func newMetrics(storeUnavailable func() bool, stats func() (controller.Stats, bo
 	}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		m.leading, m.term, m.takeovers, m.takeover, m.takeoverPhases, m.losses, m.ended, m.rollbacks, m.commits, m.commit, m.dispatches,
-		m.storeErrors, m.etcdErrors, m.schedules, m.told, m.notTold, statsCollector{stats}, credentials,
+		m.storeErrors, m.etcdErrors, m.schedules, m.told, m.notTold, statsCollector{stats}, credentials, playbooks,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "replicante_store_unavailable",
 			Help: "1 while the primary store does not answer this replica."}, func() float64 {
 			if storeUnavailable() {
@@ -157,7 +160,10 @@ func (s countedStore) Commit(ctx context.Context, term int64, commit record.Comm
 	s.m.commits.WithLabelValues("ok").Inc()
 	for i := range commit.Events {
 		switch commit.Events[i].Type {
+		case record.EventRunRetried:
+			s.m.playbooks.runChanged(commit.Run.Playbook.Name)
 		case record.EventRunFinished:
+			s.m.playbooks.runChanged(commit.Run.Playbook.Name)
 			if commit.Run.Campaign == nil {
 				s.m.ended.WithLabelValues(string(commit.Run.State)).Inc()
 			}

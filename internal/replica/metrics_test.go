@@ -55,6 +55,9 @@ func metricsCount(t *testing.T, i *installation) {
 	eventually(t, "the nodes are counted as healthy", func() bool {
 		return scrape(t, leader)[`replicante_nodes{cluster="c",status="HEALTHY"}`] == 2
 	})
+	eventually(t, "the run is in the metrics of its playbook", func() bool {
+		return scrape(t, leader)[`replicante_playbook_last_runs{playbook="ping",state="DONE"}`] == 1
+	})
 	got := scrape(t, leader)
 	for name, want := range map[string]float64{
 		"replicante_leading": 1, "replicante_term": 1, "replicante_takeovers_total": 1, "replicante_takeover_seconds_count": 1,
@@ -79,7 +82,7 @@ func metricsCount(t *testing.T, i *installation) {
 		t.Errorf("a follower leads: %v", got)
 	}
 	for name := range got {
-		for _, ofLeader := range []string{"replicante_nodes", "replicante_runs{", "replicante_mailbox", "replicante_dispatcher", "replicante_effects"} {
+		for _, ofLeader := range []string{"replicante_nodes", "replicante_runs{", "replicante_mailbox", "replicante_dispatcher", "replicante_effects", "replicante_playbook"} {
 			if strings.HasPrefix(name, ofLeader) {
 				t.Errorf("a follower counts %s", name)
 			}

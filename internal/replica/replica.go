@@ -111,7 +111,8 @@ func New(config Config) *Replica {
 		raisedTerm: map[record.NodeKey]bool{}, readiness: readiness{token: make(chan struct{}, 1)},
 	}
 	r.metrics = newMetrics(r.storeUnavailable, r.stats, certificates{config.Credentials,
-		&etcd.MemberCertificates{Endpoints: config.Etcd.Endpoints, TLS: config.Credentials.Etcd.ByName}})
+		&etcd.MemberCertificates{Endpoints: config.Etcd.Endpoints, TLS: config.Credentials.Etcd.ByName}},
+		&playbookMetrics{source: r.leadingStore, unavailable: r.storeUnavailable})
 	r.metrics.registry.MustRegister(hubCollector{func() *tunnel.Hub { return r.hub }})
 	r.history = &leadershipLog{log: r.log, metrics: r.metrics}
 	return r
