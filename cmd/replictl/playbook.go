@@ -11,7 +11,7 @@ import (
 )
 
 func (t *tool) playbook() *cobra.Command {
-	return group("playbook", "Show stored playbooks and campaigns", t.playbookList(), t.playbookGet(), t.playbookRevisions())
+	return group("playbook", "Show stored playbooks and campaigns", t.playbookList(), t.playbookGet(), t.playbookRevisions(), t.playbookStats())
 }
 
 func (t *tool) playbookList() *cobra.Command {
