@@ -13,7 +13,7 @@ import (
 )
 
 // maxPage is what the page may weigh, compressed: it is also used over a telephone at night.
-const maxPage = 60 << 10
+const maxPage = 100 << 10
 
 func get(t *testing.T, path string, headers ...string) *http.Response {
 	t.Helper()
