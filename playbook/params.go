@@ -21,6 +21,10 @@ type Param struct {
 	Type     string // string, int, float, bool, duration, list or map
 	Required bool
 	Default  any // as a record.Document's value; nil: none
+	// Description tells whoever starts a run what to give.
+	Description string
+
+	rules *paramRules // nil: every value of the type
 }
 
 const (
@@ -48,6 +52,10 @@ func (w *walk) param(v yamltree.Value, names map[string]int) Param {
 	}
 	p.Type = choice[string](o, "type")
 	p.Required = o.Bool("required")
+	p.Description, _ = o.Text("description")
+	if p.Type != "" {
+		p.rules = w.paramRules(o, p)
+	}
 	if v := o.Get("default"); v.Given() {
 		if p.Required {
 			w.Add(o.Key("default"), yamltree.CodeBadValue, "a required param cannot have a default; remove one of the two")
@@ -55,29 +63,38 @@ func (w *walk) param(v yamltree.Value, names map[string]int) Param {
 		if p.Type == "" {
 			return p
 		}
-		switch p.Type {
-		case typeString:
-			if _, ok := w.String(v, math.MaxInt); !ok {
-				return p
-			}
-			w.CheckText(v)
-		case typeList, typeMap:
-			w.CheckUntyped(v)
-		}
-		if w.Reported(v) {
+		if p.Default = w.paramValue(v, p); p.Default == nil {
 			return p
 		}
-		accepted, err := p.accept(v.Decode())
-		if err != nil {
-			w.Add(v, yamltree.CodeWrongType, "%s", err)
-			return p
+		if err := p.rules.check(p.Type, p.Default); err != nil {
+			w.Add(v, yamltree.CodeBadValue, "%s", err)
 		}
-		p.Default = accepted
 	}
 	return p
 }
 
-// BindParams checks the values given for the params and adds defaults. A string is converted to the declared type, since
+// paramValue reads a value of the param's type, and returns it as a run carries it. It returns nil if v is wrong.
+func (w *walk) paramValue(v yamltree.Value, p Param) any {
+	switch p.Type {
+	case typeString:
+		if _, ok := w.String(v, math.MaxInt); !ok {
+			return nil
+		}
+		w.CheckText(v)
+	case typeList, typeMap:
+		w.CheckUntyped(v)
+	}
+	if w.Reported(v) {
+		return nil
+	}
+	accepted, err := p.accept(v.Decode())
+	if err != nil {
+		w.Add(v, yamltree.CodeWrongType, "%s", err)
+	}
+	return accepted
+}
+
+// BindParams checks the values given for the params against their types and rules, and adds defaults. A string is converted to the declared type, since
 // a command line has only strings. The result is what a run carries: durations are strings such as 30s.
 func (s *Spec) BindParams(given record.Document) (record.Document, record.Problems) {
 	var problems record.Problems
@@ -91,6 +108,8 @@ func (s *Spec) BindParams(given record.Document) (record.Document, record.Proble
 		known = append(known, p.Name)
 		raw, ok := given[p.Name]
 		switch {
+		case !ok && p.Required && p.rules != nil && len(p.rules.choices) > 0:
+			report(p.Name, yamltree.CodeMissing, "is required (%s)", p.rules.oneOf(p.Type))
 		case !ok && p.Required:
 			report(p.Name, yamltree.CodeMissing, "is required (type %s)", p.Type)
 		case !ok && p.Default != nil:
@@ -114,6 +133,10 @@ func (s *Spec) BindParams(given record.Document) (record.Document, record.Proble
 			report(p.Name, yamltree.CodeWrongType, "%s", err)
 			continue
 		}
+		if err := p.rules.check(p.Type, normal); err != nil {
+			report(p.Name, yamltree.CodeBadValue, "%s", err)
+			continue
+		}
 		bound[p.Name] = normal
 	}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
@@ -124,6 +147,20 @@ func (s *Spec) BindParams(given record.Document) (record.Document, record.Proble
 			}
 			problems = append(problems, record.Problem{Path: "params." + name, Code: codeUnknownParam,
 				Message: "unknown param " + yamltree.Quote(name) + hint})
+		}
+	}
+	return bound, problems
+}
+
+// BindGiven is BindParams and CheckGiven, for values that somebody gives now. It reports every param that is wrong, each once.
+func (s *Spec) BindGiven(given record.Document) (record.Document, record.Problems) {
+	bound, problems := s.BindParams(given)
+	for _, stricter := range s.CheckGiven(given) {
+		switch i := slices.IndexFunc(problems, func(p record.Problem) bool { return p.Path == stricter.Path }); {
+		case i < 0:
+			problems = append(problems, stricter)
+		case stricter.Code == yamltree.CodeMissing: // that a text is empty says more than that it breaks a rule
+			problems[i] = stricter
 		}
 	}
 	return bound, problems

@@ -159,10 +159,7 @@ func (w *walk) clusterID(v yamltree.Value) string {
 
 // Check returns what is wrong with the schedule where spec is that of the playbook which it starts.
 func (s *Schedule) Check(spec *Spec) record.Problems {
-	_, problems := spec.BindParams(s.Spec.Params)
-	if len(problems) == 0 {
-		problems = spec.CheckGiven(s.Spec.Params)
-	}
+	_, problems := spec.BindGiven(s.Spec.Params)
 	if _, given := s.places["where"]; given && spec.IsCampaign() {
 		problems = append(problems, record.Problem{Path: "where", Code: yamltree.CodeBadValue, Message: "where: selects nodes, but a campaign takes clusters; use selector"})
 	} else if given {

@@ -176,14 +176,26 @@ func paramNames(spec record.Document, given []string) []string {
 		} else if value, ok := p["default"]; ok {
 			about += fmt.Sprintf(", default %v", value)
 		}
+		if description := text(p, "description"); description != "" {
+			about += ": " + cut(description, maxSuggestion)
+		}
 		found = append(found, name+"=\t"+about)
 	}
 	return found
 }
 
-// paramValues are the values of a param that are known: both of a bool, and the default of others that are one word.
+// paramValues are the values of a param that are known: both of a bool, and of others the choices or the default that are one word.
 func paramValues(spec record.Document, name string) []string {
 	for _, p := range paramsOf(spec) {
+		if choices, has := p["choices"].([]any); has && text(p, "name") == name {
+			var found []string
+			for _, choice := range choices {
+				if word := fmt.Sprint(choice); shellWord(word) == word {
+					found = append(found, name+"="+word)
+				}
+			}
+			return found
+		}
 		switch value := p["default"].(type) {
 		case map[string]any, []any:
 		case any:

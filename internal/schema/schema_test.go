@@ -63,6 +63,7 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`is a reserved word`, `at least two stages`, `must be the stage that follows`, `has an approval, but`,
 	`no effect without a timeout`, `must be shorter than the timeout`, `must be at least the backoff`, `requires a health check`, `requires rollback steps`,
 	`cannot have a default`, `and cannot have`, `nothing holds a stage`, `default: must be`, `cannot contain an expression`, `must be between \S+[a-z]\S* and`, // durations
+	`\b(choices(\[\d+\])?|pattern|min|max): (must|is) `, `default: must (have|match)`, // the rules of a param depend on its type
 	`is not a valid (address|URL|id|name|prefix|host name)`, `is not a host name`, `(etcd\.endpoints|store\.url|node\.id|node\.cluster|store\.database|data_dir|api\.advertise)\b.* is missing`,
 	`can be reached from other machines`, `nobody can reach`, `no other machine can reach`, `a user name`, `are mixed`, `is not the URL of`, `absolute path`,
 	`is set, but etcd`, `read etcd.password_file`, `etcd.password_file is missing`, `must be whole seconds`, `must be at least \d+(ms|h)`, `must be greater than`, `must not be (shorter|negative|more than)`,

@@ -10,8 +10,9 @@ spec:
   description: Restart every node, the primary last.
   params:
     - {name: grace, type: duration, default: 30s}
-    - {name: count, type: int, required: true}
+    - {name: count, type: int, required: true, description: How often., min: 1, max: 9}
     - {name: tags, type: list}
+    - {name: mode, type: string, choices: [fast, smart], pattern: '.*'}
   approval: {message: 'restart ${run.cluster}?', timeout: 1h, on_timeout: approve}
   timeout: 8h
   windows: [{cron: "0 22 * * *", for: 6h, time_zone: Europe/Rome}]

@@ -1,0 +1,228 @@
+package playbook
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/replicante-io/playbooks/internal/spelling"
+	"github.com/replicante-io/playbooks/internal/yamltree"
+)
+
+const (
+	maxChoices = 100
+	// maxMatched bounds a text that is matched with the pattern of a param, in characters: the time is that times the size of the pattern.
+	maxMatched = 1024
+	// shownChoices is how many choices a message lists.
+	shownChoices = 10
+)
+
+// paramRules narrow the values of a param beyond its type. Their values are as a run carries them.
+type paramRules struct {
+	choices  []any          // none: any
+	pattern  *regexp.Regexp // finds the longest match; nil: any
+	min, max any            // for a string or a list, an int64 that bounds its length; nil: none
+}
+
+// ruleTypes are the types of params that each rule is for.
+var ruleTypes = map[string][]string{
+	"choices": {typeString, typeInt, typeFloat, typeDuration},
+	"pattern": {typeString},
+	"min":     {typeString, typeInt, typeFloat, typeDuration, typeList},
+	"max":     {typeString, typeInt, typeFloat, typeDuration, typeList},
+}
+
+// paramRules reads the rules of a param whose type is known. It returns nil if there are none.
+func (w *walk) paramRules(o *object, p Param) *paramRules {
+	given := false
+	has := func(key string) bool {
+		if !o.Given(key) {
+			return false
+		}
+		if !slices.Contains(ruleTypes[key], p.Type) {
+			w.Add(o.Key(key), yamltree.CodeBadValue, "is not for a param of type %s, only for %s; remove it", p.Type, strings.Join(ruleTypes[key], ", "))
+			return false
+		}
+		given = true
+		return true
+	}
+	rules := &paramRules{}
+	if has("pattern") {
+		rules.pattern = w.paramPattern(o)
+	}
+	if has("min") {
+		rules.min = w.paramBound(o.Get("min"), p)
+	}
+	if has("max") {
+		rules.max = w.paramBound(o.Get("max"), p)
+	}
+	if rules.min != nil && rules.max != nil && compareParams(rules.min, rules.max) > 0 {
+		w.Add(o.Get("max"), yamltree.CodeBadValue, "must be at least min, which is %v", rules.min)
+		rules.max = nil
+	}
+	if has("choices") {
+		rules.choices = w.paramChoices(o, p, rules)
+	}
+	if !given {
+		return nil
+	}
+	return rules
+}
+
+func (w *walk) paramPattern(o *object) *regexp.Regexp {
+	text, ok := o.Text("pattern")
+	if !ok {
+		return nil
+	}
+	compiled, err := compilePattern(text)
+	switch {
+	case text == "":
+		w.Add(o.Get("pattern"), yamltree.CodeMissing, "is empty; give a regular expression, or remove the key")
+	case errors.Is(err, errLongPattern):
+		w.Add(o.Get("pattern"), yamltree.CodeTooLarge, "is too large (more than 5,000 instructions); use min and max for the length")
+	case err != nil:
+		w.Add(o.Get("pattern"), yamltree.CodeBadValue, "is not a valid regular expression: %s", strings.TrimPrefix(err.Error(), "error parsing regexp: "))
+	default:
+		compiled.Longest()
+		return compiled.Regexp
+	}
+	return nil
+}
+
+// paramBound reads min or max. It returns nil if v is wrong.
+func (w *walk) paramBound(v yamltree.Value, p Param) any {
+	if p.Type != typeString && p.Type != typeList {
+		return w.paramValue(v, p)
+	}
+	if !v.IsInt() {
+		w.WrongType(v, "an integer, because it bounds the length of a "+p.Type)
+		return nil
+	}
+	length, ok := w.Int(v, 0, maxCount)
+	if !ok {
+		return nil
+	}
+	return int64(length)
+}
+
+// paramChoices reads choices, each of which must meet the other rules.
+func (w *walk) paramChoices(o *object, p Param, others *paramRules) (choices []any) {
+	o.List("choices", func(_ int, v yamltree.Value) {
+		value := w.paramValue(v, p)
+		if value == nil {
+			return
+		}
+		if text, isText := value.(string); isText && p.Required && yamltree.Trim(text) == "" {
+			w.Add(v, yamltree.CodeBadValue, "is empty, which a required param cannot be")
+		} else if err := others.check(p.Type, value); err != nil {
+			w.Add(v, yamltree.CodeBadValue, "%s", err)
+		} else if slices.Contains(choices, value) {
+			w.Add(v, yamltree.CodeDuplicate, "%s is already a choice", showParam(p.Type, value))
+			return
+		}
+		choices = append(choices, value)
+	})
+	return choices
+}
+
+// check returns which rule a value of the type breaks.
+func (r *paramRules) check(kind string, value any) error {
+	if r == nil {
+		return nil
+	}
+	if len(r.choices) > 0 && !slices.Contains(r.choices, value) {
+		return fmt.Errorf("must be %s, not %s%s", r.oneOf(kind), showParam(kind, value), r.meant(value))
+	}
+	if err := r.checkBounds(kind, value); err != nil || r.pattern == nil {
+		return err
+	}
+	text := value.(string)
+	if length := utf8.RuneCountInString(text); length > maxMatched {
+		return fmt.Errorf("must have at most %d characters, not %d", maxMatched, length)
+	}
+	if found := r.pattern.FindStringIndex(text); found == nil || found[0] != 0 || found[1] != len(text) {
+		return fmt.Errorf("must match the pattern %s, and %s does not", r.pattern, yamltree.Quote(text))
+	}
+	return nil
+}
+
+func (r *paramRules) checkBounds(kind string, value any) error {
+	unit := ""
+	switch kind {
+	case typeString:
+		value, unit = int64(utf8.RuneCountInString(value.(string))), "character"
+	case typeList:
+		value, unit = int64(len(value.([]any))), "item"
+	}
+	var side string
+	var bound any
+	switch {
+	case r.min != nil && compareParams(value, r.min) < 0:
+		side, bound = "least", r.min
+	case r.max != nil && compareParams(value, r.max) > 0:
+		side, bound = "most", r.max
+	default:
+		return nil
+	}
+	if unit == "" {
+		return fmt.Errorf("must be at %s %v, not %v", side, bound, value)
+	}
+	if bound != int64(1) {
+		unit += "s"
+	}
+	return fmt.Errorf("must have at %s %v %s, not %v", side, bound, unit, value)
+}
+
+// oneOf lists the first choices for a message.
+func (r *paramRules) oneOf(kind string) string {
+	var shown []string
+	for _, choice := range r.choices[:min(len(r.choices), shownChoices)] {
+		shown = append(shown, showParam(kind, choice))
+	}
+	text := "one of " + strings.Join(shown, ", ")
+	if more := len(r.choices) - len(shown); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// meant is the hint at the choice that a text resembles, or "".
+func (r *paramRules) meant(value any) string {
+	text, isText := value.(string)
+	if !isText || len(text) > maxLine {
+		return ""
+	}
+	var known []string
+	for _, choice := range r.choices {
+		known = append(known, choice.(string))
+	}
+	if near := spelling.Nearest(text, known); near != "" {
+		return "; did you mean " + yamltree.Quote(near) + "?"
+	}
+	return ""
+}
+
+func showParam(kind string, value any) string {
+	if kind == typeString {
+		return yamltree.Quote(value.(string))
+	}
+	return fmt.Sprint(value)
+}
+
+// compareParams compares two ints, two floats or two durations that accept has returned.
+func compareParams(a, b any) int {
+	switch a := a.(type) {
+	case int64:
+		return cmp.Compare(a, b.(int64))
+	case float64:
+		return cmp.Compare(a, b.(float64))
+	}
+	first, _ := time.ParseDuration(a.(string))
+	second, _ := time.ParseDuration(b.(string))
+	return cmp.Compare(first, second)
+}
