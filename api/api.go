@@ -126,6 +126,7 @@ type server struct {
 	targets    runTargets
 	codes      loginCodes
 	advice     adviser
+	actions    actionIndex
 	files      http.Handler // of the page
 }
 
@@ -153,6 +154,7 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 		RejectUnknownQueryParameters: true,
 	})
 	s.registerPlaybooks()
+	s.registerDrafts()
 	s.registerSchedules()
 	s.registerRuns()
 	s.registerStats()

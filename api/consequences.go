@@ -68,12 +68,14 @@ func (s *server) ifApplied(ctx context.Context, in *uploadInput) (string, error)
 	if err != nil {
 		return "", err
 	}
-	var created, replaced, same []string
+	var created, replaced, reworded, same []string
 	for _, of := range up.order {
 		message := strings.ToLower(up.kind(of)) + " " + of.Name
 		switch {
 		case before[of].revision == 0:
 			created = append(created, message)
+		case before[of].same && before[of].newText:
+			reworded = append(reworded, fmt.Sprintf("%s (it stays revision %d)", message, before[of].revision))
 		case before[of].same:
 			same = append(same, message)
 		default:
@@ -84,7 +86,7 @@ func (s *server) ifApplied(ctx context.Context, in *uploadInput) (string, error)
 	for _, part := range []struct {
 		message string
 		of      []string
-	}{{"new: ", created}, {"changed: ", replaced}, {"as before: ", same}} {
+	}{{"new: ", created}, {"changed: ", replaced}, {"only comments or layout change: ", reworded}, {"as before: ", same}} {
 		if len(part.of) > 0 {
 			parts = append(parts, part.message+firstOf(part.of))
 		}

@@ -97,6 +97,7 @@ func (s *secured) as(t *testing.T, id, method, path, body string, headers ...str
 // needs is what each operation needs. One that is missing here fails the test.
 var needs = map[string]access.Permission{
 	"apply": access.Write, "validate": access.Read, "list-playbooks": access.Read, "get-playbook": access.Read, "list-revisions": access.Read,
+	"check-draft": access.Read, "plan-draft": access.Write, "list-actions": access.Read,
 	"list-schedules": access.Read, "start-run-later": access.Start, "get-schedule": access.Read, "delete-schedule": access.Write, "suspend-schedule": access.Write, "resume-schedule": access.Write,
 	"list-freezes": access.Read, "get-freeze": access.Read, "delete-freeze": access.Write,
 	"start-run": access.Start, "plan": access.Start, "list-runs": access.Read, "get-run": access.Read, "list-run-nodes": access.Read, "get-run-node": access.Read, "list-events": access.Read,
@@ -114,7 +115,7 @@ var needs = map[string]access.Permission{
 }
 
 // forAll are operations that are for no single cluster or no single playbook.
-var forAll = []string{"apply", "delete-cluster", "forget-node", "disable-node", "enable-node", "list-audit", "create-enroll-token", "list-tokens", "create-token", "revoke-token", "unbind"}
+var forAll = []string{"apply", "plan-draft", "delete-cluster", "forget-node", "disable-node", "enable-node", "list-audit", "create-enroll-token", "list-tokens", "create-token", "revoke-token", "unbind"}
 
 func createToken(text string, life time.Duration) string {
 	return fmt.Sprintf(`{"name":"ci","hash":%q,"expire_ts":%q}`, access.HashToken(text), time.Now().Add(life).UTC().Format(time.RFC3339))
@@ -157,6 +158,7 @@ func TestEveryOperationIsForThoseWithItsPermission(t *testing.T) {
 			path := strings.NewReplacer("/runs/{id}", "/runs/"+run.ID, "/clusters/{id}", "/clusters/demo", "{node}", "nobody", "{name}", "restart").Replace(path)
 			body := map[string]string{"start-run": startDemo, "plan": startDemo, "start-run-later": later(time.Now().Add(time.Hour), ""), "apply": apitest.Playbook, "validate": apitest.Playbook,
 				"resolve-node": `{"state":"DONE","reason":"x"}`, "bind": `{"user":"alice","role":"viewer","clusters":["demo"],"playbooks":["restart"]}`,
+				"check-draft": draft(apitest.Playbook, "", ""), "plan-draft": draft(apitest.Playbook, "restart", "demo"),
 				"create-token": createToken("x", time.Hour), "renew": `{"request":""}`,
 				"create-enroll-token": strings.Replace(createToken("x", time.Hour), `"name":"ci",`, "", 1),
 				"foresee-apply":       apitest.Playbook, "foresee-create-token": `{"name":"ci"}`, "foresee-create-enroll-token": `{}`,

@@ -26,6 +26,8 @@ type Applied struct {
 	Version  string `json:"version,omitempty"`
 	// Created is false where the latest revision was this already.
 	Created bool `json:"created"`
+	// TextChanged is true if only the comments or the layout of a playbook differed. Its latest revision has the new text now.
+	TextChanged bool `json:"text_changed,omitempty"`
 	// Warnings are what is probably wrong with a document, or with what is stored because of it, although it is accepted.
 	Warnings []record.Problem `json:"warnings,omitempty"`
 	// Gained is what the revision before lacked of today's defaults, and this one has.
@@ -110,6 +112,7 @@ type found struct {
 	revision int64
 	same     bool
 	lacks    []record.Error // of a playbook
+	newText  bool           // a playbook has other comments or another layout
 }
 
 // before finds what is stored under the names of an upload's documents.
@@ -132,7 +135,7 @@ func (s *server) before(ctx context.Context, up *uploaded) (map[playbook.Documen
 			return nil, err
 		}
 		if name := (playbook.DocumentName{Kind: kindPlaybook, Name: p.Name}); before[name].revision > 0 {
-			before[name] = found{stored.Revision, stored.Digest == p.Digest, s.advice.about(&stored).lacks}
+			before[name] = found{stored.Revision, stored.Digest == p.Digest, s.advice.about(&stored).lacks, p.Text != "" && p.Text != stored.Text}
 		}
 	}
 	for i := range up.Schedules {
@@ -168,6 +171,7 @@ func (up *uploaded) applied(stored record.Documents, before map[playbook.Documen
 	for _, p := range stored.Playbooks {
 		name := playbook.DocumentName{Kind: kindPlaybook, Name: p.Name}
 		item := Applied{Revision: p.Revision, Version: p.Version, Created: p.Revision > before[name].revision && p.CreatedTS.Equal(up.Playbooks[0].CreatedTS)}
+		item.TextChanged = !item.Created && before[name].newText
 		if _, has := p.Spec["defaults"]; !has && !record.IsCampaign(p.Spec) && up.playbooks[p.Name].Spec.Defaults >= playbook.DefaultsNow {
 			item.Warnings = append(item.Warnings, record.Problem{Code: record.CodeOldDefaults, Message: "playbook " + p.Name +
 				" is stored with earlier defaults, because some replicas do not know the current ones; apply it again once all are upgraded"})
@@ -221,10 +225,12 @@ type Playbook struct {
 	Kind string `json:"kind" doc:"Playbook or Campaign."`
 }
 
+// withKinds returns revisions as lists have them: with their kinds, and without their texts.
 func withKinds(revisions []record.Playbook) []Playbook {
 	items := make([]Playbook, len(revisions))
 	for i := range revisions {
 		items[i] = Playbook{revisions[i], kindOf(revisions[i].Spec)}
+		items[i].Text = ""
 	}
 	return items
 }

@@ -197,7 +197,7 @@ func printableName(name string) bool {
 
 // revision is p as it is stored, without number and time.
 func revision(p *playbook.Playbook) record.Playbook {
-	r := record.Playbook{Name: p.Name, Version: p.Version, Labels: p.Labels, Spec: p.Document}
+	r := record.Playbook{Name: p.Name, Version: p.Version, Labels: p.Labels, Spec: p.Document, Text: p.Text}
 	if p.Source != nil {
 		r.Source = &record.Source{Repository: p.Source.Repository, Commit: p.Source.Commit, Path: p.Source.Path}
 	}

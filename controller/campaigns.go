@@ -68,7 +68,7 @@ func (t *term) prepareCampaign(ctx context.Context, request record.Request, star
 	p.plan, p.planError = campaign.Create(create, spec, t.children)
 	create.Events[0].Data["nodes"] = int64(create.Run.Counts[record.NodePending])
 	policy.AwaitApproval(create, spec, nil)
-	return p, t.checkChildParams(ctx, p.plan)
+	return p, t.checkChildParams(ctx, &request, p.plan)
 }
 
 func notForCampaign(what string, isCampaign bool) error {
@@ -111,14 +111,14 @@ func (t *term) checkClusters(start record.RunRequest) error {
 }
 
 // checkChildParams refuses a campaign whose params do not fit one of its playbooks, before any cluster is touched.
-func (t *term) checkChildParams(ctx context.Context, plan *record.PlanCampaign) error {
+func (t *term) checkChildParams(ctx context.Context, request *record.Request, plan *record.PlanCampaign) error {
 	for _, stage := range plan.Stages {
 		spec, err := t.children.spec(ctx, stage.Playbook, stage.Revision)
 		if err != nil {
 			return err
 		}
 		for _, cluster := range stage.Clusters {
-			_, problems := spec.BindParams(cluster.Params)
+			_, problems := bindParams(request, spec, cluster.Params)
 			if cluster.Error != nil {
 				problems = record.Problems{{Path: "params", Code: cluster.Error.Code, Message: fmt.Sprint(cluster.Error.Data["error"])}}
 			}

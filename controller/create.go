@@ -139,7 +139,15 @@ type prepared struct {
 
 // prepare makes a run, with its own copy of the playbook. For a plan it asks all agents for fresh facts, and a freeze is no reason to refuse.
 func (t *term) prepare(ctx context.Context, request record.Request, start launch, plans bool) (*prepared, error) {
-	applied, spec, err := t.playbook(ctx, start.RunRequest)
+	var applied record.Playbook
+	var spec *playbook.Spec
+	var err error
+	if plans && request.Draft != nil {
+		applied = *request.Draft
+		spec, err = playbook.Load(applied.Spec)
+	} else {
+		applied, spec, err = t.playbook(ctx, start.RunRequest)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -148,10 +156,7 @@ func (t *term) prepare(ctx context.Context, request record.Request, start launch
 	if frozen != nil && !plans && !isCampaign { // a campaign passes over frozen clusters
 		return nil, frozen
 	}
-	params, problems := spec.BindParams(start.Params)
-	if len(problems) == 0 && !stored(&request) {
-		problems = spec.CheckGiven(start.Params)
-	}
+	params, problems := bindParams(&request, spec, start.Params)
 	if len(problems) > 0 {
 		return nil, &record.RejectedError{Code: record.CodeBadParams, Problems: problems}
 	}
@@ -171,6 +176,14 @@ func (t *term) prepare(ctx context.Context, request record.Request, start launch
 // stored reports whether a request repeats what was accepted earlier. That keeps working, whatever has been forbidden since.
 func stored(request *record.Request) bool {
 	return request.Caller.Kind == record.CallerSchedule || request.Caller.Kind == record.CallerCampaign
+}
+
+// bindParams checks the params of a request: more strictly if somebody gives them now than if they were stored.
+func bindParams(request *record.Request, spec *playbook.Spec, given record.Document) (record.Document, record.Problems) {
+	if stored(request) {
+		return spec.BindParams(given)
+	}
+	return spec.BindGiven(given)
 }
 
 // enabledNodes returns the known nodes of a cluster that are not disabled.

@@ -58,9 +58,13 @@ func ParseDocuments(file string, data []byte) (Documents, error) {
 	}
 	w := newWalk(reader)
 	var documents Documents
-	lines := map[string]int{} // by kind and name
-	for _, root := range roots {
+	lines := map[string]int{}        // by kind and name
+	playbooks := map[int]*Playbook{} // by the index of their roots
+	for i, root := range roots {
 		kind, name := w.document(root, &documents)
+		if kind == kindPlaybook {
+			playbooks[i] = documents.Playbooks[len(documents.Playbooks)-1]
+		}
 		if !name.Given() {
 			continue
 		}
@@ -73,6 +77,12 @@ func ParseDocuments(file string, data []byte) (Documents, error) {
 	}
 	if problems := w.Problems(); len(problems) > 0 {
 		return Documents{}, problems
+	}
+	if len(playbooks) > 0 {
+		sources := reader.Sources(roots)
+		for i, p := range playbooks {
+			p.Text = sources[i]
+		}
 	}
 	return documents, nil
 }

@@ -21,6 +21,8 @@ type Playbook struct {
 	Labels   map[string]string
 	Document record.Document
 	Spec     *Spec
+	// Text is the document as it was written, with its comments. It is empty if its part of the file is not valid alone.
+	Text string
 }
 
 // Spec is what a playbook does.

@@ -57,6 +57,8 @@ type Request struct {
 	Digest    string // of the request
 	// Placed asks Start to answer once the run has begun, or knows what it waits for.
 	Placed bool
+	// Draft asks Plan to take this playbook, which has not been applied, in place of a stored revision.
+	Draft *Playbook
 }
 
 // Also are all who ask beside Actor: AlsoBy, and the program that asks on behalf of Actor.

@@ -29,7 +29,7 @@ type Source struct {
 	Path       string `json:"path,omitempty"`
 }
 
-// Playbook is one applied revision. It never changes.
+// Playbook is one applied revision. Only its Text can change.
 type Playbook struct {
 	Name     string            `json:"name"`
 	Revision int64             `json:"revision"` // from 1 per name, without gaps
@@ -40,9 +40,11 @@ type Playbook struct {
 	// Digest is the SHA-256 of the document as applied, in hex: applying the same again makes no revision.
 	Digest    string    `json:"digest"`
 	CreatedTS time.Time `json:"created_ts"`
+	// Text is the document as it was last applied, with its comments. Revisions that earlier versions have stored have none, and lists leave it out.
+	Text string `json:"text,omitempty"`
 }
 
-// SetDigest sets Digest. It covers everything that was written: the same text from another commit of its repository is another revision.
+// SetDigest sets Digest. It covers every value that was written, but not comments and layout: the same text from another commit of its repository is another revision.
 func (p *Playbook) SetDigest() {
 	written := Playbook{Name: p.Name, Version: p.Version, Source: p.Source, Labels: p.Labels, Spec: p.Spec}
 	canonical, _ := json.Marshal(written) // keys of maps are sorted; a Document holds JSON values only

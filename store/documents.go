@@ -13,8 +13,8 @@ import (
 // The rules for playbooks, schedules, freezes and the documents of clusters. Each change is a Store.Write, and its request may be nil.
 
 // Apply stores documents, all or none, and returns them as stored. They must differ in kind or name. A playbook gets the next revision of its
-// name, unless the latest has the same Digest. For the others see NextSchedule and NextFreeze. What answer makes of the result is
-// stored under the request's key, in the same write.
+// name, unless the latest has the same Digest: that then only gets the new Text. For the others see NextSchedule and NextFreeze. What answer makes
+// of the result is stored under the request's key, in the same write.
 func Apply(ctx context.Context, s Store, term int64, documents record.Documents, request *record.RequestRecord, answer func(record.Documents) string) (record.Documents, error) {
 	var applied record.Documents
 	err := s.Write(ctx, Write{Call: "Apply", Term: term, Do: func(tx Tx) (err error) {
@@ -68,11 +68,17 @@ func applyAll(tx Tx, documents record.Documents) (applied record.Documents, err 
 
 func applyPlaybook(tx Tx, playbook record.Playbook) (record.Playbook, error) {
 	latest, err := tx.LatestPlaybook(playbook.Name)
-	if !errors.Is(err, ErrNotFound) && (err != nil || latest.Digest == playbook.Digest) {
+	switch {
+	case err != nil && !errors.Is(err, ErrNotFound):
 		return latest, err
+	case err != nil || latest.Digest != playbook.Digest:
+		playbook.Revision = latest.Revision + 1
+		return playbook, tx.AddPlaybook(playbook)
+	case playbook.Text == "" || playbook.Text == latest.Text:
+		return latest, nil
 	}
-	playbook.Revision = latest.Revision + 1
-	return playbook, tx.AddPlaybook(playbook)
+	latest.Text = playbook.Text
+	return latest, tx.SetPlaybookText(latest.Name, latest.Revision, latest.Text)
 }
 
 // applyNamed stores what next makes of a document and of the stored one of its name.

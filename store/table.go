@@ -63,6 +63,8 @@ type Tx interface {
 	// LatestPlaybook reads the latest revision of a name, or returns ErrNotFound. AddPlaybook inserts a revision.
 	LatestPlaybook(name string) (record.Playbook, error)
 	AddPlaybook(playbook record.Playbook) error
+	// SetPlaybookText replaces the text of a revision that exists.
+	SetPlaybookText(name string, revision int64, text string) error
 	// Record stores the record of a request, which may be nil. It refuses one that is stored already, as Store.Create does.
 	Record(request *record.RequestRecord) error
 	// AccessChanged increments the revision that Store.AccessRevision reads.

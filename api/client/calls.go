@@ -29,6 +29,8 @@ type Applied struct {
 	Revision int64  `json:"revision,omitempty"`
 	Version  string `json:"version,omitempty"`
 	Created  bool   `json:"created"` // false: the latest revision was this already
+	// TextChanged is true if only the comments or the layout of a playbook differed. Its latest revision has the new text now.
+	TextChanged bool `json:"text_changed,omitempty"`
 	// Warnings are what is probably wrong with a playbook, although it is accepted.
 	Warnings []Problem `json:"warnings,omitempty"`
 	// Gained is what the revision before lacked of today's defaults, and this one has.

@@ -140,7 +140,7 @@ var nameFlags = []string{"caller", "clusters", "group", "node", "operation", "pl
 
 // cleanNames reads the names in args and in the flags of cmd as values of one line, in place. Names of files may contain anything.
 func cleanNames(cmd *cobra.Command, args []string) (err error) {
-	if cmd.Flags().Lookup("file") != nil || cmd.DisableFlagParsing {
+	if strings.Contains(cmd.Use, "-f FILE") || cmd.DisableFlagParsing {
 		return nil
 	}
 	for i := range args {

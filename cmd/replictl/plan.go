@@ -12,6 +12,7 @@ import (
 	"github.com/mattn/go-runewidth"
 	"github.com/spf13/cobra"
 
+	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -38,11 +39,19 @@ a context or of RCTL_CLUSTER does not narrow it.`,
 	f.StringVar(&flags.where, "where", "", "plan only for the nodes for which this `expression` is true, such as 'node.attributes.zone == \"a\"'")
 	f.StringArrayVar(&flags.nodes, "node", nil, "plan only for this `node`; repeatable")
 	f.Int64Var(&flags.revision, "revision", 0, "the revision of the playbook; 0 is the latest")
+	f.StringVarP(&flags.file, "file", "f", "", "plan the playbook as this `file` has it, without applying it; - for the standard input")
 	return t.completing(cmd, playbookNames)
 }
 
 func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) error {
-	cluster, err := t.clusterFor(ctx, name)
+	var draft client.File
+	var cluster string
+	var err error
+	if flags.file != "" {
+		draft, cluster, err = t.readDraft(ctx, name, flags)
+	} else {
+		cluster, err = t.clusterFor(ctx, name)
+	}
 	if err != nil {
 		return err
 	}
@@ -57,8 +66,13 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 	if err != nil {
 		return err
 	}
-	plan, err := c.Plan(ctx, record.RunRequest{Playbook: name, Revision: flags.revision, Cluster: cluster, Params: params,
-		Where: flags.where, Nodes: flags.nodes})
+	start := record.RunRequest{Playbook: name, Revision: flags.revision, Cluster: cluster, Params: params, Where: flags.where, Nodes: flags.nodes}
+	var plan record.Plan
+	if flags.file != "" {
+		plan, err = c.PlanDraft(ctx, draft, start)
+	} else {
+		plan, err = c.Plan(ctx, start)
+	}
 	if err != nil {
 		return err
 	}
@@ -83,7 +97,11 @@ func planLines(plan *record.Plan, width int) []string {
 	if plan.Playbook.Version != "" {
 		version = " (" + plan.Playbook.Version + ")"
 	}
-	lines := []string{fmt.Sprintf("%s revision %d%s on %s", plan.Playbook.Name, plan.Playbook.Revision, version, placeText(plan.Cluster))}
+	revision := fmt.Sprintf("revision %d", plan.Playbook.Revision)
+	if plan.Playbook.Revision == 0 {
+		revision = "as a draft"
+	}
+	lines := []string{fmt.Sprintf("%s %s%s on %s", plan.Playbook.Name, revision, version, placeText(plan.Cluster))}
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	same := "nodes"
 	if plan.Campaign != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -26,10 +27,24 @@ func (t *tool) playbookGet() *cobra.Command {
 			if t.format == "json" {
 				return t.print(p)
 			}
-			return writeManifest(t.out, p.Manifest())
+			return t.writePlaybook(&p)
 		}}
 	cmd.Flags().Int64Var(&revision, "revision", 0, "the revision; 0 is the latest")
 	return t.completing(cmd, playbookNames)
+}
+
+// writePlaybook writes the text of a revision. If it has none, or a terminal would not show all of it, it writes the values as YAML.
+func (t *tool) writePlaybook(p *record.Playbook) error {
+	if t.draws && strings.ContainsFunc(strings.ReplaceAll(p.Text, "\r\n", "\n"), notPrintedInYAML) {
+		t.noteWrapped("the text has characters that cannot be seen, so it is shown without its comments; to get it as it was applied, write it to a file")
+	} else if p.Text != "" {
+		_, err := io.WriteString(t.out, p.Text)
+		if err == nil && !strings.HasSuffix(p.Text, "\n") && t.draws { // elsewhere it could change the last value
+			_, err = io.WriteString(t.out, "\n")
+		}
+		return err
+	}
+	return writeManifest(t.out, p.Manifest())
 }
 
 func writeManifest(w io.Writer, manifest record.Manifest) error {

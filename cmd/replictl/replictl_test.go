@@ -151,7 +151,7 @@ func TestApplyStoresPlaybooksThatCanBeRead(t *testing.T) {
 	if one := read[record.Playbook](t, d.ok("playbook", "get", "restart", "-o", "json")); one.Version != "1" {
 		t.Fatalf("%+v", one)
 	}
-	if text := d.ok("playbook", "get", "restart"); !strings.Contains(text, "version: \"1\"\n") || !strings.Contains(text, "  params:\n    - default: none\n") {
+	if text := d.ok("playbook", "get", "restart"); text != apitest.Playbook {
 		t.Fatal(text)
 	}
 	d.fails(exitError, "there is no playbook", "playbook", "get", "other")

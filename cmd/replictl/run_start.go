@@ -25,6 +25,7 @@ type startFlags struct {
 	override    bool // freezes
 	pastLimit   bool
 	at          string
+	file        string // of a plan
 	yes, wait   bool
 	waitTimeout time.Duration
 }

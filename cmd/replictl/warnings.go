@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/record"
@@ -24,6 +25,9 @@ func (t *tool) warnOf(items []client.Applied) {
 		for _, w := range item.Warnings {
 			w.Message = "warning: " + w.Message
 			t.noteWrapped(record.Problem(w).String())
+		}
+		if item.TextChanged {
+			t.noteWrapped(fmt.Sprintf("%s %s: only comments or layout differ; revision %d has the new text", strings.ToLower(item.Kind), item.Name, item.Revision))
 		}
 		if len(item.Gained) > 0 {
 			t.noteWrapped(fmt.Sprintf("playbook %s revision %d has the current defaults, so this no longer applies:", item.Name, item.Revision))

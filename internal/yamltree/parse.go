@@ -26,7 +26,7 @@ func Parse(file string, data []byte, limit int) (*Reader, []Value) {
 		r.problems = record.Problems{*problem}
 		return r, nil
 	}
-	r.text = newText(withoutDirective(withoutInnerMarks(content)))
+	r.source, r.text = content, newText(withoutDirective(withoutInnerMarks(content)))
 	roots, problem := r.text.documents()
 	if problem != nil {
 		problem.File = file

@@ -46,6 +46,7 @@ type Reader struct {
 	Newer *Reader
 
 	file     string
+	source   string              // as it was written
 	text     *text               // nil for a tree that was not read from text
 	reported map[*yaml.Node]bool // nodes with a problem: their type is not reported again
 	followed int                 // texts that were read beside their values

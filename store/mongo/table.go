@@ -120,6 +120,12 @@ func (t *tx) AddPlaybook(playbook record.Playbook) error {
 	return refuseDuplicate(err)
 }
 
+func (t *tx) SetPlaybookText(name string, revision int64, text string) error {
+	_, err := t.s.playbooks.UpdateOne(t.ctx, bson.D{{Key: "name", Value: name}, {Key: "revision", Value: revision}},
+		bson.D{{Key: "$set", Value: bson.D{{Key: "text", Value: text}}}})
+	return err
+}
+
 func (t *tx) Record(request *record.RequestRecord) error {
 	t.request = request
 	encoded, err := t.s.encodeRequests(store.RequestList(request))

@@ -102,6 +102,11 @@ func (t tx) AddPlaybook(playbook record.Playbook) error {
 	return t.put(playbook, "playbooks", "name, revision", playbook.Name, playbook.Revision)
 }
 
+func (t tx) SetPlaybookText(name string, revision int64, text string) error {
+	_, err := t.exec("UPDATE playbooks_data SET doc = json_set(doc, '$.text', ?) WHERE name = ? AND revision = ?", text, name, revision)
+	return err
+}
+
 func (t tx) Record(request *record.RequestRecord) error {
 	return t.insertRequests(store.RequestList(request))
 }

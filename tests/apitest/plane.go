@@ -154,7 +154,7 @@ func (p *Plane) StoreOld(text string) {
 	p.t.Helper()
 	parsed, err := playbook.Parse("", []byte(text))
 	p.must(err)
-	old := record.Playbook{Name: parsed[0].Name, Version: parsed[0].Version, Spec: parsed[0].Document, CreatedTS: record.Now()}
+	old := record.Playbook{Name: parsed[0].Name, Version: parsed[0].Version, Source: parsed[0].Source, Labels: parsed[0].Labels, Spec: parsed[0].Document, CreatedTS: record.Now()}
 	delete(old.Spec, "defaults")
 	old.SetDigest()
 	_, err = store.Apply(context.Background(), p.Memory, p.term, record.Documents{Playbooks: []record.Playbook{old}}, &record.RequestRecord{}, nil)

@@ -118,6 +118,10 @@ func (t *memoryTx) AddPlaybook(playbook record.Playbook) error {
 	return t.later(func() { t.m.playbooks[playbook.Name] = append(t.m.playbooks[playbook.Name], clone(playbook)) })
 }
 
+func (t *memoryTx) SetPlaybookText(name string, revision int64, text string) error {
+	return t.later(func() { t.m.playbooks[name][revision-1].Text = text })
+}
+
 func (t *memoryTx) Record(request *record.RequestRecord) error {
 	if err := t.m.checkRequests(store.RequestList(request)); err != nil {
 		return err

@@ -67,6 +67,34 @@ func applyNumbersRevisions(t *testing.T, backend Backend) {
 	wantError(t, "a revision of the future", err, store.ErrNotFound)
 }
 
+func aNewTextAloneKeepsTheRevision(t *testing.T, backend Backend) {
+	s := open(t, backend)
+	for _, step := range []struct {
+		digest, text string
+		revision     int64
+		want         string
+	}{
+		{"1", "", 1, ""},
+		{"1", "# \"é\" $x\r\n{a: 1}\n", 1, "# \"é\" $x\r\n{a: 1}\n"},
+		{"1", `{"a": 1}`, 1, `{"a": 1}`},
+		{"1", "", 1, `{"a": 1}`},
+		{"2", "a: 2", 2, "a: 2"},
+		{"2", "a: 2 # two", 2, "a: 2 # two"},
+	} {
+		given := revision("a", step.digest)
+		given.Text = step.text
+		applied := apply(t, s, given)[0]
+		given.Revision, given.Text = step.revision, step.want
+		same(t, "applied", applied, given)
+		got, err := s.Playbook(t.Context(), "a", 0)
+		must(t, err)
+		same(t, "stored", got, given)
+	}
+	first, err := s.Playbook(t.Context(), "a", 1)
+	must(t, err)
+	same(t, "the text of the earlier revision", first.Text, `{"a": 1}`)
+}
+
 func concurrentApplyMakesNoGaps(t *testing.T, backend Backend) {
 	s := open(t, backend)
 	term := beginTerm(t, s)

@@ -86,6 +86,7 @@ var tests = []struct {
 	{"a write that fails records no key", failedWriteRecordsNoKey},
 
 	{"applying numbers revisions without gaps and skips equal ones", applyNumbersRevisions},
+	{"a new text alone keeps the revision", aNewTextAloneKeepsTheRevision},
 	{"applying concurrently makes no gaps", concurrentApplyMakesNoGaps},
 	{"applying is all or none and records its answer", applyIsAllOrNone},
 	{"every field of a playbook survives a round trip", playbookSurvives},

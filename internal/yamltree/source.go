@@ -1,0 +1,46 @@
+package yamltree
+
+import (
+	"reflect"
+	"strings"
+)
+
+// Sources returns the text of each root that Parse has returned, with its comments. A single document has the whole text. Several divide it at the
+// --- before each. A part that is not valid alone, such as one that ends with a directive of the next document, is "".
+func (r *Reader) Sources(roots []Value) []string {
+	if len(roots) < 2 {
+		return []string{r.source}[:len(roots)]
+	}
+	written := newText(r.source) // it has the lines of r.text, and also the marks and directives
+	sources := make([]string, len(roots))
+	end := len(r.source)
+	for i := len(roots) - 1; i >= 0; i-- {
+		marker, start := 0, 0
+		if i > 0 {
+			line := roots[i].Line()
+			for line > 1 && !beginsDocument(r.text.line(line)) {
+				line--
+			}
+			marker = min(written.starts[line-1], end)
+			if start = marker; strings.TrimSpace(r.text.line(line)) == "---" && line < len(written.starts) {
+				start = min(written.starts[line], end)
+			}
+		}
+		if source := r.source[start:end]; meansAlone(source, roots[i]) {
+			sources[i] = source
+		}
+		end = marker
+	}
+	return sources
+}
+
+func beginsDocument(line string) bool {
+	rest, found := strings.CutPrefix(line, "---")
+	return found && (rest == "" || rest[0] == ' ' || rest[0] == '\t')
+}
+
+// meansAlone reports whether a text is one document with the value of root.
+func meansAlone(source string, root Value) bool {
+	reader, alone := Parse("", []byte(source), len(source))
+	return len(reader.problems) == 0 && len(alone) == 1 && reflect.DeepEqual(alone[0].Decode(), root.Decode())
+}
