@@ -159,6 +159,7 @@ type runsInput struct {
 	Children bool              `query:"children" doc:"Also list the runs that campaigns have started. A cluster or a campaign implies it."`
 	Campaign string            `query:"campaign" doc:"Only the children of the campaign's run with this id."`
 	State    []record.RunState `query:"state" doc:"One state or several, separated by commas."`
+	Unknown  bool              `query:"unknown" doc:"Only runs with a node that is UNKNOWN, or with an unsettled action."`
 
 	Since       string `query:"since" maxLength:"64" doc:"Only runs created at this time or later: an RFC 3339 time, or an age such as 7d or 12h."`
 	Until       string `query:"until" maxLength:"64" doc:"Only runs created before this time, written as for since."`
@@ -178,7 +179,7 @@ const (
 // filter checks the query, and returns what it selects.
 func (in *runsInput) filter(now time.Time) (store.RunFilter, error) {
 	filter := store.RunFilter{Cluster: in.Cluster, Playbook: in.Playbook, States: slices.Compact(slices.Sorted(slices.Values(in.State))), Parent: in.Campaign,
-		RequestedBy: strings.TrimSpace(in.RequestedBy), Reason: strings.TrimSpace(in.Reason), Words: strings.Fields(in.Search)}
+		Unknown: in.Unknown, RequestedBy: strings.TrimSpace(in.RequestedBy), Reason: strings.TrimSpace(in.Reason), Words: strings.Fields(in.Search)}
 	if filter.HasText() {
 		filter.Scan = searchScan
 	}

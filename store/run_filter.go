@@ -18,6 +18,8 @@ type RunFilter struct {
 	// Parent selects the children of a campaign's run. NoChildren leaves out the children of all.
 	Parent     string
 	NoChildren bool
+	// Unknown selects the runs with a node that is UNKNOWN, or with an unsettled action.
+	Unknown bool
 	// For selects the runs whose cluster and playbook the patterns of one of these bindings match.
 	For []record.Binding
 	// Since selects the runs that were created at this time or later, and Until those before it.
@@ -59,6 +61,7 @@ func (f *RunFilter) Matches(run *record.Run) bool {
 		(len(f.States) == 0 || slices.Contains(f.States, run.State)) &&
 		(f.Parent == "" || run.Parent != nil && run.Parent.RunID == f.Parent) &&
 		(!f.NoChildren || run.Parent == nil) &&
+		(!f.Unknown || run.Unsettled > 0 || run.Counts[record.NodeUnknown] > 0) &&
 		(f.Since.IsZero() || !run.CreatedTS.Before(record.Time(f.Since))) &&
 		(f.Until.IsZero() || run.CreatedTS.Before(record.Time(f.Until))) &&
 		(anyContains(f.RequestedBy, run.RequestedBy) || anyContains(f.RequestedBy, run.AlsoRequestedBy...)) &&

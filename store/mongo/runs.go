@@ -137,6 +137,9 @@ func otherConditions(filter store.RunFilter) (all bson.A) {
 	if len(filter.States) > 0 {
 		all = append(all, compared("state", "$in", filter.States))
 	}
+	if filter.Unknown {
+		all = append(all, equal("$or", bson.A{compared("unsettled", "$gt", 0), compared("counts.UNKNOWN", "$gt", 0)}))
+	}
 	if len(filter.For) > 0 {
 		all = append(all, anyOf(filter.For))
 	}

@@ -94,6 +94,9 @@ func (s *Store) readRuns(ctx context.Context, column string, filter store.RunFil
 	andFor(&where, filter.For)
 	andOneOf(&where, "id", filter.IDs)
 	andOneOf(&where, "state", filter.States)
+	if filter.Unknown {
+		where.and("(doc ->> '$.unsettled' > 0 OR doc ->> '$.counts.UNKNOWN' > 0)")
+	}
 	andTexts(&where, filter)
 	return rest, s.read(ctx, "list runs", "SELECT "+column+" FROM playbook_runs_data WHERE "+where.String()+order+" LIMIT ?",
 		append(where.args, limitOf(page)), each)

@@ -96,6 +96,20 @@ func runsAreFoundByTimeAndText(t *testing.T, backend Backend) {
 	}
 }
 
+func runsWithUnknownEndsAreFound(t *testing.T, backend Backend) {
+	s := open(t, backend)
+	term := beginTerm(t, s)
+	unknown := createAt(t, s, term, 0, 0, func(c *record.Commit) { c.Run.Counts = map[record.NodeState]int{record.NodeUnknown: 1} })
+	unsettled := createAt(t, s, term, 1, 0, func(c *record.Commit) { c.Run.Unsettled = 1 })
+	createAt(t, s, term, 2, 0, func(c *record.Commit) {
+		c.Run.Counts = map[record.NodeState]int{record.NodeUnknown: 0, record.NodeFailed: 1}
+	})
+	runs := allPages(t, 1, func(page store.Page) ([]record.Run, string, error) {
+		return s.Runs(t.Context(), store.RunFilter{Unknown: true}, page)
+	})
+	same(t, "runs", namesOf(runs, func(r record.Run) string { return r.ID }), []string{unsettled.ID, unknown.ID})
+}
+
 func searchIsBoundedAndContinued(t *testing.T, backend Backend) {
 	s := open(t, backend)
 	term := beginTerm(t, s)

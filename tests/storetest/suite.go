@@ -104,6 +104,7 @@ var tests = []struct {
 	{"events are read after a number and up to a limit", eventsAreRead},
 
 	{"runs are found by their time and by parts of their texts", runsAreFoundByTimeAndText},
+	{"runs with unknown ends are found", runsWithUnknownEndsAreFound},
 	{"a search looks at a bounded number of runs, and its cursor continues it", searchIsBoundedAndContinued},
 	{"summaries are those of the runs", summariesAreThoseOfTheRuns},
 	{"the first failure of each node is found, also after a retry", failuresOutliveRetries},

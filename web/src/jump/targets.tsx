@@ -12,6 +12,7 @@ import {useLast, useLoaded} from '../data/load'
 import {useMaySomewhere} from '../data/rights'
 import {capital, isFinal, needsApproval, openStates, placeOf} from '../data/runs'
 import {theme, themes} from '../data/theme'
+import {match, path} from '../router'
 import {screens} from '../screens'
 import {State} from '../ui/state'
 import {Ago} from '../ui/time'
@@ -70,6 +71,8 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
   const open = useLoaded('open', () => read<List<Run>>('/runs', {state: openStates.join(), children: 'true', limit: 500}), 0)
   const recent = useLoaded('recent', () => read<List<Run>>('/runs', {limit: 100}), 0)
   const nodes = useLoaded('nodes ' + settled, async () => (settled ? read<{items: NodeHead[]; more?: boolean}>('/nodes', {find: settled, limit: most}) : {items: [], more: false}), 0)
+  const [first = '', ...others] = settled.split(' ')
+  const hasVerb = first.length >= 3 && verbs.some((verb) => verb.startsWith(first))
   const older = useLoaded('runs ' + settled, () => findRuns(settled), 0)
   const foundNodes = useLast(nodes.value.value)
   const foundRuns = useLast(older.value.value)
@@ -79,9 +82,7 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
   )
 
   // Only the server knows which commands a run takes from this reader. It is asked about the run on the screen, or those named after a verb.
-  const [first = '', ...others] = settled.split(' ')
-  const here = location.pathname.split('/')[2]
-  const hasVerb = first.length >= 3 && verbs.some((verb) => verb.startsWith(first))
+  const here = match('/runs/:id', path.value)?.id
   const candidates = runs.filter((run) => (hasVerb ? mayTake(run, first) && rankOfRun(others, run) !== undefined : run.id === here))
   const commanded = best(candidates, (run) => (run.id === here ? 0 : 1), most).map(({item}) => item)
   const offers = useLoaded('offers ' + commanded.map((run) => run.id).join(), () => Promise.all(commanded.map(commandsOf)), 0)
@@ -167,7 +168,7 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
 /** findRuns asks the server for runs that are too old to be among the recent ones. */
 async function findRuns(typed: string): Promise<Run[]> {
   if (wholeID.test(typed)) return read<Run>('/runs/' + typed).then((run) => [run], () => [])
-  return []
+  return typed.length < 3 ? [] : (await read<List<Run>>('/runs', {search: typed, children: 'true', limit: most + 1})).items
 }
 
 /** mayTake leaves out the runs that cannot take a verb, of which this is the beginning. */

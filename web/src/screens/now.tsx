@@ -21,7 +21,8 @@ const day = 24 * 60 * 60 * 1000
 
 function Now(): JSX.Element {
   const current = useAll<Run>('/runs', {state: openStates.join(), children: 'true'}, 3000)
-  const ended = useLoaded('ended', () => read<List<Run>>('/runs', {state: 'FAILED,CANCELLED', limit: 100}), 5000)
+  const ended = useLoaded('ended', () => read<List<Run>>('/runs', {state: 'FAILED', limit: 100}), 5000)
+  const unknown = useAll<Run>('/runs', {state: 'FAILED,CANCELLED', unknown: 'true', children: 'true'}, 15_000)
   const clusters = useLoaded('clusters', async () => (await read<List<Cluster>>('/clusters')).items, 5000)
   const freezes = useAll<Freeze>('/freezes', {}, 10_000)
   const schedules = useAll<Schedule>('/schedules', {}, 10_000)
@@ -29,15 +30,15 @@ function Now(): JSX.Element {
   const past = ended.value.value?.items ?? []
   useMemo(() => knowRuns(open ?? []), [open])
   const tiles = useMemo(() => clusters.value.value && tilesOf(clusters.value.value, freezes.value.value ?? [], open ?? []), [clusters.value.value, freezes.value.value, open])
-  const {person, running, queued} = sorted(open ?? [], past)
-  const failed = past.filter((run) => run.state === 'FAILED' && Date.now() - Date.parse(run.end_ts ?? '') < day)
+  const {person, running, queued} = sorted(open ?? [], [...new Map([...(unknown.value.value ?? []), ...past].map((run) => [run.id, run])).values()]) // past is more recent
+  const failed = past.filter((run) => Date.now() - Date.parse(run.end_ts ?? '') < day)
   return (
     <>
       <div class="now-title">
         <h1>Now</h1>
         {open && <Summary person={person.length} running={running.length} queued={queued.length} tiles={tiles ?? []} />}
       </div>
-      {open ? <Problems of={[current, ended, clusters, freezes, schedules].filter((one) => one.problem.value)} /> : <Problems of={[current]} />}
+      {open ? <Problems of={[current, ended, unknown, clusters, freezes, schedules].filter((one) => one.problem.value)} /> : <Problems of={[current]} />}
       {open && (
         <div class={showsAllTiles() ? 'now stacked' : 'now'}>
           <div>
