@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"github.com/replicante-io/playbooks/internal/bench"
@@ -16,9 +15,7 @@ import (
 func TestFailoverMeasuresTheTimeFromEachKillToTheNextDispatch(t *testing.T) {
 	store := testenv.MongoSet(t, 1).URL
 	programs := t.TempDir()
-	if out, err := exec.Command("go", "build", "-o", programs+string(filepath.Separator), "../replicore").CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
+	testenv.Build(t, programs, "replicore")
 	out, err := execute(t, "failover", "--store", store, "--programs", programs, "--nodes", "40", "--kills", "2", "--replicas", "2", "-o", "json")
 	if err != nil {
 		t.Fatal(err)
@@ -34,9 +31,7 @@ func TestFailoverMeasuresTheTimeFromEachKillToTheNextDispatch(t *testing.T) {
 
 func TestARunOverAgentsWithoutAPortIsMeasuredAndThenTheirMove(t *testing.T) {
 	programs := t.TempDir()
-	if out, err := exec.Command("go", "build", "-o", programs+string(filepath.Separator), "../replicore").CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
+	testenv.Build(t, programs, "replicore")
 	run := exec.CommandContext(t.Context(), os.Args[0], "run", "--store", testenv.MongoSet(t, 1).URL, "--programs", programs,
 		"--nodes", "60", "--replicas", "2", "--fan-outs", "1", "--kill", "-o", "json")
 	run.Stderr = os.Stderr

@@ -6,19 +6,17 @@ import (
 	"encoding/json"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"github.com/replicante-io/playbooks/internal/bench"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // TestAnIdleInstallationDoesNotWriteToEtcd has thousands of nodes at one replica: each of them must cost it and etcd little, or none is
 // registered.
 func TestAnIdleInstallationDoesNotWriteToEtcd(t *testing.T) {
 	programs := t.TempDir()
-	if out, err := exec.Command("go", "build", "-o", programs+string(filepath.Separator), "../replicore").CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
+	testenv.Build(t, programs, "replicore")
 	for _, args := range [][]string{{"--nodes", "3000"}, {"--nodes", "100", "--direct"}} {
 		idle := exec.CommandContext(t.Context(), os.Args[0], append([]string{"idle", "--programs", programs, "--time", "5s", "-o", "json"}, args...)...)
 		idle.Stderr = os.Stderr

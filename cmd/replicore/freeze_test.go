@@ -9,14 +9,13 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // TestARunWaitsForTheEndOfAFreeze uses replictl alone: the cluster is frozen in the middle of a run, until the freeze is deleted.
 func TestARunWaitsForTheEndOfAFreeze(t *testing.T) {
 	dir, listen := t.TempDir(), freeAddress(t)
-	if out, err := exec.Command("go", "build", "-o", dir+"/", ".", "../replictl").CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
+	testenv.Build(t, dir, "replicore", "replictl")
 	t.Setenv("RCTL_CONFIG", filepath.Join(dir, "contexts.yaml")) // where replictl finds the certificates and the token
 	dev := exec.Command(filepath.Join(dir, "replicore"), "dev", "--agents", "3", "--listen", listen)
 	if err := dev.Start(); err != nil {

@@ -30,10 +30,7 @@ const (
 // to a file; the replica is killed each time that the file has grown, at different moments of the action.
 func TestEachActionStartsOnceThoughTheOnlyReplicaIsKilled(t *testing.T) {
 	dir := t.TempDir()
-	build := exec.Command("go", "build", "-o", dir+"/", "../replicore", "../repliagent")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
+	testenv.Build(t, dir, "replicore", "repliagent")
 	etcd, err := embedded.Start(t.Context(), filepath.Join(dir, "etcd"), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -22,6 +22,7 @@ import (
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/etcd/embedded"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // told are the events that the hook of the test is for.
@@ -31,10 +32,7 @@ var told = []string{"run.created", "run.started", "stage.started", "batch.starte
 // end and leaders are killed; then it takes what comes.
 func TestAHookIsToldOfEveryEventThoughItIsAwayAndLeadersAreKilled(t *testing.T) {
 	dir := t.TempDir()
-	build := exec.Command("go", "build", "-o", dir+"/", "../replicore", "../repliagent")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
+	testenv.Build(t, dir, "replicore", "repliagent")
 	etcd, err := embedded.Start(t.Context(), filepath.Join(dir, "etcd"), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -42,10 +42,7 @@ const (
 func TestTheNextLeaderContinuesWithinASecond(t *testing.T) {
 	store := testenv.Mongo(t)
 	dir := t.TempDir()
-	build := exec.Command("go", "build", "-o", dir+"/", "../replicore", "../repliagent")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
+	testenv.Build(t, dir, "replicore", "repliagent")
 	server, err := embedded.Start(t.Context(), filepath.Join(dir, "etcd"), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -35,9 +35,7 @@ func TestAnUnsettledActionKeepsItsRun(t *testing.T) {
 	if err := errors.Join(s.Init(t.Context()), s.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command("go", "build", "-o", dir+"/", ".", "../repliagent", "../replictl").CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
+	testenv.Build(t, dir, "replicore", "repliagent", "replictl")
 	etcd, err := embedded.Start(t.Context(), filepath.Join(dir, "etcd"), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

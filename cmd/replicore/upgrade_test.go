@@ -38,7 +38,7 @@ func TestThreeReplicasAreUpgradedDuringARun(t *testing.T) {
 	store, database := testenv.Mongo(t), "upgrade-"+uuid.NewString()
 	dir := t.TempDir()
 	for _, version := range []string{"old", "new"} {
-		build := exec.Command("go", "build", "-ldflags", "-X github.com/replicante-io/playbooks/internal/version.number="+version,
+		build := exec.Command("go", "build", "-ldflags", "-w -X github.com/replicante-io/playbooks/internal/version.number="+version,
 			"-o", filepath.Join(dir, version)+"/", ".", "../repliagent")
 		if out, err := build.CombinedOutput(); err != nil {
 			t.Fatalf("build: %v\n%s", err, out)

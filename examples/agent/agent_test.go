@@ -94,14 +94,8 @@ func TestThePageAboutAgentsIsTrue(t *testing.T) {
 func newReader(t *testing.T) *reader {
 	dir := t.TempDir()
 	t.Setenv("RCTL_CONFIG", filepath.Join(dir, "contexts.yaml"))
-	bin, err := filepath.Abs(".cache/examples") // what has not changed since the last test is not linked again
-	if err != nil {
-		t.Fatal(err)
-	}
-	build := exec.Command("go", "build", "-ldflags=-w", "-o", bin+"/", "./cmd/replicore", "./cmd/replictl")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the programs: %v\n%s", err, out)
-	}
+	bin := t.TempDir()
+	testenv.Build(t, bin, "replicore", "replictl")
 	r := &reader{t: t, dir: dir, begun: filepath.Join(dir, "begun"), finish: filepath.Join(dir, "finish")}
 	// The backup takes as long as the test needs, whatever that is on this machine.
 	program := r.read("examples/agent/agent.py")

@@ -178,9 +178,7 @@ func startExample(t *testing.T) *example {
 	testenv.Redis(t)
 	x := &example{t: t, dir: t.TempDir()}
 	bin := filepath.Join(x.dir, "bin")
-	if out, err := exec.Command("go", "build", "-o", bin+"/", "../../cmd/replicore", "../../cmd/repliagent").CombinedOutput(); err != nil {
-		t.Fatalf("build the programs: %v\n%s", err, out)
-	}
+	testenv.Build(t, bin, "replicore", "repliagent")
 	var redis, agents []string
 	for i := range 2 * clusters {
 		x.ports = append(x.ports, testenv.FreePort(t))

@@ -54,14 +54,8 @@ func TestTheCommandsOfTheGuideWork(t *testing.T) {
 
 // start types the commands of the page about the fake nodes.
 func start(t *testing.T) *reader {
-	bin, err := filepath.Abs("../../.cache/examples") // what has not changed since the last test is not linked again
-	if err != nil {
-		t.Fatal(err)
-	}
-	build := exec.Command("go", "build", "-ldflags=-w", "-o", bin+"/", "../../cmd/replicore", "../../cmd/repliagent", "../../cmd/replictl")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the programs: %v\n%s", err, out)
-	}
+	bin := t.TempDir()
+	testenv.Build(t, bin, "replicore", "repliagent", "replictl")
 	r := &reader{t: t, dir: t.TempDir()}
 	etcd := "127.0.0.1:" + example.Ports(t, 1)
 	t.Setenv("ETCD", "http://"+etcd)

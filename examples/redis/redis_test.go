@@ -141,10 +141,7 @@ func newExample(t *testing.T) *example {
 	server := testenv.Redis(t)
 	x := &example{t: t, dir: t.TempDir()}
 	bin := filepath.Join(x.dir, "bin")
-	build := exec.Command("go", "build", "-o", bin+"/", "../../cmd/replicore", "../../cmd/repliagent")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the programs: %v\n%s", err, out)
-	}
+	testenv.Build(t, bin, "replicore", "repliagent")
 	// A server that does not start while there is a file "hold".
 	slow := fmt.Sprintf("#!/bin/sh\nif [ -e %[1]s/hold ]; then\n  : >%[1]s/held\n"+
 		"  while [ -e %[1]s/hold ]; do sleep 0.05; done\nfi\nexec %[2]s \"$@\"\n", x.dir, server)

@@ -25,7 +25,7 @@ type plane struct{ url, caFile, token string }
 func newPlane(t *testing.T) plane {
 	t.Helper()
 	dir := t.TempDir()
-	run(t, "", nil, "go", "build", "-o", dir+"/", "../../cmd/replicore")
+	testenv.Build(t, dir, "replicore")
 	log, data := filepath.Join(dir, "log"), filepath.Join(dir, "data")
 	testenv.NewProgram(t, log, "env", "HOME="+dir, "XDG_CONFIG_HOME="+dir, filepath.Join(dir, "replicore"), "dev", "--agents", "1", "--listen", "127.0.0.1:0", "--data", data)
 	p := plane{url: printed(t, log, regexp.MustCompile(`is ready at (https://[0-9.:]+)`)), caFile: filepath.Join(data, "ca.crt")}

@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -50,9 +49,6 @@ func New(t *testing.T, clusterID string, nodes int, env ...string) *Example {
 	return NewIn(t, ".", clusterID, nodes, env...)
 }
 
-// building lets one example of a process build the programs at a time.
-var building sync.Mutex
-
 // NewIn is New for the example in a folder. Several examples may run side by side.
 func NewIn(t *testing.T, folder, clusterID string, nodes int, env ...string) *Example {
 	x := &Example{T: t, folder: folder, cluster: clusterID, dir: t.TempDir()}
@@ -63,18 +59,8 @@ func NewIn(t *testing.T, folder, clusterID string, nodes int, env ...string) *Ex
 		t.Fatal(err)
 	}
 	x.Dir = filepath.Join(x.dir, "nodes")
-	var err error
-	x.bin, err = filepath.Abs("../../.cache/examples") // what has not changed since the last test is not linked again
-	if err != nil {
-		t.Fatal(err)
-	}
-	build := exec.Command("go", "build", "-ldflags=-w", "-o", x.bin+"/", "../../cmd/replicore", "../../cmd/repliagent")
-	building.Lock()
-	out, err := build.CombinedOutput()
-	building.Unlock()
-	if err != nil {
-		t.Fatalf("build the programs: %v\n%s", err, out)
-	}
+	x.bin = filepath.Join(x.dir, "bin")
+	testenv.Build(t, x.bin, "replicore", "repliagent")
 	etcd, api := testenv.FreePort(t), testenv.FreePort(t)
 	contexts := "RCTL_CONFIG=" + filepath.Join(x.dir, "contexts.yaml")
 	x.env = slices.Concat(os.Environ(), []string{contexts, "BIN=" + x.bin, "DIR=" + x.Dir, fmt.Sprintf("ETCD=http://127.0.0.1:%d", etcd),

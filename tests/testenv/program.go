@@ -6,6 +6,18 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 )
 
+// Build builds programs of cmd, such as replicore, into dir.
+func Build(t testing.TB, dir string, programs ...string) {
+	t.Helper()
+	var packages []string
+	for _, program := range programs {
+		packages = append(packages, "cmd/"+program)
+	}
+	if err := cluster.BuildPackages(t.Context(), dir, nil, packages...); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // NewProgram starts a program that appends its output to the file log, until the test ends.
 func NewProgram(t testing.TB, log, path string, args ...string) *cluster.Process {
 	t.Helper()

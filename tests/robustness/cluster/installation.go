@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -66,17 +65,6 @@ type Installation struct {
 
 // Tester is what the certificate of an installation's tests is issued for: it is one of a replica.
 const Tester = "tester"
-
-// Build builds the programs into dir with these build tags, from the source tree that contains the working directory.
-func Build(ctx context.Context, dir string, tags ...string) error {
-	const module = "github.com/replicante-io/playbooks/"
-	build := exec.CommandContext(ctx, "go", "build", "-tags", strings.Join(tags, ","), "-o", dir+string(filepath.Separator),
-		module+"cmd/replicore", module+"cmd/repliagent", module+"cmd/replictl", module+"tests/robustness/cluster/etcd")
-	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("build the programs: %w\n%s", err, out)
-	}
-	return nil
-}
 
 // Start starts an installation and waits until every program of it serves. After an error nothing of it runs.
 func Start(ctx context.Context, config Config) (*Installation, error) {
