@@ -8,7 +8,7 @@ maintainer: ${MAINTAINER}
 vendor: Replicante
 homepage: https://github.com/replicante-io/playbooks
 changelog: packages/changelog.yaml
-deb: {signature: {key_file: "${SIGNING_KEY}"}}
+deb: {compression: "gzip:6", signature: {key_file: "${SIGNING_KEY}"}}
 rpm: {buildhost: replicante, signature: {key_file: "${SIGNING_KEY}"}}
 section: admin
 description: |
