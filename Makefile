@@ -50,7 +50,13 @@ GENERATED := ^TestGenerated
 GENERATING := ./cmd/... ./docs
 
 # Packages whose integration tests measure times: one after the other, beside nothing else.
-TIMED := ./cmd/replibench ./election ./internal/replica ./tests/robustness/failover
+TIMED := ./cmd/replibench ./election ./internal/replica
+# The same, but their tests only drive other processes, which -race does not see.
+TIMED_OUTSIDE := ./tests/robustness/failover
+
+# Packages whose tests only drive other processes, mostly wait, and measure no time: three at once, the longest first, without -race.
+# tests/systemd is not among them, since it cannot boot its machine while tests/packages has one.
+PATIENT := ./tests/packages ./examples/mongodb ./tests/clients ./examples/postgresql ./examples/...
 
 # Packages without goroutines or integration tests. make test runs them; -race could find nothing in them.
 SEQUENTIAL := ./access ./controller/policy/choose ./internal/calendar ./internal/config ./internal/imports ./internal/jsonkeys ./internal/manual \
@@ -60,12 +66,19 @@ SEQUENTIAL := ./access ./controller/policy/choose ./internal/calendar ./internal
 WORLDS := ^(TestRecordsStayConsistentUnderAnyPlaybookAndInput|TestWhateverHappensBudgetsHoldAndNothingStartsTwice|TestRetriesLeadToTheEnd|TestTwoRunsOfOneClusterKeepTheirLimitsTogether|TestAPlanIsTheBatchesThatARunTakesWhereNothingFails)$$
 
 # Long tests of one goroutine. make test runs them; -race could find nothing in them.
-COMPUTING := $(WORLDS)|^TestNoExpressionTakesMuchMemory$$
+COMPUTING := $(WORLDS)|^TestNoExpressionTakesMuchMemory$$|^TestExpressionsThatNeedTooMuchTimeOrMemoryFail$$|^FuzzExpressions$$
+COMPUTING := $(COMPUTING)|^TestManyProblemsInsideOneLineCostWhatTheyAreReportedFor$$|^TestProblemsAreBounded$$|^TestMistakesAreReportedAndAreNotAbsentFacts$$
 
-# -race needs cgo; the programs that the tests build do not.
-RACE := CGO_ENABLED=1 tools/gotest -race -exec 'env CGO_ENABLED=0' -tags integration -count=1 -timeout 20m
+# Tests that do what others do, with more data, more simulated time or another wrapper. make test runs them, and make soak with -race.
+LARGE := ^TestStatsCountRunsNodesAndWork$$|^TestNodesWithLargeArgumentsAreCommittedInParts$$|^TestDueTimesFollowDaylightSaving$$|^TestAnInterceptedStorePassesTheSuite$$
 
-.PHONY: help build install packages demo web page-test page-shots test test-loaded compat snapshot generated fuzz same-histories check test-deps integration drills chaos lab upgrade-test upgrade-lab soak bench
+# How tests with real servers are run. The compiler and the linker are faster with GOGC=400; the tests do not get it.
+SERVERS := -exec 'env -u GOGC CGO_ENABLED=0' -tags integration -count=1 -timeout 20m
+PLAIN := GOGC=400 tools/gotest $(SERVERS)
+# -race needs cgo; the programs that the tests build do not. It also checks each use of unsafe, of which SQLite, translated from C, consists.
+RACE := GOGC=400 CGO_ENABLED=1 tools/gotest -race -gcflags='modernc.org/...=-d=checkptr=0' $(SERVERS)
+
+.PHONY: help build install packages demo web page-test page-shots test test-loaded compat snapshot generated fuzz same-histories check check-go packagers test-deps integration drills chaos lab upgrade-test upgrade-lab soak bench
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
@@ -95,6 +108,8 @@ packages: ## write packages for Debian and RPM, and an apt repository of them, i
 	@SIGNING_KEY='$(SIGNING_KEY)' tools/packages check
 	@$(MAKE) --no-print-directory $(PACKAGERS)
 	@VERSION='$(VERSION)' LDFLAGS='$(LDFLAGS)' ARCHES='$(ARCHES)' FORMATS='$(FORMATS)' MAINTAINER='$(MAINTAINER)' SIGNING_KEY='$(SIGNING_KEY)' DIST='$(DIST)' tools/packages
+
+packagers: $(PACKAGERS)
 
 .cache/nfpm: tools/go.mod tools/go.sum
 	cd tools && go build -o ../$@ github.com/goreleaser/nfpm/v2/cmd/nfpm
@@ -137,19 +152,20 @@ fuzz: ## give what reads foreign bytes random input, FUZZTIME=1m for each target
 same-histories: ## check that the run engine decides as it does in the commit BASE, on HISTORIES=100000 random histories
 	tools/same-histories "$(BASE)" $(HISTORIES)
 
-check: $(STATICCHECK) $(GOVULNCHECK) ## format, vet, lint, import rules, known vulnerabilities, generated files; units, alerts and scripts, where systemd, promtool and shellcheck are installed
+check: check-go ## make check-go; generated files; units, alerts and scripts, where systemd, promtool and shellcheck are installed
+	tools/check-deploy
+	tools/check-scripts
+	tools/check-monitoring
+	tools/check-web
+
+check-go: $(STATICCHECK) $(GOVULNCHECK) ## format, vet, lint, import rules, known vulnerabilities (needs only Go)
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "make check: run gofmt -w on:"; echo "$$unformatted"; exit 1; }
-	go vet ./...
 	go vet -tags integration,lab ./...
 	go vet -tags failpoints,manpages ./...
 	cd tests/page && go vet .
 	$(STATICCHECK) -tags integration,lab ./...
 	$(STATICCHECK) -tags failpoints ./agent ./internal/etcd ./internal/failpoint ./internal/replica ./record ./store/mongo
 	go test -count=1 ./internal/imports
-	tools/check-deploy
-	tools/check-scripts
-	tools/check-monitoring
-	tools/check-web
 	tools/vulncheck
 
 $(STATICCHECK): tools/go.mod tools/go.sum
@@ -161,9 +177,12 @@ $(GOVULNCHECK): tools/go.mod tools/go.sum
 test-deps: ## install MongoDB, Redis, etcd, PostgreSQL, Patroni, MariaDB and Chromium for the tests (needs root and the network)
 	tools/test-deps
 
-integration: ## run the tests with -race, real servers and kills, except those that only compute; REQUIRE=mongo,redis,etcd,postgresql,patroni,galera,sentinel,machine makes skips failures
-	$(RACE) -skip '$(COMPUTING)' -p 2 $$(go list -tags integration ./... | grep -vxFf <(go list $(TIMED) $(SEQUENTIAL)))
+integration: ## run the tests with real servers and kills, and those with goroutines with -race; REQUIRE=mongo,redis,etcd,postgresql,patroni,galera,sentinel,machine makes skips failures
+	$(RACE) -skip '$(COMPUTING)|$(LARGE)' -p 2 \
+		$$(go list -tags integration ./... | grep -vxFf <(go list -tags integration $(SEQUENTIAL) $(PATIENT) $(TIMED) $(TIMED_OUTSIDE)))
+	$(PLAIN) -p 3 $(PATIENT)
 	$(RACE) -p 1 $(TIMED)
+	$(PLAIN) -p 1 $(TIMED_OUTSIDE)
 
 drills: ## break an upgrade of Patroni in four ways, and measure how long failover stays off (make test-deps)
 	DRILLS=1 REQUIRE=patroni go test -v -vet=off -ldflags=-w -tags integration -count=1 -timeout 30m -run TestFailoverIsSwitchedOnAgain ./tests/recipes
@@ -203,10 +222,11 @@ upgrade-test: ## upgrade an installation from the programs of each version in PR
 upgrade-lab: ## upgrade by the packages of an earlier version, in the lab (needs root)
 	packages=$$(tools/previous packages) && PREVIOUS_PACKAGES=$$packages $(MAKE) lab CASES=TestPackagesOfAnEarlierVersion
 
-soak: ## make fuzz; judge random histories of runs (HISTORIES=100000); make chaos for ten minutes, and again with CAMPAIGNS=1; etcd away for three minutes during a health gate, a hook for ten; make drills; make upgrade-test; make lab and, for root, make upgrade-lab; make chaos MACHINES=1 for ten minutes
+soak: ## make fuzz; judge random histories of runs (HISTORIES=100000); large tests with -race; make chaos for ten minutes, and again with CAMPAIGNS=1; etcd away for three minutes during a health gate, a hook for ten; make drills; make upgrade-test; make lab and, for root, make upgrade-lab; make chaos MACHINES=1 for ten minutes
 	$(MAKE) fuzz
 	go test -count=1 -timeout 12h -v -run '$(WORLDS)' ./controller/policy -rapid.checks=$$(($(HISTORIES) / 5 + 1))
 	go test -count=1 -timeout 1h -run TestWhateverHappensACampaign ./controller -campaigns=2000
+	$(RACE) -run '$(LARGE)' ./controller ./tests/storetest
 	$(MAKE) chaos DURATION=10m
 	$(MAKE) chaos CAMPAIGNS=1 DURATION=10m
 	AWAY=3m go test -tags integration -count=1 -run TestEtcdThatIsAway ./tests/robustness/failover
