@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -40,9 +41,11 @@ type Config struct {
 	DataDir string
 	// Actions are the external commands by name. No other command is ever run.
 	Actions map[string]Command
-	// Secrets read the values that actions name as ${secret('name')}, by name. They are called whenever a command starts and ends, by
+	// Secrets read the values that actions name as ${secret('name')}, by name. They are called whenever a command starts, prints or ends, by
 	// several goroutines, and must be short. What they return is the value, to the last character.
 	Secrets map[string]func() (string, error)
+	// Output says how much of what actions print is kept in DataDir.
+	Output OutputConfig
 	// Probe observes the node. It is called every ProbeInterval and when facts are requested, never twice at once, and must
 	// return when its context ends. Without it the node is HEALTHY.
 	Probe         func(context.Context) (Info, error)
@@ -93,6 +96,9 @@ type Agent struct {
 	cfg   Config
 	log   hclog.Logger
 	facts *facts
+
+	outputs       *outputStore // nil: no output is kept
+	outputReaders atomic.Int32
 
 	// change is held by whoever changes an action or a term: the change is in the journal before anyone sees it. It is taken
 	// before mu.
@@ -178,6 +184,7 @@ func (a *Agent) Open(ctx context.Context) error {
 	if err := a.recover(ctx); err != nil {
 		return errors.Join(err, a.journal.close())
 	}
+	a.outputs = openOutputStore(a.cfg.DataDir, a.cfg.Output, a.log)
 	a.mu.Lock()
 	a.state = stateOpen
 	a.mu.Unlock()
@@ -220,6 +227,9 @@ func (a *Agent) Close() error {
 
 	a.workers.Wait()
 	a.facts.close()
+	if a.outputs != nil {
+		a.outputs.close()
+	}
 	a.change.Lock()
 	defer a.change.Unlock()
 	return a.journal.close()

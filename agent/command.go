@@ -44,7 +44,9 @@ func (a *Agent) runCommand(ctx context.Context, t *task, configured Command, ref
 		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeFailed, err.Error())}
 	}
 	defer e.close()
+	stopCapture := a.captureLogs(t.id, e.files, before)
 	interrupted := a.waitForProcesses(ctx, t, e)
+	stopCapture()
 	ended := a.cfg.Reaper.wait(e.command)
 	e.processes.cgroup.remove()
 	state := conclusion(e.command.ProcessState, ended)
@@ -58,7 +60,7 @@ func (a *Agent) runCommand(ctx context.Context, t *task, configured Command, ref
 	code := exitCode(e.command.ProcessState)
 	state.ExitCode = &code
 	hide := newMask(before, a.readSecrets()) // the command may have changed one
-	state.StdoutTail, state.StderrTail = e.tail(e.stdout, hide), e.tail(e.stderr, hide)
+	state.StdoutTail, state.StderrTail = e.stdout.tail(hide), e.stderr.tail(hide)
 	if hint := readOnlyHint(state.StdoutTail+state.StderrTail, isReadOnlyInUnit); hint != "" && state.Phase == wire.PhaseFailed {
 		state.Error = failure(errorOf(state).Code, errorOf(state).Message+"; "+hint)
 	}
@@ -97,7 +99,7 @@ func (a *Agent) startCommand(t *task, action wire.Action, configured Command) (*
 	start := func(attributes *syscall.SysProcAttr) error {
 		attributes.Setsid, attributes.Credential = true, credential
 		e.command = exec.Command(configured.Command[0], configured.Command[1:]...)
-		e.command.Stdin, e.command.Stdout, e.command.Stderr = f.stdin, f.stdout, f.stderr
+		e.command.Stdin, e.command.Stdout, e.command.Stderr = f.stdin, f.stdout.file, f.stderr.file
 		e.command.Env = slices.Concat(inheritedEnvironment(), account, a.actionEnvironment(action), environment,
 			[]string{envPrefix + "OUTPUT=" + f.output})
 		e.command.SysProcAttr = attributes
@@ -134,18 +136,6 @@ func (a *Agent) recordLeader(t *task, pid int, group *cgroup) *process {
 
 // waitForProcesses waits until no process of the action is left. It returns true where ctx ended before, and they were stopped.
 func (a *Agent) waitForProcesses(ctx context.Context, t *task, e *runningCommand) (interrupted bool) {
-	trimmed := make(chan struct{})
-	trimming, stopTrimming := context.WithCancel(context.Background())
-	go func() {
-		defer close(trimmed)
-		for retry.Sleep(trimming, trimInterval) {
-			e.trim()
-		}
-	}()
-	defer func() {
-		stopTrimming()
-		<-trimmed
-	}()
 	select {
 	case <-e.exited:
 		if a.waitForRest(ctx, t, e) {

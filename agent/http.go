@@ -55,6 +55,7 @@ func Mount(mux *http.ServeMux, prefix string, find func(*http.Request) *Agent) {
 	}
 	handle("POST", "/action", (*Agent).postAction)
 	handle("GET", "/action/{id}", (*Agent).getAction)
+	handle("GET", "/action/{id}/output", (*Agent).getOutput)
 	handle("POST", "/action/{id}/cancel", (*Agent).postCancel)
 	handle("GET", "/actions/queue", (*Agent).getQueue)
 	handle("GET", "/actions/finished", (*Agent).getFinished)
@@ -270,7 +271,8 @@ func (a *Agent) answerError(w http.ResponseWriter, err error) {
 		status = http.StatusBadRequest
 	case errors.Is(err, wire.ErrExists):
 		status = http.StatusConflict
-	case errors.Is(err, errNotReady), errors.Is(err, errQueueFull), errors.Is(err, errSlowBody), errors.Is(err, context.Canceled):
+	case errors.Is(err, errNotReady), errors.Is(err, errQueueFull), errors.Is(err, errSlowBody), errors.Is(err, errManyReaders),
+		errors.Is(err, context.Canceled):
 		status = http.StatusServiceUnavailable
 		w.Header().Set("Retry-After", "1")
 	default:

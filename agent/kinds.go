@@ -119,7 +119,8 @@ const (
 	maxLoopDelay = time.Hour
 )
 
-// prepareLoop is the test.loop action: it counts to args.count with args.delay between two counts. Its payload has the count.
+// prepareLoop is the test.loop action: it counts to args.count with args.delay between two counts. It prints each count, and its
+// payload has the last one.
 func (a *Agent) prepareLoop(request wire.ActionRequest, limit time.Duration) (execution, error) {
 	args := struct {
 		Count *int64  `json:"count"`
@@ -159,6 +160,11 @@ func (a *Agent) loop(ctx context.Context, t *task, count int64, delay time.Durat
 	payload := func(n int64) json.RawMessage {
 		return json.RawMessage(fmt.Sprintf(`{"count":%d,"target":%d}`, n, count))
 	}
+	var output *outputWriter
+	if a.outputs != nil {
+		output = a.outputs.create(t.id)
+		defer output.close()
+	}
 	timer := time.NewTimer(delay)
 	defer timer.Stop()
 	for n := int64(0); n < count; n++ {
@@ -170,6 +176,9 @@ func (a *Agent) loop(ctx context.Context, t *task, count int64, delay time.Durat
 		case <-timer.C:
 		}
 		timer.Reset(delay)
+		if output != nil {
+			output.write(wire.Stdout, fmt.Appendf(nil, "count %d of %d\n", n+1, count))
+		}
 		_ = a.update(t, false, func(e *entry) { e.Action.State.Payload = payload(n + 1) })
 	}
 	return wire.State{Phase: wire.PhaseDone, Payload: payload(count)}

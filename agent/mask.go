@@ -181,9 +181,13 @@ func (v view) find(value []byte, log bool, hide func(from, to int)) {
 var escapes = map[byte]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t'}
 
 // unescape replaces the escapes of JSON.
-func (v view) unescape() view {
+func (v view) unescape() view { return v.unescapeUntil(func([]byte) bool { return false }) }
+
+// unescapeUntil is unescape of the text before the first backslash for whose rest stop returns true.
+func (v view) unescapeUntil(stop func(rest []byte) bool) view {
 	plain := view{text: make([]byte, 0, len(v.text)), at: make([]int, 0, len(v.text)+1)}
-	for i := 0; i < len(v.text); {
+	i := 0
+	for i < len(v.text) && (v.text[i] != '\\' || !stop(v.text[i:])) {
 		decoded, size := v.text[i:i+1], 1
 		if v.text[i] == '\\' && i+1 < len(v.text) {
 			if c, known := escapes[v.text[i+1]]; known {
@@ -198,7 +202,7 @@ func (v view) unescape() view {
 		plain.text = append(plain.text, decoded...)
 		i += size
 	}
-	plain.at = append(plain.at, v.origin(len(v.text)))
+	plain.at = append(plain.at, v.origin(i))
 	return plain
 }
 

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
-	"time"
 
 	"github.com/google/uuid"
 	"golang.org/x/sys/unix"
@@ -18,23 +17,16 @@ import (
 	"github.com/replicante-io/playbooks/internal/jsonkeys"
 )
 
-const (
-	// filesPrefix begins the names of the directories with actions' files, in the system's directory for temporary files.
-	filesPrefix = "replicante-action-"
-	// maxLog is how much disk space a log of a command may use before its beginning is given back; checked every trimInterval.
-	maxLog       = 1 << 20
-	trimInterval = 250 * time.Millisecond
-	// logEnd is how much of the end of a log is kept: its tail, and before that whatever a secret can take that the tail would cut.
-	logEnd = wire.TailBytes + MaxSecret*longestEscape
-)
+// filesPrefix begins the names of the directories with actions' files, in the system's directory for temporary files.
+const filesPrefix = "replicante-action-"
 
 // files are those of one command. Its standard streams are files and not pipes, so that a command that outlives its agent is not
-// ended by a broken pipe.
+// ended by a broken pipe. They are in memory: secrets in them reach no disk, and a full disk does not fail a write.
 type files struct {
-	dir                   string
-	output                string // the path in $REPLICANTE_OUTPUT
-	stdin, stdout, stderr *os.File
-	trimmed               map[*os.File][]byte // the end of what was removed from a log
+	dir            string
+	output         string // the path in $REPLICANTE_OUTPUT
+	stdin          *os.File
+	stdout, stderr *commandLog
 }
 
 // createFiles creates the files of an action's command. The command may become any user: that user may write to the output, whose
@@ -52,24 +44,21 @@ func createFiles(dataDir string, action wire.Action) (f *files, err error) {
 	if err != nil {
 		return nil, err
 	}
-	f = &files{dir: dir, output: filepath.Join(dir, uuid.NewString()+".json"), trimmed: map[*os.File][]byte{}}
+	created := &files{dir: dir, output: filepath.Join(dir, uuid.NewString()+".json")}
+	f = created
 	defer func() {
 		if err != nil {
-			f.close()
+			created.close() // f is nil by now
 		}
 	}()
 	if f.stdin, err = memoryFile("stdin", input); err != nil {
 		return nil, err
 	}
-	for name, into := range map[string]**os.File{"stdout": &f.stdout, "stderr": &f.stderr} {
-		path := filepath.Join(dir, name)
-		if *into, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL|os.O_APPEND, 0o600); err != nil {
-			return nil, err
-		}
-		// A command may open /dev/stderr, whoever it has become.
-		if err := errors.Join((*into).Chmod(0o666), os.Remove(path)); err != nil {
-			return nil, err
-		}
+	if f.stdout, err = newCommandLog(wire.Stdout); err != nil {
+		return nil, err
+	}
+	if f.stderr, err = newCommandLog(wire.Stderr); err != nil {
+		return nil, err
 	}
 	if err := os.WriteFile(f.output, nil, 0o600); err != nil {
 		return nil, err
@@ -77,7 +66,8 @@ func createFiles(dataDir string, action wire.Action) (f *files, err error) {
 	return f, errors.Join(os.Chmod(f.output, 0o666), os.Chmod(dir, 0o711))
 }
 
-// memoryFile is a file that is on no disk, as what a command reads may contain secrets.
+// memoryFile is a file that is on no disk, as what a command reads and prints may contain secrets. Any user may open it through
+// /dev/stderr, whoever the command has become.
 func memoryFile(name string, content []byte) (*os.File, error) {
 	fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC|unix.MFD_NOEXEC_SEAL)
 	if errors.Is(err, unix.EINVAL) { // before Linux 6.3
@@ -97,9 +87,12 @@ func memoryFile(name string, content []byte) (*os.File, error) {
 }
 
 func (f *files) close() {
-	for _, file := range []*os.File{f.stdin, f.stdout, f.stderr} {
-		if file != nil {
-			_ = file.Close()
+	if f.stdin != nil {
+		_ = f.stdin.Close()
+	}
+	for _, log := range []*commandLog{f.stdout, f.stderr} {
+		if log != nil {
+			_ = log.file.Close()
 		}
 	}
 	_ = os.RemoveAll(f.dir)
@@ -113,43 +106,6 @@ func removeFiles(dataDir, id string) {
 			_ = os.RemoveAll(path)
 		}
 	}
-}
-
-// trim gives the disk space of the logs back, but for their ends.
-func (f *files) trim() {
-	for _, file := range []*os.File{f.stdout, f.stderr} {
-		var stat unix.Stat_t
-		if unix.Fstat(int(file.Fd()), &stat) != nil || stat.Blocks*512 <= maxLog {
-			continue
-		}
-		end := stat.Size - stat.Size%4096 - logEnd
-		if unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 0, end) != nil {
-			f.trimmed[file], _ = lastBytes(file, logEnd)
-			_ = file.Truncate(0)
-		}
-	}
-}
-
-// tail is the end of a log.
-func (f *files) tail(file *os.File, hide mask) string {
-	last, cut := lastBytes(file, wire.TailBytes+hide.reach())
-	if earlier := f.trimmed[file]; len(earlier) > 0 {
-		last, cut = append(earlier, last...), true
-	}
-	t := tail{cut: cut || len(last) > wire.TailBytes}
-	_, _ = t.Write(hide.tail(last))
-	return t.String()
-}
-
-// lastBytes are at most so many bytes of the end of a log. cut: there are more.
-func lastBytes(file *os.File, most int) (last []byte, cut bool) {
-	info, err := file.Stat()
-	if err != nil {
-		return nil, false
-	}
-	last = make([]byte, min(info.Size(), int64(most)))
-	n, _ := file.ReadAt(last, info.Size()-int64(len(last)))
-	return last[:n], info.Size() > int64(most)
 }
 
 // readOutput reads the JSON object that a command wrote, nil where it wrote none.

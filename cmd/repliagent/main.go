@@ -177,6 +177,7 @@ func agentConfig(c config.Agent, reaper *agent.Reaper, log hclog.Logger) agent.C
 	a := agent.Config{
 		NodeID: c.Node.ID, ClusterID: c.Node.Cluster, Attributes: c.Node.Attributes, DataDir: c.DataDir,
 		Actions: map[string]agent.Command{}, Secrets: readers(c.Secrets), Reaper: reaper, Log: log.Named("agent"),
+		Output: agent.OutputConfig{Disabled: c.Output.MaxBytes() == 0, MaxSize: c.Output.MaxBytes(), TTL: c.Output.TTL},
 	}
 	for name, command := range c.Actions {
 		a.Actions[name] = agent.Command{Command: command.Command, Timeout: command.Timeout, User: command.User}

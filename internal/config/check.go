@@ -82,6 +82,7 @@ func (a *Agent) check(s *source) {
 	for name, secret := range a.Secrets {
 		secret.check(s, name)
 	}
+	a.Output.check(s)
 	if a.Probe != nil {
 		checkCommand(s, "probe", a.Probe.Command)
 		if a.Probe.Interval < 100*time.Millisecond {

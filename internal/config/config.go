@@ -126,6 +126,7 @@ type Agent struct {
 	DataDir  string             `key:"data_dir" usage:"directory of the agent's journal; never copy or restore it"`
 	Actions  map[string]Command `key:"actions" only:"file" pattern:"action" usage:"the only commands that the agent runs; a step names one as its action"`
 	Secrets  map[string]Secret  `key:"secrets" only:"file" pattern:"action" usage:"the secrets that playbooks name as ${secret('NAME')}, by name; only this node's commands get their values"`
+	Output   Output             `key:"output" usage:"how much of the output of commands is kept in data_dir"`
 	Probe    *Probe             `key:"probe" only:"file" usage:"the command that prints the facts of the node"` // nil: none
 	Log      Log                `key:"log" usage:"what is logged"`
 }
@@ -237,6 +238,7 @@ func defaultAgent() Agent {
 		TLS:     TLS{Mode: TLSRequired},
 		Etcd:    Etcd{Prefix: "/replicante", LeaseTTL: 10 * time.Second},
 		DataDir: "/var/lib/replicante-agent",
+		Output:  Output{MaxSize: "256MiB", TTL: 24 * time.Hour},
 		Log:     Log{Level: "info", Format: "text"},
 	}
 }

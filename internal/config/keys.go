@@ -28,7 +28,7 @@ func document(title, about string, defaults any) *keys.Mapping {
 }
 
 // patterns are those that the tag of a field names.
-var patterns = map[string]*regexp.Regexp{"id": validID, "action": actionName}
+var patterns = map[string]*regexp.Regexp{"id": validID, "action": actionName, "size": validSize}
 
 // notEmpty is what the text of a required key is.
 var notEmpty = regexp.MustCompile(`.`)

@@ -11,5 +11,6 @@ secrets:
   admin: {file: /etc/replicante/admin.pw}
   ca: {credential: ca}
   root: {env: ROOT_PASSWORD}
+output: {max_size: 1GiB, ttl: 12h}
 probe: {command: [/usr/local/sbin/redis-info], interval: 5s, timeout: 10s}
 log: {level: info, format: text}

@@ -1,0 +1,234 @@
+package agent
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"slices"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/retry"
+)
+
+const (
+	// captureInterval is how often the logs of a command are read, and their memory is given back.
+	captureInterval = 50 * time.Millisecond
+	// captureChunk is how much of a log is read at a time.
+	captureChunk = 256 << 10
+	// logEnd is how much of the end of a log stays: its tail, and before that whatever a secret can take that the tail would cut.
+	logEnd = wire.TailBytes + MaxSecret*longestEscape
+	// maxUnread is how much of a log waits to be read. Of a command that writes faster, the oldest output is lost.
+	maxUnread = wire.MaxOutput + logEnd
+	// lastRead is by how many bytes a log is recognized as the one that was read before.
+	lastRead = 256
+	// maxReadings bounds the values of a secret that are hidden if it changes while a command runs.
+	maxReadings = 16
+)
+
+// commandLog is a standard stream of a command: a file in memory, whose beginning is given back once it has been read.
+type commandLog struct {
+	file *os.File
+
+	mu    sync.Mutex
+	read  int64  // how far it was read
+	last  []byte // the bytes before read
+	freed int64  // how much of its beginning is gone
+}
+
+func newCommandLog(name string) (*commandLog, error) {
+	file, err := memoryFile(name, nil)
+	if err != nil {
+		return nil, err
+	}
+	if _, err = unix.FcntlInt(file.Fd(), unix.F_SETFL, unix.O_APPEND); err != nil {
+		_ = file.Close()
+		return nil, err
+	}
+	return &commandLog{file: file}, nil
+}
+
+// size returns the size of the log. A command that opens /dev/stderr for writing empties it: it is then read from its beginning. The
+// caller holds mu.
+func (l *commandLog) size() int64 {
+	info, err := l.file.Stat()
+	if err != nil {
+		return l.read
+	}
+	emptied := info.Size() < max(l.read, l.freed)
+	if from := l.read - int64(len(l.last)); !emptied && from >= l.freed {
+		now := make([]byte, len(l.last))
+		n, _ := l.file.ReadAt(now, from)
+		emptied = !bytes.Equal(now[:n], l.last)
+	}
+	if emptied {
+		l.read, l.last, l.freed = 0, nil, 0
+	}
+	return info.Size()
+}
+
+// next returns the next chunk, and how many bytes before it were lost.
+func (l *commandLog) next() (chunk []byte, lost int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	size := l.size()
+	if l.freed > l.read {
+		lost, l.read, l.last = l.freed-l.read, l.freed, nil
+	}
+	chunk = make([]byte, min(size-l.read, captureChunk))
+	n, _ := l.file.ReadAt(chunk, l.read)
+	l.read += int64(n)
+	l.last = append(l.last, chunk[max(0, n-lastRead):n]...)
+	l.last = slices.Delete(l.last, 0, max(0, len(l.last)-lastRead))
+	return chunk[:n], lost
+}
+
+// trim gives back the memory of what was read, and of what waits beyond maxUnread. If the log is not read at all, only its end stays.
+func (l *commandLog) trim(isRead bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	size := l.size()
+	end := size - logEnd
+	if isRead {
+		end = max(min(end, l.read-lastRead), size-maxUnread)
+	}
+	if end > l.freed && unix.Fallocate(int(l.file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 0, end) == nil {
+		l.freed = end
+	}
+}
+
+// tail returns the end of the log, without secrets.
+func (l *commandLog) tail(hide mask) string {
+	info, err := l.file.Stat()
+	if err != nil {
+		return ""
+	}
+	last := make([]byte, min(info.Size(), int64(wire.TailBytes+hide.reach())))
+	n, _ := l.file.ReadAt(last, info.Size()-int64(len(last)))
+	t := tail{cut: info.Size() > wire.TailBytes}
+	_, _ = t.Write(hide.tail(last[:n]))
+	return t.String()
+}
+
+// capture copies the logs of a command to its kept output, without secrets.
+type capture struct {
+	output      *outputWriter
+	readSecrets func() secrets
+	readings    []secrets // those at the start, and the latest that had new values
+	hide        mask
+	streams     []*capturedStream
+}
+
+type capturedStream struct {
+	name   string
+	log    *commandLog
+	masker maskStream
+	unsafe int    // so many of the next bytes follow a loss, and may be the end of a secret
+	half   []byte // the beginning of a character
+}
+
+// captureLogs reads and trims the logs of a command until stop is called. stop returns when all that they have by then is kept.
+func (a *Agent) captureLogs(id string, f *files, before secrets) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var work sync.WaitGroup
+	work.Go(func() { // apart from the copy: a disk that hangs must not fill the memory
+		for retry.Sleep(ctx, captureInterval) {
+			f.stdout.trim(a.outputs != nil)
+			f.stderr.trim(a.outputs != nil)
+		}
+	})
+	if a.outputs != nil {
+		c := &capture{output: a.outputs.create(id), readSecrets: a.readSecrets, readings: []secrets{before}, hide: newMask(before),
+			streams: []*capturedStream{{name: wire.Stdout, log: f.stdout}, {name: wire.Stderr, log: f.stderr}}}
+		work.Go(func() { c.run(ctx) })
+	}
+	return func() {
+		cancel()
+		work.Wait()
+	}
+}
+
+func (c *capture) run(ctx context.Context) {
+	defer c.output.close()
+	for ctx.Err() == nil {
+		if !c.copy() {
+			retry.Sleep(ctx, captureInterval)
+		}
+	}
+	// A process that has left the action may write forever.
+	for range 4 * maxUnread / captureChunk {
+		if !c.copy() {
+			break
+		}
+	}
+	c.updateMask()
+	for _, s := range c.streams {
+		c.output.write(s.name, validText(append(s.half, s.masker.close(c.hide)...)))
+	}
+}
+
+// copy copies a chunk of each log, and reports whether more may be waiting.
+func (c *capture) copy() (more bool) {
+	for _, s := range c.streams {
+		chunk, lost := s.log.next()
+		if len(chunk) == 0 && lost == 0 {
+			continue
+		}
+		more = more || len(chunk) == captureChunk
+		c.updateMask()
+		if lost > 0 {
+			c.output.skip(lost + int64(len(s.masker.held)+len(s.half)))
+			s.masker, s.half, s.unsafe = maskStream{}, nil, c.hide.reach()
+		}
+		if n := min(s.unsafe, len(chunk)); n > 0 {
+			c.output.skip(int64(len(s.masker.write(c.hide, chunk[:n]))))
+			chunk, s.unsafe = chunk[n:], s.unsafe-n
+		}
+		var whole []byte
+		whole, s.half = splitHalfCharacter(slices.Concat(s.half, s.masker.write(c.hide, chunk)))
+		c.output.write(s.name, validText(whole))
+	}
+	return more
+}
+
+// updateMask reads the secrets again, as the command may have changed one. If it has printed the new value before, the output so far is
+// removed.
+func (c *capture) updateMask() {
+	now := c.readSecrets()
+	added := slices.DeleteFunc(newMask(now), func(value []byte) bool {
+		_, known := slices.BinarySearchFunc(c.hide, value, bytes.Compare)
+		return known
+	})
+	if len(added) == 0 {
+		return
+	}
+	if len(c.readings) == maxReadings {
+		c.readings = slices.Delete(c.readings, 1, 2)
+	}
+	c.readings = append(c.readings, now)
+	c.hide = newMask(c.readings...)
+	c.output.removeIf(func(text []byte) bool { return added.find(text, true) != nil })
+}
+
+// splitHalfCharacter splits off the end of text if that is only the beginning of a character.
+func splitHalfCharacter(text []byte) (whole, half []byte) {
+	for i := len(text) - 1; i >= max(0, len(text)-utf8.UTFMax+1); i-- {
+		if utf8.RuneStart(text[i]) {
+			if !utf8.FullRune(text[i:]) {
+				return text[:i], bytes.Clone(text[i:])
+			}
+			break
+		}
+	}
+	return text, nil
+}
+
+// validText returns text as UTF-8 without NUL.
+func validText(text []byte) []byte {
+	replacement := []byte("\uFFFD")
+	return bytes.ReplaceAll(bytes.ToValidUTF8(text, replacement), []byte{0}, replacement)
+}

@@ -1,0 +1,94 @@
+package agent
+
+import (
+	"bytes"
+	"regexp"
+	"slices"
+)
+
+// maskStream hides secrets in a log that arrives in chunks. However the log is cut into chunks, the result is that of masking it at once.
+// It holds back only the end that may still become a secret.
+type maskStream struct {
+	held   []byte
+	hidden []bool // for each byte of held: it is part of a value that was found already
+	hiding bool   // the last byte before held was hidden
+}
+
+// write takes the next chunk, and returns what can be shown now.
+func (s *maskStream) write(m mask, chunk []byte) []byte {
+	if len(m) == 0 && len(s.held) == 0 {
+		s.hiding = false
+		return chunk
+	}
+	s.held = append(s.held, chunk...)
+	s.hidden = append(s.hidden, make([]bool, len(chunk))...)
+	undecided := len(s.held)
+	v := view{text: s.held}
+	for level := 1; ; level++ {
+		for _, value := range m {
+			v.find(value, false, s.hide)
+			undecided = min(undecided, v.origin(beginningAtEnd(v.text, value)))
+		}
+		if level == maxEscapes || bytes.IndexByte(v.text, '\\') < 0 {
+			break
+		}
+		v = v.unescapeUntil(isOpenEscape)
+	}
+	// The next chunk has to be read from the beginning of an escape, not from its middle.
+	if v.at != nil {
+		i, found := slices.BinarySearch(v.at, undecided)
+		if !found {
+			undecided = v.at[i-1]
+		}
+	}
+	return s.release(undecided)
+}
+
+// close ends the log, and returns the rest of it.
+func (s *maskStream) close(m mask) []byte {
+	for i, hidden := range m.find(s.held, true) {
+		s.hidden[i] = s.hidden[i] || hidden
+	}
+	return s.release(len(s.held))
+}
+
+func (s *maskStream) hide(from, to int) {
+	for i := from; i < to; i++ {
+		s.hidden[i] = true
+	}
+}
+
+// release returns the first n bytes that are held, without what is hidden.
+func (s *maskStream) release(n int) []byte {
+	shown := make([]byte, 0, n)
+	for i, c := range s.held[:n] {
+		switch {
+		case !s.hidden[i]:
+			shown = append(shown, c)
+		case !s.hiding:
+			shown = append(shown, masked...)
+		}
+		s.hiding = s.hidden[i]
+	}
+	s.held, s.hidden = slices.Delete(s.held, 0, n), slices.Delete(s.hidden, 0, n)
+	return shown
+}
+
+// beginningAtEnd returns where the longest end of text begins that is a beginning of value, but not all of it; len(text) if there is none.
+func beginningAtEnd(text, value []byte) int {
+	for from := max(0, len(text)-len(value)+1); ; from++ {
+		next := bytes.IndexByte(text[from:], value[0])
+		if next < 0 {
+			return len(text)
+		}
+		if from += next; bytes.HasPrefix(value, text[from:]) {
+			return from
+		}
+	}
+}
+
+// openEscape is the beginning of \u00e9 or of \ud83d\udd0b.
+var openEscape = regexp.MustCompile(`^\\(u([[:xdigit:]]{0,3}|[dD][[:xdigit:]]{3}(\\(u[[:xdigit:]]{0,3})?)?))?$`)
+
+// isOpenEscape reports whether the end of a text may become an escape of JSON when more follows.
+func isOpenEscape(end []byte) bool { return len(end) < len(`\ud83d\udd0b`) && openEscape.Match(end) }

@@ -1,0 +1,90 @@
+package agent
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"unicode/utf16"
+)
+
+// randomText has few letters, so that values overlap and nearly occur, and those that escapes of JSON consist of.
+func randomText(r *rand.Rand, least, most int) string {
+	letters := []string{"a", "a", "b", `\`, `"`, "\n", "n", "u", "0", "é", "🔋", `\u00`, `\ud83d`}
+	var text strings.Builder
+	for size := least + r.IntN(most-least+1); text.Len() < size; {
+		text.WriteString(letters[r.IntN(len(letters))])
+	}
+	return text.String()
+}
+
+// asJSON writes a text as one of the encoders of JSON does.
+func asJSON(r *rand.Rand, text string) string {
+	var out strings.Builder
+	onlyASCII := r.IntN(2) == 0
+	quoted, _ := json.Marshal(text)
+	for _, char := range string(quoted[1 : len(quoted)-1]) {
+		if char < 0x80 || !onlyASCII {
+			out.WriteRune(char)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, char) {
+			fmt.Fprintf(&out, `\u%04x`, unit)
+		}
+	}
+	return out.String()
+}
+
+func TestALogIsMaskedAlikeHoweverItIsCutIntoChunks(t *testing.T) {
+	for seed := range uint64(5000) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		all, values := secrets{}, []string{}
+		for i := range 1 + r.IntN(3) {
+			values = append(values, randomText(r, minSecret, 24))
+			all[fmt.Sprint(i)] = secret{value: values[i]}
+		}
+		var log []byte
+		for range r.IntN(8) {
+			part := values[r.IntN(len(values))]
+			for range r.IntN(maxEscapes) {
+				part = asJSON(r, part)
+			}
+			if r.IntN(4) == 0 {
+				part = part[:r.IntN(len(part))]
+			}
+			log = append(append(log, randomText(r, 0, 6)...), part...)
+		}
+
+		hide := newMask(all)
+		var stream maskStream
+		var got []byte
+		for rest, most := log, 1+r.IntN(20); len(rest) > 0; {
+			n := min(len(rest), 1+r.IntN(most))
+			got, rest = append(got, stream.write(hide, rest[:n])...), rest[n:]
+			if len(stream.held) > hide.reach()+100 {
+				t.Fatalf("seed %d: %d bytes are held back", seed, len(stream.held))
+			}
+		}
+		got = append(got, stream.close(hide)...)
+		if want := render(log, hide.find(log, true), 0); !bytes.Equal(got, want) {
+			t.Fatalf("seed %d: with the secrets %q, the log\n%q became\n%q, want\n%q", seed, values, log, got, want)
+		}
+		for _, value := range values {
+			if bytes.Contains(got, []byte(value)) {
+				t.Fatalf("seed %d: %q shows the secret %q", seed, got, value)
+			}
+		}
+	}
+}
+
+func TestOnlyWhatMayBecomeASecretIsHeldBack(t *testing.T) {
+	hide := newMask(secrets{"pw": {value: "password"}})
+	var stream maskStream
+	for _, step := range [][2]string{{"50%", "50%"}, {" pass", " "}, {"ed\n", "passed\n"}, {`pa\u00`, ""}, {"73sword", "***"}, {`C:\tmp`, `C:\tm`}, {"\n", "p\n"}} {
+		if got := stream.write(hide, []byte(step[0])); string(got) != step[1] {
+			t.Errorf("%q shows %q, want %q", step[0], got, step[1])
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package agent
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/wire"
+)
+
+// maxOutputReaders bounds the answers with output that an agent sends at a time.
+const maxOutputReaders = 64
+
+var errManyReaders = errors.New("the agent sends output to as many readers as it may")
+
+func (a *Agent) getOutput(w http.ResponseWriter, r *http.Request) error {
+	id, err := canonicalID(r.PathValue("id"))
+	if err != nil {
+		return wire.ErrNotFound
+	}
+	request, err := readOutputRequest(r.URL.Query())
+	if err != nil {
+		return err
+	}
+	action, ended, err := a.lookUp(id)
+	if err != nil {
+		return err
+	}
+	if a.hasLostOutput(action) {
+		return answer(w, http.StatusGone, wire.Rejection{Error: wire.ErrOutputGone.Error()})
+	}
+	defer a.outputReaders.Add(-1)
+	if a.outputReaders.Add(1) > maxOutputReaders {
+		return errManyReaders
+	}
+	w.Header().Set("Content-Type", wire.MediaTypeOutput)
+	w.Header().Set("X-Accel-Buffering", "no")
+	a.sendOutput(r.Context(), w, id, request, ended)
+	return nil
+}
+
+func readOutputRequest(query url.Values) (request wire.OutputRequest, err error) {
+	for name, into := range map[string]*int64{"offset": &request.Offset, "tail": &request.Tail} {
+		if given := query.Get(name); given != "" {
+			if *into, err = strconv.ParseInt(given, 10, 64); err != nil || *into < 0 {
+				return request, invalid("%s: %q is not a number of bytes", name, given)
+			}
+		}
+	}
+	if given := query.Get("follow"); given != "" {
+		if request.Follow, err = strconv.ParseBool(given); err != nil {
+			return request, invalid("follow: %q is neither true nor false", given)
+		}
+	}
+	return request, nil
+}
+
+// hasLostOutput reports whether an action has, or will have, output of which nothing is kept.
+func (a *Agent) hasLostOutput(action wire.Action) bool {
+	if !strings.HasPrefix(action.Kind, wire.KindExternalPrefix) {
+		return false
+	}
+	if a.outputs == nil {
+		return true
+	}
+	kept, _ := a.outputs.find(action.ID)
+	return kept == nil && (action.State.ExitCode != nil || errorOf(action.State).Code == wire.CodeLost)
+}
+
+// sendOutput sends output until its end, or until the client has gone or the agent is closed. ended is closed when the action has ended;
+// nil if it has.
+func (a *Agent) sendOutput(ctx context.Context, w http.ResponseWriter, id string, request wire.OutputRequest, ended <-chan struct{}) {
+	encoder, control := json.NewEncoder(w), http.NewResponseController(w)
+	encoder.SetEscapeHTML(false)
+	beat := time.NewTicker(wire.OutputBeat)
+	defer beat.Stop()
+	var reader *outputReader
+	for {
+		place := wire.OutputLine{Offset: request.Offset, Ended: ended == nil, Last: ended == nil || !request.Follow}
+		var changed <-chan struct{}
+		if a.outputs != nil {
+			var kept *keptOutput
+			if kept, changed = a.outputs.find(id); kept != nil && reader == nil {
+				reader = a.outputs.newReader(kept, request)
+			}
+		}
+		if reader != nil {
+			if !sendKept(encoder, reader) {
+				return
+			}
+			place.Offset = reader.offset
+		}
+		if encoder.Encode(place) != nil || control.Flush() != nil || place.Last {
+			return
+		}
+		select {
+		case <-changed:
+		case <-beat.C:
+		case <-ended:
+			ended = nil
+		case <-ctx.Done():
+			return
+		case <-a.closing:
+			return
+		}
+	}
+}
+
+// sendKept sends what the output has now. It returns false if the client has gone.
+func sendKept(encoder *json.Encoder, reader *outputReader) bool {
+	for end := reader.store.endOf(reader.output); reader.offset < end; {
+		for _, line := range reader.read() {
+			if encoder.Encode(line) != nil {
+				return false
+			}
+		}
+	}
+	return true
+}

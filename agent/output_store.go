@@ -1,0 +1,209 @@
+package agent
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+)
+
+// OutputConfig says how much of the output of actions an agent keeps. A simulated node (no DataDir) keeps none.
+type OutputConfig struct {
+	Disabled bool
+	// MaxSize bounds the output of all actions together, in bytes of disk space; 256 MiB by default, and at least 1 MiB.
+	MaxSize int64
+	// TTL is how long output is kept after its action has ended; a day by default.
+	TTL time.Duration
+}
+
+const (
+	defaultOutputSize = 256 << 20
+	minOutputSize     = 1 << 20
+	defaultOutputTTL  = 24 * time.Hour
+	// outputDir is the directory of the output, in the data directory.
+	outputDir = "output"
+	// diskBlock is the unit in which files are counted against the limit.
+	diskBlock = 4096
+)
+
+// outputStore keeps the output of actions in files. The output of an action consists of segments, so that its beginning can be removed. A
+// segment is a file named ACTION+OFFSET. The files are not synced: a machine that loses its power may lose output.
+type outputStore struct {
+	dir     string
+	maxSize int64
+	ttl     time.Duration
+	log     hclog.Logger
+
+	mu      sync.Mutex // guards what follows, and all fields of outputs. It is taken after Agent.change
+	byID    map[string]*keptOutput
+	byAge   []*keptOutput // the oldest first
+	size    int64
+	changed chan struct{} // closed, and replaced, when an output begins or grows
+	expiry  *time.Timer   // nil while nothing can expire
+	closed  bool
+}
+
+// keptOutput is the output of one action.
+type keptOutput struct {
+	id       string
+	segments []segment // in order
+	end      int64     // the offset after its last byte; unknownEnd for that of an earlier process, until it is read
+	endTS    time.Time // zero while it is written
+}
+
+const unknownEnd = -1
+
+type segment struct {
+	offset int64 // of its first byte
+	size   int64 // of its file
+}
+
+func (s segment) diskSpace() int64 { return (s.size/diskBlock + 1) * diskBlock }
+
+// openOutputStore finds what earlier processes have kept. It returns nil if no output is kept.
+func openOutputStore(dataDir string, cfg OutputConfig, log hclog.Logger) *outputStore {
+	if dataDir == "" {
+		return nil
+	}
+	s := &outputStore{dir: filepath.Join(dataDir, outputDir), maxSize: max(cmp.Or(cfg.MaxSize, defaultOutputSize), minOutputSize),
+		ttl: cmp.Or(cfg.TTL, defaultOutputTTL), log: log, byID: map[string]*keptOutput{}, changed: make(chan struct{})}
+	entries, err := os.ReadDir(s.dir)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		log.Warn("the output of earlier actions cannot be read", "error", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, entry := range entries {
+		s.adopt(entry)
+	}
+	for _, o := range s.byAge {
+		slices.SortFunc(o.segments, func(a, b segment) int { return cmp.Compare(a.offset, b.offset) })
+	}
+	slices.SortFunc(s.byAge, func(a, b *keptOutput) int { return a.endTS.Compare(b.endTS) })
+	if cfg.Disabled {
+		for len(s.byAge) > 0 {
+			s.removeOldest()
+		}
+		return nil
+	}
+	s.makeRoom()
+	s.expire()
+	return s
+}
+
+// adopt adds a file of an earlier process, if it is a segment.
+func (s *outputStore) adopt(entry os.DirEntry) {
+	id, number, _ := strings.Cut(entry.Name(), "+")
+	offset, err := strconv.ParseInt(number, 10, 64)
+	if err != nil || offset < 0 || !actionID.MatchString(id) {
+		return
+	}
+	info, err := entry.Info()
+	if err != nil || !info.Mode().IsRegular() {
+		return
+	}
+	o := s.byID[id]
+	if o == nil {
+		o = &keptOutput{id: id, end: unknownEnd}
+		s.byID[id], s.byAge = o, append(s.byAge, o)
+	}
+	found := segment{offset: offset, size: info.Size()}
+	o.segments = append(o.segments, found)
+	s.size += found.diskSpace()
+	if info.ModTime().After(o.endTS) {
+		o.endTS = info.ModTime()
+	}
+}
+
+func (s *outputStore) path(id string, offset int64) string {
+	return filepath.Join(s.dir, fmt.Sprintf("%s+%d", id, offset))
+}
+
+// create begins the output of an action. One output is written at a time.
+func (s *outputStore) create(id string) *outputWriter {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := &keptOutput{id: id}
+	s.byID[id], s.byAge = o, append(s.byAge, o)
+	s.signal()
+	return &outputWriter{store: s, output: o}
+}
+
+// find returns the output of an action, nil if none is kept, and a channel that is closed when that may have changed.
+func (s *outputStore) find(id string) (*keptOutput, <-chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.byID[id], s.changed
+}
+
+// close stops the expiry of output.
+func (s *outputStore) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+	if s.expiry != nil {
+		s.expiry.Stop()
+	}
+}
+
+// The callers of the following methods hold mu.
+
+func (s *outputStore) signal() {
+	close(s.changed)
+	s.changed = make(chan struct{})
+}
+
+// makeRoom removes the oldest output until the limit of the node holds. Of the newest, it removes only the beginning.
+func (s *outputStore) makeRoom() {
+	for s.size > s.maxSize && len(s.byAge) > 1 {
+		s.removeOldest()
+	}
+	for s.size > s.maxSize && len(s.byAge[0].segments) > 1 {
+		s.removeFirstSegment(s.byAge[0])
+	}
+}
+
+// expire removes the output whose time is over, and is called again when that of the next one is.
+func (s *outputStore) expire() {
+	for len(s.byAge) > 0 && !s.byAge[0].endTS.IsZero() && !s.closed {
+		left := time.Until(s.byAge[0].endTS.Add(s.ttl))
+		if left <= 0 {
+			s.removeOldest()
+			continue
+		}
+		if s.expiry == nil {
+			s.expiry = time.AfterFunc(left, func() {
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				s.expiry = nil
+				s.expire()
+			})
+		}
+		return
+	}
+}
+
+func (s *outputStore) removeOldest() {
+	o := s.byAge[0]
+	for len(o.segments) > 0 {
+		s.removeFirstSegment(o)
+	}
+	delete(s.byID, o.id)
+	s.byAge[0], s.byAge = nil, s.byAge[1:]
+}
+
+func (s *outputStore) removeFirstSegment(o *keptOutput) {
+	if err := os.Remove(s.path(o.id, o.segments[0].offset)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		s.log.Warn("old output cannot be removed", "action", o.id, "error", err)
+	}
+	s.size -= o.segments[0].diskSpace()
+	o.segments = o.segments[1:]
+}
