@@ -94,6 +94,8 @@ type Config struct {
 	Metrics http.Handler
 	// Hub takes the lasting connections of agents and of other replicas; nil: none are taken.
 	Hub *tunnel.Hub
+	// Agents are asked for the output of actions; nil: only what runs have stored is served.
+	Agents outputAgents
 	// TLS is for calls of the leader; nil: none.
 	TLS *transport.Credentials
 	Log hclog.Logger
@@ -116,6 +118,7 @@ type server struct {
 	reads      readBound
 	streams    streamPlaces
 	replays    places
+	outputs    outputPlaces
 	followers  followers
 	live       live.Runs
 	columns    singleflight.Group // of grids
@@ -163,6 +166,7 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 	s.registerConsequences()
 	s.registerEvents()
 	s.registerLive()
+	s.registerOutput()
 	s.registerClusters()
 	s.registerNodes()
 	s.registerNodeSearch()

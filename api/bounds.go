@@ -147,7 +147,7 @@ func (s *server) boundReads(ctx huma.Context, next func(huma.Context)) {
 
 func isStream(ctx huma.Context) bool {
 	id := ctx.Operation().OperationID
-	return id == showRun || id == listEvents && acceptsStream(ctx.Header("Accept"))
+	return id == showRun || id == streamOutput || id == downloadOutput || id == listEvents && acceptsStream(ctx.Header("Accept"))
 }
 
 // leaveKey is of a func() in the context of a read, with which that leaves its place early.

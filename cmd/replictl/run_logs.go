@@ -30,11 +30,21 @@ type actionLog struct {
 }
 
 func (t *tool) runLogs() *cobra.Command {
+	var follow, full bool
 	cmd := &cobra.Command{Use: "logs RUN [NODE]", Short: "Show what the actions of a run printed and returned", Args: needs("RUN", "[NODE]"),
 		Long: `Show each action of a run, or of one of its nodes: how it ended, the last part of its standard output and error, and its
-payload. For an attempt that was retried, only how it ended is kept. For a campaign, NODE is a cluster.`,
+payload. For an attempt that was retried, only how it ended is kept. For a campaign, NODE is a cluster.
+
+--follow and --full read the output from the agent of NODE instead, which by default keeps the last 10 MiB of each attempt for a day.
+They print both streams to standard output, and lines that begin with ==> to standard error.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if (follow || full) && len(args) < 2 {
+				return usagef("--follow and --full are for one node: replictl run logs RUN NODE --follow")
+			}
 			return t.withRun(cmd.Context(), args[0], func(c *client.Client, runID string) error {
+				if follow || full {
+					return t.streamLogs(cmd.Context(), c, runID, args[1], follow)
+				}
 				nodes, err := c.RunNodes(cmd.Context(), runID, nil, 0)
 				if err != nil {
 					return err
@@ -60,6 +70,8 @@ payload. For an attempt that was retried, only how it ended is kept. For a campa
 				return t.one(logs, func(w io.Writer) { writeLogs(w, logs) })
 			})
 		}}
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "print the output of NODE as it is written, until the run is done with the node")
+	cmd.Flags().BoolVar(&full, "full", false, "print all output that the agent of NODE has kept so far")
 	return t.completing(cmd, runNames, runNodeNames)
 }
 

@@ -39,7 +39,7 @@ var allowed = map[string][]string{
 	"controller/cluster":            {"agent/wire", "controller/reservation", "internal/retry", "membership", "record", "store"},
 	"controller": {"access", "agent/wire", "controller/campaign", "controller/cluster", "controller/notify", "controller/policy", "controller/policy/choose", "controller/preview", "controller/run", "internal/calendar", "internal/failpoint", "internal/idempotency",
 		"internal/retry", "internal/spelling", "membership", "playbook", "record", "store"},
-	"api":                  {"access", "api/live", "election", "internal/ca", "internal/calendar", "internal/failpoint", "internal/idempotency", "internal/jsonkeys", "internal/manual", "internal/openid", "internal/retry", "internal/schema", "internal/spelling", "internal/transport", "internal/tunnel", "membership", "playbook", "record", "store", "text", "web"},
+	"api":                  {"access", "agent/wire", "api/live", "election", "internal/ca", "internal/calendar", "internal/failpoint", "internal/idempotency", "internal/jsonkeys", "internal/manual", "internal/openid", "internal/retry", "internal/schema", "internal/spelling", "internal/transport", "internal/tunnel", "membership", "playbook", "record", "store", "text", "web"},
 	"api/live":             {"record", "store"},
 	"api/client":           {"access", "internal/retry", "internal/transport", "record"},
 	"internal/calendar":    {},

@@ -1,0 +1,129 @@
+package client
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"mime"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	// outputSilence is how long a stream of output, which has a beat every 5 seconds, may be silent before it counts as interrupted.
+	outputSilence = 15 * time.Second
+	// maxOutputMessage bounds a message of the stream.
+	maxOutputMessage = 4 << 20
+)
+
+// OutputRequest says which output is read.
+type OutputRequest struct {
+	Nodes []string // at most 16
+	// Follow continues with later output, steps and attempts, until the run is done with the nodes.
+	Follow bool
+}
+
+// Output delivers what the actions of some nodes of a run print, in order for each node and each byte once, until there is no more (nil),
+// deliver fails (its error) or ctx ends. A stream that is interrupted is continued, at any server.
+func (c *Client) Output(ctx context.Context, runID string, asked OutputRequest, deliver func(record.Output) error) error {
+	cursors := map[string]string{} // by node
+	backoff := newBackoff()
+	for {
+		old := 0
+		err := c.repeat(ctx, 4*c.Patience, 4*c.Patience, func(server string) error {
+			query := url.Values{"node": asked.Nodes, "follow": {strconv.FormatBool(asked.Follow)}, "cursor": slices.Collect(maps.Values(cursors))}
+			err := c.streamOutput(ctx, server, request{method: http.MethodGet, path: join("runs", runID, "output"), query: query}, func(m record.Output) error {
+				cursors[m.Node] = m.Cursor
+				backoff.Reset()
+				return deliver(m)
+			})
+			if answer := new(Error); errors.As(err, &answer) && answer.Code == "no_such_path" {
+				if old++; old < len(c.Servers) { // during an upgrade, another one may have the route
+					return retryableError{err}
+				}
+			}
+			return err
+		})
+		var failed deliverError
+		switch {
+		case errors.As(err, &failed):
+			return failed.error
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case !errors.Is(err, errInterrupted):
+			return err
+		}
+		c.interrupted(err)
+		c.current.Add(1) // a server that has fallen silent is asked last
+		if !backoff.Wait(ctx) {
+			return ctx.Err()
+		}
+	}
+}
+
+// streamOutput reads the stream of one server until its end (nil), or until it stops before that (errInterrupted).
+func (c *Client) streamOutput(ctx context.Context, server string, r request, deliver func(record.Output) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	silent := time.AfterFunc(attemptTimeout, cancel)
+	defer silent.Stop()
+	answer, err := c.open(ctx, server, r, http.Header{"Accept": {"text/event-stream"}})
+	if err != nil {
+		c.interrupted(err)
+		return retryableError{err}
+	}
+	defer func() { _ = answer.Body.Close() }()
+	if answer.StatusCode != http.StatusOK {
+		body, _ := transport.ReadAll(answer.Body, maxOutputMessage)
+		if err = errorOf(answer, body); errors.As(err, new(retryableError)) {
+			c.interrupted(err)
+		}
+		return err
+	}
+	if media, _, _ := mime.ParseMediaType(answer.Header.Get("Content-Type")); media != "text/event-stream" {
+		return fmt.Errorf("the answer of %s is of type %q, not the stream of a control plane", server, answer.Header.Get("Content-Type"))
+	}
+	c.interrupted(nil)
+	lines := bufio.NewScanner(answer.Body)
+	lines.Buffer(nil, maxOutputMessage)
+	var kind, data string
+	for silent.Reset(outputSilence); lines.Scan(); silent.Reset(outputSilence) {
+		silent.Stop() // deliver may wait for a pager
+		switch name, value, _ := strings.Cut(lines.Text(), ": "); {
+		case name == "event":
+			kind = value
+		case name == "data":
+			data = value
+		case lines.Text() != "":
+		case kind == "end":
+			return nil
+		case kind == "" && data != "":
+			var m record.Output
+			if err := json.Unmarshal([]byte(data), &m); err != nil {
+				return fmt.Errorf("decode a message of the output: %w", err)
+			}
+			if err := deliver(m); err != nil {
+				return deliverError{err}
+			}
+			fallthrough
+		default:
+			kind, data = "", ""
+		}
+	}
+	if errors.Is(lines.Err(), bufio.ErrTooLong) {
+		return fmt.Errorf("read the output: %w", transport.ErrTooLarge)
+	}
+	return fmt.Errorf("%w: %w", errInterrupted, cmp.Or(lines.Err(), io.ErrUnexpectedEOF))
+}
