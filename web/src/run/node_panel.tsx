@@ -1,5 +1,5 @@
 import type {ComponentChildren, JSX} from 'preact'
-import {useState} from 'preact/hooks'
+import {useLayoutEffect, useState} from 'preact/hooks'
 import {read, write} from '../api/client'
 import type {Action, List, Offer, Run, RunNode} from '../api/types'
 import {Children} from '../campaigns/children'
@@ -8,6 +8,8 @@ import {LabelLinks} from '../clusters/links'
 import type {Live} from '../data/live'
 import {useLast, useLoaded} from '../data/load'
 import {capital, isFinal, unitOf} from '../data/runs'
+import {AttemptOutput} from '../output/attempt'
+import {showBatchOf} from '../output/batch'
 import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
 import {Panel} from '../ui/panel'
@@ -65,23 +67,33 @@ function factsOf(run: Run, node: string): [string, ComponentChildren][] {
   return run.campaign ? [['campaign', run.playbook.name], ['cluster', <b>{node}</b>]] : [['cluster', <b>{run.cluster}</b>], ['node', node]]
 }
 
-function Attempts({run, node: {node, actions = []}}: {run: Run; node: RunNode}): JSX.Element {
+function Attempts({run, node: {node, state, stages = [], actions = []}}: {run: Run; node: RunNode}): JSX.Element {
   return (
     <>
-      <h3>Attempts</h3>
+      <div class="title">
+        <h3>Attempts</h3>
+        {stages.some((stage) => stage.batch > 0) && (
+          <button type="button" onClick={() => showBatchOf(node)}>
+            Output of its batch
+          </button>
+        )}
+      </div>
       {actions.length === 0 && <p class="empty">No action was sent to it.</p>}
       {actions.toReversed().map((action, i) => (
-        <Attempt key={action.id} action={action} open={i === 0} />
+        <Attempt key={action.id} run={run.id} node={node} action={action} latest={i === 0} />
       ))}
-      <CommandLine args={['run', 'logs', run.id, node]} />
+      <CommandLine args={['run', 'logs', run.id, node, state === 'RUNNING' ? '--follow' : '--full']} />
     </>
   )
 }
 
-function Attempt({action, open}: {action: Action; open: boolean}): JSX.Element {
+/** Attempt is open while it is the latest one, or the reader has opened it. Its output is read only then. */
+function Attempt({run, node, action, latest}: {run: string; node: string; action: Action; latest: boolean}): JSX.Element {
+  const [open, setOpen] = useState(latest)
+  useLayoutEffect(() => setOpen(latest), [latest])
   const args = Object.keys((action.args as object) ?? {}).length ? JSON.stringify(action.args) : ''
   return (
-    <details open={open} class="attempt">
+    <details open={open} class="attempt" onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>
         <State of={action.state} /> {action.stage} / {action.step}, attempt {action.attempt}{' '}
         <span class="soft">
@@ -120,21 +132,14 @@ function Attempt({action, open}: {action: Action; open: boolean}): JSX.Element {
           </div>
         )}
       </dl>
-      <Output name="standard error" text={action.stderr_tail} />
-      <Output name="standard output" text={action.stdout_tail} />
-      <Output name="payload" text={action.payload === undefined ? undefined : JSON.stringify(action.payload, null, 2)} />
+      {open && <AttemptOutput run={run} node={node} action={action} />}
+      {action.payload !== undefined && (
+        <figure>
+          <figcaption>payload</figcaption>
+          <pre tabIndex={0}>{JSON.stringify(action.payload, null, 2)}</pre>
+        </figure>
+      )}
     </details>
-  )
-}
-
-/** Output is what a command printed, as text: nothing in it has an effect here. */
-function Output({name, text}: {name: string; text: string | undefined}): JSX.Element | null {
-  if (!text) return null
-  return (
-    <figure>
-      <figcaption>{name}</figcaption>
-      <pre tabIndex={0}>{text}</pre>
-    </figure>
   )
 }
 

@@ -5,6 +5,7 @@ import {CampaignMark} from '../campaigns/mark'
 import {Scope} from '../clusters/links'
 import {Live} from '../data/live'
 import {sentence} from '../data/runs'
+import {BatchOutput} from '../output/batch'
 import {query, setQuery} from '../router'
 import {About} from '../run/about'
 import {Commands} from '../run/commands'
@@ -47,6 +48,7 @@ function RunScreen({named}: {named: Record<string, string>}): JSX.Element {
         <Unwell run={run} open={open} selected={node} />
         <Stages run={run} said={sentence(run)} />
         <Nodes live={live} run={run} states={states} open={open} selected={node} />
+        <BatchOutput live={live} run={run} />
         <Happened run={run} />
         <About run={run} />
       </div>

@@ -1,0 +1,79 @@
+import {loggedOut, problemFrom, problemOf} from './client'
+import type {Fault} from './types'
+
+export interface OutputAttempt {
+  stage: string
+  pass: string
+  step: string
+  attempt: number
+  state: string
+  error?: Fault
+  stdout_tail?: string
+  stderr_tail?: string
+}
+
+/** OutputMessage is one of the stream of what the actions of nodes print. */
+export interface OutputMessage {
+  type: string
+  node: string
+  action: string
+  /** Continues the output of the node after this message. */
+  cursor: string
+  attempt?: OutputAttempt
+  stream?: 'stdout' | 'stderr'
+  text?: string
+  note?: Fault
+}
+
+export interface OutputQuery {
+  run: string
+  nodes: string[]
+  /** Only this attempt. */
+  action?: string
+  lastStage?: boolean
+  tail?: number
+}
+
+/** A stream that says nothing for so long is broken: it has a beat every 5 s. */
+const silence = 15_000
+
+/** readOutput hands over the messages of one stream as they arrive. It throws a Problem unless the stream was complete. */
+export async function readOutput(query: OutputQuery, cursors: string[], follow: boolean, stop: AbortSignal, take: (messages: OutputMessage[]) => void): Promise<void> {
+  const given = new URLSearchParams([...query.nodes.map((node) => ['node', node]), ...cursors.map((cursor) => ['cursor', cursor])])
+  for (const [name, value] of Object.entries({follow, action: query.action, last_stage: query.lastStage, tail: query.tail})) if (value) given.set(name, String(value))
+  const broken = new AbortController()
+  let watchdog = 0
+  const watch = (): void => {
+    clearTimeout(watchdog)
+    watchdog = window.setTimeout(() => broken.abort(), silence)
+  }
+  try {
+    watch()
+    const answer = await fetch(`/api/v1/runs/${encodeURIComponent(query.run)}/output?${given}`, {signal: AbortSignal.any([stop, broken.signal]), cache: 'no-store'})
+    if (!answer.ok) throw await problemOf(answer)
+    const reader = answer.body!.pipeThrough(new TextDecoderStream()).getReader()
+    for (let rest = ''; ; watch()) {
+      const {value, done} = await reader.read()
+      if (done || stop.aborted) throw new Error('the stream was interrupted')
+      const events = (rest + value).split('\n\n')
+      rest = events.pop()!
+      take(events.filter((event) => event.startsWith('data: ')).map((event) => JSON.parse(event.slice('data: '.length))))
+      if (events.some((event) => event.startsWith('event: end'))) {
+        await reader.read() // up to its end, so that the connection can be used again
+        return
+      }
+    }
+  } catch (error) {
+    const problem = problemFrom(error)
+    if (problem.code === 'unauthenticated') loggedOut.value = true
+    throw problem
+  } finally {
+    clearTimeout(watchdog)
+    broken.abort()
+  }
+}
+
+/** downloadPath is where the output of a node is as a file; with action, that of one attempt. */
+export function downloadPath(run: string, node: string, action?: string): string {
+  return `/api/v1/runs/${encodeURIComponent(run)}/nodes/${encodeURIComponent(node)}/output${action ? '?action=' + encodeURIComponent(action) : ''}`
+}

@@ -1,0 +1,153 @@
+import type {ComponentChildren, JSX} from 'preact'
+import {useLayoutEffect, useMemo, useRef, useState} from 'preact/hooks'
+import {mayPass, type Feed, type NodeOutput} from './feed'
+import {matchesIn, patternOf, piecesOf, type Block} from './log'
+
+/** Matches are marked up to so many before and after the present one. */
+const marked = 500
+
+/** Settings say how one or several outputs are shown. */
+export interface Settings {
+  search: string
+  pattern: RegExp | undefined
+  /** The number of the present match among those of all outputs, from 0. */
+  match: number
+  follow: boolean
+  wrap: boolean
+  change: (changes: Partial<Pick<Settings, 'search' | 'match' | 'follow' | 'wrap'>>) => void
+}
+
+export function useSettings(): Settings {
+  const [chosen, set] = useState({search: '', match: 0, follow: true, wrap: true})
+  const pattern = useMemo(() => patternOf(chosen.search), [chosen.search])
+  return {...chosen, pattern, change: (changes) => set((before) => ({...before, ...changes}))}
+}
+
+/** matchesOf counts the matches in an output. Whoever calls it is drawn again when that changes. */
+export function matchesOf(output: NodeOutput, pattern: RegExp | undefined): number {
+  if (!pattern) return 0
+  void output.changes.value
+  return output.log.blocks.reduce((sum, block) => sum + matchesIn(block, pattern), 0)
+}
+
+/** Tools are the controls of one or several outputs, which have so many matches together. */
+export function Tools({settings, matches, children}: {settings: Settings; matches: number; children?: ComponentChildren}): JSX.Element {
+  const {search, match, follow, wrap, change} = settings
+  const step = (by: number): void => change({match: matches && (Math.min(match, matches) + by + matches) % matches, follow: false})
+  return (
+    <div class="output-tools">
+      <div class="output-search">
+        <input
+          type="search"
+          aria-label="Search the output"
+          placeholder="Search"
+          value={search}
+          maxLength={200}
+          onInput={({currentTarget: {value}}) => change({search: value, match: 0, follow: follow && !value})}
+          onKeyDown={(event) => {
+            if (event.key === 'Enter') step(event.shiftKey ? -1 : 1)
+            if (event.key === 'Escape' && search) {
+              event.stopPropagation() // the panel stays open
+              change({search: ''})
+            }
+          }}
+        />
+        <span class="soft" role="status">
+          {search && (matches ? `${Math.min(match + 1, matches).toLocaleString('en')} of ${matches.toLocaleString('en')}` : 'no match')}
+        </span>
+        {matches > 0 &&
+          [-1, 1].map((by) => (
+            <button key={by} type="button" class="plain" aria-label={by < 0 ? 'Previous match' : 'Next match'} onClick={() => step(by)}>
+              {by < 0 ? '↑' : '↓'}
+            </button>
+          ))}
+      </div>
+      <label class="check">
+        <input type="checkbox" checked={follow} onChange={() => change({follow: !follow})} />
+        Follow
+      </label>
+      <label class="check">
+        <input type="checkbox" checked={wrap} onChange={() => change({wrap: !wrap})} />
+        Wrap
+      </label>
+      {children}
+    </div>
+  )
+}
+
+/** Trouble says why a feed reads nothing. */
+export function Trouble({of}: {of: Feed}): JSX.Element | null {
+  const problem = of.problem.value
+  if (!problem) return null
+  const why = problem.code === 'no_such_path' ? 'this replica is of an earlier version' : problem.message
+  return <p class="warning">{mayPass(problem) ? `The output is interrupted: ${why}. Connecting again…` : `There is no live output: ${why}.`}</p>
+}
+
+interface Props {
+  label: string
+  output: NodeOutput
+  settings: Settings
+  /** How many matches the outputs before this one have. */
+  before?: number
+  /** What is said while there is no text. */
+  empty: string
+}
+
+/** Viewer shows an output as text: nothing in it has an effect here. */
+export function Viewer({label, output, settings: {pattern, match, follow, wrap, change}, before = 0, empty}: Props): JSX.Element {
+  const changes = output.changes.value
+  const box = useRef<HTMLDivElement>(null)
+  const top = useRef(0)
+  const sought = useRef('')
+  useLayoutEffect(() => {
+    if (follow) box.current!.scrollTop = box.current!.scrollHeight
+    top.current = box.current!.scrollTop
+  }, [changes, follow, wrap])
+  useLayoutEffect(() => {
+    const present = box.current!.querySelector('mark.present')
+    const wanted = present ? `${pattern} ${match} ${wrap}` : ''
+    if (wanted !== sought.current && !follow) present?.scrollIntoView({block: 'nearest', inline: 'nearest'})
+    sought.current = wanted
+  })
+  const scrolled = (): void => {
+    const {scrollTop, scrollHeight, clientHeight} = box.current!
+    if (follow && scrollTop < top.current && scrollHeight - scrollTop - clientHeight > 20) change({follow: false})
+    top.current = scrollTop
+  }
+  const {blocks, cut} = output.log
+  let first = before
+  return (
+    <>
+      <div ref={box} class={wrap ? 'output wrap' : 'output'} role="log" aria-live="off" aria-label={label} tabIndex={0} onScroll={scrolled}>
+        {cut && <p class="remark">Earlier lines are in the download.</p>}
+        {blocks.length === 0 && !output.waiting && <p class="remark">{empty}</p>}
+        {blocks.map((block, i) => {
+          const matches = matchesIn(block, pattern)
+          const present = match - first
+          first += matches
+          const near = matches > 0 && present > -marked && present < matches + marked
+          const has = present >= 0 && present < matches
+          return <Lines key={block.id} block={block} pattern={near ? pattern : undefined} present={has ? present : -1} lazy={!has && i < blocks.length - 2} />
+        })}
+      </div>
+      {output.waiting && <p class="warning output-waiting">{output.waiting}</p>}
+    </>
+  )
+}
+
+/** Lines are a block. present is the number of the present match in it, or -1. A lazy one is laid out only while it is in sight. */
+function Lines({block, pattern, present, lazy}: {block: Block; pattern: RegExp | undefined; present: number; lazy: boolean}): JSX.Element {
+  return useMemo(() => {
+    let number = 0
+    const mark = (part: string, i: number): ComponentChildren => (i % 2 ? <mark class={number++ === present ? 'present' : undefined}>{part}</mark> : part)
+    return (
+      <div class={lazy ? 'lazy' : undefined} style={{containIntrinsicHeight: `auto ${block.lines}lh`}}>
+        {piecesOf(block).map(({kind, text}, i) => (
+          <span key={i} class={kind}>
+            {pattern ? text.split(pattern).map(mark) : text}
+          </span>
+        ))}
+      </div>
+    )
+  }, [block, pattern, present, lazy])
+}
