@@ -3,6 +3,7 @@ import {useState} from 'preact/hooks'
 import {write} from '../api/client'
 import type {Node} from '../api/nodes'
 import {useMay} from '../data/rights'
+import {NodeHistory} from '../history/node'
 import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
 import {Facts, pairs} from '../ui/facts'
@@ -46,6 +47,7 @@ export function NodePanel({node, again, close}: Props): JSX.Element {
           ['started', node.start_ts && <Time ts={node.start_ts} />],
         ]}
       />
+      <NodeHistory cluster={node.cluster_id} node={node.node_id} />
       {node.shards && (
         <>
           <h3>Shards</h3>

@@ -28,6 +28,10 @@ test('a page that is the whole list is all that there is', () => {
   assert.deepEqual(ats(joined({items: rows(3, 2), next_cursor: ''}, rows(3, 1), place)), [3, 2])
 })
 
+test('an empty page with more after it keeps the older rows', () => {
+  assert.deepEqual(ats(joined({items: [], next_cursor: 'more'}, rows(3, 1), place)), [3, 2, 1])
+})
+
 test('times are in their order however many digits they have', () => {
   assert.ok(placeAt('2026-12-21T16:56:00.012Z', 'a') > placeAt('2026-12-21T16:56:00.01Z', 'b'))
 })

@@ -12,7 +12,8 @@ export function placeAt(ts: string, id: string): string {
  */
 export function joined<T>(page: {items: T[]; next_cursor: string}, past: T[], place: Place<T>): T[] | undefined {
   const last = page.items.at(-1)
-  if (!page.next_cursor || !last || !past.length) return page.items
+  if (!page.next_cursor || !past.length) return page.items
+  if (!last) return past // a search has found nothing among the newest
   const end = place(last)
   if (place(past[0]!) < end) return undefined
   return [...page.items, ...past.filter((row) => place(row) < end)]

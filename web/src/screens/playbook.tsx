@@ -5,6 +5,7 @@ import {CampaignMark} from '../campaigns/mark'
 import {useLoaded, type Loaded} from '../data/load'
 import {usePages} from '../data/pages'
 import {isCampaign} from '../data/runs'
+import {PlaybookHistory} from '../history/playbook'
 import {SourceLink} from '../playbooks/source'
 import {RevisionText} from '../playbooks/text'
 import {StartLink} from '../playbooks/start_link'
@@ -37,6 +38,7 @@ function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
         <StartLink playbook={name} />
       </div>
       {newest.spec.description && <p>{newest.spec.description}</p>}
+      <PlaybookHistory name={name} campaign={isCampaign(newest)} />
       <section>
         <h2>Revisions</h2>
         <Problems of={[revisions.newest]} />

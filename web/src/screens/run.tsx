@@ -5,6 +5,7 @@ import {CampaignMark} from '../campaigns/mark'
 import {Scope} from '../clusters/links'
 import {Live} from '../data/live'
 import {sentence} from '../data/runs'
+import {Usually} from '../history/usually'
 import {BatchOutput} from '../output/batch'
 import {query, setQuery} from '../router'
 import {About} from '../run/about'
@@ -40,6 +41,7 @@ function RunScreen({named}: {named: Record<string, string>}): JSX.Element {
         <p class="sentence">
           <State of={run.state} /> <span>{sentence(run)}</span>
         </p>
+        <Usually run={run} />
         <Notes run={run} />
         <Bar counts={run.counts} big />
         <Numbers counts={run.counts} chosen={states} choose={(chosen) => setQuery({state: chosen.join()})} />

@@ -1,85 +1,75 @@
 import type {JSX} from 'preact'
+import {pathWith} from '../api/client'
 import type {Run} from '../api/types'
 import {RunLink} from '../campaigns/mark'
 import {placeAt} from '../data/history'
+import {useLast} from '../data/load'
 import {usePages} from '../data/pages'
-import {placeOf, runStates, sentence} from '../data/runs'
+import {placeOf, sentence} from '../data/runs'
+import {argsOf, filterInAddress, forAPI, RunFilter, type Filter} from '../history/filter'
+import {When} from '../history/when'
 import {StartLink} from '../playbooks/start_link'
-import {go, query, setQuery} from '../router'
+import {go} from '../router'
+import {CommandLine} from '../ui/command_line'
 import {Problems} from '../ui/problems'
 import {Bar} from '../ui/progress'
-import {State, wordsOf} from '../ui/state'
+import {State} from '../ui/state'
 import {Table} from '../ui/table'
-import {Ago, Lasting} from '../ui/time'
+import {Lasting} from '../ui/time'
 import type {Screen} from './screen'
 
 function Runs(): JSX.Element {
-  const filter = {cluster: query.value.get('cluster') ?? '', playbook: query.value.get('playbook') ?? '', state: query.value.get('state') ?? ''}
-  const campaign = query.value.get('campaign') ?? ''
-  const children = query.value.get('children') === 'true'
-  const pages = usePages<Run>('/runs', {...filter, campaign, children: children ? 'true' : undefined, limit: 100}, (run) => placeAt(run.created_ts, run.id), 5000)
+  const filter = filterInAddress()
+  const isSearch = Boolean(filter.search || filter.requested_by || filter.reason) // which costs the store more
+  const pages = usePages<Run>('/runs', {...forAPI(filter), limit: 100}, (run) => placeAt(run.created_ts, run.id), isSearch ? 15_000 : 5000)
+  const last = useLast(pages.rows) // the list does not blink while somebody types
+  const rows = pages.newest.problem.value ? pages.rows : last
 
   return (
     <>
       <h1>Runs</h1>
-      <form class="filter" onSubmit={(event) => event.preventDefault()}>
-        <Field name="cluster" value={filter.cluster} find />
-        <Field name="playbook" value={filter.playbook} />
-        <label>
-          state
-          <select value={filter.state} onChange={(event) => setQuery({state: event.currentTarget.value})}>
-            <option value="">any</option>
-            {runStates.map((state) => (
-              <option key={state} value={state}>
-                {wordsOf(state)}
-              </option>
-            ))}
-          </select>
-        </label>
-        {!campaign && !filter.cluster && (
-          <label class="check">
-            <input type="checkbox" checked={children} onChange={(event) => setQuery({children: event.currentTarget.checked ? 'true' : undefined})} />
-            also the runs that campaigns started
-          </label>
-        )}
-      </form>
-      {campaign && (
+      <RunFilter filter={filter} />
+      {filter.campaign && (
         <p>
-          These are the runs of <a href={'/runs/' + encodeURIComponent(campaign)}>one campaign</a>. <a href="/runs">Show all runs</a>
+          These are the runs of <a href={'/runs/' + encodeURIComponent(filter.campaign)}>one campaign</a>. <a href="/runs">Show all runs</a>
         </p>
       )}
-      <Problems of={[pages.newest]} />
+      {(pages.rows || !rows) && <Problems of={[pages.newest]} />}
       {pages.newer && (
         <button type="button" onClick={pages.newer}>
           Newer runs
         </button>
       )}
-      {pages.rows && (
-        <Table
-          label="Runs, newest first"
-          rows={pages.rows}
-          id={(run) => run.id}
-          open={(run) => go('/runs/' + run.id)}
-          empty={
-            campaign || Object.values(filter).some(Boolean) ? (
-              'No run fits.'
-            ) : (
-              <>
-                No run has been started yet. <StartLink inText="Start one" />
-              </>
-            )
-          }
-          columns={[
-            {name: 'State', cell: (run) => <State of={run.state} />},
-            {name: 'Run', cell: (run) => <RunLink run={run} />},
-            {name: 'Cluster', cell: placeOf},
-            {name: 'What it does, or how it ended', cell: sentence, grows: true},
-            {name: 'Progress', cell: (run) => <Bar counts={run.counts} />, wide: true},
-            {name: 'Created', cell: (run) => <Ago ts={run.created_ts} />, wide: true},
-            {name: 'Took', cell: (run) => <Lasting from={run.start_ts} to={run.end_ts} />, wide: true, number: true},
-            {name: 'By', cell: (run) => run.requested_by, wide: true},
-          ]}
-        />
+      {rows && (
+        <div class="run-list" aria-busy={!pages.rows}>
+          <Table
+            label="Runs, newest first"
+            rows={rows}
+            id={(run) => run.id}
+            open={(run) => go('/runs/' + run.id)}
+            empty={
+              pages.older ? (
+                'None of the newest runs fits. Older ones may.'
+              ) : Object.values(filter).some(Boolean) ? (
+                'No run fits.'
+              ) : (
+                <>
+                  No run has been started yet. <StartLink inText="Start one" />
+                </>
+              )
+            }
+            columns={[
+              {name: 'State', cell: (run) => <State of={run.state} />},
+              {name: 'Run', cell: (run) => <span title={run.playbook.name}><RunLink run={run} /></span>},
+              {name: 'Cluster', cell: (run) => <Place run={run} filter={filter} />},
+              {name: 'Created', cell: (run) => <When ts={run.created_ts} />},
+              {name: 'What it does, or how it ended', cell: (run) => <Outcome run={run} />, grows: true},
+              {name: 'Progress', cell: (run) => <Bar counts={run.counts} />, wide: true},
+              {name: 'Took', cell: (run) => <Lasting from={run.start_ts} to={run.end_ts} />, wide: true, number: true},
+              {name: 'By', cell: (run) => <span title={run.requested_by}>{run.requested_by}</span>, wide: true},
+            ]}
+          />
+        </div>
       )}
       {pages.newest.value.value?.partial && <p class="soft">The store does not answer: these are only the runs that have not ended.</p>}
       {pages.older && (
@@ -88,17 +78,27 @@ function Runs(): JSX.Element {
         </button>
       )}
       {pages.problem && <p class="problem">{pages.problem}</p>}
+      <CommandLine args={argsOf(filter)} />
     </>
   )
 }
 
-/** Field is a filter, which holds once the field is left or Enter pressed. */
-function Field({name, value, find}: {name: string; value: string; find?: boolean}): JSX.Element {
+/** Place names the cluster of a run. A click narrows the list to it. */
+function Place({run, filter}: {run: Run; filter: Filter}): JSX.Element {
+  if (run.campaign || filter.cluster) return <span title={placeOf(run)}>{placeOf(run)}</span>
   return (
-    <label>
-      {name}
-      <input type="search" key={value} defaultValue={value} placeholder="any" data-find={find && ''} onChange={(event) => setQuery({[name]: event.currentTarget.value.trim()})} />
-    </label>
+    <a class="narrows" href={pathWith('/runs', {...filter, cluster: run.cluster})} title={'Only the runs on ' + run.cluster}>
+      {run.cluster}
+    </a>
+  )
+}
+
+function Outcome({run}: {run: Run}): JSX.Element {
+  const text = sentence(run)
+  return (
+    <span class="outcome" title={run.reason ? `${text}\nreason: ${run.reason}` : text}>
+      <span>{text}</span> {run.reason && <q>{run.reason}</q>}
+    </span>
   )
 }
 
