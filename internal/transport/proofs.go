@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
@@ -79,6 +80,16 @@ type Trust struct {
 	credentials *Credentials
 	chain       []*x509.Certificate
 	usage       x509.ExtKeyUsage
+}
+
+// Expires returns when the first certificate of a new connection expires, ours included. ok is false if it has none.
+func (t Trust) Expires() (first time.Time, ok bool) {
+	if t.credentials == nil || len(t.chain) == 0 {
+		return first, false
+	}
+	return slices.MinFunc(slices.Concat(t.chain, t.credentials.current.Load().chain), func(a, b *x509.Certificate) int {
+		return a.NotAfter.Compare(b.NotAfter)
+	}).NotAfter, true
 }
 
 // TrustClient returns the Trust in the client of a connection that a Server has accepted.

@@ -201,13 +201,25 @@ func explainRefusal(url string, err error) error {
 	return err
 }
 
-// tend moves the agent to the replica that it prefers, and away from one that asks for it, until the registration of s ends.
+// tend moves the agent to the replica that it prefers, away from one that asks for it, and out of a tunnel with an expired certificate,
+// until the registration of s ends.
 func (d *Dialer) tend(s *session) {
 	var latest announcement
-	var due <-chan time.Time
+	var due, expired, stale <-chan time.Time
+	// A tunnel keeps the certificates that it began with, and so does a resumed session. Only after their expiry does a dial show the renewed
+	// ones. If one has expired already, the clocks disagree, and another dial would not help.
+	if at, ok := s.trust.Expires(); ok && time.Until(at) > 0 {
+		expired = time.After(time.Until(at))
+	}
 	for {
 		select {
 		case <-s.registered.Done():
+			return
+		case <-expired:
+			stale = time.After(d.jitter())
+			continue
+		case <-stale:
+			d.replace(s)
 			return
 		case latest = <-s.announced:
 			d.learn(latest)
@@ -247,6 +259,23 @@ func (d *Dialer) move(s *session, why announcement) bool {
 		d.config.Log.Log(level, "cannot move to another replica; staying", "replica", s.url, "error", err)
 		return false
 	}
+	d.config.Log.Info("moving to another replica", "from", s.url, "to", next.url, "asked", why.Leave)
+	d.handOver(s, next)
+	return true
+}
+
+// replace ends s, in which a certificate has expired. If it can, it opens another tunnel to the same replica first.
+func (d *Dialer) replace(s *session) {
+	next, err := d.open(s.registered, s.url)
+	if err != nil {
+		s.finish(fmt.Errorf("a certificate of the connection has expired: %w", err))
+		return
+	}
+	d.handOver(s, next)
+}
+
+// handOver ends the registration of s, and has Connect return next.
+func (d *Dialer) handOver(s, next *session) {
 	d.mu.Lock()
 	wanted := d.last == s
 	if wanted {
@@ -255,11 +284,9 @@ func (d *Dialer) move(s *session, why announcement) bool {
 	d.mu.Unlock()
 	if !wanted {
 		_ = next.Close()
-		return true
+		return
 	}
-	d.config.Log.Info("moving to another replica", "from", s.url, "to", next.url, "asked", why.Leave)
 	s.finish(membership.ErrMoved)
-	return true
 }
 
 // learn takes in an announcement. If it names a new replica, the next move comes soon.

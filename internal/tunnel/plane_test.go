@@ -66,12 +66,15 @@ type replica struct {
 }
 
 func (p *plane) replica(name string) *replica {
+	return p.replicaWith(name, p.authority.Credentials(p.t, p.authority.Controller(name)))
+}
+
+func (p *plane) replicaWith(name string, credentials *transport.Credentials) *replica {
 	t := p.t
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	credentials := p.authority.Credentials(t, p.authority.Controller(name))
 	r := &replica{name: name, url: "https://" + listener.Addr().String()}
 	log := etcdtest.Log(t, name)
 	r.Hub = tunnel.NewHub(tunnel.HubConfig{Name: name, Instance: name, URL: r.url, Replicas: p.replicas, MaxAgents: p.maxAgents,
