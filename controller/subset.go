@@ -66,7 +66,7 @@ func (t *term) look(ctx context.Context, id string, known []record.Node) []recor
 	}
 	unanswered := make([]record.Node, len(known))
 	for i := range known {
-		unanswered[i] = cluster.Unreachable(known[i], "its agent ("+known[i].AgentURL+") did not answer within "+lookTimeout.String())
+		unanswered[i] = cluster.Unreachable(known[i], cluster.ItsAgent(&known[i])+" did not answer within "+lookTimeout.String())
 	}
 	return unanswered
 }

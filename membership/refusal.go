@@ -2,7 +2,6 @@ package membership
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 )
 
@@ -47,5 +46,17 @@ func otherMachine(a, b *Node) bool {
 
 // describe names the machine of an agent.
 func describe(n *Node) string {
-	return strings.TrimSpace(fmt.Sprintf("%s machine %s at %s", n.Machine, n.MachineID, n.AgentURL))
+	machine := strings.TrimSpace(n.Machine + " machine " + n.MachineID)
+	if address(n) == "" {
+		return machine
+	}
+	return machine + " at " + address(n)
+}
+
+// address is the URL of an agent for people; "" if it has no port.
+func address(n *Node) string {
+	if n.Connection != nil {
+		return ""
+	}
+	return n.AgentURL
 }

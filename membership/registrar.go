@@ -388,7 +388,7 @@ func (g *registration) mayReplace(value []byte) bool {
 		return true
 	}
 	if sameJournal && !otherMachine && g.replacedByClone(other.BootID) {
-		r.log.Error("a clone of this machine has taken the place of this node; it is registered again: stop the agent of the clone", "agent_url", other.AgentURL,
+		r.log.Error("a clone of this machine has taken the place of this node; it is registered again: stop the agent of the clone", "agent_url", address(&other),
 			"machine", other.Machine, "boot", other.BootID, "own_boot", r.self.BootID)
 		return true
 	}
@@ -411,7 +411,7 @@ func (g *registration) mayReplace(value []byte) bool {
 	if otherMachine {
 		problem += fmt.Sprintf(" (registered: %s; this one: %s)", describe(&other), describe(&r.self))
 	}
-	r.log.Error(problem, "key", r.key, "agent_url", other.AgentURL, "journal", other.JournalID, "error", err)
+	r.log.Error(problem, "key", r.key, "agent_url", address(&other), "journal", other.JournalID, "error", err)
 	r.report(problem, false)
 	return false
 }

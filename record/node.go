@@ -71,6 +71,17 @@ type Node struct {
 	Refused []RefusedAgent `json:"refused,omitempty"`
 }
 
+// noPort is wire.NoPort, which this package may not import.
+const noPort = "http://dials-out.invalid"
+
+// AgentAddress returns an agent_url for people: "" if the agent has no port. Such an agent dials out, and its URL leads nowhere.
+func AgentAddress(url string) string {
+	if url == noPort {
+		return ""
+	}
+	return url
+}
+
 // RefusedAgent is an agent that wants to be a node for which another agent is registered.
 type RefusedAgent struct {
 	ID        string `json:"id"` // of the refusal

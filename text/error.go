@@ -151,7 +151,7 @@ func init() {
 			return "the primary store keeps refusing the record: " + v.text("error")
 		},
 		record.CodeRejected: func(v values) string {
-			return "its agent" + optional(" at ", v.text("agent_url")) + " rejects step " + v.text("step") + ": " + v.text("error") + "; it is not tried again"
+			return "its agent" + v.agentAt() + " rejects step " + v.text("step") + ": " + v.text("error") + "; it is not tried again"
 		},
 		record.CodeBadPayload: func(v values) string {
 			return "the payload of step " + v.text("step") + " cannot be stored: " + v.text("error")
@@ -162,7 +162,7 @@ func init() {
 				if v["sent"] == true {
 					sent = "it is not known whether step " + v.text("step") + ", which may have been sent before, ran"
 				}
-				return "the agent at " + v.text("agent_url") + " belongs to node " + v.text("other_node") + ": " + sent +
+				return "the agent" + v.agentAt() + " belongs to node " + v.text("other_node") + ": " + sent +
 					"; correct agent_url in the node's key in etcd"
 			}
 			if v.text("error") != "" {
@@ -172,16 +172,16 @@ func init() {
 		},
 		record.CodeUnknown: func(v values) string {
 			if v["cannot_stop"] == true {
-				return "its agent at " + v.text("agent_url") + " cannot stop actions, and did not report in time how step " + v.text("step") + " ended"
+				return "its agent" + v.agentAt() + " cannot stop actions, and did not report in time how step " + v.text("step") + " ended"
 			}
-			return "its agent at " + v.text("agent_url") + " did not report in time how step " + v.text("step") + " ended, or that it was stopped"
+			return "its agent" + v.agentAt() + " did not report in time how step " + v.text("step") + " ended, or that it was stopped"
 		},
 		record.CodeNodeLost: func(v values) string {
-			return "the node has been gone for " + v.text("grace") + " and its agent at " + v.text("agent_url") + " did not answer in time: it was not known whether step " +
+			return "the node has been gone for " + v.text("grace") + " and its agent" + v.agentAt() + " did not answer in time: it was not known whether step " +
 				v.text("step") + " had ended"
 		},
 		record.CodeAgentLost: func(v values) string {
-			return "its agent" + optional(" at ", v.text("agent_url")) + " was silent" + optional(" for ", v.text("lost_after")) +
+			return "its agent" + v.agentAt() + " was silent" + optional(" for ", v.text("lost_after")) +
 				": it was not known whether step " + v.text("step") + " had ended"
 		},
 		record.CodeMaintenanceFailed:  maintenanceFailedText,

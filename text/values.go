@@ -26,9 +26,15 @@ func (v values) nested(key string) string {
 	return nodeErrorText(errorOf(data))
 }
 
+// agentAddress is the URL of an agent; "" if it has no port.
+func (v values) agentAddress() string { return record.AgentAddress(v.text("agent_url")) }
+
+// agentAt is " at URL" for an agent with a port.
+func (v values) agentAt() string { return optional(" at ", v.agentAddress()) }
+
 // agentCause is why an agent does not answer, and then its URL.
 func (v values) agentCause() string {
-	why, at := v.or("error", v.text("status_reason")), v.text("agent_url")
+	why, at := v.or("error", v.text("status_reason")), v.agentAddress()
 	if at == "" {
 		return Shorten(why)
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -130,13 +131,32 @@ func groupName(kind, value string) string {
 	return kind + "_" + notInGroups.ReplaceAllString(strings.ToLower(value), "_")
 }
 
-// machineOf is the host of the URL at which the agent of a node is reached.
+// machineOf is the host of the URL at which the agent of a node is reached. If the agent has no port, it is what that reports of its machine.
 func machineOf(n *record.Node) string {
-	agent, err := url.Parse(n.AgentURL)
+	agent, err := url.Parse(record.AgentAddress(n.AgentURL))
 	if err != nil || agent.Hostname() == "" {
-		return n.NodeID
+		return cmp.Or(reportedHost(n.Machine), n.NodeID)
 	}
 	return agent.Hostname()
+}
+
+// hostName matches only what neither Ansible nor ssh could take for anything but a host: agents report the names.
+var hostName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9.-]*$`)
+
+// reportedHost picks from the name and the addresses of a machine: a name with a domain, else the first address, else a short name.
+func reportedHost(machine string) string {
+	var name string
+	for i, word := range strings.Fields(machine) {
+		if net.ParseIP(word) != nil {
+			return word
+		}
+		if i == 0 && hostName.MatchString(word) && !strings.HasPrefix(word+".", "localhost.") {
+			if name = word; strings.Contains(name, ".") {
+				break
+			}
+		}
+	}
+	return name
 }
 
 // untemplated marks texts that Ansible would take for templates: agents report them, and templates can run programs where Ansible runs.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -43,10 +44,26 @@ func (t *tool) nodeList() *cobra.Command {
 			slices.SortFunc(items, func(a, b record.Node) int { return record.CompareIDs(a.NodeID, b.NodeID) })
 			return t.list(items, table{columns: "NODE\tSTATUS\tROLE\tPRESENT\tVERSION\tOBSERVED\tAGENT\tREASON", text: "REASON", spare: []string{"OBSERVED", "AGENT", "VERSION"}}, len(items), func(i int) []string {
 				n := items[i]
-				return []string{n.NodeID, string(n.Status), dash(n.Role), presence(n), dash(n.StoreVersion), when(n.ObservedTS), dash(n.AgentURL),
+				return []string{n.NodeID, string(n.Status), dash(n.Role), presence(n), dash(n.StoreVersion), when(n.ObservedTS), agentPlace(n.AgentURL),
 					dash(oneLine(n.StatusReason))}
 			})
 		}}
+}
+
+// agentPlace says where an agent is reached.
+func agentPlace(url string) string {
+	if url != "" && record.AgentAddress(url) == "" {
+		return "dials out"
+	}
+	return dash(url)
+}
+
+// agentLine is agentPlace with the agent's version.
+func agentLine(n record.Node) string {
+	if record.AgentAddress(n.AgentURL) == "" && n.AgentVersion != "" {
+		return agentPlace(n.AgentURL) + ", version " + n.AgentVersion
+	}
+	return agentPlace(n.AgentURL) + " " + n.AgentVersion
 }
 
 func presence(n record.Node) string {
@@ -91,7 +108,7 @@ func nodeLines(n record.Node) [][]string {
 		attributes, _ = json.Marshal(n.Attributes) // a Document holds JSON values only
 	}
 	lines := [][]string{{"Node:", n.NodeID}, {"Cluster:", n.ClusterID}, {"Status:", status(n)},
-		{"Role:", dash(n.Role)}, {"Present:", presence(n)}, {"Agent:", n.AgentURL + " " + n.AgentVersion},
+		{"Role:", dash(n.Role)}, {"Present:", presence(n)}, {"Agent:", agentLine(n)},
 		{"Store:", dash(strings.TrimSpace(n.StoreID + " " + n.StoreVersion))}, {"Attributes:", string(attributes)}, {"Observed:", when(n.ObservedTS)}}
 	if n.NoLease && n.Present {
 		lines = append(lines, []string{"Key:", "has no lease in etcd: the node stays present when its agent ends, until somebody deletes the key"})
@@ -101,7 +118,7 @@ func nodeLines(n record.Node) [][]string {
 	}
 	for _, other := range n.Refused {
 		lines = append(lines, []string{"Refused:", fmt.Sprintf("another agent wants to be this node: %s on machine %s; stop it, or give it another node id",
-			dash(other.AgentURL), dash(strings.TrimSpace(other.Machine+" "+other.MachineID)))})
+			cmp.Or(record.AgentAddress(other.AgentURL), "it runs"), dash(strings.TrimSpace(other.Machine+" "+other.MachineID)))})
 	}
 	if n.NoProbe {
 		lines = append(lines, []string{"Probe:", "none: nothing says whether the datastore is healthy"})

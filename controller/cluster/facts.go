@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,7 +40,7 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 	n.ObservedTS = &now
 	n.Role, n.Shards, n.StatusReason = "", nil, ""
 	if err == nil && info.NodeID != "" && info.NodeID != n.NodeID {
-		err = fmt.Errorf("the agent at %s is that of node %q", n.AgentURL, info.NodeID)
+		err = fmt.Errorf("%s is that of node %q", theAgent(n), info.NodeID)
 	}
 	if err != nil {
 		n.Status, n.StatusReason = record.StatusUnreachable, record.CleanText(err.Error(), record.MaxReason)
@@ -67,8 +68,21 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 		n.Role = info.Role
 	}
 	if err := takeFacts(n, attributes); err != nil {
-		n.DropFacts("the answer of the agent at " + n.AgentURL + " cannot be used: " + err.Error())
+		n.DropFacts("the answer of " + theAgent(n) + " cannot be used: " + err.Error())
 	}
+}
+
+// theAgent names the agent of a node in a reason.
+func theAgent(n *record.Node) string {
+	if address := record.AgentAddress(n.AgentURL); address != "" {
+		return "the agent at " + address
+	}
+	return "the agent"
+}
+
+// ItsAgent names the agent of a node at the beginning of a reason.
+func ItsAgent(n *record.Node) string {
+	return "its agent (" + cmp.Or(record.AgentAddress(n.AgentURL), "which dials out") + ")"
 }
 
 func agentOf(n *record.Node) wire.Agent {

@@ -188,8 +188,8 @@ func (v *Inventory) refuse(update *membership.Update) {
 			others = append(others, agent)
 			if !slices.Contains(before[known.Key()], agent) {
 				v.Log.Warn("two agents want to be one node: the registered one stays; stop the other one, or give it another node id",
-					"cluster", known.ClusterID, "node", known.NodeID, "registered", known.AgentURL, "machine", known.Machine, "machine_id", known.MachineID,
-					"refused", agent.AgentURL, "refused_machine", agent.Machine, "refused_machine_id", agent.MachineID)
+					"cluster", known.ClusterID, "node", known.NodeID, "registered", record.AgentAddress(known.AgentURL), "machine", known.Machine, "machine_id", known.MachineID,
+					"refused", record.AgentAddress(agent.AgentURL), "refused_machine", agent.Machine, "refused_machine_id", agent.MachineID)
 			}
 		}
 		v.setRefused(known, others)
