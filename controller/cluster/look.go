@@ -1,12 +1,13 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -15,6 +16,8 @@ const (
 	// times as long as that took.
 	firstPatience = 3 * time.Second
 	slowPatience  = 2
+	// tunnelPatience is added for an agent without a port. The silence may be that of its replica, and a link takes 5 s to notice that.
+	tunnelPatience = 3 * time.Second
 	// silentPatience is how long it waits for one that has not answered to the end of its last question.
 	silentPatience = 500 * time.Millisecond
 	// lookEvery is how often it is looked whether a question could be put.
@@ -36,6 +39,7 @@ type question struct {
 	called atomic.Pointer[time.Time] // nil while it cannot be put
 	put    time.Time
 	took   time.Duration
+	held   bool // it could not be put for a long time
 	done   chan struct{}
 }
 
@@ -53,8 +57,17 @@ func (l *Look) Round(ctx context.Context, names []string) []record.Node {
 
 // round is Round for who needs no older facts than those since a time: an answer to an earlier question counts as none yet.
 func (l *Look) round(ctx context.Context, names []string, since time.Time) []record.Node {
+	nodes, held := l.askAll(ctx, names, since)
+	if held && len(names) > 1 { // the other answers have become old meanwhile
+		nodes, _ = l.askAll(ctx, names, since)
+	}
+	return nodes
+}
+
+// askAll asks each agent once, unless it has a question open. held is true if one of them could not be called for a long time.
+func (l *Look) askAll(ctx context.Context, names []string, since time.Time) (nodes []record.Node, held bool) {
 	v := l.inventory
-	nodes := v.of(l.cluster, names)
+	nodes = v.of(l.cluster, names)
 	questions := make([]*question, len(nodes))
 	var round sync.WaitGroup
 	for i := range nodes {
@@ -65,7 +78,7 @@ func (l *Look) round(ctx context.Context, names []string, since time.Time) []rec
 		questions[i] = &question{node: nodes[i], put: time.Now(), done: make(chan struct{})}
 		patience := time.Duration(0) // a node alone keeps nobody back
 		if len(nodes) > 1 {
-			patience = v.patience(nodes[i].Key())
+			patience = v.patience(&nodes[i])
 		}
 		round.Add(1)
 		v.limiter.Do(ctx, l.cluster, func() {
@@ -75,8 +88,13 @@ func (l *Look) round(ctx context.Context, names []string, since time.Time) []rec
 		}, round.Done)
 	}
 	round.Wait()
+	for i, q := range questions {
+		if l.open[nodes[i].NodeID] == q { // its patience is used up, unless it has turned out that the agent was not called
+			q.await(v.patience(&nodes[i]))
+		}
+	}
 	if ctx.Err() != nil {
-		return nil
+		return nil, false
 	}
 	var answered []*record.Node
 	for i, q := range questions {
@@ -85,6 +103,7 @@ func (l *Look) round(ctx context.Context, names []string, since time.Time) []rec
 		case <-q.done:
 			delete(l.open, name)
 			v.learn(q)
+			held = held || q.held
 			if q.put.Before(since) {
 				answered, nodes[i] = append(answered, &q.node), v.unanswered(nodes[i])
 				continue
@@ -97,7 +116,7 @@ func (l *Look) round(ctx context.Context, names []string, since time.Time) []rec
 		}
 	}
 	v.keep(l.cluster, answered)
-	return nodes
+	return nodes, held
 }
 
 // ask asks the agent.
@@ -105,7 +124,8 @@ func (q *question) ask(ctx context.Context, v *Inventory) {
 	defer close(q.done)
 	begun := time.Now()
 	v.askNode(ctx, &q.node, &q.called)
-	q.took = time.Since(begun)
+	called := cmp.Or(q.called.Load(), &begun)
+	q.took, q.held = time.Since(*called), called.Sub(begun) > firstPatience
 }
 
 // await waits for the answer, not longer than the patience, where there is one, after the agent was called.
@@ -146,13 +166,14 @@ func (v *Inventory) of(cluster string, names []string) []record.Node {
 }
 
 // patience is how long a node's agent is waited for beside others.
-func (v *Inventory) patience(node record.NodeKey) time.Duration {
+func (v *Inventory) patience(n *record.Node) time.Duration {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if took, known := v.took[node]; known {
-		return took
+	patience := cmp.Or(v.took[n.Key()], firstPatience)
+	if n.AgentURL == wire.NoPort && patience >= firstPatience {
+		patience += tunnelPatience
 	}
-	return firstPatience
+	return patience
 }
 
 // learn notes how long an agent took, where that is unusual.
@@ -173,5 +194,5 @@ func (v *Inventory) learn(q *question) {
 func (v *Inventory) unanswered(n record.Node) record.Node {
 	now := v.Clock.Now()
 	n.ObservedTS = &now
-	return Unreachable(n, fmt.Sprintf("its agent (%s) has not answered yet", n.AgentURL))
+	return Unreachable(n, ItsAgent(&n)+" has not answered yet")
 }

@@ -117,6 +117,62 @@ func TestNoNodeIsUnreachableBecauseThisReplicaCannotCall(t *testing.T) {
 	})
 }
 
+// heldAgents are behind a replica that hangs: calls get no answer until that is noticed, and then fail until the agents have left it.
+type heldAgents struct {
+	busyAgents
+	noticed time.Time
+}
+
+func (h heldAgents) NodeInfo(ctx context.Context, agent wire.Agent) (wire.NodeInfo, error) {
+	time.Sleep(time.Until(h.noticed))
+	return h.busyAgents.NodeInfo(ctx, agent)
+}
+
+func TestNoNodeStaysUnreachableBecauseItsReplicaHangs(t *testing.T) {
+	for noticed, unanswered := range map[time.Duration]int{5 * time.Second: 0, 7 * time.Second: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			agents := slowAgents{"one": time.Millisecond, "two": time.Millisecond}
+			look := lookAt(agents)
+			look.inventory.Agents = heldAgents{busyAgents{agents, time.Now().Add(time.Minute)}, time.Now().Add(noticed)}
+			for _, n := range look.inventory.nodes["c"] {
+				n.AgentURL = wire.NoPort
+			}
+			for range unanswered {
+				look.Round(t.Context(), []string{"one", "two"})
+				time.Sleep(2 * time.Second)
+			}
+			for _, n := range look.Round(t.Context(), []string{"one", "two"}) {
+				if n.Status != record.StatusHealthy {
+					t.Errorf("noticed after %s: %+v", noticed, n)
+				}
+			}
+		})
+	}
+}
+
+// partlyBusyAgents are busyAgents, except for the one at the URL "prompt".
+type partlyBusyAgents struct{ busyAgents }
+
+func (p partlyBusyAgents) NodeInfo(ctx context.Context, agent wire.Agent) (wire.NodeInfo, error) {
+	if agent.URL == "prompt" {
+		return p.slowAgents.NodeInfo(ctx, agent)
+	}
+	return p.busyAgents.NodeInfo(ctx, agent)
+}
+
+func TestARoundThatHadToWaitForAReplicaHasNoOldAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		agents := slowAgents{"prompt": time.Millisecond, "held": time.Millisecond}
+		look := lookAt(agents)
+		look.inventory.Agents = partlyBusyAgents{busyAgents{agents, time.Now().Add(time.Minute)}}
+		for _, n := range look.Round(t.Context(), []string{"prompt", "held"}) {
+			if n.Status != record.StatusHealthy || time.Since(*n.ObservedTS) > time.Second {
+				t.Errorf("at %s: %+v", time.Now(), n)
+			}
+		}
+	})
+}
+
 func TestANodeThatIsAskedAloneIsWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		look := lookAt(slowAgents{"slow": 14 * time.Second})
