@@ -13,6 +13,8 @@ func TestCheckReportsWhatIsWrongWithAConfiguration(t *testing.T) {
 	const valid = "node: {id: n1, cluster: c}\netcd: {endpoints: ['http://127.0.0.1:1']}\n"
 	for _, c := range []struct{ text, want string }{
 		{valid, "no problems"},
+		{"node: {id: n1, cluster: c}\napi: {listen: none}\nreplicas: ['http://127.0.0.1:1']\n", "no problems"},
+		{valid + "api: {listen: none}\n", file + ":3:7: api.listen: none needs replicas"},
 		{valid + "action: {}\n", file + ":3:1: "},
 		{valid + "actions: {a: {command: [/a, \"x\u200b\"]}}\n", file + ":3:31: actions.a.command[1]: has a zero-width space"},
 	} {

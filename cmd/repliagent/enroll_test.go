@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// TestANodeEnrolsWithReplicoreDev has an agent that knows no more than the URL of the replica and a token.
+// TestANodeEnrolsWithReplicoreDev has an agent without a port, which knows no more than the URL of the replica and a token.
 func TestANodeEnrolsWithReplicoreDev(t *testing.T) {
 	t.Parallel()
 	p := &plane{t: t, data: t.TempDir(), listen: fmt.Sprintf("127.0.0.1:%d", testenv.FreePort(t))}
@@ -22,8 +22,8 @@ func TestANodeEnrolsWithReplicoreDev(t *testing.T) {
 	t.Cleanup(p.end)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "agent.yaml")
-	text := fmt.Sprintf("node: {id: redis-1, cluster: orders}\napi: {listen: \"127.0.0.1:%d\"}\nreplicas: [\"https://%s\"]\ndata_dir: %[3]s/data\n"+
-		"tls: {cert_file: %[3]s/tls/node.crt, key_file: %[3]s/tls/node.key, ca_file: %[3]s/tls/ca.crt}\n", testenv.FreePort(t), p.listen, dir)
+	text := fmt.Sprintf("node: {id: redis-1, cluster: orders}\napi: {listen: none}\nreplicas: [\"https://%s\"]\ndata_dir: %[2]s/data\n"+
+		"tls: {cert_file: %[2]s/tls/node.crt, key_file: %[2]s/tls/node.key, ca_file: %[2]s/tls/ca.crt}\n", p.listen, dir)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -23,8 +23,10 @@ func TestTheAuthoritysFilesAreThoseThatReplicasAndAgentsNeed(t *testing.T) {
 		"core-1":      {Installation: "orders", Controller: "core-1"},
 		"shop/node-1": {Installation: "orders", Cluster: "shop", Node: "node-1"},
 	} {
-		args := []string{"ca", "issue", name, "--host", "127.0.0.1", "--dir", authority, "--out", out}
-		if !want.IsController() {
+		args := []string{"ca", "issue", name, "--dir", authority, "--out", out}
+		if want.IsController() {
+			args = append(args, "--host", "127.0.0.1")
+		} else {
 			args = append(args, "--node")
 		}
 		if printed, err, _ := run(t, args...); err != nil || !strings.HasPrefix(printed, "tls: {cert_file: ") {
