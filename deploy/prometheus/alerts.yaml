@@ -71,6 +71,20 @@ groups:
         annotations:
           summary: "{{ $value }} inputs and calls wait in the leader."
           description: It is overloaded, or the store is slow. Runs continue, but late.
+      - alert: ReplicanteReplicaCutOff
+        expr: max by (instance) (replicante_cut_off) > 0
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The leader does not reach {{ $labels.instance }}, which sends its agents to other replicas."
+          description: Check its api.advertise, and the network between the replicas. See docs/troubleshooting/connections.md.
+      - alert: ReplicanteReplicaFillsUp
+        expr: max by (instance) (replicante_agent_connections / replicante_agent_connections_max) > 0.8
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} holds {{ $value | humanizePercentage }} of the agents that it can."
+          description: It has little room for those of a replica that fails. See "A replica is full" in docs/troubleshooting/connections.md.
       - alert: ReplicanteHookFails
         expr: max by (hook) (replicante_notify_lag_seconds) > 900 or max by (hook) (replicante_notify_undelivered) > 0
         for: 5m

@@ -175,6 +175,9 @@ tests:
       - {series: 'replicante_etcd_errors_total{instance="core-1",call="Range",code="Unavailable"}', values: '0+60x100'}
       - {series: 'replicante_mailbox_inputs{instance="core-1"}', values: '4000x100'}
       - {series: 'replicante_dispatcher_queue{instance="core-1"}', values: '2000x100'}
+      - {series: 'replicante_cut_off{instance="core-2"}', values: '1x100'}
+      - {series: 'replicante_agent_connections{instance="core-1"}', values: '850x100'}
+      - {series: 'replicante_agent_connections_max{instance="core-1"}', values: '1000x100'}
       - {series: 'replicante_cert_expiry_seconds{instance="core-1",certificate="core-1.crt"}', values: '200000-1000x100'}
       - {series: 'replicante_cert_expiry_seconds{instance="core-1",certificate="ca.crt"}', values: '20000000x100'}
       - {series: 'replicante_nodes{instance="core-1",cluster="orders",status="UNREACHABLE"}', values: '1x100'}
@@ -191,6 +194,8 @@ tests:
           - {labels: '{alertname="ReplicanteCommitsAreSlow"}', value: 1}
           - {labels: '{alertname="ReplicanteEtcdFails"}', value: 1}
           - {labels: '{alertname="ReplicanteQueuesGrow"}', value: 1}
+          - {labels: '{alertname="ReplicanteReplicaCutOff"}', value: 1}
+          - {labels: '{alertname="ReplicanteReplicaFillsUp"}', value: 1}
           - {labels: '{alertname="ReplicanteCertificateExpires"}', value: 1}
           - {labels: '{alertname="ReplicanteNodesUnreachable"}', value: 1}
           - {labels: '{alertname="ReplicanteUnsettledActions"}', value: 1}
@@ -207,6 +212,9 @@ tests:
       - {series: 'replicante_commit_seconds_bucket{instance="core-1",le="+Inf"}', values: '0+100x100'}
       - {series: 'replicante_mailbox_inputs{instance="core-1"}', values: '3x100'}
       - {series: 'replicante_dispatcher_queue{instance="core-1"}', values: '0x100'}
+      - {series: 'replicante_cut_off{instance="core-1"}', values: '0x88 1 0x10'}
+      - {series: 'replicante_agent_connections{instance="core-1"}', values: '500x100'}
+      - {series: 'replicante_agent_connections_max{instance="core-1"}', values: '1000x100'}
       - {series: 'replicante_cert_expiry_seconds{instance="core-1",certificate="core-1.crt"}', values: '500000x100'}
       - {series: 'replicante_nodes{instance="core-1",cluster="orders",status="HEALTHY"}', values: '5x100'}
       - {series: 'replicante_nodes{instance="core-1",cluster="orders",status="UNREACHABLE"}', values: '0x100'}

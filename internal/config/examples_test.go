@@ -60,6 +60,9 @@ func TestTheExampleAgentKnowsTheExampleReplicas(t *testing.T) {
 			t.Errorf("the agent knows %s, and the replica is %s", url, want)
 		}
 	}
+	if agent.API.Listen != config.ListenNone {
+		t.Errorf("the example listens on %s", agent.API.Listen)
+	}
 	if len(agent.Replicas) != 3 || len(agent.Actions) == 0 || agent.Probe == nil {
 		t.Error("the example has not all replicas, no action or no probe")
 	}

@@ -8,7 +8,9 @@ argument_specs:
       replicante_agent_config:
         type: dict
         required: true
-        description: What /etc/replicante/repliagent.yaml has. The agent checks it before it replaces the file.
+        description:
+          - What /etc/replicante/repliagent.yaml has. The agent checks it before it replaces the file.
+          - With api.listen set to none, and the URLs of several replicas in replicas, the node needs no open port.
       replicante_agent_apt_source:
         type: str
         default: ""

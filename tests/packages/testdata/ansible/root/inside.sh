@@ -15,7 +15,6 @@ play() {
 edit() { sed -i "s/cluster: orders}/cluster: orders, $1}/" /srv/agents.yml; }
 
 rm /etc/apt/sources.list # it reaches nothing else
-echo 127.0.0.1 redis-1.example >>/etc/hosts
 useradd --create-home alice
 echo "alice ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/alice
 printf '[cluster_orders]\nredis-1 ansible_connection=local\n' >/home/alice/hosts

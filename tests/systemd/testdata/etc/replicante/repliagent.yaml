@@ -1,6 +1,6 @@
 node: {id: r1, cluster: redis}
-api: {listen: "127.0.0.1:16018"}
-etcd: {endpoints: ["http://127.0.0.1:2379"]}
+api: {listen: none}
+replicas: ["http://127.0.0.1:16016"]
 actions:
   restart: {command: [systemctl, restart, redis-server], timeout: 60s}
   payload: {command: [runuser, -u, redis, --, sh, -c, 'echo "{\"user\": \"$(id -un)\"}" >"$REPLICANTE_OUTPUT"']}
