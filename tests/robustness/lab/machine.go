@@ -26,6 +26,7 @@ type Machine struct {
 	Address string
 
 	lab     *Lab
+	closed  bool             // it accepts no connection, also after a reboot
 	process *cluster.Process // systemd-nspawn
 	init    int              // process id of its systemd
 }
@@ -60,6 +61,11 @@ func (m *Machine) Write(path, text string, mode os.FileMode) error {
 func (m *Machine) PowerOn(ctx context.Context) error {
 	if err := m.plugIn(ctx); err != nil {
 		return err
+	}
+	if m.closed {
+		if err := m.ClosePorts(ctx); err != nil {
+			return err
+		}
 	}
 	group := filepath.Join(groupsOf("/sys/fs/cgroup", m.lab.dir), m.Name)
 	if err := os.MkdirAll(group, 0o755); err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 )
 
 const (
@@ -63,7 +64,7 @@ func (m *Machine) Lose(ctx context.Context, percent int, ways ...Cut) error {
 			match += fmt.Sprintf(" numgen random mod 100 < %d", percent)
 		}
 		rules := fmt.Sprintf("add table inet lab; add chain inet lab %s { type filter hook %s priority 0; }; add rule inet lab %s %s drop", way, way, way, match)
-		if err := run(ctx, "nsenter", "--net=/run/netns/"+m.Name, "nft", rules); err != nil {
+		if _, err := m.nft(ctx, rules); err != nil {
 			return err
 		}
 	}
@@ -72,5 +73,26 @@ func (m *Machine) Lose(ctx context.Context, percent int, ways ...Cut) error {
 
 // Restore ends Lose.
 func (m *Machine) Restore(ctx context.Context) error {
-	return run(ctx, "nsenter", "--net=/run/netns/"+m.Name, "nft", "delete", "table", "inet", "lab")
+	_, err := m.nft(ctx, "delete table inet lab")
+	return err
+}
+
+// ClosePorts gives the machine a firewall that drops every inbound connection, and all of UDP.
+func (m *Machine) ClosePorts(ctx context.Context) error {
+	m.closed = true
+	_, err := m.nft(ctx, "add table inet firewall; add chain inet firewall input { type filter hook input priority 1; }; "+
+		"add rule inet firewall input iif != lo tcp flags & (syn | ack) == syn counter drop; add rule inet firewall input iif != lo meta l4proto udp drop")
+	return err
+}
+
+// OpenPorts ends ClosePorts.
+func (m *Machine) OpenPorts(ctx context.Context) error {
+	m.closed = false
+	_, err := m.nft(ctx, "delete table inet firewall")
+	return err
+}
+
+// nft runs commands of nftables in the machine's network.
+func (m *Machine) nft(ctx context.Context, commands string) (string, error) {
+	return output(exec.CommandContext(ctx, "nsenter", "--net=/run/netns/"+m.Name, "nft", commands))
 }

@@ -34,6 +34,7 @@ func Prepared(base, mongod string) Config {
 
 // Site is an installation on the machines of a lab: three of the control plane, each with a member of etcd, and three of each datastore. It
 // is installed as docs/install/high-availability.md says. This process is the machine of its administrator, and of MongoDB.
+// The machines of the nodes accept no connection.
 type Site struct {
 	*Lab
 	Cores   []*Machine
@@ -110,6 +111,7 @@ func (s *Site) install(ctx context.Context, hosts map[string]string) error {
 		if machines[i], err = s.Add(ctx, name, hosts[name+".example"]); err != nil {
 			return err
 		}
+		machines[i].closed = i >= 3
 		if err := machines[i].PowerOn(ctx); err != nil {
 			return err
 		}

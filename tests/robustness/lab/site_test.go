@@ -4,6 +4,11 @@ package lab
 
 import (
 	"context"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -36,4 +41,60 @@ func TestTheGuideInstallsAControlPlaneThatRestartsDatastores(t *testing.T) {
 	if err := s.follow(t.Context(), s.guide.run...); err != nil { // replictl succeeds only if the run ends DONE
 		t.Fatal(err)
 	}
+}
+
+// TestTheGuidesNodesWorkBehindAFirewall adds a cancel and a renewal to what the installation has shown: enrolment and probes.
+func TestTheGuidesNodesWorkBehindAFirewall(t *testing.T) {
+	s, ctx := site(t), t.Context()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	m := s.Nodes[0]
+	must(runAll(ctx, s.Admin, []string{s.script("replicore ca issue orders/redis-1 --node --ttl 2m --dir ca --out short\n" + // due at once: it begins in the past
+		"scp short/orders-redis-1.crt root@redis-1.example:/var/lib/replicante-agent/tls/node.crt\n" +
+		"scp short/orders-redis-1.key root@redis-1.example:/var/lib/replicante-agent/tls/node.key")}))
+	must(runAll(ctx, m.Run, []string{"systemctl restart repliagent"}))
+	must(eventually(ctx, m.Run, "journalctl -u repliagent", "certificate renewed"))
+	must(s.AwaitHealthy(ctx))
+
+	must(os.WriteFile(filepath.Join(s.home(), "wait.yaml"), []byte(waiting), 0o600))
+	must(runAll(ctx, s.Admin, []string{"replictl apply -f wait.yaml", "replictl run start wait --yes"}))
+	const sleepers = "echo $(cat /proc/[0-9]*/comm 2>/dev/null | grep -cx sleep) sleep"
+	must(eventually(ctx, m.Run, sleepers, "1 sleep"))
+	must(runAll(ctx, s.Admin, []string{"replictl run cancel last --kill"}))
+	must(eventually(ctx, m.Run, sleepers, "0 sleep"))
+	must(eventually(ctx, s.Admin, "replictl run get last", "CANCELLED"))
+
+	for _, m := range s.Nodes {
+		if m.wasDialled(t) {
+			t.Errorf("something has tried to connect to %s", m.Name)
+		}
+	}
+	// The firewall is real: without it, the machine would refuse at once.
+	if conn, err := net.DialTimeout("tcp", m.Address+":16018", time.Second); err == nil {
+		must(errors.Join(errors.New(m.Name+" accepts a connection"), conn.Close()))
+	} else if !os.IsTimeout(err) || !m.wasDialled(t) {
+		t.Errorf("%s has not dropped a connection: %v", m.Name, err)
+	}
+}
+
+const waiting = `
+apiVersion: replicante.io/v1
+kind: Playbook
+metadata: {name: wait}
+spec:
+  stages: [{name: wait, targets: 'node.id == "redis-1"', steps: [{name: wait, action: wait}]}]
+`
+
+// wasDialled reports whether the machine's firewall has dropped a connection.
+func (m *Machine) wasDialled(t *testing.T) bool {
+	t.Helper()
+	rules, err := m.nft(t.Context(), "list table inet firewall")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return !strings.Contains(rules, "counter packets 0 ")
 }

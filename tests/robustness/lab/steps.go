@@ -129,7 +129,7 @@ func (s *Site) configureNode(ctx context.Context, m *Machine, d datastore) error
 	}
 	yaml = strings.NewReplacer("redis-1", m.Name, "cluster: orders", "cluster: "+d.cluster).Replace(yaml)
 	actions := regexp.MustCompile(`(?m)^actions:.*\n`)
-	yaml = actions.ReplaceAllString(yaml, "${0}  "+traffic.Work(s.Shared(), m.Name)+"\n")
+	yaml = actions.ReplaceAllString(yaml, "${0}  "+traffic.Work(s.Shared(), m.Name)+"\n  wait: {command: [/bin/sleep, '600']}\n")
 	service := "redis-server"
 	if d.server == "postgresql" {
 		service = "postgresql"
