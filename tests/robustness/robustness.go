@@ -196,6 +196,11 @@ func (c Config) show(schedule []faults.Fault, log func(string, ...any)) {
 
 func clusterOf(i int) string { return fmt.Sprintf("cluster-%d", i%clusters+1) }
 
+// noPort chooses the agents without a port: all of the third cluster, and the first of the first and of the last.
+func noPort(in, node string) bool {
+	return in == clusterOf(2) || node == cluster.NodeID(0) || node == cluster.NodeID(clusters-1)
+}
+
 // gentle are the nodes of the last cluster.
 func gentle(installation *cluster.Installation) []string {
 	var nodes []string
@@ -215,7 +220,7 @@ func (c Config) start(ctx context.Context) (*cluster.Installation, error) {
 	config := cluster.Config{
 		Dir: c.Dir, Programs: programs, Mongod: c.Mongod, LeaseTTL: c.LeaseTTL, Env: c.Env,
 		Etcds: c.Etcds, Replicas: c.Replicas, Mongods: c.Mongods, Agents: c.Agents, ClusterOf: clusterOf,
-		TLS: true, Relayed: []string{clusterOf(1)},
+		TLS: true, Relayed: []string{clusterOf(1)}, NoPort: noPort,
 	}
 	if err := traffic.AddWork(&config); err != nil {
 		return nil, err

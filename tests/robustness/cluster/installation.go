@@ -44,6 +44,8 @@ type Config struct {
 	Env []string
 	// Relayed are the clusters whose agents do not use etcd: replicas register their nodes.
 	Relayed []string
+	// NoPort reports whether the agent of a node has api.listen: none; nil: all have a port.
+	NoPort func(cluster, node string) bool
 	// TLS has everything but MongoDB use TLS, with certificates of the authorities in Installation.
 	TLS bool
 }
@@ -76,6 +78,9 @@ func Start(ctx context.Context, config Config) (*Installation, error) {
 	}
 	if config.ClusterOf == nil {
 		config.ClusterOf = func(int) string { return config.Cluster }
+	}
+	if config.NoPort == nil {
+		config.NoPort = func(string, string) bool { return false }
 	}
 	in := &Installation{Config: config}
 	if err := in.start(ctx); err != nil {
@@ -271,11 +276,16 @@ func (in *Installation) startAgents(ctx context.Context) error {
 // StartAgent starts the agent of one more node, whose configuration ends with yaml, and waits until it serves. It is for the caller to kill;
 // Stop does not.
 func (in *Installation) StartAgent(ctx context.Context, cluster, id, zone, yaml string) (*Member, error) {
-	m, err := in.launchAgent(ctx, "agent-"+cluster+"-"+id, cluster, id, zone, yaml)
+	m, err := in.LaunchAgent(ctx, cluster, id, zone, yaml)
 	if err == nil {
 		err = m.WaitServing(ctx)
 	}
 	return m, err
+}
+
+// LaunchAgent is StartAgent without waiting.
+func (in *Installation) LaunchAgent(ctx context.Context, cluster, id, zone, yaml string) (*Member, error) {
+	return in.launchAgent(ctx, "agent-"+cluster+"-"+id, cluster, id, zone, yaml)
 }
 
 func (in *Installation) launchAgent(ctx context.Context, name, cluster, id, zone, yaml string) (*Member, error) {
@@ -288,18 +298,26 @@ func (in *Installation) launchAgent(ctx context.Context, name, cluster, id, zone
 		return nil, err
 	}
 	register := fmt.Sprintf("etcd: {endpoints: [%s], lease_ttl: 10s%s}", strings.Join(in.Endpoints, ", "), in.etcdFiles())
-	if slices.Contains(in.Relayed, cluster) {
+	listen, noPort := fmt.Sprintf("127.0.0.1:%d", port), in.NoPort(cluster, id)
+	if noPort {
+		listen = "none" // the port only names the socket of its failpoints
+	}
+	if noPort || slices.Contains(in.Relayed, cluster) {
 		register = fmt.Sprintf("replicas: [%s]", strings.Join(in.Servers(), ", "))
 	}
 	m, err := in.configured(name, "repliagent", "/api/unstable/info/node", port, secure+fmt.Sprintf(`
 node: {id: %s, cluster: %s, attributes: {zone: %s}}
-api: {listen: 127.0.0.1:%d}
+api: {listen: %s}
 %s
 data_dir: %s
 %s
-`, id, cluster, zone, port, register, filepath.Join(in.Dir, name), yaml))
+`, id, cluster, zone, listen, register, filepath.Join(in.Dir, name), yaml))
 	if err != nil {
 		return nil, err
+	}
+	if noPort {
+		m.URL = ""
+		m.Use(in.Programs) // earlier versions need a port
 	}
 	return m, m.Launch()
 }

@@ -21,7 +21,7 @@ import (
 type Member struct {
 	*Process // the latest
 	Name     string
-	URL      string // of its HTTP interface
+	URL      string // of its HTTP interface; "" for an agent without a port
 	Client   *http.Client
 
 	program string
@@ -56,11 +56,14 @@ func (m *Member) Start(ctx context.Context) error {
 	return m.WaitServing(ctx)
 }
 
-// WaitServing waits until the program serves.
+// WaitServing waits until the program serves. An agent without a port does once it has registered.
 func (m *Member) WaitServing(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := until(ctx, m.Process, func() error {
+		if m.URL == "" {
+			return m.Printed("node registered")
+		}
 		_, err := m.get(ctx, m.probe)
 		return err
 	}); err != nil {

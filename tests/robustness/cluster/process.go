@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"runtime"
@@ -16,6 +18,7 @@ import (
 type Process struct {
 	cmd  *exec.Cmd
 	log  string
+	from int64 // where its output begins in log
 	done chan struct{}
 }
 
@@ -26,7 +29,11 @@ func StartProcess(log string, env []string, program string, args ...string) (*Pr
 		return nil, err
 	}
 	defer out.Close()
-	p := &Process{cmd: exec.Command(program, args...), log: log, done: make(chan struct{})}
+	from, err := out.Seek(0, io.SeekEnd)
+	if err != nil {
+		return nil, err
+	}
+	p := &Process{cmd: exec.Command(program, args...), log: log, from: from, done: make(chan struct{})}
 	p.cmd.Env = append(os.Environ(), env...)
 	p.cmd.Stdout, p.cmd.Stderr = out, out
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -115,6 +122,43 @@ func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
 // Done is closed when the program has ended.
 func (p *Process) Done() <-chan struct{} { return p.done }
+
+// Printed returns an error unless the program has printed a text since it was started.
+func (p *Process) Printed(text string) error {
+	data, err := os.ReadFile(p.log)
+	if err == nil && !bytes.Contains(data[min(p.from, int64(len(data))):], []byte(text)) {
+		err = fmt.Errorf("it has not printed %q", text)
+	}
+	return err
+}
+
+// Listening returns the local addresses of the program's listening TCP sockets, in the hexadecimal form of /proc.
+func (p *Process) Listening() ([]string, error) {
+	proc := fmt.Sprintf("/proc/%d/", p.Pid())
+	files, err := os.ReadDir(proc + "fd")
+	if err != nil {
+		return nil, err
+	}
+	open := map[string]bool{}
+	for _, file := range files {
+		target, _ := os.Readlink(proc + "fd/" + file.Name()) // it may have been closed
+		open[target] = true
+	}
+	var addresses []string
+	for _, table := range []string{"net/tcp", "net/tcp6"} {
+		text, err := os.ReadFile(proc + table)
+		if err != nil && !os.IsNotExist(err) { // a kernel may lack IPv6
+			return nil, err
+		}
+		for line := range strings.Lines(string(text)) {
+			const local, state, inode, listens = 1, 3, 9, "0A"
+			if fields := strings.Fields(line); len(fields) > inode && fields[state] == listens && open["socket:["+fields[inode]+"]"] {
+				addresses = append(addresses, fields[local])
+			}
+		}
+	}
+	return addresses, nil
+}
 
 // LogTail returns the last lines that the program printed.
 func (p *Process) LogTail() string {

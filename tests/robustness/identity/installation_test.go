@@ -66,8 +66,13 @@ func start(t *testing.T, config cluster.Config) installation {
 	config.Dir, config.Programs, config.Etcds, config.Replicas = t.TempDir(), programs, 1, max(config.Replicas, 2)
 	config.Store, config.Database, config.LeaseTTL = testenv.Mongo(t), fmt.Sprint("identity-", databases.Add(1)), 3*time.Second
 	file := filepath.Join(config.Dir, "starts")
-	config.AgentYAML = func(string) string {
-		return fmt.Sprintf("actions: {act: {command: [/bin/sh, -c, %q], timeout: 2m}}", cluster.RecordStart(file)+`sleep "$REPLICANTE_ARG_SECONDS"`)
+	further := config.AgentYAML
+	config.AgentYAML = func(id string) string {
+		yaml := fmt.Sprintf("actions: {act: {command: [/bin/sh, -c, %q], timeout: 2m}}", cluster.RecordStart(file)+`sleep "$REPLICANTE_ARG_SECONDS"`)
+		if further != nil {
+			yaml += "\n" + further(id)
+		}
+		return yaml
 	}
 	if err := build(); err != nil {
 		t.Fatal(err)

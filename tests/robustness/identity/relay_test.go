@@ -14,8 +14,10 @@ import (
 )
 
 // TestAgentsWithoutEtcdStayRegisteredWhileReplicasAreKilled runs a playbook meanwhile: no node may leave its cluster, and no action start twice.
+// The first and the last agent have no port.
 func TestAgentsWithoutEtcdStayRegisteredWhileReplicasAreKilled(t *testing.T) {
-	in := start(t, cluster.Config{Replicas: 3, Agents: 6, TLS: true, Relayed: []string{"test"}})
+	in := start(t, cluster.Config{Replicas: 3, Agents: 6, TLS: true, Relayed: []string{"test"},
+		NoPort: func(_, node string) bool { return node == cluster.NodeID(0) || node == cluster.NodeID(5) }})
 	run := in.begin("4")
 	for range 3 {
 		time.Sleep(3 * time.Second) // of the run
@@ -46,16 +48,12 @@ func TestAgentsWithoutEtcdStayRegisteredWhileReplicasAreKilled(t *testing.T) {
 
 	// One that stops is gone at once.
 	stopped := time.Now()
-	if err := in.Agents[0].Terminate(patience); err != nil {
-		t.Fatal(err)
-	}
-	in.await("the node of the agent that has stopped is gone", func() error {
-		node, err := in.client().Node(t.Context(), in.Cluster, in.Nodes[0])
-		if err != nil || node.Present {
-			return fmt.Errorf("it is %+v, %w", node, err)
+	for _, i := range []int{0, 2} {
+		if err := in.Agents[i].Terminate(patience); err != nil {
+			t.Fatal(err)
 		}
-		return nil
-	})
+		in.awaitPresent(in.Cluster, in.Nodes[i], false)
+	}
 	if took := time.Since(stopped); took > 8*time.Second {
 		t.Errorf("the key of an agent that has stopped was there for %s", took)
 	}
@@ -68,9 +66,15 @@ func TestAgentsWithoutEtcdStayRegisteredWhileReplicasAreKilled(t *testing.T) {
 		return nil
 	})
 	in.replictl("node", "enable", in.Nodes[1])
-	in.await("the node is registered again", func() error {
-		node, err := in.client().Node(t.Context(), in.Cluster, in.Nodes[1])
-		if err != nil || !node.Present {
+	in.awaitPresent(in.Cluster, in.Nodes[1], true)
+}
+
+// awaitPresent waits until a node is registered, or until it is not.
+func (in installation) awaitPresent(cluster, id string, present bool) {
+	in.t.Helper()
+	in.await(fmt.Sprintf("the presence of node %s is %t", id, present), func() error {
+		node, err := in.client().Node(in.t.Context(), cluster, id)
+		if err != nil || node.Present != present {
 			return fmt.Errorf("it is %+v, %w", node, err)
 		}
 		return nil

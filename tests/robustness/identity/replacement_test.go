@@ -140,6 +140,12 @@ func (in installation) replaced(before map[string]string) error {
 
 // expiry is how long a certificate is still valid, by the metrics of a replica.
 func expiry(m *cluster.Member, certificate string) (time.Duration, error) {
+	seconds, err := metric(m, fmt.Sprintf("replicante_cert_expiry_seconds{certificate=%q}", certificate))
+	return time.Duration(seconds * float64(time.Second)), err
+}
+
+// metric returns the value of one series of a replica.
+func metric(m *cluster.Member, series string) (float64, error) {
 	response, err := m.Client.Get(m.URL + "/metrics")
 	if err != nil {
 		return 0, err
@@ -147,10 +153,9 @@ func expiry(m *cluster.Member, certificate string) (time.Duration, error) {
 	defer func() { _ = response.Body.Close() }()
 	lines := bufio.NewScanner(response.Body)
 	for lines.Scan() {
-		if value, ok := strings.CutPrefix(lines.Text(), fmt.Sprintf("replicante_cert_expiry_seconds{certificate=%q} ", certificate)); ok {
-			seconds, err := strconv.ParseFloat(value, 64)
-			return time.Duration(seconds * float64(time.Second)), err
+		if value, ok := strings.CutPrefix(lines.Text(), series+" "); ok {
+			return strconv.ParseFloat(value, 64)
 		}
 	}
-	return 0, fmt.Errorf("there is no metric for %s", certificate)
+	return 0, fmt.Errorf("there is no metric %s", series)
 }

@@ -67,10 +67,14 @@ func TestAnInstallationIsUpgradedAndTakenBackDuringARun(t *testing.T) {
 	in.goesOn()
 	before := in.version(in.Replicas[0])
 	resolvesSecrets := in.agentsKnow(record.FeatureSecrets)
+	dialling := in.launchWithoutPort()
 
 	for i, m := range in.leaderLast() {
 		in.replace(m, in.this)
 		in.goesOn()
+		if dialling != nil && i < len(in.Replicas)-1 {
+			in.waitsForUpgrade(dialling)
+		}
 		if isNewer && i < len(in.Replicas)-1 { // the leader is still the previous version's
 			in.refusesNewer(apply(t, in.clientOf(m), newer))
 		}
@@ -79,6 +83,9 @@ func TestAnInstallationIsUpgradedAndTakenBackDuringARun(t *testing.T) {
 		t.Errorf("the version is still %s", now)
 	}
 	in.must(apply(t, in.client, newer))
+	if dialling != nil {
+		in.worksWithoutPort(dialling)
+	}
 	if !resolvesSecrets {
 		in.refusesNewer(in.startNewer())
 	}

@@ -1,0 +1,72 @@
+//go:build integration
+
+package upgrade
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/replicante-io/playbooks/internal/tunnel"
+	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+)
+
+const once = `
+apiVersion: replicante.io/v1
+kind: Playbook
+metadata: {name: once}
+spec:
+  stages: [{name: work, health: {settle: 0s}, steps: [{name: work, action: external.agent.replicante.io/work}]}]
+`
+
+// launchWithoutPort starts an agent without a port while all replicas are of the previous version, and waits until it says why it cannot
+// register. It returns nil if these replicas reach such agents.
+func (in *installation) launchWithoutPort() *cluster.Member {
+	in.t.Helper()
+	request, err := http.NewRequestWithContext(in.t.Context(), http.MethodGet, in.Replicas[0].URL+membership.RelayPath, nil)
+	in.must(err)
+	request.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {tunnel.ProtocolAgent}}
+	answer, err := http.DefaultClient.Do(request)
+	in.must(err)
+	in.must(answer.Body.Close())
+	if answer.StatusCode != http.StatusUpgradeRequired {
+		in.t.Logf("the previous version answers %s to an agent without a port: its wait is not tested", answer.Status)
+		return nil
+	}
+	agent, err := in.LaunchAgent(in.t.Context(), noPortCluster, "first", "a", "actions: {work: {command: [/bin/true]}}\n"+healthy)
+	in.must(err)
+	in.t.Cleanup(agent.Kill)
+	in.awaitPrinted(agent, in.Replicas[0].URL+" cannot reach an agent without a port: upgrade all replicas")
+	return agent
+}
+
+// waitsForUpgrade checks that an upgraded replica refuses the agent too, and names a replica that is not upgraded.
+func (in *installation) waitsForUpgrade(agent *cluster.Member) {
+	in.t.Helper()
+	in.must(agent.Terminate(stopTimeout)) // it logs a failure that lasts only now and then
+	in.must(agent.Launch())
+	in.awaitPrinted(agent, "refuses: replica core-")
+	if nodes, _ := in.client.Nodes(in.t.Context(), noPortCluster); len(nodes) > 0 || strings.Contains(agent.LogTail(), "node registered") {
+		in.t.Errorf("an agent without a port has registered before all replicas can reach it: %+v", nodes)
+	}
+}
+
+// worksWithoutPort checks that the waiting agent registers by itself, and runs an action. Then it stops the agent.
+func (in *installation) worksWithoutPort(agent *cluster.Member) {
+	in.t.Helper()
+	in.await("the node without a port is healthy", func() bool {
+		node, err := in.client.Node(in.t.Context(), noPortCluster, "first")
+		return err == nil && node.Status == record.StatusHealthy
+	})
+	in.must(apply(in.t, in.client, once))
+	run, err := in.client.Start(in.t.Context(), record.RunRequest{Playbook: "once", Cluster: noPortCluster})
+	in.must(err)
+	in.awaitState(run.ID, record.RunDone)
+	in.must(agent.Terminate(stopTimeout))
+}
+
+func (in *installation) awaitPrinted(m *cluster.Member, text string) {
+	in.t.Helper()
+	in.await(m.Name+" logs "+text, func() bool { return m.Printed(text) == nil })
+}
