@@ -9,7 +9,7 @@ if (process.argv.includes('--test')) {
   await build({...options, entryPoints: tests, outdir: '.cache/test', outExtension: {'.js': '.mjs'}, platform: 'node'})
 } else {
   await mkdir('dist', {recursive: true})
-  const {metafile} = await build({...options, entryPoints: {app: 'src/main.tsx', style: 'src/style.css'}, outdir: 'dist', minify: true, legalComments: 'none', metafile: true})
+  const {metafile} = await build({...options, entryPoints: {app: 'src/main.tsx', editor: 'src/editor/codemirror.ts', style: 'src/style.css'}, outdir: 'dist', minify: true, legalComments: 'none', metafile: true})
   await writeFile('dist/licenses.txt', await licenses(Object.keys(metafile.inputs)))
   for (const name of ['index.html', 'icon.svg']) await copyFile('src/' + name, 'dist/' + name)
 }

@@ -13,6 +13,7 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 //go:embed dist
@@ -20,6 +21,7 @@ var dist embed.FS
 
 const (
 	index = "index.html"
+	app   = "app.js"
 	// AssetPath is where the files are that the page consists of.
 	AssetPath = "/assets/"
 )
@@ -30,28 +32,35 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 
 // file is one file, as it is sent.
 type file struct {
-	mediaType     string
-	body, gzipped []byte
-	hash          string
+	mediaType string
+	body      []byte
+	gzipped   func() []byte // compresses when it is first asked for
+	hash      string
 }
 
 // Handler serves the page at every path, and its files under AssetPath. Their names have their hashes, so that browsers keep them for ever.
-func Handler() http.Handler {
+func Handler() http.Handler { return handler() }
+
+// handler reads the files once for all servers of a process.
+var handler = sync.OnceValue(newHandler)
+
+func newHandler() http.Handler {
 	entries, err := dist.ReadDir("dist")
 	if err != nil {
 		panic(err) // it is embedded
 	}
 	files, names := map[string]*file{}, []string{}
-	for _, entry := range entries {
-		if entry.Name() == index {
-			continue
-		}
-		f := read(entry.Name())
-		files[entry.Name()] = f
-		names = append(names, AssetPath+entry.Name(), AssetPath+hashed(entry.Name(), f.hash))
+	add := func(name string, rename *strings.Replacer) {
+		files[name] = read(name, rename)
+		names = append(names, AssetPath+name, AssetPath+hashed(name, files[name].hash))
 	}
-	page := read(index)
-	page.set([]byte(strings.NewReplacer(names...).Replace(string(page.body))))
+	for _, entry := range entries {
+		if entry.Name() != index && entry.Name() != app {
+			add(entry.Name(), strings.NewReplacer())
+		}
+	}
+	add(app, strings.NewReplacer(names...)) // it names the editor, which it loads when that is needed
+	page := read(index, strings.NewReplacer(names...))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asset, isAsset := strings.CutPrefix(r.URL.Path, AssetPath)
 		if !isAsset {
@@ -76,23 +85,21 @@ func Handler() http.Handler {
 	})
 }
 
-func read(name string) *file {
-	body, err := dist.ReadFile("dist/" + name)
+// read returns a file in which other files have their names with hashes.
+func read(name string, rename *strings.Replacer) *file {
+	embedded, err := dist.ReadFile("dist/" + name)
 	if err != nil {
 		panic(err) // it is embedded
 	}
-	f := &file{mediaType: mime.TypeByExtension(path.Ext(name))}
-	f.set(body)
-	return f
-}
-
-func (f *file) set(body []byte) {
+	body := []byte(rename.Replace(string(embedded)))
 	sum := sha256.Sum256(body)
-	var zipped bytes.Buffer
-	writer, _ := gzip.NewWriterLevel(&zipped, gzip.BestCompression) // a level that exists
-	_, _ = writer.Write(body)                                       // into memory
-	_ = writer.Close()
-	f.body, f.gzipped, f.hash = body, zipped.Bytes(), hex.EncodeToString(sum[:6])
+	return &file{mediaType: mime.TypeByExtension(path.Ext(name)), body: body, hash: hex.EncodeToString(sum[:6]), gzipped: sync.OnceValue(func() []byte {
+		var zipped bytes.Buffer
+		writer, _ := gzip.NewWriterLevel(&zipped, gzip.BestCompression) // a level that exists
+		_, _ = writer.Write(body)                                       // into memory
+		_ = writer.Close()
+		return zipped.Bytes()
+	})}
 }
 
 func (f *file) write(w http.ResponseWriter, r *http.Request) {
@@ -103,7 +110,7 @@ func (f *file) write(w http.ResponseWriter, r *http.Request) {
 	etag := `"` + f.hash + `"`
 	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		header.Set("Content-Encoding", "gzip")
-		body, etag = f.gzipped, `"`+f.hash+`-gzip"`
+		body, etag = f.gzipped(), `"`+f.hash+`-gzip"`
 	}
 	header.Set("ETag", etag)
 	if r.Header.Get("If-None-Match") == etag {

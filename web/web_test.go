@@ -51,6 +51,23 @@ func TestThePageIsSmallAndItsFilesAreKept(t *testing.T) {
 	}
 }
 
+func TestTheEditorIsAFileOfItsOwnThatIsKept(t *testing.T) {
+	if page := body(t, get(t, "/")); strings.Contains(page, "editor") {
+		t.Errorf("the first load includes the editor:\n%s", page)
+	}
+	app := body(t, get(t, "/assets/app.js"))
+	editor := regexp.MustCompile(`/assets/editor-\w+\.js`).FindString(app)
+	if editor == "" || strings.Contains(app, "cm-scroller") {
+		t.Fatal("the page does not load the editor as a file of its own: make web builds it")
+	}
+	if answer := get(t, editor); !strings.Contains(answer.Header.Get("Cache-Control"), "immutable") || !strings.Contains(body(t, answer), "cm-scroller") {
+		t.Errorf("%s: %d, %v", editor, answer.StatusCode, answer.Header)
+	}
+	if !strings.Contains(body(t, get(t, "/assets/licenses.txt")), "@codemirror/view") {
+		t.Error("the licence of the editor is missing")
+	}
+}
+
 func TestThePageRunsNoScriptButItsOwn(t *testing.T) {
 	answer := get(t, "/runs/1")
 	policy := answer.Header.Get("Content-Security-Policy")

@@ -17,6 +17,8 @@ export interface Revision {
   labels?: Record<string, string>
   spec: {kind?: string; description?: string}
   created_ts: string
+  /** As it was applied. Absent in lists, and if an earlier version has stored the revision. */
+  text?: string
 }
 
 /** ClusterSpec is the spec of a Cluster document, as it was written. */

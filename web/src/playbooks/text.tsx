@@ -7,8 +7,17 @@ import {lines} from './yaml'
 /** Unchanged lines around a change that are shown. */
 const around = 3
 
-/** textOf is a revision as it can be applied. */
-function textOf({name, version, source, labels, spec: {kind = 'Playbook', ...spec}}: Revision): string[] {
+/** linesOf divides a text at the line breaks that editors know. */
+export function linesOf(text: string): string[] {
+  return text.replace(/(?:\r\n?|\n)$/, '').split(/\r\n?|\n/)
+}
+
+/** textOf is a revision as it was applied, or else its values. */
+export function textOf(revision: Revision): string[] {
+  return revision.text ? linesOf(revision.text) : valuesOf(revision)
+}
+
+function valuesOf({name, version, source, labels, spec: {kind = 'Playbook', ...spec}}: Revision): string[] {
   return lines({
     apiVersion: 'replicante.io/v1',
     kind,
@@ -17,26 +26,42 @@ function textOf({name, version, source, labels, spec: {kind = 'Playbook', ...spe
   })
 }
 
-/** RevisionText is a revision, or what differs from another one. */
+/** RevisionText is a revision, or what differs from another one. If one has no text, their values are compared. */
 export function RevisionText({of, before}: {of: Revision; before: Revision | undefined}): JSX.Element {
-  const all = useMemo(() => (before ? difference(textOf(before), textOf(of)) : textOf(of).map((text): Line => ({sign: ' ', text}))), [of, before])
+  const without = [before, of].find((one) => one && !one.text)
+  const write = without ? valuesOf : textOf
+  return (
+    <>
+      {without && <p class="soft">Revision {without.revision} has no stored text, so this shows values without comments.</p>}
+      {before ? (
+        <Difference key={`${before.revision} ${of.revision}`} before={write(before)} after={write(of)} between={`from revision ${before.revision} to ${of.revision}`} />
+      ) : (
+        <pre class="lines numbered whole">
+          {write(of).map((text, i) => (
+            <LineOf key={i} sign="" text={text} number={i + 1} />
+          ))}
+        </pre>
+      )}
+    </>
+  )
+}
+
+/** Difference shows the lines that differ between two texts, with the numbers that they have in the later one. */
+export function Difference({before, after, between}: {before: string[]; after: string[]; between: string}): JSX.Element {
+  const all = useMemo(() => {
+    let number = 0
+    return difference(before, after).map((line) => ({...line, number: line.sign === '-' ? undefined : ++number}))
+  }, [before.join('\n'), after.join('\n')])
   const [opened, setOpened] = useState<ReadonlySet<number>>(new Set())
-  if (!before) {
-    return (
-      <pre class="lines whole" tabIndex={0}>
-        {all.map((line) => line.text + '\n')}
-      </pre>
-    )
-  }
   const added = all.filter((line) => line.sign === '+').length
   const removed = all.filter((line) => line.sign === '-').length
-  if (added + removed === 0) return <p class="empty">They are the same.</p>
+  if (added + removed === 0) return <p class="empty">No line changes {between}.</p>
   return (
     <>
       <p class="soft">
-        {added} added and {removed} removed lines from revision {before.revision} to {of.revision}
+        {added} added and {removed} removed lines {between}
       </p>
-      <pre class="lines" tabIndex={0}>
+      <pre class="lines numbered">
         {parts(all).map(({from, to, changed}) =>
           changed || opened.has(from) ? (
             all.slice(from, to).map((line, i) => <LineOf key={from + i} {...line} />)
@@ -51,9 +76,18 @@ export function RevisionText({of, before}: {of: Revision; before: Revision | und
   )
 }
 
-function LineOf({sign, text}: Line): JSX.Element {
-  const content = `${sign} ${text}\n`
-  return sign === '+' ? <ins>{content}</ins> : sign === '-' ? <del>{content}</del> : <span>{content}</span>
+/** What cannot be seen, or ends a line for YAML but not here. */
+const unseen = /((?!\t)[\p{Cc}\p{Cf}\p{Zl}\p{Zp}])/u
+
+function LineOf({sign, text, number}: {sign: Line['sign'] | ''; text: string; number: number | undefined}): JSX.Element {
+  const Tag = sign === '+' ? 'ins' : sign === '-' ? 'del' : 'span'
+  const pieces = `${sign && sign + ' '}${text}`.split(unseen)
+  return (
+    <Tag data-line={number} class={pieces.length === 1 && /^\s*#/.test(text) ? 'comment' : undefined}>
+      {pieces.map((piece, i) => (i % 2 ? <mark key={i}>U+{piece.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')}</mark> : piece))}
+      {'\n'}
+    </Tag>
+  )
 }
 
 interface Part {

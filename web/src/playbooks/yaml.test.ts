@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import {test} from 'node:test'
-import {lines} from './yaml'
+import {exactly, lines} from './yaml'
 
 test('texts are quoted where readers of YAML could take them for something else', () => {
   for (const [value, want] of [
@@ -57,4 +57,8 @@ test('maps and lists are indented, and names come first', () => {
     '',
     '            b',
   ])
+})
+
+test('numbers are written as they were read', () => {
+  assert.deepEqual(lines({a: exactly('a', 1, {source: '1.0'}), b: [exactly('0', 2 ** 53, {source: '9007199254740993'})]}), ['a: 1.0', 'b:', '  - 9007199254740993'])
 })

@@ -5,7 +5,23 @@ const special = /^(?:true|false|yes|no|on|off|null|y|n)$|: |:$| #| $/i
 const unseen = /[\p{C}\p{Zl}\p{Zp}]/gu
 
 /** What says what an object is comes first; other names are in the order of the alphabet. */
-const leading = ['apiVersion', 'kind', 'metadata', 'name', 'version', 'description', 'type', 'action']
+const leading = ['apiVersion', 'kind', 'metadata', 'name', 'version', 'description', 'type', 'action', 'playbook', 'cluster', 'clusters', 'cron', 'at', 'time_zone', 'from', 'to']
+
+/** Exact is a number that JavaScript would write differently, such as 1.0 or 9007199254740993. */
+class Exact {
+  constructor(private source: string) {}
+
+  toString(): string {
+    return this.source
+  }
+}
+
+/** exactly is a reviver for JSON.parse with which lines writes numbers as they were read. */
+export function exactly(_: string, value: unknown, context?: {source?: string}): unknown {
+  return typeof value === 'number' && context?.source && context.source !== String(value) ? new Exact(context.source) : value
+}
+
+const isScalar = (value: unknown): boolean => typeof value !== 'object' || value === null || value instanceof Exact
 
 /** scalar is a text, number, bool or null. Characters that cannot be seen are escaped, so that nothing looks like what it is not. */
 function scalar(value: unknown): string {
@@ -27,8 +43,8 @@ const isEmpty = (value: object): boolean => Object.keys(value).length === 0
 
 /** lines are those of a JSON value as YAML. */
 export function lines(value: unknown): string[] {
-  if (typeof value !== 'object' || value === null) return [scalar(value)]
-  if (isEmpty(value)) return [Array.isArray(value) ? '[]' : '{}']
+  if (isScalar(value)) return [scalar(value)]
+  if (isEmpty(value as object)) return [Array.isArray(value) ? '[]' : '{}']
   if (Array.isArray(value)) {
     return value.flatMap((item) => {
       if (isBlock(item)) return after('-', item)
@@ -37,7 +53,7 @@ export function lines(value: unknown): string[] {
     })
   }
   const place = (name: string): number => (leading.indexOf(name) + leading.length + 1) % (leading.length + 1)
-  return Object.keys(value)
+  return Object.keys(value as object)
     .sort((a, b) => place(a) - place(b) || (a < b ? -1 : 1))
     .flatMap((name) => after(scalar(name) + ':', (value as Record<string, unknown>)[name]))
 }
@@ -46,7 +62,7 @@ export function lines(value: unknown): string[] {
 function after(name: string, value: unknown): string[] {
   if (isBlock(value)) return [`${name} |${value.endsWith('\n') ? '' : '-'}`, ...value.replace(/\n$/, '').split('\n').map(indented)]
   const written = lines(value)
-  if (typeof value !== 'object' || value === null || isEmpty(value)) return [`${name} ${written[0]}`]
+  if (isScalar(value) || isEmpty(value as object)) return [`${name} ${written[0]}`]
   return [name, ...written.map(indented)]
 }
 

@@ -5,6 +5,7 @@ import type {Freeze} from '../api/documents'
 import {Scope} from '../clusters/links'
 import {scopeOf} from '../clusters/selector'
 import {useMay} from '../data/rights'
+import {EditLink} from '../editor/links'
 import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
 import {Facts} from '../ui/facts'
@@ -87,6 +88,7 @@ export function FreezePanel({freeze, again, close}: Props): JSX.Element {
       </div>
       {may !== false && (
         <div class="commands">
+          {may && <EditLink kind="freeze" name={freeze.name} />}
           {may && (
             <button type="button" class="danger" onClick={() => setDeleting(true)}>
               Delete…

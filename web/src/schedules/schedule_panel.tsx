@@ -6,6 +6,7 @@ import {Scope} from '../clusters/links'
 import {scopeOf} from '../clusters/selector'
 import {useLoaded} from '../data/load'
 import {useMay} from '../data/rights'
+import {EditLink} from '../editor/links'
 import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
 import {Facts, pairs} from '../ui/facts'
@@ -130,6 +131,7 @@ function Commands({schedule, again}: {schedule: Schedule; again: () => void}): J
           Suspend…
         </button>
       )}
+      {mayWrite && mayStart && <EditLink kind="schedule" name={schedule.name} />}
       <button type="button" class="danger" onClick={() => setVerb('delete')}>
         Delete…
       </button>

@@ -8,7 +8,7 @@ import {LabelLinks, pathOf} from '../clusters/links'
 import {selects, termsOf} from '../clusters/selector'
 import {useLoaded} from '../data/load'
 import {openStates} from '../data/runs'
-import {ApplyButton} from '../playbooks/apply'
+import {NewLink} from '../editor/links'
 import {go, query, setQuery} from '../router'
 import {Problems} from '../ui/problems'
 import {State} from '../ui/state'
@@ -37,7 +37,7 @@ function Clusters(): JSX.Element {
         <h1>
           Clusters {all && rows && <span class="soft">{(rows.length < all.length ? rows.length.toLocaleString('en') + ' of ' : '') + all.length.toLocaleString('en')}</span>}
         </h1>
-        <ApplyButton again={clusters.again} />
+        <NewLink />
       </div>
       <form class="filter" onSubmit={(event) => event.preventDefault()}>
         <label>

@@ -3,6 +3,7 @@ import {access} from './access'
 import {audit} from './audit'
 import {cluster} from './cluster'
 import {clusters} from './clusters'
+import {editors} from './edit'
 import {now} from './now'
 import {playbook} from './playbook'
 import {playbooks} from './playbooks'
@@ -13,7 +14,7 @@ import type {Screen} from './screen'
 import {start} from './start'
 
 /** All screens, in the order of the navigation. A new one is a file, and a line here. */
-export const screens: Screen[] = [now, runs, run, start, clusters, cluster, playbooks, playbook, schedules, audit, access]
+export const screens: Screen[] = [now, runs, run, start, clusters, cluster, playbooks, playbook, ...editors, schedules, audit, access]
 
 export function screenFor(path: string): {screen: Screen; named: Record<string, string>} | undefined {
   for (const screen of screens) {

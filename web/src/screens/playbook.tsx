@@ -6,6 +6,7 @@ import {useLoaded, type Loaded} from '../data/load'
 import {usePages} from '../data/pages'
 import {isCampaign} from '../data/runs'
 import {PlaybookHistory} from '../history/playbook'
+import {EditPlaybook} from '../editor/links'
 import {SourceLink} from '../playbooks/source'
 import {RevisionText} from '../playbooks/text'
 import {StartLink} from '../playbooks/start_link'
@@ -35,7 +36,10 @@ function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
         <h1>
           <a href="/playbooks">Playbooks</a> <span class="soft">/</span> {name} {isCampaign(newest) && <CampaignMark />}
         </h1>
-        <StartLink playbook={name} />
+        <div class="commands">
+          <EditPlaybook name={name} />
+          <StartLink playbook={name} />
+        </div>
       </div>
       {newest.spec.description && <p>{newest.spec.description}</p>}
       <PlaybookHistory name={name} campaign={isCampaign(newest)} />
@@ -93,7 +97,7 @@ function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
   )
 }
 
-/** useRevision reads a revision, which never changes; 0 is none. */
+/** useRevision reads a revision once; 0 is none. */
 function useRevision(name: string, revision: number): Loaded<Revision | undefined> {
   return useLoaded(`playbook ${name} ${revision}`, async () => (revision ? read<Revision>('/playbooks/' + encodeURIComponent(name), {revision}) : undefined), 0)
 }

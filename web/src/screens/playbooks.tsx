@@ -2,8 +2,9 @@ import type {JSX} from 'preact'
 import type {Revision} from '../api/documents'
 import {CampaignMark} from '../campaigns/mark'
 import {useAll} from '../data/all'
+import {useMay} from '../data/rights'
 import {isCampaign} from '../data/runs'
-import {ApplyButton} from '../playbooks/apply'
+import {EditLink, NewLink} from '../editor/links'
 import {SourceLink} from '../playbooks/source'
 import {go, query, setQuery} from '../router'
 import {Problems} from '../ui/problems'
@@ -15,6 +16,7 @@ const pathOf = (playbook: Revision): string => '/playbooks/' + encodeURIComponen
 
 function Playbooks(): JSX.Element {
   const all = useAll<Revision>('/playbooks')
+  const mayEditAll = useMay({permission: 'write'})
   const text = query.value.get('find') ?? ''
   const wanted = text.toLowerCase()
   const rows = all.value.value?.filter((one) => `${one.name} ${isCampaign(one) ? 'campaign' : ''} ${one.spec.description ?? ''}`.toLowerCase().includes(wanted))
@@ -22,7 +24,7 @@ function Playbooks(): JSX.Element {
     <>
       <div class="title">
         <h1>Playbooks</h1>
-        <ApplyButton again={all.again} />
+        <NewLink />
       </div>
       <form class="filter" onSubmit={(event) => event.preventDefault()}>
         <label>
@@ -52,7 +54,8 @@ function Playbooks(): JSX.Element {
             {name: 'Revision', cell: (playbook) => playbook.revision, number: true},
             {name: 'Version', cell: (playbook) => playbook.version, wide: true},
             {name: 'Source', cell: (playbook) => <SourceLink of={playbook.source} />, wide: true},
-            {name: 'Applied', cell: (playbook) => <Ago ts={playbook.created_ts} />, wide: true, number: true, width: 110},
+            {name: 'Applied', cell: (playbook) => <Ago ts={playbook.created_ts} />, when: true, number: true, width: 110},
+            ...(mayEditAll ? [{name: 'Change', cell: (playbook: Revision) => <EditLink kind="playbook" name={playbook.name} />, wide: true, number: true}] : []),
           ]}
         />
       )}

@@ -1,9 +1,13 @@
 import type {JSX} from 'preact'
+import {useState} from 'preact/hooks'
 import type {Freeze, Schedule} from '../api/documents'
 import {scopeOf} from '../clusters/selector'
 import {useAll} from '../data/all'
-import {ApplyButton} from '../playbooks/apply'
+import {useMaySomewhere} from '../data/rights'
+import {caller} from '../data/status'
+import {NewLink} from '../editor/links'
 import {query, setQuery} from '../router'
+import {FreezeForm, ScheduleForm} from '../schedules/forms'
 import {FreezePanel, Holds, Period} from '../schedules/freezes'
 import {LastRun} from '../schedules/results'
 import {Cron, SchedulePanel} from '../schedules/schedule_panel'
@@ -21,6 +25,11 @@ function Schedules(): JSX.Element {
   const freeze = freezes.value.value?.find((one) => one.name === query.value.get('freeze'))
   const open = (chosen: {schedule?: string; freeze?: string}): void => setQuery({schedule: undefined, freeze: undefined, ...chosen})
   const close = (): void => open({})
+  const mayWrite = useMaySomewhere({permission: 'write'}) && caller.value !== undefined // forms are kept by caller
+  const mayStart = useMaySomewhere({permission: 'start'})
+  const [form, setForm] = useState<'schedule' | 'freeze'>()
+  const Form = form === 'freeze' ? FreezeForm : ScheduleForm
+  const ofForm = form === 'freeze' ? freezes : schedules
   const panel = schedule ? (
     <SchedulePanel key={schedule.name} schedule={schedule} again={schedules.again} close={close} />
   ) : (
@@ -30,13 +39,30 @@ function Schedules(): JSX.Element {
     <WithPanel panel={panel}>
       <div class="title">
         <h1>Schedules and freezes</h1>
-        <ApplyButton
-          again={() => {
-            schedules.again()
-            freezes.again()
-          }}
-        />
+        <div class="commands">
+          {mayWrite && freezes.value.value && (
+            <button type="button" onClick={() => setForm('freeze')}>
+              New freeze…
+            </button>
+          )}
+          {mayWrite && mayStart && schedules.value.value && (
+            <button type="button" onClick={() => setForm('schedule')}>
+              New schedule…
+            </button>
+          )}
+          <NewLink />
+        </div>
       </div>
+      {form && (
+        <Form
+          taken={ofForm.value.value?.map((one) => one.name) ?? []}
+          applied={(name) => {
+            ofForm.again()
+            open({[form]: name})
+          }}
+          close={() => setForm(undefined)}
+        />
+      )}
       <Problems of={[schedules, freezes]} />
       <section>
         <h2>Schedules</h2>
@@ -51,7 +77,7 @@ function Schedules(): JSX.Element {
             columns={[
               {name: 'Last run', cell: (one) => <LastRun {...one} />, width: 120},
               {name: 'Schedule', cell: (one) => <Starts {...one} />, grows: true},
-              {name: 'When', cell: (one) => <Cron {...one.spec} />, wide: true},
+              {name: 'When', cell: (one) => <Cron {...one.spec} />, when: true},
               {name: 'Next', cell: (one) => <NextStart {...one} />, number: true, width: 120},
             ]}
           />
@@ -80,7 +106,7 @@ function Schedules(): JSX.Element {
                 grows: true,
               },
               {name: 'Clusters', cell: (one) => scopeOf(one.spec.clusters, one.spec.selector), wide: true},
-              {name: 'When', cell: (one) => <Period {...one} />, wide: true},
+              {name: 'When', cell: (one) => <Period {...one} />, when: true},
             ]}
           />
         )}

@@ -1,11 +1,13 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import {ask, problemFrom, read, write, type Problem} from '../api/client'
-import type {CampaignPlan, Cluster, List, Param, Plan, Playbook, Run} from '../api/types'
+import {ask, problemFrom, read, write} from '../api/client'
+import type {CampaignPlan, Cluster, List, Plan, Playbook, Run} from '../api/types'
 import {CampaignPlanView, taken} from '../campaigns/plan'
 import {isPattern, scopeOf} from '../clusters/selector'
 import {useLoaded} from '../data/load'
 import {count, isCampaign} from '../data/runs'
+import {atField, givenParams, paramArgs, ParamFields, Refused, type Refusal} from '../playbooks/params'
+import {Field, useFocusOnProblem} from '../playbooks/field'
 import {go, query, setQuery} from '../router'
 import {mayWait, PlanView, touched} from '../start/plan'
 import {Confirm} from '../ui/confirm'
@@ -27,7 +29,8 @@ function Start(): JSX.Element {
   const playbooks = useLoaded('playbooks', () => read<List<Playbook>>('/playbooks', {limit: 1000}), 0)
   const clusters = useLoaded('clusters', () => read<List<Cluster>>('/clusters'), 0)
   const [planned, setPlanned] = useState<{of: string; plan: Plan; changed?: boolean}>()
-  const [problem, setProblem] = useState<{of: string; problem: Problem}>()
+  const [refusal, setRefusal] = useState<Refusal>()
+  const [tries, setTries] = useState(0) // to plan without a playbook or a cluster
   const [planning, setPlanning] = useState(false)
   const [starting, setStarting] = useState(false)
 
@@ -40,6 +43,10 @@ function Start(): JSX.Element {
   const request = playbook && requestOf(playbook, given)
   const what = JSON.stringify(request ?? null)
   const plan = planned?.of === what ? planned.plan : undefined // of what is asked for now, or of nothing
+  const refused = refusal?.of === what ? refusal.problem : undefined
+  const badWhere = refused?.code === 'bad_where' ? refused : undefined
+  const [isPartial] = useState(given.has('where') || given.has('nodes'))
+  const form = useFocusOnProblem(refusal ?? tries)
 
   /** begin asks whether to start, once it is known that the plan is still what would happen. */
   const begin = async (): Promise<void> => {
@@ -49,21 +56,26 @@ function Start(): JSX.Element {
       const isSame = workOf(latest) === workOf(plan!)
       setPlanned({of: what, plan: latest, changed: !isSame})
       setStarting(isSame)
-      setProblem(undefined)
+      setRefusal(undefined)
     } catch (error) {
-      setProblem({of: what, problem: problemFrom(error)})
+      setRefusal({of: what, params: request!.params, problem: problemFrom(error)})
     }
     setPlanning(false)
   }
 
   const makePlan = async (event: Event): Promise<void> => {
     event.preventDefault()
+    if (!request?.cluster) {
+      setRefusal(undefined)
+      setTries(tries + 1)
+      return
+    }
     setPlanning(true)
     try {
       setPlanned({of: what, plan: await ask<Plan>('/plan', request)})
-      setProblem(undefined)
+      setRefusal(undefined)
     } catch (error) {
-      setProblem({of: what, problem: problemFrom(error)})
+      setRefusal({of: what, params: request!.params, problem: problemFrom(error)})
     }
     setPlanning(false)
   }
@@ -71,6 +83,7 @@ function Start(): JSX.Element {
   const choose = (name: string): void => {
     const next = playbooks.value.value?.items.find((one) => one.name === name)
     const otherKind = playbook && next && isCampaign(next) !== campaign // what limits one kind means something else to the other
+    setRefusal(undefined)
     setQuery({playbook: name, ...(otherKind ? {nodes: undefined, where: undefined, cluster: isPattern(given.get('cluster') ?? '') ? undefined : query.value.get('cluster') ?? undefined} : {})})
   }
 
@@ -91,57 +104,45 @@ function Start(): JSX.Element {
     <>
       <h1>Start a run</h1>
       <Problems of={[playbooks, clusters]} />
-      <form class="start" onSubmit={makePlan}>
-        <label>
-          Playbook
-          <select required data-find onChange={(event) => choose(event.currentTarget.value)}>
-            <option value="" />
-            {playbooks.value.value?.items.map((one) => (
-              <option key={one.name} value={one.name} selected={one.name === given.get('playbook')}>
-                {one.name}
-                {isCampaign(one) && ' (campaign)'}
-              </option>
-            ))}
-          </select>
-        </label>
+      <form class="start" noValidate ref={form} onSubmit={makePlan}>
+        <Field
+          label="Playbook"
+          value={playbook?.name ?? ''}
+          set={choose}
+          choices={[['', ''], ...(playbooks.value.value?.items ?? []).map((one): [string, string] => [one.name, one.name + (isCampaign(one) ? ' (campaign)' : '')])]}
+          problem={tries && !playbook ? 'Choose a playbook.' : undefined}
+          hint={
+            playbook && (
+              <>
+                {playbook.spec.description} Revision {playbook.revision}, stored <Time ts={playbook.created_ts} />.
+              </>
+            )
+          }
+        />
         {campaign ? (
-          <label>
-            Clusters (optional): a pattern of their names, such as shop-*
-            <input value={given.get('cluster') ?? ''} placeholder="*" onInput={(event) => setQuery({cluster: event.currentTarget.value.trim()})} />
-          </label>
+          <Field label="Clusters" hint="A pattern of their names, such as shop-*." placeholder="*" value={given.get('cluster') ?? ''} set={(cluster) => setQuery({cluster: cluster.trim()})} />
         ) : (
-          <label>
-            Cluster
-            <select required onChange={(event) => setQuery({cluster: event.currentTarget.value})}>
-              <option value="" />
-              {clusters.value.value?.items.map((one) => (
-                <option key={one.cluster_id} value={one.cluster_id} selected={one.cluster_id === given.get('cluster')}>
-                  {one.cluster_id} ({count(one.nodes, 'node')})
-                </option>
-              ))}
-            </select>
-          </label>
+          <Field
+            label="Cluster"
+            value={given.get('cluster') ?? ''}
+            set={(cluster) => setQuery({cluster})}
+            choices={[['', ''], ...(only ?? []).map((one): [string, string] => [one.cluster_id, `${one.cluster_id} (${count(one.nodes, 'node')})`])]}
+            problem={tries && !given.get('cluster') ? 'Choose a cluster.' : undefined}
+          />
         )}
+        <ParamFields of={params} values={request?.params ?? {}} set={(name, value) => setQuery({['p.' + name]: value})} refusal={refusal} />
         {playbook && (
-          <p class="soft">
-            {playbook.spec.description} Revision {playbook.revision}, stored <Time ts={playbook.created_ts} />.
-          </p>
-        )}
-        {params.map((param) => (
-          <ParamField key={playbook!.name + param.name} param={param} value={given.get('p.' + param.name) ?? ''} />
-        ))}
-        {playbook && (
-          <details key={campaign} open={given.has('where') || given.has('nodes')}>
+          <details key={campaign} open={isPartial}>
             <summary>{campaign ? 'Only some clusters' : 'Only a part of the cluster'}</summary>
-            <label>
-              {campaign ? 'Names' : 'Nodes'}, separated by commas
-              <input defaultValue={given.get('nodes') ?? ''} onChange={(event) => setQuery({nodes: event.currentTarget.value.trim()})} />
-            </label>
+            <Field label={`${campaign ? 'Names' : 'Nodes'}, separated by commas`} value={given.get('nodes') ?? ''} set={(nodes) => setQuery({nodes})} />
             {!campaign && (
-              <label>
-                Nodes for which this is true
-                <input defaultValue={given.get('where') ?? ''} placeholder={'node.attributes.zone == "a"'} onChange={(event) => setQuery({where: event.currentTarget.value.trim()})} />
-              </label>
+              <Field
+                label="Nodes for which this is true"
+                value={given.get('where') ?? ''}
+                set={(where) => setQuery({where})}
+                placeholder={'node.attributes.zone == "a"'}
+                problem={badWhere && atField(badWhere.details[0]?.message ?? badWhere.message)}
+              />
             )}
           </details>
         )}
@@ -155,16 +156,7 @@ function Start(): JSX.Element {
         )}
         {!plan && <p class="soft">A plan says which {campaign ? 'clusters' : 'nodes'} would do what, in which order. It changes nothing.</p>}
       </form>
-      {problem?.of === what && (
-        <div class="problem" role="alert">
-          {problem.problem.message}
-          {problem.problem.details.map((detail) => (
-            <div key={detail.message}>
-              {detail.path}: {detail.message}
-            </div>
-          ))}
-        </div>
-      )}
+      {refused && !badWhere && <Refused by={refused} params={params} />}
       {plan && (plan.campaign ? <CampaignPlanView plan={plan} campaign={plan.campaign}>{actions}</CampaignPlanView> : <PlanView plan={plan}>{actions}</PlanView>)}
       {starting && plan && request && <StartDialog plan={plan} request={request} close={() => setStarting(false)} />}
     </>
@@ -177,41 +169,18 @@ function workOf({stages, campaign}: Plan): string {
 }
 
 function requestOf(playbook: Playbook, given: URLSearchParams): Request {
-  const params: Record<string, string> = {}
-  for (const {name} of playbook.spec.params ?? []) {
-    const value = given.get('p.' + name)
-    if (value) params[name] = value // as text: the server reads it by its type
-  }
+  const declared = playbook.spec.params ?? []
+  const params = givenParams(declared, Object.fromEntries(declared.map(({name}) => [name, given.get('p.' + name) ?? ''])))
+  const where = given.get('where')?.trim()
   const nodes = (given.get('nodes') ?? '').split(',').map((name) => name.trim()).filter(Boolean)
   return {
     playbook: playbook.name,
     revision: playbook.revision, // what is planned is what is started
     cluster: given.get('cluster') || (isCampaign(playbook) ? '*' : ''),
     params,
-    ...(given.get('where') && !isCampaign(playbook) ? {where: given.get('where')!} : {}),
+    ...(where && !isCampaign(playbook) ? {where} : {}),
     ...(nodes.length ? {nodes} : {}),
   }
-}
-
-function ParamField({param, value}: {param: Param; value: string}): JSX.Element {
-  const set = (event: {currentTarget: {value: string}}): void => setQuery({['p.' + param.name]: event.currentTarget.value})
-  const initial = param.default === undefined ? '' : typeof param.default === 'string' ? param.default : JSON.stringify(param.default)
-  return (
-    <label>
-      <span>
-        {param.name} <span class="soft">{param.type}</span>
-      </span>
-      {param.type === 'bool' ? (
-        <select value={value} onChange={set}>
-          <option value="">{initial ? `${initial} (default)` : ''}</option>
-          <option>true</option>
-          <option>false</option>
-        </select>
-      ) : (
-        <input defaultValue={value} required={param.required} placeholder={initial} onChange={set} />
-      )}
-    </label>
-  )
 }
 
 function beginningOf({stages}: CampaignPlan): string {
@@ -248,7 +217,7 @@ function StartDialog({plan, request, close}: {plan: Plan; request: Request; clos
       reason={plan.freeze || pastLimit ? 'required' : 'optional'}
       line={(reason) => [
         'run', 'start', request.playbook, ...(request.cluster === '*' ? [] : ['--cluster', request.cluster]), '--revision', String(request.revision),
-        ...Object.entries(request.params).flatMap(([name, value]) => ['-p', `${name}=${value}`]),
+        ...paramArgs(request.params),
         ...(request.where ? ['--where', request.where] : []),
         ...(request.nodes ?? []).flatMap((node) => ['--node', node]),
         ...(plan.freeze ? ['--override-freeze'] : []),

@@ -1,0 +1,183 @@
+// The editor. It is a file of its own, which is loaded when a text is edited, and shares no code with the rest of the page.
+
+import {acceptCompletion, autocompletion, type CompletionSource} from '@codemirror/autocomplete'
+import {defaultKeymap, history, historyKeymap, indentWithTab, isolateHistory} from '@codemirror/commands'
+import {yaml} from '@codemirror/lang-yaml'
+import {bracketMatching, HighlightStyle, indentService, syntaxHighlighting} from '@codemirror/language'
+import {search, searchKeymap} from '@codemirror/search'
+import {StateEffect, StateField, type Range, type Text} from '@codemirror/state'
+import {Decoration, EditorView, highlightActiveLineGutter, highlightSpecialChars, keymap, lineNumbers, WidgetType, type DecorationSet} from '@codemirror/view'
+import {tags} from '@lezer/highlight'
+import {suggest, type Knowledge} from './suggestions'
+
+/** Note is shown below a line. Lines and columns count from 1, columns in characters. */
+export interface Note {
+  line: number
+  column: number
+  message: string
+  isWarning: boolean
+}
+
+export interface Options {
+  text: string
+  label: string
+  knows: Knowledge
+  changed: (text: string) => void
+  /** Ctrl-S was pressed. */
+  saved: () => void
+}
+
+export interface Editor {
+  /** setText replaces the text, in a step that can be undone. */
+  setText: (text: string) => void
+  setNotes: (notes: Note[]) => void
+  goTo: (line: number, column: number) => void
+  destroy: () => void
+}
+
+/** mount makes an editor in an element. */
+export function mount(host: HTMLElement, {text, label, knows, changed, saved}: Options): Editor {
+  // In a shadow root CodeMirror constructs its style sheet. Elsewhere it needs a style element, which the Content-Security-Policy refuses.
+  const root = host.attachShadow({mode: 'open'})
+  let replacing = false
+  const view = new EditorView({
+    root,
+    parent: root,
+    doc: text,
+    extensions: [
+      lineNumbers(),
+      highlightActiveLineGutter(),
+      highlightSpecialChars({addSpecialChars: /[\u00a0\u200c\u200d\u202a-\u202f\u2060\u2068]/}),
+      history(),
+      yaml(),
+      indentService.of((context, pos) => indentAfter(context.lineAt(pos, -1).text)),
+      syntaxHighlighting(colours),
+      bracketMatching(),
+      search({top: true}),
+      autocompletion({override: [completions(knows)], icons: false, activateOnCompletion: ({apply}) => apply !== undefined}),
+      keymap.of([{key: 'Tab', run: acceptCompletion}, indentWithTab, {key: 'Mod-s', run: () => (saved(), true)}, ...defaultKeymap, ...historyKeymap, ...searchKeymap]),
+      notes,
+      theme,
+      EditorView.lineWrapping,
+      EditorView.contentAttributes.of({'aria-label': label, tabindex: '0'}),
+      EditorView.updateListener.of((update) => update.docChanged && !replacing && changed(update.state.doc.toString())),
+    ],
+  })
+  // The page sees only the host, and would take what is typed for its own keys.
+  host.addEventListener('keydown', (event) => event.ctrlKey || event.metaKey || event.stopPropagation())
+  return {
+    setText: (text) => {
+      if (text === view.state.doc.toString()) return
+      replacing = true
+      view.dispatch({changes: {from: 0, to: view.state.doc.length, insert: text}, selection: {anchor: 0}, effects: setNotes.of([]), annotations: isolateHistory.of('full')})
+      replacing = false
+    },
+    setNotes: (all) => view.dispatch({effects: setNotes.of(all)}),
+    goTo: (line, column) => {
+      const anchor = offsetOf(view.state.doc, line, column)
+      view.dispatch({selection: {anchor}, effects: EditorView.scrollIntoView(anchor, {y: 'center'})})
+      view.focus()
+    },
+    destroy: () => view.destroy(),
+  }
+}
+
+function completions(knows: Knowledge): CompletionSource {
+  return async ({state, pos, explicit}) => {
+    const found = await suggest(state.doc.toString(), pos, knows)
+    // Without a word, only a value is offered unasked: Enter on an empty line must make a new line.
+    if (!found || !(found.word || explicit || state.sliceDoc(pos - 2, pos) === ': ')) return null
+    // Nor is a value offered that is complete.
+    if (!explicit && found.options.some(({label, apply}) => label === found.word && !apply)) return null
+    return {from: pos - found.word.length, options: found.options}
+  }
+}
+
+/** indentAfter is the indentation of a new line: that of the key before it, and one level more if that key has no value yet. */
+function indentAfter(line: string): number {
+  const [, spaces, dashes, rest] = /^( *)((?:- +)*)(.*)/.exec(line)!
+  const content = rest!.replace(/(?:^|\s+)#.*/, '').trimEnd()
+  if (/:(?: [|>][-+]?)?$/.test(content)) return spaces!.length + dashes!.length + 2
+  return spaces!.length + (/^[\w-]+: /.test(content) ? dashes!.length : 0)
+}
+
+function offsetOf(text: Text, line: number, column: number): number {
+  const at = text.line(Math.max(1, Math.min(line, text.lines)))
+  return at.from + [...at.text].slice(0, Math.max(0, column - 1)).join('').length
+}
+
+class NoteWidget extends WidgetType {
+  constructor(private note: Note) {
+    super()
+  }
+
+  override eq({note}: NoteWidget): boolean {
+    return note.message === this.note.message && note.isWarning === this.note.isWarning
+  }
+
+  toDOM(): HTMLElement {
+    const element = document.createElement('div')
+    element.className = this.note.isWarning ? 'note warning' : 'note'
+    element.textContent = this.note.message
+    return element
+  }
+}
+
+const setNotes = StateEffect.define<Note[]>()
+
+/** notes move with the text until the next ones come. */
+const notes = StateField.define<DecorationSet>({
+  create: () => Decoration.none,
+  update(shown, {effects, changes, newDoc}) {
+    const all = effects.find((effect) => effect.is(setNotes))?.value as Note[] | undefined
+    return all ? Decoration.set(all.flatMap((note) => decorations(newDoc, note)), true) : shown.map(changes)
+  },
+  provide: (field) => EditorView.decorations.from(field),
+})
+
+/** decorations underline the word at the place of a note, and show its message below the line. */
+function decorations(text: Text, note: Note): Range<Decoration>[] {
+  const from = offsetOf(text, note.line, note.column)
+  const end = text.lineAt(from).to
+  const length = /^.[^\s:,\]}]*/u.exec(text.sliceString(from, end))?.[0].length
+  const below = Decoration.widget({widget: new NoteWidget(note), block: true, side: 1}).range(end)
+  return length ? [Decoration.mark({class: note.isWarning ? 'wrong warning' : 'wrong'}).range(from, from + length), below] : [below]
+}
+
+const colours = HighlightStyle.define([
+  {tag: tags.definition(tags.propertyName), color: 'var(--link)'},
+  {tag: [tags.string, tags.special(tags.string)], color: 'var(--good)'},
+  {tag: [tags.labelName, tags.meta, tags.typeName], color: 'var(--odd)'},
+  {tag: tags.comment, color: 'var(--soft)', fontStyle: 'italic'},
+])
+
+const monospace = "12.5px/1.6 ui-monospace, 'SF Mono', Menlo, 'DejaVu Sans Mono', monospace"
+const control = {font: 'inherit', color: 'inherit', background: 'var(--back)', border: '1px solid var(--line)', borderRadius: 'var(--radius)'}
+
+const theme = EditorView.theme({
+  '&': {height: '100%', color: 'var(--text)', background: 'var(--back)'},
+  '&.cm-focused': {outline: 'none'},
+  '.cm-scroller': {font: monospace, overflow: 'auto'},
+  '.cm-content': {caretColor: 'var(--text)', padding: '8px 0'},
+  '.cm-line': {padding: '0 8px'},
+  '.cm-gutters': {background: 'var(--back-2)', color: 'var(--soft)', borderColor: 'var(--line)'},
+  '.cm-lineNumbers .cm-gutterElement': {minWidth: '36px', padding: '0 8px'},
+  '.cm-activeLineGutter': {background: 'var(--back-3)', color: 'var(--text)'},
+  '.cm-specialChar': {color: 'var(--bad)'},
+  '&.cm-focused .cm-matchingBracket, .cm-searchMatch': {background: 'var(--back-3)', outline: '1px solid var(--soft)'},
+  '.cm-searchMatch-selected': {background: 'var(--warn-back)'},
+  '.cm-panels, .cm-panels-top': {background: 'var(--back-2)', color: 'var(--text)', borderColor: 'var(--line)', zIndex: 'auto'},
+  '.cm-textfield, .cm-button, .cm-button:active': control,
+  '.cm-panel.cm-search [name=close]': {color: 'inherit', padding: '4px 6px'},
+  '.cm-tooltip': {background: 'var(--back)', border: '1px solid var(--line)', borderRadius: 'var(--radius)', boxShadow: '0 4px 16px rgb(0 0 0 / .15)'},
+  '.cm-tooltip.cm-tooltip-autocomplete > ul': {font: monospace, maxHeight: '18em'},
+  '.cm-tooltip.cm-tooltip-autocomplete > ul > li': {padding: '3px 8px'},
+  '.cm-tooltip-autocomplete ul li[aria-selected]': {background: 'var(--link)', color: 'var(--back)'},
+  '.cm-tooltip.cm-completionInfo': {padding: '6px 10px', fontSize: '13px'},
+  '.cm-completionMatchedText': {textDecoration: 'none', fontWeight: '700'},
+  '.cm-completionDetail': {marginLeft: '12px'},
+  '.wrong': {textDecoration: 'underline wavy var(--bad)', textUnderlineOffset: '3px', textDecorationSkipInk: 'none'},
+  '.wrong.warning': {textDecorationColor: 'var(--warn)'},
+  '.note': {padding: '3px 8px', borderLeft: '3px solid', color: 'var(--bad)', background: 'var(--bad-back)', font: '13px/1.45 system-ui, sans-serif', whiteSpace: 'normal'},
+  '.note.warning': {color: 'var(--warn)', background: 'var(--warn-back)'},
+})

@@ -1,0 +1,32 @@
+import type {JSX} from 'preact'
+import {useMay, useMaySomewhere} from '../data/rights'
+import {kept} from './kept'
+import {newPath, pathOf, type Kind} from './subject'
+
+function Unapplied({what}: {what: string}): JSX.Element | null {
+  return kept(what) ? <span class="tag">draft</span> : null
+}
+
+/** EditLink leads to the editor of a document. It says if this browser has a draft of it. */
+export function EditLink({kind, name}: {kind: Kind; name: string}): JSX.Element {
+  return (
+    <a class="button" href={pathOf(kind, name) + '/edit'}>
+      Edit <Unapplied what={`${kind}/${name}`} />
+    </a>
+  )
+}
+
+/** EditPlaybook is EditLink for who may apply the playbook. */
+export function EditPlaybook({name}: {name: string}): JSX.Element | null {
+  return useMay({permission: 'write', playbook: name}) ? <EditLink kind="playbook" name={name} /> : null
+}
+
+/** NewLink leads to the editor for new documents of any kind, for who may apply some. */
+export function NewLink(): JSX.Element | null {
+  if (!useMaySomewhere({permission: 'write'})) return null
+  return (
+    <a class="button" href={newPath}>
+      Write or upload <Unapplied what="new" />
+    </a>
+  )
+}

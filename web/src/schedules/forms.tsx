@@ -1,0 +1,276 @@
+import type {ComponentChildren, JSX} from 'preact'
+import {useState} from 'preact/hooks'
+import {Problem, read, write} from '../api/client'
+import type {Finding, RuledParam} from '../api/drafts'
+import type {Cluster, List, Playbook} from '../api/types'
+import {matches} from '../clusters/selector'
+import {utc} from '../data/clock'
+import {useLoaded} from '../data/load'
+import {count} from '../data/runs'
+import {useCheck, type Check} from '../editor/check'
+import {NextTimes} from '../editor/findings'
+import {keep, kept, useKept} from '../editor/kept'
+import {manifest, newPath, type Draft} from '../editor/subject'
+import {Field} from '../playbooks/field'
+import {atField, givenParams, ParamFields} from '../playbooks/params'
+import {go} from '../router'
+import {Confirm} from '../ui/confirm'
+import {Time} from '../ui/time'
+
+// Forms that write a freeze or a schedule. What is typed into them is kept until it is applied.
+
+interface Props {
+  /** The names that are in use: a form replaces nothing. */
+  taken: string[]
+  applied: (name: string) => void
+  close: () => void
+}
+
+interface FreezeInput {
+  clusters?: string
+  from?: string
+  to?: string
+  reason?: string
+  name?: string
+}
+
+/** FreezeForm freezes clusters. */
+export function FreezeForm({taken, applied, close}: Props): JSX.Element {
+  const [input = {}, setInput] = useKept<FreezeInput>('form/freeze')
+  const known = useClusters()
+  const patterns = (input.clusters ?? '').split(/[\s,]+/).filter(Boolean)
+  const [from, to] = [momentOf(input.from), momentOf(input.to)]
+  const reason = input.reason?.trim()
+  const initial = freeName(reason || 'freeze', taken)
+  const name = input.name?.trim() || initial
+  const text = manifest('Freeze', {name}, {clusters: patterns, ...(from && {from}), ...(to && {to}), ...(reason && {reason})})
+  const form = useForm(text, {
+    'spec.clusters': patterns.length === 0 && 'Name a cluster, or * for all.',
+    'spec.to': !!to && Date.parse(to) <= Date.now() && 'This time has passed.',
+    'metadata.name': taken.includes(name) && 'A freeze has this name already.',
+  })
+  const field = (key: keyof FreezeInput, path: string) => ({value: input[key] ?? '', set: (value: string) => setInput({...input, [key]: value}), problem: form.problemAt(path, input[key])})
+  const zone = utc.value ? 'UTC' : localZone()
+  return (
+    <DocumentForm
+      title="Freeze clusters"
+      action="Freeze"
+      form={form}
+      fields={['spec.clusters', 'spec.to', 'spec.reason', 'spec.from', 'metadata.name']}
+      consequence={
+        <>
+          {patterns.length > 0 ? `In ${concerned(known, patterns)}` : 'In the clusters that you name'}, no run starts and no batch opens {from && <>from <Time ts={from} /> </>}
+          until {to ? <Time ts={to} /> : 'the freeze is deleted'}. Open batches finish.
+        </>
+      }
+      done={() => (setInput(undefined), applied(name))}
+      close={close}
+    >
+      <Field label="Clusters" required autofocus hint="Names or patterns, such as orders, shop-*" offers={[['*', 'all clusters'], ...offersOf(known)]} {...field('clusters', 'spec.clusters')} />
+      <Field label="Until" type="datetime-local" hint={`In ${zone}. Empty: until the freeze is deleted.`} {...field('to', 'spec.to')} />
+      <Field label="Reason" hint="Whoever is refused a run sees it." {...field('reason', 'spec.reason')} />
+      <More isOpen={!!(input.from || input.name)} summary="Begin later, or choose the name">
+        <Field label="From" type="datetime-local" hint={`In ${zone}. Empty: at once.`} {...field('from', 'spec.from')} />
+        <Field label="Name" placeholder={initial} {...field('name', 'metadata.name')} />
+      </More>
+    </DocumentForm>
+  )
+}
+
+interface ScheduleInput {
+  playbook?: string
+  cluster?: string
+  cron?: string
+  zone?: string
+  name?: string
+  params?: Record<string, string>
+}
+
+const usualTimes: [string, string][] = [
+  ['0 2 * * *', 'every day at 02:00'],
+  ['0 * * * *', 'every hour'],
+  ['0 22 * * MON-FRI', 'working days at 22:00'],
+  ['0 3 * * SUN', 'Sundays at 03:00'],
+  ['0 4 1 * *', 'the first of each month at 04:00'],
+]
+
+/** ScheduleForm has a playbook started at set times. */
+export function ScheduleForm({taken, applied, close}: Props): JSX.Element {
+  const [input = {}, setInput] = useKept<ScheduleInput>('form/schedule')
+  const known = useClusters()
+  const playbooks = useLoaded('playbooks', () => read<List<Playbook>>('/playbooks', {limit: 1000}), 0).value.value?.items ?? []
+  const {playbook = '', cron = usualTimes[0]![0], zone = utc.value ? 'UTC' : localZone(), cluster = known.length === 1 ? known[0]!.cluster_id : ''} = input
+  const declared: RuledParam[] = playbooks.find((one) => one.name === playbook)?.spec.params ?? []
+  const params = givenParams(declared, input.params ?? {})
+  const initial = freeName(playbook ? `${playbook} ${cluster}` : 'schedule', taken)
+  const name = input.name?.trim() || initial
+  const typed = Object.fromEntries(declared.filter((one) => Object.hasOwn(params, one.name)).map((one) => [one.name, typedValue(one, params[one.name]!)]))
+  const text = manifest('Schedule', {name}, {playbook, cluster: cluster.trim(), cron: cron.trim(), time_zone: zone.trim(), ...(Object.keys(typed).length > 0 && {params: typed})})
+  const form = useForm(text, {
+    'spec.playbook': !playbook && 'Choose a playbook.',
+    'spec.cluster': !cluster.trim() && 'Name a cluster.',
+    'metadata.name': taken.includes(name) && 'A schedule has this name already.',
+  })
+  const field = (key: keyof ScheduleInput, path: string, value: string) => ({value, set: (value: string) => setInput({...input, [key]: value}), problem: form.problemAt(path, value)})
+  const details = form.problems.filter(({path}) => form.isTried || declared.some(({name}) => path === 'spec.params.' + name && Object.hasOwn(params, name)))
+  return (
+    <DocumentForm
+      title="Schedule a playbook"
+      action="Schedule"
+      form={form}
+      fields={['spec.playbook', 'spec.cluster', 'spec.cron', 'spec.time_zone', 'metadata.name', ...declared.map(({name}) => 'spec.params.' + name)]}
+      consequence={
+        <>
+          At each due time, {playbook || 'the playbook'} starts in {cluster.trim() ? concerned(known, [cluster.trim()]) : 'the cluster that you name'}.{' '}
+          <NextTimes of={form.check.checked?.documents[0]?.next_ts} />
+        </>
+      }
+      done={() => (setInput(undefined), applied(name))}
+      close={close}
+    >
+      <Field label="Playbook" required autofocus choices={[['', ''], ...playbooks.map((one): [string, string] => [one.name, one.name])]} {...field('playbook', 'spec.playbook', playbook)} />
+      <Field label="Cluster" required hint="A name, or a pattern such as shop-*" offers={offersOf(known)} {...field('cluster', 'spec.cluster', cluster)} />
+      <Field
+        label="When"
+        required
+        hint={`${usualTimes.find(([known]) => known === cron.trim())?.[1] ?? 'minute, hour, day of the month, month, day of the week'}, in ${zone}`.replace(/^./, (first) => first.toUpperCase())}
+        offers={usualTimes}
+        {...field('cron', 'spec.cron', cron)}
+      />
+      <ParamFields of={declared} values={params} set={(name, value) => setInput({...input, params: {...input.params, [name]: value}})} refusal={{params, problem: {details}}} />
+      <More isOpen={!!(input.zone || input.name)} summary="Choose the time zone or the name">
+        <Field label="Time zone" offers={['UTC', ...Intl.supportedValuesOf('timeZone')].map((zone) => [zone, ''])} {...field('zone', 'spec.time_zone', zone)} />
+        <Field label="Name" placeholder={initial} {...field('name', 'metadata.name', input.name ?? '')} />
+      </More>
+    </DocumentForm>
+  )
+}
+
+/** typedValue is a number or a bool if YAML writes that as it was typed. The server reads any other text by the type of its param. */
+function typedValue({type}: RuledParam, text: string): unknown {
+  if (type === 'bool') return text === 'true'
+  return (type === 'int' || type === 'float') && /^-?[\d.]+$/.test(text) && String(Number(text)) === text ? Number(text) : text
+}
+
+interface Form {
+  text: string
+  check: Check
+  /** Those that the server has found. */
+  problems: Finding[]
+  /** The form itself has found a problem. */
+  isRefused: boolean
+  isTried: boolean
+  setTried: () => void
+  /** problemAt is what is wrong at a path. An empty field has no problem until the form is sent. */
+  problemAt: (path: string, value: string | undefined) => string | undefined
+}
+
+const isAt = (path: string, finding: Finding): boolean => finding.path?.replace(/\[\d+\]$/, '') === path
+
+/** useForm checks the text of a form. own has the problems that the form finds itself, by path. */
+function useForm(text: string, own: Record<string, string | false>): Form {
+  const check = useCheck(text)
+  const [isTried, setTried] = useState(false)
+  const problems = check.checked?.problems ?? []
+  const problemAt = (path: string, value: string | undefined): string | undefined => {
+    const found = problems.find((finding) => isAt(path, finding))
+    return value || isTried ? own[path] || (found && atField(found.message)) : undefined
+  }
+  return {text, check, problems, isRefused: Object.values(own).some(Boolean), isTried, setTried: () => setTried(true), problemAt}
+}
+
+interface FormProps {
+  title: string
+  action: string
+  form: Form
+  /** The paths that have a field. */
+  fields: string[]
+  consequence: ComponentChildren
+  done: () => void
+  close: () => void
+  children: ComponentChildren
+}
+
+function DocumentForm({title, action, form, fields, consequence, done, close, children}: FormProps): JSX.Element {
+  const {text, check, problems} = form
+  const edit = (): void => {
+    const earlier = kept<Draft>('new')?.text
+    const all = earlier && !earlier.includes(text) ? `${text}---\n${earlier}` : (earlier ?? text)
+    keep('new', {text: all, base: '', ts: Date.now()} satisfies Draft)
+    go(newPath)
+  }
+  return (
+    <Confirm
+      title={title}
+      facts={[]}
+      consequence={consequence}
+      action={action}
+      reason="none"
+      line={() => ['apply', '-f', 'FILE']}
+      send={async ({key, waits}) => {
+        form.setTried()
+        if (form.isRefused || (check.isCurrent && problems.length > 0)) throw new Problem(400, '', 'Nothing was stored. Correct what is marked above.')
+        await write('POST', '/apply', text, key, waits)
+        done()
+      }}
+      close={close}
+    >
+      <div class="fields">
+        {children}
+        {[...(form.isRefused ? [] : problems.filter((one) => !fields.some((path) => isAt(path, one)))), ...(check.checked?.documents[0]?.warnings ?? [])].map(({message}) => (
+          <p key={message} class="warning">
+            {message}
+          </p>
+        ))}
+      </div>
+      <figure class="made">
+        <figcaption>
+          The YAML that this makes
+          <button type="button" class="plain" onClick={edit}>
+            Open in the editor
+          </button>
+        </figcaption>
+        <pre>{text}</pre>
+      </figure>
+    </Confirm>
+  )
+}
+
+/** More are fields that few need. It is open at first if one of them has a value. */
+function More({isOpen, summary, children}: {isOpen: boolean; summary: string; children: ComponentChildren}): JSX.Element {
+  const [atFirst] = useState(isOpen)
+  return (
+    <details class="more" open={atFirst}>
+      <summary>{summary}</summary>
+      {children}
+    </details>
+  )
+}
+
+function useClusters(): Cluster[] {
+  return useLoaded('clusters', () => read<List<Cluster>>('/clusters'), 0).value.value?.items ?? []
+}
+
+const offersOf = (clusters: Cluster[]): [string, string][] => clusters.map((one) => [one.cluster_id, count(one.nodes, 'node')])
+
+/** concerned says how many clusters and nodes some patterns match now. */
+function concerned(known: Cluster[], patterns: string[]): string {
+  const found = known.filter((one) => matches(patterns, one.cluster_id))
+  return `${count(found.length, 'cluster')} with ${count(found.reduce((sum, one) => sum + one.nodes, 0), 'node')}`
+}
+
+const localZone = (): string => Intl.DateTimeFormat().resolvedOptions().timeZone
+
+/** momentOf is the value of a field for a time, in UTC. The field is in the zone in which the page shows times. */
+function momentOf(typed: string | undefined): string | undefined {
+  const at = new Date((typed ?? '') + (utc.value ? 'Z' : ''))
+  return typed && !Number.isNaN(at.getTime()) ? at.toISOString().replace('.000', '') : undefined
+}
+
+/** freeName makes a name of some words that is not in use. */
+function freeName(words: string, taken: string[]): string {
+  const stem = words.toLowerCase().replace(/[^a-z0-9]+/g, '-').slice(0, 56).replace(/^-|-$/g, '') || 'unnamed'
+  let name = stem
+  for (let i = 2; taken.includes(name); i++) name = `${stem}-${i}`
+  return name
+}
