@@ -91,21 +91,30 @@ func TestAnInstallationIsManagedFromThePage(t *testing.T) {
 		apply(strings.Replace(text, "default: 4", "default: 6", 1), "created")
 		tab.click("2\t1.0.0")
 		tab.awaitText("1 added and 1 removed lines from revision 1 to 2")
-		tab.await("the change", "document.querySelector('ins').innerText.endsWith('default: 6\\n') && document.querySelector('del').innerText.endsWith('default: 4\\n')")
+		tab.await("the change", "document.querySelector('ins').innerText.includes('default: 6') && document.querySelector('del').innerText.includes('default: 4')")
 		tab.click("Start a run")
 		tab.awaitText("Restart all nodes one by one, the primary last. Revision 2")
 	})
 
 	t.Run("documents are applied, after what is wrong with them was said", func(t *testing.T) {
 		tab := openTab(t, browser, in.url("/playbooks"))
+		tab.click("Write or upload")
+		tab.awaitInEditor("name: my-playbook")
+		file := filepath.Join(t.TempDir(), "playbook.yaml")
+		document := "apiVersion: replicante.io/v1\r\nkind: Playbook\r\nmetadata: {name: written-here}\r\nspec:\r\n  stage:\r\n    - {name: one, steps: [{name: one, action: agent.replicante.io/test.success}]}\r\n"
+		if err := os.WriteFile(file, []byte(document), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		tab.do(chromedp.SetUploadFiles("input[type=file]", []string{file}))
+		tab.await("the problem has its line", found("button", "line 5"))
+		tab.typeAfter("stage:", "\bs:")
+		tab.awaitText("no problems")
+		tab.click("Compare")
+		tab.awaitText("It is new")
 		tab.click("Apply")
-		document := "apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: written-here}\nspec:\n  stages:\n    - {name: one, steps: [{name: one, action: agent.replicante.io/test.success}]}\n"
-		tab.fill("Documents", strings.Replace(document, "stages", "stagse", 1))
-		tab.awaitText("line 5:")
-		tab.fill("Documents", document)
 		tab.awaitText("new: playbook written-here")
 		tab.click("Apply")
-		tab.await("the playbook is listed", found("a", "written-here"))
+		tab.await("the playbook is shown", "location.pathname === '/playbooks/written-here'")
 		knows(t, "written-here", "playbook", "list")
 	})
 
