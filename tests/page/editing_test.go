@@ -23,7 +23,7 @@ func (tab *tab) typeAfter(line, keys string) {
 	tab.t.Helper()
 	element := "[..." + inEditor(".cm-content") + ".querySelectorAll('.cm-line')].find((e) => e.innerText.includes(" + quote(line) + "))"
 	tab.await("the line "+line, element)
-	at := eval[[]float64](tab, "((e) => { e.scrollIntoView({block: 'center'}); const r = e.getBoundingClientRect(); return [r.right - 20, r.bottom - 8] })("+element+")")
+	at := eval[[]float64](tab, "((e) => { e.scrollIntoView({block: 'center'}); const r = e.getBoundingClientRect(); return [r.right - 20, r.top + 8] })("+element+")")
 	tab.do(chromedp.MouseClickXY(at[0], at[1]))
 	if rest, isNewLine := strings.CutPrefix(keys, kb.Enter); isNewLine { // press would also send the character, which a browser does not once the key is handled
 		if _, err := chromedp.Call(tab.ctx, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: "rawKeyDown", Key: "Enter", WindowsVirtualKeyCode: 13}); err != nil {
@@ -114,14 +114,16 @@ func TestDocumentsAreWrittenAndStartedFromThePage(t *testing.T) {
 		}
 		tab.inClicks(1, func() { tab.click("Edit") })
 		tab.typeAfter("health: none", "\rjunk: 1")
-		tab.await("the problem is below its line", "((e) => e.innerText.includes('junk: unknown key') && e.previousElementSibling.innerText.trim() === 'junk: 1')("+inEditor(".note")+")")
+		tab.await("the problem is below its line", "((e) => getComputedStyle(e, '::after').content.includes('junk: unknown key') && e.innerText.trim() === 'junk: 1')("+inEditor(".noted")+")")
 		tab.await("the line has its number", found("button", "line 15")+" && "+inEditor(".cm-activeLineGutter")+".innerText === '15'")
 		tab.look("editor")
 		tab.press(kb.Escape)
 		tab.do(chromedp.Reload())
+		tab.await("the problem is back", inEditor(".noted"))
 		tab.typeAfter("junk: 1", strings.Repeat(kb.Backspace, len("junk: 1"))+"max_fai")
 		tab.complete("max_failures")
 		tab.press("1 # one may fail")
+		tab.awaitText("no problems") // no line moves any more
 		tab.typeAfter("test.success", strings.Repeat(kb.Backspace, len("agent.replicante.io/test.success"))+"test.loo")
 		tab.complete("agent.replicante.io/test.loop")
 		tab.awaitInEditor("action: agent.replicante.io/test.loop\n")

@@ -6,7 +6,7 @@ import {yaml} from '@codemirror/lang-yaml'
 import {bracketMatching, HighlightStyle, indentService, syntaxHighlighting} from '@codemirror/language'
 import {search, searchKeymap} from '@codemirror/search'
 import {StateEffect, StateField, type Range, type Text} from '@codemirror/state'
-import {Decoration, EditorView, highlightActiveLineGutter, highlightSpecialChars, keymap, lineNumbers, WidgetType, type DecorationSet} from '@codemirror/view'
+import {Decoration, EditorView, highlightActiveLineGutter, highlightSpecialChars, keymap, lineNumbers, type DecorationSet} from '@codemirror/view'
 import {tags} from '@lezer/highlight'
 import {suggest, type Knowledge} from './suggestions'
 
@@ -106,23 +106,6 @@ function offsetOf(text: Text, line: number, column: number): number {
   return at.from + [...at.text].slice(0, Math.max(0, column - 1)).join('').length
 }
 
-class NoteWidget extends WidgetType {
-  constructor(private note: Note) {
-    super()
-  }
-
-  override eq({note}: NoteWidget): boolean {
-    return note.message === this.note.message && note.isWarning === this.note.isWarning
-  }
-
-  toDOM(): HTMLElement {
-    const element = document.createElement('div')
-    element.className = this.note.isWarning ? 'note warning' : 'note'
-    element.textContent = this.note.message
-    return element
-  }
-}
-
 const setNotes = StateEffect.define<Note[]>()
 
 /** notes move with the text until the next ones come. */
@@ -130,18 +113,29 @@ const notes = StateField.define<DecorationSet>({
   create: () => Decoration.none,
   update(shown, {effects, changes, newDoc}) {
     const all = effects.find((effect) => effect.is(setNotes))?.value as Note[] | undefined
-    return all ? Decoration.set(all.flatMap((note) => decorations(newDoc, note)), true) : shown.map(changes)
+    return all ? Decoration.set(decorations(newDoc, all), true) : shown.map(changes)
   },
   provide: (field) => EditorView.decorations.from(field),
 })
 
-/** decorations underline the word at the place of a note, and show its message below the line. */
-function decorations(text: Text, note: Note): Range<Decoration>[] {
-  const from = offsetOf(text, note.line, note.column)
-  const end = text.lineAt(from).to
-  const length = /^.[^\s:,\]}]*/u.exec(text.sliceString(from, end))?.[0].length
-  const below = Decoration.widget({widget: new NoteWidget(note), block: true, side: 1}).range(end)
-  return length ? [Decoration.mark({class: note.isWarning ? 'wrong warning' : 'wrong'}).range(from, from + length), below] : [below]
+/**
+ * decorations underline the word at the place of each note, and show the messages below their lines. These are generated content, not widgets:
+ * a character that is typed just before a block widget would replace the line break.
+ */
+function decorations(text: Text, all: Note[]): Range<Decoration>[] {
+  const underlines: Range<Decoration>[] = []
+  const byLine = new Map<number, Note[]>()
+  for (const note of all) {
+    const from = offsetOf(text, note.line, note.column)
+    const line = text.lineAt(from)
+    const length = /^.[^\s:,\]}]*/u.exec(text.sliceString(from, line.to))?.[0].length
+    if (length) underlines.push(Decoration.mark({class: note.isWarning ? 'wrong warning' : 'wrong'}).range(from, from + length))
+    byLine.set(line.from, [...(byLine.get(line.from) ?? []), note])
+  }
+  const below = [...byLine].map(([start, notes]) =>
+    Decoration.line({class: notes[0]!.isWarning ? 'noted warning' : 'noted', attributes: {'data-note': notes.map((note) => note.message).join('\n')}}).range(start),
+  )
+  return [...underlines, ...below]
 }
 
 const colours = HighlightStyle.define([
@@ -178,6 +172,16 @@ const theme = EditorView.theme({
   '.cm-completionDetail': {marginLeft: '12px'},
   '.wrong': {textDecoration: 'underline wavy var(--bad)', textUnderlineOffset: '3px', textDecorationSkipInk: 'none'},
   '.wrong.warning': {textDecorationColor: 'var(--warn)'},
-  '.note': {padding: '3px 8px', borderLeft: '3px solid', color: 'var(--bad)', background: 'var(--bad-back)', font: '13px/1.45 system-ui, sans-serif', whiteSpace: 'normal'},
-  '.note.warning': {color: 'var(--warn)', background: 'var(--warn-back)'},
+  '.noted::after': {
+    content: 'attr(data-note)',
+    display: 'block',
+    margin: '0 -8px',
+    padding: '3px 8px',
+    borderLeft: '3px solid',
+    color: 'var(--bad)',
+    background: 'var(--bad-back)',
+    font: '13px/1.45 system-ui, sans-serif',
+    whiteSpace: 'pre-line',
+  },
+  '.noted.warning::after': {color: 'var(--warn)', background: 'var(--warn-back)'},
 })
