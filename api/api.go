@@ -42,6 +42,8 @@ type controller interface {
 	Forget(ctx context.Context, request record.Request, node record.NodeKey) error
 	// Plan is what Start would begin; it changes nothing.
 	Plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error)
+	// PlanRun is what a run will still do; with fresh, all agents are asked first. It changes nothing.
+	PlanRun(ctx context.Context, runID string, fresh bool) (record.Plan, error)
 	// Apply stores documents as store.Apply does; they are in force when it returns. It does not look the key up first.
 	Apply(ctx context.Context, documents record.Documents, written *record.RequestRecord,
 		answer func(record.Documents) string) (record.Documents, error)
@@ -124,6 +126,7 @@ type server struct {
 	columns    singleflight.Group // of grids
 	uploads    places
 	plans      places
+	runPlans   runPlans
 	naming     sync.Mutex // held while a schedule gets a name and is stored under it
 	refusals   refusalCount
 	targets    runTargets
@@ -163,6 +166,8 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 	s.registerStats()
 	s.registerCommands()
 	s.registerOffers()
+	s.registerRunPlan()
+	s.registerStageGrid()
 	s.registerConsequences()
 	s.registerEvents()
 	s.registerLive()

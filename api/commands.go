@@ -107,6 +107,7 @@ type retryInput struct {
 	ID   string `path:"id"`
 	Body *struct {
 		Nodes         []string `json:"nodes,omitempty" minItems:"1" maxItems:"10000" doc:"Only these; without it all that are not done."`
+		Failed        bool     `json:"failed,omitempty" doc:"Only those that have failed: FAILED, UNKNOWN or ROLLBACK_FAILED. It excludes nodes."`
 		Reason        string   `json:"reason,omitempty"`
 		OverrideLimit bool     `json:"override_limit,omitempty" doc:"Do not wait for nodes that are down or for missing copies. It needs a reason."`
 		Latest        bool     `json:"latest,omitempty" doc:"For a campaign: new children of the latest revisions do the nodes that are not done."`
@@ -117,6 +118,10 @@ func (s *server) retry(ctx context.Context, in *retryInput) (*runOutput, error) 
 	command := record.Command{Verb: record.VerbRetry}
 	if in.Body != nil {
 		command.Nodes, command.Reason, command.OverrideLimit, command.Latest = in.Body.Nodes, in.Body.Reason, in.Body.OverrideLimit, in.Body.Latest
+		command.Failed = in.Body.Failed
+	}
+	if command.Failed && len(command.Nodes) > 0 {
+		return nil, fail(http.StatusBadRequest, codeBadRequest, "body.failed and body.nodes exclude each other")
 	}
 	return s.command(ctx, in.ID, command)
 }

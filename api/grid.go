@@ -153,21 +153,11 @@ func (s *server) readAttributes(ctx context.Context, cluster string, names []str
 
 // columnOf is one attribute of all nodes.
 func columnOf(nodes []record.Document, key string) Column[string] {
-	column, places := Column[string]{Values: []string{}, Of: make([]int, len(nodes))}, map[string]int{}
-	for i, attributes := range nodes {
-		column.Of[i] = -1
-		text := attributeText(attributes[key])
-		if text == "" {
-			continue
-		}
-		at, known := places[text]
-		if !known {
-			at = len(column.Values)
-			column.Values, places[text] = append(column.Values, text), at
-		}
-		column.Of[i] = at
+	var column columnMaker[string]
+	for _, attributes := range nodes {
+		column.add(attributeText(attributes[key]))
 	}
-	return column
+	return column.column()
 }
 
 // attributeText is a text, a number or a boolean as text, and "" for anything else.

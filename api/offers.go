@@ -36,6 +36,7 @@ type offer struct {
 	OverrideLimit bool `json:"override_limit,omitempty" doc:"The command with override_limit: the run goes on however many nodes are down."`
 	All           bool `json:"all,omitempty" doc:"The command with all: it is for the children of the campaign too."`
 	Latest        bool `json:"latest,omitempty" doc:"The command with latest: the campaign continues with the latest revisions."`
+	Failed        bool `json:"failed,omitempty" doc:"The command with failed: it retries only the nodes that have failed."`
 	Nodes         int  `json:"nodes" doc:"How many nodes it concerns; in a campaign, how many clusters."`
 	// Consequence is for people.
 	Consequence string `json:"consequence"`
@@ -135,11 +136,17 @@ func offersOf(run *record.Run) (offers []offer) {
 		}
 	}
 	if run.State.Final() && run.StartTS != nil {
-		if nodes := notDone(run.Counts); nodes > 0 {
+		unsettled := min(run.Unsettled, run.Counts[record.NodeUnknown]) // a retry leaves these out
+		if nodes := notDone(run.Counts) - unsettled; nodes > 0 {
 			add(offer{Verb: record.VerbRetry, Nodes: nodes,
 				Consequence: text.Plural(nodes, "node") + " will begin again where each stopped, in this same run; nodes that are done are left alone"})
 			if held {
 				override(record.VerbRetry, nodes)
+			}
+			if failed := failedOf(run.Counts) - unsettled; failed > 0 && failed < nodes {
+				add(offer{Verb: record.VerbRetry, Failed: true, Nodes: failed,
+					Consequence: text.Plural(failed, "node") + " that failed will begin again at the step that failed; the run then ends without " +
+						text.Plural(nodes-failed, "other node") + ", which a further retry can take"})
 			}
 		} else if m := run.Maintenance; m != nil && m.State == record.MaintenanceLeftOn {
 			add(offer{Verb: record.VerbRetry, Consequence: "the run tries again to exit maintenance"})
@@ -210,6 +217,16 @@ func counted(count int, noun, format string) string {
 func notDone(counts map[record.NodeState]int) (nodes int) {
 	for state, n := range counts {
 		if state.Retried() {
+			nodes += n
+		}
+	}
+	return nodes
+}
+
+// failedOf is how many nodes a retry with failed is for.
+func failedOf(counts map[record.NodeState]int) (nodes int) {
+	for state, n := range counts {
+		if state.Failed() {
 			nodes += n
 		}
 	}

@@ -65,6 +65,9 @@ func offersOfCampaign(run *record.Run, open openChildren) (offers []offer) {
 		turn := "the campaign continues, with another turn for " + text.Plural(again, "cluster")
 		add(record.VerbRetry, again, turn+": their runs continue where they stopped; what is done is left alone")
 		add(record.VerbRetry, again, turn+": new runs of the latest revisions do the nodes that are not done").Latest = true
+		if failed := failedOf(run.Counts); failed > 0 && failed < again-open.pausedWith {
+			add(record.VerbRetry, failed, "the campaign continues, with another turn for "+text.Plural(failed, "cluster")+" that failed").Failed = true
+		}
 	}
 	running := run.State == record.RunRunning && run.Outcome == ""
 	paused := (run.State == record.RunPaused || run.State == record.RunPausing) && run.Outcome == ""

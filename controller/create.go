@@ -232,6 +232,7 @@ func (t *term) prepareNodes(ctx context.Context, request record.Request, start l
 			State: record.NodePending, Membership: record.MemberKnown, Absent: !known[i].Present,
 		}
 	}
+	keepBaselines(create.Nodes, known, spec)
 	leaveOut(create, selected)
 	leaveDisabled(create, disabled)
 	nameWithoutProbe(create, selected, known)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/preview"
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -14,6 +15,11 @@ const planTime = 12 * time.Second
 // Plan is what the run would do that a request asks for. It is rejected as Start would reject it, except that a cluster may be busy or frozen.
 // Nothing is created.
 func (c *Controller) Plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error) {
+	return c.planning(ctx, func(ctx context.Context, t *term) (record.Plan, error) { return t.plan(ctx, request, start) })
+}
+
+// planning makes a plan in the current term. The context of do ends with the term, or with ctx.
+func (c *Controller) planning(ctx context.Context, do func(context.Context, *term) (record.Plan, error)) (record.Plan, error) {
 	t, err := c.current()
 	if err != nil {
 		return record.Plan{}, err
@@ -27,7 +33,7 @@ func (c *Controller) Plan(ctx context.Context, request record.Request, start rec
 		term, cancel := context.WithCancel(term)
 		defer cancel()
 		defer context.AfterFunc(ctx, cancel)()
-		plan, err := t.plan(term, request, start)
+		plan, err := do(term, t)
 		done <- answer{plan, err}
 		return nil
 	}) {
@@ -51,11 +57,17 @@ func (t *term) plan(ctx context.Context, request record.Request, start record.Ru
 	}
 	create, known := p.create, p.known
 	behind := t.shared.Capacity.InTheWay(&create.Run)
-	rules := t.rules.of(start.Cluster)
-	simulation, err := preview.New(create, p.spec, rules.Document, known, t.grace)
+	simulation, err := preview.New(create, p.spec, t.rules.of(start.Cluster).Document, known, t.grace)
 	if err != nil {
 		return record.Plan{}, err
 	}
+	plan, err := t.simulate(ctx, simulation, p.spec, known)
+	plan.Behind = behind
+	return plan, err
+}
+
+// simulate takes a simulation to its end, and adds to its plan what the cluster is like now.
+func (t *term) simulate(ctx context.Context, simulation *preview.Simulation, spec *playbook.Spec, known []record.Node) (_ record.Plan, err error) {
 	simulating, cancel := context.WithTimeout(ctx, planTime)
 	defer cancel()
 	var stopped *record.Error
@@ -69,17 +81,16 @@ func (t *term) plan(ctx context.Context, request record.Request, start record.Ru
 		return record.Plan{}, ErrNotLeading // nothing says more to whoever asked
 	}
 	plan := simulation.Plan(stopped)
-	plan.Behind = behind
 	for i := range known {
 		if known[i].NoProbe {
 			plan.NoProbe = append(plan.NoProbe, known[i].NodeID)
 		}
 	}
-	if plan.Disabled, err = t.disabledNodes(ctx, start.Cluster); err != nil {
+	if plan.Disabled, err = t.disabledNodes(ctx, plan.Cluster); err != nil {
 		return record.Plan{}, err
 	}
-	plan.Warnings = planWarnings(p.spec, known)
-	if held, until := rules.Freezes.Holding(t.wall()); held != nil {
+	plan.Warnings = planWarnings(spec, known)
+	if held, until := t.rules.of(plan.Cluster).Freezes.Holding(t.wall()); held != nil {
 		plan.Freeze = &record.PlanFreeze{Name: held.Name, Reason: held.Spec.Reason, Until: until}
 	}
 	return plan, nil

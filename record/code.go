@@ -191,7 +191,7 @@ const (
 	CodeFrozen           = "frozen"             // The cluster is frozen. Data: cluster, freeze, why, until.
 	CodeClusterBusy      = "cluster_busy"       // The start has `if_busy: fail`, and another run is in the way. Data: cluster, run.
 	CodeWrongState       = "wrong_state"        // The state of the run or node does not allow the command. Data: verb, state, allowed.
-	CodeNothingToRetry   = "nothing_to_retry"   // No node of the run can be retried. Data: run, state, unsettled.
+	CodeNothingToRetry   = "nothing_to_retry"   // No node of the run can be retried. Data: run, state, unsettled, failed (only those were asked for).
 	CodeNodePresent      = "node_present"       // A registered node cannot be forgotten. Data: cluster, node.
 	CodeNotSupported     = "not_supported"      // This version does not support the request. Data: verb.
 	CodeNotLeading       = "no_leader"          // No replica leads; try again. The text says why this replica is not ready.

@@ -46,6 +46,8 @@ type Command struct {
 	State  NodeState `json:"state,omitempty"` // of resolve: DONE or FAILED
 	// OverrideLimit is of resume and retry: see RunRequest. It needs a Reason.
 	OverrideLimit bool `json:"override_limit,omitempty"`
+	// Failed is of retry: only the nodes that have failed, not those that the run did not reach. It excludes Nodes.
+	Failed bool `json:"failed,omitempty"`
 	// All is of pause and resume of a campaign: it pauses the open children too, or resumes those that were paused so.
 	All bool `json:"all,omitempty"`
 	// Latest is of the retry of a campaign: new children of the latest revisions do the nodes that are not finished.

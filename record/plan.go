@@ -10,6 +10,10 @@ type Plan struct {
 	Params   Document     `json:"params"`
 	Where    string       `json:"where,omitempty"`
 	Only     []string     `json:"nodes,omitempty"` // that the request names
+	// RunID is set in the plan of an existing run. That has only the stages which have not ended, and the batches which have not opened.
+	RunID string `json:"run_id,omitempty"`
+	// Changes are set in the plan of a run that has not ended.
+	Changes *Changes `json:"changes,omitempty"`
 	// ObservedTS is when the nodes were asked what they are like.
 	ObservedTS time.Time `json:"observed_ts"`
 	// Behind is a run that keeps this one in the queue of the cluster now.
@@ -91,7 +95,8 @@ type PlanApproval struct {
 type PlanStage struct {
 	Name       string        `json:"name"`
 	Pass       PassKind      `json:"pass"`
-	Total      int           `json:"total"` // how many nodes it is for
+	PassNumber int           `json:"pass_number,omitempty"` // only in the plan of an existing run
+	Total      int           `json:"total"`                 // how many nodes it is for
 	Approval   *PlanApproval `json:"approval,omitempty"`
 	Guard      *PlanGuard    `json:"guard,omitempty"`  // before each batch
 	Health     *PlanHealth   `json:"health,omitempty"` // the gate after each batch

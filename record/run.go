@@ -82,6 +82,12 @@ type RunStage struct {
 	Total int `json:"total"`
 	// AcceptedFailures is how many failures an operator has accepted by resuming a run that paused on failure.
 	AcceptedFailures int `json:"accepted_failures,omitempty"`
+	// Resolved is how many nodes have failed in the stage, and were then accepted as done by an operator.
+	Resolved int `json:"resolved,omitempty"`
+	// HeldMS is for how many milliseconds the open stage has stood still, for a pause, the calendar or its guard. HeldSince is since when it
+	// does so now; HeldMS does not have that time yet.
+	HeldMS    int64      `json:"held_ms,omitempty"`
+	HeldSince *time.Time `json:"held_since,omitempty"`
 	// Unseen is how many batches have passed without the restart after which an action of the stage is named.
 	Unseen int `json:"unseen,omitempty"`
 	// DelayMS is how many milliseconds after its action a node went down that had passed the stage.

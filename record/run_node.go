@@ -42,6 +42,11 @@ func (s NodeState) Retried() bool {
 	return false
 }
 
+// Failed reports whether a node in this state has failed, or may have.
+func (s NodeState) Failed() bool {
+	return s == NodeFailed || s == NodeUnknown || s == NodeRollbackFailed
+}
+
 // NodeStates are all states of a node record.
 var NodeStates = []NodeState{NodePending, NodeAdded, NodeRunning, NodeWaiting, NodeDone, NodeFailed, NodeUnknown, NodeSkipped,
 	NodeNotReached, NodeIncomplete, NodeCancelled, NodeRemoved, NodeRolledBack, NodeRollbackFailed}
@@ -174,6 +179,8 @@ type RunNode struct {
 	Before *NodeChange `json:"before,omitempty"`
 	// Maintenance is the node's part in spec.maintenance; nil if it has none.
 	Maintenance *NodeMaintenance `json:"maintenance,omitempty"`
+	// Baseline is what the node was like when the run was requested. Only runs that need an approval have it.
+	Baseline *NodeBaseline `json:"baseline,omitempty"`
 	// GoneTS is since when the node's key has been gone.
 	GoneTS *time.Time `json:"gone_ts,omitempty"`
 }

@@ -135,7 +135,7 @@ type Store interface {
 	// RunNodes pages through a run's node records by node name. ErrNotFound where there is no such run.
 	RunNodes(ctx context.Context, runID string, states []record.NodeState, page Page) ([]record.RunNode, string, error)
 	// RunNodeHeads reads what is needed to show all nodes of a run at once, by node name: of each record only Node and State, and of its
-	// Stages only Name, Pass, PassNumber, Group and Batch. ErrNotFound where there is no such run.
+	// Stages only Name, Pass, PassNumber, Group, Batch and State. ErrNotFound where there is no such run.
 	RunNodeHeads(ctx context.Context, runID string) ([]record.RunNode, error)
 	// Events reads at most limit events (0: all) of a run after seq, in order. ErrNotFound where there is no such run.
 	Events(ctx context.Context, runID string, after int64, limit int) ([]record.Event, error)

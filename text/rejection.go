@@ -150,6 +150,9 @@ func notRetriedText(code string, v values) string {
 			return "run " + v.text("run") + " cannot be retried: it ended before it began; start a new one"
 		}
 		text := "no " + v.noun() + " of run " + v.text("run") + " can be retried"
+		if v["failed"] == true && v.number("unsettled") == 0 && v.text("state") != string(record.RunPaused) {
+			return "no " + v.noun() + " of run " + v.text("run") + " has failed; to take all that are not done, retry without failed"
+		}
 		if v["campaign"] == true {
 			return text + ": none has failed or is paused"
 		}

@@ -16,12 +16,15 @@ type Grid struct {
 	Nodes    []string `json:"nodes"`
 }
 
-func newGrid(names []string) *Grid {
+func newGrid(names []string) *Grid { return &Grid{Revision: Revision(names), Nodes: names} }
+
+// Revision returns the revision of the grid with these names, which are in its order.
+func Revision(names []string) string {
 	sum := sha256.New()
 	for _, name := range names {
 		_, _ = io.WriteString(sum, name+"\n")
 	}
-	return &Grid{Revision: base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:12]), Nodes: names}
+	return base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:12])
 }
 
 // State is what a byte of the states stands for: the place of one in States.

@@ -76,6 +76,10 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 	if err != nil {
 		return err
 	}
+	return t.writePlan(plan)
+}
+
+func (t *tool) writePlan(plan record.Plan) error {
 	return t.one(plan, func(w io.Writer) {
 		width := plainWidth
 		if t.draws {
@@ -108,6 +112,7 @@ func planLines(plan *record.Plan, width int) []string {
 		same = "clusters"
 	}
 	add("as of %s, where nothing fails and the %s stay as they are", when(&plan.ObservedTS), same)
+	lines = append(lines, runPlanLines(plan)...)
 	if len(plan.Params) > 0 {
 		add("params: %s", asJSON(plan.Params))
 	}
@@ -122,6 +127,9 @@ func planLines(plan *record.Plan, width int) []string {
 	}
 	if f := plan.Freeze; f != nil {
 		line := "freeze: the start would be refused now: " + f.Name
+		if plan.RunID != "" {
+			line = "freeze: no batch opens now: " + f.Name
+		}
 		if f.Until != nil {
 			line += " holds until " + when(f.Until)
 		}
@@ -204,6 +212,9 @@ func planStageLines(st *record.PlanStage, width int) []string {
 	}
 	if st.Pass == record.PassCleanup {
 		size += "; always, after whatever happened before"
+	}
+	if st.PassNumber > 0 && st.Pass != record.PassMain && st.Pass != record.PassCleanup {
+		size += fmt.Sprintf("; %s %d", st.Pass, st.PassNumber)
 	}
 	lines := []string{fmt.Sprintf("stage %s: %s", st.Name, size)}
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf("  "+format, args...)) }

@@ -36,6 +36,9 @@ A campaign can be retried while it runs, and --node names its clusters. Their ru
 			if err := checkOverride(command.OverrideLimit, command.Reason); err != nil {
 				return err
 			}
+			if command.Failed && len(command.Nodes) > 0 {
+				return usagef("--failed and --node exclude each other")
+			}
 			if revision != "" {
 				if _, err := revisionOf(revision); err != nil {
 					return err
@@ -45,6 +48,7 @@ A campaign can be retried while it runs, and --node names its clusters. Their ru
 		}}
 	f := cmd.Flags()
 	f.StringArrayVar(&command.Nodes, "node", nil, "a `node` to retry; repeatable; without it, all nodes that are not done")
+	f.BoolVar(&command.Failed, "failed", false, "retry only the nodes that have failed, not those that the run did not reach")
 	f.StringVar(&revision, "revision", "", "retry in a new run with this `revision` of the playbook, a number or latest")
 	f.StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
 	overrideLimit(cmd, &command.OverrideLimit)

@@ -50,7 +50,7 @@ func (t *tool) retryWith(ctx context.Context, c *client.Client, runID, text stri
 		return started, false, &exit{code: exitError, err: fmt.Errorf("run %s is %s, and keeps revision %d until it has ended; end it first, then repeat this\n%s",
 			run.ID, run.State, run.Playbook.Revision, suggestion{"end it", "run cancel " + run.ID}.lines(0)[0])}
 	}
-	nodes, err := t.left(ctx, c, &run, command.Nodes)
+	nodes, err := t.left(ctx, c, &run, command.Nodes, command.Failed)
 	if err != nil {
 		return started, false, err
 	}
@@ -119,8 +119,8 @@ func refused(err error, run *record.Run, first ...suggestion) error {
 	return &exit{code: exitError, err: errors.New(text)}
 }
 
-// left are the nodes of an ended run that a retry is for and that can take part in another run: those that are named, or all.
-func (t *tool) left(ctx context.Context, c *client.Client, run *record.Run, named []string) ([]string, error) {
+// left are the nodes of an ended run that a retry is for and that can take part in another run: those that are named, those that have failed, or all.
+func (t *tool) left(ctx context.Context, c *client.Client, run *record.Run, named []string, failed bool) ([]string, error) {
 	all, err := c.RunNodes(ctx, run.ID, nil, 0)
 	if err != nil {
 		return nil, err
@@ -132,7 +132,7 @@ func (t *tool) left(ctx context.Context, c *client.Client, run *record.Run, name
 	var left, kept []string
 	for i := range all {
 		node := &all[i]
-		if len(named) > 0 && !slices.Contains(named, node.Node) {
+		if len(named) > 0 && !slices.Contains(named, node.Node) || failed && !node.State.Failed() {
 			continue
 		}
 		at := slices.IndexFunc(known, func(n record.Node) bool { return n.NodeID == node.Node })
@@ -158,6 +158,9 @@ func (t *tool) left(ctx context.Context, c *client.Client, run *record.Run, name
 		if !slices.ContainsFunc(all, func(n record.RunNode) bool { return n.Node == name }) {
 			kept = append(kept, "run "+run.ID+" has no node "+name)
 		}
+	}
+	if failed && len(left)+len(kept) == 0 {
+		kept = []string{"no node of run " + run.ID + " has failed"}
 	}
 	if len(left) == 0 || len(named) > 0 && len(kept) > 0 {
 		return nil, &exit{code: exitError, err: errors.New("nothing was started: " + cmp.Or(strings.Join(kept, "; "), "every node of run "+run.ID+" is done or was left out"))}

@@ -174,7 +174,11 @@ func (e *Engine) clustersToRetry(c policy.Command) ([]*ledger.Node, *record.Reje
 			return nil, c.Rejection(e.ledger, record.CodeNotRetried, record.Document{"node": id, "state": string(n.State), "why": "state"})
 		}
 	}
-	clusters := e.ledger.Filter(func(n *ledger.Node) bool { return can(n) && (len(c.Nodes) == 0 || slices.Contains(c.Nodes, n.ID())) })
+	chosen := c.Chooses()
+	clusters := e.ledger.Filter(func(n *ledger.Node) bool { return can(n) && chosen(n) })
+	if len(clusters) == 0 && c.Failed {
+		return nil, c.Rejection(e.ledger, record.CodeNothingToRetry, record.Document{"state": string(run.State), "failed": true})
+	}
 	if len(clusters) == 0 && run.State != record.RunFailed { // else a stage is to be tried again, or people have resolved all that had failed
 		return nil, c.Rejection(e.ledger, record.CodeNothingToRetry, record.Document{"state": string(run.State), "unsettled": int64(0)})
 	}

@@ -1,8 +1,6 @@
 package policy
 
 import (
-	"slices"
-
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/record"
@@ -58,14 +56,28 @@ func (e *Engine) nodesToRetry(c Command) ([]*ledger.Node, *record.RejectedError)
 			return nil, c.Rejection(e.ledger, record.CodeNotRetried, record.Document{"node": id, "state": string(n.State), "why": why})
 		}
 	}
-	nodes := e.ledger.Filter(func(n *ledger.Node) bool {
-		return (len(c.Nodes) == 0 || slices.Contains(c.Nodes, n.ID())) && e.whyNoRetry(n) == ""
-	})
+	chosen := c.Chooses()
+	nodes := e.ledger.Filter(func(n *ledger.Node) bool { return chosen(n) && e.whyNoRetry(n) == "" })
 	if len(nodes) == 0 && !e.ledger.MaintenanceIs(record.MaintenanceLeftOn) { // else there is exit to retry
 		unsettled := e.ledger.Filter(func(n *ledger.Node) bool { return e.whyNoRetry(n) == whyUnsettled })
-		return nil, c.Rejection(e.ledger, record.CodeNothingToRetry, record.Document{"state": string(e.ledger.Run.State), "unsettled": int64(len(unsettled))})
+		data := record.Document{"state": string(e.ledger.Run.State), "unsettled": int64(len(unsettled))}
+		if c.Failed {
+			data["failed"] = true
+		}
+		return nil, c.Rejection(e.ledger, record.CodeNothingToRetry, data)
 	}
 	return nodes, nil
+}
+
+// Chooses returns which nodes a retry asks for: those that it names, those that have failed, or all.
+func (c Command) Chooses() func(*ledger.Node) bool {
+	named := make(map[string]bool, len(c.Nodes))
+	for _, id := range c.Nodes {
+		named[id] = true
+	}
+	return func(n *ledger.Node) bool {
+		return (len(named) == 0 || named[n.ID()]) && (!c.Failed || n.State.Failed())
+	}
 }
 
 // whyNoRetry returns why a node cannot be retried, or "" if it can.

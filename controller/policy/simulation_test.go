@@ -83,8 +83,12 @@ func previewedHistory(t *rapid.T) {
 	}
 	w.members(true)
 	plan := w.planned()
-	answered := map[int64]bool{}
+	answered, rests := map[int64]bool{}, map[int]record.Plan{}
+	inTurn := !slices.ContainsFunc(plan.Stages, func(st record.PlanStage) bool { return st.AtOnce > 1 })
 	for i := 0; i < 5000 && !w.run.State.Final(); i++ {
+		if inTurn && i%11 == len(w.known) {
+			rests[len(w.takenBatches())] = w.continued()
+		}
 		var facts []policy.Input
 		for _, request := range w.requests() {
 			if !answered[request.ID] {
@@ -113,6 +117,7 @@ func previewedHistory(t *rapid.T) {
 			w.step()
 		}
 	}
+	w.checkContinued(rests)
 	short := w.cannotPick()
 	if !short {
 		w.ended(record.RunDone)

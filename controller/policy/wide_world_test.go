@@ -33,7 +33,10 @@ type wideWorld struct {
 	round             int64
 }
 
-func wideHistory(t *rapid.T) {
+func wideHistory(t *rapid.T) { wideHistoryWith(t, func(*wideWorld) {}) }
+
+// wideHistoryWith calls look before each thing that happens.
+func wideHistoryWith(t *rapid.T, look func(*wideWorld)) {
 	d, spec := newDice(t), drawSpec(t, wideSpec)
 	w := &wideWorld{world: newWorld(t, oneOf(d, 1, 2, 3, 3, 3, 4, 4, 5, 6, 1+d.IntN(14)), spec), dice: d,
 		sharded: d.chance(65), startIDs: d.chance(80), copies: d.IntN(3)}
@@ -51,7 +54,7 @@ func wideHistory(t *rapid.T) {
 	w.meanwhile = w.interrupt
 	trouble, retries := oneOf(d, 5, 15, 30, 50), d.IntN(3)
 	for range 20 + d.IntN(90) {
-		if d.chance(trouble) {
+		if look(w); d.chance(trouble) {
 			w.disturb()
 		} else if !w.run.State.Final() || len(w.orders) > 0 && d.chance(60) {
 			w.proceed()

@@ -13,7 +13,7 @@ import (
 )
 
 // describe returns the part of a plan that needs no simulation: what the playbook says, and whether its checks hold now.
-func describe(run record.Run, spec *playbook.Spec, cluster *playbook.Cluster, seen *choose.Facts) record.Plan {
+func describe(run record.Run, spec *playbook.Spec, cluster *playbook.Cluster, seen *choose.Facts, h horizon) record.Plan {
 	v := choose.NewView(&ledger.New(run, spec).Records)
 	v.SetCluster(cluster)
 	plan := record.Plan{
@@ -24,14 +24,14 @@ func describe(run record.Run, spec *playbook.Spec, cluster *playbook.Cluster, se
 	}
 	if m := spec.Maintenance; m != nil {
 		plan.Maintenance = &record.PlanMaintenance{
-			Enter: record.PlanSwitch{Steps: describeSteps(m.Enter.Steps), Pick: m.Enter.Pick},
-			Exit:  record.PlanSwitch{Steps: describeSteps(m.Exit.Steps), Pick: m.Exit.Pick},
+			Enter: record.PlanSwitch{Steps: describeSteps(m.Enter.Steps, h), Pick: m.Enter.Pick},
+			Exit:  record.PlanSwitch{Steps: describeSteps(m.Exit.Steps, h), Pick: m.Exit.Pick},
 		}
 	}
 	for _, pass := range []record.PassKind{record.PassMain, record.PassCleanup} {
 		for i := range spec.Stages {
 			if stage := &spec.Stages[i]; stage.Always == (pass == record.PassCleanup) {
-				plan.Stages = append(plan.Stages, describeStage(v, stage, pass, seen))
+				plan.Stages = append(plan.Stages, describeStage(v, stage, pass, seen, h))
 			}
 		}
 	}
@@ -49,16 +49,16 @@ func describeRules(v *choose.View, cluster *playbook.Cluster, seen *choose.Facts
 	}
 }
 
-func describeStage(v *choose.View, stage *playbook.Stage, pass record.PassKind, seen *choose.Facts) record.PlanStage {
+func describeStage(v *choose.View, stage *playbook.Stage, pass record.PassKind, seen *choose.Facts, h horizon) record.PlanStage {
 	d := record.PlanStage{
 		Name: stage.Name, Pass: pass, Approval: stage.Approval.Planned(v.RunVars()), OnFailure: string(stage.OnFailure),
-		AtRunTime: targetsAtRunTime(stage), Batches: []record.PlanBatch{}, BatchPause: durationText(stage.BatchPause),
-		Steps: describeSteps(stage.Steps), Rollback: describeSteps(stage.Rollback),
+		AtRunTime: h.hiddenTargets(stage), Batches: []record.PlanBatch{}, BatchPause: durationText(stage.BatchPause),
+		Steps: describeSteps(stage.Steps, h), Rollback: describeSteps(stage.Rollback, h),
 		Guard: describeGuard(v, stage.Guard, seen), Health: describeHealth(v, stage, seen),
 		MaxUnavailable: choose.MaxUnavailable(stage, len(seen.Nodes)),
 		KeepsCopies:    v.SafeDefaults() && stage.Health != nil && !stage.Always && sharded(seen),
 	}
-	if stage.OrderBy.KnownAtRunTime() {
+	if h.hides(stage.OrderBy) {
 		d.AtRunTime = append(d.AtRunTime, "order_by")
 	}
 	if stage.Pick != nil {
@@ -75,18 +75,6 @@ func durationText(d time.Duration) string {
 	return d.String()
 }
 
-// targetsAtRunTime returns the keys that choose or group a stage's nodes by values known only at run time.
-func targetsAtRunTime(stage *playbook.Stage) []string {
-	var keys []string
-	if stage.Targets.KnownAtRunTime() {
-		keys = append(keys, "targets")
-	}
-	if stage.Groups != nil && stage.Groups.By.KnownAtRunTime() {
-		keys = append(keys, "groups")
-	}
-	return keys
-}
-
 func sharded(seen *choose.Facts) bool {
 	for _, fact := range seen.Nodes {
 		if len(fact.Shards)+len(fact.LastShards) > 0 {
@@ -96,7 +84,7 @@ func sharded(seen *choose.Facts) bool {
 	return false
 }
 
-func describeSteps(steps []playbook.Step) []record.PlanStep {
+func describeSteps(steps []playbook.Step, h horizon) []record.PlanStep {
 	var all []record.PlanStep
 	for _, step := range steps {
 		d := record.PlanStep{Name: step.Name, Action: step.Action, Timeout: step.Timeout.String(), Always: step.Always, LostAfter: durationText(step.LostAfter)}
@@ -106,10 +94,10 @@ func describeSteps(steps []playbook.Step) []record.PlanStep {
 		if step.WaitFor != nil {
 			d.WaitFor = step.WaitFor.String()
 		}
-		if step.When.KnownAtRunTime() {
+		if h.hides(step.When) {
 			d.AtRunTime = append(d.AtRunTime, "when")
 		}
-		_, places := step.Args.Known()
+		_, places := h.args(step.Args)
 		for _, place := range places {
 			d.AtRunTime = append(d.AtRunTime, "args."+place)
 		}

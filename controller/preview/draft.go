@@ -26,6 +26,7 @@ type draft struct {
 	latest    map[nodeInStage]position // of a node in its last batch of a stage
 	failed    map[string]bool          // by node
 	args      int                      // bytes so far
+	ending    bool                     // the run exists, and has already failed or been cancelled
 }
 
 type stageID struct {
@@ -98,11 +99,26 @@ func stageOf(event *record.Event) stageID {
 	return stageID{event.Stage, record.PassKind(kind), int(number)}
 }
 
+// listStage adds a stage as it is described, unless the draft has it.
+func (d *draft) listStage(id stageID) {
+	if _, known := d.stages[id]; known {
+		return
+	}
+	stage := d.described[id.name]
+	if stage.Pass = id.pass; d.RunID != "" {
+		stage.PassNumber = id.number
+	}
+	if id.pass == record.PassRollback {
+		stage = record.PlanStage{Name: stage.Name, Pass: id.pass, PassNumber: id.number, Steps: stage.Rollback, Health: stage.Health,
+			OnFailure: string(playbook.FailureContinue), Batches: []record.PlanBatch{}}
+	}
+	d.stages[id], d.Stages = len(d.Stages), append(d.Stages, stage)
+}
+
 func (d *draft) addStage(r *ledger.Records, id stageID) {
-	if _, known := d.stages[id]; !known {
-		stage := d.described[id.name]
-		stage.Pass = id.pass
-		d.stages[id], d.Stages = len(d.Stages), append(d.Stages, stage)
+	if d.listStage(id); id.pass == record.PassRollback {
+		d.Stages[d.stages[id]].Total = r.StageRecord(id.name, id.pass, id.number).Total
+		return
 	}
 	stage, rec := &d.Stages[d.stages[id]], r.StageRecord(id.name, id.pass, id.number)
 	spec := &d.spec.Stages[slices.IndexFunc(d.spec.Stages, func(s playbook.Stage) bool { return s.Name == id.name })]
@@ -166,9 +182,10 @@ func (d *draft) addStep(node, stage string, step record.PlanNodeStep) {
 
 // finish completes the plan from the last records of the simulation. Call it once.
 func (d *draft) finish(r *ledger.Records, seen *choose.Facts, stopped *record.Error) record.Plan {
-	if d.Error = cmp.Or(d.Error, stopped); d.Error == nil && r.Run.Error != nil && r.Run.Error.Code != record.CodeNodesFailed {
+	if d.Error = cmp.Or(d.Error, stopped); d.Error == nil && d.foresees(r.Run.Error) {
 		d.Error = r.Run.Error
 	}
+	d.dropHidden()
 	d.Error = d.allowForUndecided(d.Error)
 	for i := range d.Stages {
 		d.finishStage(&d.Stages[i], r, seen)
@@ -182,6 +199,11 @@ func (d *draft) finish(r *ledger.Records, seen *choose.Facts, stopped *record.Er
 		}
 	}
 	return d.Plan
+}
+
+// foresees reports whether the error with which the simulated run has ended, if any, is news about what is to come.
+func (d *draft) foresees(err *record.Error) bool {
+	return err != nil && !d.ending && err.Code != record.CodeNodesFailed && (d.RunID == "" || err.Code != record.CodeNodesLeft)
 }
 
 func (d *draft) finishStage(stage *record.PlanStage, r *ledger.Records, seen *choose.Facts) {
@@ -205,7 +227,7 @@ func (d *draft) finishStage(stage *record.PlanStage, r *ledger.Records, seen *ch
 		}
 	}
 	stage.Stops = failures > stage.MaxFailures && stage.OnFailure != string(playbook.FailureContinue)
-	if rec := r.StageRecord(stage.Name, stage.Pass, 1); rec != nil {
+	if rec := r.StageRecord(stage.Name, stage.Pass, max(1, stage.PassNumber)); rec != nil {
 		stage.Error = d.allowForUndecided(rec.Error)
 	}
 }

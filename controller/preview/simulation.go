@@ -44,17 +44,27 @@ type Simulation struct {
 // Cluster is the document of the run's cluster, or nil.
 func New(create *record.Commit, spec *playbook.Spec, cluster *playbook.Cluster, known []record.Node, grace time.Duration) (*Simulation, error) {
 	run, config := create.Run, policy.Config{Grace: grace, Simulated: true, Cluster: assumedCluster(cluster)}
-	assumed := assumedSpec(spec, cluster != nil && cluster.MaxUnavailable != nil && !run.OverrideLimit)
+	assumed := assumedSpec(spec, limits(cluster, &run))
 	s := &Simulation{facts: choose.NewFacts(0, known), now: run.CreatedTS, locked: map[string]bool{}}
-	s.draft = newDraft(describe(run, spec, cluster, s.facts), spec)
+	s.draft = newDraft(describe(run, spec, cluster, s.facts, horizon{}), spec)
 	run.State, run.Where, run.Waiting, run.ApprovalUntil, run.Stages = record.RunPending, "", nil, nil, policy.NewStages(assumed)
 	var err error
 	if s.engine, err = policy.Load(config, run, assumed, create.Nodes, known); err != nil {
 		return nil, err
 	}
-	s.take(s.engine.Resume(s.now))
-	s.apply(policy.Members{Complete: true, Present: slices.DeleteFunc(slices.Clone(known), func(n record.Node) bool { return !n.Present })}, policy.Admit{})
+	s.begin(known)
 	return s, nil
+}
+
+func (s *Simulation) begin(known []record.Node) {
+	s.take(s.engine.Resume(s.now))
+	members := policy.Members{Complete: true, Present: slices.DeleteFunc(slices.Clone(known), func(n record.Node) bool { return !n.Present })}
+	s.apply(append([]policy.Input{members, policy.Admit{}}, s.answers()...)...)
+}
+
+// limits reports whether the cluster has a max_unavailable for a run.
+func limits(cluster *playbook.Cluster, run *record.Run) bool {
+	return cluster != nil && cluster.MaxUnavailable != nil && !run.OverrideLimit
 }
 
 // assumedCluster returns the document that a simulation runs with. It has only what shapes batches.
@@ -74,18 +84,19 @@ func assumedCluster(cluster *playbook.Cluster) *playbook.Cluster {
 func assumedSpec(spec *playbook.Spec, limited bool) *playbook.Spec {
 	assumed := &playbook.Spec{Defaults: spec.Defaults, Membership: spec.Membership, Together: spec.Together}
 	for i := range spec.Stages {
-		if stage := &spec.Stages[i]; len(targetsAtRunTime(stage)) == 0 {
-			assumed.Stages = append(assumed.Stages, assumedStage(stage, spec.Defaults, limited && choose.Ruled(stage)))
+		if stage := &spec.Stages[i]; len(horizon{}.hiddenTargets(stage)) == 0 {
+			assumed.Stages = append(assumed.Stages, assumedStage(stage, spec.Defaults, limited && choose.Ruled(stage), horizon{}))
 		}
 	}
 	return assumed
 }
 
 // assumedStage returns the stage that a simulation runs. It has only the keys that shape batches, and none that can hold or fail a run.
-func assumedStage(s *playbook.Stage, defaults int, limited bool) playbook.Stage {
+func assumedStage(s *playbook.Stage, defaults int, limited bool, h horizon) playbook.Stage {
 	stage := playbook.Stage{
-		Name: s.Name, Always: s.Always, Targets: s.Targets, AllowEmpty: s.AllowEmpty, Groups: s.Groups, Pick: s.Pick, OrderBy: knownNow(s.OrderBy),
+		Name: s.Name, Always: s.Always, Targets: s.Targets, AllowEmpty: s.AllowEmpty, Groups: s.Groups, Pick: s.Pick, OrderBy: h.known(s.OrderBy),
 		Batch: s.Batch, BatchPause: s.BatchPause, MinHealthyCopies: s.MinHealthyCopies, MaxFailures: s.MaxFailures, OnFailure: playbook.FailureContinue,
+		Steps: assumedSteps(s.Steps, h),
 	}
 	if s.Guard != nil { // it always holds, but still makes groups share their facts
 		stage.Guard = &playbook.Guard{Check: &playbook.Check{}}
@@ -99,19 +110,16 @@ func assumedStage(s *playbook.Stage, defaults int, limited bool) playbook.Stage 
 	case health != nil && health.Check == nil:
 		stage.Health = health
 	}
-	for _, step := range s.Steps { // a wait becomes an action without a kind, so the plan lists it for each node
-		args, _ := step.Args.Known()
-		stage.Steps = append(stage.Steps, playbook.Step{Name: step.Name, Action: step.Action, Args: args, When: knownNow(step.When), Timeout: step.Timeout})
-	}
 	return stage
 }
 
-// knownNow returns nil for an expression whose value is known only at run time.
-func knownNow(expr *playbook.Expr) *playbook.Expr {
-	if expr.KnownAtRunTime() {
-		return nil
+// assumedSteps returns the steps that a simulation runs. A wait becomes an action without a kind, so the plan lists it for each node.
+func assumedSteps(steps []playbook.Step, h horizon) (assumed []playbook.Step) {
+	for _, step := range steps {
+		args, _ := h.args(step.Args)
+		assumed = append(assumed, playbook.Step{Name: step.Name, Action: step.Action, Args: args, When: h.known(step.When), Timeout: step.Timeout})
 	}
-	return expr
+	return assumed
 }
 
 // Step advances the simulation. It returns false at the end.

@@ -84,7 +84,8 @@ func (s *Store) RunNodes(ctx context.Context, runID string, states []record.Node
 
 // headOfNode is the projection for RunNodeHeads.
 var headOfNode = bson.D{{Key: "_id", Value: 0}, {Key: "node", Value: 1}, {Key: "state", Value: 1}, {Key: "stages.name", Value: 1},
-	{Key: "stages.pass", Value: 1}, {Key: "stages.pass_number", Value: 1}, {Key: "stages.group", Value: 1}, {Key: "stages.batch", Value: 1}}
+	{Key: "stages.pass", Value: 1}, {Key: "stages.pass_number", Value: 1}, {Key: "stages.group", Value: 1}, {Key: "stages.batch", Value: 1},
+	{Key: "stages.state", Value: 1}}
 
 // RunNodeHeads implements store.Store.
 func (s *Store) RunNodeHeads(ctx context.Context, runID string) ([]record.RunNode, error) {
@@ -140,7 +141,7 @@ func headOf(raw bson.Raw) record.RunNode {
 	for _, value := range values {
 		if stage, ok := value.DocumentOK(); ok {
 			node.Stages = append(node.Stages, record.NodeStage{Name: text(stage, "name"), Pass: record.PassKind(text(stage, "pass")),
-				PassNumber: number(stage, "pass_number"), Group: text(stage, "group"), Batch: number(stage, "batch")})
+				PassNumber: number(stage, "pass_number"), Group: text(stage, "group"), Batch: number(stage, "batch"), State: record.NodeStageState(text(stage, "state"))})
 		}
 	}
 	return node

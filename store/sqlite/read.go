@@ -84,17 +84,18 @@ func (s *Store) RunNodeHeads(ctx context.Context, runID string) ([]record.RunNod
 		node := record.RunNode{Node: name.String, State: record.NodeState(state.String)}
 		if stages.Valid {
 			var batches []struct {
-				Name       string          `json:"name"`
-				Pass       record.PassKind `json:"pass"`
-				PassNumber int             `json:"pass_number"`
-				Group      string          `json:"group"`
-				Batch      int             `json:"batch"`
+				Name       string                `json:"name"`
+				Pass       record.PassKind       `json:"pass"`
+				PassNumber int                   `json:"pass_number"`
+				Group      string                `json:"group"`
+				Batch      int                   `json:"batch"`
+				State      record.NodeStageState `json:"state"`
 			}
 			if err := json.Unmarshal([]byte(stages.String), &batches); err != nil {
 				return err
 			}
 			for _, b := range batches {
-				node.Stages = append(node.Stages, record.NodeStage{Name: b.Name, Pass: b.Pass, PassNumber: b.PassNumber, Group: b.Group, Batch: b.Batch})
+				node.Stages = append(node.Stages, record.NodeStage{Name: b.Name, Pass: b.Pass, PassNumber: b.PassNumber, Group: b.Group, Batch: b.Batch, State: b.State})
 			}
 		}
 		nodes = append(nodes, node)

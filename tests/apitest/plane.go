@@ -328,6 +328,15 @@ func (p *Plane) Plan(_ context.Context, request record.Request, start record.Run
 	return p.planned, p.failure
 }
 
+// PlanRun is the answer to Planned, for a run.
+func (p *Plane) PlanRun(_ context.Context, runID string, _ bool) (record.Plan, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	plan := p.planned
+	plan.RunID = runID
+	return plan, p.failure
+}
+
 // Start makes a run with a record per node and one event.
 func (p *Plane) Start(ctx context.Context, request record.Request, start record.RunRequest) (record.Run, error) {
 	p.mu.Lock()

@@ -115,7 +115,7 @@ func (m *Memory) RunNodeHeads(ctx context.Context, runID string) ([]record.RunNo
 func headOfNode(n record.RunNode) record.RunNode {
 	head := record.RunNode{Node: n.Node, State: n.State}
 	for _, st := range n.Stages {
-		head.Stages = append(head.Stages, record.NodeStage{Name: st.Name, Pass: st.Pass, PassNumber: st.PassNumber, Group: st.Group, Batch: st.Batch})
+		head.Stages = append(head.Stages, record.NodeStage{Name: st.Name, Pass: st.Pass, PassNumber: st.PassNumber, Group: st.Group, Batch: st.Batch, State: st.State})
 	}
 	return head
 }

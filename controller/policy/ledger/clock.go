@@ -86,8 +86,24 @@ func (l *Ledger) KeepTime() {
 			*s.since, *s.spentMS, l.next.run = since, spent, true
 		}
 	}
-	if l.Due(l.NextHeartbeat()) {
+	if l.timeHolds(); l.Due(l.NextHeartbeat()) {
 		l.next.run = true
+	}
+}
+
+// timeHolds measures how long the open stage stands still. The rest of its time tells people how long its further batches will take.
+func (l *Ledger) timeHolds() {
+	if l.Ended() || !l.StageOpen() {
+		return
+	}
+	w := l.Run.Waiting
+	held := l.Run.State == record.RunPaused || (ByCalendar(w) || w != nil && w.For == record.WaitGuard) && !l.BatchOpen()
+	switch since := l.Stage().HeldSince; {
+	case held && since == nil:
+		l.changeStage().HeldSince = new(l.Now)
+	case !held && since != nil:
+		st := l.changeStage()
+		st.HeldMS, st.HeldSince = st.HeldMS+max(0, l.Now.Sub(*since).Milliseconds()), nil
 	}
 }
 

@@ -211,6 +211,7 @@ func fold(st *record.RunStage, later record.RunStage) {
 	st.StartTS = cmp.Or(st.StartTS, later.StartTS)
 	st.Approved = st.Approved || later.Approved
 	st.Total += later.Total
+	st.Resolved += later.Resolved
 	st.Batch += later.Batch
 	st.Batches += later.Batches
 	st.AcceptedFailures = max(st.AcceptedFailures, later.AcceptedFailures)

@@ -234,6 +234,6 @@ func (l *Ledger) endStage(st *record.RunStage, state record.StageState) {
 	for i := range st.Groups {
 		l.endBatch(st.Name, &st.Groups[i], state)
 	}
-	st.State, st.Waiting, st.EndTS = state, nil, new(l.Now)
+	st.State, st.Waiting, st.EndTS, st.HeldSince = state, nil, new(l.Now), nil
 	l.AddEvent(record.Event{Type: record.EventStageFinished, Stage: st.Name, Data: l.WithPass(record.Document{"state": string(state)})})
 }

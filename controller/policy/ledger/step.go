@@ -63,6 +63,9 @@ func (l *Ledger) AcceptEntry(n *Node, entry *record.NodeStage, step int, cause *
 		state = record.NodeStageNotReached
 	}
 	entry.Step, entry.FailedAttempts, entry.Interrupted, entry.Well = step, 0, nil, false
+	if st := l.StageRecord(entry.Name, entry.Pass, entry.PassNumber); st != nil {
+		st.Resolved++
+	}
 	l.SetEntry(n, entry, state, cause)
 }
 

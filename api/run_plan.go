@@ -1,0 +1,153 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+	"golang.org/x/sync/singleflight"
+
+	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+const (
+	// briefNodes is how many nodes of each stage keep their steps in a brief plan.
+	briefNodes = 1000
+	// A plan that took longer than cheapPlan is given to further readers for planReuse times as long as it took.
+	// Those who watch a large run thus get a small share of a processor, however many they are.
+	cheapPlan = 100 * time.Millisecond
+	planReuse = 10
+	// maxKeptPlans bounds how many plans are kept for that.
+	maxKeptPlans = 4
+)
+
+func (s *server) registerRunPlan() {
+	s.runPlans.known, s.runPlans.fresh = make(places, 1), make(places, maxPlans)
+	register(s, onLeader(huma.Operation{OperationID: "plan-run", Method: http.MethodPost, Path: "/runs/{id}/plan",
+		Summary: "Plan the rest of a run: what it will still do, and what has changed since its request. Nothing is changed"}),
+		onRun(s, access.Read, func(in *runPlanInput) string { return in.ID }), s.planRun)
+}
+
+type runPlanInput struct {
+	ID   string `path:"id"`
+	Body *struct {
+		Fresh bool `json:"fresh,omitempty" doc:"Ask all agents first. It needs the right to approve or to start the run."`
+		Brief bool `json:"brief,omitempty" doc:"Only the first 1,000 nodes of each stage have their steps."`
+	} `nameHint:"RunPlanRequest"`
+}
+
+func (s *server) planRun(ctx context.Context, in *runPlanInput) (*oneOutput[record.Plan], error) {
+	run, err := s.readRun(ctx, in.ID)
+	if err != nil {
+		return nil, noRun(in.ID, err)
+	}
+	fresh := in.Body != nil && in.Body.Fresh
+	if fresh && s.allow(ctx, access.Start, targetOf(&run)) != nil {
+		if err := s.allow(ctx, access.Approve, targetOf(&run)); err != nil {
+			return nil, err
+		}
+	}
+	c, err := s.leading()
+	if err != nil {
+		return nil, err
+	}
+	plan, err := s.runPlans.get(ctx, c, &run, fresh)
+	if err != nil {
+		return nil, noRun(in.ID, fmt.Errorf("plan run %s: %w", in.ID, err))
+	}
+	if in.Body != nil && in.Body.Brief {
+		plan.Stages = briefStages(plan.Stages)
+	}
+	return &oneOutput[record.Plan]{Body: text.ForPlan(plan)}, nil
+}
+
+// briefStages returns stages in which only the first nodes have their steps. It leaves its argument unchanged.
+func briefStages(stages []record.PlanStage) []record.PlanStage {
+	stages = slices.Clone(stages)
+	for i := range stages {
+		batches, seen := slices.Clone(stages[i].Batches), 0
+		for j := range batches {
+			nodes := slices.Clone(batches[j].Nodes)
+			for k := range nodes {
+				if seen++; seen > briefNodes {
+					nodes[k].Steps = []record.PlanNodeStep{}
+				}
+			}
+			batches[j].Nodes = nodes
+		}
+		stages[i].Batches = batches
+	}
+	return stages
+}
+
+// runPlans makes the plans of runs. They have places of their own, so that open pages never hold up the plan of a start or of an approval.
+type runPlans struct {
+	known, fresh places
+	flights      singleflight.Group
+
+	mu   sync.Mutex
+	kept map[string]record.Plan // by position
+}
+
+// positionOf changes when an earlier plan of a run would mislead. Further batches of the open stage do not change it.
+func positionOf(run *record.Run) string {
+	return fmt.Sprint(run.ID, run.State, run.Pass, run.PassNumber, run.StageIndex, run.Outcome, openStage(run) != nil, run.LastCommand)
+}
+
+// get returns the plan of a run. Those who ask at the same time share it, and must not change it.
+func (p *runPlans) get(ctx context.Context, c controller, run *record.Run, fresh bool) (record.Plan, error) {
+	position, room := positionOf(run), p.fresh
+	if !fresh {
+		p.mu.Lock()
+		plan, found := p.kept[position]
+		p.mu.Unlock()
+		if room = p.known; found {
+			return plan, nil
+		}
+	}
+	plan, err, _ := p.flights.Do(fmt.Sprint(position, fresh), func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout) // the first one may leave
+		defer cancel()
+		waiting, stop := context.WithTimeout(ctx, readTimeout)
+		defer stop()
+		if !room.take(waiting) {
+			return nil, errManyPlans
+		}
+		defer room.leave()
+		began := time.Now()
+		plan, err := c.PlanRun(ctx, run.ID, fresh)
+		if took := time.Since(began); err == nil && !fresh && took > cheapPlan {
+			p.keep(position, plan, planReuse*took)
+		}
+		return plan, err
+	})
+	if err != nil {
+		return record.Plan{}, err
+	}
+	return plan.(record.Plan), nil
+}
+
+func (p *runPlans) keep(position string, plan record.Plan, life time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.kept == nil {
+		p.kept = map[string]record.Plan{}
+	}
+	maps.DeleteFunc(p.kept, func(_ string, earlier record.Plan) bool { return earlier.RunID == plan.RunID })
+	if len(p.kept) >= maxKeptPlans {
+		return
+	}
+	p.kept[position] = plan
+	time.AfterFunc(life, func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		delete(p.kept, position)
+	})
+}
