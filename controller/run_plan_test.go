@@ -19,6 +19,7 @@ const afterCanary = `  stages:
       approval: required
       targets: '!(node.id in results.canary.one)'
       batch: 2
+      batch_pause: 24h
       steps: [{name: one, action: agent.replicante.io/test.success, args: {after: '${results.canary.one.size()}'}}]
     - name: last
       targets: 'node.id in results.others.one'

@@ -95,8 +95,8 @@ func assumedSpec(spec *playbook.Spec, limited bool) *playbook.Spec {
 func assumedStage(s *playbook.Stage, defaults int, limited bool, h horizon) playbook.Stage {
 	stage := playbook.Stage{
 		Name: s.Name, Always: s.Always, Targets: s.Targets, AllowEmpty: s.AllowEmpty, Groups: s.Groups, Pick: s.Pick, OrderBy: h.known(s.OrderBy),
-		Batch: s.Batch, BatchPause: s.BatchPause, MinHealthyCopies: s.MinHealthyCopies, MaxFailures: s.MaxFailures, OnFailure: playbook.FailureContinue,
-		Steps: assumedSteps(s.Steps, h),
+		Batch: s.Batch, MinHealthyCopies: s.MinHealthyCopies, MaxFailures: s.MaxFailures, OnFailure: playbook.FailureContinue,
+		Steps: assumedSteps(s.Steps, h), BatchPause: min(s.BatchPause, time.Minute), // a long one would count as endless
 	}
 	if s.Guard != nil { // it always holds, but still makes groups share their facts
 		stage.Guard = &playbook.Guard{Check: &playbook.Check{}}
