@@ -61,7 +61,7 @@ func TestACampaignIsRunFromThePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	in.replictl("apply", "-f", mended)
-	tab.click("Retry…")
+	tab.click("Retry 1 failed")
 	tab.click("Use the latest revision")
 	tab.awaitText("replictl run retry " + id + " --revision latest")
 	tab.click("Retry")

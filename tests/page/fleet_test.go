@@ -95,7 +95,7 @@ func TestThePageShowsAFleetAsReplictlDoes(t *testing.T) {
 	}
 	tab := openTab(t, browser, follower.URL)
 	tab.awaitText("Nothing waits")
-	t.Logf("at the follower, the first grid of %d nodes came after %.0f ms", nodes, tab.visitRun(follower.URL+"/runs/"+run))
+	t.Logf("at the follower, the first grid of %d nodes came after %.0f ms", nodes, tab.visitRun(follower.URL+"/runs/"+run+"?stage=*"))
 
 	tab.await("nodes have been worked on", "document.querySelector('.numbers').innerText.includes('failed')")
 	before := eval[string](tab, "document.querySelector('.currency').innerText")

@@ -28,7 +28,8 @@ func (l *large) head() map[string]any {
 	return map[string]any{
 		"id": largeRun, "cluster": "large", "state": "RUNNING", "term": 1, "seq": done, "created_ts": time.Now(), "start_ts": time.Now(),
 		"playbook": map[string]any{"name": "upgrade", "revision": 1}, "counts": map[string]int{"DONE": done, "PENDING": l.nodes - done},
-		"stages": []any{map[string]any{"name": "upgrade", "pass": "main", "pass_number": 1, "state": "RUNNING", "batch": 1, "batches": 50, "total": l.nodes}},
+		"stages": []any{map[string]any{"name": "upgrade", "pass": "main", "pass_number": 1, "state": "RUNNING", "batch": 1, "batches": 50, "total": l.nodes,
+			"counts": map[string]int{"DONE": done, "PENDING": l.nodes - done}}},
 	}
 }
 

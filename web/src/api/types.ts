@@ -53,6 +53,13 @@ export interface Stage {
   counts?: Counts
   total: number
   groups?: Group[]
+  approved?: boolean
+  accepted_failures?: number
+  /** How many nodes have failed, and were then accepted as done. */
+  resolved?: number
+  /** For how long the stage has stood still, and since when it does so now. */
+  held_ms?: number
+  held_since?: string
   waiting?: Wait
   error?: Fault
   start_ts?: string
@@ -99,7 +106,7 @@ export interface Run {
   counts: Counts
   waiting?: Wait
   unsettled?: number
-  maintenance?: {state: string; since: string; rounds?: number; lost?: string[]}
+  maintenance?: {state: string; since: string; already_on?: boolean; rounds?: number; lost?: string[]}
   /** The run finishes stages that run together, or a batch in maintenance, before it stops. */
   after_together?: boolean
   created_ts: string
@@ -107,6 +114,7 @@ export interface Run {
   start_ts?: string
   end_ts?: string
   finish_ts?: string
+  update_ts?: string
   last_command?: {verb: string; actor?: string; reason?: string; ts: string}
   seq: number
   campaign?: Campaign
@@ -195,6 +203,8 @@ export interface Offer {
   all?: boolean
   /** Of a campaign: the retry uses the latest revisions. */
   latest?: boolean
+  /** The retry takes only the nodes that have failed. */
+  failed?: boolean
   nodes: number
   consequence: string
 }
@@ -212,6 +222,7 @@ export interface PlanStep {
 export interface PlanStage {
   name: string
   pass: string
+  pass_number?: number
   total: number
   approval?: {message?: string}
   guard?: {checks: {name?: string; check: string}[]; holds?: boolean; error?: Fault}

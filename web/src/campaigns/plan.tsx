@@ -27,7 +27,7 @@ export function CampaignPlanView({plan, campaign, children}: {plan: Plan; campai
       <ol class="stages">
         {campaign.stages.map((stage) => (
           <li key={stage.name}>
-            <PlannedStage stage={stage} />
+            <PlannedClusters stage={stage} />
           </li>
         ))}
       </ol>
@@ -50,7 +50,8 @@ function LeftOut({why, clusters = []}: {why: string; clusters: string[] | undefi
   )
 }
 
-function PlannedStage({stage}: {stage: CampaignStage}): JSX.Element {
+/** PlannedClusters is what a stage of a campaign would do. */
+export function PlannedClusters({stage}: {stage: CampaignStage}): JSX.Element {
   return (
     <>
       <h3>

@@ -44,8 +44,6 @@ export class Live {
   /** Grows whenever states have changed. */
   readonly changes = signal(0)
   readonly problem = signal<Problem | undefined>()
-  /** Called with the places of the nodes whose states have changed. */
-  onChange: (places: number[]) => void = () => {}
 
   private names: Promise<Names> | undefined
   private source: EventSource | undefined
@@ -127,10 +125,7 @@ export class Live {
     on('delta', (data: {run?: Run; changes: [number, number][]}) => {
       if (data.run) this.run.value = data.run
       const places = this.nodes.peek()?.apply(data.changes) ?? []
-      if (places.length) {
-        this.onChange(places)
-        this.changes.value++
-      }
+      if (places.length) this.changes.value++
       current(this)
     })
     on('beat', (data: Beat) => {

@@ -1,14 +1,18 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import {read, write} from '../api/client'
-import type {List, Offer, Run} from '../api/types'
+import {write} from '../api/client'
+import type {Offer, Run} from '../api/types'
 import {flagsOf, isVariant, Variant} from '../campaigns/variant'
 import type {Live} from '../data/live'
-import {useLast, useLoaded} from '../data/load'
-import {count, isFinal, placeOf, unitOf} from '../data/runs'
+import {useLast} from '../data/load'
+import {count, isFinal, placeOf, unitOf, unwellStates} from '../data/runs'
 import {Confirm} from '../ui/confirm'
 import {PastLimit} from '../ui/past_limit'
 import {State} from '../ui/state'
+import {Approval} from './approval'
+import {mostChosen, type Choice} from './choice'
+import {shownState} from './figures'
+import {plannedNodes, useAhead, type Ahead} from './plan'
 
 const titles: Record<string, string> = {
   approve: 'Approve',
@@ -19,7 +23,7 @@ const titles: Record<string, string> = {
   cancel: 'Cancel',
 }
 
-export function nameOf(offer: Offer): string {
+function nameOf(offer: Offer): string {
   if (offer.all) return `${titles[offer.verb]} the open runs`
   if (offer.override_limit) return offer.verb === 'retry' ? 'Retry' : 'Go on'
   return offer.kill ? 'Stop and cancel' : (titles[offer.verb] ?? offer.verb)
@@ -32,66 +36,99 @@ const endsSomething = (offer: Offer): boolean => offer.verb === 'cancel' || offe
 const goesOn = (offer: Offer): boolean => ['approve', 'resume', 'retry'].includes(offer.verb)
 
 /** plain is the same command without an override or a variant, if the run takes it. */
-const plain = (offers: Offer[], override: Offer): Offer | undefined => offers.find((offer) => offer.verb === override.verb && !offer.override_limit && !isVariant(offer))
+const plain = (offers: Offer[], override: Offer): Offer | undefined => offers.find((offer) => offer.verb === override.verb && !offer.override_limit && !offer.failed && !isVariant(offer))
 
-/** Commands are those that the run takes now, and that the caller may give: the server says which. */
-export function Commands({live, run}: {live: Live; run: Run}): JSX.Element {
-  const what = [run.id, run.state, run.waiting?.for, run.waiting?.stage, JSON.stringify(run.counts), run.campaign && run.last_command?.ts].join()
-  const offers = useOffers(run.id, what, run.campaign && !isFinal(run) ? 3000 : 0) // they also depend on its children
-  const [chosen, setChosen] = useState<Offer>()
+/** buttonOf is the text of a button. A retry says how many nodes it takes. */
+function buttonOf(offer: Offer, run: Run): string {
+  if (offer.verb !== 'retry' || offer.nodes === 0) return nameOf(offer)
+  const n = offer.nodes.toLocaleString('en')
+  const failed = unwellStates.reduce((sum, state) => sum + (run.counts[state] ?? 0), 0)
+  return offer.failed || offer.nodes === failed || (!isFinal(run) && !run.campaign) ? `Retry ${n} failed` : offer.nodes === 1 ? `Retry 1 ${unitOf(run)}` : `Retry all ${n}`
+}
+
+interface Props {
+  live: Live
+  run: Run
+  offers: Offer[]
+  choice: Choice
+  ahead: Ahead
+}
+
+/** Commands are the buttons for the commands that the server offers. The smaller of two retries comes first. */
+export function Commands({live, run, offers, choice, ahead}: Props): JSX.Element {
+  const [chosen, setChosen] = useState<{offer: Offer; nodes?: string[]}>()
+  const buttons = offers.filter((offer) => !offer.kill && (!(offer.override_limit || isVariant(offer)) || !plain(offers, offer)))
+  const failed = buttons.findIndex((offer) => offer.failed)
+  if (failed > 0) buttons.splice(buttons.findIndex((offer) => offer.verb === 'retry'), 0, ...buttons.splice(failed, 1))
+  const kill = offers.find((offer) => offer.kill)
+  const retryChosen = (): void => {
+    const nodes = [...choice.names].sort(new Intl.Collator('en', {numeric: true}).compare)
+    const consequence = `${count(nodes.length, unitOf(run))} will begin again where each stopped; the others are left as they are${isFinal(run) ? '' : ', and the run continues'}`
+    setChosen({offer: {verb: 'retry', nodes: nodes.length, consequence}, nodes})
+  }
   return (
-    <div class="commands">
-      {offers
-        .filter((offer) => !offer.kill && (!(offer.override_limit || isVariant(offer)) || !plain(offers, offer)))
-        .map((offer, i) => (
-          <button key={offer.verb} type="button" class={endsSomething(offer) ? 'danger' : i === 0 && goesOn(offer) ? 'main' : undefined} onClick={() => setChosen(offer)}>
-            {nameOf(offer)}…
+    <>
+      <div class="commands">
+        {buttons.map((offer, i) => (
+          <button key={offer.verb + offer.failed} type="button" class={endsSomething(offer) ? 'danger' : i === 0 && goesOn(offer) ? 'main' : undefined} onClick={() => setChosen({offer})}>
+            {buttonOf(offer, run)}…
           </button>
         ))}
-      {offers.some((offer) => offer.kill) && !offers.some((offer) => offer.verb === 'cancel' && !offer.kill) && (
-        <button type="button" class="danger" onClick={() => setChosen(offers.find((offer) => offer.kill))}>
-          Stop actions…
-        </button>
+        {kill && !offers.some((offer) => offer.verb === 'cancel' && !offer.kill) && (
+          <button type="button" class="danger" onClick={() => setChosen({offer: kill})}>
+            Stop actions…
+          </button>
+        )}
+      </div>
+      {choice.names.size > 0 && (
+        <div class="run-chosen">
+          <span role="status">
+            {count(choice.names.size, unitOf(run))} chosen{choice.names.size === mostChosen && ', which is the most'}
+          </span>
+          <button type="button" class="main" onClick={retryChosen}>
+            Retry {choice.names.size.toLocaleString('en')} chosen…
+          </button>
+          <button type="button" onClick={choice.clear}>
+            Clear
+          </button>
+        </div>
       )}
-      {chosen && <Command offer={chosen} kill={chosen.kill ? undefined : offers.find((offer) => offer.kill)} past={offers.find((offer) => offer.override_limit && offer.verb === chosen.verb)} variant={offers.find((offer) => isVariant(offer) && offer.verb === chosen.verb)} run={run} live={live} close={() => setChosen(undefined)} />}
-    </div>
+      {chosen && <Command {...chosen} offers={offers} run={run} live={live} ahead={ahead} sent={choice.clear} close={() => setChosen(undefined)} />}
+    </>
   )
 }
 
-/** useOffers keeps the last known offers while the next ones are read, so that buttons stay where they are. */
-function useOffers(id: string, what: string, every: number): Offer[] {
-  const loaded = useLoaded('offers ' + what, () => read<List<Offer>>(`/runs/${encodeURIComponent(id)}/commands`), every)
-  return useLast(loaded.value.value?.items) ?? []
-}
-
-interface CommandProps {
+interface CommandProps extends Omit<Props, 'choice'> {
   offer: Offer
-  kill: Offer | undefined
-  /** The same command, past the limit on nodes that are down. */
-  past: Offer | undefined
-  /** The same command for a campaign, with all or latest. */
-  variant: Offer | undefined
-  run: Run
-  live: Live
+  /** The nodes that the reader has chosen for a retry. */
+  nodes?: string[]
+  sent: () => void
   close: () => void
 }
 
-function Command({offer, kill, past, variant: offered, run, live, close}: CommandProps): JSX.Element {
+const shownNames = 10
+
+function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandProps): JSX.Element {
   const [kills, setKills] = useState(false)
   const [pastLimit, setPastLimit] = useState(false)
   const [varies, setVaries] = useState(false)
-  const variant = useLast(offered) // a choice that was made must not vanish
+  const fresh = useAhead(run, {fresh: true, needed: offer.verb === 'approve'})
+  const kill = offer.kill ? undefined : offers.find((other) => other.kill)
+  const past = offers.find((other) => other.override_limit && other.verb === offer.verb)
+  const variant = useLast(offers.find((other) => isVariant(other) && other.verb === offer.verb)) // a choice that was made must not vanish
   const given = kills && kill ? kill : pastLimit && past ? past : varies && variant ? variant : offer
+  const some = offer.failed || nodes !== undefined // the other offers are for all nodes
+  const concerned = count((some ? offer : given).nodes, unitOf(run))
   return (
     <Confirm
       title={`${titles[offer.verb] ?? offer.verb}${given.stage ? ` stage ${given.stage} of` : ''} ${run.campaign ? 'the campaign ' + run.playbook.name : `${run.playbook.name} on ${run.cluster}`}?`}
       facts={[
         [run.campaign ? 'selects from' : 'cluster', <b>{placeOf(run)}</b>],
-        ['state', <State of={run.state} />],
+        ['state', <State of={shownState(run)} />],
         ...(given.stage ? ([['stage', given.stage]] as [string, string][]) : []),
-        ['concerns', count(given.nodes, unitOf(run))],
+        ['concerns', nodes ? `${concerned}: ${nodes.slice(0, shownNames).join(', ')}${nodes.length > shownNames ? ' …' : ''}` : plannedFor(given, run, fresh.plan ? fresh : ahead) ?? concerned],
       ]}
-      consequence={given.consequence}
+      consequence={some && given.latest ? `the campaign continues with the latest revisions, and new runs do the nodes that are not done in ${concerned}` : given.consequence}
       action={given.kill || given.verb !== 'cancel' ? nameOf(given) : `Cancel the ${run.campaign ? 'campaign' : 'run'}`}
       danger={endsSomething(offer) || given.override_limit}
       reason={given.override_limit ? 'required' : 'optional'}
@@ -100,20 +137,25 @@ function Command({offer, kill, past, variant: offered, run, live, close}: Comman
         offer.verb,
         run.id,
         ...(given.stage ? ['--stage', given.stage] : []),
+        ...(offer.failed ? ['--failed'] : []),
+        ...(nodes ?? []).flatMap((node) => ['--node', node]),
         ...(given.kill ? ['--kill'] : []),
         ...(given.override_limit ? ['--override-limit'] : []),
         ...flagsOf(given),
         ...(reason ? ['--reason', reason] : []),
       ]}
       send={async ({reason, key, waits}) => {
+        const {stage, kill, override_limit, all, latest} = given
         try {
-          await write('POST', `/runs/${run.id}/${offer.verb}`, {stage: given.stage, kill: given.kill, override_limit: given.override_limit, all: given.all, latest: given.latest, reason: reason || undefined}, key, waits)
+          await write('POST', `/runs/${run.id}/${offer.verb}`, {stage, kill, override_limit, all, latest, failed: offer.failed, nodes, reason: reason || undefined}, key, waits)
+          sent()
         } finally {
           void live.look()
         }
       }}
       close={close}
     >
+      {offer.verb === 'approve' && <Approval run={run} live={live} fresh={fresh} known={ahead} />}
       {past && !offer.override_limit && <PastLimit rules={(run.waiting ?? run.error)?.data?.cluster_rule === true} checked={pastLimit} set={setPastLimit} />}
       {variant && !isVariant(offer) && <Variant of={variant} checked={varies} set={setVaries} />}
       {kill && offer.verb === 'cancel' && (
@@ -124,4 +166,11 @@ function Command({offer, kill, past, variant: offered, run, live, close}: Comman
       )}
     </Confirm>
   )
+}
+
+/** plannedFor says how many nodes the approval of a stage concerns, if the plan knows. The server's offer counts all that are left. */
+function plannedFor(offer: Offer, run: Run, {plan}: Ahead): string | undefined {
+  const stage = offer.verb === 'approve' && run.stages.findLast(({name}) => name === offer.stage)
+  const nodes = stage ? plannedNodes(plan, stage) : 0
+  return nodes ? count(nodes, unitOf(run)) : undefined
 }

@@ -6,7 +6,7 @@ const sentences: Record<string, string> = {
   OFF: 'The run does not hold the cluster in maintenance',
   ENTERING: 'The run is entering maintenance',
   ON: 'Maintenance is on',
-  ALREADY_ON: 'Maintenance was already on, so the run will not end it',
+  ALREADY_ON: 'Maintenance was already on before the run, so the run will not end it',
   EXITING: 'The run is exiting maintenance',
   UNSURE: 'Maintenance may be on or off, so the run enters or exits again',
   LEFT_ON: 'Maintenance was left on',
@@ -16,9 +16,10 @@ const sentences: Record<string, string> = {
 export function Maintenance({run}: {run: Run}): JSX.Element | null {
   const m = run.maintenance
   if (!m) return null
+  if (m.state === 'OFF' && m.already_on) return <p class="warning">Maintenance was already on before the run, and the run has left it on. Whoever began it has to end it.</p>
   return (
-    <p class={m.state === 'LEFT_ON' ? 'problem' : m.rounds ? 'warning' : 'soft'}>
-      {sentences[m.state] ?? `Maintenance is ${m.state}`} (since <Time ts={m.since} />).
+    <p class={m.state === 'LEFT_ON' ? 'problem' : m.rounds || m.state === 'ALREADY_ON' ? 'warning' : 'soft'}>
+      {sentences[m.state] ?? `Maintenance is ${m.state}`} ({m.state === 'ALREADY_ON' ? 'seen at' : 'since'} <Time ts={m.since} />).
       {m.lost && ` Went down while it was on: ${m.lost.join(', ')}.`}
       {m.state === 'ON' && run.after_together && run.waiting?.for !== 'together' && ' The run finishes its open batch and exits maintenance before it stops.'}
       {m.state === 'LEFT_ON' && (

@@ -1,30 +1,53 @@
 import type {JSX} from 'preact'
+import type {RunPlan, StageSpec} from '../api/run'
 import type {Run, Stage} from '../api/types'
-import {batches, capital, unitOf} from '../data/runs'
+import {batches, capital, count, total, unitOf} from '../data/runs'
+import {setQuery} from '../router'
+import {batchesText} from '../start/stage'
 import {Bar} from '../ui/progress'
-import {State} from '../ui/state'
+import {Sign, State} from '../ui/state'
 import {Table} from '../ui/table'
 import {Lasting} from '../ui/time'
+import {awaitsApproval, countsOf, failuresOf, hasBegun, keyOf, nameOf} from './figures'
+import {plannedBatches, plannedNodes} from './plan'
 
 const shownGroups = 12
 
-/** Stages are those of the run in their order, with their groups and batches. What is said of the whole run is not repeated. */
-export function Stages({run, said}: {run: Run; said: string}): JSX.Element {
+interface Props {
+  run: Run
+  /** What is said of the whole run is not repeated. */
+  said: string
+  shown: Stage | undefined
+  plan: RunPlan | undefined
+  specOf: (name: string) => StageSpec | undefined
+}
+
+/** Stages are those of the run in their order, with their groups and batches. A click shows the nodes of one. */
+export function Stages({run, said, shown, plan, specOf}: Props): JSX.Element {
+  const nodes = (stage: Stage): JSX.Element | null => {
+    if (!hasBegun(stage)) return null
+    const counts = countsOf(run, stage, specOf(stage.name))
+    return (
+      <>
+        <Bar counts={counts} /> {(counts.DONE ?? 0).toLocaleString('en')} of {total(counts).toLocaleString('en')} done
+      </>
+    )
+  }
   return (
-    <section>
+    <section class="run-stages">
       <h2>Stages</h2>
       <Table
         label="Stages"
         rows={run.stages}
-        id={(stage) => `${stage.pass} ${stage.pass_number} ${stage.name}`}
+        id={keyOf}
+        open={(stage) => setQuery({stage: keyOf(stage), state: undefined})}
+        selected={shown && keyOf(shown)}
         columns={[
-          {name: 'State', cell: (stage) => <State of={stage.state} />},
-          {name: 'Stage', cell: nameOf},
-          run.campaign
-            ? {name: 'Done', cell: (stage) => (stage.total ? `${stage.counts?.DONE ?? 0} of ${stage.total}` : ''), number: true}
-            : {name: 'Batch', cell: (stage) => (stage.batch ? batches(stage).replace('batch ', '') : ''), number: true},
-          {name: 'What it does or waits for', cell: (stage) => <Doing stage={stage} said={said} paused={run.state === 'PAUSED'} />, grows: true},
-          {name: capital(unitOf(run)) + 's', cell: (stage) => <Bar counts={stage.counts ?? {}} />, wide: true},
+          {name: 'State', cell: (stage) => <StageState run={run} stage={stage} />},
+          {name: 'Stage', cell: (stage) => <b>{nameOf(stage)}</b>},
+          {name: 'What it does or waits for', cell: (stage) => <Doing run={run} stage={stage} said={said} plan={plan} spec={specOf(stage.name)} />, grows: true},
+          ...(run.campaign ? [] : [{name: 'Batch', cell: (stage: Stage) => (stage.batch ? batches(stage).replace('batch ', '') : ''), wide: true, number: true}]),
+          {name: capital(unitOf(run)) + 's', cell: nodes},
           {name: 'Took', cell: (stage) => <Lasting from={stage.start_ts} to={stage.end_ts} />, wide: true, number: true},
         ]}
       />
@@ -32,27 +55,49 @@ export function Stages({run, said}: {run: Run; said: string}): JSX.Element {
   )
 }
 
-function nameOf(stage: Stage): string {
-  return stage.pass === 'main' ? stage.name : `${stage.name} (${stage.pass} ${stage.pass_number})`
+/** StageState is green only if nothing has failed in the stage. */
+export function StageState({run, stage}: {run: Run; stage: Stage}): JSX.Element {
+  if (awaitsApproval(stage)) return <State of="PENDING_APPROVE" />
+  if (stage.state === 'RUNNING' && run.state.startsWith('PAUS')) return <State of={run.state} />
+  if (stage.state !== 'DONE' || failuresOf(stage) + (stage.resolved ?? 0) === 0) return <State of={stage.state} />
+  return (
+    <span class="state warn" title="DONE">
+      <Sign state="PENDING_APPROVE" />
+      done with failures
+    </span>
+  )
 }
 
-function Doing({stage, said, paused}: {stage: Stage; said: string; paused: boolean}): JSX.Element {
+function Doing({run, stage, said, plan, spec}: Pick<Props, 'run' | 'said' | 'plan'> & {stage: Stage; spec: StageSpec | undefined}): JSX.Element {
   const why = stage.waiting?.message ?? stage.error?.message
-  const text = why === said ? '' : why
   const groups = (stage.groups ?? []).filter((group) => group.state !== 'IDLE' || group.waiting)
+  const failed = failuresOf(stage)
+  const parts = [
+    why !== said && why,
+    stage.state === 'PENDING' && toCome(run, stage, plan, spec),
+    failed > 0 && (!why || why === said) && `${count(failed, unitOf(run))} failed${stage.accepted_failures ? `, ${stage.accepted_failures} accepted` : stage.state === 'DONE' ? ', which max_failures allows' : ''}`,
+    stage.resolved && `${count(stage.resolved, unitOf(run))} failed, and accepted as done`,
+  ]
   return (
     <>
-      {text}
+      {parts.filter(Boolean).join('; ')}
       {groups.slice(0, shownGroups).map((group) => (
         <div key={group.key}>
           {group.key && <b>{group.key} </b>}
           batch {group.batch}
-          {group.state === 'OPEN' && group.size ? `, ${group.size} ${paused ? 'paused' : 'in work'}` : ''}
-          {group.state === 'CHECKING' ? ', health is checked' : ''}
-          {group.waiting?.message ? `: ${group.waiting.message}` : ''}
+          {group.state === 'OPEN' && group.size ? `, ${group.size} ${run.state === 'PAUSED' ? 'paused' : 'in work'}` : ''}
+          {group.state === 'CHECKING' && run.state !== 'PAUSED' ? ', health is checked' : ''}
+          {group.waiting?.message && group.waiting.message !== said ? `: ${group.waiting.message}` : ''}
         </div>
       ))}
       {groups.length > shownGroups && <div class="soft">and {groups.length - shownGroups} more groups</div>}
     </>
   )
+}
+
+/** toCome says what a stage that has not begun will take. */
+function toCome(run: Run, stage: Stage, plan: RunPlan | undefined, spec: StageSpec | undefined): string {
+  const nodes = plannedNodes(plan, stage)
+  const planned = nodes ? `will take ${count(nodes, unitOf(run))}${run.campaign ? '' : ' in ' + batchesText(plannedBatches(plan, stage).length)}` : ''
+  return ['not begun', planned, spec?.approval && !stage.approved && !awaitsApproval(stage) && 'needs an approval first'].filter(Boolean).join('; ')
 }

@@ -5,20 +5,29 @@ import {useLoaded} from '../data/load'
 import {capital, count, unitOf, unwellStates} from '../data/runs'
 import {State} from '../ui/state'
 import {Table} from '../ui/table'
+import {useBoxes, type Choice} from './choice'
 
 const shown = 100
 
-/** Unwell are the nodes that a person has to look at, and why. */
-export function Unwell({run, open, selected}: {run: Run; open: (node: string) => void; selected: string | undefined}): JSX.Element | null {
-  const number = unwellStates.reduce((sum, state) => sum + (run.counts[state] ?? 0), 0)
-  if (number === 0 && !run.unsettled) return null
-  return <UnwellNodes key={run.id} run={run} number={number} open={open} selected={selected} />
+interface Props {
+  run: Run
+  choice: Choice
+  open: (node: string) => void
+  selected: string | undefined
 }
 
-function UnwellNodes({run, number, open, selected}: {run: Run; number: number; open: (node: string) => void; selected: string | undefined}): JSX.Element {
+/** Unwell are the nodes that a person has to look at, and why. */
+export function Unwell({run, choice, open, selected}: Props): JSX.Element | null {
+  const number = unwellStates.reduce((sum, state) => sum + (run.counts[state] ?? 0), 0)
+  if (number === 0 && !run.unsettled) return null
+  return <UnwellNodes key={run.id} run={run} number={number} choice={choice} open={open} selected={selected} />
+}
+
+function UnwellNodes({run, number, choice, open, selected}: Props & {number: number}): JSX.Element {
   const what = [run.id, run.state, ...unwellStates.map((state) => run.counts[state])].join()
   const nodes = useLoaded(what, () => read<List<RunNode>>(`/runs/${run.id}/nodes`, {state: unwellStates.join(), limit: shown}), 0)
   const rows = nodes.value.value?.items
+  const boxes = useBoxes(run, choice, rows ?? [], (node) => node)
   return (
     <section data-needs>
       <h2>
@@ -32,13 +41,14 @@ function UnwellNodes({run, number, open, selected}: {run: Run; number: number; o
           open={(node) => open(node.node)}
           selected={selected}
           columns={[
+            ...boxes,
             {name: 'State', cell: (node) => <State of={node.state} />},
             {name: capital(unitOf(run)), cell: (node) => <b>{node.node}</b>},
             {name: 'Why', cell: (node) => node.error?.message, grows: true},
           ]}
         />
       )}
-      {number > shown && <p class="soft">and {count(number - shown, 'more ' + unitOf(run))}: choose a state above to see all</p>}
+      {number > shown && <p class="soft">and {count(number - shown, 'more ' + unitOf(run))}: choose a state of the whole run above to see all</p>}
     </section>
   )
 }

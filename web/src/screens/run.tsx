@@ -1,23 +1,31 @@
 import type {JSX} from 'preact'
 import {useLayoutEffect, useMemo} from 'preact/hooks'
+import type {Run} from '../api/types'
 import {Attention} from '../campaigns/children'
 import {CampaignMark} from '../campaigns/mark'
 import {Scope} from '../clusters/links'
 import {Live} from '../data/live'
-import {sentence} from '../data/runs'
+import {placeOf, sentence} from '../data/runs'
 import {Usually} from '../history/usually'
 import {BatchOutput} from '../output/batch'
 import {query, setQuery} from '../router'
 import {About} from '../run/about'
+import {WhatWillHappen} from '../run/ahead'
+import {useChoice} from '../run/choice'
 import {Commands} from '../run/commands'
+import {keyOf, shownState} from '../run/figures'
 import {Happened} from '../run/happened'
 import {Nodes} from '../run/nodes'
 import {NodePanel} from '../run/node_panel'
 import {Notes} from '../run/notes'
+import {useOffers} from '../run/offers'
+import {followedStage, useAhead, useSpecs} from '../run/plan'
+import {Progress, wholeRun} from '../run/progress'
 import {Stages} from '../run/stages'
 import {Unwell} from '../run/unwell'
-import {Bar, Numbers} from '../ui/progress'
+import {Said} from '../ui/said'
 import {State} from '../ui/state'
+import {useSubject} from '../ui/title'
 import type {Screen} from './screen'
 
 function RunScreen({named}: {named: Record<string, string>}): JSX.Element {
@@ -25,9 +33,22 @@ function RunScreen({named}: {named: Record<string, string>}): JSX.Element {
   useLayoutEffect(() => live.start(), [live]) // before the first paint, which takes as long as the server does
   const run = live.run.value
   const problem = live.problem.value
+  if (!run) return problem ? <p class="problem">{problem.message}</p> : <p class="soft">Reading the run…</p>
+  return <Shown key={run.id} live={live} run={run} />
+}
+
+function Shown({live, run}: {live: Live; run: Run}): JSX.Element {
+  const problem = live.problem.value
   const states = query.value.get('state')?.split(',') ?? []
   const node = query.value.get('node') ?? undefined
-  if (!run) return problem ? <p class="problem">{problem.message}</p> : <p class="soft">Reading the run…</p>
+  const offers = useOffers(run)
+  const choice = useChoice(run, offers)
+  const ahead = useAhead(run)
+  const specOf = useSpecs(run.id)
+  useSubject(`${run.playbook.name} on ${placeOf(run)}`)
+  const asked = query.value.get('stage')
+  const pinned = run.stages.find((stage) => keyOf(stage) === asked)
+  const stage = asked === wholeRun ? undefined : (pinned ?? followedStage(run, ahead.plan))
   const open = (name: string): void => setQuery({node: name})
   return (
     <div class={node ? 'run beside' : 'run'}>
@@ -36,21 +57,21 @@ function RunScreen({named}: {named: Record<string, string>}): JSX.Element {
           <h1>
             {run.playbook.name} <span class="soft">on</span> <Scope patterns={[run.cluster]} selector={run.campaign?.selector} /> {run.campaign && <CampaignMark />}
           </h1>
-          <Commands live={live} run={run} />
+          <Commands live={live} run={run} offers={offers} choice={choice} ahead={ahead} />
         </div>
         <p class="sentence">
-          <State of={run.state} /> <span>{sentence(run)}</span>
+          <State of={shownState(run)} /> <span><Said text={sentence(run)} /></span>
         </p>
         <Usually run={run} />
         <Notes run={run} />
-        <Bar counts={run.counts} big />
-        <Numbers counts={run.counts} chosen={states} choose={(chosen) => setQuery({state: chosen.join()})} />
+        <Progress run={run} stage={stage} spec={stage && specOf(stage.name)} plan={ahead.plan} pinned={asked === wholeRun || pinned !== undefined} states={states} />
         {problem && problem.status > 0 && <p class="problem">{problem.message}</p>}
         <Attention run={run} />
-        <Unwell run={run} open={open} selected={node} />
-        <Stages run={run} said={sentence(run)} />
-        <Nodes live={live} run={run} states={states} open={open} selected={node} />
+        <Unwell run={run} choice={choice} open={open} selected={node} />
+        <Stages run={run} said={sentence(run)} shown={stage} plan={ahead.plan} specOf={specOf} />
+        <Nodes live={live} run={run} stage={stage} plan={ahead.plan} choice={choice} states={states} open={open} selected={node} />
         <BatchOutput live={live} run={run} />
+        <WhatWillHappen run={run} ahead={ahead} />
         <Happened run={run} />
         <About run={run} />
       </div>

@@ -1,17 +1,15 @@
 import type {ComponentChildren, JSX} from 'preact'
-import type {Plan, PlanStage, PlanStep} from '../api/types'
+import type {Plan, PlanStep} from '../api/types'
 import {Rules} from '../clusters/rules'
 import {count} from '../data/runs'
 import {Time} from '../ui/time'
+import {batchesText, PlannedStage} from './stage'
 
 /** namesOf are the first names of a list, and how many more there are. */
 function namesOf(names: string[]): string {
   const shown = 5
   return names.slice(0, shown).join(', ') + (names.length > shown ? ` and ${names.length - shown} more` : '')
 }
-
-const shownBatches = 50
-const shownNodes = 30
 
 /** mayWait: nodes are down now that a stage needs, so that it may wait for them, or rules of the cluster may hold it. */
 export function mayWait(plan: Plan): boolean {
@@ -26,23 +24,12 @@ export function touched(plan: Plan): number {
 /** PlanView is what a run would do; children are what to do about it. */
 export function PlanView({plan, children}: {plan: Plan; children: ComponentChildren}): JSX.Element {
   const rules = plan.cluster_rules
-  const warnings = [
-    plan.freeze && `The cluster is frozen by ${plan.freeze.name}${plan.freeze.reason ? ': ' + plan.freeze.reason : ''}.`,
-    plan.windows?.opens_ts && 'No window of the playbook is open now: the first batch waits for the next window.',
-    rules?.windows?.opens_ts && 'No window of the cluster is open now: the first batch waits for the next window.',
-    rules?.guard?.holds === false && `The guard of the cluster does not hold now: ${rules.guard.error?.message}`,
-    plan.error && plan.error.message,
-    ...(plan.warnings ?? []).map((one) => one.message),
-    ...(plan.disabled ?? []).map((one) => `${one.node_id} is disabled${one.disabled_by ? ' by ' + one.disabled_by : ''}${one.reason ? ': ' + one.reason : ''}. The run leaves it out.`),
-    plan.no_probe?.length && `The health of ${namesOf(plan.no_probe)} is not known: there is no probe.`,
-    ...(plan.undecided ?? []).map((one) => `${one.node}${one.stage ? ` in stage ${one.stage}` : ''}: ${one.error.message}`),
-  ].filter(Boolean) as string[]
   const batches = plan.stages.reduce((sum, stage) => sum + stage.batches.length, 0)
   return (
     <section class="plan">
       <div class="title">
         <h2>
-          Plan: {count(touched(plan), 'node')} in {count(batches, 'batch').replace('batchs', 'batches')}
+          Plan: {count(touched(plan), 'node')} in {batchesText(batches)}
         </h2>
         {children}
       </div>
@@ -51,17 +38,7 @@ export function PlanView({plan, children}: {plan: Plan; children: ComponentChild
         {plan.left_out?.length ? ` ${count(plan.left_out.length, 'node')} left out by you.` : ''}
         {plan.untouched?.length ? ` No stage targets ${count(plan.untouched.length, 'node')}.` : ''}
       </p>
-      {plan.behind && (
-        <p class="warning">
-          <a href={'/runs/' + plan.behind}>Another run</a> of the cluster has to end first.
-        </p>
-      )}
-      {warnings.slice(0, 20).map((text) => (
-        <p key={text} class="warning">
-          {text}
-        </p>
-      ))}
-      {warnings.length > 20 && <p class="warning">and {warnings.length - 20} more</p>}
+      <PlanWarnings plan={plan} />
       {rules && (
         <section>
           <h3>
@@ -86,6 +63,37 @@ export function PlanView({plan, children}: {plan: Plan; children: ComponentChild
   )
 }
 
+/** PlanWarnings are what may hold a run, or surprise whoever starts or approves it. */
+export function PlanWarnings({plan}: {plan: Plan}): JSX.Element {
+  const rules = plan.cluster_rules
+  const warnings = [
+    plan.freeze && `The cluster is frozen by ${plan.freeze.name}${plan.freeze.reason ? ': ' + plan.freeze.reason : ''}.`,
+    plan.windows?.opens_ts && 'No window of the playbook is open now: no batch opens before the next window.',
+    rules?.windows?.opens_ts && 'No window of the cluster is open now: no batch opens before the next window.',
+    rules?.guard?.holds === false && `The guard of the cluster does not hold now: ${rules.guard.error?.message}`,
+    plan.error && plan.error.message,
+    ...(plan.warnings ?? []).map((one) => one.message),
+    ...(plan.disabled ?? []).map((one) => `${one.node_id} is disabled${one.disabled_by ? ' by ' + one.disabled_by : ''}${one.reason ? ': ' + one.reason : ''}. The run leaves it out.`),
+    plan.no_probe?.length && `The health of ${namesOf(plan.no_probe)} is not known: there is no probe.`,
+    ...(plan.undecided ?? []).map((one) => `${one.node}${one.stage ? ` in stage ${one.stage}` : ''}: ${one.error.message}`),
+  ].filter(Boolean) as string[]
+  return (
+    <>
+      {plan.behind && (
+        <p class="warning">
+          <a href={'/runs/' + plan.behind}>Another run</a> of the cluster has to end first.
+        </p>
+      )}
+      {warnings.slice(0, 20).map((text) => (
+        <p key={text} class="warning">
+          {text}
+        </p>
+      ))}
+      {warnings.length > 20 && <p class="warning">and {warnings.length - 20} more</p>}
+    </>
+  )
+}
+
 function stepsText(steps: PlanStep[]): string {
   return steps
     .map(({name, action, wait_for, always, lost_after}) => {
@@ -93,42 +101,4 @@ function stepsText(steps: PlanStep[]): string {
       return `${name}${always ? ' (always)' : ''}: ${work}${lost_after ? `; its agent may be silent for ${lost_after}` : ''}`
     })
     .join(' → ')
-}
-
-function PlannedStage({stage}: {stage: PlanStage}): JSX.Element {
-  return (
-    <>
-      <h3>
-        {stage.name}{' '}
-        <span class="soft">
-          {count(stage.total, 'node')}
-          {stage.pass === 'cleanup' && ', whatever happened before'}
-          {stage.approval && ', after an approval'}
-          {stage.default_limit ? `, at most ${stage.default_limit} ${stage.groups?.length ? 'of a group ' : ''}down` : ''}
-          {stage.keeps_copies && ', each shard keeps its copies'}
-          {stage.max_failures > 0 && `, at most ${stage.max_failures} may fail`}
-        </span>
-      </h3>
-      <p class="soft">{stepsText(stage.steps)}</p>
-      {stage.guard?.holds === false && <p class="warning">Its guard does not hold now: {stage.guard.error?.message}</p>}
-      {stage.health?.holds === false && <p class="warning">Its health check does not hold now: {stage.health.error?.message}</p>}
-      {stage.error && <p class="warning">{stage.error.message}</p>}
-      {stage.at_run_time?.length ? <p class="soft">Known at run time: {stage.at_run_time.join(', ')}.</p> : null}
-      <ol class="batches">
-        {stage.batches.slice(0, shownBatches).map((batch) => (
-          <li key={`${batch.group}/${batch.batch}`}>
-            {batch.group && <b>{batch.group} </b>}
-            {batch.nodes.slice(0, shownNodes).map((node) => (
-              <span key={node.node} class="node" title={node.steps.map((step) => `${step.step} ${step.skipped ? 'is skipped' : JSON.stringify(step.args ?? {})}`).join('\n')}>
-                {node.node}
-                {node.role === 'PRIMARY' && <span class="soft"> primary</span>}
-              </span>
-            ))}
-            {batch.nodes.length > shownNodes && <span class="soft">and {batch.nodes.length - shownNodes} more</span>}
-          </li>
-        ))}
-      </ol>
-      {stage.batches.length > shownBatches && <p class="soft">and {stage.batches.length - shownBatches} more batches</p>}
-    </>
-  )
 }

@@ -15,8 +15,8 @@ const maxHeight = 420
 const mostNames = 150
 export const labelHeight = 22
 
-/** cellsFor are as large as fit: with names where there are few, of three pixels where there are 50,000. */
-export function cellsFor(groups: number[], labelled: boolean, width: number): Cells {
+/** cellsFor are as large as fit: with names where there are few, of three pixels where there are 50,000. Longest is the length of the longest name. */
+export function cellsFor(groups: number[], labelled: boolean, width: number, longest = 14): Cells {
   const nodes = groups.reduce((sum, n) => sum + n, 0)
   const lay = (size: number, height: number, names: boolean): Cells => {
     const columns = Math.max(1, Math.floor(width / size))
@@ -28,7 +28,7 @@ export function cellsFor(groups: number[], labelled: boolean, width: number): Ce
     })
     return {width: size, height, columns, gap: names ? 2 : size > 3 ? 1 : 0, names, tops, total}
   }
-  if (nodes <= mostNames) return lay(Math.floor(width / Math.max(1, Math.floor(width / 130))), 26, true)
+  if (nodes <= mostNames) return lay(Math.floor(width / Math.max(1, Math.floor(width / Math.min(240, Math.max(104, 32 + 7.5 * longest))))), 26, true)
   for (let size = 22; size > 3; size--) {
     const cells = lay(size, size, false)
     if (cells.total <= maxHeight) return cells

@@ -1,39 +1,46 @@
 import type {JSX} from 'preact'
 import {useEffect, useMemo, useRef, useState} from 'preact/hooks'
-import type {Live} from '../data/live'
 import type {NodeGroup} from '../data/groups'
+import type {RunNodes} from '../data/nodes'
 import {count} from '../data/runs'
 import {cellAt, cellsFor, labelHeight} from './cells'
 import {fit, inkOf, painter, type Cell} from './paint'
 import {wordsOf} from './state'
 
 interface Props {
-  live: Live
+  nodes: RunNodes
+  /** Changes whenever states of the nodes have changed in place. */
+  version: number
   /** What a cell stands for: node or cluster. */
   unit: string
-  /** The nodes in the order in which they are drawn; labels are drawn where there are several groups. */
+  /** The nodes that are drawn, in their order; labels are drawn where there are several groups. */
   groups: NodeGroup[]
-  /** Nodes that are not chosen are pale. */
-  isChosen: (place: number) => boolean
+  /** Nodes that do not fit are pale. */
+  fits: (place: number) => boolean
   selected: string | undefined
+  marked: ReadonlySet<string>
   open: (node: string) => void
+  /** What a click with Shift does, if anything. */
+  mark: ((place: number) => void) | undefined
 }
 
 /** Of more groups only the order is shown. */
 const mostLabels = 40
 
 /** Grid draws each node as one cell. The table of nodes has the same for who does not see it. */
-export function Grid({live, unit, groups, isChosen, selected, open}: Props): JSX.Element {
+export function Grid({nodes, version, unit, groups, fits, selected, marked, open, mark}: Props): JSX.Element {
   const canvas = useRef<HTMLCanvasElement>(null)
   const [width, setWidth] = useState(0)
   const [over, setOver] = useState<number>()
   const [theme, setTheme] = useState(0)
-  const nodes = live.nodes.value!
+  const drawChanges = useRef(() => {})
+  const places = useMemo(() => groups.flatMap((group) => group.places), [groups])
+  const longest = useMemo(() => places.reduce((most, place) => Math.max(most, nodes.names[place]!.length), 0), [places])
   const sizes = groups.map((group) => group.places.length)
   const labelled = groups.length > 1 && groups.length <= mostLabels
-  const cells = cellsFor(labelled ? sizes : [nodes.names.length], labelled, width || 800)
+  const cells = cellsFor(labelled ? sizes : [places.length], labelled, width || 800, longest)
   const height = cells.total
-  const shown = useMemo(() => (labelled || groups.length === 1 ? groups : [{label: '', places: groups.flatMap((group) => group.places)}]), [groups, labelled])
+  const shown = useMemo(() => (labelled ? groups : [{label: '', places}]), [groups, labelled])
 
   useEffect(() => {
     const box = canvas.current!.parentElement!
@@ -82,31 +89,27 @@ export function Grid({live, unit, groups, isChosen, selected, open}: Props): JSX
     function* cellsOf(places: Iterable<number>): Iterable<Cell> {
       for (const place of places) {
         const name = nodes.names[place]!
-        yield {name, state: nodes.at(place).state, x: xs[place]!, y: ys[place]!, pale: !isChosen(place), selected: name === selected}
+        yield {name, state: nodes.at(place).state, x: xs[place]!, y: ys[place]!, pale: !fits(place), selected: name === selected, marked: marked.has(name)}
       }
     }
-    draw(nodes.names.keys())
+    draw(places)
+    const drawn = nodes.states.slice()
+    drawChanges.current = () => {
+      const changed = places.filter((place) => drawn[place] !== nodes.states[place])
+      drawn.set(nodes.states)
+      if (changed.length) draw(changed)
+    }
+  }, [width, height, shown, nodes, fits, selected, marked, theme])
 
-    // Changes are drawn once a frame, whatever their number.
-    let waiting: number[] = []
-    let frame = 0
-    live.onChange = (places) => {
-      waiting = waiting.concat(places)
-      frame ||= requestAnimationFrame(() => {
-        frame = 0
-        draw(waiting)
-        waiting = []
-      })
-    }
-    return () => {
-      live.onChange = () => {}
-      cancelAnimationFrame(frame)
-    }
-  }, [width, height, shown, nodes, isChosen, selected, theme])
+  // Changes are drawn once a frame, whatever their number.
+  useEffect(() => {
+    const frame = requestAnimationFrame(() => drawChanges.current())
+    return () => cancelAnimationFrame(frame)
+  }, [version])
 
   const under = (event: MouseEvent): number | undefined => {
     const box = canvas.current!.getBoundingClientRect()
-    const found = cellAt(cells, labelled ? sizes : [nodes.names.length], event.clientX - box.left, event.clientY - box.top)
+    const found = cellAt(cells, labelled ? sizes : [places.length], event.clientX - box.left, event.clientY - box.top)
     return found && shown[found[0]]!.places[found[1]]
   }
   return (
@@ -114,16 +117,19 @@ export function Grid({live, unit, groups, isChosen, selected, open}: Props): JSX
       <canvas
         ref={canvas}
         role="img"
-        aria-label={`${count(nodes.names.length, unit)}; the table lists the same ${unit}s`}
+        aria-label={`${count(places.length, unit)}; the table lists the same ${unit}s`}
         style={{height: `${height}px`}}
         onMouseMove={(event) => setOver(under(event))}
         onMouseLeave={() => setOver(undefined)}
+        onMouseDown={(event) => event.shiftKey && event.preventDefault()} // it would select text
         onClick={(event) => {
           const place = under(event)
-          if (place !== undefined) open(nodes.names[place]!)
+          if (place === undefined) return
+          if (mark && event.shiftKey) mark(place)
+          else open(nodes.names[place]!)
         }}
       />
-      <p class="soft">{over === undefined ? `Click a ${unit} to see what was done on it.` : `${nodes.names[over]}: ${wordsOf(nodes.at(over).state)}`}</p>
+      <p class="soft">{over === undefined || over >= nodes.names.length ? `Click a ${unit} to see what was done on it.${mark ? ' Shift-click chooses it for a retry.' : ''}` : `${nodes.names[over]}: ${wordsOf(nodes.at(over).state)}`}</p>
     </div>
   )
 }

@@ -30,6 +30,8 @@ export interface Cell {
   y: number
   pale: boolean
   selected: boolean
+  /** It is chosen for a command. */
+  marked: boolean
 }
 
 type Paint = (cells: Iterable<Cell>) => void
@@ -61,9 +63,10 @@ function pixels(pen: CanvasRenderingContext2D, ink: Ink, cells: Cells, scale: nu
   }
   const byTone = Object.fromEntries(tones.map((tone) => [tone, [pixelOf(ink.colour('--cell-' + tone)), pixelOf(ink.colour('--cell-' + tone), paleness)]]))
   const text = pixelOf(ink.text)
+  const mark = pixelOf(ink.colour('--link'))
   return (drawn) => {
-    for (const {state, x, y, pale, selected} of drawn) {
-      const pixel = selected ? text : byTone[lookOf(state).tone]![pale ? 1 : 0]!
+    for (const {state, x, y, pale, selected, marked} of drawn) {
+      const pixel = selected ? text : marked ? mark : byTone[lookOf(state).tone]![pale ? 1 : 0]!
       const [left, right] = [Math.round(x * scale), Math.round((x + cells.width - cells.gap) * scale)]
       const bottom = Math.round((y + cells.height - cells.gap) * scale)
       for (let line = Math.round(y * scale); line < bottom; line++) data.fill(pixel, line * width + left, line * width + right)
@@ -75,18 +78,19 @@ function pixels(pen: CanvasRenderingContext2D, ink: Ink, cells: Cells, scale: nu
 /** shapes draws cells with the sign of their state, and with names where there is room. */
 function shapes(pen: CanvasRenderingContext2D, ink: Ink, cells: Cells): Paint {
   const back = ink.colour('--back')
+  const mark = ink.colour('--link')
   const fills = Object.fromEntries(tones.map((tone) => [tone, ink.colour('--cell-' + tone + (cells.names ? '-soft' : ''))]))
   const strokes = Object.fromEntries(tones.map((tone) => [tone, cells.names ? ink.colour('--' + tone) : back]))
   const [w, h] = [cells.width - cells.gap, cells.height - cells.gap]
   const size = Math.min(16, h)
   return (drawn) => {
-    for (const {name, state, x, y, pale, selected} of drawn) {
+    for (const {name, state, x, y, pale, selected, marked} of drawn) {
       const {tone, sign} = lookOf(state)
       pen.globalAlpha = 1
       pen.fillStyle = back
       pen.fillRect(x, y, cells.width, cells.height)
-      pen.globalAlpha = pale ? paleness : 1
-      pen.fillStyle = fills[tone]!
+      pen.globalAlpha = pale && !marked ? paleness : 1
+      pen.fillStyle = marked ? mark : fills[tone]!
       pen.fillRect(x, y, w, h)
       if (selected) {
         pen.strokeStyle = ink.text
@@ -96,12 +100,12 @@ function shapes(pen: CanvasRenderingContext2D, ink: Ink, cells: Cells): Paint {
       pen.save()
       pen.translate(cells.names ? x + 4 : x + (w - size) / 2, y + (h - size) / 2)
       pen.scale(size / 16, size / 16)
-      pen.strokeStyle = strokes[tone]!
+      pen.strokeStyle = marked ? back : strokes[tone]!
       pen.lineWidth = 2
       pen.stroke((paths[sign] ??= new Path2D(signs[sign])))
       pen.restore()
       if (cells.names) {
-        pen.fillStyle = ink.text
+        pen.fillStyle = marked ? back : ink.text
         pen.font = ink.font
         pen.textBaseline = 'middle'
         pen.fillText(fit(pen, name, w - 28), x + 24, y + h / 2 + 1)
@@ -111,10 +115,11 @@ function shapes(pen: CanvasRenderingContext2D, ink: Ink, cells: Cells): Paint {
   }
 }
 
-/** fit shortens a text to a width. */
+/** fit shortens a text to a width, in its middle: names often differ only at one of their ends. */
 export function fit(pen: CanvasRenderingContext2D, text: string, width: number): string {
   if (pen.measureText(text).width <= width) return text
   let length = Math.floor((text.length * width) / pen.measureText(text).width)
-  while (length > 1 && pen.measureText(text.slice(0, length) + '…').width > width) length--
-  return text.slice(0, length) + '…'
+  const shortened = (): string => text.slice(0, Math.ceil(length / 2)) + '…' + text.slice(text.length - Math.floor(length / 2))
+  while (length > 1 && pen.measureText(shortened()).width > width) length--
+  return shortened()
 }

@@ -5,7 +5,7 @@ import {lookOf, Sign, wordsOf} from './state'
 
 /** inOrder are the states that nodes are in, with their numbers. */
 function inOrder(counts: Counts): [string, number][] {
-  const place = (state: string): number => nodeStates.indexOf(state)
+  const place = (state: string): number => nodeStates.indexOf(state === 'PAUSED' ? 'RUNNING' : state)
   return Object.entries(counts)
     .filter(([, n]) => n > 0)
     .sort(([a], [b]) => place(b) - place(a)) // done is on the left

@@ -1,0 +1,87 @@
+import type {JSX} from 'preact'
+import type {Changes, RunPlan} from '../api/run'
+import type {Run} from '../api/types'
+import {PlannedClusters} from '../campaigns/plan'
+import {needsApproval, openStage} from '../data/runs'
+import {PlanWarnings} from '../start/plan'
+import {PlannedStage} from '../start/stage'
+import {Sign} from '../ui/state'
+import {Time} from '../ui/time'
+import {keyOf} from './figures'
+import type {Ahead} from './plan'
+
+/** WhatWillHappen is the plan for the rest of a run. */
+export function WhatWillHappen({run, ahead: {plan, problem, request}}: {run: Run; ahead: Ahead}): JSX.Element | null {
+  if (plan ? isEmpty(plan) : !problem && !request) return null
+  return (
+    <section class="run-ahead">
+      <h2>
+        What will happen{' '}
+        {plan && (
+          <span class="soft">
+            if nothing fails, and everything stays as it was at <Time ts={plan.observed_ts} />
+          </span>
+        )}
+      </h2>
+      {request && (
+        <p>
+          <button type="button" onClick={request}>
+            Show the plan
+          </button>
+        </p>
+      )}
+      {problem && !plan && <p class="soft">The plan cannot be made now: {problem.message}</p>}
+      {plan && needsApproval(run) && Boolean(plan.changes?.total) && <ChangeList changes={plan.changes!} />}
+      {plan && <RestOfRun run={run} plan={plan} />}
+    </section>
+  )
+}
+
+const isEmpty = (plan: RunPlan): boolean => plan.stages.length + (plan.campaign?.stages.length ?? 0) === 0
+
+/** RestOfRun has the stages of a run's plan, and what may hold them. */
+export function RestOfRun({run, plan}: {run: Run; plan: RunPlan}): JSX.Element {
+  const open = openStage(run)
+  return (
+    <>
+      <PlanWarnings plan={needsApproval(run) ? plan : {...plan, warnings: [], disabled: [], no_probe: []}} />
+      {plan.stages.map((stage) => (
+        <PlannedStage key={keyOf(stage)} stage={stage} begun={open && keyOf(open) === keyOf(stage)} />
+      ))}
+      {plan.campaign?.stages.map((stage) => (
+        <div key={stage.name} class="planned">
+          <PlannedClusters stage={stage} />
+        </div>
+      ))}
+      {isEmpty(plan) && <p class="empty">No further batch will open.</p>}
+    </>
+  )
+}
+
+const shownChanges = 8
+
+/** ChangeList says what is different from when the run was requested. */
+export function ChangeList({changes: {items, total}}: {changes: Changes}): JSX.Element {
+  const list = (from: number, to?: number): JSX.Element => (
+    <ul>
+      {items.slice(from, to).map(({kind, node, now, message}) => (
+        <li key={kind + node}>
+          <Sign state={kind === 'status' ? now! : kind === 'joined' ? 'ADDED' : 'PENDING_APPROVE'} /> <span>{message}</span>
+        </li>
+      ))}
+    </ul>
+  )
+  return (
+    <div class="warning run-changes">
+      <h3>Changed since the request</h3>
+      {list(0, shownChanges)}
+      {total > shownChanges && (
+        <details>
+          <summary>and {(total - shownChanges).toLocaleString('en')} more</summary>
+          {list(shownChanges)}
+          {total > items.length && <p>Only the first {items.length} are listed.</p>}
+        </details>
+      )}
+    </div>
+  )
+}

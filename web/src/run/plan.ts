@@ -1,0 +1,75 @@
+import {useEffect, useMemo, useState} from 'preact/hooks'
+import {ask, read, type Problem} from '../api/client'
+import type {RunPlan, StageSpec} from '../api/run'
+import type {Run, Stage} from '../api/types'
+import {useLast, useLoaded} from '../data/load'
+import {isFinal, needsApproval, openStage, total} from '../data/runs'
+import {keyOf} from './figures'
+
+/** The plan of a run with more nodes costs the leader seconds. While such a run works, it is read only when somebody asks. */
+const manyNodes = 5000
+const readEvery = 5000
+
+export interface Ahead {
+  /** Without what has begun since it was read. */
+  plan: RunPlan | undefined
+  problem: Problem | undefined
+  /** Set while the plan is read only on request. */
+  request: (() => void) | undefined
+}
+
+/** useAhead follows what a run will still do. With fresh, the leader asks all agents each time. */
+export function useAhead(run: Run, {fresh = false, needed = true} = {}): Ahead {
+  const [requested, setRequested] = useState(false)
+  const large = total(run.counts) > manyNodes
+  const wanted = needed && !isFinal(run) && (!large || requested || fresh || needsApproval(run))
+  const position = [run.id, run.state, run.stages.map((stage) => stage.state), run.last_command?.ts, run.counts.SKIPPED]
+  const loaded = useLoaded(`plan ${wanted} ${position.join()}`, async () => (wanted ? ask<RunPlan>(`/runs/${run.id}/plan`, {fresh, brief: true}) : undefined), 0)
+  useEffect(() => {
+    if (!wanted || (large && loaded.value.value)) return
+    let timer = 0
+    const again = (): void => void (document.hidden ? (timer = window.setTimeout(again, readEvery)) : loaded.again())
+    if (loaded.value.value ?? loaded.problem.value) timer = window.setTimeout(again, fresh ? 3 * readEvery : readEvery)
+    return () => clearTimeout(timer)
+  }, [loaded, loaded.value.value, loaded.problem.value])
+  const last = useLast(loaded.value.value?.stages && loaded.value.value)
+  const opened = run.stages.map((stage) => stage.state + stage.batch).join()
+  const plan = useMemo(() => (wanted && last ? notBegun(last, run) : undefined), [wanted, last, opened])
+  return {plan, problem: loaded.problem.value, request: wanted || isFinal(run) ? undefined : () => setRequested(true)}
+}
+
+/** notBegun returns a plan without the stages that have ended, and the batches that have opened. */
+function notBegun(plan: RunPlan, run: Run): RunPlan {
+  const records = new Map(run.stages.map((stage) => [keyOf(stage), stage]))
+  const stages = plan.stages.flatMap((stage) => {
+    const record = records.get(keyOf(stage))
+    if (!record || record.state === 'PENDING') return [stage]
+    const opened = new Map(record.groups?.map((group) => [group.key ?? '', group.batch]))
+    const batches = stage.batches.filter((batch) => batch.batch > (opened.get(batch.group ?? '') ?? 0))
+    return record.state === 'RUNNING' && batches.length ? [{...stage, approval: undefined, batches}] : []
+  })
+  return {...plan, stages, campaign: plan.campaign && {stages: plan.campaign.stages.filter(({name}) => records.get(name)?.state === 'PENDING')}}
+}
+
+/** plannedBatches are the names in each batch that a stage will still open. A campaign has all its clusters in one. */
+export function plannedBatches(plan: RunPlan | undefined, stage: Stage): {label: string; names: string[]}[] {
+  const clusters = plan?.campaign?.stages.find(({name}) => name === stage.name)?.clusters
+  if (clusters?.length) return [{label: 'planned', names: clusters.map(({cluster}) => cluster)}]
+  const batches = plan?.stages.find((one) => keyOf(one) === keyOf(stage))?.batches ?? []
+  return batches.map(({group, batch, nodes}) => ({label: `${group ? group + ', ' : ''}batch ${batch}, planned`, names: nodes.map(({node}) => node)}))
+}
+
+export const plannedNodes = (plan: RunPlan | undefined, stage: Stage): number => plannedBatches(plan, stage).reduce((sum, {names}) => sum + names.length, 0)
+
+/** followedStage is the stage that runs or, between two stages, the next one. There is none before the run begins and after it has ended. */
+export function followedStage(run: Run, plan: RunPlan | undefined): Stage | undefined {
+  if (isFinal(run) || run.state.startsWith('PENDING')) return undefined
+  const next = run.stages.find((stage) => stage.state === 'PENDING')
+  return openStage(run) ?? (next && plannedBatches(plan, next).length > 0 ? next : undefined)
+}
+
+/** useSpecs returns the stages of the run's playbook, which the live stream leaves out. */
+export function useSpecs(id: string): (name: string) => StageSpec | undefined {
+  const whole = useLoaded('spec ' + id, () => read<{playbook: {spec?: {stages?: StageSpec[]}}}>('/runs/' + id), 0)
+  return (name) => whole.value.value?.playbook.spec?.stages?.find((stage) => stage.name === name)
+}

@@ -1,0 +1,138 @@
+import type {JSX} from 'preact'
+import {useState} from 'preact/hooks'
+import type {PlanStage, PlanStep} from '../api/types'
+import {count} from '../data/runs'
+import {nameOf} from '../run/figures'
+
+type Batch = PlanStage['batches'][number]
+
+/** How many batches, nodes of a batch, and nodes with arguments of their own are shown at first; and how many more with each click. */
+const firstBatches = 48
+const firstNodes = 24
+const shownArgs = 20
+const more = 500
+
+export const batchesText = (n: number): string => (n === 1 ? '1 batch' : `${n.toLocaleString('en')} batches`)
+
+/** PlannedStage is what a stage would do: its commands, and its nodes in batches. Begun is true if other batches of it have opened. */
+export function PlannedStage({stage, begun}: {stage: PlanStage; begun?: boolean}): JSX.Element {
+  const nodes = stage.batches.reduce((sum, batch) => sum + batch.nodes.length, 0)
+  const later = stage.at_run_time?.some((key) => key !== 'order_by')
+  return (
+    <div class="planned">
+      <h3>
+        {nameOf(stage)}{' '}
+        <span class="soft">
+          {later ? 'its nodes are known once the stages before it have run' : nodes ? `${count(nodes, begun ? 'more node' : 'node')} in ${batchesText(stage.batches.length)}` : 'no batch'}
+          {stage.pass === 'cleanup' && ', whatever happened before'}
+          {stage.approval && ', after an approval'}
+          {stage.default_limit ? `, at most ${stage.default_limit} ${stage.groups?.length ? 'of a group ' : ''}down` : ''}
+          {stage.keeps_copies && ', each shard keeps its copies'}
+          {stage.max_failures > 0 && `, at most ${stage.max_failures} may fail`}
+        </span>
+      </h3>
+      {stage.guard?.holds === false && <p class="warning">Its guard does not hold now: {stage.guard.error?.message}</p>}
+      {stage.health?.holds === false && !begun && <p class="warning">Its health check does not hold now: {stage.health.error?.message}</p>}
+      {stage.error && <p class="warning">{stage.error.message}</p>}
+      <ol class="planned-steps" aria-label={'Steps of ' + stage.name}>
+        {stage.steps.map((step) => (
+          <Step key={step.name} step={step} batches={stage.batches} />
+        ))}
+      </ol>
+      {stage.at_run_time?.includes('order_by') && !later && <p class="soft">The order of its nodes is known only at run time.</p>}
+      {stage.batches.length > 0 && <Batches batches={stage.batches} />}
+    </div>
+  )
+}
+
+/** actionName is the name of an action without its namespace, if that is one of the agent's own. */
+const actionName = (action: string): string => action.replace(/^(external\.)?agent\.replicante\.io\//, '')
+
+function argsText(args: unknown): string {
+  return Object.entries(args ?? {}).map(([name, value]) => `${name}=${typeof value === 'string' && /^\S+$/.test(value) ? value : JSON.stringify(value)}`).join(' ')
+}
+
+/** Step is a command with its arguments, and the nodes that take it if not all do. */
+function Step({step, batches}: {step: PlanStep; batches: Batch[]}): JSX.Element {
+  const nodes = batches.flatMap((batch) => batch.nodes)
+  const parts = nodes.flatMap(({node, steps}) => steps.filter((one) => one.step === step.name).map((one) => ({node, ...one})))
+  const taken = parts.filter((part) => !part.skipped)
+  const args = taken.map((part) => argsText(part.args))
+  const differ = args.some((text) => text !== args[0])
+  const complete = nodes.every(({steps}) => steps.length > 0)
+  const only = taken.length === 0 ? 'now on no node' : taken.length <= 3 ? 'now only on ' + taken.map(({node}) => node).join(', ') : `now on ${count(taken.length, 'node')}`
+  const notes = [
+    step.when && 'when ' + step.when,
+    complete && taken.length < parts.length && only,
+    step.wait_for && `${step.action ? 'then ' : ''}waits for ${step.wait_for}`,
+    step.always && 'also after a failure',
+    step.lost_after && `its agent may be silent for ${step.lost_after}`,
+  ]
+  return (
+    <li>
+      <span>{step.name}</span>
+      <div>
+        {step.action && <code title={step.action}>{[actionName(step.action), !differ && args[0]].filter(Boolean).join(' ')}</code>} <span class="soft">{notes.filter(Boolean).join('; ')}</span>
+        {differ && (
+          <details>
+            <summary>
+              <code>{args[0]}</code> <span class="soft">on {taken[0]!.node}; other nodes get other arguments</span>
+            </summary>
+            {taken.slice(0, shownArgs).map(({node}, i) => (
+              <div key={node}>
+                {node}: <code>{args[i]}</code>
+              </div>
+            ))}
+            {taken.length > shownArgs && <div class="soft">and so on</div>}
+          </details>
+        )}
+      </div>
+    </li>
+  )
+}
+
+const isPrimary = (node: Batch['nodes'][number]): boolean => node.role === 'PRIMARY'
+
+/** Batches are in the order in which they open. The last one is always shown: the primary usually is there. */
+function Batches({batches}: {batches: Batch[]}): JSX.Element {
+  const [most, setMost] = useState(firstBatches)
+  const hidden = batches.length - most - 1
+  const item = (batch: Batch): JSX.Element => <BatchItem key={`${batch.group}/${batch.batch}`} batch={batch} />
+  return (
+    <ol class="planned-batches" aria-label="Batches">
+      {(hidden > 0 ? batches.slice(0, most) : batches).map(item)}
+      {hidden > 0 && (
+        <li class="more">
+          <button type="button" class="plain" onClick={() => setMost(most + more)}>
+            and {batchesText(hidden).replace(' ', ' more ')}
+          </button>
+        </li>
+      )}
+      {hidden > 0 && item(batches.at(-1)!)}
+    </ol>
+  )
+}
+
+/** BatchItem names the first nodes of a batch. Of a large one, it names the primaries first. */
+function BatchItem({batch}: {batch: Batch}): JSX.Element {
+  const [most, setMost] = useState(firstNodes)
+  const nodes = batch.nodes.length > firstNodes ? batch.nodes.toSorted((a, b) => Number(isPrimary(b)) - Number(isPrimary(a))) : batch.nodes
+  return (
+    <li>
+      <span class="batch" title={`batch ${batch.batch}, ${count(nodes.length, 'node')}`}>
+        {batch.group && batch.group + ' '}
+        {batch.batch}
+      </span>
+      {nodes.slice(0, most).map((node) => (
+        <span key={node.node} title={node.steps.map((step) => `${step.step} ${step.skipped ? 'is skipped' : argsText(step.args)}`).join('\n')}>
+          {node.node} {isPrimary(node) && <span class="primary">primary</span>}
+        </span>
+      ))}
+      {nodes.length > most && (
+        <button type="button" class="plain" onClick={() => setMost(most + more)}>
+          and {(nodes.length - most).toLocaleString('en')} more
+        </button>
+      )}
+    </li>
+  )
+}
