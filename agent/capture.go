@@ -71,15 +71,23 @@ func (l *commandLog) size() int64 {
 	return info.Size()
 }
 
-// next returns the next chunk, and how many bytes before it were lost.
-func (l *commandLog) next() (chunk []byte, lost int64) {
+// unread returns how many bytes wait to be read.
+func (l *commandLog) unread() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	size := l.size()
+	return size - l.read
+}
+
+// next returns the next chunk, of at most so many bytes, and how many bytes before it were lost.
+func (l *commandLog) next(most int64) (chunk []byte, lost int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	size := l.size()
 	if l.freed > l.read {
 		lost, l.read, l.last = l.freed-l.read, l.freed, nil
 	}
-	chunk = make([]byte, min(size-l.read, captureChunk))
+	chunk = make([]byte, min(size-l.read, most, captureChunk))
 	n, _ := l.file.ReadAt(chunk, l.read)
 	l.read += int64(n)
 	l.last = append(l.last, chunk[max(0, n-lastRead):n]...)
@@ -120,7 +128,8 @@ type capture struct {
 	readSecrets func() secrets
 	readings    []secrets // those at the start, and the latest that had new values
 	hide        mask
-	streams     []*capturedStream
+
+	stdout, stderr capturedStream
 }
 
 type capturedStream struct {
@@ -143,7 +152,7 @@ func (a *Agent) captureLogs(id string, f *files, before secrets) (stop func()) {
 	})
 	if a.outputs != nil {
 		c := &capture{output: a.outputs.create(id), readSecrets: a.readSecrets, readings: []secrets{before}, hide: newMask(before),
-			streams: []*capturedStream{{name: wire.Stdout, log: f.stdout}, {name: wire.Stderr, log: f.stderr}}}
+			stdout: capturedStream{name: wire.Stdout, log: f.stdout}, stderr: capturedStream{name: wire.Stderr, log: f.stderr}}
 		work.Go(func() { c.run(ctx) })
 	}
 	return func() {
@@ -154,31 +163,30 @@ func (a *Agent) captureLogs(id string, f *files, before secrets) (stop func()) {
 
 func (c *capture) run(ctx context.Context) {
 	defer c.output.close()
-	for ctx.Err() == nil {
-		if !c.copy() {
-			retry.Sleep(ctx, captureInterval)
-		}
+	for retry.Sleep(ctx, captureInterval) {
+		c.copy()
 	}
-	// A process that has left the action may write forever.
-	for range 4 * maxUnread / captureChunk {
-		if !c.copy() {
-			break
-		}
-	}
+	c.copy()
 	c.updateMask()
-	for _, s := range c.streams {
+	for _, s := range []*capturedStream{&c.stdout, &c.stderr} {
 		c.output.write(s.name, validText(append(s.half, s.masker.close(c.hide)...)))
 	}
 }
 
-// copy copies a chunk of each log, and reports whether more may be waiting.
-func (c *capture) copy() (more bool) {
-	for _, s := range c.streams {
-		chunk, lost := s.log.next()
+// copy copies what the logs have now. An error message never comes before the standard output that was written before it.
+func (c *capture) copy() {
+	stderr := c.stderr.log.unread()
+	c.copyStream(&c.stdout, c.stdout.log.unread())
+	c.copyStream(&c.stderr, stderr)
+}
+
+func (c *capture) copyStream(s *capturedStream, left int64) {
+	for left > 0 {
+		chunk, lost := s.log.next(left)
 		if len(chunk) == 0 && lost == 0 {
-			continue
+			return
 		}
-		more = more || len(chunk) == captureChunk
+		left -= lost + int64(len(chunk))
 		c.updateMask()
 		if lost > 0 {
 			c.output.skip(lost + int64(len(s.masker.held)+len(s.half)))
@@ -192,7 +200,6 @@ func (c *capture) copy() (more bool) {
 		whole, s.half = splitHalfCharacter(slices.Concat(s.half, s.masker.write(c.hide, chunk)))
 		c.output.write(s.name, validText(whole))
 	}
-	return more
 }
 
 // updateMask reads the secrets again, as the command may have changed one. If it has printed the new value before, the output so far is
