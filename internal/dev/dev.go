@@ -106,11 +106,13 @@ func Run(ctx context.Context, c Config) (err error) {
 	if err != nil {
 		return err
 	}
-	agents, err := c.agentClient(core)
-	if err != nil {
-		return err
+	var agents *agentclient.Client // nil: that of the replica, which also reaches agents without a port
+	if c.Etcd != "" {
+		if agents, err = c.agentClient(core); err != nil {
+			return err
+		}
+		defer agents.Close()
 	}
-	defer agents.Close()
 
 	// The replica ends first, with everything it needs still there.
 	work, working := errgroup.WithContext(context.WithoutCancel(ctx))
@@ -153,9 +155,7 @@ func (c Config) startEtcd(ctx context.Context, tls config.TLS) (*embedded.Etcd, 
 
 // agentClient calls agents. Those of other processes that register in etcd may have no certificates.
 func (c Config) agentClient(core config.Core) (*agentclient.Client, error) {
-	if c.Etcd != "" {
-		core.TLS.Mode = config.TLSOptional
-	}
+	core.TLS.Mode = config.TLSOptional
 	credentials, err := replica.NewCredentials(core, c.Log)
 	if err != nil {
 		return nil, err
