@@ -1,0 +1,186 @@
+package page_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/browser"
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+)
+
+// outputPlaybook has one batch. Its nodes with a real agent run upgradeScript, and the others count.
+const outputPlaybook = `apiVersion: replicante.io/v1
+kind: Playbook
+metadata: {name: upgrade}
+spec:
+  stages:
+    - name: upgrade
+      batch: 100%
+      max_unavailable: 100%
+      health: none
+      steps:
+        - {name: count, action: agent.replicante.io/test.loop, args: {count: 3, delay: 10ms}}
+        - {name: upgrade, action: external.agent.replicante.io/upgrade, when: 'node.id.startsWith("db-17")', args: {password: "${secret('admin')}"}}
+`
+
+// upgradeScript waits for the files that the test makes in its directory.
+const upgradeScript = `await() { until [ -e "$(dirname "$0")/$1" ]; do sleep 0.02; done; }
+echo "logging in with $REPLICANTE_ARG_PASSWORD"
+await more
+seq -f 'unpacking file %g' 3000
+printf '\033[32m%0300d\033[0m\n' 7
+echo 'warning: the disk is nearly full' >&2
+await fail
+echo 'no space left on device' >&2
+exit 3
+`
+
+// startUpgradeAgent starts a repliagent without a port for a node of the cluster demo, with its files in dir. stop ends it.
+func startUpgradeAgent(t *testing.T, in *installation, node, dir string) (stop func()) {
+	t.Helper()
+	issue := exec.Command(program(t, "replicore"), "ca", "issue", "demo/"+node, "--node", "--host", "127.0.0.1", "--dir", filepath.Join(in.home, "data", "ca"), "--out", dir)
+	if out, err := issue.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	config := fmt.Sprintf("node: {id: %s, cluster: demo}\napi: {listen: none}\nreplicas: ['%s']\ndata_dir: %[3]s/data\n"+
+		"tls: {cert_file: %[3]s/demo-%[1]s.crt, key_file: %[3]s/demo-%[1]s.key, ca_file: %[3]s/ca.crt}\n"+
+		"actions: {upgrade: {command: [sh, %[3]s/upgrade.sh]}}\nsecrets: {admin: {file: %[3]s/admin}}\n", node, in.url(""), dir)
+	for name, text := range map[string]string{"agent.yaml": config, "upgrade.sh": upgradeScript, "admin": "swordfish"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	agent, log := exec.Command(program(t, "repliagent"), "--config", filepath.Join(dir, "agent.yaml")), &output{}
+	agent.Stderr = log
+	if err := agent.Start(); err != nil {
+		t.Fatal(err)
+	}
+	stop = func() {
+		_ = agent.Process.Signal(syscall.SIGTERM)
+		_ = agent.Wait()
+	}
+	t.Cleanup(stop)
+	for end := time.Now().Add(patience); !strings.Contains(in.replictl("node", "list"), node); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("the agent does not register:\n%s", log)
+		}
+	}
+	return stop
+}
+
+// clickFirstCell opens the first node of the grid.
+func clickFirstCell(tab *tab) {
+	tab.t.Helper()
+	tab.clicks++
+	tab.await("the nodes are drawn", "document.querySelector('.grid canvas').width > 300")
+	for end := time.Now().Add(patience); !eval[bool](tab, "location.search.includes('node=db-17')") && time.Now().Before(end); { // the grid may move just then
+		at := eval[[]float64](tab, `(() => { const e = document.querySelector('.grid canvas'); e.scrollIntoView({block: 'center'})
+			const r = e.getBoundingClientRect(); return [r.left + 20, r.top + 10] })()`)
+		tab.do(chromedp.MouseClickXY(at[0], at[1]))
+	}
+}
+
+// TestAnOperatorSeesWhyANodeFailsWhileItsCommandRuns: in two clicks; then the output is searched, wrapped, downloaded and seen beside that
+// of its batch.
+func TestAnOperatorSeesWhyANodeFailsWhileItsCommandRuns(t *testing.T) {
+	dir, node := t.TempDir(), longName("db-17")
+	in := install(t)
+	stopAgent := startUpgradeAgent(t, in, node, dir)
+	write := func(name, text string) string {
+		path := filepath.Join(dir, name)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	in.replictl("apply", "-f", write("playbook.yaml", outputPlaybook))
+	run := runOf(t, in.replictl("run", "start", "upgrade", "-o", "json")).ID
+	tab := openTab(t, openBrowser(t), in.link())
+	tab.size(1440, 900)
+	shoot := func(name string) {
+		if shots := os.Getenv("OUTPUT_SHOTS"); shots != "" {
+			tab.shoot(filepath.Join(shots, name+".png"))
+		}
+	}
+	const box = "document.querySelector('aside details[open] .output')"
+	shows := func(text string) {
+		t.Helper()
+		tab.await("the panel shows "+text, box+".textContent.includes("+quote(text)+")")
+	}
+	inSight := func(element string) string {
+		return "((box, e) => e.bottom <= box.bottom && e.bottom > box.top)(" + box + ".getBoundingClientRect(), " + element + ".getBoundingClientRect())"
+	}
+
+	tab.inClicks(2, func() {
+		tab.click("upgrade")
+		clickFirstCell(tab)
+		shows("logging in with ***")
+	})
+	write("more", "")
+	shows("0007\nwarning: the disk is nearly full")
+	tab.await("the last line is in sight", inSight(box+".lastElementChild"))
+	shoot("panel")
+	tab.checkWidths("the panel with output")
+
+	tab.clickOn("the search", "document.querySelector('aside [type=search]')")
+	tab.press("FILE 123")
+	tab.awaitText("1 of 11")
+	tab.await("the first match is in sight", inSight(box+".querySelector('mark.present')"))
+	tab.press(kb.Enter)
+	tab.awaitText("2 of 11")
+	tab.await("the second match is in sight", inSight(box+".querySelector('mark.present')"))
+	shoot("search")
+	tab.checkWithAxe("the panel with output")
+	tab.press(kb.Escape)
+	tab.click("Follow")
+	tab.click("Wrap")
+	tab.await("the long line is not broken", box+".scrollWidth > 2000")
+	tab.click("Wrap")
+	tab.await("the long line is broken", box+".scrollWidth === "+box+".clientWidth")
+
+	tab.click("Output of its batch")
+	const columns = "[...document.querySelectorAll('.output-columns .output')]"
+	tab.awaitText("nodes 1–8 of 13")
+	tab.await("each node has its column", columns+".filter((e) => e.textContent.includes('count 3 of 3')).length === 8")
+	write("fail", "")
+	tab.await("the column is live", columns+"[0].textContent.includes('failed: exit code 3')")
+	shoot("batch")
+	tab.checkWidths("the output of a batch")
+	tab.dark(true)
+	tab.checkWithAxe("the output of a batch")
+	tab.click("Next")
+	tab.await("the other nodes have their columns", columns+".filter((e) => e.textContent.includes('count 3 of 3')).length === 5")
+	shoot("batch-dark")
+	tab.click("Hide output")
+
+	tab.visit(in.url("/runs/" + run + "?node=" + node))
+	shows("no space left on device")
+	downloads := t.TempDir()
+	if _, err := chromedp.Call(tab.ctx, browser.SetDownloadBehavior, browser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: downloads}); err != nil {
+		t.Fatal(err)
+	}
+	tab.click("Download")
+	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+		saved, _ := os.ReadFile(filepath.Join(downloads, node+"-upgrade-upgrade-1.log"))
+		if text := string(saved); strings.HasPrefix(text, "logging in with ***\n") && strings.HasSuffix(text, "no space left on device\n") {
+			break
+		}
+		if time.Now().After(end) {
+			t.Fatalf("the download has %d bytes", len(saved))
+		}
+	}
+
+	stopAgent()
+	tab.visit(in.url("/runs/" + run + "?node=" + node))
+	shows("this is what the run has stored")
+	shows("no space left on device")
+	tab.size(390, 800)
+	shoot("phone")
+}
