@@ -136,6 +136,7 @@ probe: {command: [/bin/info]}
 		DataDir: "/var/lib/replicante-agent",
 		Actions: map[string]config.Command{"Restart.Redis": {Command: []string{"/bin/restart", "--fast"}, Timeout: time.Minute}},
 		Secrets: map[string]config.Secret{"Admin.PW": {File: "/etc/replicante/admin.pw"}, "root": {Env: "ROOT_PW"}, "ca": {Credential: "ca"}},
+		Output:  config.Output{MaxSize: "256MiB", TTL: 24 * time.Hour},
 		Probe:   &config.Probe{Command: []string{"/bin/info"}, Interval: 5 * time.Second, Timeout: 10 * time.Second},
 		Log:     config.Log{Level: "info", Format: "text"},
 	}
