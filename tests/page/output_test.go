@@ -179,7 +179,7 @@ func TestAnOperatorSeesWhyANodeFailsWhileItsCommandRuns(t *testing.T) {
 
 	stopAgent()
 	tab.visit(in.url("/runs/" + run + "?node=" + node))
-	shows("this is what the run has stored")
+	tab.awaitText("this is what the run has stored")
 	shows("no space left on device")
 	tab.size(390, 800)
 	shoot("phone")

@@ -15,8 +15,8 @@ export class NodeOutput {
   /** Grows when anything here has changed, once for each frame at most. */
   readonly changes = signal(0)
   cursor = ''
-  /** Why the output cannot be read now. */
-  waiting = ''
+  /** Why the output of the last attempt cannot be read. */
+  warning = ''
   /** The last attempt has ended. */
   ended = false
   private frame = 0
@@ -28,10 +28,11 @@ export class NodeOutput {
     const {log, named} = this
     this.cursor = cursor
     this.ended = type === 'end'
-    this.waiting = (type === 'wait' && note?.message) || ''
+    this.warning = (type !== 'gap' && note?.message) || ''
     if (type === 'text') log.append(stream === 'stderr' ? 'stderr' : 'stdout', text ?? '')
     if (type === 'begin' && attempt && named) log.line('heading', `${attempt.stage}${attempt.pass === 'rollback' ? ' (rollback)' : ''} / ${attempt.step}, attempt ${attempt.attempt}`)
-    if (type !== 'wait' && note) log.line('remark', note.message ?? note.code)
+    if (type === 'gap' && note) log.line('remark', note.message ?? note.code)
+    if (type === 'end' && note && log.blocks.length > 0) log.line('remark', 'only the end that the run has stored follows')
     if (type === 'end' && attempt) {
       log.append('stdout', attempt.stdout_tail ?? '')
       log.endLine()

@@ -118,9 +118,10 @@ export function Viewer({label, output, settings: {pattern, match, follow, wrap, 
   let first = before
   return (
     <>
+      {output.warning && <p class="warning output-warning">{output.warning}</p>}
       <div ref={box} class={wrap ? 'output wrap' : 'output'} role="log" aria-live="off" aria-label={label} tabIndex={0} onScroll={scrolled}>
         {cut && <p class="remark">Earlier lines are in the download.</p>}
-        {blocks.length === 0 && !output.waiting && <p class="remark">{empty}</p>}
+        {blocks.length === 0 && !output.warning && <p class="remark">{empty}</p>}
         {blocks.map((block, i) => {
           const matches = matchesIn(block, pattern)
           const present = match - first
@@ -130,7 +131,6 @@ export function Viewer({label, output, settings: {pattern, match, follow, wrap, 
           return <Lines key={block.id} block={block} pattern={near ? pattern : undefined} present={has ? present : -1} lazy={!has && i < blocks.length - 2} />
         })}
       </div>
-      {output.waiting && <p class="warning output-waiting">{output.waiting}</p>}
     </>
   )
 }
