@@ -19,7 +19,7 @@ func TestAWrongCommandLineSaysWhatToType(t *testing.T) {
 		"schedule create":                     "did you mean replictl apply?",
 		"node logs db-1":                      "did you mean replictl run logs?",
 		"playbook run restart":                "did you mean replictl run start?",
-		"playbook delete x":                   "use get, list or revisions",
+		"playbook delete x":                   "use get, list, revisions or stats",
 		"run rolling-restart":                 "replictl run start rolling-restart",
 	} {
 		if s := d.run(strings.Fields(typed)...); s.code != exitUsage || !strings.Contains(s.err, want) {
