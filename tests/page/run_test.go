@@ -44,8 +44,8 @@ func (tab *tab) within(t *testing.T) *tab {
 	return &same
 }
 
-// look checks the widths and the accessibility of what the tab shows. If RUN_SHOTS names a directory, it writes pictures there.
-func (tab *tab) look(screen string) {
+// lookAtRun checks the widths and the accessibility of what the tab shows. If RUN_SHOTS names a directory, it writes pictures there.
+func (tab *tab) lookAtRun(screen string) {
 	tab.t.Helper()
 	tab.checkWidths(screen)
 	tab.checkWithAxe(screen)
@@ -94,7 +94,7 @@ func retryWhatFailed(in *installation, tab *tab) {
 	tab.shiftClick("canvas", "[r.left + 10, r.top + 10]") // node-1 is done
 	tab.shiftClick("canvas", "[r.left + 10, r.bottom - 12]")
 	tab.awaitText("1 node chosen")
-	tab.look("retry-cells")
+	tab.lookAtRun("retry-cells")
 	tab.click("Clear")
 	tab.fill("as", "table")
 	tab.shiftClick("[aria-label^='Node node-4:']", "[r.left + 5, r.top + 5]")
@@ -102,7 +102,7 @@ func retryWhatFailed(in *installation, tab *tab) {
 	tab.shiftClick("[aria-label^='Node node-6:']", "[r.left + 5, r.top + 5]")
 	tab.click("Retry 3 chosen")
 	tab.awaitIn("dialog", "--node node-4 --node node-5 --node node-6")
-	tab.look("retry-chosen")
+	tab.lookAtRun("retry-chosen")
 	tab.click("Retry")
 	tab.await("the chosen nodes are done", found("button", "Retry all 36")+" && !document.querySelector('.run-chosen')")
 }
@@ -118,7 +118,7 @@ func pauseLookResume(in *installation, tab *tab) {
 	tab.await("cells are green", `(() => { const c = document.querySelector('canvas'), [red, green, blue] = c.getContext('2d').getImageData(c.width / 2 + 30, 2, 1, 1).data; return green > red && green > blue })()`)
 	tab.awaitIn(".run-ahead", "restart 11 more nodes in 3 batches")
 	tab.awaitIn(".run-ahead", "node-1 primary verify 40 nodes in 1 batch")
-	tab.look("paused")
+	tab.lookAtRun("paused")
 
 	rows := func(state string, n int) {
 		tab.t.Helper()
@@ -145,7 +145,7 @@ func pauseLookResume(in *installation, tab *tab) {
 	tab.awaitText("Revision 1")
 	tab.click("Plan")
 	tab.awaitText("Plan: 40 nodes")
-	tab.look("plan")
+	tab.lookAtRun("plan")
 }
 
 func approveAfterSeeing(in *installation, tab *tab) {
@@ -153,7 +153,7 @@ func approveAfterSeeing(in *installation, tab *tab) {
 	tab.visitRun(in.url("/runs/" + id))
 	tab.awaitIn(".run-stages", "needs approval others not begun; will take 39 nodes in 4 batches")
 	tab.awaitIn(".run-progress", "Stage others: 0 of 39 upgraded")
-	tab.look("waits")
+	tab.lookAtRun("waits")
 	in.replictl("node", "disable", "node-9", "--reason", "its disk is replaced")
 	tab.awaitIn(".run-ahead", "others 38 nodes")
 	tab.inClicks(2, func() {
@@ -164,7 +164,7 @@ func approveAfterSeeing(in *installation, tab *tab) {
 		tab.awaitIn("dialog [aria-label='What will happen']", "test.success version=7.4")
 		tab.awaitIn("dialog [aria-label='What will happen']", "node-1 primary")
 		tab.awaitIn("dialog [aria-label='What has happened']", "done node-2 upgrade: done")
-		tab.look("approve")
+		tab.lookAtRun("approve")
 		tab.click("Approve")
 	})
 	tab.await("the run is done", state("done"))
@@ -231,12 +231,12 @@ func lookAtAWideRun(tab *tab) {
 	tab.awaitIn(".run-ahead", "1,000 nodes in 2 batches")
 	tab.awaitIn(".run-stages", "done with failures")
 	tab.awaitText("Maintenance was already on before the run")
-	tab.look("wide")
+	tab.lookAtRun("wide")
 	tab.click("and 476 more")
 	tab.click("Approve")
 	tab.awaitIn("dialog", "is unhealthy now")
 	tab.awaitIn("dialog pre", "unpacked")
-	tab.look("wide-approve")
+	tab.lookAtRun("wide-approve")
 	tab.press(kb.Escape)
 	tab.fill("as", "table")
 	tab.click("failed\t" + numbered("node", 0))
