@@ -24,7 +24,7 @@ function zone(at: Date, inUTC: boolean): string {
 const serverTime = /(?<=^|[\s(])\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ(?=$|[\s)]|[,;:.](?:\s|$))/g
 const sentences = new Set(['message', 'consequence', 'detail'])
 /** Below these keys is what people or agents wrote. */
-const verbatim = new Set(['spec', 'args', 'params', 'payload', 'attributes', 'labels', 'data', 'approval'])
+const verbatim = new Set(['spec', 'args', 'params', 'payload', 'attributes', 'labels', 'approval'])
 
 /** restamp rewrites the times in the sentences of an answer as the page shows all others. It changes the answer in place. */
 export function restamp<T>(answer: T, inUTC: boolean): T {

@@ -9,9 +9,10 @@ import {selectorText} from '../clusters/selector'
 import {useAll} from '../data/all'
 import {utc} from '../data/clock'
 import {useLast, useLoaded} from '../data/load'
-import {useMaySomewhere} from '../data/rights'
+import {maySomewhere} from '../data/rights'
 import {capital, isFinal, needsApproval, openStates, placeOf} from '../data/runs'
 import {theme, themes} from '../data/theme'
+import {newPath} from '../editor/subject'
 import {match, path} from '../router'
 import {screens} from '../screens'
 import {State} from '../ui/state'
@@ -86,13 +87,17 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
   const candidates = runs.filter((run) => (hasVerb ? mayTake(run, first) && rankOfRun(others, run) !== undefined : run.id === here))
   const commanded = best(candidates, (run) => (run.id === here ? 0 : 1), most).map(({item}) => item)
   const offers = useLoaded('offers ' + commanded.map((run) => run.id).join(), () => Promise.all(commanded.map(commandsOf)), 0)
-  const may = {start: useMaySomewhere({permission: 'start'}), audit: useMaySomewhere({permission: 'audit'}), grant: useMaySomewhere({permission: 'grant'})}
+  const rights = useLoaded('rights', readRights, 0)
+  const may = rights.value.value ?? {}
 
   const books = playbooks.value.value ?? []
   const commands: Omit<Target, 'rank' | 'id'>[] = [
     ...(offers.value.value?.flat() ?? []),
     ...screens.filter((screen) => screen.listed && (!screen.needs || may[screen.needs])).map((screen) => ({name: 'Go to ' + screen.title, to: screen.path})),
     ...(may.start && typed ? books.map(({name}) => ({name: `Start ${name}…`, to: pathWith('/start', {playbook: name})})) : []),
+    ...(may.write && typed ? books.map(({name}) => ({name: 'Edit ' + name, to: `/playbooks/${encodeURIComponent(name)}/edit`})) : []),
+    ...(may.write ? [{name: 'New playbook', to: newPath}, {name: 'New freeze…', to: '/schedules', command: 'freeze'}] : []),
+    ...(may.write && may.start ? [{name: 'New schedule…', to: '/schedules', command: 'schedule'}] : []),
     ...(may.grant ? [{name: 'Give a role…', to: '/access', command: 'bind'}] : []),
     {name: utc.value ? 'Show local times' : 'Show times in UTC', act: () => (utc.value = !utc.value)},
     ...themes.map(([scheme, name]) => ({name: 'Colours: ' + name, act: () => (theme.value = scheme)})),
@@ -151,18 +156,22 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
         to: '/runs/' + run.id,
       }),
     ),
-    group('Commands', commands, ({name}) => rankOf(words, name.replace(/^Go to /, ''), 'go to'), (one) => one, typed ? most : 12),
+    group('Commands', commands, ({name}) => rankOf(words, name.replace(/^Go to /, ''), 'go to'), (one) => one, typed ? most : 24),
   ]
     .filter(({targets}) => targets.length > 0)
     .sort((a, b) => a.targets[0]!.rank - b.targets[0]!.rank)
   if (typed) groups.push({title: 'Documentation', targets: [{id: 'docs', name: `Search for “${typed}”`, rank: elsewhere, act: () => location.assign(pathWith('/docs/', {q: typed}))}]})
 
-  const sources = [clusters, playbooks, open, recent, nodes, older, offers]
+  const sources = [clusters, playbooks, open, recent, nodes, older, offers, rights]
   return {
     groups,
     pending: typed !== settled || sources.some((source) => !source.value.value && !source.problem.value),
     problem: sources.find((source) => source.problem.value)?.problem.value?.message,
   }
+}
+
+async function readRights(): Promise<Record<string, boolean>> {
+  return Object.fromEntries(await Promise.all(['start', 'write', 'audit', 'grant'].map(async (permission) => [permission, await maySomewhere({permission})])))
 }
 
 /** findRuns asks the server for runs that are too old to be among the recent ones. */

@@ -6,13 +6,14 @@ import {useLoaded} from '../data/load'
 import {count, isFinal, needsApproval, placeOf, sentence, unitOf} from '../data/runs'
 import {isOwn} from '../data/status'
 import {go} from '../router'
-import {Bar} from '../ui/progress'
+import {shownState} from '../run/figures'
 import {Said} from '../ui/said'
 import {State} from '../ui/state'
 import {Table} from '../ui/table'
 import {Ago} from '../ui/time'
 import {Part} from './part'
 import {needsPerson, unknownOf} from './picture'
+import {StageBar} from './progress'
 
 /** maxNamed is up to how many runs their unknown nodes are named: that takes a request for each. */
 const maxNamed = 20
@@ -39,11 +40,11 @@ export function Runs({title, runs, why, when, needs, empty}: Props): JSX.Element
           open={(run) => go('/runs/' + run.id)}
           empty={empty}
           columns={[
-            {name: 'State', cell: (run) => <State of={needsApproval(run) ? 'PENDING_APPROVE' : run.state} />, width: 140},
+            {name: 'State', cell: (run) => <State of={shownState(run)} />, width: 140},
             {name: 'Run', cell: (run) => <RunLink run={run} />, width: 150},
             {name: 'Cluster', cell: placeOf, width: 100},
             {name: why, cell: (run) => <Why run={run} needs={needs} named={rows.length <= maxNamed} />, grows: true},
-            {name: 'Progress', cell: (run) => <Bar counts={run.counts} />, wide: true, width: 92},
+            {name: 'Progress', cell: (run) => <StageBar run={run} />, wide: true, width: 92},
             {name: when, cell: (run) => <Ago ts={sinceOf(run)} />, when: true, width: 120},
           ]}
         />

@@ -2,13 +2,14 @@ import type {JSX} from 'preact'
 import {pathWith} from '../api/client'
 import {Health} from '../clusters/health'
 import {pathOf} from '../clusters/links'
-import {count, needsApproval} from '../data/runs'
+import {count} from '../data/runs'
 import {query, setQuery} from '../router'
-import {Bar} from '../ui/progress'
+import {shownState} from '../run/figures'
 import {Sign, wordsOf} from '../ui/state'
 import {Time} from '../ui/time'
 import {More} from './part'
 import {kinds, needsPerson, type Tile} from './picture'
+import {StageBar} from './progress'
 
 /** shown is how many tiles there are until the reader asks for all. */
 const shown = 10
@@ -92,7 +93,7 @@ function ClusterTile({tile}: {tile: Tile}): JSX.Element {
         </div>
       ))}
       {runs.slice(0, shownRuns).map((run) => {
-        const state = needsApproval(run) ? 'PENDING_APPROVE' : run.state
+        const state = shownState(run)
         return (
           <div key={run.id}>
             <Sign state={state} />
@@ -100,7 +101,7 @@ function ClusterTile({tile}: {tile: Tile}): JSX.Element {
               {run.playbook.name}
             </a>
             <span class="soft">{state === 'PENDING' ? 'queued' : wordsOf(state)}</span>
-            {state === 'RUNNING' && <Bar counts={run.counts} />}
+            {state === 'RUNNING' && <StageBar run={run} />}
           </div>
         )
       })}

@@ -6,6 +6,7 @@ import {flagsOf, isVariant, Variant} from '../campaigns/variant'
 import type {Live} from '../data/live'
 import {useLast} from '../data/load'
 import {count, isFinal, placeOf, unitOf, unwellStates} from '../data/runs'
+import {useAsked} from '../jump/asked'
 import {Confirm} from '../ui/confirm'
 import {PastLimit} from '../ui/past_limit'
 import {State} from '../ui/state'
@@ -60,6 +61,7 @@ export function Commands({live, run, offers, choice, ahead}: Props): JSX.Element
   const buttons = offers.filter((offer) => !offer.kill && (!(offer.override_limit || isVariant(offer)) || !plain(offers, offer)))
   const failed = buttons.findIndex((offer) => offer.failed)
   if (failed > 0) buttons.splice(buttons.findIndex((offer) => offer.verb === 'retry'), 0, ...buttons.splice(failed, 1))
+  useAsked(buttons.map(({verb}) => verb), (verb) => setChosen({offer: buttons.find((offer) => offer.verb === verb)!}))
   const kill = offers.find((offer) => offer.kill)
   const retryChosen = (): void => {
     const nodes = [...choice.names].sort(new Intl.Collator('en', {numeric: true}).compare)

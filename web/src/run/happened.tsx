@@ -3,6 +3,7 @@ import {read} from '../api/client'
 import type {List, Run} from '../api/types'
 import {useLoaded} from '../data/load'
 import {unitOf} from '../data/runs'
+import {Said} from '../ui/said'
 import {wordsOf} from '../ui/state'
 import {Table} from '../ui/table'
 import {Time} from '../ui/time'
@@ -39,7 +40,7 @@ export function Happened({run}: {run: Run}): JSX.Element {
           {name: 'When', cell: (event) => <Time ts={event.ts} />},
           {name: 'What', cell: (event) => event.type.replaceAll('.', ' ')},
           {name: 'Where', cell: (event) => [event.stage, event.node, event.step].filter(Boolean).join(' / ')},
-          {name: 'Details', cell: (event) => details(event, unitOf(run)), grows: true},
+          {name: 'Details', cell: (event) => <Said text={details(event, unitOf(run))} />, grows: true},
         ]}
       />
     </details>

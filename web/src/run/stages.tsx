@@ -5,6 +5,7 @@ import {batches, capital, count, total, unitOf} from '../data/runs'
 import {setQuery} from '../router'
 import {batchesText} from '../start/stage'
 import {Bar} from '../ui/progress'
+import {Said} from '../ui/said'
 import {Sign, State} from '../ui/state'
 import {Table} from '../ui/table'
 import {Lasting} from '../ui/time'
@@ -80,14 +81,14 @@ function Doing({run, stage, said, plan, spec}: Pick<Props, 'run' | 'said' | 'pla
   ]
   return (
     <>
-      {parts.filter(Boolean).join('; ')}
+      <Said text={parts.filter(Boolean).join('; ')} />
       {groups.slice(0, shownGroups).map((group) => (
         <div key={group.key}>
           {group.key && <b>{group.key} </b>}
           batch {group.batch}
           {group.state === 'OPEN' && group.size ? `, ${group.size} ${run.state === 'PAUSED' ? 'paused' : 'in work'}` : ''}
           {group.state === 'CHECKING' && run.state !== 'PAUSED' ? ', health is checked' : ''}
-          {group.waiting?.message && group.waiting.message !== said ? `: ${group.waiting.message}` : ''}
+          {group.waiting?.message && group.waiting.message !== said ? <Said text={`: ${group.waiting.message}`} /> : ''}
         </div>
       ))}
       {groups.length > shownGroups && <div class="soft">and {groups.length - shownGroups} more groups</div>}

@@ -14,6 +14,7 @@ import {Foreseen} from '../ui/foreseen'
 import {Mark} from '../ui/mark'
 import {Panel} from '../ui/panel'
 import {Problems} from '../ui/problems'
+import {Said} from '../ui/said'
 import {Table} from '../ui/table'
 import {Ago, Time} from '../ui/time'
 import {Result} from './results'
@@ -63,7 +64,7 @@ export function SchedulePanel({schedule, again, close}: Props): JSX.Element {
           columns={[
             {name: 'Due', cell: (result) => <Time ts={result.due_ts} />},
             {name: 'Result', cell: (result) => <Result {...result} />},
-            {name: 'Why', cell: (result) => result.reason?.message, grows: true},
+            {name: 'Why', cell: (result) => <Said text={result.reason?.message} />, grows: true},
           ]}
         />
       )}
@@ -76,7 +77,7 @@ function Next({of}: {of: Schedule}): JSX.Element {
   if (of.waiting)
     return (
       <>
-        A start waits for <a href={'/runs/' + of.waiting.run_id}>another run</a>: {of.waiting.message}.
+        A start waits: <Said text={of.waiting.message} />.
       </>
     )
   return of.next_ts ? (

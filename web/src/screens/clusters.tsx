@@ -10,6 +10,7 @@ import {useLoaded} from '../data/load'
 import {openStates} from '../data/runs'
 import {NewLink} from '../editor/links'
 import {go, query, setQuery} from '../router'
+import {shownState} from '../run/figures'
 import {Problems} from '../ui/problems'
 import {State} from '../ui/state'
 import {isLong, Table} from '../ui/table'
@@ -85,7 +86,7 @@ function Runs({of, shown}: {of: Run[]; shown: number}): JSX.Element {
     <>
       {of.slice(0, shown).map((run, i) => (
         <div key={run.id}>
-          <State of={run.state} /> <RunLink run={run} />{' '}
+          <State of={shownState(run)} /> <RunLink run={run} />{' '}
           {i === shown - 1 && of.length > shown && <a href={pathWith('/runs', {cluster: run.cluster})}>and {of.length - shown} more</a>}
         </div>
       ))}

@@ -13,6 +13,7 @@ import {go} from '../router'
 import {CommandLine} from '../ui/command_line'
 import {Problems} from '../ui/problems'
 import {Bar} from '../ui/progress'
+import {Said} from '../ui/said'
 import {State} from '../ui/state'
 import {Table} from '../ui/table'
 import {Lasting} from '../ui/time'
@@ -97,7 +98,7 @@ function Outcome({run}: {run: Run}): JSX.Element {
   const text = sentence(run)
   return (
     <span class="outcome" title={run.reason ? `${text}\nreason: ${run.reason}` : text}>
-      <span>{text}</span> {run.reason && <q>{run.reason}</q>}
+      <span><Said text={text} /></span> {run.reason && <q>{run.reason}</q>}
     </span>
   )
 }

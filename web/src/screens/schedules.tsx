@@ -6,6 +6,7 @@ import {useAll} from '../data/all'
 import {useMaySomewhere} from '../data/rights'
 import {caller} from '../data/status'
 import {NewLink} from '../editor/links'
+import {useAsked} from '../jump/asked'
 import {query, setQuery} from '../router'
 import {FreezeForm, ScheduleForm} from '../schedules/forms'
 import {FreezePanel, Holds, Period} from '../schedules/freezes'
@@ -14,6 +15,7 @@ import {Cron, SchedulePanel} from '../schedules/schedule_panel'
 import {Mark} from '../ui/mark'
 import {WithPanel} from '../ui/panel'
 import {Problems} from '../ui/problems'
+import {Said} from '../ui/said'
 import {Table} from '../ui/table'
 import {Ago} from '../ui/time'
 import type {Screen} from './screen'
@@ -28,6 +30,7 @@ function Schedules(): JSX.Element {
   const mayWrite = useMaySomewhere({permission: 'write'}) && caller.value !== undefined // forms are kept by caller
   const mayStart = useMaySomewhere({permission: 'start'})
   const [form, setForm] = useState<'schedule' | 'freeze'>()
+  useAsked(mayWrite && freezes.value.value && schedules.value.value ? ['freeze', 'schedule'] : [], (kind) => setForm(kind as typeof form))
   const Form = form === 'freeze' ? FreezeForm : ScheduleForm
   const ofForm = form === 'freeze' ? freezes : schedules
   const panel = schedule ? (
@@ -126,7 +129,7 @@ function Starts({name, spec, results, waiting, warnings}: Schedule): JSX.Element
   return (
     <>
       <b>{name}</b> starts {spec.playbook} on {scopeOf([spec.cluster], spec.selector)}
-      {reason && <div class="soft">{reason}</div>}
+      {reason && <div class="soft"><Said text={reason} /></div>}
       {warnings?.map(({message}) => (
         <div key={message} class="soft">
           {message}

@@ -13,6 +13,7 @@ import {mayWait, PlanView, touched} from '../start/plan'
 import {Confirm} from '../ui/confirm'
 import {PastLimit} from '../ui/past_limit'
 import {Problems} from '../ui/problems'
+import {Said} from '../ui/said'
 import {Time} from '../ui/time'
 import type {Screen} from './screen'
 
@@ -205,7 +206,7 @@ function StartDialog({plan, request, close}: {plan: Plan; request: Request; clos
         plan.freeze
           ? `The cluster is frozen${plan.freeze.reason ? ` (${plan.freeze.reason})` : ''}: the run starts anyway, and no freeze holds it later.`
           : plan.behind
-            ? `The run waits in the queue until run ${plan.behind} has ended.`
+            ? <Said text={`The run waits in the queue until run ${plan.behind} has ended.`} />
             : plan.approval
               ? 'Nothing happens on a node before somebody else has approved the run.'
               : campaign
