@@ -32,7 +32,7 @@ func TestACampaignIsRunFromThePage(t *testing.T) {
 	tab.click("patch-redis")
 	tab.awaitText("kind: Campaign")
 	tab.click("Start a run")
-	tab.awaitText("Clusters (optional)")
+	tab.awaitText("A pattern of their names")
 	tab.click("Plan")
 	tab.awaitText("Plan: 2 clusters in 1 stage")
 	tab.awaitText("No stage selects 2 clusters (demo, shop-00003)")
