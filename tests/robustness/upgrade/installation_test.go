@@ -28,7 +28,9 @@ const (
 	lease       = 5 * time.Second
 	// noPortCluster has the agents without a port.
 	noPortCluster = "dialling"
-	healthy       = "probe: {command: [/bin/echo, '{\"status\": \"HEALTHY\"}'], interval: 1s}"
+	// mixedCluster has an agent of each version. Both have a port, and register through the replicas.
+	mixedCluster = "mixed"
+	healthy      = "probe: {command: [/bin/echo, '{\"status\": \"HEALTHY\"}'], interval: 1s}"
 )
 
 // installation is one whose programs are first those of the previous version.
@@ -53,7 +55,8 @@ func start(t *testing.T) *installation {
 	var err error
 	in.Installation, err = cluster.Start(t.Context(), cluster.Config{
 		Dir: dir, Programs: in.this, Previous: previous, Store: testenv.Mongo(t), Database: "upgrade-" + uuid.NewString(),
-		Etcds: 1, Replicas: 3, Agents: 4, LeaseTTL: lease, NoPort: func(cluster, _ string) bool { return cluster == noPortCluster },
+		Etcds: 1, Replicas: 3, Agents: 4, LeaseTTL: lease, Relayed: []string{mixedCluster},
+		NoPort: func(cluster, _ string) bool { return cluster == noPortCluster },
 		AgentYAML: func(string) string {
 			return fmt.Sprintf("actions:\n  work: {command: [/bin/sh, -c, %q], timeout: 60s}\n",
 				cluster.RecordStart(in.starts)+"sleep 0.1; [ -e "+in.ended+" ]") + healthy

@@ -67,6 +67,9 @@ func TestAnInstallationIsUpgradedAndTakenBackDuringARun(t *testing.T) {
 	in.goesOn()
 	before := in.version(in.Replicas[0])
 	resolvesSecrets := in.agentsKnow(record.FeatureSecrets)
+	in.must(apply(t, in.client, once))
+	in.startMixed()
+	in.runOnce(mixedCluster, 2)
 	dialling := in.launchWithoutPort()
 
 	for i, m := range in.leaderLast() {
@@ -83,6 +86,7 @@ func TestAnInstallationIsUpgradedAndTakenBackDuringARun(t *testing.T) {
 		t.Errorf("the version is still %s", now)
 	}
 	in.must(apply(t, in.client, newer))
+	in.runOnce(mixedCluster, 2)
 	if dialling != nil {
 		in.worksWithoutPort(dialling)
 	}

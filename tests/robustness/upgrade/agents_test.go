@@ -4,6 +4,7 @@ package upgrade
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/tunnel"
@@ -11,6 +12,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 )
+
+// quick ends the configuration of an agent whose action records nothing.
+const quick = "actions: {work: {command: [/bin/true]}}\n" + healthy
 
 const once = `
 apiVersion: replicante.io/v1
@@ -34,7 +38,7 @@ func (in *installation) launchWithoutPort() *cluster.Member {
 		in.t.Logf("the previous version answers %s to an agent without a port: its wait is not tested", answer.Status)
 		return nil
 	}
-	agent, err := in.LaunchAgent(in.t.Context(), noPortCluster, "first", "a", "actions: {work: {command: [/bin/true]}}\n"+healthy)
+	agent, err := in.LaunchAgent(in.t.Context(), noPortCluster, "first", "a", quick)
 	in.must(err)
 	in.t.Cleanup(agent.Kill)
 	in.awaitPrinted(agent, in.Replicas[0].URL+" cannot reach an agent without a port: upgrade all replicas")
@@ -55,15 +59,33 @@ func (in *installation) waitsForUpgrade(agent *cluster.Member) {
 // worksWithoutPort checks that the waiting agent registers by itself, and runs an action. Then it stops the agent.
 func (in *installation) worksWithoutPort(agent *cluster.Member) {
 	in.t.Helper()
-	in.await("the node without a port is healthy", func() bool {
-		node, err := in.client.Node(in.t.Context(), noPortCluster, "first")
-		return err == nil && node.Status == record.StatusHealthy
+	in.runOnce(noPortCluster, 1)
+	in.must(agent.Terminate(stopTimeout))
+}
+
+// startMixed starts the agents of mixedCluster.
+func (in *installation) startMixed() {
+	in.t.Helper()
+	for _, id := range []string{"previous", "this"} {
+		agent, err := in.StartAgent(in.t.Context(), mixedCluster, id, "a", quick)
+		in.must(err)
+		in.t.Cleanup(agent.Kill)
+		if id == "this" {
+			in.replace(agent, in.this)
+		}
+	}
+}
+
+// runOnce waits until a cluster has so many healthy nodes, and runs an action on each.
+func (in *installation) runOnce(cluster string, nodes int) {
+	in.t.Helper()
+	in.await("the nodes of "+cluster+" are healthy", func() bool {
+		known, _ := in.client.Nodes(in.t.Context(), cluster)
+		return len(slices.DeleteFunc(known, func(n record.Node) bool { return !n.Present || n.Status != record.StatusHealthy })) == nodes
 	})
-	in.must(apply(in.t, in.client, once))
-	run, err := in.client.Start(in.t.Context(), record.RunRequest{Playbook: "once", Cluster: noPortCluster})
+	run, err := in.client.Start(in.t.Context(), record.RunRequest{Playbook: "once", Cluster: cluster})
 	in.must(err)
 	in.awaitState(run.ID, record.RunDone)
-	in.must(agent.Terminate(stopTimeout))
 }
 
 func (in *installation) awaitPrinted(m *cluster.Member, text string) {
