@@ -14,6 +14,12 @@ export function rankOf(words: string[], name: string, rest = ''): number | undef
   return words.some((word) => lower.includes(word)) ? contains : elsewhere
 }
 
+/** rankOfCommand puts a command before all names if its verb was typed first: "start rolling" does not mean the playbook rolling-restart. */
+export function rankOfCommand(words: string[], name: string): number | undefined {
+  const rank = rankOf(words, name.replace(/^Go to /, ''), 'go to')
+  return rank !== undefined && words.length > 1 && name.toLowerCase().startsWith(words[0]!) ? rank - elsewhere - 1 : rank
+}
+
 /** best returns the items that fit, the best first. Equal ones keep their order. */
 export function best<T>(items: T[], rank: (item: T) => number | undefined, most: number): {item: T; rank: number}[] {
   return items

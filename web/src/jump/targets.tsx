@@ -17,7 +17,7 @@ import {match, path} from '../router'
 import {screens} from '../screens'
 import {State} from '../ui/state'
 import {Ago} from '../ui/time'
-import {begins, best, elsewhere, equal, rankOf} from './rank'
+import {begins, best, elsewhere, equal, rankOf, rankOfCommand} from './rank'
 
 /** Target is something that the reader can jump to: an address, perhaps with the dialog of a command there, or an action. */
 export interface Target {
@@ -156,7 +156,7 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
         to: '/runs/' + run.id,
       }),
     ),
-    group('Commands', commands, ({name}) => rankOf(words, name.replace(/^Go to /, ''), 'go to'), (one) => one, typed ? most : 24),
+    group('Commands', commands, ({name}) => rankOfCommand(words, name), (one) => one, typed ? most : 24),
   ]
     .filter(({targets}) => targets.length > 0)
     .sort((a, b) => a.targets[0]!.rank - b.targets[0]!.rank)
