@@ -3,6 +3,7 @@ package page_test
 import (
 	"encoding/json"
 	"os"
+	"slices"
 	"strings"
 )
 
@@ -25,13 +26,20 @@ const tooWide = `new Promise((drawn) => requestAnimationFrame(() => requestAnima
 func (tab *tab) checkWidths(screen string) {
 	tab.t.Helper()
 	before := eval[[]int64](tab, "[innerWidth, innerHeight]")
-	for _, width := range widths {
-		tab.size(width, 900)
+	// Each change of the size takes time, so the check ends with the window's own width if that is among them.
+	order := slices.Clone(widths)
+	if own := slices.Index(order, before[0]); own >= 0 {
+		order = append(slices.Delete(order, own, own+1), before[0])
+	}
+	for _, width := range order {
+		tab.size(width, before[1])
 		for _, what := range eval[[]string](tab, tooWide) {
 			tab.t.Errorf("%s is too wide for %d px: %s", screen, width, what)
 		}
 	}
-	tab.size(before[0], before[1])
+	if order[len(order)-1] != before[0] {
+		tab.size(before[0], before[1])
+	}
 }
 
 // inClicks reports if a task takes more than so many clicks. Typing is free, and so is fill.

@@ -43,9 +43,9 @@ require (
 	github.com/xdg-go/stringprep v1.0.4 // indirect
 	github.com/youmark/pkcs8 v0.0.0-20240726163527-a2c0da244d78 // indirect
 	github.com/yuin/goldmark v1.8.7 // indirect
+	go.etcd.io/bbolt v1.5.0 // indirect
 	go.etcd.io/etcd/api/v3 v3.7.3 // indirect
 	go.etcd.io/etcd/client/pkg/v3 v3.7.3 // indirect
-	go.etcd.io/etcd/client/v3 v3.7.3 // indirect
 	go.mongodb.org/mongo-driver/v2 v2.10.0 // indirect
 	go.uber.org/multierr v1.11.0 // indirect
 	go.uber.org/zap v1.27.1 // indirect
@@ -65,6 +65,9 @@ require (
 	pgregory.net/rapid v1.3.0 // indirect
 )
 
-require github.com/replicante-io/playbooks v0.0.0
+require (
+	github.com/replicante-io/playbooks v0.0.0
+	go.etcd.io/etcd/client/v3 v3.7.3
+)
 
 replace github.com/replicante-io/playbooks => ../..

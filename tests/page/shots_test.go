@@ -1,10 +1,13 @@
 package page_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 )
 
 // TestScreensForTheDocuments writes a picture of each screen to the directory SHOTS: see make page-shots.
@@ -16,53 +19,89 @@ func TestScreensForTheDocuments(t *testing.T) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	in := install(t)
-	in.replictl("run", "start", "rolling-restart", "-p", "ticks=0", "--wait")
-	in.replictl("run", "start", "failing-node")
-	in.replictl("run", "start", "rolling-restart", "-p", "ticks=40")
+	in := installForPictures(t)
 	tab := openTab(t, openBrowser(t), in.link())
-	shoot := func(name string) { tab.shoot(filepath.Join(dir, name+".png")) }
+	tab.size(1360, 860)
+	tab.awaitText("Needs a person")
+	shoot := func(name string, texts ...string) {
+		for _, text := range texts {
+			tab.awaitText(text)
+		}
+		tab.await("all was read", "!document.body.innerText.includes('Reading…')")
+		tab.shoot(filepath.Join(dir, name+".png"))
+	}
+	show := func(path, name string, texts ...string) {
+		tab.visit(in.url(path))
+		shoot(name, texts...)
+	}
 
-	tab.awaitText("batch 2 of 12")
-	shoot("now")
-	tab.click("rolling-restart")
-	tab.awaitText("Click a node")
-	running := eval[string](tab, "location.pathname")
-	tab.await("the run is drawn", "document.querySelector('canvas')?.width > 300")
-	shoot("run")
-	tab.dark(true)
-	tab.size(360, 740)
-	shoot("run-small")
-	tab.dark(false)
-	tab.size(1280, 900)
-	tab.click("Cancel")
-	tab.awaitText("replictl run cancel " + strings.TrimPrefix(running, "/runs/"))
-	shoot("cancel")
-	tab.press("\x1b")
-	tab.visit(in.url("/runs"))
-	tab.awaitText("failing-node")
-	shoot("runs")
-	tab.click("failing-node")
-	tab.click("failed\tnode-2")
-	tab.awaitText("Attempts")
-	shoot("node")
-	tab.visit(in.url("/start?playbook=rolling-restart&cluster=demo"))
-	tab.awaitText("ticks")
+	failed := in.begin("upgrade", "-p", "ticks=1", "-p", "broken=node-17")
+	in.until("the run has failed", func() bool { return in.run(failed).State == "FAILED" })
+	show("/runs/"+failed+"?node=node-17", "node", "Attempts")
+	tab.visit(in.url("/start?playbook=upgrade&cluster=demo"))
+	tab.awaitText("The version to install")
 	tab.click("Plan")
-	tab.awaitText("Plan: 12 nodes")
+	tab.awaitText("Plan: 40 nodes")
+	eval[bool](tab, found("label", "Cluster")+".scrollIntoView(), scrollBy(0, -60), true")
 	shoot("start")
 
-	in.replictl("apply", "-f", "testdata/nightly.yaml")
-	in.replictl("node", "disable", "node-7", "--reason", "its disk is replaced")
-	for name, screen := range map[string][2]string{
-		"cluster":   {"/clusters/demo?node=node-7", "Enable"},
-		"playbook":  {"/playbooks/rolling-restart", "apiVersion"},
-		"schedules": {"/schedules?schedule=nightly", "Suspend"},
-		"audit":     {"/audit", "disable-node"},
-		"access":    {"/access", "Create a token"},
-	} {
-		tab.visit(in.url(screen[0]))
-		tab.awaitText(screen[1])
-		shoot(name)
+	running := in.begin("upgrade", "-p", "ticks=100", "--reason", "security update")
+	in.begin("rolling-restart", "--if-busy", "queue")
+	tab.visit(in.url("/runs/" + running))
+	for _, n := range []string{"8", "16"} {
+		tab.awaitText(n + " of 39")
 	}
+	shoot("run", "20 of 39")
+	tab.dark(true)
+	tab.size(390, 780)
+	shoot("run-small")
+	tab.dark(false)
+	tab.size(1360, 860)
+	tab.click("Cancel")
+	shoot("cancel", "replictl run cancel "+running)
+	show("/", "now", "Approve or reject it", "tonight", "1 unhealthy", "Failed in the last")
+	tab.jump("re")
+	tab.await("the search has ended", "document.querySelector('[role=listbox][aria-busy=false]')?.innerText.includes('redis-1')")
+	shoot("jump")
+
+	show("/runs", "runs", "security update")
+	show("/playbooks/upgrade", "history", "apiVersion", "of the last")
+	show("/playbooks/rolling-restart", "playbook", "apiVersion")
+	tab.visit(in.url("/playbooks/upgrade/edit"))
+	tab.awaitInEditor("apiVersion")
+	shoot("editor", "no problems")
+	show("/clusters/sessions?node=redis-3", "cluster", "What was done to it")
+	show("/schedules?schedule=nightly", "schedules", "Suspend")
+	show("/audit", "audit", "start-run")
+	show("/access", "access", "Create a token", "Revoke")
+}
+
+// installForPictures starts an installation with a few clusters, a history of runs, and an approval that somebody waits for.
+func installForPictures(t *testing.T) *installation {
+	t.Helper()
+	var nodes []simulated
+	for cluster, prefix := range map[string]string{"orders": "pg-", "payments": "pg-", "search": "es-", "sessions": "redis-"} {
+		for i := 1; i <= 5; i++ {
+			node := simulated{cluster: cluster, name: prefix + strconv.Itoa(i), primary: i == 1}
+			if cluster == "orders" && i == 3 {
+				node.unhealthy = "replication has stopped"
+			}
+			nodes = append(nodes, node)
+		}
+	}
+	in, _ := installWith(t, nodes, "--agents", "40")
+	in.replictl("apply", "-f", "testdata/shots.yaml", "-f", "testdata/nightly.yaml")
+	hours := func(n time.Duration) string {
+		return time.Now().Add(n * time.Hour).UTC().Truncate(time.Hour).Format(time.RFC3339)
+	}
+	in.applyText(fmt.Sprintf(nightDocuments, hours(3), hours(8)))
+	for i, ticks := range []int{9, 10, 12, 9, 11, 10, 19, 10, 9, 11, 12, 10} {
+		broken := map[int]string{3: "redis-3", 7: "redis-3", 9: "redis-5"}[i]
+		id := in.begin("upgrade", "--cluster", "sessions", "-p", fmt.Sprint("ticks=", ticks), "-p", "broken="+broken)
+		in.until("the run has ended", func() bool { state := in.run(id).State; return state == "DONE" || state == "FAILED" })
+	}
+	in.replictl("auth", "bind", "operator", "--user", "bob")
+	bob := strings.TrimSpace(in.replictl("auth", "token", "create", "bob", "--user", "bob"))
+	in.replictlAs(bob, "run", "start", "approved-stage", "--cluster", "search")
+	return in
 }

@@ -1,0 +1,139 @@
+package page_test
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/membership"
+)
+
+// simulated is a node whose agent runs in the test.
+type simulated struct {
+	cluster, name string
+	primary       bool
+	// unhealthy is why the node is not healthy; "" if it is.
+	unhealthy string
+	// journal is the directory of the agent's journal; "" keeps it in memory.
+	journal string
+}
+
+func (n simulated) info() agent.Info {
+	info := agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StoreID: n.name, StoreVersion: "7.2.4"}
+	if n.primary {
+		info.Role = "PRIMARY"
+	}
+	if n.unhealthy != "" {
+		info.Status, info.Reason = wire.StatusUnhealthy, n.unhealthy
+	}
+	return info
+}
+
+// agents are those of simulated nodes. Unlike the nodes of replibench, these can have any name and health.
+type agents struct {
+	t     *testing.T
+	nodes []simulated
+
+	mu      sync.Mutex
+	running map[string]*agent.Agent // by the index of the node
+}
+
+// installWith starts an installation that also has these nodes, and waits until it knows them.
+func installWith(t *testing.T, nodes []simulated, flags ...string) (*installation, *agents) {
+	t.Helper()
+	endpoint := freeAddress(t)
+	in := install(t, append(flags, "--etcd-listen", endpoint)...)
+	a := &agents{t: t, nodes: nodes, running: map[string]*agent.Agent{}}
+	mux := http.NewServeMux()
+	agent.Mount(mux, "/{agent}", func(r *http.Request) *agent.Agent {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		return a.running[r.PathValue("agent")]
+	})
+	server := httptest.NewServer(mux)
+	t.Cleanup(func() {
+		in.kill() // its requests would keep the server open
+		server.Close()
+		for _, running := range a.running {
+			_ = running.Close()
+		}
+	})
+
+	etcd, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer etcd.Close()
+	lease, err := etcd.Grant(t.Context(), 3600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var puts []clientv3.Op
+	for i, node := range nodes {
+		started, info := a.start(i), node.info()
+		key, _ := json.Marshal(membership.Node{NodeID: node.name, ClusterID: node.cluster, AgentURL: server.URL + "/" + strconv.Itoa(i), // of our own
+			JournalID: started.JournalID(), Kinds: started.Kinds(), StartTS: time.Now().UTC(),
+			Status: info.Status, StatusReason: info.Reason, Role: info.Role, StoreID: info.StoreID, StoreVersion: info.StoreVersion})
+		puts = append(puts, clientv3.OpPut("/replicante/clusters/"+node.cluster+"/nodes/"+node.name, string(key), clientv3.WithLease(lease.ID)))
+	}
+	for some := range slices.Chunk(puts, 100) {
+		if _, err := etcd.Txn(t.Context()).Then(some...).Commit(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	in.until("all nodes are known", func() bool {
+		var clusters []struct {
+			Name  string `json:"cluster_id"`
+			Nodes int
+		}
+		if err := json.Unmarshal([]byte(in.replictl("cluster", "list", "-o", "json")), &clusters); err != nil {
+			t.Fatal(err)
+		}
+		known := 0
+		for _, cluster := range clusters {
+			if cluster.Name != "demo" {
+				known += cluster.Nodes
+			}
+		}
+		return known == len(nodes)
+	})
+	return in, a
+}
+
+// start starts the agent of a node. One that runs already is stopped first, with its actions.
+func (a *agents) start(i int) *agent.Agent {
+	a.t.Helper()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	node, id := a.nodes[i], strconv.Itoa(i)
+	if earlier := a.running[id]; earlier != nil {
+		_ = earlier.Close()
+	}
+	started := agent.New(agent.Config{NodeID: node.name, ClusterID: node.cluster, DataDir: node.journal,
+		Probe: func(context.Context) (agent.Info, error) { return node.info(), nil }})
+	if err := started.Open(a.t.Context()); err != nil {
+		a.t.Fatal(err)
+	}
+	a.running[id] = started
+	return started
+}
+
+// until waits for a condition.
+func (in *installation) until(what string, holds func() bool) {
+	in.t.Helper()
+	for end := time.Now().Add(patience); !holds(); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(end) {
+			in.t.Fatalf("%s: this did not come:\n%s", what, in.output)
+		}
+	}
+}
