@@ -68,7 +68,7 @@ export function Jump({help, close}: {help: () => void; close: () => void}): JSX.
         maxLength={200}
         value={text}
         onInput={(event) => {
-          setText(event.currentTarget.value)
+          setText((event.currentTarget.value = event.currentTarget.value.replace(/^\//, ''))) // the key that opens the search
           setChosen(undefined)
           setEntered(false)
         }}

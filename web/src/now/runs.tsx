@@ -40,8 +40,8 @@ export function Runs({title, runs, why, when, needs, empty}: Props): JSX.Element
           open={(run) => go('/runs/' + run.id)}
           empty={empty}
           columns={[
-            {name: 'State', cell: (run) => <State of={shownState(run)} />, width: 140},
-            {name: 'Run', cell: (run) => <RunLink run={run} />, width: 150},
+            {name: 'State', cell: (run) => <State of={shownState(run)} />, width: 154},
+            {name: 'Run', cell: (run) => <RunLink run={run} />, width: 130},
             {name: 'Cluster', cell: placeOf, width: 100},
             {name: why, cell: (run) => <Why run={run} needs={needs} named={rows.length <= maxNamed} />, grows: true},
             {name: 'Progress', cell: (run) => <StageBar run={run} />, wide: true, width: 92},

@@ -10,6 +10,7 @@ import {argsOf, filterInAddress, forAPI, RunFilter, type Filter} from '../histor
 import {When} from '../history/when'
 import {StartLink} from '../playbooks/start_link'
 import {go} from '../router'
+import {shownState} from '../run/figures'
 import {CommandLine} from '../ui/command_line'
 import {Problems} from '../ui/problems'
 import {Bar} from '../ui/progress'
@@ -60,7 +61,7 @@ function Runs(): JSX.Element {
               )
             }
             columns={[
-              {name: 'State', cell: (run) => <State of={run.state} />},
+              {name: 'State', cell: (run) => <State of={shownState(run)} />},
               {name: 'Run', cell: (run) => <span title={run.playbook.name}><RunLink run={run} /></span>},
               {name: 'Cluster', cell: (run) => <Place run={run} filter={filter} />},
               {name: 'Created', cell: (run) => <When ts={run.created_ts} />},
