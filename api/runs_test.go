@@ -249,7 +249,7 @@ func TestNodesAreListedAndForgotten(t *testing.T) {
 	p, h := leading(t)
 	p.Nodes("other", "a/b c")
 	clusters := into[items[store.Cluster]](t, ok(t, call(t, h, "GET", "/api/v1/clusters", ""), 200))
-	if fmt.Sprint(clusters.Items) != "[{demo 3 3} {other 1 1}]" {
+	if fmt.Sprint(clusters.Items) != "[{demo 3 3 0  0} {other 1 1 0  0}]" {
 		t.Fatalf("%+v", clusters)
 	}
 	page := into[items[record.Node]](t, ok(t, call(t, h, "GET", "/api/v1/clusters/demo/nodes?limit=2", ""), 200))

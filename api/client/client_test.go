@@ -115,7 +115,7 @@ func TestEveryOperationIsCalled(t *testing.T) {
 	must(err)
 	node, err := c.Node(ctx, "demo", "node-2")
 	must(err)
-	if fmt.Sprint(clusters) != "[{demo 3 3 map[]  0}]" || len(known) != 3 || node.AgentURL != "http://node-2" {
+	if fmt.Sprint(clusters) != "[{demo 3 3 0  0 map[]  0}]" || len(known) != 3 || node.AgentURL != "http://node-2" {
 		t.Fatalf("%+v %+v %+v", clusters, known, node)
 	}
 	must(c.Forget(ctx, "demo", "node-2"))
