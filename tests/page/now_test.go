@@ -185,6 +185,7 @@ func TestANightOnThePage(t *testing.T) {
 			tab.awaitText(ready)
 			tab.checkWithAxe(path)
 		}
+		tab.visit(in.url("/docs/"))
 		tab.press("/")
 		tab.await("the search of the documents has the focus", "document.activeElement.type === 'search'")
 	})
