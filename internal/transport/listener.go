@@ -12,7 +12,7 @@ type boundedListener struct {
 	net.Listener
 	max int
 	// handshakes is set before the first Accept.
-	handshakes handshakes
+	handshakes *handshakes
 
 	mu     sync.Mutex
 	room   *sync.Cond // signalled when a connection may be had: one was closed, one waits, the listener is closed
