@@ -13,11 +13,12 @@ import (
 // A reversed connection speaks HTTP/2, and the side that dialled is the server.
 
 const (
-	// pingEvery is how long a reversed connection may be silent before its client pings, and pingTimeout how long the answer may take. Pings
-	// notice a program that hangs, and keep proxies from closing an idle connection. The server pings only if the client has not.
+	// pingEvery is how long a reversed connection may be silent before its server pings, and pingTimeout how long the answer may take. Pings
+	// notice a program that hangs, and keep proxies from closing an idle connection. The client pings only if the server has not: it has
+	// thousands of connections, and an answer costs half as much as a ping.
 	pingEvery   = 40 * time.Second
 	pingTimeout = 10 * time.Second
-	serverPing  = pingEvery + time.Second
+	clientPing  = pingEvery + time.Second
 	// smallestFrame and smallTable keep the buffers of a connection small: a replica holds one for each agent.
 	smallestFrame = 16 << 10
 	smallTable    = 128
@@ -36,7 +37,7 @@ func reversedConfig(ping time.Duration) *http.HTTP2Config {
 
 // ServeReversed answers requests on conn until it is closed. It returns at once. Bodies may have maxBody bytes.
 func ServeReversed(conn net.Conn, handler http.Handler, maxBody int64) {
-	server := &http.Server{Handler: http.MaxBytesHandler(handler, maxBody), Protocols: reversedProtocols(), HTTP2: reversedConfig(serverPing),
+	server := &http.Server{Handler: http.MaxBytesHandler(handler, maxBody), Protocols: reversedProtocols(), HTTP2: reversedConfig(pingEvery),
 		MaxHeaderBytes: maxHeader, ErrorLog: quiet}
 	_ = server.Serve(&onlyConn{conn: conn}) // ends at its second Accept
 }
@@ -64,7 +65,7 @@ func (l *onlyConn) Addr() net.Addr { return l.conn.LocalAddr() }
 type reversedKey struct{}
 
 var reversed = &http.Transport{
-	Protocols: reversedProtocols(), HTTP2: reversedConfig(pingEvery), MaxResponseHeaderBytes: maxHeader, DisableCompression: true,
+	Protocols: reversedProtocols(), HTTP2: reversedConfig(clientPing), MaxResponseHeaderBytes: maxHeader, DisableCompression: true,
 	DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return ctx.Value(reversedKey{}).(net.Conn), nil
 	},
