@@ -45,8 +45,6 @@ type Config struct {
 	IdleTimeout time.Duration
 	// TLS proves that an agent is that of its node; nil: nothing does.
 	TLS *transport.Credentials
-	// Tunnels reaches the agents whose URL is wire.NoPort; nil: nothing does. Its error is wire.ErrNotSent if no part of a request was sent.
-	Tunnels http.RoundTripper
 }
 
 // maxRejection bounds an answer that is not a success; maxQuote, what an error quotes of it.
@@ -57,8 +55,9 @@ const (
 
 // Client calls any number of agents. It is safe for concurrent use.
 type Client struct {
-	http   *http.Client
-	refuse func(cluster, node string) error
+	http    *http.Client
+	tunnels http.RoundTripper
+	refuse  func(cluster, node string) error
 }
 
 // New makes a client. It connects to nothing yet.
@@ -80,34 +79,19 @@ func New(cfg Config) *Client {
 		IdlePerHost: cfg.IdlePerHost, PerHost: cfg.PerHost, Servers: cfg.Agents, IdleTimeout: cfg.IdleTimeout,
 		KeepSpare: true, TLS: cfg.TLS,
 	})
-	client.Transport = routed{direct: client.Transport, tunnels: cfg.Tunnels}
 	return &Client{http: client}
 }
 
-// routed is the one place where an agent with an address and one without differ.
-type routed struct{ direct, tunnels http.RoundTripper }
-
-var noPortHost = strings.TrimPrefix(wire.NoPort, "http://")
-
-func (r routed) RoundTrip(request *http.Request) (*http.Response, error) {
-	switch {
-	case request.URL.Host != noPortHost:
-		return r.direct.RoundTrip(request)
-	case r.tunnels == nil:
-		return nil, fmt.Errorf("%w: it has no port", wire.ErrNotSent)
-	}
-	return r.tunnels.RoundTrip(request)
-}
-
-// CloseIdleConnections is for http.Client.
-func (r routed) CloseIdleConnections() {
-	r.direct.(interface{ CloseIdleConnections() }).CloseIdleConnections()
+// Through returns a client with the same connections that reaches agents without a port through tunnels. An error of tunnels has to be
+// wire.ErrNotSent if no part of the request was sent.
+func (c *Client) Through(tunnels http.RoundTripper) *Client {
+	return &Client{http: c.http, tunnels: tunnels, refuse: c.refuse}
 }
 
 // Refusing is a client with the same connections that does not call the agents of nodes for which refuse returns an error: the call ends
 // with that error and wire.ErrNotSent.
 func (c *Client) Refusing(refuse func(cluster, node string) error) *Client {
-	return &Client{http: c.http, refuse: refuse}
+	return &Client{http: c.http, tunnels: c.tunnels, refuse: refuse}
 }
 
 // Close drops the idle connections.
@@ -202,30 +186,15 @@ func (c *Client) do(ctx context.Context, agent wire.Agent, method string, path [
 		}
 		content = bytes.NewReader(raw)
 	}
-	// Nothing is sent before there is a connection.
-	var connected atomic.Bool
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
-	ctx = transport.ExpectNode(ctx, agent.Cluster, agent.Node)
-	request, err := http.NewRequestWithContext(ctx, method, locate(agent.URL, path, query), content)
+	request, err := http.NewRequestWithContext(transport.ExpectNode(ctx, agent.Cluster, agent.Node), method, locate(agent.URL, path, query), content)
 	if err != nil {
 		return fmt.Errorf("%w: %w (%s)", wire.ErrNotSent, err, at())
 	}
 	if body != nil {
 		request.Header.Set("Content-Type", "application/json")
 	}
-	response, err := c.http.Do(request)
+	response, err := c.send(agent, request)
 	if err != nil {
-		var wrapped *url.Error
-		if errors.As(err, &wrapped) {
-			err = wrapped.Err // without the method and the URL, which at adds
-		}
-		if transport.IsNoDescriptors(err) {
-			c.http.CloseIdleConnections() // for those that are wanted now
-			err = fmt.Errorf("%w: %w", wire.ErrCannotCall, err)
-		}
-		if !connected.Load() && request.URL.Host != noPortHost { // a tunnel says itself that it has sent nothing
-			return fmt.Errorf("%w: %w (%s)", wire.ErrNotSent, err, at())
-		}
 		return fmt.Errorf("%w (%s)", err, at())
 	}
 	defer response.Body.Close()
@@ -250,6 +219,34 @@ func (c *Client) do(ctx context.Context, agent wire.Agent, method string, path [
 		return fmt.Errorf("read the answer %q: %w (%s)", quote(string(raw)), err, at())
 	}
 	return nil
+}
+
+// send carries a request to an agent with an address or to one without. Its error is wire.ErrNotSent if no part of the request was sent.
+func (c *Client) send(agent wire.Agent, request *http.Request) (*http.Response, error) {
+	if agent.URL == wire.NoPort {
+		if c.tunnels == nil {
+			return nil, fmt.Errorf("%w: it has no port", wire.ErrNotSent)
+		}
+		return c.tunnels.RoundTrip(request)
+	}
+	// Nothing is sent before there is a connection.
+	var connected atomic.Bool
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	response, err := c.http.Do(request.WithContext(httptrace.WithClientTrace(request.Context(), trace)))
+	if err == nil {
+		return response, nil
+	}
+	if wrapped := new(url.Error); errors.As(err, &wrapped) {
+		err = wrapped.Err // without the method and the URL, which the caller adds
+	}
+	if transport.IsNoDescriptors(err) {
+		c.http.CloseIdleConnections() // for those that are wanted now
+		err = fmt.Errorf("%w: %w", wire.ErrCannotCall, err)
+	}
+	if !connected.Load() {
+		err = fmt.Errorf("%w: %w", wire.ErrNotSent, err)
+	}
+	return nil, err
 }
 
 // where names an agent in errors, after the cause: by its URL, and what was asked for where that is not one action.

@@ -82,10 +82,7 @@ func (c *Client) openOutput(ctx context.Context, agent wire.Agent, path []string
 	if err != nil {
 		return nil, err
 	}
-	response, err := c.http.Do(call)
-	if wrapped := new(url.Error); errors.As(err, &wrapped) {
-		err = wrapped.Err // without the method and the URL
-	}
+	response, err := c.send(agent, call)
 	if err != nil {
 		return nil, err
 	}

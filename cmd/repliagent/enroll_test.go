@@ -11,15 +11,13 @@ import (
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// TestANodeEnrolsWithReplicoreDev has an agent without a port, which knows no more than the URL of the replica and a token.
+// TestANodeEnrolsWithReplicoreDev has an agent without a port, which knows no more than the URL of the replica and a token. The replica
+// also takes agents without certificates, so it calls agents with a client of another kind.
 func TestANodeEnrolsWithReplicoreDev(t *testing.T) {
 	t.Parallel()
-	p := &plane{t: t, data: t.TempDir(), listen: fmt.Sprintf("127.0.0.1:%d", testenv.FreePort(t))}
-	p.start()
-	t.Cleanup(p.end)
+	p := startPlane(t)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "agent.yaml")
 	text := fmt.Sprintf("node: {id: redis-1, cluster: orders}\napi: {listen: none}\nreplicas: [\"https://%s\"]\ndata_dir: %[2]s/data\n"+
@@ -47,4 +45,7 @@ func TestANodeEnrolsWithReplicoreDev(t *testing.T) {
 		node, err := p.api.Node(t.Context(), "orders", "redis-1")
 		return err == nil && node.Present && node.Status == record.StatusHealthy
 	})
+	orders := &nodes{plane: p, t: t, cluster: "orders"}
+	run := orders.run("  stages: [{name: try, health: none, steps: [{name: try, action: agent.replicante.io/test.success}]}]")
+	orders.wait(run.ID, record.RunDone, "redis-1=DONE")
 }

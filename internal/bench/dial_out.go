@@ -5,32 +5,33 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/node"
-	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/internal/tunnel"
 	"github.com/replicante-io/playbooks/membership"
 )
 
-// dialEvery is the time between the starts of two simulated agents. Real ones do not share the processors of their replicas.
-const dialEvery = 4 * time.Millisecond
+// dialingAtOnce bounds the agents of a process that open their first tunnel. Real ones do not share the processors of their replicas.
+const dialingAtOnce = 8
 
 // Part is a share of a fleet whose agents have no port. It runs in a process of its own, because each agent takes a file descriptor.
 type Part struct {
 	First, Nodes int // the number of its first node, from 0, and how many it has
-	Parts        int // of the whole fleet
 	Clusters     int
 	Command      string
 	Replicas     []string
@@ -58,7 +59,7 @@ func RunPart(ctx context.Context, p Part, log hclog.Logger, ready func(url strin
 	}
 	work, ctx := errgroup.WithContext(ctx)
 	work.Go(func() error { return node.Serve(ctx, listener, f.handler(), 1, nil, nil, log) })
-	work.Go(func() error { return f.dialOut(ctx, dialEvery*time.Duration(p.Parts), credentials) })
+	work.Go(func() error { return f.dialOut(ctx, credentials) })
 	ready("http://" + listener.Addr().String())
 	return work.Wait()
 }
@@ -95,14 +96,14 @@ func (p Part) issuer() (func(i int) (*transport.Credentials, error), error) {
 	}, nil
 }
 
-// dialOut starts an agent without a port at each interval, and keeps them all connected until ctx ends.
-func (f *fleet) dialOut(ctx context.Context, interval time.Duration, credentials func(i int) (*transport.Credentials, error)) error {
+// dialOut starts the agents without a port, and keeps them all connected until ctx ends.
+func (f *fleet) dialOut(ctx context.Context, credentials func(i int) (*transport.Credentials, error)) error {
 	mux := http.NewServeMux() // shared: one for each agent would take more memory than its connection
 	agent.Mount(mux, "", func(r *http.Request) *agent.Agent { return f.agent(r, r.Host) })
 	work, ctx := errgroup.WithContext(ctx)
 	work.Go(func() error {
-		begin := time.Now()
-		for n := 0; n < f.config.Nodes && retry.Sleep(ctx, time.Until(begin.Add(time.Duration(n)*interval))); n++ {
+		dialing := semaphore.NewWeighted(dialingAtOnce)
+		for n := 0; n < f.config.Nodes && dialing.Acquire(ctx, 1) == nil; n++ {
 			own, err := credentials(f.config.first + n)
 			if err != nil {
 				return fmt.Errorf("make the certificate of a node: %w", err)
@@ -115,7 +116,15 @@ func (f *fleet) dialOut(ctx context.Context, interval time.Duration, credentials
 					r.Host = key.NodeID
 					mux.ServeHTTP(w, r)
 				})})
-			remote := membership.NewRemote(membership.RemoteConfig{Connect: dialer.Connect, Tunnels: true, TTL: relayTTL, Node: key,
+			dialed := sync.OnceFunc(func() { dialing.Release(1) })
+			connect := func(ctx context.Context) (io.ReadWriteCloser, error) {
+				conn, err := dialer.Connect(ctx)
+				if err == nil {
+					dialed()
+				}
+				return conn, err
+			}
+			remote := membership.NewRemote(membership.RemoteConfig{Connect: connect, Tunnels: true, TTL: relayTTL, Node: key,
 				Log: hclog.NewNullLogger()})
 			work.Go(func() error {
 				defer dialer.Close()

@@ -284,7 +284,7 @@ func (f *fleet) registerThrough(ctx context.Context, at Fleet) error {
 		f.config.Ready(at)
 	}
 	if f.config.NoPort {
-		return f.dialOut(ctx, dialEvery, func(int) (*transport.Credentials, error) { return nil, nil })
+		return f.dialOut(ctx, func(int) (*transport.Credentials, error) { return nil, nil })
 	}
 	work, ctx := errgroup.WithContext(ctx)
 	for i := range f.config.Nodes {

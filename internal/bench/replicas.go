@@ -135,14 +135,15 @@ func RunReplicas(ctx context.Context, c Config, r ReplicasConfig) (result Result
 // startParts starts the processes of the fleet, and enters them in c.Fleet.
 func (r ReplicasConfig) startParts(ctx context.Context, c *Config, in *cluster.Installation, running *sync.WaitGroup) (processes, error) {
 	most := min(transport.MaxDescriptors()*3/4, 20_000)
-	part := Part{Parts: (c.Fleet.Nodes + most - 1) / most, Clusters: c.Fleet.Clusters, Command: c.Fleet.Command, Replicas: in.Servers(), Version: c.Version}
+	parts := (c.Fleet.Nodes + most - 1) / most
+	part := Part{Clusters: c.Fleet.Clusters, Command: c.Fleet.Command, Replicas: in.Servers(), Version: c.Version}
 	if r.TLS {
 		part.Authority = in.Peers.Dir
 	}
 	var pids processes
-	for i := range part.Parts {
-		part.First = i * c.Fleet.Nodes / part.Parts
-		part.Nodes, part.Dir = (i+1)*c.Fleet.Nodes/part.Parts-part.First, filepath.Join(in.Dir, fmt.Sprint("agents-", i+1))
+	for i := range parts {
+		part.First = i * c.Fleet.Nodes / parts
+		part.Nodes, part.Dir = (i+1)*c.Fleet.Nodes/parts-part.First, filepath.Join(in.Dir, fmt.Sprint("agents-", i+1))
 		url, pid, wait, err := r.StartPart(ctx, part)
 		if err != nil {
 			return nil, err
@@ -222,7 +223,7 @@ func (c *Config) reachAgents(ctx context.Context, in *cluster.Installation, tls 
 		return nil, context.Cause(ctx)
 	}
 	running.Go(func() { hub.Run(ctx) })
-	c.agents = agentclient.New(agentclient.Config{Tunnels: hub})
+	c.agents = agentclient.New(agentclient.Config{}).Through(hub)
 	return h, nil
 }
 

@@ -76,7 +76,7 @@ type Result struct {
 
 const (
 	// awaitTimeout bounds waiting for the control plane.
-	awaitTimeout = 10 * time.Minute
+	awaitTimeout = 20 * time.Minute
 	// actionTimeout bounds one action of the bare fan-out.
 	actionTimeout = time.Minute
 	// pollInterval is how exactly the end of a run is measured, and pollShare which part of its time: to ask for a run costs processor time.
@@ -234,7 +234,8 @@ func (c Config) measure(ctx context.Context, api *client.Client, initial int) (R
 
 // awaitKnown waits until the control plane has a leader that knows all nodes of the fleet.
 func (f Fleet) awaitKnown(ctx context.Context, api *client.Client) error {
-	return await(ctx, 50*time.Millisecond, "the control plane to know all nodes", func(ctx context.Context) (bool, error) {
+	every := 50*time.Millisecond + time.Duration(f.Nodes)*40*time.Microsecond // the store counts all nodes each time
+	return await(ctx, every, "the control plane to know all nodes", func(ctx context.Context) (bool, error) {
 		clusters, err := api.Clusters(ctx)
 		present := 0
 		for _, cluster := range clusters {
@@ -377,7 +378,7 @@ func await(ctx context.Context, every time.Duration, what string, check func(con
 	}
 }
 
-// awaitIdle waits until the control plane uses hardly any processor time: no more than it takes to ping its agents.
+// awaitIdle waits until the control plane uses hardly any processor time: no more than it takes to answer the pings of its agents.
 func (c Config) awaitIdle(ctx context.Context) error {
 	used, first := c.plane.processorTime(), true
 	idle := 20*time.Millisecond + time.Duration(c.Fleet.Nodes*len(c.Fleet.parts))*time.Microsecond/2

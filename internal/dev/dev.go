@@ -106,7 +106,7 @@ func Run(ctx context.Context, c Config) (err error) {
 	if err != nil {
 		return err
 	}
-	var agents *agentclient.Client // nil: that of the replica, which also reaches agents without a port
+	var agents *agentclient.Client // nil: the replica makes one
 	if c.Etcd != "" {
 		if agents, err = c.agentClient(core); err != nil {
 			return err

@@ -35,7 +35,7 @@ import (
 type Config struct {
 	config.Core
 	Credentials Credentials
-	// Agents is the client of all agents; nil: the replica makes one.
+	// Agents is the client of the agents that have a port; nil: the replica makes one.
 	Agents *agentclient.Client
 	// Alone is set where the replica is the only one of its installation, with an etcd of its own that is empty at every start;
 	// nil: it is one of several.

@@ -73,7 +73,7 @@ func (r *Replica) start(ctx context.Context) (err error) {
 	})
 	r.others = api.NewOthers(r.candidate.Others, r.config.Name, r.config.Version, r.config.Credentials.Peers, r.log)
 	r.hub = r.newHub()
-	r.agents = cmp.Or(r.config.Agents, agentclient.New(agentclient.Config{TLS: r.config.Credentials.Peers, Tunnels: r.hub}))
+	r.agents = cmp.Or(r.config.Agents, agentclient.New(agentclient.Config{TLS: r.config.Credentials.Peers})).Through(r.hub)
 	return nil
 }
 

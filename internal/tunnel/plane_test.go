@@ -79,7 +79,7 @@ func (p *plane) replicaWith(name string, credentials *transport.Credentials) *re
 	log := etcdtest.Log(t, name)
 	r.Hub = tunnel.NewHub(tunnel.HubConfig{Name: name, Instance: name, URL: r.url, Replicas: p.replicas, MaxAgents: p.maxAgents,
 		Relay: membership.NewRelay(p.etcd, "/test", log), Patience: p.patience, TLS: credentials, Log: log})
-	r.agents = client.New(client.Config{TLS: credentials, Tunnels: r.Hub})
+	r.agents = client.New(client.Config{TLS: credentials}).Through(r.Hub)
 	p.elect(func(all []election.Leader) []election.Leader {
 		return append(all, election.Leader{Name: name, Instance: name, Advertise: r.url, Tunnels: true})
 	})
