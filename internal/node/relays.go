@@ -4,12 +4,9 @@ import (
 	"context"
 	"io"
 	"math/rand/v2"
-	"strings"
-	"time"
 
-	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/internal/tunnel"
 )
 
 // ConnectRelays returns what a membership.Remote connects with to the replicas at these URLs.
@@ -29,12 +26,9 @@ func (r *relays) connect(ctx context.Context) (io.ReadWriteCloser, error) {
 	if r.next == 0 {
 		r.next = rand.IntN(len(r.urls)) + len(r.urls)
 	}
-	url := strings.TrimRight(r.urls[r.next%len(r.urls)], "/")
+	url := r.urls[r.next%len(r.urls)]
 	r.next++
-	client := transport.NewClient(transport.ClientConfig{
-		Peer: failpoint.Replica, DialTimeout: 3 * time.Second, HeaderTimeout: 5 * time.Second, NewConnections: true, TLS: r.tls,
-	})
-	conn, err := transport.DialUpgrade(transport.ExpectController(ctx), client, url+membership.RelayPath, membership.RelayProtocol, nil)
+	conn, err := tunnel.DialRegistration(ctx, url, r.tls)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@
 package tunnel
 
 import (
+	"context"
 	"net/http"
 	"strings"
 	"time"
@@ -77,6 +78,11 @@ func newClient(tls *transport.Credentials) *http.Client {
 	return transport.NewClient(transport.ClientConfig{
 		Peer: failpoint.Replica, DialTimeout: dialTimeout, HeaderTimeout: 5 * time.Second, NewConnections: true, TLS: tls,
 	})
+}
+
+// DialRegistration opens the connection by which the replica at url keeps an agent with a port registered.
+func DialRegistration(ctx context.Context, url string, tls *transport.Credentials) (*transport.Upgraded, error) {
+	return transport.DialUpgrade(transport.ExpectController(ctx), newClient(tls), upgradeURL(url), membership.RelayProtocol, nil)
 }
 
 // upgradeURL returns where the replica at url takes upgrades.
