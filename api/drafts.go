@@ -12,7 +12,6 @@ import (
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // A draft is a text of documents that has not been applied. Nothing here stores anything.
@@ -134,24 +133,10 @@ func (s *server) planDraft(ctx context.Context, in *planDraftInput) (*oneOutput[
 	} else if start.Cluster == "" {
 		start.Cluster = record.AllClusters
 	}
-	if err := s.checkStart(ctx, &start); err != nil {
-		return nil, err
-	}
-	if !s.plans.tryTake() {
-		return nil, errManyPlans
-	}
-	defer s.plans.leave()
-	c, err := s.leading()
+	plan, err := s.planStart(ctx, start, new(revision(p)))
 	if err != nil {
 		return nil, err
 	}
-	request := requestOf(ctx)
-	request.Draft = new(revision(p))
-	plan, err := c.Plan(ctx, request, start)
-	if err != nil {
-		return nil, fmt.Errorf("plan a draft of playbook %s on cluster %s: %w", p.Name, start.Cluster, s.withNearCluster(ctx, err))
-	}
-	plan = text.ForPlan(plan)
 	for _, w := range p.Spec.Warnings() {
 		addWarnings(&plan, []record.Error{{Code: w.Code, Message: withPath(w.Path, w.Message), Data: record.Document{"path": w.Path}}})
 	}

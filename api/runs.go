@@ -117,26 +117,36 @@ func (s *server) start(ctx context.Context, in *startInput) (*runOutput, error) 
 }
 
 func (s *server) plan(ctx context.Context, in *startInput) (*oneOutput[record.Plan], error) {
-	if err := s.checkStart(ctx, &in.Body); err != nil {
-		return nil, err
-	}
-	if !s.plans.tryTake() {
-		return nil, errManyPlans
-	}
-	defer s.plans.leave()
-	c, err := s.leading()
+	plan, err := s.planStart(ctx, in.Body, nil)
 	if err != nil {
 		return nil, err
 	}
-	plan, err := c.Plan(ctx, requestOf(ctx), in.Body)
-	if err != nil {
-		return nil, fmt.Errorf("plan playbook %s on cluster %s: %w", in.Body.Playbook, in.Body.Cluster, s.withHints(ctx, err))
-	}
-	plan = text.ForPlan(plan)
 	if of, err := s.Store.Playbook(ctx, plan.Playbook.Name, plan.Playbook.Revision); err == nil { // the plan is worth more than its warnings
 		addWarnings(&plan, s.warningsOf(&of))
 	}
 	return &oneOutput[record.Plan]{Body: plan}, nil
+}
+
+// planStart asks the leader what a start would do. A draft, unless it is nil, stands in for the stored playbook.
+func (s *server) planStart(ctx context.Context, start record.RunRequest, draft *record.Playbook) (record.Plan, error) {
+	if err := s.checkStart(ctx, &start); err != nil {
+		return record.Plan{}, err
+	}
+	if !s.plans.tryTake() {
+		return record.Plan{}, errManyPlans
+	}
+	defer s.plans.leave()
+	c, err := s.leading()
+	if err != nil {
+		return record.Plan{}, err
+	}
+	request := requestOf(ctx)
+	request.Draft = draft
+	plan, err := c.Plan(ctx, request, start)
+	if err != nil {
+		return record.Plan{}, fmt.Errorf("plan playbook %s on cluster %s: %w", start.Playbook, start.Cluster, s.withHints(ctx, err))
+	}
+	return text.ForPlan(plan), nil
 }
 
 // withHints adds to the rejection of a start what was probably meant: the newest revision, or a similar cluster.
