@@ -169,3 +169,18 @@ func TestARunOfWhichTheStoreTakesNothingEndsWithThatReason(t *testing.T) {
 		})
 	}
 }
+
+func TestANodeThatJoinsAfterTheStoreRefusedTheRunIsNotBlamed(t *testing.T) {
+	w := newWorld(t, 1, "  membership: {added: include}\n"+oneStep+"      max_failures: 1\n")
+	w.apply(policy.Admit{})
+	w.refused = policy.Refused{Run: "malformed"}
+	w.crash()
+	w.ended(record.RunFailed)
+	w.refused = policy.Refused{} // only this leader knows
+	w.retry()
+	w.apply(policy.Admit{})
+	w.known["new"] = w.alive("new")
+	w.members(true)
+	w.work()
+	w.want("new", record.NodeDone)
+}
