@@ -26,7 +26,8 @@ import (
 // the relay's lease is so long that a key outlives a relay that hangs until its agent has found another one. Where one of the two cannot set
 // TCP keepalive, or does not know of it, the agent sends a line in each third of its lease_ttl.
 //
-// An agent without a port sends the same lines in a tunnel. That has pings of its own, so lines are sent only when there is news.
+// An agent without a port sends the same lines in a tunnel. That has pings of its own. Only an empty line is answered there, and the
+// relay asks for one as often as it can afford: a relay that hangs holds up runs until its agents have left.
 
 // relayRequest is a line of an agent. An empty one says that it is still there.
 type relayRequest struct {
@@ -44,11 +45,11 @@ type relayAnswer struct {
 	Problem    string `json:"problem,omitempty"` // why the node is not registered
 }
 
-// Registers reports whether the last of a relay's lines says that the node is registered.
-func Registers(lines []byte) bool {
+// Accepts reports whether the last of a relay's lines names no problem.
+func Accepts(lines []byte) bool {
 	lines = bytes.TrimSpace(lines)
 	var last relayAnswer
-	return json.Unmarshal(lines[bytes.LastIndexByte(lines, '\n')+1:], &last) == nil && last.Registered
+	return json.Unmarshal(lines[bytes.LastIndexByte(lines, '\n')+1:], &last) == nil && last.Problem == ""
 }
 
 // RelayPath is where a replica serves a Relay, to connections that change to RelayProtocol.
@@ -72,6 +73,8 @@ const (
 	minSharedLease = 90 * time.Second
 	// lineTimeout is how late a rare line, or the answer to it, may be.
 	lineTimeout = 10 * time.Second
+	// minLineTimeout replaces it in a tunnel whose lines are frequent.
+	minLineTimeout = 5 * time.Second
 	// slot is the time between the moments at which a relay has its agents send rare lines: it uses less processor time where it wakes up once
 	// for many of them.
 	slot = time.Second
@@ -98,9 +101,10 @@ func (r *Relay) Serve(ctx context.Context, conn net.Conn, buffered io.Reader, al
 }
 
 // ServeTunnel is Serve for the registration in a tunnel, which the key then names. admit is called before the key is put, and may refuse
-// the node. The caller has reads of conn fail when ctx ends or the agent hangs. Writes must not block.
-func (r *Relay) ServeTunnel(ctx context.Context, conn io.ReadWriteCloser, tunnel Connection, admit func(*Node) error) error {
-	return r.serve(ctx, &relaySession{conn: conn, lines: scanLines(conn)}, &tunnel, admit)
+// the node. interval returns after how long, of at least a second, the agent is to check again that the relay answers. The caller has
+// reads of conn fail when ctx ends or the agent hangs. Writes must not block.
+func (r *Relay) ServeTunnel(ctx context.Context, conn io.ReadWriteCloser, tunnel Connection, interval func() time.Duration, admit func(*Node) error) error {
+	return r.serve(ctx, &relaySession{conn: conn, lines: scanLines(conn), interval: interval}, &tunnel, admit)
 }
 
 // Read returns what the key of a node says; the zero Node if there is none.
@@ -146,8 +150,8 @@ func (r *Relay) serve(ctx context.Context, s *relaySession, tunnel *Connection, 
 		return s.refuse(err)
 	}
 	if first.Keepalive && setKeepalive(conn, ttl) && tunnel == nil {
-		s.interval = max(ttl, minSharedLease) * 4 / 9
-		s.patience = s.interval + slot + lineTimeout
+		interval := max(ttl, minSharedLease) * 4 / 9
+		s.interval, s.patience = func() time.Duration { return interval }, interval+slot+lineTimeout
 		s.write(s.next())
 	}
 
@@ -190,7 +194,7 @@ func (r *Relay) serve(ctx context.Context, s *relaySession, tunnel *Connection, 
 			}
 			registrar.update(changed, request.AtOnce)
 		}
-		if tunnel == nil {
+		if tunnel == nil || request.Node == nil {
 			s.write(s.next())
 		}
 	}
@@ -222,9 +226,9 @@ type relaySession struct {
 	conn     io.WriteCloser
 	timed    net.Conn // conn, for its deadlines; nil in a tunnel
 	lines    *bufio.Scanner
-	patience time.Duration // with the agent's next line
-	interval time.Duration // between rare lines; 0: they are frequent
-	left     bool          // the agent has had its key removed
+	patience time.Duration        // with the agent's next line
+	interval func() time.Duration // between rare lines; nil: they are frequent
+	left     bool                 // the agent has had its key removed
 	writing  sync.Mutex
 }
 
@@ -243,11 +247,11 @@ func (s *relaySession) read() (request relayRequest, err error) {
 
 // next asks for the next line at the same time as those of other agents.
 func (s *relaySession) next() relayAnswer {
-	if s.interval == 0 {
+	if s.interval == nil {
 		return relayAnswer{}
 	}
 	now := time.Now()
-	return relayAnswer{NextMS: int(now.Add(s.interval).Round(slot).Sub(now) / time.Millisecond)}
+	return relayAnswer{NextMS: int(now.Add(s.interval()).Round(slot).Sub(now) / time.Millisecond)}
 }
 
 // write sends a line. Where that fails, the agent no longer reads, and soon sends nothing either.
@@ -268,7 +272,12 @@ func (s *relaySession) refuse(err error) error {
 
 // report tells the agent how its registration is. Where etcd cannot be used, the agent shall find another relay.
 func (s *relaySession) report(problem string, away bool) {
-	s.write(relayAnswer{Registered: problem == "", Problem: problem})
+	var answer relayAnswer
+	if s.timed == nil { // in a tunnel, no other line answers the first
+		answer = s.next()
+	}
+	answer.Registered, answer.Problem = problem == "", problem
+	s.write(answer)
 	if away {
 		_ = s.conn.Close()
 	}

@@ -23,7 +23,7 @@ type RemoteConfig struct {
 	TTL     time.Duration // for how long the node stays registered when its agent is away, in whole seconds
 	Node    Node
 	Log     hclog.Logger
-	// Tunnels is set if Connect returns registrations in tunnels. Connect then bounds its own time, and a tunnel notices a relay that hangs.
+	// Tunnels is set if Connect returns registrations in tunnels. Connect then bounds its own time.
 	Tunnels bool
 }
 
@@ -128,7 +128,7 @@ type remoteSession struct {
 	conn    io.ReadWriteCloser
 	next    *time.Timer // fires when a line is due
 	silent  *time.Timer // closes the connection of a relay that does not answer
-	untimed bool        // no line is ever due
+	untimed bool        // in a tunnel: a line is due only when the relay has asked for it
 
 	mu       sync.Mutex
 	interval time.Duration // between two lines
@@ -198,8 +198,11 @@ func (s *remoteSession) read(ctx context.Context, answers chan<- relayAnswer) er
 		if err := json.Unmarshal(lines.Bytes(), &answer); err != nil {
 			return fmt.Errorf("the answer is not one of a replica: %w", err)
 		}
-		if !s.untimed {
-			s.answered(time.Duration(answer.NextMS) * time.Millisecond)
+		if next := time.Duration(answer.NextMS) * time.Millisecond; !s.untimed {
+			s.answered(next)
+		} else if next > 0 {
+			s.next.Reset(next)
+			s.silent.Reset(next + min(max(next/4, minLineTimeout), lineTimeout))
 		}
 		if !answer.Registered && answer.Problem == "" {
 			continue

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/tests/etcdtest"
@@ -25,7 +26,7 @@ func TestTheNewestConnectionOfAnAgentWinsWhicheverRegistersLast(t *testing.T) {
 		agent, replica := net.Pipe()
 		context.AfterFunc(ctx, func() { _ = agent.Close() })
 		serving.Go(func() {
-			_ = relay.ServeTunnel(ctx, replica, membership.Connection{Number: number}, func(*membership.Node) error { return nil })
+			_ = relay.ServeTunnel(ctx, replica, membership.Connection{Number: number}, func() time.Duration { return time.Hour }, func(*membership.Node) error { return nil })
 		})
 		// What an agent says of its connection does not count.
 		_, _ = fmt.Fprintf(agent, `{"ttl": 60, "node": {"cluster_id": "c", "node_id": "n", "journal_id": %q, "connection": {"number": 99}}}`+"\n", journal)

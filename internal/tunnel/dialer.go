@@ -112,6 +112,7 @@ func (d *Dialer) Connect(ctx context.Context) (io.ReadWriteCloser, error) {
 	d.mu.Lock()
 	d.last = s
 	d.mu.Unlock()
+	d.config.Log.Info("connected to a replica", "replica", s.url)
 	d.start(func() { d.tend(s) })
 	return s, nil
 }

@@ -63,6 +63,7 @@ type replica struct {
 	agents    *client.Client
 	kill      func()
 	mute      atomic.Bool // what it writes on links is lost
+	hung      atomic.Bool // what it writes in tunnels is lost
 }
 
 func (p *plane) replica(name string) *replica {
@@ -117,6 +118,8 @@ func (r *replica) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	_ = transport.Upgrade(w, request, protocol, func(ctx context.Context, conn net.Conn, received io.Reader) {
 		if protocol == tunnel.ProtocolLink {
 			conn = mutable{conn, &r.mute}
+		} else {
+			conn = mutable{conn, &r.hung}
 		}
 		_ = serve(ctx, transport.NewUpgraded(conn, received))
 	})

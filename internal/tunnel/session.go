@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -14,8 +15,6 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/membership"
 )
-
-var errTunnelClosed = errors.New("the connection to the replica has ended")
 
 // session is the agent's side of one tunnel. It is read and written as the connection of a membership.Remote.
 type session struct {
@@ -28,7 +27,7 @@ type session struct {
 	announced  chan announcement // holds the latest
 	registered context.Context   // until the registration ends
 	unregister context.CancelCauseFunc
-	dismissed  atomic.Bool // the relay has answered with a problem, or has not answered at all
+	dismissed  atomic.Bool // the relay has answered with a problem, or does not answer
 	answers    *io.PipeReader
 	answering  *io.PipeWriter
 
@@ -53,7 +52,7 @@ func (s *session) serve() {
 	case <-s.conn.Closed():
 	case <-s.registered.Done():
 	}
-	s.finish(errTunnelClosed)
+	s.finish(s.ended())
 	if errors.Is(context.Cause(s.registered), membership.ErrMoved) {
 		select {
 		case <-time.After(drainTime):
@@ -62,6 +61,10 @@ func (s *session) serve() {
 		}
 	}
 	_ = s.conn.Close()
+}
+
+func (s *session) ended() error {
+	return fmt.Errorf("the connection to the replica has ended (%s)", s.url)
 }
 
 // finish ends the registration. The first reason counts.
@@ -107,7 +110,7 @@ func (s *session) serveRegistration(w http.ResponseWriter, r *http.Request) {
 	close(s.opened)
 	select {
 	case <-r.Context().Done():
-		s.finish(errTunnelClosed)
+		s.finish(s.ended())
 	case <-s.registered.Done():
 	}
 	s.mu.Lock()
@@ -121,7 +124,7 @@ func (s *session) takeAnswers(body io.Reader) {
 	if err != nil {
 		return
 	}
-	s.dismissed.Store(!membership.Registers(lines))
+	s.dismissed.Store(!membership.Accepts(lines))
 	_, _ = s.answering.Write(lines) // fails once the registration has ended
 }
 
@@ -154,9 +157,12 @@ func (s *session) Write(p []byte) (int, error) {
 	return n, errors.Join(err, http.NewResponseController(s.lines).Flush())
 }
 
-// Close ends the registration, and with it the tunnel.
+// Close ends the registration, and with it the tunnel. A membership.Remote closes one that has not ended if the replica is silent.
 func (s *session) Close() error {
-	s.finish(errTunnelClosed)
+	if s.registered.Err() == nil {
+		s.dismissed.Store(true)
+	}
+	s.finish(fmt.Errorf("the replica %s no longer answers", s.url))
 	return nil
 }
 

@@ -57,7 +57,7 @@ func (h *Hub) hold(ctx context.Context, conn *transport.Upgraded, number int64, 
 		}
 	}()
 	held := membership.Connection{Replica: h.config.Name, Instance: h.config.Instance, Number: number}
-	err = h.config.Relay.ServeTunnel(ctx, registration, held, func(n *membership.Node) error {
+	err = h.config.Relay.ServeTunnel(ctx, registration, held, h.checkInterval, func(n *membership.Node) error {
 		if err := allowed(n.ClusterID, n.NodeID); err != nil {
 			return err
 		}
@@ -70,6 +70,23 @@ func (h *Hub) hold(ctx context.Context, conn *transport.Upgraded, number int64, 
 	})
 	<-conn.Closed() // an agent that has moved still answers here
 	return err
+}
+
+const (
+	// checkPerAgent is the time between two checks of a replica by any of its agents. This bounds what they cost it.
+	checkPerAgent = 60 * time.Millisecond
+	// An agent checks at most every minCheck. Beyond maxCheck the pings of the tunnel notice as much, and it only asks again after recheck.
+	minCheck = 3 * time.Second
+	maxCheck = 40 * time.Second
+	recheck  = time.Hour
+)
+
+// checkInterval returns how often each agent checks that this replica answers.
+func (h *Hub) checkInterval() time.Duration {
+	if interval := time.Duration(h.agents.Load()) * checkPerAgent; interval < maxCheck {
+		return max(interval, minCheck)
+	}
+	return recheck
 }
 
 // open asks the agent for its registration, and returns its lines.

@@ -124,6 +124,26 @@ func TestAReplicaThatTheLeaderDoesNotHearSendsItsAgentsElsewhere(t *testing.T) {
 	p.await("the replica takes agents again", func() bool { return !holder.CutOff() })
 }
 
+// TestAnAgentLeavesAReplicaThatHangsLongBeforeAPingIsDue, and one whose replica answers stays.
+func TestAnAgentLeavesAReplicaThatHangsLongBeforeAPingIsDue(t *testing.T) {
+	p := newPlane(t)
+	leader, holder := p.replica("leader"), p.replica("holder")
+	staying := p.agent("staying", false, leader.url)
+	p.awaitAt(staying, leader)
+	first := p.key(staying).Connection.Number
+	a := p.agent("n", false, holder.url)
+	p.await("the agent knows that it is registered", func() bool { return strings.Contains(a.log.String(), "node registered") })
+	holder.hung.Store(true)
+	begin := time.Now()
+	p.awaitAt(a, leader)
+	if took := time.Since(begin); took > 35*time.Second || !strings.Contains(a.log.String(), holder.url+" no longer answers") {
+		t.Errorf("the agent has left after %s", took)
+	}
+	if p.key(staying).Connection.Number != first {
+		t.Error("the other agent has connected again")
+	}
+}
+
 func TestAgentsSpreadOverReplicasThatComeWithoutLosingARequest(t *testing.T) {
 	p := newPlane(t)
 	p.patience = 5 * time.Second
