@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
@@ -55,20 +54,11 @@ func (t *term) selectNodes(ctx context.Context, spec *playbook.Spec, params reco
 
 // look asks the agents of known nodes what they are like now. Those that do not answer in time are UNREACHABLE.
 func (t *term) look(ctx context.Context, id string, known []record.Node) []record.Node {
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
-	defer cancel()
 	names := make([]string, len(known))
 	for i := range known {
 		names[i] = known[i].NodeID
 	}
-	if seen := t.shared.Inventory.NewLook(id).Round(ctx, names); seen != nil {
-		return seen
-	}
-	unanswered := make([]record.Node, len(known))
-	for i := range known {
-		unanswered[i] = cluster.Unreachable(known[i], cluster.ItsAgent(&known[i])+" did not answer within "+lookTimeout.String())
-	}
-	return unanswered
+	return t.shared.Inventory.NewLook(id).Within(ctx, names, lookTimeout)
 }
 
 func unknownNodes(asked []string, known []record.Node) []any {

@@ -80,8 +80,8 @@ func theAgent(n *record.Node) string {
 	return "the agent"
 }
 
-// ItsAgent names the agent of a node at the beginning of a reason.
-func ItsAgent(n *record.Node) string {
+// itsAgent names the agent of a node at the beginning of a reason.
+func itsAgent(n *record.Node) string {
 	return "its agent (" + cmp.Or(record.AgentAddress(n.AgentURL), "which dials out") + ")"
 }
 

@@ -120,7 +120,11 @@ func (v *Inventory) vanish(key record.NodeKey, now time.Time) {
 	}
 	delete(v.unreadable, key)
 	known.Disabled = false
-	v.unreachable(known, "the node has no key in etcd: its agent has stopped or cannot reach etcd", now)
+	reason := "the node has no key in etcd: its agent has stopped or cannot reach etcd"
+	if known.AgentURL == wire.NoPort {
+		reason = "its agent has no connection to a replica: it has stopped, or cannot reach any"
+	}
+	v.unreachable(known, reason, now)
 }
 
 // disable notes that a node is disabled. One that has no key is not made known by that. Of what its key says, only what it holds counts, and

@@ -41,6 +41,8 @@ type question struct {
 	took   time.Duration
 	held   bool // it could not be put for a long time
 	done   chan struct{}
+	// answered is set if it was done before its context ended.
+	answered atomic.Bool
 }
 
 // NewLook makes a look at nodes of a cluster.
@@ -55,6 +57,30 @@ func (l *Look) Round(ctx context.Context, names []string) []record.Node {
 	return l.round(ctx, names, time.Time{})
 }
 
+// Within is one round that ends after a time. A node whose agent has not answered by then, or could not be called, is UNREACHABLE.
+func (l *Look) Within(ctx context.Context, names []string, limit time.Duration) []record.Node {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	nodes, questions := l.put(ctx, names)
+	var answered []*record.Node
+	for i, q := range questions {
+		switch {
+		case q.answered.Load():
+			l.inventory.learn(q)
+			nodes[i] = q.node
+			answered = append(answered, &nodes[i])
+		case ctx.Err() == nil:
+			nodes[i] = l.inventory.unanswered(nodes[i], "has not answered yet")
+		case nodes[i].AgentURL == wire.NoPort:
+			nodes[i] = l.inventory.unanswered(nodes[i], "did not answer within "+limit.String()+"; the replica that it is connected to may be down")
+		default:
+			nodes[i] = l.inventory.unanswered(nodes[i], "did not answer within "+limit.String())
+		}
+	}
+	l.inventory.keep(l.cluster, answered)
+	return nodes
+}
+
 // round is Round for who needs no older facts than those since a time: an answer to an earlier question counts as none yet.
 func (l *Look) round(ctx context.Context, names []string, since time.Time) []record.Node {
 	nodes, held := l.askAll(ctx, names, since)
@@ -64,11 +90,11 @@ func (l *Look) round(ctx context.Context, names []string, since time.Time) []rec
 	return nodes
 }
 
-// askAll asks each agent once, unless it has a question open. held is true if one of them could not be called for a long time.
-func (l *Look) askAll(ctx context.Context, names []string, since time.Time) (nodes []record.Node, held bool) {
+// put asks each agent once, unless it has a question open, and waits for each as long as its patience lasts. It returns what was known.
+func (l *Look) put(ctx context.Context, names []string) (nodes []record.Node, questions []*question) {
 	v := l.inventory
 	nodes = v.of(l.cluster, names)
-	questions := make([]*question, len(nodes))
+	questions = make([]*question, len(nodes))
 	var round sync.WaitGroup
 	for i := range nodes {
 		if q := l.open[nodes[i].NodeID]; q != nil && q.node.AgentURL == nodes[i].AgentURL {
@@ -93,6 +119,13 @@ func (l *Look) askAll(ctx context.Context, names []string, since time.Time) (nod
 			q.await(v.patience(&nodes[i]))
 		}
 	}
+	return nodes, questions
+}
+
+// askAll returns the answers to one question to each agent. held is true if one of them could not be called for a long time.
+func (l *Look) askAll(ctx context.Context, names []string, since time.Time) (nodes []record.Node, held bool) {
+	v := l.inventory
+	nodes, questions := l.put(ctx, names)
 	if ctx.Err() != nil {
 		return nil, false
 	}
@@ -105,14 +138,14 @@ func (l *Look) askAll(ctx context.Context, names []string, since time.Time) (nod
 			v.learn(q)
 			held = held || q.held
 			if q.put.Before(since) {
-				answered, nodes[i] = append(answered, &q.node), v.unanswered(nodes[i])
+				answered, nodes[i] = append(answered, &q.node), v.unanswered(nodes[i], "has not answered yet")
 				continue
 			}
 			nodes[i] = q.node
 			answered = append(answered, &nodes[i])
 		default:
 			l.open[name] = q
-			nodes[i] = v.unanswered(nodes[i])
+			nodes[i] = v.unanswered(nodes[i], "has not answered yet")
 		}
 	}
 	v.keep(l.cluster, answered)
@@ -126,6 +159,7 @@ func (q *question) ask(ctx context.Context, v *Inventory) {
 	v.askNode(ctx, &q.node, &q.called)
 	called := cmp.Or(q.called.Load(), &begun)
 	q.took, q.held = time.Since(*called), called.Sub(begun) > firstPatience
+	q.answered.Store(ctx.Err() == nil)
 }
 
 // await waits for the answer, not longer than the patience, where there is one, after the agent was called.
@@ -191,8 +225,8 @@ func (v *Inventory) learn(q *question) {
 }
 
 // unanswered is a node whose agent has not answered yet: nothing is known of what it is like now.
-func (v *Inventory) unanswered(n record.Node) record.Node {
+func (v *Inventory) unanswered(n record.Node, how string) record.Node {
 	now := v.Clock.Now()
 	n.ObservedTS = &now
-	return Unreachable(n, ItsAgent(&n)+" has not answered yet")
+	return Unreachable(n, itsAgent(&n)+" "+how)
 }

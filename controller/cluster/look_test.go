@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"encoding/json"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -113,6 +114,31 @@ func TestNoNodeIsUnreachableBecauseThisReplicaCannotCall(t *testing.T) {
 			if n.Status != record.StatusHealthy {
 				t.Errorf("%+v", n)
 			}
+		}
+	})
+}
+
+// awayAgents are behind a replica that is down, except those that slowAgents has.
+type awayAgents struct{ slowAgents }
+
+func (a awayAgents) NodeInfo(ctx context.Context, agent wire.Agent) (wire.NodeInfo, error) {
+	if agent.URL == wire.NoPort {
+		return wire.NodeInfo{}, wire.ErrCannotCall
+	}
+	return a.slowAgents.NodeInfo(ctx, agent)
+}
+
+func TestALookThatRunsOutOfTimeKeepsTheAnswersThatItHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		agents := slowAgents{"prompt": time.Millisecond, wire.NoPort: 0}
+		look := lookAt(agents)
+		look.inventory.Agents = awayAgents{agents}
+		nodes := look.Within(t.Context(), []string{"prompt", wire.NoPort}, 10*time.Second)
+		if nodes[0].Status != record.StatusHealthy || nodes[1].Status != record.StatusUnreachable || !strings.Contains(nodes[1].StatusReason, "replica") {
+			t.Errorf("%+v", nodes)
+		}
+		if known := look.inventory.of("c", []string{wire.NoPort})[0]; known.Status != record.StatusHealthy {
+			t.Errorf("the node is blamed for its replica: %+v", known)
 		}
 	})
 }

@@ -102,7 +102,7 @@ func TestWhatANodeHeldIsKnownUntilItSaysWhatItHolds(t *testing.T) {
 	deliver(t, v, disabled)
 	was("a node whose probe has not run yet", deliver(t, v, keyOf("UNKNOWN")), nil, held)
 	was("an answer", answer(t, v, "HEALTHY", wire.Shard{ID: "c", MinHealthyCopies: 1}), []record.Shard{{ID: "c", MinHealthyCopies: 1}}, nil)
-	was("a late answer", v.unanswered(v.Known("c")[0]), nil, []record.Shard{{ID: "c", MinHealthyCopies: 1}})
+	was("a late answer", v.unanswered(v.Known("c")[0], "is silent"), nil, []record.Shard{{ID: "c", MinHealthyCopies: 1}})
 	was("a node that left", answer(t, v, "NOT_IN_CLUSTER"), nil, nil)
 }
 
