@@ -1236,3 +1236,16 @@ func TestWhatBecomesKnownOfAnUnknownActionIsRecorded(t *testing.T) {
 		})
 	}
 }
+
+func TestTheErrorOfARunNamesAllFailuresOfItsLastBatch(t *testing.T) {
+	for onFailure, state := range map[string]record.RunState{"abort": record.RunFailed, "pause": record.RunPaused} {
+		w := newWorld(t, 3, oneStep+"      batch: 2\n      on_failure: "+onFailure+"\n")
+		w.apply(policy.Admit{})
+		w.observe()
+		w.ends("node-1", record.ActionFailed, nil)
+		w.ends("node-2", record.ActionFailed, nil)
+		if err := w.run.Error; w.run.State != state || err.Data["failed"] != int64(2) || len(err.Data["named"].([]any)) != 2 {
+			t.Errorf("%s: the run is %s: %+v", onFailure, w.run.State, err)
+		}
+	}
+}

@@ -26,6 +26,7 @@ func (e *Engine) advanceRun() bool {
 	case choose.StopNow:
 		e.stop(e.ledger.Run.State)
 	case choose.Pause:
+		e.recountFailures()
 		e.ledger.SetState(record.RunPaused)
 		e.giveBack(e.ledger.DropChosen())
 		e.ledger.DropStageWait(record.WaitApproval)
@@ -113,7 +114,21 @@ func (e *Engine) leavePass() bool {
 			}
 		}
 	}
-	return !checking && e.nextPass()
+	if checking {
+		return false
+	}
+	e.recountFailures()
+	return e.nextPass()
+}
+
+// recountFailures adds the nodes that were still at work when their stage went over its budget, and have failed too, to the errors.
+func (e *Engine) recountFailures() {
+	if err := choose.Recounted(e.Records(), e.ledger.Run.Error); err != nil {
+		e.ledger.SetError(err)
+		if was := e.ledger.Stage().Error; was != nil && was.Code == err.Code {
+			e.ledger.SetStageError(err)
+		}
+	}
 }
 
 // nextPass begins the next pass, or ends the run. The order is: remaining nodes, newcomers, rollback, cleanup.

@@ -1,6 +1,7 @@
 package choose
 
 import (
+	"maps"
 	"math"
 	"slices"
 
@@ -120,6 +121,21 @@ func BudgetError(r *ledger.Records, stage *playbook.Stage) *record.Error {
 	b, data := r.Budget(stage), stageFailures(r, stage.Name)
 	data["nodes"], data["max_failures"] = int64(b.Total), int64(b.Allowed)
 	return &record.Error{Code: record.CodeMaxFailures, Data: data}
+}
+
+// Recounted returns an error of too many failures in the current stage, with the nodes that have failed since. It returns nil for other
+// errors, and if none has.
+func Recounted(r *ledger.Records, err *record.Error) *record.Error {
+	if err == nil || err.Code != record.CodeMaxFailures || r.Stage() == nil || err.Data["stage"] != r.StageSpec().Name {
+		return nil
+	}
+	failures := stageFailures(r, r.StageSpec().Name)
+	if before, _ := err.Data["failed"].(int64); failures["failed"].(int64) <= before {
+		return nil
+	}
+	data := maps.Clone(err.Data)
+	maps.Copy(data, failures)
+	return &record.Error{Code: err.Code, Data: data}
 }
 
 // stageFailures describes the failed nodes that took part in a stage.
