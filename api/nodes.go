@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
@@ -85,6 +86,9 @@ func (s *server) node(ctx context.Context, in *nodeInput) (*oneOutput[record.Nod
 		return nil, s.otherCase(ctx, in)
 	}
 	node.Kinds = record.ActionKinds(node.Kinds)
+	if s.Hub != nil && node.AgentURL == wire.NoPort {
+		node.Replica = s.Hub.Holder(ctx, node.ClusterID, node.NodeID)
+	}
 	return &oneOutput[record.Node]{Body: node}, in.notFound(err)
 }
 

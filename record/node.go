@@ -69,6 +69,8 @@ type Node struct {
 	Machine   string `json:"machine,omitempty"`
 	// Refused are agents that are not registered as this node because another one is, such as that of a cloned machine.
 	Refused []RefusedAgent `json:"refused,omitempty"`
+	// Replica is the name of the replica to which an agent without a port is connected. It is not stored: only the answer about one node has it.
+	Replica string `json:"replica,omitempty"`
 }
 
 // noPort is wire.NoPort, which this package may not import.

@@ -43,7 +43,7 @@ func TestANodeEnrolsWithReplicoreDev(t *testing.T) {
 	launch(t, file)
 	eventually(t, "the node is known", func() bool {
 		node, err := p.api.Node(t.Context(), "orders", "redis-1")
-		return err == nil && node.Present && node.Status == record.StatusHealthy
+		return err == nil && node.Present && node.Status == record.StatusHealthy && node.Replica == "dev"
 	})
 	orders := &nodes{plane: p, t: t, cluster: "orders"}
 	run := orders.run("  stages: [{name: try, health: none, steps: [{name: try, action: agent.replicante.io/test.success}]}]")

@@ -110,6 +110,9 @@ func nodeLines(n record.Node) [][]string {
 	lines := [][]string{{"Node:", n.NodeID}, {"Cluster:", n.ClusterID}, {"Status:", status(n)},
 		{"Role:", dash(n.Role)}, {"Present:", presence(n)}, {"Agent:", agentLine(n)},
 		{"Store:", dash(strings.TrimSpace(n.StoreID + " " + n.StoreVersion))}, {"Attributes:", string(attributes)}, {"Observed:", when(n.ObservedTS)}}
+	if n.Replica != "" {
+		lines = append(lines, []string{"Connected to:", "replica " + n.Replica})
+	}
 	if n.NoLease && n.Present {
 		lines = append(lines, []string{"Key:", "has no lease in etcd: the node stays present when its agent ends, until somebody deletes the key"})
 	}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/transport"
@@ -69,6 +70,17 @@ func (h *Hub) route(ctx context.Context, cluster, node string) (route, error) {
 	}
 	n, err := h.config.Relay.Read(ctx, cluster, node)
 	return routeOf(&n), err
+}
+
+// Holder returns the name of the replica that holds the tunnel of a node; "" if there is none, or etcd does not say so at once.
+func (h *Hub) Holder(ctx context.Context, cluster, node string) string {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	n, err := h.config.Relay.Read(ctx, cluster, node)
+	if err != nil || n.Connection == nil {
+		return ""
+	}
+	return n.Connection.Replica
 }
 
 // RoundTrip sends a request to the agent of the node that its context names (transport.ExpectNode). It never repeats one.
