@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/internal/config"
@@ -31,14 +32,18 @@ func checkCommand() *cobra.Command {
 			return err
 		}
 		warnings := commandWarnings(&agent)
+		verdict := "the configuration has no problems"
+		if len(warnings) > 0 {
+			verdict = "the configuration is valid, but some of its commands cannot be started now"
+		}
+		// No error either: a node enrols after it has been configured, and the agent may be another user.
+		if _, err := credentialsOf(agent, hclog.NewNullLogger()); err != nil && !errors.Is(err, fs.ErrPermission) {
+			warnings, verdict = append(warnings, err.Error()), "the configuration is valid, but the agent would not start with its TLS files"
+		}
 		for _, warning := range warnings {
 			fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+warning)
 		}
-		if len(warnings) > 0 {
-			fmt.Fprintln(cmd.OutOrStdout(), "the configuration is valid, but some of its commands cannot be started now")
-		} else {
-			fmt.Fprintln(cmd.OutOrStdout(), "the configuration has no problems")
-		}
+		fmt.Fprintln(cmd.OutOrStdout(), verdict)
 		return nil
 	}
 	return cmd

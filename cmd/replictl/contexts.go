@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -117,6 +118,9 @@ current one.`,
 				}
 				if set.Token, err = yamltree.Line(string(token)); err == nil {
 					err = yamltree.CheckVisible(set.Token)
+				}
+				if err == nil && set.Token == "" && tokenFile != os.DevNull { // that is how a token is removed
+					err = errors.New("the file is empty")
 				}
 				if err != nil {
 					return fmt.Errorf("read the token from %s: %w", tokenFile, err)

@@ -27,6 +27,9 @@ func TestSettingsAreReadWithoutWhatIsAroundThem(t *testing.T) {
 	d.ok("context", "set", "one", "--server", d.url, "--token-file", file)
 	d.write(file, "rpl_x\nrpl_y\n")
 	d.fails(exitError, "several lines", "context", "set", "one", "--token-file", file)
+	d.write(file, "")
+	d.fails(exitError, "the file is empty", "context", "set", "one", "--token-file", file)
+	d.ok("context", "set", "one", "--token-file", "/dev/null")
 }
 
 func TestWhatWasPastedIntoParamsAndExpressionsIsRefusedWhereItIsNotWhatItLooksLike(t *testing.T) {
