@@ -137,16 +137,17 @@ func offersOf(run *record.Run) (offers []offer) {
 	}
 	if run.State.Final() && run.StartTS != nil {
 		unsettled := min(run.Unsettled, run.Counts[record.NodeUnknown]) // a retry leaves these out
+		unknown := inFlight(run.Counts[record.NodeUnknown]-unsettled, ". On %s a step has ended in an unknown way, and may run a second time: look there first")
 		if nodes := notDone(run.Counts) - unsettled; nodes > 0 {
 			add(offer{Verb: record.VerbRetry, Nodes: nodes,
-				Consequence: text.Plural(nodes, "node") + " will begin again where each stopped, in this same run; nodes that are done are left alone"})
+				Consequence: text.Plural(nodes, "node") + " will begin again where each stopped, in this same run; nodes that are done are left alone" + unknown})
 			if held {
 				override(record.VerbRetry, nodes)
 			}
 			if failed := failedOf(run.Counts) - unsettled; failed > 0 && failed < nodes {
 				add(offer{Verb: record.VerbRetry, Failed: true, Nodes: failed,
 					Consequence: text.Plural(failed, "node") + " that failed will begin again at the step that failed; the run then ends without " +
-						text.Plural(nodes-failed, "other node") + ", which a further retry can take"})
+						text.Plural(nodes-failed, "other node") + ", which a further retry can take" + unknown})
 			}
 		} else if m := run.Maintenance; m != nil && m.State == record.MaintenanceLeftOn {
 			add(offer{Verb: record.VerbRetry, Consequence: "the run tries again to exit maintenance"})

@@ -64,6 +64,19 @@ func TestARunOffersTheCommandsThatItTakes(t *testing.T) {
 	}
 }
 
+func TestARetryWarnsOfStepsThatMayHaveRun(t *testing.T) {
+	offers := offersOf(&record.Run{State: record.RunFailed, StartTS: new(time.Now()), Unsettled: 1,
+		Counts: map[record.NodeState]int{record.NodeFailed: 1, record.NodeUnknown: 2, record.NodeNotReached: 5}})
+	for _, o := range offers {
+		if !strings.Contains(o.Consequence, "On 1 node a step has ended in an unknown way") {
+			t.Errorf("%+v", o)
+		}
+	}
+	if len(offers) != 2 {
+		t.Errorf("%+v", offers)
+	}
+}
+
 func TestANodeOffersTheCommandsThatItTakes(t *testing.T) {
 	begun := time.Now()
 	ended, open := record.Run{State: record.RunFailed, StartTS: &begun}, record.Run{State: record.RunRunning, StartTS: &begun}

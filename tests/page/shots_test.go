@@ -48,7 +48,7 @@ func TestScreensForTheDocuments(t *testing.T) {
 	running := in.begin("upgrade", "-p", "ticks=100", "--reason", "security update")
 	in.begin("rolling-restart", "--if-busy", "queue")
 	tab.visit(in.url("/runs/" + running))
-	shoot("run", "20 of 39", "batch 6, 4 in work", "15 more nodes")
+	shoot("run", "20 of 39", "batch 6 with 4 nodes", "15 more nodes")
 	tab.dark(true)
 	tab.size(390, 780)
 	shoot("run-small")

@@ -96,6 +96,7 @@ export interface Run {
   nodes?: string[]
   /** The run goes on however many nodes are down. */
   override_limit?: boolean
+  override_freeze?: boolean
   state: string
   reason?: string
   error?: Fault

@@ -53,3 +53,9 @@ test('keys come from the schema of the kind, and actions from the nodes', async 
     assert.equal(found?.options.map((option) => option.label).join(' '), want, text)
   }
 })
+
+test('a key that is corrected keeps its colon', async () => {
+  const knows: Knowledge = {schema: async () => ({properties: {batch: {}}}), names: async () => []}
+  assert.equal((await suggest('bat: 2', 3, knows))?.options[0]?.apply, undefined)
+  assert.equal((await suggest('bat\n', 3, knows))?.options[0]?.apply, 'batch: ')
+})

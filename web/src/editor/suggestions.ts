@@ -42,7 +42,8 @@ export async function suggest(text: string, offset: number, knows: Knowledge): P
   const top = await knows.schema(kinds.find((kind) => kind === written) ?? 'Playbook')
   const schemas = path.reduce(below, top ? [top] : []).flatMap(alternatives)
   if (schemas.length === 0) return undefined
-  const keys = schemas.flatMap((schema) => keysOf(schema, place.given))
+  const colon = /^[ \t]*:/.test(text.slice(offset)) ? '' : ': '
+  const keys = schemas.flatMap((schema) => keysOf(schema, place.given, colon))
   if (place.wants === 'key' && (keys.length > 0 || path.at(-1) !== item)) return {word, options: keys}
   const key = path.slice(-2).join() === 'clusters,-' ? 'cluster' : path.at(-1)
   if (key === 'action' || key === 'playbook' || key === 'cluster') return {word, options: await knows.names(key)}
@@ -57,12 +58,12 @@ function below(schemas: Schema[], key: string): Schema[] {
   return schemas.flatMap(alternatives).flatMap(({items, properties = {}}) => (key === item ? items : Object.hasOwn(properties, key) && properties[key]) || [])
 }
 
-function keysOf({properties = {}, required = []}: Schema, given: string[]): Suggestion[] {
+function keysOf({properties = {}, required = []}: Schema, given: string[], colon: string): Suggestion[] {
   return Object.entries(properties)
     .filter(([key]) => !given.includes(key))
     .map(([key, {description}]) => ({
       label: key,
-      apply: key + ': ',
+      apply: colon ? key + colon : undefined,
       info: description?.replaceAll('`', ''),
       ...(required.includes(key) && {detail: 'required', boost: 1}),
     }))

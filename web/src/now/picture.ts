@@ -59,7 +59,8 @@ export function tilesOf(clusters: Cluster[], freezes: Freeze[], open: Run[]): Ti
     .sort((a, b) => rank(a) - rank(b) || (b.cluster.unhealthy ?? 0) - (a.cluster.unhealthy ?? 0))
 }
 
-function isFor({spec}: Freeze, {cluster_id, labels}: Cluster): boolean {
+/** isFor tells whether a freeze concerns a cluster. */
+export function isFor({spec}: Freeze, {cluster_id, labels}: Cluster): boolean {
   return matches(spec.clusters, cluster_id) && Object.entries(spec.selector ?? {}).every(([name, value]) => (labels?.[name] ?? '') === value)
 }
 

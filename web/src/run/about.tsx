@@ -49,8 +49,9 @@ export function About({run}: {run: Run}): JSX.Element {
         {run.reason && `: ${run.reason}`}
       </Fact>
       {run.start_ts && (
-        <Fact name={isFinal(run) ? 'took' : 'running for'}>
+        <Fact name={isFinal(run) ? 'took' : 'open for'}>
           <Lasting from={run.start_ts} to={run.end_ts} />
+          {(run.state === 'PENDING' || run.stages.some(({pass}) => pass === 'retry')) && ', with the time before its retry'}
           {run.end_ts && (
             <>
               , ended <Ago ts={run.end_ts} />

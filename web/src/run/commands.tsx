@@ -13,6 +13,7 @@ import {State} from '../ui/state'
 import {Approval} from './approval'
 import {mostChosen, type Choice} from './choice'
 import {shownState} from './figures'
+import {Frozen} from './frozen'
 import {plannedNodes, useAhead, type Ahead} from './plan'
 
 const titles: Record<string, string> = {
@@ -65,7 +66,7 @@ export function Commands({live, run, offers, choice, ahead}: Props): JSX.Element
   const kill = offers.find((offer) => offer.kill)
   const retryChosen = (): void => {
     const nodes = [...choice.names].sort(new Intl.Collator('en', {numeric: true}).compare)
-    const consequence = `${count(nodes.length, unitOf(run))} will begin again where each stopped; the others are left as they are${isFinal(run) ? '' : ', and the run continues'}`
+    const consequence = `${count(nodes.length, unitOf(run))} will begin again where each stopped; the others are left as they are${isFinal(run) ? '' : ', and the run continues'}${run.counts.UNKNOWN ? '. A step whose end is unknown may have run already' : ''}`
     setChosen({offer: {verb: 'retry', nodes: nodes.length, consequence}, nodes})
   }
   return (
@@ -158,6 +159,7 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
       close={close}
     >
       {offer.verb === 'approve' && <Approval run={run} live={live} fresh={fresh} known={ahead} />}
+      {goesOn(offer) && !run.campaign && <Frozen run={run} />}
       {past && !offer.override_limit && <PastLimit rules={(run.waiting ?? run.error)?.data?.cluster_rule === true} checked={pastLimit} set={setPastLimit} />}
       {variant && !isVariant(offer) && <Variant of={variant} checked={varies} set={setVaries} />}
       {kill && offer.verb === 'cancel' && (

@@ -86,7 +86,7 @@ function Doing({run, stage, said, plan, spec}: Pick<Props, 'run' | 'said' | 'pla
         <div key={group.key}>
           {group.key && <b>{group.key} </b>}
           batch {group.batch}
-          {group.state === 'OPEN' && group.size ? `, ${group.size} ${run.state === 'PAUSED' ? 'paused' : 'in work'}` : ''}
+          {group.state === 'OPEN' && group.size ? ` with ${count(group.size, 'node')}` : ''}
           {group.state === 'CHECKING' && run.state !== 'PAUSED' ? ', health is checked' : ''}
           {group.waiting?.message && group.waiting.message !== said ? <Said text={`: ${group.waiting.message}`} /> : ''}
         </div>

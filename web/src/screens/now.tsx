@@ -5,7 +5,7 @@ import type {Freeze, Schedule} from '../api/documents'
 import type {Cluster, List, Run} from '../api/types'
 import {useAll} from '../data/all'
 import {useLoaded} from '../data/load'
-import {count, openStates} from '../data/runs'
+import {count, isFinal, openStates} from '../data/runs'
 import {NextHours} from '../now/coming'
 import {kinds, sorted, tilesOf, type Tile} from '../now/picture'
 import {Runs} from '../now/runs'
@@ -31,12 +31,13 @@ function Now(): JSX.Element {
   useMemo(() => knowRuns(open ?? []), [open])
   const tiles = useMemo(() => clusters.value.value && tilesOf(clusters.value.value, freezes.value.value ?? [], open ?? []), [clusters.value.value, freezes.value.value, open])
   const {person, running, queued} = sorted(open ?? [], [...new Map([...(unknown.value.value ?? []), ...past].map((run) => [run.id, run])).values()]) // past is more recent
+  const working = person.filter((run) => !isFinal(run) && run.counts.RUNNING && run.state !== 'PAUSED').length // on other nodes
   const failed = past.filter((run) => Date.now() - Date.parse(run.end_ts ?? '') < day)
   return (
     <>
       <div class="now-title">
         <h1>Now</h1>
-        {open && <Summary person={person.length} running={running.length} queued={queued.length} tiles={tiles ?? []} />}
+        {open && <Summary person={person.length} running={running.length + working} queued={queued.length} tiles={tiles ?? []} />}
       </div>
       {open ? <Problems of={[current, ended, unknown, clusters, freezes, schedules].filter((one) => one.problem.value)} /> : <Problems of={[current]} />}
       {open && (
@@ -51,7 +52,7 @@ function Now(): JSX.Element {
               when="Started"
               empty={
                 <>
-                  Nothing is running. <StartLink inText="Start a run" />
+                  {working ? `${count(working, 'run')} above still ${working === 1 ? 'works' : 'work'} on nodes.` : 'Nothing is running.'} <StartLink inText="Start a run" />
                 </>
               }
             />

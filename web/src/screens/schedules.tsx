@@ -108,7 +108,7 @@ function Schedules(): JSX.Element {
                 ),
                 grows: true,
               },
-              {name: 'Clusters', cell: (one) => scopeOf(one.spec.clusters, one.spec.selector), wide: true},
+              {name: 'Clusters', cell: (one) => scopeOf(one.spec.clusters, one.spec.selector)},
               {name: 'When', cell: (one) => <Period {...one} />, when: true},
             ]}
           />

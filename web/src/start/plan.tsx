@@ -2,6 +2,7 @@ import type {ComponentChildren, JSX} from 'preact'
 import type {Plan, PlanStep} from '../api/types'
 import {Rules} from '../clusters/rules'
 import {count} from '../data/runs'
+import {Said} from '../ui/said'
 import {Time} from '../ui/time'
 import {batchesText, PlannedStage} from './stage'
 
@@ -81,7 +82,7 @@ export function PlanWarnings({plan}: {plan: Plan}): JSX.Element {
     <>
       {plan.behind && (
         <p class="warning">
-          <a href={'/runs/' + plan.behind}>Another run</a> of the cluster has to end first.
+          <Said text={`The run ${plan.behind} on this cluster has to end first.`} />
         </p>
       )}
       {warnings.slice(0, 20).map((text) => (

@@ -52,7 +52,7 @@ export function Confirm({title, facts, consequence, action, danger, reason: want
 
   return (
     <Dialog title={title} close={close}>
-      <form onSubmit={submit}>
+      <form onSubmit={submit} onInput={() => problem?.status !== 409 && setProblem(undefined)}>
         <dl class="facts">
           <div>
             <dt>server</dt>
