@@ -13,7 +13,7 @@ var (
 	ErrNotSent = errors.New("cannot connect to the agent")
 	// ErrCannotCall means that the caller lacks what it takes to connect, or cannot reach the replica that holds the agent's connection.
 	// It says nothing about the agent.
-	ErrCannotCall = errors.New("no agent can be called")
+	ErrCannotCall = errors.New("the control plane cannot call it now")
 	// ErrBadURL means that no agent can be called at the URL, now or later. It comes with ErrNotSent.
 	ErrBadURL = errors.New("the agent's URL is not valid")
 	// ErrNotFound means that the agent does not know the ID.

@@ -25,6 +25,7 @@ var (
 	errFinished = errors.New("the run has finished")
 	// errInterrupted ends a stream that was open.
 	errInterrupted = errors.New("the stream was interrupted")
+	errSilent      = errors.New("the replica has fallen silent")
 )
 
 // deliverError is an error of Follow's deliver.
@@ -113,9 +114,9 @@ func (c *Client) waiting(message string) {
 
 // stream reads the stream of one server until it ends: errFinished, or errInterrupted where it stops before the run has finished.
 func (c *Client) stream(ctx context.Context, server, runID string, after *int64, deliver func(record.Event) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	silent := time.AfterFunc(attemptTimeout, cancel)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silent := time.AfterFunc(attemptTimeout, func() { cancel(errSilent) })
 	defer silent.Stop()
 	answer, err := c.open(ctx, server, request{method: http.MethodGet, path: join("runs", runID, "events")}, http.Header{
 		"Accept": {"text/event-stream"}, "Last-Event-Id": {strconv.FormatInt(*after, 10)}})

@@ -75,9 +75,9 @@ func (c *Client) Output(ctx context.Context, runID string, asked OutputRequest, 
 
 // streamOutput reads the stream of one server until its end (nil), or until it stops before that (errInterrupted).
 func (c *Client) streamOutput(ctx context.Context, server string, r request, deliver func(record.Output) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	silent := time.AfterFunc(attemptTimeout, cancel)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silent := time.AfterFunc(attemptTimeout, func() { cancel(errSilent) })
 	defer silent.Stop()
 	answer, err := c.open(ctx, server, r, http.Header{"Accept": {"text/event-stream"}})
 	if err != nil {
@@ -125,5 +125,5 @@ func (c *Client) streamOutput(ctx context.Context, server string, r request, del
 	if errors.Is(lines.Err(), bufio.ErrTooLong) {
 		return fmt.Errorf("read the output: %w", transport.ErrTooLarge)
 	}
-	return fmt.Errorf("%w: %w", errInterrupted, cmp.Or(lines.Err(), io.ErrUnexpectedEOF))
+	return fmt.Errorf("%w: %w", errInterrupted, cmp.Or(context.Cause(ctx), lines.Err(), io.ErrUnexpectedEOF))
 }

@@ -54,12 +54,20 @@ func (a *Agent) check(s *source) {
 	a.TLS.check(s)
 	if a.API.Listen == ListenNone {
 		a.checkNoPort(s)
+	} else if _, _, splits := splitListen(a.API.Listen); !splits {
+		s.invalid("api.listen", "%q is not a valid address; write none, or for example 127.0.0.1:16018", a.API.Listen)
 	} else {
 		a.API.check(s, a.TLS)
 	}
 	for _, replica := range a.Replicas {
-		if u, ok := webURL(replica); !ok || u.Scheme+"://" != a.TLS.Scheme() && a.TLS.Mode != TLSOptional || u.Path != "" && u.Path != "/" {
+		switch u, ok := webURL(replica); {
+		case !ok || u.Path != "" && u.Path != "/":
 			s.invalid("replicas", "%q is not a valid URL of a replica; write for example %score-1:16016", hideSecrets(replica), a.TLS.Scheme())
+		case u.Scheme+"://" == a.TLS.Scheme() || a.TLS.Mode == TLSOptional:
+		case a.TLS.Used():
+			s.invalid("replicas", "%q has no TLS, but tls is set; write https://%s", hideSecrets(replica), u.Host)
+		default:
+			s.invalid("replicas", "%q needs TLS; set tls.cert_file, tls.key_file and tls.ca_file", hideSecrets(replica))
 		}
 	}
 	if len(a.Etcd.Endpoints) == 0 && len(a.Replicas) == 0 && a.API.Listen != ListenNone {
@@ -110,7 +118,7 @@ func (a *Agent) checkNoPort(s *source) {
 		return
 	}
 	for _, replica := range a.Replicas {
-		if u, ok := webURL(replica); ok && !loopback(u.Hostname()) {
+		if u, ok := webURL(replica); ok && !loopback(u.Hostname()) && (u.Scheme == "http" || a.TLS.Used()) {
 			s.invalid("replicas", "the agent would run commands for whoever answers at %s, because TLS is not required; set tls.cert_file, "+
 				"tls.key_file and tls.ca_file without tls.mode, or set api.insecure: true if the network is trusted", hideSecrets(replica))
 			return

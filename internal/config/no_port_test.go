@@ -23,7 +23,9 @@ func TestAnAgentWithoutAPortNeedsReplicasThatItCanTrust(t *testing.T) {
 		{"an address", "api: {listen: none, advertise: http://a:1}\n" + local, "the.yaml:2:21: api.advertise: an agent with api.listen: none has no address"},
 		{"no TLS", none + "replicas: [http://127.0.0.1:16016, http://core-2:16016]\n", "the.yaml:3:1: " + anyone + "http://core-2:16016"},
 		{"optional TLS", none + "replicas: [https://core-1:16016]\n" + files + ", mode: optional}\n", anyone + "https://core-1:16016"},
-		{"a replica without TLS", none + "replicas: [http://core-1:16016]\n" + files + "}\n", "is not a valid URL of a replica"},
+		{"a replica without TLS", none + "replicas: [http://core-1:16016]\n" + files + "}\n", "has no TLS, but tls is set; write https://core-1:16016"},
+		{"tls was forgotten", none + "replicas: [https://core-1:16016]\n", "needs TLS; set tls.cert_file"},
+		{"another case", "api: {listen: None}\nreplicas: [http://127.0.0.1:16016]\n", "write none, or"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			agent, err := config.LoadAgent(write(t, "node: {id: a, cluster: b}\n"+c.text), nil)

@@ -42,7 +42,7 @@ func FindRoot(ctx context.Context, address string, wanted func(*x509.Certificate
 				root = certificate
 				return nil
 			}
-			return errors.New("its certificate does not lead to the root that the pin is of")
+			return errors.New("it belongs to another installation than the token: its certificate has another root")
 		},
 	}}
 	conn, err := dialer.DialContext(ctx, "tcp", address)

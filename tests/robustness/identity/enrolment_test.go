@@ -45,7 +45,7 @@ func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
 	for _, test := range []struct{ token, want string }{
 		{in.token("node", "enroll-token", "--node", "other"), "the token does not enrol this node"},
 		{"rpl_guessed." + pin, "the token does not enrol this node"},
-		{secret + "." + strings.Repeat("A", len(pin)), "does not lead to the root that the pin is of"},
+		{secret + "." + strings.Repeat("A", len(pin)), "belongs to another installation than the token"},
 		{secret, "is not one that enrols"},
 		{token, "node late of cluster test has a certificate until "},
 		{token, "the token does not enrol this node"},
