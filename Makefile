@@ -123,8 +123,9 @@ packagers: $(PACKAGERS)
 demo: build ## run a playbook over five nodes, all on this machine
 	@examples/demo.sh
 
+# More packages at once than there are processors: many tests wait for leases and timeouts.
 test: ## run the tests that need only Go
-	tools/gotest ./...
+	tools/gotest -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) ./...
 
 test-loaded: ## run the tests of each package TIMES times, beside each other; TIMES=20
 	tools/loaded $(TIMES) ./...
