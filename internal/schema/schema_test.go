@@ -73,7 +73,7 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`must be exclusive with maintenance`, `must both have pick`, `has no meaning in maintenance`, `without before in maintenance`,
 	`this step only waits`, `may be over before this step begins`,
 	`a binding is for one`, `is not a valid pattern`,
-	`api\.listen: none`, `would run commands for whoever`,
+	`api\.listen: none`, `would run commands for whoever`, `needs TLS; set`, `has no TLS, but tls is set`,
 	`another hook has the name`, `is not a type of events`, `is not a network`, `not by \S+$`, `is not used for (Slack|Alertmanager)`, `secret_file: is missing`,
 	`matchers: (is for|must have)`, `is not a valid name of a label`, `is not a regular expression`, `is not for Alertmanager`,
 	`tls\.\w+ is missing`, `no certificate is`, `only one of cert_file and key_file`, `is set, but not used`, `does not begin with https`,
