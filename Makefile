@@ -72,6 +72,9 @@ COMPUTING := $(COMPUTING)|^TestManyProblemsInsideOneLineCostWhatTheyAreReportedF
 # Tests that do what others do, with more data, more simulated time or another wrapper. make test runs them, and make soak with -race.
 LARGE := ^TestStatsCountRunsNodesAndWork$$|^TestNodesWithLargeArgumentsAreCommittedInParts$$|^TestDueTimesFollowDaylightSaving$$|^TestAnInterceptedStorePassesTheSuite$$
 
+# Tests that make all packages again, to compare or to sign them. make soak runs them.
+REPACKING := ^TestTheSameSourceGivesTheSamePackages$$|^TestAptAndRPMAcceptWhatIsSigned$$
+
 # How tests with real servers are run. The compiler and the linker are faster with GOGC=400; the tests do not get it.
 SERVERS := -exec 'env -u GOGC CGO_ENABLED=0' -tags integration -count=1 -timeout 20m
 PLAIN := GOGC=400 tools/gotest $(SERVERS)
@@ -181,7 +184,7 @@ test-deps: ## install MongoDB, Redis, etcd, PostgreSQL, Patroni, MariaDB and Chr
 integration: ## run the tests with real servers and kills, and those with goroutines with -race; REQUIRE=mongo,redis,etcd,postgresql,patroni,galera,sentinel,machine makes skips failures
 	$(RACE) -skip '$(COMPUTING)|$(LARGE)' -p 2 \
 		$$(go list -tags integration ./... | grep -vxFf <(go list -tags integration $(SEQUENTIAL) $(PATIENT) $(TIMED) $(TIMED_OUTSIDE)))
-	$(PLAIN) -p 3 $(PATIENT)
+	$(PLAIN) -skip '$(REPACKING)' -p 3 $(PATIENT)
 	$(RACE) -p 1 $(TIMED)
 	$(PLAIN) -p 1 $(TIMED_OUTSIDE)
 
@@ -223,11 +226,12 @@ upgrade-test: ## upgrade an installation from the programs of each version in PR
 upgrade-lab: ## upgrade by the packages of an earlier version, in the lab (needs root)
 	packages=$$(tools/previous packages) && PREVIOUS_PACKAGES=$$packages $(MAKE) lab CASES=TestPackagesOfAnEarlierVersion
 
-soak: ## make fuzz; judge random histories of runs (HISTORIES=100000); large tests with -race; make chaos for ten minutes, and again with CAMPAIGNS=1; etcd away for three minutes during a health gate, a hook for ten; make drills; make upgrade-test; make lab and, for root, make upgrade-lab; make chaos MACHINES=1 for ten minutes
+soak: ## make fuzz; judge random histories of runs (HISTORIES=100000); large tests with -race; packages made twice, and signed; make chaos for ten minutes, and again with CAMPAIGNS=1; etcd away for three minutes during a health gate, a hook for ten; make drills; make upgrade-test; make lab and, for root, make upgrade-lab; make chaos MACHINES=1 for ten minutes
 	$(MAKE) fuzz
 	go test -count=1 -timeout 12h -v -run '$(WORLDS)' ./controller/policy -rapid.checks=$$(($(HISTORIES) / 5 + 1))
 	go test -count=1 -timeout 1h -run TestWhateverHappensACampaign ./controller -campaigns=2000
 	$(RACE) -run '$(LARGE)' ./controller ./tests/storetest
+	$(PLAIN) -run '$(REPACKING)' ./tests/packages
 	$(MAKE) chaos DURATION=10m
 	$(MAKE) chaos CAMPAIGNS=1 DURATION=10m
 	AWAY=3m go test -tags integration -count=1 -run TestEtcdThatIsAway ./tests/robustness/failover
