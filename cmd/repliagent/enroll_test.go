@@ -11,13 +11,22 @@ import (
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// TestANodeEnrolsWithReplicoreDev has an agent without a port, which knows no more than the URL of the replica and a token. The replica
-// also takes agents without certificates, so it calls agents with a client of another kind.
+// TestANodeEnrolsWithReplicoreDev has an agent without a port, which knows no more than the URL of the replica and a token.
 func TestANodeEnrolsWithReplicoreDev(t *testing.T) {
 	t.Parallel()
-	p := startPlane(t)
+	t.Run("by default", func(t *testing.T) {
+		p := &plane{t: t, data: t.TempDir(), listen: fmt.Sprintf("127.0.0.1:%d", testenv.FreePort(t))}
+		p.start()
+		t.Cleanup(p.end)
+		enrolAndRun(t, p)
+	})
+	t.Run("beside agents that use etcd", func(t *testing.T) { enrolAndRun(t, startPlane(t)) })
+}
+
+func enrolAndRun(t *testing.T, p *plane) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "agent.yaml")
 	text := fmt.Sprintf("node: {id: redis-1, cluster: orders}\napi: {listen: none}\nreplicas: [\"https://%s\"]\ndata_dir: %[2]s/data\n"+
