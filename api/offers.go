@@ -137,7 +137,7 @@ func offersOf(run *record.Run) (offers []offer) {
 	}
 	if run.State.Final() && run.StartTS != nil {
 		unsettled := min(run.Unsettled, run.Counts[record.NodeUnknown]) // a retry leaves these out
-		unknown := inFlight(run.Counts[record.NodeUnknown]-unsettled, ". On %s a step has ended in an unknown way, and may run a second time: look there first")
+		unknown := counted(run.Counts[record.NodeUnknown]-unsettled, "node", ". On %s a step has ended in an unknown way, and may run a second time: look there first")
 		if nodes := notDone(run.Counts) - unsettled; nodes > 0 {
 			add(offer{Verb: record.VerbRetry, Nodes: nodes,
 				Consequence: text.Plural(nodes, "node") + " will begin again where each stopped, in this same run; nodes that are done are left alone" + unknown})
