@@ -20,7 +20,7 @@ type handshakes struct {
 	mu      sync.Mutex
 	free    int
 	urgent  list.List // of *turn, the next one first
-	waiting list.List // the same; only while none is urgent
+	waiting list.List // the same; they get a turn only while none is urgent
 }
 
 func newHandshakes() *handshakes { return &handshakes{free: runtime.GOMAXPROCS(0)} }

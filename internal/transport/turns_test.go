@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 )
 
-// TestABusyServerEndsBegunHandshakesAndThenTakesTheNewest: the clients of the oldest connections have probably given up.
-func TestABusyServerEndsBegunHandshakesAndThenTakesTheNewest(t *testing.T) {
+// TestABusyServerCompletesBegunHandshakesAndThenTakesTheNewest: the clients of the oldest connections have probably given up.
+func TestABusyServerCompletesBegunHandshakesAndThenTakesTheNewest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &handshakes{free: 1}
 		after := func(turns int) *turn {
