@@ -26,7 +26,5 @@ export interface Node {
   disabled?: boolean
   /** Nothing says whether the datastore is healthy. */
   no_probe?: boolean
-  /** That to which its agent is connected, if it has no port. */
-  replica?: string
   no_lease?: boolean
 }

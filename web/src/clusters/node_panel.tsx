@@ -42,7 +42,7 @@ export function NodePanel({node, again, close}: Props): JSX.Element {
           ['last seen', <LastSeen of={node} />],
           ['agent', <Mark like={node.present ? 'HEALTHY' : 'UNREACHABLE'}>{node.present ? 'there' : 'gone'}</Mark>],
           ['gone since', !node.present && node.gone_ts && <Time ts={node.gone_ts} />],
-          node.agent_url === 'http://dials-out.invalid' ? ['port', `none: it dials out${node.replica ? ', to replica ' + node.replica : ''}`] : ['at', <code>{node.agent_url}</code>],
+          node.agent_url === 'http://dials-out.invalid' ? ['port', 'none: it dials out'] : ['at', <code>{node.agent_url}</code>],
           ['version', node.agent_version],
           ['started', node.start_ts && <Time ts={node.start_ts} />],
         ]}
