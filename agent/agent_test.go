@@ -22,6 +22,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/client"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // served is an agent that is open and served.
@@ -107,16 +108,6 @@ func message(state wire.State) string {
 	return e.Message
 }
 
-// eventually polls for what nothing announces.
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("never: " + what)
-		}
-	}
-}
-
 func fileHolds(path, text string) func() bool {
 	return func() bool {
 		raw, _ := os.ReadFile(path)
@@ -195,7 +186,7 @@ func TestWaitIsAnsweredWhenTheActionEndsOrTheWaitPasses(t *testing.T) {
 	id := s.post(wire.KindExternalPrefix+"hold", "", nil)
 	action, err := s.Get(t.Context(), wire.Agent{URL: s.url}, id, 50*time.Millisecond)
 	if err != nil || action.State.Phase.Ended() {
-		t.Fatalf("%+v, %v", action.State, err)
+		t.Fatalf("want an action that has not ended; got %+v, %v", action.State, err)
 	}
 	ended := make(chan wire.Action, 1)
 	go func() {
@@ -325,7 +316,7 @@ func TestQueueAndFinishedAreListed(t *testing.T) {
 	s.end(second)
 	loop := s.post(wire.KindLoop, `{"delay": "1h"}`, nil)
 	waits := s.post(wire.KindSuccess, "", nil)
-	eventually(t, "the loop runs", func() bool { return s.list("/actions/queue")[0].Phase == wire.PhaseRunning })
+	wait.Until(t, "the loop runs", func() bool { return s.list("/actions/queue")[0].Phase == wire.PhaseRunning })
 	want := []wire.ActionSummary{{ID: loop, Kind: wire.KindLoop, Phase: wire.PhaseRunning}, {ID: waits, Kind: wire.KindSuccess, Phase: wire.PhaseNew}}
 	if got := s.list("/actions/queue"); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("queue: %v", got)
@@ -452,12 +443,12 @@ func TestAPostIsAnsweredWithTheActionThatHasEndedMeanwhile(t *testing.T) {
 	id := uuid.NewString()
 	action, err := s.Post(t.Context(), wire.Agent{URL: s.url}, request(id, wire.KindSuccess, `{"a": 1}`, nil), 30*time.Second)
 	if err != nil || action.ID != id || action.State.Phase != wire.PhaseDone || action.FinishedTime == nil || string(action.Args) != `{"a":1}` {
-		t.Errorf("%+v, %v", action, err)
+		t.Errorf("want the action DONE, with its args and the time of its end; got %+v, %v", action, err)
 	}
 	id = uuid.NewString()
 	action, err = s.Post(t.Context(), wire.Agent{URL: s.url}, request(id, external+"hang", "", nil), 20*time.Millisecond)
 	if err != nil || action.ID != id || action.State.Phase != "" {
-		t.Errorf("%+v, %v", action, err)
+		t.Errorf("want only the id of the action; got %+v, %v", action, err)
 	}
 }
 
@@ -465,7 +456,7 @@ func TestAnAgentReportsTheKindsOfItsActions(t *testing.T) {
 	s := serve(t, agent.Config{Actions: map[string]agent.Command{"b": sh("true"), "a": sh("true")}})
 	info, err := s.ActionsInfo(t.Context(), wire.Agent{URL: s.url})
 	if want := "[agent.replicante.io/test.fail agent.replicante.io/test.loop agent.replicante.io/test.success external.agent.replicante.io/a external.agent.replicante.io/b feature.agent.replicante.io/secrets]"; err != nil || fmt.Sprint(info.Kinds) != want {
-		t.Errorf("%v, %v", info.Kinds, err)
+		t.Errorf("want the three test actions, both commands and the feature secrets; got %v, %v", info.Kinds, err)
 	}
 }
 
@@ -491,6 +482,6 @@ func TestARequestWithAKeyThatIsGivenTwiceIsRejected(t *testing.T) {
 	defer response.Body.Close()
 	answer, err := io.ReadAll(response.Body)
 	if err != nil || response.StatusCode != http.StatusBadRequest || !strings.Contains(string(answer), `\"args.a\" is given twice`) {
-		t.Errorf("%d %s, %v", response.StatusCode, answer, err)
+		t.Errorf("want 400 that names args.a; got %d %s, %v", response.StatusCode, answer, err)
 	}
 }

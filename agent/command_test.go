@@ -16,6 +16,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 const external = wire.KindExternalPrefix
@@ -230,7 +231,7 @@ func TestAKillStopsTheRunningActionAndTheNextOneStarts(t *testing.T) {
 	s := serve(t, agent.Config{DataDir: t.TempDir(), Actions: map[string]agent.Command{
 		"hang": sh(`sleep 1000 & echo $! >` + file + `; echo $$ >>` + file + `; wait`)}})
 	id, next := s.post(external+"hang", "", nil), s.post(wire.KindSuccess, "", nil)
-	eventually(t, "the command runs", func() bool { raw, _ := os.ReadFile(file); return len(strings.Fields(string(raw))) == 2 })
+	wait.Until(t, "the command runs", func() bool { raw, _ := os.ReadFile(file); return len(strings.Fields(string(raw))) == 2 })
 	if state := s.cancel(id, wire.CancelRequest{Kill: true}); code(state) != wire.CodeCancelled {
 		t.Errorf("answer: %+v", state)
 	}
@@ -257,7 +258,7 @@ func TestAnActionIsOverWhenAllThatItStartedIs(t *testing.T) {
 		}
 		return action.State
 	}
-	eventually(t, "the action reports what it waits for", func() bool { return waiting().Waiting != "" })
+	wait.Until(t, "the action reports what it waits for", func() bool { return waiting().Waiting != "" })
 	if state := waiting(); state.Phase != wire.PhaseRunning || !strings.Contains(state.Waiting, "still running: s") {
 		t.Errorf("state: %+v", state)
 	}
@@ -273,7 +274,7 @@ func TestATimeoutNamesWhatWasLeftRunning(t *testing.T) {
 	s := serve(t, agent.Config{DataDir: t.TempDir(), Actions: map[string]agent.Command{
 		"daemon": sh(`setsid sleep 1000 & echo $! >` + file + `; until grep -q sleep /proc/$!/comm; do sleep 0.01; done; exit 3`)}})
 	id := s.post(external+"daemon", "", nil)
-	eventually(t, "the command has exited", func() bool {
+	wait.Until(t, "the command has exited", func() bool {
 		action, err := s.Get(t.Context(), wire.Agent{URL: s.url}, id, 0)
 		return err == nil && strings.Contains(action.State.Waiting, "sleep (")
 	})

@@ -24,6 +24,7 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/client"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // dataDirVariable makes the test binary an agent with its data in that directory.
@@ -175,7 +176,7 @@ func TestAnAgentThatWasKilledStopsWhatRanAndReportsWhatWasLost(t *testing.T) {
 			l := launch(t, dir)
 			running, queued, second := l.post(kind), l.post("quick"), l.post("quick")
 			want := map[string]int{"hang": 1, "hide": 3, "deaf": 1, "escape": 2}[kind]
-			eventually(t, "the action runs", func() bool { _, pids := starts(dir); return len(pids) == want })
+			wait.Until(t, "the action runs", func() bool { _, pids := starts(dir); return len(pids) == want })
 			l.crash()
 			_, pids := starts(dir)
 			for _, pid := range pids {
@@ -214,10 +215,10 @@ func TestNoProcessOfAnActionOutlivesItsTimeout(t *testing.T) {
 			l := launch(t, dir)
 			defer l.crash()
 			id := l.post("escape")
-			eventually(t, "both processes run", func() bool { _, pids := starts(dir); return len(pids) == 2 })
+			wait.Until(t, "both processes run", func() bool { _, pids := starts(dir); return len(pids) == 2 })
 			answer, err := l.Cancel(t.Context(), wire.Agent{URL: l.url}, id, wire.CancelRequest{Kill: true, Code: wire.CodeTimeout})
 			if err != nil || code(answer.State) != wire.CodeTimeout {
-				t.Errorf("%+v, %v", answer, err)
+				t.Errorf("want the action to time out; got %+v, %v", answer, err)
 			}
 			_, pids := starts(dir)
 			for _, pid := range pids {
@@ -235,9 +236,9 @@ func TestWhatAnActionLeavesBehindIsReaped(t *testing.T) {
 	defer l.crash()
 	id := l.post("orphans")
 	if action, err := l.Get(t.Context(), wire.Agent{URL: l.url}, id, 30*time.Second); err != nil || action.State.Phase != wire.PhaseDone {
-		t.Errorf("%+v, %v", action, err)
+		t.Errorf("want the action DONE; got %+v, %v", action, err)
 	}
-	eventually(t, "the agent has no child", func() bool {
+	wait.Until(t, "the agent has no child", func() bool {
 		var children string
 		tasks, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", l.command.Process.Pid))
 		for _, path := range tasks {
@@ -252,12 +253,12 @@ func TestACommandSurvivesTheDeathOfItsAgentAlthoughItWritesLogs(t *testing.T) {
 	dir := t.TempDir()
 	l := launch(t, dir)
 	id := l.post("log")
-	eventually(t, "the command runs", func() bool { counts, _ := starts(dir); return counts[id] == 1 })
+	wait.Until(t, "the command runs", func() bool { counts, _ := starts(dir); return counts[id] == 1 })
 	l.crash()
 	if err := os.WriteFile(filepath.Join(dir, "go"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the command has written to its log", func() bool { counts, _ := starts(dir); return counts["child"] == 1 })
+	wait.Until(t, "the command has written to its log", func() bool { counts, _ := starts(dir); return counts["child"] == 1 })
 	l = launch(t, dir)
 	defer l.crash()
 	_, pids := starts(dir)
@@ -272,7 +273,7 @@ func TestCloseStopsTheRunningAction(t *testing.T) {
 	cfg := agent.Config{DataDir: dir, Actions: map[string]agent.Command{"hang": sh("echo $$ >" + file + "; exec sleep 1000")}}
 	s := serve(t, cfg)
 	running, queued := s.post(external+"hang", "", nil), s.post(wire.KindSuccess, "", nil)
-	eventually(t, "the action runs", fileHolds(file, "\n"))
+	wait.Until(t, "the action runs", fileHolds(file, "\n"))
 	if err := s.agent.Close(); err != nil {
 		t.Fatal(err)
 	}

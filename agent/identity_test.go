@@ -41,7 +41,7 @@ func TestACloneOfAMachineHasAnotherID(t *testing.T) {
 		t.Helper()
 		id, err := machineID(root, journal)
 		if err != nil || len(id) != 16 {
-			t.Fatalf("%q, %v", id, err)
+			t.Fatalf("want an id of 16 characters; got %q, %v", id, err)
 		}
 		return id
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // printed is an answer with output.
@@ -91,7 +92,7 @@ func TestOutputIsFollowedWithoutSecretsAndContinuedFromAnOffset(t *testing.T) {
 		}
 	})
 	if err != nil || got.text != want || got.stderr != "bad \uFFFD\uFFFD ***" || !got.ended || got.end != int64(len(want)) {
-		t.Fatalf("%+v, %v", got, err)
+		t.Fatalf("want the whole masked output, to its end; got %+v, %v", got, err)
 	}
 	if kept := onDisk(t, dir); strings.Contains(kept, "sword") || strings.Contains(kept, "fish") {
 		t.Errorf("the disk has %q", kept)
@@ -170,7 +171,7 @@ func TestOldOutputMakesRoomAndExpires(t *testing.T) {
 	}
 	restart(agent.OutputConfig{TTL: 50 * time.Millisecond})
 	brief := run(10)
-	eventually(t, "an idle agent removes output", func() bool { return gone(brief) && onDisk(t, dir) == "" })
+	wait.Until(t, "an idle agent removes output", func() bool { return gone(brief) && onDisk(t, dir) == "" })
 	restart(agent.OutputConfig{})
 	run(10)
 	restart(agent.OutputConfig{Disabled: true})
@@ -192,13 +193,13 @@ func TestAnActionSucceedsWhileItsOutputCannotBeWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	open("a")
-	eventually(t, "the first line is skipped", func() bool { return s.kept(id, wire.OutputRequest{}).end == 5 })
+	wait.Until(t, "the first line is skipped", func() bool { return s.kept(id, wire.OutputRequest{}).end == 5 })
 	open("b")
 	if state := s.end(id); state.Phase != wire.PhaseDone || state.StdoutTail != "lost\nkept\n" {
-		t.Errorf("%+v", state)
+		t.Errorf("want the action DONE, with both lines in its tail; got %+v", state)
 	}
 	if got := s.kept(id, wire.OutputRequest{}); got.from != 5 || got.text != "kept\n" {
-		t.Errorf("%+v", got)
+		t.Errorf("want the output from offset 5; got %+v", got)
 	}
 }
 
@@ -211,7 +212,7 @@ func TestADamagedFileLosesOnlyItsEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := serve(t, agent.Config{DataDir: dir}).kept(id, wire.OutputRequest{}); got.text != "count 1 of 2\n" {
-		t.Errorf("%+v", got)
+		t.Errorf("want the first line; got %+v", got)
 	}
 }
 
@@ -221,7 +222,7 @@ func TestOutputContinuesAfterACommandHasEmptiedItsStream(t *testing.T) {
 		"talk": sh(prelude + `echo one >/dev/stderr; await 4; echo the second >/dev/stderr; await 15; echo 3 >/dev/stderr`)}})
 	got, err := s.output(s.post(external+"talk", "", nil), wire.OutputRequest{Follow: true}, func(text string) { open(fmt.Sprint(len(text))) })
 	if err != nil || got.stderr != "one\nthe second\n3\n" {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("want all three lines of stderr; got %+v, %v", got, err)
 	}
 }
 
@@ -233,11 +234,11 @@ func TestOutputThatShowsALaterSecretIsRemoved(t *testing.T) {
 		return string(value), err
 	}}, Actions: map[string]agent.Command{"rotate": sh(prelude + `echo next: swordfish; await a; printf swordfish >` + file + `; echo now: swordfish`)}})
 	id := s.post(external+"rotate", "", nil)
-	eventually(t, "the first line is kept", func() bool { return s.kept(id, wire.OutputRequest{}).text != "" })
+	wait.Until(t, "the first line is kept", func() bool { return s.kept(id, wire.OutputRequest{}).text != "" })
 	open("a")
 	s.end(id)
 	if got := s.kept(id, wire.OutputRequest{}); got.text != "now: ***\n" || strings.Contains(onDisk(t, dir), "sword") {
-		t.Errorf("%+v", got)
+		t.Errorf("want only the masked line, also on disk; got %+v", got)
 	}
 }
 
@@ -272,7 +273,7 @@ func TestRequestsForOutputAreCheckedAndBounded(t *testing.T) {
 		t.Errorf("one reader too many: %d", got)
 	}
 	leave()
-	eventually(t, "readers that have gone make room", func() bool {
+	wait.Until(t, "readers that have gone make room", func() bool {
 		_, err := s.output(id, wire.OutputRequest{}, nil)
 		return err == nil
 	})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func probe(script string) func(context.Context) (agent.Info, error) {
@@ -34,7 +35,7 @@ func TestNodeWithoutAProbeIsHealthy(t *testing.T) {
 	}
 	if string(info.NodeStatus) != `"HEALTHY"` || info.Attributes["zone"] != "a" || info.NodeID != "n1" || info.ClusterID != "c1" ||
 		info.JournalID != s.agent.JournalID() || info.AgentVersion.Number != "1.2.3" {
-		t.Errorf("%+v", info)
+		t.Errorf("want a HEALTHY node with its names, zone, journal and version; got %+v", info)
 	}
 	if shards, err := s.ShardsInfo(t.Context(), wire.Agent{URL: s.url}); err != nil || len(shards.Shards) != 0 {
 		t.Error(shards, err)
@@ -109,7 +110,7 @@ func TestAProbeThatIsTooSlowIsStopped(t *testing.T) {
 	s := serve(t, agent.Config{Probe: probeWithin(100*time.Millisecond, "sleep 1000 & sleep 1000")})
 	info, err := s.NodeInfo(t.Context(), wire.Agent{URL: s.url})
 	if status, _ := wire.ParseStatus(info.NodeStatus); err != nil || status != wire.StatusUnknown || !strings.Contains(info.StatusReason, "did not end within 100ms") {
-		t.Errorf("%s, %q, %v", status, info.StatusReason, err)
+		t.Errorf("want UNKNOWN because of the timeout; got %s, %q, %v", status, info.StatusReason, err)
 	}
 }
 
@@ -124,7 +125,7 @@ func TestAByteOrderMarkBeforeTheOutputOfAProbeIsIgnored(t *testing.T) {
 			s := serve(t, agent.Config{Probe: probe(script)})
 			info, err := s.NodeInfo(t.Context(), wire.Agent{URL: s.url})
 			if status, _ := wire.ParseStatus(info.NodeStatus); err != nil || status != wire.StatusHealthy || strings.Contains(info.StatusReason, "\uFEFF") {
-				t.Errorf("%s, %q, %v", status, info.StatusReason, err)
+				t.Errorf("want HEALTHY without the mark; got %s, %q, %v", status, info.StatusReason, err)
 			}
 		})
 	}
@@ -148,7 +149,7 @@ func TestOneProbeAtATimeServesAllCallers(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "the probe is called", func() bool { return calls.Load() == 1 })
+	wait.Until(t, "the probe is called", func() bool { return calls.Load() == 1 })
 	close(gate)
 	asks.Wait()
 	if most.Load() != 1 || calls.Load() > 5 {
@@ -242,11 +243,11 @@ func TestWhatAProbePrintsMayBeWrittenInSeveralForms(t *testing.T) {
 	}
 	if status, _ := wire.ParseStatus(info.NodeStatus); status != wire.StatusHealthy || info.StoreVersion.Number != "7.20" || info.StoreID != "12" ||
 		info.Role != "master" || fmt.Sprint(info.Attributes) != "map[n:9007199254740993 x:7.10]" {
-		t.Errorf("%+v", info)
+		t.Errorf("want numbers kept as they were written; got %+v", info)
 	}
 	if len(info.Shards) != 3 || info.Shards[0].ID != "0" || wire.ParseRole(info.Shards[0].Role) != "slave" || info.Shards[0].Lag.Value != 0.25 ||
 		info.Shards[1].Lag.Value != 3 || info.Shards[2].Lag != nil {
-		t.Errorf("%+v", info.Shards)
+		t.Errorf("want three shards, two of them with a lag; got %+v", info.Shards)
 	}
 	for _, want := range []string{`"colour"`, `"shards[0].lag.more"`, "warning: a client said something"} {
 		if !strings.Contains(info.StatusReason, want) {
@@ -260,7 +261,7 @@ func TestAProbeReportsTheStartOfTheDatastoreAndTheCopiesThatShardsNeed(t *testin
 		"shards": ["orders-0", 7, {"id": "orders-1", "min_healthy_copies": 3.0}, {"id": "orders-2", "min_healthy_copies": null}]}'`)})
 	info, err := s.NodeInfo(t.Context(), wire.Agent{URL: s.url})
 	if err != nil || info.StartID != "1797933600.25" || info.StatusReason != "" || info.NoProbe {
-		t.Errorf("%+v, %v", info, err)
+		t.Errorf("want the start id of the probe, and no reason; got %+v, %v", info, err)
 	}
 	copies := ""
 	for _, shard := range info.Shards {

@@ -47,7 +47,7 @@ func FuzzBodiesAreCheckedToTheirEnd(f *testing.F) {
 	f.Add(`{{"a","a"`)
 	f.Fuzz(func(t *testing.T, body string) {
 		if failure := checkBody(httptest.NewRequest("POST", "/api/v1/runs", nil), []byte(body)); failure != nil && failure.Status != 400 {
-			t.Errorf("%+v", failure)
+			t.Errorf("want no failure or a 400; got %+v", failure)
 		}
 	})
 }

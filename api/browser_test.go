@@ -19,6 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/openid"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // browsed is a secured plane behind TLS, with a provider where people log in.
@@ -113,19 +114,9 @@ func TestPeopleLogInAtAProvider(t *testing.T) {
 	})
 }
 
-// soon waits for as long as a replica may take to hear that a token was stored or revoked.
-func soon(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for begun := time.Now(); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Since(begun) > 5*time.Second {
-			t.Fatalf("not within 5 s: %s", what)
-		}
-	}
-}
-
 func refusedSoon(t *testing.T, call func() int) {
 	t.Helper()
-	soon(t, "a revoked token is refused", func() bool { return call() == http.StatusUnauthorized })
+	wait.Within(5*time.Second).Until(t, "a revoked token is refused", func() bool { return call() == http.StatusUnauthorized })
 }
 
 func TestALoginThatIsNotWhollyRightIsRefused(t *testing.T) {
@@ -164,7 +155,7 @@ func TestALoginThatIsNotWhollyRightIsRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if answer, body := b.get(t, path(begin())); answer.StatusCode != 401 || !strings.Contains(body, "the login was refused") {
-				t.Errorf("%d %s", answer.StatusCode, body)
+				t.Errorf("want 401 for a refused login; got %d %s", answer.StatusCode, body)
 			}
 		})
 	}
@@ -206,7 +197,7 @@ func TestSomebodyWithABrowserLogsReplictlIn(t *testing.T) {
 	if answer, body := b.post(t, "/login/replictl", b.url, form); answer.StatusCode != 200 {
 		t.Fatalf("the confirmation: %d %s", answer.StatusCode, body)
 	}
-	soon(t, "the confirmed token is accepted", accepted)
+	wait.Within(5*time.Second).Until(t, "the confirmed token is accepted", accepted)
 	bearer := []string{"Authorization", "Bearer " + text}
 	who := into[record.Caller](t, ok(t, call(t, b.handler, "GET", "/api/v1/whoami", "", bearer...), 200))
 	if who.Name != "alice@example.org" || who.Kind != record.CallerUser {

@@ -52,7 +52,7 @@ func TestACampaignStartsOnlyPlaybooksAndKeepsItsKind(t *testing.T) {
 	problem(strings.Replace(apitest.Campaign, "playbook: restart", "playbook: everywhere", 1), 7, "is a campaign")
 	problem(strings.Replace(apitest.Playbook, "{name: restart,", "{name: everywhere,", 1), 1, "everywhere is the name of a campaign")
 	if got := into[items[api.Playbook]](t, ok(t, call(t, h, "GET", "/api/v1/playbooks", ""), 200)).Items; got[0].Kind != "Campaign" || got[1].Kind != "Playbook" {
-		t.Errorf("%+v", got)
+		t.Errorf("want a campaign and a playbook; got %+v", got)
 	}
 	if got := ok(t, call(t, h, "GET", "/api/v1/playbooks/everywhere", ""), 200).body; strings.Contains(got, "warnings") {
 		t.Error(got)
@@ -68,7 +68,7 @@ func TestACampaignWithoutAClusterIsForAll(t *testing.T) {
 	ok(t, s.as(t, "wide-operator", "POST", "/api/v1/schedules", at+"}"), 201)
 	_, starts, _ := s.Received()
 	if len(starts) != 3 || slices.ContainsFunc(starts, func(r record.RunRequest) bool { return r.Cluster != "*" }) {
-		t.Errorf("%+v", starts)
+		t.Errorf("want three starts for the cluster *; got %+v", starts)
 	}
 	rejected(t, s.as(t, "wide-operator", "POST", "/api/v1/schedules", at+`,"nodes":["demo"]}`), 400, "bad_request", "give a pattern")
 	rejected(t, s.as(t, "operator", "POST", "/api/v1/runs", `{"playbook":"restart"}`), 400, "bad_request", "body.cluster is required")
@@ -154,6 +154,6 @@ func TestACampaignOffersWhatItTakes(t *testing.T) {
 	ok(t, call(t, h, "POST", run+"/pause", `{"all":true}`), 200)
 	ok(t, call(t, h, "POST", run+"/retry", `{"latest":true}`), 200)
 	if _, _, got := p.Received(); !got[0].All || !got[1].All || !got[2].Latest {
-		t.Errorf("%+v", got)
+		t.Errorf("want two commands with all, and one with latest; got %+v", got)
 	}
 }

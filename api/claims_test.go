@@ -100,7 +100,7 @@ func TestWhatTheTokenLacksIsAskedFromUserinfo(t *testing.T) {
 			b.provider.QueueUser(test.claimant)
 			answer, body := b.get(t, "/login?next=/api/v1/whoami")
 			if answer.StatusCode != test.status || !strings.Contains(body, test.page) {
-				t.Errorf("%d %s", answer.StatusCode, body)
+				t.Errorf("want the status and page of the case; got %d %s", answer.StatusCode, body)
 			}
 			if !strings.Contains(log.String(), test.logs) {
 				t.Errorf("the log has no %q: %s", test.logs, log)
@@ -115,7 +115,7 @@ func TestWhoMayDoNothingForWantOfGroupsIsToldSo(t *testing.T) {
 	b.provider.QueueUser(claimant{nil, object{"sub": "1"}})
 	b.get(t, "/login")
 	if answer, body := b.get(t, "/api/v1/runs"); answer.StatusCode != 403 || !strings.Contains(body, "sent no groups") {
-		t.Errorf("%d %s", answer.StatusCode, body)
+		t.Errorf("want 403 that speaks of groups; got %d %s", answer.StatusCode, body)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestWhatTheProviderSaysAgainstALoginIsShown(t *testing.T) {
 	answer, _ := b.get(t, "/login")
 	state := must(answer.Location()).Query().Get("state")
 	if status, body := refuse(state); status != 401 || !strings.Contains(body, "access_denied") || !strings.Contains(body, "&lt;b&gt;not assigned") || len(body) > 2000 {
-		t.Errorf("%d %s", status, body)
+		t.Errorf("want a short 401 with the provider's escaped reason; got %d %s", status, body)
 	}
 	if status, body := refuse("of another site"); status != 401 || strings.Contains(body, "not assigned") {
 		t.Errorf("what a link of somebody says is shown: %d %s", status, body)

@@ -31,7 +31,7 @@ func TestAClusterIsDescribedSelectedAndDeleted(t *testing.T) {
 	for _, created := range []bool{true, false} {
 		got := into[items[api.Applied]](t, ok(t, call(t, h, "POST", "/api/v1/apply", documents), 200)).Items[0]
 		if got.Kind != "Cluster" || got.Revision != 1 || got.Created != created || len(got.Warnings) > 0 {
-			t.Errorf("%+v", got)
+			t.Errorf("want revision 1 of a Cluster, without warnings; got %+v", got)
 		}
 	}
 	const coming, demo, plain = "{{coming 0 0 0  0} map[engine:redis] about coming 1}", "{{demo 3 3 0  0} map[engine:redis env:production] about demo 1}", "{{plain 1 1 0  0} map[]  0}"
@@ -48,7 +48,7 @@ func TestAClusterIsDescribedSelectedAndDeleted(t *testing.T) {
 		rejected(t, call(t, h, "GET", "/api/v1/clusters?selector="+selector, ""), 400, "bad_request", "must be name=value")
 	}
 	if got := into[record.Cluster](t, ok(t, call(t, h, "GET", "/api/v1/clusters/demo", ""), 200)); got.Spec["max_unavailable"] != int64(1) {
-		t.Errorf("%+v", got)
+		t.Errorf("want max_unavailable 1; got %+v", got)
 	}
 	rejected(t, call(t, h, "GET", "/api/v1/clusters/dmeo", ""), 404, "not_found", "did you mean demo?")
 	if got := foreseen(t, call(t, h, "POST", "/api/v1/clusters/demo/consequence", "")); !strings.Contains(got, "no longer held by its max_unavailable;") {

@@ -32,7 +32,7 @@ func TestLargeAnswersAreCompressedForWhoAcceptsThat(t *testing.T) {
 	for _, a := range []answer{plain, small} {
 		cached := ok(t, call(t, h, "GET", path, "", "If-None-Match", `"other", `+a.header.Get("ETag"), "Accept-Encoding", "gzip"), 304)
 		if cached.body != "" || a.header.Get("ETag") == "" {
-			t.Errorf("%q %v", cached.body, cached.header)
+			t.Errorf("want an ETag, and no body for it; got %q %v", cached.body, cached.header)
 		}
 	}
 	if plain.header.Get("ETag") == small.header.Get("ETag") {

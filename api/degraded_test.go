@@ -99,7 +99,7 @@ func TestTheUnfinishedRunsAreListedFromMemory(t *testing.T) {
 	}
 	all := into[runs](t, ok(t, call(t, leader, "GET", "/api/v1/runs", ""), 200))
 	if len(all.Items) != 1 || all.Items[0].ID != id || all.Items[0].Playbook.Spec != nil || !all.Partial {
-		t.Errorf("%+v", all)
+		t.Errorf("want only this run, without its spec, in a partial list; got %+v", all)
 	}
 	for _, query := range []string{"?cluster=other", "?playbook=other", "?state=PAUSED"} {
 		if none := into[runs](t, ok(t, call(t, leader, "GET", "/api/v1/runs"+query, ""), 200)); len(none.Items) != 0 || !none.Partial {

@@ -28,14 +28,14 @@ func TestARevisionHasTheTextThatWasLastApplied(t *testing.T) {
 	}
 	for _, changes := range []bool{true, false} {
 		if again := applied(t, call(t, h, "POST", "/api/v1/apply", commented)); again.Revision != 1 || again.Created || again.TextChanged != changes {
-			t.Errorf("%+v", again)
+			t.Errorf("want revision 1 again, which says whether its text changed; got %+v", again)
 		}
 	}
 	if next := applied(t, call(t, h, "POST", "/api/v1/apply", strings.Replace(apitest.Playbook, "default: 1", "default: 2", 1))); !next.Created || next.TextChanged {
-		t.Errorf("%+v", next)
+		t.Errorf("want a new revision; got %+v", next)
 	}
 	if first := into[record.Playbook](t, ok(t, call(t, h, "GET", "/api/v1/playbooks/restart?revision=1", ""), 200)); first.Text != commented {
-		t.Errorf("%q", first.Text)
+		t.Errorf("want the text with its comments; got %q", first.Text)
 	}
 	for _, path := range []string{"/api/v1/playbooks", "/api/v1/playbooks/restart/revisions"} {
 		if listed := ok(t, call(t, h, "GET", path, ""), 200).body; strings.Contains(listed, `"text"`) {
@@ -53,11 +53,11 @@ func TestACheckTellsTheProblemsOrTheDocumentsOfADraft(t *testing.T) {
 	schedule := "---\napiVersion: replicante.io/v1\nkind: Schedule\nmetadata: {name: nightly}\nspec: {playbook: restart, cluster: demo, cron: '0 2 * * *',\n  params: {count: 5}}\n"
 	good := check(ruled + schedule)
 	if len(good.Problems) > 0 || len(good.Documents) != 2 || good.Documents[0].Text != ruled || good.Documents[0].Spec["params"] == nil || len(good.Documents[1].NextTS) != 3 {
-		t.Errorf("%+v", good)
+		t.Errorf("want two documents with their text, params and next times; got %+v", good)
 	}
 	bad := check(ruled + strings.Replace(schedule, "count: 5", "count: 6", 1))
 	if want := []record.Problem{{Line: 17, Column: 19, Path: "spec.params.count", Code: "bad_value", Message: "param count: must be at most 5, not 6"}}; !reflect.DeepEqual(bad.Problems, want) {
-		t.Errorf("%+v", bad)
+		t.Errorf("want one problem, about the param count; got %+v", bad)
 	}
 	for _, text := range []string{"", strings.Repeat("#", record.MaxPlaybookText+1)} {
 		if checked := check(text); len(checked.Problems) != 1 {

@@ -22,17 +22,17 @@ func TestEventsArePaged(t *testing.T) {
 		return into[items[record.Event]](t, ok(t, call(t, h, "GET", "/api/v1/runs/"+id+"/events"+query, ""), 200))
 	}
 	if all := get(""); len(all.Items) != 5 || all.NextCursor != "" || all.Items[0].Type != record.EventRunCreated {
-		t.Fatalf("%+v", all)
+		t.Fatalf("want five events on one page; got %+v", all)
 	}
 	page := get("?after=1&limit=3")
 	if len(page.Items) != 3 || page.Items[0].Seq != 2 || page.NextCursor != "4" {
-		t.Fatalf("%+v", page)
+		t.Fatalf("want events 2 to 4 and a cursor; got %+v", page)
 	}
 	if last := get("?cursor=" + page.NextCursor); len(last.Items) != 1 || last.Items[0].Seq != 5 {
-		t.Fatalf("%+v", last)
+		t.Fatalf("want only event 5; got %+v", last)
 	}
 	if none := get("?after=5"); len(none.Items) != 0 {
-		t.Fatalf("%+v", none)
+		t.Fatalf("want an empty list; got %+v", none)
 	}
 	rejected(t, call(t, h, "GET", "/api/v1/runs/"+id+"/events?cursor=x", ""), 400, "bad_cursor")
 	rejected(t, call(t, h, "GET", "/api/v1/runs/"+id+"/events?after=-1", ""), 400, "bad_request")
@@ -54,7 +54,7 @@ func stream(t *testing.T, url string, headers ...string) <-chan string {
 		t.Fatal(err)
 	}
 	if answer.StatusCode != 200 || answer.Header.Get("Content-Type") != "text/event-stream" {
-		t.Fatalf("%d %v", answer.StatusCode, answer.Header)
+		t.Fatalf("want 200 with a stream of events; got %d %v", answer.StatusCode, answer.Header)
 	}
 	lines := make(chan string, 100)
 	go func() {

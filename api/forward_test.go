@@ -25,7 +25,7 @@ func TestAFollowerForwardsWritesToTheLeader(t *testing.T) {
 	run := into[record.Run](t, ok(t, call(t, follower, "POST", "/api/v1/runs", startDemo, "Idempotency-Key", "k"), 201))
 	requests, _, _ := p.Received()
 	if requests[0].Key != "k" || requests[0].Actor != "192.0.2.1" {
-		t.Fatalf("%+v", requests[0])
+		t.Fatalf("want the key and the actor of the caller; got %+v", requests[0])
 	}
 	// The same request at the leader itself is the same request.
 	same := into[record.Run](t, ok(t, call(t, p.Replica("core-1"), "POST", "/api/v1/runs", startDemo, "Idempotency-Key", "k"), 201))

@@ -34,10 +34,10 @@ func TestTheGridHasByWhatAPageOrdersTheNodes(t *testing.T) {
 	a := ok(t, call(t, h, "GET", path+"&attributes=true", ""), 200)
 	grid := into[api.Grid](t, a)
 	if fmt.Sprint(grid.Nodes) != "[node-1 node-2 node-3 node-10]" || fmt.Sprint(grid.Batches.Of) != "[-1 -1 -1 0]" || grid.Batches.Values[0].Stage != "restart" {
-		t.Errorf("%+v", grid)
+		t.Errorf("want nodes in natural order, with their batches; got %+v", grid)
 	}
 	if zone := grid.Attributes["zone"]; fmt.Sprint(zone.Values, zone.Of) != "[a 7] [0 1 -1 0]" || len(grid.Attributes) != 1 {
-		t.Errorf("%+v", grid.Attributes)
+		t.Errorf("want only the attribute zone, with the values a and 7; got %+v", grid.Attributes)
 	}
 	tag := []string{"If-None-Match", a.header.Get("ETag")}
 	ok(t, call(t, h, "GET", path+"&attributes=true", "", tag...), 304)
@@ -62,7 +62,7 @@ func TestTheAttributesOfNodesAreReadOnceForAllWhoAskAtATime(t *testing.T) {
 		for range 20 {
 			asking.Go(func() {
 				if a := call(t, h, "GET", "/api/v1/runs/"+id+"/grid?attributes=true", ""); a.status != 200 {
-					t.Errorf("%d %s", a.status, a.body)
+					t.Errorf("want 200; got %d %s", a.status, a.body)
 				}
 			})
 		}

@@ -47,7 +47,7 @@ func openPage(t *testing.T, url string) *livePage {
 	}
 	t.Cleanup(func() { _ = answer.Body.Close() })
 	if answer.StatusCode != 200 || answer.Header.Get("Content-Type") != "text/event-stream" {
-		t.Fatalf("%s %v", answer.Status, answer.Header)
+		t.Fatalf("want 200 with a stream of events; got %s %v", answer.Status, answer.Header)
 	}
 	lines := bufio.NewScanner(answer.Body)
 	lines.Buffer(nil, 1<<20)
@@ -185,7 +185,7 @@ func TestAPageFollowsTheNodesOfARun(t *testing.T) {
 	page := openPage(t, server.URL+"/api/v1/runs/"+id)
 	page.until(func() bool { return page.snapshots == 1 })
 	if strings.Join(page.names, " ") != "node-1 node-2 node-3 node-10" || page.run.ID != id || page.run.Playbook.Spec != nil || page.run.Playbook.Name != "restart" {
-		t.Fatalf("%v, %+v", page.names, page.run)
+		t.Fatalf("want four nodes in natural order, and the run without its spec; got %v, %+v", page.names, page.run)
 	}
 	p.Move(id, nodeState(record.NodeRunning, "node-10"))
 	page.until(func() bool {
@@ -195,7 +195,7 @@ func TestAPageFollowsTheNodesOfARun(t *testing.T) {
 	p.Move(id, apitest.Change{State: record.RunFailed, Event: record.EventRunFinished})
 	page.end()
 	if page.state("node-2") != record.NodeFailed || page.state("node-10") != record.NodeFailed || page.state("node-1") != record.NodePending || page.run.State != record.RunFailed {
-		t.Errorf("%v, %s", page.nodes(), page.run.State)
+		t.Errorf("want node-2 and node-10 FAILED in a FAILED run; got %v, %s", page.nodes(), page.run.State)
 	}
 	if page.next() != "" {
 		t.Error("there is something after the end")
@@ -218,7 +218,7 @@ func TestAPageKnowsWhoLeadsAndHowOldItsDataIs(t *testing.T) {
 	p.Delay("the primary store")
 	page.until(func() bool { return page.beat.Waiting != nil })
 	if w := page.beat.Waiting; w.For != record.WaitStore || w.Message != "the primary store" || page.beat.CompleteTS.After(w.Since) {
-		t.Errorf("%+v", page.beat)
+		t.Errorf("want a wait for the store, and data from before it; got %+v", page.beat)
 	}
 	late, first := openPage(t, page.url), openPage(t, server.URL+"/api/v1/runs/"+other) // which the leader reads from memory
 	for _, page := range []*livePage{late, first} {
@@ -231,7 +231,7 @@ func TestAPageKnowsWhoLeadsAndHowOldItsDataIs(t *testing.T) {
 	for _, page := range []*livePage{page, late} {
 		page.end()
 		if page.state("node-2") != record.NodeRunning || page.run.State != record.RunDone || page.beat.Waiting != nil {
-			t.Errorf("%v, %+v", page.nodes(), page.beat)
+			t.Errorf("want the latest states, and no wait; got %v, %+v", page.nodes(), page.beat)
 		}
 	}
 }

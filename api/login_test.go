@@ -21,6 +21,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/apitest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // secured is a plane whose callers have to log in. Its store has a token for each role, named after it, for cluster demo and playbook
@@ -382,11 +383,9 @@ func TestARevokedTokenIsRefusedWithinSeconds(t *testing.T) {
 	if err := store.RevokeToken(t.Context(), s.Memory, term.Term, "wide-admin", record.Now(), nil); err != nil {
 		t.Fatal(err)
 	}
-	for begun := time.Now(); s.as(t, "wide-admin", "GET", "/api/v1/leader", "").status != http.StatusUnauthorized; time.Sleep(10 * time.Millisecond) {
-		if time.Since(begun) > 2*time.Minute {
-			t.Fatal("it is still accepted")
-		}
-	}
+	wait.Until(t, "the token is refused", func() bool {
+		return s.as(t, "wide-admin", "GET", "/api/v1/leader", "").status == http.StatusUnauthorized
+	})
 	select {
 	case <-streamed:
 	case <-time.After(2 * time.Minute):
@@ -403,23 +402,18 @@ func TestRefusalsAreInTheAuditAndLimited(t *testing.T) {
 	rejected(t, s.as(t, "unknown", "GET", "/api/v1/runs", ""), 429, "too_many_requests")
 	ok(t, s.as(t, "viewer", "GET", "/api/v1/runs", ""), 200) // who has a token is not kept out
 	ok(t, call(t, s.handler, "GET", "/healthz", ""), 200)
-	for begun := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		entries, _, err := s.Memory.AuditEntries(t.Context(), store.AuditFilter{}, store.Page{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		forbidden := slices.IndexFunc(entries, func(e record.AuditEntry) bool { return e.Code == "forbidden" })
-		if len(entries) == 31 && forbidden >= 0 {
-			e := entries[forbidden]
-			if e.Result != record.AuditDenied || e.Caller.Name != "viewer" || e.Operation != "start-run" || e.RequestID != "mine" || e.Status != 403 ||
-				e.Target.Cluster != "demo" || e.Target.Playbook != "restart" {
-				t.Errorf("%+v", e)
-			}
-			return
-		}
-		if time.Since(begun) > 2*time.Minute {
-			t.Fatalf("the audit has %d entries", len(entries))
-		}
+	var entries []record.AuditEntry
+	wait.Until(t, "the audit has 31 entries", func() bool {
+		entries, _, _ = s.Memory.AuditEntries(t.Context(), store.AuditFilter{}, store.Page{})
+		return len(entries) == 31
+	})
+	forbidden := slices.IndexFunc(entries, func(e record.AuditEntry) bool { return e.Code == "forbidden" })
+	if forbidden < 0 {
+		t.Fatal("the audit lacks the forbidden start")
+	}
+	if e := entries[forbidden]; e.Result != record.AuditDenied || e.Caller.Name != "viewer" || e.Operation != "start-run" || e.RequestID != "mine" ||
+		e.Status != 403 || e.Target.Cluster != "demo" || e.Target.Playbook != "restart" {
+		t.Errorf("the audit does not say who was denied what: %+v", e)
 	}
 }
 
@@ -437,16 +431,16 @@ func TestATokenThatIsCreatedLetsItsBearerIn(t *testing.T) {
 		rejected(t, s.as(t, "wide-admin", "POST", "/api/v1/tokens", createToken("y", life)), 422, "bad_value", "expire_ts")
 	}
 	id := strings.TrimPrefix(text, access.TokenPrefix)
-	eventually(t, func() bool { return s.as(t, id, "GET", "/api/v1/whoami", "").status == 200 })
+	wait.Until(t, "the new token is accepted", func() bool { return s.as(t, id, "GET", "/api/v1/whoami", "").status == 200 })
 	rejected(t, s.as(t, id, "GET", "/api/v1/runs", ""), 403, "forbidden", "ci (token)", "viewer")
 	bound := into[record.Binding](t, ok(t, s.as(t, "wide-admin", "POST", "/api/v1/bindings", `{"token":"ci","role":"operator","clusters":["d*"]}`), 201))
-	eventually(t, func() bool { return s.as(t, id, "GET", "/api/v1/runs", "").status == 200 })
+	wait.Until(t, "its binding holds", func() bool { return s.as(t, id, "GET", "/api/v1/runs", "").status == 200 })
 	who := into[struct {
 		Name     string
 		Bindings []record.Binding
 	}](t, ok(t, s.as(t, id, "GET", "/api/v1/whoami", ""), 200))
 	if who.Name != "ci" || len(who.Bindings) != 1 || who.Bindings[0].ID != bound.ID || !slices.Equal(who.Bindings[0].Playbooks, everything) {
-		t.Errorf("%+v", who)
+		t.Errorf("want ci with its one binding for all playbooks; got %+v", who)
 	}
 	for query, allowed := range map[string]bool{"start&cluster=demo": true, "start&cluster=other": false, "start": false, "approve&cluster=demo": false, "read": true} {
 		if a := ok(t, s.as(t, id, "GET", "/api/v1/can-i?permission="+query, ""), 200); strings.Contains(a.body, `"allowed":true`) != allowed {
@@ -457,7 +451,7 @@ func TestATokenThatIsCreatedLetsItsBearerIn(t *testing.T) {
 	rejected(t, s.as(t, "wide-admin", "DELETE", "/api/v1/bindings/"+bound.ID, ""), 404, "not_found", "no binding")
 	ok(t, s.as(t, "wide-admin", "DELETE", "/api/v1/tokens/"+made.ID, ""), 204)
 	rejected(t, s.as(t, "wide-admin", "DELETE", "/api/v1/tokens/none", ""), 404, "not_found", "no token")
-	eventually(t, func() bool { return s.as(t, id, "GET", "/api/v1/whoami", "").status != 200 })
+	wait.Until(t, "the revoked token is refused", func() bool { return s.as(t, id, "GET", "/api/v1/whoami", "").status != 200 })
 }
 
 func TestAnAdministratorOfSomeClustersGrantsOnlyWhatIsForThem(t *testing.T) {
@@ -478,19 +472,9 @@ func TestAnAdministratorOfSomeClustersGrantsOnlyWhatIsForThem(t *testing.T) {
 		}
 	}
 	rejected(t, s.as(t, "admin", "DELETE", "/api/v1/bindings/wide-admin", ""), 403, "forbidden")
-	eventually(t, func() bool { return s.as(t, "admin", "DELETE", "/api/v1/bindings/"+own.ID, "").status == 204 })
+	wait.Until(t, "the binding can be deleted", func() bool { return s.as(t, "admin", "DELETE", "/api/v1/bindings/"+own.ID, "").status == 204 })
 	if a := s.as(t, "admin", "GET", "/api/v1/bindings", ""); a.status != 200 || strings.Contains(a.body, "wide-") || !strings.Contains(a.body, `"viewer"`) {
-		t.Errorf("%d %s", a.status, a.body)
-	}
-}
-
-// eventually waits until what is stored counts.
-func eventually(t *testing.T, holds func() bool) {
-	t.Helper()
-	for begun := time.Now(); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Since(begun) > 2*time.Minute {
-			t.Fatal("it did not happen")
-		}
+		t.Errorf("want only the bindings of its own clusters; got %d %s", a.status, a.body)
 	}
 }
 

@@ -87,18 +87,18 @@ func TestReadyzNamesWhyAReplicaIsNotReady(t *testing.T) {
 	rejected(t, call(t, h, "GET", "/readyz", ""), 503, "not_ready", "etcd: no answer", "store: no primary")
 	health := into[api.Health](t, ok(t, call(t, h, "GET", "/healthz", ""), 200))
 	if !health.Alive || !health.Leading || health.Name != "core-1" || health.Instance != "core-1-instance" {
-		t.Fatalf("%+v", health)
+		t.Fatalf("want core-1 alive and leading; got %+v", health)
 	}
 	reasons = nil
 	if ready := into[api.Health](t, ok(t, call(t, h, "GET", "/readyz", ""), 200)); !ready.Ready {
-		t.Fatalf("%+v", ready)
+		t.Fatalf("want ready; got %+v", ready)
 	}
 	leader := ok(t, call(t, h, "GET", "/api/v1/leader", ""), 200)
 	if l := into[struct {
 		Name, Advertise string
 		Term            int64
 	}](t, leader); l.Name != "core-1" || l.Advertise != "http://core-1:1" || l.Term != 1 {
-		t.Fatalf("%+v", l)
+		t.Fatalf("want core-1 with its URL in term 1; got %+v", l)
 	}
 	p.Elect("", "")
 	a := call(t, h, "GET", "/api/v1/leader", "")

@@ -18,13 +18,13 @@ func TestANodeIsDisabledUntilItIsEnabled(t *testing.T) {
 	ok(t, call(t, h, "POST", "/api/v1/clusters/demo/nodes/node-2/disable", ""), 204)
 	nodes := disabled()
 	if len(nodes) != 2 || nodes[0].Key() != (record.NodeKey{Cluster: "demo", Node: "node-1"}) || nodes[0].Reason != "stolen" || nodes[0].DisabledBy == "" {
-		t.Errorf("%+v", nodes)
+		t.Errorf("want two disabled nodes, the first with who disabled it and why; got %+v", nodes)
 	}
 	rejected(t, call(t, h, "POST", "/api/v1/clusters/demo/nodes/none/disable", ""), 404, "not_found", `no known node "none" of cluster "demo"`)
 
 	ok(t, call(t, h, "POST", "/api/v1/clusters/demo/nodes/node-1/enable", ""), 204)
 	if nodes := disabled(); len(nodes) != 1 || nodes[0].NodeID != "node-2" {
-		t.Errorf("%+v", nodes)
+		t.Errorf("want only node-2 disabled; got %+v", nodes)
 	}
 	rejected(t, call(t, h, "POST", "/api/v1/clusters/demo/nodes/node-1/enable", ""), 404, "not_found", "is not disabled")
 }

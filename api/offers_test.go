@@ -69,11 +69,11 @@ func TestARetryWarnsOfStepsThatMayHaveRun(t *testing.T) {
 		Counts: map[record.NodeState]int{record.NodeFailed: 1, record.NodeUnknown: 2, record.NodeNotReached: 5}})
 	for _, o := range offers {
 		if !strings.Contains(o.Consequence, "On 1 node a step has ended in an unknown way") {
-			t.Errorf("%+v", o)
+			t.Errorf("want a warning of one node; got %+v", o)
 		}
 	}
 	if len(offers) != 2 {
-		t.Errorf("%+v", offers)
+		t.Errorf("want two offers; got %+v", offers)
 	}
 }
 

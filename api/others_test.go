@@ -48,7 +48,7 @@ func TestWhatAReplicaOfAnotherVersionDoesNotKnowIsRejected(t *testing.T) {
 	err := all.Know(t.Context(), newer)
 	if !errors.As(err, &rejected) || rejected.Code != record.CodeUnknownFeature || record.Problems(rejected.Problems).Error() != "spec.newer: unknown key" ||
 		rejected.Data["playbook"] != "restart" || rejected.Data["revision"] != int64(3) {
-		t.Fatalf("%+v", err)
+		t.Fatalf("want unknown_feature with the key, the playbook and its revision; got %+v", err)
 	}
 	if named, _ := rejected.Data["replicas"].([]any); len(named) != 2 || named[0] != "core-2 (an older version)" || named[1] != "core-3 (1.0)" {
 		t.Errorf("to upgrade: %v", named)

@@ -112,7 +112,7 @@ func TestOneStreamHasTheOutputOfSeveralNodes(t *testing.T) {
 
 	download := ok(t, call(t, h, "GET", "/api/v1/runs/"+run+"/nodes/node-1/output?action="+two.ID, ""), 200)
 	if download.body != "of node-1" || download.header.Get("Content-Disposition") != "attachment; filename=node-1-two-step-1.log" {
-		t.Errorf("%q, %v", download.body, download.header)
+		t.Errorf("want the output of node-1 as an attachment; got %q, %v", download.body, download.header)
 	}
 	if all := ok(t, call(t, h, "GET", "/api/v1/runs/"+run+"/nodes/node-1/output", ""), 200).body; !strings.Contains(all, "of node-1\n==> stage two") {
 		t.Error(all)

@@ -24,7 +24,7 @@ func applied(t *testing.T, a answer) api.Applied {
 	t.Helper()
 	list := into[items[api.Applied]](t, ok(t, a, 200))
 	if len(list.Items) != 1 {
-		t.Fatalf("%+v", list)
+		t.Fatalf("want one applied document; got %+v", list)
 	}
 	return list.Items[0]
 }
@@ -32,25 +32,25 @@ func applied(t *testing.T, a answer) api.Applied {
 func TestTheSameTextMakesNoNewRevision(t *testing.T) {
 	_, h := leading(t)
 	if first := applied(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook)); !reflect.DeepEqual(first, api.Applied{Kind: "Playbook", Name: "restart", Revision: 1, Version: "1", Created: true}) {
-		t.Fatalf("%+v", first)
+		t.Fatalf("want revision 1, created; got %+v", first)
 	}
 	if again := applied(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook+"# a comment\n")); again.Revision != 1 || again.Created {
-		t.Fatalf("%+v", again)
+		t.Fatalf("want revision 1, not created; got %+v", again)
 	}
 	next := strings.Replace(apitest.Playbook, `version: "1"`, `version: "2"`, 1)
 	if other := applied(t, call(t, h, "POST", "/api/v1/apply", next)); other.Revision != 2 || !other.Created {
-		t.Fatalf("%+v", other)
+		t.Fatalf("want revision 2, created; got %+v", other)
 	}
 	if back := applied(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook)); back.Revision != 3 || !back.Created {
-		t.Fatalf("%+v", back)
+		t.Fatalf("want revision 3, created; got %+v", back)
 	}
 	revisions := into[items[record.Playbook]](t, ok(t, call(t, h, "GET", "/api/v1/playbooks/restart/revisions?limit=2", ""), 200))
 	if len(revisions.Items) != 2 || revisions.Items[0].Revision != 3 || revisions.NextCursor == "" {
-		t.Fatalf("%+v", revisions)
+		t.Fatalf("want two revisions from the newest, and a cursor; got %+v", revisions)
 	}
 	second := into[record.Playbook](t, ok(t, call(t, h, "GET", "/api/v1/playbooks/restart?revision=2", ""), 200))
 	if second.Version != "2" || second.Spec["stages"] == nil {
-		t.Fatalf("%+v", second)
+		t.Fatalf("want version 2 with its spec; got %+v", second)
 	}
 	rejected(t, call(t, h, "GET", "/api/v1/playbooks/restart?revision=9", ""), 404, "not_found", "revision 9")
 	rejected(t, call(t, h, "GET", "/api/v1/playbooks/other", ""), 404, "not_found", "other")
@@ -82,11 +82,11 @@ func TestAllProblemsOfAllFilesAreReportedAndNothingIsStored(t *testing.T) {
 		for _, problem := range f.Problems {
 			files[problem.File] = true
 			if problem.Line == 0 || problem.Message == "" || problem.Code == "" {
-				t.Errorf("%+v", problem)
+				t.Errorf("want a problem with line, message and code; got %+v", problem)
 			}
 		}
 		if len(files) != 2 || !files["dir/bad.yaml"] || !files["worse.yaml"] {
-			t.Fatalf("%+v", f.Problems)
+			t.Fatalf("want problems of both files; got %+v", f.Problems)
 		}
 	}
 	if _, err := p.Playbook(t.Context(), "restart", 0); !errors.Is(err, store.ErrNotFound) {
@@ -94,7 +94,7 @@ func TestAllProblemsOfAllFilesAreReportedAndNothingIsStored(t *testing.T) {
 	}
 	f := rejected(t, call(t, h, "POST", "/api/v1/apply?file=mine.yaml", bad), 422, "invalid_playbook")
 	if f.Problems[0].File != "mine.yaml" {
-		t.Fatalf("%+v", f.Problems)
+		t.Fatalf("want problems of mine.yaml; got %+v", f.Problems)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestANameThatIsSentTwiceIsAProblem(t *testing.T) {
 	body, media := form(t, "a.yaml", apitest.Playbook, "b.yaml", apitest.Playbook)
 	f := rejected(t, call(t, h, "POST", "/api/v1/apply", body, "Content-Type", media), 422, "invalid_playbook")
 	if len(f.Problems) != 1 || f.Problems[0].File != "b.yaml" || !strings.Contains(f.Problems[0].Message, "a.yaml") {
-		t.Fatalf("%+v", f.Problems)
+		t.Fatalf("want one problem in b.yaml that names a.yaml; got %+v", f.Problems)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestValidateNeedsNoLeaderAndWritesNothing(t *testing.T) {
 	p := apitest.New(t)
 	h := p.Replica("core-2")
 	if valid := applied(t, call(t, h, "POST", "/api/v1/validate", apitest.Playbook)); valid.Name != "restart" || valid.Created {
-		t.Fatalf("%+v", valid)
+		t.Fatalf("want restart valid and not created; got %+v", valid)
 	}
 	if _, err := p.Playbook(t.Context(), "restart", 0); !errors.Is(err, store.ErrNotFound) {
 		t.Fatalf("it was stored: %v", err)
@@ -134,7 +134,7 @@ func TestAnApplyInDoubtIsAnsweredUnderItsKey(t *testing.T) {
 	p.FailNext("Apply", true)
 	rejected(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook, "Idempotency-Key", "k1"), 503, "store_unavailable")
 	if again := applied(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook, "Idempotency-Key", "k1")); again.Revision != 1 || !again.Created {
-		t.Fatalf("%+v", again)
+		t.Fatalf("want the first answer: revision 1, created; got %+v", again)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestAnApplyThatAnotherLeaderCarriedOutMeanwhileGetsItsAnswer(t *testing.T) 
 		return do()
 	})
 	if late := applied(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook, "Idempotency-Key", "k1")); late.Revision != 1 || !late.Created {
-		t.Fatalf("%+v", late)
+		t.Fatalf("want the first answer: revision 1, created; got %+v", late)
 	}
 }
 
@@ -179,7 +179,7 @@ func TestPlaybooksArePaged(t *testing.T) {
 		cursor = page.NextCursor
 	}
 	if names != "p0 p1 p2 p3 p4 " || cursor != "" {
-		t.Fatalf("%q %q", names, cursor)
+		t.Fatalf("want p0 to p4, and no further cursor; got %q %q", names, cursor)
 	}
 	rejected(t, call(t, h, "GET", "/api/v1/playbooks?cursor=mine", ""), 400, "bad_cursor")
 	rejected(t, call(t, h, "GET", "/api/v1/playbooks?limit=0", ""), 400, "bad_request", "query.limit")

@@ -9,6 +9,6 @@ import (
 
 func TestAChangeOfTheLeaderIsWorthAnotherTry(t *testing.T) {
 	if f := rejection(&record.RejectedError{Code: record.CodeNotLeading}); f.Status != http.StatusServiceUnavailable || f.retryAfter == 0 {
-		t.Errorf("%+v", f)
+		t.Errorf("want 503 with Retry-After; got %+v", f)
 	}
 }

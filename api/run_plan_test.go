@@ -21,7 +21,7 @@ func TestReadersSeeThePlanOfARunAndApproversHaveAgentsAsked(t *testing.T) {
 		Changes: &record.Changes{Items: []record.Change{{Kind: record.ChangeStatus, Node: "node-9", Now: "UNHEALTHY"}}}})
 	plan := into[record.Plan](t, ok(t, s.as(t, "approver", "POST", path, `{"fresh":true,"brief":true}`), 200))
 	if brief := plan.Stages[0].Batches[0].Nodes; plan.Changes.Items[0].Message != "node-9 is unhealthy now" || len(brief[999].Steps) != 1 || len(brief[1000].Steps) != 0 {
-		t.Errorf("%+v, %+v", plan.Changes, brief[999:])
+		t.Errorf("want the change of node-9, and steps for the first 1,000 nodes only; got %+v, %+v", plan.Changes, brief[999:])
 	}
 	if plan = into[record.Plan](t, ok(t, s.as(t, "viewer", "POST", path, ""), 200)); len(plan.Stages[0].Batches[0].Nodes[1000].Steps) != 1 {
 		t.Error("a whole plan lacks steps")

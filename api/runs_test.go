@@ -39,12 +39,12 @@ func TestARunIsStartedOnceUnderItsKey(t *testing.T) {
 	first := into[record.Run](t, ok(t, call(t, h, "POST", "/api/v1/runs", body, "Idempotency-Key", "k", "Replicante-Actor", "somebody else"), 201))
 	again := into[record.Run](t, ok(t, call(t, h, "POST", "/api/v1/runs", body, "Idempotency-Key", "k"), 201))
 	if first.ID == "" || again.ID != first.ID || first.RequestedBy != "192.0.2.1" {
-		t.Fatalf("%+v", first)
+		t.Fatalf("want the same run twice, with its requester; got %+v", first)
 	}
 	rejected(t, call(t, h, "POST", "/api/v1/runs", `{"playbook":"restart","cluster":"demo"}`, "Idempotency-Key", "k"), 409, "idempotency_key_reused")
 	_, starts, _ := p.Received()
 	if start := starts[0]; start.Params["count"] != int64(3) || start.Reason != "why" || start.IfBusy != "fail" {
-		t.Fatalf("%+v", start)
+		t.Fatalf("want the params, reason and if_busy of the request; got %+v", start)
 	}
 	list := into[items[record.Run]](t, ok(t, call(t, h, "GET", "/api/v1/runs", ""), 200))
 	if len(list.Items) != 1 {
@@ -57,7 +57,7 @@ func TestWithoutAHeaderTheActorIsTheAddress(t *testing.T) {
 	started(t, h)
 	requests, _, _ := p.Received()
 	if requests[0].Actor != "192.0.2.1" { // httptest's
-		t.Fatalf("%+v", requests[0])
+		t.Fatalf("want the address as the actor; got %+v", requests[0])
 	}
 }
 
@@ -83,7 +83,7 @@ func TestBodiesAreStrict(t *testing.T) {
 		415, "unsupported_media_type", "application/json")
 	rejected(t, call(t, h, "POST", "/api/v1/runs", ""), 400, "bad_request")
 	if _, starts, _ := p.Received(); len(starts) != 0 {
-		t.Fatalf("%+v", starts)
+		t.Fatalf("want no start; got %+v", starts)
 	}
 }
 
@@ -93,7 +93,7 @@ func TestARejectionOfTheControllerIsAnswered(t *testing.T) {
 		Problems: []record.Problem{{Path: "grace", Code: "type", Message: "not a duration"}}}))
 	f := rejected(t, call(t, h, "POST", "/api/v1/runs", `{"playbook":"restart","cluster":"demo"}`), 409, "cluster_busy", "cluster demo is busy with run x")
 	if len(f.Problems) != 1 || f.Problems[0].Path != "grace" {
-		t.Fatalf("%+v", f)
+		t.Fatalf("want one problem, about grace; got %+v", f)
 	}
 }
 
@@ -147,7 +147,7 @@ func TestRunsAreFilteredAndPaged(t *testing.T) {
 		return into[items[record.Run]](t, ok(t, call(t, h, "GET", "/api/v1/runs"+query, ""), 200))
 	}
 	if done := get("?state=DONE,FAILED&cluster=demo&playbook=restart"); len(done.Items) != 1 || done.Items[0].ID != first || done.Items[0].Playbook.Spec != nil {
-		t.Fatalf("%+v", done)
+		t.Fatalf("want only the first run, without its spec; got %+v", done)
 	}
 	page := get("?limit=3")
 	rest := get("?limit=3&cursor=" + page.NextCursor)
@@ -159,7 +159,7 @@ func TestRunsAreFilteredAndPaged(t *testing.T) {
 		t.Fatalf("%d and %d runs, %d different", len(page.Items), len(rest.Items), len(seen))
 	}
 	if none := get("?cluster=other"); len(none.Items) != 0 {
-		t.Fatalf("%+v", none)
+		t.Fatalf("want an empty list; got %+v", none)
 	}
 	rejected(t, call(t, h, "GET", "/api/v1/runs?state=FINISHED", ""), 400, "bad_request", "FINISHED", "DONE")
 	rejected(t, call(t, h, "GET", "/api/v1/runs?clustr=demo", ""), 400, "bad_request", "clustr")
@@ -172,19 +172,19 @@ func TestARunAndItsNodesAreRead(t *testing.T) {
 		{Node: "node-2", State: record.NodeFailed, Error: &record.Error{Code: "exit", Message: "status 1"}}}})
 	run := into[record.Run](t, ok(t, call(t, h, "GET", "/api/v1/runs/"+id, ""), 200))
 	if run.Playbook.Spec == nil || run.Counts[record.NodeFailed] != 1 || run.Counts[record.NodePending] != 2 {
-		t.Fatalf("%+v", run)
+		t.Fatalf("want the spec, one FAILED node and two PENDING ones; got %+v", run)
 	}
 	failed := into[items[record.RunNode]](t, ok(t, call(t, h, "GET", "/api/v1/runs/"+id+"/nodes?state=FAILED", ""), 200))
 	if len(failed.Items) != 1 || failed.Items[0].Error.Message != "status 1" {
-		t.Fatalf("%+v", failed)
+		t.Fatalf("want one failed node with its error; got %+v", failed)
 	}
 	page := into[items[record.RunNode]](t, ok(t, call(t, h, "GET", "/api/v1/runs/"+id+"/nodes?limit=2", ""), 200))
 	if len(page.Items) != 2 || page.NextCursor == "" {
-		t.Fatalf("%+v", page)
+		t.Fatalf("want a page of two and a cursor; got %+v", page)
 	}
 	node := into[record.RunNode](t, ok(t, call(t, h, "GET", "/api/v1/runs/"+id+"/nodes/node-2", ""), 200))
 	if node.State != record.NodeFailed {
-		t.Fatalf("%+v", node)
+		t.Fatalf("want the node FAILED; got %+v", node)
 	}
 	for _, path := range []string{"/none", "/none/nodes", "/none/nodes/node-1", "/none/events", "/" + id + "/nodes/none"} {
 		rejected(t, call(t, h, "GET", "/api/v1/runs"+path, ""), 404, "not_found", "none")
@@ -196,7 +196,7 @@ func TestCommandsReachTheController(t *testing.T) {
 	id := started(t, h)
 	path := "/api/v1/runs/" + id
 	if run := into[record.Run](t, ok(t, call(t, h, "POST", path+"/pause", `{"reason":"lunch"}`), 200)); run.State != record.RunPaused {
-		t.Fatalf("%+v", run)
+		t.Fatalf("want the run PAUSED; got %+v", run)
 	}
 	ok(t, call(t, h, "POST", path+"/resume", ""), 200)
 	ok(t, call(t, h, "POST", path+"/nodes/node-1/resolve", `{"state":"DONE","reason":"I looked"}`), 200)
@@ -210,7 +210,7 @@ func TestCommandsReachTheController(t *testing.T) {
 		{Verb: record.VerbApprove, Stage: "s", Reason: "looks well"}, {Verb: record.VerbReject}, {Verb: record.VerbCancel, Kill: true},
 		{Verb: record.VerbRetry, Nodes: []string{"node-1"}, Reason: "repaired"}}
 	if fmt.Sprint(commands) != fmt.Sprint(want) {
-		t.Fatalf("%+v", commands)
+		t.Fatalf("want each command as it was given; got %+v", commands)
 	}
 	rejected(t, call(t, h, "POST", path+"/pause", `{"kill":true}`), 400, "bad_request", "kill")
 	rejected(t, call(t, h, "POST", path+"/nodes/node-1/resolve", `{"state":"PENDING","reason":"x"}`), 400, "bad_request", "body.state")
@@ -229,16 +229,16 @@ func TestAPlanIsAnsweredWithItsTextsAndWithoutARun(t *testing.T) {
 		Error:     &record.Error{Code: record.CodePlanEndless, Data: record.Document{"steps": int64(7), "stage": "s", "wait": map[string]any{"for": "node", "node": "node-1", "data": map[string]any{"code": "locked", "run": "run-2"}}}}})
 	plan := into[record.Plan](t, ok(t, call(t, h, "POST", "/api/v1/plan", `{"playbook":"restart","cluster":"demo","nodes":["node-10","node-2"]}`), 200))
 	if !strings.Contains(plan.Undecided[0].Error.Message, "refused") || !strings.Contains(plan.Error.Message, "run-2") {
-		t.Fatalf("%+v, %+v", plan.Undecided[0].Error, plan.Error)
+		t.Fatalf("want messages for the undecided node and for the plan's error; got %+v, %+v", plan.Undecided[0].Error, plan.Error)
 	}
 	if plan.Warnings[0].Message == "" || plan.Stages[0].Health.Error.Message != "node node-3: its status is UNHEALTHY" {
 		t.Errorf("without texts: %+v, %+v", plan.Warnings[0], plan.Stages[0].Health.Error)
 	}
 	if _, starts, _ := p.Received(); !slices.Equal(starts[0].Nodes, []string{"node-2", "node-10"}) {
-		t.Fatalf("%+v", starts)
+		t.Fatalf("want a request for node-2 and node-10; got %+v", starts)
 	}
 	if runs := into[items[record.Run]](t, ok(t, call(t, h, "GET", "/api/v1/runs", ""), 200)); len(runs.Items) > 0 {
-		t.Fatalf("%+v", runs)
+		t.Fatalf("want an empty list; got %+v", runs)
 	}
 	rejected(t, call(t, h, "POST", "/api/v1/plan", `{"playbook":"restart"}`), 400, "bad_request", "cluster")
 	p.Fail(&record.RejectedError{Code: record.CodeNoNodes, Data: record.Document{"cluster": "demo"}})
@@ -250,15 +250,15 @@ func TestNodesAreListedAndForgotten(t *testing.T) {
 	p.Nodes("other", "a/b c")
 	clusters := into[items[store.Cluster]](t, ok(t, call(t, h, "GET", "/api/v1/clusters", ""), 200))
 	if fmt.Sprint(clusters.Items) != "[{demo 3 3 0  0} {other 1 1 0  0}]" {
-		t.Fatalf("%+v", clusters)
+		t.Fatalf("want the clusters demo and other; got %+v", clusters)
 	}
 	page := into[items[record.Node]](t, ok(t, call(t, h, "GET", "/api/v1/clusters/demo/nodes?limit=2", ""), 200))
 	if len(page.Items) != 2 || page.NextCursor == "" {
-		t.Fatalf("%+v", page)
+		t.Fatalf("want a page of two and a cursor; got %+v", page)
 	}
 	odd := "/api/v1/clusters/other/nodes/a%2Fb%20c"
 	if node := into[record.Node](t, ok(t, call(t, h, "GET", odd, ""), 200)); node.NodeID != "a/b c" {
-		t.Fatalf("%+v", node)
+		t.Fatalf("want the node a/b c; got %+v", node)
 	}
 	ok(t, call(t, h, "DELETE", odd, "", "Idempotency-Key", "k"), 204)
 	ok(t, call(t, h, "DELETE", odd, "", "Idempotency-Key", "k"), 204)

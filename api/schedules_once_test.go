@@ -27,7 +27,7 @@ func TestARunIsRequestedForATimeAndCheckedAtOnce(t *testing.T) {
 	spec := first.Spec
 	if first.Name != "restart-20981229-0300" || !spec.At.Equal(at) || !first.NextTS.Equal(at) || spec.Revision != 1 || spec.Params["count"] != "3" ||
 		spec.Where != `node.id in ["node-1","node-2"] && (true)` || spec.Reason != "disks" || spec.Cron != "" || first.AppliedBy == "" {
-		t.Errorf("%+v", first)
+		t.Errorf("want a schedule for that time, with the request's revision, params, nodes and reason; got %+v", first)
 	}
 	if again := post(later(at, `, "revision": 1, "params": {"count": "3"}, "nodes": ["node-2", "node-1"], "where": "true", "reason": "disks"`), "Idempotency-Key", "k"); again.Name != first.Name {
 		t.Errorf("a repeated request has made %s", again.Name)

@@ -25,20 +25,20 @@ func TestDocumentsOfSeveralKindsAreAppliedTogether(t *testing.T) {
 	want := []api.Applied{{Kind: "Playbook", Name: "restart", Revision: 1, Version: "1", Created: true},
 		{Kind: "Schedule", Name: "nightly", Revision: 1, Created: true}, {Kind: "Freeze", Name: "sales", Revision: 1, Created: true}}
 	if !reflect.DeepEqual(list.Items, want) {
-		t.Fatalf("%+v", list.Items)
+		t.Fatalf("want all documents created; got %+v", list.Items)
 	}
 	list = into[items[api.Applied]](t, ok(t, call(t, h, "POST", "/api/v1/apply", strings.Replace(text, "0 2 *", "0 3 *", 1)), 200))
 	if list.Items[0].Created || !list.Items[1].Created || list.Items[1].Revision != 2 || list.Items[2].Created || list.Items[2].Revision != 1 {
-		t.Fatalf("%+v", list.Items)
+		t.Fatalf("want a new revision only of the second document; got %+v", list.Items)
 	}
 	found := into[record.Freeze](t, ok(t, call(t, h, "GET", "/api/v1/freezes/sales", ""), 200))
 	if found.Spec.Reason != "peak" || found.Spec.From == nil {
-		t.Fatalf("%+v", found)
+		t.Fatalf("want the freeze with its reason and beginning; got %+v", found)
 	}
 	ok(t, call(t, h, "DELETE", "/api/v1/freezes/sales", ""), 204)
 	rejected(t, call(t, h, "DELETE", "/api/v1/freezes/sales", ""), 404, "not_found", `there is no freeze "sales"`)
 	if left := into[items[record.Freeze]](t, ok(t, call(t, h, "GET", "/api/v1/freezes", ""), 200)); len(left.Items) != 0 {
-		t.Fatalf("%+v", left)
+		t.Fatalf("want an empty list; got %+v", left)
 	}
 }
 
@@ -80,7 +80,7 @@ func TestAScheduleShowsItsNextDueTimeAndResults(t *testing.T) {
 	}
 	first := read()
 	if first.NextTS == nil || first.NextTS.Hour() != 2 || !first.NextTS.After(time.Now()) || first.NextTS.After(time.Now().Add(25*time.Hour)) {
-		t.Fatalf("%+v", first)
+		t.Fatalf("want the next 02:00; got %+v", first)
 	}
 	term, err := p.Term(t.Context())
 	if err != nil {
@@ -107,14 +107,14 @@ func TestAScheduleShowsItsNextDueTimeAndResults(t *testing.T) {
 	}
 	suspended := into[record.Schedule](t, ok(t, call(t, h, "POST", "/api/v1/schedules/nightly/suspend", ""), 200))
 	if !suspended.Spec.Suspended || suspended.NextTS != nil {
-		t.Fatalf("%+v", suspended)
+		t.Fatalf("want it suspended, without a next time; got %+v", suspended)
 	}
 	ok(t, call(t, h, "POST", "/api/v1/apply", schedule), 200)
 	if !read().Spec.Suspended {
 		t.Error("a document that does not say so has resumed it")
 	}
 	if resumed := into[record.Schedule](t, ok(t, call(t, h, "POST", "/api/v1/schedules/nightly/resume", ""), 200)); resumed.Spec.Suspended || resumed.NextTS == nil {
-		t.Fatalf("%+v", resumed)
+		t.Fatalf("want it resumed, with a next time; got %+v", resumed)
 	}
 	rejected(t, call(t, h, "POST", "/api/v1/schedules/other/suspend", ""), 404, "not_found", `there is no schedule "other"`)
 	rejected(t, call(t, h, "GET", "/api/v1/schedules/other", ""), 404, "not_found", "other")
@@ -150,7 +150,7 @@ func TestAScheduleShowsWhatItWaitsForAndUntilWhen(t *testing.T) {
 	save()
 	for _, found := range read() {
 		if w := found.Waiting; w == nil || w.RunID != "r1" || !w.UntilTS.Equal(due.Add(time.Hour)) || !strings.Contains(w.Message, "run r1 is in the way") {
-			t.Errorf("%+v", w)
+			t.Errorf("want a wait for run r1 until an hour after it was due; got %+v", w)
 		}
 	}
 	stored.SinceTS = due // as an older version leaves it

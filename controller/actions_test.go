@@ -204,7 +204,7 @@ func TestANodeWhoseAgentIsTooOldForSecretsGetsNoActionWithThem(t *testing.T) {
 				if c.rejects {
 					var rejected *record.RejectedError
 					if !errors.As(err, &rejected) || rejected.Code != record.CodeUnknownFeature || rejected.Data["feature"] != "secrets" || rejected.Data["step"] != "a" {
-						t.Errorf("%v", err)
+						t.Errorf("want unknown_feature for secrets in step a; got %v", err)
 					}
 					return
 				} else if err != nil {
@@ -255,7 +255,7 @@ func TestACommandHasOneNameInARun(t *testing.T) {
 					h.await(run.ID, record.RunDone)
 					node, err := h.store.RunNode(t.Context(), run.ID, "node-1")
 					if err != nil || len(node.Actions) != 1 || node.Actions[0].Kind != c.want {
-						t.Errorf("%+v, %v", node.Actions, err)
+						t.Errorf("want one action with the kind of the case; got %+v, %v", node.Actions, err)
 					}
 					spec, err := playbook.Load(run.Playbook.Spec)
 					if err != nil || spec.Stages[0].Steps[0].Action != c.want || spec.Stages[0].Rollback[0].Action != c.want {

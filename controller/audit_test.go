@@ -25,7 +25,7 @@ func (h *installation) audit(runs ...string) []string {
 	var lines []string
 	for _, entry := range slices.Backward(entries) {
 		if entry.Result != record.AuditDone {
-			h.t.Errorf("%+v", entry)
+			h.t.Errorf("want an entry that is done; got %+v", entry)
 		}
 		target := entry.Target
 		if slices.Contains(runs, target.RunID) {

@@ -454,7 +454,7 @@ func TestCommandIsAnsweredOnceItIsCommitted(t *testing.T) {
 		time.Sleep(50 * time.Millisecond)
 		run, err := h.current.Command(t.Context(), record.Request{Key: "p", Digest: "p"}, id, record.Command{Verb: record.VerbPause})
 		if err != nil || run.State != record.RunPausing {
-			t.Fatalf("%s, %v", run.State, err)
+			t.Fatalf("want the run PAUSING; got %s, %v", run.State, err)
 		}
 		h.await(id, record.RunPaused)
 		again, err := h.current.Command(t.Context(), record.Request{Key: "p", Digest: "p"}, id, record.Command{Verb: record.VerbPause})
@@ -497,7 +497,7 @@ func TestNodeThatJoinsTakesPart(t *testing.T) {
 		h.join <- membership.Update{Changes: []membership.Change{h.key("node-9")}}
 		h.await(id, record.RunDone)
 		if n, err := h.store.RunNode(t.Context(), id, "node-9"); err != nil || n.State != record.NodeDone || n.Membership != record.MemberAdded {
-			t.Errorf("%+v, %v", n, err)
+			t.Errorf("want node-9 ADDED and DONE; got %+v, %v", n, err)
 		}
 	})
 }

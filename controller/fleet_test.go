@@ -21,6 +21,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/storetest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // fleet is the agents of a test, in memory and in the test's time: an action takes its args.delay, and fails with
@@ -396,23 +397,24 @@ func (h *installation) start(request record.Request, start record.RunRequest) re
 
 func (h *installation) await(id string, state record.RunState) record.Run {
 	h.t.Helper()
-	deadline := time.Now().Add(time.Hour)
 	if state == record.RunRunning { // a run may be created RUNNING: let it open its first batch
 		time.Sleep(10 * time.Millisecond)
 	}
-	for {
-		run, err := h.store.Run(h.t.Context(), id)
-		if err != nil {
+	var run record.Run
+	wait.Within(time.Hour).For(h.t, "the run is "+string(state), func() (err error) {
+		if run, err = h.store.Run(h.t.Context(), id); err != nil {
 			h.t.Fatal(err)
 		}
 		if run.State == state {
-			return run
+			return nil
 		}
-		if run.State.Final() || time.Now().After(deadline) {
-			h.t.Fatalf("run is %s, not %s; error %+v; waiting %+v", run.State, state, run.Error, run.Waiting)
+		err = fmt.Errorf("it is %s, not %s; error %+v; waiting %+v", run.State, state, run.Error, run.Waiting)
+		if run.State.Final() {
+			h.t.Fatal(err)
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
+		return err
+	})
+	return run
 }
 
 func (h *installation) onceEach() {

@@ -77,7 +77,7 @@ func TestARunOverridesAFreezeWithAReason(t *testing.T) {
 		}
 		run = h.await(run.ID, record.RunDone)
 		if !run.OverrideFreeze || run.Reason != "disk full" {
-			t.Errorf("%+v", run)
+			t.Errorf("want the override and its reason in the run; got %+v", run)
 		}
 		events, err := h.store.Events(t.Context(), run.ID, 0, 2)
 		if err != nil {
@@ -85,7 +85,7 @@ func TestARunOverridesAFreezeWithAReason(t *testing.T) {
 		}
 		if e := events[1]; e.Type != record.EventFreezeOverridden || e.Seq != 2 || e.Actor != "op" || e.Data["freeze"] != "sales" || e.Data["why"] != "peak sales" ||
 			e.Data["reason"] != "disk full" {
-			t.Errorf("%+v", e)
+			t.Errorf("want the override as event 2, with actor, freeze and both reasons; got %+v", e)
 		}
 	})
 }

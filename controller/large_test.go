@@ -55,6 +55,9 @@ func largeArguments(t *testing.T, primary store.Store, nodes int) {
 }
 
 func TestNodesWithLargeArgumentsAreCommittedInParts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it does what other tests do, with more data or time")
+	}
 	s, err := sqlite.Open(t.Context(), sqlite.Config{Config: store.Config{URL: "sqlite://" + filepath.Join(t.TempDir(), "core.db")}})
 	if err != nil {
 		t.Fatal(err)

@@ -53,7 +53,7 @@ func TestADraftIsPlannedButNeverStarted(t *testing.T) {
 		request := record.Request{Draft: &record.Playbook{Name: "draft", Spec: parsed[0].Document}}
 		start := record.RunRequest{Playbook: "draft", Cluster: "k1", Params: record.Document{"ticket": "T-1"}}
 		if plan, err := h.current.Plan(t.Context(), request, start); err != nil || len(plan.Stages) != 1 || len(plan.Stages[0].Batches) == 0 || plan.Playbook.Revision != 0 {
-			t.Errorf("%+v, %v", plan, err)
+			t.Errorf("want a plan with batches and no revision; got %+v, %v", plan, err)
 		}
 		if _, err := h.current.Start(t.Context(), request, start); err == nil {
 			t.Error("a playbook that was not applied has started")

@@ -30,7 +30,7 @@ func TestABackupIsMadeOnceByTheNextCandidateWhereTheFirstFails(t *testing.T) {
 		h.lead()
 		run := h.await(id, record.RunDone)
 		if st := run.Stages[0]; st.State != record.StageDone || st.Total != 2 || st.Counts[record.NodeDone] != 1 || st.Counts[record.NodeFailed] != 1 {
-			t.Errorf("%+v", st)
+			t.Errorf("want the stage DONE, with one node DONE and one FAILED; got %+v", st)
 		}
 		nodes, _, err := h.memory.RunNodes(t.Context(), id, nil, store.Page{})
 		if err != nil {

@@ -30,10 +30,10 @@ func TestAPlanSaysWhatARunWouldDoAndStoresNothing(t *testing.T) {
 		}
 		if st := plan.Stages[0]; len(st.Batches) != 2 || len(st.Batches[0].Nodes) != 2 || st.Batches[1].Nodes[0].Node != "node-4" ||
 			st.Batches[0].Nodes[0].Steps[0].Args["say"] != "x" || st.Health == nil {
-			t.Errorf("%+v", st)
+			t.Errorf("want two batches with their args and health check; got %+v", st)
 		}
 		if plan.Approval == nil || plan.Approval.Message != "for ${run.cluster} in ${run.id}" || plan.Approval.Timeout != "1h0m0s" || plan.Behind != "" || plan.Error != nil || len(plan.LeftOut) != 1 {
-			t.Errorf("%+v, %+v", plan, plan.Approval)
+			t.Errorf("want the approval as written, and one node left out; got %+v, %+v", plan, plan.Approval)
 		}
 		runs, _, err := h.memory.Runs(t.Context(), store.RunFilter{}, store.Page{})
 		if err != nil || len(runs) > 0 {
@@ -64,10 +64,10 @@ func TestAPlanWarnsOfNodesWhoseLateRestartNobodyWouldSee(t *testing.T) {
 			t.Fatal(err)
 		}
 		if w := plan.Warnings; len(w) != 1 || w[0].Code != record.CodeUnseenStart || w[0].Data["stage"] != "s" || w[0].Data["settle"] != "5s" || w[0].Data["count"] != int64(3) {
-			t.Errorf("%+v", w)
+			t.Errorf("want one warning of three nodes whose start is unseen; got %+v", w)
 		}
 		if plan, err = h.current.Plan(t.Context(), record.Request{}, record.RunRequest{Playbook: "waits", Cluster: "c"}); err != nil || len(plan.Warnings) > 0 {
-			t.Errorf("%+v, %v", plan.Warnings, err)
+			t.Errorf("want no warning; got %+v, %v", plan.Warnings, err)
 		}
 		h.kill()
 	})
@@ -113,7 +113,7 @@ func TestAPlanNamesNodesThatDoNotAnswer(t *testing.T) {
 		before := time.Now()
 		plan, err := h.current.Plan(t.Context(), record.Request{}, record.RunRequest{Playbook: "test", Cluster: "c"})
 		if err != nil || len(plan.Undecided) != 1 || plan.Undecided[0].Node != "node-2" || plan.Undecided[0].Error.Code != record.CodeUnreachable || !plan.Stages[0].Stops {
-			t.Errorf("%+v, %v", plan, err)
+			t.Errorf("want node-2 undecided as unreachable, where the stage stops; got %+v, %v", plan, err)
 		}
 		if took := time.Since(before); took > lookTime {
 			t.Errorf("the plan waits for %s as a run would", took)
@@ -133,7 +133,7 @@ func TestAPlanNamesTheFreezeThatWouldRefuseItsStart(t *testing.T) {
 		h.wantFrozen("sales")
 		plan, err := h.current.Plan(t.Context(), record.Request{}, record.RunRequest{Playbook: "test", Cluster: "c"})
 		if err != nil || plan.Freeze == nil || plan.Freeze.Name != "sales" || plan.Freeze.Until == nil || len(plan.Stages[0].Batches) != 1 {
-			t.Errorf("%+v, %+v, %v", plan, plan.Freeze, err)
+			t.Errorf("want a plan that names the freeze sales and its end; got %+v, %+v, %v", plan, plan.Freeze, err)
 		}
 		h.kill()
 	})

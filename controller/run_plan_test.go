@@ -43,7 +43,7 @@ func TestThePlanOfARunUsesItsResultsAndSaysWhatHasChanged(t *testing.T) {
 		time.Sleep(time.Minute)
 		plan := h.planRun(id, false)
 		if len(plan.Stages) != 2 || plan.RunID != id || plan.Error != nil || !plan.Changes.NodesCompared || plan.Changes.Total != 0 {
-			t.Fatalf("%+v, %+v", plan, plan.Changes)
+			t.Fatalf("want two stages of this run, and no changes; got %+v, %+v", plan, plan.Changes)
 		}
 		if st := plan.Stages[0]; st.Name != "others" || st.Approval == nil || st.Total != 3 || len(st.Batches) != 2 ||
 			st.Batches[0].Nodes[0].Node != "node-2" || st.Batches[0].Nodes[0].Steps[0].Args["after"] != int64(1) {
@@ -99,7 +99,7 @@ func TestAStageSaysHowLongItStoodStill(t *testing.T) {
 			t.Fatal(err)
 		}
 		if st := h.await(id, record.RunDone).Stages[0]; st.HeldSince != nil || time.Duration(st.HeldMS*1e6).Round(time.Second) != time.Hour {
-			t.Errorf("%+v", st)
+			t.Errorf("want the stage held for an hour, and no longer; got %+v", st)
 		}
 		h.kill()
 	})

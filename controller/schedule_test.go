@@ -93,7 +93,7 @@ func TestAScheduleStartsItsRunWhenItIsDue(t *testing.T) {
 		run := h.await(h.schedule().LastRunID, record.RunDone)
 		if run.RequestedBy != "schedule/s" || run.IdempotencyKey != "schedule/s/2000-01-01T01:00:00Z" || run.Params["n"] != int64(7) ||
 			run.Counts[record.NodeSkipped] != 1 || run.CreatedTS.Sub(time.Date(2000, 1, 1, 1, 0, 0, 0, time.UTC)) > time.Second {
-			t.Errorf("%+v", run)
+			t.Errorf("want a run of the schedule at 01:00, with its key, param and nodes; got %+v", run)
 		}
 		time.Sleep(2 * time.Hour)
 		h.wantResults("01:00 STARTED, 02:00 STARTED, 03:00 STARTED")
@@ -180,7 +180,7 @@ func TestALongAbsenceKeepsOnlyTheLastResults(t *testing.T) {
 		defer func() { h.kill() }()
 		time.Sleep(time.Second)
 		if results := h.schedule().Results; len(results) != record.MaxScheduleResults || results[0].State != record.FiringStarted {
-			t.Errorf("%+v", results)
+			t.Errorf("want only the last results, the newest one started; got %+v", results)
 		}
 	})
 }
@@ -361,7 +361,7 @@ func TestADueTimeThatWaitsTooLongIsSkippedAndSaysForWhatItWaited(t *testing.T) {
 			h.wantResults(want)
 			schedule := h.schedule()
 			if reason := schedule.Results[0].Reason; reason.Data["run"] != other.ID || schedule.Waiting != nil {
-				t.Errorf("%+v", schedule)
+				t.Errorf("want the run that was in the way as the reason, and no wait; got %+v", schedule)
 			}
 		})
 	}
@@ -387,7 +387,7 @@ func TestAScheduleForASingleRunStartsItOnceAndExpiresWithIt(t *testing.T) {
 		time.Sleep(time.Hour)
 		h.wantResults("01:30 STARTED")
 		if runs := h.runs(); len(runs) != 1 || runs[0].Reason != "new disks" {
-			t.Errorf("%+v", runs)
+			t.Errorf("want one run with the schedule's reason; got %+v", runs)
 		}
 		time.Sleep(ttl - 2*time.Hour)
 		h.wantResults("01:30 STARTED")
@@ -483,6 +483,9 @@ func TestAStartThatIsRejectedIsRecordedWithItsReason(t *testing.T) {
 // TestDueTimesFollowDaylightSaving is about Rome, where clocks go from 02:00 to 03:00 at 01:00 UTC on March 26, 2000, and from 03:00 to
 // 02:00 at 01:00 UTC on October 29.
 func TestDueTimesFollowDaylightSaving(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it does what other tests do, with more data or time")
+	}
 	for _, c := range []struct {
 		from time.Time
 		cron string

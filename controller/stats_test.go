@@ -9,6 +9,9 @@ import (
 )
 
 func TestStatsCountRunsNodesAndWork(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it does what other tests do, with more data or time")
+	}
 	const nodes = 10_000
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, nodes, `  stages: [{name: a, health: none, steps: [{name: a, action: x/a, args: {delay: 1h}}]}]`)

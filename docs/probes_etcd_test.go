@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 package docs_test
 
@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestTheProbeAndTheScriptsOfEtcdWorkWithUsersAndAConfigurationFile(t *testing.T) {
@@ -24,7 +25,7 @@ func TestTheProbeAndTheScriptsOfEtcdWorkWithUsersAndAConfigurationFile(t *testin
 			members := startEtcd(t, programs)
 			roles := func() (leader, follower *etcdMember) {
 				t.Helper()
-				await(t, "a leader and two followers", func() error {
+				wait.For(t, "a leader and two followers", func() error {
 					count := map[string]int{}
 					for _, m := range members {
 						info := m.observe(t)

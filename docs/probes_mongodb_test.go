@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 package docs_test
 
@@ -18,10 +18,11 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestTheProbeOfMongoDBReportsAnArbiterWhereEverybodyElseLogsIn(t *testing.T) {
-	testenv.Program(t, "mongo", "mongosh")
+	testenv.Program(t, "mongosh", "mongosh")
 	key := filepath.Join(t.TempDir(), "key")
 	if err := os.WriteFile(key, []byte("secretOfTheMembers"), 0o400); err != nil {
 		t.Fatal(err)
@@ -39,7 +40,7 @@ func TestTheProbeOfMongoDBReportsAnArbiterWhereEverybodyElseLogsIn(t *testing.T)
 	}
 	defer func() { _ = client.Disconnect(context.Background()) }()
 	admin := client.Database("admin")
-	await(t, "the replica set to begin", func() error {
+	wait.For(t, "the replica set to begin", func() error {
 		err := admin.RunCommand(t.Context(), bson.D{{Key: "replSetInitiate", Value: bson.D{{Key: "_id", Value: "rs0"}, {Key: "members", Value: members}}}}).Err()
 		const alreadyInitialized = 23
 		if failure, ok := err.(mongo.CommandError); ok && failure.Code == alreadyInitialized {
@@ -47,7 +48,7 @@ func TestTheProbeOfMongoDBReportsAnArbiterWhereEverybodyElseLogsIn(t *testing.T)
 		}
 		return err
 	})
-	await(t, "the primary to have the user of the probe", func() error { // the first user needs no rights to be made
+	wait.For(t, "the primary to have the user of the probe", func() error { // the first user needs no rights to be made
 		return admin.RunCommand(t.Context(), bson.D{{Key: "createUser", Value: "probe"}, {Key: "pwd", Value: "secret"}, {Key: "roles", Value: bson.A{"clusterMonitor"}}}).Err()
 	})
 
@@ -56,7 +57,7 @@ func TestTheProbeOfMongoDBReportsAnArbiterWhereEverybodyElseLogsIn(t *testing.T)
 	for role, uri := range map[string]string{
 		"PRIMARY": "probe:secret@" + servers[0].Addr, "SECONDARY": "probe:secret@" + servers[1].Addr, "ARBITER": servers[2].Addr,
 	} {
-		await(t, "a healthy "+role, func() error {
+		wait.For(t, "a healthy "+role, func() error {
 			info, facts := observe(t, role, "/usr/bin/env", "MONGODB_URI=mongodb://"+uri+query, "../examples/probes/mongodb-probe")
 			if info.Status != wire.StatusHealthy || info.Role != role || copies(info) != "rs0:2 rs0-votes:2" || len(info.Warnings) > 0 {
 				return fmt.Errorf("%+v", info)

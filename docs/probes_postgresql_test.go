@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 package docs_test
 
@@ -17,6 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestTheProbeOfPostgreSQLKnowsWhichReplicaIsAheadWithoutAPrimary(t *testing.T) {
@@ -32,7 +33,7 @@ func TestTheProbeOfPostgreSQLKnowsWhichReplicaIsAheadWithoutAPrimary(t *testing.
 			behind.start()
 			ahead.start()
 			for _, replica := range []*postgres{behind, ahead} {
-				await(t, "a replica to have everything", func() error {
+				wait.For(t, "a replica to have everything", func() error {
 					info, _ := replica.observe("pg")
 					if info.Status != wire.StatusHealthy || info.Role != "SECONDARY" || info.Shards[0].Lag == nil || info.Shards[0].Lag.Value != 0 {
 						return fmt.Errorf("%+v", info)
@@ -46,7 +47,7 @@ func TestTheProbeOfPostgreSQLKnowsWhichReplicaIsAheadWithoutAPrimary(t *testing.
 
 			behind.stop()
 			first.sql("INSERT INTO written SELECT generate_series(1, 1000)")
-			await(t, "a replica to have the last values", func() error {
+			wait.For(t, "a replica to have the last values", func() error {
 				if rows := ahead.sql("SELECT count(*) FROM written"); rows != "1000" {
 					return fmt.Errorf("it has %s", rows)
 				}
@@ -54,7 +55,7 @@ func TestTheProbeOfPostgreSQLKnowsWhichReplicaIsAheadWithoutAPrimary(t *testing.
 			})
 			first.kill()
 			behind.start()
-			await(t, "the replica to know that nobody sends", func() error {
+			wait.For(t, "the replica to know that nobody sends", func() error {
 				if ahead.sql("SELECT count(*) FROM pg_stat_wal_receiver") != "0" {
 					return errors.New("it streams")
 				}

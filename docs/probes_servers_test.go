@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 package docs_test
 
@@ -7,14 +7,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // versions are the installed versions of a datastore, each with the directory of its programs: those in the directories given, and what
-// tools/datastores has installed. If there is none, the test is skipped.
+// tools/test-deps other-versions has installed. If there is none, the test is skipped.
 func versions(t *testing.T, store, program string, directories ...string) map[string]string {
 	t.Helper()
 	found := map[string]string{}
@@ -33,21 +32,6 @@ func versions(t *testing.T, store, program string, directories ...string) map[st
 		testenv.Program(t, store, program)
 	}
 	return found
-}
-
-// await repeats try until it succeeds.
-func await(t *testing.T, what string, try func() error) {
-	t.Helper()
-	const patience = 3 * time.Minute
-	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
-		err := try()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("waited %s for %s: %v", patience, what, err)
-		}
-	}
 }
 
 // stage is one that stands alone on the page of a datastore.

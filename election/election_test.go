@@ -19,6 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/tests/etcdtest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 const (
@@ -207,7 +208,7 @@ func (e *elections) keys() []string {
 func (e *elections) queued(n int) []string {
 	e.t.Helper()
 	var keys []string
-	eventually(e.t, fmt.Sprintf("%d keys", n), func() bool {
+	wait.Until(e.t, fmt.Sprintf("%d keys", n), func() bool {
 		keys = e.keys()
 		return len(keys) == n
 	})
@@ -235,15 +236,6 @@ func (e *elections) atDeletion(key string, l *leading) <-chan error {
 		watching.Wait()
 	})
 	return cause
-}
-
-func eventually(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("it did not happen: %s", what)
-		}
-	}
 }
 
 // ends waits for the end of the leader's context and returns its cause.
@@ -439,7 +431,7 @@ func keyLostWhileWaiting(t *testing.T, e *elections) {
 	if _, err := e.etcd.Delete(context.Background(), lost); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a new key", func() bool {
+	wait.Until(t, "a new key", func() bool {
 		keys := e.keys()
 		return len(keys) == 2 && keys[1] != lost
 	})
@@ -486,7 +478,7 @@ func confirm(t *testing.T, e *elections) {
 		t.Errorf("Announce of a leader that lost its key: %v", err)
 	}
 	e.winner()
-	eventually(t, "the new leader", func() bool {
+	wait.Until(t, "the new leader", func() bool {
 		l, ok := two.Leader()
 		return ok && l.Name == "two" && l.Term == 0
 	})

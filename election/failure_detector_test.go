@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/election"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // logText keeps what is logged.
@@ -125,7 +126,7 @@ func (p *port) close() {
 // held waits until n presence calls in all were answered.
 func (p *port) held(n int32) {
 	p.t.Helper()
-	eventually(p.t, "presence calls are held open", func() bool { return p.answered.Load() >= n })
+	wait.Until(p.t, "presence calls are held open", func() bool { return p.answered.Load() >= n })
 }
 
 // reachable starts a candidate whose port answers.
@@ -243,7 +244,7 @@ func leaderHangs(t *testing.T, e *elections) {
 	e.queued(2)
 	port.held(1)
 	port.drop(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-	eventually(t, "it is called again", func() bool { return port.asked.Load() > 1 })
+	wait.Until(t, "it is called again", func() bool { return port.asked.Load() > 1 })
 	first.stays(t)
 	one.link.Cut() // it hangs as a whole
 	e.wins("two")

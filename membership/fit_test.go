@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // largeFacts registers nodes with what a probe may print, and neither a relay nor etcd takes.
@@ -29,7 +30,7 @@ func largeFacts(t *testing.T, k *nodeKeys) {
 			c.enlarge(&n)
 			register(n)
 			var got membership.Node
-			eventually(t, "the key of "+n.NodeID, func() (found bool) {
+			wait.Until(t, "the key of "+n.NodeID, func() (found bool) {
 				got, _, found = k.value(n.NodeID)
 				return found
 			})

@@ -71,7 +71,7 @@ func TestKeepaliveFailsAConnectionWhoseOtherMachineIsGone(t *testing.T) {
 				t.Fatal(err)
 			}
 			if n, err := ours.Read(make([]byte, 1)); !errors.Is(err, syscall.ETIMEDOUT) {
-				t.Errorf("%d, %v", n, err)
+				t.Errorf("want ETIMEDOUT; got %d, %v", n, err)
 			}
 		})
 	}

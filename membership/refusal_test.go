@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // onMachine is the agent of node a, on a machine with a copy of its journal.
@@ -48,7 +49,7 @@ func clonedMachine(t *testing.T, k *nodeKeys) {
 				p.until("the clone is reported as refused", func() bool {
 					return len(p.refused) == 1 && cmp.Equal(clone, slices.Collect(maps.Values(p.refused))[0].Agent)
 				})
-				eventually(t, "the log of the clone names both machines", func() bool {
+				wait.Until(t, "the log of the clone names both machines", func() bool {
 					log := two.log.String()
 					return strings.Contains(log, "original-id at http://original") && strings.Contains(log, "clone-id at http://clone")
 				})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/tests/etcdtest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 type agent struct {
@@ -49,7 +50,7 @@ func (a *agent) stop() {
 func (k *nodeKeys) registered(want membership.Node) clientv3.LeaseID {
 	k.t.Helper()
 	var lease clientv3.LeaseID
-	eventually(k.t, "the key of "+want.NodeID, func() bool {
+	wait.Until(k.t, "the key of "+want.NodeID, func() bool {
 		n, on, ok := k.value(want.NodeID)
 		lease = on
 		return ok && cmp.Equal(n, want)
@@ -98,7 +99,7 @@ func otherJournal(t *testing.T, k *nodeKeys) {
 
 	second := k.register(node("a"), 10*time.Second)
 	logged := func() int { return strings.Count(second.log.String(), "not registered") }
-	eventually(t, "the second agent logs that it waits", func() bool { return logged() == 1 })
+	wait.Until(t, "the second agent logs that it waits", func() bool { return logged() == 1 })
 	changed := node("a")
 	changed.Status = "HEALTHY"
 	second.Update(changed) // makes it read the key again
@@ -121,7 +122,7 @@ func otherJournal(t *testing.T, k *nodeKeys) {
 
 	k.put("plain", `{"agent_url": "http://plain"}`) // of an agent without a journal
 	third := k.register(node("plain"), 10*time.Second)
-	eventually(t, "the third agent logs that it waits", func() bool {
+	wait.Until(t, "the third agent logs that it waits", func() bool {
 		return strings.Contains(third.log.String(), "not registered")
 	})
 	if n, _, _ := k.value("plain"); n.JournalID != "" {
@@ -153,7 +154,7 @@ func clones(t *testing.T, k *nodeKeys) {
 	copied.AgentURL = "http://copy"
 	two := k.register(copied, 10*time.Second)
 	k.registered(copied)
-	eventually(t, "the first agent logs that it was replaced", func() bool {
+	wait.Until(t, "the first agent logs that it was replaced", func() bool {
 		return strings.Contains(one.log.String(), "no longer registered")
 	})
 	again := node("a")

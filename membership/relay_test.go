@@ -19,6 +19,7 @@ import (
 
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/tests/etcdtest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // remote is an agent that registers through relays.
@@ -86,7 +87,7 @@ func relayed(t *testing.T, k *nodeKeys) {
 	r.Update(want)
 	k.registered(want)
 	_ = (<-r.conns).Close()
-	eventually(t, "another relay has the key", func() bool {
+	wait.Until(t, "another relay has the key", func() bool {
 		_, lease, there := k.value("a")
 		if !there {
 			t.Fatal("the key was gone in between")
@@ -133,7 +134,7 @@ func relayRefuses(t *testing.T, k *nodeKeys) {
 	r := k.registerThrough(node("a"), func(cluster, node string) error {
 		return errors.New("the certificate is not for " + cluster + "/" + node)
 	})
-	eventually(t, "the agent logs why", func() bool {
+	wait.Until(t, "the agent logs why", func() bool {
 		return strings.Contains(r.log.String(), "not registered: the certificate is not for orders/a")
 	})
 	if _, _, there := k.value("a"); there {
@@ -158,7 +159,7 @@ func relayedTogether(t *testing.T, k *nodeKeys) {
 	other := node("stays")
 	other.JournalID = "another"
 	refused := k.registerAt(together, 3*time.Second, other, everyNode)
-	eventually(t, "an agent with another journal is refused", func() bool {
+	wait.Until(t, "an agent with another journal is refused", func() bool {
 		return strings.Contains(refused.log.String(), "this node is registered by an agent with another journal")
 	})
 	refused.cancel() // it would put its own key as soon as there is none
@@ -171,7 +172,7 @@ func relayedTogether(t *testing.T, k *nodeKeys) {
 	<-returns.conns // it is back, at the same relay
 	vanishes.away.Store(true)
 	_ = (<-vanishes.conns).Close()
-	eventually(t, "the key of an agent that has vanished is gone", func() bool {
+	wait.Until(t, "the key of an agent that has vanished is gone", func() bool {
 		_, _, there := k.value("vanishes")
 		return !there
 	})
@@ -183,7 +184,7 @@ func relayedTogether(t *testing.T, k *nodeKeys) {
 	if _, err := k.etcd.Revoke(t.Context(), lease); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "another lease takes the place of a lost one", func() bool {
+	wait.Until(t, "another lease takes the place of a lost one", func() bool {
 		_, on, there := k.value("returns")
 		return there && on != lease
 	})
@@ -213,12 +214,14 @@ func relayedLeaveWhileAway(t *testing.T, k *nodeKeys) {
 	}
 	_, _ = io.Copy(io.Discard, ours) // until the relay lets the agent go
 	link.Heal()
-	eventually(t, "the key of the agent that has left is gone", func() bool {
+	wait.Until(t, "the key of the agent that has left is gone", func() bool {
 		_, _, there := k.value("leaves")
 		return !there
 	})
-	if _, on, there := k.value("stays"); !there || on != lease {
-		t.Errorf("the other node is on lease %x, there: %t", on, there)
+	// The other node may move to a new lease, if the cut has hit one of its calls.
+	left, err := k.etcd.TimeToLive(t.Context(), lease)
+	if _, _, there := k.value("stays"); err != nil || left.TTL <= 0 || !there {
+		t.Errorf("want the key removed while its lease lasts and the other node stays; got %+v (%v), other node there: %t", left, err, there)
 	}
 }
 
@@ -263,7 +266,7 @@ func relayedRarely(t *testing.T, k *nodeKeys) {
 			t.Errorf("the older agent is answered: %q", olderAnswers.Text())
 		}
 	}
-	eventually(t, "the key of the older agent is gone", func() bool {
+	wait.Until(t, "the key of the older agent is gone", func() bool {
 		_, _, there := k.value("older")
 		return !there
 	})

@@ -20,6 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/tests/etcdtest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func snapshotThenChanges(t *testing.T, k *nodeKeys) {
@@ -203,7 +204,7 @@ func brokenConnections(t *testing.T, k *nodeKeys) {
 func dialAll(t *testing.T, k *nodeKeys) (*clientv3.Client, *etcdtest.Link) {
 	t.Helper()
 	client, link := etcdtest.Dial(t, k.cluster)
-	eventually(t, "there is a connection to each member", func() bool {
+	wait.Until(t, "there is a connection to each member", func() bool {
 		_, err := client.Get(t.Context(), k.prefix)
 		return err == nil && link.Connections() == 3
 	})
@@ -240,12 +241,12 @@ func silentConnection(t *testing.T, k *nodeKeys) {
 			})
 		})
 	}
-	eventually(t, "all follow", func() bool { return following.Load() == followers })
+	wait.Until(t, "all follow", func() bool { return following.Load() == followers })
 	for i, name := range []string{"a", "b"} { // no follower may be on the first connection
 		before := completes.Load()
 		link.Stall() // nothing is closed; one member just does not answer
 		k.put(name, node(name))
-		eventually(t, "all have it", func() bool { return delivered.Load() == followers*int64(i+1) })
+		wait.Until(t, "all have it", func() bool { return delivered.Load() == followers*int64(i+1) })
 		if completes.Load() > before {
 			return
 		}

@@ -104,6 +104,9 @@ const largeDeclared = `
 // TestNoExpressionTakesMuchMemory: what an expression allocates in all is bounded, and so is its time, in steps: it fails, and says
 // which part of it went too far.
 func TestNoExpressionTakesMuchMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it is long, and has one goroutine")
+	}
 	vars := largeParams()
 	for _, text := range greedy {
 		specs, err := playbook.Parse("x.yaml", []byte(expand("STAGE\n      targets: |-\n        "+text+"\n"+largeDeclared)))

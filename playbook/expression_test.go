@@ -144,6 +144,9 @@ func TestAnAbsentFactIsNamed(t *testing.T) {
 }
 
 func TestMistakesAreReportedAndAreNotAbsentFacts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it is long, and has one goroutine")
+	}
 	vars := facts()
 	delete(vars["params"].(record.Document), "text")
 	for text, message := range map[string]string{
@@ -172,6 +175,9 @@ func TestMistakesAreReportedAndAreNotAbsentFacts(t *testing.T) {
 // TestExpressionsThatNeedTooMuchTimeOrMemoryFail: each of these needs few steps by CEL's count, but without our bounds it would
 // build values that take many minutes or all memory.
 func TestExpressionsThatNeedTooMuchTimeOrMemoryFail(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it is long, and has one goroutine")
+	}
 	vars := facts()
 	vars["nodes"] = fleet(2_000)
 	long := strings.Repeat("a", 1000)

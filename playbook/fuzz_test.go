@@ -9,6 +9,9 @@ import (
 
 // FuzzExpressions evaluates whatever is an expression. What it costs is bounded, and its result can be sent.
 func FuzzExpressions(f *testing.F) {
+	if testing.Short() {
+		f.Skip("it is long, and has one goroutine")
+	}
 	for _, text := range []string{
 		`node.role == "PRIMARY" && nodes.exists(n, n.status != "HEALTHY")`, `params.items.map(i, string(i)).join("-")`, `{'a': [1u, 2.5, duration("1h"), null]}`,
 		`results.a.one["node-1"].payload.version.matches("^7[.]")`, `"x" + '}' + r"\{"`, `lists.range(3000).map(i, lists.range(3000).map(j, j)).size()`,

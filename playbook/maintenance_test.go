@@ -15,7 +15,7 @@ func TestTheLastWaitOfEnterSaysWhetherMaintenanceIsOn(t *testing.T) {
     exit: {steps: [{name: resume, action: resume}], pick: 2}
 `)[0].Spec
 	if m := spec.Maintenance; m.IsOn().String() != "node.attributes.paused" || m.Enter.Pick != 1 || m.Exit.Pick != 2 {
-		t.Errorf("%+v", m)
+		t.Errorf("want the last wait of enter, and picks of 1 and 2; got %+v", m)
 	}
 	if got := spec.ShortActions(); !slices.Equal(got, []string{"x", "pause", "resume"}) {
 		t.Errorf("the actions are %q", got)
@@ -29,7 +29,7 @@ func TestStepsWaitRunAlwaysAndReadOutput(t *testing.T) {
         - {name: calm, wait_for: 'has(node.role)', always: true}
 `)[0].Spec.Stages[0].Steps
 	if a, b := steps[0], steps[1]; a.IsWait() || a.Always || a.LostAfter != time.Minute || !b.IsWait() || !b.Always {
-		t.Errorf("%+v", steps)
+		t.Errorf("want an action with lost_after 1m, then a wait that runs always; got %+v", steps)
 	}
 	for output, want := range map[string]bool{"Failed\n": false, "OK\n": true} {
 		if got, err := steps[0].Expect.Bool(playbook.Vars{"result": map[string]any{"stdout": output}}); got != want || err != nil {

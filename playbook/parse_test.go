@@ -168,7 +168,7 @@ x-empty:
 spec: {stages: [{name: a, steps: *steps}, {name: b, steps: *steps}]}
 `)[0]
 	if len(p.Spec.Stages) != 2 || p.Spec.Stages[1].Steps[0].Name != "one" || len(p.Document) != 2 {
-		t.Errorf("%+v", p)
+		t.Errorf("want two stages with the anchored steps, and no x- key in the document; got %+v", p)
 	}
 	if _, err := playbook.Parse("x.yaml", []byte("apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: x}\nspec: {x-a: 1, stages: [{name: a, steps: [{name: one, action: x}]}]}\n")); err == nil {
 		t.Error("a key x-… inside spec was accepted")
@@ -225,6 +225,9 @@ func TestTextThatIsNotUTF8IsRefusedAtItsFirstBadByte(t *testing.T) {
 }
 
 func TestProblemsAreBounded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it is long, and has one goroutine")
+	}
 	_, err := playbook.Parse("x.yaml", []byte(expand("STEP\n          args: ["+strings.Repeat("!x y, ", 20_000)+"z]\n")))
 	var problems record.Problems
 	if !errors.As(err, &problems) || len(problems) != 501 || !strings.Contains(problems[500].Message, "more problems") {
@@ -233,6 +236,9 @@ func TestProblemsAreBounded(t *testing.T) {
 }
 
 func TestManyProblemsInsideOneLineCostWhatTheyAreReportedFor(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it is long, and has one goroutine")
+	}
 	text := expand("STEP\n          args: {q: [" + strings.Repeat(`"${params.nosuch}", `, 20_000) + "z]}\n")
 	_, err := playbook.Parse("x.yaml", []byte(text))
 	var problems record.Problems

@@ -28,7 +28,7 @@ func TestAScheduleIsReadWithItsDefaults(t *testing.T) {
 	s := schedule(t, "  playbook: backup\n  cluster: orders\n  cron: '0 2 * * *'\n")
 	want := record.ScheduleSpec{Playbook: "backup", Cluster: "orders", Cron: "0 2 * * *", TimeZone: "UTC", StartWithin: "1h", IfRunning: record.IfRunningSkip}
 	if diff := cmp.Diff(want, s.Spec); diff != "" || !s.KeepSuspended || s.Name != "nightly" {
-		t.Errorf("%s %+v", diff, s)
+		t.Errorf("want the schedule nightly with its defaults; got %s %+v", diff, s)
 	}
 	s = schedule(t, "  {playbook: backup, revision: 3, cluster: orders, params: {n: 1, hosts: [a]}, where: 'node.id == \"a\"', cron: '@daily', "+
 		"time_zone: Europe/Rome, start_within: 90m, if_running: queue, suspended: true}\n")
@@ -125,7 +125,7 @@ func TestAFreezeWithoutTimesHoldsUntilItIsDeleted(t *testing.T) {
 	}
 	period, err := playbook.PeriodOf(&documents.Freezes[0].Spec)
 	if now := time.Now(); err != nil || !period.Holds(now) || period.Ends(now) != nil {
-		t.Errorf("%+v, %v", period, err)
+		t.Errorf("want a freeze that holds and has no end; got %+v, %v", period, err)
 	}
 }
 
@@ -148,7 +148,7 @@ func TestAScheduleIsCheckedAgainstItsPlaybook(t *testing.T) {
 		}
 	}
 	if p := schedule(t, rest+"  revision: 4\n").UnknownPlaybook(); p.Line != 8 || p.Column != 13 || p.Path != "spec.revision" {
-		t.Errorf("%+v", p)
+		t.Errorf("want a problem at spec.revision, 8:13; got %+v", p)
 	}
 }
 

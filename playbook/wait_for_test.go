@@ -14,16 +14,16 @@ func waitFor(t *testing.T, text string) *playbook.WaitFor {
 
 func TestAStepWaitsForAnEffectByNameOrForAnExpression(t *testing.T) {
 	if w := waitFor(t, "restart"); *w != (playbook.WaitFor{Kind: playbook.EffectRestart}) {
-		t.Errorf("%+v", w)
+		t.Errorf("want a wait for a restart; got %+v", w)
 	}
 	if w := waitFor(t, "reboot"); *w != (playbook.WaitFor{Kind: playbook.EffectReboot}) {
-		t.Errorf("%+v", w)
+		t.Errorf("want a wait for a reboot; got %+v", w)
 	}
 	w := waitFor(t, `'node.store_version != before.store_version'`)
 	vars := func(now, then map[string]any) playbook.Vars { return playbook.Vars{"node": now, "before": then} }
 	old, upgraded := map[string]any{"id": "a", "store_version": "7.0"}, map[string]any{"id": "a", "store_version": "7.2"}
 	if w.Kind != playbook.EffectTrue || !w.Expr.NeedsFacts() || !w.Expr.MentionsBefore() || w.Expr.NeedsAllNodes() {
-		t.Errorf("%+v", w)
+		t.Errorf("want an expression about the node's facts and before; got %+v", w)
 	}
 	if done, err := w.Expr.Bool(vars(old, old)); done || err != nil {
 		t.Errorf("it is over before the version is another one: %v", err)

@@ -116,6 +116,6 @@ func TestWarningsAreOfTheirOwnDocument(t *testing.T) {
 		counts = append(counts, len(p.Spec.Warnings()))
 	}
 	if fmt.Sprint(counts) != "[0 1 0]" {
-		t.Errorf("%v", counts)
+		t.Errorf("want a warning for the second document only; got %v", counts)
 	}
 }

@@ -87,7 +87,7 @@ func TestThePageRunsNoScriptButItsOwn(t *testing.T) {
 func TestAFileOfAnotherVersionIsTheOneOfThisVersionAndNotKept(t *testing.T) {
 	answer := get(t, "/assets/app-000000000000.js")
 	if answer.StatusCode != 200 || answer.Header.Get("Cache-Control") != "no-cache" {
-		t.Errorf("%d, %v", answer.StatusCode, answer.Header)
+		t.Errorf("want 200 with no-cache; got %d, %v", answer.StatusCode, answer.Header)
 	}
 	if answer := get(t, "/assets/none.js"); answer.StatusCode != 404 {
 		t.Errorf("a file that does not exist: %d", answer.StatusCode)

@@ -272,6 +272,6 @@ func TestWholeNumbersOfAttributesStayWhole(t *testing.T) {
 	defer server.Close()
 	info, err := client.New(client.Config{}).NodeInfo(t.Context(), wire.Agent{URL: server.URL})
 	if err != nil || info.Attributes["whole"] != json.Number("1") || info.Attributes["part"] != json.Number("1.5") {
-		t.Errorf("%v, %v", info.Attributes, err)
+		t.Errorf("want 1 and 1.5 as they were written; got %v, %v", info.Attributes, err)
 	}
 }

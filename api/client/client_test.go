@@ -70,7 +70,7 @@ func TestEveryOperationIsCalled(t *testing.T) {
 	applied, err := c.Apply(ctx, playbooks)
 	must(err)
 	if len(valid) != 1 || len(applied) != 1 || !reflect.DeepEqual(applied[0], client.Applied{Kind: "Playbook", Name: "restart", Revision: 1, Version: "1", Created: true}) {
-		t.Fatalf("%+v %+v", valid, applied)
+		t.Fatalf("want one valid document, stored as revision 1; got %+v %+v", valid, applied)
 	}
 	all, err := c.Playbooks(ctx)
 	must(err)
@@ -79,12 +79,12 @@ func TestEveryOperationIsCalled(t *testing.T) {
 	one, err := c.Playbook(ctx, "restart", 1)
 	must(err)
 	if len(all) != 1 || len(revisions) != 1 || one.Digest != all[0].Digest || one.Digest == "" {
-		t.Fatalf("%+v %+v %+v", all, revisions, one)
+		t.Fatalf("want one playbook with one revision and its digest; got %+v %+v %+v", all, revisions, one)
 	}
 	run, err := c.Start(ctx, record.RunRequest{Playbook: "restart", Cluster: "demo", Params: map[string]any{"count": 2}})
 	must(err)
 	if run.RequestedBy != "127.0.0.1" || run.IdempotencyKey == "" || run.Params["count"] != int64(2) {
-		t.Fatalf("%+v", run)
+		t.Fatalf("want the requester, a key and the param; got %+v", run)
 	}
 	for _, command := range []record.Command{{Verb: record.VerbPause, Reason: "x"}, {Verb: record.VerbResume},
 		{Verb: record.VerbResolve, Node: "node-1", State: record.NodeFailed, Reason: "x"}, {Verb: record.VerbCancel, Kill: true}} {
@@ -93,7 +93,7 @@ func TestEveryOperationIsCalled(t *testing.T) {
 		}
 	}
 	if _, _, commands := p.Received(); len(commands) != 4 || commands[2].Node != "node-1" || !commands[3].Kill {
-		t.Fatalf("%+v", commands)
+		t.Fatalf("want four commands, with their node and kill; got %+v", commands)
 	}
 	run, err = c.Run(ctx, run.ID)
 	must(err)
@@ -104,10 +104,10 @@ func TestEveryOperationIsCalled(t *testing.T) {
 	events, err := c.Events(ctx, run.ID, 1)
 	must(err)
 	if one, err := c.RunNode(ctx, run.ID, "node-1"); err != nil || one.Node != "node-1" || one.State == "" {
-		t.Fatalf("%+v %v", one, err)
+		t.Fatalf("want node-1 with a state; got %+v %v", one, err)
 	}
 	if run.State != record.RunCancelled || len(runs) != 1 || len(nodes) != 2 || len(events) != 4 || events[0].Seq != 2 {
-		t.Fatalf("%+v %+v %+v %+v", run, runs, nodes, events)
+		t.Fatalf("want one CANCELLED run with two nodes, and four events from the second; got %+v %+v %+v %+v", run, runs, nodes, events)
 	}
 	clusters, err := c.Clusters(ctx)
 	must(err)
@@ -116,13 +116,13 @@ func TestEveryOperationIsCalled(t *testing.T) {
 	node, err := c.Node(ctx, "demo", "node-2")
 	must(err)
 	if fmt.Sprint(clusters) != "[{demo 3 3 0  0 map[]  0}]" || len(known) != 3 || node.AgentURL != "http://node-2" {
-		t.Fatalf("%+v %+v %+v", clusters, known, node)
+		t.Fatalf("want cluster demo with three nodes; got %+v %+v %+v", clusters, known, node)
 	}
 	must(c.Forget(ctx, "demo", "node-2"))
 	leader, err := c.Leader(ctx)
 	must(err)
 	if leader.Name != "core-1" || leader.Advertise != url || leader.Term != 1 {
-		t.Fatalf("%+v", leader)
+		t.Fatalf("want core-1 with its URL in term 1; got %+v", leader)
 	}
 }
 
@@ -144,10 +144,10 @@ func TestProblemsNameTheirFile(t *testing.T) {
 	_, err := connect(t, url).Apply(t.Context(), append(playbooks, client.File{Name: "dir/bad one.yaml", Data: []byte("kind: Playbook\n")}))
 	var rejected *client.Error
 	if !errors.As(err, &rejected) || rejected.Status != 422 || rejected.Code != "invalid_playbook" || len(rejected.Problems) == 0 {
-		t.Fatalf("%+v", err)
+		t.Fatalf("want 422 invalid_playbook with problems; got %+v", err)
 	}
 	if p := rejected.Problems[0]; p.File != "dir/bad one.yaml" || p.Line < 1 || p.Message == "" {
-		t.Fatalf("%+v", p)
+		t.Fatalf("want a problem with its file, line and message; got %+v", p)
 	}
 }
 
@@ -304,7 +304,7 @@ func TestAWriteInDoubtIsRepeatedUnderItsKey(t *testing.T) {
 	}
 	requests, _, _ := p.Received()
 	if len(requests) != 2 || requests[0].Key == "" || requests[0].Key != requests[1].Key || requests[0].Digest != requests[1].Digest {
-		t.Fatalf("%+v", requests)
+		t.Fatalf("want two requests with one key and digest; got %+v", requests)
 	}
 	runs, err := c.Runs(t.Context(), client.RunFilter{})
 	if err != nil || len(runs) != 1 || runs[0].ID != run.ID {

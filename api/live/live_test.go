@@ -297,7 +297,7 @@ func TestARunThatCannotBeReadIsNotShown(t *testing.T) {
 			return record.Run{}, nil, 0, broken
 		}
 		if _, err := runs.Join(t.Context(), "r"); !errors.Is(err, broken) {
-			t.Errorf("%v", err)
+			t.Errorf("want the error of the store; got %v", err)
 		}
 	})
 }

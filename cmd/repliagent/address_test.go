@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestAnAgentThatDoesNotReachItselfAtItsURLSaysSo(t *testing.T) {
@@ -34,11 +35,11 @@ func TestAnAgentThatDoesNotReachItselfAtItsURLSaysSo(t *testing.T) {
 		}
 		return nodes[0]
 	}
-	eventually(t, "the node is known with a warning", func() bool {
+	wait.Until(t, "the node is known with a warning", func() bool {
 		n := known()
 		return n.Status == record.StatusHealthy && strings.Contains(n.StatusReason, warning) && strings.Contains(n.StatusReason, advertise)
 	})
-	eventually(t, "the log has a warning with the URL", func() bool { return output.contains(warning) && output.contains("url=http://"+advertise) })
+	wait.Until(t, "the log has a warning with the URL", func() bool { return output.contains(warning) && output.contains("url=http://"+advertise) })
 	agents := client.New(client.Config{})
 	defer agents.Close()
 	if info, err := agents.NodeInfo(t.Context(), wire.Agent{URL: "http://" + listen}); err != nil || !strings.Contains(info.StatusReason, warning) {
@@ -59,8 +60,8 @@ func TestAnAgentThatDoesNotReachItselfAtItsURLSaysSo(t *testing.T) {
 	})}
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(func() { _ = server.Close() })
-	eventually(t, "another node is named", func() bool { return strings.Contains(known().StatusReason, `the agent of node "n2"`) })
+	wait.Until(t, "another node is named", func() bool { return strings.Contains(known().StatusReason, `the agent of node "n2"`) })
 	<-answers
 	answers <- `{"node_id": "n1", "cluster_id": "advertised"}`
-	eventually(t, "the warning is gone", func() bool { return known().StatusReason == "" })
+	wait.Until(t, "the warning is gone", func() bool { return known().StatusReason == "" })
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestAnAgentWithSecretsLeavesNoCoreDump aborts an agent with secrets, and one without, which shows that there are core dumps here.
@@ -33,7 +34,7 @@ func TestAnAgentWithSecretsLeavesNoCoreDump(t *testing.T) {
 		if err := command.Start(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the agent is ready", func() bool { return output.contains("agent is ready") })
+		wait.Until(t, "the agent is ready", func() bool { return output.contains("agent is ready") })
 		_ = command.Process.Signal(syscall.SIGABRT)
 		_ = command.Wait()
 		dumped := command.ProcessState.Sys().(syscall.WaitStatus).CoreDump()

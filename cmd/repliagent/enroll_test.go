@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestANodeEnrolsWithReplicoreDev has an agent without a port, which knows no more than the URL of the replica and a token.
@@ -50,11 +51,11 @@ func enrolAndRun(t *testing.T, p *plane) {
 		t.Fatalf("%s: %v", printed, err)
 	}
 	launch(t, file)
-	eventually(t, "the node is known", func() bool {
+	wait.Until(t, "the node is known", func() bool {
 		node, err := p.api.Node(t.Context(), "orders", "redis-1")
 		return err == nil && node.Present && node.Status == record.StatusHealthy && node.Replica == "dev"
 	})
 	orders := &nodes{plane: p, t: t, cluster: "orders"}
 	run := orders.run("  stages: [{name: try, health: none, steps: [{name: try, action: agent.replicante.io/test.success}]}]")
-	orders.wait(run.ID, record.RunDone, "redis-1=DONE")
+	orders.awaitRun(run.ID, record.RunDone, "redis-1=DONE")
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/dev"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // plane is a control plane in this process, which agents in processes of their own register with.
@@ -101,7 +102,7 @@ func (p *plane) startNodes(t *testing.T, cluster string, n int, lease time.Durat
 			c.kill(i)
 		}
 	})
-	eventually(t, "all nodes are known", func() bool {
+	wait.Until(t, "all nodes are known", func() bool {
 		known, err := p.api.Nodes(t.Context(), cluster)
 		return err == nil && len(known) == n && !slices.ContainsFunc(known, func(n record.Node) bool { return !n.Present })
 	})
@@ -152,18 +153,16 @@ func (c *nodes) read(id string) record.Run {
 	return run
 }
 
-// wait waits until the run has a state, and checks the states of its nodes: n1=DONE n2=FAILED.
-func (c *nodes) wait(id string, state record.RunState, want string) {
+// awaitRun waits until the run has a state, and checks the states of its nodes: n1=DONE n2=FAILED.
+func (c *nodes) awaitRun(id string, state record.RunState, want string) {
 	c.t.Helper()
 	var run record.Run
-	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		if run = c.read(id); run.State == state {
-			break
-		}
-		if run.State.Final() || time.Now().After(deadline) {
-			c.t.Errorf("the run is %s instead of %s: %+v, %+v", run.State, state, run.Error, run.Waiting)
-			break
-		}
+	wait.Until(c.t, "the run is "+string(state), func() bool {
+		run = c.read(id)
+		return run.State == state || run.State.Final()
+	})
+	if run.State != state {
+		c.t.Errorf("the run is %s instead of %s: %+v, %+v", run.State, state, run.Error, run.Waiting)
 	}
 	records, err := c.api.RunNodes(c.t.Context(), id, nil, 0)
 	if err != nil {
@@ -231,7 +230,7 @@ func TestNodesAreTreatedAsTheirAgentsSay(t *testing.T) {
 
 func slowProbe(t *testing.T, p *plane) {
 	c := p.startNodes(t, "slow-probe", 1, lease, func(int) string { return probe(`sleep 6; echo '{"status": "HEALTHY"}'`) })
-	c.wait(c.run("  stages: [{name: work, health: {settle: 0s}, "+act+"}]\n").ID, record.RunDone, "n1=DONE")
+	c.awaitRun(c.run("  stages: [{name: work, health: {settle: 0s}, "+act+"}]\n").ID, record.RunDone, "n1=DONE")
 	if node, err := p.api.Node(t.Context(), c.cluster, "n1"); err != nil || node.Status != record.StatusHealthy {
 		t.Errorf("the node is %s (%s), %v", node.Status, node.StatusReason, err)
 	}
@@ -245,7 +244,7 @@ func slowShards(t *testing.T, p *plane) {
 	})
 	run := c.run("  stages:\n    - name: work\n      " + act + "\n" +
 		"      health: {check: 'node.status == \"HEALTHY\" && node.shards.all(s, s.lag.value <= 1000)', timeout: 4s, interval: 1s, settle: 0s}\n")
-	c.wait(run.ID, record.RunFailed, "n1=FAILED")
+	c.awaitRun(run.ID, record.RunFailed, "n1=FAILED")
 	if records, err := p.api.RunNodes(t.Context(), run.ID, nil, 0); err != nil || records[0].Error == nil || records[0].Error.Code != record.CodeHealthTimeout {
 		t.Errorf("it failed for another reason than its gate: %+v, %v", records, err)
 	}
@@ -254,18 +253,18 @@ func slowShards(t *testing.T, p *plane) {
 func rolesAsWritten(t *testing.T, p *plane) {
 	roles := []string{1: "master", 2: "slave", 3: "slave"}
 	c := p.startNodes(t, "roles", 3, lease, func(i int) string { return probe("echo '" + healthy(roles[i]) + "'") })
-	c.wait(c.run("  stages:\n    - name: work\n      order_by: 'node.role == \"master\"'\n      health: {settle: 0s}\n      "+act+"\n").ID, record.RunDone, "n1=DONE n2=DONE n3=DONE")
+	c.awaitRun(c.run("  stages:\n    - name: work\n      order_by: 'node.role == \"master\"'\n      health: {settle: 0s}\n      "+act+"\n").ID, record.RunDone, "n1=DONE n2=DONE n3=DONE")
 	if order := c.order(); order != "n2 n3 n1" {
 		t.Errorf("the order is %s", order)
 	}
-	c.wait(c.run("  stages:\n    - name: work\n      targets: 'node.role != \"master\"'\n      health: {settle: 0s}\n      "+act+"\n").ID, record.RunDone, "n1=SKIPPED n2=DONE n3=DONE")
+	c.awaitRun(c.run("  stages:\n    - name: work\n      targets: 'node.role != \"master\"'\n      health: {settle: 0s}\n      "+act+"\n").ID, record.RunDone, "n1=SKIPPED n2=DONE n3=DONE")
 }
 
 func crashedIsRemoved(t *testing.T, p *plane) {
 	c := p.startNodes(t, "crashed", 6, lease, func(int) string { return "" })
 	c.kill(5)
 	run := c.run("  membership: {removed: ignore, grace: 1s}\n  stages:\n    - name: work\n      batch: 2\n      health: {settle: 0s}\n      " + act + "\n")
-	c.wait(run.ID, record.RunDone, "n1=DONE n2=DONE n3=DONE n4=DONE n5=REMOVED n6=DONE")
+	c.awaitRun(run.ID, record.RunDone, "n1=DONE n2=DONE n3=DONE n4=DONE n5=REMOVED n6=DONE")
 }
 
 func undecidable(t *testing.T, p *plane) {
@@ -278,13 +277,13 @@ func undecidable(t *testing.T, p *plane) {
 	if err := os.WriteFile(down+"-n3", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the datastore of n3 is known to be down", func() bool {
+	wait.Until(t, "the datastore of n3 is known to be down", func() bool {
 		node, err := p.api.Node(t.Context(), c.cluster, "n3")
 		return err == nil && node.Status == record.StatusUnavailable
 	})
-	c.wait(c.run(fmt.Sprintf(spec, `order_by: 'node.role == "PRIMARY"'`)).ID, record.RunFailed, "n1=DONE n2=DONE n3=FAILED")
+	c.awaitRun(c.run(fmt.Sprintf(spec, `order_by: 'node.role == "PRIMARY"'`)).ID, record.RunFailed, "n1=DONE n2=DONE n3=FAILED")
 	c.kill(3) // its key stays
-	c.wait(c.run(fmt.Sprintf(spec, `targets: 'node.role != "PRIMARY"'`)).ID, record.RunFailed, "n1=SKIPPED n2=DONE n3=FAILED")
+	c.awaitRun(c.run(fmt.Sprintf(spec, `targets: 'node.role != "PRIMARY"'`)).ID, record.RunFailed, "n1=SKIPPED n2=DONE n3=FAILED")
 }
 
 // returns kills an agent before the stage of its node, and starts it again once the run has paused for that.
@@ -300,18 +299,18 @@ func returns(t *testing.T, p *plane) {
       targets: 'node.id == "n3"'
       health: {settle: 0s}
       ` + act + "\n")
-	eventually(t, "the first stage has started", func() bool { return c.order() != "" })
+	wait.Until(t, "the first stage has started", func() bool { return c.order() != "" })
 	c.kill(3)
-	eventually(t, "the run has paused", func() bool { return c.read(run.ID).State == record.RunPaused })
+	wait.Until(t, "the run has paused", func() bool { return c.read(run.ID).State == record.RunPaused })
 	c.launch(3)
-	eventually(t, "the node is back", func() bool {
+	wait.Until(t, "the node is back", func() bool {
 		node, err := p.api.Node(t.Context(), c.cluster, "n3")
 		return err == nil && node.Present && node.Status == record.StatusHealthy
 	})
 	if _, err := p.api.Command(t.Context(), run.ID, record.Command{Verb: record.VerbResume}); err != nil {
 		t.Fatal(err)
 	}
-	c.wait(run.ID, record.RunDone, "n1=DONE n2=DONE n3=DONE")
+	c.awaitRun(run.ID, record.RunDone, "n1=DONE n2=DONE n3=DONE")
 	if order := c.order(); !strings.HasSuffix(order, "n3") {
 		t.Errorf("the order is %s", order)
 	}
@@ -331,22 +330,22 @@ func TestTimeWithoutAControlPlaneCountsAgainstNoNode(t *testing.T) {
 		return fmt.Sprintf("  hang: {command: [sh, -c, 'mkdir %s/first || exit 0; trap \"\" TERM; sleep 60 & wait; sleep 60']}", dir)
 	})
 	gated := gate.run("  stages:\n    - name: work\n      " + act + "\n      health: {check: 'node.status == \"HEALTHY\"', timeout: 8s, interval: 1s, settle: 2s}\n")
-	eventually(t, "the action has started", func() bool { return gate.order() != "" })
+	wait.Until(t, "the action has started", func() bool { return gate.order() != "" })
 	if err := os.WriteFile(sick, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	hanging := hang.run("  stages:\n    - name: work\n      health: {settle: 0s}\n      steps: [{name: hang, action: external.agent.replicante.io/hang, timeout: 3s, retry: {attempts: 2}}]\n")
-	eventually(t, "the gate waits", func() bool {
+	wait.Until(t, "the gate waits", func() bool {
 		run := gate.read(gated.ID)
 		return run.Waiting != nil && run.Waiting.For == record.WaitGate
 	})
-	eventually(t, "the command hangs", func() bool { _, err := os.Stat(filepath.Join(dir, "first")); return err == nil })
+	wait.Until(t, "the command hangs", func() bool { _, err := os.Stat(filepath.Join(dir, "first")); return err == nil })
 	p.end()
 	if err := os.Remove(sick); err != nil {
 		t.Fatal(err)
 	}
 	time.Sleep(14 * time.Second)
 	p.start()
-	gate.wait(gated.ID, record.RunDone, "n1=DONE")
-	hang.wait(hanging.ID, record.RunDone, "n1=DONE")
+	gate.awaitRun(gated.ID, record.RunDone, "n1=DONE")
+	hang.awaitRun(hanging.ID, record.RunDone, "n1=DONE")
 }

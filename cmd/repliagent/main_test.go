@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/client"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // asProgram makes the test binary the program itself.
@@ -47,15 +48,6 @@ func (l *log) contains(text string) bool {
 	return strings.Contains(l.text.String(), text)
 }
 
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("never: " + what)
-		}
-	}
-}
-
 func TestAHangupReadsTheLogLevelAgainAndEndsNothing(t *testing.T) {
 	dir := t.TempDir()
 	url := fmt.Sprintf("http://127.0.0.1:%d", testenv.FreePort(t))
@@ -72,7 +64,7 @@ func TestAHangupReadsTheLogLevelAgainAndEndsNothing(t *testing.T) {
 	command, output := launch(t, file)
 	agents := client.New(client.Config{})
 	id := "6f2c6a5e-6d8c-4c51-9b8e-0f4b1c1d2e3f"
-	eventually(t, "the action is accepted", func() bool {
+	wait.Until(t, "the action is accepted", func() bool {
 		_, err := agents.Post(t.Context(), wire.Agent{URL: url}, wire.ActionRequest{ID: id, Kind: wire.KindExternalPrefix + "wait"}, 0)
 		return err == nil
 	})
@@ -80,7 +72,7 @@ func TestAHangupReadsTheLogLevelAgainAndEndsNothing(t *testing.T) {
 	if err := command.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the log level is read again", func() bool { return output.contains("configuration was read again") })
+	wait.Until(t, "the log level is read again", func() bool { return output.contains("configuration was read again") })
 	if response, err := http.Get(url + wire.Base + "/action/" + id); err != nil || response.StatusCode != http.StatusOK {
 		t.Errorf("the agent has ended: %v", err)
 	}

@@ -15,8 +15,7 @@ import (
 // TestAnIdleInstallationDoesNotWriteToEtcd has thousands of nodes at one replica: each of them must cost it and etcd little, or none is
 // registered.
 func TestAnIdleInstallationDoesNotWriteToEtcd(t *testing.T) {
-	programs := t.TempDir()
-	testenv.Build(t, programs, "replicore")
+	programs := testenv.Programs(t)
 	for _, args := range [][]string{{"--nodes", "3000"}, {"--nodes", "100", "--direct"}} {
 		idle := exec.CommandContext(t.Context(), os.Args[0], append([]string{"idle", "--programs", programs, "--time", "5s", "-o", "json"}, args...)...)
 		idle.Stderr = os.Stderr

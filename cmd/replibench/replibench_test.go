@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/internal/bench"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // TestMain runs the test's program as replibench where the command under test, or a test, starts it so.
@@ -18,7 +19,7 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
-	os.Exit(m.Run())
+	os.Exit(testenv.Main(m))
 }
 
 func execute(t *testing.T, args ...string) (string, error) {
@@ -58,6 +59,9 @@ func TestRunStartsOneActionPerNodeAndPrintsWhatTheContractNames(t *testing.T) {
 }
 
 func TestClustersHaveTheirRunsAtTheSameTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it does what other tests do, with more data or time")
+	}
 	out, err := execute(t, "run", "--nodes", "60", "--clusters", "20", "--fan-outs", "1", "-o", "json")
 	if err != nil {
 		t.Fatal(err)
@@ -67,11 +71,14 @@ func TestClustersHaveTheirRunsAtTheSameTime(t *testing.T) {
 		t.Fatalf("%v in %s", err, out)
 	}
 	if got.Clusters != 20 || got.Starts != 60 {
-		t.Errorf("%+v", got)
+		t.Errorf("want 20 clusters and 60 starts; got %+v", got)
 	}
 }
 
 func TestRunWithLimitsAsksEachAgentOnceForEachBatch(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it does what other tests do, with more data or time")
+	}
 	out, err := execute(t, "run", "--nodes", "60", "--limits", "-o", "json")
 	if err != nil {
 		t.Fatal(err)
@@ -82,7 +89,7 @@ func TestRunWithLimitsAsksEachAgentOnceForEachBatch(t *testing.T) {
 	}
 	l := got.Limits
 	if l == nil || l.PlainMS <= 0 || l.LimitsMS <= l.PlainMS || l.AskingMS <= 0 {
-		t.Fatalf("%s", out)
+		t.Fatalf("want times for all three, and limits slower than none; got %s", out)
 	}
 	if l.Asked < 61 || l.Asked >= 2*61 { // 60 batches of one node, and the groups; again where the machine is busy
 		t.Errorf("each agent was asked %v times", l.Asked)

@@ -46,15 +46,15 @@ func TestBootstrapWorksWhileAReplicaUsesTheEmbeddedStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out, err, _ := run(t, "auth", "bootstrap", "--store-url="+url); err != nil || !strings.Contains(out, "rpl_") {
-		t.Fatalf("%q, %v", out, err)
+		t.Fatalf("want a token; got %q, %v", out, err)
 	}
 	stored, err := store.Access(t.Context(), replica)
 	if err != nil || len(stored.Tokens) != 1 || len(stored.Bindings) != 1 {
-		t.Errorf("%+v, %v", stored, err)
+		t.Errorf("want one token and one binding; got %+v, %v", stored, err)
 	}
 	files, err := os.ReadDir(dir)
 	if err != nil || len(files) < 4 { // the store, its lock, and what SQLite makes beside it
-		t.Errorf("%v, %v", files, err)
+		t.Errorf("want at least four files; got %v, %v", files, err)
 	}
 	for _, file := range files {
 		if info, err := file.Info(); err != nil || os.Geteuid() == 0 && info.Sys().(*syscall.Stat_t).Uid != service {

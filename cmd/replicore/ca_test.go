@@ -49,6 +49,6 @@ func TestTheAuthoritysFilesAreThoseThatReplicasAndAgentsNeed(t *testing.T) {
 		}
 	}
 	if printed, err, _ := run(t, "ca", "show", "--dir", authority, filepath.Join(out, "core-1.crt")); err != nil || !strings.Contains(printed, "spiffe://orders/controller/core-1") {
-		t.Errorf("%q, %v", printed, err)
+		t.Errorf("want the name of core-1; got %q, %v", printed, err)
 	}
 }

@@ -10,12 +10,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/contexts"
 	"github.com/replicante-io/playbooks/internal/dev"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestReplictlFindsDevByItsContext follows the context through a crash, a start on another port, and an end. Nobody else gets in, and the
@@ -88,17 +88,16 @@ func startDev(t *testing.T, url, data string) *exec.Cmd {
 }
 
 // contextFor waits until replictl finds the control plane at url.
-func contextFor(t *testing.T, file, url string) contexts.Context {
+func contextFor(t *testing.T, file, url string) (context contexts.Context) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+	wait.For(t, "a context for "+url, func() error {
 		kept, err := contexts.ReadAll(file)
-		if context := kept.Contexts[contexts.Dev]; err == nil && context.Server == url && context.Token != "" {
-			return context
+		if context = kept.Contexts[contexts.Dev]; err == nil && (context.Server != url || context.Token == "") {
+			err = fmt.Errorf("there are only %+v", kept)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("there is no context for %s: %+v, %v", url, kept, err)
-		}
-	}
+		return err
+	})
+	return context
 }
 
 func connect(t *testing.T, context contexts.Context) *client.Client {

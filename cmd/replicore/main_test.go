@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // asProgram makes the test binary the program itself.
@@ -63,16 +63,14 @@ func launch(t *testing.T, url string, args ...string) (process *os.Process, awai
 	}
 	return command.Process, func(what string) {
 		t.Helper()
-		for deadline := time.Now().Add(time.Minute); !ready(); time.Sleep(10 * time.Millisecond) {
+		wait.Until(t, "it is ready "+what, func() bool {
 			select {
 			case err := <-ended:
 				ended <- err
 				t.Fatalf("%s: it ended with %v", what, err)
 			default:
 			}
-			if time.Now().After(deadline) {
-				t.Fatalf("%s: it is not ready", what)
-			}
-		}
+			return ready()
+		})
 	}
 }

@@ -60,7 +60,7 @@ func TestTokensAndRolesAreGivenAndTakenAway(t *testing.T) {
 		t.Error(out)
 	}
 	if no := d.run("auth", "can-i", "approve"); no.code != exitError || no.out != "no: it needs the role approver or admin\n" {
-		t.Errorf("%+v", no)
+		t.Errorf("want no, with the roles that it needs; got %+v", no)
 	}
 	d.fails(exitError, "replictl auth whoami", "audit")
 	t.Setenv("RCTL_TOKEN", text)
@@ -84,6 +84,6 @@ func TestTokensAndRolesAreGivenAndTakenAway(t *testing.T) {
 		t.Errorf("can-i audit: %+v; audit: %+v", can, does)
 	}
 	if can := d.run("auth", "can-i", "write"); can.out != "yes\n" || !strings.Contains(can.err, "not playbooks") {
-		t.Errorf("%+v", can)
+		t.Errorf("want yes, with a note about playbooks; got %+v", can)
 	}
 }

@@ -87,7 +87,7 @@ func TestACampaignShowsItsChildrenAndTakesTheCommandsOfRuns(t *testing.T) {
 	d.shows(d.ok("run", "retry", id, "--revision", "latest"), id)
 	d.fails(exitUsage, "only --revision latest", "run", "retry", id, "--revision", "1")
 	if _, starts, got := d.Received(); len(starts) != 1 || !got[0].All || !got[1].All || !got[2].Latest {
-		t.Errorf("%+v %+v", starts, got)
+		t.Errorf("want one start, two commands with all, and one with latest; got %+v %+v", starts, got)
 	}
 	d.Move(id, apitest.Change{State: record.RunRunning, Event: record.EventRunWaiting,
 		Waiting: &record.Wait{For: record.WaitChild, Node: "other", Data: record.Document{"run": paused, "needs": "pause"}}})

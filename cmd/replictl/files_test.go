@@ -109,7 +109,7 @@ func TestTheStandardInputIsBounded(t *testing.T) {
 	d := offline(t)
 	s := d.runAt(t.Context(), terminal{in: strings.NewReader(strings.Repeat("#", 2<<20))}, "validate", "--offline", "-f", "-")
 	if s.code != exitError || !strings.Contains(s.err, "stdin:1:1: the text has more than 1048576 bytes") {
-		t.Errorf("%+v", s)
+		t.Errorf("want an error that names the bound; got %+v", s)
 	}
 }
 

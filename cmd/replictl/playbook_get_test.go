@@ -14,10 +14,10 @@ func TestAPlaybookIsPrintedWithItsComments(t *testing.T) {
 	commented := "# Ask the DBA first.\n" + apitest.Playbook
 	d.write(d.file, commented)
 	if s := d.run("apply", "-f", d.file); !strings.Contains(s.out, "unchanged") || !strings.Contains(s.err, "revision 1 has the new text") {
-		t.Errorf("%+v", s)
+		t.Errorf("want unchanged, with a note about the new text; got %+v", s)
 	}
 	if out := d.ok("playbook", "get", "restart", "-o", "yaml"); out != commented {
-		t.Errorf("%q", out)
+		t.Errorf("want the text with its comments; got %q", out)
 	}
 
 	hiding := "# nothing\r" + apitest.Playbook + "# \u202e\n"
@@ -38,7 +38,7 @@ func TestAFileIsPlannedWithoutBeingApplied(t *testing.T) {
 		t.Error(out)
 	}
 	if requests, starts, _ := d.Received(); requests[0].Draft.Text != apitest.Playbook || starts[0].Params["count"] != "2" {
-		t.Errorf("%+v, %+v", requests, starts)
+		t.Errorf("want the draft and its param sent; got %+v, %+v", requests, starts)
 	}
 	d.fails(exitError, "there is no playbook", "playbook", "get", "restart")
 	d.fails(exitUsage, "cannot be given together", "plan", "restart", "-f", d.file, "--revision", "1")

@@ -22,7 +22,7 @@ func TestPruneDeletesWhatARepositoryNoLongerHas(t *testing.T) {
 	d.write(file, freezeOf("mine", "repo: dba")+"---\n"+freezeOf("bare", ""))
 	done := d.run("apply", "-f", file, "--prune", "--label", "repo=dba")
 	if done.code != exitDone || !strings.Contains(done.out, "Freeze  old   -         -        deleted") || strings.Contains(done.out, "theirs") {
-		t.Errorf("%+v", done)
+		t.Errorf("want only the freeze old deleted; got %+v", done)
 	}
 	if !strings.Contains(done.err, "freeze bare is in the files, but does not have the labels repo=dba") {
 		t.Errorf("the output says of documents without the label: %q", done.err)
@@ -73,7 +73,7 @@ func TestPruneKeepsWhatHasMovedWithinTheFolder(t *testing.T) {
 	}
 	done := d.run("apply", "-f", root, "--prune", "--label", "repo=dba")
 	if done.code != exitDone || strings.Count(done.out, "deleted") != 1 || !strings.Contains(done.err, "freeze c is not deleted, because the hidden file "+filepath.Join(root, ".c.yaml")) {
-		t.Errorf("%+v", done)
+		t.Errorf("want one deletion, and a note about the hidden file; got %+v", done)
 	}
 	if left := strings.Fields(d.ok("freeze", "list", "-o", "json")); !strings.Contains(strings.Join(left, ""), `"name":"a"`) || strings.Contains(strings.Join(left, ""), `"name":"d"`) {
 		t.Error(left)

@@ -24,6 +24,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/apitest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // operator runs the tool against a control plane.
@@ -140,16 +141,16 @@ func TestApplyStoresPlaybooksThatCanBeRead(t *testing.T) {
 	}
 	if s := d.runAt(t.Context(), terminal{in: strings.NewReader(apitest.Playbook)}, "apply", "-f", "-", "-o", "json"); s.code != 0 ||
 		read[[]struct{ Revision int64 }](t, s.out)[0].Revision != 1 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("want revision 1; got %+v", s)
 	}
 	if list := read[[]record.Playbook](t, d.ok("playbook", "list", "-o", "json")); len(list) != 1 || list[0].Name != "restart" {
-		t.Fatalf("%+v", list)
+		t.Fatalf("want only the playbook restart; got %+v", list)
 	}
 	if list := read[[]record.Playbook](t, d.ok("playbook", "revisions", "restart", "-o", "json")); len(list) != 1 {
-		t.Fatalf("%+v", list)
+		t.Fatalf("want one revision; got %+v", list)
 	}
 	if one := read[record.Playbook](t, d.ok("playbook", "get", "restart", "-o", "json")); one.Version != "1" {
-		t.Fatalf("%+v", one)
+		t.Fatalf("want version 1; got %+v", one)
 	}
 	if text := d.ok("playbook", "get", "restart"); text != apitest.Playbook {
 		t.Fatal(text)
@@ -165,7 +166,7 @@ func TestProblemsOfAPlaybookArePrintedWithFileLineAndColumn(t *testing.T) {
 		s := d.fails(exitError, bad+":", verb, "-f", d.file, "-f", bad)
 		line, _, _ := strings.Cut(s.err, "\n")
 		if !strings.HasPrefix(line, bad+":") || !strings.Contains(s.err, "stepz") || s.out != "" {
-			t.Fatalf("%q", s.err)
+			t.Fatalf("want problems with their file, on stderr only; got %q", s.err)
 		}
 	}
 	if _, err := d.Playbook(t.Context(), "restart", 0); !errors.Is(err, store.ErrNotFound) {
@@ -192,11 +193,11 @@ func TestParamsAreSentAsWritten(t *testing.T) {
 	d := newOperator(t)
 	run := d.start("-p", "grace=007", "-p", "count=7", "-p", "other=[1]", "--reason", "why", "--if-busy", "fail")
 	if run.Params["grace"] != "007" || run.Params["count"] != "7" || run.Params["other"] != "[1]" || run.Reason != "why" {
-		t.Fatalf("%+v", run)
+		t.Fatalf("want params and reason as written; got %+v", run)
 	}
 	_, starts, _ := d.Received()
 	if starts[0].Revision != 1 || starts[0].IfBusy != "fail" {
-		t.Fatalf("%+v", starts)
+		t.Fatalf("want revision 1 and if_busy fail; got %+v", starts)
 	}
 	d.fails(exitUsage, "name=value", "run", "start", "restart", "--cluster", "demo", "-p", "grace")
 	d.fails(exitUsage, "PLAYBOOK is missing: the name of a playbook", "run", "start", "--cluster", "demo")
@@ -210,7 +211,7 @@ func (d *operator) during(at terminal, do func(run record.Run), args ...string) 
 	done := make(chan result, 1)
 	go func() { done <- d.runAt(d.t.Context(), at, args...) }()
 	var run record.Run
-	d.until(func() bool {
+	wait.Until(d.t, "the run is created", func() bool {
 		runs, _, err := d.Runs(d.t.Context(), store.RunFilter{}, store.Page{})
 		if err == nil && len(runs) > 0 {
 			run = runs[0]
@@ -224,15 +225,6 @@ func (d *operator) during(at terminal, do func(run record.Run), args ...string) 
 	case <-time.After(2 * time.Minute):
 		d.t.Fatalf("%v did not return", args)
 		return result{}
-	}
-}
-
-func (d *operator) until(holds func() bool) {
-	d.t.Helper()
-	for end := time.Now().Add(10 * time.Second); !holds(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(end) {
-			d.t.Fatal("the condition was never true")
-		}
 	}
 }
 
@@ -257,10 +249,10 @@ func TestTheExitCodeDependsOnHowTheRunEnded(t *testing.T) {
 			s := d.during(terminal{}, d.finish(state), append(startAndWait, "-o", "json")...)
 			run := read[record.Run](t, s.out)
 			if s.code != code || run.State != state || run.EndTS == nil || strings.Contains(s.err, "run retry "+run.ID) != (state == record.RunFailed) {
-				t.Fatalf("%+v", s)
+				t.Fatalf("want the exit code and state of the case, and advice only after a failure; got %+v", s)
 			}
 			if again := d.run("run", "watch", run.ID); again.code != code || !strings.Contains(again.out, "run finished: "+string(state)) {
-				t.Fatalf("%+v", again)
+				t.Fatalf("want the same exit code from watch; got %+v", again)
 			}
 		})
 	}
@@ -279,7 +271,7 @@ func TestWithoutATerminalEachEventIsPrintedAsOneLine(t *testing.T) {
 		}
 	}
 	if strings.Contains(s.out, "\x1b") || s.code != exitFailed {
-		t.Fatalf("%+v", s)
+		t.Fatalf("want plain lines and the exit code of a failed run; got %+v", s)
 	}
 }
 
@@ -288,10 +280,10 @@ func TestOnATerminalTheRunIsDrawnLive(t *testing.T) {
 	d.ok("apply", "-f", d.file)
 	out := &screen{}
 	s := d.during(terminal{out: out, draws: true}, func(run record.Run) {
-		d.until(func() bool { return strings.Contains(out.String(), "RUNNING, started") })
+		wait.ForText(d.t, "RUNNING, started", out.String)
 		d.Move(run.ID, apitest.Change{State: record.RunRunning, Event: record.EventBatchStarted,
 			Stages: []record.RunStage{{Name: "restart", State: record.StageRunning, Batch: 1, Batches: 3}}})
-		d.until(func() bool { return strings.Contains(out.String(), "batch 1/3") })
+		wait.ForText(d.t, "batch 1/3", out.String)
 		d.finish(record.RunFailed)(run)
 	}, startAndWait...)
 	last := out.String()[strings.LastIndex(out.String(), "\x1b["+"7A")+1:]
@@ -301,7 +293,7 @@ func TestOnATerminalTheRunIsDrawnLive(t *testing.T) {
 		}
 	}
 	if s.code != exitFailed || !strings.HasPrefix(s.err, "  to retry the nodes that are not done: ") {
-		t.Fatalf("%+v", s)
+		t.Fatalf("want the exit code of a failed run, and how to retry; got %+v", s)
 	}
 }
 
@@ -315,14 +307,14 @@ func TestAWatchReportsThatTheStoreDoesNotAnswerAndContinues(t *testing.T) {
 			reported = out
 		}
 		s := d.during(terminal{out: out, err: notes, draws: draws}, func(run record.Run) {
-			d.until(func() bool {
+			wait.Until(d.t, "the watch has shown the run", func() bool {
 				return strings.Contains(out.String(), run.ID) || strings.Contains(out.String(), "run created")
 			})
 			d.Delay("the primary store: it is away")
-			d.until(func() bool { return strings.Contains(reported.String(), "waiting: the primary store: it is away") })
+			wait.ForText(d.t, "waiting: the primary store: it is away", reported.String)
 			d.Delay("")
 			if !draws {
-				d.until(func() bool { return strings.Contains(notes.String(), "run continues") })
+				wait.ForText(d.t, "run continues", notes.String)
 			}
 			d.finish(record.RunDone)(run)
 		}, startAndWait...)
@@ -342,7 +334,7 @@ func TestWaitReturnsWhenTheRunIsPaused(t *testing.T) {
 		d.Move(run.ID, apitest.Change{State: record.RunPaused, Event: record.EventRunPaused})
 	}, append(startAndWait, "-o", "json")...)
 	if s.code != exitNotFinished || read[record.Run](t, s.out).State != record.RunPaused || !strings.Contains(s.err, "run resume") {
-		t.Fatalf("%+v", s)
+		t.Fatalf("want an unfinished PAUSED run, and how to resume it; got %+v", s)
 	}
 }
 
@@ -354,14 +346,14 @@ func TestWaitReturnsWhenTheRunWaitsForAnApproval(t *testing.T) {
 	}, append(startAndWait, "-o", "json")...)
 	id := read[record.Run](t, s.out).ID
 	if s.code != exitNotFinished || !strings.Contains(s.err, "replictl run approve "+id) || !strings.Contains(s.err, "replictl run reject "+id+" --reason WHY") {
-		t.Fatalf("%+v", s)
+		t.Fatalf("want an unfinished run, and how to approve or reject it; got %+v", s)
 	}
 	d.ok("run", "approve", "last", "--stage", "canary", "--reason", "looks well")
 	d.ok("run", "reject", id)
 	_, _, commands := d.Received()
 	want := []record.Command{{Verb: record.VerbApprove, Stage: "canary", Reason: "looks well"}, {Verb: record.VerbReject}}
 	if fmt.Sprint(commands) != fmt.Sprint(want) {
-		t.Fatalf("%+v", commands)
+		t.Fatalf("want each command as it was given; got %+v", commands)
 	}
 }
 
@@ -384,7 +376,7 @@ func TestAnApprovalWithoutAStageNamesTheOneThatWaits(t *testing.T) {
 	_, _, commands := d.Received()
 	want := []record.Command{{Verb: record.VerbApprove, Stage: "wipe"}, {Verb: record.VerbApprove, Stage: "wipe"}}
 	if fmt.Sprint(commands) != fmt.Sprint(want) {
-		t.Fatalf("%+v", commands)
+		t.Fatalf("want each command as it was given; got %+v", commands)
 	}
 }
 
@@ -400,7 +392,7 @@ func TestWaitReturnsAfterWaitTimeout(t *testing.T) {
 	d.ok("apply", "-f", d.file)
 	s := d.run(append(startAndWait, "-o", "json", "--wait-timeout", "300ms")...)
 	if s.code != exitNotFinished || read[record.Run](t, s.out).State != record.RunRunning || !strings.Contains(s.err, "continues") {
-		t.Fatalf("%+v", s)
+		t.Fatalf("want an unfinished RUNNING run that continues; got %+v", s)
 	}
 }
 
@@ -411,13 +403,13 @@ func TestAnInterruptDoesNotChangeTheRun(t *testing.T) {
 	out := &screen{}
 	done := make(chan result, 1)
 	go func() { done <- d.runAt(ctx, terminal{out: out}, "run", "watch", run.ID) }()
-	d.until(func() bool { return strings.Contains(out.String(), "run created") })
+	wait.ForText(d.t, "run created", out.String)
 	interrupt()
 	if s := <-done; s.code != exitInterrupted || !strings.Contains(s.err, "continues") {
-		t.Fatalf("%+v", s)
+		t.Fatalf("want an interrupt, and that the run continues; got %+v", s)
 	}
 	if now, err := d.Run(t.Context(), run.ID); err != nil || now.State != record.RunRunning {
-		t.Fatalf("%+v %v", now, err)
+		t.Fatalf("want the run still RUNNING; got %+v %v", now, err)
 	}
 }
 
@@ -435,16 +427,16 @@ func TestOnATerminalAStartHasToBeConfirmed(t *testing.T) {
 		}
 	}
 	if _, starts, _ := d.Received(); s.code != exitError || len(starts) != 0 {
-		t.Fatalf("%+v %+v", s, starts)
+		t.Fatalf("want an error and no start; got %+v %+v", s, starts)
 	}
 	if s := ask("y\n"); s.code != 0 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("want a start after yes; got %+v", s)
 	}
 	if s := ask("", "--yes"); s.code != 0 || s.err != "" {
-		t.Fatalf("%+v", s)
+		t.Fatalf("want a start without a question; got %+v", s)
 	}
 	if _, starts, _ := d.Received(); len(starts) != 2 {
-		t.Fatalf("%+v", starts)
+		t.Fatalf("want two starts; got %+v", starts)
 	}
 }
 
@@ -456,7 +448,7 @@ func TestRunsAreReadAndGetCommands(t *testing.T) {
 		{Node: "node-10", State: record.NodeUnknown, Error: &record.Error{Code: "lost", Message: "its agent was restarted"}},
 		{Node: "node-3", State: record.NodeUnknown, Error: &record.Error{Code: "lost", Message: "its agent was restarted"}}}})
 	if list := read[[]record.Run](t, d.ok("run", "list", "-o", "json", "--state", "RUNNING,PAUSED")); len(list) != 1 || list[0].ID != run.ID {
-		t.Fatalf("%+v", list)
+		t.Fatalf("want only this run; got %+v", list)
 	}
 	for _, kind := range []string{"run", "node"} {
 		d.fails(exitError, `there is no known node of cluster "none"`, kind, "list", "--cluster", "none")
@@ -465,16 +457,16 @@ func TestRunsAreReadAndGetCommands(t *testing.T) {
 		t.Fatal(out)
 	}
 	if one := read[record.Run](t, d.ok("run", "get", run.ID, "-o", "json")); one.Counts[record.NodeUnknown] != 2 {
-		t.Fatalf("%+v", one)
+		t.Fatalf("want two UNKNOWN nodes; got %+v", one)
 	}
 	if nodes := read[[]record.RunNode](t, d.ok("run", "nodes", run.ID, "-o", "json", "--state", "UNKNOWN")); len(nodes) != 2 || nodes[0].Node != "node-3" {
-		t.Fatalf("%+v", nodes)
+		t.Fatalf("want two nodes from node-3; got %+v", nodes)
 	}
 	for _, state := range record.NodeStates {
 		d.ok("run", "nodes", run.ID, "--state", string(state))
 	}
 	if events := read[[]record.Event](t, d.ok("run", "events", run.ID, "-o", "json", "--after", "1")); len(events) != 1 || events[0].Seq != 2 {
-		t.Fatalf("%+v", events)
+		t.Fatalf("want only event 2; got %+v", events)
 	}
 	d.ok("run", "pause", run.ID, "--reason", "lunch")
 	d.ok("run", "resume", run.ID)
@@ -486,7 +478,7 @@ func TestRunsAreReadAndGetCommands(t *testing.T) {
 	want := []record.Command{{Verb: "pause", Reason: "lunch"}, {Verb: "resume"},
 		{Verb: "resolve", Node: "node-3", State: "DONE", Reason: "I looked"}, {Verb: "cancel", Kill: true}}
 	if fmt.Sprint(commands) != fmt.Sprint(want) {
-		t.Fatalf("%+v", commands)
+		t.Fatalf("want each command as it was given; got %+v", commands)
 	}
 	d.fails(exitUsage, "DONE or FAILED", "run", "resolve", run.ID, "node-3", "MAYBE", "--reason", "x")
 	d.fails(exitUsage, "--reason", "run", "resolve", run.ID, "node-3", "DONE")
@@ -535,7 +527,7 @@ func TestNodesClustersAndTheLeaderAreShown(t *testing.T) {
 		t.Fatal(out)
 	}
 	if nodes := read[[]record.Node](t, d.ok("node", "list", "--cluster", "demo", "-o", "json")); len(nodes) != 3 {
-		t.Fatalf("%+v", nodes)
+		t.Fatalf("want three nodes; got %+v", nodes)
 	}
 	t.Setenv("RCTL_CLUSTER", "demo")
 	if out := d.ok("node", "get", "node-1"); !strings.Contains(out, "HEALTHY") {

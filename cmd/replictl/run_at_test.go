@@ -54,7 +54,7 @@ func TestARunIsStartedAtATimeListedAndRevoked(t *testing.T) {
 		t.Error(list)
 	}
 	if s := read[record.Schedule](t, d.ok("schedule", "get", name, "-o", "json")); s.Spec.At == nil || s.Spec.Params["count"] != "2" || s.Spec.Revision != 1 {
-		t.Errorf("%+v", s)
+		t.Errorf("want a schedule with the time, param and revision; got %+v", s)
 	}
 	d.write(d.file, d.ok("schedule", "get", name, "-o", "yaml"))
 	if out := d.ok("apply", "-f", d.file); !strings.Contains(out, "unchanged") {

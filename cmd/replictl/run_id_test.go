@@ -26,7 +26,7 @@ func TestARunIsNamedByABeginningOfItsIDOrAsTheLast(t *testing.T) {
 	d.ok("run", "cancel", "last")
 	d.fails(exitCancelled, "", "run", "watch", "last")
 	if _, _, commands := d.Received(); len(commands) != 1 {
-		t.Fatalf("%+v", commands)
+		t.Fatalf("want one command; got %+v", commands)
 	}
 }
 
@@ -54,13 +54,13 @@ func TestAListThatIsCutSaysSoAndProgramsGetAll(t *testing.T) {
 		t.Errorf("%d lines, %q", strings.Count(s.out, "\n"), s.err)
 	}
 	if s := d.run("run", "list", "-o", "json", "--limit", "5"); len(read[[]record.Run](t, s.out)) != 5 || s.err == "" {
-		t.Errorf("%+v", s)
+		t.Errorf("want five runs, and a note that there are more; got %+v", s)
 	}
 	if s := d.run("run", "nodes", "last", "--limit", "3"); strings.Count(s.out, "\n") != 4 || s.err != "" {
-		t.Errorf("%+v", s)
+		t.Errorf("want three nodes without a note; got %+v", s)
 	}
 	if s := d.run("run", "nodes", "last", "--limit", "2"); strings.Count(s.out, "\n") != 3 || !strings.Contains(s.err, "more nodes") {
-		t.Errorf("%+v", s)
+		t.Errorf("want two nodes, and a note that there are more; got %+v", s)
 	}
 }
 
@@ -108,12 +108,12 @@ func TestTheProblemsOfAPlaybookAreJSON(t *testing.T) {
 	d := newOperator(t)
 	s := d.run("validate", "-f", d.file, "-o", "json")
 	if result := read[validation](t, s.out); s.code != 0 || !result.Valid || result.Documents[0].Name != "restart" {
-		t.Errorf("%+v", s)
+		t.Errorf("want restart valid; got %+v", s)
 	}
 	d.write(d.file, strings.Replace(apitest.Playbook, "name: grace", "nam: grace", 1))
 	s = d.run("validate", "-f", d.file, "-o", "json")
 	if result := read[validation](t, s.out); s.code != exitError || result.Valid || result.Problems[0].Line == 0 || s.err != "" {
-		t.Errorf("%+v", s)
+		t.Errorf("want invalid, with the problems in the JSON only; got %+v", s)
 	}
 }
 
@@ -176,7 +176,7 @@ func TestAContextFlagWinsOverTheEnvironment(t *testing.T) {
 	t.Setenv("RCTL_CLUSTER", "other")
 	var nodes []record.Node
 	if err := json.Unmarshal([]byte(d.ok("node", "list", "--context", "one", "-o", "json")), &nodes); err != nil || len(nodes) != 3 {
-		t.Fatalf("%v %+v", err, nodes)
+		t.Fatalf("want three nodes; got %v %+v", err, nodes)
 	}
 	d.fails(exitError, "other", "node", "list", "--context", "one", "--cluster", "other")
 }

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/replicante-io/playbooks/agent"
 	agentclient "github.com/replicante-io/playbooks/agent/client"
@@ -14,16 +13,8 @@ import (
 	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/apitest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
-
-func (s *screen) await(t *testing.T, text string) {
-	t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !strings.Contains(s.String(), text); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%q did not come:\n%s", text, s)
-		}
-	}
-}
 
 func TestLogsFollowANodeThroughAttemptsAndBrokenConnections(t *testing.T) {
 	d := newOperator(t)
@@ -61,19 +52,19 @@ func TestLogsFollowANodeThroughAttemptsAndBrokenConnections(t *testing.T) {
 	go func() {
 		done <- d.runAt(t.Context(), terminal{out: &out, err: &beside}, "run", "logs", run, "node-1", "-f", "--server", first.URL+","+second.URL)
 	}()
-	beside.await(t, "waiting for the first")
+	wait.ForText(t, "waiting for the first", beside.String)
 	act("first")
-	out.await(t, "half")
+	wait.ForText(t, "half", out.String)
 	_ = first.Listener.Close()
 	first.CloseClientConnections()
 	node.CloseClientConnections()
-	beside.await(t, "connecting again")
+	wait.ForText(t, "connecting again", beside.String)
 	d.write(gate, "")
-	out.await(t, "a line")
+	wait.ForText(t, "a line", out.String)
 	actions[0].State, actions[0].Error = record.ActionFailed, &record.Error{Code: record.CodeExit, Data: record.Document{"exit_code": int64(3)}}
 	agents.Close() // its idle connections are broken
 	act("second")
-	out.await(t, "again")
+	wait.ForText(t, "again", out.String)
 	actions[1].State = record.ActionDone
 	save(record.NodeDone)
 
@@ -87,7 +78,7 @@ func TestLogsFollowANodeThroughAttemptsAndBrokenConnections(t *testing.T) {
 		}
 	}
 	if full := d.ok("run", "logs", run, "node-1", "--full", "--server", second.URL); full != want {
-		t.Errorf("%q", full)
+		t.Errorf("want the whole output; got %q", full)
 	}
 	line, _, _ := strings.Cut(d.ok("run", "logs", run, "node-1", "--full", "--server", second.URL, "-o", "json"), "\n")
 	if m := read[record.Output](t, line); m.Type != record.OutputBegin || m.Action != actions[0].ID {
@@ -106,7 +97,7 @@ func TestLogsSayWhenOnlyTheStoredEndIsThere(t *testing.T) {
 		Actions: []record.Action{{ID: run, AgentURL: old.URL, State: record.ActionDone, StdoutTail: "out", StderrTail: "err\n"}}}}})
 	if got := d.run("run", "logs", run, "node-1", "--follow", "--server", replica.URL); got.code != 0 || got.out != "out\nerr\n" ||
 		!strings.Contains(got.err, "of an earlier version") || !strings.Contains(got.err, "the last 4 KiB") {
-		t.Errorf("%+v", got)
+		t.Errorf("want the stored end of the output, and why there is no more; got %+v", got)
 	}
 	d.fails(exitUsage, "for one node", "run", "logs", run, "--follow")
 	d.fails(exitError, "node-9", "run", "logs", run, "node-9", "--follow")

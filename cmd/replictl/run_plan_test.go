@@ -35,7 +35,7 @@ func TestARetryCanTakeOnlyTheNodesThatFailed(t *testing.T) {
 		t.Errorf("with another revision, it starts %+v", got)
 	}
 	if s := d.run("run", "retry", id, "--failed", "--node", "node-3"); s.code != exitUsage {
-		t.Errorf("%+v", s)
+		t.Errorf("want a usage error; got %+v", s)
 	}
 	d.ok("run", "retry", id, "--failed")
 	if _, _, commands := d.Received(); len(commands) != 1 || !commands[0].Failed {

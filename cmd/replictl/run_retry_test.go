@@ -35,7 +35,7 @@ func TestARetryWithAnotherRevisionIsANewRunOfTheNodesThatAreLeft(t *testing.T) {
 		t.Errorf("of one node, it starts %+v", got)
 	}
 	if s := d.run("run", "retry", id, "--revision", "latest"); s.code != 0 || !strings.Contains(s.out, "run "+id+" stays as it ended") || !strings.Contains(s.out, "revision 2") {
-		t.Fatalf("%+v", s)
+		t.Fatalf("want a new run of revision 2, and the old one left alone; got %+v", s)
 	}
 	got := d.lastStart()
 	if _, old := got.Params["grace"]; old || len(got.Params) != 1 {
@@ -69,7 +69,7 @@ func TestARetryWhoseParamsDoNotFitTheRevisionNamesTheCommand(t *testing.T) {
 	d.Fail(&record.RejectedError{Code: record.CodeBadParams, Problems: record.Problems{{Message: "param bucket: is required (type string)"}}})
 	s := d.fails(exitError, "param bucket: is required", "run", "retry", id, "--revision", "latest")
 	if want := "replictl run start restart --revision 2 --cluster demo --node node-2 --node node-3 -p NAME=VALUE\n"; !strings.Contains(s.err, want) {
-		t.Errorf("%s", s.err)
+		t.Errorf("want the command that starts the new run; got %s", s.err)
 	}
 }
 
@@ -78,6 +78,6 @@ func TestAMistypedClusterIsNotAnsweredAsAPlaybookThatIsMissing(t *testing.T) {
 	d.ok("apply", "-f", d.file)
 	s := d.runAt(t.Context(), terminal{in: strings.NewReader("y\n"), asks: true}, "run", "start", "restart", "--cluster", "dmeo")
 	if s.code != exitError || !strings.Contains(s.err, "did you mean demo?") || !strings.Contains(s.err, "replictl cluster list") || strings.Contains(s.err, "apply") {
-		t.Errorf("%+v", s)
+		t.Errorf("want the cluster that was meant, and no advice to apply; got %+v", s)
 	}
 }

@@ -37,7 +37,7 @@ func TestSchedulesAndFreezesAreShownSuspendedAndDeleted(t *testing.T) {
 	contains(d.ok("schedule", "suspend", "nightly"), "schedule nightly is suspended")
 	contains(d.ok("schedule", "list"), "suspended")
 	if s := read[record.Schedule](t, d.ok("schedule", "get", "nightly", "-o", "json")); !s.Spec.Suspended || s.Labels["team"] != "data" {
-		t.Errorf("%+v", s)
+		t.Errorf("want it suspended, with its label; got %+v", s)
 	}
 	contains(d.ok("schedule", "resume", "nightly"), "schedule nightly starts runs again, the next at 2", "00Z")
 	contains(d.ok("freeze", "list"), "sales", "from 2026-11-27T00:00:00Z until 2026-11-30T00:00:00Z", "peak")
@@ -65,7 +65,7 @@ func TestAStartOverridesAFreezeOnlyWithAReason(t *testing.T) {
 	d.fails(exitUsage, "--override-freeze requires --reason", "run", "start", "restart", "--cluster", "demo", "--override-freeze")
 	d.ok("run", "start", "restart", "--cluster", "demo", "--override-freeze", "--reason", "disk full")
 	if _, starts, _ := d.Received(); !starts[len(starts)-1].OverrideFreeze || starts[len(starts)-1].Reason != "disk full" {
-		t.Errorf("%+v", starts)
+		t.Errorf("want the override and its reason sent; got %+v", starts)
 	}
 	for data, want := range map[string]string{"sales": "freeze sales is overridden: disk full", "": "freezes are overridden: disk full"} {
 		e := record.Event{Type: record.EventFreezeOverridden, Data: record.Document{"freeze": data, "reason": "disk full"}}
@@ -84,6 +84,6 @@ func TestTheLimitIsOverriddenOnlyWithAReason(t *testing.T) {
 	d.ok("run", "resume", id, "--override-limit", "--reason", "spare nodes")
 	_, starts, commands := d.Received()
 	if !starts[0].OverrideLimit || len(commands) != 1 || !commands[0].OverrideLimit {
-		t.Errorf("%+v, %+v", starts, commands)
+		t.Errorf("want the override sent with the start and with the command; got %+v, %+v", starts, commands)
 	}
 }

@@ -49,7 +49,7 @@ func TestPlaybooksAreValidatedWithoutAServer(t *testing.T) {
 	d.fails(exitError, "is also in", "validate", "--offline", "-f", d.file, "-f", d.tree(map[string]string{"copy.yaml": named("restart")}))
 	s := d.fails(exitError, "", "validate", "--offline", "-f", bad, "-o", "json")
 	if result := read[validation](t, s.out); result.Valid || len(result.Problems) != 1 || result.Problems[0].File != bad || result.Problems[0].Line == 0 {
-		t.Errorf("%+v", result)
+		t.Errorf("want one problem with its file and line; got %+v", result)
 	}
 }
 
@@ -60,7 +60,7 @@ func TestASchedulesParamsAreValidatedWithItsPlaybookOnly(t *testing.T) {
 		"spec: {playbook: restart, cluster: demo, cron: '0 2 * * *', params: {nothing: 1}}\n")
 	s := d.run("validate", "--offline", "-f", file)
 	if s.code != exitDone || !strings.Contains(s.err, "schedule nightly are not checked") {
-		t.Errorf("%+v", s)
+		t.Errorf("want success, with a note about the unchecked params; got %+v", s)
 	}
 	d.fails(exitError, `unknown param "nothing"`, "validate", "--offline", "-f", file, "-f", d.file)
 }

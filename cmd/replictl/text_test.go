@@ -92,7 +92,7 @@ func TestWhatANodeSaysIsEscaped(t *testing.T) {
 		}
 	}
 	if logs := read[[]actionLog](t, d.ok("run", "logs", "last", "node-1", "-o", "json")); len(logs) != 1 || *logs[0].ExitCode != 3 {
-		t.Errorf("%+v", logs)
+		t.Errorf("want one action with exit code 3; got %+v", logs)
 	}
 	d.fails(exitError, "no node", "run", "logs", run.ID, "node-9")
 }
@@ -106,7 +106,7 @@ func TestTextsAreMeasuredByTheColumnsThatTheyTake(t *testing.T) {
 	}
 	table := strings.Split(rows([][]string{{"节点", "1"}, {"node-1", "2"}}), "\n")
 	if table[0] != "节点    1" || table[1] != "node-1  2" {
-		t.Errorf("%q", table)
+		t.Errorf("want columns that line up; got %q", table)
 	}
 }
 
@@ -142,7 +142,7 @@ func TestTheLogsSayThatAnEarlierAttemptKeepsNoOutput(t *testing.T) {
 	want := "a  s/one  attempt 1  FAILED: exit code 3: \"no\"\n  its output is not kept: attempt 2 followed\n" +
 		"a  s/one  attempt 2  DONE\na  s/two  attempt 1  DONE\n  stdout:\n    x\n"
 	if out.String() != want {
-		t.Errorf("%s", out.String())
+		t.Errorf("want a note for the earlier attempt; got %s", out.String())
 	}
 }
 

@@ -160,7 +160,7 @@ func TestControlCharactersFromAnAgentAreNotPrinted(t *testing.T) {
 	v.unwell[0].Error.Message = "\x1b[2Jgone\r\nsecond\tline\u009b1A"
 	for _, line := range draw(v, 200, maxReasonLines, started) {
 		if strings.ContainsAny(line, "\x1b\r\n\t\u009b") {
-			t.Errorf("%q", line)
+			t.Errorf("want no control character; got %q", line)
 		}
 	}
 }
@@ -175,7 +175,7 @@ func TestAPictureIsDrawnOverThePreviousOne(t *testing.T) {
 		"\x1b[3A\r1\x1b[K\n\r2\x1b[K\n\r3\x1b[K\n\r4\x1b[K\n\r…\x1b[K\n\x1b[J" +
 		"\x1b[5A\rend\x1b[K\n\x1b[J"
 	if out.String() != want {
-		t.Fatalf("%q", out.String())
+		t.Fatalf("want the second picture over the first; got %q", out.String())
 	}
 }
 

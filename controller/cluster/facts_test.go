@@ -70,7 +70,7 @@ func TestAnAgentThatAnswersWithEverythingIsAskedOnce(t *testing.T) {
 		t.Error(diff)
 	}
 	if n.Status != record.StatusHealthy || n.StatusReason != "an unknown key is ignored" || n.Role != "master" {
-		t.Errorf("%+v", n)
+		t.Errorf("want HEALTHY, with its reason and role; got %+v", n)
 	}
 	if diff := cmp.Diff([]record.Shard{{ID: "d", Role: "slave", Lag: &record.Lag{Value: 0.25, Unit: "seconds"}}}, n.Shards); diff != "" {
 		t.Error(diff)
@@ -81,11 +81,11 @@ func TestWhatAnotherAgentDoesNotReportIsAbsent(t *testing.T) {
 	healthy := wire.NodeInfo{NodeStatus: json.RawMessage(`"HEALTHY"`)}
 	n := ask(&answers{node: healthy, store: &wire.StoreInfo{Attributes: map[string]any{"zone": "a"}}})
 	if n.Shards != nil || n.Role != "" || n.Attributes["zone"] != "a" || !strings.Contains(n.StatusReason, "does not report its shards: no shards") {
-		t.Errorf("%+v", n)
+		t.Errorf("want its zone, no shards, no role, and the reason; got %+v", n)
 	}
 	n = ask(&answers{node: healthy, store: &wire.StoreInfo{}, shards: &wire.ShardsInfo{Shards: []wire.Shard{{ID: "d", Role: json.RawMessage(`"Primary"`)}}}})
 	if n.Role != "PRIMARY" || len(n.Shards) != 1 || n.StatusReason != "" {
-		t.Errorf("%+v", n)
+		t.Errorf("want a PRIMARY with one shard and no reason; got %+v", n)
 	}
 	n = ask(&answers{node: healthy, store: &wire.StoreInfo{}, shards: &wire.ShardsInfo{Shards: []wire.Shard{}}})
 	if n.Shards == nil || len(n.Shards) != 0 {
@@ -100,7 +100,7 @@ func TestWhatAnotherAgentDoesNotReportIsAbsent(t *testing.T) {
 func TestANodeThatCannotBeAskedHasAReason(t *testing.T) {
 	n := ask(&answers{node: wire.NodeInfo{NodeID: "other"}})
 	if n.Status != record.StatusUnreachable || !strings.Contains(n.StatusReason, `node "other"`) {
-		t.Errorf("%+v", n)
+		t.Errorf("want UNREACHABLE, with the other node in the reason; got %+v", n)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestANodeIsNotUnreachableBecauseThisReplicaCannotCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		agent := &answers{node: wire.NodeInfo{NodeStatus: json.RawMessage(`"HEALTHY"`), OneProbe: true}, noCallsBefore: time.Now().Add(5 * time.Minute)}
 		if n := ask(agent); n.Status != record.StatusHealthy {
-			t.Errorf("%+v", n)
+			t.Errorf("want the node HEALTHY; got %+v", n)
 		}
 	})
 }

@@ -106,7 +106,7 @@ func TestABadKeyOfANodeIsNamedAndStopsNoOther(t *testing.T) {
 			for _, id := range []string{"a", "z"} {
 				n, err := memory.Node(t.Context(), record.NodeKey{Cluster: "c", Node: id})
 				if err != nil || n.Status != record.StatusHealthy || n.Attributes["zone"] != "a" {
-					t.Errorf("%+v, %v", n, err)
+					t.Errorf("want the good node HEALTHY, with its zone; got %+v, %v", n, err)
 				}
 			}
 			n, err := memory.Node(t.Context(), record.NodeKey{Cluster: "c", Node: "bad"})
@@ -115,7 +115,7 @@ func TestABadKeyOfANodeIsNamedAndStopsNoOther(t *testing.T) {
 				want = record.StatusUnreachable
 			}
 			if err != nil || n.Status != want || n.Present == c.gone || n.Attributes != nil || !strings.Contains(n.StatusReason, c.want) {
-				t.Errorf("%+v, %v", n, err)
+				t.Errorf("want the status and reason of the case, and no attributes; got %+v, %v", n, err)
 			}
 		})
 	}
@@ -136,7 +136,7 @@ func TestANodeWhoseKeyCannotBeReadSaysSoUntilItIsCorrected(t *testing.T) {
 	deliver(membership.Change{Node: n})
 	unreadable := membership.Change{Node: membership.Node{NodeID: "n", ClusterID: "c"}, Gone: true, Unreadable: errors.New("no JSON")}
 	if known := deliver(unreadable); known.Present || !strings.Contains(known.StatusReason, "cannot be read: no JSON") {
-		t.Errorf("%+v", known)
+		t.Errorf("want it absent, since its key cannot be read; got %+v", known)
 	}
 	asked := v.NewLook("c").Round(t.Context(), []string{"n"})
 	if asked[0].Status != record.StatusHealthy || !strings.Contains(asked[0].StatusReason, "cannot be read: no JSON") {
@@ -146,11 +146,11 @@ func TestANodeWhoseKeyCannotBeReadSaysSoUntilItIsCorrected(t *testing.T) {
 		t.Errorf("after it was asked: %+v", known)
 	}
 	if known := deliver(membership.Change{Node: membership.Node{NodeID: "n", ClusterID: "c"}, Gone: true}); !strings.Contains(known.StatusReason, "has no key") {
-		t.Errorf("%+v", known)
+		t.Errorf("want a reason that says it has no key; got %+v", known)
 	}
 	n.Status = "HEALTHY"
 	if known := deliver(membership.Change{Node: n}); !known.Present || known.StatusReason != "" || known.Status != record.StatusHealthy {
-		t.Errorf("%+v", known)
+		t.Errorf("want it present and HEALTHY, without a reason; got %+v", known)
 	}
 }
 
@@ -210,7 +210,7 @@ func TestANodeThatTheStoreRefusesIsSavedWithoutItsFacts(t *testing.T) {
 	}
 	for _, n := range saved {
 		if bare := n.Status == record.StatusUnknown && n.Attributes == nil && strings.Contains(n.StatusReason, "cannot be stored"); bare != refused[n.NodeID] {
-			t.Errorf("%+v", n)
+			t.Errorf("want only refused nodes saved without their facts; got %+v", n)
 		}
 	}
 	if writes > 50 || strings.Count(log.String(), "cannot be stored; its facts are dropped") != 2 {

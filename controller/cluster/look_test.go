@@ -83,7 +83,7 @@ func TestASlowAgentIsWaitedForOnceItIsKnown(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		for range 3 {
 			if n := look.Round(t.Context(), []string{"prompt", "slow"})[1]; n.Status != record.StatusHealthy {
-				t.Errorf("%+v", n)
+				t.Errorf("want the node HEALTHY; got %+v", n)
 			}
 		}
 	})
@@ -112,7 +112,7 @@ func TestNoNodeIsUnreachableBecauseThisReplicaCannotCall(t *testing.T) {
 		}
 		for _, n := range look.Round(t.Context(), []string{"one", "two"}) {
 			if n.Status != record.StatusHealthy {
-				t.Errorf("%+v", n)
+				t.Errorf("want the node HEALTHY; got %+v", n)
 			}
 		}
 	})
@@ -135,7 +135,7 @@ func TestALookThatRunsOutOfTimeKeepsTheAnswersThatItHas(t *testing.T) {
 		look.inventory.Agents = awayAgents{agents}
 		nodes := look.Within(t.Context(), []string{"prompt", wire.NoPort}, 10*time.Second)
 		if nodes[0].Status != record.StatusHealthy || nodes[1].Status != record.StatusUnreachable || !strings.Contains(nodes[1].StatusReason, "replica") {
-			t.Errorf("%+v", nodes)
+			t.Errorf("want the first node HEALTHY, and the second UNREACHABLE because of its replica; got %+v", nodes)
 		}
 		if known := look.inventory.of("c", []string{wire.NoPort})[0]; known.Status != record.StatusHealthy {
 			t.Errorf("the node is blamed for its replica: %+v", known)
@@ -203,7 +203,7 @@ func TestANodeThatIsAskedAloneIsWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		look := lookAt(slowAgents{"slow": 14 * time.Second})
 		if n := look.Round(t.Context(), []string{"slow"})[0]; n.Status != record.StatusHealthy {
-			t.Errorf("%+v", n)
+			t.Errorf("want the node HEALTHY; got %+v", n)
 		}
 	})
 }
@@ -214,7 +214,7 @@ func TestAnAgentWithAnotherAddressIsAskedThere(t *testing.T) {
 		look.Round(t.Context(), []string{"prompt", "silent"})
 		look.inventory.nodes["c"]["silent"].AgentURL = "moved"
 		if n := look.Round(t.Context(), []string{"prompt", "silent"})[1]; n.Status != record.StatusHealthy {
-			t.Errorf("%+v", n)
+			t.Errorf("want the node HEALTHY; got %+v", n)
 		}
 	})
 }

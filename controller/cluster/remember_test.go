@@ -82,7 +82,7 @@ func TestWhatANodeHeldIsKnownUntilItSaysWhatItHolds(t *testing.T) {
 	}
 	now := deliver(t, v, keyOf("HEALTHY", membership.Shard{ID: "a", Role: "SECONDARY", Lag: lag, MinHealthyCopies: 2}, membership.Shard{ID: "b"}))
 	if now.Shards[0].Lag == nil || now.LastShards != nil {
-		t.Errorf("%+v", now)
+		t.Errorf("want the shards that it reports now, and none remembered; got %+v", now)
 	}
 	was("an agent that does not answer", answer(t, v, ""), nil, held)
 	was("the inventory after it", v.Known("c")[0], nil, held)
@@ -152,7 +152,7 @@ func TestANodeWasNeverHealthyUntilItsKeyOrItsAgentSaysSo(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			v, _ := inventoryOn(t, same)
 			if n := c.do(v); n.NeverHealthy != c.never {
-				t.Errorf("%+v", n)
+				t.Errorf("want never_healthy as in the case; got %+v", n)
 			}
 		})
 	}
@@ -164,11 +164,11 @@ func TestTheLastStartOfADatastoreIsKnownWhileItIsDown(t *testing.T) {
 	key.Node.StartID, key.Node.BootID, key.Node.NoProbe = "1", "boot", true
 	for _, n := range []record.Node{deliver(t, v, key), deliver(t, v, goneKey), answer(t, v, "UNAVAILABLE")} {
 		if n.StartID != "1" {
-			t.Errorf("%+v", n)
+			t.Errorf("want start id 1; got %+v", n)
 		}
 	}
 	if n := deliver(t, v, key); n.BootID != "boot" || !n.NoProbe {
-		t.Errorf("%+v", n)
+		t.Errorf("want its boot id, and that it has no probe; got %+v", n)
 	}
 	if n := deliver(t, v, keyOf("HEALTHY")); n.StartID != "" || n.NoProbe {
 		t.Errorf("a probe that no longer reports it: %+v", n)
@@ -235,6 +235,6 @@ func TestAnAnswerFromBeforeTheKeyIsNotKept(t *testing.T) {
 	known.Status, known.ObservedTS = record.StatusHealthy, &before
 	v.keep("c", []*record.Node{&known})
 	if now := v.Known("c")[0]; now.Status != record.StatusUnhealthy {
-		t.Errorf("%+v", now)
+		t.Errorf("want the status of the key, UNHEALTHY; got %+v", now)
 	}
 }

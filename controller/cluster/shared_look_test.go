@@ -60,7 +60,7 @@ func TestWhoComesLaterIsNotGivenTheAnswerToAnEarlierQuestion(t *testing.T) {
 		first := v.Share("c")
 		defer first.Leave()
 		if n := first.Round(t.Context()).Nodes[1]; n.Status != record.StatusUnreachable {
-			t.Fatalf("%+v", n)
+			t.Fatalf("want the node UNREACHABLE; got %+v", n)
 		}
 		time.Sleep(time.Second)
 		later := v.Share("c")
@@ -87,7 +87,7 @@ func TestNobodyWaitsForALookThatItNoLongerNeeds(t *testing.T) {
 		time.AfterFunc(time.Second, stop)
 		began := time.Now()
 		if seen := share.Round(ctx); seen.Nodes != nil {
-			t.Errorf("%+v", seen)
+			t.Errorf("want no nodes; got %+v", seen)
 		}
 		share.Leave() // ends the question, or the test would not end
 		if took := time.Since(began); took != time.Second {

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 package notify_test
 
@@ -18,6 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/storetest"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // realAlertmanager starts the program of that name.
@@ -41,15 +42,6 @@ func (w *world) read(url string, into any) bool {
 	return response.StatusCode == http.StatusOK && json.NewDecoder(response.Body).Decode(into) == nil
 }
 
-func (w *world) eventually(what string, holds func() bool) {
-	w.t.Helper()
-	for end := time.Now().Add(time.Minute); !holds(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			w.t.Fatalf("never: %s\n%s", what, w.logs())
-		}
-	}
-}
-
 // TestAlertmanagerSilencesTheNodesOfOpenBatches: the program itself says which alerts are suppressed.
 func TestAlertmanagerSilencesTheNodesOfOpenBatches(t *testing.T) {
 	url := realAlertmanager(t)
@@ -68,7 +60,7 @@ func TestAlertmanagerSilencesTheNodesOfOpenBatches(t *testing.T) {
 	}
 	body, err := json.Marshal(alerts)
 	w.must(err)
-	w.eventually("Alertmanager takes alerts", func() bool {
+	wait.Until(w.t, "Alertmanager takes alerts", func() bool {
 		response, err := http.Post(url+"/api/v2/alerts", "application/json", bytes.NewReader(body))
 		if err != nil {
 			return false
@@ -114,16 +106,16 @@ func TestAlertmanagerSilencesTheNodesOfOpenBatches(t *testing.T) {
 	w.lead()
 	w.start("r")
 	w.openBatch("db.1", "db-2")
-	w.eventually("the nodes of the batch are silenced", suppressed("db-2", "db.1"))
+	wait.Until(w.t, "the nodes of the batch are silenced", suppressed("db-2", "db.1"))
 	w.kill()
 	w.openBatch() // it ends while nobody leads
 	w.lead()
 	t.Cleanup(w.kill)
 	w.claim()
-	w.eventually("the next leader ends the silence", lasting(0))
+	wait.Until(w.t, "the next leader ends the silence", lasting(0))
 	w.openBatch("db-3")
-	w.eventually("the node of the next batch is silenced", lasting(1))
+	wait.Until(w.t, "the node of the next batch is silenced", lasting(1))
 	w.openBatch()
-	w.eventually("its silence ends soon", lasting(0))
-	w.eventually("nothing is left to be done", func() bool { return w.delivery("r", "alerts") == nil })
+	wait.Until(w.t, "its silence ends soon", lasting(0))
+	wait.Until(w.t, "nothing is left to be done", func() bool { return w.delivery("r", "alerts") == nil })
 }

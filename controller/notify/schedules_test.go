@@ -61,7 +61,7 @@ func TestHooksAreToldOfASeriesOfSkippedStartsOnceAndPagersOfItsEnd(t *testing.T)
 		event := w.bodies("bus")[0]
 		if event["type"] != "io.replicante.schedule.not_started" || event["subject"] != "clusters/orders/schedules/nightly" ||
 			event["id"] != "schedule-nightly-20000101T000100Z" || !strings.Contains(fmt.Sprint(event["data"]), "code:running") {
-			t.Errorf("%v", event)
+			t.Errorf("want the event schedule.not_started, with its subject, id and reason; got %v", event)
 		}
 	})
 }

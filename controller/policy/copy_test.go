@@ -7,50 +7,56 @@ import (
 
 // copied is v with nothing shared: a plan changes its records in place. It is what clone returns, in a fraction of the time.
 func copied[T any](v T) T {
-	return copyValue(reflect.ValueOf(&v).Elem()).Interface().(T)
+	unshare(reflect.ValueOf(&v).Elem())
+	return v
 }
 
 var timeType = reflect.TypeFor[time.Time]()
 
-func copyValue(v reflect.Value) reflect.Value {
-	out := reflect.New(v.Type()).Elem()
+// unshare replaces what v refers to by copies.
+func unshare(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
-			out.Set(reflect.New(v.Type().Elem()))
-			out.Elem().Set(copyValue(v.Elem()))
+			own := reflect.New(v.Type().Elem())
+			own.Elem().Set(v.Elem())
+			unshare(own.Elem())
+			v.Set(own)
 		}
 	case reflect.Interface:
-		if !v.IsNil() {
-			out.Set(copyValue(v.Elem()))
+		switch v.Elem().Kind() {
+		case reflect.Pointer, reflect.Slice, reflect.Map, reflect.Struct:
+			own := reflect.New(v.Elem().Type()).Elem()
+			own.Set(v.Elem())
+			unshare(own)
+			v.Set(own)
 		}
 	case reflect.Slice:
 		if !v.IsNil() {
-			out.Set(reflect.MakeSlice(v.Type(), v.Len(), v.Len()))
-			for i := range v.Len() {
-				out.Index(i).Set(copyValue(v.Index(i)))
+			own := reflect.MakeSlice(v.Type(), v.Len(), v.Len())
+			reflect.Copy(own, v)
+			for i := range own.Len() {
+				unshare(own.Index(i))
 			}
+			v.Set(own)
 		}
 	case reflect.Map:
 		if !v.IsNil() {
-			out.Set(reflect.MakeMapWithSize(v.Type(), v.Len()))
-			for key, value := range v.Seq2() {
-				out.SetMapIndex(key, copyValue(value))
+			own := reflect.MakeMapWithSize(v.Type(), v.Len())
+			key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
+			for entry := v.MapRange(); entry.Next(); {
+				key.SetIterKey(entry)
+				value.SetIterValue(entry)
+				unshare(value)
+				own.SetMapIndex(key, value)
 			}
+			v.Set(own)
 		}
 	case reflect.Struct:
-		out.Set(v)
-		if v.Type() == timeType {
-			return out
-		}
-		for i := range v.NumField() {
-			switch v.Field(i).Kind() {
-			case reflect.Pointer, reflect.Interface, reflect.Slice, reflect.Map, reflect.Struct:
-				out.Field(i).Set(copyValue(v.Field(i)))
+		if v.Type() != timeType {
+			for i := range v.NumField() {
+				unshare(v.Field(i))
 			}
 		}
-	default:
-		return v
 	}
-	return out
 }

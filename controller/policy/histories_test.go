@@ -1,42 +1,32 @@
 package policy_test
 
 import (
+	"errors"
 	"flag"
+	"os"
 	"runtime/debug"
 	"testing"
 
 	"pgregory.net/rapid"
 )
 
-// judged is how many histories all tests have judged.
-var judged int
-
-// judge has a world judge random histories: the same few by every go test, which so never fails by chance, and others each time where -rapid.checks
-// says how many, as make soak does.
-func judge(t *testing.T, history func(*rapid.T)) {
+// TestMain makes every go test judge the same few histories, so that it never fails by chance. If -rapid.checks says how many, as make soak
+// does, they are others each time.
+func TestMain(m *testing.M) {
+	flag.Parse()
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "rapid.checks" })
 	if !given {
-		defer setFlag(t, "rapid.checks", "300")()
-		defer setFlag(t, "rapid.seed", "1")()
-	}
-	defer debug.SetGCPercent(debug.SetGCPercent(400)) // a history leaves much behind and keeps little
-	rapid.Check(t, func(t *rapid.T) {
-		history(t)
-		judged++
-	})
-	t.Logf("%d histories judged so far", judged)
-}
-
-// setFlag sets a flag. What it returns sets it back.
-func setFlag(t *testing.T, name, value string) func() {
-	f := flag.Lookup(name)
-	before := f.Value.String()
-	set := func(value string) {
-		if err := f.Value.Set(value); err != nil {
-			t.Fatal(err)
+		if err := errors.Join(flag.Set("rapid.checks", "300"), flag.Set("rapid.seed", "1")); err != nil {
+			panic(err)
 		}
 	}
-	set(value)
-	return func() { set(before) }
+	debug.SetGCPercent(400) // a history leaves much behind and keeps little
+	os.Exit(m.Run())
+}
+
+// judge has a world judge random histories.
+func judge(t *testing.T, history func(*rapid.T)) {
+	t.Parallel()
+	rapid.Check(t, history)
 }

@@ -146,7 +146,7 @@ func TestMaintenanceThatEndedDuringAPauseBecomesTheRunsOwn(t *testing.T) {
 	w.apply(command(record.VerbResume))
 	w.does("enter a b exit -")
 	if w.ended(record.RunDone); w.run.Maintenance.AlreadyOn {
-		t.Errorf("%+v", w.run.Maintenance)
+		t.Errorf("want maintenance to be the run's own; got %+v", w.run.Maintenance)
 	}
 }
 
@@ -261,7 +261,7 @@ func TestARunThatCannotExitSaysSo(t *testing.T) {
 		w.pass(time.Hour)
 		w.fails("exit")
 		if w.ended(record.RunFailed); w.run.Error.Code != record.CodeMaintenanceLeftOn || !w.had(record.EventMaintenanceLeftOn) {
-			t.Errorf("%+v\n%s", w.run.Error, w.story())
+			t.Errorf("want maintenance_left_on as error and event; got %+v\n%s", w.run.Error, w.story())
 		}
 		w.retry()
 		w.admit()
@@ -294,7 +294,7 @@ func TestAnEnterThatFailsIsUndone(t *testing.T) {
 	w.fails("exit") // it was not on
 	w.does("-")
 	if w.want("node-1", record.NodeNotReached); w.run.Error.Code != record.CodeMaintenanceFailed || w.had(record.EventMaintenanceStuck) {
-		t.Errorf("%+v\n%s", w.run.Error, w.story())
+		t.Errorf("want maintenance_failed, and no stuck exit; got %+v\n%s", w.run.Error, w.story())
 	}
 }
 

@@ -242,10 +242,10 @@ func TestAPickThatFailsIsReplacedAndTheOthersAreLeftToLaterStages(t *testing.T) 
 	w.observe()
 	w.end("node-2", record.ActionDone, "")
 	if st := w.run.Stages[0]; st.State != record.StageDone || st.Total != 2 || st.Counts[record.NodeDone] != 1 || st.Counts[record.NodeFailed] != 1 || st.Batches != 2 {
-		t.Errorf("%+v", st)
+		t.Errorf("want the stage DONE in two batches, with one node DONE and one FAILED; got %+v", st)
 	}
 	if n := w.nodes["node-4"]; len(n.Stages) != 0 || len(n.Actions) != 0 || n.State != record.NodePending {
-		t.Errorf("%+v", n)
+		t.Errorf("want node-4 untouched; got %+v", n)
 	}
 	w.work()
 	w.ended(record.RunFailed)
@@ -253,7 +253,7 @@ func TestAPickThatFailsIsReplacedAndTheOthersAreLeftToLaterStages(t *testing.T) 
 		w.want(name, state)
 	}
 	if e := w.nodes["node-3"].Stages[1]; e.Name != "report" || e.State != record.NodeStageNotReached || e.Cause.Code != record.CauseFailedBefore {
-		t.Errorf("%+v", e)
+		t.Errorf("want report not reached because of the earlier failure; got %+v", e)
 	}
 	w.retry()
 	w.admit()
@@ -353,7 +353,7 @@ func TestGroupsSideBySidePickNoMoreThanTheStage(t *testing.T) {
 	w.work()
 	w.ended(record.RunDone)
 	if w.run.Counts[record.NodeSkipped] != 3 {
-		t.Errorf("%v", w.run.Counts)
+		t.Errorf("want three SKIPPED nodes; got %v", w.run.Counts)
 	}
 }
 
@@ -421,7 +421,7 @@ func TestANodeThatAPickLeftOutSaysSoWhateverStagesFollow(t *testing.T) {
 			}
 		}
 		if w.run.Counts[record.NodeSkipped] < 2 { // the last stage may be for the node that was picked, or for another
-			t.Errorf("%v", w.run.Counts)
+			t.Errorf("want at least two SKIPPED nodes; got %v", w.run.Counts)
 		}
 	}
 }

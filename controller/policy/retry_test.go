@@ -137,7 +137,7 @@ func TestWhatCouldNotBeRolledBackIsNotDoneAgainByARetry(t *testing.T) {
 	w.work()
 	w.ended(record.RunDone)
 	if n := w.nodes["node-1"]; len(n.Actions) != 2 {
-		t.Errorf("%+v", n.Actions)
+		t.Errorf("want two actions; got %+v", n.Actions)
 	}
 }
 
@@ -265,7 +265,7 @@ func TestANodeThatFailedStaysSoWhereItsRetryDoesNotComeToIt(t *testing.T) {
 			w.apply(command(record.VerbCancel))
 			w.want("node-2", record.NodeFailed)
 			if err := w.nodes["node-2"].Error; err == nil || err.Code != "exit" {
-				t.Errorf("%+v", err)
+				t.Errorf("want the error exit; got %+v", err)
 			}
 			w.retry()
 			end(w)

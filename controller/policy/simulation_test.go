@@ -216,7 +216,7 @@ func TestAPlanSaysWhatIsKnownAtRunTime(t *testing.T) {
 		t.Errorf("the order of c is known at run time: %+v", c)
 	}
 	if plan.Error != nil {
-		t.Errorf("%+v", plan.Error)
+		t.Errorf("want no error; got %+v", plan.Error)
 	}
 }
 
@@ -387,9 +387,9 @@ func TestAPlanSaysWhichRolesItsNodesHaveNow(t *testing.T) {
 		roles = append(roles, b.Nodes[0].Node+" "+b.Nodes[0].Role)
 	}
 	if !slices.Equal(roles, []string{"node-2 SECONDARY", "node-1 PRIMARY"}) {
-		t.Errorf("%q", roles)
+		t.Errorf("want node-2 as SECONDARY, then node-1 as PRIMARY; got %q", roles)
 	}
 	if len(plan.Undecided) != 1 || plan.Undecided[0].Error.Code != record.CodeFactsAbsent || plan.Undecided[0].Error.Data["waited"] != nil {
-		t.Errorf("%+v", plan.Undecided) // a plan has waited for nothing
+		t.Errorf("want one node undecided for absent facts, without a wait; got %+v", plan.Undecided) // a plan has waited for nothing
 	}
 }

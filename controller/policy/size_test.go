@@ -143,7 +143,7 @@ func TestANodeWhoseRecordTheStoreRefusesFails(t *testing.T) {
 		w.crash()
 		w.want("node-1", record.NodeFailed)
 		if len(w.nodes["node-1"].Actions) > 0 || w.nodes["node-1"].Error.Code != record.CodeNotStorable {
-			t.Errorf("%+v", w.nodes["node-1"])
+			t.Errorf("want not_storable and no action; got %+v", w.nodes["node-1"])
 		}
 	})
 }

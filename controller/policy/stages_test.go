@@ -69,6 +69,6 @@ func TestANodeThatAppearsDuringTheCleanupIsSaidToHaveComeTooLate(t *testing.T) {
 	w.want("node-2", record.NodeSkipped)
 	history := w.nodes["node-2"].History
 	if cause := history[len(history)-1].Cause; cause.Code != record.CauseJoined || cause.Data["policy"] != "cleanup" {
-		t.Errorf("%+v", cause)
+		t.Errorf("want a node that joined during the cleanup; got %+v", cause)
 	}
 }

@@ -73,7 +73,7 @@ func TestAnEventTellsWhichNodesStart(t *testing.T) {
 			continue
 		}
 		if e.Data["state"] != string(record.NodeRunning) {
-			t.Fatalf("%+v", e)
+			t.Fatalf("want the state RUNNING; got %+v", e)
 		}
 		events++
 		for _, name := range e.Data["nodes"].([]any) {

@@ -118,7 +118,7 @@ func (s *story) input(words []string) {
 	case "pass":
 		d, err := time.ParseDuration(args[0])
 		if err != nil {
-			s.t.Fatalf("%v", err)
+			s.t.Fatalf("want a duration; got %v", err)
 		}
 		s.pass(d)
 	case "node": // reports something else from now on

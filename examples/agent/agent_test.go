@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 // Package agent_test follows docs/reference/agent-protocol.md as a reader would: it runs the commands of the page.
 package agent_test
@@ -16,6 +16,7 @@ import (
 
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // patience bounds everything that the test waits for.
@@ -31,6 +32,8 @@ type reader struct {
 	finish string // a file that ends all backups once it exists
 }
 
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
+
 func TestThePageAboutAgentsIsTrue(t *testing.T) {
 	testenv.Program(t, "etcd", "etcdctl")
 	t.Chdir("../..")
@@ -42,11 +45,11 @@ func TestThePageAboutAgentsIsTrue(t *testing.T) {
 
 	plane := blocks[0][len(blocks[0])-1] // after make build
 	r.start("plane", plane)
-	r.await("the control plane", "ready at", func() string { return r.log("plane") })
+	wait.ForText(r.t, "ready at", func() string { return r.log("plane") })
 	r.run(blocks[1][0])
 	r.agent = blocks[1][1]
 	agent := r.start("agent", r.agent)
-	r.await("the node", "HEALTHY", func() string { return r.output(blocks[2][0]) })
+	wait.ForText(r.t, "HEALTHY", func() string { return r.output(blocks[2][0]) })
 
 	ran := 0
 	for _, command := range blocks[2] {
@@ -55,9 +58,9 @@ func TestThePageAboutAgentsIsTrue(t *testing.T) {
 		case strings.Contains(command, "start agent-upgrade"):
 			r.contains(output, `step upgrade failed: exit code 3: "no such version"`)
 		case strings.Contains(command, "start agent-backup"):
-			r.await("the backup to begin", "begun", func() string { return r.read(r.begun) })
+			wait.ForText(r.t, "begun", func() string { return r.read(r.begun) })
 		case strings.Contains(command, "run get last"):
-			r.await("the run to say why it waits", "cannot stop actions", func() string { return r.output(command) })
+			wait.ForText(r.t, "cannot stop actions", func() string { return r.output(command) })
 		default:
 			continue
 		}
@@ -68,7 +71,7 @@ func TestThePageAboutAgentsIsTrue(t *testing.T) {
 	}
 	r.release()
 	last := r.adapt.Replace("bin/replictl run get last")
-	r.await("the action of the cancelled run to end", "done", func() string { // DONE, or later than the run waited for it
+	wait.ForText(r.t, "done", func() string { // DONE, or later than the run waited for it
 		return strings.ToLower(r.output(r.adapt.Replace("bin/replictl run nodes last")))
 	})
 
@@ -78,24 +81,23 @@ func TestThePageAboutAgentsIsTrue(t *testing.T) {
 	}
 	before := strings.Count(r.read(r.begun), "begun")
 	r.run(r.adapt.Replace("bin/replictl run start agent-backup --cluster orders"))
-	r.await("another backup to begin", strings.Repeat("begun\n", before+1), func() string { return r.read(r.begun) })
+	wait.ForText(r.t, strings.Repeat("begun\n", before+1), func() string { return r.read(r.begun) })
 	agent.Kill()
 	agent = r.start("agent", r.agent)
-	r.await("the end of a run whose agent was killed", "step backup has an unknown end", func() string { return r.output(last) })
+	wait.ForText(r.t, "step backup has an unknown end", func() string { return r.output(last) })
 	r.release()
 	if now := strings.Count(r.read(r.begun), "begun"); now != before+1 {
 		t.Errorf("a backup began %d times", now-before)
 	}
 
 	agent.Kill()
-	r.await("the node to be gone with its lease", "gone since", func() string { return r.output(blocks[2][0]) })
+	wait.ForText(r.t, "gone since", func() string { return r.output(blocks[2][0]) })
 }
 
 func newReader(t *testing.T) *reader {
 	dir := t.TempDir()
 	t.Setenv("RCTL_CONFIG", filepath.Join(dir, "contexts.yaml"))
-	bin := t.TempDir()
-	testenv.Build(t, bin, "replicore", "replictl")
+	bin := testenv.Programs(t)
 	r := &reader{t: t, dir: dir, begun: filepath.Join(dir, "begun"), finish: filepath.Join(dir, "finish")}
 	// The backup takes as long as the test needs, whatever that is on this machine.
 	program := r.read("examples/agent/agent.py")
@@ -171,17 +173,6 @@ func (r *reader) contains(text, part string) {
 	if !strings.Contains(text, part) {
 		r.t.Errorf("%q is not in:\n%s", part, text)
 	}
-}
-
-func (r *reader) await(what, part string, look func() string) {
-	r.t.Helper()
-	text := ""
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		if text = look(); strings.Contains(text, part) {
-			return
-		}
-	}
-	r.t.Fatalf("waited %s for %s: %q is not in:\n%s", patience, what, part, text)
 }
 
 // release lets the backups that are running end.

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 // Package backup_test follows the example as a user would, while clients write and the control plane is killed.
 package backup_test
@@ -23,6 +23,8 @@ import (
 )
 
 const playbook = "postgresql-backup"
+
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
 func TestEachRunMakesOneBackupFromTheLeastLaggingReplica(t *testing.T) {
 	x := start(t)
@@ -122,11 +124,11 @@ func (x installation) delay(server string) {
 	if err != nil {
 		x.T.Fatal(err)
 	}
-	if _, err := x.Plane.Apply(x.T.Context(), []client.File{{Name: "backup.yaml", Data: file}}); err != nil {
+	if _, err := x.Client.Apply(x.T.Context(), []client.File{{Name: "backup.yaml", Data: file}}); err != nil {
 		x.T.Fatal(err)
 	}
 	x.Await(server+" to lag", func() error {
-		plan, err := x.Plane.Plan(x.T.Context(), record.RunRequest{Playbook: playbook, Cluster: "backup"})
+		plan, err := x.Client.Plan(x.T.Context(), record.RunRequest{Playbook: playbook, Cluster: "backup"})
 		if err != nil {
 			return err
 		}
@@ -145,7 +147,7 @@ func (x installation) schedule() {
 		x.T.Fatal(err)
 	}
 	every := strings.Replace(string(data), `"0 2 * * *"`, `"* * * * *"`, 1)
-	if _, err := x.Plane.Apply(x.T.Context(), []client.File{{Name: "nightly.yaml", Data: []byte(every)}}); err != nil {
+	if _, err := x.Client.Apply(x.T.Context(), []client.File{{Name: "nightly.yaml", Data: []byte(every)}}); err != nil {
 		x.T.Fatal(err)
 	}
 }
@@ -154,14 +156,14 @@ func (x installation) schedule() {
 func (x installation) followSchedule() {
 	x.T.Helper()
 	x.Await("the schedule to start a run", func() error {
-		schedule, err := x.Plane.Schedule(x.T.Context(), "nightly-backup")
+		schedule, err := x.Client.Schedule(x.T.Context(), "nightly-backup")
 		if err == nil && schedule.LastRunID == "" {
 			err = fmt.Errorf("it has started none: %+v", schedule.Results)
 		}
 		x.Follow(schedule.LastRunID)
 		return err
 	})
-	if _, err := x.Plane.Suspend(x.T.Context(), "nightly-backup", true); err != nil {
+	if _, err := x.Client.Suspend(x.T.Context(), "nightly-backup", true); err != nil {
 		x.T.Fatal(err)
 	}
 }

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 // Package campaign_test follows the example as a user would, while a client writes to each cluster.
 package campaign_test
@@ -18,10 +18,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/api/client"
-	"github.com/replicante-io/playbooks/internal/dev"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/example"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
@@ -29,6 +28,8 @@ const (
 	clusters = 10
 	patience = 4 * time.Minute
 )
+
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
 func TestTenClustersAreUpgradedAndNoAcknowledgedWriteIsLost(t *testing.T) {
 	x := startExample(t)
@@ -48,22 +49,22 @@ func TestTenClustersAreUpgradedAndNoAcknowledgedWriteIsLost(t *testing.T) {
 	awaitWrites := func() {
 		for i := range writers {
 			from := writers[i].acknowledged.Load()
-			x.await("a further write", func() bool { return writers[i].acknowledged.Load() > from })
+			x.Patience.Until(t, "a further write", func() bool { return writers[i].acknowledged.Load() > from })
 		}
 	}
 	awaitWrites()
 
-	run, err := x.plane.Start(t.Context(), record.RunRequest{
+	run, err := x.Client.Start(t.Context(), record.RunRequest{
 		Playbook: "upgrade-redis", Cluster: record.AllClusters, Params: record.Document{"version": info(t, x.ports[0])["redis_version"]},
 	})
 	must(t, err)
-	x.await("the end of the campaign", func() bool {
-		run, err = x.plane.Run(t.Context(), run.ID)
+	x.Patience.Until(t, "the end of the campaign", func() bool {
+		run, err = x.Client.Run(t.Context(), run.ID)
 		must(t, err)
 		return run.State.Final()
 	})
 	if run.State != record.RunDone || run.Counts[record.NodeDone] != clusters || run.Stages[0].Total != 3 {
-		nodes, _ := x.plane.RunNodes(t.Context(), run.ID, []string{string(record.NodeFailed)}, 0)
+		nodes, _ := x.Client.RunNodes(t.Context(), run.ID, []string{string(record.NodeFailed)}, 0)
 		for _, n := range nodes {
 			t.Logf("%s: %+v", n.Node, n.Error)
 		}
@@ -79,7 +80,7 @@ func TestTenClustersAreUpgradedAndNoAcknowledgedWriteIsLost(t *testing.T) {
 			t.Errorf("the primary on port %d has not handed over to its replica", w.ports[0])
 		}
 		written, _ := strconv.Atoi(info(t, w.ports[1])["master_repl_offset"])
-		x.await("the replica to catch up", func() bool {
+		x.Patience.Until(t, "the replica to catch up", func() bool {
 			copied, _ := strconv.Atoi(info(t, w.ports[0])["slave_repl_offset"])
 			return copied >= written
 		})
@@ -90,7 +91,7 @@ func TestTenClustersAreUpgradedAndNoAcknowledgedWriteIsLost(t *testing.T) {
 			w.check(t, port)
 		}
 	}
-	histories, _ := filepath.Glob(filepath.Join(x.dir, "redis-*/history"))
+	histories, _ := filepath.Glob(filepath.Join(x.Dir, "redis-*/history"))
 	for _, name := range histories {
 		text, err := os.ReadFile(name)
 		must(t, err)
@@ -164,91 +165,24 @@ func info(t *testing.T, port int) map[string]string {
 	return fields
 }
 
-// example is the example with its control plane.
-type example struct {
-	t     *testing.T
-	dir   string
-	env   []string // of the scripts
-	ports []int    // of Redis: the first primary, its replica, the second primary, and so on
-	plane *client.Client
+// redises is the example with its control plane.
+type redises struct {
+	*example.Example
+	ports []int // of Redis: the first primary, its replica, the second primary, and so on
 }
 
 // startExample does what the README says, up to the start of the campaign.
-func startExample(t *testing.T) *example {
+func startExample(t *testing.T) *redises {
 	testenv.Redis(t)
-	x := &example{t: t, dir: t.TempDir()}
-	bin := filepath.Join(x.dir, "bin")
-	testenv.Build(t, bin, "replicore", "repliagent")
-	var redis, agents []string
+	x := &redises{}
+	var ports []string
 	for i := range 2 * clusters {
 		x.ports = append(x.ports, testenv.FreePort(t))
-		redis, agents = append(redis, strconv.Itoa(x.ports[i])), append(agents, strconv.Itoa(testenv.FreePort(t)))
+		ports = append(ports, strconv.Itoa(x.ports[i]))
 	}
-	api, etcd := fmt.Sprintf("127.0.0.1:%d", testenv.FreePort(t)), fmt.Sprintf("127.0.0.1:%d", testenv.FreePort(t))
-	t.Setenv("RCTL_CONFIG", filepath.Join(x.dir, "contexts.yaml"))
-	x.env = append(os.Environ(), "BIN="+bin, "DIR="+x.dir, "ETCD=http://"+etcd, "REDIS_PORTS="+strings.Join(redis, " "), "AGENT_PORTS="+strings.Join(agents, " "))
-	data, log := filepath.Join(x.dir, "plane"), filepath.Join(x.dir, "plane.log")
-	testenv.NewProgram(t, log, filepath.Join(bin, "replicore"), "dev", "--agents", "0", "--data", data, "--log-level", "info", "--listen", api, "--etcd-listen", etcd)
-	t.Cleanup(func() {
-		if text, _ := os.ReadFile(log); t.Failed() {
-			t.Logf("the control plane:\n%s", text[max(0, len(text)-10_000):])
-		}
-	})
-	x.await("a leader", func() bool {
-		access, err := dev.AccessTo(data, "https://"+api)
-		if err == nil {
-			x.plane, err = access.Client()
-		}
-		if err == nil {
-			_, err = x.plane.Leader(t.Context())
-		}
-		return err == nil
-	})
-	x.script("setup.sh")
-	t.Cleanup(func() { x.script("stop.sh") })
-	x.script("start.sh")
-	var files []client.File
-	for _, name := range []string{"clusters.yaml", "upgrade.yaml", "campaign.yaml"} {
-		text, err := os.ReadFile(name)
-		must(t, err)
-		files = append(files, client.File{Name: name, Data: text})
-	}
-	_, err := x.plane.Apply(t.Context(), files)
-	must(t, err)
-	x.await("all agents", func() bool {
-		known, _ := x.plane.Clusters(t.Context())
-		present := 0
-		for _, c := range known {
-			present += c.Present
-		}
-		return present == len(x.ports)
-	})
+	x.Example = example.New(t, "", len(ports), "REDIS_PORTS="+strings.Join(ports, " "))
+	x.Do("apply", "-f", "clusters.yaml", "-f", "upgrade.yaml", "-f", "campaign.yaml")
 	return x
-}
-
-// script runs one of the example's scripts. What it starts keeps running.
-func (x *example) script(name string) {
-	x.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	out, err := os.CreateTemp(x.dir, name)
-	must(x.t, err)
-	defer out.Close()
-	command := exec.CommandContext(ctx, "./"+name)
-	command.Env, command.Stdout, command.Stderr = x.env, out, out
-	if err := command.Run(); err != nil {
-		output, _ := os.ReadFile(out.Name())
-		x.t.Fatalf("%s: %v\n%s", name, err, output)
-	}
-}
-
-func (x *example) await(what string, holds func() bool) {
-	x.t.Helper()
-	for deadline := time.Now().Add(patience); !holds(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			x.t.Fatalf("waited %s for %s", patience, what)
-		}
-	}
 }
 
 func must(t *testing.T, err error) {

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 // Package configchange_test follows the example as a user would, while clients write and the control plane is killed.
 package configchange_test
@@ -20,6 +20,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/example"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
+
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
 func TestABadValueIsRolledBackWhereverItWasAppliedAndLosesNoWrite(t *testing.T) {
 	testenv.Redis(t)

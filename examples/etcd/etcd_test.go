@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 // Package etcd_test follows the example as a user would, while clients write and the control plane is killed.
 package etcd_test
@@ -21,6 +21,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/example"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
+
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
 func TestARollingRestartLosesNoWriteAndRestartsTheLeaderLast(t *testing.T) {
 	x, urls := start(t)
@@ -49,7 +51,7 @@ func TestARollingRestartLosesNoWriteAndRestartsTheLeaderLast(t *testing.T) {
 }
 
 func TestAMemberThatLostItsDiskIsReplaced(t *testing.T) {
-	newer, err := filepath.Glob("/usr/local/lib/datastores/etcd-*/bin") // of tools/datastores
+	newer, err := filepath.Glob("/usr/local/lib/datastores/etcd-*/bin") // of tools/test-deps other-versions
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +92,7 @@ func start(t *testing.T) (installation, []string) {
 // primary is the member that leads.
 func (x installation) primary() string {
 	x.T.Helper()
-	nodes, err := x.Plane.Nodes(x.T.Context(), "etcd")
+	nodes, err := x.Client.Nodes(x.T.Context(), "etcd")
 	if err != nil {
 		x.T.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 package etcd_test
 
@@ -51,7 +51,7 @@ func TestTheDocumentedCommandsRepairAnEtcdThatIsFull(t *testing.T) {
 		}
 	}
 	if out, err := shell(string(repair[1]) + "etcdctl lease grant 10"); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("want the commands to succeed; got %v\n%s", err, out)
 	}
 	database, err := os.Stat(filepath.Join(dir, "data/member/snap/db"))
 	if err != nil {

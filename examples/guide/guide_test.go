@@ -1,9 +1,10 @@
-//go:build integration
+//go:build outside
 
 // Package guide_test follows docs/playbooks.md and docs/playbooks as a reader would: it types their commands, on the fake nodes.
 package guide_test
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/replicante-io/playbooks/tests/example"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // patience bounds everything that the test waits for.
@@ -33,6 +35,8 @@ type reader struct {
 	dir     string
 	prelude string // what is typed in each terminal
 }
+
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
 func TestTheCommandsOfTheGuideWork(t *testing.T) {
 	r := start(t)
@@ -54,8 +58,7 @@ func TestTheCommandsOfTheGuideWork(t *testing.T) {
 
 // start types the commands of the page about the fake nodes.
 func start(t *testing.T) *reader {
-	bin := t.TempDir()
-	testenv.Build(t, bin, "replicore", "repliagent", "replictl")
+	bin := testenv.Programs(t)
 	r := &reader{t: t, dir: t.TempDir()}
 	etcd := "127.0.0.1:" + example.Ports(t, 1)
 	t.Setenv("ETCD", "http://"+etcd)
@@ -77,15 +80,12 @@ func start(t *testing.T) *reader {
 		_ = agents.Process.Signal(syscall.SIGTERM) // the script stops its agents, and waits for them
 		_ = agents.Wait()
 	})
-	for deadline := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
-		out, _ := r.run(blocks[3][2])
-		if strings.Count(out, " HEALTHY") == 3 {
-			break
+	wait.For(t, "three healthy nodes", func() error {
+		if out, _ := r.run(blocks[3][2]); strings.Count(out, " HEALTHY") != 3 {
+			return errors.New(out)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("waited %s for three healthy nodes:\n%s", patience, out)
-		}
-	}
+		return nil
+	})
 	r.copyPlaybooks()
 	return r
 }

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 // Package mongodb_test follows the example as a user would, while clients write and the control plane is killed.
 package mongodb_test
@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -24,9 +25,11 @@ import (
 // pace leaves the machine time for the run: without it, the three servers take all there is.
 const pace = 50 * time.Millisecond
 
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
+
 func TestARollingRestartLosesNoWriteAndRestartsThePrimaryLast(t *testing.T) {
 	t.Setenv("MONGOD", testenv.Mongod(t))
-	testenv.Program(t, "mongo", "mongosh")
+	testenv.Program(t, "mongosh", "mongosh")
 	ports := example.Ports(t, 3)
 	x := example.New(t, "mongodb", 3, "PORTS="+ports)
 	members := make([]string, 3)

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 // Package postgresql_test follows the example as a user would, while clients write and the control plane is killed.
 package postgresql_test
@@ -17,6 +17,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/example"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
+
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
 func TestThePlaybooksLoseNoWriteWhileTheControlPlaneIsKilled(t *testing.T) {
 	x := start(t)

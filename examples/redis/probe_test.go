@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestTheProbeNamesTheShardsOfARedisCluster(t *testing.T) {
@@ -61,7 +61,7 @@ func (m member) awaitAnswer(t *testing.T, want string, command ...string) {
 // awaitFacts waits until the probe reports this status, role, and shards with the copies that they need.
 func (m member) awaitFacts(t *testing.T, want string) {
 	t.Helper()
-	probe := agent.CommandProbe([]string{"env", "REDIS_PORT=" + m.port, "../probes/redis-probe"}, patience, nil)
+	probe := agent.CommandProbe([]string{"env", "REDIS_PORT=" + m.port, "../probes/redis-probe"}, wait.Patience, nil)
 	awaitText(t, want, func() string {
 		info, err := probe(t.Context())
 		if err != nil {
@@ -77,11 +77,10 @@ func (m member) awaitFacts(t *testing.T, want string) {
 
 func awaitText(t *testing.T, want string, read func() string) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
-	for got := read(); got != want; got = read() {
-		if time.Now().After(deadline) {
-			t.Fatalf("got %q, want %q", got, want)
+	wait.For(t, want, func() error {
+		if got := read(); got != want {
+			return fmt.Errorf("got %q", got)
 		}
-		time.Sleep(50 * time.Millisecond)
-	}
+		return nil
+	})
 }

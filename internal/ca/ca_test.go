@@ -177,7 +177,7 @@ func TestFilesOfAnAuthorityAreNotReplacedByMistake(t *testing.T) {
 	}
 	loaded, err := ca.Load(filepath.Join(dir, "a.crt"), filepath.Join(dir, "a.key"))
 	if err != nil || !loaded.Root().Equal(root.Root()) || loaded.Installation() != "orders" {
-		t.Errorf("%v", err)
+		t.Errorf("want the first authority; got %v", err)
 	}
 	if err := root.Save(dir, "root.crt", "root.key", false); err != nil {
 		t.Fatal(err)

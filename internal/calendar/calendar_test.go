@@ -19,11 +19,11 @@ func parse(t require, cron, zone string) *calendar.Cron {
 	t.Helper()
 	location, err := calendar.ParseZone(zone)
 	if err != nil {
-		t.Fatalf("%s %v", zone, err)
+		t.Fatalf("want a known time zone; got %s %v", zone, err)
 	}
 	c, err := calendar.ParseCron(cron, location)
 	if err != nil {
-		t.Fatalf("%s %v", cron, err)
+		t.Fatalf("want a valid cron expression; got %s %v", cron, err)
 	}
 	return c
 }
@@ -37,7 +37,7 @@ func at(t require, text string) time.Time {
 	t.Helper()
 	parsed, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		t.Fatalf("%v", err)
+		t.Fatalf("want no error; got %v", err)
 	}
 	return parsed
 }

@@ -11,6 +11,7 @@ import (
 
 // TestARunNamesThePartOfACheckThatIsFalseAndTheNodesThatItIsFalseFor: the nodes of the batch are well.
 func TestARunNamesThePartOfACheckThatIsFalseAndTheNodesThatItIsFalseFor(t *testing.T) {
+	t.Parallel()
 	text := `apiVersion: replicante.io/v1
 kind: Playbook
 metadata: {name: checked}

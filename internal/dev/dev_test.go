@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -27,6 +28,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/store/sqlite"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // life runs a whole installation while do works with it.
@@ -107,6 +109,7 @@ func follow(t *testing.T, plane *client.Client, id string) record.Run {
 }
 
 func TestTheExamplesEndAsTheySay(t *testing.T) {
+	t.Parallel()
 	cases := []struct {
 		playbook string
 		params   map[string]any
@@ -140,6 +143,7 @@ func TestTheExamplesEndAsTheySay(t *testing.T) {
 }
 
 func TestNodesAreThoseOfTheDemo(t *testing.T) {
+	t.Parallel()
 	life(t, dev.Config{Agents: 4}, func(plane *client.Client) {
 		nodes, err := plane.Nodes(t.Context(), dev.Cluster)
 		if err != nil || len(nodes) != 4 {
@@ -158,6 +162,7 @@ func TestNodesAreThoseOfTheDemo(t *testing.T) {
 }
 
 func TestARunGoesOnInTheNextLife(t *testing.T) {
+	t.Parallel()
 	data := t.TempDir()
 	var id, url string
 	life(t, dev.Config{Agents: 3, Data: data}, func(plane *client.Client) {
@@ -192,6 +197,7 @@ func TestARunGoesOnInTheNextLife(t *testing.T) {
 }
 
 func TestOneDataDirectoryHasOneProcess(t *testing.T) {
+	t.Parallel()
 	data := t.TempDir()
 	life(t, dev.Config{Agents: 1, Data: data}, func(*client.Client) {
 		err := dev.Run(t.Context(), dev.Config{Data: data, Listen: "127.0.0.1:0", Log: hclog.NewNullLogger()})
@@ -202,6 +208,7 @@ func TestOneDataDirectoryHasOneProcess(t *testing.T) {
 }
 
 func TestAStoreThatItDidNotCreateIsRefused(t *testing.T) {
+	t.Parallel()
 	data := t.TempDir()
 	url := "sqlite://" + filepath.Join(data, "core.db") // where it would keep its own
 	s, err := sqlite.Open(t.Context(), sqlite.Config{Config: store.Config{URL: url}})
@@ -230,6 +237,7 @@ func TestAStoreThatItDidNotCreateIsRefused(t *testing.T) {
 }
 
 func TestOneStoreHasOneProcess(t *testing.T) {
+	t.Parallel()
 	url := testenv.MongoSet(t, 1).URL
 	for range 2 { // also in a later life, without what the first one kept
 		life(t, dev.Config{Agents: 1, Store: url}, func(plane *client.Client) {
@@ -249,6 +257,7 @@ func TestOneStoreHasOneProcess(t *testing.T) {
 }
 
 func TestItServesThisMachineAlone(t *testing.T) {
+	t.Parallel()
 	for _, listen := range []string{"0.0.0.0:0", ":0", "192.0.2.1:0", "nonsense"} {
 		if err := dev.Run(t.Context(), dev.Config{Listen: listen, Log: hclog.NewNullLogger()}); err == nil {
 			t.Errorf("it listens on %q", listen)
@@ -295,7 +304,7 @@ func guest(t *testing.T, address string, config agent.Config) (end func()) {
 // joined waits until cluster own has so many healthy nodes.
 func joined(t *testing.T, plane *client.Client, want int) {
 	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+	wait.For(t, "the agents join", func() error {
 		nodes, err := plane.Nodes(t.Context(), "own")
 		healthy := 0
 		for _, n := range nodes {
@@ -303,18 +312,17 @@ func joined(t *testing.T, plane *client.Client, want int) {
 				healthy++
 			}
 		}
-		if healthy == want {
-			return
+		if err == nil && healthy != want {
+			err = fmt.Errorf("%d are healthy, want %d: %+v", healthy, want, nodes)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("the agents did not join: %+v, %v", nodes, err)
-		}
-	}
+		return err
+	})
 }
 
 func etcdAddress(t *testing.T) string { return "127.0.0.1:" + strconv.Itoa(testenv.FreePort(t)) }
 
 func TestAnAgentOfItsOwnIsThereInEveryLife(t *testing.T) {
+	t.Parallel()
 	address := etcdAddress(t)
 	guest(t, address, agent.Config{NodeID: "guest"})
 	data := t.TempDir()

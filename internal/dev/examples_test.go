@@ -12,6 +12,7 @@ import (
 )
 
 func TestTheFirstStartStoresTheExamplesAndNoOther(t *testing.T) {
+	t.Parallel()
 	data := t.TempDir()
 	revisions := func(plane *client.Client) (found []int64) {
 		stored, err := plane.Playbooks(t.Context())
@@ -43,18 +44,20 @@ func TestTheFirstStartStoresTheExamplesAndNoOther(t *testing.T) {
 	})
 }
 
+// It does not run beside the other test of this directory: one installation runs only once on a machine.
 func TestADirectoryThatWasUsedGetsNoExamples(t *testing.T) {
 	data := unpack(t, "testdata/first-version.tar.gz")
 	life(t, dev.Config{Agents: 12, Data: data}, func(plane *client.Client) {
 		stored, err := plane.Playbooks(t.Context())
 		if err != nil || slices.ContainsFunc(stored, func(p record.Playbook) bool { return p.Name == "approved-stage" }) {
-			t.Errorf("%+v, %v", stored, err)
+			t.Errorf("want no examples; got %+v, %v", stored, err)
 		}
 	})
 }
 
 // TestACommandIsNamedAsInTheConfigurationAndKnowsItsRun runs a command of an agent by its short name.
 func TestACommandIsNamedAsInTheConfigurationAndKnowsItsRun(t *testing.T) {
+	t.Parallel()
 	address := etcdAddress(t)
 	guest(t, address, agent.Config{NodeID: "redis-1", Actions: map[string]agent.Command{
 		"restart-redis": shell(`echo "$REPLICANTE_ACTION_KIND $REPLICANTE_RUN_ID $REPLICANTE_STAGE $REPLICANTE_STEP"`)}})
@@ -65,7 +68,7 @@ func TestACommandIsNamedAsInTheConfigurationAndKnowsItsRun(t *testing.T) {
 			t.Fatal(err)
 		}
 		if run = follow(t, plane, run.ID); run.State != record.RunDone {
-			t.Fatalf("%s %+v", run.State, run.Error)
+			t.Fatalf("want the run DONE; got %s %+v", run.State, run.Error)
 		}
 		node, err := plane.RunNode(t.Context(), run.ID, "redis-1")
 		if want := "external.agent.replicante.io/restart-redis " + run.ID + " one restart\n"; err != nil || node.Actions[0].StdoutTail != want {

@@ -26,6 +26,7 @@ func startOwn(t *testing.T, plane *client.Client, name, stages string) (record.R
 }
 
 func TestAFailedActionIsNamedWithItsExitCodeAndItsLastLine(t *testing.T) {
+	t.Parallel()
 	address := etcdAddress(t)
 	guest(t, address, agent.Config{NodeID: "redis-3", Actions: map[string]agent.Command{
 		"restart": shell("echo tried; echo '{\"n\": 1}' > \"$REPLICANTE_OUTPUT\"; echo trying >&2; echo could not connect to 10.0.0.1 >&2; exit 3"),
@@ -44,7 +45,7 @@ func TestAFailedActionIsNamedWithItsExitCodeAndItsLastLine(t *testing.T) {
 		texts := map[string]string{"run": run.Error.Message}
 		nodes, err := plane.RunNodes(t.Context(), run.ID, nil, 0)
 		if err != nil || len(nodes) != 1 {
-			t.Fatalf("%+v, %v", nodes, err)
+			t.Fatalf("want one node; got %+v, %v", nodes, err)
 		}
 		texts["node"] = nodes[0].Error.Message
 		for i, a := range nodes[0].Actions {
@@ -73,7 +74,7 @@ func TestAFailedActionIsNamedWithItsExitCodeAndItsLastLine(t *testing.T) {
 			}
 		}
 		if len(texts) != 8 {
-			t.Errorf("%v", texts)
+			t.Errorf("want eight texts; got %v", texts)
 		}
 		for _, where := range []string{"run", "node", string(record.EventNodeState), string(record.EventRunFinished)} {
 			if !strings.Contains(texts[where], "step restart failed: "+why) {
@@ -84,6 +85,7 @@ func TestAFailedActionIsNamedWithItsExitCodeAndItsLastLine(t *testing.T) {
 }
 
 func TestAnUnknownActionIsRefusedBeforeTheRunStarts(t *testing.T) {
+	t.Parallel()
 	address := etcdAddress(t)
 	guest(t, address, agent.Config{NodeID: "redis-1", Actions: map[string]agent.Command{"restart": shell("true"), "promote": shell("true")}})
 	guest(t, address, agent.Config{NodeID: "redis-2", Actions: map[string]agent.Command{"restart": shell("true")}})

@@ -10,13 +10,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/dev"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // unpack writes the files of an archive into a directory of the test.
@@ -60,16 +60,18 @@ func unpack(t *testing.T, archive string) string {
 // TestADirectoryOfTheFirstVersionIsContinued opens what replicore dev of the first released version had kept when it was killed: runs in the
 // middle of everything, and ended ones.
 func TestADirectoryOfTheFirstVersionIsContinued(t *testing.T) {
+	t.Parallel()
 	data := unpack(t, filepath.Join("testdata", "first-version.tar.gz"))
 	life(t, dev.Config{Agents: 12, Data: data}, func(plane *client.Client) {
 		var runs []record.Run
 		converted := func(run record.Run) bool { return run.Stages[0].PassNumber > 0 }
-		for deadline := time.Now().Add(time.Minute); len(runs) != 12 || !converted(runs[11]); time.Sleep(20 * time.Millisecond) { // the replica serves before it leads
+		wait.Until(t, "the runs are converted", func() bool { // the replica serves before it leads
 			var err error
-			if runs, err = plane.Runs(t.Context(), client.RunFilter{}); err != nil || time.Now().After(deadline) {
-				t.Fatalf("%d runs, %v", len(runs), err)
+			if runs, err = plane.Runs(t.Context(), client.RunFilter{}); err != nil {
+				t.Fatal(err)
 			}
-		}
+			return len(runs) == 12 && converted(runs[11])
+		})
 		command := func(run record.Run, c record.Command) {
 			t.Helper()
 			if _, err := plane.Command(t.Context(), run.ID, c); err != nil {
@@ -125,6 +127,7 @@ func TestADirectoryOfTheFirstVersionIsContinued(t *testing.T) {
 }
 
 func TestAnotherStoreIsNotTakenForThatOfTheFirstVersion(t *testing.T) {
+	t.Parallel()
 	data := unpack(t, filepath.Join("testdata", "first-version.tar.gz"))
 	if err := os.Remove(filepath.Join(data, "agents", "port")); err != nil { // it is a directory of a replica, then
 		t.Fatal(err)

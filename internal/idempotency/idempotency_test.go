@@ -129,7 +129,7 @@ func TestARequestThatAnotherLeaderCarriedOutMeanwhileGetsThatAnswer(t *testing.T
 		return do(ctx, request)
 	}
 	if got, err := idempotency.Do(t.Context(), &keys, write); err != nil || got != "theirs" {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("want the other leader's answer; got %q, %v", got, err)
 	}
 }
 

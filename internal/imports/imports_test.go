@@ -74,9 +74,12 @@ var allowed = map[string][]string{
 
 	"web": {},
 
-	"tests/storetest":           {"record", "store"},
+	"tests/storetest":           {"record", "store", "tests/wait"},
 	"tests/apitest":             {"api", "election", "internal/idempotency", "internal/transport", "playbook", "record", "store", "tests/storetest"}, // for tests of its clients
-	"tests/testenv":             {"tests/robustness/cluster"},
+	"tests/testenv":             {"api/client", "internal/transport", "record", "tests/robustness/cluster", "tests/wait"},
+	"tests/example":             {"api/client", "record", "tests/testenv", "tests/wait"},
+	"tests/wait":                {},
+	"tests/lanes":               {},
 	"tests/etcdtest":            {},
 	"tests/transporttest":       {"internal/transport"},
 	"tests/keystest":            {"internal/keys"},

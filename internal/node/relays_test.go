@@ -75,7 +75,7 @@ func TestKeepaliveCanBeSetOnBothSidesOfARegistration(t *testing.T) {
 			defer func() { _ = replica.Close() }()
 			greeting := make([]byte, 5)
 			if _, err := io.ReadFull(conn, greeting); err != nil || string(greeting) != "hello" {
-				t.Errorf("%q, %v", greeting, err)
+				t.Errorf("want the greeting; got %q, %v", greeting, err)
 			}
 			if !leadsToTCP(conn) {
 				t.Errorf("the agent's connection, a %T, leads to no TCP connection", conn)

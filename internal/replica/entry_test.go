@@ -14,6 +14,7 @@ import (
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 const takesAll = `
@@ -86,7 +87,7 @@ func whatEnters(t *testing.T, i *installation, r *running) {
 	if _, err := r.plane.Apply(t.Context(), []client.File{{Name: "takes.yaml", Data: []byte(takesAll)}}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the node is known", func() bool {
+	wait.Until(t, "the node is known", func() bool {
 		known, err := r.plane.Nodes(t.Context(), "c")
 		return err == nil && len(known) == 1
 	})
@@ -94,7 +95,7 @@ func whatEnters(t *testing.T, i *installation, r *running) {
 	hostileKeys(t, i, r)
 	id := r.readsBack(goodValues)
 	for name, word := range map[string]string{"nul": "contains a NUL", "deep": "64 levels", "huge": "1e400", "raw": "not UTF-8", "twice": `"attributes.n" is given twice`} {
-		eventually(t, "agent-"+name+" is reported for what it answered to the health check: "+word, func() bool {
+		wait.Until(t, "agent-"+name+" is reported for what it answered to the health check: "+word, func() bool {
 			n, err := r.plane.Node(t.Context(), "c", "agent-"+name)
 			return err == nil && n.Status != record.StatusHealthy && strings.Contains(n.StatusReason, word)
 		})
@@ -124,9 +125,9 @@ func (r *running) readsBack(values string) (runID string) {
 	status, answer := r.send("POST", "/api/v1/runs", "application/json", []byte(`{"playbook":"takes","cluster":"c","params":{"m":`+values+`}}`))
 	var run record.Run
 	if err := json.Unmarshal(answer, &run); err != nil || status != http.StatusCreated {
-		r.t.Fatalf("%d %s, %v", status, answer, err)
+		r.t.Fatalf("want 201 with a run; got %d %s, %v", status, answer, err)
 	}
-	eventually(r.t, "the run ends", func() bool {
+	wait.Until(r.t, "the run ends", func() bool {
 		var err error
 		run, err = r.plane.Run(r.t.Context(), run.ID)
 		return err == nil && run.State.Final()
@@ -240,7 +241,7 @@ func otherNodesAgent(t *testing.T, i *installation, r *running, url string) {
 	if _, err := r.plane.Apply(t.Context(), []client.File{{Name: "dup.yaml", Data: []byte(text)}}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the node dup is known", func() bool {
+	wait.Until(t, "the node dup is known", func() bool {
 		known, err := r.plane.Nodes(t.Context(), "c")
 		return err == nil && len(known) == 2
 	})
@@ -248,13 +249,13 @@ func otherNodesAgent(t *testing.T, i *installation, r *running, url string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the run ends", func() bool {
+	wait.Until(t, "the run ends", func() bool {
 		run, err = r.plane.Run(t.Context(), run.ID)
 		return err == nil && run.State.Final()
 	})
 	n, err := r.plane.RunNode(t.Context(), run.ID, "dup")
 	if err != nil || n.State != record.NodeFailed || n.Error.Code != record.CodeUnreachable || !strings.Contains(n.Error.Message, "belongs to node a") {
-		t.Errorf("%s, %+v, %v", n.State, n.Error, err)
+		t.Errorf("want the node FAILED, since its agent belongs to node a; got %s, %+v, %v", n.State, n.Error, err)
 	}
 	if _, answer := get(t, url+"/api/unstable/actions/finished"); strings.Contains(answer, "test.success") {
 		t.Errorf("the agent of node a got %s", answer)
@@ -262,7 +263,7 @@ func otherNodesAgent(t *testing.T, i *installation, r *running, url string) {
 	if _, err := i.etcd.Delete(t.Context(), key); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "dup can be forgotten", func() bool { return r.plane.Forget(t.Context(), "c", "dup") == nil })
+	wait.Until(t, "dup can be forgotten", func() bool { return r.plane.Forget(t.Context(), "c", "dup") == nil })
 }
 
 // hostileKeys puts keys of nodes into etcd, beside that of the node a, and asks agents that answer badly.
@@ -291,7 +292,7 @@ func hostileKeys(t *testing.T, i *installation, r *running) {
 		}
 	}
 	var known map[string]record.Node
-	eventually(t, "all nodes are known", func() bool {
+	wait.Until(t, "all nodes are known", func() bool {
 		nodes, err := r.plane.Nodes(t.Context(), "c")
 		known = map[string]record.Node{}
 		for _, n := range nodes {
@@ -311,7 +312,7 @@ func hostileKeys(t *testing.T, i *installation, r *running) {
 		if _, err := i.etcd.Delete(t.Context(), i.prefix+"/clusters/c/nodes/"+name); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, name+" can be forgotten", func() bool { return r.plane.Forget(t.Context(), "c", name) == nil })
+		wait.Until(t, name+" can be forgotten", func() bool { return r.plane.Forget(t.Context(), "c", name) == nil })
 	}
 }
 
@@ -346,7 +347,7 @@ func hostilePayloads(t *testing.T, i *installation, r *running) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "all nodes are known", func() bool {
+	wait.Until(t, "all nodes are known", func() bool {
 		known, err := r.plane.Nodes(t.Context(), "hostile")
 		return err == nil && len(known) == len(ends)
 	})
@@ -360,7 +361,7 @@ func hostilePayloads(t *testing.T, i *installation, r *running) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the run ends", func() bool {
+		wait.Until(t, "the run ends", func() bool {
 			run, err = r.plane.Run(t.Context(), run.ID)
 			return err == nil && run.State.Final()
 		})

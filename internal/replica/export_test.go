@@ -16,7 +16,10 @@ func NewOn(config Config, s store.Store) *Replica {
 // StoreElsewhereAfter changes how long the store must have been unavailable before a leader asks the other replicas.
 func (r *Replica) StoreElsewhereAfter(after time.Duration) { r.storeElsewhereAfter = after }
 
-// KnowSchema changes which schema of the store the replica knows, and for how long the others have to know it before the store gets it.
-func (r *Replica) KnowSchema(schema int, settled time.Duration) {
-	r.schema, r.schemaSettled = schema, settled
+// KnowSchema changes which schema of the store the replica knows. A value on settled says that the others have known theirs long enough.
+func (r *Replica) KnowSchema(schema int, settled <-chan time.Time) {
+	r.schema, r.schemaSettled = schema, func() <-chan time.Time { return settled }
 }
+
+// Others is how many other replicas it knows.
+func (r *Replica) Others() int { return len(r.candidate.Others()) }

@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/etcdtest"
 	"github.com/replicante-io/playbooks/tests/storetest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 const slowBook = `
@@ -44,7 +45,7 @@ func falseAlarm(t *testing.T, i *installation) {
 	if _, err := second.plane.Apply(t.Context(), []client.File{{Name: "slow.yaml", Data: []byte(slowBook)}}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the node is known", func() bool {
+	wait.Until(t, "the node is known", func() bool {
 		known, err := second.plane.Nodes(t.Context(), "c")
 		return err == nil && len(known) == 1
 	})
@@ -53,12 +54,12 @@ func falseAlarm(t *testing.T, i *installation) {
 		t.Fatal(err)
 	}
 	var nodes []record.RunNode
-	eventually(t, "the action runs", func() bool {
+	wait.Until(t, "the action runs", func() bool {
 		nodes, err = second.plane.RunNodes(t.Context(), run.ID, nil, 0)
 		return err == nil && len(nodes) == 1 && len(nodes[0].Actions) == 1 && nodes[0].Actions[0].State == record.ActionRunning
 	})
 	front.stop()
-	eventually(t, "the run ends", func() bool {
+	wait.Until(t, "the run ends", func() bool {
 		run, err = second.plane.Run(t.Context(), run.ID)
 		return err == nil && run.State.Final()
 	})

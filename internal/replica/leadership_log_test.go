@@ -7,13 +7,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/replicante-io/playbooks/internal/replica"
 	"github.com/replicante-io/playbooks/tests/storetest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // lines keeps a JSON log's lines.
@@ -66,11 +66,10 @@ func (l *lines) leaderships(t *testing.T) []string {
 func (l *lines) want(t *testing.T, want ...string) {
 	t.Helper()
 	var got []string
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
-		if got = l.leaderships(t); len(got) >= len(want) {
-			break
-		}
-	}
+	wait.Until(t, "the log has "+strings.Join(want, ", "), func() bool {
+		got = l.leaderships(t)
+		return len(got) >= len(want)
+	})
 	if strings.Join(got, "\n") != strings.Join(want, "\n") {
 		t.Errorf("it logs\n\t%s\nnot\n\t%s", strings.Join(got, "\n\t"), strings.Join(want, "\n\t"))
 	}
@@ -107,7 +106,7 @@ func oneLineEach(t *testing.T, i *installation) {
 		"gained 3 after=core-2 after_term=2 open_runs=0", "lost 3 reason=later_term", "gained 12 after=core-2 after_term=3 open_runs=0")
 	if got := scrape(t, second); got["replicante_takeovers_total"] != 3 ||
 		got[`replicante_leaderships_lost_total{reason="key_lost"}`] != 1 || got[`replicante_leaderships_lost_total{reason="later_term"}`] != 1 {
-		t.Errorf("%v", got)
+		t.Errorf("want three takeovers, and one loss for each reason; got %v", got)
 	}
 }
 

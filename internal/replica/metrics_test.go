@@ -11,6 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/storetest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // scrape reads a replica's metrics, by name with labels.
@@ -52,10 +53,10 @@ func metricsCount(t *testing.T, i *installation) {
 	if run := ping(t, follower.plane, 2); run.State != record.RunDone {
 		t.Fatalf("the run ended %s", run.State)
 	}
-	eventually(t, "the nodes are counted as healthy", func() bool {
+	wait.Until(t, "the nodes are counted as healthy", func() bool {
 		return scrape(t, leader)[`replicante_nodes{cluster="c",status="HEALTHY"}`] == 2
 	})
-	eventually(t, "the run is in the metrics of its playbook", func() bool {
+	wait.Until(t, "the run is in the metrics of its playbook", func() bool {
 		return scrape(t, leader)[`replicante_playbook_last_runs{playbook="ping",state="DONE"}`] == 1
 	})
 	got := scrape(t, leader)

@@ -9,6 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/storetest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // canaryNodes is how many agents the canary has.
@@ -43,7 +44,7 @@ func planOfCanary(t *testing.T, i *installation) {
 	if _, err := follower.plane.Apply(t.Context(), []client.File{{Name: "canary.yaml", Data: []byte(canary)}}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the nodes are known", func() bool {
+	wait.Until(t, "the nodes are known", func() bool {
 		known, err := follower.plane.Nodes(t.Context(), "c")
 		return err == nil && len(known) == canaryNodes
 	})
@@ -77,7 +78,7 @@ func planOfCanary(t *testing.T, i *installation) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the run ends", func() bool {
+	wait.Until(t, "the run ends", func() bool {
 		run, err = follower.plane.Run(t.Context(), run.ID)
 		return err == nil && run.State.Final()
 	})

@@ -67,9 +67,9 @@ type Replica struct {
 	history  *leadershipLog
 	// storeElsewhereAfter is how long the store must have been unavailable before a leader asks the other replicas.
 	storeElsewhereAfter time.Duration
-	// schema is the latest schema of the store that this replica knows, schemaSettled for how long the others have to know it too.
+	// schema is the latest schema of the store that this replica knows, schemaSettled fires once the others have known it for long enough.
 	schema        int
-	schemaSettled time.Duration
+	schemaSettled func() <-chan time.Time
 
 	// Opened by start.
 	listener        net.Listener
@@ -107,7 +107,7 @@ func New(config Config) *Replica {
 	r := &Replica{
 		config: config, open: config.openStore,
 		log: config.Log.Named("replica"), instance: uuid.NewString(), storeElsewhereAfter: storeElsewhereAfter,
-		schema: new(store.Config).Schema(), schemaSettled: schemaSettled,
+		schema: new(store.Config).Schema(), schemaSettled: func() <-chan time.Time { return time.After(schemaSettled) },
 		raisedTerm: map[record.NodeKey]bool{}, readiness: readiness{token: make(chan struct{}, 1)},
 	}
 	r.metrics = newMetrics(r.storeUnavailable, r.stats, certificates{config.Credentials,

@@ -33,6 +33,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/etcdtest"
 	"github.com/replicante-io/playbooks/tests/storetest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestReplica(t *testing.T) {
@@ -155,13 +156,13 @@ func (r *running) stop() {
 
 func (r *running) ready() {
 	r.t.Helper()
-	eventually(r.t, "the replica is ready", func() bool { return len(r.NotReady(context.Background())) == 0 })
+	wait.Until(r.t, "the replica is ready", func() bool { return len(r.NotReady(context.Background())) == 0 })
 }
 
 // refused waits until the replica reports why it does not lead.
 func (r *running) refused(why string) {
 	r.t.Helper()
-	eventually(r.t, "the replica reports: "+why, func() bool {
+	wait.Until(r.t, "the replica reports: "+why, func() bool {
 		return strings.Contains(strings.Join(r.NotReady(context.Background()), "\n"), why)
 	})
 }
@@ -214,7 +215,7 @@ func apply(t *testing.T, plane *client.Client) {
 // ping runs the playbook on the one cluster and returns the finished run.
 func ping(t *testing.T, plane *client.Client, nodes int) record.Run {
 	t.Helper()
-	eventually(t, "the nodes are known", func() bool {
+	wait.Until(t, "the nodes are known", func() bool {
 		known, err := plane.Nodes(t.Context(), "c")
 		return err == nil && len(known) == nodes
 	})
@@ -222,20 +223,11 @@ func ping(t *testing.T, plane *client.Client, nodes int) record.Run {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the run ends", func() bool {
+	wait.Until(t, "the run ends", func() bool {
 		run, err = plane.Run(t.Context(), run.ID)
 		return err == nil && run.State.Final()
 	})
 	return run
-}
-
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("it did not happen: %s", what)
-		}
-	}
 }
 
 func endToEnd(t *testing.T, i *installation) {
@@ -327,7 +319,7 @@ func otherStoreFollows(t *testing.T, i *installation) {
 		c := i.config("core-2", url)
 		c.Log = logged.log()
 		r := i.start(c, nil)
-		eventually(t, "the log says that the store is another's", func() bool {
+		wait.Until(t, "the log says that the store is another's", func() bool {
 			return logged.contains(`"@level":"error"`) && logged.contains(replica.ErrOtherInstallation.Error())
 		})
 		r.refused(replica.ErrOtherInstallation.Error())
@@ -366,7 +358,7 @@ func takeOver(t *testing.T, i *installation) {
 	}
 
 	first.stop()
-	eventually(t, "the second leads", func() bool {
+	wait.Until(t, "the second leads", func() bool {
 		leader, err := second.plane.Leader(t.Context())
 		return err == nil && leader.Name == "core-2" && leader.Term == 2
 	})
@@ -593,7 +585,7 @@ func fileRemoved(t *testing.T, i *installation) {
 		t.Fatal(err)
 	}
 	r.refused(path + " was removed while it was in use")
-	eventually(t, "it does not lead", func() bool { return !leads(t, r) })
+	wait.Until(t, "it does not lead", func() bool { return !leads(t, r) })
 	if err := os.Rename(path+".away", path); err != nil {
 		t.Fatal(err)
 	}
@@ -647,7 +639,7 @@ func noEtcd(t *testing.T, i *installation) {
 			t.Errorf("it reports %q, without %q", body, part)
 		}
 	}
-	eventually(t, "the failures of etcd are counted", func() bool {
+	wait.Until(t, "the failures of etcd are counted", func() bool {
 		for name, value := range scrape(t, r) {
 			if strings.HasPrefix(name, `replicante_etcd_errors_total{call="LeaseGrant"`) && value > 0 {
 				return true

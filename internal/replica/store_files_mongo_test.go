@@ -19,6 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/transporttest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestCertificatesAndRootsForMongoDBAreReplacedWithoutARestart has the server and the replica go over to another authority. All connections
@@ -65,7 +66,7 @@ func TestCertificatesAndRootsForMongoDBAreReplacedWithoutARestart(t *testing.T) 
 	write(files.CAFile, both)
 	write(ofServer.CAFile, both)
 	changed := time.Now()
-	eventually(t, "the replica trusts the next root too", func() bool {
+	wait.Until(t, "the replica trusts the next root too", func() bool {
 		_, metrics := get(t, r.url+"/metrics")
 		return strings.Contains(metrics, "root of next")
 	})
@@ -78,7 +79,7 @@ func TestCertificatesAndRootsForMongoDBAreReplacedWithoutARestart(t *testing.T) 
 		c.NotBefore, c.NotAfter = time.Now().Add(-time.Minute), time.Now().Add(1e6*time.Second)
 	})
 	changed = time.Now()
-	eventually(t, "the replica has its next certificate, and trusts the next root only", func() bool {
+	wait.Until(t, "the replica has its next certificate, and trusts the next root only", func() bool {
 		_, metrics := get(t, r.url+"/metrics")
 		return !strings.Contains(metrics, "root of old") && strings.Contains(metrics, fmt.Sprintf("{certificate=%q} 999", files.CertFile))
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/etcdtest"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestRunsWaitForAMongoDBThatIsKilledOrHangs(t *testing.T) {
@@ -42,7 +43,7 @@ func TestRunsWaitForAMongoDBThatIsKilledOrHangs(t *testing.T) {
 			if _, err := both.Apply(t.Context(), []client.File{{Name: "two.yaml", Data: []byte(twoStages)}}); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "the node is known", func() bool {
+			wait.Until(t, "the node is known", func() bool {
 				known, err := both.Nodes(t.Context(), "c")
 				return err == nil && len(known) == 1
 			})
@@ -54,7 +55,7 @@ func TestRunsWaitForAMongoDBThatIsKilledOrHangs(t *testing.T) {
 			go func() {
 				ended <- both.Follow(t.Context(), run.ID, 0, func(record.Event) error { return nil })
 			}()
-			eventually(t, "its action runs", func() bool {
+			wait.Until(t, "its action runs", func() bool {
 				nodes, err := both.RunNodes(t.Context(), run.ID, nil, 0)
 				return err == nil && len(nodes) == 1 && len(nodes[0].Actions) == 1 && nodes[0].Actions[0].State == record.ActionRunning
 			})
@@ -62,7 +63,7 @@ func TestRunsWaitForAMongoDBThatIsKilledOrHangs(t *testing.T) {
 			c.away(t)
 			gone := time.Now()
 			var slowest time.Duration
-			eventually(t, "the leader reports it", func() bool {
+			wait.Until(t, "the leader reports it", func() bool {
 				asked := time.Now()
 				run, err := leader.plane.Run(t.Context(), run.ID)
 				slowest = max(slowest, time.Since(asked))

@@ -14,6 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/storetest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // removable is a store of several replicas that can be made unavailable to all of them.
@@ -62,7 +63,7 @@ func storeUnavailable(t *testing.T, i *installation) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the node is known", func() bool {
+	wait.Until(t, "the node is known", func() bool {
 		known, err := both.Nodes(t.Context(), "c")
 		return err == nil && len(known) == 1
 	})
@@ -78,7 +79,7 @@ func storeUnavailable(t *testing.T, i *installation) {
 			return nil
 		})
 	}()
-	eventually(t, "its action runs", func() bool {
+	wait.Until(t, "its action runs", func() bool {
 		nodes, err := both.RunNodes(t.Context(), run.ID, nil, 0)
 		return err == nil && len(nodes) == 1 && len(nodes[0].Actions) == 1 && nodes[0].Actions[0].State == record.ActionRunning
 	})
@@ -87,7 +88,7 @@ func storeUnavailable(t *testing.T, i *installation) {
 	}
 
 	s.gone.Store(true)
-	eventually(t, "the run reports that it waits for the store", func() bool {
+	wait.Until(t, "the run reports that it waits for the store", func() bool {
 		run, err := both.Run(t.Context(), run.ID)
 		return err == nil && run.State == record.RunRunning && strings.Contains(waitMessage(run), "the primary store has not answered since")
 	})
@@ -116,7 +117,7 @@ func storeUnavailable(t *testing.T, i *installation) {
 	if leads, err := both.Leader(t.Context()); err != nil || leads.Name != "core-1" || leads.Term != 1 {
 		t.Errorf("leader %+v, %v", leads, err)
 	}
-	eventually(t, "it is reported to followers of the run", func() bool { return strings.Contains(reported.get(), "the primary store") })
+	wait.Until(t, "it is reported to followers of the run", func() bool { return strings.Contains(reported.get(), "the primary store") })
 
 	s.gone.Store(false)
 	if err := <-watched; err != nil || last.Load() != record.EventRunFinished {
@@ -185,7 +186,7 @@ func storeElsewhere(t *testing.T, i *installation) {
 	if _, err := second.plane.Apply(t.Context(), []client.File{{Name: "two.yaml", Data: []byte(twoStages)}}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the node is known", func() bool {
+	wait.Until(t, "the node is known", func() bool {
 		known, err := second.plane.Nodes(t.Context(), "c")
 		return err == nil && len(known) == 1
 	})
@@ -194,7 +195,7 @@ func storeElsewhere(t *testing.T, i *installation) {
 		t.Fatal(err)
 	}
 	cut.Store(true)
-	eventually(t, "the run ends under the other replica", func() bool {
+	wait.Until(t, "the run ends under the other replica", func() bool {
 		run, err = second.plane.Run(t.Context(), run.ID)
 		return err == nil && run.State == record.RunDone && run.Term == 2
 	})

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // span is what a collector got: its attributes are texts.
@@ -101,7 +102,7 @@ func traces(t *testing.T, i *installation) {
 			t.Logf("spans: %+v", spans())
 		}
 	}()
-	eventually(t, "all spans have arrived", func() bool {
+	wait.Until(t, "all spans have arrived", func() bool {
 		return count("command", map[string]string{"run.id": run.ID}) == 1 && count("batch", map[string]string{"run.id": run.ID}) == 2 &&
 			count("attempt", map[string]string{"run.id": run.ID}) == 2
 	})

@@ -24,19 +24,16 @@ func (r *Replica) stepDownToUpgrade(ctx context.Context, schema int, stepDown co
 		return
 	}
 	for {
-		settled := time.NewTimer(r.schemaSettled)
 		select {
 		case <-r.candidate.Changed():
-		case <-settled.C:
+		case <-r.schemaSettled():
 			if r.commonSchema() > schema {
 				stepDown(errUpgrade)
 				return
 			}
 		case <-ctx.Done():
-			settled.Stop()
 			return
 		}
-		settled.Stop()
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/storetest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func laterSchema(t *testing.T, i *installation) {
@@ -25,25 +26,38 @@ func laterSchema(t *testing.T, i *installation) {
 		}
 		return term.Schema
 	}
-	const settled = 200 * time.Millisecond
+	settled := make(chan time.Time)
+	asked := func() bool {
+		select {
+		case settled <- time.Now():
+			return true
+		default:
+			return false
+		}
+	}
 	newer := func(r *replica.Replica) { r.KnowSchema(2, settled) }
 	older := func(r *replica.Replica) { r.KnowSchema(1, settled) }
 	first := i.start(i.config("core-1", ""), shared{memory}, newer)
-	second := i.start(i.config("core-2", ""), shared{memory}, older)
 	first.ready()
+	second := i.start(i.config("core-2", ""), shared{memory}, older)
 	second.ready()
 	apply(t, first.plane)
-	time.Sleep(2 * settled) // a leader that does not ask the others would have changed it
+	wait.Until(t, "the leader knows the older replica", func() bool { return first.Others() == 1 })
+	wait.Until(t, "the leader considers the later schema", asked)
+	wait.Until(t, "it has decided against it, and considers it again", asked)
 	run := ping(t, first.plane, 1)
-	if schema() != 1 || run.Reason != "" || run.State != record.RunDone {
+	if schema() != 1 || run.Term != 1 || run.Reason != "" || run.State != record.RunDone {
 		t.Errorf("beside an older replica the schema is %d, and the run %+v", schema(), run)
 	}
 
 	second.stop()
 	memory.FailNext("Upgrade", false)
 	second = i.start(i.config("core-2", ""), shared{memory}, newer)
-	eventually(t, "the store has the later schema", func() bool { return schema() == 2 })
-	eventually(t, "a replica leads in a later term", func() bool {
+	wait.Until(t, "the store has the later schema", func() bool {
+		asked()
+		return schema() == 2
+	})
+	wait.Until(t, "a replica leads in a later term", func() bool {
 		leader, err := second.plane.Leader(t.Context())
 		return err == nil && leader.Term > run.Term
 	})

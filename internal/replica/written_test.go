@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/etcdtest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // writtenBefore are the stores of earlier versions: see tests/robustness/upgrade/written_test.go.
@@ -91,7 +92,7 @@ func continues(t *testing.T, i *installation, c replica.Config) {
 	}
 	for _, id := range []string{approved.ID, queued.ID} {
 		var run record.Run
-		eventually(t, "the run ends", func() bool {
+		wait.Until(t, "the run ends", func() bool {
 			run, err = r.plane.Run(t.Context(), id)
 			return err == nil && run.State.Final()
 		})

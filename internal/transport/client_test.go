@@ -70,13 +70,13 @@ func TestAClientConnectsToItsAddress(t *testing.T) {
 	}
 	defer func() { _ = response.Body.Close() }()
 	if host, err := io.ReadAll(response.Body); err != nil || string(host) != "elsewhere.example:1" {
-		t.Errorf("%q, %v", host, err)
+		t.Errorf("want the host of the URL in the request; got %q, %v", host, err)
 	}
 }
 
 func TestReadAllIsBounded(t *testing.T) {
 	if content, err := transport.ReadAll(strings.NewReader("12345"), 5); err != nil || string(content) != "12345" {
-		t.Errorf("%q, %v", content, err)
+		t.Errorf("want all five bytes; got %q, %v", content, err)
 	}
 	if _, err := transport.ReadAll(strings.NewReader("123456"), 5); !errors.Is(err, transport.ErrTooLarge) {
 		t.Error(err)

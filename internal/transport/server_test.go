@@ -214,7 +214,7 @@ func TestAHeaderThatIsTooLargeIsRejected(t *testing.T) {
 		listener.work.Go(func() { _, _ = io.WriteString(conn, "GET / HTTP/1.1\r\nX: "+strings.Repeat("x", 80<<10)+"\r\n\r\n") })
 		response, err := http.ReadResponse(bufio.NewReader(conn), nil)
 		if err != nil || response.StatusCode != http.StatusRequestHeaderFieldsTooLarge {
-			t.Errorf("%+v, %v", response, err)
+			t.Errorf("want 431; got %+v, %v", response, err)
 		}
 	})
 }
@@ -278,7 +278,7 @@ func TestAnAnswerThatIsHeldAndAStreamOutliveTheTimeouts(t *testing.T) {
 					response := request(t, conn, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\n\r\nbody")
 					content, err := io.ReadAll(response.Body)
 					if err != nil || !strings.HasSuffix(string(content), "end") {
-						t.Fatalf("%q, %v", content, err)
+						t.Fatalf("want the answer to its end; got %q, %v", content, err)
 					}
 				}
 			})

@@ -18,6 +18,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/tests/transporttest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // whoCalls answers with the peer, and whether the connection has TLS and resumed a session.
@@ -170,12 +171,7 @@ func TestAConnectionEndsWhenTheCertificateOfItsServerExpires(t *testing.T) {
 	if !strings.Contains(got, "/controller/core-1") {
 		t.Fatal(got)
 	}
-	for begun := time.Now(); !strings.Contains(got, "the server's certificate expired at"); time.Sleep(50 * time.Millisecond) {
-		if time.Since(begun) > 30*time.Second {
-			t.Fatalf("it is still trusted: %q", got)
-		}
-		got = ask(ctx, client, "https://"+address)
-	}
+	wait.ForText(t, "the server's certificate expired at", func() string { return ask(ctx, client, "https://"+address) })
 }
 
 func TestAServerKnowsItsClientsByTheirCertificates(t *testing.T) {

@@ -48,14 +48,14 @@ func TestAnUpgradedConnectionOutlivesItsRequestAndEndsWithTheServer(t *testing.T
 	buffered := bufio.NewReader(conn)
 	response, err := http.ReadResponse(buffered, nil)
 	if err != nil || response.StatusCode != http.StatusSwitchingProtocols || response.Header.Get("Upgrade") != "echo" {
-		t.Fatalf("%+v, %v", response, err)
+		t.Fatalf("want 101 for the protocol echo; got %+v, %v", response, err)
 	}
 	if _, err := io.WriteString(conn, " late"); err != nil {
 		t.Fatal(err)
 	}
 	echo := make([]byte, 10)
 	if _, err := io.ReadFull(buffered, echo); err != nil || string(echo) != "early late" {
-		t.Errorf("%q, %v", echo, err)
+		t.Errorf("want the echo of both writes; got %q, %v", echo, err)
 	}
 	stop()
 	if err := <-served; err != nil || !ended {

@@ -25,6 +25,7 @@ import (
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/tests/etcdtest"
 	"github.com/replicante-io/playbooks/tests/transporttest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // plane is a control plane that has nothing but hubs. The first replica leads.
@@ -219,16 +220,7 @@ func (p *plane) holder(a *agent) string {
 
 func (p *plane) awaitAt(a *agent, r *replica) {
 	p.t.Helper()
-	p.await(a.Node+" is at "+r.name, func() bool { return p.holder(a) == r.name })
-}
-
-func (p *plane) await(what string, holds func() bool) {
-	p.t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			p.t.Fatalf("not within a minute: %s", what)
-		}
-	}
+	wait.Until(p.t, a.Node+" is at "+r.name, func() bool { return p.holder(a) == r.name })
 }
 
 // follow asks for the end of an action, and returns once the agent has the request.

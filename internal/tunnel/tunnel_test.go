@@ -18,6 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/internal/tunnel"
 	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestEveryReplicaReachesAnAgentThroughItsOneConnection(t *testing.T) {
@@ -41,9 +42,9 @@ func TestEveryReplicaReachesAnAgentThroughItsOneConnection(t *testing.T) {
 
 	a.node.Status = "UNHEALTHY"
 	a.remote.Update(a.node)
-	p.await("the key has the new status", func() bool { return p.key(a).Status == "UNHEALTHY" && p.holder(a) == "holder" })
+	wait.Until(p.t, "the key has the new status", func() bool { return p.key(a).Status == "UNHEALTHY" && p.holder(a) == "holder" })
 	a.stop()
-	p.await("the key and the connection are gone", func() bool { return p.holder(a) == "" && holder.held() == 0 })
+	wait.Until(p.t, "the key and the connection are gone", func() bool { return p.holder(a) == "" && holder.held() == 0 })
 }
 
 func TestOnlyWhatWasCertainlyNotSentIsSaidToBe(t *testing.T) {
@@ -82,7 +83,7 @@ func TestOnlyWhatWasCertainlyNotSentIsSaidToBe(t *testing.T) {
 			t.Errorf("a request that the agent had when it died: %v", err)
 		}
 	}
-	p.await("the connection is gone", func() bool { return holder.held() == 0 })
+	wait.Until(p.t, "the connection is gone", func() bool { return holder.held() == 0 })
 	notSent("an agent that has died", a.Agent)
 }
 
@@ -97,7 +98,7 @@ func TestTheDeathOfAReplicaIsNotBlamedOnItsAgentsWhichGoToOneThatTheyLearnedOf(t
 	if err := <-end; !errors.Is(err, wire.ErrCannotCall) || errors.Is(err, wire.ErrNotSent) {
 		t.Errorf("the request in flight: %v", err)
 	}
-	p.await("the next request is not sent", func() bool {
+	wait.Until(p.t, "the next request is not sent", func() bool {
 		_, err := leader.agents.NodeInfo(t.Context(), a.Agent)
 		if !errors.Is(err, wire.ErrCannotCall) {
 			t.Fatalf("the agent is blamed: %v", err)
@@ -116,12 +117,12 @@ func TestAReplicaThatTheLeaderDoesNotHearSendsItsAgentsElsewhere(t *testing.T) {
 	p.patience = time.Second
 	leader, holder := p.replica("leader"), p.replica("holder")
 	a := p.agent("n", false, holder.url)
-	p.await("the node is registered", func() bool { return p.holder(a) != "" })
+	wait.Until(p.t, "the node is registered", func() bool { return p.holder(a) != "" })
 	holder.mute.Store(true)
 	p.awaitAt(a, leader)
-	p.await("the replica knows that it is cut off", holder.CutOff)
+	wait.Until(p.t, "the replica knows that it is cut off", holder.CutOff)
 	holder.mute.Store(false)
-	p.await("the replica takes agents again", func() bool { return !holder.CutOff() })
+	wait.Until(p.t, "the replica takes agents again", func() bool { return !holder.CutOff() })
 }
 
 // TestAnAgentLeavesAReplicaThatHangsLongBeforeAPingIsDue, and one whose replica answers stays.
@@ -132,7 +133,7 @@ func TestAnAgentLeavesAReplicaThatHangsLongBeforeAPingIsDue(t *testing.T) {
 	p.awaitAt(staying, leader)
 	first := p.key(staying).Connection.Number
 	a := p.agent("n", false, holder.url)
-	p.await("the agent knows that it is registered", func() bool { return strings.Contains(a.log.String(), "node registered") })
+	wait.Until(p.t, "the agent knows that it is registered", func() bool { return strings.Contains(a.log.String(), "node registered") })
 	holder.hung.Store(true)
 	begin := time.Now()
 	p.awaitAt(a, leader)
@@ -159,7 +160,7 @@ func TestAgentsSpreadOverReplicasThatComeWithoutLosingARequest(t *testing.T) {
 	}
 	p.replica("second")
 	p.replica("third")
-	p.await("each replica has agents", func() bool {
+	wait.Until(p.t, "each replica has agents", func() bool {
 		held := map[string]int{}
 		for _, a := range agents {
 			held[p.holder(a)]++
@@ -187,7 +188,7 @@ func TestAnAgentWithoutAPortWaitsForAllReplicasToBeUpgradedAndSaysSo(t *testing.
 		return append(all, election.Leader{Name: "old", Instance: "old", Version: "0.1"})
 	})
 	a := p.agent("n", false, upgraded.url)
-	p.await("the agent names the old replica", func() bool {
+	wait.Until(p.t, "the agent names the old replica", func() bool {
 		return strings.Contains(a.log.String(), "replica old (0.1) cannot reach an agent without a port")
 	})
 	if holder := p.holder(a); holder != "" {
@@ -213,7 +214,7 @@ func TestAFullReplicaRefusesAgentsAndStillTakesLinks(t *testing.T) {
 	a := p.agent("a", false, full.url)
 	p.awaitAt(a, full)
 	b := p.agent("b", false, full.url)
-	p.await("the second agent says why it is refused", func() bool { return strings.Contains(b.log.String(), "limit of open files") })
+	wait.Until(p.t, "the second agent says why it is refused", func() bool { return strings.Contains(b.log.String(), "limit of open files") })
 	if _, err := leader.agents.NodeInfo(t.Context(), a.Agent); err != nil {
 		t.Error(err)
 	}
@@ -236,7 +237,7 @@ func TestOutputTravelsOnASecondConnectionThatEndsWithItsReader(t *testing.T) {
 			t.Errorf("%s reads %q over %d connections: %v", r.name, line, holder.held(), err)
 		}
 		_ = answer.Body.Close()
-		p.await("only the tunnel is left", func() bool { return holder.held() == 1 && leader.held() == 0 })
+		wait.Until(p.t, "only the tunnel is left", func() bool { return holder.held() == 1 && leader.held() == 0 })
 	}
 	header := http.Header{"Replicante-Instance": {"holder"}, "Replicante-Ticket": {"unknown"}}
 	if _, err := holder.AcceptSecond(header); !errors.Is(err, tunnel.ErrBadUpgrade) {

@@ -19,6 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/store/mongo"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // untilKnown repeats a write while its result is unknown, as the callers of a store do.
@@ -105,10 +106,9 @@ func TestAPrimaryKilledAmongCommitsLosesNoneAndEachIsAppliedOnce(t *testing.T) {
 	progress := func(n int64) {
 		t.Helper()
 		until := acknowledged.Load() + n
-		for deadline := time.Now().Add(time.Minute); acknowledged.Load() < until; time.Sleep(5 * time.Millisecond) {
-			if time.Now().After(deadline) || t.Failed() {
-				t.Fatal("no further commits")
-			}
+		wait.Until(t, "further commits", func() bool { return acknowledged.Load() >= until || t.Failed() })
+		if t.Failed() {
+			t.FailNow()
 		}
 	}
 	for range kills {

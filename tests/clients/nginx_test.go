@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 package clients
 
@@ -22,6 +22,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/tests/apitest"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // host is the name of the proxy in docs/install/proxy.md.
@@ -80,16 +81,15 @@ func proxied(t *testing.T) (address, dir string) {
 	}
 	log := filepath.Join(dir, "log")
 	testenv.NewProgram(t, log, program, "-p", dir, "-c", "nginx.conf", "-e", "stderr")
-	for begun := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-		if conn, err := net.Dial("tcp", address); err == nil {
-			_ = conn.Close()
-			return address, dir
-		}
-		if time.Since(begun) > time.Minute {
+	wait.For(t, "nginx listens", func() error {
+		conn, err := net.Dial("tcp", address)
+		if err != nil {
 			said, _ := os.ReadFile(log)
-			t.Fatalf("nginx does not listen: %s", said)
+			return fmt.Errorf("%w: %s", err, said)
 		}
-	}
+		return conn.Close()
+	})
+	return address, dir
 }
 
 func TestNginxPassesOnWhoCallsAndWhatTheySend(t *testing.T) {

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 package clients
 
@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -37,10 +36,7 @@ func npm(t *testing.T, packages ...string) string {
 		defer func() { _ = os.RemoveAll(partial) }()
 		install := exec.CommandContext(t.Context(), program, append([]string{"install", "--prefix", partial, "--silent", "--no-audit", "--no-fund", "--ignore-scripts"}, packages...)...)
 		if out, err := install.CombinedOutput(); err != nil {
-			if slices.Contains(strings.Split(os.Getenv("REQUIRE"), ","), "npm") {
-				t.Fatalf("npm cannot install %s: %v %s", packages, err, out)
-			}
-			t.Skipf("SKIPPED: npm cannot install %s: %v %s", packages, err, out)
+			t.Fatalf("npm cannot install %s: %v %s", packages, err, out)
 		}
 		if err := os.Rename(partial, installed); err != nil && !os.IsExist(err) { // another test may have been faster
 			t.Fatal(err)

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 package clients
 
@@ -10,32 +10,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
-
-// plane is a control plane with one node, of the cluster demo.
-type plane struct{ url, caFile, token string }
-
-// newPlane starts replicore dev until the test ends.
-func newPlane(t *testing.T) plane {
-	t.Helper()
-	dir := t.TempDir()
-	testenv.Build(t, dir, "replicore")
-	log, data := filepath.Join(dir, "log"), filepath.Join(dir, "data")
-	testenv.NewProgram(t, log, "env", "HOME="+dir, "XDG_CONFIG_HOME="+dir, filepath.Join(dir, "replicore"), "dev", "--agents", "1", "--listen", "127.0.0.1:0", "--data", data)
-	p := plane{url: printed(t, log, regexp.MustCompile(`is ready at (https://[0-9.:]+)`)), caFile: filepath.Join(data, "ca.crt")}
-	token, err := os.ReadFile(filepath.Join(data, "token"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.token = strings.TrimSpace(string(token))
-	return p
-}
 
 // run runs a program in a directory and returns what it prints.
 func run(t *testing.T, dir string, env []string, program string, args ...string) string {
@@ -50,14 +30,14 @@ func run(t *testing.T, dir string, env []string, program string, args ...string)
 }
 
 // describe writes the description of the API to a file.
-func (p plane) describe(t *testing.T, file string) {
+func describe(t *testing.T, p *testenv.Dev, file string) {
 	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, p.url+"/openapi.json", nil)
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, p.URL+"/openapi.json", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	request.Header.Set("Authorization", "Bearer "+p.token)
-	answer, err := trusting(t, p.caFile).Do(request)
+	request.Header.Set("Authorization", "Bearer "+p.Token)
+	answer, err := trusting(t, p.CAFile).Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,20 +47,22 @@ func (p plane) describe(t *testing.T, file string) {
 		err = os.WriteFile(file, text, 0o600)
 	}
 	if err != nil || answer.StatusCode != http.StatusOK {
-		t.Fatalf("%d %v", answer.StatusCode, err)
+		t.Fatalf("want 200; got %d %v", answer.StatusCode, err)
 	}
 }
 
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
+
 // TestGeneratedClientsStartARun has clients made from /openapi.json by what people use for that: they are compiled, and do the same.
 func TestGeneratedClientsStartARun(t *testing.T) {
-	p := newPlane(t)
+	p := testenv.StartDev(t, "--agents", "1")
 	t.Run("TypeScript", func(t *testing.T) {
 		dir := npm(t, "openapi-typescript@7.9.1", "openapi-fetch@0.14.0", "typescript@5.9.2", "@types/node@20.19.11")
-		p.describe(t, filepath.Join(dir, "openapi.json"))
+		describe(t, p, filepath.Join(dir, "openapi.json"))
 		copied(t, "start.mts", dir)
 		run(t, dir, nil, "node", "node_modules/openapi-typescript/bin/cli.js", "openapi.json", "-o", "api.d.ts")
 		run(t, dir, nil, "node", "node_modules/typescript/bin/tsc", "--strict", "--target", "es2022", "--module", "nodenext", "--moduleResolution", "nodenext", "--skipLibCheck", "start.mts")
-		if out := run(t, dir, []string{"NODE_EXTRA_CA_CERTS=" + p.caFile}, "node", "start.mjs", p.url, p.token, "typescript", "demo"); out != "typescript planned, DONE\n" {
+		if out := run(t, dir, []string{"NODE_EXTRA_CA_CERTS=" + p.CAFile}, "node", "start.mjs", p.URL, p.Token, "typescript", "demo"); out != "typescript planned, DONE\n" {
 			t.Error(out)
 		}
 	})
@@ -89,9 +71,9 @@ func TestGeneratedClientsStartARun(t *testing.T) {
 		if err := os.CopyFS(dir, os.DirFS("testdata/ogen")); err != nil {
 			t.Fatal(err)
 		}
-		p.describe(t, filepath.Join(dir, "openapi.json"))
+		describe(t, p, filepath.Join(dir, "openapi.json"))
 		run(t, dir, nil, "go", "tool", "ogen", "--target", "api", "--package", "api", "openapi.json")
-		if out := run(t, dir, nil, "go", "run", ".", p.url, p.caFile, p.token, "ogen", "demo"); !strings.HasSuffix(out, "ogen planned, DONE\n") { // go may first list what it downloads
+		if out := run(t, dir, nil, "go", "run", ".", p.URL, p.CAFile, p.Token, "ogen", "demo"); !strings.HasSuffix(out, "ogen planned, DONE\n") { // go may first list what it downloads
 			t.Error(out)
 		}
 	})

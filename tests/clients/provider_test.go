@@ -1,8 +1,9 @@
-//go:build integration
+//go:build outside
 
 package clients
 
 import (
+	"fmt"
 	"html"
 	"io"
 	"net/http"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/openid"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 const redirectURL = "http://127.0.0.1:1/login/callback" // nobody is asked there: the browser of the test stops before
@@ -25,16 +27,15 @@ const redirectURL = "http://127.0.0.1:1/login/callback" // nobody is asked there
 // printed waits until a program has printed something into its log, and returns the first group of the pattern.
 func printed(t *testing.T, log string, pattern *regexp.Regexp) string {
 	t.Helper()
-	for begun := time.Now(); time.Since(begun) < time.Minute; time.Sleep(20 * time.Millisecond) {
-		if text, err := os.ReadFile(log); err == nil {
-			if found := pattern.FindSubmatch(text); found != nil {
-				return string(found[1])
-			}
+	var found [][]byte
+	wait.For(t, "the program prints "+pattern.String(), func() error {
+		text, _ := os.ReadFile(log)
+		if found = pattern.FindSubmatch(text); found == nil {
+			return fmt.Errorf("it has printed: %s", text)
 		}
-	}
-	text, _ := os.ReadFile(log)
-	t.Fatalf("the program has not printed %s: %s", pattern, text)
-	return ""
+		return nil
+	})
+	return string(found[1])
 }
 
 // browser follows redirects up to that to redirectURL.

@@ -3,6 +3,7 @@ package etcdtest
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -22,10 +23,22 @@ import (
 func Start(t testing.TB, members int) *integration.Cluster {
 	t.Helper()
 	integration.BeforeTestExternal(t)
-	cluster := integration.NewCluster(t, &integration.ClusterConfig{Size: members})
+	cluster := integration.NewCluster(quiet{t}, &integration.ClusterConfig{Size: members})
 	t.Cleanup(func() { cluster.Terminate(t) })
 	return cluster
 }
+
+// quiet drops what the members log below the level of errors: thousands of lines would hide why a test has failed.
+type quiet struct{ testing.TB }
+
+func (q quiet) Logf(format string, args ...any) {
+	if line := fmt.Sprintf(format, args...); !strings.Contains(line, "\tINFO\t") && !strings.Contains(line, "\tWARN\t") {
+		q.TB.Log(line)
+	}
+}
+
+// Skip does nothing. etcd would skip the test with -short, and so in make race, which needs it most.
+func (quiet) Skip(...any) {}
 
 // Dial returns a client of all members, and the link between it and them.
 func Dial(t testing.TB, cluster *integration.Cluster) (*clientv3.Client, *Link) {

@@ -1,5 +1,3 @@
-//go:build integration
-
 // Package example follows an example as a user would: it runs the scripts of the example's folder, beside a control plane that can be killed.
 package example
 
@@ -17,10 +15,9 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/api/client"
-	"github.com/replicante-io/playbooks/internal/dev"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // patience bounds everything that a test waits for.
@@ -29,29 +26,27 @@ const patience = 10 * time.Minute
 // Example is an example with its control plane. Its scripts setup.sh, start.sh and stop.sh keep
 // what they create in $DIR.
 type Example struct {
-	T     *testing.T
-	Dir   string // $DIR
-	Plane *client.Client
+	*testenv.Dev
+	Dir        string   // $DIR
+	AgentPorts []string // $AGENT_PORTS
 
 	folder  string // of the scripts and playbooks
 	cluster string
-	url     string // of the control plane
 	dir     string // of everything
-	bin     string // of the programs
 	env     []string
-	plane   []string // the arguments with which env starts the control plane
-	process *cluster.Process
 	run     string // id
 }
 
-// New builds the programs and starts the control plane and, by the scripts, the nodes of a cluster. env is for the scripts.
+// New starts the control plane and, by the scripts, the nodes. Start runs playbooks in the cluster clusterID. env is for the scripts.
 func New(t *testing.T, clusterID string, nodes int, env ...string) *Example {
 	return NewIn(t, ".", clusterID, nodes, env...)
 }
 
 // NewIn is New for the example in a folder. Several examples may run side by side.
 func NewIn(t *testing.T, folder, clusterID string, nodes int, env ...string) *Example {
-	x := &Example{T: t, folder: folder, cluster: clusterID, dir: t.TempDir()}
+	etcd := testenv.FreeAddress(t)
+	x := &Example{Dev: testenv.StartDev(t, "--agents", "0", "--log-level", "info", "--etcd-listen", etcd), folder: folder, cluster: clusterID, dir: t.TempDir()}
+	x.Patience = wait.Within(patience)
 	if err := os.Chmod(x.dir, 0o755); err != nil { // servers may run as another user
 		t.Fatal(err)
 	}
@@ -59,32 +54,27 @@ func NewIn(t *testing.T, folder, clusterID string, nodes int, env ...string) *Ex
 		t.Fatal(err)
 	}
 	x.Dir = filepath.Join(x.dir, "nodes")
-	x.bin = filepath.Join(x.dir, "bin")
-	testenv.Build(t, x.bin, "replicore", "repliagent")
-	etcd, api := testenv.FreePort(t), testenv.FreePort(t)
-	contexts := "RCTL_CONFIG=" + filepath.Join(x.dir, "contexts.yaml")
-	x.env = slices.Concat(os.Environ(), []string{contexts, "BIN=" + x.bin, "DIR=" + x.Dir, fmt.Sprintf("ETCD=http://127.0.0.1:%d", etcd),
-		"AGENT_PORTS=" + Ports(t, nodes)}, env)
-	x.plane = []string{contexts, filepath.Join(x.bin, "replicore"), "dev", "--agents", "0", "--data", filepath.Join(x.dir, "plane"), "--log-level", "info",
-		"--listen", fmt.Sprintf("127.0.0.1:%d", api), "--etcd-listen", fmt.Sprintf("127.0.0.1:%d", etcd)}
-	x.url = fmt.Sprintf("https://127.0.0.1:%d", api)
+	x.AgentPorts = strings.Fields(Ports(t, nodes))
+	x.env = slices.Concat(os.Environ(), x.Env, []string{"BIN=" + x.Programs, "DIR=" + x.Dir, "ETCD=http://" + etcd, "AGENT_PORTS=" + strings.Join(x.AgentPorts, " ")}, env)
 	t.Cleanup(x.logOutput)
-	x.StartPlane()
 	x.Script("setup.sh")
 	t.Cleanup(func() { x.Script("stop.sh") })
 	x.Script("start.sh")
-	x.Await("the agents to be known", func() error {
-		known, err := x.Plane.Nodes(t.Context(), clusterID)
-		if err == nil && len(known) != nodes {
-			err = fmt.Errorf("there are %d nodes", len(known))
+	var clusters []client.Cluster
+	x.Await("the agents are known", func() (err error) {
+		clusters, err = x.Client.Clusters(t.Context())
+		present := 0
+		for _, c := range clusters {
+			present += c.Present
 		}
-		for _, n := range known {
-			if err == nil && n.Status != record.StatusHealthy {
-				err = fmt.Errorf("%s is %s: %s", n.NodeID, n.Status, n.StatusReason)
-			}
+		if err == nil && present != nodes {
+			err = fmt.Errorf("%d of %d are", present, nodes)
 		}
 		return err
 	})
+	for _, c := range clusters {
+		x.AwaitNodes(c.ClusterID, c.Present, record.StatusHealthy)
+	}
 	return x
 }
 
@@ -105,7 +95,7 @@ func (x *Example) logOutput() {
 	}
 	logs, _ := filepath.Glob(filepath.Join(x.Dir, "*/*.log"))
 	histories, _ := filepath.Glob(filepath.Join(x.Dir, "*/history"))
-	for _, name := range slices.Concat([]string{filepath.Join(x.dir, "plane.log")}, logs, histories) {
+	for _, name := range slices.Concat(logs, histories) {
 		data, _ := os.ReadFile(name)
 		x.T.Logf("%s:\n%s", name, data[max(0, len(data)-10_000):])
 	}
@@ -129,56 +119,25 @@ func (x *Example) Script(name string, args ...string) {
 	}
 }
 
-// StartPlane starts the control plane and waits until it leads.
+// StartPlane starts the control plane again after Kill.
 func (x *Example) StartPlane() {
 	x.T.Helper()
-	x.process = testenv.NewProgram(x.T, filepath.Join(x.dir, "plane.log"), "env", x.plane...)
-	x.Await("a leader", func() error {
-		access, err := dev.AccessTo(filepath.Join(x.dir, "plane"), x.url)
-		if err == nil {
-			x.Plane, err = access.Client()
-		}
-		if err == nil {
-			_, err = x.Plane.Leader(x.T.Context())
-		}
-		return err
-	})
+	x.Dev.Start()
 }
 
-// Kill kills the control plane.
-func (x *Example) Kill() { x.process.Kill() }
-
-// Await repeats try until it succeeds.
+// Await is wait.For with the patience of examples.
 func (x *Example) Await(what string, try func() error) {
 	x.T.Helper()
-	deadline := time.Now().Add(patience)
-	for {
-		err := try()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			x.T.Fatalf("waited %s for %s: %v", patience, what, err)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
+	x.Patience.For(x.T, what, try)
 }
 
 // Start applies the playbook in a file of the example and starts it.
 func (x *Example) Start(file, playbook string, params record.Document) {
 	x.T.Helper()
 	data, err := os.ReadFile(filepath.Join(x.folder, file))
-	if err != nil {
-		x.T.Fatal(err)
-	}
-	if _, err := x.Plane.Apply(x.T.Context(), []client.File{{Name: file, Data: data}}); err != nil {
-		x.T.Fatal(err)
-	}
-	run, err := x.Plane.Start(x.T.Context(), record.RunRequest{Playbook: playbook, Cluster: x.cluster, Params: params})
-	if err != nil {
-		x.T.Fatal(err)
-	}
-	x.run = run.ID
+	x.Must(err)
+	x.Apply(string(data))
+	x.run = x.StartRun(record.RunRequest{Playbook: playbook, Cluster: x.cluster, Params: params}).ID
 }
 
 // Follow makes a run that was started otherwise, such as by a schedule, the one that the other methods are about.
@@ -207,11 +166,7 @@ func (x *Example) KillInAction(step string) {
 // Nodes are the run's records of its nodes.
 func (x *Example) Nodes() []record.RunNode {
 	x.T.Helper()
-	nodes, err := x.Plane.RunNodes(x.T.Context(), x.run, nil, 0)
-	if err != nil {
-		x.T.Fatal(err)
-	}
-	return nodes
+	return x.RunNodes(x.run)
 }
 
 // Done waits for the end of the run, which has to be DONE with all of its actions, in the term or a later one.
@@ -231,13 +186,7 @@ func (x *Example) Done(term int64) record.Run {
 // Ended waits for the end of the run, which has to be in a state, in the term or a later one: the first leader that was killed had term 1.
 func (x *Example) Ended(state record.RunState, term int64) record.Run {
 	x.T.Helper()
-	var run record.Run
-	x.Await("the end of the run", func() (err error) {
-		if run, err = x.Plane.Run(x.T.Context(), x.run); err == nil && !run.State.Final() {
-			err = fmt.Errorf("it is %s: %+v", run.State, run.Waiting)
-		}
-		return err
-	})
+	run := x.AwaitRun(x.run, "the run ends", func(run record.Run) bool { return run.State.Final() })
 	if run.State != state {
 		x.T.Errorf("the run ended %s with nodes %v: %+v", run.State, run.Counts, run.Error)
 	}

@@ -27,6 +27,6 @@ func TestWhatIsMissingForPackagesIsNamedBeforeAnythingIsCompiled(t *testing.T) {
 	out, err := command.CombinedOutput()
 	if text := string(out); err == nil || !strings.Contains(text, "apt-ftparchive was not found") || !strings.Contains(text, "apt-get install apt-utils") ||
 		strings.Contains(text, "compiled") {
-		t.Errorf("%v\n%s", err, text)
+		t.Errorf("want a failure that names the package, before anything is compiled; got %v\n%s", err, text)
 	}
 }

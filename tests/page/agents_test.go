@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -16,6 +18,8 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // simulated is a node whose agent runs in the test.
@@ -51,7 +55,7 @@ type agents struct {
 // installWith starts an installation that also has these nodes, and waits until it knows them.
 func installWith(t *testing.T, nodes []simulated, flags ...string) (*installation, *agents) {
 	t.Helper()
-	endpoint := freeAddress(t)
+	endpoint := testenv.FreeAddress(t)
 	in := install(t, append(flags, "--etcd-listen", endpoint)...)
 	a := &agents{t: t, nodes: nodes, running: map[string]*agent.Agent{}}
 	mux := http.NewServeMux()
@@ -62,7 +66,7 @@ func installWith(t *testing.T, nodes []simulated, flags ...string) (*installatio
 	})
 	server := httptest.NewServer(mux)
 	t.Cleanup(func() {
-		in.kill() // its requests would keep the server open
+		in.Kill() // its requests would keep the server open
 		server.Close()
 		for _, running := range a.running {
 			_ = running.Close()
@@ -91,12 +95,12 @@ func installWith(t *testing.T, nodes []simulated, flags ...string) (*installatio
 			t.Fatal(err)
 		}
 	}
-	in.until("all nodes are known", func() bool {
+	wait.Until(in.T, "all nodes are known", func() bool {
 		var clusters []struct {
 			Name  string `json:"cluster_id"`
 			Nodes int
 		}
-		if err := json.Unmarshal([]byte(in.replictl("cluster", "list", "-o", "json")), &clusters); err != nil {
+		if err := json.Unmarshal([]byte(in.Do("cluster", "list", "-o", "json")), &clusters); err != nil {
 			t.Fatal(err)
 		}
 		known := 0
@@ -126,14 +130,4 @@ func (a *agents) start(i int) *agent.Agent {
 	}
 	a.running[id] = started
 	return started
-}
-
-// until waits for a condition.
-func (in *installation) until(what string, holds func() bool) {
-	in.t.Helper()
-	for end := time.Now().Add(patience); !holds(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			in.t.Fatalf("%s: this did not come:\n%s", what, in.output)
-		}
-	}
 }

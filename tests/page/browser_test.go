@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -5,33 +7,25 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
-)
 
-// patience bounds what a test waits for. Nothing is judged by how long it takes: the machine may be busy.
-var patience = 2 * time.Minute
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
 
 // openBrowser starts a Chromium that ends with the test.
 func openBrowser(t *testing.T) context.Context {
 	t.Helper()
-	path, err := exec.LookPath("chromium")
-	if err != nil {
-		if strings.Contains(os.Getenv("REQUIRE"), "chromium") {
-			t.Fatal("chromium is not installed: make test-deps installs it")
-		}
-		t.Skip("SKIPPED: chromium is not installed: make test-deps installs it")
-	}
+	path := testenv.Program(t, "chromium", "chromium")
 	allocator, stop := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), chromedp.ExecPath(path), chromedp.Headless, chromedp.NoSandbox, chromedp.DisableGPU,
-		chromedp.IgnoreCertErrors, chromedp.NoFirstRun, chromedp.WindowSize(1280, 900), chromedp.StartTimeout(patience), chromedp.WSURLReadTimeout(patience),
+		chromedp.IgnoreCertErrors, chromedp.NoFirstRun, chromedp.WindowSize(1280, 900), chromedp.StartTimeout(wait.Patience), chromedp.WSURLReadTimeout(wait.Patience),
 		chromedp.Flag("disable-dev-shm-usage", true), chromedp.Flag("hide-scrollbars", true), chromedp.UserDataDir(t.TempDir()))
 	t.Cleanup(stop)
 	browser, end := chromedp.NewContext(allocator)
@@ -72,6 +66,7 @@ func openTab(t *testing.T, browser context.Context, url string, options ...chrom
 			t.Errorf("this went wrong in the page: %q", wrong)
 		}
 		if t.Failed() {
+			t.Logf("$ document.body.innerText\n%s", eval[string](tab, "document.body.innerText"))
 			tab.shoot(filepath.Join(os.TempDir(), "page-"+strings.ReplaceAll(t.Name(), "/", "-")+".png"))
 		}
 	})
@@ -93,7 +88,7 @@ func (tab *tab) visitRun(url string) float64 {
 
 func (tab *tab) do(actions ...chromedp.Action[chromedp.Void]) {
 	tab.t.Helper()
-	ctx, cancel := context.WithTimeout(tab.ctx, patience)
+	ctx, cancel := context.WithTimeout(tab.ctx, wait.Patience)
 	defer cancel()
 	if err := chromedp.Do(ctx, actions...); err != nil {
 		tab.t.Fatal(err)
@@ -103,7 +98,7 @@ func (tab *tab) do(actions ...chromedp.Action[chromedp.Void]) {
 // eval is the value of a JavaScript expression.
 func eval[T any](tab *tab, expression string) T {
 	tab.t.Helper()
-	ctx, cancel := context.WithTimeout(tab.ctx, patience)
+	ctx, cancel := context.WithTimeout(tab.ctx, wait.Patience)
 	defer cancel()
 	for {
 		value, err := chromedp.Run(ctx, chromedp.Evaluate[T](expression, chromedp.EvalAwaitPromise))
@@ -119,13 +114,9 @@ func eval[T any](tab *tab, expression string) T {
 // await waits until a JavaScript expression is true. what says what is waited for.
 func (tab *tab) await(what, expression string) {
 	tab.t.Helper()
-	end := time.Now().Add(patience)
-	for !eval[bool](tab, "(() => { try { return !!("+expression+") } catch { return false } })()") { // the page may not be there yet
-		if time.Now().After(end) {
-			tab.t.Fatalf("%s: this did not come. This went wrong: %q. The page has:\n%s", what, eval[[]string](tab, "window.__wrong"), eval[string](tab, "document.body.innerText"))
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+	wait.Until(tab.t, what, func() bool {
+		return eval[bool](tab, "(() => { try { return !!("+expression+") } catch { return false } })()") // the page may not be there yet
+	})
 }
 
 // awaitText waits until the page shows a text, whatever its case: styles change that.
@@ -155,18 +146,13 @@ func (tab *tab) click(text string) {
 func (tab *tab) clickOn(text, element string) {
 	tab.t.Helper()
 	tab.clicks++
-	for end := time.Now().Add(patience); ; {
+	wait.Until(tab.t, text+" is pressed", func() bool {
 		tab.await("something to press: "+text, element)
 		at := eval[[]float64](tab, `(() => { const e = `+element+`; sessionStorage.setItem('pressed', 'no'); e.addEventListener('click', () => sessionStorage.setItem('pressed', 'yes'), {capture: true, once: true});
 			e.scrollIntoView({block: 'center'}); const r = e.getBoundingClientRect(); return [r.left + Math.min(r.width / 2, 40), r.top + r.height / 2] })()`)
 		tab.do(chromedp.MouseClickXY(at[0], at[1]))
-		if !eval[bool](tab, "sessionStorage.getItem('pressed') === 'no'") { // what came in just then has moved it
-			return
-		}
-		if time.Now().After(end) {
-			tab.t.Fatalf("%s cannot be pressed", text)
-		}
-	}
+		return !eval[bool](tab, "sessionStorage.getItem('pressed') === 'no'") // what came in just then may have moved it
+	})
 }
 
 // fill enters a value into the field whose label begins with a text.
@@ -188,7 +174,7 @@ func (tab *tab) press(key string) {
 // shoot writes a picture of what the tab shows.
 func (tab *tab) shoot(path string) {
 	tab.t.Helper()
-	ctx, cancel := context.WithTimeout(tab.ctx, patience)
+	ctx, cancel := context.WithTimeout(tab.ctx, wait.Patience)
 	defer cancel()
 	picture, err := chromedp.Run(ctx, chromedp.CaptureScreenshot())
 	if err == nil {

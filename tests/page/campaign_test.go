@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -5,14 +7,17 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // TestACampaignIsRunFromThePage: from the labels of clusters, over a cluster that fails, to the retry with a mended playbook.
 func TestACampaignIsRunFromThePage(t *testing.T) {
-	etcd := freeAddress(t)
+	t.Parallel()
+	etcd := testenv.FreeAddress(t)
 	in := install(t, "--agents", "1", "--etcd-listen", etcd)
 	startFleet(t, "--cluster", "shop", "--clusters", "3", "--nodes", "6", "--etcd", "http://"+etcd)
-	in.replictl("apply", "-f", "testdata/campaign.yaml")
+	in.Do("apply", "-f", "testdata/campaign.yaml")
 	tab := openTab(t, openBrowser(t), in.link())
 
 	tab.click("Clusters")
@@ -60,7 +65,7 @@ func TestACampaignIsRunFromThePage(t *testing.T) {
 	if err := os.WriteFile(mended, []byte(strings.Replace(string(documents), "test.fail", "test.success", 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	in.replictl("apply", "-f", mended)
+	in.Do("apply", "-f", mended)
 	tab.click("Retry 1 failed")
 	tab.click("Use the latest revision")
 	tab.awaitText("replictl run retry " + id + " --revision latest")

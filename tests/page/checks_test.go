@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -60,7 +62,7 @@ func (tab *tab) checkWithAxe(screen string) {
 	if !eval[bool](tab, "'axe' in window") {
 		axe, err := os.ReadFile(axeScript)
 		if err != nil {
-			tab.t.Logf("SKIPPED: %v: make web installs it", err)
+			tab.t.Logf("%v: make web installs it", err)
 			return
 		}
 		eval[bool](tab, string(axe)+"; true")

@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -69,13 +71,14 @@ func (tab *tab) look(screen string) {
 }
 
 func TestDocumentsAreWrittenAndStartedFromThePage(t *testing.T) {
+	t.Parallel()
 	in := install(t)
-	in.replictl("apply", "-f", "testdata/upgrade.yaml", "-f", "testdata/nightly.yaml")
+	in.Do("apply", "-f", "testdata/upgrade.yaml", "-f", "testdata/nightly.yaml")
 	browser := openBrowser(t)
 	openTab(t, browser, in.link()).await("the browser is logged in", found("nav a", "Playbooks")+" && !location.hash && document.querySelector('.settings summary').innerText.includes('dev')")
 	knows := func(t *testing.T, want string, args ...string) {
 		t.Helper()
-		if answer := in.replictl(args...); !strings.Contains(answer, want) {
+		if answer := in.Do(args...); !strings.Contains(answer, want) {
 			t.Errorf("replictl %s does not say %q:\n%s", strings.Join(args, " "), want, answer)
 		}
 	}
@@ -139,7 +142,7 @@ func TestDocumentsAreWrittenAndStartedFromThePage(t *testing.T) {
 		tab.await("the plan is that of the text", "document.querySelector('.results .plan').textContent.includes('test.loop')")
 		tab.dark(true)
 		tab.look("editor-plan")
-		if stored := in.replictl("playbook", "get", upgrade); strings.Contains(stored, "test.loop") {
+		if stored := in.Do("playbook", "get", upgrade); strings.Contains(stored, "test.loop") {
 			t.Errorf("the text was stored before it was applied:\n%s", stored)
 		}
 		tab.click("Apply")
@@ -155,7 +158,7 @@ func TestDocumentsAreWrittenAndStartedFromThePage(t *testing.T) {
 		tab.typeAfter("kind: Playbook", " # mine")
 		tab.awaitText("kept in this browser")
 		file := filepath.Join(t.TempDir(), "playbook.yaml")
-		theirs := strings.Replace(in.replictl("playbook", "get", "rolling-restart"), "default: 4}", "default: 6}\n    # Four were too few.\n   ", 1)
+		theirs := strings.Replace(in.Do("playbook", "get", "rolling-restart"), "default: 4}", "default: 6}\n    # Four were too few.\n   ", 1)
 		if err := os.WriteFile(file, []byte(theirs), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -13,6 +15,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // fleetPlaybook has each hundredth node fail, and stands still between its stages.
@@ -45,50 +48,11 @@ func TestThePageShowsAFleetAsReplictlDoes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	mongod := cluster.FindMongod()
-	if mongod == "" {
-		if strings.Contains(os.Getenv("REQUIRE"), "chromium") {
-			t.Fatal("mongod is not installed: make test-deps installs it")
-		}
-		t.Skip("SKIPPED: mongod is not installed: make test-deps installs it")
-	}
 	browser := openBrowser(t)
-	programs := t.TempDir()
-	for _, name := range []string{"replicore", "replictl", "replibench"} {
-		if err := os.Symlink(program(t, name), filepath.Join(programs, name)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if out, err := exec.Command("go", "build", "-C", "../..", "-o", programs, "./tests/robustness/cluster/etcd").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	in, err := cluster.Start(t.Context(), cluster.Config{Dir: t.TempDir(), Programs: programs, Mongod: mongod, Etcds: 1, Replicas: 3, Mongods: 1, Cluster: "fleet", LeaseTTL: 5 * time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(in.Stop)
-	t.Cleanup(func() {
-		if t.Failed() {
-			for _, replica := range in.Replicas {
-				t.Logf("%s: %s", replica.Name, replica.LogTail())
-			}
-		}
-	})
+	in := testenv.Start(t, cluster.Config{Replicas: 3, Cluster: "fleet", LeaseTTL: 5 * time.Second})
 	startFleet(t, "--cluster", "fleet", "--nodes", strconv.Itoa(nodes), "--etcd", strings.Join(in.Endpoints, ","))
-	replictl := func(input string, args ...string) string {
-		t.Helper()
-		out, exit, err := in.Replictl(t.Context(), "fleet", input, args...)
-		if err != nil || exit != 0 {
-			t.Fatalf("replictl %s: exit %d, %v\n%s", strings.Join(args, " "), exit, err, out)
-		}
-		return out
-	}
-	replictl(fleetPlaybook, "apply", "-f", "-")
-	run := runOf(t, replictl("", "run", "start", "upgrade", "-o", "json")).ID
-	leader, err := in.Leader(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	in.Apply(fleetPlaybook)
+	run, leader := runOf(t, in.Do("run", "start", "upgrade", "-o", "json")).ID, in.AwaitLeader()
 	follower := in.Replicas[0]
 	if follower == leader {
 		follower = in.Replicas[1]
@@ -114,7 +78,7 @@ func TestThePageShowsAFleetAsReplictlDoes(t *testing.T) {
 		}
 	}
 	tab.await("the second stage waits", "document.querySelector('.sentence').innerText.includes('approv')")
-	compare("between the stages", runOf(t, replictl("", "run", "get", run, "-o", "json")).Counts)
+	compare("between the stages", runOf(t, in.Do("run", "get", run, "-o", "json")).Counts)
 	for _, replica := range in.Replicas {
 		if replica != leader && replica != follower { // it has not shown the run before
 			other := openTab(t, browser, replica.URL)
@@ -122,9 +86,9 @@ func TestThePageShowsAFleetAsReplictlDoes(t *testing.T) {
 			t.Logf("while the run waits, the first grid comes after %.0f ms", other.visitRun(replica.URL+"/runs/"+run))
 		}
 	}
-	replictl("", "run", "approve", run)
+	in.Do("run", "approve", run)
 	tab.await("the run has ended", "['done', 'failed'].includes(document.querySelector('.sentence .state').innerText.trim())")
-	counts := runOf(t, replictl("", "run", "get", run, "-o", "json")).Counts
+	counts := runOf(t, in.Do("run", "get", run, "-o", "json")).Counts
 	compare("at the end", counts)
 	total := 0
 	for _, count := range counts {
@@ -139,7 +103,7 @@ func TestThePageShowsAFleetAsReplictlDoes(t *testing.T) {
 func startFleet(t *testing.T, flags ...string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-	fleet := exec.CommandContext(ctx, program(t, "replibench"), append([]string{"fleet"}, flags...)...)
+	fleet := exec.CommandContext(ctx, filepath.Join(testenv.Programs(t), "replibench"), append([]string{"fleet"}, flags...)...)
 	out, err := fleet.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -28,18 +30,19 @@ spec:
 `, longName("patch-"), longName("install_"))
 
 func TestHistoryIsFoundAndTeaches(t *testing.T) {
+	t.Parallel()
 	in, name := install(t), longName("patch-")
 	apply := func(text string) {
 		file := filepath.Join(t.TempDir(), "patch.yaml")
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		in.replictl("apply", "-f", file)
+		in.Do("apply", "-f", file)
 	}
 	apply(historyPlaybook)
 	start := func(args ...string) string {
 		var started run
-		if err := json.Unmarshal([]byte(in.replictl(append([]string{"run", "start", "-o", "json"}, args...)...)), &started); err != nil {
+		if err := json.Unmarshal([]byte(in.Do(append([]string{"run", "start", "-o", "json"}, args...)...)), &started); err != nil {
 			t.Fatal(err)
 		}
 		return started.ID

@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -11,13 +13,14 @@ import (
 
 // TestAnInstallationIsManagedFromThePage: nodes, playbooks, schedules, freezes and who may do what.
 func TestAnInstallationIsManagedFromThePage(t *testing.T) {
+	t.Parallel()
 	in := install(t)
-	in.replictl("apply", "-f", "testdata/nightly.yaml")
+	in.Do("apply", "-f", "testdata/nightly.yaml")
 	browser := openBrowser(t)
 	openTab(t, browser, in.link()).awaitText("Nothing waits for a decision") // from then on the browser is logged in
 	knows := func(t *testing.T, want string, args ...string) {
 		t.Helper()
-		if answer := in.replictl(args...); !strings.Contains(answer, want) {
+		if answer := in.Do(args...); !strings.Contains(answer, want) {
 			t.Errorf("replictl %s does not say %q:\n%s", strings.Join(args, " "), want, answer)
 		}
 	}
@@ -119,12 +122,12 @@ func TestAnInstallationIsManagedFromThePage(t *testing.T) {
 	})
 
 	t.Run("a freeze says whether it holds now", func(t *testing.T) {
-		in.replictl("apply", "-f", "testdata/freezes.yaml")
+		in.Do("apply", "-f", "testdata/freezes.yaml")
 		tab := openTab(t, browser, in.url("/schedules"))
 		tab.await("the freeze that is over", found("tr", "over\tlast-year"))
 		tab.await("the freeze that comes and goes", found("tr", "frozen now\nends in"))
-		in.replictl("freeze", "delete", "last-year")
-		in.replictl("freeze", "delete", "always")
+		in.Do("freeze", "delete", "last-year")
+		in.Do("freeze", "delete", "always")
 	})
 
 	t.Run("a schedule is suspended and deleted, and a freeze ended", func(t *testing.T) {
@@ -144,14 +147,14 @@ func TestAnInstallationIsManagedFromThePage(t *testing.T) {
 		tab.awaitText("nothing changes: it applies to no known cluster")
 		tab.click("Delete")
 		tab.awaitText("There is no freeze")
-		if answer := in.replictl("freeze", "list"); strings.Contains(answer, "sales") {
+		if answer := in.Do("freeze", "list"); strings.Contains(answer, "sales") {
 			t.Errorf("the freeze still exists:\n%s", answer)
 		}
 	})
 
 	t.Run("who may only look is offered nothing else", func(t *testing.T) {
-		token := strings.TrimSpace(in.replictl("auth", "token", "create", "dashboard"))
-		in.replictl("auth", "bind", "viewer", "--token", "dashboard")
+		token := strings.TrimSpace(in.Do("auth", "token", "create", "dashboard"))
+		in.Do("auth", "bind", "viewer", "--token", "dashboard")
 		tab := openTab(t, browser, in.url("/clusters/demo?node=node-1"), chromedp.WithNewBrowserContext())
 		tab.fill("Token", token)
 		tab.click("Log in with the token")

@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -10,6 +12,7 @@ import (
 )
 
 func TestWhatAHookWasNotToldIsSentAgainFromThePage(t *testing.T) {
+	t.Parallel()
 	plane := apitest.New(t)
 	plane.Elect("core-1", "http://core-1:1")
 	server := plane.Serve("core-1")

@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -13,6 +15,8 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // nightDocuments are what happens during a night: %s is when a schedule is due, and %s when a freeze ends.
@@ -39,18 +43,18 @@ spec: {clusters: ["pay*"], to: %s, reason: peak season}
 
 // applyText stores documents.
 func (in *installation) applyText(documents string) {
-	in.t.Helper()
-	file := filepath.Join(in.t.TempDir(), "documents.yaml")
+	in.T.Helper()
+	file := filepath.Join(in.T.TempDir(), "documents.yaml")
 	if err := os.WriteFile(file, []byte(documents), 0o600); err != nil {
-		in.t.Fatal(err)
+		in.T.Fatal(err)
 	}
-	in.replictl("apply", "-f", file)
+	in.Do("apply", "-f", file)
 }
 
 // begin starts a run, and returns its id.
 func (in *installation) begin(args ...string) string {
-	in.t.Helper()
-	return runOf(in.t, in.replictl(append([]string{"run", "start", "-o", "json"}, args...)...)).ID
+	in.T.Helper()
+	return runOf(in.T, in.Do(append([]string{"run", "start", "-o", "json"}, args...)...)).ID
 }
 
 // part is the text of the section with a heading, as a JavaScript expression.
@@ -73,6 +77,7 @@ func (tab *tab) jump(text string) {
 }
 
 func TestANightOnThePage(t *testing.T) {
+	t.Parallel()
 	in, agents := installWith(t, []simulated{
 		{cluster: "search", name: "es-1", journal: t.TempDir()},
 		{cluster: "orders", name: "pg-1"}, {cluster: "orders", name: "pg-2", unhealthy: "replication has stopped"},
@@ -84,11 +89,11 @@ func TestANightOnThePage(t *testing.T) {
 	running := in.begin("compact", "--reason", "ticket 4711")
 	in.begin("rolling-restart", "--if-busy", "queue")
 	in.begin("failing-node", "--if-busy", "queue")
-	in.until("the action runs", func() bool {
-		return regexp.MustCompile(`(?s)"actions".*"state": ?"RUNNING"`).MatchString(in.replictl("run", "nodes", lost, "-o", "json"))
+	wait.Until(in.T, "the action runs", func() bool {
+		return regexp.MustCompile(`(?s)"actions".*"state": ?"RUNNING"`).MatchString(in.Do("run", "nodes", lost, "-o", "json"))
 	})
 	agents.start(0)
-	in.until("the run has failed", func() bool { return in.run(lost).State == "FAILED" })
+	wait.Until(in.T, "the run has failed", func() bool { return in.run(lost).State == "FAILED" })
 
 	browser := openBrowser(t)
 	tab := openTab(t, browser, in.link())
@@ -96,8 +101,8 @@ func TestANightOnThePage(t *testing.T) {
 	tab.awaitText("Needs a person")
 	task := func(name string, do func(t *testing.T)) {
 		t.Run(name, func(inner *testing.T) {
-			tab.t, in.t = inner, inner
-			defer func() { tab.t, in.t = t, t }()
+			tab.t, in.T = inner, inner
+			defer func() { tab.t, in.T = t, t }()
 			tab.visit(in.url("/"))
 			tab.awaitText("Needs a person")
 			do(inner)
@@ -157,7 +162,7 @@ func TestANightOnThePage(t *testing.T) {
 			t.Fatal(err)
 		}
 		in.applyText("{apiVersion: replicante.io/v1, kind: Freeze, metadata: {name: now}, spec: {clusters: [demo], to: " + thaw.Format(time.RFC3339) + "}}")
-		in.replictl("run", "cancel", running, "--kill")
+		in.Do("run", "cancel", running, "--kill")
 		tab.await("the time in Tokyo", "/waiting until [-\\d ]*"+thaw.Add(9*time.Hour).Format(time.TimeOnly)+"/.test(document.body.innerText)")
 		tab.jump("utc" + kb.Enter)
 		tab.await("the time in UTC", "/waiting until [-\\d ]*"+thaw.Format(time.TimeOnly)+"Z/.test(document.body.innerText)")
@@ -193,6 +198,7 @@ func TestANightOnThePage(t *testing.T) {
 
 // TestNowIsReadableWith1000Clusters: the few that have trouble are not lost among them.
 func TestNowIsReadableWith1000Clusters(t *testing.T) {
+	t.Parallel()
 	server := httptest.NewServer(&large{clusters: 1000})
 	t.Cleanup(server.Close)
 	tab := openTab(t, openBrowser(t), server.URL)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -6,13 +8,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // outputPlaybook has one batch. Its nodes with a real agent run upgradeScript, and the others count.
@@ -45,9 +49,9 @@ exit 3
 // startUpgradeAgent starts a repliagent without a port for a node of the cluster demo, with its files in dir. stop ends it.
 func startUpgradeAgent(t *testing.T, in *installation, node, dir string) (stop func()) {
 	t.Helper()
-	issue := exec.Command(program(t, "replicore"), "ca", "issue", "demo/"+node, "--node", "--host", "127.0.0.1", "--dir", filepath.Join(in.home, "data", "ca"), "--out", dir)
+	issue := exec.Command(filepath.Join(testenv.Programs(t), "replicore"), "ca", "issue", "demo/"+node, "--node", "--host", "127.0.0.1", "--dir", filepath.Join(in.Data, "ca"), "--out", dir)
 	if out, err := issue.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("want a certificate; got %v\n%s", err, out)
 	}
 	config := fmt.Sprintf("node: {id: %s, cluster: demo}\napi: {listen: none}\nreplicas: ['%s']\ndata_dir: %[3]s/data\n"+
 		"tls: {cert_file: %[3]s/demo-%[1]s.crt, key_file: %[3]s/demo-%[1]s.key, ca_file: %[3]s/ca.crt}\n"+
@@ -57,21 +61,10 @@ func startUpgradeAgent(t *testing.T, in *installation, node, dir string) (stop f
 			t.Fatal(err)
 		}
 	}
-	agent, log := exec.Command(program(t, "repliagent"), "--config", filepath.Join(dir, "agent.yaml")), &output{}
-	agent.Stderr = log
-	if err := agent.Start(); err != nil {
-		t.Fatal(err)
-	}
-	stop = func() {
-		_ = agent.Process.Signal(syscall.SIGTERM)
-		_ = agent.Wait()
-	}
+	agent := testenv.NewProgram(t, filepath.Join(dir, "agent.log"), filepath.Join(in.Programs, "repliagent"), "--config", filepath.Join(dir, "agent.yaml"))
+	stop = func() { in.Must(agent.Terminate(time.Minute)) }
 	t.Cleanup(stop)
-	for end := time.Now().Add(patience); !strings.Contains(in.replictl("node", "list"), node); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("the agent does not register:\n%s", log)
-		}
-	}
+	wait.ForText(t, node, func() string { return in.Do("node", "list") })
 	return stop
 }
 
@@ -80,16 +73,21 @@ func clickFirstCell(tab *tab) {
 	tab.t.Helper()
 	tab.clicks++
 	tab.await("the nodes are drawn", "document.querySelector('.grid canvas').width > 300")
-	for end := time.Now().Add(patience); !eval[bool](tab, "location.search.includes('node=db-17')") && time.Now().Before(end); { // the grid may move just then
-		at := eval[[]float64](tab, `(() => { const e = document.querySelector('.grid canvas'); e.scrollIntoView({block: 'center'})
-			const r = e.getBoundingClientRect(); return [r.left + 20, r.top + 10] })()`)
-		tab.do(chromedp.MouseClickXY(at[0], at[1]))
-	}
+	opened := func() bool { return eval[bool](tab, "location.search.includes('node=db-17')") }
+	wait.Until(tab.t, "the first node is open", func() bool { // the grid may move just then
+		if !opened() {
+			at := eval[[]float64](tab, `(() => { const e = document.querySelector('.grid canvas'); e.scrollIntoView({block: 'center'})
+				const r = e.getBoundingClientRect(); return [r.left + 20, r.top + 10] })()`)
+			tab.do(chromedp.MouseClickXY(at[0], at[1]))
+		}
+		return opened()
+	})
 }
 
 // TestAnOperatorSeesWhyANodeFailsWhileItsCommandRuns: in two clicks; then the output is searched, wrapped, downloaded and seen beside that
 // of its batch.
 func TestAnOperatorSeesWhyANodeFailsWhileItsCommandRuns(t *testing.T) {
+	t.Parallel()
 	dir, node := t.TempDir(), longName("db-17")
 	in := install(t)
 	stopAgent := startUpgradeAgent(t, in, node, dir)
@@ -100,8 +98,8 @@ func TestAnOperatorSeesWhyANodeFailsWhileItsCommandRuns(t *testing.T) {
 		}
 		return path
 	}
-	in.replictl("apply", "-f", write("playbook.yaml", outputPlaybook))
-	run := runOf(t, in.replictl("run", "start", "upgrade", "-o", "json")).ID
+	in.Do("apply", "-f", write("playbook.yaml", outputPlaybook))
+	run := runOf(t, in.Do("run", "start", "upgrade", "-o", "json")).ID
 	tab := openTab(t, openBrowser(t), in.link())
 	tab.size(1440, 900)
 	shoot := func(name string) {
@@ -167,15 +165,10 @@ func TestAnOperatorSeesWhyANodeFailsWhileItsCommandRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	tab.click("Download")
-	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	wait.Until(t, "the whole output is downloaded", func() bool {
 		saved, _ := os.ReadFile(filepath.Join(downloads, node+"-upgrade-upgrade-1.log"))
-		if text := string(saved); strings.HasPrefix(text, "logging in with ***\n") && strings.HasSuffix(text, "no space left on device\n") {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatalf("the download has %d bytes", len(saved))
-		}
-	}
+		return strings.HasPrefix(string(saved), "logging in with ***\n") && strings.HasSuffix(string(saved), "no space left on device\n")
+	})
 
 	stopAgent()
 	tab.visit(in.url("/runs/" + run + "?node=" + node))

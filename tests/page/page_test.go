@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -12,6 +14,7 @@ import (
 
 // TestAnOperatorHandlesRunsFromThePageAlone: from a link to the end of a run, without a terminal.
 func TestAnOperatorHandlesRunsFromThePageAlone(t *testing.T) {
+	t.Parallel()
 	in := install(t)
 	tab := openTab(t, openBrowser(t), in.link())
 	tab.awaitText("Nothing waits for a decision")
@@ -53,11 +56,12 @@ func state(words string) string {
 }
 
 func TestAStageIsApprovedAndANodeRetriedFromThePage(t *testing.T) {
+	t.Parallel()
 	in := install(t)
-	token := regexp.MustCompile(`rpl_\S+`).FindString(in.replictl("auth", "token", "create", "bob", "--user", "bob"))
-	in.replictl("auth", "bind", "operator", "--user", "bob")
+	token := regexp.MustCompile(`rpl_\S+`).FindString(in.Do("auth", "token", "create", "bob", "--user", "bob"))
+	in.Do("auth", "bind", "operator", "--user", "bob")
 	in.replictlAs(token, "run", "start", "approved-stage")
-	in.replictl("run", "start", "failing-node", "--if-busy", "queue")
+	in.Do("run", "start", "failing-node", "--if-busy", "queue")
 
 	browser := openBrowser(t)
 	tab := openTab(t, browser, in.link())
@@ -97,25 +101,27 @@ func TestAStageIsApprovedAndANodeRetriedFromThePage(t *testing.T) {
 
 // TestThePageIsLiveAgainAfterItsReplicaWasKilled: the page says so meanwhile, and nobody has to reload it.
 func TestThePageIsLiveAgainAfterItsReplicaWasKilled(t *testing.T) {
+	t.Parallel()
 	in := install(t)
-	in.replictl("run", "start", "rolling-restart", "-p", "ticks=12")
+	in.Do("run", "start", "rolling-restart", "-p", "ticks=12")
 	tab := openTab(t, openBrowser(t), in.link())
 	tab.click("rolling-restart")
 	tab.await("the run works", state("running"))
-	in.kill()
+	in.Kill()
 	tab.awaitText("Reconnecting")
-	in.start()
+	in.Start()
 	tab.await("the page has connected again", "!document.body.innerText.includes('Reconnecting') && document.querySelector('.currency').innerText.includes('term 2')")
 	tab.await("the run is done", state("done"))
 }
 
 // TestAxeFindsNothing: see https://github.com/dequelabs/axe-core.
 func TestAxeFindsNothing(t *testing.T) {
+	t.Parallel()
 	if _, err := os.Stat(axeScript); err != nil {
-		t.Skipf("SKIPPED: %v: make web installs it", err)
+		t.Skipf("%v: make web installs it", err)
 	}
 	in := install(t)
-	in.replictl("run", "start", "failing-node")
+	in.Do("run", "start", "failing-node")
 	tab := openTab(t, openBrowser(t), in.link())
 	tab.awaitText("Failed in the last 24 hours")
 	tab.click("failing-node")
@@ -141,13 +147,14 @@ func TestAxeFindsNothing(t *testing.T) {
 }
 
 func TestAStrangerIsAskedToLogIn(t *testing.T) {
+	t.Parallel()
 	in := install(t)
 	tab := openTab(t, openBrowser(t), in.url("/runs"))
 	tab.awaitText("Log in with the token")
 	tab.fill("Token", "rpl_guessed")
 	tab.click("Log in with the token")
 	tab.awaitText("the token is not valid")
-	data, err := os.ReadFile(in.home + "/data/token")
+	data, err := os.ReadFile(in.Data + "/token")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -15,9 +17,10 @@ import (
 
 // TestALinkLogsInWhoeverOpensIt, also where somebody else is logged in, and where the page is open already.
 func TestALinkLogsInWhoeverOpensIt(t *testing.T) {
+	t.Parallel()
 	in := install(t)
-	in.replictl("auth", "bind", "viewer", "--user", "bob")
-	bob := strings.TrimSpace(in.replictl("auth", "token", "create", "bob", "--user", "bob"))
+	in.Do("auth", "bind", "viewer", "--user", "bob")
+	bob := strings.TrimSpace(in.Do("auth", "token", "create", "bob", "--user", "bob"))
 	linkOf := func(token string) string { return link.FindString(in.replictlAs(token, "page")) }
 	browser := openBrowser(t)
 	tab := openTab(t, browser, linkOf(bob))
@@ -33,9 +36,10 @@ func TestALinkLogsInWhoeverOpensIt(t *testing.T) {
 
 // TestOnAPhoneEverythingIsInSight: no text is cut off, and the navigation shows where the reader is.
 func TestOnAPhoneEverythingIsInSight(t *testing.T) {
+	t.Parallel()
 	in := install(t)
-	in.replictl("apply", "-f", "testdata/nightly.yaml")
-	in.replictl("run", "start", "failing-node")
+	in.Do("apply", "-f", "testdata/nightly.yaml")
+	in.Do("run", "start", "failing-node")
 	tab := openTab(t, openBrowser(t), in.link())
 	tab.awaitText("this action always fails")
 	tab.size(360, 740)
@@ -57,6 +61,7 @@ func TestOnAPhoneEverythingIsInSight(t *testing.T) {
 
 // TestNobodyStartsAnotherPlanThanTheySaw: where the cluster has changed since, the new plan is shown first.
 func TestNobodyStartsAnotherPlanThanTheySaw(t *testing.T) {
+	t.Parallel()
 	in := install(t)
 	tab := openTab(t, openBrowser(t), in.link())
 	tab.awaitText("Nothing waits for a decision")
@@ -64,7 +69,7 @@ func TestNobodyStartsAnotherPlanThanTheySaw(t *testing.T) {
 	tab.awaitText("ticks")
 	tab.click("Plan")
 	tab.awaitText("Plan: 12 nodes")
-	in.replictl("node", "disable", "node-7", "--reason", "its disk is replaced")
+	in.Do("node", "disable", "node-7", "--reason", "its disk is replaced")
 	tab.click("Start this run")
 	tab.awaitText("The cluster has changed since you saw the plan")
 	if eval[bool](tab, "!!document.querySelector('dialog[open]')") {
@@ -115,6 +120,7 @@ const schedules = `{"next_cursor": "", "items": [
 		"results": [{"state": "SKIPPED", "reason": {"code": "running", "message": "run r2 was in the way"}}, {"state": "STARTED", "run_id": "r2"}]}]}`
 
 func TestAScheduleSaysHowItsLastRunEnded(t *testing.T) {
+	t.Parallel()
 	server := httptest.NewServer(&history{})
 	t.Cleanup(server.Close)
 	tab := openTab(t, openBrowser(t), server.URL+"/schedules")
@@ -125,6 +131,7 @@ func TestAScheduleSaysHowItsLastRunEnded(t *testing.T) {
 
 // TestNoRunIsMissingBetweenNewAndOlderOnes, however many have come since the older ones were read.
 func TestNoRunIsMissingBetweenNewAndOlderOnes(t *testing.T) {
+	t.Parallel()
 	plane := &history{}
 	plane.runs.Store(150)
 	server := httptest.NewServer(plane)

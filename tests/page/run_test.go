@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -18,8 +20,9 @@ import (
 
 // TestARunIsFollowedApprovedAndRetried does three tasks on one cluster of 40 nodes, and then looks at a run with long names and large batches.
 func TestARunIsFollowedApprovedAndRetried(t *testing.T) {
+	t.Parallel()
 	in := install(t, "--agents", "40")
-	in.replictl("apply", "-f", "testdata/runs.yaml")
+	in.Do("apply", "-f", "testdata/runs.yaml")
 	browser := openBrowser(t)
 	owner := openTab(t, browser, in.link())
 	owner.await("the login", "document.querySelector('nav')")
@@ -27,8 +30,8 @@ func TestARunIsFollowedApprovedAndRetried(t *testing.T) {
 	t.Run("retry only what failed", func(t *testing.T) { retryWhatFailed(in, owner.within(t)) })
 	t.Run("pause, look, resume", func(t *testing.T) { pauseLookResume(in, owner.within(t)) })
 	t.Run("approve after seeing what it does", func(t *testing.T) {
-		in.replictl("auth", "bind", "approver", "--user", "carol")
-		carol := strings.TrimSpace(in.replictl("auth", "token", "create", "carol", "--user", "carol"))
+		in.Do("auth", "bind", "approver", "--user", "carol")
+		carol := strings.TrimSpace(in.Do("auth", "token", "create", "carol", "--user", "carol"))
 		tab := owner.within(t)
 		tab.visit(link.FindString(in.replictlAs(carol, "page")))
 		tab.await("carol is logged in", "document.querySelector('.settings summary').innerText.trim() === 'carol'")
@@ -75,7 +78,7 @@ func (tab *tab) shiftClick(selector, point string) {
 }
 
 func retryWhatFailed(in *installation, tab *tab) {
-	id := runOf(tab.t, in.replictl("run", "start", "patch", "-o", "json")).ID
+	id := runOf(tab.t, in.Do("run", "start", "patch", "-o", "json")).ID
 	tab.visitRun(in.url("/runs/" + id))
 	tab.await("both retries", found("button", "Retry 2 failed")+" && "+found("button", "Retry all 39"))
 	tab.inClicks(2, func() {
@@ -108,7 +111,7 @@ func retryWhatFailed(in *installation, tab *tab) {
 }
 
 func pauseLookResume(in *installation, tab *tab) {
-	id := runOf(tab.t, in.replictl("run", "start", "restart", "-o", "json")).ID
+	id := runOf(tab.t, in.Do("run", "start", "restart", "-o", "json")).ID
 	tab.visitRun(in.url("/runs/" + id))
 	tab.awaitIn(".run-progress", "29 of 40 restarted")
 	tab.click("Pause")
@@ -138,7 +141,7 @@ func pauseLookResume(in *installation, tab *tab) {
 	tab.click("Resume")
 	tab.click("Resume")
 	tab.await("the run goes on", state("running"))
-	in.replictl("run", "cancel", id)
+	in.Do("run", "cancel", id)
 	tab.await("the run has ended", state("cancelled"))
 
 	tab.visit(in.url("/start?playbook=restart&cluster=demo"))
@@ -149,12 +152,12 @@ func pauseLookResume(in *installation, tab *tab) {
 }
 
 func approveAfterSeeing(in *installation, tab *tab) {
-	id := runOf(tab.t, in.replictl("run", "start", "upgrade", "-o", "json")).ID
+	id := runOf(tab.t, in.Do("run", "start", "upgrade", "-o", "json")).ID
 	tab.visitRun(in.url("/runs/" + id))
 	tab.awaitIn(".run-stages", "needs approval others not begun; will take 39 nodes in 4 batches")
 	tab.awaitIn(".run-progress", "Stage others: 0 of 39 upgraded")
 	tab.lookAtRun("waits")
-	in.replictl("node", "disable", "node-9", "--reason", "its disk is replaced")
+	in.Do("node", "disable", "node-9", "--reason", "its disk is replaced")
 	tab.awaitIn(".run-ahead", "others 38 nodes")
 	tab.inClicks(2, func() {
 		tab.click("Approve")
@@ -168,7 +171,7 @@ func approveAfterSeeing(in *installation, tab *tab) {
 		tab.click("Approve")
 	})
 	tab.await("the run is done", state("done"))
-	if out := in.replictl("run", "plan", id); !strings.Contains(out, "has no further stage") {
+	if out := in.Do("run", "plan", id); !strings.Contains(out, "has no further stage") {
 		tab.t.Errorf("the plan of a run that has ended:\n%s", out)
 	}
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -8,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestScreensForTheDocuments writes a picture of each screen to the directory SHOTS: see make page-shots.
@@ -36,7 +40,7 @@ func TestScreensForTheDocuments(t *testing.T) {
 	}
 
 	failed := in.begin("upgrade", "-p", "ticks=1", "-p", "broken=node-17")
-	in.until("the run has failed", func() bool { return in.run(failed).State == "FAILED" })
+	wait.Until(in.T, "the run has failed", func() bool { return in.run(failed).State == "FAILED" })
 	show("/runs/"+failed+"?node=node-17", "node", "Attempts")
 	tab.visit(in.url("/start?playbook=upgrade&cluster=demo"))
 	tab.awaitText("The version to install")
@@ -89,7 +93,7 @@ func installForPictures(t *testing.T) *installation {
 		}
 	}
 	in, _ := installWith(t, nodes, "--agents", "40")
-	in.replictl("apply", "-f", "testdata/shots.yaml", "-f", "testdata/nightly.yaml")
+	in.Do("apply", "-f", "testdata/shots.yaml", "-f", "testdata/nightly.yaml")
 	hours := func(n time.Duration) string {
 		return time.Now().Add(n * time.Hour).UTC().Truncate(time.Hour).Format(time.RFC3339)
 	}
@@ -97,10 +101,10 @@ func installForPictures(t *testing.T) *installation {
 	for i, ticks := range []int{9, 10, 12, 9, 11, 10, 19, 10, 9, 11, 12, 10} {
 		broken := map[int]string{3: "redis-3", 7: "redis-3", 9: "redis-5"}[i]
 		id := in.begin("upgrade", "--cluster", "sessions", "-p", fmt.Sprint("ticks=", ticks), "-p", "broken="+broken)
-		in.until("the run has ended", func() bool { state := in.run(id).State; return state == "DONE" || state == "FAILED" })
+		wait.Until(in.T, "the run has ended", func() bool { state := in.run(id).State; return state == "DONE" || state == "FAILED" })
 	}
-	in.replictl("auth", "bind", "operator", "--user", "bob")
-	bob := strings.TrimSpace(in.replictl("auth", "token", "create", "bob", "--user", "bob"))
+	in.Do("auth", "bind", "operator", "--user", "bob")
+	bob := strings.TrimSpace(in.Do("auth", "token", "create", "bob", "--user", "bob"))
 	in.replictlAs(bob, "run", "start", "approved-stage", "--cluster", "search")
 	return in
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package page_test
 
 import (
@@ -54,6 +56,7 @@ spec: {clusters: [OTHER], to: LATER, reason: FREEZE}
 `
 
 func TestNoScreenIsWiderThanItsWindow(t *testing.T) {
+	t.Parallel()
 	pairs := []string{"LATER", time.Now().Add(3 * time.Hour).UTC().Format(time.RFC3339), "NODE", longName("n000")}
 	for _, name := range strings.Fields("PLAYBOOK LABEL PARAM CANARY STEP STAGE CAMPAIGN CLUSTER SCHEDULE FREEZE OTHER USER") {
 		pairs = append(pairs, name, longName(strings.ToLower(name)))
@@ -65,13 +68,13 @@ func TestNoScreenIsWiderThanItsWindow(t *testing.T) {
 	}
 	in, _ := installWith(t, nodes, "--agents", "1")
 	in.applyText(long(longDocuments))
-	in.replictl("auth", "bind", "operator", "--user", long("USER"))
-	in.replictl("auth", "bind", "viewer", "--user", long("USER"), "--clusters", long("CLUSTER"), "--playbooks", long("PLAYBOOK"))
-	token := strings.TrimSpace(in.replictl("auth", "token", "create", long("USER"), "--user", long("USER")))
+	in.Do("auth", "bind", "operator", "--user", long("USER"))
+	in.Do("auth", "bind", "viewer", "--user", long("USER"), "--clusters", long("CLUSTER"), "--playbooks", long("PLAYBOOK"))
+	token := strings.TrimSpace(in.Do("auth", "token", "create", long("USER"), "--user", long("USER")))
 	start := func(name string, flags ...string) string {
 		return runOf(t, in.replictlAs(token, append([]string{"run", "start", long(name), "--cluster", long("CLUSTER"), "--reason", long("USER"), "-o", "json"}, flags...)...)).ID
 	}
-	in.replictl("run", "cancel", start("PLAYBOOK"))
+	in.Do("run", "cancel", start("PLAYBOOK"))
 	run := start("PLAYBOOK", "--if-busy", "queue")
 	queued := start("PLAYBOOK", "--if-busy", "queue")
 	campaign := start("CAMPAIGN")

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build soak
 
 package recipes_test
 
@@ -20,9 +20,6 @@ const maxPaused = 10 * time.Second
 
 // Each drill breaks an upgrade of Patroni, repairs the damage, and lets the upgrade finish.
 func TestFailoverIsSwitchedOnAgain(t *testing.T) {
-	if os.Getenv("DRILLS") == "" {
-		t.Skip("`make drills` runs it")
-	}
 	for name, drill := range map[string]func(patroni){
 		"machine": leadersMachineDies, "agent": agentDies, "plane": controlPlaneDies, "disk": diskIsFull,
 	} {
@@ -92,7 +89,7 @@ func diskIsFull(x patroni) {
 		x.T.Fatal(err)
 	}
 	retried := time.Now()
-	if _, err := x.Plane.Command(x.T.Context(), x.RunID(), record.Command{Verb: "retry"}); err != nil {
+	if _, err := x.Client.Command(x.T.Context(), x.RunID(), record.Command{Verb: "retry"}); err != nil {
 		x.T.Fatal(err)
 	}
 	x.awaitEnd(record.RunDone)
@@ -107,7 +104,7 @@ func (x patroni) checkFailoverOn(stopped func() time.Time) {
 	if x.lastEvent("maintenance.entered").IsZero() {
 		x.T.Fatal("the run has not entered maintenance mode")
 	}
-	x.await("failover to be on", func() error {
+	x.Await("failover to be on", func() error {
 		if x.paused() {
 			return errors.New("a member is paused")
 		}
@@ -122,7 +119,7 @@ func (x patroni) checkFailoverOn(stopped func() time.Time) {
 
 func (x patroni) awaitLeader() (node string) {
 	x.T.Helper()
-	x.await("a leader", func() (err error) {
+	x.Await("a leader", func() (err error) {
 		for i, port := range x.ports[3:6] {
 			if _, err = x.output("curl", "-fsS", "http://127.0.0.1:"+port+"/primary"); err == nil {
 				node = fmt.Sprintf("pg-%d", i+1)
@@ -137,7 +134,7 @@ func (x patroni) awaitLeader() (node string) {
 // awaitAction waits until an action of a step is in a state, and returns its node.
 func (x patroni) awaitAction(step string, state record.ActionState) (node string) {
 	x.T.Helper()
-	x.await(fmt.Sprintf("an action of step %s to be %s", step, state), func() error {
+	x.Await(fmt.Sprintf("an action of step %s to be %s", step, state), func() error {
 		for _, n := range x.Nodes() {
 			if slices.ContainsFunc(n.Actions, func(a record.Action) bool { return a.Step == step && a.State == state }) {
 				node = n.Node
@@ -151,7 +148,7 @@ func (x patroni) awaitAction(step string, state record.ActionState) (node string
 
 // lastEvent is the time of the run's last event of a type; zero if there is none.
 func (x patroni) lastEvent(kind record.EventType) (last time.Time) {
-	for _, e := range x.events() {
+	for _, e := range x.Events(x.RunID()) {
 		if e.Type == kind {
 			last = e.TS
 		}

@@ -1,10 +1,10 @@
-//go:build integration
+//go:build outside
 
 // Package recipes_test runs the recipes for Patroni, Galera and Sentinel against real servers, while a client writes.
 package recipes_test
 
 import (
-	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -13,7 +13,10 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/example"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
+
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
 // The examples mostly wait, so all run at once: t.Parallel would allow only one per processor. The name is short because it is
 // part of the path of MariaDB's socket.
@@ -58,42 +61,15 @@ func (x installation) run(playbook string, params record.Document, want record.R
 	x.T.Logf("%s ended %s after %s", playbook, want, time.Since(began).Round(time.Second))
 }
 
-// await is Await at a pace that leaves the processors to the servers.
-func (x installation) await(what string, try func() error) {
-	x.T.Helper()
-	x.Await(what, func() error {
-		err := try()
-		if err != nil {
-			time.Sleep(200 * time.Millisecond)
-		}
-		return err
-	})
-}
-
 func (x installation) awaitEnd(want record.RunState) {
 	x.T.Helper()
-	var run record.Run
-	x.await("the end of the run", func() (err error) {
-		if run, err = x.Plane.Run(x.T.Context(), x.RunID()); err == nil && !run.State.Final() {
-			err = fmt.Errorf("it is %s: %+v", run.State, run.Waiting)
-		}
-		return err
-	})
+	run := x.AwaitRun(x.RunID(), "the run ends", func(run record.Run) bool { return run.State.Final() })
 	if run.State != want {
-		for _, e := range x.events() {
+		for _, e := range x.Events(x.RunID()) {
 			x.T.Log(e.TS.Format(time.TimeOnly), e.Type, e.Node, e.Step, e.Data)
 		}
 		x.T.Fatalf("the run ended %s, not %s: %+v", run.State, want, run.Error)
 	}
-}
-
-func (x installation) events() []record.Event {
-	x.T.Helper()
-	events, err := x.Plane.Events(x.T.Context(), x.RunID(), 0)
-	if err != nil {
-		x.T.Fatal(err)
-	}
-	return events
 }
 
 // checkDone checks how many actions of a step have succeeded, and returns their nodes.

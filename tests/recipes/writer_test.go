@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 package recipes_test
 
@@ -132,7 +132,7 @@ func (w *writer) stop() []int {
 func (x installation) checkRows(table *table, rows []int) {
 	x.T.Helper()
 	for i, port := range x.ports[:3] {
-		x.await(fmt.Sprintf("server %d to have all acknowledged rows", i+1), func() error {
+		x.Await(fmt.Sprintf("server %d to have all acknowledged rows", i+1), func() error {
 			out, err := x.output(table.list(port)...)
 			if err != nil {
 				return err
@@ -166,7 +166,7 @@ func (x installation) output(words ...string) (string, error) {
 // query repeats a client until it succeeds, and returns what it printed.
 func (x installation) query(words ...string) (out string) {
 	x.T.Helper()
-	x.await("an answer", func() (err error) {
+	x.Await("an answer", func() (err error) {
 		out, err = x.output(words...)
 		return err
 	})

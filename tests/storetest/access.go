@@ -11,6 +11,7 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // token is a new token that can be used for an hour.
@@ -198,7 +199,7 @@ func oldAccessExpires(t *testing.T, backend Backend) {
 	old.ExpireTS, expired.ExpireTS = *startPlus(-store.TokenKept - time.Minute), *startPlus(-store.TokenKept + time.Hour)
 	must(t, store.SaveToken(ctx, s, term, old, nil))
 	must(t, store.SaveToken(ctx, s, term, expired, nil))
-	eventually(t, "the audit and the token expire", func() bool {
+	wait.Until(t, "the audit and the token expire", func() bool {
 		tokens, _, err := store.Tokens(ctx, s, store.Page{})
 		must(t, err)
 		return len(auditOf(t, s, store.AuditFilter{})) == 0 && len(tokens) == 1 && tokens[0].ID == "expired"

@@ -7,6 +7,7 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func stampedRunExpires(t *testing.T, backend Backend) {
@@ -46,7 +47,7 @@ func stampedRunExpires(t *testing.T, backend Backend) {
 		}
 		return err != nil
 	}
-	eventually(t, "the stamped run expires", func() bool {
+	wait.Until(t, "the stamped run expires", func() bool {
 		_, err := s.Run(ctx, stamped.ID)
 		_, nodeErr := s.RunNode(ctx, stamped.ID, nodeName(19))
 		_, eventErr := s.Events(ctx, stamped.ID, 0, 0)
@@ -61,7 +62,7 @@ func stampedRunExpires(t *testing.T, backend Backend) {
 	for i := range remains.Events {
 		remains.Events[i].RunID = stamped.ID
 	}
-	eventually(t, "all records of the run expire", func() bool {
+	wait.Until(t, "all records of the run expire", func() bool {
 		err := s.Create(ctx, term, remains)
 		if err == nil {
 			_, nodes, events := readAll(t, s, stamped.ID)
@@ -87,7 +88,7 @@ func stampedRunExpires(t *testing.T, backend Backend) {
 	must(t, err)
 
 	unsettled = settle(t, s, term, unsettled, record.Now().Add(-time.Minute))
-	eventually(t, "the run expires once it is settled", func() bool {
+	wait.Until(t, "the run expires once it is settled", func() bool {
 		_, err := s.Run(ctx, unsettled.ID)
 		return gone(err)
 	})

@@ -1,7 +1,6 @@
 package storetest
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -180,21 +179,5 @@ func wantError(tb testing.TB, what string, err, want error) {
 	tb.Helper()
 	if !errors.Is(err, want) {
 		tb.Errorf("%s: got %v, want %v", what, err, want)
-	}
-}
-
-// eventually repeats check until it is true. The slowest store takes a minute to expire a record.
-func eventually(tb testing.TB, what string, check func() bool) {
-	tb.Helper()
-	ctx, cancel := context.WithTimeout(tb.Context(), 2*time.Minute)
-	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !check() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			tb.Fatalf("%s: not in time", what)
-		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -28,14 +29,14 @@ func Machine(t testing.TB, script string, args ...string) string {
 func MachineRoot(t testing.TB, script string, args ...string) string {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		absent(t, "machine", "only root can boot a machine")
+		Absent(t, "machine", "only root can boot a machine")
 	}
 	if _, err := exec.LookPath("systemd-nspawn"); err != nil {
-		absent(t, "machine", "systemd-nspawn is not on PATH")
+		Absent(t, "machine", "systemd-nspawn is not on PATH")
 	}
 	out, err := exec.Command(script, args...).Output()
 	if err != nil {
-		absent(t, "machine", "there is no machine to boot")
+		Absent(t, "machine", "there is no machine to boot")
 	}
 	return strings.TrimSpace(string(out))
 }
@@ -54,6 +55,15 @@ func Boot(t testing.TB, root string) (result, all string) {
 	}
 	if err := os.Symlink("../inside.service", filepath.Join(units, "multi-user.target.wants/inside.service")); err != nil {
 		t.Fatal(err)
+	}
+	// Two machines cannot share the control group of the tests.
+	lock, err := os.Create(filepath.Join(os.TempDir(), "replicante-test-machine.lock"))
+	if err == nil {
+		defer lock.Close()
+		err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX)
+	}
+	if err != nil {
+		t.Fatalf("wait for other machines: %v", err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()

@@ -1,7 +1,6 @@
 package testenv
 
 import (
-	"os"
 	"sync"
 	"testing"
 
@@ -13,7 +12,7 @@ func Mongod(t testing.TB) string {
 	t.Helper()
 	program := cluster.FindMongod()
 	if program == "" {
-		absent(t, "mongo", "mongod was not found: not in $MONGOD, not on PATH, not installed by tools/mongod")
+		Absent(t, "mongo", cluster.NoMongod)
 	}
 	return program
 }
@@ -77,23 +76,10 @@ var sharedSet struct {
 // package's TestMain must call Main.
 func Mongo(t testing.TB) string {
 	t.Helper()
-	if !shared.used {
-		t.Fatal("testenv.Mongo needs a TestMain that calls testenv.Main")
-	}
 	program := Mongod(t)
 	sharedSet.Do(func() {
-		dir, err := os.MkdirTemp("", "mongo-test-")
-		if err != nil {
-			sharedSet.err = err
-			return
-		}
-		sharedSet.set, sharedSet.err = cluster.StartReplicaSet(program, dir, 1)
-		shared.stops = append(shared.stops, func() {
-			if sharedSet.set != nil {
-				sharedSet.set.Stop()
-			}
-			_ = os.RemoveAll(dir)
-		})
+		sharedSet.set, sharedSet.err = cluster.StartReplicaSet(program, sharedDir(t, "mongo-test-"), 1)
+		atEnd(sharedSet.set.Stop)
 	})
 	if sharedSet.err != nil {
 		t.Fatalf("start the shared replica set: %v", sharedSet.err)

@@ -1,21 +1,61 @@
 package testenv
 
 import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
 	"testing"
 
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 )
 
-// Build builds programs of cmd, such as replicore, into dir.
-func Build(t testing.TB, dir string, programs ...string) {
+// built has the directories of programs, by their build tags.
+var built struct {
+	sync.Mutex
+	dirs map[string]string
+}
+
+// Programs returns a directory with our programs and etcd, built with these tags. All tests of a package share it, and
+// every user can read it.
+func Programs(t testing.TB, tags ...string) string {
 	t.Helper()
-	var packages []string
-	for _, program := range programs {
-		packages = append(packages, "cmd/"+program)
+	built.Lock()
+	defer built.Unlock()
+	key := strings.Join(tags, ",")
+	if dir, ok := built.dirs[key]; ok {
+		return dir
 	}
-	if err := cluster.BuildPackages(t.Context(), dir, nil, packages...); err != nil {
+	dir := sharedDir(t, "programs-")
+	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
+	if err := cluster.Build(context.Background(), dir, tags...); err != nil {
+		t.Fatal(err)
+	}
+	if built.dirs == nil {
+		built.dirs = map[string]string{}
+	}
+	built.dirs[key] = dir
+	return dir
+}
+
+// Program returns the path of a program of a server that a test needs.
+func Program(t testing.TB, server, program string) string {
+	t.Helper()
+	path, err := exec.LookPath(program)
+	if err != nil {
+		Absent(t, server, program+" is not on PATH")
+	}
+	return path
+}
+
+// Redis returns the path of redis-server.
+func Redis(t testing.TB) string {
+	t.Helper()
+	return Program(t, "redis", "redis-server")
 }
 
 // NewProgram starts a program that appends its output to the file log, until the test ends.
@@ -37,4 +77,10 @@ func FreePort(t testing.TB) int {
 		t.Fatalf("find a free port: %v", err)
 	}
 	return port
+}
+
+// FreeAddress is FreePort with its host.
+func FreeAddress(t testing.TB) string {
+	t.Helper()
+	return fmt.Sprintf("127.0.0.1:%d", FreePort(t))
 }

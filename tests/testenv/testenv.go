@@ -1,7 +1,8 @@
-// Package testenv starts the real servers that tests need: MongoDB, alone or as a replica set, and finds others, such as Redis, etcd and PostgreSQL.
+// Package testenv is the harness of tests that use real programs. Start starts a whole installation, and StartDev a replicore dev; both
+// give a Plane, by which a test acts as an operator. It also starts MongoDB, and finds other servers, such as Redis, etcd and PostgreSQL.
 //
-// It installs nothing. A test whose server is not on this machine is skipped with a message that says how to install it;
-// where the environment variable REQUIRE names the server (REQUIRE=mongo,redis,etcd,postgresql,patroni,galera,sentinel), it fails instead.
+// It installs nothing. A test whose server is not on this machine is skipped with a message that says how to install it. It fails instead
+// if the environment variable REQUIRE names the server (REQUIRE=mongo,redis), or is "all".
 // Servers are stopped when the test ends, shared ones when Main returns, and all of them when the test's process ends in any other way.
 package testenv
 
@@ -9,16 +10,18 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
 // shared is what the tests of a package share.
 var shared struct {
+	sync.Mutex
 	used  bool
 	stops []func()
 }
 
-// Main runs a package's tests and then stops the servers that they share. Call it from TestMain and exit with its result.
+// Main runs a package's tests and then removes the programs and servers that they share. Call it from TestMain and exit with its result.
 func Main(m *testing.M) int {
 	shared.used = true
 	code := m.Run()
@@ -28,11 +31,33 @@ func Main(m *testing.M) int {
 	return code
 }
 
-// absent skips or fails a test whose server is not on this machine.
-func absent(t testing.TB, server, reason string) {
+// atEnd makes Main call stop.
+func atEnd(stop func()) {
+	shared.Lock()
+	defer shared.Unlock()
+	shared.stops = append(shared.stops, stop)
+}
+
+// sharedDir returns a new directory that Main removes.
+func sharedDir(t testing.TB, prefix string) string {
 	t.Helper()
-	if slices.Contains(strings.Split(os.Getenv("REQUIRE"), ","), server) {
-		t.Fatalf("%s, and REQUIRE names %s: `make test-deps` installs it", reason, server)
+	if !shared.used {
+		t.Fatal("this package needs a TestMain that calls testenv.Main")
 	}
-	t.Skipf("SKIPPED: %s; `make test-deps` installs it", reason)
+	dir, err := os.MkdirTemp("", prefix)
+	if err != nil {
+		t.Fatal(err)
+	}
+	atEnd(func() { _ = os.RemoveAll(dir) })
+	return dir
+}
+
+// Absent skips or fails a test whose server is not on this machine.
+func Absent(t testing.TB, server, reason string) {
+	t.Helper()
+	message := reason + "; `tools/test-deps " + server + "` installs it"
+	if required := strings.Split(os.Getenv("REQUIRE"), ","); slices.Contains(required, server) || slices.Contains(required, "all") {
+		t.Fatal(message)
+	}
+	t.Skip(message)
 }

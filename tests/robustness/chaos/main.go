@@ -97,7 +97,7 @@ func run(ctx context.Context) int {
 // prepare finds mongod and a directory.
 func prepare(config *robustness.Config) (err error) {
 	if config.Mongod = cluster.FindMongod(); config.Mongod == "" {
-		return errors.New("mongod was not found: `make test-deps` installs it")
+		return errors.New(cluster.NoMongod + "; `tools/test-deps mongo` installs it")
 	}
 	if config.Dir == "" {
 		config.Dir, err = os.MkdirTemp("", "chaos-")

@@ -14,19 +14,16 @@ import (
 
 const module = "github.com/replicante-io/playbooks"
 
-// Build builds the programs into dir with these build tags, from the source tree that contains the working directory.
+// Build builds the programs into dir with these build tags, from the source tree that contains the working directory. Linking takes seconds,
+// so all processes build into .cache/programs, one at a time, where go links only what has changed. dir gets copies.
 func Build(ctx context.Context, dir string, tags ...string) error {
-	return BuildPackages(ctx, dir, tags, "cmd/replicore", "cmd/repliagent", "cmd/replictl", "tests/robustness/cluster/etcd")
-}
-
-// BuildPackages is Build for some main packages, named by their paths in the source tree. Linking takes seconds, so all processes build
-// into .cache/programs, one at a time, where go links only what has changed. dir gets copies.
-func BuildPackages(ctx context.Context, dir string, tags []string, packages ...string) error {
+	packages := []string{"cmd/replicore", "cmd/repliagent", "cmd/replictl", "cmd/replibench", "tests/robustness/cluster/etcd"}
 	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", module).Output()
 	if err != nil {
 		return fmt.Errorf("find the source tree: %w", err)
 	}
-	shared := filepath.Join(strings.TrimSpace(string(root)), ".cache", "programs", strings.Join(append([]string{"bin"}, tags...), "-"))
+	tree := strings.TrimSpace(string(root))
+	shared := filepath.Join(tree, ".cache", "programs", strings.Join(append([]string{"bin"}, tags...), "-"))
 	if err := errors.Join(os.MkdirAll(shared, 0o755), os.MkdirAll(dir, 0o755)); err != nil {
 		return fmt.Errorf("make directories for the programs: %w", err)
 	}
@@ -39,7 +36,7 @@ func BuildPackages(ctx context.Context, dir string, tags []string, packages ...s
 		return fmt.Errorf("lock the programs: %w", err)
 	}
 
-	build := []string{"build", "-ldflags=-w", "-tags", strings.Join(tags, ","), "-o", shared + string(filepath.Separator)}
+	build := []string{"-C", tree, "build", "-ldflags=-s -w", "-tags", strings.Join(tags, ","), "-o", shared + string(filepath.Separator)}
 	copies := []string{"-f"}
 	for _, name := range packages {
 		build = append(build, path.Join(module, name))

@@ -79,6 +79,9 @@ func Start(ctx context.Context, config Config) (*Installation, error) {
 	if config.ClusterOf == nil {
 		config.ClusterOf = func(int) string { return config.Cluster }
 	}
+	if config.AgentYAML == nil {
+		config.AgentYAML = func(string) string { return "" }
+	}
 	if config.NoPort == nil {
 		config.NoPort = func(string, string) bool { return false }
 	}

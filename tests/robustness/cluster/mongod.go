@@ -19,39 +19,16 @@ import (
 // startTimeout bounds the start of a server on a busy machine.
 const startTimeout = 90 * time.Second
 
-// FindMongod returns the server's program: $MONGOD, or mongod on PATH, or what tools/mongod has installed; "" if there is
-// none.
+// NoMongod says where FindMongod has looked in vain.
+const NoMongod = "mongod is neither in $MONGOD nor on PATH"
+
+// FindMongod returns the server's program: $MONGOD, or mongod on PATH; "" if there is none.
 func FindMongod() string {
 	if path := os.Getenv("MONGOD"); path != "" {
 		return path
 	}
-	if path, err := exec.LookPath("mongod"); err == nil {
-		return path
-	}
-	script := installer()
-	if script == "" || exec.Command(script, "--installed").Run() != nil {
-		return ""
-	}
-	return script
-}
-
-// installer is tools/mongod of the source tree, "" where the tests run without it.
-func installer() string {
-	dir, err := os.Getwd()
-	if err != nil {
-		return ""
-	}
-	for {
-		script := filepath.Join(dir, "tools", "mongod")
-		if _, err := os.Stat(script); err == nil {
-			return script
-		}
-		parent := filepath.Dir(dir)
-		if parent == dir {
-			return ""
-		}
-		dir = parent
-	}
+	path, _ := exec.LookPath("mongod")
+	return path
 }
 
 // Mongod is one MongoDB server, which can be started again after it has ended.
@@ -83,38 +60,21 @@ func StartMongod(program, dir string, args ...string) (*Mongod, error) {
 	return m, m.Start()
 }
 
-// maxStarts bounds the starts of a server that ends before it has begun, as it does rarely under Wine.
-const maxStarts = 5
-
 // Start starts the server and waits until it answers.
 func (m *Mongod) Start() error {
-	log := filepath.Join(m.dir, "log")
-	for starts := 1; ; starts++ {
-		before := sizeOf(log)
-		process, err := StartProcess(log, nil, m.program, m.args...)
-		if err != nil {
-			return err
-		}
-		m.Process = process
-		err = m.withClient(time.Second, func(ctx context.Context, client *mongo.Client) error {
-			return until(ctx, process, func() error { return client.Ping(ctx, nil) })
-		})
-		if err == nil {
-			return nil
-		}
-		process.Kill()
-		if sizeOf(log) > before || starts == maxStarts {
-			return fmt.Errorf("mongod at %s: %w\n%s", m.Addr, err, process.LogTail())
-		}
-	}
-}
-
-func sizeOf(file string) int64 {
-	info, err := os.Stat(file)
+	process, err := StartProcess(filepath.Join(m.dir, "log"), nil, m.program, m.args...)
 	if err != nil {
-		return 0
+		return err
 	}
-	return info.Size()
+	m.Process = process
+	err = m.withClient(time.Second, func(ctx context.Context, client *mongo.Client) error {
+		return until(ctx, process, func() error { return client.Ping(ctx, nil) })
+	})
+	if err != nil {
+		process.Kill()
+		return fmt.Errorf("mongod at %s: %w\n%s", m.Addr, err, process.LogTail())
+	}
+	return nil
 }
 
 // initiate makes the member begin a replica set. On a busy machine it may not be connected to at once.

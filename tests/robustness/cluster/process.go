@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"os"
@@ -123,10 +122,19 @@ func (p *Process) Pid() int { return p.cmd.Process.Pid }
 // Done is closed when the program has ended.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
+// ExitCode is that of a program that has ended; -1 if a signal has ended it.
+func (p *Process) ExitCode() int { return p.cmd.ProcessState.ExitCode() }
+
+// Output returns what the program has printed since it was started.
+func (p *Process) Output() (string, error) {
+	data, err := os.ReadFile(p.log)
+	return string(data[min(p.from, int64(len(data))):]), err
+}
+
 // Printed returns an error unless the program has printed a text since it was started.
 func (p *Process) Printed(text string) error {
-	data, err := os.ReadFile(p.log)
-	if err == nil && !bytes.Contains(data[min(p.from, int64(len(data))):], []byte(text)) {
+	output, err := p.Output()
+	if err == nil && !strings.Contains(output, text) {
 		err = fmt.Errorf("it has not printed %q", text)
 	}
 	return err

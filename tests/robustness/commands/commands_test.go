@@ -9,10 +9,12 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestOperatorsStopRepeatAndUndoRuns has a cluster for each scenario. They share the control plane, whose leader is killed at the end.
 func TestOperatorsStopRepeatAndUndoRuns(t *testing.T) {
+	t.Parallel()
 	scenarios := []struct {
 		name string
 		test func(o *operator)
@@ -62,17 +64,17 @@ func rollbackFails(o *operator) {
 	before := o.metric(metric)
 	repair, repairRollback := o.fail("apply 2"), o.fail("restore 1")
 	id := o.run("change")
-	run := o.awaitState(id, record.RunFailed)
+	run := o.AwaitState(id, record.RunFailed)
 	o.checkStarted("apply 1, apply 2, restore 2, restore 1, report 1, report 2, report 3")
 	o.checkNodes(id, record.NodeRollbackFailed, record.NodeRolledBack, record.NodeNotReached)
 	if r := run.Rollback; r == nil || r.State != record.RollbackFailed || r.RolledBack != 1 || r.Failed != 1 {
-		o.t.Errorf("the rollback is %+v", r)
+		o.T.Errorf("the rollback is %+v", r)
 	}
 	if e := o.event(id, record.EventRunRollbackFailed); e.Stage != "change" {
-		o.t.Errorf("the event is %+v", e)
+		o.T.Errorf("the event is %+v", e)
 	}
 	if now := o.metric(metric); now != before+1 {
-		o.t.Errorf("%s grew from %d to %d", metric, before, now)
+		o.T.Errorf("%s grew from %d to %d", metric, before, now)
 	}
 	o.ends(0, []string{"ROLLBACK_FAILED", o.nodes[0]}, "run", "get", id)
 	o.ends(0, []string{"rollback", o.nodes[0]}, "run", "events", id)
@@ -85,7 +87,7 @@ func rollbackFails(o *operator) {
 func allStagesRolledBack(o *operator) {
 	o.fail("apply 2")
 	id := o.run("two-changes")
-	o.awaitState(id, record.RunFailed)
+	o.AwaitState(id, record.RunFailed)
 	o.checkStarted("prepare 1, prepare 2, prepare 3, apply 1, apply 2, restore 2, restore 1, tidy 3, tidy 2, tidy 1")
 	o.checkNodes(id, record.NodeRolledBack, record.NodeRolledBack, record.NodeRolledBack)
 }
@@ -96,16 +98,16 @@ func cancelled(o *operator) {
 	o.awaitStarted("apply 2")
 	o.ends(0, []string{"CANCELLING", "what was done on 2 of 3 nodes is not undone"}, "run", "cancel", id, "--reason", "wrong cluster")
 	release()
-	o.awaitState(id, record.RunCancelled)
+	o.AwaitState(id, record.RunCancelled)
 	const first = "apply 1, apply 2, report 1, report 2, report 3"
 	o.checkStarted(first)
 	o.ends(0, []string{"wrong cluster"}, "run", "get", id)
 
 	defer o.hold("apply 1")()
 	id = o.run("change")
-	o.await("the next run is in its first action", func() bool { return len(o.started()) > 5 })
+	wait.Until(o.T, "the next run is in its first action", func() bool { return len(o.started()) > 5 })
 	o.ok("run", "cancel", id, "--kill")
-	o.awaitState(id, record.RunCancelled)
+	o.AwaitState(id, record.RunCancelled)
 	o.checkStarted(first + ", apply 1, report 1, report 2, report 3")
 }
 
@@ -117,9 +119,9 @@ func unsettled(o *operator) {
 	agent := o.Agents[slices.Index(o.Nodes, o.nodes[1])]
 	agent.Freeze()
 	defer agent.Thaw()
-	run := o.awaitState(id, record.RunFailed)
+	run := o.AwaitState(id, record.RunFailed)
 	if run.Unsettled != 1 || run.FinishTS != nil {
-		o.t.Errorf("%d actions are unsettled, and the run finished at %v", run.Unsettled, run.FinishTS)
+		o.T.Errorf("%d actions are unsettled, and the run finished at %v", run.Unsettled, run.FinishTS)
 	}
 	const first = "apply 1, apply 2, report 1, report 3"
 	o.checkStarted(first)
@@ -128,6 +130,7 @@ func unsettled(o *operator) {
 	o.ends(0, []string{"FAILED"}, "run", "resolve", id, o.nodes[1], "FAILED", "--reason", "its process is gone")
 	release()
 	agent.Thaw()
+	o.AwaitNodes(o.cluster, nodesPerCluster, record.StatusHealthy) // a node without its key lets the others go first
 	o.ok("run", "retry", id, "--wait")
 	o.checkStarted(first + ", apply 2, apply 3, report 1, report 2, report 3")
 	o.checkNodes(id, record.NodeDone, record.NodeDone, record.NodeDone)
@@ -139,11 +142,11 @@ func together(o *operator) {
 	o.awaitStarted("prepare 2")
 	o.ends(0, []string{"PAUSING", "promote"}, "run", "pause", id)
 	release()
-	o.awaitState(id, record.RunPaused)
+	o.AwaitState(id, record.RunPaused)
 	const first = "prepare 1, prepare 2, prepare 3, apply 1, apply 2, apply 3"
 	o.checkStarted(first)
 	o.ok("run", "resume", id)
-	o.awaitState(id, record.RunDone)
+	o.AwaitState(id, record.RunDone)
 	o.checkStarted(first + ", report 1, report 2, report 3")
 }
 
@@ -151,31 +154,31 @@ func approved(o *operator) {
 	upgrade := o.run("approved")
 	o.ends(0, []string{"PENDING_APPROVE", "upgrade " + o.cluster + " to 8.0?", "run approve " + upgrade}, "run", "get", upgrade)
 	other := o.run("change")
-	o.awaitState(other, record.RunDone) // which was not behind the one that waits
+	o.AwaitState(other, record.RunDone) // which was not behind the one that waits
 	o.ok("run", "approve", upgrade, "--reason", "tested")
-	o.await("the second stage waits for its approval", func() bool {
-		w := o.read(upgrade).Waiting
+	wait.Until(o.T, "the second stage waits for its approval", func() bool {
+		w := o.Run(upgrade).Waiting
 		return w != nil && w.For == record.WaitApproval && w.Stage == "others"
 	})
 	o.ends(0, []string{"is the canary of " + o.cluster + " well?"}, "run", "get", upgrade)
 	const first = "apply 1, apply 2, apply 3, report 1, report 2, report 3, apply 1"
 	o.checkStarted(first)
 	o.ends(0, []string{"what was done on 1 of 3 nodes is not undone"}, "run", "reject", upgrade, "--stage", "others", "--reason", "it is slow")
-	o.awaitState(upgrade, record.RunCancelled)
+	o.AwaitState(upgrade, record.RunCancelled)
 	o.checkStarted(first)
 	o.ok("run", "retry", upgrade)
-	o.await("the stage waits for its approval again", func() bool {
-		w := o.read(upgrade).Waiting
+	wait.Until(o.T, "the stage waits for its approval again", func() bool {
+		w := o.Run(upgrade).Waiting
 		return w != nil && w.For == record.WaitApproval
 	})
 	o.ok("run", "approve", upgrade)
-	o.awaitState(upgrade, record.RunDone)
+	o.AwaitState(upgrade, record.RunDone)
 	o.checkStarted(first + ", apply 2, apply 3")
 }
 
 func approvedInTime(o *operator) {
 	id := o.run("approved-in-time")
-	o.awaitState(id, record.RunCancelled)
+	o.AwaitState(id, record.RunCancelled)
 	o.checkStarted("apply 1")
 	o.event(id, record.EventRunApproved)
 	o.event(id, record.EventStageRejected)
@@ -189,15 +192,15 @@ func leaderKilled(rollback, cleanup *operator) {
 	undone, cleaned := rollback.run("change"), cleanup.run("change")
 	rollback.awaitStarted("restore 2")
 	cleanup.awaitStarted("report 2")
-	leader, err := rollback.Leader(rollback.t.Context())
-	must(rollback.t, err)
+	leader, err := rollback.Leader(rollback.T.Context())
+	rollback.Must(err)
 	leader.Kill()
-	_, err = rollback.Leader(rollback.t.Context())
-	must(rollback.t, err)
+	_, err = rollback.Leader(rollback.T.Context())
+	rollback.Must(err)
 	release()
 	releaseCleanup()
-	rollback.awaitState(undone, record.RunFailed)
-	cleanup.awaitState(cleaned, record.RunDone)
+	rollback.AwaitState(undone, record.RunFailed)
+	cleanup.AwaitState(cleaned, record.RunDone)
 	rollback.checkStarted("apply 1, apply 2, apply 3, restore 3, restore 2, restore 1, report 1, report 2, report 3")
 	rollback.checkNodes(undone, record.NodeRolledBack, record.NodeRolledBack, record.NodeRolledBack)
 	cleanup.checkStarted("apply 1, apply 2, apply 3, report 1, report 2, report 3")

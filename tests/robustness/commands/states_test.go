@@ -10,6 +10,7 @@ import (
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 var verbs = []record.Verb{record.VerbPause, record.VerbResume, record.VerbApprove, record.VerbReject, record.VerbCancel, record.VerbRetry, record.VerbResolve}
@@ -27,27 +28,27 @@ func statesOfCommands(o *operator) {
 	release()
 	o.awaitStarted("apply 2")
 	release = o.hold("apply 1")
-	o.awaitState(before, record.RunDone)
-	o.await("the queued run begins", func() bool { return len(o.started()) == 7 })
+	o.AwaitState(before, record.RunDone)
+	wait.Until(o.T, "the queued run begins", func() bool { return len(o.started()) == 7 })
 	o.refusesAllBut(id, record.RunRunning, record.VerbPause, record.VerbCancel)
 	o.ok("run", "pause", id)
 	o.refusesAllBut(id, record.RunPausing, record.VerbResume, record.VerbCancel)
 	release()
-	o.awaitState(id, record.RunPaused)
+	o.AwaitState(id, record.RunPaused)
 	o.refusesAllBut(id, record.RunPaused, record.VerbResume, record.VerbCancel)
 	o.ok("run", "resume", id)
-	o.await("a stage waits for its approval", func() bool {
-		w := o.read(id).Waiting
+	wait.Until(o.T, "a stage waits for its approval", func() bool {
+		w := o.Run(id).Waiting
 		return w != nil && w.For == record.WaitApproval
 	})
 	o.refusesAllBut(id, record.RunRunning, record.VerbApprove, record.VerbReject, record.VerbPause, record.VerbCancel)
 	release = o.hold("apply 2")
 	o.ok("run", "approve", id, "--stage", "others")
-	o.await("the stage begins", func() bool { return len(o.started()) == 8 })
+	wait.Until(o.T, "the stage begins", func() bool { return len(o.started()) == 8 })
 	o.ok("run", "cancel", id)
 	o.refusesAllBut(id, record.RunCancelling)
 	release()
-	o.awaitState(id, record.RunCancelled)
+	o.AwaitState(id, record.RunCancelled)
 	o.refusesAllBut(id, record.RunCancelled, record.VerbRetry)
 	o.ok("run", "retry", id, "--wait")
 	o.refusesAllBut(id, record.RunDone)
@@ -58,10 +59,10 @@ func statesOfCommands(o *operator) {
 	o.awaitStarted("restore 1")
 	o.refusesAllBut(id, record.RunRollingBack)
 	release()
-	o.awaitState(id, record.RunRunning)
+	o.AwaitState(id, record.RunRunning)
 	o.refusesAllBut(id, record.RunRunning)
 	releaseCleanup()
-	o.awaitState(id, record.RunFailed)
+	o.AwaitState(id, record.RunFailed)
 	o.refusesAllBut(id, record.RunFailed, record.VerbRetry)
 	repair()
 	o.ok("run", "retry", id, "--wait")
@@ -69,7 +70,7 @@ func statesOfCommands(o *operator) {
 
 // refusesAllBut gives a run that is in this state every other command: each is refused, with the state and what to do.
 func (o *operator) refusesAllBut(id string, state record.RunState, allowed ...record.Verb) {
-	o.t.Helper()
+	o.T.Helper()
 	for _, verb := range verbs {
 		if slices.Contains(allowed, verb) {
 			continue
@@ -78,18 +79,18 @@ func (o *operator) refusesAllBut(id string, state record.RunState, allowed ...re
 		if verb == record.VerbResolve {
 			command.Node, command.State, command.Reason = o.nodes[0], record.NodeDone, "a test"
 		}
-		run, err := o.client.Command(o.t.Context(), id, command)
+		run, err := o.Client.Command(o.T.Context(), id, command)
 		var refused *client.Error
 		if !errors.As(err, &refused) || refused.Status != http.StatusConflict {
-			o.t.Errorf("%s of a run that is %s is answered %s, %v", verb, state, run.State, err)
+			o.T.Errorf("%s of a run that is %s is answered %s, %v", verb, state, run.State, err)
 			continue
 		}
-		o.t.Logf("%s: %s: %s", state, verb, refused.Message)
+		o.T.Logf("%s: %s: %s", state, verb, refused.Message)
 		if verb != record.VerbResolve && !strings.Contains(refused.Message, string(state)) && refused.Code == record.CodeWrongState {
-			o.t.Errorf("%q does not say that the run is %s", refused.Message, state)
+			o.T.Errorf("%q does not say that the run is %s", refused.Message, state)
 		}
 	}
-	if now := o.read(id).State; now != state {
-		o.t.Errorf("the run is %s instead of %s", now, state)
+	if now := o.Run(id).State; now != state {
+		o.T.Errorf("the run is %s instead of %s", now, state)
 	}
 }

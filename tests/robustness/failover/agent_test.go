@@ -14,11 +14,12 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestAnAgentIsLost(t *testing.T) {
 	t.Parallel()
-	in := start(t, cluster.Config{Etcds: 1, Replicas: 2, Mongods: 1, Agents: 4})
+	in := start(t, cluster.Config{Replicas: 2, Agents: 4})
 	cases := []struct {
 		name string
 		test func(in *installation)
@@ -39,8 +40,8 @@ func TestAnAgentIsLost(t *testing.T) {
 
 // lastAction is the latest action of a node in a run.
 func (in *installation) lastAction(id, node string) record.Action {
-	in.t.Helper()
-	for _, n := range in.nodes(id) {
+	in.T.Helper()
+	for _, n := range in.RunNodes(id) {
 		if n.Node == node && len(n.Actions) > 0 {
 			return n.Actions[len(n.Actions)-1]
 		}
@@ -67,7 +68,7 @@ func agentFrozenBeforeItsAction(in *installation) {
 	run = in.awaitEndUnsettled(run.ID)
 	action := in.lastAction(run.ID, node)
 	if times, _ := in.startsOf(run.ID, action.ID); times != 0 || !action.Unsettled {
-		in.t.Errorf("the action of a frozen agent is %+v and was started %d times", action, times)
+		in.T.Errorf("the action of a frozen agent is %+v and was started %d times", action, times)
 	}
 	agent.Thaw()
 	in.awaitSettled(run.ID, action.ID)
@@ -77,7 +78,7 @@ func agentFrozenBeforeItsAction(in *installation) {
 func agentFrozenDuringItsAction(in *installation) {
 	agent, node := in.Agents[1], in.Nodes[1]
 	run := in.startRun("impatient", 2*time.Second)
-	in.await("the action starts", 10*time.Second, func() bool {
+	wait.Within(10*time.Second).Until(in.T, "the action starts", func() bool {
 		return slices.ContainsFunc(in.starts(run.ID), func(s cluster.ActionStart) bool { return s.Node == node })
 	})
 	agent.Freeze()
@@ -88,29 +89,29 @@ func agentFrozenDuringItsAction(in *installation) {
 
 // awaitEndUnsettled waits until a run has ended without knowing how one action ended.
 func (in *installation) awaitEndUnsettled(id string) record.Run {
-	in.t.Helper()
+	in.T.Helper()
 	var run record.Run
-	in.await("the run ends", 60*time.Second, func() bool {
-		run = in.readRun(id)
+	wait.Within(60*time.Second).Until(in.T, "the run ends", func() bool {
+		run = in.Run(id)
 		return run.State.Final()
 	})
 	if run.State != record.RunFailed || run.Unsettled != 1 || run.Counts[record.NodeUnknown] != 1 {
-		in.t.Errorf("the run ended %s with %d unsettled actions and nodes %v", run.State, run.Unsettled, run.Counts)
+		in.T.Errorf("the run ended %s with %d unsettled actions and nodes %v", run.State, run.Unsettled, run.Counts)
 	}
 	return run
 }
 
 // awaitSettled waits until the agent has answered, and checks that the action does not start after that.
 func (in *installation) awaitSettled(id, action string) {
-	in.t.Helper()
-	in.await("the agent has answered", 60*time.Second, func() bool { return in.readRun(id).Unsettled == 0 })
+	in.T.Helper()
+	wait.Within(60*time.Second).Until(in.T, "the agent has answered", func() bool { return in.Run(id).Unsettled == 0 })
 	settled := time.Now()
-	in.await("an action that was not refused would have started", 5*time.Second, func() bool { return time.Since(settled) > 1500*time.Millisecond })
+	wait.Within(5*time.Second).Until(in.T, "an action that was not refused would have started", func() bool { return time.Since(settled) > 1500*time.Millisecond })
 	times, last := in.startsOf(id, action)
 	if times > 1 || last.After(settled) {
-		in.t.Errorf("it was started %d times, last at %s; it was settled at %s", times, last, settled)
+		in.T.Errorf("it was started %d times, last at %s; it was settled at %s", times, last, settled)
 	}
-	in.t.Logf("the action was started %d times before it was settled", times)
+	in.T.Logf("the action was started %d times before it was settled", times)
 }
 
 // agentKilledWithoutItsCommand kills an agent whose command continues. The agent kills the command when it starts again, and
@@ -123,28 +124,28 @@ func agentKilledWithoutItsCommand(in *installation) {
 	before := in.sleeps("47.00")
 	agent.Kill()
 	orphaned := in.sleeps("47.00")
-	in.must(agent.Start(in.t.Context()))
-	in.await("its action is reported as lost", 20*time.Second, func() bool {
+	in.Must(agent.Start(in.T.Context()))
+	wait.Within(20*time.Second).Until(in.T, "its action is reported as lost", func() bool {
 		last := in.lastAction(run.ID, node)
 		return last.State == record.ActionUnknown && last.Error != nil && last.Error.Code == record.CodeLost
 	})
 	if now := in.sleeps("47.00"); len(before) != len(in.Nodes) || len(now) != len(before)-1 {
-		in.t.Errorf("%d commands ran, %d when the agent was killed, and %d when it had started again", len(before), len(orphaned), len(now))
+		in.T.Errorf("%d commands ran, %d when the agent was killed, and %d when it had started again", len(before), len(orphaned), len(now))
 	}
-	if _, err := in.client.Command(in.t.Context(), run.ID, record.Command{Verb: record.VerbCancel, Kill: true}); err != nil {
-		in.t.Error(err)
+	if _, err := in.Client.Command(in.T.Context(), run.ID, record.Command{Verb: record.VerbCancel, Kill: true}); err != nil {
+		in.T.Error(err)
 	}
 	in.awaitEnd(run.ID, 30*time.Second)
 	if times, _ := in.startsOf(run.ID, action.ID); times != 1 {
-		in.t.Errorf("it was started %d times", times)
+		in.T.Errorf("it was started %d times", times)
 	}
 }
 
 // sleeps are the processes that sleep for so long.
 func (in *installation) sleeps(seconds string) []string {
-	in.t.Helper()
+	in.T.Helper()
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
-	in.must(err)
+	in.Must(err)
 	return slices.DeleteFunc(files, func(file string) bool {
 		text, err := os.ReadFile(file)
 		return err != nil || string(text) != "sleep\x00"+seconds+"\x00"
@@ -158,30 +159,30 @@ func journalDeleted(in *installation) {
 	in.awaitStarts(run.ID, len(in.Nodes))
 	action := in.lastAction(run.ID, node)
 	agent.Kill()
-	in.must(os.RemoveAll(filepath.Join(in.Dir, "agent-"+node)))
-	in.must(agent.Start(in.t.Context()))
-	in.await("the run has ended", 60*time.Second, func() bool { run = in.readRun(run.ID); return run.EndTS != nil })
+	in.Must(os.RemoveAll(filepath.Join(in.Dir, "agent-"+node)))
+	in.Must(agent.Start(in.T.Context()))
+	wait.Within(60*time.Second).Until(in.T, "the run has ended", func() bool { run = in.Run(run.ID); return run.EndTS != nil })
 	last := in.lastAction(run.ID, node)
 	if last.ID != action.ID || last.State != record.ActionUnknown || run.State != record.RunFailed {
-		in.t.Errorf("the run ended %s, the action is %+v", run.State, last)
+		in.T.Errorf("the run ended %s, the action is %+v", run.State, last)
 	}
 	if last.Error == nil || last.Error.Code != record.CodeForgotten && last.Error.Code != record.CodeJournalChanged {
-		in.t.Errorf("it is UNKNOWN because of %+v", last.Error)
+		in.T.Errorf("it is UNKNOWN because of %+v", last.Error)
 	}
 	if times, _ := in.startsOf(run.ID, action.ID); times != 1 {
-		in.t.Errorf("it was started %d times", times)
+		in.T.Errorf("it was started %d times", times)
 	}
 	if run.Unsettled != 1 {
-		in.t.Errorf("%d actions are unsettled", run.Unsettled) // only the deleted journal could say that it is over
+		in.T.Errorf("%d actions are unsettled", run.Unsettled) // only the deleted journal could say that it is over
 	}
-	resolved, err := in.client.Command(in.t.Context(), run.ID, record.Command{Verb: record.VerbResolve, Node: node, State: record.NodeDone, Reason: "checked"})
+	resolved, err := in.Client.Command(in.T.Context(), run.ID, record.Command{Verb: record.VerbResolve, Node: node, State: record.NodeDone, Reason: "checked"})
 	if err != nil || resolved.Unsettled != 0 || resolved.Counts[record.NodeDone] != len(in.Nodes) {
-		in.t.Errorf("after resolve its nodes are %v with %d unsettled, %v", resolved.Counts, resolved.Unsettled, err)
+		in.T.Errorf("after resolve its nodes are %v with %d unsettled, %v", resolved.Counts, resolved.Unsettled, err)
 	}
 	in.awaitEnd(run.ID, 20*time.Second)
 	// The key of the killed agent keeps the new journal out until its lease has ended.
-	in.await("the new journal is known", 20*time.Second, func() bool {
-		known, err := in.client.Node(in.t.Context(), in.Cluster, node)
+	wait.Within(20*time.Second).Until(in.T, "the new journal is known", func() bool {
+		known, err := in.Client.Node(in.T.Context(), in.Cluster, node)
 		return err == nil && known.Present && known.JournalID != action.JournalID
 	})
 	in.awaitDone(in.startRun("wide", 100*time.Millisecond).ID, 30*time.Second)
@@ -190,36 +191,36 @@ func journalDeleted(in *installation) {
 // secondAgent starts a second agent for one node, with a journal of its own.
 func secondAgent(in *installation) {
 	node := in.Nodes[0]
-	before, err := in.client.Node(in.t.Context(), in.Cluster, node)
-	in.must(err)
+	before, err := in.Client.Node(in.T.Context(), in.Cluster, node)
+	in.Must(err)
 	port, err := cluster.FreePort()
-	in.must(err)
+	in.Must(err)
 	text, err := os.ReadFile(filepath.Join(in.Dir, "agent-"+node+".yaml"))
-	in.must(err)
+	in.Must(err)
 	address := strings.TrimPrefix(in.Agents[0].URL, "http://")
 	yaml := strings.NewReplacer(address, fmt.Sprintf("127.0.0.1:%d", port),
 		"data_dir: "+filepath.Join(in.Dir, "agent-"+node), "data_dir: "+filepath.Join(in.Dir, "second")).Replace(string(text))
 	config := filepath.Join(in.Dir, "second.yaml")
-	in.must(os.WriteFile(config, []byte(yaml), 0o600))
+	in.Must(os.WriteFile(config, []byte(yaml), 0o600))
 	second, err := cluster.StartProcess(filepath.Join(in.Dir, "second.log"), nil, filepath.Join(in.Programs, "repliagent"), "--config", config)
-	in.must(err)
-	in.t.Cleanup(second.Kill)
-	in.await("the second agent reports the first one", 20*time.Second, func() bool {
+	in.Must(err)
+	in.T.Cleanup(second.Kill)
+	wait.Within(20*time.Second).Until(in.T, "the second agent reports the first one", func() bool {
 		return strings.Contains(second.LogTail(), "this node is registered by an agent with another journal")
 	})
 	in.awaitDone(in.startRun("wide", 100*time.Millisecond).ID, 30*time.Second)
-	after, err := in.client.Node(in.t.Context(), in.Cluster, node)
+	after, err := in.Client.Node(in.T.Context(), in.Cluster, node)
 	if err != nil || after.AgentURL != before.AgentURL {
-		in.t.Errorf("the agent is %s, and was %s, %v", after.AgentURL, before.AgentURL, err)
+		in.T.Errorf("the agent is %s, and was %s, %v", after.AgentURL, before.AgentURL, err)
 	}
 	// It registers the node once the first one is gone.
-	in.must(in.Agents[0].Terminate(10 * time.Second))
-	in.await("the second agent has registered the node", 20*time.Second, func() bool {
-		node, err := in.client.Node(in.t.Context(), in.Cluster, node)
+	in.Must(in.Agents[0].Terminate(10 * time.Second))
+	wait.Within(20*time.Second).Until(in.T, "the second agent has registered the node", func() bool {
+		node, err := in.Client.Node(in.T.Context(), in.Cluster, node)
 		return err == nil && node.AgentURL == fmt.Sprintf("http://127.0.0.1:%d", port)
 	})
 	in.awaitDone(in.startRun("wide", 100*time.Millisecond).ID, 30*time.Second)
 	if status, _ := get(in.leader(), "/readyz"); status != http.StatusOK {
-		in.t.Errorf("/readyz answers %d", status)
+		in.T.Errorf("/readyz answers %d", status)
 	}
 }

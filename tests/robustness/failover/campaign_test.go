@@ -21,6 +21,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/bench"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // campaignPatience is how long a step of these tests may take on a busy machine.
@@ -71,7 +72,7 @@ func (s *shops) started() map[shopStep]int {
 
 // startShops serves simulated clusters until the test ends. Their agents call hold before each action.
 func (in *installation) startShops(clusters, size int, command string, hold func(cluster string)) *shops {
-	in.t.Helper()
+	in.T.Helper()
 	s := &shops{starts: map[shopStep]int{}}
 	ctx, stop := context.WithCancel(context.Background())
 	var serving sync.WaitGroup
@@ -87,15 +88,15 @@ func (in *installation) startShops(clusters, size int, command string, hold func
 			},
 		})
 		if err != nil {
-			in.t.Errorf("serve the simulated clusters: %v", err)
+			in.T.Errorf("serve the simulated clusters: %v", err)
 		}
 	})
-	in.t.Cleanup(func() {
+	in.T.Cleanup(func() {
 		stop()
 		serving.Wait()
 	})
-	in.await("the control plane knows all simulated nodes", campaignPatience, func() bool {
-		known, _ := in.client.Clusters(in.t.Context())
+	wait.Within(campaignPatience).Until(in.T, "the control plane knows all simulated nodes", func() bool {
+		known, _ := in.Client.Clusters(in.T.Context())
 		present := 0
 		for _, c := range known {
 			present += c.Present
@@ -106,30 +107,16 @@ func (in *installation) startShops(clusters, size int, command string, hold func
 }
 
 func (in *installation) apply(format string, args ...any) {
-	in.t.Helper()
-	_, err := in.client.Apply(in.t.Context(), []client.File{{Name: "test.yaml", Data: fmt.Appendf(nil, format, args...)}})
-	in.must(err)
+	in.T.Helper()
+	_, err := in.Client.Apply(in.T.Context(), []client.File{{Name: "test.yaml", Data: fmt.Appendf(nil, format, args...)}})
+	in.Must(err)
 }
 
 func (in *installation) startCampaign() string {
-	in.t.Helper()
-	run, err := in.client.Start(in.t.Context(), record.RunRequest{Playbook: "upgrade-shops", Cluster: "shop-*"})
-	in.must(err)
+	in.T.Helper()
+	run, err := in.Client.Start(in.T.Context(), record.RunRequest{Playbook: "upgrade-shops", Cluster: "shop-*"})
+	in.Must(err)
 	return run.ID
-}
-
-// awaitCampaign waits until something holds for a campaign, and returns its run.
-func (in *installation) awaitCampaign(id, what string, holds func(record.Run) bool) record.Run {
-	in.t.Helper()
-	for deadline := time.Now().Add(campaignPatience); ; time.Sleep(50 * time.Millisecond) {
-		run := in.readRun(id)
-		if holds(run) {
-			return run
-		}
-		if time.Now().After(deadline) || run.FinishTS != nil {
-			in.t.Fatalf("waited until %s; the campaign is %s with clusters %v and error %+v, and waits for %+v", what, run.State, run.Counts, run.Error, run.Waiting)
-		}
-	}
 }
 
 func finished(run record.Run) bool { return run.FinishTS != nil }
@@ -138,11 +125,12 @@ func TestACampaignOverHundredsOfClustersSurvivesFiveLeadersAndStopsAtItsBudget(t
 	const clusters, size, atOnce, kills, startsPerTerm = 300, 5, 30, 5, 180
 	broken := []int{40, 100, 160, 220}
 	lastBroken := broken[len(broken)-1]
-	in := start(t, cluster.Config{Etcds: 1, Replicas: 2, Mongods: 1, Agents: 1})
+	in := start(t, cluster.Config{Replicas: 2, Agents: 1})
+	in.Patience = wait.Within(campaignPatience)
 
 	// The third node of each broken cluster needs a command that fails until the repair.
 	command := filepath.Join(t.TempDir(), "convert")
-	in.must(os.WriteFile(command, []byte("#!/bin/sh\ntest -e \"$0.repaired\"\n"), 0o700))
+	in.Must(os.WriteFile(command, []byte("#!/bin/sh\ntest -e \"$0.repaired\"\n"), 0o700))
 	var brokenNodes []string
 	for _, number := range broken {
 		brokenNodes = append(brokenNodes, fmt.Sprintf(`"node-%06d"`, 2*clusters+number))
@@ -167,17 +155,17 @@ func TestACampaignOverHundredsOfClustersSurvivesFiveLeadersAndStopsAtItsBudget(t
 	in.apply(upgradeShops, strings.Join(brokenNodes, ", "), `[1, 5, "10%"]`)
 
 	id := in.startCampaign()
-	firstTerm := in.readRun(id).Term
+	firstTerm := in.Run(id).Term
 	permit(2 * atOnce) // so that the leader dies at work
 	for i := range kills {
 		permit(startsPerTerm)
-		in.await("the leader has done its share", campaignPatience, func() bool { return len(fleet.started()) >= (i+1)*startsPerTerm })
+		wait.Within(campaignPatience).Until(in.T, "the leader has done its share", func() bool { return len(fleet.started()) >= (i+1)*startsPerTerm })
 		in.killLeader()
 	}
 	close(permits)
-	in.awaitCampaign(id, "all broken clusters have failed", func(run record.Run) bool { return run.Counts[record.NodeFailed] >= len(broken) })
+	in.AwaitRun(id, "all broken clusters have failed", func(run record.Run) bool { return run.Counts[record.NodeFailed] >= len(broken) })
 	close(overBudget)
-	run := in.awaitCampaign(id, "it has finished", finished)
+	run := in.AwaitRun(id, "it has finished", finished)
 	if run.State != record.RunFailed || run.Error.Code != record.CodeClustersFailed || run.Term < firstTerm+kills {
 		t.Fatalf("the campaign began in term %d, and ended %s in term %d: %+v", firstTerm, run.State, run.Term, run.Error)
 	}
@@ -191,10 +179,10 @@ func TestACampaignOverHundredsOfClustersSurvivesFiveLeadersAndStopsAtItsBudget(t
 			upgraded[step.cluster]++
 		}
 	}
-	for _, n := range in.nodes(id) {
+	for _, n := range in.RunNodes(id) {
 		var number int
 		_, err := fmt.Sscanf(n.Node, "shop-%d", &number)
-		in.must(err)
+		in.Must(err)
 		state, nodes, runs := record.NodeDone, size, 1
 		switch {
 		case slices.Contains(broken, number):
@@ -210,10 +198,10 @@ func TestACampaignOverHundredsOfClustersSurvivesFiveLeadersAndStopsAtItsBudget(t
 		}
 	}
 
-	in.must(os.WriteFile(command+".repaired", nil, 0o600))
-	_, err := in.client.Command(t.Context(), id, record.Command{Verb: record.VerbRetry})
-	in.must(err)
-	if run = in.awaitCampaign(id, "its retry has finished", finished); run.State != record.RunDone || run.Counts[record.NodeDone] != clusters {
+	in.Must(os.WriteFile(command+".repaired", nil, 0o600))
+	_, err := in.Client.Command(t.Context(), id, record.Command{Verb: record.VerbRetry})
+	in.Must(err)
+	if run = in.AwaitRun(id, "its retry has finished", finished); run.State != record.RunDone || run.Counts[record.NodeDone] != clusters {
 		t.Fatalf("the retry ended %s with clusters %v: %+v", run.State, run.Counts, run.Error)
 	}
 	after := fleet.started()
@@ -225,7 +213,7 @@ func TestACampaignOverHundredsOfClustersSurvivesFiveLeadersAndStopsAtItsBudget(t
 			t.Errorf("%+v was started %d times instead of %d; %d before the retry", step, times, want, before[step])
 		}
 	}
-	for _, n := range in.nodes(id) {
+	for _, n := range in.RunNodes(id) {
 		if len(n.Children) != 1 || children[n.Node] != "" && children[n.Node] != n.Child().RunID {
 			t.Errorf("%s has the children %+v; before the retry it had %q", n.Node, n.Children, children[n.Node])
 		}
@@ -235,7 +223,8 @@ func TestACampaignOverHundredsOfClustersSurvivesFiveLeadersAndStopsAtItsBudget(t
 func TestAWindowAndAFreezeHoldUpNoOtherCluster(t *testing.T) {
 	const clusters, size = 5, 2
 	const document = "apiVersion: replicante.io/v1\nkind: Cluster\nmetadata: {name: %s}\nspec: {%s}\n"
-	in := start(t, cluster.Config{Etcds: 1, Replicas: 1, Mongods: 1, Agents: 1})
+	in := start(t, cluster.Config{Replicas: 1, Agents: 1})
+	in.Patience = wait.Within(campaignPatience)
 	fleet := in.startShops(clusters, size, "/bin/true", func(string) {})
 	in.apply(upgradeShops, `"none"`, "1")
 	// The held clusters come first, and there is only one slot.
@@ -245,13 +234,13 @@ func TestAWindowAndAFreezeHoldUpNoOtherCluster(t *testing.T) {
 	id := in.startCampaign()
 	awaitHeld := func(held int) {
 		t.Helper()
-		run := in.awaitCampaign(id, fmt.Sprintf("only %d clusters are left", held), func(run record.Run) bool {
+		run := in.AwaitRun(id, fmt.Sprintf("only %d clusters are left", held), func(run record.Run) bool {
 			return run.Counts[record.NodeDone] >= clusters-held && run.Waiting != nil && run.Waiting.For == record.WaitCluster
 		})
 		if run.Waiting.Node != shop(1) || run.Waiting.Until == nil || time.Until(*run.Waiting.Until) < 48*time.Hour {
 			t.Errorf("the campaign does not wait for the window of %s: %+v", shop(1), run.Waiting)
 		}
-		for _, n := range in.nodes(id) {
+		for _, n := range in.RunNodes(id) {
 			if n.Node <= shop(held) && (n.State != record.NodePending || len(n.Children) > 0) {
 				t.Errorf("%s is held, and is %s with the children %+v", n.Node, n.State, n.Children)
 			}
@@ -261,10 +250,10 @@ func TestAWindowAndAFreezeHoldUpNoOtherCluster(t *testing.T) {
 		}
 	}
 	awaitHeld(2)
-	in.must(in.client.DeleteFreeze(t.Context(), "sales"))
+	in.Must(in.Client.DeleteFreeze(t.Context(), "sales"))
 	awaitHeld(1)
 	in.apply(document, shop(1), "description: always open")
-	if run := in.awaitCampaign(id, "it has finished", finished); run.State != record.RunDone || len(fleet.started()) != clusters*size {
+	if run := in.AwaitRun(id, "it has finished", finished); run.State != record.RunDone || len(fleet.started()) != clusters*size {
 		t.Errorf("the campaign ended %s, and the agents have started %v", run.State, fleet.started())
 	}
 }

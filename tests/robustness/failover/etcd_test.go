@@ -18,6 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestEtcdOrTheStoreIsLostOrRestored(t *testing.T) {
@@ -44,42 +45,42 @@ func etcdLosesItsQuorum(in *installation) {
 	old := in.leader()
 	run := in.startRun("slow", 1500*time.Millisecond)
 	in.awaitStarts(run.ID, 2)
-	term := in.readRun(run.ID).Term
+	term := in.Run(run.ID).Term
 	for _, m := range in.Etcds[:2] {
 		m.Kill()
 	}
 	lost := time.Now()
-	in.await("no replica leads", 2*lease, func() bool { return !leads(old) })
-	in.t.Logf("no replica leads %s after the quorum was lost", time.Since(lost).Round(time.Millisecond))
+	wait.Within(2*lease).Until(in.T, "no replica leads", func() bool { return !leads(old) })
+	in.T.Logf("no replica leads %s after the quorum was lost", time.Since(lost).Round(time.Millisecond))
 	for _, m := range in.Replicas {
 		in.awaitUnready(m, "etcd: ")
-		if read, err := in.clientOf(m).Run(in.t.Context(), run.ID); err != nil || read.State != record.RunRunning {
-			in.t.Errorf("%s reads %s, %v", m.Name, read.State, err)
+		if read, err := in.ClientOf(m).Run(in.T.Context(), run.ID); err != nil || read.State != record.RunRunning {
+			in.T.Errorf("%s reads %s, %v", m.Name, read.State, err)
 		}
 	}
 	started := len(in.starts(run.ID))
 	for time.Since(lost) < 20*time.Second {
 		time.Sleep(100 * time.Millisecond)
 		if now := len(in.starts(run.ID)); now != started {
-			in.t.Fatalf("%d actions were started, and %d when no replica can lead", started, now)
+			in.T.Fatalf("%d actions were started, and %d when no replica can lead", started, now)
 		}
 	}
 	back := time.Now()
 	for _, m := range in.Etcds[:2] {
-		in.must(m.Launch())
+		in.Must(m.Launch())
 	}
-	in.await("the run continues", 30*time.Second, func() bool { return len(in.starts(run.ID)) > started })
-	in.t.Logf("the run continues %s after the members were started", time.Since(back).Round(time.Millisecond))
+	wait.Within(30*time.Second).Until(in.T, "the run continues", func() bool { return len(in.starts(run.ID)) > started })
+	in.T.Logf("the run continues %s after the members were started", time.Since(back).Round(time.Millisecond))
 	if run = in.awaitDone(run.ID, 30*time.Second); run.Term <= term {
-		in.t.Errorf("the run ended in term %d", run.Term)
+		in.T.Errorf("the run ended in term %d", run.Term)
 	}
 }
 
 func (in *installation) etcdClient() *clientv3.Client {
-	in.t.Helper()
+	in.T.Helper()
 	connection, err := etcd.Dial(etcd.DialConfig{Endpoints: in.Endpoints})
-	in.must(err)
-	in.t.Cleanup(func() { _ = connection.Close() })
+	in.Must(err)
+	in.T.Cleanup(func() { _ = connection.Close() })
 	return connection
 }
 
@@ -88,28 +89,28 @@ func etcdCompacted(in *installation) {
 	run := in.startRun("slow", 300*time.Millisecond)
 	in.awaitStarts(run.ID, 1)
 	connection := in.etcdClient()
-	ctx, cancel := context.WithTimeout(in.t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(in.T.Context(), 20*time.Second)
 	defer cancel()
 	for range 200 {
 		_, err := connection.Put(ctx, "/other", "x")
-		in.must(err)
+		in.Must(err)
 	}
 	response, err := connection.Get(ctx, "/other")
-	in.must(err)
+	in.Must(err)
 	_, err = connection.Compact(ctx, response.Header.Revision, clientv3.WithCompactPhysical())
-	in.must(err)
+	in.Must(err)
 	for _, m := range in.Etcds {
 		_, err := connection.Defragment(ctx, m.URL)
-		in.must(err)
+		in.Must(err)
 	}
 	in.awaitDone(run.ID, 30*time.Second)
 	if !leads(leader) {
-		in.t.Errorf("%s no longer leads", leader.Name)
+		in.T.Errorf("%s no longer leads", leader.Name)
 	}
 	// A watch that has to start again receives what it missed.
 	agent := in.Agents[0]
-	in.must(agent.Terminate(10 * time.Second))
-	in.must(agent.Start(in.t.Context()))
+	in.Must(agent.Terminate(10 * time.Second))
+	in.Must(agent.Start(in.T.Context()))
 	in.awaitDone(in.startRun("wide", 100*time.Millisecond).ID, 30*time.Second)
 }
 
@@ -118,14 +119,14 @@ func etcdRestarted(in *installation) {
 	in.awaitStarts(run.ID, 1)
 	for _, m := range in.Etcds {
 		m.Kill()
-		in.must(m.Start(in.t.Context()))
+		in.Must(m.Start(in.T.Context()))
 	}
 	in.awaitDone(run.ID, 60*time.Second)
 }
 
 // stopEtcd stops all members, calls do with the directory of each, and starts them again.
 func (in *installation) stopEtcd(do func(data string)) {
-	in.t.Helper()
+	in.T.Helper()
 	for _, m := range in.Etcds {
 		m.Kill()
 	}
@@ -133,17 +134,17 @@ func (in *installation) stopEtcd(do func(data string)) {
 		do(filepath.Join(in.Dir, m.Name))
 	}
 	for _, m := range in.Etcds {
-		in.must(m.Launch())
+		in.Must(m.Launch())
 	}
 	for _, m := range in.Etcds {
-		in.must(m.WaitServing(in.t.Context()))
+		in.Must(m.WaitServing(in.T.Context()))
 	}
 }
 
 func (in *installation) copyTo(from, to string) {
-	in.t.Helper()
-	in.must(os.RemoveAll(to))
-	in.must(os.CopyFS(to, os.DirFS(from)))
+	in.T.Helper()
+	in.Must(os.RemoveAll(to))
+	in.Must(os.CopyFS(to, os.DirFS(from)))
 }
 
 func etcdRestored(in *installation) {
@@ -152,22 +153,22 @@ func etcdRestored(in *installation) {
 	// Leaders and agents change, and the revision of etcd grows.
 	old := in.leader()
 	old.Kill()
-	in.must(old.Start(in.t.Context()))
+	in.Must(old.Start(in.T.Context()))
 	for _, m := range in.Agents[:2] {
-		in.must(m.Terminate(10 * time.Second))
-		in.must(m.Start(in.t.Context()))
+		in.Must(m.Terminate(10 * time.Second))
+		in.Must(m.Start(in.T.Context()))
 	}
 	run := in.startRun("slow", 500*time.Millisecond)
 	in.awaitStarts(run.ID, 1)
-	in.await("a leader has claimed the run", 20*time.Second, func() bool { return in.readRun(run.ID).Term > 0 })
-	term := in.readRun(run.ID).Term
+	wait.Within(20*time.Second).Until(in.T, "a leader has claimed the run", func() bool { return in.Run(run.ID).Term > 0 })
+	term := in.Run(run.ID).Term
 	in.stopEtcd(func(data string) { in.copyTo(data+".old", data) })
 	run = in.awaitDone(run.ID, 60*time.Second)
 	if run.Term < term {
-		in.t.Errorf("the run ended in term %d, after %d", run.Term, term)
+		in.T.Errorf("the run ended in term %d, after %d", run.Term, term)
 	}
-	in.await("all nodes are present", 30*time.Second, func() bool {
-		nodes, err := in.client.Nodes(in.t.Context(), in.Cluster)
+	wait.Within(30*time.Second).Until(in.T, "all nodes are present", func() bool {
+		nodes, err := in.Client.Nodes(in.T.Context(), in.Cluster)
 		for _, n := range nodes {
 			if !n.Present {
 				return false
@@ -177,16 +178,16 @@ func etcdRestored(in *installation) {
 	})
 	next := in.awaitDone(in.startRun("wide", 100*time.Millisecond).ID, 30*time.Second)
 	if next.Term < run.Term {
-		in.t.Errorf("a later run has term %d, after %d", next.Term, run.Term)
+		in.T.Errorf("a later run has term %d, after %d", next.Term, run.Term)
 	}
 }
 
 func etcdEmptied(in *installation) {
 	run := in.startRun("slow", 500*time.Millisecond)
 	in.awaitStarts(run.ID, 2)
-	term := in.readRun(run.ID).Term
-	in.stopEtcd(func(data string) { in.must(os.RemoveAll(data)) })
-	in.await("a replica reports what to do", 30*time.Second, func() bool {
+	term := in.Run(run.ID).Term
+	in.stopEtcd(func(data string) { in.Must(os.RemoveAll(data)) })
+	wait.Within(30*time.Second).Until(in.T, "a replica reports what to do", func() bool {
 		for _, m := range in.Replicas {
 			if status, body := get(m, "/readyz"); status == http.StatusServiceUnavailable && strings.Contains(body, "replicore store adopt-etcd") {
 				return true
@@ -198,32 +199,32 @@ func etcdEmptied(in *installation) {
 	started := len(in.starts(run.ID))
 	for at := time.Now(); time.Since(at) < 3*time.Second; time.Sleep(100 * time.Millisecond) {
 		if now := len(in.starts(run.ID)); now != started {
-			in.t.Fatalf("%d actions were started, and %d with an etcd that was not adopted", started, now)
+			in.T.Fatalf("%d actions were started, and %d with an etcd that was not adopted", started, now)
 		}
 	}
-	adopt := exec.CommandContext(in.t.Context(), filepath.Join(in.Programs, "replicore"), "store", "adopt-etcd",
+	adopt := exec.CommandContext(in.T.Context(), filepath.Join(in.Programs, "replicore"), "store", "adopt-etcd",
 		"--config", filepath.Join(in.Dir, in.Replicas[0].Name+".yaml"))
 	out, err := adopt.CombinedOutput()
 	if err != nil {
-		in.t.Fatalf("%v: %s", err, out)
+		in.T.Fatalf("%v: %s", err, out)
 	}
-	in.t.Logf("adopt-etcd prints: %s", out)
+	in.T.Logf("adopt-etcd prints: %s", out)
 	adopted := time.Now()
 	if run = in.awaitDone(run.ID, 60*time.Second); run.Term <= term {
-		in.t.Errorf("the run ended in term %d, after %d", run.Term, term)
+		in.T.Errorf("the run ended in term %d, after %d", run.Term, term)
 	}
-	in.t.Logf("the run is done %s after that", time.Since(adopted).Round(time.Millisecond))
+	in.T.Logf("the run is done %s after that", time.Since(adopted).Round(time.Millisecond))
 }
 
 // restartReplicas kills all replicas, calls do, and starts them again.
 func (in *installation) restartReplicas(do func()) {
-	in.t.Helper()
+	in.T.Helper()
 	for _, m := range in.Replicas {
 		m.Kill()
 	}
 	do()
 	for _, m := range in.Replicas {
-		in.must(m.Launch())
+		in.Must(m.Launch())
 	}
 	in.awaitReady(in.Replicas...)
 }
@@ -238,7 +239,7 @@ func storeRestored(in *installation) {
 	in.restartReplicas(func() {
 		mongod.Kill()
 		in.copyTo(data, data+".old")
-		in.must(mongod.Start())
+		in.Must(mongod.Start())
 	})
 	started := len(in.starts(run.ID))
 	in.awaitStarts(run.ID, started+1)
@@ -246,7 +247,7 @@ func storeRestored(in *installation) {
 		in.leader().Kill()
 		for _, m := range in.Replicas {
 			if !m.Running() {
-				in.must(m.Launch())
+				in.Must(m.Launch())
 			}
 		}
 		in.awaitStarts(run.ID, min(len(in.starts(run.ID))+1, len(in.Nodes)))
@@ -260,15 +261,15 @@ func storeRestored(in *installation) {
 	in.restartReplicas(func() {
 		mongod.Kill()
 		in.copyTo(data+".old", data)
-		in.must(mongod.Start())
+		in.Must(mongod.Start())
 	})
 	again := in.awaitDone(run.ID, 60*time.Second) // each action was started once
 	if again.Term <= ended.Term {
-		in.t.Errorf("it ended in term %d, and agents know term %d", again.Term, ended.Term)
+		in.T.Errorf("it ended in term %d, and agents know term %d", again.Term, ended.Term)
 	}
 	if !slices.ContainsFunc(in.Replicas, func(m *cluster.Member) bool {
 		return strings.Contains(in.log(m)[logged[slices.Index(in.Replicas, m)]:], `"reason":"agent_term"`)
 	}) {
-		in.t.Error("no leader stepped down because agents know a later term")
+		in.T.Error("no leader stepped down because agents know a later term")
 	}
 }

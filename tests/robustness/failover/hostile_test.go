@@ -12,6 +12,7 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestWhatAnAgentSaysEndsItsOwnNodeOnly has an agent that others wrote answer with what a store, a parser or a reader cannot take, and
@@ -19,17 +20,17 @@ import (
 func TestWhatAnAgentSaysEndsItsOwnNodeOnly(t *testing.T) {
 	t.Parallel()
 	probed := filepath.Join(t.TempDir(), "attributes")
-	in := start(t, cluster.Config{Etcds: 1, Replicas: 1, Mongods: 1, Agents: 2, AgentYAML: func(id string) string {
+	in := start(t, cluster.Config{Replicas: 1, Agents: 2, AgentYAML: func(id string) string {
 		if id != "node-02" {
 			return ""
 		}
 		return "probe: {command: [sh, -c, '" + `printf %s "{\"status\": \"HEALTHY\", \"attributes\": "; cat "$1" 2>&- || echo "{}"; echo "}"` + "', probe, " + probed + "], interval: 1s}"
 	}})
 	foreign, err := in.StartForeignAgent(t.Context(), in.Cluster, "foreign", filepath.Join(t.TempDir(), "executions"))
-	in.must(err)
+	in.Must(err)
 	t.Cleanup(foreign.Close)
-	in.await("the foreign node is known", 20*time.Second, func() bool {
-		nodes, err := in.client.Nodes(t.Context(), in.Cluster)
+	wait.Within(20*time.Second).Until(in.T, "the foreign node is known", func() bool {
+		nodes, err := in.Client.Nodes(t.Context(), in.Cluster)
 		return err == nil && len(nodes) == 3
 	})
 	values := cluster.HostileValues()
@@ -39,38 +40,31 @@ func TestWhatAnAgentSaysEndsItsOwnNodeOnly(t *testing.T) {
 			if err := foreign.SetHostile(t.Context(), values[name]); err != nil {
 				t.Logf("its key stays: %v", err)
 			}
-			in.must(os.WriteFile(probed, []byte(values[name]), 0o600))
+			in.Must(os.WriteFile(probed, []byte(values[name]), 0o600))
 			run := in.startRun("impatient", 100*time.Millisecond)
-			var waiting *record.Wait
-			for deadline := time.Now().Add(30 * time.Second); !run.State.Final(); time.Sleep(50 * time.Millisecond) {
-				if time.Now().After(deadline) {
-					t.Fatalf("the run does not end: it is %s with nodes %v and waits for %+v", run.State, run.Counts, waiting)
-				}
-				run = in.readRun(run.ID)
-				waiting = run.Waiting
-			}
-			for _, n := range in.nodes(run.ID) {
+			in.AwaitRun(run.ID, "the run ends", func(run record.Run) bool { return run.State.Final() })
+			for _, n := range in.RunNodes(run.ID) {
 				if n.Node != foreign.Node && n.State != record.NodeDone {
 					t.Errorf("%s is %s: %+v", n.Node, n.State, n.Error)
 				}
 			}
-			if nodes, err := in.client.Nodes(t.Context(), in.Cluster); err != nil || len(nodes) != 3 {
+			if nodes, err := in.Client.Nodes(t.Context(), in.Cluster); err != nil || len(nodes) != 3 {
 				t.Errorf("%d nodes are known: %v", len(nodes), err)
 			}
-			in.must(foreign.SetHostile(t.Context(), ""))
-			in.await("nothing of the run is unsettled", time.Minute, func() bool { run = in.readRun(run.ID); return run.FinishTS != nil && run.Unsettled == 0 })
+			in.Must(foreign.SetHostile(t.Context(), ""))
+			wait.Within(time.Minute).Until(in.T, "nothing of the run is unsettled", func() bool { run = in.Run(run.ID); return run.FinishTS != nil && run.Unsettled == 0 })
 		})
 	}
 	leader := in.leader() // what was stored can be claimed
 	leader.Kill()
-	in.must(leader.Start(t.Context()))
+	in.Must(leader.Start(t.Context()))
 	in.awaitReady(leader)
-	in.must(os.Remove(probed))
-	in.await("the node with hostile attributes is healthy", 20*time.Second, func() bool {
-		node, err := in.client.Node(t.Context(), in.Cluster, "node-02")
+	in.Must(os.Remove(probed))
+	wait.Within(20*time.Second).Until(in.T, "the node with hostile attributes is healthy", func() bool {
+		node, err := in.Client.Node(t.Context(), in.Cluster, "node-02")
 		return err == nil && node.Status == record.StatusHealthy
 	})
-	nodes, err := in.client.Nodes(t.Context(), in.Cluster)
+	nodes, err := in.Client.Nodes(t.Context(), in.Cluster)
 	if err != nil || slices.ContainsFunc(nodes, func(n record.Node) bool { return n.Status == record.StatusUnreachable }) {
 		t.Errorf("the nodes are %+v, %v", nodes, err)
 	}

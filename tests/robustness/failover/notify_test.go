@@ -4,6 +4,7 @@ package failover
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -14,10 +15,13 @@ import (
 	"testing"
 	"time"
 
+	cloudevents "github.com/cloudevents/sdk-go/v2"
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 const busSecret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
@@ -100,6 +104,10 @@ func (b *bus) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	if err := json.Unmarshal(body, &event); err != nil || event.ID == "" || event.ID != r.Header.Get("webhook-id") {
 		b.problems = append(b.problems, fmt.Sprintf("request %d: the event %q has the id %q: %v", b.requests, event.ID, r.Header.Get("webhook-id"), err))
 	}
+	standard := cloudevents.NewEvent()
+	if err := errors.Join(json.Unmarshal(body, &standard), standard.Validate()); err != nil {
+		b.problems = append(b.problems, fmt.Sprintf("request %d is no CloudEvent: %v", b.requests, err))
+	}
 	e := event.Data.Event
 	switch last := b.last[e.RunID]; {
 	case e.Seq == last+1:
@@ -122,17 +130,24 @@ func (b *bus) arrived() (events int64) {
 	return events
 }
 
-// TestAReceiverThatIsAwayGetsEveryEvent: the leader is killed three times meanwhile, and once while it sends what has waited.
 func TestAReceiverThatIsAwayGetsEveryEvent(t *testing.T) {
 	t.Parallel()
+	t.Run("MongoDB", func(t *testing.T) { receiverIsAway(t, cluster.Config{Replicas: 3, LeaseTTL: 10 * time.Second}, away) })
+	t.Run("SQLite", func(t *testing.T) { receiverIsAway(t, cluster.Config{Store: testenv.SQLite}, time.Second) })
+}
+
+// receiverIsAway kills the leader three times meanwhile, and once while it sends what has waited.
+func receiverIsAway(t *testing.T, config cluster.Config, away time.Duration) {
+	t.Parallel()
 	receiver := newBus(t)
-	in := start(t, cluster.Config{Etcds: 1, Replicas: 3, Mongods: 1, Agents: 3, ReplicaYAML: receiver.hook(t), LeaseTTL: 10 * time.Second})
+	config.Agents, config.ReplicaYAML = 3, receiver.hook(t)
+	in := start(t, config)
 	const kills, runsBetween = 3, 10
 	var runs []string
 	for range kills {
 		for range runsBetween {
 			runs = append(runs, in.startRun("wide", 100*time.Millisecond).ID)
-			time.Sleep(away(t) / (kills * runsBetween))
+			time.Sleep(away / (kills * runsBetween))
 		}
 		in.killLeader()
 	}
@@ -140,8 +155,8 @@ func TestAReceiverThatIsAwayGetsEveryEvent(t *testing.T) {
 	for _, id := range runs {
 		stored += in.awaitDone(id, time.Minute).Seq
 	}
-	waiting, err := in.client.Notifications(t.Context(), "bus")
-	in.must(err)
+	waiting, err := in.Client.Notifications(t.Context(), "bus")
+	in.Must(err)
 	if len(waiting) != len(runs) || waiting[0].Reason == "" {
 		t.Errorf("of %d runs, %d are listed as waiting for the receiver: %+v", len(runs), len(waiting), waiting)
 	}
@@ -149,20 +164,20 @@ func TestAReceiverThatIsAwayGetsEveryEvent(t *testing.T) {
 	receiver.listen(t)
 	back := time.Now()
 	runs = append(runs, in.startRun("wide", 100*time.Millisecond).ID) // its events show that the receiver is there again
-	in.await("half of the events have arrived", 2*time.Minute, func() bool { return receiver.arrived() > stored/2 })
+	wait.Within(2*time.Minute).Until(in.T, "half of the events have arrived", func() bool { return receiver.arrived() > stored/2 })
 	in.killLeader()
-	in.await("nothing waits for the receiver", 2*time.Minute, func() bool {
-		if in.readRun(runs[len(runs)-1]).FinishTS == nil {
+	wait.Within(2*time.Minute).Until(in.T, "nothing waits for the receiver", func() bool {
+		if in.Run(runs[len(runs)-1]).FinishTS == nil {
 			return false
 		}
-		waiting, err = in.client.Notifications(t.Context(), "bus")
+		waiting, err = in.Client.Notifications(t.Context(), "bus")
 		return err == nil && len(waiting) == 0
 	})
 	receiver.mu.Lock()
 	defer receiver.mu.Unlock()
 	t.Logf("all events of %d runs arrived, in %d requests, within %s", len(runs), receiver.requests, time.Since(back).Round(time.Millisecond))
 	for _, id := range runs {
-		if run := in.readRun(id); receiver.last[id] != run.Seq {
+		if run := in.Run(id); receiver.last[id] != run.Seq {
 			t.Errorf("of run %s, %d events arrived, and it has %d", id, receiver.last[id], run.Seq)
 		}
 	}

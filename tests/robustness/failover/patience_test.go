@@ -13,6 +13,7 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // startProbed starts an installation whose nodes have the status that setStatus says, HEALTHY at first.
@@ -37,9 +38,9 @@ func startProbed(t *testing.T, config cluster.Config) (in *installation, setStat
 
 // awaitGate waits until the run waits for the health of its nodes.
 func (in *installation) awaitGate(id string) {
-	in.t.Helper()
-	in.await("the run waits for the health of its nodes", 30*time.Second, func() bool {
-		run := in.readRun(id)
+	in.T.Helper()
+	wait.Within(30*time.Second).Until(in.T, "the run waits for the health of its nodes", func() bool {
+		run := in.Run(id)
 		return run.Waiting != nil && run.Waiting.For == record.WaitGate
 	})
 }
@@ -47,25 +48,25 @@ func (in *installation) awaitGate(id string) {
 // TestAgentsThatAreRestartedDuringARunFailNothing stops each agent shortly before the turn of its node, for eight seconds.
 func TestAgentsThatAreRestartedDuringARunFailNothing(t *testing.T) {
 	t.Parallel()
-	in := start(t, cluster.Config{Etcds: 1, Replicas: 2, Mongods: 1, Agents: 4})
+	in := start(t, cluster.Config{Replicas: 2, Agents: 4})
 	const stopped = 8 * time.Second
 	var run record.Run
 	for i, agent := range in.Agents {
 		if i < len(in.Agents)-1 { // without its key a node lets the others go first
 			agent.Kill()
 		} else {
-			in.must(agent.Terminate(10 * time.Second))
+			in.Must(agent.Terminate(10 * time.Second))
 		}
 		since := time.Now()
 		if i == 0 {
 			run = in.startRun("slow", 500*time.Millisecond)
 		}
-		in.await("the run waits for node "+in.Nodes[i], stopped, func() bool {
-			waiting := in.readRun(run.ID).Waiting
+		wait.Within(stopped).Until(in.T, "the run waits for node "+in.Nodes[i], func() bool {
+			waiting := in.Run(run.ID).Waiting
 			return waiting != nil && waiting.Node == in.Nodes[i]
 		})
 		time.Sleep(time.Until(since.Add(stopped)))
-		in.must(agent.Launch())
+		in.Must(agent.Launch())
 		in.awaitStarts(run.ID, i+1)
 	}
 	in.awaitDone(run.ID, 30*time.Second)
@@ -74,37 +75,29 @@ func TestAgentsThatAreRestartedDuringARunFailNothing(t *testing.T) {
 // TestALeaderWithoutFreeFileDescriptorsFailsNoNode lets the leader open fewer connections than there are agents.
 func TestALeaderWithoutFreeFileDescriptorsFailsNoNode(t *testing.T) {
 	t.Parallel()
-	in := start(t, cluster.Config{Etcds: 1, Replicas: 1, Mongods: 1, Agents: 12})
+	in := start(t, cluster.Config{Replicas: 1, Agents: 12})
 	leader := in.leader()
 	// Its idle connections to agents are none of those that it has to keep.
-	in.must(leader.LimitFiles(2))
+	in.Must(leader.LimitFiles(2))
 	run := in.startRun("wide", 2*time.Second)
-	in.await("it says that it has no free file descriptors", 30*time.Second, func() bool {
+	wait.Within(30*time.Second).Until(in.T, "it says that it has no free file descriptors", func() bool {
 		_, body := get(leader, "/readyz")
 		return strings.Contains(body, "file descriptors: ")
 	})
-	in.must(leader.LimitFiles(-1))
+	in.Must(leader.LimitFiles(-1))
 	in.awaitDone(run.ID, time.Minute)
 	in.awaitReady(leader)
 }
 
-// away is how long etcd, or a receiver of events, is away: longer than the gate, the step, the leases and the grace. AWAY replaces it.
-func away(t *testing.T) time.Duration {
-	text := os.Getenv("AWAY")
-	if text == "" {
-		return 35 * time.Second
-	}
-	d, err := time.ParseDuration(text)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return d
-}
+// away is how long etcd, or a receiver of events, is away: longer than the gate, the step, the leases and the grace.
+const away = 20 * time.Second
 
-// TestEtcdThatIsAwayDuringAGateFailsNothing: the nodes are healthy again while nobody can lead.
-func TestEtcdThatIsAwayDuringAGateFailsNothing(t *testing.T) {
+func TestEtcdThatIsAwayDuringAGateFailsNothing(t *testing.T) { etcdIsAway(t, away) }
+
+// etcdIsAway has the nodes become healthy again while nobody can lead.
+func etcdIsAway(t *testing.T, away time.Duration) {
 	t.Parallel()
-	in, setStatus := startProbed(t, cluster.Config{Etcds: 1, Replicas: 2, Mongods: 1, Agents: 3})
+	in, setStatus := startProbed(t, cluster.Config{Replicas: 2, Agents: 3})
 	etcd := in.Etcds[0]
 	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP} {
 		t.Run(signal.String(), func(t *testing.T) {
@@ -120,12 +113,12 @@ func TestEtcdThatIsAwayDuringAGateFailsNothing(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			setStatus("HEALTHY")
-			time.Sleep(away(t))
-			if run := in.readRun(run.ID); run.State != record.RunRunning {
+			time.Sleep(away)
+			if run := in.Run(run.ID); run.State != record.RunRunning {
 				t.Fatalf("without etcd the run is %s: %+v", run.State, run.Error)
 			}
 			if signal == syscall.SIGKILL {
-				in.must(etcd.Start(t.Context()))
+				in.Must(etcd.Start(t.Context()))
 			} else {
 				etcd.Thaw()
 			}
@@ -138,12 +131,12 @@ func TestEtcdThatIsAwayDuringAGateFailsNothing(t *testing.T) {
 // TestAStepOfTheClockDecidesNothing steps the clock of everything by more than any timeout.
 func TestAStepOfTheClockDecidesNothing(t *testing.T) {
 	t.Parallel()
-	in, setStatus := startProbed(t, cluster.Config{Etcds: 1, Replicas: 2, Mongods: 1, Agents: 3})
+	in, setStatus := startProbed(t, cluster.Config{Replicas: 2, Agents: 3})
 	step := func(by time.Duration) {
 		t.Helper()
 		for _, members := range [][]*cluster.Member{in.Replicas, in.Agents} {
 			for _, m := range members {
-				in.must(m.StepClock(t.Context(), by))
+				in.Must(m.StepClock(t.Context(), by))
 			}
 		}
 	}
@@ -157,7 +150,7 @@ func TestAStepOfTheClockDecidesNothing(t *testing.T) {
 			in.awaitGate(run.ID)
 			step(0) // while the gate waits
 			time.Sleep(3 * time.Second)
-			if run := in.readRun(run.ID); run.State != record.RunRunning {
+			if run := in.Run(run.ID); run.State != record.RunRunning {
 				t.Errorf("after a step of the clock its gate is over: it is %s, %+v", run.State, run.Error)
 			}
 			step(by)
@@ -165,7 +158,7 @@ func TestAStepOfTheClockDecidesNothing(t *testing.T) {
 			leader.Kill()
 			setStatus("HEALTHY")
 			in.leader(leader)
-			in.must(leader.Start(t.Context()))
+			in.Must(leader.Start(t.Context()))
 			in.awaitDone(run.ID, 30*time.Second)
 			in.timesInOrder(run.ID)
 			step(0)
@@ -175,19 +168,19 @@ func TestAStepOfTheClockDecidesNothing(t *testing.T) {
 
 // timesInOrder checks that the times of a run do not go back.
 func (in *installation) timesInOrder(id string) {
-	in.t.Helper()
-	events, err := in.client.Events(in.t.Context(), id, 0)
-	in.must(err)
+	in.T.Helper()
+	events, err := in.Client.Events(in.T.Context(), id, 0)
+	in.Must(err)
 	for i := 1; i < len(events); i++ {
 		if events[i].TS.Before(events[i-1].TS) {
-			in.t.Errorf("event %d (%s) is of %s, and the one before of %s", events[i].Seq, events[i].Type, events[i].TS, events[i-1].TS)
+			in.T.Errorf("event %d (%s) is of %s, and the one before of %s", events[i].Seq, events[i].Type, events[i].TS, events[i-1].TS)
 		}
 	}
-	run := in.readRun(id)
-	for _, n := range in.nodes(id) {
+	run := in.Run(id)
+	for _, n := range in.RunNodes(id) {
 		for _, a := range n.Actions {
 			if a.FinishTS == nil || a.FinishTS.Before(a.StartTS) || a.StartTS.Before(run.CreatedTS) || a.FinishTS.After(*run.FinishTS) {
-				in.t.Errorf("action %s lasts from %s to %v; the run from %s to %s", a.ID, a.StartTS, a.FinishTS, run.CreatedTS, run.FinishTS)
+				in.T.Errorf("action %s lasts from %s to %v; the run from %s to %s", a.ID, a.StartTS, a.FinishTS, run.CreatedTS, run.FinishTS)
 			}
 		}
 	}

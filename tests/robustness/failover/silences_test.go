@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && outside
 
 package failover
 
@@ -14,6 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // monitoring is a Prometheus whose alerts an Alertmanager gets. There is one for each target that it cannot scrape.
@@ -98,19 +99,19 @@ func (m *monitoring) lasting() int {
 func TestAlertsOfNodesAreSilencedWhileARunWorksOnThem(t *testing.T) {
 	t.Parallel()
 	m := newMonitoring(t)
-	in := start(t, cluster.Config{Etcds: 1, Replicas: 2, Mongods: 1, Agents: 2,
+	in := start(t, cluster.Config{Replicas: 2, Agents: 2,
 		ReplicaYAML: fmt.Sprintf("notify: [{name: alerts, format: alertmanager, url_file: %q}]", m.dir+"/alertmanager.url")})
 	targets, exit, err := in.Replictl(t.Context(), in.Cluster, "", "inventory", "--for", "prometheus", "--port", fmt.Sprint(testenv.FreePort(t)))
 	if err != nil || exit != 0 {
 		t.Fatalf("%v, exit %d: %s", err, exit, targets)
 	}
 	m.write(t, "nodes.json", targets)
-	in.await("both nodes alert", time.Minute, func() bool { return m.alerts("active") == 2 })
+	wait.Within(time.Minute).Until(in.T, "both nodes alert", func() bool { return m.alerts("active") == 2 })
 	run := in.startRun("wide", 50*time.Second)
-	in.await("both are silenced", time.Minute, func() bool { return m.alerts("suppressed") == 2 })
+	wait.Within(time.Minute).Until(in.T, "both are silenced", func() bool { return m.alerts("suppressed") == 2 })
 	in.killLeader()
-	_, err = in.client.Command(t.Context(), run.ID, record.Command{Verb: record.VerbCancel, Kill: true})
-	in.must(err)
-	in.await("the run has ended", time.Minute, func() bool { return in.readRun(run.ID).State == record.RunCancelled })
-	in.await("its silences end soon", time.Minute, func() bool { return m.lasting() == 0 })
+	_, err = in.Client.Command(t.Context(), run.ID, record.Command{Verb: record.VerbCancel, Kill: true})
+	in.Must(err)
+	wait.Within(time.Minute).Until(in.T, "the run has ended", func() bool { return in.Run(run.ID).State == record.RunCancelled })
+	wait.Within(time.Minute).Until(in.T, "its silences end soon", func() bool { return m.lasting() == 0 })
 }

@@ -16,11 +16,12 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestTheStoreIsLost(t *testing.T) {
 	t.Parallel()
-	in := start(t, cluster.Config{Etcds: 1, Replicas: 3, Mongods: 3, Agents: 6})
+	in := start(t, cluster.Config{Replicas: 3, Mongods: 3, Agents: 6})
 	cases := []struct {
 		name string
 		test func(in *installation)
@@ -38,17 +39,17 @@ func TestTheStoreIsLost(t *testing.T) {
 
 // checkStartsAreSaved fails the test if an action was started that is not in the store.
 func (in *installation) checkStartsAreSaved(id string) {
-	in.t.Helper()
+	in.T.Helper()
 	starts := in.starts(id) // before the records are read
 	saved := map[string]bool{}
-	for _, n := range in.nodes(id) {
+	for _, n := range in.RunNodes(id) {
 		for _, a := range n.Actions {
 			saved[a.ID] = true
 		}
 	}
 	for _, s := range starts {
 		if !saved[s.ActionID] {
-			in.t.Errorf("action %s was started on %s and is not saved", s.ActionID, s.Node)
+			in.T.Errorf("action %s was started on %s and is not saved", s.ActionID, s.Node)
 		}
 	}
 }
@@ -58,31 +59,31 @@ func primaryKilled(in *installation) {
 	run := in.startRun("slow", 500*time.Millisecond)
 	in.awaitStarts(run.ID, 2)
 	primary, err := in.ReplicaSet.Primary()
-	in.must(err)
+	in.Must(err)
 	in.ReplicaSet.Members[primary].Kill()
 	killed := time.Now()
 	started := len(in.starts(run.ID))
-	in.await("the run continues", 30*time.Second, func() bool { return len(in.starts(run.ID)) > started+1 })
-	in.t.Logf("the run continues %s after the primary was killed", time.Since(killed).Round(time.Millisecond))
+	wait.Within(30*time.Second).Until(in.T, "the run continues", func() bool { return len(in.starts(run.ID)) > started+1 })
+	in.T.Logf("the run continues %s after the primary was killed", time.Since(killed).Round(time.Millisecond))
 	in.checkStartsAreSaved(run.ID)
 	run = in.awaitDone(run.ID, 40*time.Second)
-	if run.Term != in.readRun(run.ID).Term || !leads(leader) {
-		in.t.Errorf("%s no longer leads", leader.Name)
+	if run.Term != in.Run(run.ID).Term || !leads(leader) {
+		in.T.Errorf("%s no longer leads", leader.Name)
 	}
-	in.must(in.ReplicaSet.Members[primary].Start())
+	in.Must(in.ReplicaSet.Members[primary].Start())
 }
 
 func primaryFrozen(in *installation) {
 	run := in.startRun("slow", 500*time.Millisecond)
 	in.awaitStarts(run.ID, 2)
 	primary, err := in.ReplicaSet.Primary()
-	in.must(err)
+	in.Must(err)
 	in.ReplicaSet.Members[primary].Freeze()
 	thaw := time.AfterFunc(15*time.Second, in.ReplicaSet.Members[primary].Thaw)
 	frozen := time.Now()
 	started := len(in.starts(run.ID))
-	in.await("the run continues", 40*time.Second, func() bool { return len(in.starts(run.ID)) > started+1 })
-	in.t.Logf("the run continues %s after the primary was frozen", time.Since(frozen).Round(time.Millisecond))
+	wait.Within(40*time.Second).Until(in.T, "the run continues", func() bool { return len(in.starts(run.ID)) > started+1 })
+	in.T.Logf("the run continues %s after the primary was frozen", time.Since(frozen).Round(time.Millisecond))
 	in.awaitDone(run.ID, 40*time.Second)
 	if !thaw.Stop() {
 		return
@@ -95,17 +96,17 @@ func primaryDiskFull(in *installation) {
 	run := in.startRun("slow", 500*time.Millisecond)
 	in.awaitStarts(run.ID, 2)
 	primary, err := in.ReplicaSet.Primary()
-	in.must(err)
+	in.Must(err)
 	full := in.ReplicaSet.Members[primary]
-	in.must(full.LimitFileSize(1 << 10))
+	in.Must(full.LimitFileSize(1 << 10))
 	select {
 	case <-full.Done():
 	case <-time.After(20 * time.Second):
-		in.t.Log("mongod has not ended although its disk is full")
+		in.T.Log("mongod has not ended although its disk is full")
 	}
 	in.awaitDone(run.ID, 40*time.Second)
 	full.Kill()
-	in.must(full.Start())
+	in.Must(full.Start())
 }
 
 func storeKilled(in *installation) {
@@ -116,14 +117,14 @@ func storeKilled(in *installation) {
 		m.Kill()
 	}
 	down := time.Now()
-	in.await("the leader reports that its run waits for the store", 15*time.Second, func() bool {
+	wait.Within(15*time.Second).Until(in.T, "the leader reports that its run waits for the store", func() bool {
 		status, body := get(leader, "/api/v1/runs/"+run.ID)
 		_, waits := waitsForStore(body)
 		return status == http.StatusOK && waits
 	})
-	in.t.Logf("the leader reports it %s after the members were killed", time.Since(down).Round(time.Millisecond))
+	in.T.Logf("the leader reports it %s after the members were killed", time.Since(down).Round(time.Millisecond))
 	for _, m := range in.others(leader) {
-		in.await(m.Name+" reports that the store does not answer", 20*time.Second, func() bool {
+		wait.Within(20*time.Second).Until(in.T, m.Name+" reports that the store does not answer", func() bool {
 			status, body := get(m, "/api/v1/runs/"+run.ID)
 			return status == http.StatusServiceUnavailable && strings.Contains(body, "store_unavailable")
 		})
@@ -132,28 +133,28 @@ func storeKilled(in *installation) {
 		in.awaitUnready(m, "the primary store: ")
 	}
 	started := in.starts(run.ID) // what was in flight has ended by now
-	if read, err := in.clientOf(append(in.others(leader), leader)...).Run(in.t.Context(), run.ID); err != nil || read.Waiting == nil {
-		in.t.Errorf("through all replicas it is %+v, %v", read.Waiting, err)
+	if read, err := in.ClientOf(append(in.others(leader), leader)...).Run(in.T.Context(), run.ID); err != nil || read.Waiting == nil {
+		in.T.Errorf("through all replicas it is %+v, %v", read.Waiting, err)
 	}
 	for time.Since(down) < 20*time.Second {
 		time.Sleep(100 * time.Millisecond)
 		if now := in.starts(run.ID); len(now) != len(started) {
-			in.t.Fatalf("%d actions were started, and %d while the store is down", len(started), len(now))
+			in.T.Fatalf("%d actions were started, and %d while the store is down", len(started), len(now))
 		}
 	}
 	back := time.Now()
 	for _, m := range in.ReplicaSet.Members {
-		in.must(m.Start())
+		in.Must(m.Start())
 	}
 	_, err := in.ReplicaSet.Primary()
-	in.must(err)
-	in.t.Logf("the replica set has a primary %s after its start", time.Since(back).Round(time.Millisecond))
-	in.await("the run continues", 30*time.Second, func() bool { return len(in.starts(run.ID)) > len(started) })
-	in.t.Logf("the run continues %s after that start", time.Since(back).Round(time.Millisecond))
+	in.Must(err)
+	in.T.Logf("the replica set has a primary %s after its start", time.Since(back).Round(time.Millisecond))
+	wait.Within(30*time.Second).Until(in.T, "the run continues", func() bool { return len(in.starts(run.ID)) > len(started) })
+	in.T.Logf("the run continues %s after that start", time.Since(back).Round(time.Millisecond))
 	in.checkStartsAreSaved(run.ID)
 	in.awaitDone(run.ID, 40*time.Second)
 	if !leads(leader) {
-		in.t.Errorf("%s no longer leads", leader.Name)
+		in.T.Errorf("%s no longer leads", leader.Name)
 	}
 }
 
@@ -166,7 +167,7 @@ func TestTheDiskOfSQLiteIsFull(t *testing.T) {
 	if mounted {
 		t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
 	}
-	in := start(t, cluster.Config{Etcds: 1, Replicas: 1, Agents: 6, Store: "sqlite://" + filepath.Join(disk, "core.db")})
+	in := start(t, cluster.Config{Replicas: 1, Agents: 6, Store: "sqlite://" + filepath.Join(disk, "core.db")})
 	leader := in.leader()
 	ballast := filepath.Join(disk, "ballast")
 	fill, free := func() error { return leader.LimitFileSize(1 << 10) }, func() error { return leader.LimitFileSize(0) }
@@ -177,9 +178,9 @@ func TestTheDiskOfSQLiteIsFull(t *testing.T) {
 	}
 	run := in.startRun("slow", 500*time.Millisecond)
 	in.awaitStarts(run.ID, 2)
-	in.must(fill())
+	in.Must(fill())
 	var message string
-	in.await("the leader reports that its run waits for the store", 20*time.Second, func() bool {
+	wait.Within(20*time.Second).Until(in.T, "the leader reports that its run waits for the store", func() bool {
 		status, body := get(leader, "/api/v1/runs/"+run.ID)
 		var waits bool
 		message, waits = waitsForStore(body)
@@ -195,7 +196,7 @@ func TestTheDiskOfSQLiteIsFull(t *testing.T) {
 			t.Fatalf("%d actions were started, and %d while nothing can be stored", started, now)
 		}
 	}
-	in.must(free())
+	in.Must(free())
 	freed := time.Now()
 	run = in.awaitDone(run.ID, 40*time.Second)
 	t.Logf("mounted: %t; the run is done %s after the disk has space", mounted, time.Since(freed).Round(time.Millisecond))

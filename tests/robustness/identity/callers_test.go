@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 const guarded = `
@@ -29,6 +30,7 @@ spec:
 
 // TestCallersDoWhatTheirRolesAllow has an administrator, who begins with the first token, give roles to others.
 func TestCallersDoWhatTheirRolesAllow(t *testing.T) {
+	t.Parallel()
 	in := start(t, cluster.Config{Replicas: 3, Agents: 2, TLS: true, ReplicaYAML: "auth: {bindings: [{token: dashboard, role: viewer}]}"})
 	dashboard := in.token("auth", "token", "create", "dashboard")
 	alice, bob := in.token("auth", "token", "create", "laptop", "--user", "alice"), in.token("auth", "token", "create", "laptop", "--user", "bob")
@@ -39,8 +41,8 @@ func TestCallersDoWhatTheirRolesAllow(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, replica := range in.Replicas {
-		in.await("the replica knows all tokens and roles", func() error {
-			known, err := in.as(in.Token, replica.URL).Bindings(t.Context())
+		wait.For(in.T, "the replica knows all tokens and roles", func() error {
+			known, err := in.ClientAs(in.Token, replica.URL).Bindings(t.Context())
 			if len(known) < 6 { // with that of the first token
 				return fmt.Errorf("it knows %v, %w", known, err)
 			}
@@ -66,16 +68,16 @@ func TestCallersDoWhatTheirRolesAllow(t *testing.T) {
 		}
 	}
 
-	run, err := in.as(alice, in.Servers()...).Start(t.Context(), record.RunRequest{Playbook: "guarded", Cluster: in.Cluster})
+	run, err := in.ClientAs(alice, in.Servers()...).Start(t.Context(), record.RunRequest{Playbook: "guarded", Cluster: in.Cluster})
 	if err != nil || run.RequestedBy != "alice" {
 		t.Fatalf("the run of alice is one of %q: %v", run.RequestedBy, err)
 	}
 	approve := record.Command{Verb: record.VerbApprove}
 	var refused *client.Error
-	if _, err := in.as(alice, in.Servers()...).Command(t.Context(), run.ID, approve); !errors.As(err, &refused) || refused.Code != "own_request" {
+	if _, err := in.ClientAs(alice, in.Servers()...).Command(t.Context(), run.ID, approve); !errors.As(err, &refused) || refused.Code != "own_request" {
 		t.Errorf("alice approves her own run: %v", err)
 	}
-	if _, err := in.as(bob, in.Servers()...).Command(t.Context(), run.ID, approve); err != nil {
+	if _, err := in.ClientAs(bob, in.Servers()...).Command(t.Context(), run.ID, approve); err != nil {
 		t.Fatalf("bob approves: %v", err)
 	}
 	in.done(run.ID)
@@ -92,14 +94,14 @@ func TestCallersDoWhatTheirRolesAllow(t *testing.T) {
 	}
 	revoked := time.Now()
 	for _, replica := range in.Replicas {
-		in.await("the replica refuses what was revoked", func() error {
+		wait.For(in.T, "the replica refuses what was revoked", func() error {
 			return in.expect(replica, "", bob, "GET", "/api/v1/whoami", http.StatusUnauthorized)
 		})
 	}
 	if took := time.Since(revoked); took > 5*time.Second {
 		t.Errorf("a token was accepted for %s after it was revoked", took)
 	}
-	in.await("the audit tells of both", func() error {
+	wait.For(in.T, "the audit tells of both", func() error {
 		printed := in.replictl("audit", "--run", run.ID, "-o", "json") + in.replictl("audit", "--result", "denied", "-o", "json")
 		for _, want := range []string{`"approve-run"`, `"own_request"`, `"dashboard"`, `"bob"`} {
 			if !strings.Contains(printed, want) {
@@ -119,14 +121,14 @@ spec: {playbook: guarded, cluster: test, cron: "* * * * *"}
 
 // approvesNoRunOfOwnSchedule has a schedule of one person start a run, which only the other one can approve.
 func (in installation) approvesNoRunOfOwnSchedule(own, other string) {
-	in.t.Helper()
-	first, second := in.as(own, in.Servers()...), in.as(other, in.Servers()...)
-	if _, err := first.Apply(in.t.Context(), []client.File{{Name: "minutely.yaml", Data: []byte(eachMinute)}}); err != nil {
-		in.t.Fatal(err)
+	in.T.Helper()
+	first, second := in.ClientAs(own, in.Servers()...), in.ClientAs(other, in.Servers()...)
+	if _, err := first.Apply(in.T.Context(), []client.File{{Name: "minutely.yaml", Data: []byte(eachMinute)}}); err != nil {
+		in.T.Fatal(err)
 	}
 	var run string
-	in.awaitFor(5*time.Minute, "the schedule starts a run", func() error {
-		schedule, err := second.Schedule(in.t.Context(), "minutely")
+	wait.Within(5*time.Minute).For(in.T, "the schedule starts a run", func() error {
+		schedule, err := second.Schedule(in.T.Context(), "minutely")
 		if run = schedule.LastRunID; run == "" {
 			return fmt.Errorf("there is none: %+v, %w", schedule.Results, err)
 		}
@@ -134,35 +136,35 @@ func (in installation) approvesNoRunOfOwnSchedule(own, other string) {
 	})
 	approve := record.Command{Verb: record.VerbApprove}
 	var refused *client.Error
-	if _, err := first.Command(in.t.Context(), run, approve); !errors.As(err, &refused) || refused.Code != "own_request" {
-		in.t.Errorf("who applied the schedule approves its run: %v", err)
+	if _, err := first.Command(in.T.Context(), run, approve); !errors.As(err, &refused) || refused.Code != "own_request" {
+		in.T.Errorf("who applied the schedule approves its run: %v", err)
 	}
-	if _, err := second.Command(in.t.Context(), run, approve); err != nil {
-		in.t.Errorf("somebody else approves it: %v", err)
+	if _, err := second.Command(in.T.Context(), run, approve); err != nil {
+		in.T.Errorf("somebody else approves it: %v", err)
 	}
 	in.done(run)
-	if err := first.DeleteSchedule(in.t.Context(), "minutely"); err != nil {
-		in.t.Error(err)
+	if err := first.DeleteSchedule(in.T.Context(), "minutely"); err != nil {
+		in.T.Error(err)
 	}
 }
 
 // token is the one that a command of replictl makes.
 func (in installation) token(args ...string) string {
-	in.t.Helper()
+	in.T.Helper()
 	printed := in.replictl(args...)
 	_, text, found := strings.Cut(printed, "rpl_")
 	if !found {
-		in.t.Fatalf("there is no token in %s", printed)
+		in.T.Fatalf("there is no token in %s", printed)
 	}
 	return "rpl_" + strings.TrimSpace(text)
 }
 
 // replictl is what the command prints, which must not fail.
 func (in installation) replictl(args ...string) string {
-	in.t.Helper()
-	printed, exit, err := in.Replictl(in.t.Context(), in.Cluster, "", args...)
+	in.T.Helper()
+	printed, exit, err := in.Replictl(in.T.Context(), in.Cluster, "", args...)
 	if err != nil || exit != 0 {
-		in.t.Fatalf("replictl %s: exit %d, %v: %s", strings.Join(args, " "), exit, err, printed)
+		in.T.Fatalf("replictl %s: exit %d, %v: %s", strings.Join(args, " "), exit, err, printed)
 	}
 	return printed
 }
@@ -173,7 +175,7 @@ func (in installation) expect(replica *cluster.Member, certificate, token, metho
 	if method == "POST" {
 		body = strings.NewReader(`{"playbook": "work", "cluster": "test"}`)
 	}
-	request, err := http.NewRequestWithContext(in.t.Context(), method, replica.URL+path, body)
+	request, err := http.NewRequestWithContext(in.T.Context(), method, replica.URL+path, body)
 	if err != nil {
 		return err
 	}

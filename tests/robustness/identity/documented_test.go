@@ -13,10 +13,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
@@ -61,6 +61,7 @@ func TestTheDocumentedInstallationWithManyNodes(t *testing.T) {
 // tests/packages and tests/robustness/lab follow the same pages with the real ones.
 type site struct {
 	t         *testing.T
+	programs  string
 	dir       string
 	addresses *strings.Replacer // from the beginning of a host name to that of its address
 	names     *strings.Replacer // from an address to its host name
@@ -70,10 +71,7 @@ type site struct {
 // newSite makes a site. Sites that run at the same time need subnets that are at least 10 apart.
 func newSite(t *testing.T, subnet int) *site {
 	t.Helper()
-	if err := build(); err != nil {
-		t.Fatal(err)
-	}
-	s := &site{t: t, dir: t.TempDir()}
+	s := &site{t: t, programs: testenv.Programs(t), dir: t.TempDir()}
 	s.prepare(walkthrough.Admin)
 	var addresses, names []string
 	for i, kind := range []string{"etcd", "core", "redis"} {
@@ -181,22 +179,24 @@ func (s *site) follow(steps ...walkthrough.Step) {
 func (s *site) run(machine string, step walkthrough.Step) {
 	s.t.Helper()
 	shown := regexp.MustCompile(step.Pattern())
-	for deadline := time.Now().Add(patience); ; time.Sleep(200 * time.Millisecond) {
+	try := func() error {
 		command := exec.CommandContext(s.t.Context(), "bash", "-ec", standIns+s.translate(machine, step.Text))
 		command.Dir = s.path(machine, "")
-		command.Env = []string{"HOME=" + command.Dir, "PATH=" + programs + ":" + os.Getenv("PATH")}
+		command.Env = []string{"HOME=" + command.Dir, "PATH=" + s.programs + ":" + os.Getenv("PATH")}
 		output, err := command.CombinedOutput()
 		printed := strings.NewReplacer(command.Dir, "/root", filepath.Join(s.dir, machine), "").Replace(s.names.Replace(string(output)))
-		switch {
-		case err == nil && shown.MatchString(printed):
-			return
-		case step.IsCheck() && time.Now().Before(deadline):
-		case err != nil:
-			s.t.Fatalf("%s on %s: %v\n%s", step.Place, machine, err, printed)
-		default:
-			s.t.Errorf("%s on %s printed:\n%s\nThe page shows:\n%s", step.Place, machine, printed, step.Shown)
-			return
+		if err != nil {
+			return fmt.Errorf("%w\n%s", err, printed)
 		}
+		if !shown.MatchString(printed) {
+			return fmt.Errorf("it printed:\n%s\nThe page shows:\n%s", printed, step.Shown)
+		}
+		return nil
+	}
+	if step.IsCheck() {
+		wait.For(s.t, step.Place+" on "+machine, try)
+	} else if err := try(); err != nil {
+		s.t.Fatalf("%s on %s: %v", step.Place, machine, err)
 	}
 }
 
@@ -225,7 +225,7 @@ func (s *site) startUnits(machine string, step walkthrough.Step) {
 func (s *site) launch(machine, program, args string, env ...string) {
 	s.t.Helper()
 	process, err := cluster.StartProcess(s.path(machine, program+".log"), append(env, "HOME="+s.path(machine, "")),
-		filepath.Join(programs, program), strings.Fields(s.translate(machine, args))...)
+		filepath.Join(s.programs, program), strings.Fields(s.translate(machine, args))...)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -261,7 +261,7 @@ func (s *site) refusesStrangers() {
 func (s *site) mongo() (*cluster.ReplicaSet, *cluster.Authority) {
 	s.t.Helper()
 	dir := s.t.TempDir()
-	authority, err := cluster.NewAuthority(s.t.Context(), programs, filepath.Join(dir, "ca"), "db")
+	authority, err := cluster.NewAuthority(s.t.Context(), s.programs, filepath.Join(dir, "ca"), "db")
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -17,10 +17,12 @@ import (
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled begins with an agent that has lost its certificate.
 func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
+	t.Parallel()
 	in := start(t, cluster.Config{Agents: 1, TLS: true})
 	agent, err := in.StartAgent(t.Context(), in.Cluster, "late", "a", "replicas: ["+strings.Join(in.Servers(), ", ")+"]\n"+in.AgentYAML("late"))
 	if err != nil {
@@ -66,7 +68,7 @@ func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
 	in.change(agent, "", "")
 	in.issue(in.Peers, "test/late", "--node", "--ttl", "1m") // of its life two thirds are over: it begins some minutes ago
 	restart()
-	in.await("its certificate is renewed", func() error {
+	wait.For(in.T, "its certificate is renewed", func() error {
 		now, err := ca.ParseCertificates([]byte(in.read(certificate)))
 		if err == nil && time.Until(now[0].NotAfter) < ca.Life/2 {
 			err = fmt.Errorf("it expires at %s", now[0].NotAfter)
@@ -75,7 +77,7 @@ func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
 	})
 
 	unused := in.token("node", "enroll-token")
-	in.await("the node is healthy", func() error { return in.healthy("late") })
+	wait.For(in.T, "the node is healthy", func() error { return in.healthy("late") })
 	in.replictl("node", "disable", "late", "--reason", "stolen")
 	in.refused("test/late")
 	in.unreachable("late", "the node is disabled by ")
@@ -91,11 +93,11 @@ func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
 		t.Errorf("it enrols with a token from before: %s", got)
 	}
 	in.replictl("node", "enable", "late")
-	in.await("the node is healthy again", func() error { return in.healthy("late") }) // its agent does nothing for that
+	wait.For(in.T, "the node is healthy again", func() error { return in.healthy("late") }) // its agent does nothing for that
 	in.done(in.begin("0").ID)
 
 	in.change(agent, "", "")
-	in.await("the node is forgotten", func() error {
+	wait.For(in.T, "the node is forgotten", func() error {
 		printed, exit, err := in.Replictl(t.Context(), in.Cluster, "", "node", "forget", "late")
 		if err == nil && exit != 0 {
 			err = errors.New(printed)
@@ -122,7 +124,7 @@ func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
 	if err := agent.Launch(); err != nil {
 		t.Fatal(err)
 	}
-	in.await("the node is listed as disabled", func() error {
+	wait.For(in.T, "the node is listed as disabled", func() error {
 		n, err := in.client().Node(t.Context(), in.Cluster, "late")
 		if err == nil && !n.Disabled {
 			err = fmt.Errorf("it is %s: %s", n.Status, n.StatusReason)
@@ -132,8 +134,8 @@ func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
 	if got := enroll(in.token("node", "enroll-token", "--node", "late")); !strings.Contains(got, "has a certificate until ") {
 		t.Errorf("it cannot enrol again: %s", got)
 	}
-	in.await("the node is healthy after it has enrolled again", func() error { return in.healthy("late") })
-	in.await("the audit tells of all", func() error {
+	wait.For(in.T, "the node is healthy after it has enrolled again", func() error { return in.healthy("late") })
+	wait.For(in.T, "the audit tells of all", func() error {
 		printed := in.replictl("audit", "-o", "json", "--cluster", in.Cluster)
 		for _, operation := range []string{"disable-node", "enable-node", "forget-node", "enroll"} {
 			if !strings.Contains(printed, `"`+operation+`"`) {
@@ -146,14 +148,14 @@ func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
 
 // refused waits until every replica refuses a certificate, which takes seconds.
 func (in installation) refused(certificate string) {
-	in.t.Helper()
+	in.T.Helper()
 	begun := time.Now()
 	for _, replica := range in.Replicas {
-		in.await("the replica refuses the certificate", func() error {
+		wait.For(in.T, "the replica refuses the certificate", func() error {
 			return in.expect(replica, certificate, "", "GET", "/healthz", http.StatusForbidden)
 		})
 	}
 	if took := time.Since(begun); took > 5*time.Second {
-		in.t.Errorf("a certificate was accepted for %s after its node was disabled", took)
+		in.T.Errorf("a certificate was accepted for %s after its node was disabled", took)
 	}
 }

@@ -3,36 +3,21 @@
 package identity
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/replicante-io/playbooks/api/client"
-	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// programs is the directory of those that all tests use. build fills it.
-var (
-	programs string
-	build    = sync.OnceValue(func() error { return cluster.Build(context.Background(), programs) })
-)
-
-func TestMain(m *testing.M) {
-	programs, _ = os.MkdirTemp("", "programs-") // else build fails
-	code := testenv.Main(m)
-	_ = os.RemoveAll(programs)
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
 const playbook = `
 apiVersion: replicante.io/v1
@@ -47,25 +32,17 @@ spec:
       steps: [{name: act, action: external.agent.replicante.io/act, args: {seconds: "${params.seconds}"}}]
 `
 
-// databases counts those in the store: each installation has its own.
-var databases atomic.Int64
-
-// patience bounds a wait for something that takes seconds.
-const patience = time.Minute
-
 // installation is a running one, whose actions record their starts in a file.
 type installation struct {
-	*cluster.Installation
-	t      *testing.T
+	testenv.Installation
 	starts string
 }
 
 // start starts an installation, by default with two replicas, and waits until its nodes are healthy.
 func start(t *testing.T, config cluster.Config) installation {
 	t.Helper()
-	config.Dir, config.Programs, config.Etcds, config.Replicas = t.TempDir(), programs, 1, max(config.Replicas, 2)
-	config.Store, config.Database, config.LeaseTTL = testenv.Mongo(t), fmt.Sprint("identity-", databases.Add(1)), 3*time.Second
-	file := filepath.Join(config.Dir, "starts")
+	config.Replicas, config.LeaseTTL = max(config.Replicas, 2), 3*time.Second
+	file := filepath.Join(t.TempDir(), "starts")
 	further := config.AgentYAML
 	config.AgentYAML = func(id string) string {
 		yaml := fmt.Sprintf("actions: {act: {command: [/bin/sh, -c, %q], timeout: 2m}}", cluster.RecordStart(file)+`sleep "$REPLICANTE_ARG_SECONDS"`)
@@ -74,77 +51,21 @@ func start(t *testing.T, config cluster.Config) installation {
 		}
 		return yaml
 	}
-	if err := build(); err != nil {
-		t.Fatal(err)
-	}
-	running, err := cluster.Start(t.Context(), config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	in := installation{running, t, file}
-	t.Cleanup(func() {
-		for _, m := range in.members() {
-			if t.Failed() {
-				t.Logf("%s printed at the end:\n%s", m.Name, m.LogTail())
-			}
-		}
-		running.Stop()
-	})
-	in.await("all nodes are healthy", func() error { return in.healthy(in.Nodes...) })
-	if _, err := in.client().Apply(t.Context(), []client.File{{Name: "work.yaml", Data: []byte(playbook)}}); err != nil {
-		t.Fatal(err)
-	}
+	in := installation{testenv.Start(t, config), file}
+	in.AwaitNodes(in.Cluster, len(in.Nodes), record.StatusHealthy)
+	in.Apply(playbook)
 	return in
 }
 
 // client is a new one of all replicas, which trusts the roots of now, and may do everything.
 func (in installation) client() *client.Client {
-	in.t.Helper()
-	return in.as(in.Token, in.Servers()...)
-}
-
-// as is a client of servers with this token.
-func (in installation) as(token string, servers ...string) *client.Client {
-	in.t.Helper()
-	config := client.Config{Servers: servers, Token: token, Patience: patience}
-	if strings.HasPrefix(config.Servers[0], "https://") {
-		roots, err := transport.NewCredentials(transport.TLSFiles{CAFile: in.Peers.Roots()}, nil)
-		if err != nil {
-			in.t.Fatal(err)
-		}
-		config.TLS = roots
-	}
-	made, err := client.New(config)
-	if err != nil {
-		in.t.Fatal(err)
-	}
-	return made
-}
-
-// await waits until check finds nothing wrong.
-func (in installation) await(what string, check func() error) {
-	in.t.Helper()
-	in.awaitFor(patience, what, check)
-}
-
-func (in installation) awaitFor(patience time.Duration, what string, check func() error) {
-	in.t.Helper()
-	deadline := time.Now().Add(patience)
-	for {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			in.t.Fatalf("%s: not within %s: %v", what, patience, err)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+	in.T.Helper()
+	return in.ClientOf(in.Replicas...)
 }
 
 func (in installation) healthy(nodes ...string) error {
 	for _, id := range nodes {
-		if n, err := in.client().Node(in.t.Context(), in.Cluster, id); err != nil || n.Status != record.StatusHealthy {
+		if n, err := in.client().Node(in.T.Context(), in.Cluster, id); err != nil || n.Status != record.StatusHealthy {
 			return fmt.Errorf("node %s is %s (%s), %w", id, n.Status, n.StatusReason, err)
 		}
 	}
@@ -153,21 +74,21 @@ func (in installation) healthy(nodes ...string) error {
 
 // begin starts a run, whose actions take so many seconds each.
 func (in installation) begin(seconds string) record.Run {
-	in.t.Helper()
-	run, err := in.client().Start(in.t.Context(), record.RunRequest{Playbook: "work", Cluster: in.Cluster, Params: map[string]any{"seconds": seconds}})
+	in.T.Helper()
+	run, err := in.client().Start(in.T.Context(), record.RunRequest{Playbook: "work", Cluster: in.Cluster, Params: map[string]any{"seconds": seconds}})
 	if err != nil {
-		in.t.Fatal(err)
+		in.T.Fatal(err)
 	}
 	return run
 }
 
 // done waits for the end of a run: it has to be DONE.
 func (in installation) done(id string) {
-	in.t.Helper()
-	in.await("the run ends", func() error {
-		run, err := in.client().Run(in.t.Context(), id)
+	in.T.Helper()
+	wait.For(in.T, "the run ends", func() error {
+		run, err := in.client().Run(in.T.Context(), id)
 		if err == nil && run.State.Final() && run.State != record.RunDone {
-			in.t.Fatalf("the run ended %s: %+v", run.State, run.Error)
+			in.T.Fatalf("the run ended %s: %+v", run.State, run.Error)
 		}
 		if err == nil && run.State != record.RunDone {
 			err = fmt.Errorf("it is %s, and waits for %+v", run.State, run.Waiting)
@@ -178,20 +99,10 @@ func (in installation) done(id string) {
 
 // startedOnce checks that each of the nodes has started so many actions, and none twice.
 func (in installation) startedOnce(each int) {
-	in.t.Helper()
-	starts, err := cluster.ReadStarts(in.starts)
-	if err != nil {
-		in.t.Fatal(err)
-	}
-	actions := map[string]bool{}
-	for _, s := range starts {
-		if actions[s.ActionID] {
-			in.t.Errorf("action %s was started twice on %s", s.ActionID, s.Node)
-		}
-		actions[s.ActionID] = true
-	}
+	in.T.Helper()
+	actions := in.StartedOnce(in.starts)
 	if want := each * len(in.Nodes); len(actions) != want {
-		in.t.Errorf("%d actions were started instead of %d", len(actions), want)
+		in.T.Errorf("%d actions were started instead of %d", len(actions), want)
 	}
 }
 
@@ -210,17 +121,17 @@ func status(client *http.Client, url string) (int, error) {
 }
 
 func (in installation) read(file string) string {
-	in.t.Helper()
+	in.T.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
-		in.t.Fatal(err)
+		in.T.Fatal(err)
 	}
 	return string(text)
 }
 
 func (in installation) write(file, text string) {
-	in.t.Helper()
+	in.T.Helper()
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		in.t.Fatal(err)
+		in.T.Fatal(err)
 	}
 }

@@ -28,6 +28,7 @@ var (
 
 // TestAPersonLogsReplictlInWithABrowser has replictl print where to log in, and a browser go there.
 func TestAPersonLogsReplictlInWithABrowser(t *testing.T) {
+	t.Parallel()
 	provider, err := mockoidc.Run()
 	if err != nil {
 		t.Fatal(err)

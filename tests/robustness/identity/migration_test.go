@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestAnInstallationWithoutTLSChangesToItWhileItWorks follows the procedure of docs/security/certificates.md. After each restart of a program a
 // run has to reach all nodes.
 func TestAnInstallationWithoutTLSChangesToItWhileItWorks(t *testing.T) {
+	t.Parallel()
 	in := start(t, cluster.Config{Agents: 2})
 	authority, err := cluster.NewAuthority(t.Context(), in.Programs, filepath.Join(in.Dir, "ca"), "test")
 	if err != nil {
@@ -27,7 +29,7 @@ func TestAnInstallationWithoutTLSChangesToItWhileItWorks(t *testing.T) {
 		if err := m.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		in.await("all nodes are healthy", func() error { return in.healthy(in.Nodes...) })
+		wait.For(in.T, "all nodes are healthy", func() error { return in.healthy(in.Nodes...) })
 		in.done(in.begin("0.1").ID)
 		runs++
 	}

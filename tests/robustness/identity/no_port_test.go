@@ -24,6 +24,8 @@ import (
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // gated works on all nodes at once. Their health is checked by the role that their probes report.
@@ -51,7 +53,7 @@ type dialling struct {
 func TestAgentsWithoutAPort(t *testing.T) {
 	t.Parallel()
 	facts := filepath.Join(t.TempDir(), "facts")
-	dialling{installation{t: t}, facts}.report("SECONDARY")
+	dialling{installation{Installation: testenv.Installation{}.With(t)}, facts}.report("SECONDARY")
 	in := dialling{start(t, cluster.Config{Replicas: 3, Agents: 6, TLS: true, NoPort: func(string, string) bool { return true },
 		AgentYAML: func(string) string { return "probe: {command: [/bin/cat, " + facts + "], interval: 5s}" }}), facts}
 	if _, err := in.client().Apply(t.Context(), []client.File{{Name: "gated.yaml", Data: []byte(gated)}}); err != nil {
@@ -72,38 +74,31 @@ func TestAgentsWithoutAPort(t *testing.T) {
 		{"TheLeaderIsFrozenDuringActions", dialling.freezeLeader},
 		{"OnlyARenewedCertificateOutlivesItsExpiry", func(in dialling) { in.outliveExpiry(renewed, expired) }},
 	} {
-		if !t.Run(c.name, func(t *testing.T) { c.test(dialling{installation{in.Installation, t, in.starts}, facts}) }) {
+		if !t.Run(c.name, func(t *testing.T) { c.test(dialling{installation{in.With(t), in.starts}, facts}) }) {
 			return
 		}
 	}
 }
 
-func (in dialling) must(err error) {
-	in.t.Helper()
-	if err != nil {
-		in.t.Fatal(err)
-	}
-}
-
 // report has all probes report a role.
 func (in dialling) report(role string) {
-	in.t.Helper()
+	in.T.Helper()
 	in.write(in.facts+".next", `{"status": "HEALTHY", "role": "`+role+`", "store_version": "7.2"}`)
-	in.must(os.Rename(in.facts+".next", in.facts))
+	in.Must(os.Rename(in.facts+".next", in.facts))
 }
 
 func (in dialling) listenOnNothing() {
 	for _, m := range in.members() {
 		if addresses, err := m.Listening(); err != nil || (len(addresses) == 0) != slices.Contains(in.Agents, m) {
-			in.t.Errorf("%s listens on %v, %v", m.Name, addresses, err)
+			in.T.Errorf("%s listens on %v, %v", m.Name, addresses, err)
 		}
 	}
-	node, err := in.client().Node(in.t.Context(), in.Cluster, in.Nodes[0])
+	node, err := in.client().Node(in.T.Context(), in.Cluster, in.Nodes[0])
 	if err != nil || node.AgentURL != wire.NoPort || node.Role != "SECONDARY" || node.StoreVersion != "7.2" {
-		in.t.Errorf("the node is %+v, %v", node, err)
+		in.T.Errorf("the node is %+v, %v", node, err)
 	}
 	if printed := in.replictl("node", "list") + in.replictl("inventory"); !strings.Contains(printed, "dials out") || strings.Contains(printed, ".invalid") {
-		in.t.Errorf("replictl prints:\n%s", printed)
+		in.T.Errorf("replictl prints:\n%s", printed)
 	}
 }
 
@@ -121,17 +116,17 @@ func (in dialling) onlyReplicasOpenLinks() {
 		{"", in.Token, tunnel.ProtocolAgent, http.StatusForbidden},
 		{"", in.Token, tunnel.ProtocolSecond, http.StatusForbidden},
 	} {
-		request, err := http.NewRequestWithContext(in.t.Context(), http.MethodGet, in.Replicas[0].URL+membership.RelayPath, nil)
-		in.must(err)
+		request, err := http.NewRequestWithContext(in.T.Context(), http.MethodGet, in.Replicas[0].URL+membership.RelayPath, nil)
+		in.Must(err)
 		request.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {c.protocol}}
 		if c.token != "" {
 			request.Header.Set("Authorization", "Bearer "+c.token)
 		}
 		answer, err := in.Peers.Client(c.certificate).Do(request)
-		in.must(err)
-		in.must(answer.Body.Close())
+		in.Must(err)
+		in.Must(answer.Body.Close())
 		if answer.StatusCode != c.want {
-			in.t.Errorf("%s with certificate %q and token %.8q: %s instead of %d", c.protocol, c.certificate, c.token, answer.Status, c.want)
+			in.T.Errorf("%s with certificate %q and token %.8q: %s instead of %d", c.protocol, c.certificate, c.token, answer.Status, c.want)
 		}
 	}
 }
@@ -141,25 +136,25 @@ func (in dialling) registersOnlyItself() {
 	certificate, key := in.Peers.Pair(in.Cluster + "/" + in.Nodes[1])
 	own, err := transport.NewCredentials(transport.TLSFiles{CertFile: certificate, KeyFile: key, CAFile: in.Peers.Roots(),
 		Self: func(transport.Peer) error { return nil }}, hclog.NewNullLogger())
-	in.must(err)
+	in.Must(err)
 	dialer := tunnel.NewDialer(tunnel.DialerConfig{Replicas: in.Servers(), Handler: http.NotFoundHandler(), MaxBody: 1 << 20, TLS: own, Log: hclog.NewNullLogger()})
 	defer dialer.Close()
-	registration, err := dialer.Connect(in.t.Context())
-	in.must(err)
+	registration, err := dialer.Connect(in.T.Context())
+	in.Must(err)
 	_, err = fmt.Fprintf(registration, `{"ttl": 10, "node": {"cluster_id": %q, "node_id": %q, "agent_url": %q}}`+"\n", in.Cluster, in.Nodes[0], wire.NoPort)
-	in.must(err)
+	in.Must(err)
 	if answer, err := bufio.NewReader(registration).ReadString('\n'); !strings.Contains(answer, "needs the certificate of that node") {
-		in.t.Errorf("the replica answers %q, %v", answer, err)
+		in.T.Errorf("the replica answers %q, %v", answer, err)
 	}
 }
 
 // beginGated starts a run, and waits until each node has started its action.
 func (in dialling) beginGated(seconds string) string {
-	in.t.Helper()
+	in.T.Helper()
 	in.write(in.starts, "")
-	run, err := in.client().Start(in.t.Context(), record.RunRequest{Playbook: "gated", Cluster: in.Cluster, Params: map[string]any{"seconds": seconds}})
-	in.must(err)
-	in.await("all actions start", func() error {
+	run, err := in.client().Start(in.T.Context(), record.RunRequest{Playbook: "gated", Cluster: in.Cluster, Params: map[string]any{"seconds": seconds}})
+	in.Must(err)
+	wait.For(in.T, "all actions start", func() error {
 		starts, err := cluster.ReadStarts(in.starts)
 		if err == nil && len(starts) < len(in.Nodes) {
 			err = fmt.Errorf("%d have started", len(starts))
@@ -171,7 +166,7 @@ func (in dialling) beginGated(seconds string) string {
 
 // beginHealthCheck starts a run, and waits until it checks the health of its nodes. That fails until they report SECONDARY.
 func (in dialling) beginHealthCheck() string {
-	in.t.Helper()
+	in.T.Helper()
 	in.report("RECOVERING")
 	id := in.beginGated("0")
 	in.awaitRun(id, "checks health", func(run record.Run) bool { return run.Waiting != nil && run.Waiting.For == record.WaitGate })
@@ -179,9 +174,9 @@ func (in dialling) beginHealthCheck() string {
 }
 
 func (in dialling) awaitRun(id, what string, holds func(record.Run) bool) {
-	in.t.Helper()
-	in.await("the run "+what, func() error {
-		run, err := in.client().Run(in.t.Context(), id)
+	in.T.Helper()
+	wait.For(in.T, "the run "+what, func() error {
+		run, err := in.client().Run(in.T.Context(), id)
 		if err == nil && !holds(run) {
 			err = fmt.Errorf("it is %s with nodes %v, and waits for %+v", run.State, run.Counts, run.Waiting)
 		}
@@ -191,7 +186,7 @@ func (in dialling) awaitRun(id, what string, holds func(record.Run) bool) {
 
 // unharmed waits for the end of a run: each node must be DONE, by one start of its action.
 func (in dialling) unharmed(id string) {
-	in.t.Helper()
+	in.T.Helper()
 	in.done(id)
 	in.awaitRun(id, "has done all nodes", func(run record.Run) bool { return int(run.Counts[record.NodeDone]) == len(in.Nodes) })
 	in.startedOnce(1)
@@ -199,46 +194,46 @@ func (in dialling) unharmed(id string) {
 
 func (in dialling) cancels() {
 	id := in.beginGated("100")
-	_, err := in.client().Command(in.t.Context(), id, record.Command{Verb: record.VerbCancel, Kill: true})
-	in.must(err)
+	_, err := in.client().Command(in.T.Context(), id, record.Command{Verb: record.VerbCancel, Kill: true})
+	in.Must(err)
 	in.awaitRun(id, "is cancelled, and each agent has confirmed that", func(run record.Run) bool { return run.State == record.RunCancelled && run.Unsettled == 0 })
 }
 
 func (in dialling) leader() *cluster.Member {
-	in.t.Helper()
-	leader, err := in.Leader(in.t.Context())
-	in.must(err)
+	in.T.Helper()
+	leader, err := in.Leader(in.T.Context())
+	in.Must(err)
 	return leader
 }
 
 // holder returns the follower with the most agents. The two further agents of the test may be among them.
 func (in dialling) holder() *cluster.Member {
-	in.t.Helper()
+	in.T.Helper()
 	var holder *cluster.Member
 	leader, most := in.leader(), -1.0
 	for _, m := range in.Replicas {
 		held, err := metric(m, "replicante_agent_connections")
-		in.must(err)
+		in.Must(err)
 		if m != leader && held > most {
 			holder, most = m, held
 		}
 	}
-	in.t.Logf("%s holds %.0f agents", holder.Name, most)
+	in.T.Logf("%s holds %.0f agents", holder.Name, most)
 	return holder
 }
 
 // without returns the installation for callers who leave out one replica.
 func (in dialling) without(away *cluster.Member) dialling {
-	others := *in.Installation
+	others := *in.Installation.Installation
 	others.Replicas = slices.DeleteFunc(slices.Clone(in.Replicas), func(m *cluster.Member) bool { return m == away })
-	in.Installation = &others
+	in.Installation.Installation = &others
 	return in
 }
 
 // freezeHolder freezes a follower for longer than the leader waits for an agent. No node may count as unreachable for that.
 func (in dialling) freezeHolder() {
 	away, err := time.ParseDuration(cmp.Or(os.Getenv("AWAY"), "7s"))
-	in.must(err)
+	in.Must(err)
 	holder := in.holder()
 	id := in.beginHealthCheck()
 	holder.Freeze()
@@ -247,15 +242,15 @@ func (in dialling) freezeHolder() {
 	frozen, others := time.Now(), in.without(holder).client()
 	var run record.Run
 	for ; time.Since(frozen) < away && !run.State.Final(); time.Sleep(200 * time.Millisecond) {
-		run, err = others.Run(in.t.Context(), id)
-		in.must(err)
+		run, err = others.Run(in.T.Context(), id)
+		in.Must(err)
 		if wait := fmt.Sprintf("%+v", run.Waiting); strings.Contains(wait, string(record.StatusUnreachable)) {
-			in.t.Fatalf("the run waits for %s", wait)
+			in.T.Fatalf("the run waits for %s", wait)
 		}
 	}
-	in.t.Logf("after %s the run is %s", time.Since(frozen).Round(time.Second), run.State)
+	in.T.Logf("after %s the run is %s", time.Since(frozen).Round(time.Second), run.State)
 	if away > 90*time.Second && !run.State.Final() {
-		in.t.Error("the agents have not left the frozen replica")
+		in.T.Error("the agents have not left the frozen replica")
 	}
 	holder.Thaw()
 	in.unharmed(id)
@@ -266,7 +261,7 @@ func (in dialling) killHolder() {
 	id := in.beginGated("1")
 	holder.Kill()
 	in.without(holder).unharmed(id)
-	in.must(holder.Start(in.t.Context()))
+	in.Must(holder.Start(in.T.Context()))
 }
 
 func (in dialling) killLeader() {
@@ -275,7 +270,7 @@ func (in dialling) killLeader() {
 	leader.Kill()
 	in.report("SECONDARY")
 	in.without(leader).unharmed(id)
-	in.must(leader.Start(in.t.Context()))
+	in.Must(leader.Start(in.T.Context()))
 }
 
 // freezeLeader freezes the leader until another replica has taken the run over.
@@ -294,36 +289,36 @@ const shortLife = "25s"
 
 // startShortLived starts two agents in another cluster, and has them connect with certificates that expire soon. Only the first renews its own.
 func (in dialling) startShortLived() (renewed, expired *cluster.Member) {
-	in.t.Helper()
+	in.T.Helper()
 	var agents []*cluster.Member
 	for _, node := range []string{"renewed", "expired"} {
-		agent, err := in.StartAgent(in.t.Context(), "short", node, "a", in.AgentYAML(node))
-		in.must(err)
-		in.t.Cleanup(agent.Kill)
+		agent, err := in.StartAgent(in.T.Context(), "short", node, "a", in.AgentYAML(node))
+		in.Must(err)
+		in.T.Cleanup(agent.Kill)
 		in.issue(in.Peers, "short/"+node, "--node", "--ttl", shortLife)
 		agents = append(agents, agent)
 	}
 	renewed, expired = agents[0], agents[1]
-	in.must(renewed.Terminate(patience))
-	in.must(renewed.Start(in.t.Context()))
-	in.await("the certificate is renewed", func() error { return renewed.Printed("certificate renewed") })
+	in.Must(renewed.Terminate(wait.Patience))
+	in.Must(renewed.Start(in.T.Context()))
+	wait.For(in.T, "the certificate is renewed", func() error { return renewed.Printed("certificate renewed") })
 
 	// A running agent looks at its certificate only each hour. Disabling its node cuts its connection, so that it shows the new one.
 	expired.Reload()
 	in.replictl("node", "disable", "expired", "--cluster", "short")
-	in.await("no replica takes the disabled node", func() error { return expired.Printed("of a node that is disabled") })
+	wait.For(in.T, "no replica takes the disabled node", func() error { return expired.Printed("of a node that is disabled") })
 	in.replictl("node", "enable", "expired", "--cluster", "short")
 	return renewed, expired
 }
 
 func (in dialling) outliveExpiry(renewed, expired *cluster.Member) {
-	in.await("the agent says that its certificate has expired", func() error { return expired.Printed("expired certificate") })
+	wait.For(in.T, "the agent says that its certificate has expired", func() error { return expired.Printed("expired certificate") })
 	in.awaitPresent("short", "expired", false)
 	in.replictl("node", "forget", "expired", "--cluster", "short")
-	run, err := in.client().Start(in.t.Context(), record.RunRequest{Playbook: "gated", Cluster: "short", Params: map[string]any{"seconds": "0"}})
-	in.must(err)
+	run, err := in.client().Start(in.T.Context(), record.RunRequest{Playbook: "gated", Cluster: "short", Params: map[string]any{"seconds": "0"}})
+	in.Must(err)
 	in.done(run.ID)
 	if !renewed.Running() {
-		in.must(errors.New("the agent with the renewed certificate has ended"))
+		in.Must(errors.New("the agent with the renewed certificate has ended"))
 	}
 }

@@ -13,18 +13,20 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestWhoCannotProveItselfIsRefused has an installation with TLS meet agents and callers with certificates of others than they say
 // they are.
 func TestWhoCannotProveItselfIsRefused(t *testing.T) {
+	t.Parallel()
 	in := start(t, cluster.Config{Agents: 2, TLS: true})
 	other, err := cluster.NewAuthority(t.Context(), in.Programs, filepath.Join(in.Dir, "other-ca"), "test")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Run("Agents", func(t *testing.T) {
-		in := installation{in.Installation, t, in.starts}
+		in := installation{in.With(t), in.starts}
 		// Whoever can write etcd can say that an agent is anywhere. That makes a node unreachable, and nothing else.
 		in.writeNodeKey("forged", in.Agents[0].URL)
 		in.unreachable("forged", "node node-01 of cluster test of test answers, and not node forged of cluster test")
@@ -35,7 +37,7 @@ func TestWhoCannotProveItselfIsRefused(t *testing.T) {
 		if err := late.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		in.await("node late is healthy", func() error { return in.healthy("late") })
+		wait.For(in.T, "node late is healthy", func() error { return in.healthy("late") })
 		in.unreachable("late", "the server's certificate expired at ")
 
 		stranger := in.agent("stranger")
@@ -47,7 +49,7 @@ func TestWhoCannotProveItselfIsRefused(t *testing.T) {
 		in.unreachable("stranger", "the server's certificate is not signed by a root that is trusted here")
 	})
 	t.Run("CallersOfAgents", func(t *testing.T) {
-		in := installation{in.Installation, t, in.starts}
+		in := installation{in.With(t), in.starts}
 		in.issue(in.Peers, "test/node-77", "--node")
 		in.issue(in.Peers, "late", "--ttl", "1ms")
 		in.issue(other, "stranger")
@@ -64,7 +66,7 @@ func TestWhoCannotProveItselfIsRefused(t *testing.T) {
 		}
 	})
 	t.Run("AnAgentDoesNotStartWithTheCertificateOfAnother", func(t *testing.T) {
-		in := installation{in.Installation, t, in.starts}
+		in := installation{in.With(t), in.starts}
 		agent := in.Agents[0]
 		in.change(agent, "test-node-01.", "test-node-02.")
 		if err := agent.Start(t.Context()); err == nil || !strings.Contains(err.Error(),
@@ -80,30 +82,30 @@ func TestWhoCannotProveItselfIsRefused(t *testing.T) {
 
 // issue makes a certificate.
 func (in installation) issue(a *cluster.Authority, name string, args ...string) {
-	in.t.Helper()
-	if _, err := a.Issue(in.t.Context(), name, args...); err != nil {
-		in.t.Fatal(err)
+	in.T.Helper()
+	if _, err := a.Issue(in.T.Context(), name, args...); err != nil {
+		in.T.Fatal(err)
 	}
 }
 
 // agent starts the agent of one more node, and waits until the node is healthy.
 func (in installation) agent(node string) *cluster.Member {
-	in.t.Helper()
-	agent, err := in.StartAgent(in.t.Context(), in.Cluster, node, "a", in.AgentYAML(node))
+	in.T.Helper()
+	agent, err := in.StartAgent(in.T.Context(), in.Cluster, node, "a", in.AgentYAML(node))
 	if err != nil {
-		in.t.Fatal(err)
+		in.T.Fatal(err)
 	}
-	in.t.Cleanup(agent.Kill)
-	in.await("node "+node+" is healthy", func() error { return in.healthy(node) })
+	in.T.Cleanup(agent.Kill)
+	wait.For(in.T, "node "+node+" is healthy", func() error { return in.healthy(node) })
 	return agent
 }
 
 // change stops a program and replaces a text in its configuration.
 func (in installation) change(m *cluster.Member, from, to string) {
-	in.t.Helper()
+	in.T.Helper()
 	if m.Running() {
-		if err := m.Terminate(patience); err != nil {
-			in.t.Fatal(err)
+		if err := m.Terminate(wait.Patience); err != nil {
+			in.T.Fatal(err)
 		}
 	}
 	file := filepath.Join(in.Dir, m.Name+".yaml")
@@ -112,12 +114,12 @@ func (in installation) change(m *cluster.Member, from, to string) {
 
 // unreachable waits until a node is for whoever plans a run, with this reason.
 func (in installation) unreachable(node, reason string) {
-	in.t.Helper()
-	in.await("node "+node+" is unreachable", func() error {
-		if _, err := in.client().Plan(in.t.Context(), record.RunRequest{Playbook: "work", Cluster: in.Cluster}); err != nil {
+	in.T.Helper()
+	wait.For(in.T, "node "+node+" is unreachable", func() error {
+		if _, err := in.client().Plan(in.T.Context(), record.RunRequest{Playbook: "work", Cluster: in.Cluster}); err != nil {
 			return err
 		}
-		n, err := in.client().Node(in.t.Context(), in.Cluster, node)
+		n, err := in.client().Node(in.T.Context(), in.Cluster, node)
 		if err == nil && (n.Status != record.StatusUnreachable || !strings.Contains(n.StatusReason, reason)) {
 			err = fmt.Errorf("it is %s: %s", n.Status, n.StatusReason)
 		}
@@ -127,19 +129,19 @@ func (in installation) unreachable(node, reason string) {
 
 // writeNodeKey writes the key of a node as anybody can who may write to etcd.
 func (in installation) writeNodeKey(node, url string) {
-	in.t.Helper()
+	in.T.Helper()
 	certificate, key := in.ForEtcd.Pair(cluster.Tester)
 	credentials, err := transport.NewCredentials(transport.TLSFiles{CertFile: certificate, KeyFile: key, CAFile: in.ForEtcd.Roots()}, nil)
 	if err != nil {
-		in.t.Fatal(err)
+		in.T.Fatal(err)
 	}
 	connection, err := etcd.Dial(etcd.DialConfig{Endpoints: in.Endpoints, TLS: credentials.ByName})
 	if err != nil {
-		in.t.Fatal(err)
+		in.T.Fatal(err)
 	}
 	defer func() { _ = connection.Close() }()
 	value := fmt.Sprintf(`{"node_id": %q, "cluster_id": %q, "agent_url": %q, "status": "HEALTHY", "role": "PRIMARY", "attributes": {}}`, node, in.Cluster, url)
-	if _, err := connection.Put(in.t.Context(), "/replicante/clusters/"+in.Cluster+"/nodes/"+node, value); err != nil {
-		in.t.Fatal(err)
+	if _, err := connection.Put(in.T.Context(), "/replicante/clusters/"+in.Cluster+"/nodes/"+node, value); err != nil {
+		in.T.Fatal(err)
 	}
 }

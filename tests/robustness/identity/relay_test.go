@@ -11,11 +11,13 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestAgentsWithoutEtcdStayRegisteredWhileReplicasAreKilled runs a playbook meanwhile: no node may leave its cluster, and no action start twice.
 // The first and the last agent have no port.
 func TestAgentsWithoutEtcdStayRegisteredWhileReplicasAreKilled(t *testing.T) {
+	t.Parallel()
 	in := start(t, cluster.Config{Replicas: 3, Agents: 6, TLS: true, Relayed: []string{"test"},
 		NoPort: func(_, node string) bool { return node == cluster.NodeID(0) || node == cluster.NodeID(5) }})
 	run := in.begin("4")
@@ -49,7 +51,7 @@ func TestAgentsWithoutEtcdStayRegisteredWhileReplicasAreKilled(t *testing.T) {
 	// One that stops is gone at once.
 	stopped := time.Now()
 	for _, i := range []int{0, 2} {
-		if err := in.Agents[i].Terminate(patience); err != nil {
+		if err := in.Agents[i].Terminate(wait.Patience); err != nil {
 			t.Fatal(err)
 		}
 		in.awaitPresent(in.Cluster, in.Nodes[i], false)
@@ -59,7 +61,7 @@ func TestAgentsWithoutEtcdStayRegisteredWhileReplicasAreKilled(t *testing.T) {
 	}
 
 	in.replictl("node", "disable", in.Nodes[1])
-	in.await("no replica registers the disabled node", func() error {
+	wait.For(in.T, "no replica registers the disabled node", func() error {
 		if log := in.Agents[1].LogTail(); !strings.Contains(log, "of a node that is disabled") {
 			return errors.New(log)
 		}
@@ -71,9 +73,9 @@ func TestAgentsWithoutEtcdStayRegisteredWhileReplicasAreKilled(t *testing.T) {
 
 // awaitPresent waits until a node is registered, or until it is not.
 func (in installation) awaitPresent(cluster, id string, present bool) {
-	in.t.Helper()
-	in.await(fmt.Sprintf("the presence of node %s is %t", id, present), func() error {
-		node, err := in.client().Node(in.t.Context(), cluster, id)
+	in.T.Helper()
+	wait.For(in.T, fmt.Sprintf("the presence of node %s is %t", id, present), func() error {
+		node, err := in.client().Node(in.T.Context(), cluster, id)
 		if err != nil || node.Present != present {
 			return fmt.Errorf("it is %+v, %w", node, err)
 		}

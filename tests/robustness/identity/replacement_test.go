@@ -13,11 +13,13 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestCertificatesAndRootsAreReplacedDuringARun replaces the certificates of all programs, then their root, and then removes the old
 // root, while the nodes go through a run one after the other.
 func TestCertificatesAndRootsAreReplacedDuringARun(t *testing.T) {
+	t.Parallel()
 	in := start(t, cluster.Config{Agents: 4, TLS: true})
 	run := in.begin("8")
 
@@ -25,12 +27,12 @@ func TestCertificatesAndRootsAreReplacedDuringARun(t *testing.T) {
 	for _, m := range in.members() {
 		in.issue(in.Peers, in.subject(m), in.kind(m)...)
 	}
-	in.await("all programs have new certificates without a signal", func() error { return in.replaced(before) })
+	wait.For(in.T, "all programs have new certificates without a signal", func() error { return in.replaced(before) })
 
 	in.issue(in.ForEtcd, in.Etcds[0].Name)
 	in.issue(in.ForEtcd, cluster.Tester, "--ttl", "48h")
 	certificate, _ := in.ForEtcd.Pair(cluster.Tester)
-	in.await("the replicas tell how long their new certificate for etcd is valid", func() error {
+	wait.For(in.T, "the replicas tell how long their new certificate for etcd is valid", func() error {
 		for _, m := range in.Replicas {
 			if left, err := expiry(m, certificate); err != nil || left > 48*time.Hour || left < 47*time.Hour {
 				return fmt.Errorf("%s: %s, %w", m.Name, left, err)
@@ -47,7 +49,7 @@ func TestCertificatesAndRootsAreReplacedDuringARun(t *testing.T) {
 	in.adopt(next, cluster.Tester, "next")
 	old, new := in.read(in.Peers.Roots()), in.read(next.Roots())
 	in.trust(old + new)
-	in.await("all programs trust the new root too", func() error {
+	wait.For(in.T, "all programs trust the new root too", func() error {
 		for _, m := range in.members() {
 			if _, err := status(in.Peers.Client("next"), m.URL+"/healthz"); err != nil {
 				return fmt.Errorf("%s: %w", m.Name, err)
@@ -61,9 +63,9 @@ func TestCertificatesAndRootsAreReplacedDuringARun(t *testing.T) {
 		in.adopt(next, in.subject(m), in.subject(m))
 		m.Reload()
 	}
-	in.await("all programs have certificates of the new authority", func() error { return in.replaced(before) })
+	wait.For(in.T, "all programs have certificates of the new authority", func() error { return in.replaced(before) })
 	in.trust(new)
-	in.await("no program trusts the old root", func() error {
+	wait.For(in.T, "no program trusts the old root", func() error {
 		for _, m := range in.members() {
 			if got, err := status(in.Peers.Client(cluster.Tester), m.URL+"/healthz"); err == nil {
 				return fmt.Errorf("%s answers %d", m.Name, got)
@@ -98,7 +100,7 @@ func (in installation) kind(m *cluster.Member) []string {
 
 // adopt puts a pair that another authority has issued in the place of one of the installation's.
 func (in installation) adopt(from *cluster.Authority, name, as string) {
-	in.t.Helper()
+	in.T.Helper()
 	certificate, key := from.Pair(name)
 	toCertificate, toKey := in.Peers.Pair(as)
 	in.write(toKey, in.read(key))
@@ -107,7 +109,7 @@ func (in installation) adopt(from *cluster.Authority, name, as string) {
 
 // trust has all programs trust these roots.
 func (in installation) trust(roots string) {
-	in.t.Helper()
+	in.T.Helper()
 	in.write(in.Peers.Roots(), roots)
 	for _, m := range in.members() {
 		m.Reload()
@@ -116,12 +118,12 @@ func (in installation) trust(roots string) {
 
 // serials are those of the certificates that the programs show, by their names.
 func (in installation) serials() map[string]string {
-	in.t.Helper()
+	in.T.Helper()
 	serials := map[string]string{}
 	for _, m := range in.members() {
 		conn, err := tls.Dial("tcp", m.URL[len("https://"):], &tls.Config{InsecureSkipVerify: true})
 		if err != nil {
-			in.t.Fatalf("%s: %v", m.Name, err)
+			in.T.Fatalf("%s: %v", m.Name, err)
 		}
 		serials[m.Name] = conn.ConnectionState().PeerCertificates[0].SerialNumber.String()
 		_ = conn.Close()

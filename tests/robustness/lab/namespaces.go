@@ -134,7 +134,6 @@ func prepare(dir string) error {
 		{"sysfs", "/sys", ""},
 		{"cgroup2", "/sys/fs/cgroup", ""},
 		{"tmpfs", filepath.Join(dir, "disks"), ""},
-		{"tmpfs", "/tmp/.wine-0", "mode=700"}, // a Wine server elsewhere would open the connections of MongoDB in its own network
 	} {
 		if err := os.MkdirAll(m.at, 0o700); err != nil {
 			return err

@@ -77,7 +77,7 @@ func (s *Site) versions(ctx context.Context) (map[string]bool, error) {
 func TestPackagesOfAnEarlierVersionAreInstalledAndUpgradedDuringRuns(t *testing.T) {
 	previous := os.Getenv("PREVIOUS_PACKAGES")
 	if previous == "" {
-		t.Skip("SKIPPED: it needs the packages of an earlier version: run make upgrade-test")
+		t.Skip("it needs the packages of an earlier version: run make upgrade-lab")
 	}
 	underLoad(t, func(ctx context.Context, s *Site, _ *Runs) error {
 		now, err := s.versions(ctx)

@@ -43,46 +43,46 @@ func canary(d *datastore) {
 	}
 	printed, exit := d.replictl("plan", d.cluster)
 	if planned := plannedBatches(printed); exit != 0 || !slices.EqualFunc(planned, want, slices.Equal) {
-		d.t.Errorf("the plan, with exit code %d, has the batches %v", exit, planned)
+		d.T.Errorf("the plan, with exit code %d, has the batches %v", exit, planned)
 	}
 
 	broken := []string{"node-9", "node-14", "node-18"}
 	d.mark("broken", broken...)
 	if _, exit := d.replictl("run", "start", d.cluster, "--wait"); exit != 3 {
-		d.t.Errorf("the run with three broken nodes ended with exit code %d", exit)
+		d.T.Errorf("the run with three broken nodes ended with exit code %d", exit)
 	}
 	d.checkBatches(d.history(), want[:5])
 	if restarted := d.restarted(); len(restarted) != 12 {
-		d.t.Errorf("%d nodes were restarted: %v", len(restarted), restarted)
+		d.T.Errorf("%d nodes were restarted: %v", len(restarted), restarted)
 	}
 	d.clear("broken", broken...)
 	if _, exit := d.replictl("run", "retry", "last", "--wait"); exit != 0 {
-		d.t.Errorf("the retry after the repair ended with exit code %d", exit)
+		d.T.Errorf("the retry after the repair ended with exit code %d", exit)
 	}
 	restarted := d.restarted()
 	if slices.Sort(restarted); len(restarted) != 40 || len(slices.Compact(restarted)) != 40 {
-		d.t.Errorf("the restarts that succeeded are %v", restarted)
+		d.T.Errorf("the restarts that succeeded are %v", restarted)
 	}
 	if begun := len(d.history()); begun != 43 {
-		d.t.Errorf("%d restarts began, for 40 nodes of which 3 failed once", begun)
+		d.T.Errorf("%d restarts began, for 40 nodes of which 3 failed once", begun)
 	}
 	if run := d.lastRun(); run.State != record.RunDone || run.Counts[record.NodeDone] != 40 {
-		d.t.Errorf("the run is %s with nodes %v", run.State, run.Counts)
+		d.T.Errorf("the run is %s with nodes %v", run.State, run.Counts)
 	}
 
 	// Where nothing fails, the run takes the planned batches.
 	if _, exit := d.replictl("run", "start", d.cluster, "--wait"); exit != 0 {
-		d.t.Errorf("the run of healthy nodes ended with exit code %d", exit)
+		d.T.Errorf("the run of healthy nodes ended with exit code %d", exit)
 	}
 	d.checkBatches(d.history()[43:], want)
 }
 
 func (d *datastore) lastRun() record.Run {
-	d.t.Helper()
-	runs, err := d.in.client.Runs(d.t.Context(), client.RunFilter{Cluster: d.cluster, Limit: 1})
-	d.must(err)
+	d.T.Helper()
+	runs, err := d.Client.Runs(d.T.Context(), client.RunFilter{Cluster: d.cluster, Limit: 1})
+	d.Must(err)
 	if len(runs) == 0 {
-		d.t.Fatal("there is no run")
+		d.T.Fatal("there is no run")
 	}
 	return runs[0]
 }
@@ -101,7 +101,7 @@ func plannedBatches(printed string) (batches [][]string) {
 
 // checkBatches checks that these restarts, and no others, were done in these batches, one after the other.
 func (d *datastore) checkBatches(restarts []restartOf, batches [][]string) {
-	d.t.Helper()
+	d.T.Helper()
 	var over time.Time
 	for i, batch := range batches {
 		var nodes []string
@@ -109,7 +109,7 @@ func (d *datastore) checkBatches(restarts []restartOf, batches [][]string) {
 		for _, r := range restarts[:min(len(batch), len(restarts))] {
 			nodes = append(nodes, r.node)
 			if r.begun.Before(begin) {
-				d.t.Errorf("batch %d: the restart of %s began %s before the batch before it was over", i+1, r.node, begin.Sub(r.begun))
+				d.T.Errorf("batch %d: the restart of %s began %s before the batch before it was over", i+1, r.node, begin.Sub(r.begun))
 			}
 			if r.ended.After(over) {
 				over = r.ended
@@ -118,10 +118,10 @@ func (d *datastore) checkBatches(restarts []restartOf, batches [][]string) {
 		restarts = restarts[len(nodes):]
 		want := slices.Sorted(slices.Values(batch))
 		if slices.Sort(nodes); !slices.Equal(nodes, want) {
-			d.t.Errorf("batch %d was %v, not %v", i+1, nodes, want)
+			d.T.Errorf("batch %d was %v, not %v", i+1, nodes, want)
 		}
 	}
 	if len(restarts) > 0 {
-		d.t.Errorf("after the last batch there were further restarts: %s", fmt.Sprint(restarts))
+		d.T.Errorf("after the last batch there were further restarts: %s", fmt.Sprint(restarts))
 	}
 }

@@ -24,13 +24,15 @@ import (
 	"github.com/replicante-io/playbooks/internal/node"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // datastore is a cluster of nodes whose datastore is restarted by the action "restart". Files in its directory say how a node is: it is
 // sick, dead or joining, its restart fails while it is broken and leaves it dead where it is fragile, and a restart that has begun does not
 // continue while the node is held.
 type datastore struct {
-	t       *testing.T
+	testenv.Plane
 	in      *installation
 	cluster string
 	dir     string
@@ -82,21 +84,21 @@ func (d *datastore) actions() map[string]agent.Command {
 }
 
 func newDatastore(t *testing.T, in *installation, name string) *datastore {
-	return &datastore{t: t, in: in, cluster: name, dir: t.TempDir(), started: map[string]time.Time{}}
+	return &datastore{Plane: in.With(t).Plane, in: in, cluster: name, dir: t.TempDir(), started: map[string]time.Time{}}
 }
 
 // mark says how nodes are: sick, dead, joining, broken, fragile or held. clear takes it back.
 func (d *datastore) mark(how string, nodes ...string) {
-	d.t.Helper()
+	d.T.Helper()
 	for _, id := range nodes {
-		d.must(os.WriteFile(filepath.Join(d.dir, how+"-"+id), nil, 0o600))
+		d.Must(os.WriteFile(filepath.Join(d.dir, how+"-"+id), nil, 0o600))
 	}
 }
 
 func (d *datastore) clear(how string, nodes ...string) {
-	d.t.Helper()
+	d.T.Helper()
 	for _, id := range nodes {
-		d.must(os.Remove(filepath.Join(d.dir, how+"-"+id)))
+		d.Must(os.Remove(filepath.Join(d.dir, how+"-"+id)))
 	}
 }
 
@@ -168,16 +170,16 @@ func nodeIDs(count int) []string {
 
 // serve runs the agents of the nodes in this process until the test ends, and waits until the control plane knows them as healthy.
 func (d *datastore) serve(nodes ...nodeFacts) {
-	d.t.Helper()
+	d.T.Helper()
 	d.serveAgents(nodes...)
 	d.awaitNodes(len(nodes))
 }
 
 // serveAgents is serve for nodes that may not be healthy.
 func (d *datastore) serveAgents(nodes ...nodeFacts) {
-	d.t.Helper()
+	d.T.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	d.must(err)
+	d.Must(err)
 	agents := map[string]*node.Node{}
 	for _, facts := range nodes {
 		agents[facts.id] = node.New(node.Config{
@@ -195,17 +197,17 @@ func (d *datastore) serveAgents(nodes ...nodeFacts) {
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		if err := node.Serve(ctx, listener, mux, len(agents), nil, nil, hclog.NewNullLogger()); err != nil {
-			d.t.Errorf("serve the agents: %v", err)
+			d.T.Errorf("serve the agents: %v", err)
 		}
 	})
 	for id, n := range agents {
 		serving.Go(func() {
 			if err := n.Run(ctx); err != nil {
-				d.t.Errorf("agent of %s: %v", id, err)
+				d.T.Errorf("agent of %s: %v", id, err)
 			}
 		})
 	}
-	d.t.Cleanup(func() {
+	d.T.Cleanup(func() {
 		stop()
 		serving.Wait()
 	})
@@ -213,21 +215,21 @@ func (d *datastore) serveAgents(nodes ...nodeFacts) {
 
 // startAgent starts a program that is the agent of one node.
 func (d *datastore) startAgent(id string) *cluster.Member {
-	d.t.Helper()
+	d.T.Helper()
 	command := d.restart()
-	m, err := d.in.StartAgent(d.t.Context(), d.cluster, id, "a", fmt.Sprintf("actions: {restart: {command: [%s, %s, %q]}}", command[0], command[1], command[2]))
+	m, err := d.in.StartAgent(d.T.Context(), d.cluster, id, "a", fmt.Sprintf("actions: {restart: {command: [%s, %s, %q]}}", command[0], command[1], command[2]))
 	if m != nil && m.Process != nil {
-		d.t.Cleanup(m.Kill)
+		d.T.Cleanup(m.Kill)
 	}
-	d.must(err)
+	d.Must(err)
 	return m
 }
 
 // awaitNodes waits until so many nodes are known and HEALTHY.
 func (d *datastore) awaitNodes(count int) {
-	d.t.Helper()
-	d.await(fmt.Sprintf("%d healthy nodes", count), func() error {
-		known, err := d.in.client.Nodes(d.t.Context(), d.cluster)
+	d.T.Helper()
+	wait.For(d.T, fmt.Sprintf("%d healthy nodes", count), func() error {
+		known, err := d.Client.Nodes(d.T.Context(), d.cluster)
 		known = slices.DeleteFunc(known, func(n record.Node) bool { return n.Status != record.StatusHealthy })
 		if err == nil && len(known) != count {
 			err = fmt.Errorf("there are %d", len(known))
@@ -244,10 +246,10 @@ type restartOf struct {
 
 // history are all restarts that have begun, in their order.
 func (d *datastore) history() []restartOf {
-	d.t.Helper()
+	d.T.Helper()
 	begun, err := cluster.ReadStarts(filepath.Join(d.dir, "begun"))
 	ended, err2 := cluster.ReadStarts(filepath.Join(d.dir, "ended"))
-	d.must(errors.Join(err, err2))
+	d.Must(errors.Join(err, err2))
 	slices.SortFunc(begun, func(a, b cluster.ActionStart) int { return a.At.Compare(b.At) })
 	var all []restartOf
 	for _, b := range begun {
@@ -264,8 +266,8 @@ func (d *datastore) history() []restartOf {
 
 // awaitBegun waits until so many restarts have begun, and returns them.
 func (d *datastore) awaitBegun(count int) (history []restartOf) {
-	d.t.Helper()
-	d.await(fmt.Sprintf("%d restarts to have begun", count), func() error {
+	d.T.Helper()
+	wait.For(d.T, fmt.Sprintf("%d restarts to have begun", count), func() error {
 		if history = d.history(); len(history) < count {
 			return fmt.Errorf("%d have", len(history))
 		}
@@ -276,7 +278,7 @@ func (d *datastore) awaitBegun(count int) (history []restartOf) {
 
 // restarted are the nodes whose restarts have succeeded, once for each time, in the order in which they began.
 func (d *datastore) restarted() []string {
-	d.t.Helper()
+	d.T.Helper()
 	var nodes []string
 	for _, r := range d.history() {
 		if !r.ended.IsZero() {

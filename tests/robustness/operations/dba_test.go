@@ -15,11 +15,13 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestADBANeedsNoWrapperScripts(t *testing.T) {
-	dir := t.TempDir()
-	in := start(t, cluster.Config{Dir: dir, Store: "sqlite://" + filepath.Join(dir, "core.db"), Replicas: 1})
+	t.Parallel()
+	in := start(t, cluster.Config{Store: testenv.SQLite})
 	var all sync.WaitGroup // they wait more than they work
 	for name, operation := range map[string]func(*database){
 		"pause": pauseEndsMaintenance, "death": deathEndsMaintenance, "already-on": maintenanceOfOthersStays, "output": failedNodeIsAccepted,
@@ -55,7 +57,7 @@ const withoutFailover = `
 
 // startAgents starts the agents of so many nodes, and waits until they are healthy.
 func (d *database) startAgents(count int) (agents []*cluster.Member) {
-	d.t.Helper()
+	d.T.Helper()
 	for _, id := range nodeIDs(count) {
 		command := func(script string) string {
 			return fmt.Sprintf("command: [/bin/sh, -c, %q]", fmt.Sprintf("cd '%s' || exit; node=%s\n%s", d.dir, id, script))
@@ -64,11 +66,11 @@ func (d *database) startAgents(count int) (agents []*cluster.Member) {
 		for name, script := range databaseActions {
 			yaml += fmt.Sprintf("  %s: {%s}\n", name, command("echo "+name+" >>log; "+script))
 		}
-		m, err := d.in.StartAgent(d.t.Context(), d.cluster, id, "a", yaml)
+		m, err := d.in.StartAgent(d.T.Context(), d.cluster, id, "a", yaml)
 		if m != nil && m.Process != nil {
-			d.t.Cleanup(m.Kill)
+			d.T.Cleanup(m.Kill)
 		}
-		d.must(err)
+		d.Must(err)
 		agents = append(agents, m)
 	}
 	d.awaitNodes(count)
@@ -77,16 +79,16 @@ func (d *database) startAgents(count int) (agents []*cluster.Member) {
 
 // startSpec applies a playbook with this spec, and starts a run of it.
 func (d *database) startSpec(spec string) (id string) {
-	d.t.Helper()
+	d.T.Helper()
 	d.apply("apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: NAME}\nspec:\n  " + spec)
 	return d.startRun(d.cluster)
 }
 
 // tell gives a run a command that must be accepted.
 func (d *database) tell(args ...string) {
-	d.t.Helper()
+	d.T.Helper()
 	if _, exit := d.replictl(append([]string{"run"}, args...)...); exit != 0 {
-		d.t.Fatal("the command was refused")
+		d.T.Fatal("the command was refused")
 	}
 }
 
@@ -97,14 +99,14 @@ func (d *database) log() string {
 }
 
 func (d *database) awaitWork() {
-	d.t.Helper()
-	d.await("the work to begin", func() error { return d.errUnless(strings.Contains(d.log(), "work"), "the log is %q", d.log()) })
+	d.T.Helper()
+	wait.For(d.T, "the work to begin", func() error { return d.errUnless(strings.Contains(d.log(), "work"), "the log is %q", d.log()) })
 }
 
 func (d *database) checkLog(want string) {
-	d.t.Helper()
+	d.T.Helper()
 	if got := d.log(); got != want {
-		d.t.Errorf("the actions were %q, not %q", got, want)
+		d.T.Errorf("the actions were %q, not %q", got, want)
 	}
 }
 
@@ -113,34 +115,34 @@ var maintained = regexp.MustCompile(`^((pause )+(work )*(resume )+)+$`)
 
 // checkMaintained checks that work has begun so often, always in maintenance, and that maintenance has ended.
 func (d *database) checkMaintained(works int) {
-	d.t.Helper()
+	d.T.Helper()
 	if log := d.log(); !maintained.MatchString(log+" ") || strings.Count(log, "work") != works {
-		d.t.Errorf("the actions were %q, not work %d times between pause and resume", log, works)
+		d.T.Errorf("the actions were %q, not work %d times between pause and resume", log, works)
 	}
 }
 
 func (d *database) checkFailure(id, node, code string) {
-	d.t.Helper()
+	d.T.Helper()
 	if n := d.records(id)[node]; n.Error == nil || n.Error.Code != code {
-		d.t.Errorf("%s is %s with %+v, not with %s", node, n.State, n.Error, code)
+		d.T.Errorf("%s is %s with %+v, not with %s", node, n.State, n.Error, code)
 	}
 }
 
 func (d *database) awaitEvent(id string, kind record.EventType) {
-	d.t.Helper()
-	d.await("the event "+string(kind), func() error {
-		events, err := d.in.client.Events(d.t.Context(), id, 0)
-		d.must(err)
+	d.T.Helper()
+	wait.For(d.T, "the event "+string(kind), func() error {
+		events, err := d.Client.Events(d.T.Context(), id, 0)
+		d.Must(err)
 		return d.errUnless(slices.ContainsFunc(events, func(e record.Event) bool { return e.Type == kind }), "there are %d others", len(events))
 	})
 }
 
 // awaitWait waits until the JSON of what a run waits for has this key or value, or no longer has it.
 func (d *database) awaitWait(id, value string, has bool) {
-	d.t.Helper()
-	d.await("a change of the wait", func() error {
-		waiting, err := json.Marshal(d.run(id).Waiting)
-		d.must(err)
+	d.T.Helper()
+	wait.For(d.T, "a change of the wait", func() error {
+		waiting, err := json.Marshal(d.Run(id).Waiting)
+		d.Must(err)
 		return d.errUnless(strings.Contains(string(waiting), `"`+value+`"`) == has, "it is %s", waiting)
 	})
 }
@@ -172,7 +174,7 @@ func deathEndsMaintenance(d *database) {
 	id := d.startSpec(withoutFailover)
 	d.awaitWork()
 	d.mark("dead", "node-2")
-	d.await("failover to be on", func() error { return d.errUnless(!d.is("paused", "failover"), "the log is %q", d.log()) })
+	wait.For(d.T, "failover to be on", func() error { return d.errUnless(!d.is("paused", "failover"), "the log is %q", d.log()) })
 	d.clear("held", "node-1")
 	d.awaitEvent(id, record.EventBatchFinished)
 	d.clear("dead", "node-2")

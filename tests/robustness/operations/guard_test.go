@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // guard has a node fall ill in the middle of a run whose guard needs all of them.
@@ -33,27 +34,27 @@ spec:
 	d.mark("sick", "node-4")
 	ill := time.Now()
 	d.clear("held", "node-1")
-	d.await("the run to wait for its guard", func() error {
-		waiting := d.run(run).Waiting
+	wait.For(d.T, "the run to wait for its guard", func() error {
+		waiting := d.Run(run).Waiting
 		return d.errUnless(waiting != nil && waiting.For == record.WaitGuard, "it waits for %+v", waiting)
 	})
 	printed, _ := d.replictl("run", "get", run)
 	for _, text := range []string{"quorum", "node-4", "replication is broken"} {
 		if !strings.Contains(strings.Join(strings.Fields(printed), " "), text) {
-			d.t.Errorf("the run does not say %q", text)
+			d.T.Errorf("the run does not say %q", text)
 		}
 	}
 	well := time.Now()
 	d.clear("sick", "node-4")
 	if _, exit := d.replictl("run", "watch", run); exit != 0 {
-		d.t.Errorf("the run ended with exit code %d", exit)
+		d.T.Errorf("the run ended with exit code %d", exit)
 	}
 	for _, r := range d.history()[1:] {
 		if r.begun.Before(well) {
-			d.t.Errorf("the restart of %s began %s after node-4 fell ill, and before it was well", r.node, r.begun.Sub(ill))
+			d.T.Errorf("the restart of %s began %s after node-4 fell ill, and before it was well", r.node, r.begun.Sub(ill))
 		}
 	}
 	if restarted := d.restarted(); len(restarted) != 4 {
-		d.t.Errorf("the restarts that succeeded are %v", restarted)
+		d.T.Errorf("the restarts that succeeded are %v", restarted)
 	}
 }

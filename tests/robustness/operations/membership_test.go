@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 const membershipYAML = `
@@ -32,7 +33,7 @@ func addedNode(policy string) func(*datastore) {
 		run := d.startRun(d.cluster)
 		d.awaitBegun(1)
 		d.startAgent("node-3")
-		d.await("the run to know node-3", func() error { return d.errUnless(d.records(run)["node-3"].Node != "", "it does not") })
+		wait.For(d.T, "the run to know node-3", func() error { return d.errUnless(d.records(run)["node-3"].Node != "", "it does not") })
 		switch policy {
 		case "include":
 			d.finishAfter(run, record.RunDone, "node-1 DONE, node-2 DONE, node-3 DONE", "node-1 node-2 node-3")
@@ -57,8 +58,8 @@ func removedNode(policy string) func(*datastore) {
 		d.mark("held", "node-1")
 		run := d.startRun(d.cluster)
 		d.awaitBegun(1)
-		d.must(agent.Terminate(patience))
-		d.await("node-3 to be removed", func() error {
+		d.Must(agent.Terminate(wait.Patience))
+		wait.For(d.T, "node-3 to be removed", func() error {
 			return d.errUnless(d.records(run)["node-3"].Membership == record.MemberRemoved, "it is %s", d.records(run)["node-3"].Membership)
 		})
 		switch policy {
@@ -75,35 +76,35 @@ func removedNode(policy string) func(*datastore) {
 
 // resumeAfter lets the restart of node-1 end, and resumes the run, which has to be paused because of a node.
 func (d *datastore) resumeAfter(run, because string) {
-	d.t.Helper()
+	d.T.Helper()
 	d.clear("held", "node-1")
 	if _, exit := d.replictl("run", "watch", run); exit != 6 {
-		d.t.Errorf("a run that is paused was watched until exit code %d", exit)
+		d.T.Errorf("a run that is paused was watched until exit code %d", exit)
 	}
 	if printed, _ := d.replictl("run", "get", run); !strings.Contains(printed, "PAUSED") || !strings.Contains(printed, because) {
-		d.t.Errorf("the run does not say that it is paused because of %s", because)
+		d.T.Errorf("the run does not say that it is paused because of %s", because)
 	}
 	if restarted := d.restarted(); !slices.Equal(restarted, []string{"node-1"}) {
-		d.t.Errorf("when the run was paused, these had been restarted: %v", restarted)
+		d.T.Errorf("when the run was paused, these had been restarted: %v", restarted)
 	}
 	if _, exit := d.replictl("run", "resume", run); exit != 0 {
-		d.t.Errorf("resume ended with exit code %d", exit)
+		d.T.Errorf("resume ended with exit code %d", exit)
 	}
 }
 
 // finishAfter lets the restart of node-1 end, and waits for the end of the run.
 func (d *datastore) finishAfter(run string, state record.RunState, nodes, restarted string) {
-	d.t.Helper()
+	d.T.Helper()
 	d.clear("held", "node-1")
 	d.finish(run, state, nodes, restarted)
 }
 
 // finish waits until the run has ended, and checks its end, that of its nodes, and which were restarted.
 func (d *datastore) finish(run string, state record.RunState, nodes, restarted string) {
-	d.t.Helper()
+	d.T.Helper()
 	want := map[record.RunState]int{record.RunDone: 0, record.RunFailed: 3}[state]
 	if _, exit := d.replictl("run", "watch", run); exit != want {
-		d.t.Errorf("the run ended with exit code %d, not %d", exit, want)
+		d.T.Errorf("the run ended with exit code %d, not %d", exit, want)
 	}
 	d.replictl("run", "nodes", run)
 	records := d.records(run)
@@ -112,12 +113,12 @@ func (d *datastore) finish(run string, state record.RunState, nodes, restarted s
 		states = append(states, fmt.Sprint(id, " ", records[id].State))
 	}
 	if got := strings.Join(states, ", "); got != nodes {
-		d.t.Errorf("the nodes are %s, not %s", got, nodes)
+		d.T.Errorf("the nodes are %s, not %s", got, nodes)
 	}
 	if got := strings.Join(d.restarted(), " "); got != restarted {
-		d.t.Errorf("these were restarted: %s, not %s", got, restarted)
+		d.T.Errorf("these were restarted: %s, not %s", got, restarted)
 	}
 	if begun := len(d.history()); begun != len(strings.Fields(restarted)) {
-		d.t.Errorf("%d restarts began", begun)
+		d.T.Errorf("%d restarts began", begun)
 	}
 }

@@ -37,19 +37,19 @@ spec:
 
 // backup runs the playbook, which has to end with an exit code after it has tried these nodes.
 func (d *datastore) backup(want int, tried ...string) {
-	d.t.Helper()
+	d.T.Helper()
 	before := len(d.history())
 	if _, exit := d.replictl("run", "start", d.cluster, "--wait"); exit != want {
-		d.t.Errorf("the backup ended with exit code %d, not %d", exit, want)
+		d.T.Errorf("the backup ended with exit code %d, not %d", exit, want)
 	}
 	var nodes []string
 	for _, r := range d.history()[before:] {
 		nodes = append(nodes, r.node)
 		if r.ended.IsZero() != d.is("broken", r.node) {
-			d.t.Errorf("the backup of %s succeeded: %t", r.node, !r.ended.IsZero())
+			d.T.Errorf("the backup of %s succeeded: %t", r.node, !r.ended.IsZero())
 		}
 	}
 	if !slices.Equal(nodes, tried) {
-		d.t.Errorf("the nodes that were tried are %v, not %v", nodes, tried)
+		d.T.Errorf("the nodes that were tried are %v, not %v", nodes, tried)
 	}
 }

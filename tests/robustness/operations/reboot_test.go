@@ -32,23 +32,23 @@ func lateReboot(d *datastore) {
 	var mu sync.Mutex
 	ctx, stop := context.WithCancel(context.Background())
 	var machines sync.WaitGroup
-	d.t.Cleanup(func() {
+	d.T.Cleanup(func() {
 		stop()
 		machines.Wait()
 	})
 	for _, id := range nodeIDs(3) {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		d.must(err)
+		d.Must(err)
 		machines.Go(func() {
 			for boot := 1; ctx.Err() == nil; boot++ {
 				if err := d.boot(ctx, id, boot, listener); err != nil {
-					d.t.Errorf("boot %d of %s: %v", boot, id, err)
+					d.T.Errorf("boot %d of %s: %v", boot, id, err)
 					return
 				}
 				from := time.Now()
 				retry.Sleep(ctx, bootTime)
 				if listener, err = net.Listen("tcp", listener.Addr().String()); err != nil {
-					d.t.Errorf("boot %s again: %v", id, err)
+					d.T.Errorf("boot %s again: %v", id, err)
 					return
 				}
 				mu.Lock()
@@ -67,11 +67,11 @@ func lateReboot(d *datastore) {
 	slices.SortFunc(down, func(a, b span) int { return a.from.Compare(b.from) })
 	for i, s := range down[1:] {
 		if s.from.Before(down[i].to) {
-			d.t.Errorf("two machines were down at the same time, for %s", down[i].to.Sub(s.from))
+			d.T.Errorf("two machines were down at the same time, for %s", down[i].to.Sub(s.from))
 		}
 	}
 	if len(down) != 3 {
-		d.t.Errorf("%d reboots of 3 machines", len(down))
+		d.T.Errorf("%d reboots of 3 machines", len(down))
 	}
 }
 

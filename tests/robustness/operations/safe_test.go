@@ -4,7 +4,6 @@ package operations
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -12,12 +11,14 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestPlaybooksThatSayLittleAreSafe runs playbooks as authors write them who know little of this one's keys; only the times are shorter.
 func TestPlaybooksThatSayLittleAreSafe(t *testing.T) {
-	dir := t.TempDir()
-	in := start(t, cluster.Config{Dir: dir, Store: "sqlite://" + filepath.Join(dir, "core.db"), Replicas: 1})
+	t.Parallel()
+	in := start(t, cluster.Config{Store: testenv.SQLite})
 	for _, test := range []struct {
 		cluster, name string
 		operation     func(*datastore)
@@ -58,7 +59,7 @@ const (
 
 // stages applies a playbook with these stages.
 func (d *datastore) stages(stages ...string) {
-	d.t.Helper()
+	d.T.Helper()
 	d.apply("apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: NAME}\nspec:\n  stages:\n" + strings.Join(stages, ""))
 }
 
@@ -69,52 +70,52 @@ func stage(name, action string, keys ...string) string {
 
 // runToEnd starts the playbook, and waits until its run has ended in this state.
 func (d *datastore) runToEnd(state record.RunState, args ...string) record.Run {
-	d.t.Helper()
+	d.T.Helper()
 	return d.ended(d.startRun(d.cluster, args...), state)
 }
 
 func (d *datastore) ended(id string, state record.RunState) (run record.Run) {
-	d.t.Helper()
-	d.await("the end of the run", func() error {
-		run = d.run(id)
+	d.T.Helper()
+	wait.For(d.T, "the end of the run", func() error {
+		run = d.Run(id)
 		return d.errUnless(run.State.Final() || run.State == record.RunPaused, "it is %s and waits for %+v", run.State, run.Waiting)
 	})
 	d.replictl("run", "get", id)
 	d.replictl("run", "nodes", id)
 	if run.State != state {
-		d.t.Errorf("the run is %s and not %s: %+v", run.State, state, run.Error)
+		d.T.Errorf("the run is %s and not %s: %+v", run.State, state, run.Error)
 	}
 	return run
 }
 
 // begun checks on which nodes actions have begun, in their order.
 func (d *datastore) begun(want ...string) {
-	d.t.Helper()
+	d.T.Helper()
 	var nodes []string
 	for _, r := range d.history() {
 		nodes = append(nodes, r.node)
 	}
 	if !slices.Equal(nodes, want) {
-		d.t.Errorf("actions began on %v, not on %v", nodes, want)
+		d.T.Errorf("actions began on %v, not on %v", nodes, want)
 	}
 }
 
 // oneByOne checks that no restart began before the node before it was up again.
 func (d *datastore) oneByOne() {
-	d.t.Helper()
+	d.T.Helper()
 	history := d.history()
 	for i, r := range history[1:] {
 		if up := history[i].ended.Add(d.restartsLate + catchUp/2); r.begun.Before(up) {
-			d.t.Errorf("the restart of %s began %s before %s was up again", r.node, up.Sub(r.begun), history[i].node)
+			d.T.Errorf("the restart of %s began %s before %s was up again", r.node, up.Sub(r.begun), history[i].node)
 		}
 	}
 }
 
 // awaitStatus waits until the control plane knows the status of nodes.
 func (d *datastore) awaitStatus(status record.Status, nodes ...string) {
-	d.t.Helper()
-	d.await(fmt.Sprintf("%v to be %s", nodes, status), func() error {
-		known, err := d.in.client.Nodes(d.t.Context(), d.cluster)
+	d.T.Helper()
+	wait.For(d.T, fmt.Sprintf("%v to be %s", nodes, status), func() error {
+		known, err := d.Client.Nodes(d.T.Context(), d.cluster)
 		for _, id := range nodes {
 			if err == nil && !slices.ContainsFunc(known, func(n record.Node) bool { return n.NodeID == id && n.Status == status }) {
 				err = fmt.Errorf("%s is not", id)
@@ -197,7 +198,7 @@ func deadCache(d *datastore) {
 	d.runToEnd(record.RunFailed)
 	restarted := d.restarted()
 	if slices.Sort(restarted); len(slices.Compact(restarted)) != count {
-		d.t.Errorf("%d of %d nodes were restarted", len(restarted), count)
+		d.T.Errorf("%d of %d nodes were restarted", len(restarted), count)
 	}
 }
 
@@ -237,7 +238,7 @@ func primaryMoves(d *datastore) {
 	d.oneByOne()
 	restarted := d.restarted()
 	if slices.Sort(restarted); !slices.Equal(slices.Compact(restarted), nodeIDs(3)) {
-		d.t.Errorf("only %v were restarted", restarted)
+		d.T.Errorf("only %v were restarted", restarted)
 	}
 }
 
@@ -263,7 +264,7 @@ func everyNight(d *datastore) {
 
 // dieDuringNext has node-1 die after it has passed, while node-2 is restarted.
 func (d *datastore) dieDuringNext(count int, health string) (run string) {
-	d.t.Helper()
+	d.T.Helper()
 	d.serve(alike(count, nodeFacts{shard: "s"})...)
 	d.stages(stage("restart", "restart", health))
 	d.mark("held", "node-2")
@@ -287,8 +288,8 @@ func diesBeforeTheEnd(d *datastore) {
 
 func recovers(d *datastore) {
 	run := d.dieDuringNext(3, patientHealth)
-	d.await("the run to wait for node-1", func() error {
-		waiting := d.run(run).Waiting
+	wait.For(d.T, "the run to wait for node-1", func() error {
+		waiting := d.Run(run).Waiting
 		return d.errUnless(waiting != nil && waiting.For == record.WaitHealth && waiting.Node == "node-1", "it waits for %+v", waiting)
 	})
 	d.clear("dead", "node-1")
@@ -302,12 +303,12 @@ func retryAfterDeath(d *datastore) {
 	d.clear("dead", "node-1")
 	d.awaitNodes(4)
 	if _, exit := d.replictl("run", "retry", run); exit != 0 {
-		d.t.Fatal("the run was not retried")
+		d.T.Fatal("the run was not retried")
 	}
 	d.ended(run, record.RunDone)
 	restarted := d.restarted()
 	if slices.Sort(restarted); !slices.Equal(slices.Compact(restarted), nodeIDs(4)) {
-		d.t.Errorf("only %v were restarted", restarted)
+		d.T.Errorf("only %v were restarted", restarted)
 	}
 }
 
@@ -324,9 +325,9 @@ func twoRuns(d *datastore) {
 	d.apply("apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: NAME}\nspec:\n  concurrency: shared\n  stages:\n" + stage("restart", "restart", patientHealth))
 	d.mark("held", "node-1")
 	runs := []string{d.startRun(d.cluster, "--node", "node-1", "--node", "node-2"), d.startRun(d.cluster, "--node", "node-3", "--node", "node-4")}
-	d.await("one of them to wait for the other", func() error {
+	wait.For(d.T, "one of them to wait for the other", func() error {
 		for _, run := range runs {
-			if waiting := d.run(run).Waiting; waiting != nil && waiting.For == record.WaitNode {
+			if waiting := d.Run(run).Waiting; waiting != nil && waiting.For == record.WaitNode {
 				return nil
 			}
 		}
@@ -338,7 +339,7 @@ func twoRuns(d *datastore) {
 	}
 	d.oneByOne()
 	if restarted := d.restarted(); len(restarted) != 4 {
-		d.t.Errorf("these were restarted: %v", restarted)
+		d.T.Errorf("these were restarted: %v", restarted)
 	}
 }
 
@@ -348,7 +349,7 @@ func severalShards(d *datastore) {
 	d.runToEnd(record.RunDone)
 	d.oneByOne()
 	if restarted := d.restarted(); len(restarted) != 3 {
-		d.t.Errorf("only %v were restarted", restarted)
+		d.T.Errorf("only %v were restarted", restarted)
 	}
 }
 
@@ -357,7 +358,7 @@ func disabledNode(d *datastore) {
 	d.mark("dead", "node-3")
 	d.awaitStatus(record.StatusUnavailable, "node-3")
 	if _, exit := d.replictl("node", "disable", "node-3", "--reason", "new disk on Friday"); exit != 0 {
-		d.t.Fatal("the node was not disabled")
+		d.T.Fatal("the node was not disabled")
 	}
 	const all = `'nodes.all(n, n.status == "HEALTHY")'`
 	d.stages(stage("restart", "restart", "guard: "+all, "max_unavailable: 1", "health: {check: "+all+", timeout: 2m, interval: 500ms}"))
@@ -365,7 +366,7 @@ func disabledNode(d *datastore) {
 	d.begun("node-1", "node-2")
 	left := d.records(run.ID)["node-3"]
 	if n := len(left.History); n == 0 || left.State != record.NodeSkipped || left.History[n-1].Cause == nil || left.History[n-1].Cause.Code != record.CauseDisabled {
-		d.t.Errorf("the run says of the disabled node: %+v", left)
+		d.T.Errorf("the run says of the disabled node: %+v", left)
 	}
 }
 
@@ -377,12 +378,12 @@ func limit(d *datastore) {
 	d.stages(stage("restart", "restart", patientHealth))
 	run := d.startRun(d.cluster, "--node", "node-1", "--node", "node-2")
 	waits := func() error {
-		waiting := d.run(run).Waiting
+		waiting := d.Run(run).Waiting
 		return d.errUnless(waiting != nil && waiting.For == record.WaitNode && strings.Contains(waiting.Message, "node-3"), "it waits for %+v", waiting)
 	}
-	d.await("the run to wait for node-3", waits)
+	wait.For(d.T, "the run to wait for node-3", waits)
 	d.killLeader()
-	d.await("the run to wait for node-3 with another leader", waits)
+	wait.For(d.T, "the run to wait for node-3 with another leader", waits)
 	d.begun()
 	d.clear("sick", "node-3")
 	d.ended(run, record.RunDone)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // schedule kills the leader just before a schedule is due.
@@ -28,26 +29,26 @@ kind: Schedule
 metadata: {name: NAME}
 spec: {playbook: NAME, cluster: NAME, cron: "* * * * *"}
 `)
-	s, err := d.in.client.Schedule(d.t.Context(), d.cluster)
-	d.must(err)
+	s, err := d.Client.Schedule(d.T.Context(), d.cluster)
+	d.Must(err)
 	due := *s.NextTS
 	time.Sleep(time.Until(due.Add(-50 * time.Millisecond)))
 	d.killLeader()
-	d.await("the due time to be decided", func() error {
-		s, err := d.in.client.Schedule(d.t.Context(), d.cluster)
+	wait.For(d.T, "the due time to be decided", func() error {
+		s, err := d.Client.Schedule(d.T.Context(), d.cluster)
 		if err == nil && len(s.Results) == 0 {
 			err = fmt.Errorf("it is not")
 		}
 		return err
 	})
 	if _, exit := d.replictl("schedule", "suspend", d.cluster); exit != 0 {
-		d.t.Errorf("suspend ended with exit code %d", exit)
+		d.T.Errorf("suspend ended with exit code %d", exit)
 	}
 	d.replictl("schedule", "get", d.cluster)
-	s, err = d.in.client.Schedule(d.t.Context(), d.cluster)
-	d.must(err)
-	runs, err := d.in.client.Runs(d.t.Context(), client.RunFilter{Cluster: d.cluster})
-	d.must(err)
+	s, err = d.Client.Schedule(d.T.Context(), d.cluster)
+	d.Must(err)
+	runs, err := d.Client.Runs(d.T.Context(), client.RunFilter{Cluster: d.cluster})
+	d.Must(err)
 	started := map[string]time.Time{} // due times, by run
 	for _, result := range s.Results {
 		if result.State == record.FiringStarted {
@@ -55,15 +56,15 @@ spec: {playbook: NAME, cluster: NAME, cron: "* * * * *"}
 		}
 	}
 	if first := s.Results[len(s.Results)-1]; !first.DueTS.Equal(due) || !started[first.RunID].Equal(due) || len(runs) != len(started) {
-		d.t.Errorf("%d runs were started, and the due times have the results %+v", len(runs), s.Results)
+		d.T.Errorf("%d runs were started, and the due times have the results %+v", len(runs), s.Results)
 	}
 	for i := range runs {
-		d.awaitRun(runs[i].ID, record.RunDone)
+		d.AwaitState(runs[i].ID, record.RunDone)
 		if started[runs[i].ID].IsZero() {
-			d.t.Errorf("the schedule does not know run %s", runs[i].ID)
+			d.T.Errorf("the schedule does not know run %s", runs[i].ID)
 		}
 	}
 	if begun := len(d.history()); begun != len(runs) {
-		d.t.Errorf("%d restarts began in %d runs", begun, len(runs))
+		d.T.Errorf("%d restarts began in %d runs", begun, len(runs))
 	}
 }

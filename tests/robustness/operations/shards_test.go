@@ -44,22 +44,22 @@ spec:
 		}
 		slices.SortFunc(begun, func(a, b string) int { return strings.Compare(shardOf[a], shardOf[b]) })
 		if got := strings.Join(begun, " "); got != want {
-			d.t.Errorf("the nodes that are restarted together are %s, not %s", got, want)
+			d.T.Errorf("the nodes that are restarted together are %s, not %s", got, want)
 		}
 		d.clear("held", begun...)
 	}
 	if _, exit := d.replictl("run", "watch", run); exit != 0 {
-		d.t.Errorf("the run ended with exit code %d", exit)
+		d.T.Errorf("the run ended with exit code %d", exit)
 	}
 	over := map[string]time.Time{}
 	for _, r := range d.history() {
 		shard := shardOf[r.node]
 		if r.begun.Before(over[shard]) {
-			d.t.Errorf("the restart of %s began %s before the node of %s before it was healthy", r.node, over[shard].Sub(r.begun), shard)
+			d.T.Errorf("the restart of %s began %s before the node of %s before it was healthy", r.node, over[shard].Sub(r.begun), shard)
 		}
 		over[shard] = r.ended.Add(catchUp / 2)
 	}
 	if restarted := d.restarted(); len(restarted) != 12 {
-		d.t.Errorf("the restarts that succeeded are %v", restarted)
+		d.T.Errorf("the restarts that succeeded are %v", restarted)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // sharedRuns has two runs restart all nodes of a cluster, in opposite orders, with one node out at a time, while leaders are killed.
@@ -34,23 +35,23 @@ spec:
 	d.apply(playbook, "DIRECTION", "backwards", "ORDER", "'-node.shards[0].lag.value'")
 	d.mark("held", "node-3")
 	runs := []string{d.startRun(d.cluster + "-forwards"), d.startRun(d.cluster + "-backwards")}
-	d.await("node-3 to be restarted", func() error { return d.errUnless(d.is("down", "node-3"), "it is not") })
+	wait.For(d.T, "node-3 to be restarted", func() error { return d.errUnless(d.is("down", "node-3"), "it is not") })
 	d.killLeader()
 	d.clear("held", "node-3")
 	d.awaitBegun(count + 2)
 	d.killLeader()
 	for _, run := range runs {
-		d.awaitRun(run, record.RunDone)
+		d.AwaitState(run, record.RunDone)
 	}
 	var over time.Time
 	history := d.history()
 	for i, r := range history {
 		if r.begun.Before(over) {
-			d.t.Errorf("the restart of %s began %s before %s was healthy", r.node, over.Sub(r.begun), history[i-1].node)
+			d.T.Errorf("the restart of %s began %s before %s was healthy", r.node, over.Sub(r.begun), history[i-1].node)
 		}
 		over = r.ended.Add(catchUp / 2)
 	}
 	if restarted := d.restarted(); len(history) != 2*count || len(restarted) != 2*count {
-		d.t.Errorf("%d restarts began, and these succeeded: %v", len(history), restarted)
+		d.T.Errorf("%d restarts began, and these succeeded: %v", len(history), restarted)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // subset restarts a part of a cluster. A node that is left out counts as unavailable all the same.
@@ -28,8 +29,8 @@ spec:
 `)
 	d.mark("sick", "node-2")
 	run := d.startRun(d.cluster, "--where", `node.attributes.zone == "a"`)
-	d.await("the run to wait for node-2", func() error {
-		waiting := d.run(run).Waiting
+	wait.For(d.T, "the run to wait for node-2", func() error {
+		waiting := d.Run(run).Waiting
 		return d.errUnless(waiting != nil && waiting.For == record.WaitNode && strings.Contains(waiting.Message, "node-2"), "it waits for %+v", waiting)
 	})
 	d.clear("sick", "node-2")
@@ -41,24 +42,24 @@ spec:
 	d.checkReason(run, "node-1", "2 named nodes")
 
 	if printed, exit := d.replictl("run", "start", d.cluster, "--node", "node-5"); exit != 1 || !strings.Contains(printed, "node-5") {
-		d.t.Errorf("a run for an unknown node was started with exit code %d", exit)
+		d.T.Errorf("a run for an unknown node was started with exit code %d", exit)
 	}
 	if begun := len(d.history()); begun != 4 {
-		d.t.Errorf("%d restarts began", begun)
+		d.T.Errorf("%d restarts began", begun)
 	}
 }
 
 // checkReason checks why a node was left out.
 func (d *datastore) checkReason(run, node, reason string) {
-	d.t.Helper()
+	d.T.Helper()
 	printed, _ := d.replictl("run", "nodes", run)
 	for line := range strings.Lines(printed) {
 		if strings.HasPrefix(line, node+" ") {
 			if !strings.Contains(line, reason) {
-				d.t.Errorf("%q does not give the reason %q", line, reason)
+				d.T.Errorf("%q does not give the reason %q", line, reason)
 			}
 			return
 		}
 	}
-	d.t.Errorf("%s is not printed", node)
+	d.T.Errorf("%s is not printed", node)
 }

@@ -149,8 +149,7 @@ func TestOnlyCommandsSeeSecrets(t *testing.T) {
 // start starts an installation whose agents have the secrets. Commands is the directory in which commands record what they got.
 func start(t *testing.T) (in *cluster.Installation, commands string) {
 	t.Helper()
-	config := cluster.Config{Dir: t.TempDir(), Programs: t.TempDir(), Etcds: 1, Replicas: 1, Agents: 2, LeaseTTL: 2 * time.Second}
-	must(t, cluster.Build(t.Context(), config.Programs, "failpoints"))
+	config := cluster.Config{Programs: testenv.Programs(t, "failpoints"), Store: testenv.SQLite, Agents: 2}
 	credentials, script := t.TempDir(), filepath.Join(t.TempDir(), "use.sh")
 	commands = t.TempDir()
 	for path, text := range map[string]string{
@@ -158,25 +157,12 @@ func start(t *testing.T) (in *cluster.Installation, commands string) {
 	} {
 		must(t, os.WriteFile(path, []byte(text), 0o600))
 	}
-	config.Store = "sqlite://" + filepath.Join(config.Dir, "core.db")
 	config.Env = []string{"OTHER_SECRET=" + other, "CREDENTIALS_DIRECTORY=" + credentials}
 	config.AgentYAML = func(string) string {
 		return fmt.Sprintf("actions: {use: {command: [/bin/sh, %q]}}\nlog: {level: trace}\n"+
 			"secrets: {admin: {file: %q}, other: {env: OTHER_SECRET}, key: {credential: key}}\n", script, filepath.Join(credentials, "admin.pw"))
 	}
-	in, err := cluster.Start(t.Context(), config)
-	must(t, err)
-	t.Cleanup(in.Stop)
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		nodes, _, err := in.Replictl(t.Context(), in.Cluster, "", "node", "list", "-o", "json")
-		must(t, err)
-		if strings.Count(nodes, `"node_id"`) == len(in.Nodes) {
-			return in, commands
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("the control plane does not know the nodes: %s", nodes)
-		}
-	}
+	return testenv.Start(t, config).Installation, commands
 }
 
 // askAgents adds what the agents answer about their actions.

@@ -1,16 +1,16 @@
-//go:build integration
+//go:build outside
 
 package upgrade
 
 import (
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/tunnel"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // quick ends the configuration of an agent whose action records nothing.
@@ -27,49 +27,49 @@ spec:
 // launchWithoutPort starts an agent without a port while all replicas are of the previous version, and waits until it says why it cannot
 // register. It returns nil if these replicas reach such agents.
 func (in *installation) launchWithoutPort() *cluster.Member {
-	in.t.Helper()
-	request, err := http.NewRequestWithContext(in.t.Context(), http.MethodGet, in.Replicas[0].URL+membership.RelayPath, nil)
-	in.must(err)
+	in.T.Helper()
+	request, err := http.NewRequestWithContext(in.T.Context(), http.MethodGet, in.Replicas[0].URL+membership.RelayPath, nil)
+	in.Must(err)
 	request.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {tunnel.ProtocolAgent}}
 	answer, err := http.DefaultClient.Do(request)
-	in.must(err)
-	in.must(answer.Body.Close())
+	in.Must(err)
+	in.Must(answer.Body.Close())
 	if answer.StatusCode != http.StatusUpgradeRequired {
-		in.t.Logf("the previous version answers %s to an agent without a port: its wait is not tested", answer.Status)
+		in.T.Logf("the previous version answers %s to an agent without a port: its wait is not tested", answer.Status)
 		return nil
 	}
-	agent, err := in.LaunchAgent(in.t.Context(), noPortCluster, "first", "a", quick)
-	in.must(err)
-	in.t.Cleanup(agent.Kill)
+	agent, err := in.LaunchAgent(in.T.Context(), noPortCluster, "first", "a", quick)
+	in.Must(err)
+	in.T.Cleanup(agent.Kill)
 	in.awaitPrinted(agent, in.Replicas[0].URL+" cannot reach an agent without a port: upgrade all replicas")
 	return agent
 }
 
 // waitsForUpgrade checks that an upgraded replica refuses the agent too, and names a replica that is not upgraded.
 func (in *installation) waitsForUpgrade(agent *cluster.Member) {
-	in.t.Helper()
-	in.must(agent.Terminate(stopTimeout)) // it logs a failure that lasts only now and then
-	in.must(agent.Launch())
+	in.T.Helper()
+	in.Must(agent.Terminate(stopTimeout)) // it logs a failure that lasts only now and then
+	in.Must(agent.Launch())
 	in.awaitPrinted(agent, "refuses: replica core-")
-	if nodes, _ := in.client.Nodes(in.t.Context(), noPortCluster); len(nodes) > 0 || strings.Contains(agent.LogTail(), "node registered") {
-		in.t.Errorf("an agent without a port has registered before all replicas can reach it: %+v", nodes)
+	if nodes, _ := in.Client.Nodes(in.T.Context(), noPortCluster); len(nodes) > 0 || strings.Contains(agent.LogTail(), "node registered") {
+		in.T.Errorf("an agent without a port has registered before all replicas can reach it: %+v", nodes)
 	}
 }
 
 // worksWithoutPort checks that the waiting agent registers by itself, and runs an action. Then it stops the agent.
 func (in *installation) worksWithoutPort(agent *cluster.Member) {
-	in.t.Helper()
+	in.T.Helper()
 	in.runOnce(noPortCluster, 1)
-	in.must(agent.Terminate(stopTimeout))
+	in.Must(agent.Terminate(stopTimeout))
 }
 
 // startMixed starts the agents of mixedCluster.
 func (in *installation) startMixed() {
-	in.t.Helper()
+	in.T.Helper()
 	for _, id := range []string{"previous", "this"} {
-		agent, err := in.StartAgent(in.t.Context(), mixedCluster, id, "a", quick)
-		in.must(err)
-		in.t.Cleanup(agent.Kill)
+		agent, err := in.StartAgent(in.T.Context(), mixedCluster, id, "a", quick)
+		in.Must(err)
+		in.T.Cleanup(agent.Kill)
 		if id == "this" {
 			in.replace(agent, in.this)
 		}
@@ -78,17 +78,12 @@ func (in *installation) startMixed() {
 
 // runOnce waits until a cluster has so many healthy nodes, and runs an action on each.
 func (in *installation) runOnce(cluster string, nodes int) {
-	in.t.Helper()
-	in.await("the nodes of "+cluster+" are healthy", func() bool {
-		known, _ := in.client.Nodes(in.t.Context(), cluster)
-		return len(slices.DeleteFunc(known, func(n record.Node) bool { return !n.Present || n.Status != record.StatusHealthy })) == nodes
-	})
-	run, err := in.client.Start(in.t.Context(), record.RunRequest{Playbook: "once", Cluster: cluster})
-	in.must(err)
-	in.awaitState(run.ID, record.RunDone)
+	in.T.Helper()
+	in.AwaitNodes(cluster, nodes, record.StatusHealthy)
+	in.AwaitState(in.StartRun(record.RunRequest{Playbook: "once", Cluster: cluster}).ID, record.RunDone)
 }
 
 func (in *installation) awaitPrinted(m *cluster.Member, text string) {
-	in.t.Helper()
-	in.await(m.Name+" logs "+text, func() bool { return m.Printed(text) == nil })
+	in.T.Helper()
+	wait.For(in.T, "the log of "+m.Name, func() error { return m.Printed(text) })
 }

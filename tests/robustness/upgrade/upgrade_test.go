@@ -1,8 +1,9 @@
-//go:build integration
+//go:build outside
 
 package upgrade
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -11,12 +12,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // endless starts an action on two nodes every 3 s, for 5 minutes or until they are told to end, and then one on each of the others.
@@ -55,23 +57,29 @@ spec:
 
 // TestAnInstallationIsUpgradedAndTakenBackDuringARun replaces one program after the other, in the order of docs/operations/upgrade.md.
 func TestAnInstallationIsUpgradedAndTakenBackDuringARun(t *testing.T) {
-	in := start(t)
+	for _, version := range released() {
+		t.Run(version, func(t *testing.T) { upgradeAndTakeBack(t, start(t, version)) })
+	}
+}
+
+func upgradeAndTakeBack(t *testing.T, in *installation) {
 	if in.isNewer(renamed) {
 		in.upgradeForGood()
 		return
 	}
 	isNewer := in.isNewer(newer)
-	in.must(apply(t, in.client, endless))
-	run, err := in.client.Start(t.Context(), record.RunRequest{Playbook: "endless", Cluster: in.Cluster})
-	in.must(err)
+	in.Apply(endless)
+	run, err := in.Client.Start(t.Context(), record.RunRequest{Playbook: "endless", Cluster: in.Cluster})
+	in.Must(err)
 	in.goesOn()
 	before := in.version(in.Replicas[0])
 	resolvesSecrets := in.agentsKnow(record.FeatureSecrets)
-	in.must(apply(t, in.client, once))
+	in.Apply(once)
 	in.startMixed()
 	in.runOnce(mixedCluster, 2)
 	dialling := in.launchWithoutPort()
 
+	term, stopOperators := in.Run(run.ID).Term, in.operate(run.ID)
 	for i, m := range in.leaderLast() {
 		in.replace(m, in.this)
 		in.goesOn()
@@ -79,13 +87,17 @@ func TestAnInstallationIsUpgradedAndTakenBackDuringARun(t *testing.T) {
 			in.waitsForUpgrade(dialling)
 		}
 		if isNewer && i < len(in.Replicas)-1 { // the leader is still the previous version's
-			in.refusesNewer(apply(t, in.clientOf(m), newer))
+			in.refusesNewer(apply(t, in.ClientOf(m), newer))
 		}
+	}
+	stopOperators()
+	if leader, err := in.Client.Leader(t.Context()); err != nil || leader.Term != term+1 {
+		t.Errorf("the term went from %d to %d (%v), want one change of the leader", term, leader.Term, err)
 	}
 	if now := in.version(in.Replicas[0]); now == before {
 		t.Errorf("the version is still %s", now)
 	}
-	in.must(apply(t, in.client, newer))
+	in.Apply(newer)
 	in.runOnce(mixedCluster, 2)
 	if dialling != nil {
 		in.worksWithoutPort(dialling)
@@ -94,7 +106,7 @@ func TestAnInstallationIsUpgradedAndTakenBackDuringARun(t *testing.T) {
 		in.refusesNewer(in.startNewer())
 	}
 	in.replaceAgents(run.ID, in.this)
-	in.await("the agents' actions are known", func() bool { return in.startNewer() == nil })
+	wait.Until(in.T, "the agents' actions are known", func() bool { return in.startNewer() == nil })
 
 	in.replaceAgents(run.ID, in.previous)
 	for i, m := range in.leaderLast() {
@@ -107,8 +119,8 @@ func TestAnInstallationIsUpgradedAndTakenBackDuringARun(t *testing.T) {
 	if now := in.version(in.Replicas[0]); now != before {
 		t.Errorf("the version is %s, and was %s", now, before)
 	}
-	in.must(os.WriteFile(in.ended, nil, 0o600))
-	in.awaitState(run.ID, record.RunDone)
+	in.Must(os.WriteFile(in.ended, nil, 0o600))
+	in.AwaitState(run.ID, record.RunDone)
 	waiting := in.newerRuns()
 	if isNewer && !slices.ContainsFunc(waiting, func(r record.Run) bool {
 		return r.State == record.RunPending && r.Waiting != nil && r.Waiting.For == record.WaitLeader
@@ -118,29 +130,54 @@ func TestAnInstallationIsUpgradedAndTakenBackDuringARun(t *testing.T) {
 
 	in.upgradeReplicas()
 	for _, r := range waiting {
-		in.awaitState(r.ID, record.RunDone)
+		in.AwaitState(r.ID, record.RunDone)
 	}
 	in.startedOnce(run.ID)
 }
 
+// operate has operators read a run and apply a playbook until stop is called. None of their calls may fail.
+func (in *installation) operate(run string) (stop func()) {
+	ctx, cancel := context.WithCancel(in.T.Context())
+	var operators sync.WaitGroup
+	for what, call := range map[string]func(*client.Client) error{
+		"reading the run":     func(c *client.Client) error { _, err := c.Run(in.T.Context(), run); return err },
+		"applying a playbook": func(c *client.Client) error { return apply(in.T, c, once) },
+	} {
+		own := in.ClientOf(in.Replicas...)
+		operators.Go(func() {
+			for ctx.Err() == nil {
+				if err := call(own); err != nil && ctx.Err() == nil {
+					in.T.Errorf("%s during the upgrade: %v", what, err)
+				}
+			}
+		})
+	}
+	stop = func() {
+		cancel()
+		operators.Wait()
+	}
+	in.T.Cleanup(stop)
+	return stop
+}
+
 // upgradeForGood upgrades from the first released version, which cannot read what later ones have stored.
 func (in *installation) upgradeForGood() {
-	in.t.Helper()
-	in.must(apply(in.t, in.client, endless))
-	run, err := in.client.Start(in.t.Context(), record.RunRequest{Playbook: "endless", Cluster: in.Cluster})
-	in.must(err)
+	in.T.Helper()
+	in.Apply(endless)
+	run, err := in.Client.Start(in.T.Context(), record.RunRequest{Playbook: "endless", Cluster: in.Cluster})
+	in.Must(err)
 	in.goesOn()
 	in.upgradeReplicas()
 	in.goesOn()
 	in.replaceAgents(run.ID, in.this)
-	in.must(os.WriteFile(in.ended, nil, 0o600))
-	in.awaitState(run.ID, record.RunDone)
+	in.Must(os.WriteFile(in.ended, nil, 0o600))
+	in.AwaitState(run.ID, record.RunDone)
 	in.startedOnce(run.ID)
 }
 
 // upgradeReplicas replaces all replicas, the leader's last.
 func (in *installation) upgradeReplicas() {
-	in.t.Helper()
+	in.T.Helper()
 	for _, m := range in.leaderLast() {
 		in.replace(m, in.this)
 	}
@@ -148,60 +185,57 @@ func (in *installation) upgradeReplicas() {
 
 // isNewer finds out whether the previous version refuses a playbook that this one knows.
 func (in *installation) isNewer(text string) bool {
-	in.t.Helper()
+	in.T.Helper()
 	file := filepath.Join(in.Dir, "newer.yaml")
-	in.must(os.WriteFile(file, []byte(text), 0o600))
-	out, err := exec.CommandContext(in.t.Context(), filepath.Join(in.previous, "replictl"), "validate", "--offline", "-f", file).CombinedOutput()
+	in.Must(os.WriteFile(file, []byte(text), 0o600))
+	out, err := exec.CommandContext(in.T.Context(), filepath.Join(in.previous, "replictl"), "validate", "--offline", "-f", file).CombinedOutput()
 	if err != nil && !errors.As(err, new(*exec.ExitError)) {
-		in.t.Fatal(err)
+		in.T.Fatal(err)
 	}
 	if err == nil {
-		in.t.Log("the previous version knows all of the newer playbook: what a mixed installation refuses is not tested")
+		in.T.Log("the previous version knows all of the newer playbook: what a mixed installation refuses is not tested")
 	} else {
-		in.t.Logf("the previous version: %s", out)
+		in.T.Logf("the previous version: %s", out)
 	}
 	return err != nil
 }
 
 // agentsKnow finds out whether the agents report an action or feature.
 func (in *installation) agentsKnow(kind string) bool {
-	in.t.Helper()
+	in.T.Helper()
 	answer, err := http.Get(in.Agents[0].URL + wire.Base + "/info/actions")
-	in.must(err)
+	in.Must(err)
 	defer func() { _ = answer.Body.Close() }()
 	var info wire.ActionsInfo
-	in.must(json.NewDecoder(answer.Body).Decode(&info))
+	in.Must(json.NewDecoder(answer.Body).Decode(&info))
 	return slices.Contains(info.Kinds, kind)
 }
 
 func (in *installation) startNewer() error {
-	_, err := in.client.Start(in.t.Context(), record.RunRequest{Playbook: "newer", Cluster: in.Cluster})
+	_, err := in.Client.Start(in.T.Context(), record.RunRequest{Playbook: "newer", Cluster: in.Cluster})
 	return err
 }
 
 func (in *installation) newerRuns() []record.Run {
-	in.t.Helper()
-	runs, err := in.client.Runs(in.t.Context(), client.RunFilter{Playbook: "newer"})
-	in.must(err)
+	in.T.Helper()
+	runs, err := in.Client.Runs(in.T.Context(), client.RunFilter{Playbook: "newer"})
+	in.Must(err)
 	return runs
 }
 
 // refusesNewer checks that a request was refused because a program that is still of the previous version does not know something.
 func (in *installation) refusesNewer(err error) {
-	in.t.Helper()
+	in.T.Helper()
 	var refused *client.Error
 	if !errors.As(err, &refused) || refused.Code != record.CodeUnknownFeature || !strings.Contains(refused.Message, "upgrade") {
-		in.t.Errorf("while not all programs know it, the newer playbook: %v", err)
+		in.T.Errorf("while not all programs know it, the newer playbook: %v", err)
 	}
 }
 
 // startedOnce checks that every action that was started was started once, and that the run knows all of them.
 func (in *installation) startedOnce(id string) {
-	in.t.Helper()
-	starts, err := cluster.ReadStarts(in.starts)
-	in.must(err)
-	nodes, err := in.client.RunNodes(in.t.Context(), id, nil, 0)
-	in.must(err)
+	in.T.Helper()
+	seen, nodes := in.StartedOnce(in.starts), in.RunNodes(id)
 	expected := map[string]bool{}
 	for _, node := range nodes {
 		last := 0
@@ -212,18 +246,13 @@ func (in *installation) startedOnce(id string) {
 			expected[record.ActionID(id, node.Node, "work", record.PassMain, "work", attempt+1)] = true
 		}
 	}
-	seen := map[string]bool{}
-	for _, start := range starts {
-		if seen[start.ActionID] {
-			in.t.Errorf("action %s was started twice on %s", start.ActionID, start.Node)
+	for action := range seen {
+		if !expected[action] {
+			in.T.Errorf("action %s was started and is not in the run", action)
 		}
-		if !expected[start.ActionID] {
-			in.t.Errorf("action %s was started on %s and is not in the run", start.ActionID, start.Node)
-		}
-		seen[start.ActionID] = true
 	}
 	if len(seen) != len(expected) {
-		in.t.Errorf("%d actions were started, and the run has %d", len(seen), len(expected))
+		in.T.Errorf("%d actions were started, and the run has %d", len(seen), len(expected))
 	}
-	in.t.Logf("%d actions were started, each once", len(seen))
+	in.T.Logf("%d actions were started, each once", len(seen))
 }

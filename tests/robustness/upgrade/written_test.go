@@ -1,4 +1,4 @@
-//go:build integration
+//go:build outside
 
 package upgrade
 
@@ -21,6 +21,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // written are the documents of the data that internal/replica continues.
@@ -60,68 +61,62 @@ spec: {clusters: ["orders*"], from: 2026-11-27T00:00:00Z, to: 2026-11-30T00:00:0
 // TestDataIsWrittenByThePreviousVersion writes, with UPDATE=1, what the tests of internal/replica continue: a run that has ended, one that
 // waits for an approval, and one that is queued behind it.
 func TestDataIsWrittenByThePreviousVersion(t *testing.T) {
-	previous := os.Getenv("PREVIOUS_PROGRAMS")
-	if os.Getenv("UPDATE") == "" || previous == "" {
-		t.Skip("SKIPPED: it only writes test data, with make upgrade-test UPDATE=1")
+	if os.Getenv("UPDATE") == "" {
+		t.Skip("it only writes test data, with make upgrade-test UPDATE=1 PREVIOUS=VERSION")
 	}
+	previous := build(t, released()[len(released())-1])
 	to := filepath.Join("..", "..", "..", "internal", "replica", "testdata", "written-by-"+filepath.Base(previous))
 	file := filepath.Join(t.TempDir(), "core.db")
 	url, database := testenv.Mongo(t), "written-"+uuid.NewString()
 	for _, store := range []string{"sqlite://" + file, url} {
 		writeWith(t, previous, store, database)
 	}
-	in := &installation{t: t}
-	in.must(os.MkdirAll(to, 0o755))
-	in.must(os.WriteFile(filepath.Join(to, "sqlite.sql"), []byte(dumpSQLite(t, file)), 0o644))
-	in.must(os.WriteFile(filepath.Join(to, "mongo.json"), dumpMongo(t, url, database), 0o644))
+	in := testenv.Plane{T: t}
+	in.Must(os.MkdirAll(to, 0o755))
+	in.Must(os.WriteFile(filepath.Join(to, "sqlite.sql"), []byte(dumpSQLite(t, file)), 0o644))
+	in.Must(os.WriteFile(filepath.Join(to, "mongo.json"), dumpMongo(t, url, database), 0o644))
 }
 
 func writeWith(t *testing.T, previous, store, database string) {
 	t.Helper()
-	in := &installation{t: t, this: filepath.Join(t.TempDir(), "programs")}
-	in.must(cluster.Build(t.Context(), in.this))
-	var err error
-	in.Installation, err = cluster.Start(t.Context(), cluster.Config{
-		Dir: t.TempDir(), Programs: in.this, Previous: previous, Store: store, Database: database, Etcds: 1, Replicas: 1, Agents: 2, LeaseTTL: lease,
+	in := testenv.Start(t, cluster.Config{
+		Previous: previous, Store: store, Database: database, Agents: 2, LeaseTTL: lease,
 		Cluster: "c", ReplicaYAML: "runs: {finished_ttl: 500000h}", // nothing of it may expire
 		AgentYAML: func(string) string { return healthy },
 	})
-	in.must(err)
 	defer in.Stop()
-	in.client = in.clientOf(in.Replicas...)
-	in.knowsNodes()
-	in.must(apply(t, in.client, written))
+	in.Apply(written)
 	var runs []string
 	for _, playbook := range []string{"ping", "approved", "ping"} {
-		run, err := in.client.Start(t.Context(), record.RunRequest{Playbook: playbook, Cluster: in.Cluster, Reason: "written by " + filepath.Base(previous)})
-		in.must(err)
+		run, err := in.Client.Start(t.Context(), record.RunRequest{Playbook: playbook, Cluster: in.Cluster, Reason: "written by " + filepath.Base(previous)})
+		in.Must(err)
 		if runs = append(runs, run.ID); len(runs) == 1 {
-			in.awaitState(run.ID, record.RunDone)
+			in.AwaitState(run.ID, record.RunDone)
 		}
 	}
-	in.await("a run waits for its approval", func() bool {
-		run := in.run(runs[1])
+	wait.Until(in.T, "a run waits for its approval", func() bool {
+		run := in.Run(runs[1])
 		return run.Waiting != nil && run.Waiting.For == record.WaitApproval
 	})
-	in.must(in.Replicas[0].Terminate(stopTimeout))
+	in.Must(in.Replicas[0].Terminate(stopTimeout))
 }
 
 // dumpSQLite writes the statements that create a database as it is.
 func dumpSQLite(t *testing.T, file string) string {
-	in := &installation{t: t}
+	in := testenv.Plane{T: t}
 	db, err := sql.Open("sqlite", file)
-	in.must(err)
+	in.Must(err)
 	defer db.Close()
 	texts := func(query string) (found []string) {
 		rows, err := db.Query(query)
-		in.must(err)
+		in.Must(err)
 		defer rows.Close()
 		for rows.Next() {
 			var text string
-			in.must(rows.Scan(&text))
+			in.Must(rows.Scan(&text))
 			found = append(found, text)
 		}
-		in.must(rows.Err())
+		in.Must(rows.Err())
 		return found
 	}
 	dump := texts("SELECT 'PRAGMA application_id = ' || application_id FROM pragma_application_id")
@@ -136,26 +131,26 @@ func dumpSQLite(t *testing.T, file string) string {
 
 // dumpMongo writes the indexes and documents of each collection as MongoDB's extended JSON.
 func dumpMongo(t *testing.T, url, database string) []byte {
-	in := &installation{t: t}
+	in := testenv.Plane{T: t}
 	client, err := mongo.Connect(options.Client().ApplyURI(url))
-	in.must(err)
+	in.Must(err)
 	defer func() { _ = client.Disconnect(context.Background()) }()
 	db := client.Database(database)
 	names, err := db.ListCollectionNames(t.Context(), bson.D{})
-	in.must(err)
+	in.Must(err)
 	slices.Sort(names)
 	var all bson.A
 	for _, name := range names {
 		var indexes, documents []bson.D
 		cursor, err := db.Collection(name).Indexes().List(t.Context())
-		in.must(err)
-		in.must(cursor.All(t.Context(), &indexes))
+		in.Must(err)
+		in.Must(cursor.All(t.Context(), &indexes))
 		cursor, err = db.Collection(name).Find(t.Context(), bson.D{}, options.Find().SetSort(bson.D{{Key: "_id", Value: 1}}))
-		in.must(err)
-		in.must(cursor.All(t.Context(), &documents))
+		in.Must(err)
+		in.Must(cursor.All(t.Context(), &documents))
 		all = append(all, bson.D{{Key: "name", Value: name}, {Key: "indexes", Value: indexes}, {Key: "documents", Value: documents}})
 	}
 	text, err := bson.MarshalExtJSONIndent(bson.D{{Key: "collections", Value: all}}, true, false, "", " ")
-	in.must(err)
+	in.Must(err)
 	return append(text, '\n')
 }

@@ -519,7 +519,7 @@ func TestAChangeOfANodeKeepsWhatItDoesNotName(t *testing.T) {
 	}
 	got := change.apply(storedNode{Status: "HEALTHY", Present: true, NeverHealthy: true})
 	if want := (storedNode{Status: "UNAVAILABLE", Present: true, Disabled: true}); err != nil || got != want {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("want the new status, and the rest unchanged; got %+v, %v", got, err)
 	}
 }
 

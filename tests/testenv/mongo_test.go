@@ -1,8 +1,9 @@
+//go:build integration
+
 package testenv_test
 
 import (
 	"context"
-	"os"
 	"testing"
 	"time"
 
@@ -12,8 +13,6 @@ import (
 
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
-
-func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
 func TestTheSharedReplicaSetHasTransactions(t *testing.T) {
 	url := testenv.Mongo(t)
@@ -35,19 +34,5 @@ func TestTheSharedReplicaSetHasTransactions(t *testing.T) {
 	})
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-func TestAFreePortIsReturnedOnce(t *testing.T) {
-	seen := map[int]bool{}
-	for range 100 {
-		port := testenv.FreePort(t)
-		if seen[port] {
-			t.Fatalf("port %d was returned twice", port)
-		}
-		seen[port] = true
-		if port >= 32768 {
-			t.Fatalf("port %d can be taken by an outgoing connection while its server restarts", port)
-		}
 	}
 }

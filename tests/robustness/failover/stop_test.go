@@ -1,10 +1,8 @@
 //go:build integration
 
-package main
+package failover
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -12,16 +10,15 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
 
-	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/etcd/embedded"
-	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // stopTimeout bounds how long a replica takes to end after SIGTERM, whatever it cannot reach.
@@ -30,17 +27,11 @@ const stopTimeout = 8 * time.Second
 // TestAReplicaStopsWithinSecondsWhateverItCannotReach stops replicas in the middle of a run when they can no longer reach etcd or
 // the store: connections are refused, or nothing that they send arrives.
 func TestAReplicaStopsWithinSecondsWhateverItCannotReach(t *testing.T) {
+	t.Parallel()
 	mongo, err := url.Parse(testenv.Mongo(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
-	testenv.Build(t, dir, "replicore", "repliagent")
-	etcd, err := embedded.Start(t.Context(), filepath.Join(dir, "etcd"), "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(etcd.Close)
 	works := func(*proxy) {}
 	for _, c := range []struct {
 		name        string
@@ -55,58 +46,25 @@ func TestAReplicaStopsWithinSecondsWhateverItCannotReach(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
+			etcd, err := embedded.Start(t.Context(), filepath.Join(t.TempDir(), "etcd"), "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(etcd.Close)
 			toEtcd, toStore := newProxy(t, etcd.Clients[0].Addr().String()), newProxy(t, mongo.Host)
-			program(t, dir, "repliagent", fmt.Sprintf(`
-node: {id: n, cluster: c}
-api: {listen: %s}
-etcd: {endpoints: [%s], prefix: /%s, lease_ttl: 5s}
-data_dir: %s
-actions:
-  append: {command: [/bin/sleep, "0.2"], timeout: 30s}
-`, freeAddress(t), etcd.Endpoint, c.name, filepath.Join(dir, c.name)), "agent-"+c.name)
-			listen := freeAddress(t)
-			core := program(t, dir, "replicore", fmt.Sprintf(`
-name: core-1
-api: {listen: %s}
-etcd: {endpoints: [http://%s], prefix: /%s, lease_ttl: 5s}
-store: {url: "mongodb://%s/?directConnection=true", database: stop-%s}
-`, listen, toEtcd.Addr(), c.name, toStore.Addr(), uuid.NewString()), "core-"+c.name, "server")
-			api, err := client.New(client.Config{Servers: []string{"http://" + listen}, Patience: time.Minute})
-			if err != nil {
-				t.Fatal(err)
-			}
-			await(t, "the control plane knows the node", func() bool {
-				nodes, err := api.Nodes(t.Context(), "c")
-				return err == nil && len(nodes) == 1
+			in := start(t, cluster.Config{
+				Endpoints: []string{"http://" + toEtcd.Addr().String()}, Agents: 1, LeaseTTL: 5 * time.Second,
+				Store: fmt.Sprintf("mongodb://%s/?directConnection=true", toStore.Addr()), Database: "stop-" + uuid.NewString(),
 			})
-			if _, err := api.Apply(t.Context(), []client.File{{Name: "append.yaml", Data: []byte(appendPlaybook(2, 50))}}); err != nil {
-				t.Fatal(err)
-			}
-			run, err := api.Start(t.Context(), record.RunRequest{Playbook: "append", Cluster: "c"})
-			if err != nil {
-				t.Fatal(err)
-			}
-			err = api.Follow(t.Context(), run.ID, 0, func(e record.Event) error {
-				if e.Type == record.EventBatchStarted {
-					return context.Canceled
-				}
-				return nil
-			})
-			if !errors.Is(err, context.Canceled) {
-				t.Fatal(err)
-			}
+			in.startSteps(1, 50, "0.2")
+			wait.Until(t, "an action starts", func() bool { return len(in.StartedOnce(in.file)) > 0 })
 
 			c.etcd(toEtcd)
 			c.store(toStore)
 			<-time.After(time.Second) // the replica has noticed
-			begin := time.Now()
-			_ = core.Process.Signal(syscall.SIGTERM)
-			timeout := time.AfterFunc(2*stopTimeout, func() { _ = core.Process.Signal(syscall.SIGQUIT) })
-			err = core.Wait()
-			if took := time.Since(begin); !timeout.Stop() || took > stopTimeout || err != nil {
-				t.Errorf("it took %v: %v", took, err)
-			} else {
-				t.Logf("it took %v", took)
+			replica := in.Replicas[0]
+			if err := replica.Terminate(stopTimeout); err != nil || replica.ExitCode() != 0 {
+				t.Errorf("it stopped with exit code %d: %v", replica.ExitCode(), err)
 			}
 		})
 	}

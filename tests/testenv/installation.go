@@ -1,0 +1,141 @@
+package testenv
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+// SQLite as the Store of a cluster.Config is a new file in the installation's directory.
+const SQLite = "sqlite://"
+
+// Installation is a running installation whose Client asks all replicas.
+type Installation struct {
+	*cluster.Installation
+	Plane
+}
+
+// Start starts an installation, and waits until it knows the nodes of its agents. It is stopped when the test ends.
+//
+// By default it has one etcd, one replica with a lease of 2 s, and a database of its own in the package's MongoDB. If the test fails, the ends
+// of the logs are shown; the whole logs are copied to the directory that KEEP_LOGS names.
+func Start(t *testing.T, config cluster.Config) Installation {
+	t.Helper()
+	if config.Dir == "" {
+		config.Dir = t.TempDir()
+	}
+	switch {
+	case config.Mongods > 0:
+		config.Mongod = Mongod(t)
+	case config.Store == SQLite:
+		config.Store += filepath.Join(config.Dir, "core.db")
+	case config.Store == "":
+		config.Store, config.Database = Mongo(t), "test-"+uuid.NewString()
+	}
+	if config.Programs == "" {
+		config.Programs = Programs(t)
+	}
+	if len(config.Endpoints) == 0 {
+		config.Etcds = cmp.Or(config.Etcds, 1)
+	}
+	config.Replicas, config.LeaseTTL = cmp.Or(config.Replicas, 1), cmp.Or(config.LeaseTTL, 2*time.Second)
+
+	in := Installation{Plane: Plane{T: t, Patience: wait.Within(wait.Patience)}}
+	var err error
+	in.Installation, err = cluster.Start(t.Context(), config)
+	in.Must(err)
+	t.Cleanup(func() {
+		if in.Stop(); t.Failed() {
+			in.showLogs()
+		}
+	})
+	in.Client = in.ClientOf(in.Replicas...)
+	in.replictl = func(ctx context.Context, args ...string) *exec.Cmd {
+		return in.ReplictlCommand(ctx, in.Cluster, args...)
+	}
+	nodes := map[string]int{}
+	for i := range in.Nodes {
+		nodes[in.ClusterOf(i)]++
+	}
+	for cluster, count := range nodes {
+		in.AwaitNodes(cluster, count)
+	}
+	return in
+}
+
+// With returns the installation for a subtest.
+func (in Installation) With(t *testing.T) Installation {
+	in.T = t
+	return in
+}
+
+// ClientOf returns a new client that asks these replicas, in their order.
+func (in Installation) ClientOf(replicas ...*cluster.Member) *client.Client {
+	in.T.Helper()
+	var servers []string
+	for _, m := range replicas {
+		servers = append(servers, m.URL)
+	}
+	return in.ClientAs(in.Token, servers...)
+}
+
+// ClientAs returns a new client with a token. It trusts the roots that the installation has now.
+func (in Installation) ClientAs(token string, servers ...string) *client.Client {
+	in.T.Helper()
+	if strings.HasPrefix(servers[0], "https://") {
+		return in.newClient(servers, token, in.Peers.Roots())
+	}
+	return in.newClient(servers, token, "")
+}
+
+// AwaitLeader waits until a replica leads, and returns it.
+func (in Installation) AwaitLeader() *cluster.Member {
+	in.T.Helper()
+	leader, err := in.Leader(in.T.Context())
+	in.Must(err)
+	return leader
+}
+
+// StartedOnce checks that no action in a file of cluster.RecordStart was started twice, and returns the ids of all of them.
+func (in Installation) StartedOnce(file string) map[string]bool {
+	in.T.Helper()
+	starts, err := cluster.ReadStarts(file)
+	in.Must(err)
+	started := map[string]bool{}
+	for _, s := range starts {
+		if started[s.ActionID] {
+			in.T.Errorf("action %s was started twice on %s", s.ActionID, s.Node)
+		}
+		started[s.ActionID] = true
+	}
+	return started
+}
+
+func (in Installation) showLogs() {
+	const shown = 3 // agents: there may be fifty
+	for _, m := range slices.Concat(in.Replicas, in.Agents[:min(shown, len(in.Agents))]) {
+		in.T.Logf("$ tail %s.log\n%s", m.Name, m.LogTail())
+	}
+	keep := os.Getenv("KEEP_LOGS")
+	if keep == "" {
+		return
+	}
+	logs, _ := filepath.Glob(filepath.Join(in.Dir, "*.log")) // the pattern is valid
+	for _, log := range logs {
+		text, err := os.ReadFile(log)
+		in.Must(err)
+		in.Must(os.WriteFile(filepath.Join(keep, strings.ReplaceAll(in.T.Name(), "/", "-")+"-"+filepath.Base(log)), text, 0o600))
+	}
+}
