@@ -28,10 +28,13 @@ SEED ?= 0
 MACHINES ?=
 # Whether the operators of make chaos run campaigns.
 CAMPAIGNS ?=
-# From which versions make upgrade-test upgrades: those whose data and commands have to keep working.
-PREVIOUS ?= 23920b0 6ba8d61
+# Which parts make outside and make soak run; by default all.
+PARTS ?=
 # Which tests make lab runs.
 CASES ?= .
+# The packages of make test and make integration, and more flags for go test.
+PKG ?= ./...
+ARGS ?=
 # How often make test-loaded runs the tests.
 TIMES ?= 20
 # How long make fuzz runs each fuzz target.
@@ -45,48 +48,19 @@ PREFIX ?= /usr/local
 BIN ?= bin
 PROGRAMS := replicore repliagent replictl replibench
 
-# The tests that generated parts of the documents are current. With UPDATE=1 they write them again.
-GENERATED := ^TestGenerated
-GENERATING := ./cmd/... ./docs
+# The compiler and the linters are faster with fewer garbage collections.
+COMPILING := GOGC=400 GOMEMLIMIT=8GiB
+PROCESSORS := $(shell getconf _NPROCESSORS_ONLN)
+LANES := integration,outside,lab,soak
 
-# Packages whose integration tests measure times: one after the other, beside nothing else.
-TIMED := ./cmd/replibench ./election ./internal/replica
-# The same, but their tests only drive other processes, which -race does not see.
-TIMED_OUTSIDE := ./tests/robustness/failover
-
-# Packages whose tests only drive other processes, mostly wait, and measure no time: three at once, the longest first, without -race.
-# tests/systemd is not among them, since it cannot boot its machine while tests/packages has one.
-PATIENT := ./tests/packages ./examples/mongodb ./tests/clients ./examples/postgresql ./examples/...
-
-# Packages without goroutines or integration tests. make test runs them; -race could find nothing in them.
-SEQUENTIAL := ./access ./controller/policy/choose ./internal/calendar ./internal/config ./internal/imports ./internal/jsonkeys ./internal/manual \
-	./internal/schema ./internal/spelling ./internal/yamltree ./record ./store ./tests/robustness/validate ./tests/walkthrough ./text ./web
-
-# The tests that judge random histories.
-WORLDS := ^(TestRecordsStayConsistentUnderAnyPlaybookAndInput|TestWhateverHappensBudgetsHoldAndNothingStartsTwice|TestRetriesLeadToTheEnd|TestTwoRunsOfOneClusterKeepTheirLimitsTogether|TestAPlanIsTheBatchesThatARunTakesWhereNothingFails)$$
-
-# Long tests of one goroutine. make test runs them; -race could find nothing in them.
-COMPUTING := $(WORLDS)|^TestNoExpressionTakesMuchMemory$$|^TestExpressionsThatNeedTooMuchTimeOrMemoryFail$$|^FuzzExpressions$$
-COMPUTING := $(COMPUTING)|^TestManyProblemsInsideOneLineCostWhatTheyAreReportedFor$$|^TestProblemsAreBounded$$|^TestMistakesAreReportedAndAreNotAbsentFacts$$
-
-# Tests that do what others do, with more data, more simulated time or another wrapper. make test runs them, and make soak with -race.
-LARGE := ^TestStatsCountRunsNodesAndWork$$|^TestNodesWithLargeArgumentsAreCommittedInParts$$|^TestDueTimesFollowDaylightSaving$$|^TestAnInterceptedStorePassesTheSuite$$
-
-# Tests that make all packages again, to compare or to sign them. make soak runs them.
-REPACKING := ^TestTheSameSourceGivesTheSamePackages$$|^TestAptAndRPMAcceptWhatIsSigned$$
-
-# How tests with real servers are run. The compiler and the linker are faster with GOGC=400; the tests do not get it.
-SERVERS := -exec 'env -u GOGC CGO_ENABLED=0' -tags integration -count=1 -timeout 20m
-PLAIN := GOGC=400 tools/gotest $(SERVERS)
-# -race needs cgo; the programs that the tests build do not. It also checks each use of unsafe, of which SQLite, translated from C, consists.
-RACE := GOGC=400 CGO_ENABLED=1 tools/gotest -race -gcflags='modernc.org/...=-d=checkptr=0' $(SERVERS)
-
-.PHONY: help build install packages demo web page-test page-shots test test-loaded compat snapshot generated fuzz same-histories check check-go packagers test-deps integration drills chaos lab upgrade-test upgrade-lab soak bench
+.PHONY: help build install packages packagers demo test test-loaded test-deps integration race installations page-test outside soak \
+	versions upgrade-test upgrade-lab lab drills histories whole-race chaos long-chaos machines fuzz same-histories \
+	check check-go compat snapshot generated web page-shots bench
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## build the programs into bin/
-	go build -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/...
+	$(COMPILING) go build -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/...
 
 install: build ## install programs, units, users, man pages and examples: DESTDIR=tree PREFIX=/usr for a package
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/systemd/system $(DESTDIR)$(PREFIX)/share/doc/replicante/examples
@@ -123,18 +97,34 @@ packagers: $(PACKAGERS)
 .cache/licenses: tools/go.mod tools/go.sum tools/licenses/main.go
 	cd tools && go build -o ../$@ ./licenses
 
-demo: build ## run a playbook over five nodes, all on this machine
-	@examples/demo.sh
+demo: ## run a playbook over five nodes, all on this machine
+	@echo "Compiling replicore and replictl. The first time, that is about 800 packages and takes a few minutes."
+	@set -o pipefail; $(COMPILING) go build -v -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/replicore ./cmd/replictl 2>&1 | tools/progress
+	@BIN=$(BIN) examples/demo.sh
 
-# More packages at once than there are processors: many tests wait for leases and timeouts.
-test: ## run the tests that need only Go
-	tools/gotest -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) ./...
+# The three lanes. More packages at once than there are processors: many tests wait for leases and timeouts.
+test: ## run the tests that need only Go; PKG=./controller/policy ARGS="-run Batch"
+	@tools/gotest $(PKG) -- -p $$(($(PROCESSORS) + 4)) -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
+
+integration: race installations ## make race and make installations
+
+race: ## run the packages with goroutines or locks under -race, also their tests with MongoDB
+	tools/gotest -lane race $(PKG) -- -short -count=1 -timeout 20m -p $$(($(PROCESSORS) + 1)) -parallel $$(($(PROCESSORS) + 2)) $(ARGS)
+
+installations: ## start whole installations, use and break them; one package at a time, since they measure times
+	tools/gotest -lane integration $(PKG) -- -count=1 -timeout 20m -p 1 -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
+
+outside: ## test with other datastores, packages, machines and earlier versions; PARTS="postgresql upgrade"
+	@PARTS='$(PARTS)' tools/parts outside versions lab upgrade-lab
+
+soak: ## test for hours: long outages, many seeds, fuzzing; PARTS="outages histories"
+	@PARTS='$(PARTS)' tools/parts soak fuzz histories whole-race long-chaos machines
 
 test-loaded: ## run the tests of each package TIMES times, beside each other; TIMES=20
 	tools/loaded $(TIMES) ./...
 
 generated: ## write again what is generated and committed: the reference, Grafana dashboards
-	UPDATE=1 go test -vet=off -count=1 -run '$(GENERATED)' $(GENERATING)
+	UPDATE=1 go test -vet=off -count=1 -run '^TestGenerated' ./cmd/... ./docs
 	cd tools && go run ./dashboards ../deploy/grafana
 
 web: web/node_modules/.package-lock.json ## build the web page into web/dist, which is committed (needs Node.js)
@@ -144,11 +134,11 @@ web/node_modules/.package-lock.json: web/package-lock.json
 	cd web && npm ci --silent --no-audit --no-fund --ignore-scripts
 	@touch $@
 
-page-test: build web/node_modules/.package-lock.json ## use the web page in Chromium; REQUIRE=chromium makes its absence a failure
-	cd tests/page && ../../tools/gotest -count=1 -timeout 20m .
+page-test: web/node_modules/.package-lock.json ## use the web page in Chromium
+	cd tests/page && ../../tools/gotest -lane integration -- -count=1 -timeout 20m -parallel $$(($(PROCESSORS) + 1)) $(ARGS)
 
-page-shots: build ## write pictures of each screen of the web page to docs/images (needs Chromium)
-	cd tests/page && SHOTS=../../docs/images go test -vet=off -count=1 -timeout 20m -run TestScreensForTheDocuments .
+page-shots: ## write pictures of each screen of the web page to docs/images (needs Chromium)
+	cd tests/page && SHOTS=../../docs/images ../../tools/gotest -lane integration -parts shots -- -count=1 -timeout 20m
 
 fuzz: ## give what reads foreign bytes random input, FUZZTIME=1m for each target; make test runs the seeds only
 	tools/fuzz $(FUZZTIME)
@@ -156,21 +146,23 @@ fuzz: ## give what reads foreign bytes random input, FUZZTIME=1m for each target
 same-histories: ## check that the run engine decides as it does in the commit BASE, on HISTORIES=100000 random histories
 	tools/same-histories "$(BASE)" $(HISTORIES)
 
-check: check-go ## make check-go; generated files; units, alerts and scripts, where systemd, promtool and shellcheck are installed
+check: check-go ## make check-go; generated files; units, alerts, scripts and workflows, if their checkers are installed
 	tools/check-deploy
 	tools/check-scripts
 	tools/check-monitoring
 	tools/check-web
 
-check-go: $(STATICCHECK) $(GOVULNCHECK) ## format, vet, lint, import rules, known vulnerabilities (needs only Go)
+# The packages that have other files with the tags failpoints and manpages.
+TAGGED = $$(grep -rlE '^//go:build .*(failpoints|manpages)' --include='*.go' . | xargs dirname | sort -u)
+
+check-go: $(STATICCHECK) $(GOVULNCHECK) ## format, vet, lint, known vulnerabilities (needs only Go)
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "make check: run gofmt -w on:"; echo "$$unformatted"; exit 1; }
-	go vet -tags integration,lab ./...
-	go vet -tags failpoints,manpages ./...
-	cd tests/page && go vet .
-	$(STATICCHECK) -tags integration,lab ./...
-	$(STATICCHECK) -tags failpoints ./agent ./internal/etcd ./internal/failpoint ./internal/replica ./record ./store/mongo
-	go test -count=1 ./internal/imports
-	tools/vulncheck
+	$(COMPILING) go vet -tags $(LANES) ./...
+	$(COMPILING) go vet -tags failpoints,manpages $(TAGGED)
+	$(COMPILING) $(STATICCHECK) -tags $(LANES) ./...
+	$(COMPILING) $(STATICCHECK) -tags failpoints,manpages $(TAGGED)
+	cd tests/page && $(COMPILING) go vet -tags $(LANES) . && $(COMPILING) ../../$(STATICCHECK) -tags $(LANES) .
+	$(COMPILING) tools/vulncheck
 
 $(STATICCHECK): tools/go.mod tools/go.sum
 	cd tools && go build -o ../$@ honnef.co/go/tools/cmd/staticcheck
@@ -178,24 +170,34 @@ $(STATICCHECK): tools/go.mod tools/go.sum
 $(GOVULNCHECK): tools/go.mod tools/go.sum
 	cd tools && go build -o ../$@ golang.org/x/vuln/cmd/govulncheck
 
-test-deps: ## install MongoDB, Redis, etcd, PostgreSQL, Patroni, MariaDB and Chromium for the tests (needs root and the network)
+test-deps: ## install all servers and programs that tests use (needs root and the network); tools/test-deps NAME installs one
 	tools/test-deps
 
-integration: ## run the tests with real servers and kills, and those with goroutines with -race; REQUIRE=mongo,redis,etcd,postgresql,patroni,galera,sentinel,machine makes skips failures
-	$(RACE) -skip '$(COMPUTING)|$(LARGE)' -p 2 \
-		$$(go list -tags integration ./... | grep -vxFf <(go list -tags integration $(SEQUENTIAL) $(PATIENT) $(TIMED) $(TIMED_OUTSIDE)))
-	$(PLAIN) -skip '$(REPACKING)' -p 3 $(PATIENT)
-	$(RACE) -p 1 $(TIMED)
-	$(PLAIN) -p 1 $(TIMED_OUTSIDE)
+drills: ## break an upgrade of Patroni in four ways, and measure how long failover stays off
+	REQUIRE=patroni tools/gotest -v -lane soak -parts drills -- -count=1 -timeout 30m
 
-drills: ## break an upgrade of Patroni in four ways, and measure how long failover stays off (make test-deps)
-	DRILLS=1 REQUIRE=patroni go test -v -vet=off -ldflags=-w -tags integration -count=1 -timeout 30m -run TestFailoverIsSwitchedOnAgain ./tests/recipes
+versions: ## run the examples and the primary store on the oldest and newest versions of their datastores
+	tools/other-versions
+
+histories: ## judge HISTORIES=100000 random histories of runs, and 2,000 of campaigns
+	tools/gotest ./controller/policy -- -count=1 -timeout 12h -rapid.checks=$$(($(HISTORIES) / 5 + 1))
+	tools/gotest ./controller -- -count=1 -timeout 1h -campaigns=2000
+
+whole-race: ## make race, also for the long tests that it leaves out
+	$(MAKE) race ARGS='-short=false -timeout 2h'
+
+long-chaos: ## make chaos for ten minutes, and again with campaigns
+	$(MAKE) chaos DURATION=10m
+	$(MAKE) chaos DURATION=10m CAMPAIGNS=1
+
+machines: ## make chaos MACHINES=1 for ten minutes (needs root)
+	$(MAKE) chaos DURATION=10m MACHINES=1
 
 chaos: $(if $(MACHINES),lab-files) ## break replicas, etcd, MongoDB and agents at random and validate the result; DURATION=3m SEED=…; CAMPAIGNS=1 during campaigns; MACHINES=1 for the machines of make lab
 	$(if $(MACHINES),$(LAB) MACHINE_ROOT=$$(tools/machine lab)) go run ./tests/robustness/chaos $(if $(MACHINES),--machines) $(if $(CAMPAIGNS),--campaigns) --duration $(DURATION) --seed $(SEED)
 
 lab: lab-files ## install everything on nine machines as docs/install/high-availability.md says; take away their power, network, space and memory, and restore MongoDB (needs root; make test-deps)
-	REQUIRE=machine,mongo $(LAB) go test -v -vet=off -ldflags=-w -tags lab -count=1 -timeout 30m -run '$(CASES)' ./tests/robustness/lab
+	REQUIRE=machine,mongo $(LAB) tools/gotest -v -lane lab -parts '$(LAB_PARTS)' -- -count=1 -timeout 30m -run '$(CASES)'
 
 # What lab-files has prepared, for the programs that use it.
 LAB = PACKAGES=$(CURDIR)/.cache/lab/dist PROGRAMS=$(CURDIR)/.cache/packages/$(shell go env GOARCH) TOOLS=$(CURDIR)/.cache/lab
@@ -218,30 +220,11 @@ compat: build ## find what earlier versions offered and this one does not: comma
 snapshot: build ## record what this version offers, for make compat: NAME=v1.2.0
 	tests/compat/record.py $(BIN) . $(NAME)
 
-upgrade-test: ## upgrade an installation from the programs of each version in PREVIOUS (tags or commits) during a run, and take it back where it can be
-	for previous in $(PREVIOUS); do \
-		programs=$$(PREVIOUS=$$previous tools/previous) && \
-		PREVIOUS_PROGRAMS=$$programs tools/gotest -tags integration -count=1 -timeout 20m ./tests/robustness/upgrade || exit; done
+upgrade-test: ## upgrade an installation from each released version during a run, and take it back; PREVIOUS=COMMIT names another
+	$(MAKE) outside PARTS=upgrade
 
 upgrade-lab: ## upgrade by the packages of an earlier version, in the lab (needs root)
-	packages=$$(tools/previous packages) && PREVIOUS_PACKAGES=$$packages $(MAKE) lab CASES=TestPackagesOfAnEarlierVersion
-
-soak: ## make fuzz; judge random histories of runs (HISTORIES=100000); large tests with -race; packages made twice, and signed; make chaos for ten minutes, and again with CAMPAIGNS=1; etcd away for three minutes during a health gate, a hook for ten; make drills; make upgrade-test; make lab and, for root, make upgrade-lab; make chaos MACHINES=1 for ten minutes
-	$(MAKE) fuzz
-	go test -count=1 -timeout 12h -v -run '$(WORLDS)' ./controller/policy -rapid.checks=$$(($(HISTORIES) / 5 + 1))
-	go test -count=1 -timeout 1h -run TestWhateverHappensACampaign ./controller -campaigns=2000
-	$(RACE) -run '$(LARGE)' ./controller ./tests/storetest
-	$(PLAIN) -run '$(REPACKING)' ./tests/packages
-	$(MAKE) chaos DURATION=10m
-	$(MAKE) chaos CAMPAIGNS=1 DURATION=10m
-	AWAY=3m go test -tags integration -count=1 -run TestEtcdThatIsAway ./tests/robustness/failover
-	AWAY=10m go test -tags integration -count=1 -timeout 30m -run TestAReceiverThatIsAway ./tests/robustness/failover
-	$(MAKE) drills
-	$(MAKE) upgrade-test
-	tools/other-versions
-	$(MAKE) lab
-	if ((EUID == 0)); then $(MAKE) upgrade-lab; fi
-	$(MAKE) chaos MACHINES=1 DURATION=10m
+	packages=$$(tools/previous packages) && PREVIOUS_PACKAGES=$$packages $(MAKE) lab LAB_PARTS=upgrade
 
 bench: build ## measure runs over a simulated fleet: against the bare fan-out, and with limits; NODES="1000 10000" STORES="mongodb://…"
 	@for store in $(STORES); do for n in $(NODES); do \

@@ -1,0 +1,196 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"go/ast"
+	"go/build/constraint"
+	"go/parser"
+	"go/token"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const (
+	unit        = "unit" // files without a tag
+	integration = "integration"
+	// race is no lane of its own. It repeats the unit tests of packages with goroutines, and takes their integration tests with it.
+	race = "race"
+)
+
+// tags put the tests of a file into a lane. The last one that the file names decides, so `integration && soak` can use the helpers of both.
+var tags = []string{integration, "outside", "lab", "soak"}
+
+// test is a function that go test runs.
+type test struct {
+	pkg, name string
+	file      string // from the working directory
+	lane      string
+	raced     bool // its package is for the race detector
+	waits     bool // its package spends time without a processor
+}
+
+// compiledIn reports whether go test finds the test when it runs a lane.
+func (t test) compiledIn(lane string) bool {
+	return t.lane == unit || t.lane == lane || t.lane == integration && lane != unit
+}
+
+func (t test) belongsTo(lane string) bool {
+	switch lane {
+	case race:
+		return t.raced && t.compiledIn(race)
+	case integration:
+		return t.lane == integration && !t.raced
+	}
+	return t.lane == lane
+}
+
+// parts are the names by which the test can be chosen: those of its folders, and the words of its file's name.
+func (t test) parts() []string {
+	return strings.FieldsFunc(strings.TrimSuffix(t.file, "_test.go"), func(r rune) bool { return r == '/' || r == '_' })
+}
+
+// choose returns the tests of a lane; with parts, only those that have one of them.
+func choose(all []test, lane string, parts []string) ([]test, error) {
+	var chosen []test
+	var known []string
+	for _, t := range all {
+		if !t.belongsTo(lane) {
+			continue
+		}
+		known = append(known, t.parts()...)
+		if len(parts) == 0 || slices.ContainsFunc(t.parts(), func(part string) bool { return slices.Contains(parts, part) }) {
+			chosen = append(chosen, t)
+		}
+	}
+	if len(known) == 0 {
+		return nil, fmt.Errorf("these packages have no tests in the lane %s", lane)
+	}
+	slices.Sort(known)
+	known = slices.Compact(known)
+	for _, part := range parts {
+		if !slices.Contains(known, part) {
+			return nil, fmt.Errorf("the lane %s has no part %q; it has: %s", lane, part, strings.Join(known, " "))
+		}
+	}
+	return chosen, nil
+}
+
+// findTests returns the tests of all lanes in some packages; by default in all below the working directory.
+func findTests(patterns []string) ([]test, error) {
+	if len(patterns) == 0 {
+		patterns = []string{"./..."}
+	}
+	list := exec.Command("go", append([]string{"list", "-find", "-tags=" + strings.Join(tags, ","), "-json=ImportPath,Dir"}, patterns...)...)
+	list.Stderr = os.Stderr
+	listed, err := list.Output()
+	if err != nil {
+		return nil, fmt.Errorf("go list: %w", err)
+	}
+	here, err := os.Getwd()
+	if err != nil {
+		return nil, err
+	}
+	var all []test
+	for decoder := json.NewDecoder(bytes.NewReader(listed)); decoder.More(); {
+		var p struct{ ImportPath, Dir string }
+		if err := decoder.Decode(&p); err != nil {
+			return nil, fmt.Errorf("go list: %w", err)
+		}
+		dir, err := filepath.Rel(here, p.Dir)
+		if err != nil {
+			return nil, err
+		}
+		found, err := readPackage(p.ImportPath, dir)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, found...)
+	}
+	return all, nil
+}
+
+var (
+	testName = regexp.MustCompile(`^(Test|Fuzz|Example)($|[^a-z])`)
+	// drivers are packages whose tests drive other processes, which the race detector does not see.
+	drivers = regexp.MustCompile(`/(tests|examples|docs)(/|$)`)
+)
+
+func readPackage(pkg, dir string) ([]test, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	var found []test
+	concurrent, waits := false, false
+	for _, entry := range entries {
+		path := filepath.Join(dir, entry.Name())
+		if !strings.HasSuffix(path, ".go") {
+			continue
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments|parser.SkipObjectResolution)
+		if err != nil {
+			return nil, err
+		}
+		waits = waits || imports(file, "/tests/wait")
+		concurrent = concurrent || !strings.HasSuffix(path, "_test.go") && isConcurrent(file)
+		for _, declaration := range file.Decls {
+			f, ok := declaration.(*ast.FuncDecl)
+			if !ok || !strings.HasSuffix(path, "_test.go") || f.Recv != nil || !testName.MatchString(f.Name.Name) || f.Name.Name == "TestMain" {
+				continue
+			}
+			lane, err := laneOf(file)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", path, err)
+			}
+			found = append(found, test{pkg: pkg, name: f.Name.Name, file: filepath.ToSlash(path), lane: lane})
+		}
+	}
+	for i := range found {
+		found[i].raced, found[i].waits = concurrent && !drivers.MatchString(pkg), waits
+	}
+	return found, nil
+}
+
+// laneOf returns the lane of a file with tests. It refuses a constraint by which no lane would run them, or two.
+func laneOf(file *ast.File) (string, error) {
+	if len(file.Comments) == 0 || !constraint.IsGoBuild(file.Comments[0].List[0].Text) {
+		return unit, nil
+	}
+	expression, err := constraint.Parse(file.Comments[0].List[0].Text)
+	if err != nil {
+		return "", err
+	}
+	for _, lane := range tags {
+		if expression.String() == lane || expression.String() == integration+" && "+lane {
+			return lane, nil
+		}
+	}
+	return "", errors.New("tests need exactly one lane: use no build tag, or one of " + strings.Join(tags, ", "))
+}
+
+// imports reports whether a file imports a package whose path ends so.
+func imports(file *ast.File, suffix string) bool {
+	return slices.ContainsFunc(file.Imports, func(i *ast.ImportSpec) bool { return strings.HasSuffix(i.Path.Value, suffix+`"`) })
+}
+
+// isConcurrent reports whether a file starts goroutines, or is prepared for those of others.
+func isConcurrent(file *ast.File) (found bool) {
+	found = imports(file, "sync") || imports(file, "sync/atomic")
+	ast.Inspect(file, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.GoStmt:
+			found = true
+		case *ast.SelectorExpr:
+			found = found || n.Sel.Name == "Go"
+		}
+		return !found
+	})
+	return found
+}

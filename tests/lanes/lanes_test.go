@@ -1,0 +1,111 @@
+package main
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// module makes a module of these files the working directory.
+func module(t *testing.T, files map[string]string) {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	files["go.mod"] = "module example.test/m\n\ngo 1.26\n"
+	for name, text := range files {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(text), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func testFile(tag, name, body string) string {
+	if tag != "" {
+		tag = "//go:build " + tag + "\n\n"
+	}
+	return tag + "package p\n\nimport \"testing\"\n\nfunc " + name + "(t *testing.T) {" + body + "}\n"
+}
+
+func TestTagsAndGoroutinesSayWhereATestRuns(t *testing.T) {
+	module(t, map[string]string{
+		"plain/a_test.go":             testFile("", "TestPlain", ""),
+		"busy/busy.go":                "package p\n\nfunc f() { go f() }\n",
+		"busy/a_test.go":              testFile("", "TestBusy", ""),
+		"busy/b_test.go":              testFile("integration", "TestBusyServer", ""),
+		"tests/kills/a_test.go":       testFile("integration", "TestKills", "go t.Log()"),
+		"tests/kills/long_test.go":    testFile("integration && soak", "TestLong", ""),
+		"examples/etcd/a_test.go":     testFile("outside", "TestEtcd", ""),
+		"examples/redis/a_test.go":    testFile("outside", "TestRedis", ""),
+		"docs/probes_of_etcd_test.go": testFile("outside", "TestProbe", ""),
+	})
+	all, err := findTests(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ lane, parts, want string }{
+		{"unit", "", "TestBusy TestPlain"},
+		{"race", "", "TestBusy TestBusyServer"},
+		{"integration", "", "TestKills"},
+		{"soak", "", "TestLong"},
+		{"outside", "", "TestEtcd TestProbe TestRedis"},
+		{"outside", "etcd", "TestEtcd TestProbe"},
+	} {
+		chosen, err := choose(all, c.lane, strings.Fields(c.parts))
+		var names []string
+		for _, test := range chosen {
+			names = append(names, test.name)
+		}
+		if slices.Sort(names); err != nil || strings.Join(names, " ") != c.want {
+			t.Errorf("lane %s with parts %q has %v (%v), want %s", c.lane, c.parts, names, err, c.want)
+		}
+	}
+	if _, err := choose(all, "outside", []string{"etcd", "rediss"}); err == nil || !strings.Contains(err.Error(), `no part "rediss"; it has: `) {
+		t.Errorf("a mistyped part gives %v", err)
+	}
+}
+
+func TestATestThatNoLaneOrTwoWouldRunIsRefused(t *testing.T) {
+	for _, tag := range []string{"integraton", "integration || soak", "!integration"} {
+		module(t, map[string]string{"p/p.go": "package p\n", "p/a_test.go": testFile(tag, "TestA", "")})
+		if _, err := findTests(nil); err == nil || !strings.Contains(err.Error(), "p/a_test.go: tests need exactly one lane") {
+			t.Errorf("the tag %q gives %v", tag, err)
+		}
+	}
+}
+
+func TestTheReportCountsEveryWayToFailAndGivesEachReasonOnce(t *testing.T) {
+	module(t, map[string]string{
+		"good/a_test.go":   testFile("", "TestGood", `t.Log("of no interest")`),
+		"good/b_test.go":   testFile("", "TestSkips", `t.Log("begun"); t.Skip("no server")`),
+		"good/c_test.go":   testFile("", "TestSkipsToo", `t.Skip("no server")`),
+		"good/d_test.go":   testFile("integration", "TestOfAnotherLane", "t.Fail()"),
+		"bad/a_test.go":    testFile("", "TestBad", `t.Error("one is not two")`),
+		"bad/b_test.go":    testFile("", "TestCrashes", `go panic("out of nowhere"); select {}`),
+		"broken/a_test.go": testFile("", "TestBroken", "unknown()"),
+	})
+	all, err := findTests(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	chosen, err := choose(all, unit, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	if err := execute(goTest(unit, chosen, all, nil), "", newReport(&out, false)); !errors.Is(err, errFailed) {
+		t.Errorf("it ends with %v, want %v", err, errFailed)
+	}
+	for text, want := range map[string]int{
+		"of no interest": 0, "no server": 1, "skipped (2): no server\n": 1, "ok  \texample.test/m/good": 1, "undefined: unknown": 1,
+		"failed: example.test/m/bad TestBad\n    a_test.go:5: one is not two\n": 1,
+		"failed: example.test/m/bad TestCrashes\n    panic: out of nowhere":     1,
+		"failed: example.test/m/broken\n":                                       1,
+		"\n1 passed, 3 failed, 2 skipped\n":                                     1,
+	} {
+		if got := strings.Count(out.String(), text); got != want {
+			t.Errorf("%q is there %d times, want %d:\n%s", text, got, want, &out)
+		}
+	}
+}

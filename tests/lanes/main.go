@@ -1,0 +1,141 @@
+// Lanes runs the tests of one lane, and reports on them for people. tools/gotest builds and calls it.
+//
+//	tools/gotest [-lane NAME] [-parts "NAME…"] [-list | -compile] [-v] [-events FILE] [PACKAGE…] [-- FLAGS OF GO TEST]
+//
+// CONTRIBUTING.md says which tests belong to which lane.
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+)
+
+func main() {
+	if err := run(os.Args[1:]); err != nil {
+		if !errors.Is(err, errFailed) {
+			fmt.Fprintln(os.Stderr, "gotest:", err)
+		}
+		os.Exit(1)
+	}
+}
+
+// errFailed means that the report has said what failed.
+var errFailed = errors.New("tests have failed")
+
+func run(args []string) error {
+	var goFlags []string
+	if at := slices.Index(args, "--"); at >= 0 {
+		args, goFlags = args[:at], args[at+1:]
+	}
+	flags := flag.NewFlagSet("gotest", flag.ExitOnError)
+	lane := flags.String("lane", unit, "which tests: "+strings.Join(slices.Concat([]string{unit, race}, tags), ", "))
+	parts := flags.String("parts", "", "only the tests in folders or files with these names")
+	list := flags.Bool("list", false, "name the tests, and run none")
+	compile := flags.Bool("compile", false, "compile the tests for a later call, and run none")
+	verbose := flags.Bool("v", false, "show the output of all tests as it comes")
+	events := flags.String("events", os.Getenv("TEST_EVENTS"), "append the events of go test -json to this file")
+	_ = flags.Parse(args) // it exits
+
+	all, err := findTests(flags.Args())
+	if err != nil {
+		return err
+	}
+	chosen, err := choose(all, *lane, strings.Fields(*parts))
+	if err != nil {
+		return err
+	}
+	if *list {
+		for _, t := range chosen {
+			fmt.Println(t.file, t.name)
+		}
+		return nil
+	}
+	if *compile {
+		return goCommand(*lane, "list", append([]string{"-test", "-export"}, packagesOf(chosen)...)...).Run()
+	}
+	return execute(goTest(*lane, chosen, all, goFlags), *events, newReport(os.Stdout, *verbose))
+}
+
+// goCommand returns a go command with the flags that build a lane. To be faster it links without symbols. The compiler and the linker collect
+// less garbage, and give way to tests that run.
+func goCommand(lane, verb string, args ...string) *exec.Cmd {
+	flags := []string{verb, "-ldflags=-s -w", "-toolexec=nice"}
+	env := append(os.Environ(), "GOGC=400")
+	switch lane {
+	case unit:
+	case race:
+		// -race needs cgo, and compiles everything again. It also checks each use of unsafe, of which SQLite, translated from C, consists.
+		flags = append(flags, "-race", "-gcflags=all=-dwarf=false", "-gcflags=modernc.org/...=-dwarf=false -d=checkptr=0", "-tags="+integration)
+		env = append(env, "CGO_ENABLED=1")
+	case integration:
+		flags = append(flags, "-tags="+integration)
+	default:
+		flags = append(flags, "-tags="+integration+","+lane)
+	}
+	command := exec.Command("go", append(flags, args...)...)
+	command.Env, command.Stderr = env, os.Stderr
+	return command
+}
+
+// packagesOf returns the packages of some tests. Those that wait go first, so that those that compute fill the gaps.
+func packagesOf(tests []test) (packages []string) {
+	for _, waits := range []bool{true, false} {
+		for _, t := range tests {
+			if t.waits == waits && !slices.Contains(packages, t.pkg) {
+				packages = append(packages, t.pkg)
+			}
+		}
+	}
+	return packages
+}
+
+// goTest returns the command that runs the chosen tests. It leaves vet to make check.
+func goTest(lane string, chosen, all []test, goFlags []string) *exec.Cmd {
+	args, packages := []string{"-json", "-vet=off", "-exec=env -u GOGC CGO_ENABLED=0"}, packagesOf(chosen)
+	if slices.ContainsFunc(all, func(t test) bool {
+		return slices.Contains(packages, t.pkg) && t.compiledIn(lane) && !slices.Contains(chosen, t)
+	}) {
+		var names []string
+		for _, t := range chosen {
+			names = append(names, t.name)
+		}
+		args = append(args, "-run=^("+strings.Join(names, "|")+")$")
+	}
+	return goCommand(lane, "test", slices.Concat(args, packages, goFlags)...)
+}
+
+func execute(command *exec.Cmd, eventsFile string, r *report) error {
+	var events io.Reader
+	events, err := command.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if eventsFile != "" {
+		file, err := os.OpenFile(eventsFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		events = io.TeeReader(events, file)
+	}
+	if err := command.Start(); err != nil {
+		return err
+	}
+	if err := r.read(events); err != nil {
+		return errors.Join(err, command.Process.Kill(), command.Wait())
+	}
+	err = command.Wait()
+	if r.finish(); len(r.failures) > 0 {
+		return errFailed
+	}
+	if err != nil {
+		return fmt.Errorf("go test: %w", err)
+	}
+	return nil
+}
