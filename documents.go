@@ -3,8 +3,8 @@ package playbooks
 
 import "embed"
 
-// Documents are README.md, CONTRIBUTING.md, and the folders docs, examples and, in part, deploy.
+// Documents are README.md, CONTRIBUTING.md, SECURITY.md, and the folders docs, examples and, in part, deploy.
 //
-//go:embed README.md CONTRIBUTING.md docs/*.md docs/*/*.md docs/images examples deploy/examples deploy/grafana deploy/prometheus deploy/systemd
+//go:embed README.md CONTRIBUTING.md SECURITY.md docs/*.md docs/*/*.md docs/images examples deploy/examples deploy/grafana deploy/prometheus deploy/systemd
 //go:embed tests/robustness/README.md
 var Documents embed.FS

@@ -1,0 +1,36 @@
+# The steps of .ci/run, side by side.
+name: CI
+on:
+  push:
+    branches: [main]
+  pull_request:
+permissions:
+  contents: read
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+jobs:
+  lane:
+    name: make ${{ matrix.targets }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 35
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {targets: demo test, deps: ""}
+          - {targets: check, deps: npm systemd prometheus shellcheck pyflakes3 actionlint}
+          - {targets: compat bench NODES=1000, deps: ""}
+          - {targets: race, deps: mongo}
+          - {targets: installations, deps: mongo redis etcd}
+          - {targets: page-test, deps: mongo chromium npm} # the runner has Chromium
+    env:
+      REQUIRE: all
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the version counts commits
+      - uses: ./.github/actions/setup
+        with:
+          deps: ${{ matrix.deps }}
+      - run: make ${{ matrix.targets }}
