@@ -8,10 +8,11 @@ if (process.argv.includes('--test')) {
   const tests = (await readdir('src', {recursive: true})).filter((name) => name.endsWith('.test.ts')).map((name) => 'src/' + name)
   await build({...options, entryPoints: tests, outdir: '.cache/test', outExtension: {'.js': '.mjs'}, platform: 'node'})
 } else {
-  await mkdir('dist', {recursive: true})
-  const {metafile} = await build({...options, entryPoints: {app: 'src/main.tsx', editor: 'src/editor/codemirror.ts', style: 'src/style.css'}, outdir: 'dist', minify: true, legalComments: 'none', metafile: true})
-  await writeFile('dist/licenses.txt', await licenses(Object.keys(metafile.inputs)))
-  for (const name of ['index.html', 'icon.svg']) await copyFile('src/' + name, 'dist/' + name)
+  const dist = process.env.WEB_DIST ?? 'dist'
+  await mkdir(dist, {recursive: true})
+  const {metafile} = await build({...options, entryPoints: {app: 'src/main.tsx', editor: 'src/editor/codemirror.ts', style: 'src/style.css'}, outdir: dist, minify: true, legalComments: 'none', metafile: true})
+  await writeFile(dist + '/licenses.txt', await licenses(Object.keys(metafile.inputs)))
+  for (const name of ['index.html', 'icon.svg']) await copyFile('src/' + name, dist + '/' + name)
 }
 
 // The licences of the packages whose files are in the bundle.
