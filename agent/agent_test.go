@@ -206,6 +206,29 @@ func TestWaitIsAnsweredWhenTheActionEndsOrTheWaitPasses(t *testing.T) {
 	}
 }
 
+func TestAWaitThatBeginsWhileTheActionIsAcceptedLastsUntilItsEnd(t *testing.T) {
+	s := serve(t, agent.Config{DataDir: t.TempDir()})
+	for range 30 {
+		id := uuid.NewString()
+		var asking sync.WaitGroup
+		for range 3 {
+			asking.Go(func() {
+				action, err := wire.Action{}, wire.ErrNotFound
+				for errors.Is(err, wire.ErrNotFound) {
+					action, err = s.Get(t.Context(), wire.Agent{URL: s.url}, id, time.Minute)
+				}
+				if err != nil || !action.State.Phase.Ended() {
+					t.Errorf("want an action that has ended; got %+v, %v", action.State, err)
+				}
+			})
+		}
+		if _, err := s.Post(t.Context(), wire.Agent{URL: s.url}, request(id, wire.KindSuccess, "", nil), 0); err != nil {
+			t.Fatal(err)
+		}
+		asking.Wait()
+	}
+}
+
 func TestInvalidRequestsAreRejected(t *testing.T) {
 	s := serve(t, agent.Config{DataDir: t.TempDir(), Actions: map[string]agent.Command{"ok": sh("true")}})
 	ok := wire.KindExternalPrefix + "ok"

@@ -189,6 +189,17 @@ func (a *Agent) forbid(id string, request wire.CancelRequest) error {
 
 // lookUp reads the state of an action. ended is closed when the action has ended; nil where it has.
 func (a *Agent) lookUp(id string) (action wire.Action, ended <-chan struct{}, err error) {
+	action, ended, err = a.findAction(id)
+	if err == nil && ended == nil && !action.State.Phase.Ended() {
+		// It is being accepted: the journal has it before the queue does.
+		a.change.Lock()
+		defer a.change.Unlock()
+		return a.findAction(id)
+	}
+	return action, ended, err
+}
+
+func (a *Agent) findAction(id string) (action wire.Action, ended <-chan struct{}, err error) {
 	a.mu.Lock()
 	if a.state != stateOpen {
 		a.mu.Unlock()
