@@ -157,7 +157,7 @@ TAGGED = $$(grep -rlE '^//go:build .*(failpoints|manpages)' --include='*.go' . |
 
 check-go: $(STATICCHECK) $(GOVULNCHECK) ## format, vet, lint, known vulnerabilities (needs only Go)
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "make check: run gofmt -w on:"; echo "$$unformatted"; exit 1; }
-	$(COMPILING) go vet -tags $(LANES) ./...
+	for lane in outside lab soak; do $(COMPILING) go vet -tags integration,$$lane ./... || exit; done
 	$(COMPILING) go vet -tags failpoints,manpages $(TAGGED)
 	$(COMPILING) $(STATICCHECK) -tags $(LANES) ./...
 	$(COMPILING) $(STATICCHECK) -tags failpoints,manpages $(TAGGED)
@@ -174,13 +174,14 @@ test-deps: ## install all servers and programs that tests use (needs root and th
 	tools/test-deps
 
 drills: ## break an upgrade of Patroni in four ways, and measure how long failover stays off
-	REQUIRE=patroni tools/gotest -v -lane soak -parts drills -- -count=1 -timeout 30m
+	REQUIRE=patroni tools/gotest -v -lane outside -parts drills -- -count=1 -timeout 30m
 
 versions: ## run the examples and the primary store on the oldest and newest versions of their datastores
 	tools/other-versions
 
-histories: ## judge HISTORIES=100000 random histories of runs, and 2,000 of campaigns
-	tools/gotest ./controller/policy -- -count=1 -timeout 12h -rapid.checks=$$(($(HISTORIES) / 5 + 1))
+histories: ## judge HISTORIES=100000 random histories of runs and 2,000 of campaigns; try new seeds in all property tests
+	RAPID_SEED=0 RAPID_CHECKS=1000 tools/gotest $$(grep -rl --include='*_test.go' pgregory.net/rapid . | xargs dirname | sort -u) -- -count=1 -timeout 1h
+	RAPID_SEED=0 tools/gotest ./controller/policy -- -count=1 -timeout 12h -rapid.checks=$$(($(HISTORIES) / 5 + 1))
 	tools/gotest ./controller -- -count=1 -timeout 1h -campaigns=2000
 
 whole-race: ## make race, also for the long tests that it leaves out

@@ -1,4 +1,4 @@
-//go:build soak
+//go:build outside
 
 package recipes_test
 
