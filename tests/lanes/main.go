@@ -65,7 +65,7 @@ func run(args []string) error {
 // goCommand returns a go command with the flags that build a lane. To be faster it links without symbols. The compiler and the linker collect
 // less garbage, and give way to tests that run.
 func goCommand(lane, verb string, args ...string) *exec.Cmd {
-	flags := []string{verb, "-ldflags=-s -w", "-toolexec=nice"}
+	flags := []string{verb, "-ldflags=-s -w", "-toolexec=nice -n 5"}
 	env := append(os.Environ(), "GOGC=400")
 	switch lane {
 	case unit:
