@@ -155,13 +155,14 @@ check: check-go ## make check-go; generated files; units, alerts, scripts and wo
 # The packages that have other files with the tags failpoints and manpages.
 TAGGED = $$(grep -rlE '^//go:build .*(failpoints|manpages)' --include='*.go' . | xargs dirname | sort -u)
 
-check-go: $(STATICCHECK) $(GOVULNCHECK) ## format, vet, lint, known vulnerabilities (needs only Go)
+check-go: $(STATICCHECK) $(GOVULNCHECK) ## format, vet, lint, import rules, known vulnerabilities (needs only Go)
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "make check: run gofmt -w on:"; echo "$$unformatted"; exit 1; }
 	for lane in outside lab soak; do $(COMPILING) go vet -tags integration,$$lane ./... || exit; done
 	$(COMPILING) go vet -tags failpoints,manpages $(TAGGED)
 	$(COMPILING) $(STATICCHECK) -tags $(LANES) ./...
 	$(COMPILING) $(STATICCHECK) -tags failpoints,manpages $(TAGGED)
 	cd tests/page && $(COMPILING) go vet -tags $(LANES) . && $(COMPILING) ../../$(STATICCHECK) -tags $(LANES) .
+	tools/gotest ./internal/imports -- -count=1 # the cache of go test does not see what it reads
 	$(COMPILING) tools/vulncheck
 
 $(STATICCHECK): tools/go.mod tools/go.sum

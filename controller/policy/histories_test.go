@@ -1,6 +1,7 @@
 package policy_test
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"os"
@@ -10,16 +11,10 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestMain makes every go test judge the same few histories, so that it never fails by chance. If -rapid.checks says how many, as make soak
-// does, they are others each time.
+// TestMain has each test judge 300 histories, unless -rapid.checks says how many. They are always the same, unless RAPID_SEED is given.
 func TestMain(m *testing.M) {
-	flag.Parse()
-	given := false
-	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "rapid.checks" })
-	if !given {
-		if err := errors.Join(flag.Set("rapid.checks", "300"), flag.Set("rapid.seed", "1")); err != nil {
-			panic(err)
-		}
+	if err := errors.Join(flag.Set("rapid.checks", "300"), flag.Set("rapid.seed", cmp.Or(os.Getenv("RAPID_SEED"), "1"))); err != nil {
+		panic(err)
 	}
 	debug.SetGCPercent(400) // a history leaves much behind and keeps little
 	os.Exit(m.Run())
