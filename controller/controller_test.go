@@ -99,6 +99,40 @@ func TestCommitInDoubtLandsOnce(t *testing.T) {
 	}
 }
 
+// Each commit takes a while, so an action that did not wait for it would reach its agent first.
+func TestEveryActionIsStoredBeforeItIsSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newInstallation(t, 3, slow)
+		h.lead()
+		defer h.kill()
+		h.memory.Intercept(func(op string, do func() error) error {
+			if op == "Commit" {
+				time.Sleep(50 * time.Millisecond)
+				started, _ := h.fleet.starts()
+				if saved := h.savedActions(); len(started) > saved {
+					t.Errorf("%d actions were started, and only %d are stored", len(started), saved)
+				}
+			}
+			return do()
+		})
+		h.await(h.start(record.Request{}, record.RunRequest{}).ID, record.RunDone)
+	})
+}
+
+// savedActions counts the actions of all runs in the store.
+func (h *installation) savedActions() (count int) {
+	for _, run := range h.runs() {
+		nodes, _, err := h.store.RunNodes(h.t.Context(), run.ID, nil, store.Page{})
+		if err != nil {
+			h.t.Error(err)
+		}
+		for _, node := range nodes {
+			count += len(node.Actions)
+		}
+	}
+	return count
+}
+
 func TestNothingIsSentWhileTheStoreIsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 3, slow)
