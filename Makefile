@@ -109,10 +109,11 @@ test: ## run the tests that need only Go; PKG=./controller/policy ARGS="-run Bat
 integration: race installations ## make race and make installations
 
 race: ## run the packages with goroutines or locks under -race, also their tests with MongoDB
-	tools/gotest -lane race $(PKG) -- -short -count=1 -timeout 20m -p $$(($(PROCESSORS) + 1)) -parallel $$(($(PROCESSORS) + 2)) $(ARGS)
+	@tools/gotest -lane race $(PKG) -- -short -count=1 -timeout 20m -p $$(($(PROCESSORS) + 1)) -parallel $$(($(PROCESSORS) + 2)) $(ARGS)
 
 installations: ## start whole installations, use and break them; one package at a time, since they measure times
-	tools/gotest -lane integration $(PKG) -- -count=1 -timeout 20m -p 1 -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
+	@echo "Building the programs, and starting installations. A line comes as each package ends; all of them take about ten minutes."
+	@tools/gotest -lane integration $(PKG) -- -count=1 -timeout 20m -p 1 -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
 
 outside: ## test with other datastores, packages, machines and earlier versions; PARTS="postgresql upgrade"
 	@PARTS='$(PARTS)' tools/parts outside versions lab upgrade-lab
@@ -175,7 +176,7 @@ test-deps: ## install all servers and programs that tests use (needs root and th
 	tools/test-deps
 
 drills: ## break an upgrade of Patroni in four ways, and measure how long failover stays off
-	REQUIRE=patroni tools/gotest -v -lane outside -parts drills -- -count=1 -timeout 30m
+	REQUIRE=all tools/gotest -v -lane outside -parts drills -- -count=1 -timeout 30m
 
 versions: ## run the examples and the primary store on the oldest and newest versions of their datastores
 	tools/other-versions
@@ -199,7 +200,7 @@ chaos: $(if $(MACHINES),lab-files) ## break replicas, etcd, MongoDB and agents a
 	$(if $(MACHINES),$(LAB) MACHINE_ROOT=$$(tools/machine lab)) go run ./tests/robustness/chaos $(if $(MACHINES),--machines) $(if $(CAMPAIGNS),--campaigns) --duration $(DURATION) --seed $(SEED)
 
 lab: lab-files ## install everything on nine machines as docs/install/high-availability.md says; take away their power, network, space and memory, and restore MongoDB (needs root; make test-deps)
-	REQUIRE=machine,mongo $(LAB) tools/gotest -v -lane lab -parts '$(LAB_PARTS)' -- -count=1 -timeout 30m -run '$(CASES)'
+	REQUIRE=all $(LAB) tools/gotest -v -lane lab -parts '$(LAB_PARTS)' -- -count=1 -timeout 30m -run '$(CASES)'
 
 # What lab-files has prepared, for the programs that use it.
 LAB = PACKAGES=$(CURDIR)/.cache/lab/dist PROGRAMS=$(CURDIR)/.cache/packages/$(shell go env GOARCH) TOOLS=$(CURDIR)/.cache/lab

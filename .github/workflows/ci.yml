@@ -26,6 +26,7 @@ jobs:
           - {targets: page-test, deps: mongo chromium npm} # the runner has Chromium
     env:
       REQUIRE: all
+      KEEP_LOGS: /tmp/logs
     steps:
       - uses: actions/checkout@v4
         with:
@@ -33,4 +34,13 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           deps: ${{ matrix.deps }}
-      - run: make ${{ matrix.targets }}
+          cache: ${{ matrix.targets }}
+      - run: mkdir "$KEEP_LOGS" && make ${{ matrix.targets }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ strategy.job-index }}
+          path: |
+            /tmp/logs
+            **/testdata/fuzz
+            **/testdata/rapid

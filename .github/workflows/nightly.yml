@@ -9,6 +9,7 @@ permissions:
 jobs:
   part:
     name: make ${{ matrix.lane }} ${{ matrix.parts }}
+    if: github.event_name != 'schedule' || !github.event.repository.fork
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     strategy:
@@ -33,4 +34,15 @@ jobs:
           PARTS: ${{ matrix.parts }}
         run: |
           sudo git config --global --add safe.directory '*'
-          sudo env "PATH=$PATH" REQUIRE=all make "$LANE" PARTS="$PARTS"
+          mkdir /tmp/logs
+          sudo env "PATH=$PATH" REQUIRE=all KEEP_LOGS=/tmp/logs make "$LANE" PARTS="$PARTS"
+      - if: failure()
+        run: sudo chown -R "$USER" /tmp/logs .
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ strategy.job-index }}
+          path: |
+            /tmp/logs
+            **/testdata/fuzz
+            **/testdata/rapid

@@ -14,8 +14,8 @@ jobs:
         with:
           fetch-depth: 0 # the version comes from the tag
       - uses: ./.github/actions/setup
-        with:
-          deps: apt-utils gpg
+      - run: tools/test-deps apt-utils gpg # not through the action above, which would run others' code beside the key
+      - run: make test
       - env:
           KEY: ${{ secrets.SIGNING_KEY }}
         run: |

@@ -9,6 +9,7 @@ import (
 	"go/build/constraint"
 	"go/parser"
 	"go/token"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,6 +27,13 @@ const (
 
 // tags put the tests of a file into a lane. The last one that the file names decides, so `integration && soak` can use the helpers of both.
 var tags = []string{integration, "outside", "lab", "soak"}
+
+// targets say how each lane is run.
+var targets = map[string]string{
+	unit: "make test", race: "make race", integration: "make installations", "outside": "make outside", "lab": "make lab", "soak": "make soak",
+}
+
+var laneNames = unit + " (no build tag), " + strings.Join(tags, ", ") + "; or " + race + ", for the packages with goroutines"
 
 // test is a function that go test runs.
 type test struct {
@@ -58,6 +66,9 @@ func (t test) parts() []string {
 
 // choose returns the tests of a lane; with parts, only those that have one of them.
 func choose(all []test, lane string, parts []string) ([]test, error) {
+	if targets[lane] == "" {
+		return nil, fmt.Errorf("there is no lane %q; there are: %s", lane, laneNames)
+	}
 	var chosen []test
 	var known []string
 	for _, t := range all {
@@ -70,7 +81,7 @@ func choose(all []test, lane string, parts []string) ([]test, error) {
 		}
 	}
 	if len(known) == 0 {
-		return nil, fmt.Errorf("these packages have no tests in the lane %s", lane)
+		return nil, noTests(all, lane)
 	}
 	slices.Sort(known)
 	known = slices.Compact(known)
@@ -80,6 +91,20 @@ func choose(all []test, lane string, parts []string) ([]test, error) {
 		}
 	}
 	return chosen, nil
+}
+
+// noTests says what runs the tests instead, if there are any.
+func noTests(all []test, lane string) error {
+	var others []string
+	for _, other := range slices.Sorted(maps.Keys(targets)) {
+		if slices.ContainsFunc(all, func(t test) bool { return t.belongsTo(other) }) {
+			others = append(others, targets[other])
+		}
+	}
+	if len(others) == 0 {
+		return errors.New("there are no tests in these packages")
+	}
+	return fmt.Errorf("%s has no tests here; use %s", targets[lane], strings.Join(others, " or "))
 }
 
 // findTests returns the tests of all lanes in some packages; by default in all below the working directory.
@@ -172,7 +197,7 @@ func laneOf(file *ast.File) (string, error) {
 			return lane, nil
 		}
 	}
-	return "", errors.New("tests need exactly one lane: use no build tag, or one of " + strings.Join(tags, ", "))
+	return "", fmt.Errorf("tests need exactly one lane, and %q is none: use no build tag, or one of %s", expression, strings.Join(tags, ", "))
 }
 
 // imports reports whether a file imports a package whose path ends so.

@@ -61,6 +61,10 @@ func TestTagsAndGoroutinesSayWhereATestRuns(t *testing.T) {
 			t.Errorf("lane %s with parts %q has %v (%v), want %s", c.lane, c.parts, names, err, c.want)
 		}
 	}
+	examples := slices.DeleteFunc(slices.Clone(all), func(t test) bool { return !strings.HasPrefix(t.file, "examples/") })
+	if _, err := choose(examples, unit, nil); err == nil || err.Error() != "make test has no tests here; use make outside" {
+		t.Errorf("a package of another lane gives %v", err)
+	}
 	if _, err := choose(all, "outside", []string{"etcd", "rediss"}); err == nil || !strings.Contains(err.Error(), `no part "rediss"; it has: `) {
 		t.Errorf("a mistyped part gives %v", err)
 	}

@@ -1,7 +1,4 @@
 // Lanes runs the tests of one lane, and reports on them for people. tools/gotest builds and calls it.
-//
-//	tools/gotest [-lane NAME] [-parts "NAME…"] [-list | -compile] [-v] [-events FILE] [PACKAGE…] [-- FLAGS OF GO TEST]
-//
 // CONTRIBUTING.md says which tests belong to which lane.
 package main
 
@@ -12,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -34,12 +32,16 @@ func run(args []string) error {
 		args, goFlags = args[:at], args[at+1:]
 	}
 	flags := flag.NewFlagSet("gotest", flag.ExitOnError)
-	lane := flags.String("lane", unit, "which tests: "+strings.Join(slices.Concat([]string{unit, race}, tags), ", "))
+	lane := flags.String("lane", unit, "which tests: "+laneNames)
 	parts := flags.String("parts", "", "only the tests in folders or files with these names")
 	list := flags.Bool("list", false, "name the tests, and run none")
 	compile := flags.Bool("compile", false, "compile the tests for a later call, and run none")
 	verbose := flags.Bool("v", false, "show the output of all tests as it comes")
 	events := flags.String("events", os.Getenv("TEST_EVENTS"), "append the events of go test -json to this file")
+	flags.Usage = func() {
+		fmt.Fprintln(flags.Output(), "Usage: tools/gotest [FLAGS] [PACKAGE…] [-- FLAGS OF GO TEST]")
+		flags.PrintDefaults()
+	}
 	_ = flags.Parse(args) // it exits
 
 	all, err := findTests(flags.Args())
@@ -50,6 +52,12 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
+	for _, pattern := range flags.Args() { // a package that was named must not be left out without a word
+		named := slices.DeleteFunc(slices.Clone(all), func(t test) bool { return filepath.Dir(t.file) != filepath.Clean(pattern) })
+		if _, err := choose(named, *lane, nil); err != nil && len(named) > 0 {
+			fmt.Fprintf(os.Stderr, "gotest: %s: %v\n", pattern, err)
+		}
+	}
 	if *list {
 		for _, t := range chosen {
 			fmt.Println(t.file, t.name)
@@ -59,14 +67,14 @@ func run(args []string) error {
 	if *compile {
 		return goCommand(*lane, "list", append([]string{"-test", "-export"}, packagesOf(chosen)...)...).Run()
 	}
-	return execute(goTest(*lane, chosen, all, goFlags), *events, newReport(os.Stdout, *verbose))
+	return execute(goTest(*lane, chosen, all, goFlags), *events, newReport(os.Stdout, *verbose || slices.Contains(goFlags, "-v")))
 }
 
 // goCommand returns a go command with the flags that build a lane. To be faster it links without symbols. The compiler and the linker collect
 // less garbage, and give way to tests that run.
 func goCommand(lane, verb string, args ...string) *exec.Cmd {
-	flags := []string{verb, "-ldflags=-s -w", "-toolexec=nice -n 5"}
-	env := append(os.Environ(), "GOGC=400")
+	flags := []string{verb, "-ldflags=-s -w", "-toolexec=env GOGC=400 nice -n 5"}
+	env := os.Environ()
 	switch lane {
 	case unit:
 	case race:
@@ -97,7 +105,10 @@ func packagesOf(tests []test) (packages []string) {
 
 // goTest returns the command that runs the chosen tests. It leaves vet to make check.
 func goTest(lane string, chosen, all []test, goFlags []string) *exec.Cmd {
-	args, packages := []string{"-json", "-vet=off", "-exec=env -u GOGC CGO_ENABLED=0"}, packagesOf(chosen)
+	args, packages := []string{"-json", "-vet=off"}, packagesOf(chosen)
+	if lane == race {
+		args = append(args, "-exec=env CGO_ENABLED=0") // for the programs that tests build. With -exec, go test caches no result
+	}
 	if slices.ContainsFunc(all, func(t test) bool {
 		return slices.Contains(packages, t.pkg) && t.compiledIn(lane) && !slices.Contains(chosen, t)
 	}) {

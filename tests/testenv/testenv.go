@@ -2,14 +2,13 @@
 // give a Plane, by which a test acts as an operator. It also starts MongoDB, and finds other servers, such as Redis, etcd and PostgreSQL.
 //
 // It installs nothing. A test whose server is not on this machine is skipped with a message that says how to install it. It fails instead
-// if the environment variable REQUIRE names the server (REQUIRE=mongo,redis), or is "all".
+// if the environment variable REQUIRE is set.
 // Servers are stopped when the test ends, shared ones when Main returns, and all of them when the test's process ends in any other way.
 package testenv
 
 import (
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 )
@@ -56,7 +55,7 @@ func sharedDir(t testing.TB, prefix string) string {
 func Absent(t testing.TB, server, reason string) {
 	t.Helper()
 	message := reason + "; `tools/test-deps " + server + "` installs it"
-	if required := strings.Split(os.Getenv("REQUIRE"), ","); slices.Contains(required, server) || slices.Contains(required, "all") {
+	if os.Getenv("REQUIRE") != "" {
 		t.Fatal(message)
 	}
 	t.Skip(message)

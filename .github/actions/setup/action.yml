@@ -4,6 +4,9 @@ inputs:
   deps:
     description: What tools/test-deps installs, by name, or "all".
     default: ""
+  cache:
+    description: The name under which the job keeps what Go has compiled. Jobs compile different things.
+    default: ""
 runs:
   using: composite
   steps:
@@ -11,7 +14,14 @@ runs:
       with:
         go-version: "1.26"
         check-latest: true
-        cache-dependency-path: "**/go.sum"
+        cache: false
+    - if: inputs.cache != ''
+      uses: actions/cache@v4
+      with:
+        path: |
+          ~/.cache/go-build
+          ~/go/pkg/mod
+        key: go ${{ inputs.cache }} ${{ hashFiles('**/go.sum') }}
     - if: inputs.deps != ''
       uses: mamba-org/setup-micromamba@v2
       with:
