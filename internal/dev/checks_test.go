@@ -21,8 +21,8 @@ spec:
     - name: work
       steps: [{name: work, action: agent.replicante.io/test.success}]
       health:
-        timeout: 300ms
-        interval: 50ms
+        timeout: 5s
+        interval: 200ms
         check:
           up: 'node.status == "HEALTHY"'
           zones: 'nodes.all(n, n.attributes.zone != params.zone)'
@@ -41,7 +41,7 @@ spec:
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want := "the health check of its batch did not hold within 300ms: " + why; len(failed) != 1 || failed[0].Error.Message != want {
+		if want := "the health check of its batch did not hold within 5s: " + why; len(failed) != 1 || failed[0].Error.Message != want {
 			t.Errorf("these failed: %+v\nwant node-1: %s", failed, want)
 		}
 		if run.State != record.RunFailed || !strings.Contains(run.Error.Message, why) {
