@@ -113,7 +113,7 @@ race: ## run the packages with goroutines or locks under -race, also their tests
 
 installations: ## start whole installations, use and break them; one package at a time, since they measure times
 	@echo "Building the programs, and starting installations. A line comes as each package ends; all of them take about ten minutes."
-	@tools/gotest -lane integration $(PKG) -- -count=1 -timeout 20m -p 1 -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
+	@tools/gotest -lane integration $(PKG) -- -count=1 -timeout 20m -p 1 -parallel $$(($(PROCESSORS) + 2)) $(ARGS)
 
 outside: ## test with other datastores, packages, machines and earlier versions; PARTS="postgresql upgrade"
 	@PARTS='$(PARTS)' tools/parts outside versions lab upgrade-lab

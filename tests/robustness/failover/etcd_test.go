@@ -234,7 +234,7 @@ func (in *installation) restartReplicas(do func()) {
 func storeRestored(in *installation) {
 	mongod := in.ReplicaSet.Members[0]
 	data := filepath.Join(in.Dir, "mongo", "0", "db")
-	run := in.startRun("slow", time.Second)
+	run := in.startRun("unchecked", time.Second) // a node that seems down long after its action would make a health check watch all others as long
 	in.awaitStarts(run.ID, 2)
 	in.restartReplicas(func() {
 		mongod.Kill()

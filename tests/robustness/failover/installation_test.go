@@ -43,6 +43,16 @@ spec:
 ---
 apiVersion: replicante.io/v1
 kind: Playbook
+metadata: {name: unchecked}
+spec:
+  params: [{name: seconds, type: string, default: "0.1"}]
+  stages:
+    - name: work
+      health: none
+      steps: [{name: act, action: external.agent.replicante.io/act, args: {seconds: "${params.seconds}"}}]
+---
+apiVersion: replicante.io/v1
+kind: Playbook
 metadata: {name: wide}
 spec:
   params:

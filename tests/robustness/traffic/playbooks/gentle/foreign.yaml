@@ -9,5 +9,6 @@ spec:
       batch: "50%"
       on_failure: continue
       steps:
-        - {name: work, action: external.agent.replicante.io/work, timeout: 10s, on_unknown: retry}
+        # An agent is away for up to 8 s, and the next try to reach it may come 7.5 s later.
+        - {name: work, action: external.agent.replicante.io/work, timeout: 20s, on_unknown: retry}
       health: none
