@@ -27,6 +27,7 @@ redis_was_restarted=yes
 payload=DONE
 payload_user="user":"redis"
 upgraded=DONE 2
+upgrade_found=/dev/disk-of-root /usr/lib/modules/1/own.ko /usr/lib/modules/2/own.ko /usr/lib/modules/running/disk.ko
 killed=DONE
 killed_starts=1
 hung=DONE

@@ -10,6 +10,7 @@ ended() { case $(state "$1") in DONE | FAILED | CANCELLED) ;; *) false ;; esac; 
 outcome() { wait_for ended "$1"; state "$1"; }
 starts() { grep -c start /srv/starts; }
 
+mkdir -p /usr/lib/modules/running && touch /usr/lib/modules/running/disk.ko /dev/disk-of-root
 systemd-sysusers
 systemd-tmpfiles --create >/dev/null
 wait_for systemctl is-active etcd
@@ -37,6 +38,9 @@ for version in 1 2; do
   printf '#!/bin/sh\necho %s\n' $version >/root/tool/usr/bin/tool
   printf '[Service]\nType=oneshot\nExecStart=/usr/bin/tool\n' >/root/tool/usr/lib/systemd/system/tool.service
   printf '#!/bin/sh\nset -e\nid tool >/dev/null 2>&1 || useradd --system tool\ninstall -d -o tool /var/lib/tool\nsystemctl daemon-reload\nsystemctl restart tool\n' >/root/tool/DEBIAN/postinst
+  # As a kernel does, it brings a module, and then looks for all modules and for the disk.
+  mkdir -p /root/tool/usr/lib/modules/$version && touch /root/tool/usr/lib/modules/$version/own.ko
+  echo 'find /usr/lib/modules /dev -name "*.ko" -o -name disk-of-root | sort | xargs >/srv/found' >>/root/tool/DEBIAN/postinst
   chmod +x /root/tool/usr/bin/tool /root/tool/DEBIAN/postinst
   dpkg-deb --build /root/tool /srv/tool-$version.deb >/dev/null
 done
@@ -60,6 +64,7 @@ echo payload_user=$(replictl run nodes "$run" -o json | grep -m 1 '"user"' | tr 
 
 run=$(start upgrade)
 echo upgraded=$(outcome "$run") $(tool)
+echo upgrade_found=$(cat /srv/found)
 replictl run nodes "$run" -o json | grep -E 'tail|error|message' | sed 's/^/# /'
 
 run=$(start slow)
