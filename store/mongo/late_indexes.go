@@ -6,27 +6,26 @@ import (
 	"fmt"
 	"time"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/replicante-io/playbooks/store"
 )
 
 // A late index is one that the store of an earlier version lacks, and that queries can do without. An elected replica calls Init before it
-// leads, and building an index of millions of records would keep all runs waiting. So Init builds a late index only for a small collection,
-// and Maintain builds it for any other.
+// leads, and building an index would keep all runs waiting. So Init builds a late index only for an empty collection, and Maintain builds
+// it for any other.
 
-const (
-	smallCollection = 50_000 // records
-	lateIndexRetry  = 10 * time.Second
-)
+const lateIndexRetry = 10 * time.Second
 
-// isLarge reports whether Init leaves the late indexes of a collection to Maintain.
-func isLarge(ctx context.Context, collection *mongo.Collection) (bool, error) {
-	count, err := collection.EstimatedDocumentCount(ctx)
-	if err != nil {
-		return false, fmt.Errorf("count the records of %s: %w", collection.Name(), err)
+// hasRecords reports whether Init leaves the late indexes of a collection to Maintain.
+func hasRecords(ctx context.Context, collection *mongo.Collection) (bool, error) {
+	err := collection.FindOne(ctx, bson.D{}, options.FindOne().SetProjection(bson.D{{Key: "_id", Value: 1}})).Err()
+	if err != nil && !errors.Is(err, mongo.ErrNoDocuments) {
+		return false, fmt.Errorf("look for records in %s: %w", collection.Name(), err)
 	}
-	return count > smallCollection, nil
+	return err == nil, nil
 }
 
 // buildLateIndexes builds the late indexes that are missing. It returns when they exist, or ctx ends.
@@ -66,7 +65,7 @@ func (s *Store) tryLateIndexes(ctx context.Context) error {
 				continue
 			}
 			s.log.Info("building an index; runs continue meanwhile", "collection", want.collection.Name(), "index", index.name)
-			if _, err := want.collection.Indexes().CreateOne(ctx, indexModel(index)); err != nil {
+			if err := createIndexes(ctx, want.collection, indexModel(index)); err != nil {
 				return fmt.Errorf("create index %s of collection %s: %w", index.name, want.collection.Name(), err)
 			}
 		}

@@ -4,18 +4,19 @@ package mongo_test
 
 import (
 	"context"
-	"slices"
+	"errors"
 	"testing"
-	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-func TestALargeStoreOfAnEarlierVersionGetsItsIndexWhileItIsUsed(t *testing.T) {
+func TestAStoreOfAnEarlierVersionGetsItsIndexWhileItIsUsed(t *testing.T) {
 	a := newDatabase(t)
 	s, db, ctx := a.open(t), a.raw(t), soon(t)
 	term, err := s.BeginTerm(ctx, 0)
@@ -26,11 +27,6 @@ func TestALargeStoreOfAnEarlierVersionGetsItsIndexWhileItIsUsed(t *testing.T) {
 	must(t, s.Create(ctx, term.Term, commit))
 	agents := db.Collection("playbook_run_agents")
 	must(t, agents.Indexes().DropOne(ctx, "failed"))
-	if wrong, err := s.Check(ctx); err != nil || len(wrong) != 1 {
-		t.Errorf("a small store lacks an index, and check reports %q, %v", wrong, err)
-	}
-	_, err = agents.InsertMany(ctx, slices.Repeat([]any{bson.D{}}, 50_000))
-	must(t, err)
 	indexed := func() bool {
 		_, err := agents.Find(ctx, bson.D{}, options.Find().SetHint("failed").SetLimit(1))
 		return err == nil
@@ -59,7 +55,7 @@ func TestALargeStoreOfAnEarlierVersionGetsItsIndexWhileItIsUsed(t *testing.T) {
 
 	must(t, s.Init(ctx))
 	if wrong, err := s.Check(ctx); err != nil || len(wrong) > 0 || indexed() {
-		t.Errorf("init has built the index of a large store, or check reports %q, %v", wrong, err)
+		t.Errorf("init has built the index of a store with records, or check reports %q, %v", wrong, err)
 	}
 	if n := examined(); n != 300 {
 		t.Errorf("without the index, %d records were read instead of those of the run", n)
@@ -67,12 +63,35 @@ func TestALargeStoreOfAnEarlierVersionGetsItsIndexWhileItIsUsed(t *testing.T) {
 	maintaining, stop := context.WithCancel(ctx)
 	ended := make(chan error)
 	go func() { ended <- s.Maintain(maintaining) }()
-	for !indexed() && ctx.Err() == nil {
-		time.Sleep(10 * time.Millisecond)
-	}
+	wait.Until(t, "the index is built", indexed)
 	stop()
 	must(t, <-ended)
 	if n := examined(); n != 1 {
 		t.Errorf("with the index, %d records were read instead of the one that failed", n)
 	}
+}
+
+func TestIndexesAreBuiltWhileAMemberIsDown(t *testing.T) {
+	set := testenv.MongoSet(t, 3)
+	a := address{set.URL, "member-down"}
+	s, ctx := a.open(t), soon(t)
+	term, err := s.BeginTerm(ctx, 0)
+	must(t, err)
+	must(t, s.Create(ctx, term.Term, newRun(3)))
+	runs := a.raw(t).Collection("playbook_runs")
+	must(t, errors.Join(runs.Indexes().DropOne(ctx, "newest"), runs.Indexes().DropOne(ctx, "newest_of_playbook")))
+	set.Kill((set.Primary(t) + 1) % 3)
+
+	must(t, s.Init(ctx))
+	maintaining, stop := context.WithCancel(ctx)
+	ended := make(chan error)
+	go func() { ended <- s.Maintain(maintaining) }()
+	for _, index := range []string{"newest", "newest_of_playbook"} {
+		wait.For(t, "the index "+index, func() error {
+			_, err := runs.Find(ctx, bson.D{}, options.Find().SetHint(index).SetLimit(1))
+			return err
+		})
+	}
+	stop()
+	must(t, <-ended)
 }

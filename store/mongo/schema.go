@@ -170,7 +170,7 @@ func (s *Store) createCollection(ctx context.Context, want collectionSchema) err
 		}
 	}
 	if len(missing) > 0 { // this creates the collection too
-		if _, err := want.collection.Indexes().CreateMany(ctx, missing); err != nil {
+		if err := createIndexes(ctx, want.collection, missing...); err != nil {
 			return fmt.Errorf("create the indexes of collection %s: %w", name, err)
 		}
 	}
@@ -180,6 +180,12 @@ func (s *Store) createCollection(ctx context.Context, want collectionSchema) err
 		}
 	}
 	return nil
+}
+
+// createIndexes waits for a majority of the members. By default MongoDB waits for all of them, also for one that is down.
+func createIndexes(ctx context.Context, collection *mongo.Collection, indexes ...mongo.IndexModel) error {
+	_, err := collection.Indexes().CreateMany(ctx, indexes, options.CreateIndexes().SetCommitQuorumMajority())
+	return err
 }
 
 // indexModel describes an index to the driver.
@@ -225,11 +231,11 @@ func (s *Store) compare(ctx context.Context, want collectionSchema) ([]differenc
 	for _, index := range want.indexes {
 		d, differs := compareIndex(want.collection, index, all)
 		if d.missing != nil && index.late {
-			large, err := isLarge(ctx, want.collection)
+			used, err := hasRecords(ctx, want.collection)
 			if err != nil {
 				return nil, err
 			}
-			differs = !large
+			differs = !used
 		}
 		if differs {
 			differences = append(differences, d)
