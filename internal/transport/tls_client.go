@@ -66,6 +66,14 @@ func (c *Credentials) ExpectSelf(ctx context.Context) context.Context {
 	return context.WithValue(ctx, expectedKey{}, self)
 }
 
+type anyServerKey struct{}
+
+// ExpectAnother keeps the first connection, whichever server is behind the address. Otherwise one to a server that cannot resume the last
+// session is dialled again, and a load balancer that takes turns may lead back to the last server.
+func ExpectAnother(ctx context.Context) context.Context {
+	return context.WithValue(ctx, anyServerKey{}, true)
+}
+
 const anyController = "*"
 
 // peerTransport sends requests to peers, each over a connection that was proven for whom the request is for. With Optional in its
@@ -134,7 +142,7 @@ func (t *peerTransport) dialPeer(ctx context.Context, network, _ string) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	secured, err := t.secure(ctx, conn, to, to.material.sessions.has(to.String()))
+	secured, err := t.secure(ctx, conn, to, to.material.sessions.has(to.String()) && ctx.Value(anyServerKey{}) == nil)
 	if errors.Is(err, errNotResumed) {
 		if conn, err = t.dial(ctx, network, to.address); err != nil {
 			return nil, err

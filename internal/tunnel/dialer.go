@@ -247,11 +247,13 @@ func (d *Dialer) nextMove() time.Duration {
 
 // move opens another tunnel, and only then ends the registration of s. Requests in flight still get their answers.
 func (d *Dialer) move(s *session, why announcement) bool {
-	urls := []string{d.preferred()}
+	ctx, urls := s.registered, []string{d.preferred()}
 	if why.Leave {
-		urls = without(without(d.ranked(), s.url), why.Self)
+		ctx = transport.ExpectAnother(ctx)
+		// The same URL may be a load balancer. If it leads to the same replica, that one refuses.
+		urls = append(without(without(d.ranked(), s.url), why.Self), s.url)
 	}
-	next, err := d.openAny(s.registered, urls)
+	next, err := d.openAny(ctx, urls)
 	if err != nil {
 		level := hclog.Debug
 		if why.Leave {

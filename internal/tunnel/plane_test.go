@@ -35,6 +35,7 @@ type plane struct {
 	authority *transporttest.Authority
 	patience  time.Duration
 	maxAgents int
+	balancer  string // if it is set, agents reach replicas only through this address
 
 	mu       sync.Mutex
 	election []election.Leader
@@ -61,6 +62,7 @@ func (p *plane) elect(change func([]election.Leader) []election.Leader) {
 type replica struct {
 	*tunnel.Hub
 	name, url string
+	balancer  string
 	agents    *client.Client
 	kill      func()
 	mute      atomic.Bool // what it writes on links is lost
@@ -77,7 +79,7 @@ func (p *plane) replicaWith(name string, credentials *transport.Credentials) *re
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &replica{name: name, url: "https://" + listener.Addr().String()}
+	r := &replica{name: name, balancer: p.balancer, url: "https://" + listener.Addr().String()}
 	log := etcdtest.Log(t, name)
 	r.Hub = tunnel.NewHub(tunnel.HubConfig{Name: name, Instance: name, URL: r.url, Replicas: p.replicas, MaxAgents: p.maxAgents,
 		Relay: membership.NewRelay(p.etcd, "/test", log), Patience: p.patience, TLS: credentials, Log: log})
@@ -105,6 +107,9 @@ func (r *replica) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	protocol := request.Header.Get("Upgrade")
 	switch protocol {
 	case tunnel.ProtocolAgent:
+		if r.balancer != "" && request.Host != r.balancer {
+			panic(http.ErrAbortHandler)
+		}
 		serve, err = r.AcceptAgent(request.Header, func(string, string) error { return nil })
 	case tunnel.ProtocolSecond:
 		serve, err = r.AcceptSecond(request.Header)

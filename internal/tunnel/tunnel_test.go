@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -123,6 +125,43 @@ func TestAReplicaThatTheLeaderDoesNotHearSendsItsAgentsElsewhere(t *testing.T) {
 	wait.Until(p.t, "the replica knows that it is cut off", holder.CutOff)
 	holder.mute.Store(false)
 	wait.Until(p.t, "the replica takes agents again", func() bool { return !holder.CutOff() })
+}
+
+func TestAnAgentThatIsSentElsewhereDialsItsLoadBalancerAgain(t *testing.T) {
+	p := newPlane(t)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	p.patience, p.balancer = time.Second, listener.Addr().String()
+	leader, holder := p.replica("leader"), p.replica("holder")
+	go balance(listener, holder, holder, leader)
+	a := p.agent("n", false, "https://"+p.balancer)
+	p.awaitAt(a, holder)
+	holder.mute.Store(true)
+	p.awaitAt(a, leader)
+}
+
+// balance passes connections on to replicas in turn, until the listener is closed.
+func balance(listener net.Listener, to ...*replica) {
+	for turn := 0; ; turn++ {
+		front, err := listener.Accept()
+		if err != nil {
+			return
+		}
+		back, err := net.Dial("tcp", strings.TrimPrefix(to[turn%len(to)].url, "https://"))
+		if err != nil {
+			_ = front.Close()
+			continue
+		}
+		for _, way := range [][2]net.Conn{{front, back}, {back, front}} {
+			go func() {
+				_, _ = io.Copy(way[0], way[1])
+				_ = way[0].Close()
+			}()
+		}
+	}
 }
 
 // TestAnAgentLeavesAReplicaThatHangsLongBeforeAPingIsDue, and one whose replica answers stays.
