@@ -58,6 +58,8 @@ type Config struct {
 	TLS     *transport.Credentials
 	Token   string // bearer token, if any
 	Version string // of the program, for the servers' logs
+	// Direct ignores the proxy that the environment names.
+	Direct bool
 	// Patience is how long a call is repeated until a server answers; default 45s. Where every server refuses the
 	// connection, it is a twentieth of that; for a stream that was interrupted, four times that.
 	Patience time.Duration
@@ -123,7 +125,7 @@ func New(config Config) (*Client, error) {
 	}
 	config.Servers = servers
 	return &Client{Config: config, http: transport.NewClient(transport.ClientConfig{
-		DialTimeout: 3 * time.Second, Idle: 100, IdlePerHost: 2, IdleTimeout: 90 * time.Second, ForPeople: true, TLS: config.TLS,
+		DialTimeout: 3 * time.Second, Idle: 100, IdlePerHost: 2, IdleTimeout: 90 * time.Second, ForPeople: true, Direct: config.Direct, TLS: config.TLS,
 	})}, nil
 }
 

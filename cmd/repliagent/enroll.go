@@ -85,7 +85,7 @@ func enroll(ctx context.Context, c config.Agent, token, pin string) (time.Time, 
 	if err != nil {
 		return time.Time{}, err
 	}
-	replicas, err := client.New(client.Config{Servers: c.Replicas, TLS: roots, Version: version.Text()})
+	replicas, err := clientOfReplicas(c, roots, nil)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -125,12 +125,17 @@ func findRoot(ctx context.Context, replicas []string, pin string) (*x509.Certifi
 	return nil, failed
 }
 
+// clientOfReplicas calls the replicas directly, as the agent's registration does. A proxy in the environment is meant for its commands.
+func clientOfReplicas(c config.Agent, tls *transport.Credentials, log hclog.Logger) (*client.Client, error) {
+	return client.New(client.Config{Servers: c.Replicas, TLS: tls, Version: version.Text(), Direct: true, Log: log})
+}
+
 // renewal has the agent's certificate renewed by the replicas.
 func renewal(c config.Agent, own *transport.Credentials, log hclog.Logger) *ca.Renewal {
 	return &ca.Renewal{CertificateFile: c.TLS.CertFile, KeyFile: c.TLS.KeyFile, Log: log,
 		Issue: func(ctx context.Context, _ *x509.Certificate, request []byte) ([]byte, error) {
 			// A client has the certificate of when it was made.
-			replicas, err := client.New(client.Config{Servers: c.Replicas, TLS: own, Version: version.Text(), Log: log})
+			replicas, err := clientOfReplicas(c, own, log)
 			if err != nil {
 				return nil, err
 			}

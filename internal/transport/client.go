@@ -49,6 +49,8 @@ type ClientConfig struct {
 	TLS *Credentials
 	// ForPeople uses the proxy that the environment names, and follows redirects of reads.
 	ForPeople bool
+	// Direct makes ForPeople ignore the proxy.
+	Direct bool
 }
 
 // maxRedirects is how often a read is redirected.
@@ -85,7 +87,9 @@ func NewClient(config ClientConfig) *http.Client {
 	client := &http.Client{Transport: explaining{kept}, Timeout: config.Timeout, CheckRedirect: refuseRedirect}
 	switch {
 	case config.ForPeople:
-		transport.Proxy = http.ProxyFromEnvironment
+		if !config.Direct {
+			transport.Proxy = http.ProxyFromEnvironment
+		}
 		client.CheckRedirect = redirectReads
 		if config.TLS != nil {
 			client.Transport = explaining{&namedTransport{credentials: config.TLS, http: transport}}
