@@ -15,6 +15,8 @@ const (
 	bootIDFile = "/proc/sys/kernel/random/boot_id"
 	// shutdownFile exists while a shutdown is scheduled, as by "shutdown -r +1": systemd-logind writes and removes it.
 	shutdownFile = "/run/systemd/shutdown/scheduled"
+	// shutdownNear is how soon a shutdown must be due to count. unattended-upgrades schedules one for the next night.
+	shutdownNear = 15 * time.Minute
 )
 
 // ownBootID returns the boot ID of this machine, "" if the kernel does not report it.
@@ -34,7 +36,7 @@ func (i Info) onMachine(shutdownFile string) Info {
 	return i
 }
 
-// scheduledShutdown describes the shutdown that is scheduled in a file of systemd-logind, "" if there is none.
+// scheduledShutdown describes the shutdown that is scheduled in a file of systemd-logind, "" if none is near.
 func scheduledShutdown(file string) string {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -57,6 +59,9 @@ func scheduledShutdown(file string) string {
 			}
 		case "USEC":
 			if usec, err := strconv.ParseInt(value, 10, 64); err == nil && usec > 0 {
+				if time.Until(time.UnixMicro(usec)) > shutdownNear {
+					return ""
+				}
 				at = " at " + time.UnixMicro(usec).UTC().Format(time.RFC3339)
 			}
 		}

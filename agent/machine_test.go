@@ -2,6 +2,7 @@ package agent_test
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,8 +13,8 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// at is 2026-12-22T10:00:00Z, as systemd-logind writes it.
-const at = "USEC=1797933600000000\nWARN_WALL=1\n"
+// at is 2020-12-22T10:00:00Z, as systemd-logind writes it.
+const at = "USEC=1608631200000000\nWARN_WALL=1\n"
 
 // replace writes a file as systemd-logind does: nobody reads half of it.
 func replace(t *testing.T, file, text string) {
@@ -26,14 +27,17 @@ func replace(t *testing.T, file, text string) {
 	}
 }
 
-func TestANodeIsNotHealthyWhileAShutdownOfItsMachineIsScheduled(t *testing.T) {
+func TestANodeIsNotHealthyShortlyBeforeAShutdownOfItsMachine(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "scheduled")
+	soon, tonight := time.Now().Add(10*time.Minute).UTC(), time.Now().Add(3*time.Hour)
 	for name, c := range map[string]struct{ scheduled, status, want, reason string }{
 		"nothing":             {"", "HEALTHY", "HEALTHY", ""},
-		"a reboot":            {at + "MODE=reboot\n", "HEALTHY", "UNHEALTHY", "the machine reboots at 2026-12-22T10:00:00Z (scheduled shutdown)"},
-		"kexec":               {at + "MODE=kexec\nWALL_MESSAGE=MODE=halt\n", "HEALTHY", "UNHEALTHY", "the machine reboots at 2026-12-22T10:00:00Z (scheduled shutdown)"},
-		"power off":           {at + "MODE=poweroff\n", "HEALTHY", "UNHEALTHY", "the machine powers off at 2026-12-22T10:00:00Z (scheduled shutdown)"},
+		"a reboot":            {at + "MODE=reboot\n", "HEALTHY", "UNHEALTHY", "the machine reboots at 2020-12-22T10:00:00Z (scheduled shutdown)"},
+		"kexec":               {at + "MODE=kexec\nWALL_MESSAGE=MODE=halt\n", "HEALTHY", "UNHEALTHY", "the machine reboots at 2020-12-22T10:00:00Z (scheduled shutdown)"},
+		"power off":           {at + "MODE=poweroff\n", "HEALTHY", "UNHEALTHY", "the machine powers off at 2020-12-22T10:00:00Z (scheduled shutdown)"},
 		"something else":      {"USEC=soon\nMODE=hibernate\n", "HEALTHY", "UNHEALTHY", "the machine shuts down (scheduled shutdown)"},
+		"soon":                {fmt.Sprintf("USEC=%d\n", soon.UnixMicro()), "HEALTHY", "UNHEALTHY", "the machine shuts down at " + soon.Format(time.RFC3339) + " (scheduled shutdown)"},
+		"tonight":             {fmt.Sprintf("USEC=%d\nMODE=reboot\n", tonight.UnixMicro()), "HEALTHY", "HEALTHY", ""},
 		"a dry run":           {at + "MODE=reboot\nDRY_RUN=1\n", "HEALTHY", "HEALTHY", ""},
 		"a node that is sick": {at + "MODE=reboot\n", "JOINING", "JOINING", "it copies"},
 	} {

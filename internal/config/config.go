@@ -141,8 +141,8 @@ type Node struct {
 // Command is a command that an agent may run.
 type Command struct {
 	Command []string      `key:"command" need:"write for example command: [/path/to/program, argument]" usage:"the program, with its arguments"`
-	Timeout time.Duration `key:"timeout" usage:"how long it may take (default: the timeout of the step)"`                                               // 0: the timeout of the request
-	User    string        `key:"user" usage:"the user that it runs as, by name or number; the agent must then run as root (default: the agent's user)"` // "": the agent's own user
+	Timeout time.Duration `key:"timeout" usage:"how long it may take (default: the timeout of the step)"`                                                                                                                                                                         // 0: the timeout of the request
+	User    string        `key:"user" usage:"the user that it runs as, by name or number; the agent must then run as root. Only /etc/passwd and /etc/group are read: for users and groups from LDAP or SSSD, begin the command with runuser instead (default: the agent's user)"` // "": the agent's own user
 }
 
 // Secret is where the value of a secret is: exactly one of its fields is set.
