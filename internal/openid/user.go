@@ -60,7 +60,7 @@ func (p *Provider) userOf(found *found) (User, error) {
 		if !known && found.userInfo.text(emailClaim) == user.Name { // it is about the same address only
 			verified, known = found.userInfo["email_verified"]
 		}
-		if verified != true && (known || p.config.UserClaim == "") {
+		if verified != true && verified != "true" && (known || p.config.UserClaim == "") { // Cognito sends a text
 			return User{}, fmt.Errorf("the provider does not say that it has verified the address %.300q; where it always does, set auth.oidc.user_claim: email", user.Name)
 		}
 	}
