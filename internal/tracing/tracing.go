@@ -38,10 +38,13 @@ type Tracer struct {
 	runs map[string]*runSpans
 }
 
-// FromEnvironment returns nil where neither OTEL_EXPORTER_OTLP_ENDPOINT nor OTEL_EXPORTER_OTLP_TRACES_ENDPOINT is set. The exporter takes these and its
-// other settings from the variables that OpenTelemetry specifies.
+// FromEnvironment returns nil where neither OTEL_EXPORTER_OTLP_ENDPOINT nor OTEL_EXPORTER_OTLP_TRACES_ENDPOINT is set, or if traces are switched off.
+// The SDK reads its other settings from the environment itself.
 func FromEnvironment(ctx context.Context, name, version string, log hclog.Logger) (*Tracer, error) {
 	if os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT") == "" && os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") == "" {
+		return nil, nil
+	}
+	if strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || strings.EqualFold(os.Getenv("OTEL_TRACES_EXPORTER"), "none") {
 		return nil, nil
 	}
 	exporter, err := otlptracehttp.New(ctx)

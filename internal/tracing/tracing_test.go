@@ -33,6 +33,17 @@ func tracer(t *testing.T, collector http.HandlerFunc) *tracing.Tracer {
 	return made
 }
 
+func TestTracesCanBeSwitchedOffBesideTheirEndpoint(t *testing.T) {
+	for name, value := range map[string]string{"OTEL_SDK_DISABLED": "TRUE", "OTEL_TRACES_EXPORTER": "none"} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv(name, value)
+			if tracer(t, func(http.ResponseWriter, *http.Request) {}) != nil {
+				t.Error("there is a tracer")
+			}
+		})
+	}
+}
+
 // ended is a commit with the end of an action.
 func ended(run string) *record.Commit {
 	now := record.Now()
