@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -28,7 +29,9 @@ func TestTheDocumentOfAClusterIsAppliedShownAndPruned(t *testing.T) {
 	for _, args := range [][]string{{"validate", "--offline"}, {"validate"}, {"apply"}} {
 		d.shows(d.ok(append(args, "-f", d.file)...), "Campaign everywhere", "Cluster demo")
 	}
-	d.shows(d.ok("playbook", "list"), "everywhere Campaign", "restart Playbook")
+	if out := d.ok("playbook", "list"); !regexp.MustCompile(`\neverywhere +1 .* Campaign\nrestart +1 .* Playbook\n`).MatchString(out) {
+		t.Errorf("want the revision second and the kind last; got\n%s", out)
+	}
 	if out := d.ok("cluster", "list", "-l", "engine=redis"); strings.Contains(out, "other") || !strings.Contains(out, "engine=redis") {
 		t.Error(out)
 	}

@@ -49,13 +49,13 @@ func (t *tool) revisions(items []record.Playbook) error {
 	as := table{columns: "PLAYBOOK\tREVISION\tVERSION\tAPPLIED\tSOURCE", text: "SOURCE"}
 	kinds := slices.ContainsFunc(items, func(p record.Playbook) bool { return record.IsCampaign(p.Spec) })
 	if kinds {
-		as.columns = strings.Replace(as.columns, "\t", "\tKIND\t", 1)
+		as.columns += "\tKIND" // last: scripts count columns
 	}
 	return t.list(items, as, len(items), func(i int) []string {
 		p := items[i]
 		row := []string{p.Name, strconv.FormatInt(p.Revision, 10), dash(p.Version), when(&p.CreatedTS), dash(sourceText(p.Source))}
 		if kinds {
-			row = slices.Insert(row, 1, p.Manifest().Kind)
+			row = append(row, p.Manifest().Kind)
 		}
 		return row
 	})
