@@ -34,6 +34,23 @@ func TestCharactersThatNobodyMeansAreRefused(t *testing.T) {
 	}
 }
 
+func TestLabelsThatSelectClustersAreWhatTheyLookLike(t *testing.T) {
+	for _, document := range []string{
+		"kind: Cluster\nmetadata: {name: c, labels: {LABEL}}",
+		"kind: Freeze\nmetadata: {name: f}\nspec: {selector: {LABEL}, reason: sales}",
+		"kind: Schedule\nmetadata: {name: s}\nspec: {playbook: p, cron: '0 2 * * *', selector: {LABEL}}",
+	} {
+		for label, want := range map[string]string{
+			"env: \u201cproduction\u201d": "is not a quote in YAML", "env: \"production\u200b\"": "U+200B", "env\u200b: production": "U+200B",
+		} {
+			text := "apiVersion: replicante.io/v1\n" + strings.Replace(document, "LABEL", label, 1)
+			if _, err := playbook.ParseDocuments("x.yaml", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%q gives %v, want %q", text, err, want)
+			}
+		}
+	}
+}
+
 func TestASchedulesExpressionIsCheckedBeforeItsPlaybookIsKnown(t *testing.T) {
 	_, err := playbook.ParseDocuments("x.yaml", []byte("apiVersion: replicante.io/v1\nkind: Schedule\nmetadata: {name: x}\nspec:\n  playbook: x\n  cluster: c\n"+
 		"  cron: 0 3 * * *\n  where: 'node.role == \"PRIMARY\u200b\"'\n  params: {host: }\n"))

@@ -39,7 +39,7 @@ func (w *walk) cluster(root yamltree.Value) (c *Cluster, name yamltree.Value) {
 				name = m.Get("name")
 			}
 			if v := m.Get("labels"); v.Given() {
-				c.Labels = w.labels(v)
+				c.Labels = w.comparedLabels(v)
 			}
 			m.End()
 		}
@@ -94,7 +94,7 @@ func (w *walk) selector(v yamltree.Value) record.Selector {
 	if !v.Given() {
 		return nil
 	}
-	labels := w.labels(v)
+	labels := w.comparedLabels(v)
 	if o, ok := w.Reader.Object(v); ok && len(o.Keys()) == 0 {
 		w.Add(v, yamltree.CodeBadValue, `has no labels; name one, such as {env: production}, or remove the key`)
 	}

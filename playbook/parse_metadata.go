@@ -65,6 +65,17 @@ func (w *walk) source(v yamltree.Value) *record.Source {
 	return source
 }
 
+// comparedLabels reads labels that decide which clusters a freeze or a campaign is for. They must be what they look like.
+func (w *walk) comparedLabels(v yamltree.Value) map[string]string {
+	labels := w.labels(v)
+	o, _ := w.Reader.Object(v)
+	for _, key := range o.Keys() {
+		w.CheckText(o.Key(key).At(v.Path()))
+		w.CheckText(o.Get(key))
+	}
+	return labels
+}
+
 func (w *walk) labels(v yamltree.Value) map[string]string {
 	var labels map[string]string
 	o, _ := w.Reader.Object(v)
