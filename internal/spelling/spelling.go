@@ -16,6 +16,9 @@ func Nearest(name string, known []string) string {
 			return candidate
 		}
 		limit := min(2, (min(len(plain), len(other))-1)/2)
+		if max(len(plain)-len(other), len(other)-len(plain)) > limit {
+			continue
+		}
 		if d := distance(plain, other); d <= limit && d < bestDistance {
 			best, bestDistance = candidate, d
 		}
@@ -40,8 +43,10 @@ func Hint(name string, known []string) string {
 
 // normalized is the same for maxFailures, max-failures and max_failures.
 func normalized(name string) string {
-	return strings.ToLower(strings.NewReplacer("_", "", "-", "", " ", "").Replace(name))
+	return strings.ToLower(separators.Replace(name))
 }
+
+var separators = strings.NewReplacer("_", "", "-", "", " ", "")
 
 // distance counts the letters to insert, delete, replace or swap with their neighbour to get from a to b.
 func distance(a, b string) int {

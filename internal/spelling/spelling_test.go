@@ -1,6 +1,7 @@
 package spelling_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,5 +18,13 @@ func TestNearestFindsTheWordThatWasMeant(t *testing.T) {
 		if got := spelling.Nearest(word, known); got != want {
 			t.Errorf("nearest to %q is %q, want %q", word, got, want)
 		}
+	}
+}
+
+// Documents of clusters are compared with the names of thousands of others.
+func TestANameCostsLittleForEachKnownOne(t *testing.T) {
+	known := slices.Repeat([]string{"redis-300"}, 1000)
+	if each := testing.AllocsPerRun(3, func() { spelling.Nearest("postgres-100", known) }) / 1000; each > 4 {
+		t.Errorf("%.1f allocations for each known name, want at most 4", each)
 	}
 }
