@@ -92,7 +92,7 @@ func (s *server) ifApplied(ctx context.Context, in *uploadInput) (string, error)
 		}
 	}
 	for _, p := range up.Playbooks {
-		if was := before[playbook.DocumentName{Kind: kindPlaybook, Name: p.Name}]; !was.same && len(was.lacks) > 0 {
+		if was := before[playbook.DocumentName{Kind: kindPlaybook, Name: p.Name}]; len(was.lacks) > 0 && up.playbooks[p.Name].Spec.Defaults >= playbook.DefaultsNow {
 			gained := make([]string, len(was.lacks))
 			for i := range gained {
 				gained[i] = was.lacks[i].Message

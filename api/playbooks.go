@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // Applied is the result for one document of an upload.
@@ -174,8 +175,8 @@ func (up *uploaded) applied(stored record.Documents, before map[playbook.Documen
 		item.TextChanged = !item.Created && before[name].newText
 		if _, has := p.Spec["defaults"]; !has && !record.IsCampaign(p.Spec) && up.playbooks[p.Name].Spec.Defaults >= playbook.DefaultsNow {
 			item.Warnings = append(item.Warnings, record.Problem{Code: record.CodeOldDefaults, Message: "playbook " + p.Name +
-				" is stored with earlier defaults, because some replicas do not know the current ones; apply it again once all are upgraded"})
-		} else if item.Created {
+				" is stored with earlier defaults, because some replicas do not know the current ones; once all are upgraded, " + text.GetDefaults})
+		} else if item.Created && up.playbooks[p.Name].Spec.Defaults >= playbook.DefaultsNow {
 			item.Gained = before[name].lacks
 		}
 		of[name] = item

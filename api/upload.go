@@ -14,8 +14,10 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
 )
 
 // uploadInput is a file, or a form with several.
@@ -49,6 +51,7 @@ type uploaded struct {
 	freezes   []*playbook.Freeze
 	clusters  []*playbook.Cluster
 	warnings  map[playbook.DocumentName]record.Problems
+	kept      map[string]bool // names of playbooks that keep earlier defaults without saying so
 }
 
 // The kinds of documents.
@@ -77,7 +80,7 @@ func (s *server) readDocuments(ctx context.Context, in *uploadInput) (*uploaded,
 	if failure != nil {
 		return nil, failure
 	}
-	up := &uploaded{playbooks: map[string]*playbook.Playbook{}, files: playbook.Names{}}
+	up := &uploaded{playbooks: map[string]*playbook.Playbook{}, files: playbook.Names{}, kept: map[string]bool{}}
 	var problems record.Problems
 	now := record.Now()
 	for _, f := range files {
@@ -90,6 +93,9 @@ func (s *server) readDocuments(ctx context.Context, in *uploadInput) (*uploaded,
 		if err == nil {
 			problems = append(problems, up.add(f.name, parsed, now, callerOf(ctx).Actor())...)
 		}
+	}
+	if err := s.keepDefaults(ctx, up); err != nil {
+		return nil, err
 	}
 	for _, check := range []func(context.Context, *uploaded) (record.Problems, error){s.checkCampaigns, s.checkSchedules} {
 		wrong, err := check(ctx, up)
@@ -109,6 +115,29 @@ func (s *server) readDocuments(ctx context.Context, in *uploadInput) (*uploaded,
 	var err error
 	up.warnings, err = s.warningsOfUpload(ctx, up)
 	return up, err
+}
+
+// keepDefaults gives playbooks the defaults of their latest revisions. A caller who may not see a playbook learns nothing of it.
+func (s *server) keepDefaults(ctx context.Context, up *uploaded) error {
+	for i, written := range up.Playbooks {
+		if s.allow(ctx, access.Read, access.Target{Playbook: written.Name}) != nil {
+			continue
+		}
+		latest, err := s.Store.Playbook(ctx, written.Name, 0)
+		if errors.Is(err, store.ErrNotFound) {
+			continue
+		}
+		p := up.playbooks[written.Name]
+		if err == nil {
+			up.kept[p.Name], err = p.KeepDefaults(latest.Spec)
+		}
+		if err != nil {
+			return fmt.Errorf("keep the defaults of playbook %s: %w", p.Name, err)
+		}
+		up.Playbooks[i].Spec = p.Document
+		up.Playbooks[i].SetDigest()
+	}
+	return nil
 }
 
 // add makes records of the documents of a file.

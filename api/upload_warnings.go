@@ -8,6 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // warningsOfUpload are what is probably wrong with the documents of an upload, and with what is stored because of them. It reads the schedules and
@@ -16,6 +17,12 @@ func (s *server) warningsOfUpload(ctx context.Context, up *uploaded) (map[playbo
 	warnings := map[playbook.DocumentName]record.Problems{}
 	if err := s.brokenSchedules(ctx, up, warnings); err != nil {
 		return nil, err
+	}
+	for name, kept := range up.kept {
+		if kept && len(up.playbooks[name].Spec.Lacks()) > 0 {
+			key := playbook.DocumentName{Kind: kindPlaybook, Name: name}
+			warnings[key] = append(warnings[key], record.Problem{Code: record.CodeOldDefaults, Message: text.KeptDefaults(name)})
+		}
 	}
 	if len(up.schedules)+len(up.freezes)+len(up.clusters) == 0 {
 		return warnings, nil

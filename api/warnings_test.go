@@ -31,18 +31,18 @@ func TestWhoStartsARevisionWithEarlierDefaultsIsToldWhatItLacks(t *testing.T) {
 	schedules := func() []client.WarnedSchedule {
 		return into[items[client.WarnedSchedule]](t, ok(t, call(t, h, "GET", "/api/v1/schedules", ""), 200)).Items
 	}
-	const latest, pinned = "; to get the current defaults: replictl playbook get restart | replictl apply -f -",
-		"; to get the current defaults: replictl playbook get restart --revision 1 | replictl apply -f -, and name the new revision in the schedule"
+	const latest = `; to get the current defaults, write "defaults: 2" into its spec and apply it`
+	const pinned, current = latest + ", and name the new revision in the schedule", apitest.Playbook + "  defaults: 2\n"
 	told("the playbook", read().Warnings, latest)
 	told("the plan", plan(), latest)
 	told("the schedule", schedules()[0].Warnings, latest)
 	told("the pinned schedule", schedules()[1].Warnings, pinned)
 
-	consequence := into[struct{ Consequence string }](t, ok(t, call(t, h, "POST", "/api/v1/apply/consequence", apitest.Playbook), 200)).Consequence
+	consequence := into[struct{ Consequence string }](t, ok(t, call(t, h, "POST", "/api/v1/apply/consequence", current), 200)).Consequence
 	if !strings.Contains(consequence, "restart gets the current defaults, so this no longer applies: stage restart: batches open however") {
 		t.Errorf("the page says %q", consequence)
 	}
-	again := applied(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook))
+	again := applied(t, call(t, h, "POST", "/api/v1/apply", current))
 	if again.Revision != 2 || len(again.Gained) == 0 || again.Gained[0].Message != "stage restart: batches open however many nodes are down" {
 		t.Errorf("applied again, it is %+v", again)
 	}
@@ -57,6 +57,37 @@ func TestWhoStartsARevisionWithEarlierDefaultsIsToldWhatItLacks(t *testing.T) {
 	ok(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook+"  defaults: 1\n"), 200)
 	if got := read(); got.Revision != 3 || len(got.Warnings) > 0 {
 		t.Errorf("with defaults that its author has chosen, its warnings are %+v", got.Warnings)
+	}
+}
+
+func TestApplyingChangesTheDefaultsOnlyIfTheTextNamesThem(t *testing.T) {
+	p, h := leading(t)
+	p.StoreOld(apitest.Playbook)
+	changed := strings.Replace(apitest.Playbook, "default: 1", "default: 2", 1)
+	for _, step := range []struct {
+		name, text string
+		revision   int64
+		defaults   any // as stored
+		warned     bool
+	}{
+		{"the same text", apitest.Playbook, 1, nil, true},
+		{"another text", changed, 2, nil, true},
+		{"the earlier ones are chosen", changed + "  defaults: 1\n", 3, int64(1), false},
+		{"that line is removed", changed, 4, nil, true},
+		{"the current ones are chosen", changed + "  defaults: 2\n", 5, int64(2), false},
+		{"that line is removed too", changed, 5, int64(2), false},
+	} {
+		for _, path := range []string{"/api/v1/validate", "/api/v1/apply"} {
+			got := applied(t, call(t, h, "POST", path, step.text))
+			warned := len(got.Warnings) == 1 && strings.Contains(got.Warnings[0].Message, `write "defaults: 2"`)
+			if warned != step.warned || len(got.Gained) > 0 && step.defaults != int64(2) {
+				t.Errorf("%s: %s answers %+v; want a warning: %t", step.name, path, got, step.warned)
+			}
+		}
+		stored := into[record.Playbook](t, ok(t, call(t, h, "GET", "/api/v1/playbooks/restart", ""), 200))
+		if stored.Revision != step.revision || stored.Spec["defaults"] != step.defaults {
+			t.Errorf("%s: revision %d has defaults %v, want revision %d with %v", step.name, stored.Revision, stored.Spec["defaults"], step.revision, step.defaults)
+		}
 	}
 }
 

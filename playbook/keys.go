@@ -176,7 +176,7 @@ var specKeys = &keys.Mapping{
 			See: "[Maintenance](runs.md#maintenance)"},
 		{Name: "defaults", Type: keys.Int{Least: defaultsFirst, Most: DefaultsNow}, Default: DefaultsNow,
 			About: "The version of the defaults for keys that you leave out. `apply` writes it into the revision, so a stored revision keeps its behaviour. " +
-				"A stored revision without this key has version 1.",
+				"Without it, a new revision keeps the version of the last one. A stored revision without this key has version 1.",
 			Example: "defaults: 2",
 			See:     "[Earlier defaults](playbook.md#earlier-defaults)"},
 	},

@@ -29,6 +29,7 @@ func (w *walk) playbook(root yamltree.Value) (p *Playbook, name yamltree.Value) 
 		p.Spec = w.spec(v)
 		if v.IsMapping() {
 			p.Document = v.Decode().(map[string]any)
+			_, p.namesDefaults = p.Document["defaults"]
 			p.Document["defaults"] = int64(p.Spec.Defaults)
 		}
 	}

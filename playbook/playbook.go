@@ -23,6 +23,8 @@ type Playbook struct {
 	Spec     *Spec
 	// Text is the document as it was written, with its comments. It is empty if its part of the file is not valid alone.
 	Text string
+
+	namesDefaults bool // its text has spec.defaults
 }
 
 // Spec is what a playbook does.

@@ -3,6 +3,7 @@ package text
 import (
 	"fmt"
 
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -30,16 +31,23 @@ func planUndecidedText(v values) string {
 // maxLacksNamed is how many missing defaults a warning names. The most dangerous come first.
 const maxLacksNamed = 2
 
+// GetDefaults says how a playbook gets the current defaults.
+var GetDefaults = fmt.Sprintf(`write "defaults: %d" into its spec and apply it`, playbook.DefaultsNow)
+
+// KeptDefaults is the warning that an applied text has not brought the current defaults.
+func KeptDefaults(name string) string {
+	return "playbook " + name + " keeps the earlier defaults of its last revision, which protect a cluster less; to get the current defaults, " + GetDefaults
+}
+
 func oldDefaultsText(v values) string {
 	lacks, _ := v["lacks"].([]any)
 	named := values{"lacks": lacks[:min(len(lacks), maxLacksNamed)]}
-	command := "replictl playbook get " + v.text("playbook")
 	text := "playbook " + v.text("playbook") + " revision " + v.text("revision") + " keeps the defaults with which it was applied ("
-	text += named.first("lacks", int64(len(lacks)), "; ", func(one values) string { return one.text("message") }) + "); to get the current defaults: "
+	text += named.first("lacks", int64(len(lacks)), "; ", func(one values) string { return one.text("message") }) + "); to get the current defaults, " + GetDefaults
 	if v["pinned"] == true {
-		return text + command + " --revision " + v.text("revision") + " | replictl apply -f -, and name the new revision in the schedule"
+		return text + ", and name the new revision in the schedule"
 	}
-	return text + command + " | replictl apply -f -"
+	return text
 }
 
 func unseenRoleText(v values) string {

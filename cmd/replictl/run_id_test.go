@@ -143,7 +143,7 @@ func TestAPlaybookThatIsPrintedCanBeAppliedAgain(t *testing.T) {
 		}
 		d.write(d.file, out)
 	}
-	d.ok("apply", "-f", d.file) // it gets the current defaults
+	d.ok("apply", "-f", d.file)
 	d.write(d.file, quoted)
 	if again := d.ok("apply", "-f", d.file); !strings.Contains(again, "unchanged") {
 		t.Errorf("what was printed differs from what was written: %s", again)

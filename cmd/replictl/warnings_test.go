@@ -18,7 +18,7 @@ func TestWhoStartsAPlaybookWithEarlierDefaultsIsToldTheCure(t *testing.T) {
 			t.Errorf("%v: exit %d, beside the output %q", args, s.code, s.err)
 		}
 	}
-	d.write(d.file, d.ok("playbook", "get", "restart")) // the cure
+	d.write(d.file, d.ok("playbook", "get", "restart")+"  defaults: 2\n") // the cure
 	s := d.run("apply", "-f", d.file)
 	if s.code != 0 || !strings.HasPrefix(s.err, "playbook restart revision 2 has the current defaults, so this no longer applies:\n  stage restart: batches open however") {
 		t.Errorf("exit %d, beside the output %q", s.code, s.err)
