@@ -12,15 +12,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
-
-// patience bounds everything that the test waits for.
-const patience = 10 * time.Minute
 
 // reader types the commands of the page, with directories and ports of its own.
 type reader struct {

@@ -13,15 +13,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/replicante-io/playbooks/tests/example"
 	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
-
-// patience bounds everything that the test waits for.
-const patience = 5 * time.Minute
 
 var (
 	fence    = regexp.MustCompile("(?s)```(\\w*)\n(.*?)```")
