@@ -71,7 +71,7 @@ func (tab *tab) look(screen string) {
 }
 
 func TestDocumentsAreWrittenAndStartedFromThePage(t *testing.T) {
-	t.Parallel()
+	// Not beside other tests: on a busy machine the keys come before the editor offers its completions.
 	in := install(t)
 	in.Do("apply", "-f", "testdata/upgrade.yaml", "-f", "testdata/nightly.yaml")
 	browser := openBrowser(t)
