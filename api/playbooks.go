@@ -131,11 +131,8 @@ func (s *server) before(ctx context.Context, up *uploaded) (map[playbook.Documen
 	}
 	for i := range up.Playbooks {
 		p := &up.Playbooks[i]
-		stored, err := s.Store.Playbook(ctx, p.Name, 0)
-		if err := add(kindPlaybook, p.Name, stored.Revision, stored.Digest == p.Digest, err); err != nil {
-			return nil, err
-		}
-		if name := (playbook.DocumentName{Kind: kindPlaybook, Name: p.Name}); before[name].revision > 0 {
+		if stored, replaces := up.latest[p.Name]; replaces {
+			name := playbook.DocumentName{Kind: kindPlaybook, Name: p.Name}
 			before[name] = found{stored.Revision, stored.Digest == p.Digest, s.advice.about(&stored).lacks, p.Text != "" && p.Text != stored.Text}
 		}
 	}

@@ -51,7 +51,7 @@ type uploaded struct {
 	freezes   []*playbook.Freeze
 	clusters  []*playbook.Cluster
 	warnings  map[playbook.DocumentName]record.Problems
-	kept      map[string]bool // names of playbooks that keep earlier defaults without saying so
+	latest    map[string]record.Playbook // the stored revisions that its playbooks replace, by name
 }
 
 // The kinds of documents.
@@ -80,7 +80,7 @@ func (s *server) readDocuments(ctx context.Context, in *uploadInput) (*uploaded,
 	if failure != nil {
 		return nil, failure
 	}
-	up := &uploaded{playbooks: map[string]*playbook.Playbook{}, files: playbook.Names{}, kept: map[string]bool{}}
+	up := &uploaded{playbooks: map[string]*playbook.Playbook{}, files: playbook.Names{}, latest: map[string]record.Playbook{}}
 	var problems record.Problems
 	now := record.Now()
 	for _, f := range files {
@@ -117,21 +117,21 @@ func (s *server) readDocuments(ctx context.Context, in *uploadInput) (*uploaded,
 	return up, err
 }
 
-// keepDefaults gives playbooks the defaults of their latest revisions. A caller who may not see a playbook learns nothing of it.
+// keepDefaults reads the latest revisions of the playbooks, and passes their defaults on. A caller who may not see a playbook learns nothing of it.
 func (s *server) keepDefaults(ctx context.Context, up *uploaded) error {
-	for i, written := range up.Playbooks {
-		if s.allow(ctx, access.Read, access.Target{Playbook: written.Name}) != nil {
-			continue
-		}
-		latest, err := s.Store.Playbook(ctx, written.Name, 0)
+	for i := range up.Playbooks {
+		p := up.playbooks[up.Playbooks[i].Name]
+		latest, err := s.Store.Playbook(ctx, p.Name, 0)
 		if errors.Is(err, store.ErrNotFound) {
 			continue
+		} else if err != nil {
+			return fmt.Errorf("read playbook %s: %w", p.Name, err)
 		}
-		p := up.playbooks[written.Name]
-		if err == nil {
-			up.kept[p.Name], err = p.KeepDefaults(latest.Spec)
+		up.latest[p.Name] = latest
+		if s.allow(ctx, access.Read, access.Target{Playbook: p.Name}) != nil {
+			continue
 		}
-		if err != nil {
+		if err := p.KeepDefaults(latest.Spec); err != nil {
 			return fmt.Errorf("keep the defaults of playbook %s: %w", p.Name, err)
 		}
 		up.Playbooks[i].Spec = p.Document

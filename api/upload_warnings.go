@@ -18,8 +18,8 @@ func (s *server) warningsOfUpload(ctx context.Context, up *uploaded) (map[playbo
 	if err := s.brokenSchedules(ctx, up, warnings); err != nil {
 		return nil, err
 	}
-	for name, kept := range up.kept {
-		if kept && len(up.playbooks[name].Spec.Lacks()) > 0 {
+	for name, p := range up.playbooks {
+		if _, chosen := p.Document["defaults"]; !chosen && !p.Spec.IsCampaign() && len(p.Spec.Lacks()) > 0 {
 			key := playbook.DocumentName{Kind: kindPlaybook, Name: name}
 			warnings[key] = append(warnings[key], record.Problem{Code: record.CodeOldDefaults, Message: text.KeptDefaults(name)})
 		}

@@ -79,7 +79,7 @@ func TestHundredsOfSchedulesAreReadOnceByAnApply(t *testing.T) {
 	if got := warned(t, h, "/api/v1/apply", withParam); !strings.Contains(got, "300 schedules (nightly-0, ") || !strings.Contains(got, "nightly-299") {
 		t.Errorf("the warning is %.300s", got)
 	}
-	if reads["Schedules"] != 1 || reads["Schedule"] != 0 || reads["Playbook"] > 4 {
+	if reads["Schedules"] != 1 || reads["Schedule"] != 0 || reads["Playbook"] > 3 {
 		t.Errorf("reads: %v", reads)
 	}
 }

@@ -33,21 +33,21 @@ var lacksTexts = []struct{ code, text string }{
 // that they concern, as stages. To get today's defaults, name them in the text and apply it again.
 func (s *Spec) Lacks() []record.Error { return slices.Clone(s.lacks) }
 
-// KeepDefaults gives a playbook the earlier defaults of the stored spec that it replaces, unless its text names others. It reports whether it did.
+// KeepDefaults gives a playbook the earlier defaults of the stored spec that it replaces, unless its text names others.
 // The Document then has no version, as one that was stored before there were versions: nobody has chosen it.
-func (p *Playbook) KeepDefaults(replaced record.Document) (kept bool, err error) {
+func (p *Playbook) KeepDefaults(replaced record.Document) error {
 	version, named := replaced["defaults"]
 	if p.namesDefaults || p.Spec.IsCampaign() || record.IsCampaign(replaced) || named && version != int64(defaultsFirst) {
-		return false, nil
+		return nil
 	}
 	delete(p.Document, "defaults")
 	spec, err := Load(p.Document)
 	if err != nil {
-		return false, err
+		return err
 	}
 	spec.warnings = p.Spec.warnings // they have their places in the text
 	p.Spec = spec
-	return true, nil
+	return nil
 }
 
 // lacking notes that a stage would have another default today.
