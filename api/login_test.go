@@ -65,9 +65,7 @@ func secure(t *testing.T) *secured {
 		<-ended
 	})
 	s.handler = s.Replica("core-1", func(c *api.Config) { c.Directory, c.Login = directory, api.LoginRequired })
-	for s.as(t, "bare", "GET", "/api/v1/leader", "").status != http.StatusOK {
-		time.Sleep(time.Millisecond)
-	}
+	wait.Until(t, "the replica knows the tokens", func() bool { return s.as(t, "bare", "GET", "/api/v1/leader", "").status == http.StatusOK })
 	return s
 }
 

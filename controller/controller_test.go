@@ -18,6 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 const slow = `  stages:
@@ -41,10 +42,10 @@ func TestRunGoesToItsEnd(t *testing.T) {
 		if _, byNode := h.fleet.starts(); byNode["node-1"] != 3 || byNode["node-5"] != 3 {
 			t.Errorf("starts by node: %v", byNode)
 		}
-		for !run.Stamped {
-			time.Sleep(time.Millisecond)
+		wait.Until(t, "the records of the run have their finish_ts", func() bool {
 			run, _ = h.store.Run(t.Context(), run.ID)
-		}
+			return run.Stamped
+		})
 		nodes, _, err := h.store.RunNodes(t.Context(), run.ID, nil, store.Page{})
 		if err != nil {
 			t.Fatal(err)

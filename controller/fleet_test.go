@@ -325,14 +325,11 @@ func (h *installation) lead() int64 {
 		h.t.Fatal(err)
 	}
 	h.leadAs(term)
-	for range 10_000 { // ms: claims that fail are repeated
-		if _, err := h.current.Command(h.t.Context(), record.Request{}, "nosuch", record.Command{}); !errors.Is(err, controller.ErrNotLeading) {
-			return term.Term
-		}
-		time.Sleep(time.Millisecond)
-	}
-	h.t.Fatal("it takes no commands")
-	return 0
+	wait.Until(h.t, "the leader takes commands", func() bool { // claims that fail are repeated
+		_, err := h.current.Command(h.t.Context(), record.Request{}, "nosuch", record.Command{})
+		return !errors.Is(err, controller.ErrNotLeading)
+	})
+	return term.Term
 }
 
 func (h *installation) leadAs(term record.Term) {

@@ -15,20 +15,22 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestAHookIsToldOfAStartThatWasSkippedAlsoByTheNextLeader has the hook take nothing from the first leader.
 func TestAHookIsToldOfAStartThatWasSkippedAlsoByTheNextLeader(t *testing.T) {
 	h := newInstallation(t, 2, slow)
-	asked, takes := make(chan string, 100), make(chan struct{})
+	asked, taken, takes := make(chan string, 100), make(chan string, 100), make(chan struct{})
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		select {
 		case <-takes:
+			taken <- string(body)
 		default:
 			w.WriteHeader(http.StatusBadGateway)
+			asked <- string(body)
 		}
-		asked <- string(body)
 	}))
 	defer receiver.Close()
 	file := filepath.Join(t.TempDir(), "url")
@@ -59,12 +61,8 @@ func TestAHookIsToldOfAStartThatWasSkippedAlsoByTheNextLeader(t *testing.T) {
 	}
 	close(takes)
 	h.lead()
-	deadline := time.Now().Add(time.Minute)
-	for len(h.schedule().Results[0].Untold) > 0 && time.Now().Before(deadline) {
-		<-asked
-		time.Sleep(time.Millisecond) // until it is stored
-	}
-	if untold := h.schedule().Results[0].Untold; len(untold) > 0 {
-		t.Errorf("still to be told: %v", untold)
+	wait.Until(t, "the hook has been told", func() bool { return len(h.schedule().Results[0].Untold) == 0 })
+	if len(taken) == 0 {
+		t.Error("want the hook to have taken the event; it has taken none")
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/store/sqlite"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // hourly is a schedule of the test's playbook at every full hour.
@@ -571,10 +572,7 @@ func TestSchedulesStartOnceOnSQLite(t *testing.T) {
 	h.applySchedule(hourly(func(s *record.Schedule) { s.Spec.StartWithin, s.CreatedTS = "2h", record.Now().Add(-90*time.Minute) }))
 	for range 3 {
 		h.lead()
-		deadline := time.Now().Add(time.Minute)
-		for len(h.schedule().Results) == 0 && time.Now().Before(deadline) {
-			time.Sleep(10 * time.Millisecond)
-		}
+		wait.Until(t, "the schedule has a result", func() bool { return len(h.schedule().Results) > 0 })
 		h.kill()
 	}
 	runs := h.runs()

@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/storetest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // forgettingStore calls back while a node is being forgotten.
@@ -64,15 +65,10 @@ func TestALiveNodeIsNeverForgotten(t *testing.T) {
 	go func() { ended <- v.Expire(ctx, NewCapacity(v.Clock)) }()
 	<-back
 	go func() { ended <- v.Save(ctx) }()
-	for {
-		if node, err := memory.Node(ctx, record.NodeKey{Cluster: "c", Node: "n"}); err == nil && node.Present {
-			break
-		}
-		if ctx.Err() != nil {
-			t.Fatal("the node is not saved again")
-		}
-		time.Sleep(time.Millisecond)
-	}
+	wait.Until(t, "the node is saved again", func() bool {
+		node, err := memory.Node(ctx, record.NodeKey{Cluster: "c", Node: "n"})
+		return err == nil && node.Present
+	})
 	if known := v.Known("c"); len(known) != 1 || !known[0].Present {
 		t.Errorf("known: %+v", known)
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/storetest"
 	"github.com/replicante-io/playbooks/tests/transporttest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestWhatAReceiverDoesIsExplainedWithoutItsURL sends through real connections.
@@ -99,16 +99,15 @@ func told(t *testing.T, url string, change func(*world, *notify.Hook)) *world {
 }
 
 // reason waits until the hook has been told of the run (""), or a try has failed.
-func (w *world) reason() string {
-	for w.t.Context().Err() == nil {
-		if d := w.delivery("r", "hook"); d == nil {
-			return ""
-		} else if d.Reason != "" {
-			return d.Reason
+func (w *world) reason() (reason string) {
+	wait.Until(w.t, "the hook has been tried", func() bool {
+		d := w.delivery("r", "hook")
+		if d != nil {
+			reason = d.Reason
 		}
-		time.Sleep(time.Millisecond)
-	}
-	return "the test has ended"
+		return d == nil || reason != ""
+	})
+	return reason
 }
 
 func TestMachinesInCloudsAreNotAskedForTheirCredentials(t *testing.T) {
