@@ -2,7 +2,7 @@ package record
 
 // Codes are stable: programs may rely on them. An agent's error keeps the code that its agent gave.
 //
-// make generated writes docs/reference/codes.md from the comments of this file. The first line above a block is a heading. The comment
+// make generated writes docs/reference/codes.md from the comments of code*.go. The first line above a block is a heading. The comment
 // of a constant says what it means and, after "Data:", which keys its data has.
 
 // Errors of actions.
@@ -88,25 +88,6 @@ const (
 	CodeMaintenanceLeftOn = "maintenance_left_on"
 	// A node went down during maintenance, and did not come back in time. Data: node, timeout.
 	CodeMaintenanceTimeout = "maintenance_timeout"
-)
-
-// Errors and causes of campaigns.
-//
-// In the run of a campaign, `node` is a cluster.
-const (
-	CodeChildFailed    = "child_failed"     // The cluster's run did not end `DONE`. Data: run, state, error.
-	CodeChildRefused   = "child_refused"    // The cluster's run could not be started or retried. Data: playbook, error.
-	CodeNoClusters     = "no_clusters"      // A stage of a campaign is for no cluster. Data: stage, targets.
-	CodeClustersFailed = "clusters_failed"  // Clusters have failed. Data: failed, named, stage and max_failures (if a stage allows fewer).
-	CodeClustersLeft   = "clusters_left"    // The campaign reached its end with clusters that are not done. Data: clusters.
-	CodeNoRight        = "no_right"         // Whoever started the campaign may not start this run. Data: caller, cluster, playbook.
-	CodeNotForCampaign = "not_for_campaign" // The request does not fit a campaign, or fits only one. Data: what, campaign (whether it is one).
-
-	CauseUnselected   = "unselected"    // No stage of the campaign is for the cluster.
-	CauseRelabelled   = "relabelled"    // A stage was for the cluster at the start, but none took it: its labels have changed. Data: stage.
-	CauseWithoutNodes = "without_nodes" // The cluster has no nodes, or only disabled ones.
-	CauseTooLate      = "too_late"      // The cluster could not begin within the `start_within` of the schedule. Data: for.
-	CauseChildWaits   = "child_waits"   // The campaign ended while the cluster's run waited for a person. Data: run, needs.
 )
 
 // Plans that are not complete.

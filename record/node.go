@@ -19,6 +19,20 @@ const (
 	StatusUnreachable  Status = "UNREACHABLE" // it does not answer, or has no key
 )
 
+// Effect is what an action does to the service of its node.
+type Effect string
+
+// The effects that an agent's file can declare. The empty effect says that it declares none.
+const (
+	EffectNone    Effect = "none"    // the node stays in service
+	EffectRestart Effect = "restart" // the datastore stops, and starts again
+	EffectReboot  Effect = "reboot"  // the machine does
+	EffectStop    Effect = "stop"    // the datastore stops, and stays down
+)
+
+// RolePrimary is the role of the copy that takes the writes.
+const RolePrimary = "PRIMARY"
+
 // Shard is one shard that a node holds.
 type Shard struct {
 	ID   string `json:"id"`
@@ -49,6 +63,16 @@ type Node struct {
 	Shards       []Shard  `json:"shards,omitzero"`         // nil when unknown
 	ProbeTimeout string   `json:"probe_timeout,omitempty"` // how long the agent's probe may take, such as 30s
 	Kinds        []string `json:"kinds,omitempty"`         // of the actions that its agent knows; nil when unknown
+	// Effects has the kinds of actions whose effect the agent declares.
+	Effects map[string]Effect `json:"effects,omitempty"`
+	// UnsafeToStop is why the node must not be stopped now, as its probe says; "" if the probe does not object.
+	UnsafeToStop string `json:"unsafe_to_stop,omitempty"`
+	// MinHealthyCopies is how many healthy nodes the cluster needs, as a probe without shards says or last said; 0: it does not say.
+	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
+	// Hangs is true while the last two probes have timed out. Status is UNKNOWN then, and the node counts as down.
+	Hangs bool `json:"hangs,omitempty"`
+	// LastRole is the role that the node had when that was last known, while Role is not known.
+	LastRole string `json:"last_role,omitempty"`
 	// LastShards is what the node held when that was last known, while Shards is not known.
 	LastShards   []Shard    `json:"last_shards,omitzero"`
 	StartID      string     `json:"start_id,omitempty"`      // changes with each start of the datastore; "" when the probe does not report it

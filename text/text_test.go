@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"maps"
 	"strconv"
 	"strings"
 	"testing"
@@ -36,9 +37,15 @@ func constants(t *testing.T, file, prefix string) map[string]string {
 	return found
 }
 
+func codes(t *testing.T, prefix string) map[string]string {
+	all := constants(t, "../record/code.go", prefix)
+	maps.Copy(all, constants(t, "../record/code_campaign.go", prefix))
+	return all
+}
+
 func TestEveryCodeAndCauseHasAText(t *testing.T) {
 	for _, prefix := range []string{"Code", "Cause"} {
-		for name, code := range constants(t, "../record/code.go", prefix) {
+		for name, code := range codes(t, prefix) {
 			rejected := Rejection(&record.RejectedError{Code: code, Data: record.Document{"x": "y"},
 				Problems: []record.Problem{{Message: "grace is missing"}}})
 			text := Error(&record.Error{Code: code, Data: record.Document{"x": "y"}})
