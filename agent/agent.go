@@ -47,7 +47,7 @@ type Config struct {
 	// Output says how much of what actions print is kept in DataDir.
 	Output OutputConfig
 	// Probe observes the node. It is called every ProbeInterval and when facts are requested, never twice at once, and must
-	// return when its context ends. Without it the node is HEALTHY.
+	// return when its context ends. An error that is context.DeadlineExceeded says that it timed out. Without it the node is HEALTHY.
 	Probe         func(context.Context) (Info, error)
 	ProbeInterval time.Duration // 5 s by default
 	ProbeTimeout  time.Duration // at most how long Probe takes; 0 where that is not known
@@ -80,6 +80,8 @@ type Command struct {
 	Timeout time.Duration
 	// User is whom the command runs as, by name or number; "" is the agent's own user.
 	User string
+	// Effect is what the command does to the node's service: none, restart, reboot or stop; "" if that is not declared.
+	Effect string
 }
 
 const (

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"reflect"
 	"sync"
 	"time"
@@ -20,8 +21,9 @@ const defaultProbeInterval = 5 * time.Second
 // facts runs the probe, one at a time, for all callers that need what it prints.
 type facts struct {
 	agent *Agent
-	// published is written by one probe after the other.
+	// published and timedOut are written by one probe after the other.
 	published *Info
+	timedOut  bool // the last probe has
 	probes    sync.WaitGroup
 
 	// mu is taken before Agent.mu.
@@ -124,6 +126,8 @@ func (f *facts) startProbe() bool {
 		if err != nil {
 			info = Info{Status: wire.StatusUnknown, Reason: err.Error()}
 		}
+		timedOut := errors.Is(err, context.DeadlineExceeded)
+		info.Hangs, f.timedOut = timedOut && f.timedOut, timedOut
 		info = info.normal(a.cfg.Attributes).onMachine(a.cfg.ShutdownFile)
 		if ctx.Err() == nil { // else it was stopped, and what it printed means nothing
 			f.publish(info)

@@ -23,6 +23,12 @@ type Info struct {
 	// Shards is nil where they are not known.
 	Shards     []Shard // shards
 	Attributes map[string]any
+	// MinHealthyCopies is how many healthy nodes the cluster needs, for a probe without shards; 0 if it does not say.
+	MinHealthyCopies int
+	// UnsafeToStop is why the node must not be stopped now; "" if the probe does not object.
+	UnsafeToStop string
+	// Hangs is true if the last two probes have timed out. The agent sets it.
+	Hangs bool
 	// Warnings are what is wrong with the output of the probe, although it was used.
 	Warnings []string
 }
@@ -52,7 +58,7 @@ func JoinReasons(reasons ...string) string {
 	return strings.Join(slices.DeleteFunc(reasons, func(reason string) bool { return reason == "" }), "; ")
 }
 
-// normal is the info with a valid status, the role of its shards, and the node's own attributes.
+// normal is the info with a valid status, the role of its shards, a short objection, and the node's own attributes.
 func (i Info) normal(own map[string]any) Info {
 	switch i.Status {
 	case wire.StatusHealthy, wire.StatusUnhealthy, wire.StatusUnavailable, wire.StatusJoining, wire.StatusLeaving,
@@ -65,6 +71,7 @@ func (i Info) normal(own map[string]any) Info {
 	if i.Role == "" && len(i.Shards) > 0 && !slices.ContainsFunc(i.Shards, func(s Shard) bool { return s.Role != i.Shards[0].Role }) {
 		i.Role = i.Shards[0].Role
 	}
+	i.UnsafeToStop = firstLine(i.UnsafeToStop)
 	attributes := maps.Clone(own)
 	if attributes == nil {
 		attributes = map[string]any{}
@@ -98,6 +105,7 @@ func (a *Agent) nodeInfo(i Info) wire.NodeInfo {
 		NodeStatus: wire.FormatStatus(i.Status, i.Reason), StoreID: i.StoreID, StoreVersion: wire.StoreVersion{Number: i.StoreVersion},
 		ClusterID: a.cfg.ClusterID, JournalID: a.JournalID(), Role: i.Role, StatusReason: JoinReasons(warning, i.StatusReason()), OneProbe: true,
 		Shards: shards(i), StartID: i.StartID, BootID: a.cfg.BootID, NoProbe: a.cfg.Probe == nil,
+		UnsafeToStop: i.UnsafeToStop, MinHealthyCopies: i.MinHealthyCopies, Hangs: i.Hangs,
 	}
 }
 

@@ -72,6 +72,20 @@ func (a *Agent) Kinds() []string {
 	return kinds
 }
 
+// Effects are the declared effects of the configured commands, by name; nil if there are none.
+func (a *Agent) Effects() (effects map[string]string) {
+	for name, command := range a.cfg.Actions {
+		if command.Effect == "" {
+			continue
+		}
+		if effects == nil {
+			effects = map[string]string{}
+		}
+		effects[name] = command.Effect
+	}
+	return effects
+}
+
 func readTimeout(metadata map[string]string) (time.Duration, error) {
 	given, ok := metadata[wire.MetaTimeout]
 	if !ok {

@@ -36,7 +36,7 @@ func CommandProbe(argv []string, timeout time.Duration, reaper *Reaper) func(con
 		command.Stdout, command.Stderr = &stdout, &stderr
 		command.Env = append(inheritedEnvironment(), envProbe+"=1")
 		command.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-		command.Cancel = func() error { return syscall.Kill(-command.Process.Pid, syscall.SIGKILL) }
+		command.Cancel = func() error { return killSession(command.Process.Pid) }
 		command.WaitDelay = drainDelay
 		err := reaper.start(command)
 		if err == nil {
@@ -45,7 +45,7 @@ func CommandProbe(argv []string, timeout time.Duration, reaper *Reaper) func(con
 		var exit *exec.ExitError
 		switch {
 		case ctx.Err() != nil:
-			return Info{}, fmt.Errorf("the probe did not end within %s; see probe.timeout", timeout)
+			return Info{}, probeTimeoutError{timeout}
 		case errors.As(err, &exit):
 			reason := "the probe ended with " + exit.String()
 			if line := firstLine(stderr.String()); line != "" {
@@ -60,6 +60,14 @@ func CommandProbe(argv []string, timeout time.Duration, reaper *Reaper) func(con
 		return parseInfo(stdout.buffer.Bytes())
 	}
 }
+
+type probeTimeoutError struct{ limit time.Duration }
+
+func (e probeTimeoutError) Error() string {
+	return fmt.Sprintf("the probe did not end within %s; see probe.timeout", e.limit)
+}
+
+func (probeTimeoutError) Unwrap() error { return context.DeadlineExceeded }
 
 // limited keeps what is written to it up to a limit.
 type limited struct {

@@ -99,7 +99,6 @@ const (
 )
 
 func (p *infoParser) info(raw json.RawMessage) (info Info) {
-	minHealthyCopies := 0 // of shards that have none of their own
 	p.object("the output", "", raw, map[string]func(string, json.RawMessage){
 		"store_id":      p.text(&info.StoreID),
 		"store_version": p.text(&info.StoreVersion),
@@ -128,13 +127,18 @@ func (p *infoParser) info(raw json.RawMessage) (info Info) {
 				p.shard(fmt.Sprintf("%s[%d]", path, i), item, &info.Shards[i])
 			}
 		},
-		"min_healthy_copies": p.copies(&minHealthyCopies),
+		"min_healthy_copies": p.copies(&info.MinHealthyCopies),
+		"unsafe_to_stop":     p.objection(&info.UnsafeToStop),
 	})
+	if info.Shards == nil {
+		return info
+	}
 	for i := range info.Shards {
 		if info.Shards[i].MinHealthyCopies == 0 {
-			info.Shards[i].MinHealthyCopies = minHealthyCopies
+			info.Shards[i].MinHealthyCopies = info.MinHealthyCopies
 		}
 	}
+	info.MinHealthyCopies = 0 // beside shards it is only their default
 	return info
 }
 
@@ -192,6 +196,19 @@ func (p *infoParser) copies(into *int) func(string, json.RawMessage) {
 			return
 		}
 		*into = int(number)
+	}
+}
+
+// objection reads a reason. It also takes true and false: an error would hide the objection just when it counts.
+func (p *infoParser) objection(into *string) func(string, json.RawMessage) {
+	return func(path string, raw json.RawMessage) {
+		switch string(raw) {
+		case "true":
+			*into = "the probe gives no reason"
+		case "false":
+		default:
+			p.text(into)(path, raw)
+		}
 	}
 }
 

@@ -114,6 +114,17 @@ func TestAProbeThatIsTooSlowIsStopped(t *testing.T) {
 	}
 }
 
+func TestAProbeThatIsStoppedLeavesNoClientBehind(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "pid")
+	ctx, stop := context.WithCancel(t.Context())
+	var probing sync.WaitGroup
+	probing.Go(func() { _, _ = probe(`timeout 100 sh -c 'echo $$ >` + file + `; exec sleep 100'; true`)(ctx) })
+	wait.Until(t, "the client runs in a process group of its own", fileHolds(file, "\n"))
+	stop()
+	probing.Wait()
+	wait.Until(t, "the client has ended", func() bool { return !alive(pids(t, file)[0]) })
+}
+
 func TestAByteOrderMarkBeforeTheOutputOfAProbeIsIgnored(t *testing.T) {
 	for name, script := range map[string]string{
 		"alone":             `printf '\357\273\277{"status": "HEALTHY"}'`,
@@ -313,5 +324,41 @@ func TestARoleLosesWhatIsInvisibleAroundIt(t *testing.T) {
 	info, err := probe(`printf %s '{"status": "HEALTHY", "role": "\u200bPRIMARY\r"}'`)(t.Context())
 	if err != nil || info.Role != "PRIMARY" {
 		t.Errorf("role %q, %v", info.Role, err)
+	}
+}
+
+func TestAProbeCanObjectToAStopAndStateTheNeedOfTheCluster(t *testing.T) {
+	for output, want := range map[string]string{
+		`"unsafe_to_stop": " a backup runs\nsince noon"`:       "a backup runs, 0",
+		`"unsafe_to_stop": "` + strings.Repeat("a", 999) + `"`: strings.Repeat("a", 200) + "…, 0",
+		`"unsafe_to_stop": true`:                               "the probe gives no reason, 0",
+		`"unsafe_to_stop": false, "min_healthy_copies": 2`:     ", 2",
+		`"min_healthy_copies": 2, "shards": ["a"]`:             ", 0",
+		`"min_healthy_copies": 2, "shards": []`:                ", 0",
+	} {
+		s := serve(t, agent.Config{Probe: probe(`printf %s '{"status": "HEALTHY", ` + output + `}'`)})
+		info, err := s.NodeInfo(t.Context(), wire.Agent{URL: s.url})
+		if got := fmt.Sprintf("%s, %d", info.UnsafeToStop, info.MinHealthyCopies); err != nil || got != want || info.StatusReason != "" {
+			t.Errorf("%s: want %q; got %q, %q, %v", output, want, got, info.StatusReason, err)
+		}
+	}
+}
+
+func TestANodeHangsWhileItsLastTwoProbesHaveTimedOut(t *testing.T) {
+	slow, broken := probeWithin(time.Millisecond, "exec sleep 1000"), probe("true")
+	var next atomic.Value
+	s := serve(t, agent.Config{Probe: func(ctx context.Context) (agent.Info, error) {
+		return next.Load().(func(context.Context) (agent.Info, error))(ctx)
+	}})
+	for i, c := range []struct {
+		probe func(context.Context) (agent.Info, error)
+		hangs bool
+	}{{slow, false}, {broken, false}, {slow, false}, {slow, true}, {slow, true}, {broken, false}} {
+		next.Store(c.probe)
+		s.end(s.post(wire.KindSuccess, "", nil)) // after an action, the probe runs again
+		info, err := s.NodeInfo(t.Context(), wire.Agent{URL: s.url})
+		if status, _ := wire.ParseStatus(info.NodeStatus); err != nil || status != wire.StatusUnknown || info.Hangs != c.hangs {
+			t.Errorf("probe %d: want UNKNOWN, and hangs %v; got %s, %v, %v", i, c.hangs, status, info.Hangs, err)
+		}
 	}
 }

@@ -94,6 +94,31 @@ func (s status) signal(sig syscall.Signal) {
 	}
 }
 
+// killSession kills all processes of a session, also those in other process groups: timeout(1) gives its command one. It does not wait
+// for their end, since a process that waits for a dead disk has none.
+func killSession(session int) error {
+	const mostRounds = 100 // for processes that fork and that the agent may not kill
+	_ = syscall.Kill(-session, syscall.SIGKILL)
+	killed := map[int]uint64{}
+	for range mostRounds { // a process may fork before it is killed
+		all, err := processes()
+		if err != nil {
+			return err
+		}
+		before := len(killed)
+		for _, s := range all {
+			if s.session == session && killed[s.pid] != s.start {
+				killed[s.pid] = s.start
+				s.signal(syscall.SIGKILL)
+			}
+		}
+		if len(killed) == before {
+			break
+		}
+	}
+	return nil
+}
+
 // lineage is the process and its ancestors: an agent may have been started by an action.
 func lineage(all []status, pid int) map[int]bool {
 	parents := map[int]int{}

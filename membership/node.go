@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -38,6 +39,15 @@ type Node struct {
 	StartID      string         `json:"start_id,omitempty"` // changes with each start of the datastore; "": not known
 	BootID       string         `json:"boot_id,omitempty"`  // changes with each boot of the machine; "": not known
 	NoProbe      bool           `json:"no_probe,omitempty"` // the agent has no probe: HEALTHY says only that it answers
+	// Effects has the actions that declare an effect: none, restart, reboot or stop. To keep the key small, a command of the agent's
+	// file stands under its name, without the prefix of its kind, and the test actions are left out.
+	Effects map[string]string `json:"effects,omitempty"`
+	// UnsafeToStop is why the node must not be stopped now; "": the probe does not object.
+	UnsafeToStop string `json:"unsafe_to_stop,omitempty"`
+	// MinHealthyCopies is how many healthy nodes the cluster needs, for a node without shards; 0: the probe does not say.
+	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
+	// Hangs is true if the last two probes have timed out.
+	Hangs bool `json:"hangs,omitempty"`
 	// MachineID identifies the machine and the agent's journal on it: two machines never share one, not even a machine and its clone.
 	MachineID string `json:"machine_id,omitempty"`
 	Machine   string `json:"machine,omitempty"` // name and addresses of the machine, for people
@@ -140,5 +150,9 @@ func decode(cluster, node string, value []byte) (Node, error) {
 	if len(n.Kinds) > maxKinds || slices.ContainsFunc(n.Kinds, badKind) {
 		n.Kinds = nil
 	}
+	if len(n.Effects) > maxKinds {
+		return Node{}, fmt.Errorf("it has more than %d effects", maxKinds)
+	}
+	maps.DeleteFunc(n.Effects, func(kind, _ string) bool { return badKind(kind) })
 	return n, nil
 }

@@ -74,6 +74,17 @@ func TestAChangingFactCostsNoWritePerProbe(t *testing.T) {
 				t.Errorf("%s has started again: %+v after %d writes", name, got, writes-before)
 			}
 		}
+		for _, c := range []struct {
+			unsafe string
+			hangs  bool
+			writes int
+		}{{"backup at 1%", false, 1}, {"backup at 2%", false, 0}, {"", false, 1}, {"", true, 1}, {"", false, 1}} {
+			before := writes
+			node.UnsafeToStop, node.Hangs = c.unsafe, c.hangs
+			if probe(1002, "HEALTHY", "PRIMARY"); writes != before+c.writes {
+				t.Errorf("want %+v; got %d writes", c, writes-before)
+			}
+		}
 		probe(7, "HEALTHY", "PRIMARY")
 		if got := written(); got.Shards[0].Lag.Value != 1002 {
 			t.Errorf("another lag was written at once: %+v", got)

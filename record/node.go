@@ -1,6 +1,7 @@
 package record
 
 import (
+	"slices"
 	"time"
 )
 
@@ -30,6 +31,11 @@ const (
 	EffectStop    Effect = "stop"    // the datastore stops, and stays down
 )
 
+// Valid reports whether the effect is one that can be declared.
+func (e Effect) Valid() bool {
+	return e == EffectNone || e == EffectRestart || e == EffectReboot || e == EffectStop
+}
+
 // RolePrimary is the role of the copy that takes the writes.
 const RolePrimary = "PRIMARY"
 
@@ -41,6 +47,12 @@ type Shard struct {
 	// MinHealthyCopies is how many healthy copies the shard needs, as the probe says; 0: the probe does not say.
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
 }
+
+// withoutCopy are the roles that take part in a shard without holding its data.
+var withoutCopy = []string{"ARBITER", "LEARNER", "OBSERVER", "WITNESS"}
+
+// IsCopy reports whether the node holds the data of the shard.
+func (s Shard) IsCopy() bool { return !slices.Contains(withoutCopy, s.Role) }
 
 // Lag is how far a shard is behind its primary.
 type Lag struct {
@@ -115,6 +127,12 @@ type RefusedAgent struct {
 	JournalID string `json:"journal_id,omitempty"`
 	MachineID string `json:"machine_id,omitempty"`
 	Machine   string `json:"machine,omitempty"`
+}
+
+// HoldsCopy reports whether the node holds a copy of a shard or of the whole cluster, or held one when that was last known.
+// Only a person may forget such a node: its copies count as missing until then.
+func (n *Node) HoldsCopy() bool {
+	return n.MinHealthyCopies > 0 || slices.ContainsFunc(n.Shards, Shard.IsCopy) || slices.ContainsFunc(n.LastShards, Shard.IsCopy)
 }
 
 // Key names the node across clusters.

@@ -214,6 +214,12 @@ type NodeInfo struct {
 	BootID  string `json:"boot_id,omitempty"`
 	// NoProbe is true where the agent has no probe: HEALTHY then says only that it answers.
 	NoProbe bool `json:"no_probe,omitempty"`
+	// UnsafeToStop is why the node must not be stopped now; absent if the probe does not object.
+	UnsafeToStop string `json:"unsafe_to_stop,omitempty"`
+	// MinHealthyCopies is how many healthy nodes the cluster needs. It counts only without Shards.
+	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
+	// Hangs is true if the last two probes have timed out. It counts only with the status UNKNOWN.
+	Hangs bool `json:"hangs,omitempty"`
 }
 
 // AgentVersion is the version of an agent.

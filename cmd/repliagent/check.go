@@ -43,6 +43,11 @@ func checkCommand() *cobra.Command {
 		for _, warning := range warnings {
 			fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+warning)
 		}
+		for _, name := range slices.Sorted(maps.Keys(agent.Actions)) {
+			if effect := agent.Actions[name].Effect; effect != "" {
+				fmt.Fprintf(cmd.OutOrStdout(), "action %s has the effect %s\n", name, effect)
+			}
+		}
 		fmt.Fprintln(cmd.OutOrStdout(), verdict)
 		return nil
 	}

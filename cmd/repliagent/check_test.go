@@ -78,3 +78,18 @@ func TestCheckWarnsOfCommandsThatCannotBeStarted(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckNamesTheDeclaredEffects(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "agent.yaml")
+	if err := os.WriteFile(file, []byte("node: {id: n1, cluster: c}\netcd: {endpoints: ['http://127.0.0.1:1']}\n"+
+		"actions: {bounce: {command: [sh], effect: restart}, other: {command: [sh]}}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	output := &bytes.Buffer{}
+	check := command(nil)
+	check.SetArgs([]string{"check", "--config", file})
+	check.SetOut(output)
+	if err := check.Execute(); err != nil || output.String() != "action bounce has the effect restart\nthe configuration has no problems\n" {
+		t.Errorf("want the one effect and the verdict; got %q, %v", output, err)
+	}
+}

@@ -180,7 +180,7 @@ func agentConfig(c config.Agent, reaper *agent.Reaper, log hclog.Logger) agent.C
 		Output: agent.OutputConfig{Disabled: c.Output.MaxBytes() == 0, MaxSize: c.Output.MaxBytes(), TTL: c.Output.TTL},
 	}
 	for name, command := range c.Actions {
-		a.Actions[name] = agent.Command{Command: command.Command, Timeout: command.Timeout, User: command.User}
+		a.Actions[name] = agent.Command{Command: command.Command, Timeout: command.Timeout, User: command.User, Effect: command.Effect}
 	}
 	if c.Probe != nil {
 		a.ProbeInterval, a.ProbeTimeout = c.Probe.Interval, c.Probe.Timeout

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -110,6 +111,22 @@ func nodeLines(n record.Node) [][]string {
 	lines := [][]string{{"Node:", n.NodeID}, {"Cluster:", n.ClusterID}, {"Status:", status(n)},
 		{"Role:", dash(n.Role)}, {"Present:", presence(n)}, {"Agent:", agentLine(n)},
 		{"Store:", dash(strings.TrimSpace(n.StoreID + " " + n.StoreVersion))}, {"Attributes:", string(attributes)}, {"Observed:", when(n.ObservedTS)}}
+	if n.LastRole != "" {
+		lines = append(lines, []string{"Last role:", n.LastRole})
+	}
+	if n.Hangs {
+		lines = append(lines, []string{"Hangs:", "its last two probes have timed out, so it counts as down"})
+	}
+	if n.UnsafeToStop != "" {
+		lines = append(lines, []string{"Unsafe to stop:", oneLine(n.UnsafeToStop)})
+	}
+	if n.MinHealthyCopies > 0 {
+		lines = append(lines, []string{"Copies:", fmt.Sprintf("the cluster needs %d healthy", n.MinHealthyCopies)})
+	}
+	if !n.Present && n.HoldsCopy() {
+		lines = append(lines, []string{"Kept:", fmt.Sprintf("its copies count as missing until it is back; if it is gone for good: replictl node forget %s --cluster %s",
+			n.NodeID, n.ClusterID)})
+	}
 	if n.Replica != "" {
 		lines = append(lines, []string{"Connected to:", "replica " + n.Replica})
 	}
@@ -129,6 +146,11 @@ func nodeLines(n record.Node) [][]string {
 	if n.Kinds != nil {
 		lines = append(lines, []string{"Actions:", strings.Join(n.Kinds, " ")})
 	}
+	for _, kind := range slices.Sorted(maps.Keys(n.Effects)) {
+		if effect := n.Effects[kind]; effect != record.EffectNone {
+			lines = append(lines, []string{"Effect:", string(effect) + " by " + kind})
+		}
+	}
 	for _, shard := range n.Shards {
 		lag := ""
 		if shard.Lag != nil {
@@ -142,7 +164,7 @@ func nodeLines(n record.Node) [][]string {
 func (t *tool) nodeForget() *cobra.Command {
 	cmd := &cobra.Command{Use: "forget NODE [--cluster C]", Short: "Forget a node that is gone for good", Args: needs("NODE"),
 		Long: `Forget a node that is gone for good. Its actions no longer count as running, in open and in finished runs: make sure that
-its machine is off. A node with a live key cannot be forgotten.
+its machine is off. Its copies no longer count as missing. A node with a live key cannot be forgotten.
 
 A forgotten node is disabled. It comes back when it enrols again, or after replictl node enable.`,
 		RunE: func(cmd *cobra.Command, args []string) error {

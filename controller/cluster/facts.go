@@ -39,6 +39,7 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 	defer func() { remember(n, &before) }()
 	n.ObservedTS = &now
 	n.Role, n.Shards, n.StatusReason = "", nil, ""
+	n.UnsafeToStop, n.MinHealthyCopies, n.Hangs = "", 0, false
 	if err == nil && info.NodeID != "" && info.NodeID != n.NodeID {
 		err = fmt.Errorf("%s is that of node %q", theAgent(n), info.NodeID)
 	}
@@ -54,6 +55,7 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 	n.StoreID, n.StoreVersion = info.StoreID, info.StoreVersion.Number
 	n.StartID, n.BootID = record.CleanText(info.StartID, record.MaxName), record.CleanText(info.BootID, record.MaxName)
 	n.NoProbe = info.NoProbe
+	takeSafety(n, info.UnsafeToStop, info.MinHealthyCopies, info.Hangs)
 	if info.JournalID != "" { // others than the agent may have written the key
 		n.JournalID = record.CleanText(info.JournalID, record.MaxName)
 	}
@@ -183,6 +185,7 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 		fresh.Status, fresh.StatusReason, fresh.Role, fresh.Shards = n.Status, n.StatusReason, n.Role, n.Shards
 		fresh.StoreID, fresh.StoreVersion, fresh.Attributes, fresh.JournalID = n.StoreID, n.StoreVersion, n.Attributes, n.JournalID
 		fresh.StartID, fresh.BootID, fresh.NoProbe = n.StartID, n.BootID, n.NoProbe
+		fresh.UnsafeToStop, fresh.MinHealthyCopies, fresh.Hangs = n.UnsafeToStop, n.MinHealthyCopies, n.Hangs
 		remember(&fresh, known)
 		old := known.ObservedTS == nil || n.ObservedTS.Sub(*known.ObservedTS) > keepEvery
 		if old || !reflect.DeepEqual(fresh, *known) {
@@ -205,5 +208,6 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 
 // isNews reports whether runs have to learn at once that a node is no longer as it was known.
 func isNews(now, known *record.Node) bool {
-	return now.Status != known.Status || now.Role != known.Role || now.StartID != known.StartID || now.BootID != known.BootID
+	return now.Status != known.Status || now.Role != known.Role || now.StartID != known.StartID || now.BootID != known.BootID ||
+		now.UnsafeToStop != known.UnsafeToStop || now.Hangs != known.Hangs
 }

@@ -51,6 +51,7 @@ type Inventory struct {
 	nodes      map[string]map[string]*record.Node // by cluster, by node
 	unreadable map[record.NodeKey]string          // nodes whose keys cannot be read or do not count, with why
 	kinds      []string                           // of the node that appeared last: most nodes have the same
+	effects    map[string]record.Effect           // likewise
 	took       map[record.NodeKey]time.Duration   // for how long a look waits for an agent whose last answer was unusual
 	due        map[record.NodeKey]time.Time       // when Refresh asks an agent next; zero while it is asked
 	dirty      map[record.NodeKey]struct{}
@@ -83,6 +84,7 @@ func (v *Inventory) Load(ctx context.Context) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for i := range known {
+		known[i].Effects = v.sharedEffects(known[i].Effects)
 		v.cluster(known[i].ClusterID)[known[i].NodeID] = &known[i]
 	}
 	return nil

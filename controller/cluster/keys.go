@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +23,8 @@ func nodeOf(n *membership.Node) record.Node {
 		StartID: record.CleanText(n.StartID, record.MaxName), BootID: record.CleanText(n.BootID, record.MaxName), NoProbe: n.NoProbe,
 		MachineID: record.CleanText(n.MachineID, record.MaxName), Machine: record.CleanText(n.Machine, record.MaxName),
 	}
+	node.Effects = effectsOf(n)
+	takeSafety(&node, n.UnsafeToStop, n.MinHealthyCopies, n.Hangs)
 	if _, err := time.ParseDuration(n.ProbeTimeout); err == nil {
 		node.ProbeTimeout = n.ProbeTimeout
 	}
@@ -50,6 +54,34 @@ func nodeOf(n *membership.Node) record.Node {
 		}
 	}
 	return node
+}
+
+// effectsOf returns the effects of a node's actions by their full kinds. An effect of a later version counts as not declared.
+func effectsOf(n *membership.Node) map[string]record.Effect {
+	effects := map[string]record.Effect{}
+	for _, kind := range []string{wire.KindSuccess, wire.KindFail, wire.KindLoop} {
+		if slices.Contains(n.Kinds, kind) {
+			effects[kind] = record.EffectNone
+		}
+	}
+	for kind, declared := range n.Effects {
+		if !strings.Contains(kind, "/") {
+			kind = wire.KindExternalPrefix + kind
+		}
+		if effect := record.Effect(declared); effect.Valid() {
+			effects[kind] = effect
+		}
+	}
+	if len(effects) == 0 {
+		return nil
+	}
+	return effects
+}
+
+// takeSafety gives a node that has its status what its key or its agent says about taking it out of service.
+func takeSafety(n *record.Node, unsafeToStop string, minHealthyCopies int, hangs bool) {
+	n.UnsafeToStop, n.MinHealthyCopies = record.CleanText(unsafeToStop, record.MaxName), max(0, minHealthyCopies)
+	n.Hangs = hangs && n.Status == record.StatusUnknown
 }
 
 // takeFacts gives a node its attributes, and checks all of its facts. What is wrong with them is the error.
@@ -82,7 +114,8 @@ func (v *Inventory) appear(fresh record.Node, now time.Time) *record.Node {
 	}
 	v.followKey(fresh.Key(), fresh.Status != "" && !fresh.NoLease, fresh.AgentURL != known.AgentURL)
 	fresh.Present, fresh.ObservedTS, fresh.Kinds = true, known.ObservedTS, v.sharedKinds(fresh.Kinds)
-	fresh.Refused = known.Refused
+	fresh.Refused, fresh.Effects = known.Refused, v.sharedEffects(fresh.Effects)
+	remember(&fresh, known) // before it gets the known status: a key without one takes nothing back
 	switch {
 	case fresh.Status != "":
 		fresh.ObservedTS = &now
@@ -94,7 +127,6 @@ func (v *Inventory) appear(fresh record.Node, now time.Time) *record.Node {
 	if fresh.StartTS == nil {
 		fresh.StartTS = known.StartTS
 	}
-	remember(&fresh, known)
 	*known = fresh
 	delete(v.unreadable, known.Key())
 	v.dirty[known.Key()] = struct{}{}
@@ -112,6 +144,14 @@ func (v *Inventory) sharedKinds(kinds []string) []string {
 	return v.kinds
 }
 
+// sharedEffects is sharedKinds for effects. The caller holds mu.
+func (v *Inventory) sharedEffects(effects map[string]record.Effect) map[string]record.Effect {
+	if !maps.Equal(v.effects, effects) {
+		v.effects = effects
+	}
+	return v.effects
+}
+
 // vanish notes that a node's key is gone. The caller holds mu.
 func (v *Inventory) vanish(key record.NodeKey, now time.Time) {
 	known := v.nodes[key.Cluster][key.Node]
@@ -127,8 +167,8 @@ func (v *Inventory) vanish(key record.NodeKey, now time.Time) {
 	v.unreachable(known, reason, now)
 }
 
-// disable notes that a node is disabled. One that has no key is not made known by that. Of what its key says, only what it holds counts, and
-// that it is HEALTHY for the first time. The caller holds mu.
+// disable notes that a node is disabled. One that has no key is not made known by that. Of what its key says, only its role and what it
+// holds count, and that it is HEALTHY for the first time. The caller holds mu.
 func (v *Inventory) disable(fresh *record.Node, reason string, gone bool, now time.Time) {
 	key := fresh.Key()
 	if gone && v.nodes[key.Cluster][key.Node] == nil {
@@ -141,6 +181,7 @@ func (v *Inventory) disable(fresh *record.Node, reason string, gone bool, now ti
 	if fresh.Shards != nil {
 		known.LastShards = withoutLags(fresh.Shards)
 	}
+	known.LastRole, known.MinHealthyCopies = cmp.Or(fresh.Role, known.LastRole), cmp.Or(fresh.MinHealthyCopies, known.MinHealthyCopies)
 }
 
 // setAside notes that a node has a key that does not count. The node is one without a key. The caller holds mu.

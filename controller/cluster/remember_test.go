@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -202,10 +203,11 @@ func TestRunsLearnWhatAnAnswerChanges(t *testing.T) {
 		t.Errorf("nothing has changed: %+v", told)
 	}
 	for name, change := range map[string]func(){
-		"status":   func() { info.NodeStatus = json.RawMessage(`"UNHEALTHY"`) },
-		"role":     func() { info.Role = "PRIMARY" },
-		"start_id": func() { info.StartID = "2" },
-		"boot_id":  func() { info.BootID = "2" },
+		"status":         func() { info.NodeStatus = json.RawMessage(`"UNKNOWN"`) },
+		"unsafe_to_stop": func() { info.UnsafeToStop = "a backup runs" },
+		"role":           func() { info.Role = "PRIMARY" },
+		"start_id":       func() { info.StartID = "2" },
+		"boot_id":        func() { info.BootID = "2" },
 	} {
 		change()
 		if told := look(); len(told) != 1 || told[0].NodeID != "n" || !told[0].Present {
@@ -214,6 +216,10 @@ func TestRunsLearnWhatAnAnswerChanges(t *testing.T) {
 		if told := look(); len(told) > 0 {
 			t.Errorf("the same %s: %+v", name, told)
 		}
+	}
+	info.Hangs = true
+	if told := look(); len(told) != 1 || !told[0].Hangs {
+		t.Errorf("a node that hangs now: %+v", told)
 	}
 	info.Attributes = map[string]any{"n": 1}
 	if told := look(); len(told) > 0 {
@@ -236,5 +242,105 @@ func TestAnAnswerFromBeforeTheKeyIsNotKept(t *testing.T) {
 	v.keep("c", []*record.Node{&known})
 	if now := v.Known("c")[0]; now.Status != record.StatusUnhealthy {
 		t.Errorf("want the status of the key, UNHEALTHY; got %+v", now)
+	}
+}
+
+func TestTheLastRoleAndTheNeedOfTheClusterAreKnownWhileANodeIsDown(t *testing.T) {
+	v, _ := inventoryOn(t, func(s store.Store) store.Store { return s })
+	v.Clock = record.StartClock()
+	key := func(status, role string, need int, shards ...membership.Shard) record.Node {
+		change := keyOf(status, shards...)
+		change.Node.Role, change.Node.MinHealthyCopies = role, need
+		return deliver(t, v, change)
+	}
+	was := func(what string, n record.Node, role string, need int) {
+		t.Helper()
+		if n.LastRole != role || n.MinHealthyCopies != need {
+			t.Errorf("%s: want the last role %q and a need of %d; got %q and %d", what, role, need, n.LastRole, n.MinHealthyCopies)
+		}
+	}
+	was("a healthy node", key("HEALTHY", "PRIMARY", 2), "", 2)
+	was("a key without a status", key("", "", 0), "PRIMARY", 2)
+	was("an answer while the datastore is down", answer(t, v, "UNAVAILABLE"), "PRIMARY", 2)
+	was("a node without a key", deliver(t, v, goneKey), "PRIMARY", 2)
+	if err := v.saveDirty(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	v = NewInventory(v.InventoryConfig)
+	if err := v.Load(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	was("an agent that has restarted, by the next leader", key("UNKNOWN", "", 0), "PRIMARY", 2)
+	was("a probe that says little", key("UNHEALTHY", "", 0), "PRIMARY", 2)
+	was("a probe that no longer says either", key("HEALTHY", "", 0), "", 0)
+	key("HEALTHY", "PRIMARY", 2)
+	was("a node that has left", key("NOT_IN_CLUSTER", "", 2), "", 0)
+	key("HEALTHY", "PRIMARY", 2)
+	was("shards with different roles", key("UNHEALTHY", "", 2, membership.Shard{ID: "a", Role: "PRIMARY"}, membership.Shard{ID: "b"}), "", 0)
+	was("a probe that cannot list its shards", key("UNHEALTHY", "", 2), "", 0)
+}
+
+func TestAnObjectionAndAHangLastOnlyWhileTheAgentReportsThem(t *testing.T) {
+	v, _ := inventoryOn(t, func(s store.Store) store.Store { return s })
+	v.Clock = record.StartClock()
+	key := keyOf("UNKNOWN")
+	key.Node.Hangs, key.Node.UnsafeToStop = true, "a\x00"+strings.Repeat("b", 1<<20)
+	for name, end := range map[string]func() record.Node{
+		"an answer": func() record.Node { return answer(t, v, "UNKNOWN") },
+		"no answer": func() record.Node { return answer(t, v, "") },
+		"a key":     func() record.Node { return deliver(t, v, keyOf("UNKNOWN")) },
+		"no key":    func() record.Node { return deliver(t, v, goneKey) },
+	} {
+		if n := deliver(t, v, key); !n.Hangs || !strings.HasPrefix(n.UnsafeToStop, "a\uFFFDb") || len(n.UnsafeToStop) > 2*record.MaxName {
+			t.Errorf("want a node that hangs, with a clean and short objection; got %v, %.20q", n.Hangs, n.UnsafeToStop)
+		}
+		for _, n := range []record.Node{end(), v.Known("c")[0]} {
+			if n.Hangs || n.UnsafeToStop != "" {
+				t.Errorf("%s: want neither; got %v, %.20q", name, n.Hangs, n.UnsafeToStop)
+			}
+		}
+	}
+	key.Node.Status = "HEALTHY"
+	if deliver(t, v, key).Hangs {
+		t.Error("a HEALTHY node hangs")
+	}
+}
+
+func TestEffectsAreKnownByTheFullKindAndSharedAmongNodes(t *testing.T) {
+	v, _ := inventoryOn(t, func(s store.Store) store.Store { return s })
+	key := keyOf("HEALTHY")
+	key.Node.Kinds, key.Node.Effects = []string{wire.KindLoop}, map[string]string{"bounce": "restart", "x/halt": "stop", "later": "melt"}
+	deliver(t, v, key)
+	key.Node.NodeID = "other"
+	deliver(t, v, key)
+	deliver(t, v, goneKey)
+	known := v.Known("c")
+	want := map[string]record.Effect{wire.KindLoop: "none", wire.KindExternalPrefix + "bounce": "restart", "x/halt": "stop"}
+	if diff := cmp.Diff(want, known[0].Effects); diff != "" {
+		t.Error(diff)
+	}
+	if fmt.Sprintf("%p", known[0].Effects) != fmt.Sprintf("%p", known[1].Effects) {
+		t.Error("each node has a map of its own")
+	}
+}
+
+func TestOnlyAPersonForgetsANodeThatHoldsACopy(t *testing.T) {
+	whole := keyOf("HEALTHY")
+	whole.Node.MinHealthyCopies = 2
+	for name, c := range map[string]struct {
+		key     membership.Change
+		expires int
+	}{
+		"no shards":         {keyOf("HEALTHY"), 1},
+		"an arbiter":        {keyOf("HEALTHY", membership.Shard{ID: "a", Role: "ARBITER"}), 1},
+		"a shard":           {keyOf("HEALTHY", membership.Shard{ID: "a"}), 0},
+		"the whole cluster": {whole, 0},
+	} {
+		v, _ := inventoryOn(t, func(s store.Store) store.Store { return s })
+		v.Clock, v.ForgetAfter = record.StartClock(), time.Hour
+		deliver(t, v, c.key)
+		if got := v.expired(deliver(t, v, goneKey).GoneTS.Add(2 * v.ForgetAfter)); len(got) != c.expires {
+			t.Errorf("%s: want %d nodes to expire; got %v", name, c.expires, got)
+		}
 	}
 }

@@ -118,7 +118,7 @@ func (v *Inventory) takeDirty() []record.Node {
 		delete(v.dirty, key)
 		if known := v.nodes[key.Cluster][key.Node]; known != nil {
 			batch = append(batch, *known)
-			bytes += known.Size() + 64*len(known.LastShards)
+			bytes += known.Size() + 64*(len(known.LastShards)+len(known.Effects))
 		}
 	}
 	return batch
@@ -133,7 +133,8 @@ func (v *Inventory) putBack(batch []record.Node) {
 }
 
 // Expire forgets nodes that have had no key for longer than ForgetAfter, until ctx ends (nil). Those that a run has locked stay known: an
-// action may still be running on them. So do those that are disabled, for whoever wants to enable them.
+// action may still be running on them. So do those that are disabled, for whoever wants to enable them, and those that hold a copy:
+// without them, a shard that has lost one would look complete.
 func (v *Inventory) Expire(ctx context.Context, capacity *Capacity) error {
 	ticker := time.NewTicker(forgetEvery)
 	defer ticker.Stop()
@@ -166,7 +167,7 @@ func (v *Inventory) expired(now time.Time) []record.NodeKey {
 	var keys []record.NodeKey
 	for _, nodes := range v.nodes {
 		for _, known := range nodes {
-			if !known.Present && !known.Disabled && known.GoneTS != nil && now.Sub(*known.GoneTS) > v.ForgetAfter {
+			if !known.Present && !known.Disabled && known.GoneTS != nil && now.Sub(*known.GoneTS) > v.ForgetAfter && !known.HoldsCopy() {
 				keys = append(keys, known.Key())
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"unicode"
 
 	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/record"
 )
 
 func (c *Core) check(s *source) {
@@ -48,6 +49,9 @@ func (c *Core) check(s *source) {
 	c.Log.check(s)
 }
 
+// maxEffects is how many effects a node's key may have.
+const maxEffects = 1000
+
 func (a *Agent) check(s *source) {
 	checkID(s, "node.id", a.Node.ID)
 	checkID(s, "node.cluster", a.Node.Cluster)
@@ -77,6 +81,7 @@ func (a *Agent) check(s *source) {
 	if a.DataDir == "" {
 		s.missing("data_dir")
 	}
+	effects := 0
 	for name, command := range a.Actions {
 		key := "actions." + name
 		if !actionName.MatchString(name) {
@@ -86,6 +91,14 @@ func (a *Agent) check(s *source) {
 		if command.Timeout < 0 {
 			s.invalid(key+".timeout", "must not be negative")
 		}
+		if record.Effect(command.Effect).Valid() {
+			effects++
+		} else if command.Effect != "" {
+			s.invalid(key+".effect", "must be one of none, restart, reboot, stop, not %q", command.Effect)
+		}
+	}
+	if effects > maxEffects {
+		s.invalid("actions", "%d actions declare an effect; at most %d may", effects, maxEffects)
 	}
 	for name, secret := range a.Secrets {
 		secret.check(s, name)

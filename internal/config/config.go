@@ -104,7 +104,7 @@ type Audit struct {
 // Membership configures what happens to nodes that disappear.
 type Membership struct {
 	Grace       time.Duration `key:"grace" usage:"how long a node may be gone before it counts as removed"`
-	ForgetAfter time.Duration `key:"forget_after" usage:"how long a node may be gone before it is forgotten"`
+	ForgetAfter time.Duration `key:"forget_after" usage:"how long a node may be gone before it is forgotten, unless it holds a copy"`
 }
 
 // Log configures what is logged, and in which format.
@@ -143,6 +143,7 @@ type Command struct {
 	Command []string      `key:"command" need:"write for example command: [/path/to/program, argument]" usage:"the program, with its arguments"`
 	Timeout time.Duration `key:"timeout" usage:"how long it may take (default: the timeout of the step)"`                                                                                                                                                                         // 0: the timeout of the request
 	User    string        `key:"user" usage:"the user that it runs as, by name or number; the agent must then run as root. Only /etc/passwd and /etc/group are read: for users and groups from LDAP or SSSD, begin the command with runuser instead (default: the agent's user)"` // "": the agent's own user
+	Effect  string        `key:"effect" choices:"none restart reboot stop" usage:"what it does to the node's service: none, restart (the datastore), reboot (the machine) or stop (the datastore stays down). Without it, runs guess from the action's name"`
 }
 
 // Secret is where the value of a secret is: exactly one of its fields is set.

@@ -329,6 +329,7 @@ func TestProblemsOfAnAgentFileHaveAPlace(t *testing.T) {
 		{"relative file of a secret", head + "secrets:\n  pw: {file: pw.txt}\n", `the.yaml:4:8: secrets.pw.file: is not an absolute path`},
 		{"path of a credential", head + "secrets:\n  pw: {credential: /run/x}\n", `the.yaml:4:8: secrets.pw.credential: is not the name`},
 		{"timeout of an action", head + "actions:\n  go: {command: [x], timeout: 5}\n", "the.yaml:4:31: actions.go.timeout: must be a duration with a unit, such as 5s"},
+		{"effect of an action", head + "actions:\n  go: {command: [x], effect: reload}\n", `the.yaml:4:22: actions.go.effect: must be one of none, restart, reboot, stop, not "reload"`},
 		{"probe", head + "probe: {interval: 1s}\n", "the.yaml:3:1: probe: has no command"},
 		{"pace of the probe", head + "probe: {command: [x], interval: 0s}\n", "the.yaml:3:23: probe.interval: must be at least"},
 		{"unknown key", head + "node2: {}\n", "the.yaml:3:1: node2: unknown key; did you mean node?"},

@@ -74,6 +74,7 @@ func New(config Config) *Node {
 	config.Agent.Version = wire.AgentVersion{Number: config.Version}
 	n.agent = agent.New(config.Agent)
 	n.reported.BootID, n.reported.NoProbe = n.agent.BootID(), config.Agent.Probe == nil
+	n.reported.Effects = n.agent.Effects()
 	if kinds := n.agent.Kinds(); len(strings.Join(kinds, "")) <= maxKinds {
 		n.reported.Kinds = kinds
 	}
@@ -172,7 +173,8 @@ func (n *Node) publish(info agent.Info) {
 	n.reported.Status, n.reported.StatusReason = info.Status, agent.JoinReasons(n.warned, n.reason)
 	n.reported.Role, n.reported.Attributes = info.Role, info.Attributes
 	n.reported.StoreID, n.reported.StoreVersion, n.reported.StartID = info.StoreID, info.StoreVersion, info.StartID
-	n.reported.Shards = shards(info.Shards)
+	n.reported.Shards, n.reported.MinHealthyCopies = shards(info.Shards), info.MinHealthyCopies
+	n.reported.UnsafeToStop, n.reported.Hangs = info.UnsafeToStop, info.Hangs
 	if n.registrar != nil {
 		n.registrar.Update(n.reported)
 	}

@@ -23,11 +23,12 @@ func TestTheKeyOfANodeSaysWhatItsProbeAndItsMachineReport(t *testing.T) {
 	etcd, _ := etcdtest.Dial(t, etcdtest.Start(t, 1))
 	facts := make(chan agent.Info, 1)
 	next := func(startID string, shards ...agent.Shard) {
-		facts <- agent.Info{Status: wire.StatusHealthy, StartID: startID, Shards: shards}
+		facts <- agent.Info{Status: wire.StatusHealthy, StartID: startID, Shards: shards, UnsafeToStop: "busy", MinHealthyCopies: 3}
 	}
 	var last agent.Info
 	config := node.Config{Etcd: etcd, Prefix: "/p", URL: "http://n", TTL: 10 * time.Second, Log: hclog.NewNullLogger(), Agent: agent.Config{
-		NodeID: "n", ClusterID: "c", BootID: "boot", MachineID: "machine", ProbeInterval: 10 * time.Millisecond, Probe: func(context.Context) (agent.Info, error) {
+		Actions: map[string]agent.Command{"halt": {Command: []string{"true"}, Effect: "stop"}, "other": {Command: []string{"true"}}},
+		NodeID:  "n", ClusterID: "c", BootID: "boot", MachineID: "machine", ProbeInterval: 10 * time.Millisecond, Probe: func(context.Context) (agent.Info, error) {
 			select {
 			case last = <-facts:
 			default:
@@ -61,6 +62,9 @@ func TestTheKeyOfANodeSaysWhatItsProbeAndItsMachineReport(t *testing.T) {
 						t.Errorf("the key does not say on which machine the agent runs: %s", event.Kv.Value)
 					}
 					if key.StartID == want.StartID {
+						if key.UnsafeToStop != "busy" || key.MinHealthyCopies != 3 || fmt.Sprint(key.Effects) != "map[halt:stop]" {
+							t.Errorf("want the probe's objection and need, and one effect; got %s", event.Kv.Value)
+						}
 						if diff := cmp.Diff(want, membership.Node{StartID: key.StartID, BootID: key.BootID, NoProbe: key.NoProbe, Shards: key.Shards}); diff != "" {
 							t.Error(diff)
 						}

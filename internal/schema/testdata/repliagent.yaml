@@ -5,7 +5,7 @@ replicas: ["https://core-1:16016"]
 etcd: {endpoints: ["https://etcd-1:2379"], prefix: /replicante, lease_ttl: 10s, username: a, password_file: testdata/password, tls: {cert_file: /b.crt, key_file: /b.key, ca_file: /b-ca.crt}}
 data_dir: /var/lib/replicante-agent
 actions:
-  restart-redis: {command: [/usr/local/sbin/restart-redis, --fast], timeout: 60s, user: redis}
+  restart-redis: {command: [/usr/local/sbin/restart-redis, --fast], effect: restart, timeout: 60s, user: redis}
   other: {command: [/bin/true]}
 secrets:
   admin: {file: /etc/replicante/admin.pw}
