@@ -40,8 +40,8 @@ api: {listen: "127.0.0.1:$(word "$number" "$AGENT_PORTS")"}
 etcd: {endpoints: ["$ETCD"]}
 data_dir: "$server/agent"
 actions:
-  install-redis: {command: ["$here/install-redis", "$server", "$DIR/releases"]}
-  restart-redis: {command: ["$here/../redis/restart-redis", "$server"]}
+  install-redis: {command: ["$here/install-redis", "$server", "$DIR/releases"], effect: none}
+  restart-redis: {command: ["$here/../redis/restart-redis", "$server"], effect: restart}
   failover-redis: {command: ["$here/../redis/failover-redis", "$server"]}
 probe: {command: [env, "REDIS_PORT=$port", "$here/../probes/redis-probe"], interval: 5s}
 YAML

@@ -31,9 +31,9 @@ api: {listen: "127.0.0.1:$(word $number "$AGENT_PORTS")"}
 etcd: {endpoints: ["$ETCD"]}
 data_dir: "$server/agent"
 actions:
-  apply-config: {command: ["$here/apply-config", "$server"]}
+  apply-config: {command: ["$here/apply-config", "$server"], effect: restart}
   check-writes: {command: ["$here/check-writes", "$server"]}
-  restore-config: {command: ["$here/restore-config", "$server"]}
+  restore-config: {command: ["$here/restore-config", "$server"], effect: restart}
 probe: {command: [env, "REDIS_PORT=$port", "$here/../probes/redis-probe"], interval: 2s}
 YAML
 done

@@ -41,9 +41,9 @@ api: {listen: "127.0.0.1:$(word $number "$AGENT_PORTS")"}
 etcd: {endpoints: ["$ETCD"]}
 data_dir: "$server/agent"
 actions:
-  restart-etcd: {command: ["$here/restart-etcd", "$server"]}
+  restart-etcd: {command: ["$here/restart-etcd", "$server"], effect: restart}
   move-leader: {command: ["$here/move-leader", "$server"]}
-  remove-member: {command: ["$here/remove-member", "$server"]}
+  remove-member: {command: ["$here/remove-member", "$server"], effect: stop}
   join-cluster: {command: ["$here/join-cluster", "$server"]}
 probe: {command: [env, "ETCD_URL=$client", "ETCD_PEER_URL=$peer", "$here/../probes/etcd-probe"], interval: 2s}
 YAML

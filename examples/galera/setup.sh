@@ -50,7 +50,7 @@ UNIT
   options=--defaults-file=$node/my.cnf
   add_agent "$node" galera "$(word $number "$AGENT_PORTS")" <<YAML
 actions:
-  restart-mariadb: {command: ["$service", restart, "$node/mariadb"]}
+  restart-mariadb: {command: ["$service", restart, "$node/mariadb"], effect: restart}
   start-mariadb: {command: ["$service", start, "$node/mariadb"]}
   is-active: {command: ["$service", is-active, "$node/mariadb"]}
   desync: {command: [mariadb, "$options", -e, "SET GLOBAL wsrep_desync = ON"]}

@@ -33,7 +33,7 @@ api: {listen: "127.0.0.1:$(word $number "$AGENT_PORTS")"}
 etcd: {endpoints: ["$ETCD"]}
 data_dir: "$server/agent"
 actions:
-  restart-mongod: {command: ["$here/restart-mongod", "$server"]}
+  restart-mongod: {command: ["$here/restart-mongod", "$server"], effect: restart}
   step-down: {command: ["$here/step-down", "$server"]}
 probe:
   command: [env, "MONGODB_URI=mongodb://127.0.0.1:$port/?directConnection=true&serverSelectionTimeoutMS=5000", "$here/../probes/mongodb-probe"]

@@ -48,10 +48,10 @@ postgresql:
 YAML
   add_agent "$node" patroni "$(word $number "$AGENT_PORTS")" <<YAML
 actions:
-  restart-postgresql: {command: [patronictl, -c, "$node/patroni.yml", restart, orders, pg-$number, --force]}
+  restart-postgresql: {command: [patronictl, -c, "$node/patroni.yml", restart, orders, pg-$number, --force], effect: restart}
   switchover: {command: ["$here/switchover", "$node/patroni.yml", pg-$number]}
   set-parameter: {command: ["$here/set-parameter", "http://$api"]}
-  install-postgresql: {command: ["$here/install-postgresql", "$node"]}
+  install-postgresql: {command: ["$here/install-postgresql", "$node"], effect: none}
   pause-failover: {command: [curl, -fsS, -o, /dev/null, -X, PATCH, -d, '{"pause": true}', "http://$api/config"]}
   resume-failover: {command: [curl, -fsS, -o, /dev/null, -X, PATCH, -d, '{"pause": null}', "http://$api/config"]}
 probe: {command: [env, "PATRONI_URL=http://$api", "PGDATA=$node/data", "$examples/probes/patroni-probe"], interval: 3s, timeout: 20s}

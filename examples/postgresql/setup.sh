@@ -38,11 +38,11 @@ api: {listen: "127.0.0.1:$(word $number "$AGENT_PORTS")"}
 etcd: {endpoints: ["$ETCD"]}
 data_dir: "$server/agent"
 actions:
-  restart-postgresql: {command: ["$here/restart-postgresql", "$server"]}
-  stop-primary: {command: ["$here/stop-primary", "$server"]}
+  restart-postgresql: {command: ["$here/restart-postgresql", "$server"], effect: restart}
+  stop-primary: {command: ["$here/stop-primary", "$server"], effect: stop}
   promote: {command: ["$here/promote", "$server"]}
   follow: {command: ["$here/follow", "$server"]}
-  rejoin: {command: ["$here/rejoin", "$server"]}
+  rejoin: {command: ["$here/rejoin", "$server"], effect: restart}
 probe: {command: [env, PGHOST=127.0.0.1, "PGPORT=$(word $number "$PORTS")", PGUSER=postgres, "$here/../probes/postgresql-probe"], interval: 2s}
 YAML
 done

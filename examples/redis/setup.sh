@@ -35,7 +35,7 @@ api: {listen: "127.0.0.1:$agent_port"}
 etcd: {endpoints: ["$ETCD"]}
 data_dir: "$server/agent"
 actions:
-  restart-redis: {command: ["$here/restart-redis", "$server"]}
+  restart-redis: {command: ["$here/restart-redis", "$server"], effect: restart}
   failover-redis: {command: ["$here/failover-redis", "$server"]}
 probe: {command: [env, "REDIS_PORT=$port", "$here/../probes/redis-probe"], interval: 2s}
 YAML

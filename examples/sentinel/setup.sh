@@ -29,8 +29,8 @@ CONF
   echo "exec redis-server '$node/sentinel.conf' --sentinel" >"$node/sentinel.service"
   add_agent "$node" sentinel "$(word $number "$AGENT_PORTS")" <<YAML
 actions:
-  restart-redis: {command: ["$service", restart, "$node/redis"]}
-  restart-sentinel: {command: ["$service", restart, "$node/sentinel"]}
+  restart-redis: {command: ["$service", restart, "$node/redis"], effect: restart}
+  restart-sentinel: {command: ["$service", restart, "$node/sentinel"], effect: restart}
   pause-writes: {command: [redis-cli, -p, "$port", CLIENT, PAUSE, "180000", WRITE]}
   resume-writes: {command: [redis-cli, -p, "$port", CLIENT, UNPAUSE]}
   failover: {command: [redis-cli, -p, "$sentinel", SENTINEL, FAILOVER, cache]}

@@ -25,7 +25,7 @@ func TestTheAnsibleRoleInstallsEnrolsAndUpdatesAnAgent(t *testing.T) {
 	here := strings.NewReplacer(
 		"https://packages.example/replicante", "file:/srv/replicante",
 		"https://core-1.example:16016, https://core-2.example:16016, https://core-3.example:16016", "https://127.0.0.1:16016",
-		"[/usr/bin/systemctl, restart, redis-server], timeout: 60s", "[/srv/action], timeout: 1h",
+		"[/usr/bin/systemctl, restart, redis-server], effect: restart, timeout: 60s", "[/srv/action], timeout: 1h",
 	).Replace(playbook)
 	if err := os.WriteFile(filepath.Join(root, "srv/agents.yml"), []byte(here), 0o644); err != nil {
 		t.Fatal(err)
