@@ -60,9 +60,7 @@ func (c *children) HasNodes(cluster string) bool { return len(c.term.enabledNode
 
 // Hold implements campaign.Fleet. Prepare must have loaded the revision.
 func (c *children) Hold(cluster string, start campaign.Start) *record.Wait {
-	c.mu.Lock()
-	spec := c.specs[revision{start.Playbook, start.Revision}]
-	c.mu.Unlock()
+	spec := c.loaded(start.Playbook, start.Revision)
 	if wait := choose.ClosedAtStart(c.term.rules.of(cluster), spec, start.OverrideFreeze, start.OverrideLimit, c.term.wall()); wait != nil {
 		return wait
 	}
@@ -70,6 +68,31 @@ func (c *children) Hold(cluster string, start campaign.Start) *record.Wait {
 		return &record.Wait{For: record.WaitQueue, Data: record.Document{"run": by}}
 	}
 	return nil
+}
+
+// Unwell implements campaign.Fleet.
+func (c *children) Unwell(cluster string) (unwell []campaign.Unwell) {
+	for _, n := range c.term.shared.Inventory.Unwell(cluster) {
+		unwell = append(unwell, campaign.Unwell{Node: n, InBatch: c.term.shared.Capacity.InBatch(n.Key())})
+	}
+	return unwell
+}
+
+// Review reads what an ended child has done. One that is gone from the store has done nothing.
+func (c *children) Review(ctx context.Context, review campaign.Review) (campaign.Findings, error) {
+	spec, err := c.spec(ctx, review.Child.Playbook, review.Child.Revision)
+	if err != nil {
+		return campaign.Findings{}, err
+	}
+	var nodes []record.RunNode
+	err = c.inTerm(ctx, func(ctx context.Context) (err error) {
+		nodes, _, err = c.term.shared.Store.RunNodes(ctx, review.Child.RunID, nil, store.Page{})
+		return err
+	})
+	if err != nil && !errors.Is(err, store.ErrNotFound) {
+		return campaign.Findings{}, fmt.Errorf("read the nodes of run %s: %w", review.Child.RunID, err)
+	}
+	return review.Find(spec, nodes, c.term.shared.Inventory.Known(review.Cluster)), nil
 }
 
 // Prepare loads revisions for Hold.
@@ -82,10 +105,15 @@ func (c *children) Prepare(ctx context.Context, revisions map[string]int64) erro
 	return nil
 }
 
-func (c *children) spec(ctx context.Context, name string, number int64) (*playbook.Spec, error) {
+// loaded returns a revision that has been read before, or nil.
+func (c *children) loaded(name string, number int64) *playbook.Spec {
 	c.mu.Lock()
-	spec := c.specs[revision{name, number}]
-	c.mu.Unlock()
+	defer c.mu.Unlock()
+	return c.specs[revision{name, number}]
+}
+
+func (c *children) spec(ctx context.Context, name string, number int64) (*playbook.Spec, error) {
+	spec := c.loaded(name, number)
 	if spec != nil {
 		return spec, nil
 	}
@@ -154,18 +182,24 @@ func (c *children) inTerm(ctx context.Context, work func(ctx context.Context) er
 	}
 }
 
-// Keep keeps children from expiring, or lets them go.
+// Keep keeps children from expiring, or lets them go. Their time to expire then begins now, also if an earlier end of the campaign has let
+// them go: a retry can end before it has kept them again.
 func (c *children) Keep(ctx context.Context, ids []string, kept bool) error {
 	runs, err := c.Read(ctx, ids)
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxChildCalls)
 	for i := range runs {
-		if runs[i].Kept == kept {
+		if runs[i].Kept && kept {
 			continue
 		}
 		group.Go(func() error {
-			return c.inTerm(ctx, func(ctx context.Context) error {
-				_, err := c.term.tell(ctx, runs[i].ID, policy.Keep(kept))
+			return c.inTerm(ctx, func(ctx context.Context) (err error) {
+				if !runs[i].Kept {
+					_, err = c.term.tell(ctx, runs[i].ID, policy.Keep(true))
+				}
+				if err == nil && !kept {
+					_, err = c.term.tell(ctx, runs[i].ID, policy.Keep(false))
+				}
 				if errors.Is(err, store.ErrNotFound) || !errors.Is(err, ErrNotLeading) && errors.As(err, new(*record.RejectedError)) {
 					return nil // it has expired, or this leader leaves it alone
 				}

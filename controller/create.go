@@ -223,6 +223,18 @@ func (t *term) prepareNodes(ctx context.Context, request record.Request, start l
 	if err != nil {
 		return nil, err
 	}
+	addNodes(create, spec, known, selected, disabled)
+	nameWithoutProbe(create, selected, known)
+	if start.approvedBy != "" {
+		policy.Preapprove(create, spec, start.approvedBy)
+	} else {
+		policy.AwaitApproval(create, spec, t.rules.of(start.Cluster).Document)
+	}
+	return &prepared{create: create, spec: spec, known: known}, nil
+}
+
+// addNodes gives a new run its stages, and a record for each node.
+func addNodes(create *record.Commit, spec *playbook.Spec, known []record.Node, selected map[string]bool, disabled []record.DisabledNode) {
 	run := &create.Run
 	run.Counts, run.Concurrency, run.Stages = map[record.NodeState]int{record.NodePending: len(selected)}, spec.Concurrency, policy.NewStages(spec)
 	create.Nodes, create.Events[0].Data["nodes"] = make([]record.RunNode, len(known)), int64(len(selected))
@@ -235,13 +247,6 @@ func (t *term) prepareNodes(ctx context.Context, request record.Request, start l
 	keepBaselines(create.Nodes, known, spec)
 	leaveOut(create, selected)
 	leaveDisabled(create, disabled)
-	nameWithoutProbe(create, selected, known)
-	if start.approvedBy != "" {
-		policy.Preapprove(create, spec, start.approvedBy)
-	} else {
-		policy.AwaitApproval(create, spec, t.rules.of(start.Cluster).Document)
-	}
-	return &prepared{create: create, spec: spec, known: known}, nil
 }
 
 // newRun returns the commit that creates a run, without its stages and nodes.

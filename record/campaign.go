@@ -80,6 +80,26 @@ type Child struct {
 	PausedWith bool `json:"paused_with,omitempty"`
 	// Replaced is true if the run is cancelled to make room for one of another revision.
 	Replaced bool `json:"replaced,omitempty"`
+	// Canary says whether the ended run has put its playbook to the test: it ran an action with an effect, or else every step.
+	// It is nil until the campaign has read the run's records.
+	Canary *bool `json:"canary,omitempty"`
+}
+
+// Watch is what a campaign expects of a cluster whose child has ended. It is replaced, never changed. Its lists of nodes are sorted.
+type Watch struct {
+	// Stage is the stage of the campaign after which the cluster is watched.
+	Stage string `json:"stage"`
+	// TimeoutMS and SettleMS are the longest of the child's health checks, in milliseconds.
+	TimeoutMS int64 `json:"timeout_ms"`
+	SettleMS  int64 `json:"settle_ms,omitempty"`
+	// Stopped are the nodes that the child has stopped on purpose. Down are those that have not been HEALTHY since it ended. Neither count.
+	Stopped []string `json:"stopped,omitempty"`
+	Down    []string `json:"down,omitempty"`
+	// Lost are the other nodes that are not HEALTHY, unless they went down in a batch that is still open.
+	Lost []string `json:"lost,omitempty"`
+	// SinceTS is when the cluster's time to recover began, and WellTS since when it has had no lost node.
+	SinceTS *time.Time `json:"since_ts,omitempty"`
+	WellTS  *time.Time `json:"well_ts,omitempty"`
 }
 
 // ChildOrder is what a campaign tells a child.
@@ -145,6 +165,8 @@ type PlanCluster struct {
 	Params  Document `json:"params,omitempty"`
 	// Waiting is why a child could not begin there now; others would be taken first.
 	Waiting *Wait `json:"waiting,omitempty"`
+	// Last is true if a child could begin, but not open a batch. Waiting is then what that child would wait for, and the cluster goes last.
+	Last bool `json:"last,omitempty"`
 	// Error is why its params cannot be made.
 	Error *Error `json:"error,omitempty"`
 }

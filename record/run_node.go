@@ -162,9 +162,10 @@ type RunNode struct {
 	History    []NodeChange `json:"history,omitempty"`
 	FinishTS   *time.Time   `json:"finish_ts,omitempty"`
 
-	// In the run of a campaign, Node is a cluster. Labels are those that it had when a stage first selected it, and Children its runs.
+	// In the run of a campaign, Node is a cluster. Labels are those that it had when a stage last selected it, and Children its runs.
 	Labels   map[string]string `json:"labels,omitempty"`
 	Children []Child           `json:"children,omitempty"`
+	Watch    *Watch            `json:"watch,omitempty"`
 
 	// Newcomer is true for a node that appeared, or came back, during the run: it takes part in the passes of newcomers.
 	Newcomer bool `json:"newcomer,omitempty"`

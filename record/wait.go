@@ -28,6 +28,7 @@ const (
 	// An action has ended, and its step's `wait_for` has not happened yet. Data: step, wait_for, error (why not).
 	WaitEffect WaitReason = "effect"
 	// `node` passed `stage` and has stopped being `HEALTHY`. It has to recover by `until`. Data: nodes (how many such nodes).
+	// In a campaign, `node` is a cluster that has got worse. Data: campaign, clusters (how many), node, nodes, status, status_reason.
 	WaitHealth WaitReason = "health"
 	// The next attempt of a step is not due yet. Data: attempt (the failed one, with its error), attempts (the last possible one).
 	WaitRetry WaitReason = "retry"

@@ -26,6 +26,9 @@ func campaignTexts() map[string]func(values) string {
 			why, _ := v["error"].(map[string]any)
 			return "its run of " + v.text("playbook") + " was refused: " + scheduleReasonText(errorOf(why))
 		},
+		record.CodeClusterWorse: func(v values) string {
+			return "it got worse after stage " + v.text("stage") + ", and did not recover within " + v.text("timeout") + ": " + lostText(v)
+		},
 		record.CodeNoClusters: func(v values) string {
 			return "stage " + v.text("stage") + " is for no cluster" + optional(": none matches ", v.text("targets")) +
 				"; check the labels of the clusters, or give the stage allow_empty: true"
@@ -42,7 +45,7 @@ func campaignTexts() map[string]func(values) string {
 
 		record.CauseUnselected: fixed("no stage is for it"),
 		record.CauseRelabelled: func(v values) string {
-			return "stage " + v.text("stage") + " was for it at the start, but its labels have changed"
+			return "stage " + v.text("stage") + " was for it, but its labels have changed"
 		},
 		record.CauseWithoutNodes: fixed("it has no nodes, or only disabled ones"),
 		record.CauseTooLate: func(v values) string {
@@ -96,6 +99,8 @@ func holdText(reason string, about values) string {
 			return "no window of the cluster is open"
 		}
 		return "no window is open"
+	case record.WaitHealth:
+		return "another cluster had got worse"
 	}
 	return reason
 }
@@ -107,6 +112,29 @@ func clusterWaitText(w *record.Wait, v values) string {
 		text = "none of the " + Plural(n, "remaining cluster") + " can begin now, such as " + w.Node
 	}
 	return text + ": " + holdText(v.text("for"), about) + until(w)
+}
+
+// lostText names the nodes that make a finished cluster worse.
+func lostText(v values) string {
+	text := "node " + v.text("node")
+	if more := v.number("nodes") - 1; more > 0 {
+		text += " (and " + Plural(more, "more node") + ")"
+	}
+	return text + " is " + v.text("status") + optional(": ", Shorten(v.text("status_reason")))
+}
+
+func worseWaitText(w *record.Wait, v values) string {
+	text := "cluster " + w.Node
+	if more := v.number("clusters") - 1; more > 0 {
+		text += " (and " + Plural(more, "more cluster") + ")"
+	}
+	if text += " got worse after stage " + w.Stage + ", which holds the campaign: "; v.text("node") == "" {
+		return text + "its nodes are HEALTHY again, and have to settle"
+	}
+	if text += lostText(v); w.Until == nil {
+		return text
+	}
+	return text + "; it has until " + Time(*w.Until) + " to recover"
 }
 
 func childWaitText(w *record.Wait, v values) string {
@@ -140,13 +168,24 @@ func forCampaignPlan(plan *record.PlanCampaign) *record.PlanCampaign {
 			cluster := &stage.Clusters[j]
 			if cluster.Error = ForError(cluster.Error); cluster.Waiting != nil {
 				wait := *cluster.Waiting
-				wait.Message = holdText(string(wait.For), values(wait.Data)) + until(&wait)
+				if wait.Message = holdText(string(wait.For), values(wait.Data)) + until(&wait); cluster.Last {
+					wait.Message = lastText(&wait)
+				}
 				cluster.Waiting = &wait
 			}
 		}
 		shown.Stages[i] = stage
 	}
 	return &shown
+}
+
+// lastText says why a cluster goes last. The wait has no data if the caller may not read the playbook.
+func lastText(w *record.Wait) string {
+	const text = "goes last, because no batch could open now"
+	if len(w.Data) == 0 {
+		return text
+	}
+	return text + ": " + waitText(w)
 }
 
 // inClusters turns a template of eventTexts into that for a campaign.

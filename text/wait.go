@@ -61,6 +61,9 @@ func waitText(w *record.Wait) string {
 	case record.WaitEffect:
 		return effectWaitText(w, v)
 	case record.WaitHealth:
+		if v["campaign"] == true {
+			return worseWaitText(w, v)
+		}
 		return healthWaitText(w, v)
 	case record.WaitMaintenance:
 		return maintenanceWaitText(w, v)

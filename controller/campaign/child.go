@@ -25,6 +25,11 @@ func works(n *ledger.Node) bool {
 
 func needsPerson(n *ledger.Node) bool { return followed(n) && !works(n) }
 
+// hadChild reports whether a child of the cluster has ever been created.
+func hadChild(n *ledger.Node) bool {
+	return len(n.Children) > 1 || n.Child() != nil && n.Child().State != ""
+}
+
 // startChild continues a cluster's child, or makes a new one. It returns false if the cluster has failed instead.
 func (e *Engine) startChild(stage *playbook.Stage, n *ledger.Node, wave int) bool {
 	revision, last := e.ledger.Run.Campaign.Revisions[stage.Run.Playbook], n.Child()
@@ -70,6 +75,7 @@ func (e *Engine) follow(n *ledger.Node) {
 	e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageActing, nil)
 	e.ledger.SetNodeError(n, nil)
 	e.ledger.SetNode(n, record.NodeRunning, nil)
+	e.changeWatch(n, restartWatch)
 }
 
 // tell records an order for a cluster's child. It follows one that may be under way.
@@ -91,8 +97,13 @@ func (e *Engine) giveOrders() {
 			continue
 		}
 		e.sent[child.RunID] = child.Orders
-		e.effects.Orders = append(e.effects.Orders, Order{Cluster: n.ID(), Child: *child, Withdrawn: begins(child.Order) && !e.ledger.Running()})
+		e.effects.Orders = append(e.effects.Orders, Order{Cluster: n.ID(), Child: *child, Withdrawn: begins(child.Order) && !e.stillWanted(n)})
 	}
+}
+
+// stillWanted reports whether the start or retry of a cluster's child may go ahead. An earlier leader may have decided it long ago.
+func (e *Engine) stillWanted(n *ledger.Node) bool {
+	return e.ledger.Running() && e.worse == nil && e.relabelled(&e.ledger.Spec.Stages[e.ledger.SpecIndex(n.Child().Stage)], n) == nil
 }
 
 func begins(order record.ChildOrder) bool {
@@ -125,8 +136,9 @@ func (e *Engine) onResult(result Result) {
 		}
 		e.ledger.AddEvent(record.Event{Type: record.EventChildStarted, Node: n.ID(), Stage: child.Stage, Data: data})
 	case result.Refusal.Code == record.CodeNothingToRetry && repaired(cmp.Or(run, e.children[child.From])):
-		if run == nil {
+		if run == nil { // its revision has not been tried here
 			e.ledger.DropChild(n)
+			e.ledger.SetWave(n, n.LastEntry(), 0)
 		}
 		e.passCluster(n, nil)
 		return
@@ -173,8 +185,11 @@ func (e *Engine) observe(run *record.Run) {
 func (e *Engine) sync(n *ledger.Node) {
 	child, entry := *n.Child(), n.LastEntry()
 	run := e.children[child.RunID]
-	if run == nil || e.ledger.Ended() || begins(child.Order) || entry.Name != child.Stage || entry.State == record.NodeStageDone {
+	if run == nil || e.ledger.Ended() || begins(child.Order) || entry.Name != child.Stage || entry.State == record.NodeStageDone || failedForWorse(n) {
 		return
+	}
+	if child.State != run.State {
+		child.Canary = nil
 	}
 	if needs := run.NeedsOperator(); needs != "" && needs != child.Needs && (!child.PausedWith || run.Error != nil) {
 		e.ledger.AddEvent(record.Event{Type: record.EventChildWaiting, Node: n.ID(), Stage: child.Stage, Data: record.Document{"run": run.ID, "needs": string(needs)}})
@@ -249,9 +264,8 @@ func (e *Engine) passCluster(n *ledger.Node, cause *record.Error) {
 	index, after := e.ledger.SpecIndex(entry.Name), &record.Error{Code: record.CauseBetween, Data: record.Document{"after": entry.Name}}
 	e.ledger.SetEntry(n, entry, record.NodeStageDone, cause)
 	e.ledger.SetNodeError(n, nil)
-	if st := &e.ledger.Run.Stages[index]; st.AcceptedFailures > st.Counts[record.NodeFailed] {
-		e.ledger.AcceptFailedClusters(index, st.Counts[record.NodeFailed])
-	}
+	e.forgetFailure(n)
+	e.changeWatch(n, func(w *record.Watch) { w.Stage = entry.Name })
 	switch next := e.nextStage(n, index+1); {
 	case next < 0:
 		e.ledger.SetNode(n, record.NodeDone, cause)
@@ -262,6 +276,14 @@ func (e *Engine) passCluster(n *ledger.Node, cause *record.Error) {
 			e.ledger.SelectCluster(n, n.Labels)
 			e.ordered = nil
 		}
+	}
+}
+
+// forgetFailure keeps the accepted failure of a repaired cluster from excusing another one.
+func (e *Engine) forgetFailure(n *ledger.Node) {
+	index := e.ledger.SpecIndex(n.LastEntry().Name)
+	if st := &e.ledger.Run.Stages[index]; st.AcceptedFailures > st.Counts[record.NodeFailed] {
+		e.ledger.AcceptFailedClusters(index, st.Counts[record.NodeFailed])
 	}
 }
 

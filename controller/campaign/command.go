@@ -75,7 +75,7 @@ func (e *Engine) resume(c policy.Command) *record.RejectedError {
 		return c.WrongState(e.ledger, record.RunPaused, record.RunPausing)
 	}
 	if why := e.ledger.Run.Error; why != nil && why.Code == record.CodeClustersFailed {
-		e.ledger.AcceptFailedClusters(e.ledger.Run.StageIndex, e.ledger.Stage().Counts[record.NodeFailed])
+		e.acceptFailures()
 	}
 	e.ledger.Resume()
 	c.Report(e.ledger, record.Event{Type: record.EventRunResumed, Data: withAll(c)})
@@ -83,6 +83,13 @@ func (e *Engine) resume(c policy.Command) *record.RejectedError {
 		e.tell(n, record.OrderResume)
 	}
 	return nil
+}
+
+// acceptFailures keeps the clusters that have failed so far from counting against the budgets of their stages.
+func (e *Engine) acceptFailures() {
+	for i := range e.ledger.Run.Stages {
+		e.ledger.AcceptFailedClusters(i, e.ledger.Run.Stages[i].Counts[record.NodeFailed])
+	}
 }
 
 // cancel cancels the campaign and its open children.
@@ -141,11 +148,16 @@ func (e *Engine) retry(c policy.Command) *record.RejectedError {
 		"nodes": int64(len(ids)), "named": ledger.ListData(ids[:min(len(ids), ledger.MaxEventNames)]),
 	}})
 	for _, n := range clusters {
-		e.requeue(n, &record.Error{Code: record.CauseRetried})
+		if cause := (&record.Error{Code: record.CauseRetried}); failedForWorse(n) {
+			e.takeBack(n, cause)
+		} else {
+			e.requeue(n, cause)
+		}
 	}
-	for i := range e.ledger.Run.Stages {
-		e.ledger.AcceptFailedClusters(i, e.ledger.Run.Stages[i].Counts[record.NodeFailed])
+	for _, n := range e.ledger.Nodes {
+		e.changeWatch(n, restartWatch)
 	}
+	e.acceptFailures()
 	for _, n := range e.ledger.Filter(func(n *ledger.Node) bool { return n.Child() != nil && !n.State.Final() }) {
 		e.sync(n)
 	}
@@ -186,6 +198,7 @@ func (e *Engine) clustersToRetry(c policy.Command) ([]*ledger.Node, *record.Reje
 }
 
 // resolve takes an operator's word that a cluster is done with its stage. It has failed there, or still waits for its turn.
+// Of a cluster that has got worse, it accepts only that.
 func (e *Engine) resolve(c policy.Command) *record.RejectedError {
 	n := e.ledger.Node(c.Node)
 	switch {
@@ -193,12 +206,18 @@ func (e *Engine) resolve(c policy.Command) *record.RejectedError {
 		return c.Rejection(e.ledger, record.CodeNoSuchNode, record.Document{"node": c.Node})
 	case c.State != record.NodeDone:
 		return &record.RejectedError{Code: record.CodeBadValue, Data: record.Document{"field": "state", "allowed": []any{"DONE"}}}
-	case n.State != record.NodeFailed && (n.LastEntry() == nil || n.LastEntry().State != record.NodeStagePending):
+	case n.State != record.NodeFailed && !isWorse(n) && (n.LastEntry() == nil || n.LastEntry().State != record.NodeStagePending):
 		return c.Rejection(e.ledger, record.CodeWrongState, record.Document{
 			"verb": string(c.Verb), "node": c.Node, "state": string(n.State), "allowed": []any{string(record.NodeFailed)}})
 	}
 	c.Report(e.ledger, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
-	e.passCluster(n, &record.Error{Code: record.CauseResolved, Data: withText(byWhom(c), "state", string(c.State))})
+	switch cause := (&record.Error{Code: record.CauseResolved, Data: withText(byWhom(c), "state", string(c.State))}); {
+	case failedForWorse(n):
+		e.takeBack(n, cause)
+	case !isWorse(n):
+		e.passCluster(n, cause)
+	}
+	e.acceptAsItIs(n)
 	return nil
 }
 

@@ -6,12 +6,13 @@
 // These rules hold for any order of inputs:
 //
 //   - The id of a child is stored before the child is created. A cluster gets another child only after the last one has ended.
-//   - A child starts or is retried only while the campaign runs, its stage is within its budget, at_once has room, and the cluster could
-//     begin it at once.
+//   - A child starts or is retried only while the campaign runs, all stages are within their budgets, at_once has room, no finished cluster
+//     is worse than its child left it, and the cluster could begin it at once.
 //   - A cluster that is done with a stage is not taken by that stage again.
 package campaign
 
 import (
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy"
@@ -30,12 +31,18 @@ type Fleet interface {
 	HasNodes(cluster string) bool
 	// Hold returns why a run of a revision could not begin in the cluster now, or nil. The run Own is not in its way.
 	Hold(cluster string, start Start) *record.Wait
+	// WouldWait returns why such a run could not open its first batch now, or nil.
+	WouldWait(cluster string, start Start) *record.Wait
+	// Unwell returns the unwell nodes of a cluster, sorted by id.
+	Unwell(cluster string) []Unwell
 }
 
-// Start describes a child for Fleet.Hold.
+// Start describes a child to a Fleet.
 type Start struct {
 	Playbook                      string
 	Revision                      int64
+	Params                        record.Document // only for WouldWait
+	Where                         string
 	Own                           string
 	OverrideFreeze, OverrideLimit bool
 }
@@ -44,6 +51,7 @@ type Start struct {
 type Inputs struct {
 	Children     []record.Run // as they were committed, in any order
 	Results      []Result
+	Findings     []Findings
 	Commands     []policy.Command
 	RulesChanged bool // freezes, or the documents of clusters
 	Released     bool // no child is kept any more
@@ -67,8 +75,9 @@ type Result struct {
 
 // Effects are what the runner does once the commit of the same Apply is stored.
 type Effects struct {
-	Orders []Order
-	WakeAt *time.Time // when the engine needs another Apply at the latest; nil: never
+	Orders  []Order
+	Reviews []Review
+	WakeAt  *time.Time // when the engine needs another Apply at the latest; nil: never
 }
 
 // Engine advances one campaign. It is not safe for concurrent use. Drop it if one of its commits fails.
@@ -78,14 +87,17 @@ type Engine struct {
 	fleet  Fleet
 
 	// Known only in memory. A new leader learns it again.
-	children map[string]*record.Run // the latest that is known, by id
-	sent     map[string]int         // the number of the order that is being carried out, by child
-	holds    map[*ledger.Node]*record.Wait
-	ordered  []*ledger.Node // the clusters of the open stage in their order; nil: not sorted yet
+	children  map[string]*record.Run // the latest that is known, by id
+	sent      map[string]int         // the number of the order that is being carried out, by child
+	holds     map[*ledger.Node]*record.Wait
+	degraded  map[*ledger.Node]time.Time // when a cluster was last found unable to open a batch
+	reviewing map[*ledger.Node]bool
+	ordered   []*ledger.Node // the clusters of the open stage in their order; nil: not sorted yet
 
 	// Of one Apply.
 	effects Effects
 	wait    *record.Wait
+	worse   *record.Wait // for finished clusters that have got worse; nil: none has
 }
 
 // Load returns the engine of stored records, which it then owns.
@@ -97,6 +109,7 @@ func Load(run record.Run, spec *playbook.Spec, clusters []record.RunNode, fleet 
 	return &Engine{
 		ledger: l, view: choose.NewView(&l.Records), fleet: fleet,
 		children: map[string]*record.Run{}, sent: map[string]int{}, holds: map[*ledger.Node]*record.Wait{},
+		degraded: map[*ledger.Node]time.Time{}, reviewing: map[*ledger.Node]bool{},
 	}, nil
 }
 
@@ -118,6 +131,7 @@ func (e *Engine) Resume(now time.Time, claimed bool, children []record.Run) {
 	e.ledger.AlignClock(now)
 	if e.ledger.SetNow(now); claimed && !e.ledger.Ended() {
 		e.ledger.ForgiveAbsence()
+		e.forgiveAbsence()
 		e.ledger.AddEvent(record.Event{Type: record.EventRunClaimed, Data: record.Document{"term": e.ledger.Run.Term}})
 	}
 	for i := range children {
@@ -142,6 +156,7 @@ func (e *Engine) Apply(now time.Time, in Inputs) (record.Commit, Effects, map[in
 	e.effects, e.wait = Effects{}, nil
 	if in.RulesChanged {
 		clear(e.holds)
+		clear(e.degraded)
 	}
 	if in.Released && e.ledger.Ended() {
 		e.ledger.Keep(false)
@@ -151,6 +166,9 @@ func (e *Engine) Apply(now time.Time, in Inputs) (record.Commit, Effects, map[in
 	}
 	for _, result := range in.Results {
 		e.onResult(result)
+	}
+	for _, findings := range in.Findings {
+		e.onFindings(findings)
 	}
 	rejected := map[int]*record.RejectedError{}
 	for i, command := range in.Commands {
@@ -168,6 +186,7 @@ func (e *Engine) Apply(now time.Time, in Inputs) (record.Commit, Effects, map[in
 // advance makes at most one move, and reports whether it did. If not, it has set what the campaign waits for.
 func (e *Engine) advance() bool {
 	run := &e.ledger.Run
+	e.worse = e.watch()
 	switch working := e.ledger.Filter(works); {
 	case run.State == record.RunPendingApprove:
 		return e.awaitApproval(e.ledger.Spec.Approval, "", run.ApprovalUntil)
@@ -178,6 +197,15 @@ func (e *Engine) advance() bool {
 		}
 		e.wait = &record.Wait{For: record.WaitPause, Data: data}
 		return false
+	case e.ledger.Running() && e.overspent() >= 0:
+		e.overBudget(e.overspent())
+	case e.ledger.Running() && e.ledger.StageWait(record.WaitApproval) != nil:
+		return e.awaitApproval(e.ledger.StageSpec().Approval, e.ledger.StageSpec().Name, e.ledger.StageWait(record.WaitApproval).Until)
+	case e.ledger.Running() && slices.ContainsFunc(e.ledger.Nodes, unreviewed):
+		e.wait = e.worse
+		return false
+	case e.worse != nil:
+		return e.awaitRecovery()
 	case e.ledger.Running() && e.ledger.Stage() != nil:
 		return e.advanceStage()
 	case len(working) > 0:
@@ -200,6 +228,7 @@ func (e *Engine) advance() bool {
 // finish derives what follows from all decisions together.
 func (e *Engine) finish() {
 	e.giveOrders()
+	e.askReviews()
 	e.noteAttention()
 	e.ledger.ReportStates()
 	e.ledger.StampFinish()
@@ -239,8 +268,8 @@ func (e *Engine) end() {
 	left := e.ledger.Filter(func(n *ledger.Node) bool { return n.State.Retried() })
 	switch {
 	case outcome == record.RunCancelled, outcome == record.RunFailed && why.Code != record.CodeClustersFailed:
-	case outcome == record.RunFailed && e.spare() < 0: // more may have failed since
-		why = e.budgetError()
+	case outcome == record.RunFailed && e.overspent() >= 0: // more may have failed since
+		why = e.budgetError(e.overspent())
 	case len(failed) > 0:
 		outcome, why = record.RunFailed, &record.Error{Code: record.CodeClustersFailed, Data: failures(failed)}
 	case len(left) > 0:
@@ -282,7 +311,7 @@ func (e *Engine) endCluster(n *ledger.Node, outcome record.RunState) {
 	switch child := n.Child(); {
 	case child != nil && child.Needs != "" && entry.State != record.NodeStageDone:
 		state, cause = record.NodeIncomplete, &record.Error{Code: record.CauseChildWaits, Data: record.Document{"run": child.RunID, "needs": string(child.Needs)}}
-	case child != nil && child.State != "" || len(n.Children) > 1:
+	case hadChild(n):
 		state = record.NodeIncomplete
 	case entry == nil && e.nextStage(n, 0) < 0, entry == nil && outcome == "":
 		state, cause = record.NodeSkipped, &record.Error{Code: record.CauseRelabelled, Data: record.Document{"stage": n.MeantFor}}

@@ -2,6 +2,7 @@ package campaign
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
@@ -16,12 +17,29 @@ func covers(run *record.Run, fleet Fleet, cluster string) bool {
 		run.Campaign.Selector.Selects(fleet.Labels(cluster))
 }
 
-// labels returns the labels that decide about a cluster. They stop changing when a stage selects it.
+// labels returns the labels by which stages select a cluster. They stop changing with its first child, so that no new label gets it another one.
 func (e *Engine) labels(n *ledger.Node) map[string]string {
-	if len(n.Stages) > 0 {
+	if hadChild(n) {
 		return n.Labels
 	}
 	return e.fleet.Labels(n.ID())
+}
+
+// relabelled returns why a stage that has selected a cluster is not for it by its labels of now, or nil. An open child keeps its cluster.
+func (e *Engine) relabelled(stage *playbook.Stage, n *ledger.Node) *record.Error {
+	labels := e.fleet.Labels(n.ID())
+	if child := n.Child(); maps.Equal(labels, n.Labels) || child != nil && child.State != "" && !child.State.Final() {
+		return nil
+	}
+	if matches, err := e.targets(stage, n.ID(), labels); matches || err != nil {
+		return err
+	}
+	return &record.Error{Code: record.CauseRelabelled, Data: record.Document{"stage": stage.Name}}
+}
+
+// leftForLabels reports whether a stage has skipped a cluster because its labels had changed. The entry may be nil.
+func leftForLabels(entry *record.NodeStage) bool {
+	return entry != nil && entry.State == record.NodeStageSkipped && entry.Cause != nil && entry.Cause.Code == record.CauseRelabelled
 }
 
 func (e *Engine) vars(cluster string, labels map[string]string) playbook.Vars {
@@ -52,7 +70,7 @@ func (e *Engine) targets(stage *playbook.Stage, cluster string, labels map[strin
 // isFor reports whether a stage has to take a cluster. It does not if an earlier stage has started the same run there.
 func (e *Engine) isFor(stage *playbook.Stage, n *ledger.Node) (bool, *record.Error) {
 	for i := range n.Stages {
-		if e.ledger.Spec.Stages[e.ledger.SpecIndex(n.Stages[i].Name)].Run.Same(stage.Run) {
+		if !leftForLabels(&n.Stages[i]) && e.ledger.Spec.Stages[e.ledger.SpecIndex(n.Stages[i].Name)].Run.Same(stage.Run) {
 			return false, nil
 		}
 	}
@@ -95,7 +113,7 @@ func (e *Engine) selectClusters() (s selection, err *record.Error) {
 		}
 		s.matched = s.matched || matches && e.fleet.HasNodes(n.ID())
 		last := n.LastEntry()
-		ready := last == nil && (!n.State.Final() || n.State == record.NodeSkipped && first) ||
+		ready := (last == nil || leftForLabels(last)) && (!n.State.Final() || n.State == record.NodeSkipped && first) ||
 			last != nil && last.State == record.NodeStageDone && !n.State.Final() && e.ledger.SpecIndex(last.Name) < e.ledger.Run.StageIndex
 		if selected, _ := e.isFor(stage, n); matches && ready && selected {
 			s.fresh = append(s.fresh, n)
@@ -114,7 +132,7 @@ func (e *Engine) selectClusters() (s selection, err *record.Error) {
 	return s, nil
 }
 
-// sorted returns clusters in the order of a stage.
+// sorted returns clusters in the order of a stage, by the labels with which it has selected them.
 func (e *Engine) sorted(stage *playbook.Stage, clusters []*ledger.Node) ([]*ledger.Node, *record.Error) {
 	if stage.OrderBy == nil {
 		return clusters, nil
@@ -122,7 +140,7 @@ func (e *Engine) sorted(stage *playbook.Stage, clusters []*ledger.Node) ([]*ledg
 	keys := map[*ledger.Node]any{}
 	for _, n := range clusters {
 		var err error
-		if keys[n], err = stage.OrderBy.Value(e.vars(n.ID(), e.labels(n))); err != nil {
+		if keys[n], err = stage.OrderBy.Value(e.vars(n.ID(), n.Labels)); err != nil {
 			return nil, undecided(choose.Place{Key: "order_by", Stage: stage.Name, Node: n.ID()}, err)
 		}
 	}
@@ -143,7 +161,7 @@ func (e *Engine) params(stage *playbook.Stage, n *ledger.Node) (record.Document,
 	if e.ledger.Run.Campaign.Implicit {
 		return e.ledger.Run.Params, nil
 	}
-	params, _, err := stage.Run.Params.Resolve(e.vars(n.ID(), e.labels(n)))
+	params, _, err := stage.Run.Params.Resolve(e.vars(n.ID(), e.fleet.Labels(n.ID())))
 	if err == nil {
 		err = record.CheckStorable(params, maxParams)
 	}
@@ -188,25 +206,40 @@ func (e *Engine) plan() (*record.PlanCampaign, *record.Error) {
 			err = noClusters(stage)
 		}
 		if err == nil {
+			for _, n := range s.fresh {
+				e.ledger.SelectCluster(n, e.labels(n))
+			}
 			s.fresh, err = e.sorted(stage, s.fresh)
 		}
 		if err != nil {
 			return plan, err
 		}
 		planned := e.describe(stage, len(s.fresh))
+		var last []record.PlanCluster
 		for _, n := range s.fresh {
-			e.ledger.SelectCluster(n, e.labels(n))
-			e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageDone, nil)
-			if e.fleet.HasNodes(n.ID()) {
-				cluster := record.PlanCluster{Cluster: n.ID(), Waiting: e.hold(stage, n)}
-				cluster.Params, cluster.Error = e.params(stage, n)
+			if e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageDone, nil); !e.fleet.HasNodes(n.ID()) {
+				continue
+			}
+			if cluster := e.planCluster(stage, n); cluster.Last {
+				last = append(last, cluster)
+			} else {
 				planned.Clusters = append(planned.Clusters, cluster)
 			}
 		}
+		planned.Clusters = append(planned.Clusters, last...)
 		plan.Stages = append(plan.Stages, planned)
 		e.ledger.CloseClusterStage(record.StageDone)
 	}
 	return plan, nil
+}
+
+func (e *Engine) planCluster(stage *playbook.Stage, n *ledger.Node) record.PlanCluster {
+	cluster := record.PlanCluster{Cluster: n.ID(), Waiting: e.hold(stage, n)}
+	if cluster.Params, cluster.Error = e.params(stage, n); cluster.Waiting == nil {
+		cluster.Waiting = e.wouldWait(stage, n)
+		cluster.Last = cluster.Waiting != nil
+	}
+	return cluster
 }
 
 // describe returns the plan of a stage, without its clusters.

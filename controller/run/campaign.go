@@ -21,6 +21,8 @@ type children interface {
 	Read(ctx context.Context, ids []string) ([]record.Run, error)
 	// Carry carries an order out.
 	Carry(ctx context.Context, parent record.Run, order campaign.Order) (campaign.Result, error)
+	// Review reads what an ended child has done.
+	Review(ctx context.Context, review campaign.Review) (campaign.Findings, error)
 	// Keep keeps children from expiring, or lets them go.
 	Keep(ctx context.Context, ids []string, kept bool) error
 }
@@ -29,6 +31,7 @@ type children interface {
 type news struct {
 	children []record.Run
 	result   *campaign.Result
+	findings *campaign.Findings
 	kept     *int64 // the end of a call of Keep: see keeping
 	err      error  // ends the runner
 }
@@ -80,6 +83,12 @@ func (r *Runner) runCampaign(ctx context.Context, run record.Run, clusters []rec
 				return news{result: &result, err: err}
 			})
 		}
+		for _, review := range effects.Reviews {
+			r.report(ctx, func() news {
+				findings, err := r.Children.Review(ctx, review)
+				return news{findings: &findings, err: err}
+			})
+		}
 		if run.Kept && !keep.changing && !keep.fits(&run) {
 			ids, end := engine.Children(), endOf(&run)
 			keep.changing = true
@@ -126,6 +135,9 @@ func campaignInputs(posts []post, keep *keeping) (in campaign.Inputs, commands [
 		in.Children, err = append(in.Children, p.news.children...), errors.Join(err, p.news.err)
 		if p.news.result != nil {
 			in.Results = append(in.Results, *p.news.result)
+		}
+		if p.news.findings != nil {
+			in.Findings = append(in.Findings, *p.news.findings)
 		}
 		if p.news.kept != nil {
 			*keep = keeping{done: p.news.kept}

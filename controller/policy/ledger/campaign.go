@@ -3,6 +3,7 @@ package ledger
 import (
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
@@ -47,11 +48,9 @@ func (l *Ledger) Keep(kept bool) {
 	}
 }
 
-// SelectCluster makes a cluster pending in the current stage. The first stage to select it records its labels.
+// SelectCluster makes a cluster pending in the current stage. It records the labels that have decided.
 func (l *Ledger) SelectCluster(n *Node, labels map[string]string) {
-	if len(n.Stages) == 0 {
-		n.Labels = labels
-	}
+	n.Labels = labels
 	st := l.changeStage()
 	if st.Counts == nil {
 		st.Counts = map[record.NodeState]int{}
@@ -117,6 +116,19 @@ func (l *Ledger) SetChild(n *Node, child record.Child) {
 		*n.Child() = child
 		l.mark(n)
 	}
+}
+
+// SetWatch replaces what the campaign expects of a cluster, if it differs. Watch may be nil.
+func (l *Ledger) SetWatch(n *Node, watch *record.Watch) {
+	if !reflect.DeepEqual(n.Watch, watch) {
+		n.Watch = watch
+		l.mark(n)
+	}
+}
+
+// CommitEvery causes a commit if the last one is as old as d.
+func (l *Ledger) CommitEvery(d time.Duration) {
+	l.next.run = l.next.run || l.Due(new(l.Run.UpdateTS.Add(d)))
 }
 
 // Rewind makes a campaign run again from its first stage. With unapprove, its stages need their approvals again.

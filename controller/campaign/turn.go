@@ -1,0 +1,200 @@
+package campaign
+
+import (
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	// maxStarts bounds how many children one commit starts.
+	maxStarts = 256
+	// recheck is how often held clusters are looked at again. A timer does not follow a clock that is set.
+	recheck = time.Minute
+)
+
+// room returns how many children may start now, and in which wave. Each entry of at_once but the last is a wave that ends before the next.
+// A child that waits for a person keeps its wave open, but takes no room: it uses up the budget instead.
+// A child that has ended without being a canary leaves its place to the next cluster.
+func (e *Engine) room() (room, wave int) {
+	stage, from := e.ledger.StageSpec(), e.ledger.Run.Campaign.Waves[e.ledger.StageSpec().Name]
+	taken, open := map[int]int{}, map[int]bool{}
+	for _, n := range e.ledger.Nodes {
+		if entry := n.EntryIn(stage.Name); entry != nil && isCanary(n) {
+			taken[entry.Batch]++
+			open[entry.Batch] = open[entry.Batch] || entry.State == record.NodeStageActing
+		}
+	}
+	all := e.inStage(works)
+	for i, amount := range stage.Batch {
+		size, wave := max(1, amount.Of(e.ledger.Stage().Total)), from+i+1
+		switch {
+		case i == len(stage.Batch)-1:
+			return size - len(all), wave
+		case taken[wave] < size:
+			return size - max(taken[wave], len(all)), wave
+		case open[wave]:
+			return 0, wave
+		}
+	}
+	return 0, 0
+}
+
+// startChildren takes the next clusters that can begin, and reports whether a cluster has ended without a child.
+// If there is room that no cluster can use, it sets the wait.
+func (e *Engine) startChildren() (moved bool) {
+	stage := e.ledger.StageSpec()
+	if e.ordered == nil {
+		var err *record.Error
+		inStage := e.ledger.Filter(func(n *ledger.Node) bool { return n.LastEntry() != nil && n.LastEntry().Name == stage.Name })
+		if e.ordered, err = e.sorted(stage, inStage); err != nil {
+			e.failStage(err)
+			return true
+		}
+	}
+	room, wave := e.room()
+	var held, last []*ledger.Node
+	started := 0
+	for i := 0; i < len(e.ordered) && started < min(room, maxStarts); i++ {
+		switch n := e.ordered[i]; {
+		case n.EntryIn(stage.Name).State != record.NodeStagePending:
+		case e.leaveOut(stage, n):
+			if moved = true; n.Failed() { // which the budget must see first
+				return true
+			}
+		case e.hold(stage, n) != nil && e.ledger.Due(e.ledger.Run.Campaign.StartBy):
+			e.tooLate(n, e.holds[n].For)
+			moved = true
+		case e.holds[n] != nil:
+			held = append(held, n)
+		case e.goesLast(stage, n):
+			last = append(last, n)
+		case e.startChild(stage, n, wave):
+			started++
+		default:
+			return true
+		}
+	}
+	for ; len(last) > 0 && started < min(room-len(held), maxStarts); started, last = started+1, last[1:] { // they take no room that others will need
+		if !e.startChild(stage, last[0], wave) {
+			return true
+		}
+	}
+	if started == maxStarts {
+		e.wakeAt(&e.ledger.Now)
+	}
+	e.waitForClusters(held)
+	return moved
+}
+
+// leaveOut ends the part of a cluster that the stage is no longer for, and reports whether it did. One that the stage has begun fails.
+func (e *Engine) leaveOut(stage *playbook.Stage, n *ledger.Node) bool {
+	why := e.relabelled(stage, n)
+	switch begun := slices.ContainsFunc(n.Children, func(c record.Child) bool { return c.Stage == stage.Name && c.Begun }); {
+	case why == nil && (e.fleet.HasNodes(n.ID()) || n.Child() != nil):
+		return false
+	case why == nil:
+		why = &record.Error{Code: record.CauseWithoutNodes}
+	case begun || why.Code != record.CauseRelabelled:
+		e.failCluster(n, why)
+		return true
+	}
+	e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageSkipped, why)
+	e.ledger.SetNode(n, record.NodeSkipped, why)
+	return true
+}
+
+func (e *Engine) tooLate(n *ledger.Node, reason record.WaitReason) {
+	e.failCluster(n, &record.Error{Code: record.CauseTooLate, Data: record.Document{"for": string(reason)}})
+}
+
+// awaitRecovery waits for the clusters that have got worse. It reports whether others have missed the start_within of their schedule meanwhile.
+func (e *Engine) awaitRecovery() (moved bool) {
+	if e.wait = e.worse; !e.ledger.Due(e.ledger.Run.Campaign.StartBy) {
+		return false
+	}
+	for _, n := range e.ledger.Nodes {
+		if entry := n.LastEntry(); entry != nil && entry.State == record.NodeStagePending {
+			e.tooLate(n, record.WaitHealth)
+			moved = true
+		}
+	}
+	return moved
+}
+
+// goesLast reports whether the child of a cluster could not open a batch. It would only keep other clusters from their turn.
+func (e *Engine) goesLast(stage *playbook.Stage, n *ledger.Node) bool {
+	if found, known := e.degraded[n]; known && e.ledger.Now.Sub(found) < recheck {
+		return true
+	}
+	if e.wouldWait(stage, n) == nil {
+		return false
+	}
+	e.degraded[n] = e.ledger.Now
+	return true
+}
+
+// wouldWait returns what a new child in a cluster would wait for before its first batch, or nil.
+func (e *Engine) wouldWait(stage *playbook.Stage, n *ledger.Node) *record.Wait {
+	start := e.start(stage, n)
+	var err *record.Error
+	if start.Params, err = e.params(stage, n); err != nil { // the cluster fails at its turn
+		return nil
+	}
+	return e.fleet.WouldWait(n.ID(), start)
+}
+
+func (e *Engine) start(stage *playbook.Stage, n *ledger.Node) Start {
+	run := &e.ledger.Run
+	start := Start{Playbook: stage.Run.Playbook, Revision: run.Campaign.Revisions[stage.Run.Playbook], Where: run.Where,
+		OverrideFreeze: run.OverrideFreeze, OverrideLimit: run.OverrideLimit}
+	if child := n.Child(); child != nil {
+		start.Own = child.RunID
+	}
+	return start
+}
+
+// hold returns why a cluster cannot begin its child now, or nil.
+func (e *Engine) hold(stage *playbook.Stage, n *ledger.Node) *record.Wait {
+	known := e.holds[n]
+	if known != nil && known.For != record.WaitQueue && e.ledger.Now.Sub(known.Since) < recheck && (known.Until == nil || known.Until.After(e.ledger.WallClock())) {
+		return known
+	}
+	delete(e.holds, n)
+	hold := choose.ClosedAtStart(choose.Rules{}, e.ledger.Spec, false, false, e.ledger.WallClock()) // the campaign's own windows
+	if hold == nil {
+		hold = e.fleet.Hold(n.ID(), e.start(stage, n))
+	}
+	if hold != nil {
+		e.holds[n] = &record.Wait{For: hold.For, Since: e.ledger.Now, Until: hold.Until, Data: hold.Data}
+	}
+	return e.holds[n]
+}
+
+// waitForClusters names the held cluster that can begin first, as far as that is known.
+func (e *Engine) waitForClusters(held []*ledger.Node) {
+	if len(held) == 0 {
+		return
+	}
+	first := held[0]
+	for _, n := range held {
+		if until, best := e.holds[n].Until, e.holds[first].Until; until != nil && (best == nil || until.Before(*best)) {
+			first = n
+		}
+	}
+	hold := e.holds[first]
+	data := record.Document{"clusters": int64(len(held)), "for": string(hold.For)}
+	if len(hold.Data) > 0 {
+		data["about"] = map[string]any(hold.Data)
+	}
+	e.wait = &record.Wait{For: record.WaitCluster, Stage: e.ledger.StageSpec().Name, Node: first.ID(), Until: hold.Until, Data: data}
+	if hold.Until != nil {
+		e.wakeAt(new(hold.Until.Add(e.ledger.Offset)))
+	}
+	e.wakeAt(e.ledger.After(recheck))
+	e.wakeAt(e.ledger.Run.Campaign.StartBy)
+}
