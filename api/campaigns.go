@@ -31,6 +31,7 @@ func shownRun(run record.Run) record.Run {
 		campaign := *run.Campaign
 		campaign.StartedBy, campaign.Approvals = nil, nil
 		run.Campaign = &campaign
+		run = unquotedRun(run)
 	}
 	return text.ForRun(run)
 }

@@ -10,7 +10,9 @@ import (
 
 	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/apitest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 const (
@@ -155,5 +157,49 @@ func TestACampaignOffersWhatItTakes(t *testing.T) {
 	ok(t, call(t, h, "POST", run+"/retry", `{"latest":true}`), 200)
 	if _, _, got := p.Received(); !got[0].All || !got[1].All || !got[2].Latest {
 		t.Errorf("want two commands with all, and one with latest; got %+v", got)
+	}
+}
+
+func TestACampaignQuotesAChildOnlyToThoseWhoMayReadIt(t *testing.T) {
+	s := secure(t)
+	ok(t, s.as(t, "wide-author", "POST", "/api/v1/apply", campaignAndPlaybook), 200)
+	id := into[record.Run](t, ok(t, s.as(t, "wide-operator", "POST", "/api/v1/runs", startEverywhere), 201)).ID
+	binding := record.Binding{ID: "bare", Token: "bare", Role: record.RoleViewer, Clusters: everything, Playbooks: []string{"everywhere"}}
+	if err := store.SaveBinding(t.Context(), s.Memory, s.term, binding, nil); err != nil {
+		t.Fatal(err)
+	}
+	run := "/api/v1/runs/" + id
+	wait.Until(t, "the replica knows the binding", func() bool { return s.as(t, "bare", "GET", run, "").status == http.StatusOK })
+	const printed = "PRINTED"
+	failure := &record.Error{Code: record.CodeChildFailed, Data: record.Document{"run": "child", "state": "FAILED",
+		"error": map[string]any{"code": record.CodeExit, "data": map[string]any{"exit_code": int64(1), "last_stderr_line": printed}}}}
+	failed := &record.Error{Code: record.CodeClustersFailed, Data: record.Document{"failed": int64(1),
+		"named": []any{map[string]any{"node": "demo", "error": map[string]any{"code": failure.Code, "data": map[string]any(failure.Data)}}}}}
+	stored := must(s.Memory.Run(t.Context(), id))
+	commit := record.Commit{ID: "failed", After: stored.CommitID, Run: stored, Nodes: []record.RunNode{{RunID: id, Cluster: "*", Node: "demo", State: record.NodeFailed,
+		Error: failure, Stages: []record.NodeStage{{Name: "restart", State: record.NodeStageFailed, Cause: failure}},
+		History: []record.NodeChange{{State: record.NodeFailed, Cause: failure}}, Children: []record.Child{{RunID: "child", Playbook: "restart"}}}}}
+	commit.Run.CommitID, commit.Run.Rev = commit.ID, stored.Rev+1
+	for _, why := range []*record.Error{failure, failed} {
+		commit.Add(record.Event{Type: record.EventNodeState, Data: record.Document{"code": why.Code, "about": map[string]any(why.Data)}}, "")
+	}
+	if err := s.Memory.Commit(t.Context(), s.term, commit); err != nil {
+		t.Fatal(err)
+	}
+	s.Move(id, apitest.Change{State: record.RunFailed, Event: record.EventRunFinished, Error: failed})
+	for path, quotes := range map[string]bool{
+		run: false, "/api/v1/runs": false, run + "/live": false, run + "/nodes": true, run + "/nodes/demo": true, run + "/events": true,
+		run + "/events?stream": true, "/api/v1/playbooks/everywhere/stats": true,
+	} {
+		var accept []string
+		if strings.HasSuffix(path, "?stream") {
+			path, accept = run+"/events", []string{"Accept", "text/event-stream"}
+		}
+		if got := ok(t, s.as(t, "bare", "GET", path, "", accept...), 200).body; strings.Contains(got, printed) || !strings.Contains(got, record.CodeChildFailed) {
+			t.Errorf("%s: want the failure without what the child has printed; got %s", path, got)
+		}
+		if got := s.as(t, "wide-viewer", "GET", path, "", accept...).body; quotes && !strings.Contains(got, printed) {
+			t.Errorf("%s: want what the child has printed for one who may read it; got %s", path, got)
+		}
 	}
 }

@@ -74,7 +74,7 @@ func (s *server) events(ctx context.Context, in *eventsInput) (*huma.StreamRespo
 	if err != nil {
 		return nil, noRun(in.ID, err)
 	}
-	page := List[record.Event]{Items: withTexts(events, text.ForEvent), NextCursor: next}
+	page := List[record.Event]{Items: withTexts(events, func(e record.Event) record.Event { return text.ForEvent(s.visibleEvent(ctx, e)) }), NextCursor: next}
 	return &huma.StreamResponse{Body: func(ctx huma.Context) {
 		ctx.SetHeader("Content-Type", "application/json")
 		_ = huma.DefaultJSONFormat.Marshal(ctx.BodyWriter(), page) // the client has gone if this fails

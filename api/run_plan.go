@@ -65,7 +65,7 @@ func (s *server) planRun(ctx context.Context, in *runPlanInput) (*oneOutput[reco
 	if in.Body != nil && in.Body.Brief {
 		plan.Stages = briefStages(plan.Stages)
 	}
-	return &oneOutput[record.Plan]{Body: text.ForPlan(plan)}, nil
+	return &oneOutput[record.Plan]{Body: text.ForPlan(s.visiblePlan(ctx, plan))}, nil
 }
 
 // briefStages returns stages in which only the first nodes have their steps. It leaves its argument unchanged.

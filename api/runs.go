@@ -146,7 +146,7 @@ func (s *server) planStart(ctx context.Context, start record.RunRequest, draft *
 	if err != nil {
 		return record.Plan{}, fmt.Errorf("plan playbook %s on cluster %s: %w", start.Playbook, start.Cluster, s.withHints(ctx, err))
 	}
-	return text.ForPlan(plan), nil
+	return text.ForPlan(s.visiblePlan(ctx, plan)), nil
 }
 
 // withHints adds to the rejection of a start what was probably meant: the newest revision, or a similar cluster.
@@ -235,9 +235,7 @@ func (s *server) runs(ctx context.Context, in *runsInput) (*listOutput[record.Ru
 	if err != nil {
 		return nil, err
 	}
-	sees := s.sees(ctx)
-	seesCampaigns := sees == nil || sees(record.AllClusters, "*") // others would see neither a campaign nor its children
-	filter.NoChildren = seesCampaigns && !in.Children && in.Campaign == "" && in.Cluster == ""
+	filter.NoChildren = s.seesAll(ctx) && !in.Children && in.Campaign == "" && in.Cluster == "" // others would see neither a campaign nor its children
 	return s.readRuns(ctx, filter, in.page())
 }
 
@@ -269,7 +267,7 @@ func (s *server) runNodes(ctx context.Context, in *runNodesInput) (*listOutput[r
 		return nil, err
 	}
 	items, next, err := s.readNodes(ctx, in.ID, in.State, in.page())
-	return list(withTexts(items, text.ForNode), next, noRun(in.ID, err))
+	return list(withTexts(items, func(n record.RunNode) record.RunNode { return text.ForNode(s.visibleNode(ctx, n)) }), next, noRun(in.ID, err))
 }
 
 type runNodeInput struct {
@@ -282,5 +280,5 @@ func (s *server) runNode(ctx context.Context, in *runNodeInput) (*oneOutput[reco
 	if errors.Is(err, store.ErrNotFound) {
 		err = fail(http.StatusNotFound, "not_found", fmt.Sprintf("there is no run %q with a node %q", in.ID, in.Node))
 	}
-	return &oneOutput[record.RunNode]{Body: text.ForNode(node)}, err
+	return &oneOutput[record.RunNode]{Body: text.ForNode(s.visibleNode(ctx, node))}, err
 }

@@ -56,10 +56,10 @@ func (s *server) playbookStats(ctx context.Context, in *statsInput) (*oneOutput[
 		}
 	}
 	for i := range stats.Steps {
-		stats.Steps[i].Last.Error = text.ForError(stats.Steps[i].Last.Error)
+		stats.Steps[i].Last.Error = text.ForError(s.visibleError(ctx, stats.Steps[i].Last.Error))
 	}
 	for i := range stats.Nodes {
-		stats.Nodes[i].Last.Error = text.ForError(stats.Nodes[i].Last.Error)
+		stats.Nodes[i].Last.Error = text.ForError(s.visibleError(ctx, stats.Nodes[i].Last.Error))
 	}
 	return &oneOutput[record.PlaybookStats]{Body: stats}, err
 }
@@ -85,7 +85,7 @@ func (s *server) nodeRuns(ctx context.Context, in *nodeRunsInput) (*listOutput[r
 		}
 	}
 	for i := range items {
-		items[i].Error = text.ForError(items[i].Error)
+		items[i].Error = text.ForError(s.visibleError(ctx, items[i].Error))
 	}
 	return list(items, next, err)
 }

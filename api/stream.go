@@ -89,7 +89,7 @@ func (e *eventStream) run(ctx context.Context, events <-chan []record.Event, bro
 		var err error
 		select {
 		case arrived := <-events:
-			if err = e.sendEvents(arrived); e.finished && e.seq >= e.end {
+			if err = e.sendEvents(ctx, arrived); e.finished && e.seq >= e.end {
 				readRun.Reset(0)
 			}
 		case <-readRun.C:
@@ -159,10 +159,10 @@ func (s *server) readAgain(ctx context.Context, id string) (record.Run, error) {
 }
 
 // sendEvents sends each event as a message.
-func (e *eventStream) sendEvents(events []record.Event) error {
+func (e *eventStream) sendEvents(ctx context.Context, events []record.Event) error {
 	var messages strings.Builder
 	for i := range events {
-		data, err := json.Marshal(text.ForEvent(events[i]))
+		data, err := json.Marshal(text.ForEvent(e.server.visibleEvent(ctx, events[i])))
 		if err != nil {
 			return err
 		}
