@@ -82,6 +82,9 @@ func TestACampaignShowsItsChildrenAndTakesTheCommandsOfRuns(t *testing.T) {
 		t.Error(out)
 	}
 	d.shows(d.ok("run", "list", "--children"), id, paused, "child of everywhere")
+	if got := read[record.Run](t, d.ok("run", "get", "last", "--cluster", "demo", "-o", "json")); got.ID != running {
+		t.Errorf("want the child as the last run of its cluster; got %+v", got)
+	}
 	t.Setenv("RCTL_CLUSTER", "demo")
 	d.shows(d.ok("run", "list"), id, running)
 	d.shows(d.ok("run", "list", "--campaign", "last"), paused, running)

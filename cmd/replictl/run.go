@@ -13,7 +13,8 @@ func (t *tool) run() *cobra.Command {
 	cmd.Long = `Start, watch and control runs.
 
 RUN is the id of a run, a unique prefix of an id, or "last". "last" is the newest run; if --cluster or the settings name
-a cluster, it is the newest run of that cluster. It is never a run that a campaign has started.
+a cluster, it is the newest run of that cluster. If a campaign has started that run, "last" is the campaign,
+unless you give --cluster or may not read the campaign.
 
 The run of a campaign takes the same commands. Its nodes are clusters, and each gets a run of its own: a child.`
 	for _, sub := range cmd.Commands() {

@@ -50,18 +50,23 @@ func (t *tool) runID(ctx context.Context, c *client.Client, name string) (string
 	return "", usagef("%q is the beginning of the ids of %d runs: %s; write more of the one that you mean", name, len(found), list(found))
 }
 
-// lastRunID returns the newest run that is not a child.
+// lastRunID returns the newest run. Without --cluster, a child stands for its campaign if the caller may read that: otherwise
+// last would change its meaning a moment after the start of a campaign.
 func (t *tool) lastRunID(ctx context.Context, c *client.Client) (string, error) {
-	for _, limit := range []int{recentRuns, 0} {
-		runs, err := t.runsInSettings(ctx, c, client.RunFilter{Cluster: t.settings.cluster, Limit: limit})
-		if err != nil {
-			return "", err
-		}
-		if at := slices.IndexFunc(runs, func(r record.Run) bool { return r.Parent == nil }); at >= 0 {
-			return runs[at].ID, nil
-		}
+	runs, err := t.runsInSettings(ctx, c, client.RunFilter{Cluster: t.settings.cluster, Limit: recentRuns})
+	switch {
+	case err != nil:
+		return "", err
+	case len(runs) == 0:
+		return "", noRun("there is no run" + ofCluster(t.settings.cluster))
+	case runs[0].Parent == nil || t.settings.clusterGiven:
+		return runs[0].ID, nil
 	}
-	return "", noRun("there is no run" + ofCluster(t.settings.cluster))
+	campaign, err := c.Run(ctx, runs[0].Parent.RunID)
+	if refused := new(client.Error); errors.As(err, &refused) && (refused.Status == http.StatusNotFound || refused.Status == http.StatusForbidden) {
+		return runs[0].ID, nil
+	}
+	return campaign.ID, err
 }
 
 // runsInSettings lists runs. If their cluster comes from a context or the environment, it adds the campaigns that cover it.
