@@ -106,6 +106,12 @@ func takesRetry(run *record.Run) bool {
 func offersOfCluster(run *record.Run, cluster *record.RunNode) (offers []offer) {
 	child := cluster.Child()
 	paused := cluster.State == record.NodeRunning && child != nil && child.State == record.RunPaused && child.Order == ""
+	if worse := cluster.Error != nil && cluster.Error.Code == record.CodeClusterWorse; worse || cluster.Watch != nil && cluster.Watch.SinceTS != nil && !cluster.State.Retried() {
+		if worse && takesRetry(run) {
+			offers = append(offers, offer{Verb: record.VerbRetry, Nodes: 1, Consequence: "the campaign continues once the cluster has recovered; its run is not repeated"})
+		}
+		return append(offers, offer{Verb: record.VerbResolve, State: record.NodeDone, Nodes: 1, Consequence: "the nodes that are not HEALTHY now no longer hold the campaign"})
+	}
 	if takesRetry(run) && (cluster.State.Retried() || paused) {
 		offers = append(offers,
 			offer{Verb: record.VerbRetry, Nodes: 1, Consequence: "the campaign continues, and the cluster gets another turn: its run continues where it stopped"},

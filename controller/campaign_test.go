@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -470,7 +471,8 @@ func TestWhateverHappensACampaignEndsAndNoFinishedNodeIsTouchedAgain(t *testing.
 
 func disturbCampaign(h *campaigns, random *rand.Rand) {
 	oneOf := func(texts ...string) string { return texts[random.IntN(len(texts))] }
-	h.document("Playbook", "test", `stages: [{name: s, health: none, on_failure: `+oneOf("abort", "pause")+`, steps: [{name: t, action: x/t, args: {delay: 10s}}]}]`)
+	health := oneOf("none", "{timeout: 20s}")
+	h.document("Playbook", "test", `stages: [{name: s, health: `+health+`, on_failure: `+oneOf("abort", "pause")+`, steps: [{name: t, action: x/t, args: {delay: 10s}}]}]`)
 	h.broken("k2.1", "k3.2", "k5.2")
 	h.begin(`stages: [{name: a, targets: 'cluster.id < "k3"', max_failures: 1, run: {playbook: test}, wait_after: 5s},
 		{name: b, at_once: [1, 2], max_failures: ` + oneOf("0", "1") + `, on_failure: ` + oneOf("abort", "pause", "continue") + `, run: {playbook: test}}]`)
@@ -481,7 +483,7 @@ func disturbCampaign(h *campaigns, random *rand.Rand) {
 		{Verb: record.VerbCancel}, {Verb: record.VerbRetry}, {Verb: record.VerbRetry}, {Verb: record.VerbRetry, Latest: true}}
 	for i := range 40 {
 		time.Sleep(time.Duration(random.IntN(3)*random.IntN(8000)) * time.Millisecond)
-		switch children := h.children(); random.IntN(8) {
+		switch children := h.children(); random.IntN(9) {
 		case 0, 1: // the leader dies just after a write, or cannot tell whether that was stored
 			writes := random.IntN(4)
 			lost := make(chan struct{}, writes+1)
@@ -506,11 +508,16 @@ func disturbCampaign(h *campaigns, random *rand.Rand) {
 			if len(children) > 0 {
 				try(children[random.IntN(len(children))].ID, record.Command{Verb: record.Verb(oneOf("pause", "cancel"))})
 			}
+		case 4: // only its key says so
+			change := h.key(h.nodes[random.IntN(4)])
+			change.Node.Status = oneOf("HEALTHY", "UNHEALTHY")
+			h.join <- membership.Update{Changes: []membership.Change{change}}
 		default:
 			try(h.run, commands[random.IntN(len(commands))])
 		}
 	}
 	h.broken()
+	h.allWell()
 	for range 5 {
 		h.after(10 * time.Minute)
 		try(h.run, record.Command{Verb: record.VerbRetry})
@@ -524,14 +531,24 @@ func disturbCampaign(h *campaigns, random *rand.Rand) {
 	if open, err := h.store.OpenRuns(h.t.Context()); err != nil || len(open) > 0 || known != len(h.children()) {
 		h.t.Errorf("%d runs do not expire (%v); the campaign knows %d of its %d children", len(open), err, known, len(h.children()))
 	}
+	finished := map[string]int{}
+	for _, child := range h.children() {
+		nodes, _, _ := h.store.RunNodes(h.t.Context(), child.ID, []record.NodeState{record.NodeDone}, store.Page{})
+		for _, n := range nodes {
+			finished["http://"+n.Node]++
+		}
+	}
 	for url, agent := range h.fleet.agents {
+		if finished[url] != 1 {
+			h.t.Errorf("%d children have finished %s", finished[url], url)
+		}
 		done := 0
 		for _, action := range agent.actions {
 			if action.state.Error == nil {
 				done++
 			}
 		}
-		if done != 1 {
+		if done == 0 || done > 1 && health == "none" { // a node that has not passed its check is not finished
 			h.t.Errorf("the step has succeeded %d times on %s", done, url)
 		}
 	}

@@ -65,6 +65,8 @@ type Child struct {
 	Params   Document `json:"params,omitempty"`
 	// From is an earlier child: this one is only for the nodes that it has not finished.
 	From string `json:"from,omitempty"`
+	// Down are the nodes that were not HEALTHY before the run, sorted; nil if that is not known.
+	Down []string `json:"down,omitzero"`
 
 	// State is empty until the run exists.
 	State RunState `json:"state,omitempty"`
@@ -92,7 +94,8 @@ type Watch struct {
 	// TimeoutMS and SettleMS are the longest of the child's health checks, in milliseconds.
 	TimeoutMS int64 `json:"timeout_ms"`
 	SettleMS  int64 `json:"settle_ms,omitempty"`
-	// Stopped are the nodes that the child has stopped on purpose. Down are those that have not been HEALTHY since it ended. Neither count.
+	// Stopped are the nodes that the child has stopped on purpose. Down are those that it found down, or passed although they were, and that have
+	// not been HEALTHY since. Neither count.
 	Stopped []string `json:"stopped,omitempty"`
 	Down    []string `json:"down,omitempty"`
 	// Lost are the other nodes that are not HEALTHY, unless they went down in a batch that is still open.

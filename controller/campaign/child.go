@@ -43,7 +43,7 @@ func (e *Engine) startChild(stage *playbook.Stage, n *ledger.Node, wave int) boo
 	}
 	next := record.Child{
 		RunID: record.ActionID(e.ledger.Run.ID, n.ID(), stage.Name, record.PassMain, "run", len(n.Children)+1),
-		Stage: stage.Name, Playbook: stage.Run.Playbook, Revision: revision, Params: params,
+		Stage: stage.Name, Playbook: stage.Run.Playbook, Revision: revision, Params: params, Down: e.unwell(n),
 	}
 	order := record.OrderStart
 	switch {

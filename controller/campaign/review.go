@@ -31,7 +31,7 @@ type Findings struct {
 // Find answers a review. Spec and nodes are those of the child. Known are the nodes of its cluster now.
 func (r Review) Find(spec *playbook.Spec, nodes []record.RunNode, known []record.Node) Findings {
 	f, w := Findings{Review: r}, record.Watch{Stage: r.Child.Stage}
-	effects, well := map[string]map[string]record.Effect{}, map[string]bool{}
+	effects, touched, well := map[string]map[string]record.Effect{}, map[string]bool{}, map[string]bool{}
 	for i := range known {
 		effects[known[i].NodeID] = known[i].Effects
 	}
@@ -46,16 +46,17 @@ func (r Review) Find(spec *playbook.Spec, nodes []record.RunNode, known []record
 			}
 			ran[step{a.Stage, a.Step}] = true
 			if effect := effects[n.ID()][a.Kind]; effect != record.EffectNone && !strings.HasPrefix(a.Kind, testActions) {
-				f.changed, stopped = true, effect == record.EffectStop
+				f.changed, touched[n.ID()], stopped = true, true, effect == record.EffectStop
 			}
 		}
 		if well[n.ID()] = n.PassedWell() != nil; stopped && !well[n.ID()] {
 			w.Stopped = append(w.Stopped, n.ID())
 		}
 	}
-	for i := range known { // a node that has died since its check is not excused
-		if n := &known[i]; n.Status != record.StatusHealthy && !well[n.NodeID] {
-			w.Down = append(w.Down, n.NodeID)
+	for i := range known { // a node that has died since its check, or beside the run, is not excused
+		id := known[i].NodeID
+		if known[i].Status != record.StatusHealthy && !well[id] && (touched[id] || r.Child.Down == nil || has(r.Child.Down, id)) {
+			w.Down = append(w.Down, id)
 		}
 	}
 	slices.Sort(w.Stopped)
@@ -105,6 +106,9 @@ func (e *Engine) onFindings(f Findings) {
 	child.Canary = &f.canary
 	if e.ledger.SetChild(n, child); f.changed || n.Watch == nil {
 		e.ledger.SetWatch(n, f.watch)
+	}
+	if cause := n.LastEntry().Cause; cause != nil && cause.Code == record.CauseResolved { // while the campaign had ended
+		e.acceptAsItIs(n)
 	}
 }
 

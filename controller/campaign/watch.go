@@ -38,7 +38,8 @@ func failedForWorse(n *ledger.Node) bool {
 }
 
 // watch looks at all watched clusters, and fails those whose time is over. It returns the wait for the others that are worse, or nil.
-func (e *Engine) watch() (wait *record.Wait) {
+func (e *Engine) watch() *record.Wait {
+	var first record.Wait
 	worse := 0
 	for _, n := range e.ledger.Filter(watched) {
 		e.wakeAt(e.ledger.After(watchEvery))
@@ -51,21 +52,24 @@ func (e *Engine) watch() (wait *record.Wait) {
 			e.failWorse(n, data)
 			continue
 		}
-		if worse++; wait == nil || until.Before(*wait.Until) {
-			wait = &record.Wait{For: record.WaitHealth, Stage: w.Stage, Node: n.ID(), Until: &until, Data: data}
+		if worse++; worse == 1 || until.Before(*first.Until) {
+			first = record.Wait{For: record.WaitHealth, Stage: w.Stage, Node: n.ID(), Until: &until, Data: data}
 		}
 	}
-	if wait != nil {
-		wait.Data["campaign"], wait.Data["clusters"] = true, int64(worse)
-		e.ledger.CommitEvery(heartbeat)
+	if worse == 0 {
+		return nil
 	}
-	return wait
+	data := first.Data
+	data["campaign"], data["clusters"] = true, int64(worse)
+	e.ledger.CommitEvery(heartbeat)
+	return &first
 }
 
 // look returns the watch of a cluster as of now, and data about the first node that is lost.
 func (e *Engine) look(n *ledger.Node) (record.Watch, record.Document) {
-	w, data := *n.Watch, record.Document{}
+	w := *n.Watch
 	w.Down, w.Lost = nil, nil
+	data := record.Document{}
 	for _, u := range e.fleet.Unwell(n.ID()) {
 		switch id := u.NodeID; {
 		case has(w.Stopped, id):
@@ -132,11 +136,17 @@ func (e *Engine) changeWatch(n *ledger.Node, change func(*record.Watch)) {
 // acceptAsItIs makes the watch expect no more of a cluster than what it is like now.
 func (e *Engine) acceptAsItIs(n *ledger.Node) {
 	e.changeWatch(n, func(w *record.Watch) {
-		w.Down, w.Lost, w.SinceTS, w.WellTS = nil, nil, nil, nil
-		for _, u := range e.fleet.Unwell(n.ID()) {
-			w.Down = append(w.Down, u.NodeID)
-		}
+		w.Down, w.Lost, w.SinceTS, w.WellTS = e.unwell(n), nil, nil, nil
 	})
+}
+
+// unwell returns the ids of a cluster's unwell nodes, never nil.
+func (e *Engine) unwell(n *ledger.Node) []string {
+	ids := []string{}
+	for _, u := range e.fleet.Unwell(n.ID()) {
+		ids = append(ids, u.NodeID)
+	}
+	return ids
 }
 
 // restartWatch gives a cluster its whole time to recover again.
