@@ -182,6 +182,19 @@ func TestANodeThatWasDownWhenItsClusterFinishedHoldsNothing(t *testing.T) {
 	})
 }
 
+func TestANodeThatDiesBesideTheChildMakesItsClusterWorse(t *testing.T) {
+	withCampaigns(t, 2, func(t *testing.T, h *campaigns) {
+		h.allWell()
+		h.document("Playbook", "test", `stages: [{name: s, targets: 'node.id.endsWith("1")', steps: [{name: t, action: x/t, args: {delay: 1m}}]}]`)
+		h.begin(`stages: [{name: a, run: {playbook: test}}]`)
+		h.after(30 * time.Second)
+		h.report("k1.2", record.StatusUnavailable)
+		h.kill()
+		h.lead()
+		h.want(time.Hour, "FAILED: FAILED NOT_REACHED")
+	})
+}
+
 // allWell lets the leader learn that all nodes are HEALTHY.
 func (h *campaigns) allWell() {
 	for _, node := range h.nodes {
@@ -304,5 +317,40 @@ func TestChildrenExpireNoSoonerThanTheLastEndOfTheirCampaign(t *testing.T) {
 				t.Errorf("want the child in %s and its records finished at %s or later; got %v, %v", child.Cluster, run.EndTS, child.FinishTS, err)
 			}
 		}
+	})
+}
+
+func TestPlanAndStartNameTheOpenCampaignsThatWillComeToACluster(t *testing.T) {
+	withCampaigns(t, 3, func(t *testing.T, h *campaigns) {
+		h.label("k3", "patch: never")
+		h.begin(`stages: [{name: a, targets: 'cluster.id == "k1"', run: {playbook: test}, wait_after: 1h},
+			{name: b, targets: 'cluster.labels.patch != "never"', run: {playbook: test}}]`)
+		h.after(10 * time.Minute)
+		named := func(what string, warnings []record.Error, want string) {
+			t.Helper()
+			got := ""
+			for _, w := range warnings {
+				if w.Code == record.CodeOpenCampaign && w.Data["run"] == h.run {
+					got += fmt.Sprint(w.Data["stage"], w.Data["named"])
+				}
+			}
+			if got != want {
+				t.Errorf("%s: want the campaign named with %q; got %q", what, want, got)
+			}
+		}
+		for start, want := range map[[2]string]string{{"test", "k1"}: "", {"test", "k2"}: "b[k2]", {"test", "k3"}: "", {"all", "*"}: "b[k2]"} {
+			request := record.RunRequest{Playbook: start[0], Cluster: start[1]}
+			plan, err := h.current.Plan(t.Context(), record.Request{}, request)
+			run, refused := h.current.Start(t.Context(), record.Request{}, request)
+			if err != nil || refused != nil {
+				t.Fatal(err, refused)
+			}
+			again, _ := h.current.PlanRun(t.Context(), run.ID, false)
+			named(fmt.Sprint("the plan of ", start), plan.Warnings, want)
+			named(fmt.Sprint("the start of ", start), run.Warnings, want)
+			named(fmt.Sprint("the plan of the run of ", start), again.Warnings, want)
+		}
+		h.tell(h.run, record.Command{Verb: record.VerbCancel})
+		named("after its end", h.startIn("k2", "fix", watched).Warnings, "")
 	})
 }

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -139,8 +140,54 @@ func campaignPlan(p *prepared) record.Plan {
 	return record.Plan{
 		Cluster: r.Cluster, Playbook: record.PlanPlaybook{Name: r.Playbook.Name, Version: r.Playbook.Version, Revision: r.Playbook.Revision},
 		Params: r.Params, Only: r.Nodes, ObservedTS: r.CreatedTS, Stages: []record.PlanStage{}, Campaign: p.plan, Error: p.planError,
+		Warnings: r.Warnings,
 		Approval: p.spec.Approval.Planned(playbook.Vars{"params": r.Params}),
 	}
+}
+
+// openCampaigns warns of the other open campaigns that will come to the clusters of a run. Plan is that of a campaign, or nil.
+func (t *term) openCampaigns(r *record.Run, plan *record.PlanCampaign) (warnings []record.Error) {
+	own := map[string]bool{r.Cluster: true}
+	if plan != nil {
+		clear(own)
+		for _, stage := range plan.Stages {
+			for _, cluster := range stage.Clusters {
+				own[cluster.Cluster] = true
+			}
+		}
+	}
+	others := slices.DeleteFunc(t.all(), func(other *run.Runner) bool {
+		return !other.IsCampaign() || other.ID() == r.ID || r.Parent != nil && other.ID() == r.Parent.RunID
+	})
+	slices.SortFunc(others, func(a, b *run.Runner) int { return cmp.Compare(a.ID(), b.ID()) })
+	for _, other := range others {
+		if data := t.comesTo(other, own); data != nil && len(warnings) < maxListed {
+			warnings = append(warnings, record.Error{Code: record.CodeOpenCampaign, Data: data})
+		}
+	}
+	return warnings
+}
+
+// comesTo returns the data of the warning about a campaign, or nil if it will come to none of the clusters.
+func (t *term) comesTo(other *run.Runner, clusters map[string]bool) record.Document {
+	head, records := other.Records()
+	spec, err := playbook.Load(head.Playbook.Spec)
+	if err != nil {
+		return nil // its runner cannot advance it either
+	}
+	engine, err := campaign.Load(head, spec, slices.DeleteFunc(records, func(n record.RunNode) bool { return !clusters[n.Node] }), t.children)
+	if err != nil {
+		return nil
+	}
+	ahead := slices.DeleteFunc(slices.SortedFunc(maps.Keys(clusters), record.CompareIDs), func(cluster string) bool { return engine.Ahead(cluster) == "" })
+	if len(ahead) == 0 {
+		return nil
+	}
+	var named []any
+	for _, cluster := range ahead[:min(len(ahead), maxNamed)] {
+		named = append(named, cluster)
+	}
+	return record.Document{"campaign": head.Playbook.Name, "run": head.ID, "stage": engine.Ahead(ahead[0]), "named": named, "clusters": int64(len(ahead))}
 }
 
 // revisionsOfRetry returns the revisions that a retry asks for; nil if it keeps those that the campaign has.

@@ -170,6 +170,9 @@ func (t *term) prepare(ctx context.Context, request record.Request, start launch
 		return nil, err
 	}
 	p.overridden = overridden
+	if start.parent == nil { // the start of its campaign has named them
+		p.create.Run.Warnings = t.openCampaigns(&p.create.Run, p.plan)
+	}
 	return p, nil
 }
 

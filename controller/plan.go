@@ -62,7 +62,7 @@ func (t *term) plan(ctx context.Context, request record.Request, start record.Ru
 		return record.Plan{}, err
 	}
 	plan, err := t.simulate(ctx, simulation, p.spec, known)
-	plan.Behind = behind
+	plan.Behind, plan.Warnings = behind, append(plan.Warnings, create.Run.Warnings...)
 	return plan, err
 }
 

@@ -41,7 +41,7 @@ func (t *term) planRun(ctx context.Context, runID string, fresh bool) (record.Pl
 	}
 	if r.Campaign != nil {
 		t.planCampaignRun(&plan, p)
-		plan.Changes = preview.Changes(r, nil, nil, latest.Revision)
+		plan.Changes, plan.Warnings = preview.Changes(r, nil, nil, latest.Revision), t.openCampaigns(r, plan.Campaign)
 		return plan, nil
 	}
 	known := t.enabledNodes(r.Cluster)
@@ -58,6 +58,7 @@ func (t *term) planRun(ctx context.Context, runID string, fresh bool) (record.Pl
 	if r.State == record.RunPendingApprove {
 		plan.Behind = t.shared.Capacity.InTheWay(r)
 	}
+	plan.Warnings = append(plan.Warnings, t.openCampaigns(r, nil)...)
 	if r.OverrideFreeze {
 		plan.Freeze = nil
 	}

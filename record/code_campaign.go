@@ -13,6 +13,9 @@ const (
 	CodeNoRight        = "no_right"         // Whoever started the campaign may not start this run. Data: caller, cluster, playbook.
 	CodeNotForCampaign = "not_for_campaign" // The request does not fit a campaign, or fits only one. Data: what, campaign (whether it is one).
 
+	// A warning: another open campaign will come to a cluster of the run. Data: campaign, run, stage (for the first cluster), named, clusters (how many).
+	CodeOpenCampaign = "open_campaign"
+
 	CauseUnselected   = "unselected"    // No stage of the campaign is for the cluster.
 	CauseRelabelled   = "relabelled"    // A stage was for the cluster, but its labels changed before its turn. Data: stage.
 	CauseWithoutNodes = "without_nodes" // The cluster has no nodes, or only disabled ones.

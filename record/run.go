@@ -172,6 +172,9 @@ type Run struct {
 	EndTS    *time.Time `json:"end_ts,omitempty"`
 	FinishTS *time.Time `json:"finish_ts,omitempty"`
 
+	// Warnings are what may surprise whoever has started the run, as of its creation. The API makes their messages.
+	Warnings []Error `json:"warnings,omitempty"`
+
 	// Campaign is set in the run of a campaign, and Parent in the runs that it starts.
 	Campaign *Campaign `json:"campaign,omitempty"`
 	Parent   *Parent   `json:"parent,omitempty"`

@@ -42,6 +42,13 @@ func campaignTexts() map[string]func(values) string {
 				": grant the role operator there, then retry"
 		},
 		record.CodeNotForCampaign: notForCampaignText,
+		record.CodeOpenCampaign: func(v values) string {
+			where := "clusters " + v.names("named", v.number("clusters"))
+			if v.number("clusters") == 1 {
+				where = "cluster " + v.list("named", "and") + " in stage " + v.text("stage")
+			}
+			return "campaign " + v.text("campaign") + " (run " + v.text("run") + ") is open, and will come to " + where + ": it may undo what this run does"
+		},
 
 		record.CauseUnselected: fixed("no stage is for it"),
 		record.CauseRelabelled: func(v values) string {

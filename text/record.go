@@ -62,6 +62,10 @@ func namedWithTexts(data record.Document) record.Document {
 // ForRun returns the run with the texts of its errors and waits.
 func ForRun(run record.Run) record.Run {
 	run.Error, run.Waiting = ForError(run.Error), ForWait(run.Waiting)
+	run.Warnings = slices.Clone(run.Warnings)
+	for i := range run.Warnings {
+		run.Warnings[i] = *ForError(&run.Warnings[i])
+	}
 	if run.Maintenance != nil {
 		m := *run.Maintenance
 		m.Error, m.Failure = ForError(m.Error), ForError(m.Failure)

@@ -105,6 +105,10 @@ func afterCampaign(v view) (all []suggestion) {
 	run := &v.run
 	add := func(purpose, command string) { all = append(all, suggestion{purpose, command}) }
 	paused := slices.ContainsFunc(run.Campaign.Attention, func(a record.Attention) bool { return a.Needs == record.WaitPause })
+	if w := run.Waiting; w != nil && w.For == record.WaitHealth {
+		add("see the nodes of cluster "+w.Node, "node list --cluster "+w.Node)
+		add("accept that cluster as it is", "run resolve "+run.ID+" "+w.Node+" DONE --reason WHY")
+	}
 	if len(run.Campaign.Attention) > 0 {
 		add("see what cluster "+run.Campaign.Attention[0].Cluster+" needs", "run get "+run.Campaign.Attention[0].RunID)
 	}
@@ -222,6 +226,9 @@ func (t *tool) confirmCampaign(ctx context.Context, c *client.Client, start reco
 	}
 	if out := slices.Concat(plan.Campaign.Unselected, plan.Campaign.WithoutNodes); len(out) > 0 {
 		t.note("left out:  %s", list(out))
+	}
+	for i := range plan.Warnings {
+		t.note("warning:   %s", plan.Warnings[i].Message)
 	}
 	if start.OverrideFreeze {
 		t.note("freezes:   are overridden in all these clusters")

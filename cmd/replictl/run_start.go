@@ -118,6 +118,7 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	if err != nil {
 		return err
 	}
+	t.warn(run.Warnings)
 	if !waits {
 		width := maxSuggestion
 		if t.draws {

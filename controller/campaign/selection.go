@@ -87,6 +87,32 @@ func (e *Engine) nextStage(n *ledger.Node, from int) int {
 	return -1
 }
 
+// Ahead returns the first stage that has a child open in a cluster or, by the labels of now, will start one there. It is "" if there is none.
+func (e *Engine) Ahead(cluster string) string {
+	run, n := &e.ledger.Run, e.ledger.Node(cluster)
+	if n == nil && covers(run, e.fleet, cluster) {
+		n = &ledger.Node{RunNode: record.RunNode{Node: cluster}}
+	}
+	if n == nil || e.ledger.Ended() || run.Outcome != "" || n.State.Final() && n.State != record.NodeSkipped {
+		return ""
+	}
+	from := run.StageIndex
+	if e.ledger.StageOpen() { // it has selected its clusters
+		from++
+	}
+	if entry := n.LastEntry(); entry != nil {
+		at := e.ledger.SpecIndex(entry.Name)
+		if followed(n) || entry.State == record.NodeStagePending && e.relabelled(&e.ledger.Spec.Stages[at], n) == nil {
+			return entry.Name
+		}
+		from = max(from, at+1)
+	}
+	if next := e.nextStage(n, from); next >= 0 {
+		return e.ledger.Spec.Stages[next].Name
+	}
+	return ""
+}
+
 // selection is what the current stage takes if it opens now.
 type selection struct {
 	fresh   []*ledger.Node // without a part in the stage so far
