@@ -60,12 +60,12 @@ var campaignStageKeys = &keys.Mapping{Keys: []keys.Key{
 		About:   "The name: lower-case letters, digits and `_`.",
 		Example: "name: staging"},
 	{Name: "targets", Type: exprValue, Unset: "all clusters",
-		About: "Which clusters the stage is for. It is decided when the stage begins.\n\n" +
-			"Once a stage has selected a cluster, the campaign keeps the labels that the cluster had then. " +
+		About: "Which clusters the stage is for. It is decided when the stage begins, and checked again before each child.\n\n" +
+			"Once a cluster has had a child, a new label can only take it out of later stages. " +
 			"Stages with the same `run` never take a cluster twice.",
 		Example: `targets: 'cluster.labels.engine == "redis" && cluster.labels.env == "staging"'`},
 	{Name: "order_by", Type: exprValue, Unset: "by id",
-		About:   "The order of the clusters, smallest first. A cluster that cannot begin is passed over until it can. Labels are texts: `\"10\"` comes before `\"2\"`.",
+		About:   "The order of the clusters, smallest first. A cluster that cannot begin is passed over until it can, and one that could not open a batch goes last. Labels are texts: `\"10\"` comes before `\"2\"`.",
 		Example: "order_by: cluster.labels.tier"},
 	{Name: "allow_empty", Type: keys.Bool{}, Default: false,
 		About:   "Whether the stage may be for no cluster that has nodes. Otherwise that fails the campaign.",
@@ -73,11 +73,13 @@ var campaignStageKeys = &keys.Mapping{Keys: []keys.Key{
 	{Name: "at_once", Type: keys.OneOf{sizeValue, keys.List{Of: sizeValue, Items: "sizes", Most: maxBatch}}, Default: 1,
 		About: "How many clusters are worked on at a time: a count, a percentage of the stage's clusters, or a list of them.\n\n" +
 			"The clusters of each entry but the last must all end before the next entry begins. " +
+			"Only a child that ran an action with an effect counts for these entries. " +
 			"With the last entry, the next cluster starts when any one has ended.",
 		Example: `at_once: [1, 5, "10%"]`},
 	{Name: "max_failures", Type: limitValue, Default: 0,
 		About: "How many clusters may fail before `on_failure` applies.\n\n" +
-			"A child that is paused or waits for an approval counts too, until somebody decides. It only keeps further children from starting.",
+			"A child that is paused or waits for an approval counts too, until somebody decides. It only keeps further children from starting. " +
+			"A finished cluster that gets worse and does not recover counts too, even after the stage has ended.",
 		Example: "max_failures: 3"},
 	{Name: "on_failure", Type: keys.Choice{string(FailureAbort), string(FailureContinue), string(FailurePause)}, Default: string(FailureAbort),
 		About:   "What happens when more clusters have failed than `max_failures` allows. Children that are at work finish first.",
@@ -89,7 +91,7 @@ var campaignStageKeys = &keys.Mapping{Keys: []keys.Key{
 		About:   "The run to start in each cluster.",
 		Example: "run: {playbook: upgrade}"},
 	{Name: "wait_after", Type: pauseValue, Default: time.Duration(0),
-		About:   "How long the campaign waits after this stage, before the next one begins or asks for its approval.",
+		About:   "How long the campaign waits after this stage, before the next one begins or asks for its approval. It watches the finished clusters meanwhile.",
 		Example: "wait_after: 24h"},
 }}
 
