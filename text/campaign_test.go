@@ -27,3 +27,23 @@ func TestTextsSpeakOfClustersAndTheirRules(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatACampaignSaysOfItsClusters(t *testing.T) {
+	lost := record.Document{"campaign": true, "clusters": int64(1), "stage": "a", "timeout": "2m0s", "node": "n1", "nodes": int64(2), "status": "UNAVAILABLE"}
+	last := record.PlanCampaign{Stages: []record.PlanCampaignStage{{Clusters: []record.PlanCluster{{Last: true, Waiting: &record.Wait{For: record.WaitGuard}}}}}}
+	for want, got := range map[string]string{
+		"cluster c got worse after stage a, which holds the campaign: node n1 (and 1 more node) is UNAVAILABLE": waitText(
+			&record.Wait{For: record.WaitHealth, Stage: "a", Node: "c", Data: lost}),
+		"cluster c got worse after stage a, which holds the campaign: its nodes are HEALTHY again, and have to settle": waitText(
+			&record.Wait{For: record.WaitHealth, Stage: "a", Node: "c", Data: record.Document{"campaign": true}}),
+		"it got worse after stage a, and did not recover within 2m0s: node n1 (and 1 more node) is UNAVAILABLE": Error(
+			&record.Error{Code: record.CodeClusterWorse, Data: lost}),
+		"campaign f (run r) is open, and will come to clusters a and 2 more: it may undo what this run does": Error(
+			&record.Error{Code: record.CodeOpenCampaign, Data: record.Document{"campaign": "f", "run": "r", "named": []any{"a"}, "clusters": int64(3)}}),
+		"goes last, because no batch could open now": forCampaignPlan(&last).Stages[0].Clusters[0].Waiting.Message,
+	} {
+		if got != want {
+			t.Errorf("want %q; got %q", want, got)
+		}
+	}
+}

@@ -85,6 +85,7 @@ func TestACampaignShowsItsChildrenAndTakesTheCommandsOfRuns(t *testing.T) {
 	if got := read[record.Run](t, d.ok("run", "get", "last", "--cluster", "demo", "-o", "json")); got.ID != running {
 		t.Errorf("want the child as the last run of its cluster; got %+v", got)
 	}
+	d.shows(d.ok("run", "list", "--campaign", "last", "--cluster", "demo"), running)
 	t.Setenv("RCTL_CLUSTER", "demo")
 	d.shows(d.ok("run", "list"), id, running)
 	d.shows(d.ok("run", "list", "--campaign", "last"), paused, running)
@@ -98,6 +99,8 @@ func TestACampaignShowsItsChildrenAndTakesTheCommandsOfRuns(t *testing.T) {
 	d.Move(id, apitest.Change{State: record.RunRunning, Event: record.EventRunWaiting,
 		Waiting: &record.Wait{For: record.WaitChild, Node: "other", Data: record.Document{"run": paused, "needs": "pause"}}})
 	d.fails(exitNotFinished, "run get "+paused, "run", "watch", id)
+	d.Memory.Delete(id) // as for somebody who may not read the campaign
+	d.shows(d.ok("run", "get", "last"), "run "+running)
 }
 
 func TestSmallMistakesGetAHint(t *testing.T) {

@@ -50,6 +50,19 @@ func (t *tool) runID(ctx context.Context, c *client.Client, name string) (string
 	return "", usagef("%q is the beginning of the ids of %d runs: %s; write more of the one that you mean", name, len(found), list(found))
 }
 
+// campaignID is runID where a campaign is meant: last is never a child.
+func (t *tool) campaignID(ctx context.Context, c *client.Client, name string) (string, error) {
+	id, err := t.runID(ctx, c, name)
+	if err != nil || name != lastRun {
+		return id, err
+	}
+	run, err := c.Run(ctx, id)
+	if run.Parent != nil {
+		id = run.Parent.RunID
+	}
+	return id, err
+}
+
 // lastRunID returns the newest run. Without --cluster, a child stands for its campaign if the caller may read that: otherwise
 // last would change its meaning a moment after the start of a campaign.
 func (t *tool) lastRunID(ctx context.Context, c *client.Client) (string, error) {

@@ -33,7 +33,7 @@ func (t *tool) runList() *cobra.Command {
 				filter.Cluster = t.settings.cluster
 			}
 			if filter.Campaign != "" {
-				if filter.Campaign, err = t.runID(cmd.Context(), c, filter.Campaign); err != nil {
+				if filter.Campaign, err = t.campaignID(cmd.Context(), c, filter.Campaign); err != nil {
 					return err
 				}
 			}

@@ -152,7 +152,7 @@ func TestACampaignOverHundredsOfClustersSurvivesFiveLeadersAndStopsAtItsBudget(t
 			permits <- struct{}{}
 		}
 	}
-	in.apply(upgradeShops, strings.Join(brokenNodes, ", "), `[1, 5, "10%"]`)
+	in.apply(upgradeShops, strings.Join(brokenNodes, ", "), `"10%"`) // no ladder: only the broken clusters could be canaries
 
 	id := in.startCampaign()
 	firstTerm := in.Run(id).Term
