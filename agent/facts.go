@@ -10,9 +10,6 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// maxFactAge is how old facts may be that are returned as fresh, unless an action started or ended since.
-const maxFactAge = 250 * time.Millisecond
-
 // lookWindow is for how long after the facts of a look were returned further questions belong to the same look.
 const lookWindow = 2 * time.Second
 
@@ -74,13 +71,13 @@ func (f *facts) sameLook(ctx context.Context) (Info, error) {
 	return f.look(ctx)
 }
 
-// fresh returns facts that are at most maxFactAge older than the call, and not older than the start or end of an action.
+// fresh returns facts that are at most wire.MaxAge older than the call, and not older than the start or end of an action.
 func (f *facts) fresh(ctx context.Context) (Info, time.Time, error) {
 	if f.agent.cfg.Probe == nil {
 		now := time.Now()
 		return Info{Status: wire.StatusHealthy}.normal(f.agent.cfg.Attributes).onMachine(f.agent.cfg.ShutdownFile), now, nil
 	}
-	oldest := time.Now().Add(-maxFactAge)
+	oldest := time.Now().Add(-wire.MaxAge(ctx))
 	for {
 		f.mu.Lock()
 		if f.validFrom.After(oldest) {

@@ -192,7 +192,11 @@ func (a *Agent) getKinds(w http.ResponseWriter, _ *http.Request) error {
 }
 
 func (a *Agent) getNode(w http.ResponseWriter, r *http.Request) error {
-	info, err := a.facts.look(r.Context())
+	ctx := r.Context()
+	if age, err := time.ParseDuration(r.URL.Query().Get("max_age")); err == nil {
+		ctx = wire.WithMaxAge(ctx, age)
+	}
+	info, err := a.facts.look(ctx)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -72,10 +74,11 @@ func (s *server) pause(ctx context.Context, in *pauseInput) (*runOutput, error) 
 type resumeInput struct {
 	ID   string `path:"id"`
 	Body *struct {
-		Stage         string `json:"stage,omitempty"`
-		Reason        string `json:"reason,omitempty"`
-		OverrideLimit bool   `json:"override_limit,omitempty" doc:"Do not wait for nodes that are down or for missing copies. It needs a reason."`
-		All           bool   `json:"all,omitempty" doc:"For a campaign: resume the children that were paused with it too."`
+		Stage         string        `json:"stage,omitempty"`
+		Reason        string        `json:"reason,omitempty"`
+		OverrideLimit bool          `json:"override_limit,omitempty" doc:"Do not wait for nodes that are down or for missing copies. It needs a reason."`
+		Override      []record.Rule `json:"override,omitempty" doc:"Lift these rules, and no others. It needs a reason."`
+		All           bool          `json:"all,omitempty" doc:"For a campaign: resume the children that were paused with it too."`
 	} `nameHint:"Resume"`
 }
 
@@ -83,6 +86,7 @@ func (s *server) resume(ctx context.Context, in *resumeInput) (*runOutput, error
 	command := record.Command{Verb: record.VerbResume}
 	if in.Body != nil {
 		command.Stage, command.Reason, command.OverrideLimit, command.All = in.Body.Stage, in.Body.Reason, in.Body.OverrideLimit, in.Body.All
+		command.Override = in.Body.Override
 	}
 	return s.command(ctx, in.ID, command)
 }
@@ -106,11 +110,12 @@ func (s *server) cancel(ctx context.Context, in *cancelInput) (*runOutput, error
 type retryInput struct {
 	ID   string `path:"id"`
 	Body *struct {
-		Nodes         []string `json:"nodes,omitempty" minItems:"1" maxItems:"10000" doc:"Only these; without it all that are not done."`
-		Failed        bool     `json:"failed,omitempty" doc:"Only those that have failed: FAILED, UNKNOWN or ROLLBACK_FAILED. It excludes nodes."`
-		Reason        string   `json:"reason,omitempty"`
-		OverrideLimit bool     `json:"override_limit,omitempty" doc:"Do not wait for nodes that are down or for missing copies. It needs a reason."`
-		Latest        bool     `json:"latest,omitempty" doc:"For a campaign: new children of the latest revisions do the nodes that are not done."`
+		Nodes         []string      `json:"nodes,omitempty" minItems:"1" maxItems:"10000" doc:"Only these; without it all that are not done."`
+		Failed        bool          `json:"failed,omitempty" doc:"Only those that have failed: FAILED, UNKNOWN or ROLLBACK_FAILED. It excludes nodes."`
+		Reason        string        `json:"reason,omitempty"`
+		OverrideLimit bool          `json:"override_limit,omitempty" doc:"Do not wait for nodes that are down or for missing copies. It needs a reason."`
+		Override      []record.Rule `json:"override,omitempty" doc:"Lift these rules, and no others. It needs a reason."`
+		Latest        bool          `json:"latest,omitempty" doc:"For a campaign: new children of the latest revisions do the nodes that are not done."`
 	} `nameHint:"Retry"`
 }
 
@@ -118,7 +123,7 @@ func (s *server) retry(ctx context.Context, in *retryInput) (*runOutput, error) 
 	command := record.Command{Verb: record.VerbRetry}
 	if in.Body != nil {
 		command.Nodes, command.Reason, command.OverrideLimit, command.Latest = in.Body.Nodes, in.Body.Reason, in.Body.OverrideLimit, in.Body.Latest
-		command.Failed = in.Body.Failed
+		command.Failed, command.Override = in.Body.Failed, in.Body.Override
 	}
 	if command.Failed && len(command.Nodes) > 0 {
 		return nil, fail(http.StatusBadRequest, codeBadRequest, "body.failed and body.nodes exclude each other")
@@ -143,7 +148,7 @@ func (s *server) command(ctx context.Context, id string, command record.Command)
 	if err := checkReason(command.Reason); err != nil {
 		return nil, err
 	}
-	if err := checkOverride(command.OverrideLimit, command.Reason); err != nil {
+	if err := checkOverride(command.OverrideLimit, &command.Override, command.Reason); err != nil {
 		return nil, err
 	}
 	c, err := s.leading()
@@ -157,10 +162,17 @@ func (s *server) command(ctx context.Context, id string, command record.Command)
 	return &runOutput{Body: shownRun(run)}, nil
 }
 
-// checkOverride rejects an override of the limit on nodes that are down without a reason.
-func checkOverride(override bool, reason string) error {
-	if override && reason == "" {
+// checkOverride rejects an override without a reason, or of an unknown rule. It leaves each rule in the list once.
+func checkOverride(limit bool, rules *[]record.Rule, reason string) error {
+	slices.Sort(*rules)
+	*rules = slices.Compact(*rules)
+	switch {
+	case slices.ContainsFunc(*rules, func(rule record.Rule) bool { return !slices.Contains(record.Rules, rule) }):
+		return fail(http.StatusBadRequest, codeBadRequest, "body.override may name only "+strings.Join(record.RuleNames(record.Rules), ", "))
+	case limit && reason == "":
 		return fail(http.StatusBadRequest, codeBadRequest, "body.reason is required with body.override_limit")
+	case len(*rules) > 0 && reason == "":
+		return fail(http.StatusBadRequest, codeBadRequest, "body.reason is required with body.override")
 	}
 	return nil
 }

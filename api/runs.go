@@ -73,7 +73,7 @@ func (s *server) checkStart(ctx context.Context, start *record.RunRequest) error
 	if start.OverrideFreeze && start.Reason == "" {
 		return fail(http.StatusBadRequest, codeBadRequest, "body.reason is required with body.override_freeze")
 	}
-	if err := checkOverride(start.OverrideLimit, start.Reason); err != nil {
+	if err := checkOverride(start.OverrideLimit, &start.Override, start.Reason); err != nil {
 		return err
 	}
 	if err := record.CheckStorable(start.Params, maxParams); err != nil {

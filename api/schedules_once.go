@@ -99,8 +99,8 @@ func (s *server) checkLater(ctx context.Context, later *LaterRun) error {
 	switch {
 	case !later.At.After(now):
 		return fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("body.at: %s has passed: it is %s", later.At.Format(time.RFC3339), now.In(later.At.Location()).Format(time.RFC3339)))
-	case later.OverrideFreeze || later.OverrideLimit:
-		return fail(http.StatusBadRequest, codeBadRequest, "body.at cannot be given together with override_freeze or override_limit: what holds then is not known yet")
+	case later.OverrideFreeze || later.OverrideLimit || len(later.Override) > 0:
+		return fail(http.StatusBadRequest, codeBadRequest, "body.at cannot be given together with override_freeze, override_limit or override: what holds then is not known yet")
 	case later.IfBusy == "fail":
 		return fail(http.StatusBadRequest, codeBadRequest, "body.at cannot be given together with if_busy: fail; leave it out, and the run waits for up to "+startWithin)
 	}

@@ -61,7 +61,7 @@ func (c *children) HasNodes(cluster string) bool { return len(c.term.enabledNode
 // Hold implements campaign.Fleet. Prepare must have loaded the revision.
 func (c *children) Hold(cluster string, start campaign.Start) *record.Wait {
 	spec := c.loaded(start.Playbook, start.Revision)
-	if wait := choose.ClosedAtStart(c.term.rules.of(cluster), spec, start.OverrideFreeze, start.OverrideLimit, c.term.wall()); wait != nil {
+	if wait := choose.ClosedAtStart(c.term.rules.of(cluster), spec, start.OverrideFreeze, start.OverrideLimit || slices.Contains(start.Override, record.RuleWindow), c.term.wall()); wait != nil {
 		return wait
 	}
 	if by := c.term.shared.Capacity.InTheWay(&record.Run{Cluster: cluster, Concurrency: spec.Concurrency}); by != "" && by != start.Own {
@@ -306,7 +306,7 @@ func (c *children) start(ctx context.Context, parent *record.Run, order campaign
 	start := launch{
 		RunRequest: record.RunRequest{
 			Playbook: child.Playbook, Revision: child.Revision, Cluster: order.Cluster, Params: child.Params, Where: parent.Where,
-			Reason: parent.Reason, IfBusy: "fail", OverrideFreeze: parent.OverrideFreeze, OverrideLimit: parent.OverrideLimit,
+			Reason: parent.Reason, IfBusy: "fail", OverrideFreeze: parent.OverrideFreeze, OverrideLimit: parent.OverrideLimit, Override: parent.Override,
 		},
 		id: child.RunID, parent: &record.Parent{RunID: parent.ID, Campaign: parent.Playbook.Name, Stage: child.Stage}, approvedBy: approver,
 	}

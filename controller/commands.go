@@ -114,9 +114,9 @@ func (t *term) forget(ctx context.Context, actor string, node record.NodeKey, wr
 	return nil
 }
 
-// writeOff settles what a run may still have running on a node. A runner that is being replaced is waited for.
+// writeOff tells a run that a node is forgotten. A runner that is being replaced is waited for.
 func (t *term) writeOff(ctx context.Context, actor string, node record.NodeKey, r *run.Runner) error {
-	for r != nil && r.Cluster() == node.Cluster && r.Unsettled(node.Node) {
+	for r != nil && r.Cluster() == node.Cluster && !r.IsCampaign() {
 		err := r.Forget(ctx, node.Node, actor)
 		if !errors.Is(err, run.ErrClosed) {
 			return err

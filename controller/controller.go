@@ -72,6 +72,8 @@ type Config struct {
 	Hooks *notify.Hooks
 	// KnownToOthers rejects documents that not all replicas know, so that any of them can lead next; nil: there are no others.
 	KnownToOthers func(ctx context.Context, documents record.Documents) error
+	// Witness lets a leader notice that the store has been restored from a backup; nil: only agents' answers show it.
+	Witness Witness
 	// Concurrency bounds the short calls to agents at one time; 0: the constant of this name.
 	Concurrency int
 	// SetAside are nodes whose agents have raised the term before: a higher term that they report again is not believed.

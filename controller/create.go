@@ -45,8 +45,12 @@ func (t *term) start(ctx context.Context, request record.Request, start launch, 
 	if start.OverrideLimit {
 		create.Add(record.Event{Type: record.EventLimitOverridden, Data: record.Document{"reason": start.Reason}}, request.Actor)
 	}
+	if len(start.Override) > 0 {
+		create.Add(policy.Overridden(start.Override, record.Document{"reason": start.Reason}), request.Actor)
+	}
 	create.Requests = []record.RequestRecord{*written.About(record.AuditTarget{
 		Cluster: create.Run.Cluster, Playbook: create.Run.Playbook.Name, RunID: create.Run.ID,
+		Objects: record.OverrideObjects(start.Override, start.OverrideLimit, start.OverrideFreeze),
 	})}
 	if by := t.enter(&create.Run, start.IfBusy == "fail"); by != "" {
 		return record.Run{}, &record.RejectedError{Code: record.CodeClusterBusy, Data: record.Document{"cluster": start.Cluster, "run": by}}
@@ -62,6 +66,7 @@ func (t *term) start(ctx context.Context, request record.Request, start launch, 
 		return record.Run{}, fmt.Errorf("create run %s: %w", create.Run.ID, err)
 	}
 	failpoint.Point(failpoint.Created)
+	t.witness.stored(&create.Run)
 	r := t.runner(claimed{run: run.Snapshot(create.Run), nodes: create.Nodes, spec: p.spec, isNew: true}, policy.Refused{})
 	if request.Placed {
 		return t.ownPlaced(ctx, r), nil
@@ -171,7 +176,7 @@ func (t *term) prepare(ctx context.Context, request record.Request, start launch
 	}
 	p.overridden = overridden
 	if start.parent == nil { // the start of its campaign has named them
-		p.create.Run.Warnings = t.openCampaigns(&p.create.Run, p.plan)
+		p.create.Run.Warnings = append(p.create.Run.Warnings, t.openCampaigns(&p.create.Run, p.plan)...)
 	}
 	return p, nil
 }
@@ -212,9 +217,6 @@ func (t *term) prepareNodes(ctx context.Context, request record.Request, start l
 	if err := checkDisabled(start.RunRequest, disabled); err != nil {
 		return nil, err
 	}
-	if err := checkCopies(spec, t.shared.Inventory.Known(start.Cluster)); err != nil {
-		return nil, err
-	}
 	selected, known, err := t.selectNodes(ctx, spec, params, start.RunRequest, known, looks)
 	if err != nil {
 		return nil, err
@@ -228,6 +230,7 @@ func (t *term) prepareNodes(ctx context.Context, request record.Request, start l
 	}
 	addNodes(create, spec, known, selected, disabled)
 	nameWithoutProbe(create, selected, known)
+	t.forewarn(create, spec, !stored(&request))
 	if start.approvedBy != "" {
 		policy.Preapprove(create, spec, start.approvedBy)
 	} else {
@@ -264,7 +267,7 @@ func (t *term) newRun(request record.Request, start launch, applied record.Playb
 	now, term := t.shared.Clock.Now(), t.shared.Term.Term
 	run := record.Run{
 		ID: start.id, Cluster: start.Cluster, Params: params, State: record.RunPending, Reason: start.Reason,
-		Where: start.Where, Nodes: start.Nodes, OverrideFreeze: start.OverrideFreeze, OverrideLimit: start.OverrideLimit,
+		Where: start.Where, Nodes: start.Nodes, OverrideFreeze: start.OverrideFreeze, OverrideLimit: start.OverrideLimit, Override: start.Override,
 		Playbook: record.PlaybookCopy{
 			Name: applied.Name, Version: applied.Version, Revision: applied.Revision, Source: applied.Source, Spec: applied.Spec,
 		},

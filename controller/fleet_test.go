@@ -36,8 +36,9 @@ type fleet struct {
 	payload map[string]string
 	changed chan struct{} // closed and replaced whenever an action ends
 
-	kinds      map[string][]string // of actions that it knows, if it reports any
-	hangs      map[string]bool     // it does not answer which
+	kinds      map[string][]string      // of actions that it knows, if it reports any
+	hangs      map[string]bool          // it does not answer which
+	reports    map[string]wire.NodeInfo // in place of the usual answer
 	kindsAsked int
 	infosAsked int
 
@@ -205,6 +206,9 @@ func (f *fleet) NodeInfo(ctx context.Context, at wire.Agent) (wire.NodeInfo, err
 		return wire.NodeInfo{}, err
 	}
 	f.infosAsked++
+	if info, given := f.reports[url]; given {
+		return info, nil
+	}
 	status := wire.FormatStatus("HEALTHY", "")
 	if f.outNow()[url] {
 		status = wire.FormatStatus("UNHEALTHY", "it starts")
@@ -272,6 +276,7 @@ type installation struct {
 	wrap    func(store.Store) store.Store
 	log     hclog.Logger // of the next leader
 	hooks   *notify.Hooks
+	witness controller.Witness
 	// scheduleResult is told what became of due times under the next leader.
 	scheduleResult func(state record.FiringState, code string)
 	// knownToOthers is whether the other replicas know documents; nil: there are none.
@@ -339,7 +344,7 @@ func (h *installation) leadAs(term record.Term) {
 	}
 	h.current = controller.New(controller.Config{
 		Store: leads, Agents: h.fleet, Grace: 30 * time.Second, ForgetAfter: 72 * time.Hour, Log: h.log,
-		SetAside: h.aside, Wall: h.wall, ScheduleResult: h.scheduleResult, KnownToOthers: h.knownToOthers, Hooks: h.hooks,
+		SetAside: h.aside, Wall: h.wall, ScheduleResult: h.scheduleResult, KnownToOthers: h.knownToOthers, Hooks: h.hooks, Witness: h.witness,
 		Watch: func(ctx context.Context, deliver func(membership.Update) error) error {
 			update := membership.Update{Complete: true}
 			for _, name := range h.nodes {

@@ -63,6 +63,7 @@ func (t *term) plan(ctx context.Context, request record.Request, start record.Ru
 	}
 	plan, err := t.simulate(ctx, simulation, p.spec, known)
 	plan.Behind, plan.Warnings = behind, append(plan.Warnings, create.Run.Warnings...)
+	plan.WouldWait = t.wouldWait(start, p.spec, known, true)
 	return plan, err
 }
 
@@ -89,7 +90,7 @@ func (t *term) simulate(ctx context.Context, simulation *preview.Simulation, spe
 	if plan.Disabled, err = t.disabledNodes(ctx, plan.Cluster); err != nil {
 		return record.Plan{}, err
 	}
-	plan.Warnings = planWarnings(spec, known)
+	plan.Warnings = append(planWarnings(spec, known), primaryFirst(&plan, spec, known)...)
 	if held, until := t.rules.of(plan.Cluster).Freezes.Holding(t.wall()); held != nil {
 		plan.Freeze = &record.PlanFreeze{Name: held.Name, Reason: held.Spec.Reason, Until: until}
 	}

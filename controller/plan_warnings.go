@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
@@ -21,6 +22,17 @@ func planWarnings(spec *playbook.Spec, known []record.Node) []record.Error {
 			"stage": unseen.Stage, "settle": unseen.Settle.String(), "nodes": nodes, "count": int64(len(unseen.Nodes))}})
 	}
 	return warnings
+}
+
+// forewarn gives a new run its policy.Warnings, and shortens its wait for the primaries of which a person is warned.
+func (t *term) forewarn(create *record.Commit, spec *playbook.Spec, byPerson bool) {
+	var dead []string
+	create.Run.Warnings, dead = policy.Warnings(create, spec, t.shared.Inventory.Known(create.Run.Cluster), byPerson)
+	for i := range create.Nodes {
+		if _, found := slices.BinarySearchFunc(dead, create.Nodes[i].Node, record.CompareIDs); found {
+			create.Nodes[i].FailoverUntil = new(create.Run.CreatedTS.Add(choose.FailoverPatience))
+		}
+	}
 }
 
 // unseenRoles warns of roles with which a playbook compares those of nodes, and that no node of the cluster has.
@@ -48,4 +60,24 @@ func unseenRoles(spec *playbook.Spec, known []record.Node) []record.Error {
 		}
 	}
 	return warnings
+}
+
+// primaryFirst warns of the first stage that takes a primary out of service in its first batch, and a node with another role later.
+func primaryFirst(plan *record.Plan, spec *playbook.Spec, known []record.Node) []record.Error {
+	other := func(n record.PlanNode) bool { return n.Role != "" && n.Role != record.RolePrimary }
+	for _, st := range plan.Stages {
+		if st.Pass != record.PassMain || len(st.Batches) == 0 || st.Batches[0].Batch > 1 || slices.Contains(st.AtRunTime, "order_by") ||
+			!slices.ContainsFunc(st.Batches[1:], func(b record.PlanBatch) bool { return slices.ContainsFunc(b.Nodes, other) }) {
+			continue
+		}
+		stage := &spec.Stages[slices.IndexFunc(spec.Stages, func(s playbook.Stage) bool { return s.Name == st.Name })]
+		for i := range known {
+			n := &known[i]
+			if n.Role == record.RolePrimary && choose.MayStopNode(stage, n) &&
+				slices.ContainsFunc(st.Batches[0].Nodes, func(first record.PlanNode) bool { return first.Node == n.NodeID }) {
+				return []record.Error{{Code: record.CodePrimaryFirst, Data: record.Document{"stage": st.Name, "node": n.NodeID}}}
+			}
+		}
+	}
+	return nil
 }

@@ -91,7 +91,7 @@ func (t *term) progress(ctx context.Context, runID string) (preview.Progress, er
 func (t *term) planCampaignRun(plan *record.Plan, p preview.Progress) {
 	r, about := &p.Run, *p.Run.Campaign
 	trial := record.Commit{Run: record.Run{ID: r.ID, Cluster: r.Cluster, Playbook: r.Playbook, Params: r.Params, Nodes: r.Nodes, RequestedBy: r.RequestedBy,
-		OverrideFreeze: r.OverrideFreeze, OverrideLimit: r.OverrideLimit, State: record.RunPending, CreatedTS: p.Now, Campaign: &about}}
+		OverrideFreeze: r.OverrideFreeze, OverrideLimit: r.OverrideLimit, Override: r.Override, State: record.RunPending, CreatedTS: p.Now, Campaign: &about}}
 	plan.Campaign, plan.Error = campaign.Create(&trial, p.Spec, t.children)
 	plan.Campaign.Stages = slices.DeleteFunc(plan.Campaign.Stages, func(stage record.PlanCampaignStage) bool {
 		return r.Outcome != "" || slices.ContainsFunc(r.Stages, func(st record.RunStage) bool { return st.Name == stage.Name && st.State != record.StagePending })

@@ -177,13 +177,3 @@ func nameWithoutProbe(create *record.Commit, selected map[string]bool, known []r
 		create.Events[0].Data["no_probe"], create.Events[0].Data["no_probe_total"] = named, int64(count)
 	}
 }
-
-// checkCopies refuses a playbook that keeps copies of shards in a cluster whose nodes report none.
-func checkCopies(spec *playbook.Spec, known []record.Node) error {
-	for i := range spec.Stages {
-		if spec.Stages[i].MinHealthyCopies > 0 && !slices.ContainsFunc(known, func(n record.Node) bool { return len(n.Shards)+len(n.LastShards) > 0 }) {
-			return &record.RejectedError{Code: record.CodeNoCopies, Data: record.Document{"stage": spec.Stages[i].Name}}
-		}
-	}
-	return nil
-}

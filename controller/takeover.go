@@ -25,8 +25,15 @@ func (t *term) takeOver(ctx context.Context, ready func(open int)) error {
 	if err := t.loadDocuments(ctx); err != nil {
 		return err
 	}
+	restored, err := t.witness.check(ctx, t.shared.Store, t.shared.Clock.Now())
+	if err != nil {
+		return err
+	}
+	if restored {
+		t.log.Warn("the primary store lacks a commit that an earlier leader made, so it has been restored; open runs pause: see docs/operations/backup.md")
+	}
 	var open []record.Run
-	err := retryUnavailable(ctx, func() (err error) {
+	err = retryUnavailable(ctx, func() (err error) {
 		open, err = t.shared.Store.OpenRuns(ctx)
 		return err
 	})

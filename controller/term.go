@@ -32,6 +32,7 @@ type term struct {
 
 	knownToOthers  func(ctx context.Context, documents record.Documents) error
 	notifier       *notify.Notifier
+	witness        *witness
 	rules          rules
 	children       *children
 	scheduler      *scheduler
@@ -77,8 +78,9 @@ func newTerm(config Config, of record.Term) *term {
 		t.wall = clock.Now
 	}
 	t.notifier = config.Hooks.Lead(config.Store, of, clock, t.log)
+	t.witness = &witness{Witness: config.Witness, term: of, changed: make(chan struct{}, 1)}
 	t.shared = run.Shared{
-		Store: t.notifier.Store(), Agents: config.Agents, Term: of, Clock: clock,
+		Store: t.notifier.Store(), Agents: config.Agents, Term: of, Clock: clock, Pulse: new(run.Pulse), Stored: t.witness.stored,
 		Limiter: cluster.NewLimiter(config.Concurrency), Capacity: cluster.NewCapacity(clock),
 		Inventory: cluster.NewInventory(cluster.InventoryConfig{
 			Store: config.Store, Agents: config.Agents, Term: of.Term, Clock: clock, ForgetAfter: config.ForgetAfter,
@@ -113,6 +115,8 @@ func (t *term) run(ctx context.Context, ready func(open int)) error {
 	group.Go(func() error { return inventory.Save(groupCtx) })
 	group.Go(func() error { return inventory.Refresh(groupCtx) })
 	group.Go(func() error { return t.notifier.Run(groupCtx) })
+	group.Go(func() error { t.shared.Pulse.Run(groupCtx); return nil })
+	group.Go(func() error { t.witness.Run(groupCtx); return nil })
 	group.Go(func() error {
 		if err := t.takeOver(groupCtx, ready); err != nil {
 			return err
@@ -282,7 +286,7 @@ func (t *term) claim(ctx context.Context, id string) (claimed, error) {
 func (t *term) runner(c claimed, refused policy.Refused) *run.Runner {
 	return run.New(run.Config{
 		Shared: t.shared, Run: c.run, Nodes: c.nodes, Spec: c.spec, Log: t.log,
-		Policy: policy.Config{Grace: t.grace, Claimed: !c.isNew, Refused: refused},
+		Policy: policy.Config{Grace: t.grace, Claimed: !c.isNew, Restored: t.witness.untold(&c.run), Refused: refused},
 	})
 }
 

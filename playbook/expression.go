@@ -69,6 +69,11 @@ func (e *Expr) NeedsFacts() bool { return e != nil && e.facts }
 // NeedsAllNodes reports whether the expression mentions nodes.
 func (e *Expr) NeedsAllNodes() bool { return e != nil && e.allNodes }
 
+// MentionsRole reports whether the expression may read the role of a node or a shard.
+func (e *Expr) MentionsRole() bool {
+	return (e.NeedsFacts() || e.NeedsAllNodes()) && strings.Contains(e.text, "role")
+}
+
 // MentionsBefore reports whether the expression mentions before: what the node was like before the first attempt of its step.
 func (e *Expr) MentionsBefore() bool { return e != nil && e.before }
 

@@ -45,12 +45,12 @@ var stageKeys = &keys.Mapping{
 			See:     "[How the limit holds a batch](stage.md#how-the-limit-holds-a-batch), and [the default limit](runs.md#what-a-run-leaves-in-service)"},
 		{Name: "min_healthy_copies", Type: countValue, Unset: "what the probe reports, or else `1`",
 			About: "How many healthy copies each shard keeps while a batch is open. If the probe reports a higher number, that applies. " +
-				"A shard with all its copies healthy can always spare one.\n\n" +
+				"If no node reports shards, it is about the whole cluster. A shard with all its copies healthy can always spare one.\n\n" +
 				"Not allowed with `health: none` or `always`. Of stages that run `together`, only the first may have it.",
 			Example: "min_healthy_copies: 2",
 			See:     "[What a run leaves in service](runs.md#what-a-run-leaves-in-service)"},
 		{Name: "guard", Type: keys.OneOf{exprValue, guardKeys},
-			About:   "A condition on the cluster that must hold before each batch opens. An expression is short for `{check: …}`.",
+			About:   "A condition on the cluster that must hold before each batch opens, and again before the step that takes a node out of service. An expression is short for `{check: …}`.",
 			Example: `guard: 'nodes.all(n, n.status == "HEALTHY")'`,
 			See:     "[How a guard waits](stage.md#how-a-guard-waits)"},
 		{Name: "approval", Type: approvalValue, Default: approvalNone,
@@ -152,10 +152,11 @@ var healthKeys = &keys.Mapping{
 		{Name: "interval", Type: timeValue, Default: 2 * time.Second,
 			About:   "How often the run reads the facts of the nodes.",
 			Example: "health: {interval: 10s}"},
-		{Name: "settle", Type: pauseValue, Default: 5 * time.Second, Unset: "`5s`, but at most half of `timeout`; `0s` with `defaults: 1`",
-			About: "How long the check must hold without interruption. It must be shorter than `timeout`. " +
-				"A node passes without this wait if no action ran on it, or only `agent.replicante.io/test.…` actions.",
-			Example: "health: {settle: 30s}"},
+		{Name: "settle", Type: keys.OneOf{pauseValue, keys.List{Of: pauseValue, Items: "durations", Most: maxBatch}}, Default: 5 * time.Second, Unset: "`5s`, but at most half of `timeout`; `0s` with `defaults: 1`",
+			About: "How long the check must hold without interruption, and without another start of the datastore. It must be shorter than `timeout`. " +
+				"A node passes without this wait if no action ran on it, or only `agent.replicante.io/test.…` actions.\n\n" +
+				"A list gives the time for each batch in turn, and its last entry repeats. It advances only when a batch has passed after an action.",
+			Example: "health: {settle: [2m, 10s], timeout: 5m}   # watch the first node longer"},
 	},
 }
 
@@ -220,7 +221,7 @@ var stepKeys = &keys.Mapping{
 				"This includes the wait of `on_unknown: retry`.\n\n" +
 				"The time begins when the leader notices the silence. That takes about 3 seconds if the agent's process has ended, " +
 				"and up to 15 seconds if it hangs or is cut off.\n\n" +
-				"If the node's key in etcd is gone too, `membership.grace` ends the action earlier. Setting `lost_after` prevents that.",
+				"The agent gets this time even if the step's `timeout` ends meanwhile, or the node's key in etcd is gone.",
 			Example: "lost_after: 15m"},
 	},
 }

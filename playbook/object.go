@@ -78,13 +78,17 @@ func (o *object) Int(key string) int {
 func (o *object) Duration(key string) time.Duration {
 	v, k := o.Get(key), o.table.Key(key)
 	otherwise, _ := k.Default.(time.Duration)
-	bounds := keys.As[keys.Duration](k)
-	d, ok := o.walk.Duration(v)
+	return o.walk.duration(v, keys.As[keys.Duration](k), otherwise)
+}
+
+// duration reads a duration within bounds. It returns otherwise if there is none.
+func (w *walk) duration(v yamltree.Value, bounds keys.Duration, otherwise time.Duration) time.Duration {
+	d, ok := w.Duration(v)
 	switch {
 	case !ok:
 		return otherwise
-	case d < bounds.Least || d > bounds.Most && !o.walk.beforeLimits():
-		o.walk.Add(v, yamltree.CodeBadValue, "must be between %s and %s, not %s", yamltree.FormatDuration(bounds.Least), yamltree.FormatDuration(bounds.Most), v.Text())
+	case d < bounds.Least || d > bounds.Most && !w.beforeLimits():
+		w.Add(v, yamltree.CodeBadValue, "must be between %s and %s, not %s", yamltree.FormatDuration(bounds.Least), yamltree.FormatDuration(bounds.Most), v.Text())
 		return otherwise
 	}
 	return d

@@ -151,7 +151,18 @@ func (w *walk) health(v yamltree.Value, index int) *Health {
 		w.WrongType(v, "none, a check such as 'node.status == \"HEALTHY\"', or a mapping such as {timeout: 2m}")
 		return nil
 	}
-	h := &Health{Check: w.check(check, wantBool, index), Timeout: o.Duration("timeout"), Interval: o.Duration("interval"), Settle: o.Duration("settle")}
+	h := &Health{Check: w.check(check, wantBool, index), Timeout: o.Duration("timeout"), Interval: o.Duration("interval")}
+	if o.Get("settle").IsList() {
+		o.List("settle", func(i int, v yamltree.Value) {
+			if settle := w.duration(v, pauseValue, 0); i == 0 {
+				h.Settle = settle
+			} else {
+				h.LaterSettles = append(h.LaterSettles, settle)
+			}
+		})
+	} else {
+		h.Settle = o.Duration("settle")
+	}
 	switch {
 	case o.Given("settle"):
 	case w.version == defaultsFirst:
@@ -160,7 +171,7 @@ func (w *walk) health(v yamltree.Value, index int) *Health {
 	default:
 		h.Settle = min(h.Settle, (h.Timeout / 2).Truncate(minDuration))
 	}
-	if h.Settle >= h.Timeout {
+	if h.LongestSettle() >= h.Timeout {
 		w.Add(o.Key("settle"), yamltree.CodeBadValue, "must be shorter than the timeout (%s), or the check can never pass; increase timeout",
 			yamltree.FormatDuration(h.Timeout))
 	}

@@ -109,6 +109,11 @@ type Step struct {
 // IsWait reports whether the step has no action, and only waits.
 func (s *Step) IsWait() bool { return s.Action == "" && s.WaitFor != nil }
 
+// Includes reports whether the step does all that another one does: the same action with the same arguments, and not more rarely.
+func (s *Step) Includes(other *Step) bool {
+	return s.Action == other.Action && s.Args.same(other.Args) && (s.When == nil || other.When != nil && s.When.String() == other.When.String())
+}
+
 // AllSteps yields every step with the name of its stage: also those of rollbacks and of maintenance.
 func (s *Spec) AllSteps(yield func(stage string, step *Step) bool) {
 	each := func(stage string, steps []Step) bool {
@@ -179,7 +184,26 @@ type Health struct {
 	Check    *Check // of a node
 	Timeout  time.Duration
 	Interval time.Duration
-	Settle   time.Duration
+	Settle   time.Duration // of the first batch that acts
+	// LaterSettles are those of the following batches that act. The last one repeats.
+	LaterSettles []time.Duration
+}
+
+// SettleAt returns the settle time of a batch that follows so many others that have acted.
+func (h *Health) SettleAt(acted int) time.Duration {
+	if acted = min(acted, len(h.LaterSettles)); acted > 0 {
+		return h.LaterSettles[acted-1]
+	}
+	return h.Settle
+}
+
+// LongestSettle returns the longest settle time.
+func (h *Health) LongestSettle() time.Duration {
+	longest := h.Settle
+	for _, settle := range h.LaterSettles {
+		longest = max(longest, settle)
+	}
+	return longest
 }
 
 // AddedPolicy says what happens when a node appears during a run.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -26,6 +27,7 @@ type Template struct {
 	exprs   []*Expr
 	secrets int  // how often it names a secret
 	kind    want // of the expressions
+	written any
 }
 
 // NeedsFacts reports whether an expression mentions more of node than its id and cluster.
@@ -40,6 +42,11 @@ func (t *Template) NeedsAllNodes() bool {
 
 // NamesSecrets reports whether the agent has to resolve secrets.
 func (t *Template) NamesSecrets() bool { return t != nil && t.secrets > 0 }
+
+// same reports whether two templates, which may be nil, were written alike.
+func (t *Template) same(other *Template) bool {
+	return t == other || t != nil && other != nil && reflect.DeepEqual(t.written, other.written)
+}
 
 func (t *Template) any(is func(*Expr) bool) bool {
 	if t == nil {
@@ -208,7 +215,7 @@ func (w *walk) template(v yamltree.Value, stage int) *Template {
 		return nil
 	}
 	w.CheckUntyped(v)
-	t := &Template{kind: wantJSON}
+	t := &Template{kind: wantJSON, written: v.Decode()}
 	t.root = w.part(v, stage, "", t)
 	return t
 }

@@ -43,7 +43,7 @@ const (
 // Errors of nodes.
 const (
 	CodeHealthTimeout  = "health_timeout"  // The node was not healthy in time after its steps.
-	CodeHealthLost     = "health_lost"     // The node passed a stage, and did not stay `HEALTHY`. Data: stage, timeout, status, status_reason.
+	CodeHealthLost     = "health_lost"     // The node passed a stage, and did not stay `HEALTHY`. Data: stage, timeout, status, status_reason, restarted.
 	CodeNoEffect       = "no_effect"       // The step's `wait_for` did not happen within its `timeout`. Data: step, wait_for, timeout, why.
 	CodeUnsettled      = "unsettled"       // An earlier action may still be running on the node.
 	CodeRollbackFailed = "rollback_failed" // A stage could not be rolled back on the node. Data: stage, error.
@@ -66,7 +66,8 @@ const (
 const (
 	CodeNoTargets        = "no_targets"        // A stage has no targets.
 	CodeGuardTimeout     = "guard_timeout"     // A stage's guard did not hold in time. Data: why (its last result).
-	CodeNoCopies         = "no_copies"         // A stage has `min_healthy_copies`, and no node reports shards. The start is refused. Data: stage.
+	CodeNoCopies         = "no_copies"         // Only from earlier versions: a stage has `min_healthy_copies`, and no node reports shards. Data: stage.
+	CodeRestored         = "restored"          // The primary store was restored from a backup. The run pauses.
 	CodeMaxFailures      = "max_failures"      // More nodes failed than a stage allows.
 	CodeNodesFailed      = "nodes_failed"      // The run reached its end with failed nodes that `pick` did not replace.
 	CodeApprovalRejected = "approval_rejected" // An operator rejected the run, or one of its stages.
@@ -75,7 +76,7 @@ const (
 	CodeNodeAdded        = "node_added"        // A node appeared, and the playbook says `pause` or `fail`.
 	CodeNodeRemoved      = "node_removed"      // A node was removed, and the playbook says `pause` or `fail`.
 
-	// Nodes were down, or copies were missing, for too long. Data: stage, timeout, on_timeout, why (`max_unavailable` or `copies`).
+	// The cluster could not spare a node for too long. Data: stage, timeout, on_timeout, why (`max_unavailable`, `copies`, `failover` or `unsafe_to_stop`).
 	CodeLimitTimeout = "limit_timeout"
 	// A stage with `pick` cannot get enough nodes. Data: at_least, picked (the most that it can get), nodes (of the stage), failed.
 	CodePickTooFew = "pick_too_few"
@@ -83,8 +84,8 @@ const (
 	CodeNodesLeft = "nodes_left"
 	// The `enter` of maintenance failed. Data: node and error (of the last failed step).
 	CodeMaintenanceFailed = "maintenance_failed"
-	// The `exit` of maintenance failed for good, or an action of `enter` ended after the run.
-	// Data: node, error, before (the run's earlier error).
+	// The `exit` of maintenance failed for good, an action of `enter` ended after the run, or the store was restored.
+	// Data: node, error, restored, before (the run's earlier error).
 	CodeMaintenanceLeftOn = "maintenance_left_on"
 	// A node went down during maintenance, and did not come back in time. Data: node, timeout.
 	CodeMaintenanceTimeout = "maintenance_timeout"
@@ -106,6 +107,13 @@ const (
 	CodeUnseenRole = "unseen_role"
 	// A stage restarts nodes that report no `start_id`. Data: stage, count, nodes, settle.
 	CodeUnseenStart = "unseen_start"
+	// A shard has no copy to spare. It will be unavailable while each of its nodes is out of service, one at a time.
+	// Data: stage, shard (empty for the cluster), copies, needs, count (of such shards).
+	CodeNoSpareCopy = "no_spare_copy"
+	// A primary is down, and no other node has its role. Data: nodes (some), count, wait (how long the run waits for a failover, if a person starts it).
+	CodePrimaryDown = "primary_down"
+	// A stage takes a primary out of service before the other nodes. Data: stage, node.
+	CodePrimaryFirst = "primary_first"
 	// A revision keeps the earlier defaults that it was applied with.
 	// Data: playbook, revision, lacks (each with `message`, `code`, `stages`), pinned (if a schedule names the revision).
 	CodeOldDefaults = "old_defaults"
@@ -117,6 +125,7 @@ const (
 const (
 	CauseNoStage       = "no_stage"       // No stage was for the node.
 	CauseNotPicked     = "not_picked"     // The stage had picked enough other nodes. Data: stage.
+	CauseRoleChanged   = "role_changed"   // The node's role has changed, so the stage is no longer for it. Data: stage, role.
 	CauseFailedBefore  = "failed_before"  // The node failed in an earlier stage, where `pick` replaced it. Data: stage.
 	CauseSubset        = "subset"         // The run was started for other nodes. Data: where, named (how many), error.
 	CauseRunFailed     = "run_failed"     // The run failed first.
@@ -140,7 +149,7 @@ const (
 	CauseStatus       = "status"        // The node's status is not `HEALTHY`. Data: status.
 	CauseCheckFalse   = "check_false"   // The health check is false. Data: check, part, also_false, values, status, false_for.
 	CauseNotInEffect  = "not_in_effect" // The datastore has not restarted, or the machine has not rebooted. Data: status.
-	CauseNotRestarted = "not_restarted" // The action is named like a restart, and none was seen yet. The run waits a while for it.
+	CauseNotRestarted = "not_restarted" // The action restarts the node, and that was not seen yet. The run waits a while for it.
 	CauseNotEnded     = "not_ended"     // The agent has not reported the end of the action.
 	CauseNotSettled   = "not_settled"   // The node has not been healthy for long enough.
 )
@@ -156,6 +165,11 @@ const (
 	// The next batch would leave a shard too few healthy copies. Data: shard, copies, healthy, needed, next (the node to take out),
 	// named (some missing copies, with `node`, `status`, `status_reason`, `disabled`, `run`).
 	CauseCopies = "copies"
+	// A primary is down, and its failover has not happened. Data: primary, status, status_reason, shard, next (the node to take out),
+	// goes_on_ts (when the run goes on without a failover).
+	CauseFailover = "failover"
+	// The probe of the node objects to a stop. Data: next (the node), why (the probe's words).
+	CauseUnsafeToStop = "unsafe_to_stop"
 )
 
 // Rejected starts and commands.

@@ -19,6 +19,8 @@ type RunRequest struct {
 	OverrideFreeze bool `json:"override_freeze,omitempty"`
 	// OverrideLimit has the run go on however many nodes are down, and whatever copies are missing; it needs a Reason.
 	OverrideLimit bool `json:"override_limit,omitempty"`
+	// Override lifts these rules, and no others; it needs a Reason.
+	Override []Rule `json:"override,omitempty"`
 }
 
 // Verb is what an operator tells a run to do.
@@ -44,8 +46,9 @@ type Command struct {
 	Nodes  []string  `json:"nodes,omitempty"` // of retry
 	Node   string    `json:"node,omitempty"`  // of resolve
 	State  NodeState `json:"state,omitempty"` // of resolve: DONE or FAILED
-	// OverrideLimit is of resume and retry: see RunRequest. It needs a Reason.
-	OverrideLimit bool `json:"override_limit,omitempty"`
+	// OverrideLimit and Override are of resume and retry: see RunRequest. They need a Reason.
+	OverrideLimit bool   `json:"override_limit,omitempty"`
+	Override      []Rule `json:"override,omitempty"`
 	// Failed is of retry: only the nodes that have failed, not those that the run did not reach. It excludes Nodes.
 	Failed bool `json:"failed,omitempty"`
 	// All is of pause and resume of a campaign: it pauses the open children too, or resumes those that were paused so.

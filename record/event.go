@@ -27,6 +27,10 @@ const (
 	EventFreezeOverridden EventType = "run.freeze_overridden"
 	// From here on, the run continues however many nodes are down. Data: reason.
 	EventLimitOverridden EventType = "run.limit_overridden"
+	// From here on, these rules do not hold the run. Data: rules, reason.
+	EventOverridden EventType = "run.overridden"
+	// The primary store was restored from a backup, so the run may have forgotten what it has done or was told.
+	EventRunRestored EventType = "run.restored"
 	// An operator retried nodes. Data: nodes (how many), named (the first 100), reason, pass and pass_number (if the run had ended).
 	EventRunRetried EventType = "run.retried"
 	// The run is being cancelled. Data: reason, together (the stages that end first).
@@ -108,6 +112,10 @@ const (
 	EventMaintenanceExiting EventType = "maintenance.exiting"
 	// Maintenance is off. Data: was_stuck (after `maintenance.stuck`).
 	EventMaintenanceExited EventType = "maintenance.exited"
+	// Somebody else has ended maintenance. The run enters it again before its next step.
+	EventMaintenanceSwitchedOff EventType = "maintenance.switched_off"
+	// The node was disabled or forgotten, so `exit` does not run on it. Maintenance may still be on there.
+	EventMaintenanceReleased EventType = "maintenance.released"
 	// `exit` keeps failing, and the run keeps trying. Data: rounds, node, error, message.
 	EventMaintenanceStuck EventType = "maintenance.stuck"
 	// The run has given up leaving maintenance. Data: code, message.
@@ -126,6 +134,7 @@ var EventTypes = []EventType{
 	EventNodeAdded, EventNodeRemoved, EventNodeReturned, EventNodeResolved, EventActionFailed, EventActionRetry, EventActionUnknown, EventActionSettled,
 	EventStepSkipped, EventActionCannotStop, EventBatchUnhealthy, EventChildStarted, EventChildWaiting,
 	EventMaintenanceEntering, EventMaintenanceEntered, EventMaintenanceExiting, EventMaintenanceExited, EventMaintenanceStuck, EventMaintenanceLeftOn,
+	EventOverridden, EventRunRestored, EventMaintenanceSwitchedOff, EventMaintenanceReleased,
 }
 
 // Event is one thing that happened in a run. Seq counts from 1 without gaps.

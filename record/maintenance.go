@@ -39,6 +39,8 @@ type Maintenance struct {
 	// Lost are up to 100 nodes that went down during maintenance, at LostTS. The run enters again once they are back.
 	Lost   []string   `json:"lost,omitempty"`
 	LostTS *time.Time `json:"lost_ts,omitempty"`
+	// Released are up to 100 nodes that were disabled or forgotten before exit had run on them.
+	Released []string `json:"released,omitempty"`
 }
 
 // TaskState says how far a node is with the steps of enter or exit. It is empty if the node has none to do.
@@ -46,7 +48,7 @@ type TaskState string
 
 // The states of a task.
 const (
-	TaskChecking TaskState = "CHECKING" // whether its steps are needed
+	TaskChecking TaskState = "CHECKING" // whether the steps of enter are needed
 	TaskReady    TaskState = "READY"    // its step starts, not before Until
 	TaskActing   TaskState = "ACTING"
 	TaskAwaiting TaskState = "AWAITING" // the wait_for of its step, until Until
@@ -61,6 +63,8 @@ func (s TaskState) Open() bool { return s != "" && s != TaskDone && s != TaskFai
 type NodeMaintenance struct {
 	// Entered is true from when an action of enter is saved for the node until exit has undone it.
 	Entered bool `json:"entered,omitempty"`
+	// On is true if the node's task has seen the wait_for of enter hold. It is asked again before a node is taken out of service.
+	On bool `json:"on,omitempty"`
 	// WasDown is true while a node stays down that was already down when maintenance began.
 	WasDown        bool       `json:"was_down,omitempty"`
 	Task           TaskState  `json:"task,omitempty"`

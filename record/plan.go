@@ -18,6 +18,8 @@ type Plan struct {
 	ObservedTS time.Time `json:"observed_ts"`
 	// Behind is a run that keeps this one in the queue of the cluster now.
 	Behind string `json:"behind,omitempty"`
+	// WouldWait is what the run would wait for before its first action, if it began now.
+	WouldWait *Wait `json:"would_wait,omitempty"`
 	// Freeze is a freeze that holds in the cluster now: the start would be refused.
 	Freeze   *PlanFreeze   `json:"freeze,omitempty"`
 	Approval *PlanApproval `json:"approval,omitempty"`
@@ -145,6 +147,8 @@ type PlanHealth struct {
 	Checks  []PlanCheck `json:"checks,omitempty"`
 	Timeout string      `json:"timeout"`
 	Settle  string      `json:"settle,omitempty"`
+	// LaterSettles are those of the batches after the first that acts. The last one repeats.
+	LaterSettles []string `json:"later_settles,omitempty"`
 	// Holds is whether the check holds now for every node that the stage is for, and Error why not; absent where that is known at run time.
 	Holds *bool  `json:"holds,omitempty"`
 	Error *Error `json:"error,omitempty"`
@@ -165,6 +169,9 @@ type PlanStep struct {
 	Timeout   string `json:"timeout"`
 	Always    bool   `json:"always,omitempty"`
 	LostAfter string `json:"lost_after,omitempty"` // empty: the default
+	// Effect is how the step takes a node out of service; empty if it is not known to. Guessed is true if only the name of its action says so.
+	Effect  Effect `json:"effect,omitempty"`
+	Guessed bool   `json:"guessed,omitempty"`
 	// AtRunTime is what is known at run time: when, or places in the arguments such as args.peers[0].
 	AtRunTime []string `json:"at_run_time,omitempty"`
 }

@@ -1,6 +1,9 @@
 package record
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Concurrency says which other runs of a cluster may run beside one.
 type Concurrency string
@@ -137,7 +140,9 @@ type StageGroup struct {
 	Size  int        `json:"size,omitempty"` // of the open batch
 	// LadderFrom is how many batches came before the last retry in this stage: the sizes of its batches begin again after them.
 	LadderFrom int `json:"ladder_from,omitempty"`
-	// Waiting is what keeps the group: the health gate of its batch, the pause between batches, facts, a node.
+	// Acted is how many batches have passed their health check after an action. It chooses the entry of a list in settle.
+	Acted int `json:"acted,omitempty"`
+	// Waiting is what keeps the group: the health gate of its batch, the pause between batches, facts, a node, or what holds a step.
 	Waiting *Wait `json:"waiting,omitempty"`
 }
 
@@ -151,6 +156,7 @@ type Run struct {
 	Nodes          []string     `json:"nodes,omitempty"`           // the run is for these nodes only
 	OverrideFreeze bool         `json:"override_freeze,omitempty"` // freezes do not keep the run
 	OverrideLimit  bool         `json:"override_limit,omitempty"`  // the default limit, missing copies and the rules of the cluster do not hold the run
+	Override       []Rule       `json:"override,omitempty"`        // these rules do not hold the run
 	State          RunState     `json:"state"`
 	Reason         string       `json:"reason,omitempty"`
 	Error          *Error       `json:"error,omitempty"`
@@ -174,6 +180,8 @@ type Run struct {
 
 	// Warnings are what may surprise whoever has started the run, as of its creation. The API makes their messages.
 	Warnings []Error `json:"warnings,omitempty"`
+	// RestoredTS is when the run last learned that the store has been restored from a backup.
+	RestoredTS *time.Time `json:"restored_ts,omitempty"`
 
 	// Campaign is set in the run of a campaign, and Parent in the runs that it starts.
 	Campaign *Campaign `json:"campaign,omitempty"`
@@ -221,25 +229,9 @@ type Run struct {
 // Open reports whether the leader still has work with the run: it is not finished, or its records are not all stamped.
 func (r *Run) Open() bool { return r.FinishTS == nil || !r.Stamped }
 
-// HeldByLimit returns what holds the run, or has ended it, if an operator can override that: too many nodes are down for a limit that the
-// playbook does not set (CauseMaxUnavailable), a shard lacks copies (CauseCopies), or the cluster's document has a closed window or a false guard.
-// For these two the code is the reason of the wait, or CodeGuardTimeout. It returns nil if only open batches are in the way: these end by themselves.
-func (r *Run) HeldByLimit() *Error {
-	var why Error
-	if w := r.Waiting; w != nil && (w.For == WaitWindow || w.For == WaitGuard) {
-		why = Error{Code: string(w.For), Data: w.Data}
-	} else if w != nil && w.For == WaitNode && w.Until != nil {
-		why.Code, _ = w.Data["code"].(string)
-		why.Data = w.Data
-	} else if r.Error != nil && r.Error.Code == CodeGuardTimeout {
-		why = *r.Error
-	} else if r.Error != nil && r.Error.Code == CodeLimitTimeout {
-		cause, _ := r.Error.Data["why"].(map[string]any)
-		why.Code, _ = cause["code"].(string)
-		why.Data, _ = cause["data"].(map[string]any)
-	}
-	if why.Code == CauseCopies || why.Code == CauseMaxUnavailable && why.Data["default"] == true || why.Data["cluster_rule"] == true {
-		return &why
-	}
-	return nil
+// Touched reports whether a batch has opened since the run last entered the queue of its cluster.
+func (r *Run) Touched() bool {
+	return slices.ContainsFunc(r.Stages, func(st RunStage) bool {
+		return st.Batch > 0 && (r.Pass != PassRetry || st.Pass == PassRetry && st.PassNumber == r.PassNumber)
+	})
 }

@@ -130,10 +130,24 @@ type NodeStage struct {
 	WasHealthy *bool `json:"was_healthy,omitempty"`
 	// HealthyTS is since when the health check has held without interruption.
 	HealthyTS *time.Time `json:"healthy_ts,omitempty"`
+	// StartID is the start of the datastore in which it has held. Another start begins settle again.
+	StartID string `json:"start_id,omitempty"`
+	// Restarted is true while a node that has passed settles after another start.
+	Restarted bool `json:"restarted,omitempty"`
+	// Rung is the entry of a list in settle that applies to the node, from 0.
+	Rung int `json:"rung,omitempty"`
 	// Well is true when the node was HEALTHY as it passed the stage: it has to stay so.
 	Well bool `json:"well,omitempty"`
 	// Start tells in which start of its datastore or machine the node was when the batch took it, where an action is called restart or reboot.
 	Start string `json:"start,omitempty"`
+	// Role is the role with which the node matched the stage's targets.
+	Role string `json:"role,omitempty"`
+	// Held is true while the step that takes the node out of service may not start. The wait of its group says why.
+	Held bool `json:"held,omitempty"`
+	// Resumed is true if the run has been paused since the batch opened. Windows and freezes then hold that step too.
+	Resumed bool `json:"resumed,omitempty"`
+	// Opened is what the guard saw of the node when its batch opened. It is kept until the node has passed.
+	Opened *Node `json:"opened,omitempty"`
 	// Before is what the node was like before the first attempt of Step, where the step waits for an effect.
 	Before Document `json:"before,omitempty"`
 	// Interrupted is where the node stopped, if it then went on with the steps that have always.
@@ -174,6 +188,8 @@ type RunNode struct {
 	MeantFor string `json:"meant_for,omitempty"`
 	// LostTS is since when the node, which had passed its last stage HEALTHY, is known not to be any longer.
 	LostTS *time.Time `json:"lost_ts,omitempty"`
+	// FailoverUntil is when the run stops waiting for the failover of this primary. It was down at the start, and a person was warned.
+	FailoverUntil *time.Time `json:"failover_until,omitempty"`
 	// Absent is true while a node that was known at the start had no live key since.
 	Absent bool `json:"absent,omitempty"`
 	// Before is how the node had ended before the stage of a rollback or a cleanup that it is in; nil when it is in none.
@@ -262,6 +278,8 @@ type Action struct {
 	Unsettled bool `json:"unsettled,omitempty"`
 	// CannotStop is true once its agent was told to stop it, and has answered that it cannot.
 	CannotStop bool `json:"cannot_stop,omitempty"`
+	// Replayed is true if its agent had run it before the store was restored, and has answered with that result.
+	Replayed bool `json:"replayed,omitempty"`
 }
 
 // actionSpace is the namespace of action IDs.

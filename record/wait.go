@@ -18,16 +18,16 @@ const (
 	WaitQueue WaitReason = "queue"
 	// An operator has to approve or reject the run, or `stage` if it is set. Data: on_timeout (what follows at `until`).
 	WaitApproval WaitReason = "approval"
-	// The stage's guard does not hold. `message` says which part, and why. Data: on_timeout (what follows at `until`).
+	// The stage's guard does not hold. `message` says which part, and why. Data: on_timeout (what follows at `until`), step and next (if it holds a step of that node).
 	WaitGuard WaitReason = "guard"
 	// A freeze holds back the run or its next batch. It ends at `until`, or else when it is deleted. Data: freeze, why (its reason).
 	WaitFreeze WaitReason = "freeze"
-	// A node is gone or locked, too many nodes are out, or a shard lacks copies.
-	// Data: code (`key_gone`, `locked`, `max_unavailable` or `copies`, with the data of that code).
+	// A node is gone or locked, or the cluster cannot spare it. Data: code (`key_gone`, `locked`, `max_unavailable`, `copies`, `failover`
+	// or `unsafe_to_stop`, with the data of that code), step (if a step of an open batch is held).
 	WaitNode WaitReason = "node"
 	// An action has ended, and its step's `wait_for` has not happened yet. Data: step, wait_for, error (why not).
 	WaitEffect WaitReason = "effect"
-	// `node` passed `stage` and has stopped being `HEALTHY`. It has to recover by `until`. Data: nodes (how many such nodes).
+	// `node` passed `stage` and has stopped being `HEALTHY`, or has started again. It has to recover by `until`. Data: nodes (how many such nodes), restarted.
 	// In a campaign, `node` is a cluster that has got worse. Data: campaign, clusters (how many), node, nodes, status, status_reason.
 	WaitHealth WaitReason = "health"
 	// The next attempt of a step is not due yet. Data: attempt (the failed one, with its error), attempts (the last possible one).

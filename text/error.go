@@ -250,6 +250,10 @@ func init() {
 		record.CodeOldDefaults:   oldDefaultsText,
 		record.CodeUnseenRole:    unseenRoleText,
 		record.CodeUnseenStart:   unseenStartText,
+		record.CodeNoSpareCopy:   noSpareCopyText,
+		record.CodePrimaryDown:   primaryDownText,
+		record.CodePrimaryFirst:  primaryFirstText,
+		record.CodeRestored:      fixed("the store was restored from a backup, so the run may have forgotten actions and commands; check its nodes, then resume or cancel it"),
 		record.CodePlanEndless:   planEndlessText,
 		record.CodePlanUndecided: planUndecidedText,
 		record.CodeApprovalRejected: func(v values) string {
@@ -306,9 +310,14 @@ func init() {
 		},
 		record.CauseMaxUnavailable: limitText,
 		record.CauseCopies:         copiesText,
-		record.CauseDisabled:       func(v values) string { return "the node is " + disabledText(v) },
-		record.CauseReturned:       fixed("it is back"),
-		record.CauseRetried:        fixed("it is retried"),
+		record.CauseFailover:       failoverText,
+		record.CauseUnsafeToStop:   unsafeText,
+		record.CauseRoleChanged: func(v values) string {
+			return "its role has changed" + optional(" to ", v.text("role")) + ", so stage " + v.text("stage") + " is no longer for it"
+		},
+		record.CauseDisabled: func(v values) string { return "the node is " + disabledText(v) },
+		record.CauseReturned: fixed("it is back"),
+		record.CauseRetried:  fixed("it is retried"),
 		record.CodeNodesLeft: func(v values) string {
 			return "the run ended with " + Plural(v.number("nodes"), "node") + " not done: a retry does the rest"
 		},

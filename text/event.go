@@ -79,6 +79,8 @@ var eventTexts = map[record.EventType]string{
 	record.EventRunResumed:        "the run was resumed",
 	record.EventFreezeOverridden:  "the run goes on although its cluster is frozen",
 	record.EventLimitOverridden:   "the run goes on however many nodes are down",
+	record.EventOverridden:        "the run goes on past rules that an operator has overridden",
+	record.EventRunRestored:       "the store was restored from a backup",
 	record.EventRunRetried:        "the run was retried (nodes: {nodes})",
 	record.EventRunCancelling:     "the run is being cancelled",
 	record.EventRunRollingBack:    "stage {stage} failed, and the run is rolled back (nodes: {nodes})",
@@ -112,12 +114,14 @@ var eventTexts = map[record.EventType]string{
 	record.EventChildStarted: "a run started in cluster {node}",
 	record.EventChildWaiting: "its run in cluster {node} waits for a person",
 
-	record.EventMaintenanceEntering: "the run is entering maintenance",
-	record.EventMaintenanceEntered:  "maintenance is on",
-	record.EventMaintenanceExiting:  "the run is exiting maintenance",
-	record.EventMaintenanceExited:   "maintenance is off",
-	record.EventMaintenanceStuck:    "the run cannot exit maintenance",
-	record.EventMaintenanceLeftOn:   "maintenance was left on",
+	record.EventMaintenanceEntering:    "the run is entering maintenance",
+	record.EventMaintenanceEntered:     "maintenance is on",
+	record.EventMaintenanceExiting:     "the run is exiting maintenance",
+	record.EventMaintenanceExited:      "maintenance is off",
+	record.EventMaintenanceSwitchedOff: "somebody else has ended maintenance, so the run enters it again",
+	record.EventMaintenanceReleased:    "node {node} was disabled or forgotten, so maintenance is not ended there",
+	record.EventMaintenanceStuck:       "the run cannot exit maintenance",
+	record.EventMaintenanceLeftOn:      "maintenance was left on",
 }
 
 var field = regexp.MustCompile(`\{[a-z_]+\}`)
@@ -153,6 +157,9 @@ func summary(e *record.Event, adapt func(template string) string) string {
 			return fmt.Sprint(value)
 		}
 	})
+	if e.Type == record.EventOverridden {
+		text += " (" + values(e.Data).list("rules", "and") + ")"
+	}
 	if reason, _ := e.Data["reason"].(string); reason != "" {
 		text += ": " + reason
 	}

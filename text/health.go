@@ -53,7 +53,11 @@ func healthTimeoutText(v values) string {
 		return "it is not known how step " + v.text("step") + " ended, and the node was not healthy within " + v.text("timeout") + ": " + why
 	}
 	if v.text("settle") != "" {
-		return "not healthy for " + v.text("settle") + " within " + v.text("timeout") + " after its steps"
+		text := "not healthy for " + v.text("settle") + " within " + v.text("timeout") + " after its steps"
+		if v.number("relapses") > 0 {
+			text += ": it started again, or lost its health, " + Plural(v.number("relapses"), "time")
+		}
+		return text
 	}
 	if data, ok := v["why"].(map[string]any); ok && blamesOthers(errorOf(data)) {
 		return "the health check of its batch did not hold within " + v.text("timeout") + ": " + why
@@ -67,15 +71,26 @@ func healthWaitText(w *record.Wait, v values) string {
 	if more := v.number("nodes") - 1; more > 0 {
 		text += " (and " + Plural(more, "more node") + ")"
 	}
-	text += " had passed stage " + w.Stage + " and is " + v.text("status") + " now" + optional(": ", Shorten(v.text("status_reason")))
+	if text += " had passed stage " + w.Stage; restartedWell(v) {
+		text += " and has started again, so it has to settle again"
+	} else {
+		text += " and is " + v.text("status") + " now" + optional(": ", Shorten(v.text("status_reason")))
+	}
 	if w.Until == nil {
 		return text
 	}
 	return text + "; it has until " + Time(*w.Until) + " to recover"
 }
 
+func restartedWell(v values) bool {
+	return v["restarted"] == true && v.text("status") == string(record.StatusHealthy)
+}
+
 // healthLostText is why a node has failed that had passed its stage.
 func healthLostText(v values) string {
+	if restartedWell(v) {
+		return "it had passed stage " + v.text("stage") + ", but keeps starting again: it did not settle within " + v.text("timeout")
+	}
 	return "it had passed stage " + v.text("stage") + " and did not stay HEALTHY: it was " + v.text("status") + " for longer than " + v.text("timeout") +
 		optional(": ", Shorten(v.text("status_reason")))
 }
@@ -183,7 +198,11 @@ func expectText(v values) string {
 
 // guardText is the wait for a guard: which part is false or cannot be decided, why, and what happens when it does not hold in time.
 func guardText(w *record.Wait, v values) string {
-	text := guardOf(w.Stage, v) + " does not hold, so no batch opens" + optional(": ", v.nested("error"))
+	text := guardOf(w.Stage, v) + " does not hold, so no batch opens"
+	if heldText(v) != "" {
+		text = heldText(v) + guardOf(w.Stage, v) + " no longer holds"
+	}
+	text += optional(": ", v.nested("error"))
 	if w.Until != nil {
 		text += "; the run continues by itself once it holds, and " + onTimeoutText(v) + " at " + Time(*w.Until)
 	}

@@ -2,7 +2,9 @@ package text
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
@@ -32,12 +34,47 @@ func limitText(v values) string {
 
 // copiesText says which shard keeps a node from being taken out of service, and which of its copies are missing.
 func copiesText(v values) string {
-	text := fmt.Sprintf("shard %s has %d of %d copies healthy and needs %d", v.text("shard"), v.number("healthy"), v.number("copies"), v.number("needed"))
+	text := fmt.Sprintf("%s has %d of %d copies healthy and needs %d", shardText(v), v.number("healthy"), v.number("copies"), v.number("needed"))
 	if node := v.text("next"); node != "" {
 		text += ", so " + node + " may not be taken out of service"
 	}
 	named, _ := v["named"].([]any)
 	return text + optional("; missing: ", v.first("named", int64(len(named)), ", ", outText))
+}
+
+// shardText names a shard. One without an ID is the whole cluster.
+func shardText(v values) string {
+	if v.text("shard") == "" {
+		return "the cluster"
+	}
+	return "shard " + v.text("shard")
+}
+
+// failoverText says which primary has to be replaced first, and why.
+func failoverText(v values) string {
+	text := v.text("primary") + ", the primary of " + shardText(v) + ", is down (" + v.text("status") + optional(": ", Shorten(v.text("status_reason"))) +
+		") and no other node has its role yet; "
+	if v.text("next") == v.text("primary") {
+		text += "it is left alone, because starting it before its failover can lose writes"
+	} else {
+		text += v.text("next") + " stays in service, because the failover needs it"
+	}
+	if at, err := time.Parse(time.RFC3339Nano, v.text("goes_on_ts")); err == nil {
+		text += "; without a failover the run goes on at " + Time(at)
+	}
+	return text
+}
+
+func unsafeText(v values) string {
+	return "the probe of " + v.text("next") + " objects to a stop: " + strconv.Quote(v.text("why"))
+}
+
+// heldText begins the text of a wait that holds a step of an open batch. It is "" for other waits.
+func heldText(v values) string {
+	if v.text("step") == "" {
+		return ""
+	}
+	return "step " + v.text("step") + " on node " + v.text("next") + " is held: "
 }
 
 // outText is a node that is out of service, and why.
@@ -62,9 +99,12 @@ func outText(out values) string {
 
 // limitWaitText is the wait for fewer nodes to be out, or for more copies to be healthy.
 func limitWaitText(w *record.Wait, v values) string {
-	text := Error(&record.Error{Code: v.text("code"), Data: w.Data})
+	text := heldText(v) + Error(&record.Error{Code: v.text("code"), Data: w.Data})
 	if w.Until == nil { // open batches are in the way, which end by themselves
 		return text + "; the run continues by itself once that has changed"
+	}
+	if v.text("goes_on_ts") != "" {
+		return text
 	}
 	text += until(w)
 	if v.text("on_timeout") != "" {

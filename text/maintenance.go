@@ -48,6 +48,9 @@ func stuckText(v values) string {
 func maintenanceFailedText(v values) string { return "maintenance could not begin: " + switchCause(v) }
 
 func leftOnText(v values) string {
+	if v["restored"] == true {
+		return "maintenance may be on, because the store was restored from a backup; " + endByHand + ", or resume or retry the run"
+	}
 	why := "an action of maintenance.enter ended after the run"
 	if v.number("rounds") > 0 {
 		why = switchCause(v)

@@ -2,6 +2,7 @@ package text
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
@@ -57,4 +58,21 @@ func unseenRoleText(v values) string {
 func unseenStartText(v values) string {
 	return "stage " + v.text("stage") + " misses a restart of " + v.names("nodes", v.number("count")) + " that takes effect later than " + v.text("settle") +
 		" after its command: add start_id to the probe, or wait_for to the step"
+}
+
+func noSpareCopyText(v values) string {
+	text := fmt.Sprintf("%s has %s and needs %d", shardText(v), strings.Replace(Plural(v.number("copies"), "copy"), "copys", "copies", 1), v.number("needs"))
+	if more := v.number("count") - 1; more > 0 {
+		text += ", and " + Plural(more, "more shard") + " cannot spare one either"
+	}
+	return text + ": it will be unavailable while stage " + v.text("stage") + " takes its nodes out of service, one at a time"
+}
+
+func primaryDownText(v values) string {
+	return "a primary is down, and no other node has its role: " + v.names("nodes", v.number("count")) + "; the run waits up to " + v.text("wait") +
+		" for a failover, and then acts on it, which loses the writes that it had not saved"
+}
+
+func primaryFirstText(v values) string {
+	return "stage " + v.text("stage") + " takes the primary " + v.text("node") + " before the other nodes; to take it last, write order_by: 'node.role == \"PRIMARY\"'"
 }

@@ -86,7 +86,7 @@ func ForRun(run record.Run) record.Run {
 // ForPlan returns the plan with the texts of its errors and warnings.
 func ForPlan(plan record.Plan) record.Plan {
 	plan.Error, plan.Campaign = ForError(plan.Error), forCampaignPlan(plan.Campaign)
-	plan.Changes = forChanges(plan.Changes)
+	plan.Changes, plan.WouldWait = forChanges(plan.Changes), ForWait(plan.WouldWait)
 	if plan.Rules != nil && plan.Rules.Guard != nil {
 		rules, guard := *plan.Rules, *plan.Rules.Guard
 		guard.Error, rules.Guard, plan.Rules = ForError(guard.Error), &guard, &rules

@@ -22,9 +22,9 @@ func waitText(w *record.Wait) string {
 		return guardText(w, v)
 	case record.WaitWindow:
 		if v[clusterRule] == true {
-			return "no window of the cluster is open for the next batch" + until(w) + ruleText(v)
+			return "no window of the cluster is open for " + nextText(v) + until(w) + ruleText(v)
 		}
-		return "no window of the playbook is open for the next batch" + until(w)
+		return "no window of the playbook is open for " + nextText(v) + until(w)
 	case record.WaitFreeze:
 		return freezeText(w, v)
 	case record.WaitApproval:
@@ -35,7 +35,7 @@ func waitText(w *record.Wait) string {
 		if v.text("code") == record.CauseLocked {
 			return "run " + v.text("run") + " has node " + w.Node + " locked for a batch"
 		}
-		if code := v.text("code"); code == record.CauseMaxUnavailable || code == record.CauseCopies {
+		if code := v.text("code"); code != record.CauseKeyGone && code != "" {
 			return limitWaitText(w, v)
 		}
 		return "the key of node " + w.Node + " is gone: it counts as removed" + until(w)
@@ -126,9 +126,17 @@ func approvalText(w *record.Wait, v values) string {
 	return text + "; without a decision it is " + then + " at " + Time(*w.Until)
 }
 
+// nextText names what the calendar holds.
+func nextText(v values) string {
+	if v.text("step") != "" {
+		return "step " + v.text("step") + " on node " + v.text("next")
+	}
+	return "the next batch"
+}
+
 // freezeText is the wait of an existing run for the end of a freeze.
 func freezeText(w *record.Wait, v values) string {
-	text := "freeze " + v.text("freeze") + " blocks the next batch" + optional(": ", v.text("why"))
+	text := "freeze " + v.text("freeze") + " blocks " + nextText(v) + optional(": ", v.text("why"))
 	if w.Stage == "" {
 		text = "freeze " + v.text("freeze") + " blocks the start of the run" + optional(": ", v.text("why"))
 	}

@@ -143,7 +143,11 @@ func (c *Client) Cancel(ctx context.Context, agent wire.Agent, id string, reques
 // NodeInfo reads the facts of the node.
 func (c *Client) NodeInfo(ctx context.Context, agent wire.Agent) (wire.NodeInfo, error) {
 	var info wire.NodeInfo
-	err := c.do(ctx, agent, http.MethodGet, []string{"info", "node"}, "", nil, &info)
+	query := ""
+	if age := wire.MaxAge(ctx); age < wire.MaxFactAge {
+		query = fmt.Sprintf("max_age=%dms", age.Milliseconds())
+	}
+	err := c.do(ctx, agent, http.MethodGet, []string{"info", "node"}, query, nil, &info)
 	return info, err
 }
 

@@ -3,6 +3,7 @@
 package wire
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"time"
@@ -35,6 +36,24 @@ func (e *RejectedError) Unwrap() error { return ErrRejected }
 
 // Agent is an agent that is called: where it is, and of which node it has to be.
 type Agent struct{ URL, Cluster, Node string }
+
+// MaxFactAge is how old the facts may be with which an agent answers, unless the question has a max_age.
+const MaxFactAge = 250 * time.Millisecond
+
+type maxAgeKey struct{}
+
+// WithMaxAge makes a question for the facts of a node ask for younger ones than MaxFactAge. An action on another node may just have changed them.
+func WithMaxAge(ctx context.Context, age time.Duration) context.Context {
+	return context.WithValue(ctx, maxAgeKey{}, age)
+}
+
+// MaxAge returns how old facts may be for a question.
+func MaxAge(ctx context.Context) time.Duration {
+	if age, given := ctx.Value(maxAgeKey{}).(time.Duration); given {
+		return min(max(age, 0), MaxFactAge)
+	}
+	return MaxFactAge
+}
 
 // NoPort is the URL of an agent that listens on no port. It is reached through the connection that it holds to a replica.
 //

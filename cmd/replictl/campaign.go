@@ -236,6 +236,9 @@ func (t *tool) confirmCampaign(ctx context.Context, c *client.Client, start reco
 	if start.OverrideLimit {
 		t.note("limit:     it goes on however many nodes are down, and whatever the rules of the clusters say")
 	}
+	if len(start.Override) > 0 {
+		t.note("overrides: %s, in all these clusters", list(record.RuleNames(start.Override)))
+	}
 	if !at.IsZero() {
 		t.note("starts:    %s", atText(at, time.Now()))
 		return t.ask(ctx, "Start it then? [y/N] ", "not scheduled")

@@ -61,6 +61,11 @@ func runEventText(e record.Event) string {
 		return "freezes are overridden" + because(e.Data)
 	case record.EventLimitOverridden:
 		return "the run goes on however many nodes are down" + because(e.Data)
+	case record.EventOverridden:
+		rules, _ := e.Data["rules"].([]any)
+		return "overridden: " + strings.Trim(fmt.Sprint(rules), "[]") + because(e.Data)
+	case record.EventRunRestored:
+		return "the store was restored from a backup"
 	case record.EventRunRetried:
 		return "run retried, " + retriedNodes(e.Data) + because(e.Data)
 	case record.EventRunWaiting:

@@ -29,6 +29,9 @@ func maintenanceLines(run *record.Run) []string {
 	if len(m.Lost) > 0 {
 		line += "; went down while it was on: " + list(m.Lost)
 	}
+	if len(m.Released) > 0 {
+		line += "; not ended on disabled or forgotten nodes: " + list(m.Released)
+	}
 	if run.AfterTogether && m.State == record.MaintenanceOn && (run.Waiting == nil || run.Waiting.For != record.WaitTogether) {
 		line += "; the run finishes its open batch and exits maintenance before it stops"
 	}
@@ -39,6 +42,10 @@ func maintenanceEventText(e record.Event) string {
 	switch e.Type {
 	case record.EventMaintenanceEntering:
 		return "entering maintenance"
+	case record.EventMaintenanceSwitchedOff:
+		return "somebody else has ended maintenance"
+	case record.EventMaintenanceReleased:
+		return e.Node + ": disabled or forgotten, so maintenance is not ended there"
 	case record.EventMaintenanceExiting:
 		return "exiting maintenance" + because(e.Data)
 	case record.EventMaintenanceExited:

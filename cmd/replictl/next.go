@@ -206,7 +206,7 @@ func afterRun(v view) []suggestion {
 	} else if m := run.Maintenance; run.State.Final() && m != nil && m.State == record.MaintenanceLeftOn {
 		add("try again to exit maintenance", "run retry "+run.ID)
 	}
-	if held := run.HeldByLimit(); held != nil {
+	if rule, held := run.HeldBy(); held != nil {
 		if node := nodeDown(held.Data); node != "" {
 			add("leave out node "+node+" while it is repaired", "node disable "+node+" --cluster "+run.Cluster+" --reason WHY")
 		}
@@ -214,11 +214,7 @@ func afterRun(v view) []suggestion {
 		if run.State.Final() {
 			verb = "retry"
 		}
-		purpose := "go on although nodes are down"
-		if held.Data["cluster_rule"] == true {
-			purpose = "override the rules of the cluster"
-		}
-		add(purpose, "run "+verb+" "+run.ID+" --override-limit --reason WHY")
+		add(pastRule[rule], "run "+verb+" "+run.ID+" --override "+string(rule)+" --reason WHY")
 	}
 	all = append(all, afterApproval(run)...)
 	if w := run.Waiting; w != nil && w.For == record.WaitQueue && text(w.Data, "run") != "" {
@@ -261,4 +257,14 @@ func afterRun(v view) []suggestion {
 		add("see its campaign", "run get "+run.Parent.RunID)
 	}
 	return all
+}
+
+// pastRule says what it means to override a rule.
+var pastRule = map[record.Rule]string{
+	record.RuleLimit:        "go on although nodes are down",
+	record.RuleCopies:       "go on although copies are missing",
+	record.RuleFailover:     "go on without a failover, which can lose writes",
+	record.RuleUnsafeToStop: "go on although probes object",
+	record.RuleGuard:        "go on past the guard of the cluster",
+	record.RuleWindow:       "go on outside the windows of the cluster",
 }

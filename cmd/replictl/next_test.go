@@ -70,14 +70,14 @@ func TestARunThatNeedsAnOperatorIsFollowedByCommands(t *testing.T) {
 		"waits for another run's": {record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitUnsettled, Node: "c",
 			Data: record.Document{"run": "r0"}}}, nil, "run resolve r0 c DONE|FAILED --reason WHY"},
 		"held by the default limit": {record.Run{State: record.RunRunning, Cluster: "c", Waiting: &record.Wait{For: record.WaitNode, Until: new(time.Time), Data: limit}}, nil,
-			"node disable a --cluster c --reason WHY; run resume r1 --override-limit --reason WHY"},
+			"node disable a --cluster c --reason WHY; run resume r1 --override limit --reason WHY"},
 		"held by the playbook's limit": {record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitNode, Until: new(time.Time),
 			Data: record.Document{"code": record.CauseMaxUnavailable}}}, nil, ""},
 		"held by copies": {record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitNode, Until: new(time.Time), Data: record.Document{"code": record.CauseCopies}}}, nil,
-			"run resume r1 --override-limit --reason WHY"},
+			"run resume r1 --override copies --reason WHY"},
 		"failed at the default limit": {record.Run{State: record.RunFailed, Cluster: "c", StartTS: new(time.Time), Counts: map[record.NodeState]int{record.NodeNotReached: 1},
 			Error: &record.Error{Code: record.CodeLimitTimeout, Data: record.Document{"why": map[string]any{"code": record.CauseMaxUnavailable, "data": map[string]any(limit)}}}}, nil,
-			"run retry r1; node disable a --cluster c --reason WHY; run retry r1 --override-limit --reason WHY"},
+			"run retry r1; node disable a --cluster c --reason WHY; run retry r1 --override limit --reason WHY"},
 	} {
 		c.run.ID = "r1"
 		if got := commandsOf(afterRun(view{run: c.run, unwell: c.unwell})); got != c.want {

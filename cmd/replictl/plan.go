@@ -125,6 +125,9 @@ func planLines(plan *record.Plan, width int) []string {
 	if plan.Behind != "" {
 		add("queue: it would wait for run %s, which is in the way now", plan.Behind)
 	}
+	if plan.WouldWait != nil {
+		add("would wait now: %s", plan.WouldWait.Message)
+	}
 	if f := plan.Freeze; f != nil {
 		line := "freeze: the start would be refused now: " + f.Name
 		if plan.RunID != "" {
@@ -421,6 +424,11 @@ func planStepLine(st *record.PlanStage, step *record.PlanStep) string {
 	if step.WaitFor != "" && step.Action != "" {
 		line += ", then waits for " + step.WaitFor
 	}
+	if step.Guessed {
+		line += "; effect: " + string(step.Effect) + ", guessed from its name (declare effect in the agent's file)"
+	} else if step.Effect != "" && string(step.Effect) != step.WaitFor {
+		line += "; effect: " + string(step.Effect)
+	}
 	if step.Always {
 		line += "; always, also after a failure"
 	}
@@ -464,8 +472,8 @@ func gateLine(health *record.PlanHealth) string {
 		line = checksLine(health.Checks)
 	}
 	line += " within " + health.Timeout
-	if health.Settle != "" {
-		line += ", and stay so for " + health.Settle
+	if health.Settle != "" || len(health.LaterSettles) > 0 {
+		line += ", and stay so for " + strings.Join(append([]string{cmp.Or(health.Settle, "0s")}, health.LaterSettles...), ", then ")
 	}
 	switch {
 	case health.Holds == nil:

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -420,13 +421,18 @@ func TestOnATerminalAStartHasToBeConfirmed(t *testing.T) {
 		at := terminal{in: strings.NewReader(answer), asks: true}
 		return d.runAt(t.Context(), at, append([]string{"run", "start", "restart", "--cluster", "demo"}, args...)...)
 	}
+	started := func() []record.Request {
+		requests, _, _ := d.Received()
+		return slices.DeleteFunc(requests, func(r record.Request) bool { return !strings.HasSuffix(r.Call, "/runs") })
+	}
+	d.Planned(record.Plan{Cluster: "demo", Warnings: []record.Error{{Code: record.CodePrimaryDown}}})
 	s := ask("\n")
-	for _, want := range []string{d.url, "demo", "3: node-1, node-2, node-3", "revision 1", "Start it?", "not started"} {
+	for _, want := range []string{d.url, "demo", "3: node-1, node-2, node-3", "revision 1", "warning: a primary is down", "Start it?", "not started"} {
 		if !strings.Contains(s.err, want) {
 			t.Errorf("no %q in %q", want, s.err)
 		}
 	}
-	if _, starts, _ := d.Received(); s.code != exitError || len(starts) != 0 {
+	if starts := started(); s.code != exitError || len(starts) != 0 {
 		t.Fatalf("want an error and no start; got %+v %+v", s, starts)
 	}
 	if s := ask("y\n"); s.code != 0 {
@@ -435,7 +441,7 @@ func TestOnATerminalAStartHasToBeConfirmed(t *testing.T) {
 	if s := ask("", "--yes"); s.code != 0 || s.err != "" {
 		t.Fatalf("want a start without a question; got %+v", s)
 	}
-	if _, starts, _ := d.Received(); len(starts) != 2 {
+	if starts := started(); len(starts) != 2 {
 		t.Fatalf("want two starts; got %+v", starts)
 	}
 }

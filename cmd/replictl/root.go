@@ -31,6 +31,8 @@ type terminal struct {
 
 // tool is one invocation.
 type tool struct {
+	warned []string // the warnings that were shown: each is shown once
+
 	terminal
 	settings
 	connected *client.Client

@@ -28,6 +28,7 @@ func readAt(flags startFlags, now time.Time) (time.Time, error) {
 		{flags.wait || flags.waitTimeout != 0, "--wait", "replictl schedule get shows what has become of it"},
 		{flags.override, "--override-freeze", "choose a time at which the cluster is not frozen"},
 		{flags.pastLimit, "--override-limit", "it is for what is down now"},
+		{len(flags.pastRules) > 0, "--override", "it is for what holds a run now"},
 		{flags.ifBusy == "fail", "--if-busy fail", "without it, the run starts within an hour or not at all"},
 	} {
 		if other.given {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -29,29 +31,43 @@ func (t *tool) runResume() *cobra.Command {
 	cmd := &cobra.Command{Use: "resume RUN", Short: "Continue a paused run, or one that waits because nodes are down", Args: needs("RUN"),
 		Long: `Continue a paused run.
 
-With --override-limit, the run no longer waits for nodes that are down or for missing copies of shards. This also works
-on a run that waits for them and is not paused.`,
+With --override, the rules that it names no longer hold the run. --override-limit lifts limit, copies, guard and window
+together. Both also work on a run that such a rule holds, and that is not paused.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkOverride(command.OverrideLimit, command.Reason); err != nil {
+			if err := checkOverride(command.OverrideLimit, command.Override, command.Reason); err != nil {
 				return err
 			}
 			return t.command(cmd.Context(), args[0], command)
 		}}
 	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
 	cmd.Flags().BoolVar(&command.All, "all", false, "also resume the runs of a campaign that pause --all has paused")
-	overrideLimit(cmd, &command.OverrideLimit)
+	overrideFlags(cmd, &command.OverrideLimit, &command.Override)
 	return t.completing(cmd, runNames)
 }
 
-// overrideLimit adds the flag to override the limit on nodes that are down.
-func overrideLimit(cmd *cobra.Command, set *bool) {
-	cmd.Flags().BoolVar(set, "override-limit", false, "do not wait for nodes that are down, for missing copies, or for the rules of the cluster; --reason is required")
+// overrideFlags adds the flags that lift rules.
+func overrideFlags(cmd *cobra.Command, limit *bool, rules *[]record.Rule) {
+	cmd.Flags().BoolVar(limit, "override-limit", false, "do not wait for nodes that are down, for missing copies, or for the rules of the cluster; --reason is required")
+	names := record.RuleNames(record.Rules)
+	cmd.Flags().Func("override", "lift one `rule`: "+strings.Join(names, ", ")+"; repeatable; --reason is required", func(given string) error {
+		for name := range strings.SplitSeq(given, ",") {
+			if !slices.Contains(names, name) {
+				return fmt.Errorf("the rules are %s", strings.Join(names, ", "))
+			}
+			*rules = append(*rules, record.Rule(name))
+		}
+		return nil
+	})
+	_ = cmd.RegisterFlagCompletionFunc("override", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// checkOverride refuses that flag without a reason.
-func checkOverride(override bool, reason string) error {
-	if override && reason == "" {
+// checkOverride refuses these flags without a reason.
+func checkOverride(limit bool, rules []record.Rule, reason string) error {
+	switch {
+	case limit && reason == "":
 		return usagef("--override-limit requires --reason: why the cluster can spare more nodes")
+	case len(rules) > 0 && reason == "":
+		return usagef("--override requires --reason: why that is safe")
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ A campaign can be retried while it runs, and --node names its clusters. Their ru
 			if timeout < 0 {
 				return usagef("--wait-timeout cannot be negative")
 			}
-			if err := checkOverride(command.OverrideLimit, command.Reason); err != nil {
+			if err := checkOverride(command.OverrideLimit, command.Override, command.Reason); err != nil {
 				return err
 			}
 			if command.Failed && len(command.Nodes) > 0 {
@@ -51,7 +51,7 @@ A campaign can be retried while it runs, and --node names its clusters. Their ru
 	f.BoolVar(&command.Failed, "failed", false, "retry only the nodes that have failed, not those that the run did not reach")
 	f.StringVar(&revision, "revision", "", "retry in a new run with this `revision` of the playbook, a number or latest")
 	f.StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
-	overrideLimit(cmd, &command.OverrideLimit)
+	overrideFlags(cmd, &command.OverrideLimit, &command.Override)
 	f.BoolVarP(&wait, "wait", "w", false, "wait until the run ends")
 	f.DurationVar(&timeout, "wait-timeout", 0, "how long to wait, such as 10m; then the run continues (exit code 6)")
 	return t.completing(cmd, runNames)

@@ -59,7 +59,7 @@ func (t *tool) retryWith(ctx context.Context, c *client.Client, runID, text stri
 	}
 	t.warn(applied.Warnings)
 	started, err = c.Start(ctx, record.RunRequest{Playbook: applied.Name, Revision: applied.Revision, Cluster: run.Cluster, Params: givenParams(&run), Nodes: nodes,
-		Reason: cmp.Or(command.Reason, "retries run "+run.ID), OverrideLimit: command.OverrideLimit})
+		Reason: cmp.Or(command.Reason, "retries run "+run.ID), OverrideLimit: command.OverrideLimit, Override: command.Override})
 	var answer *client.Error
 	if errors.As(err, &answer) && answer.Code == record.CodeBadParams {
 		return started, false, refused(err, &run, suggestion{"start it on these nodes with other params", strings.TrimSuffix(startOn(&run, &applied.Playbook, nodes), params) + params})

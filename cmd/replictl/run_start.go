@@ -24,6 +24,7 @@ type startFlags struct {
 	revision    int64
 	override    bool // freezes
 	pastLimit   bool
+	pastRules   []record.Rule
 	at          string
 	file        string // of a plan
 	yes, wait   bool
@@ -50,7 +51,7 @@ a context or of RCTL_CLUSTER does not narrow it.`,
 	f.StringVar(&flags.reason, "reason", "", "the reason, recorded with the run")
 	f.StringVar(&flags.ifBusy, "if-busy", "", "what to do while another run of the cluster is in the way: queue (default) or fail")
 	f.BoolVar(&flags.override, "override-freeze", false, "start even if the cluster is frozen; --reason is required")
-	overrideLimit(cmd, &flags.pastLimit)
+	overrideFlags(cmd, &flags.pastLimit, &flags.pastRules)
 	f.Int64Var(&flags.revision, "revision", 0, "the revision of the playbook; 0 is the latest")
 	f.StringVar(&flags.at, "at", "", "start it at this `time`, such as 03:00, '2026-12-29 03:00' or +2h")
 	f.BoolVarP(&flags.yes, "yes", "y", false, "do not ask")
@@ -68,7 +69,7 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	case flags.waitTimeout < 0 || flags.revision < 0:
 		return usagef("--wait-timeout and --revision cannot be negative")
 	}
-	if err := checkOverride(flags.pastLimit, flags.reason); err != nil {
+	if err := checkOverride(flags.pastLimit, flags.pastRules, flags.reason); err != nil {
 		return err
 	}
 	at, err := readAt(flags, time.Now())
@@ -96,12 +97,13 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	t.warn(found.Warnings)
 	start := record.RunRequest{Playbook: name, Revision: applied.Revision, Cluster: cluster, Params: params,
 		Where: flags.where, Nodes: flags.nodes,
-		Reason: flags.reason, IfBusy: flags.ifBusy, OverrideFreeze: flags.override, OverrideLimit: flags.pastLimit}
+		Reason: flags.reason, IfBusy: flags.ifBusy, OverrideFreeze: flags.override, OverrideLimit: flags.pastLimit, Override: flags.pastRules}
 	switch {
 	case !t.asks || flags.yes:
 	case record.IsCampaign(applied.Spec):
 		err = t.confirmCampaign(ctx, c, start, at)
 	default:
+		t.warnOfPlan(ctx, c, start)
 		err = t.confirm(ctx, c, applied, cluster, flags, at)
 	}
 	if err != nil {
@@ -149,6 +151,13 @@ func writeStarted(w io.Writer, run *record.Run, width int) {
 
 func hasBegun(run *record.Run) bool {
 	return run.State != record.RunPending && run.State != record.RunPendingApprove
+}
+
+// warnOfPlan shows the warnings of a plan before a person confirms its start. If there is no plan, the start itself says why, or warns.
+func (t *tool) warnOfPlan(ctx context.Context, c *client.Client, start record.RunRequest) {
+	if plan, err := c.Plan(ctx, start); err == nil {
+		t.warn(plan.Warnings)
+	}
 }
 
 // confirm shows what would start, where, and what is in the way, and asks.
@@ -201,6 +210,9 @@ func (t *tool) confirm(ctx context.Context, c *client.Client, applied record.Pla
 	}
 	if flags.pastLimit {
 		t.note("limit:     it goes on however many nodes are down")
+	}
+	if len(flags.pastRules) > 0 {
+		t.note("overrides: %s", list(record.RuleNames(flags.pastRules)))
 	}
 	if !at.IsZero() { // what runs now says nothing
 		t.note("starts:    %s", atText(at, time.Now()))

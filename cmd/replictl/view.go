@@ -182,6 +182,9 @@ func headLines(v view, now time.Time) []string {
 	if run.OverrideLimit && !run.State.Final() {
 		lines = append(lines, "limit: overridden; the run goes on however many nodes are down")
 	}
+	if len(run.Override) > 0 && !run.State.Final() {
+		lines = append(lines, "overridden: "+list(record.RuleNames(run.Override)))
+	}
 	if run.Reason != "" {
 		lines = append(lines, "reason: "+run.Reason)
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/replicante-io/playbooks/api/client"
@@ -11,7 +12,10 @@ import (
 // warn prints warnings beside the output.
 func (t *tool) warn(warnings []record.Error) {
 	for _, w := range warnings {
-		t.noteWrapped("warning: " + w.Message)
+		if !slices.Contains(t.warned, w.Message) {
+			t.warned = append(t.warned, w.Message)
+			t.noteWrapped("warning: " + w.Message)
+		}
 	}
 }
 

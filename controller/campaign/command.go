@@ -28,7 +28,7 @@ func (e *Engine) onCommand(c policy.Command) *record.RejectedError {
 	switch {
 	case handle == nil:
 		return &record.RejectedError{Code: record.CodeNotSupported, Data: record.Document{"verb": string(c.Verb)}}
-	case c.OverrideLimit: // a limit holds a child, and is overridden there
+	case c.OverrideLimit || len(c.Override) > 0: // a limit holds a child, and is overridden there
 		return c.Rejection(e.ledger, record.CodeNotForCampaign, record.Document{"what": "override_limit", "campaign": true})
 	}
 	rejected := handle(e, c)

@@ -45,6 +45,7 @@ type Start struct {
 	Where                         string
 	Own                           string
 	OverrideFreeze, OverrideLimit bool
+	Override                      []record.Rule
 }
 
 // Inputs are what has happened since the last Apply.
@@ -127,12 +128,19 @@ func (e *Engine) Children() (ids []string) {
 }
 
 // Resume is called once, before the first Apply, with all Children that exist.
-func (e *Engine) Resume(now time.Time, claimed bool, children []record.Run) {
+func (e *Engine) Resume(now time.Time, config policy.Config, children []record.Run) {
 	e.ledger.AlignClock(now)
-	if e.ledger.SetNow(now); claimed && !e.ledger.Ended() {
+	if e.ledger.SetNow(now); config.Claimed && !e.ledger.Ended() {
 		e.ledger.ForgiveAbsence()
 		e.forgiveAbsence()
 		e.ledger.AddEvent(record.Event{Type: record.EventRunClaimed, Data: record.Document{"term": e.ledger.Run.Term}})
+	}
+	if config.Restored && !e.ledger.Ended() {
+		if e.ledger.SetRestored(); e.ledger.Running() {
+			e.pauseFor(&record.Error{Code: record.CodeRestored})
+		} else if e.ledger.Run.State == record.RunPendingApprove {
+			e.ledger.DropApprovalTimeout() // a person has to decide
+		}
 	}
 	for i := range children {
 		e.observe(&children[i])

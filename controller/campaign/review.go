@@ -66,7 +66,7 @@ func (r Review) Find(spec *playbook.Spec, nodes []record.RunNode, known []record
 		stage := &spec.Stages[i]
 		left = left || !stage.Always && slices.ContainsFunc(stage.Steps, func(s playbook.Step) bool { return s.Action != "" && !ran[step{stage.Name, s.Name}] })
 		if health := stage.Health; health != nil {
-			f.watch, w.TimeoutMS, w.SettleMS = &w, max(w.TimeoutMS, health.Timeout.Milliseconds()), max(w.SettleMS, health.Settle.Milliseconds())
+			f.watch, w.TimeoutMS, w.SettleMS = &w, max(w.TimeoutMS, health.Timeout.Milliseconds()), max(w.SettleMS, health.LongestSettle().Milliseconds())
 		}
 	}
 	f.canary = f.changed || len(ran) > 0 && !left // else a playbook without any effect would never get past its first size

@@ -134,6 +134,10 @@ func (e *Engine) overBudget(index int) {
 		e.ledger.Fail(err)
 		return
 	}
+	e.pauseFor(err)
+}
+
+func (e *Engine) pauseFor(err *record.Error) {
 	e.ledger.Stop(record.RunPausing)
 	e.ledger.SetError(err)
 	e.ledger.AddEvent(record.Event{Type: record.EventRunPausing, Data: ledger.WithCause(record.Document{}, err)})

@@ -151,7 +151,7 @@ func (e *Engine) wouldWait(stage *playbook.Stage, n *ledger.Node) *record.Wait {
 func (e *Engine) start(stage *playbook.Stage, n *ledger.Node) Start {
 	run := &e.ledger.Run
 	start := Start{Playbook: stage.Run.Playbook, Revision: run.Campaign.Revisions[stage.Run.Playbook], Where: run.Where,
-		OverrideFreeze: run.OverrideFreeze, OverrideLimit: run.OverrideLimit}
+		OverrideFreeze: run.OverrideFreeze, OverrideLimit: run.OverrideLimit, Override: run.Override}
 	if child := n.Child(); child != nil {
 		start.Own = child.RunID
 	}

@@ -11,7 +11,7 @@ import (
 // from the records of the open runs, so a new leader restores it before any of them continues. It is safe for concurrent use.
 type Capacity struct {
 	clock record.Clock // of the term
-	// Left is told that a run has given its place in a cluster up; it is set before any run has one, and may be nil. It must not block.
+	// Left is told that a run has given its place in a cluster up, or lets others pass; it is set before any run has one, and may be nil. It must not block.
 	Left func(cluster string)
 
 	// mu is taken before the locks of those who are told something, who do not call back.

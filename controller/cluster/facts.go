@@ -137,6 +137,9 @@ func shards(published []wire.Shard) []record.Shard {
 	return shards
 }
 
+// Acted says that an action has just ended. It may have changed other nodes, as a switchover does, so no answer may be older from now on.
+func (v *Inventory) Acted() { v.acted.Store(new(time.Now())) }
+
 // nodeInfo tries again while nothing is listening: an agent that restarts is back within a second; and for as long as this process
 // cannot call any agent, which says nothing about this one.
 func (v *Inventory) nodeInfo(ctx context.Context, agent wire.Agent, timeout time.Duration, called *atomic.Pointer[time.Time]) (wire.NodeInfo, error) {
@@ -145,6 +148,9 @@ func (v *Inventory) nodeInfo(ctx context.Context, agent wire.Agent, timeout time
 		now := time.Now()
 		called.CompareAndSwap(nil, &now)
 		call, cancel := context.WithTimeout(ctx, timeout)
+		if acted := v.acted.Load(); acted != nil && now.Sub(*acted) < wire.MaxFactAge {
+			call = wire.WithMaxAge(call, now.Sub(*acted))
+		}
 		info, err := v.Agents.NodeInfo(call, agent)
 		cancel()
 		if errors.Is(err, wire.ErrCannotCall) {

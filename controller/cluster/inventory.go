@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -45,7 +46,8 @@ type InventoryConfig struct {
 // use.
 type Inventory struct {
 	InventoryConfig
-	limiter *Limiter // of nodes that are asked
+	limiter *Limiter                  // of nodes that are asked
+	acted   atomic.Pointer[time.Time] // see Acted
 
 	mu         sync.Mutex
 	nodes      map[string]map[string]*record.Node // by cluster, by node

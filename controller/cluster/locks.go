@@ -32,7 +32,15 @@ func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by r
 	defer c.mu.Unlock()
 	one := c.of(cluster)
 	defer c.tidy(cluster)
-	nodes := request.Nodes
+	nodes, place := request.Nodes, one.place(runID)
+	if ahead := one.ahead(place); ahead != nil {
+		holders := make(map[string]reservation.Holder, len(nodes))
+		for _, node := range nodes {
+			holders[node] = reservation.Holder{RunID: ahead.id, Ahead: true}
+		}
+		place.wants = append(without(place.wants, nodes), nodes...)
+		return reservation.Answer{Holders: holders}
+	}
 	if request.Limit != nil {
 		fit, outdated := one.fit(nodes, request.Limit)
 		if fit == 0 {
@@ -54,6 +62,9 @@ func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by r
 		one.wait(&waiter{runID: runID, nodes: nodes, run: by}, holders)
 		return reservation.Answer{Holders: holders}
 	}
+	if place != nil {
+		place.touched = true
+	}
 	for _, node := range nodes {
 		one.lock(node, runID)
 		one.locks[node].idle = request.Idle
@@ -69,6 +80,14 @@ func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by r
 		tell(one.waiters[at:], dropped)
 	}
 	return reservation.Answer{Locked: nodes}
+}
+
+// OutOfService returns the nodes of a cluster that runs have locked and take out of service.
+func (c *Capacity) OutOfService(cluster string) map[string]reservation.Holder {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	defer c.tidy(cluster)
+	return c.of(cluster).outOfService()
 }
 
 // outOfService are the nodes that runs have locked and take out of service.

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// firstPatience is how long a look waits for an agent; where its last answer took longer than half of that, it waits slowPatience
+	// firstPatience is when an answer is late. If the agent's last one took longer than half of that, it is late after slowPatience
 	// times as long as that took.
 	firstPatience = 3 * time.Second
 	slowPatience  = 2
@@ -24,9 +24,9 @@ const (
 	lookEvery = 50 * time.Millisecond
 )
 
-// Look asks the agents of nodes of one cluster again and again. A question that an agent does not answer soon goes on, and keeps
-// neither the others' answers back nor other questions from being put: the facts of a look are never older than its slowest prompt
-// agent. It is for one goroutine.
+// Look asks the agents of nodes of one cluster again and again. An agent that is thought to be there gets the whole time of its probe, and
+// the others are asked again if that takes long. The question to one that is known to be silent goes on, and keeps nothing back. It is for
+// one goroutine.
 type Look struct {
 	inventory *Inventory
 	cluster   string
@@ -39,7 +39,7 @@ type question struct {
 	called atomic.Pointer[time.Time] // nil while it cannot be put
 	put    time.Time
 	took   time.Duration
-	held   bool // it could not be put for a long time
+	held   time.Duration // how long it could not be put
 	done   chan struct{}
 	// answered is set if it was done before its context ended.
 	answered atomic.Bool
@@ -51,9 +51,9 @@ func (v *Inventory) NewLook(cluster string) *Look {
 }
 
 // Round asks the agents of nodes what they are like now. All facts were observed since the first round began. A node whose agent does
-// not answer is UNREACHABLE, among several also one that answers later than the others: a later round has its answer. Round returns
+// not answer is UNREACHABLE, among several also one that was silent before and answers late: a later round has its answer. Round returns
 // early, with nothing, when ctx ends, which has to be that of all rounds.
-func (l *Look) Round(ctx context.Context, names []string) []record.Node {
+func (l *Look) Round(ctx context.Context, names []string) Seen {
 	return l.round(ctx, names, time.Time{})
 }
 
@@ -82,12 +82,13 @@ func (l *Look) Within(ctx context.Context, names []string, limit time.Duration) 
 }
 
 // round is Round for who needs no older facts than those since a time: an answer to an earlier question counts as none yet.
-func (l *Look) round(ctx context.Context, names []string, since time.Time) []record.Node {
-	nodes, held := l.askAll(ctx, names, since)
-	if held && len(names) > 1 { // the other answers have become old meanwhile
-		nodes, _ = l.askAll(ctx, names, since)
+func (l *Look) round(ctx context.Context, names []string, since time.Time) Seen {
+	seen, late := l.askAll(ctx, names, since)
+	if late && len(names) > 1 { // the other answers have become old meanwhile
+		again, _ := l.askAll(ctx, names, since)
+		seen.Nodes, seen.Stalled = again.Nodes, seen.Stalled+again.Stalled
 	}
-	return nodes
+	return seen
 }
 
 // put asks each agent once, unless it has a question open, and waits for each as long as its patience lasts. It returns what was known.
@@ -122,12 +123,15 @@ func (l *Look) put(ctx context.Context, names []string) (nodes []record.Node, qu
 	return nodes, questions
 }
 
-// askAll returns the answers to one question to each agent. held is true if one of them could not be called for a long time.
-func (l *Look) askAll(ctx context.Context, names []string, since time.Time) (nodes []record.Node, held bool) {
+// askAll returns the answers to one question to each agent. Late is true if one of them has come unexpectedly late.
+func (l *Look) askAll(ctx context.Context, names []string, since time.Time) (seen Seen, late bool) {
 	v := l.inventory
 	nodes, questions := l.put(ctx, names)
+	for i, q := range questions { // outside the limiter: a hung agent keeps no other question from being put
+		late = q.outwait(ctx, func() bool { return v.silent(&nodes[i]) }) || late
+	}
 	if ctx.Err() != nil {
-		return nil, false
+		return Seen{}, false
 	}
 	var answered []*record.Node
 	for i, q := range questions {
@@ -136,9 +140,12 @@ func (l *Look) askAll(ctx context.Context, names []string, since time.Time) (nod
 		case <-q.done:
 			delete(l.open, name)
 			v.learn(q)
-			held = held || q.held
+			if q.held > firstPatience {
+				late, seen.Stalled = true, max(seen.Stalled, q.held)
+			}
 			if q.put.Before(since) {
 				answered, nodes[i] = append(answered, &q.node), v.unanswered(nodes[i], "has not answered yet")
+				late = late || q.node.Status != record.StatusUnreachable
 				continue
 			}
 			nodes[i] = q.node
@@ -149,7 +156,8 @@ func (l *Look) askAll(ctx context.Context, names []string, since time.Time) (nod
 		}
 	}
 	v.keep(l.cluster, answered)
-	return nodes, held
+	seen.Nodes = nodes
+	return seen, late
 }
 
 // ask asks the agent.
@@ -158,7 +166,7 @@ func (q *question) ask(ctx context.Context, v *Inventory) {
 	begun := time.Now()
 	v.askNode(ctx, &q.node, &q.called)
 	called := cmp.Or(q.called.Load(), &begun)
-	q.took, q.held = time.Since(*called), called.Sub(begun) > firstPatience
+	q.took, q.held = time.Since(*called), called.Sub(begun)
 	q.answered.Store(ctx.Err() == nil)
 }
 
@@ -185,13 +193,25 @@ func (q *question) await(patience time.Duration) {
 	}
 }
 
+// outwait waits for a late answer until the question ends, or its agent turns out to be silent. It reports whether it had to wait.
+func (q *question) outwait(ctx context.Context, silent func() bool) (waited bool) {
+	for ; ctx.Err() == nil && !silent(); waited = true {
+		select {
+		case <-q.done:
+			return waited
+		case <-time.After(lookEvery):
+		}
+	}
+	return waited
+}
+
 // of is what is known of nodes.
 func (v *Inventory) of(cluster string, names []string) []record.Node {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	nodes := make([]record.Node, len(names))
 	for i, name := range names {
-		nodes[i] = record.Node{NodeID: name, ClusterID: cluster}
+		nodes[i] = record.Node{NodeID: name, ClusterID: cluster, Disabled: true} // as one that was forgotten
 		if known := v.nodes[cluster][name]; known != nil {
 			nodes[i] = *known
 		}
@@ -208,6 +228,15 @@ func (v *Inventory) patience(n *record.Node) time.Duration {
 		patience += tunnelPatience
 	}
 	return patience
+}
+
+// silent reports whether a node's agent is known not to answer: it has no key, has moved, or has not answered its last question and its
+// key says nothing newer.
+func (v *Inventory) silent(n *record.Node) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	known := v.nodes[n.ClusterID][n.NodeID]
+	return known == nil || !known.Present || known.Status == record.StatusUnreachable || known.AgentURL != n.AgentURL
 }
 
 // learn notes how long an agent took, where that is unusual.

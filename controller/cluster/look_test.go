@@ -37,23 +37,23 @@ func (slowAgents) ActionsInfo(context.Context, wire.Agent) (wire.ActionsInfo, er
 
 // lookAt makes a look at a cluster of nodes of these agents, by their URLs.
 func lookAt(agents slowAgents) *Look {
-	v := NewInventory(InventoryConfig{Agents: agents, Clock: record.StartClock(), Concurrency: 8})
+	v := NewInventory(InventoryConfig{Agents: agents, Clock: record.StartClock(), Concurrency: 8, Changed: func(string, bool, []record.Node, []string) {}})
 	for url := range agents {
-		v.cluster("c")[url] = &record.Node{NodeID: url, ClusterID: "c", AgentURL: url, Status: record.StatusHealthy, Role: "PRIMARY"}
+		v.cluster("c")[url] = &record.Node{NodeID: url, ClusterID: "c", AgentURL: url, Status: record.StatusHealthy, Role: "PRIMARY", Present: true}
 	}
 	return v.NewLook("c")
 }
 
-func TestAnAgentThatDoesNotAnswerKeepsNoOtherAnswerBack(t *testing.T) {
+func TestAnAgentThatDoesNotAnswerKeepsOtherAnswersBackOnlyOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		look := lookAt(slowAgents{"prompt": time.Millisecond, "silent": time.Hour})
-		for i, most := range []time.Duration{firstPatience, time.Millisecond, time.Millisecond} {
+		for i, most := range []time.Duration{askTimeout + silentPatience, time.Millisecond, time.Millisecond} {
 			begun := time.Now()
-			nodes := look.Round(t.Context(), []string{"prompt", "silent"})
+			nodes := look.Round(t.Context(), []string{"prompt", "silent"}).Nodes
 			if took := time.Since(begun); took > most {
 				t.Errorf("round %d took %s", i, took)
 			}
-			if n := nodes[0]; n.Status != record.StatusHealthy || n.ObservedTS.Before(begun) {
+			if n := nodes[0]; n.Status != record.StatusHealthy || n.ObservedTS.Before(begun) || time.Since(*n.ObservedTS) > time.Second {
 				t.Errorf("round %d: %+v", i, n)
 			}
 			if n := nodes[1]; n.Status != record.StatusUnreachable || n.Role != "" {
@@ -71,20 +71,28 @@ func TestAnAgentThatDoesNotAnswerKeepsNoOtherAnswerBack(t *testing.T) {
 	})
 }
 
-func TestASlowAgentIsWaitedForOnceItIsKnown(t *testing.T) {
+func TestASlowProbeGetsItsWholeTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		look := lookAt(slowAgents{"prompt": time.Millisecond, "slow": 6 * time.Second})
-		if n := look.Round(t.Context(), []string{"prompt", "slow"})[1]; n.Status != record.StatusUnreachable {
-			t.Errorf("after %s: %+v", firstPatience, n)
-		}
-		if kept := look.inventory.Known("c")[1]; kept.Status != record.StatusHealthy {
-			t.Errorf("a node that may still answer became %s", kept.Status)
-		}
-		time.Sleep(4 * time.Second)
+		look := lookAt(slowAgents{"prompt": time.Millisecond, "slow": 25 * time.Second})
+		look.inventory.nodes["c"]["slow"].ProbeTimeout = "1m"
 		for range 3 {
-			if n := look.Round(t.Context(), []string{"prompt", "slow"})[1]; n.Status != record.StatusHealthy {
+			if n := look.Round(t.Context(), []string{"prompt", "slow"}).Nodes[1]; n.Status != record.StatusHealthy {
 				t.Errorf("want the node HEALTHY; got %+v", n)
 			}
+		}
+	})
+}
+
+func TestAnAgentIsNotWaitedForOnceItsKeyIsGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		look, begun := lookAt(slowAgents{"prompt": time.Millisecond, "silent": time.Hour}), time.Now()
+		time.AfterFunc(5*time.Second, func() {
+			look.inventory.mu.Lock()
+			defer look.inventory.mu.Unlock()
+			look.inventory.nodes["c"]["silent"].Present = false
+		})
+		if n := look.Round(t.Context(), []string{"prompt", "silent"}).Nodes[1]; n.Status != record.StatusUnreachable || time.Since(begun) > 6*time.Second {
+			t.Errorf("want the node UNREACHABLE soon after 5s; got %s after %s", n.Status, time.Since(begun))
 		}
 	})
 }
@@ -110,7 +118,7 @@ func TestNoNodeIsUnreachableBecauseThisReplicaCannotCall(t *testing.T) {
 		for _, name := range []string{"one", "two"} {
 			look.inventory.took[record.NodeKey{Cluster: "c", Node: name}] = silentPatience
 		}
-		for _, n := range look.Round(t.Context(), []string{"one", "two"}) {
+		for _, n := range look.Round(t.Context(), []string{"one", "two"}).Nodes {
 			if n.Status != record.StatusHealthy {
 				t.Errorf("want the node HEALTHY; got %+v", n)
 			}
@@ -167,7 +175,7 @@ func TestNoNodeStaysUnreachableBecauseItsReplicaHangs(t *testing.T) {
 				look.Round(t.Context(), []string{"one", "two"})
 				time.Sleep(2 * time.Second)
 			}
-			for _, n := range look.Round(t.Context(), []string{"one", "two"}) {
+			for _, n := range look.Round(t.Context(), []string{"one", "two"}).Nodes {
 				if n.Status != record.StatusHealthy {
 					t.Errorf("noticed after %s: %+v", noticed, n)
 				}
@@ -191,7 +199,7 @@ func TestARoundThatHadToWaitForAReplicaHasNoOldAnswers(t *testing.T) {
 		agents := slowAgents{"prompt": time.Millisecond, "held": time.Millisecond}
 		look := lookAt(agents)
 		look.inventory.Agents = partlyBusyAgents{busyAgents{agents, time.Now().Add(time.Minute)}}
-		for _, n := range look.Round(t.Context(), []string{"prompt", "held"}) {
+		for _, n := range look.Round(t.Context(), []string{"prompt", "held"}).Nodes {
 			if n.Status != record.StatusHealthy || time.Since(*n.ObservedTS) > time.Second {
 				t.Errorf("at %s: %+v", time.Now(), n)
 			}
@@ -202,7 +210,7 @@ func TestARoundThatHadToWaitForAReplicaHasNoOldAnswers(t *testing.T) {
 func TestANodeThatIsAskedAloneIsWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		look := lookAt(slowAgents{"slow": 14 * time.Second})
-		if n := look.Round(t.Context(), []string{"slow"})[0]; n.Status != record.StatusHealthy {
+		if n := look.Round(t.Context(), []string{"slow"}).Nodes[0]; n.Status != record.StatusHealthy {
 			t.Errorf("want the node HEALTHY; got %+v", n)
 		}
 	})
@@ -213,7 +221,7 @@ func TestAnAgentWithAnotherAddressIsAskedThere(t *testing.T) {
 		look := lookAt(slowAgents{"prompt": time.Millisecond, "silent": time.Hour, "moved": time.Millisecond})
 		look.Round(t.Context(), []string{"prompt", "silent"})
 		look.inventory.nodes["c"]["silent"].AgentURL = "moved"
-		if n := look.Round(t.Context(), []string{"prompt", "silent"})[1]; n.Status != record.StatusHealthy {
+		if n := look.Round(t.Context(), []string{"prompt", "silent"}).Nodes[1]; n.Status != record.StatusHealthy {
 			t.Errorf("want the node HEALTHY; got %+v", n)
 		}
 	})

@@ -16,6 +16,21 @@ type place struct {
 	admitted    bool
 	run         run // nil until it is attached
 	needs       record.WaitReason
+	playbook    string
+	// yields is true while the run has touched nothing and waits for the calendar. Runs of other playbooks pass it.
+	yields bool
+	// touched is true once it has locked nodes. Of two admitted runs that conflict, the first to do so goes ahead.
+	touched bool
+	wants   []string // nodes that it could not lock for that reason
+}
+
+func newPlace(r *record.Run, queued time.Time) *place {
+	return &place{id: r.ID, concurrency: r.Concurrency, playbook: r.Playbook.Name, queued: queued}
+}
+
+func yields(r *record.Run) bool {
+	w := r.Waiting
+	return r.State == record.RunRunning && w != nil && (w.For == record.WaitWindow || w.For == record.WaitFreeze) && !r.Touched()
 }
 
 // Before is the run that keeps another one in the queue. Needs is what it waits for where an operator has to act on it: record.WaitPause or
@@ -41,7 +56,7 @@ func (c *Capacity) Enter(r *record.Run, ifFree bool) (inTheWay string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	one := c.of(r.Cluster)
-	p := &place{id: r.ID, concurrency: r.Concurrency, queued: c.nextPlace()}
+	p := newPlace(r, c.nextPlace())
 	one.places = append(one.places, p)
 	if by := one.blocking(p); by != nil && ifFree {
 		one.places = one.places[:len(one.places)-1]
@@ -56,11 +71,11 @@ func (c *Capacity) Admit(r *record.Run) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	one := c.of(r.Cluster)
-	at := slices.IndexFunc(one.places, func(p *place) bool { return p.id == r.ID })
-	if at < 0 || one.blocking(one.places[at]) != nil {
+	p := one.place(r.ID)
+	if p == nil || one.blocking(p) != nil {
 		return false
 	}
-	one.places[at].admitted = true
+	p.admitted = true
 	return true
 }
 
@@ -70,7 +85,8 @@ func (c *Capacity) Reenter(r *record.Run, tell run) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	one := c.of(r.Cluster)
-	last := &place{id: r.ID, concurrency: r.Concurrency, queued: c.nextPlace(), run: tell}
+	last := newPlace(r, c.nextPlace())
+	last.run = tell
 	one.places = append(slices.DeleteFunc(one.places, func(p *place) bool { return p.id == r.ID }), last)
 	one.admit()
 	return last.queued
@@ -96,7 +112,8 @@ func (c *Capacity) Restore(r *record.Run) {
 // restore is Restore. The caller holds mu.
 func (c *Capacity) restore(r *record.Run) {
 	one := c.of(r.Cluster)
-	p := &place{id: r.ID, concurrency: r.Concurrency, queued: r.CreatedTS, admitted: r.State != record.RunPending, needs: r.NeedsOperator()}
+	p := newPlace(r, r.CreatedTS)
+	p.admitted, p.needs, p.yields, p.touched = r.State != record.RunPending, r.NeedsOperator(), yields(r), r.Touched()
 	if r.QueuedTS != nil {
 		p.queued = *r.QueuedTS
 	}
@@ -112,12 +129,10 @@ func (c *Capacity) Enqueue(r *record.Run, tell run) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	one := c.of(r.Cluster)
-	at := slices.IndexFunc(one.places, func(p *place) bool { return p.id == r.ID })
-	if at < 0 {
+	if one.place(r.ID) == nil {
 		c.restore(r)
-		at = slices.IndexFunc(one.places, func(p *place) bool { return p.id == r.ID })
 	}
-	one.places[at].run = tell
+	one.place(r.ID).run = tell
 	one.admit()
 }
 
@@ -126,7 +141,7 @@ func (c *Capacity) InTheWay(r *record.Run) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer c.tidy(r.Cluster)
-	if by := c.of(r.Cluster).blocking(&place{id: r.ID, concurrency: r.Concurrency}); by != nil {
+	if by := c.of(r.Cluster).blocking(newPlace(r, time.Time{})); by != nil {
 		return by.id
 	}
 	return ""
@@ -140,7 +155,7 @@ func (one *capacity) blocking(p *place) (by *place) {
 		switch {
 		case other == p:
 			before = false
-		case !p.conflicts(other):
+		case !p.conflicts(other), other.playbook != p.playbook && one.yielding(other):
 		case other.admitted:
 			return other
 		case before && by == nil:
@@ -148,6 +163,29 @@ func (one *capacity) blocking(p *place) (by *place) {
 		}
 	}
 	return by
+}
+
+// yielding reports whether a run yields, or is queued behind one of its own playbook that does.
+func (one *capacity) yielding(p *place) bool {
+	return p.yields || !p.admitted && slices.ContainsFunc(one.places, func(other *place) bool { return other.yields && other.playbook == p.playbook })
+}
+
+// place returns the place of a run, or nil.
+func (one *capacity) place(id string) *place {
+	if at := slices.IndexFunc(one.places, func(p *place) bool { return p.id == id }); at >= 0 {
+		return one.places[at]
+	}
+	return nil
+}
+
+// ahead returns the run that has passed an admitted one, which may be nil, and has the cluster now. It returns nil if none has.
+func (one *capacity) ahead(p *place) *place {
+	for _, other := range one.places {
+		if p != nil && !p.touched && other.touched && p.conflicts(other) {
+			return other
+		}
+	}
+	return nil
 }
 
 // Attach says whom to tell about the place of a run, and tells it.
@@ -190,21 +228,35 @@ func (one *capacity) admit() {
 			}
 		}
 		p.admitted = behind.Run == ""
-		p.run.Queued(behind)
+		if p.run.Queued(behind); one.ahead(p) == nil {
+			for _, node := range p.wants {
+				p.run.Unlocked(node)
+			}
+			p.wants = nil
+		}
 	}
 }
 
-// Committed takes note of how a run is now, and tells those that wait for it where an operator has to act on it, or has done so.
+// Committed takes note of how a run is now. It tells those that wait for it if an operator has to act on it or has done so, and admits
+// those that may pass it.
 func (c *Capacity) Committed(r *record.Run) {
-	needs := r.NeedsOperator()
+	if c.committed(r) && c.Left != nil {
+		c.Left(r.Cluster)
+	}
+}
+
+// committed reports whether the run has just begun to yield.
+func (c *Capacity) committed(r *record.Run) (yielded bool) {
+	needs, yields := r.NeedsOperator(), yields(r)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	one := c.clusters[r.Cluster]
 	if one == nil {
-		return
+		return false
 	}
-	if at := slices.IndexFunc(one.places, func(p *place) bool { return p.id == r.ID }); at >= 0 && one.places[at].needs != needs {
-		one.places[at].needs = needs
+	if p := one.place(r.ID); p != nil && (p.needs != needs || p.yields != (yields && !p.touched)) {
+		yielded, p.needs, p.yields = yields && !p.touched && !p.yields, needs, yields && !p.touched
 		one.admit()
 	}
+	return yielded
 }

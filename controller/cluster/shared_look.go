@@ -14,6 +14,8 @@ type Seen struct {
 	// Round is the same for everybody who was given the same Nodes, which nobody may change. It is 0 where nobody else has them.
 	Round int64
 	Nodes []record.Node
+	// Stalled is how long the control plane could not call an agent.
+	Stalled time.Duration
 }
 
 // sharedLooks are the looks at whole clusters that are in use.
@@ -125,7 +127,8 @@ func (l *sharedLook) run(v *Inventory) {
 		if !wanted {
 			return
 		}
-		round.seen = Seen{v.shared.rounds.Add(1), l.look.round(l.ctx, v.Enabled(l.look.cluster), round.since)}
+		round.seen = l.look.round(l.ctx, v.Enabled(l.look.cluster), round.since)
+		round.seen.Round = v.shared.rounds.Add(1)
 		close(round.done)
 	}
 }

@@ -57,6 +57,7 @@ func TestWhoLooksAtAClusterAtTheSameTimeSharesTheQuestions(t *testing.T) {
 func TestWhoComesLaterIsNotGivenTheAnswerToAnEarlierQuestion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := lookAt(slowAgents{"prompt": time.Millisecond, "slow": 5 * time.Second}).inventory
+		v.nodes["c"]["slow"].Present = false // so its question goes on
 		first := v.Share("c")
 		defer first.Leave()
 		if n := first.Round(t.Context()).Nodes[1]; n.Status != record.StatusUnreachable {

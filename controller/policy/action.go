@@ -65,6 +65,10 @@ func (e *Engine) watchAction(n *ledger.Node) {
 	switch due := e.ledger.Due(new(ledger.ActionDeadline(a))); {
 	case e.ledger.Due(choose.SilenceEnd(e.view, n)):
 		e.giveUp(n, record.CodeAgentLost, record.Document{"lost_after": choose.SilenceEnd(e.view, n).Sub(e.view.Silent[n].Since).String()})
+	case a.State == record.ActionCancelling && due && !e.ledger.Run.Kill && choose.SilenceEnd(e.view, n) != nil: // it may have ended in time
+		e.ledger.AwaitStop(n, choose.SilenceEnd(e.view, n))
+	case a.State == record.ActionCancelling && e.ledger.Run.Kill && a.CancelUntil.After(*e.ledger.After(2 * ledger.StopPatience)):
+		e.ledger.AwaitStop(n, e.ledger.After(ledger.StopPatience))
 	case a.State == record.ActionCancelling && due:
 		data := record.Document{}
 		if a.CannotStop {
@@ -96,6 +100,9 @@ func (e *Engine) endAction(n *ledger.Node, end Ended) {
 	e.orders.withdraw(n)
 	if e.recordEnd(n, end); end.Unsettled {
 		e.orders.send(n)
+	}
+	if end.Replayed && e.ledger.Run.RestoredTS == nil {
+		defer e.restored() // the leader had not noticed
 	}
 	if e.checkGone(n); n.Switched() {
 		e.taskActionEnded(n)
@@ -266,10 +273,16 @@ func (e *Engine) writeOff(n *ledger.Node) {
 }
 
 func (e *Engine) onForgotten(in Forgotten) {
-	if n := e.ledger.Node(in.Node); n != nil && n.Unsettled() {
+	n := e.ledger.Node(in.Node)
+	if n != nil && n.Unsettled() {
 		e.writeOff(n)
 		e.afterSettled(n, &record.Error{Code: record.CauseNodeForgotten}, in.Actor)
 		e.addLater(n, map[string]any{}, &record.Error{Code: record.CauseNodeForgotten, Data: record.Document{"actor": in.Actor}})
+	}
+	if n != nil && !e.ledger.Ended() { // it is disabled, and without facts it holds no copy
+		e.ledger.SetFact(n, &record.Node{})
+		e.disable(n)
+		e.forgotten[n] = true
 	}
 }
 

@@ -111,6 +111,9 @@ func (e *Engine) wakeNodes() {
 		e.timers.set(n, nil)
 		e.agenda.add(n)
 		e.checkGone(n)
+		if e.ledger.Due(n.FailoverUntil) {
+			e.statusChanged(n)
+		}
 	}
 }
 
@@ -153,11 +156,9 @@ func (e *Engine) nodeDeadline(n *ledger.Node) *time.Time {
 	}
 	if entry := n.LastEntry(); entry != nil && entry.Waiting != nil && (e.timers.mode.matters(entry.State) || n.Unwinding()) {
 		next.add(entry.Waiting.Until)
-		if entry.State == record.NodeStageVerifying {
-			next.add(choose.Deadline(entry.Waiting, e.unwell[n] != nil))
-		}
 	}
 	next.add(n.Part().Until)
+	next.add(n.FailoverUntil)
 	next.add(choose.SilenceEnd(e.view, n))
 	next.add(choose.RecoveryEnd(e.Records(), n))
 	if end := choose.GraceEnd(e.view, n); end != nil && !e.facts.isOpen(nodeKey(ForRemoval, n)) {
@@ -213,7 +214,6 @@ func (e *Engine) addStageDeadlines(next *alarm) {
 			next.add(shifted(w.Until, e.ledger.Offset))
 		} else if w != nil {
 			next.add(w.Until)
-			next.add(choose.Deadline(w, w.For != record.WaitGate || g.seen != nil))
 		}
 	}
 }

@@ -30,7 +30,7 @@ type group struct {
 	notAfter  *any     // see choose.TurnVerdict
 
 	// Of the health check of its open batch.
-	seen    *choose.Facts         // the last answer
+	looked  bool                  // this leader has had an answer
 	verdict *choose.HealthVerdict // a final one that did not fit into one commit
 }
 
@@ -66,7 +66,7 @@ func (e *Engine) advanceGroup(g *group) bool {
 	pause := choose.PauseAfter(e.Records(), g.Group)
 	e.ledger.CloseBatch(g.Group)
 	e.ledger.SetGroupWait(g.Group, pause)
-	g.seen, g.verdict = nil, nil
+	g.looked, g.verdict = false, nil
 	return true
 }
 
@@ -101,7 +101,7 @@ func (e *Engine) tryBatch(g *group) bool {
 	case choose.NodesReady:
 		return e.awaitNodes(g, key, &b)
 	case choose.Spared:
-		if e.ledger.SetGroupWait(g.Group, b.Wait); b.Seen == nil {
+		if e.ledger.SetGroupWait(g.Group, b.Wait); b.Seen == nil && !choose.Guarded(e.view) {
 			g.refusedAt = e.batches.changes
 		} else {
 			e.batches.refusedOn = e.facts.open[key].ID
@@ -191,7 +191,7 @@ func (e *Engine) awaitHolders(g *group, ids []string, holders map[string]reserva
 
 func (e *Engine) dropLimitWaits(groups ...*group) {
 	for _, g := range groups {
-		if choose.LimitWait(e.Records(), g.Group) != nil {
+		if choose.LimitWait(e.Records(), g.Group) != nil && e.ledger.GroupRecord(g.Group).State == record.GroupIdle {
 			e.ledger.SetGroupWait(g.Group, nil)
 		}
 	}
@@ -297,7 +297,7 @@ func (e *Engine) enterBatch(g *group) (entered bool) {
 			e.unlock(n)
 			continue
 		}
-		e.ledger.EnterBatch(g.Group, n, choose.WasHealthy(r, n), choose.StartID(r, &n.Fact))
+		e.ledger.EnterBatch(g.Group, n, choose.Entering(e.view, n))
 		e.cycle.entries++
 		e.agenda.add(n)
 		entered = true

@@ -39,7 +39,8 @@ func (e *Engine) onCommand(c Command) *record.RejectedError {
 // Audit puts the record of the command's request into the next commit.
 func (c Command) Audit(l *ledger.Ledger) {
 	if run := &l.Run; c.Request != nil {
-		l.AddRequest(*c.Request.About(record.AuditTarget{Cluster: run.Cluster, Playbook: run.Playbook.Name, RunID: run.ID, Stage: c.Stage, Node: c.Node}))
+		l.AddRequest(*c.Request.About(record.AuditTarget{Cluster: run.Cluster, Playbook: run.Playbook.Name, RunID: run.ID, Stage: c.Stage, Node: c.Node,
+			Objects: record.OverrideObjects(c.Override, c.OverrideLimit, false)}))
 	}
 }
 
@@ -83,34 +84,54 @@ func (e *Engine) pause(c Command) *record.RejectedError {
 
 func (e *Engine) resume(c Command) *record.RejectedError {
 	paused := e.ledger.Run.State == record.RunPaused || e.ledger.Run.State == record.RunPausing
-	held := c.OverrideLimit && e.ledger.Run.State == record.RunRunning && e.ledger.Run.HeldByLimit() != nil
+	_, why := e.ledger.Run.HeldBy()
+	held := e.ledger.Run.State == record.RunRunning && (c.OverrideLimit && e.ledger.Run.HeldByLimit() != nil || len(c.Override) > 0 && why != nil)
 	if !paused && !held {
 		return c.WrongState(e.ledger, record.RunPaused, record.RunPausing)
 	}
-	if e.overrideLimit(c); paused {
+	if e.override(c); paused {
 		c.Report(e.ledger, record.Event{Type: record.EventRunResumed})
 		e.unpause()
 	}
 	return nil
 }
 
-// overrideLimit lets the run go on past nodes that are down, copies that are missing and the rules of its cluster, if the command says so.
-func (e *Engine) overrideLimit(c Command) {
+// override lifts the rules that a command names.
+func (e *Engine) override(c Command) {
+	if !c.OverrideLimit && len(c.Override) == 0 {
+		return
+	}
+	if e.facts.cancel(stopKey); choose.ClusterAsksAll(e.view) {
+		e.reselect()
+	}
 	if c.OverrideLimit {
-		if choose.ClusterAsksAll(e.view) {
-			e.reselect()
-		}
 		e.ledger.OverrideLimit()
 		c.Report(e.ledger, record.Event{Type: record.EventLimitOverridden})
-		e.dropLimitWaits(e.batches.groups...)
-		e.retryRefused()
 	}
+	if len(c.Override) > 0 {
+		e.ledger.Override(c.Override)
+		c.Report(e.ledger, Overridden(c.Override, record.Document{}))
+	}
+	e.dropLimitWaits(e.batches.groups...)
+	e.retryRefused()
+}
+
+// Overridden returns the event of rules that a person has lifted. It adds them to new data.
+func Overridden(rules []record.Rule, data record.Document) record.Event {
+	data["rules"] = ledger.ListData(rules)
+	return record.Event{Type: record.EventOverridden, Data: data}
 }
 
 // unpause continues a paused run. Its waits have their full time again, and the failures that paused it are accepted.
 func (e *Engine) unpause() {
 	stopped, why := !e.ledger.Run.AfterTogether, e.ledger.Run.Error
-	if e.ledger.Resume(); !stopped || e.ledger.Stage() == nil {
+	if e.ledger.Resume(); !stopped {
+		return
+	}
+	for _, n := range e.ledger.Lost() {
+		e.ledger.EndRecovery(n)
+	}
+	if e.ledger.Stage() == nil {
 		return
 	}
 	if e.ledger.SetStageWait(nil); why != nil && why.Code == record.CodeMaxFailures {
@@ -132,6 +153,9 @@ func (e *Engine) unpause() {
 		default:
 			e.agenda.add(n)
 		}
+	}
+	for _, n := range e.ledger.Members() {
+		e.ledger.SetResumed(n)
 	}
 }
 

@@ -554,7 +554,7 @@ func TestANodeThatDiedUnnoticedCountsBeforeTheNextBatchAndBeforeTheEnd(t *testin
 			w.pass(2 * time.Second)
 		}
 	}
-	w.status("node-3", record.StatusUnhealthy) // its key does not say so yet
+	w.status("node-3", record.StatusUnavailable) // its key does not say so yet
 	pass("node-1")
 	if got := acting(w); !slices.Equal(got, []string{"node-3"}) { // it costs nothing
 		t.Fatalf("acts on %v while node-3 is down", got)

@@ -39,9 +39,11 @@ type Config struct {
 	Grace time.Duration
 	// Claimed is true after a takeover, and when this leader has had to read the run again.
 	Claimed bool
-	Refused Refused
-	Freezes choose.Freezes    // of the run's cluster
-	Cluster *playbook.Cluster // its document; nil: it has none
+	// Restored is true if the store has been restored from a backup since the run's last commit.
+	Restored bool
+	Refused  Refused
+	Freezes  choose.Freezes    // of the run's cluster
+	Cluster  *playbook.Cluster // its document; nil: it has none
 	// CommitBytes replaces the constant of that name, unless it is 0.
 	CommitBytes int
 	// Simulated is true in a preview: see choose.View.
@@ -70,9 +72,11 @@ type Engine struct {
 	facts   factRequests
 	orders  orders
 	batches batches
+	stops   stops
 	queue   queuePlace
-	unwell  map[*ledger.Node]*record.Error // why a node that is being verified has not passed yet
-	refused map[*ledger.Node]string        // see refusal
+	refused map[*ledger.Node]string // see refusal
+	// forgotten nodes keep their empty facts until they have a key again: an answer may still be on its way.
+	forgotten map[*ledger.Node]bool
 }
 
 // cycle is what lasts for one Apply.
@@ -96,13 +100,13 @@ func Load(config Config, run record.Run, spec *playbook.Spec, nodes []record.Run
 		return nil, err
 	}
 	config.CommitBytes = cmp.Or(config.CommitBytes, CommitBytes)
-	e := &Engine{config: config, where: where, ledger: l, view: choose.NewView(&l.Records), unwell: map[*ledger.Node]*record.Error{}}
+	e := &Engine{config: config, where: where, ledger: l, view: choose.NewView(&l.Records)}
 	e.view.Grace, e.view.Simulated, e.view.Unstorable = cmp.Or(spec.Membership.Grace, config.Grace), config.Simulated, config.Refused.Run != ""
 	e.view.SetFreezes(config.Freezes)
 	e.view.SetCluster(config.Cluster)
 	e.facts = factRequests{effects: &e.cycle.effects, open: map[FactKey]FactRequest{}}
 	e.orders.effects, e.batches.changes = &e.cycle.effects, 1
-	e.refused = map[*ledger.Node]string{}
+	e.refused, e.forgotten, e.stops = map[*ledger.Node]string{}, map[*ledger.Node]bool{}, stops{asked: map[*ledger.Node]bool{}}
 	for _, n := range l.Nodes {
 		if why := cmp.Or(config.Refused.Nodes[n.ID()], config.Refused.Run); why != "" {
 			e.refused[n] = why
@@ -145,6 +149,9 @@ func (e *Engine) Resume(now time.Time) (record.Commit, Effects) {
 	}
 	e.ledger.RecountUnsettled()
 	if !e.ledger.Ended() {
+		if e.config.Restored {
+			e.restored()
+		}
 		e.endRefused()
 		e.advance()
 	}
@@ -155,6 +162,11 @@ func (e *Engine) Resume(now time.Time) (record.Commit, Effects) {
 // The map has the refused commands by their index in inputs; the commit holds nothing of them.
 func (e *Engine) Apply(now time.Time, inputs []Input) (record.Commit, Effects, map[int]*record.RejectedError) {
 	e.begin(now)
+	for _, input := range inputs {
+		if stall, is := input.(Stalled); is {
+			e.onStalled(stall.For)
+		}
+	}
 	var rejected map[int]*record.RejectedError
 	for i, input := range inputs {
 		if refusal := e.take(input); refusal != nil {
@@ -176,6 +188,7 @@ func (e *Engine) begin(now time.Time) {
 	e.cycle = cycle{}
 	e.orders.begin()
 	e.facts.begin(e.agenda.postponed)
+	e.stops.begin(e.agenda.postponed)
 	e.agenda.begin()
 }
 
@@ -191,7 +204,7 @@ func (e *Engine) advance() {
 			if !*e.agenda.starting.At(n) && !e.attend(n) { // a node may be ready twice
 				e.runSteps(n)
 			}
-		} else if !e.advanceRun() && !e.advanceMaintenance() && !e.startPrepared() {
+		} else if !e.advanceStops() && !e.advanceRun() && !e.advanceMaintenance() && !e.startPrepared() {
 			return
 		}
 	}

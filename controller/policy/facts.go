@@ -33,6 +33,7 @@ const (
 	ForStatus                         // whether the nodes that hold the run are still down
 	ForLasting                        // whether the nodes that have passed are still well
 	ForMaintenance                    // for the steps of enter and exit
+	ForStop                           // whether steps may take their nodes out of service
 )
 
 // FactKey names a request for facts. Fields that its purpose does not need are empty.
@@ -52,6 +53,8 @@ type FactRequest struct {
 	All   bool // every known node of the cluster, instead of Nodes
 	Nodes []string
 	Every time.Duration
+	// Last is true if a deadline has passed, and the answer decides.
+	Last bool
 	// ID distinguishes this request from earlier ones with the same key. Their answers are stale.
 	ID int64
 }
@@ -94,11 +97,20 @@ func (f *factRequests) begin(postponed []*ledger.Node) {
 
 // ask returns the answer for a key if this Apply has one. Otherwise it opens a request, unless one is open, and returns nil.
 func (f *factRequests) ask(key FactKey, every time.Duration, all bool, nodes ...string) *choose.Facts {
+	return f.askBy(false, key, every, all, nodes...)
+}
+
+// askBy is ask for a decision with a deadline. Once that is due, it asks again at once: nothing fails without a last attempt. Every
+// question to an agent has its own time limit, so an answer comes unless the control plane cannot ask at all.
+func (f *factRequests) askBy(due bool, key FactKey, every time.Duration, all bool, nodes ...string) *choose.Facts {
+	if due && f.answers[key] == nil && !f.open[key].Last {
+		f.cancel(key)
+	}
 	if answer := f.answers[key]; answer != nil || f.isOpen(key) {
 		return answer
 	}
 	f.lastID++
-	request := FactRequest{Key: key, All: all, Every: every, ID: f.lastID}
+	request := FactRequest{Key: key, All: all, Every: every, Last: due, ID: f.lastID}
 	if !all {
 		request.Nodes = nodes
 	}
@@ -157,6 +169,8 @@ func (e *Engine) onFacts(in Facts) {
 	switch in.Key.Purpose {
 	case ForLasting:
 		e.view.LookedAfter = e.ledger.BatchesOpened()
+	case ForStop:
+		e.stops.locked = in.Locked
 	case ForRemoval:
 		e.endGrace(e.ledger.Node(in.Key.Node), seen)
 	}
@@ -182,6 +196,12 @@ func (e *Engine) observe(in Facts) *choose.Facts {
 		f.observations++
 		f.round, f.roundFacts = in.Round, choose.NewFacts(f.observations, in.Nodes)
 		e.updateFacts(in.Nodes)
+		for _, n := range e.ledger.Lost() {
+			if f.roundFacts.Node(n.ID()) != nil {
+				e.ledger.NoteAsked(n)
+				e.ledger.Resettle(n)
+			}
+		}
 	}
 	return f.roundFacts
 }
@@ -225,28 +245,34 @@ func (e *Engine) clusterWaits() []*record.Wait {
 		waits = append(waits, w)
 	}
 	for _, g := range e.ledger.Groups {
-		if w := choose.LimitWait(e.Records(), g); w != nil {
+		if w := e.ledger.GroupRecord(g).Waiting; choose.LimitWait(e.Records(), g) != nil || w != nil && w.For == record.WaitGuard {
 			waits = append(waits, w)
 		}
 	}
 	return waits
 }
 
-// askBlockers keeps asking the nodes that hold the run because they are down. Their keys may be late, or carry no status.
+// askBlockers keeps asking the nodes that hold the run because they are down, or have to settle. Their keys may be late, or carry no status.
 func (e *Engine) askBlockers() {
 	var ids []string
+	every, due := slowFactsEvery, false
 	if r := e.Records(); r.SafeDefaults() && choose.MayWork(r) {
-		ids = ledger.IDs(choose.Recovering(r))
+		for _, n := range choose.Recovering(r) {
+			ids, due = append(ids, n.ID()), due || r.Due(choose.RecoveryEnd(r, n))
+			if n.PassedWell().Restarted {
+				every = factsEvery
+			}
+		}
 		if slices.ContainsFunc(r.Groups, func(g *ledger.Group) bool { return choose.LimitWait(r, g) != nil }) {
 			ids = append(ids, ledger.IDs(e.view.Down())...)
 		}
 	}
 	slices.SortFunc(ids, record.CompareIDs)
 	key := FactKey{Purpose: ForStatus}
-	if ids = slices.Compact(ids); !slices.Equal(e.facts.open[key].Nodes, ids) {
+	if ids = slices.Compact(ids); !slices.Equal(e.facts.open[key].Nodes, ids) || e.facts.open[key].Every != every {
 		e.facts.cancel(key)
 	}
 	if e.facts.spend(key); len(ids) > 0 {
-		e.facts.ask(key, slowFactsEvery, false, ids...)
+		e.facts.askBy(due, key, every, false, ids...)
 	}
 }

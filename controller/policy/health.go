@@ -2,6 +2,7 @@ package policy
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
@@ -18,7 +19,7 @@ func (e *Engine) checkHealth(g *group) bool {
 	members := g.PassedNodes()
 	if rec := e.ledger.GroupRecord(g.Group); rec.State != record.GroupChecking || rec.Waiting == nil {
 		e.ledger.OpenGate(g.Group, members)
-		g.seen, g.verdict = nil, nil
+		g.looked, g.verdict = false, nil
 	}
 	for _, n := range members {
 		if entry := n.LastEntry(); entry.State != record.NodeStageChecking {
@@ -34,19 +35,24 @@ func (e *Engine) checkHealth(g *group) bool {
 	return g.verdict != nil && e.endHealth(g, members)
 }
 
-// lookAtHealth returns the final verdict of a health check, or nil while it goes on. At the timeout, the last answer decides.
+// lookAtHealth returns the final verdict of a health check, or nil while it goes on. At the timeout, one more look decides.
 func (e *Engine) lookAtHealth(g *group, members []*ledger.Node) *choose.HealthVerdict {
 	health, key := e.ledger.StageSpec().Health, e.stageKey(ForGate, g)
-	seen := e.facts.ask(key, health.Interval, health.Check.NeedsAllNodes(), ledger.IDs(members)...)
-	if seen == nil && !e.ledger.Due(choose.Deadline(e.ledger.GroupRecord(g.Group).Waiting, g.seen != nil)) {
+	wait := *e.ledger.GroupRecord(g.Group).Waiting
+	seen := e.facts.askBy(e.ledger.Due(wait.Until), key, health.Interval, health.Check.NeedsAllNodes(), ledger.IDs(members)...)
+	if seen == nil {
 		return nil
 	}
 	e.facts.spend(key)
-	g.seen = cmp.Or(seen, g.seen, &choose.Facts{})
-	verdict := choose.Health(e.view, g.Group, members, g.seen)
+	verdict := choose.Health(e.view, g.Group, members, seen)
 	for _, n := range members {
 		e.ledger.NoteHealth(n, verdict.Healthy(n))
 	}
+	if !g.looked && verdict.Late() {
+		wait.Until = e.ledger.After(health.LongestSettle() + health.Interval)
+		verdict.Wait = &wait
+	}
+	g.looked = true
 	if verdict.Relapse {
 		e.ledger.ReportUnhealthy(g.Group, verdict.Wait.Data)
 	}
@@ -69,6 +75,10 @@ func (e *Engine) endHealth(g *group, members []*ledger.Node) bool {
 		default:
 			e.passStage(n)
 		}
+	}
+	acted := func(n *ledger.Node) bool { return n.LastEntry().State == record.NodeStageDone && choose.Changed(n) }
+	if len(e.ledger.StageSpec().Health.LaterSettles) > 0 && slices.ContainsFunc(members, acted) {
+		e.ledger.CountActed(g.Group)
 	}
 	if choose.PassedWithoutRestart(e.Records(), members) {
 		e.ledger.CountUnseenRestart()
@@ -112,8 +122,11 @@ func (e *Engine) awaitRecovery(lasting choose.LastingVerdict) bool {
 	return true
 }
 
-// statusChanged updates what depends on the status, shards or presence of a node.
+// statusChanged updates what depends on the status, role, shards or presence of a node.
 func (e *Engine) statusChanged(n *ledger.Node) {
+	if n.FailoverUntil != nil && n.Healthy() {
+		e.ledger.EndFailoverWait(n)
+	}
 	e.view.StatusChanged()
 	if delay, late := choose.LateEffect(e.Records(), n); late {
 		e.ledger.RaiseDelay(delay)
@@ -125,32 +138,30 @@ func (e *Engine) statusChanged(n *ledger.Node) {
 // startVerifying lets the health of a node decide about its UNKNOWN step (on_unknown: health).
 func (e *Engine) startVerifying(n *ledger.Node) {
 	e.ledger.NoteHealth(n, false)
-	delete(e.unwell, n)
 	e.await(n, record.NodeStageVerifying, record.WaitGate, e.ledger.StageSpec().Health.Timeout, record.Document{})
 }
 
 // verify lets a node past its UNKNOWN step once it is healthy and its agent has reported the end of the action.
 func (e *Engine) verify(n *ledger.Node) {
 	health, key := e.ledger.StageSpec().Health, nodeKey(ForVerifying, n)
-	if seen := e.facts.ask(key, health.Interval, health.Check.NeedsAllNodes(), n.ID()); seen != nil {
-		e.facts.spend(key)
-		why := choose.Unhealthy(e.view, n, seen)
-		if why == nil && n.Unsettled() {
-			why = &record.Error{Code: record.CauseNotEnded}
-		}
-		e.ledger.StoreHealth(n, why == nil)
-		if why == nil && choose.HealthyFor(e.Records(), n) >= health.Settle {
-			e.facts.cancel(key)
-			e.actionDone(n)
-			return
-		}
-		e.unwell[n] = cmp.Or(why, &record.Error{Code: record.CauseNotSettled})
+	due := e.ledger.Due(n.LastEntry().Waiting.Until)
+	seen := e.facts.askBy(due, key, health.Interval, health.Check.NeedsAllNodes(), n.ID())
+	if seen == nil {
+		return
 	}
-	if why := e.unwell[n]; e.ledger.Due(choose.Deadline(n.LastEntry().Waiting, why != nil)) {
-		why = cmp.Or(why, &record.Error{Code: record.CauseNoAnswer})
+	e.facts.spend(key)
+	why := choose.Unhealthy(e.view, n, seen)
+	if why == nil && n.Unsettled() {
+		why = &record.Error{Code: record.CauseNotEnded}
+	}
+	e.ledger.StoreHealth(n, why == nil)
+	if why == nil && choose.HealthyFor(e.Records(), n) >= choose.Settle(e.Records(), n) {
+		e.facts.cancel(key)
+		e.actionDone(n)
+	} else if why = cmp.Or(why, &record.Error{Code: record.CauseNotSettled}); due {
 		e.endNode(n, record.NodeUnknown, &record.Error{Code: record.CodeHealthTimeout, Data: record.Document{
 			"step": n.LastAction().Step, "timeout": health.Timeout.Round(time.Second).String(), "why": ledger.ErrorData(why)}})
-	} else if why != nil {
+	} else {
 		e.ledger.ExplainNodeWait(n, record.Document{"step": e.ledger.Step(n).Name, "error": ledger.ErrorData(why)})
 	}
 }

@@ -17,7 +17,7 @@ import (
 const (
 	// exitPatience is how long a run tries to exit maintenance.
 	exitPatience = time.Hour
-	// quietRounds is how many rounds of exit fail before people are told. The second round finds out whether there was anything to exit.
+	// quietRounds is how many rounds of exit fail before people are told. The second round may find that the first had its effect.
 	quietRounds = 2
 )
 
@@ -29,7 +29,7 @@ func (e *Engine) advanceMaintenance() bool {
 	if e.ledger.Spec.Maintenance == nil || !e.ledger.Begun() || e.cycle.effects.Continue || len(e.cycle.effects.LockNodes) > 0 {
 		return false // with Continue and LockNodes, another Apply follows at once
 	}
-	if e.trackLost() || e.dropSilentTasks() {
+	if e.releaseDisabled() || e.trackLost() || e.dropSilentTasks() {
 		return true
 	}
 	switch direction, why := choose.Maintenance(e.view); {
@@ -52,6 +52,24 @@ func (e *Engine) advanceMaintenance() bool {
 		return false
 	}
 	return true
+}
+
+// releaseDisabled stops owing exit to nodes that a person has disabled or forgotten, and names them. With pick, any other node can pay that debt.
+func (e *Engine) releaseDisabled() (released bool) {
+	if e.ledger.Spec.Maintenance.Exit.Pick > 0 {
+		return false
+	}
+	for _, n := range e.ledger.Filter(func(n *ledger.Node) bool { return n.Part().Entered && n.Fact.Disabled }) {
+		part, m := n.Part(), e.ledger.Maintenance()
+		if part.Entered, released = false, true; len(m.Released) < ledger.MaxEventNames && !slices.Contains(m.Released, n.ID()) {
+			m.Released = append(slices.Clip(m.Released), n.ID())
+		}
+		m.NextTS = nil // the next round need not wait
+		e.ledger.SetPart(n, part)
+		e.ledger.SetMaintenance(m)
+		e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceReleased, Node: n.ID()})
+	}
+	return released
 }
 
 // trackLost records the nodes that went down during maintenance, until they are back or the run has waited too long.
@@ -80,14 +98,15 @@ func (e *Engine) trackLost() bool {
 func (e *Engine) enter() {
 	e.setMaintenance(record.MaintenanceEntering)
 	for _, n := range e.ledger.Nodes {
-		e.ledger.SetPart(n, record.NodeMaintenance{Entered: n.Part().Entered, WasDown: choose.DownInMaintenance(e.view, n)})
+		mayEnter := n.Unsettled() && n.LastAction().Stage == record.StageEnter // what it switches must not pass for somebody else's
+		e.ledger.SetPart(n, record.NodeMaintenance{Entered: n.Part().Entered || mayEnter && !n.Fact.Disabled, WasDown: choose.DownInMaintenance(e.view, n)})
 	}
 	e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceEntering})
 }
 
 // exit begins to undo enter, if that has started any action.
 func (e *Engine) exit(why record.Document) {
-	if !e.entered() {
+	if !choose.Entered(e.Records()) {
 		e.setMaintenance(record.MaintenanceOff)
 		return
 	}
@@ -95,15 +114,12 @@ func (e *Engine) exit(why record.Document) {
 	e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceExiting, Data: why})
 }
 
-func (e *Engine) entered() bool {
-	return slices.ContainsFunc(e.ledger.Nodes, func(n *ledger.Node) bool { return n.Part().Entered })
-}
-
 // setMaintenance changes the state, which ends all tasks and may let steps start.
 func (e *Engine) setMaintenance(state record.MaintenanceState) {
 	m := e.ledger.Maintenance()
 	alreadyOn := state == record.MaintenanceAlreadyOn || m.AlreadyOn && (state == record.MaintenanceOff || state == record.MaintenanceEntering)
-	e.ledger.SetMaintenance(record.Maintenance{State: state, Since: e.ledger.Now, AlreadyOn: alreadyOn, Error: m.Error, Lost: m.Lost, LostTS: m.LostTS})
+	e.ledger.SetMaintenance(record.Maintenance{State: state, Since: e.ledger.Now, AlreadyOn: alreadyOn, Error: m.Error, Lost: m.Lost, LostTS: m.LostTS,
+		Released: m.Released})
 	e.giveBack(e.ledger.DropChosen()) // a task would unlock them
 	e.clearTasks()
 	e.attendMembers()
@@ -126,7 +142,7 @@ func (e *Engine) advanceRound() bool {
 		e.failMaintenance(record.CodeMaintenanceFailed)
 	case outcome == choose.Fail:
 		e.exitFailed()
-	case entering && e.entered():
+	case entering && choose.Entered(e.Records()):
 		e.setMaintenance(record.MaintenanceOn)
 		e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceEntered})
 	case entering:
@@ -175,7 +191,10 @@ func (e *Engine) exitFailed() {
 
 // leaveOn says that maintenance may still be on, and that the run will not end it.
 func (e *Engine) leaveOn() {
-	err := e.failMaintenance(record.CodeMaintenanceLeftOn)
+	e.reportLeftOn(e.failMaintenance(record.CodeMaintenanceLeftOn))
+}
+
+func (e *Engine) reportLeftOn(err *record.Error) {
 	e.setMaintenance(record.MaintenanceLeftOn)
 	e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceLeftOn, Data: ledger.WithCause(record.Document{}, err)})
 }
@@ -198,14 +217,19 @@ func (e *Engine) taskSettled(n *ledger.Node, writtenOff bool) {
 	}
 	a, on := n.LastAction(), e.ledger.MaintenanceIs(record.MaintenanceEntering, record.MaintenanceOn, record.MaintenanceAlreadyOn)
 	harmless := writtenOff || a.Error != nil && a.Error.Code == record.CodeNeverStarted
-	if harmless || on == (a.Stage == record.StageEnter) || e.ledger.MaintenanceIs(record.MaintenanceLeftOn) {
+	if harmless || !on && a.Stage == record.StageExit || e.ledger.MaintenanceIs(record.MaintenanceLeftOn) {
 		return
 	}
 	part := n.Part()
-	part.Entered = part.Entered || !on
-	if e.ledger.SetPart(n, part); e.ledger.Ended() || !e.ledger.Begun() {
+	part.Entered = part.Entered || a.Stage == record.StageEnter
+	switch e.ledger.SetPart(n, part); {
+	case on && a.Stage == record.StageEnter:
+		if e.ledger.MaintenanceIs(record.MaintenanceAlreadyOn) { // it was the run's own
+			e.setMaintenance(record.MaintenanceOn)
+		}
+	case e.ledger.Ended() || !e.ledger.Begun():
 		e.leaveOn()
-	} else {
+	default:
 		e.setMaintenance(record.MaintenanceUnsure)
 	}
 }

@@ -17,6 +17,9 @@ const inMaintenance = today + `  maintenance:
     exit: {steps: [{name: exit, action: x/exit}], pick: 1}
 `
 
+// seenToExit is inMaintenance with an exit that says how its effect is seen.
+var seenToExit = strings.Replace(inMaintenance, "x/exit", "x/exit, wait_for: 'nodes.all(n, !n.attributes.paused)'", 1)
+
 // twoSteps returns a stage with the steps a and b, and more keys.
 func twoSteps(keys string) string {
 	return "  stages:\n    - {name: s, steps: [{name: a, action: x/a}, {name: b, action: x/b}], " + keys + "}\n"
@@ -247,7 +250,7 @@ func TestAnotherNodeExitsIfOneFailsOrIsSilent(t *testing.T) {
 
 func TestARunThatCannotExitSaysSo(t *testing.T) {
 	for _, byHand := range []bool{true, false} {
-		w := maintained(t, 1, inMaintenance+twoSteps(""))
+		w := maintained(t, 1, seenToExit+twoSteps(""))
 		w.fails("enter a b exit")
 		if w.fails("exit"); !w.had(record.EventMaintenanceStuck) || w.run.Waiting.For != record.WaitMaintenance {
 			t.Fatalf("it waits for %+v\n%s", w.run.Waiting, w.story())
@@ -289,7 +292,7 @@ func TestExitRunsAsSoonAsTheOnlyNodeIsFree(t *testing.T) {
 }
 
 func TestAnEnterThatFailsIsUndone(t *testing.T) {
-	w := maintained(t, 1, inMaintenance+twoSteps(""))
+	w := maintained(t, 1, seenToExit+twoSteps(""))
 	w.fails("enter")
 	w.fails("exit") // it was not on
 	w.does("-")
@@ -332,4 +335,52 @@ func TestWithoutPickEachNodeEntersAndExits(t *testing.T) {
 	w := maintained(t, 2, strings.ReplaceAll(inMaintenance, ", pick: 1", "")+twoSteps(""))
 	w.does("enter enter a b a b exit exit -")
 	w.ended(record.RunDone)
+}
+
+const muting = today + `  maintenance:
+    enter: {steps: [{name: enter, action: x/enter, wait_for: 'nodes.all(n, n.attributes.paused)'}]}
+    exit: {steps: [{name: exit, action: x/exit}]}
+`
+
+func TestExitIsOwedToEachNodeUntilItSucceeds(t *testing.T) {
+	w := maintained(t, 2, muting+twoSteps("pick: 1"))
+	w.fails("enter enter a b exit exit") // the other node has made the wait_for of enter false
+	w.does("exit -")
+	w.ended(record.RunDone)
+}
+
+func TestAForgottenNodeIsReleasedFromExitAndNamed(t *testing.T) {
+	w := maintained(t, 2, muting+"  membership: {removed: ignore}\n"+twoSteps(""))
+	w.does("enter enter a")
+	w.says("node-2", func(n *record.Node) { n.Present, n.Status = false, record.StatusUnreachable })
+	w.members(true)
+	w.does("a exit -")
+	delete(w.known, "node-2")
+	w.apply(policy.Forgotten{Node: "node-2", Actor: "op"})
+	w.does("enter b exit -")
+	if w.ended(record.RunDone); !slices.Equal(w.run.Maintenance.Released, []string{"node-2"}) || !w.had(record.EventMaintenanceReleased) {
+		t.Errorf("want node-2 named; got %+v\n%s", w.run.Maintenance, w.story())
+	}
+}
+
+func TestARunDoesNotTakeItsOwnLateEnterForSomebodyElses(t *testing.T) {
+	w := maintained(t, 2, inMaintenance+twoSteps(`targets: 'node.id == "node-1"'`))
+	late := w.does("enter")
+	w.tellStatus(late, record.StatusUnreachable)
+	w.apply(policy.AgentSilent{Node: late})
+	w.does("exit -")
+	w.setPaused(true)
+	w.tellStatus(late, record.StatusHealthy)
+	w.does("a")
+	w.end(late, record.ActionDone, "")
+	w.does("a b exit -")
+}
+
+func TestANodeWhoseProbeHangsEndsMaintenance(t *testing.T) {
+	w := maintained(t, 2, inMaintenance+twoSteps(""))
+	w.does("enter a")
+	w.says("node-2", func(n *record.Node) { n.Status, n.Hangs = record.StatusUnknown, true })
+	w.members(true)
+	w.end("node-1", record.ActionDone, "")
+	w.does("exit -")
 }

@@ -36,7 +36,7 @@ func (e *Engine) onMembers(in Members) {
 
 func (e *Engine) updateFacts(facts []record.Node) {
 	for i := range facts {
-		if n := e.ledger.Node(facts[i].NodeID); n != nil {
+		if n := e.ledger.Node(facts[i].NodeID); n != nil && (facts[i].Present || !e.forgotten[n]) {
 			e.updateFact(n, &facts[i])
 		}
 	}
@@ -47,8 +47,11 @@ func (e *Engine) updateFact(n *ledger.Node, fact *record.Node) {
 	old := n.Fact
 	e.ledger.SetFact(n, fact)
 	sameShards := slices.EqualFunc(old.Shards, fact.Shards, sameCopy) && slices.EqualFunc(old.LastShards, fact.LastShards, sameCopy)
-	if old.Status != fact.Status || old.Disabled != fact.Disabled || old.NeverHealthy != fact.NeverHealthy || !sameShards {
+	sameRole := old.Role == fact.Role && old.LastRole == fact.LastRole && old.MinHealthyCopies == fact.MinHealthyCopies
+	if old.Status != fact.Status || old.Hangs != fact.Hangs || old.Disabled != fact.Disabled || old.NeverHealthy != fact.NeverHealthy || !sameShards || !sameRole {
 		e.statusChanged(n)
+	} else if old.StartID != fact.StartID {
+		e.ledger.TrackHealth(n)
 	}
 	if (n.Acts() || n.Unsettled()) && agentURL(&old, n.LastAction()) != agentURL(fact, n.LastAction()) {
 		e.orders.send(n)
@@ -211,6 +214,7 @@ func (e *Engine) disable(n *ledger.Node) {
 	}
 	if n.BatchEntry() == nil && !n.State.Final() && !n.Reopened() {
 		e.ledger.ClearGone(n, n.Absent)
+		e.checkGone(n)
 		e.skipNode(n, record.NodeSkipped, Disabled("", ""))
 	}
 }

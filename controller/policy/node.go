@@ -91,6 +91,24 @@ func (e *Engine) skipNode(n *ledger.Node, state record.NodeState, cause *record.
 	e.ledger.SetNode(n, state, cause)
 }
 
+// dismiss takes a node out of its batch before its first step, because its role has changed. A later stage may take it, or the pass remaining.
+func (e *Engine) dismiss(n *ledger.Node) {
+	stage := e.ledger.StageSpec()
+	cause := choose.RoleChanged(stage.Name, n)
+	e.facts.cancelSteps(n)
+	switch e.ledger.Dismiss(n, cause); {
+	case n.Reopened():
+		e.ledger.RestoreNode(n)
+	case n.LastBatch() != nil:
+		e.ledger.SetNode(n, record.NodeWaiting, cause)
+	default:
+		if e.ledger.SetNode(n, record.NodePending, cause); stage.Pick == nil && e.ledger.SafeDefaults() {
+			e.ledger.SetMeantFor(n, stage.Name)
+		}
+	}
+	e.leaveBatch(n)
+}
+
 func (e *Engine) leaveBatch(n *ledger.Node) {
 	delete(e.view.Holders, n.ID())
 	if !n.Acts() {

@@ -237,8 +237,10 @@ func TestAPickThatFailsIsReplacedAndTheOthersAreLeftToLaterStages(t *testing.T) 
 	w.apply(policy.Admit{})
 	w.observe()
 	w.observe()
+	w.observe() // its role
 	w.end("node-3", record.ActionFailed, "exit")
 	w.lags(map[string]int{"node-2": 2, "node-3": 1, "node-4": 3})
+	w.observe()
 	w.observe()
 	w.end("node-2", record.ActionDone, "")
 	if st := w.run.Stages[0]; st.State != record.StageDone || st.Total != 2 || st.Counts[record.NodeDone] != 1 || st.Counts[record.NodeFailed] != 1 || st.Batches != 2 {

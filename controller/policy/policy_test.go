@@ -814,7 +814,7 @@ func TestStepIsSkippedWhenItsConditionIsFalse(t *testing.T) {
 }
 
 func TestManyNodesStartByCommitsOfBoundedSize(t *testing.T) {
-	w := newWorld(t, 3000, strings.Replace(oneStep, "      steps", "      batch: \"100%\"\n      health: none\n      steps", 1))
+	w := newWorld(t, 3000, "  stages: [{name: s, batch: \"100%\", health: none, steps: [{name: t, action: x/t}]}]\n")
 	w.apply(policy.Admit{})
 	if len(w.orders) != 3000 {
 		t.Fatalf("%d in flight", len(w.orders))

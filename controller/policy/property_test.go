@@ -63,7 +63,8 @@ func anySpec(t *rapid.T) string {
 		}
 		b.WriteString("      steps:\n")
 		for j := range rapid.IntRange(1, 2).Draw(t, "steps") {
-			fmt.Fprintf(&b, "        - {name: t%d, action: x/t, timeout: 1m, on_unknown: %s, retry: {attempts: %d, backoff: 3s}%s}\n", j,
+			fmt.Fprintf(&b, "        - {name: t%d, action: x/%s, timeout: 1m, on_unknown: %s, retry: {attempts: %d, backoff: 3s}%s}\n", j,
+				rapid.SampledFrom([]string{"t", "restart"}).Draw(t, "action"),
 				rapid.SampledFrom(unknown).Draw(t, "on_unknown"), rapid.IntRange(1, 3).Draw(t, "attempts"), rapid.SampledFrom([]string{"", "", "",
 					`, when: 'node.role == "PRIMARY"'`, `, args: {id: "${node.id}", role: "${node.role}"}`, ", expect: '!has(result.error)'"}).Draw(t, "more"))
 		}

@@ -20,6 +20,10 @@ type Input interface{ input() }
 // Tick reports that time has passed.
 type Tick struct{}
 
+// Stalled reports that this leader has just been unable to ask agents, or to hear them, for some time. It takes effect before
+// all other inputs of its Apply.
+type Stalled struct{ For time.Duration }
+
 // Admit lets a queued run begin.
 type Admit struct{}
 
@@ -50,6 +54,8 @@ type Facts struct {
 	Nodes []record.Node
 	// Round is equal in answers that share their Nodes, so that the engine reads them once. It is 0 if none does.
 	Round int64
+	// Locked are the nodes that runs take out of service. Only an answer for ForStop has them.
+	Locked map[string]reservation.Holder
 }
 
 // Assumed answers a FactRequest in a preview, with the facts that the engine was loaded with.
@@ -74,7 +80,7 @@ type AgentAnswers struct{ Node string }
 // CannotStop reports that an agent cannot stop an action, which has to end by itself.
 type CannotStop struct{ Node, ActionID string }
 
-// Forgotten reports that an operator has forgotten a node. This writes off its unsettled action.
+// Forgotten reports that an operator has forgotten a node. This writes off its unsettled action, its copies and its part in maintenance.
 type Forgotten struct{ Node, Actor string }
 
 // LockAnswer is the cluster's answer to a LockRequest. Unlocked follows a refusal.
@@ -98,6 +104,7 @@ type Command struct {
 }
 
 func (Tick) input()         {}
+func (Stalled) input()      {}
 func (Admit) input()        {}
 func (Queue) input()        {}
 func (Freezes) input()      {}

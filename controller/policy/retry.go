@@ -23,7 +23,7 @@ func (e *Engine) retry(c Command) *record.RejectedError {
 	if !c.Anonymous {
 		e.ledger.AddRequesters(append([]string{c.Actor}, c.Also...)...)
 	}
-	e.overrideLimit(c)
+	e.override(c)
 	e.forgetLook()
 	ids := ledger.IDs(nodes)
 	data := record.Document{"nodes": int64(len(ids)), "named": ledger.ListData(ids[:min(len(ids), ledger.MaxEventNames)])}

@@ -15,7 +15,7 @@ func (e *Engine) onCluster(document *playbook.Cluster) {
 
 // reselect has the next batches decided again, on new facts. The rules of the cluster decide which nodes are asked, and under which key.
 func (e *Engine) reselect() {
-	e.facts.cancelIf(func(r FactRequest) bool { return r.Key.Purpose == ForSelection })
+	e.facts.cancelIf(func(r FactRequest) bool { return r.Key.Purpose == ForSelection || r.Key.Purpose == ForStop })
 	e.retryRefused()
 }
 
@@ -26,7 +26,7 @@ func (e *Engine) dropLiftedWaits() {
 	}
 	for _, g := range e.batches.groups {
 		if choose.LimitLifted(e.view, g.Group) {
-			e.ledger.SetGroupWait(g.Group, nil)
+			e.dropLimitWaits(g)
 		}
 	}
 }

@@ -218,5 +218,9 @@ func (e *Engine) onAdmit() {
 	if e.ledger.Run.State == record.RunPending && e.queue.entered && !choose.Frozen(e.view) {
 		e.queue.behind = choose.Queue{}
 		e.ledger.Start()
+		if err := e.ledger.Run.Error; err != nil && err.Code == record.CodeRestored {
+			e.pauseNow(err)
+			e.doubtMaintenance()
+		}
 	}
 }

@@ -77,12 +77,9 @@ func (e *Engine) startStage(t *choose.TargetsVerdict) {
 		e.ledger.SetEntry(f.Node, e.ledger.EnsureEntry(f.Node), record.NodeStageNotReached, f.Err)
 	}
 	for _, n := range t.Others {
-		switch {
-		case !e.ledger.LastStage() || e.ledger.Pass.AfterOutcome() || n.Remains():
-		case n.State == record.NodePending:
-			e.ledger.SetNode(n, record.NodeSkipped, choose.WhyUntouched(e.Records(), n))
-		default:
-			e.ledger.SetNode(n, record.NodeDone, nil)
+		if e.ledger.LastStage() && !e.ledger.Pass.AfterOutcome() && !n.Remains() {
+			state, cause := choose.Untaken(e.Records(), n)
+			e.ledger.SetNode(n, state, cause)
 		}
 	}
 	if err := choose.NoTargets(e.Records(), t); err != nil {

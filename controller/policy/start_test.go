@@ -33,7 +33,7 @@ func TestAGateThatTimesOutIsDecidedBeforeAnotherGroupRetriesAStep(t *testing.T) 
 	w.observe()
 	w.end("node-2", record.ActionFailed, record.CodeExit)
 	w.now = w.now.Add(time.Minute) // the leader was busy: both are due at once
-	w.apply(policy.Tick{})
+	w.answerAll()
 	w.want("node-1", record.NodeFailed)
 	if attempts := len(w.nodes["node-2"].Actions); attempts != 1 {
 		t.Errorf("node-2 has made %d attempts although max_failures was exceeded", attempts)

@@ -53,6 +53,9 @@ func (e *Engine) runSteps(n *ledger.Node) {
 	entry := n.LastEntry()
 	for step := e.ledger.Step(n); step != nil; step = e.ledger.Step(n) {
 		if !e.mayStart(n) {
+			if entry.Held { // outside maintenance too
+				e.stops.clearance(n)
+			}
 			return
 		}
 		if entry.State == record.NodeStageBackoff {
@@ -89,16 +92,22 @@ func (e *Engine) awaitSettled(n *ledger.Node) {
 // tryStep prepares the start of a node's step. It returns true if when skips the step instead.
 func (e *Engine) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 	entry, key := n.LastEntry(), nodeKey(ForStep, n)
-	var seen *choose.Facts
-	all := step.When.NeedsAllNodes() || step.Args.NeedsAllNodes()
-	if all || step.When.NeedsFacts() || step.Args.NeedsFacts() || step.WaitFor != nil && entry.Before == nil || choose.RestartsAgain(e.Records(), n) {
-		if seen = e.facts.ask(key, factsEvery, all, n.ID()); seen == nil {
-			return false
-		}
+	seen, known := e.stepFacts(n, step)
+	if !known {
+		return false
 	}
 	if !e.roomToStart() {
 		e.postpone(n)
 		return false
+	}
+	if choose.Rechecks(e.view, n) {
+		if still, err := choose.StillTarget(e.view, n, seen); err != nil {
+			e.awaitFact(n, "targets", err)
+			return false
+		} else if !still {
+			e.dismiss(n)
+			return false
+		}
 	}
 	vars := e.view.Vars(n, seen)
 	if runs, err := e.when(n, step, vars); err != nil {
@@ -116,6 +125,28 @@ func (e *Engine) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 		e.failNode(n, failure)
 	}
 	return false
+}
+
+// stepFacts returns the fresh facts that a node's step needs, which may be none. Known is false until they have come.
+func (e *Engine) stepFacts(n *ledger.Node, step *playbook.Step) (seen *choose.Facts, known bool) {
+	switch all := e.stepNeedsAll(n); {
+	case choose.AtStop(e.view, n):
+		// While a fact is absent, the node's own request sets the pace.
+		if e.stops.cleared[n] != nil || n.LastEntry().Waiting == nil || e.facts.ask(nodeKey(ForStep, n), factsEvery, false, n.ID()) != nil {
+			seen = e.stops.clearance(n)
+		}
+	case all, step.When.NeedsFacts(), step.Args.NeedsFacts(), step.WaitFor != nil && n.LastEntry().Before == nil,
+		choose.RestartsAgain(e.Records(), n), choose.Rechecks(e.view, n):
+		seen = e.facts.ask(nodeKey(ForStep, n), factsEvery, all, n.ID())
+	default:
+		return nil, true
+	}
+	return seen, seen != nil
+}
+
+func (e *Engine) stepNeedsAll(n *ledger.Node) bool {
+	step := e.ledger.Step(n)
+	return step.When.NeedsAllNodes() || step.Args.NeedsAllNodes() || e.ledger.StageSpec().Targets.NeedsAllNodes() && choose.Rechecks(e.view, n)
 }
 
 // when reports whether a step runs on a node. Once an attempt has failed, it is not asked again.
@@ -136,6 +167,7 @@ func (e *Engine) when(n *ledger.Node, step *playbook.Step, vars playbook.Vars) (
 func (e *Engine) awaitFact(n *ledger.Node, key string, err error) {
 	entry := n.LastEntry()
 	e.facts.spend(nodeKey(ForStep, n))
+	delete(e.stops.cleared, n)
 	data := choose.WithStatus(e.placeInStep(n, key).Data(err), &n.Fact)
 	switch {
 	case !errors.Is(err, playbook.ErrAbsent):
@@ -227,6 +259,9 @@ func (e *Engine) startPrepared() bool {
 			e.postpone(n)
 		default:
 			e.facts.cancel(nodeKey(ForStep, n))
+			if e.stops.cleared[n] != nil {
+				e.stops.lifted = nil
+			}
 			e.ledger.SaveAction(n, s.action)
 			e.orders.send(n)
 			e.checkGone(n)
@@ -236,16 +271,8 @@ func (e *Engine) startPrepared() bool {
 	return len(e.agenda.due) > 0
 }
 
-// actionDone moves a node on after its action has ended well. A command may return before it takes effect, so wait_for comes first.
-func (e *Engine) actionDone(n *ledger.Node) {
-	if step := e.ledger.Step(n); step != nil && step.WaitFor != nil {
-		e.await(n, record.NodeStageAwaiting, record.WaitEffect, step.Timeout, record.Document{"wait_for": step.WaitFor.String()})
-	} else {
-		e.passStep(n)
-	}
-}
-
 func (e *Engine) passStep(n *ledger.Node) {
+	delete(e.stops.cleared, n)
 	e.facts.cancel(nodeKey(ForVerifying, n))
 	e.facts.cancel(nodeKey(ForEffect, n))
 	delete(e.view.Silent, n)
@@ -255,79 +282,4 @@ func (e *Engine) passStep(n *ledger.Node) {
 		e.unwound(n, !e.ledger.Run.Kill)
 	}
 	e.agenda.add(n)
-}
-
-// effectFact returns the fact that changes with a restart or a reboot.
-func effectFact(effect playbook.Effect, fact *record.Node) (name, value string) {
-	if effect == playbook.EffectReboot {
-		return "boot_id", fact.BootID
-	}
-	return "start_id", fact.StartID
-}
-
-// noteBefore keeps what wait_for compares with, before the first attempt. It returns an error if the effect could never be seen.
-func (e *Engine) noteBefore(n *ledger.Node, step *playbook.Step, fact *record.Node) *record.Error {
-	switch {
-	case step.WaitFor == nil || n.LastEntry().Before != nil:
-	case step.WaitFor.Kind != playbook.EffectTrue:
-		name, value := effectFact(step.WaitFor.Kind, fact)
-		if value == "" && n.Answers() { // a node that is down has none until it starts
-			return &record.Error{Code: record.CodeCannotObserve, Data: record.Document{"step": step.Name, "wait_for": step.WaitFor.String(), "fact": name}}
-		}
-		e.ledger.NoteBefore(n, record.Document{name: value})
-	case step.WaitFor.Expr.MentionsBefore():
-		normal, _ := record.Normalize(e.view.NodeVar(n.ID(), fact)) // facts are JSON, so this cannot fail
-		before, _ := normal.(map[string]any)
-		e.ledger.NoteBefore(n, before)
-	default:
-		e.ledger.NoteBefore(n, record.Document{"id": n.ID()})
-	}
-	return nil
-}
-
-// checkEffect passes a step once its wait_for holds on fresh facts. The node fails at the step's timeout.
-func (e *Engine) checkEffect(n *ledger.Node) {
-	step, key := e.ledger.Step(n), nodeKey(ForEffect, n)
-	if seen := e.facts.ask(key, factsEvery, step.WaitFor.Expr.NeedsAllNodes(), n.ID()); seen != nil {
-		e.facts.spend(key)
-		why := e.missingEffect(n, step.WaitFor, seen)
-		if why == nil {
-			e.passStep(n)
-			return
-		}
-		e.ledger.ExplainNodeWait(n, record.Document{"step": step.Name, "wait_for": step.WaitFor.String(), "error": ledger.ErrorData(why)})
-	}
-	if wait := n.LastEntry().Waiting; e.ledger.Due(wait.Until) {
-		data := record.Document{"step": step.Name, "wait_for": step.WaitFor.String(), "timeout": step.Timeout.String()}
-		if why := wait.Data["error"]; why != nil {
-			data["why"] = why
-		}
-		e.failNode(n, &record.Error{Code: record.CodeNoEffect, Data: data})
-	}
-}
-
-// missingEffect returns why wait_for does not hold, or nil if it does.
-func (e *Engine) missingEffect(n *ledger.Node, waitFor *playbook.WaitFor, seen *choose.Facts) *record.Error {
-	fact, before := seen.Node(n.ID()), n.LastEntry().Before
-	if fact == nil || fact.Status == record.StatusUnreachable {
-		return choose.StatusCause(&record.Node{Status: record.StatusUnreachable})
-	}
-	if waitFor.Kind != playbook.EffectTrue {
-		if name, value := effectFact(waitFor.Kind, fact); value != "" && value != before[name] {
-			return nil
-		}
-		return &record.Error{Code: record.CauseNotInEffect, Data: choose.WithStatus(record.Document{}, fact)}
-	}
-	vars := e.view.Vars(n, seen)
-	vars["before"] = map[string]any(before)
-	switch holds, err := waitFor.Expr.Bool(vars); {
-	case errors.Is(err, playbook.ErrAbsent):
-		return &record.Error{Code: record.CodeFactsAbsent, Data: e.placeInStep(n, "wait_for").Data(err)}
-	case err != nil:
-		return e.placeInStep(n, "wait_for").Failure(err)
-	case holds:
-		return nil
-	}
-	read := waitFor.Expr.Explain(vars, new(maxExplainSteps)).Readings
-	return &record.Error{Code: record.CauseCheckFalse, Data: choose.WithValues(record.Document{"check": waitFor.String()}, read)}
 }

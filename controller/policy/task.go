@@ -20,7 +20,7 @@ var taskKey = FactKey{Purpose: ForMaintenance}
 // advanceTasks gives tasks to the next nodes, and makes one move of each open task.
 func (e *Engine) advanceTasks(next []*ledger.Node) (moved bool) {
 	first := record.TaskReady
-	if e.ledger.Spec.Maintenance.IsOn() != nil && (e.ledger.MaintenanceIs(record.MaintenanceEntering) || e.ledger.Maintenance().Rounds > 0) {
+	if e.ledger.Spec.Maintenance.IsOn() != nil && e.ledger.MaintenanceIs(record.MaintenanceEntering) {
 		first = record.TaskChecking
 	}
 	for _, n := range next {
@@ -51,7 +51,8 @@ func (e *Engine) advanceTask(n *ledger.Node, seen *choose.Facts) choose.Outcome 
 	case n.Part().Task == record.TaskAwaiting:
 		return e.checkTaskEffect(n, seen)
 	default:
-		if on, known := e.isOn(n, seen); known && on == e.ledger.MaintenanceIs(record.MaintenanceEntering) {
+		if on, known := e.isOn(n, seen); known && on && e.ledger.MaintenanceIs(record.MaintenanceEntering) {
+			e.seenOn(n)
 			e.endTask(n, record.TaskDone)
 		} else {
 			e.ledger.SetTask(n, record.TaskReady, nil)
@@ -66,6 +67,13 @@ func (e *Engine) isOn(n *ledger.Node, seen *choose.Facts) (on, known bool) {
 	return on, err == nil && len(seen.Nodes) > 0
 }
 
+// seenOn records that maintenance was seen to be on, by the facts of a node.
+func (e *Engine) seenOn(n *ledger.Node) {
+	part := n.Part()
+	part.On = true
+	e.ledger.SetPart(n, part)
+}
+
 func (e *Engine) taskStep(n *ledger.Node) *playbook.Step {
 	return &e.ledger.Switch().Steps[n.Part().Step]
 }
@@ -73,14 +81,18 @@ func (e *Engine) taskStep(n *ledger.Node) *playbook.Step {
 // startTaskStep locks the node, and starts or skips its step.
 func (e *Engine) startTaskStep(n *ledger.Node, seen *choose.Facts) choose.Outcome {
 	step := e.taskStep(n)
+	mayBeDone := step.WaitFor != nil && choose.Attempted(e.Records(), n)
 	switch until := n.Part().Until; {
 	case until != nil && !e.ledger.Due(until), *e.agenda.starting.At(n):
 		return choose.Wait
 	case !e.view.Locked[n]:
 		e.cycle.effects.LockNodes = append(e.cycle.effects.LockNodes, LockRequest{Task: true, Request: reservation.Request{Nodes: []string{n.ID()}, Idle: true}})
 		return choose.Wait
-	case seen == nil && (choose.ReadsFacts(step.When) || step.Args.NeedsFacts() || step.Args.NeedsAllNodes()):
+	case seen == nil && (mayBeDone || choose.ReadsFacts(step.When) || step.Args.NeedsFacts() || step.Args.NeedsAllNodes()):
 		return choose.Ask
+	case mayBeDone && e.hasEffect(n, seen):
+		e.passTaskStep(n)
+		return choose.Open
 	case !e.roomToStart():
 		e.cycle.effects.Continue = true
 		return choose.Wait
@@ -127,6 +139,8 @@ func (e *Engine) taskActionEnded(n *ledger.Node) {
 	a, part := n.LastAction(), n.Part()
 	switch part.FailedAttempts++; {
 	case part.Task != record.TaskActing: // the task was cleared meanwhile
+	case a.Replayed: // it has switched nothing now
+		e.ledger.SetTask(n, record.TaskReady, nil)
 	case a.State == record.ActionDone:
 		e.taskActionDone(n)
 	case part.FailedAttempts < e.taskStep(n).Retry.Attempts && !a.Unsettled && !failsAgain(a):
@@ -151,20 +165,26 @@ func (e *Engine) taskActionDone(n *ledger.Node) {
 	}
 }
 
-func (e *Engine) checkTaskEffect(n *ledger.Node, seen *choose.Facts) choose.Outcome {
-	step, missing := e.taskStep(n), false
+// hasEffect reports whether what a task waits for after its step has happened.
+func (e *Engine) hasEffect(n *ledger.Node, seen *choose.Facts) bool {
 	if choose.ConfirmsExit(e.Records(), n) {
 		if on, known := e.isOn(n, seen); on && known {
-			missing = true
+			return false
 		}
 	}
-	if step.WaitFor != nil {
-		if holds, err := e.view.Matches(step.WaitFor.Expr, n, seen); err != nil || !holds {
-			missing = true
-		}
+	if step := e.taskStep(n); step.WaitFor != nil {
+		holds, err := e.view.Matches(step.WaitFor.Expr, n, seen)
+		return err == nil && holds
 	}
-	switch {
-	case !missing:
+	return true
+}
+
+func (e *Engine) checkTaskEffect(n *ledger.Node, seen *choose.Facts) choose.Outcome {
+	switch step := e.taskStep(n); {
+	case e.hasEffect(n, seen):
+		if e.ledger.MaintenanceIs(record.MaintenanceEntering) && n.Part().Step == len(e.ledger.Switch().Steps)-1 {
+			e.seenOn(n)
+		}
 		e.passTaskStep(n)
 	case e.ledger.Due(n.Part().Until):
 		e.failTask(n, &record.Error{Code: record.CodeNoEffect, Data: record.Document{"step": step.Name, "wait_for": choose.TaskEffect(e.Records(), n), "timeout": step.Timeout.String()}})
@@ -192,7 +212,7 @@ func (e *Engine) failTask(n *ledger.Node, err *record.Error) {
 // endTask ends a node's task; an empty state removes it. A switch on each node needs no further exit where one is done.
 func (e *Engine) endTask(n *ledger.Node, state record.TaskState) {
 	undone := state == record.TaskDone && e.ledger.MaintenanceIs(record.MaintenanceExiting) && e.ledger.Switch().Pick == 0
-	e.ledger.SetPart(n, record.NodeMaintenance{Task: state, Entered: n.Part().Entered && !undone, WasDown: n.Part().WasDown})
+	e.ledger.SetPart(n, record.NodeMaintenance{Task: state, Entered: n.Part().Entered && !undone, On: n.Part().On, WasDown: n.Part().WasDown})
 	e.unlock(n)
 }
 

@@ -51,6 +51,7 @@ type world struct {
 	peer     *world                        // another run of the cluster; nil for none
 	shown    map[string]reservation.Holder // what the peer was told that the run has locked
 	paused   bool                          // the cluster is in maintenance
+	restored bool                          // the next leader finds the store restored
 	approves bool                          // work approves whatever waits for it
 	refused  policy.Refused
 	outdated func() bool                      // whether a limit has refused a lock on outdated facts; nil for never
@@ -266,7 +267,7 @@ func (w *world) fresh(claim bool) *policy.Engine {
 	run.Playbook = record.PlaybookCopy{} // it never changes
 	run = copied(run)
 	run.Playbook = w.run.Playbook
-	plan, err := policy.Load(policy.Config{Grace: 30 * time.Second, Claimed: claim, Refused: w.refused, CommitBytes: w.bytes, Freezes: w.freezes(), Cluster: w.cluster}, run, w.spec, nodes,
+	plan, err := policy.Load(policy.Config{Grace: 30 * time.Second, Claimed: claim, Restored: claim && w.restored, Refused: w.refused, CommitBytes: w.bytes, Freezes: w.freezes(), Cluster: w.cluster}, run, w.spec, nodes,
 		slices.Collect(maps.Values(w.facts)))
 	if err != nil {
 		w.t.Fatalf("load: %v", err)
@@ -351,7 +352,7 @@ func (w *world) resumed() {
 			o.orders[node] = order
 		}
 		for key, request := range o.asked {
-			request.ID, request.Nodes = 0, nil // a node that came after the others were asked has its turn later
+			request.ID, request.Nodes, request.Last = 0, nil, false // a node that came after the others were asked has its turn later
 			o.asked[key] = request
 		}
 	}
@@ -432,6 +433,10 @@ func (w *world) note(input policy.Input) {
 			n.Disabled, n.Status = true, record.StatusUnreachable
 			w.facts[name] = n
 		}
+	case policy.Forgotten:
+		if _, known := w.nodes[in.Node]; known && !w.run.State.Final() {
+			w.facts[in.Node] = record.Node{NodeID: in.Node, Disabled: true, Status: record.StatusUnreachable}
+		}
 	case policy.Facts:
 		for _, n := range in.Nodes {
 			w.facts[n.NodeID] = n
@@ -454,6 +459,13 @@ func (w *world) land(commit record.Commit, effects policy.Effects) {
 		}
 		if w.meanwhile != nil {
 			answers = append(answers, w.meanwhile(len(answers) > 0)...)
+		}
+		for _, answer := range answers {
+			if in, is := answer.(policy.Facts); is {
+				for _, n := range in.Nodes {
+					w.facts[n.NodeID] = n
+				}
+			}
 		}
 		commit, effects, _ = w.engine.Apply(w.now, append(answers, policy.Tick{}))
 	}
@@ -531,7 +543,7 @@ func (w *world) take(commit record.Commit, effects policy.Effects) []policy.Inpu
 		}
 	}
 	for _, request := range effects.RequestFacts {
-		if request.Key.Purpose == policy.ForLasting { // agents answer at once; other facts wait for the test to report them
+		if p := request.Key.Purpose; p == policy.ForLasting || p == policy.ForStop || request.Last { // agents answer at once; other facts wait for the test to report them
 			answers = append(answers, w.answer(request))
 		}
 	}
@@ -815,7 +827,7 @@ func (w *world) pass(d time.Duration) {
 // observe answers everything that was asked, as the nodes are.
 func (w *world) observe() {
 	moves := false
-	for range 2 { // by the first answers it may learn only what other runs have locked
+	for range 3 { // the first answers may come before its look at all nodes, and by the next it may learn only what other runs have locked
 		before, requests := w.run.Rev, w.requests()
 		for _, request := range requests {
 			w.apply(w.answer(request))
@@ -843,6 +855,9 @@ func (w *world) answer(request policy.FactRequest) policy.Facts {
 		names = sorted(w.known)
 	}
 	in := policy.Facts{Key: request.Key, ID: request.ID}
+	if request.Key.Purpose == policy.ForStop {
+		in.Locked = maps.Clone(w.others)
+	}
 	for _, name := range names {
 		fact := w.known[name]
 		if fact.NodeID == "" {

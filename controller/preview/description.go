@@ -56,7 +56,10 @@ func describeStage(v *choose.View, stage *playbook.Stage, pass record.PassKind, 
 		Steps: describeSteps(stage.Steps, h), Rollback: describeSteps(stage.Rollback, h),
 		Guard: describeGuard(v, stage.Guard, seen), Health: describeHealth(v, stage, seen),
 		MaxUnavailable: choose.MaxUnavailable(stage, len(seen.Nodes)),
-		KeepsCopies:    v.SafeDefaults() && stage.Health != nil && !stage.Always && sharded(seen),
+		KeepsCopies:    v.SafeDefaults() && stage.Health != nil && !stage.Always && (stage.MinHealthyCopies > 0 || sharded(seen)),
+	}
+	for i := range d.Steps {
+		d.Steps[i].Effect, d.Steps[i].Guessed = describeEffect(&stage.Steps[i], seen)
 	}
 	if h.hides(stage.OrderBy) {
 		d.AtRunTime = append(d.AtRunTime, "order_by")
@@ -65,6 +68,18 @@ func describeStage(v *choose.View, stage *playbook.Stage, pass record.PassKind, 
 		d.Pick = &record.PlanPick{Count: stage.Pick.Count, AtLeast: stage.Pick.AtLeast}
 	}
 	return d
+}
+
+// describeEffect returns how a step takes nodes out of service. If agents differ, a guess comes before a declaration.
+func describeEffect(step *playbook.Step, seen *choose.Facts) (effect record.Effect, guessed bool) {
+	for _, fact := range seen.Nodes {
+		if e, guess := choose.EffectOf(step, fact); guess {
+			return e, true
+		} else if e != record.EffectNone {
+			effect = max(effect, e)
+		}
+	}
+	return effect, false
 }
 
 // durationText returns "" for a duration that is not set.
@@ -77,7 +92,7 @@ func durationText(d time.Duration) string {
 
 func sharded(seen *choose.Facts) bool {
 	for _, fact := range seen.Nodes {
-		if len(fact.Shards)+len(fact.LastShards) > 0 {
+		if len(fact.Shards)+len(fact.LastShards)+fact.MinHealthyCopies > 0 {
 			return true
 		}
 	}
@@ -152,6 +167,9 @@ func describeHealth(v *choose.View, stage *playbook.Stage, seen *choose.Facts) *
 	}
 	parts, known := describeCheck(stage.Health.Check)
 	d := &record.PlanHealth{Checks: parts, Timeout: stage.Health.Timeout.String(), Settle: durationText(stage.Health.Settle)}
+	for _, settle := range stage.Health.LaterSettles {
+		d.LaterSettles = append(d.LaterSettles, settle.String())
+	}
 	if known && !stage.Targets.KnownAtRunTime() {
 		d.Error = firstUnhealthy(v, stage, seen)
 		d.Holds = new(d.Error == nil)

@@ -64,7 +64,7 @@ func (s *Simulation) begin(known []record.Node) {
 
 // limits reports whether the cluster has a max_unavailable for a run.
 func limits(cluster *playbook.Cluster, run *record.Run) bool {
-	return cluster != nil && cluster.MaxUnavailable != nil && !run.OverrideLimit
+	return cluster != nil && cluster.MaxUnavailable != nil && !run.Overrides(record.RuleLimit)
 }
 
 // assumedCluster returns the document that a simulation runs with. It has only what shapes batches.

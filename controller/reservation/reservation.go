@@ -2,7 +2,11 @@
 // (controller/policy) makes requests, and controller/cluster answers them.
 package reservation
 
-import "github.com/replicante-io/playbooks/record"
+import (
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
 
 // Request asks to lock the nodes of a batch. Limit and Admit may reduce it to the first few of them.
 type Request struct {
@@ -19,6 +23,25 @@ type Request struct {
 type Limit struct {
 	Most  int
 	Known map[string]*record.Node // one observation of all known nodes
+}
+
+// Exceeded returns the nodes that are out beside the locked ones, and then these, if together they are more than the limit.
+func (l *Limit) Exceeded(locked map[string]Holder) []Out {
+	var down, taken []Out
+	for id, seen := range l.Known {
+		if holder, held := locked[id]; held {
+			taken = append(taken, Out{id, seen.Status, holder})
+		} else if seen.Status != record.StatusHealthy {
+			down = append(down, Out{Node: id, Status: seen.Status})
+		}
+	}
+	if len(down)+len(taken) <= l.Most {
+		return nil
+	}
+	byID := func(a, b Out) int { return record.CompareIDs(a.Node, b.Node) }
+	slices.SortFunc(down, byID)
+	slices.SortFunc(taken, byID)
+	return append(down, taken...)
 }
 
 // Answer has the nodes that are now locked, or one reason why none is. After a refusal, the cluster tells the run when to try again.
@@ -39,6 +62,8 @@ type Holder struct {
 	RunID string
 	// Unsettled is true if the run is done with the node, but one of its actions may still be running there.
 	Unsettled bool
+	// Ahead is true if the run has the whole cluster: it began while the one that asks waited for the calendar.
+	Ahead bool
 }
 
 // Out is a node that counts against a Limit. Holder is empty if no run has locked it.

@@ -65,7 +65,7 @@ func (r *Runner) runCampaign(ctx context.Context, run record.Run, clusters []rec
 	if err != nil {
 		return fmt.Errorf("read the children of run %s: %w", r.id, err)
 	}
-	engine.Resume(r.Clock.Now(), r.policy.Claimed, stored)
+	engine.Resume(r.Clock.Now(), r.policy, stored)
 	var in campaign.Inputs
 	var keep keeping
 	for commands := []post(nil); ; {

@@ -33,8 +33,8 @@ const (
 	maxCode    = 64
 	// silentAfter is after how long the run is told that an agent does not answer.
 	silentAfter = 3 * time.Second
-	// firstPoll and maxPoll are how often an agent is asked that does not hold its answers; maxBackoff is how often one that does not
-	// answer, or that does not stop an action.
+	// firstPoll and maxPoll are how often an agent is asked that does not hold its answers, or does not answer: the timeout of its step runs
+	// meanwhile. maxBackoff is how often one is asked that does not stop an action.
 	firstPoll  = 50 * time.Millisecond
 	maxPoll    = 2 * time.Second
 	maxBackoff = 5 * time.Second
@@ -72,6 +72,7 @@ type dispatcher struct {
 	// sent is true once the agent may have the action.
 	sent       bool
 	accepted   bool
+	existed    bool                    // the agent had an action with this ID before it was first sent
 	identified bool                    // the agent is that of the node, as far as it says
 	report     func(policy.Input) bool // false: stop
 	higherTerm func(term int64) bool   // the agent has seen a higher term; false: it is not believed
@@ -88,7 +89,7 @@ type dispatcher struct {
 // Start does the work until the end of the action is reported or ctx ends, and then calls done. It does not block, and has no goroutine
 // before there is room for its first call, nor after it where the action ends at once.
 func (d *dispatcher) Start(ctx context.Context, done func()) {
-	d.backoff = retry.New(firstPoll, maxBackoff)
+	d.backoff = retry.New(firstPoll, maxPoll)
 	d.accepted = d.Action.State == record.ActionRunning
 	if d.stopCode != "" {
 		go func() {
@@ -177,7 +178,7 @@ func (d *dispatcher) tryDeliver(ctx context.Context) (done, follow bool) {
 		}
 		return true, follow
 	case errors.Is(err, wire.ErrExists):
-		d.sent = true // what it has is looked at by the next try
+		d.existed, d.sent = d.existed || !d.sent, true // what it has is looked at by the next try
 		return false, false
 	case errors.As(err, &rejected):
 		d.end(record.ActionFailed, record.CodeRejected, false, record.Document{"agent_url": d.URL, "error": record.CleanText(rejected.Reason, maxMessage)})
@@ -395,7 +396,7 @@ func (d *dispatcher) reportEnd(action wire.Action) bool {
 	ended := policy.Ended{
 		Node: d.Node, ActionID: d.Action.ID, State: record.ActionDone, Payload: content,
 		ExitCode: action.State.ExitCode, StdoutTail: record.CleanText(action.State.StdoutTail, maxTail),
-		StderrTail: record.CleanText(action.State.StderrTail, maxTail),
+		StderrTail: record.CleanText(action.State.StderrTail, maxTail), Replayed: d.replayed(&action),
 	}
 	if action.State.Phase == wire.PhaseFailed {
 		ended.State, ended.Error = record.ActionFailed, failure(action.State.Error)
@@ -409,6 +410,12 @@ func (d *dispatcher) reportEnd(action wire.Action) bool {
 	}
 	d.report(ended)
 	return true
+}
+
+// replayed reports whether the agent's action is older than the saved one. Only a store that has been restored saves an ID twice.
+func (d *dispatcher) replayed(action *wire.Action) bool {
+	term, err := strconv.ParseInt(action.Metadata[wire.MetaTerm], 10, 64)
+	return err == nil && (term < d.Action.Term || d.existed && !action.CreatedTime.Equal(d.Action.StartTS))
 }
 
 func (d *dispatcher) end(state record.ActionState, code string, unsettled bool, data record.Document) {

@@ -81,7 +81,12 @@ func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, st
 		higherTerm: func(term int64) bool {
 			return r.HigherTerm(record.NodeKey{Cluster: r.cluster, Node: order.Node}, term)
 		},
-		report: func(input policy.Input) bool { return r.mailbox.Put(actionCtx, post{input: input}) == nil },
+		report: func(input policy.Input) bool {
+			if _, ended := input.(policy.Ended); ended {
+				r.Inventory.Acted()
+			}
+			return r.mailbox.Put(actionCtx, post{input: input}) == nil
+		},
 	}
 	r.actions.Add(1)
 	r.work.Add(1)
@@ -95,7 +100,7 @@ func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, st
 // askForFacts asks agents until the engine needs their answers no longer.
 func (r *Runner) askForFacts(ctx context.Context, request policy.FactRequest) {
 	round := r.Inventory.NewLook(r.cluster).Round
-	look := func() cluster.Seen { return cluster.Seen{Nodes: round(ctx, request.Nodes)} }
+	look := func() cluster.Seen { return round(ctx, request.Nodes) }
 	if request.All {
 		share := r.Inventory.Share(r.cluster)
 		defer share.Leave()
@@ -103,7 +108,14 @@ func (r *Runner) askForFacts(ctx context.Context, request policy.FactRequest) {
 	}
 	for {
 		seen := look()
-		if ctx.Err() != nil || r.mailbox.Put(ctx, post{input: policy.Facts{Key: request.Key, ID: request.ID, Nodes: seen.Nodes, Round: seen.Round}}) != nil {
+		facts := policy.Facts{Key: request.Key, ID: request.ID, Nodes: seen.Nodes, Round: seen.Round}
+		if request.Key.Purpose == policy.ForStop {
+			facts.Locked = r.Capacity.OutOfService(r.cluster)
+		}
+		if seen.Stalled > 0 {
+			r.stalls.add(seen.Stalled)
+		}
+		if ctx.Err() != nil || r.mailbox.Put(ctx, post{input: facts}) != nil {
 			return
 		}
 		if !retry.Sleep(ctx, max(request.Every, 100*time.Millisecond)) {
@@ -133,7 +145,7 @@ func (r *Runner) Post(ctx context.Context, input policy.Input) (wait func(ctx co
 	}
 }
 
-// Forget has what may still run on a node written off, and returns once that is committed: an operator forgets the node. ErrClosed
+// Forget tells the run that an operator forgets a node, and returns once that is committed. ErrClosed
 // means that the runner has ended first.
 func (r *Runner) Forget(ctx context.Context, node, actor string) error {
 	_, err := r.Post(ctx, policy.Forgotten{Node: node, Actor: actor})(ctx)

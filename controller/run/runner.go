@@ -44,6 +44,9 @@ type Shared struct {
 	ChildCommitted func(child record.Run)
 	// Clock measures the whole term: elapsed time is the leader's own.
 	Clock record.Clock
+	Pulse *Pulse
+	// Stored is called after each commit of a run, and must not block. It may be nil.
+	Stored func(run *record.Run)
 	// HigherTerm is told of a term that a node's agent knows and that is later than Term. It is false where the leader continues
 	// without this agent. It must not block.
 	HigherTerm func(node record.NodeKey, term int64) bool
@@ -72,6 +75,7 @@ type Runner struct {
 	committed  *committed
 	actions    atomic.Int64 // that are being sent, followed or stopped
 	requests   atomic.Int64 // for facts, that are being asked
+	stalls     stalls
 
 	// Of Run, which alone uses them.
 	engine   *policy.Engine
@@ -137,6 +141,7 @@ func (r *Runner) Run(ctx context.Context) error {
 }
 
 func (r *Runner) loop(ctx context.Context) error {
+	r.stalls.pulse = r.Pulse.total()
 	commit, effects := r.engine.Resume(r.Clock.Now())
 	effects, err := r.carryOut(ctx, commit, effects, true)
 	if err != nil {
@@ -158,7 +163,7 @@ func (r *Runner) loop(ctx context.Context) error {
 				inputs[i] = members
 			}
 		}
-		commit, next, rejected := r.engine.Apply(r.Clock.Now(), inputs)
+		commit, next, rejected := r.apply(inputs)
 		if err := r.commit(ctx, commit); err != nil {
 			if errors.As(err, new(*store.RecordError)) {
 				answerAll(posts, answer{err: ErrClosed}) // it is a node's fault: the next runner can carry the commands out
@@ -186,8 +191,16 @@ func (r *Runner) carryOut(ctx context.Context, commit record.Commit, effects pol
 			return effects, nil
 		}
 		resumed = false
-		commit, effects, _ = r.engine.Apply(r.Clock.Now(), answers)
+		commit, effects, _ = r.apply(answers)
 	}
+}
+
+// apply is the engine's Apply, which first learns of a stall.
+func (r *Runner) apply(inputs []policy.Input) (record.Commit, policy.Effects, map[int]*record.RejectedError) {
+	if stall := r.stalls.take(r.Pulse); stall > 0 {
+		inputs = append(inputs, policy.Stalled{For: stall})
+	}
+	return r.engine.Apply(r.Clock.Now(), inputs)
 }
 
 // stampIfFinished gives up the place of a run that has ended, stamps the records of one that is finished, and reports whether nothing is
@@ -238,7 +251,7 @@ func (r *Runner) commitWithRetry(ctx context.Context, commit record.Commit) erro
 		return nil
 	}
 	failpoint.Point(failpoint.Decided)
-	backoff := store.Backoff()
+	backoff, begun := store.Backoff(), time.Now()
 	for try := 1; ; try++ {
 		tryCtx, cancel := context.WithTimeout(ctx, CommitTimeout)
 		err := r.Store.Commit(tryCtx, r.Term.Term, commit)
@@ -259,7 +272,10 @@ func (r *Runner) commitWithRetry(ctx context.Context, commit record.Commit) erro
 		}
 	}
 	failpoint.Point(failpoint.Committed)
-	r.committed.take(&commit)
+	r.stalls.add(time.Since(begun))
+	if r.committed.take(&commit); r.Stored != nil && len(commit.Events) > 0 {
+		r.Stored(&commit.Run)
+	}
 	r.Capacity.Committed(&commit.Run)
 	if commit.Run.Parent != nil {
 		r.ChildCommitted(Snapshot(commit.Run))

@@ -13,4 +13,5 @@ spec:
         check:
           up: 'node.status == "HEALTHY"'
           lag: 'node.shards.all(s, s.lag.value <= params.max_lag)'
-        timeout: 10m
+        settle: [2m, 10s]                             # watch the first node longer
+        timeout: 5m

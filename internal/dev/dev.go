@@ -138,7 +138,7 @@ func Run(ctx context.Context, c Config) (err error) {
 		defer stop()
 		serving := make(chan string, 1)
 		work.Go(func() error { return c.await(leading, serving) })
-		return replica.New(replica.Config{Core: core, Credentials: credentials, Agents: agents, Alone: stores.alone(token), Version: c.Version, Log: c.Log,
+		return replica.New(replica.Config{Core: core, Credentials: credentials, Agents: agents, Alone: stores.alone(token, c.Data), Version: c.Version, Log: c.Log,
 			Serving: func(url string) { serving <- url }}).Run(leading)
 	})
 	return work.Wait()

@@ -20,8 +20,8 @@ type ownStore struct {
 	unlock       func()
 }
 
-func (o *ownStore) alone(token record.Token) *replica.Alone {
-	return &replica.Alone{CreatedBy: record.CreatedByDev, Accept: o.accept, Token: token}
+func (o *ownStore) alone(token record.Token, data string) *replica.Alone {
+	return &replica.Alone{CreatedBy: record.CreatedByDev, Accept: o.accept, Token: token, LastCommitFile: filepath.Join(data, "last-commit")}
 }
 
 func (o *ownStore) accept(term record.Term) error {

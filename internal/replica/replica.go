@@ -55,6 +55,8 @@ type Alone struct {
 	// Accept refuses a store, by its terms record, before the replica leads: Run ends with the error. It may be called again.
 	Accept func(term record.Term) error
 	Token  record.Token // accepted beside those of the store
+	// LastCommitFile is where the replica notes its latest commit, by which it notices a restore of the store; "": nowhere.
+	LastCommitFile string
 }
 
 // Replica is one process of the control plane.

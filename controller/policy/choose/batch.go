@@ -24,7 +24,7 @@ const (
 	GuardHolds                         // the stage's and the cluster's, on fresh facts of all nodes
 	FactsKnown                         // the facts for order_by, health and max_unavailable have arrived
 	NodesReady                         // a node whose turn it is answers, and none has waited for too long
-	Spared                             // the default limit and the copies of shards allow the first of them
+	Spared                             // the default limit, the copies of shards and the failovers allow the first of them
 	NotHeld                            // no other run is known to work on them
 	AllMet
 )
@@ -231,6 +231,11 @@ func HeldWait(r *ledger.Records, g *ledger.Group, ids []string, holders map[stri
 		return w
 	}
 	for _, id := range ids {
+		if holder := holders[id]; holder.Ahead && w != nil && w.For == record.WaitQueue && w.Data["run"] == holder.RunID {
+			return w
+		} else if holder.Ahead {
+			return &record.Wait{For: record.WaitQueue, Since: r.Now, Stage: r.StageSpec().Name, Data: record.Document{"run": holder.RunID}}
+		}
 		if worksOn(holders, id) {
 			return &record.Wait{For: record.WaitNode, Since: r.Now, Stage: r.StageSpec().Name, Node: id,
 				Data: record.Document{"code": record.CauseLocked, "run": holders[id].RunID}}

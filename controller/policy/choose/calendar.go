@@ -66,7 +66,9 @@ type calendarMemo struct {
 }
 
 // closed returns the wait for the end of a freeze or else for the next window. It is nil if the calendar is open.
-func (v *View) closed() *record.Wait { return v.closedWith(len(v.document.Windows) > 0 && v.ruled()) }
+func (v *View) closed() *record.Wait {
+	return v.closedWith(len(v.document.Windows) > 0 && v.ruled(record.RuleWindow))
+}
 
 // closedWith is closed, with the windows of the cluster if ruled is true.
 func (v *View) closedWith(ruled bool) *record.Wait {
@@ -166,10 +168,10 @@ type Rules struct {
 
 // ClosedAtStart returns the freeze or window for which a run of a playbook would have to wait before its first batch, or nil.
 // The windows of the cluster count if any stage has a health check: the run would soon stand in the queue of its cluster until they open.
-func ClosedAtStart(rules Rules, spec *playbook.Spec, overrideFreeze, overrideLimit bool, now time.Time) *record.Wait {
-	l := ledger.New(record.Run{CreatedTS: now, OverrideFreeze: overrideFreeze, OverrideLimit: overrideLimit}, spec)
+func ClosedAtStart(rules Rules, spec *playbook.Spec, overrideFreeze, overrideWindows bool, now time.Time) *record.Wait {
+	l := ledger.New(record.Run{CreatedTS: now, OverrideFreeze: overrideFreeze}, spec)
 	v := NewView(&l.Records)
 	v.SetFreezes(rules.Freezes)
 	v.SetCluster(rules.Document)
-	return v.closedWith(!overrideLimit && slices.ContainsFunc(l.Pass.Stages, Ruled))
+	return v.closedWith(!overrideWindows && slices.ContainsFunc(l.Pass.Stages, Ruled))
 }

@@ -34,14 +34,19 @@ func Guard(v *View, seen *Facts) GuardVerdict {
 	return GuardVerdict{Outcome: Open}
 }
 
-// falseGuard begins or continues the wait for a guard. Each guard has its own time.
-func falseGuard(v *View, guard *playbook.Guard, why *record.Error) GuardVerdict {
+// guardWait returns a new wait for a guard.
+func guardWait(v *View, guard *playbook.Guard, why *record.Error) record.Wait {
 	wait := *v.NewWait(record.WaitGuard, guard.Timeout, "", record.Document{"error": ledger.ErrorData(why), "on_timeout": string(guard.OnTimeout)})
-	ofCluster := guard != v.StageSpec().Guard
-	if ofCluster {
+	if guard != v.StageSpec().Guard {
 		wait.Data[clusterRule], wait.Data["timeout"] = true, guard.Timeout.String()
 	}
-	if old := v.StageWait(record.WaitGuard); old != nil && ByClusterRule(old) == ofCluster {
+	return wait
+}
+
+// falseGuard begins or continues the wait for a guard. Each guard has its own time.
+func falseGuard(v *View, guard *playbook.Guard, why *record.Error) GuardVerdict {
+	wait := guardWait(v, guard, why)
+	if old := v.StageWait(record.WaitGuard); old != nil && ByClusterRule(old) == ByClusterRule(&wait) {
 		wait.Since, wait.Until = old.Since, old.Until
 	}
 	if v.Due(wait.Until) {
@@ -82,7 +87,7 @@ func GuardHoldsWithout(v *View, down map[string]bool, seen *Facts) bool {
 	return true
 }
 
-// Deadline returns when the wait for a check ends. A leader that has had no answer yet waits a little longer.
+// Deadline returns when the wait for a guard ends. A leader that has had no answer yet waits a little longer.
 func Deadline(wait *record.Wait, answered bool) *time.Time {
 	if answered {
 		return wait.Until

@@ -35,12 +35,10 @@ func NodeEnd(r *ledger.Records, n *ledger.Node, outcome record.RunState) Ending 
 	}
 	var end Ending
 	switch before, done := n.BeforeRetry(), outcome == record.RunDone; {
-	case done && n.State == record.NodeWaiting:
-		end = Ending{State: record.NodeDone}
-	case done && n.State == record.NodeAdded: // it joined when only the cleanup was left
+	case done && n.State != record.NodeAdded:
+		end.State, end.Cause = Untaken(r, n)
+	case done: // it joined when only the cleanup was left
 		end = Ending{State: record.NodeSkipped, Cause: &record.Error{Code: record.CauseJoined, Data: record.Document{"policy": "cleanup"}}}
-	case done:
-		end = Ending{State: record.NodeSkipped, Cause: WhyUntouched(r, n)}
 	case before != nil:
 		end = Ending{State: before.State, Cause: before.Cause, Failure: true}
 	case n.State == record.NodeWaiting:
@@ -104,8 +102,21 @@ func withDone(n *ledger.Node, err *record.Error) *record.Error {
 	return err
 }
 
-// WhyUntouched returns why a complete run did nothing on a node: a stage picked others, or no stage was for it.
-func WhyUntouched(r *ledger.Records, n *ledger.Node) *record.Error {
+// Untaken returns how a node ends for which no stage is left. It is named if a change of its role has cost it a stage.
+func Untaken(r *ledger.Records, n *ledger.Node) (record.NodeState, *record.Error) {
+	switch entry := n.LastWork(); {
+	case entry != nil && entry.Cause != nil && entry.Cause.Code == record.CauseRoleChanged:
+		return record.NodeSkipped, entry.Cause
+	case n.State != record.NodePending:
+		return record.NodeDone, nil
+	case n.Remains():
+		return record.NodeSkipped, RoleChanged(n.MeantFor, n)
+	}
+	return record.NodeSkipped, whyUntouched(r, n)
+}
+
+// whyUntouched returns why a complete run did nothing on a node: a stage picked others, or no stage was for it.
+func whyUntouched(r *ledger.Records, n *ledger.Node) *record.Error {
 	for _, change := range slices.Backward(n.History) {
 		if change.Cause != nil && change.Cause.Code == record.CauseNotPicked {
 			return change.Cause
@@ -126,7 +137,7 @@ func GraceEnd(v *View, n *ledger.Node) *time.Time {
 		return nil
 	}
 	if MayBeLost(v.Records, n) {
-		return new(n.GoneTS.Add(max(v.Grace, v.Step(n).LostAfter)))
+		return new(n.GoneTS.Add(max(v.Grace, lostAfter(v.Records, n))))
 	}
 	return new(n.GoneTS.Add(v.Grace))
 }
@@ -134,18 +145,22 @@ func GraceEnd(v *View, n *ledger.Node) *time.Time {
 // defaultLostAfter is how long the agent of an action may be silent, unless its step says otherwise.
 const defaultLostAfter = 5 * time.Minute
 
-// SilenceEnd returns when a member of a batch stops waiting for its silent agent. It is nil if the agent answers, or if only the step's timeout
-// applies: for a reboot, and for revisions with the earlier defaults.
+// lostAfter returns how long the agent of a node's step may be silent. It is 0 if only the step's timeout applies: for a reboot, and for
+// revisions with the earlier defaults.
+func lostAfter(r *ledger.Records, n *ledger.Node) time.Duration {
+	if step := r.Step(n); step.LostAfter > 0 || step.OnUnknown == playbook.UnknownHealth || !r.SafeDefaults() {
+		return step.LostAfter
+	}
+	return defaultLostAfter
+}
+
+// SilenceEnd returns when a member of a batch stops waiting for its silent agent. It is nil if the agent answers, or without a lostAfter.
 func SilenceEnd(v *View, n *ledger.Node) *time.Time {
 	silence, silent := v.Silent[n]
-	if !silent || n.Switched() || !n.Acts() && n.LastEntry().State != record.NodeStageSettling {
+	if !silent || n.Switched() || !n.Acts() && n.LastEntry().State != record.NodeStageSettling || lostAfter(v.Records, n) == 0 {
 		return nil
 	}
-	step := v.Step(n)
-	if step.LostAfter == 0 && (step.OnUnknown == playbook.UnknownHealth || !v.SafeDefaults()) {
-		return nil
-	}
-	return new(silence.Since.Add(cmp.Or(step.LostAfter, defaultLostAfter)))
+	return new(silence.Since.Add(lostAfter(v.Records, n)))
 }
 
 // MayBeLost reports whether the end of the node's action will stay unknown if its machine has died. A reboot (on_unknown: health) is expected to

@@ -18,8 +18,9 @@ type HealthVerdict struct {
 	// Relapse is true if the check held for all members at the last look, and does not now.
 	Relapse bool
 
-	seen   *Facts
-	unwell map[*ledger.Node]*unmet
+	seen    *Facts
+	unwell  map[*ledger.Node]*unmet
+	settled bool
 }
 
 // Healthy reports whether the check held for a node at this look.
@@ -39,6 +40,7 @@ func Health(v *View, g *ledger.Group, members []*ledger.Node, seen *Facts) *Heal
 		settled = settled && reasons[n] == nil && HealthyFor(v.Records, n) >= watchTime(v.Records, n)
 	}
 	wait := *v.GroupRecord(g).Waiting
+	h.settled = settled
 	if !settled && !v.Due(wait.Until) && !seen.steps.Spent() { // a check that takes too many steps would do so again
 		h.Relapse = len(h.unwell) > 0 && wait.Data["unhealthy"] == int64(0)
 		wait.Data = gateData(v, members, reasons, seen)
@@ -46,6 +48,9 @@ func Health(v *View, g *ledger.Group, members []*ledger.Node, seen *Facts) *Heal
 	}
 	return h
 }
+
+// Late reports whether the check is over only because its first look came late: all members are healthy, and have had no time to settle.
+func (h *HealthVerdict) Late() bool { return h.Wait == nil && len(h.unwell) == 0 && !h.settled }
 
 // Failures yields each member of a check that is over with its error, or with nil if it passes.
 func (h *HealthVerdict) Failures(v *View, members []*ledger.Node) iter.Seq2[*ledger.Node, *record.Error] {
@@ -58,6 +63,9 @@ func (h *HealthVerdict) Failures(v *View, members []*ledger.Node) iter.Seq2[*led
 				err = &record.Error{Code: record.CodeHealthTimeout, Data: record.Document{"timeout": health.Timeout.String(), "why": ledger.ErrorData(err)}}
 			case err == nil && HealthyFor(v.Records, n) < settle:
 				err = &record.Error{Code: record.CodeHealthTimeout, Data: record.Document{"timeout": health.Timeout.String(), "settle": settle.String()}}
+				if n.Relapses > 0 {
+					err.Data["relapses"] = int64(n.Relapses)
+				}
 			}
 			if !yield(n, err) {
 				return
@@ -105,8 +113,8 @@ func defaultCheck(r *ledger.Records) bool {
 	return r.StageSpec().Health != nil && r.StageSpec().Health.Check == nil
 }
 
-// WasHealthy returns what the default check remembers of a node that enters a batch, or nil for other checks.
-func WasHealthy(r *ledger.Records, n *ledger.Node) *bool {
+// wasHealthy returns what the default check remembers of a node that enters a batch, or nil for other checks.
+func wasHealthy(r *ledger.Records, n *ledger.Node) *bool {
 	if !defaultCheck(r) {
 		return nil
 	}
@@ -158,9 +166,8 @@ func gateData(v *View, members []*ledger.Node, reasons map[*ledger.Node]*unmet, 
 // passedAndDown names a few nodes that have passed and are down now. UNHEALTHY does not count: replicas are so while their primary restarts.
 func passedAndDown(r *ledger.Records) (named []any) {
 	for _, n := range r.Lost() {
-		fact := currentStatus(n)
-		if down := fact.Status == record.StatusUnavailable || fact.Status == record.StatusUnreachable; down && len(named) < MaxNamed {
-			named = append(named, WithStatus(map[string]any{"node": n.ID()}, fact))
+		if isDown(n) && len(named) < MaxNamed {
+			named = append(named, WithStatus(map[string]any{"node": n.ID()}, currentStatus(n)))
 		}
 	}
 	return named
@@ -175,7 +182,7 @@ const NotLooked = -1
 
 // NeedsLook reports whether all agents have to be asked before Lasting decides.
 func NeedsLook(v *View) bool {
-	return lookDue(v) && v.SafeDefaults() && mustLast(v.Records) && slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool { return n.PassedWell() != nil })
+	return lookDue(v) && v.SafeDefaults() && mayHold(v.Records) && slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool { return n.PassedWell() != nil })
 }
 
 // limitNeedsLook reports whether all agents have to be asked before the default limit and the copies of shards admit a batch.
@@ -186,8 +193,6 @@ func lookDue(v *View) bool {
 	return !v.Simulated && len(v.Nodes) <= fewNodes && v.LookedAfter != v.BatchesOpened()
 }
 
-func mustLast(r *ledger.Records) bool { return !r.Pass.AfterOutcome() && !r.LaterTogether() }
-
 // LastingVerdict says whether the nodes that have passed are still well.
 type LastingVerdict struct {
 	Outcome    Outcome
@@ -195,21 +200,29 @@ type LastingVerdict struct {
 	Failure    Failure        // with Fail
 }
 
-// Lasting decides, before a batch opens and before the run ends, whether every node that passed HEALTHY still is. One that is not has the
-// timeout of its health check to recover, and then fails.
+// Lasting decides, before a batch opens and before the run ends, whether every node that passed HEALTHY still is. One that is not, or has
+// started again, has the timeout of its health check to recover and settle. Then it is asked once more, and fails.
 func Lasting(r *ledger.Records) LastingVerdict {
 	lost := r.Lost()
-	if len(lost) == 0 || !mustLast(r) {
+	if len(lost) == 0 || !mayHold(r) {
 		return LastingVerdict{Outcome: Open}
 	}
 	for i, n := range lost {
-		if r.Due(RecoveryEnd(r, n)) {
+		if end := RecoveryEnd(r, n); r.Due(end) && !n.AskedTS.Before(*end) {
 			stage := r.SpecOf(n.PassedWell().Name)
-			data := WithStatus(record.Document{"stage": stage.Name, "timeout": stage.Health.Timeout.String()}, currentStatus(n))
+			data := lostData(n, record.Document{"stage": stage.Name, "timeout": stage.Health.Timeout.String()})
 			return LastingVerdict{Fail, lost[:i], Failure{n, &record.Error{Code: record.CodeHealthLost, Data: data}}}
 		}
 	}
 	return LastingVerdict{Outcome: Wait, Recovering: lost}
+}
+
+// lostData adds to new data why a node that has passed is lost.
+func lostData(n *ledger.Node, data record.Document) record.Document {
+	if n.PassedWell().Restarted {
+		data["restarted"] = true
+	}
+	return WithStatus(data, currentStatus(n))
 }
 
 // RecoveryEnd returns when a node has to be HEALTHY again, or nil if the run does not wait for that.

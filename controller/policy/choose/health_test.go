@@ -54,7 +54,8 @@ func TestANodeThatHasPassedMustStayWell(t *testing.T) {
 		{"it has time", keys, given(sick, recovering, after(59*time.Second)), "wait a"},
 		{"it has recovered", keys, given(sick, recovering, status("a", record.StatusHealthy), after(time.Hour)), "open"},
 		{"it was disabled", keys, given(sick, reports("a", func(n *record.Node) { n.Disabled = true })), "open"},
-		{"its time is over", keys, given(sick, recovering, after(time.Minute)), words("fail", record.CodeHealthLost)},
+		{"it is asked once more", keys, given(sick, recovering, after(time.Minute)), "wait a"},
+		{"its time is over", keys, given(sick, recovering, after(time.Minute), func(f *fixture) { f.NoteAsked(f.Node("a")) }), words("fail", record.CodeHealthLost)},
 	}, func(f *fixture) string {
 		lasting := choose.Lasting(&f.Records)
 		return words(lasting.Outcome, lasting.Recovering, lasting.Failure.Err)

@@ -12,8 +12,7 @@ import (
 )
 
 // Three limits bound the nodes that are out of service. The cluster checks an explicit max_unavailable, of the stage or of its own
-// document, on fresh facts when it locks nodes.
-// An admission checks the other two by the statuses in the node keys: the default limit, and the copies of shards (copies.go).
+// document, on fresh facts when it locks nodes. An admission checks the other two: the default limit, and the copies of shards.
 
 // defaultPatience is how long a batch waits for a limit if its stage has no guard.
 const defaultPatience = time.Hour
@@ -21,7 +20,7 @@ const defaultPatience = time.Hour
 // Reservation returns the lock request for the nodes of a group's next batch.
 func Reservation(v *View, g *ledger.Group, nodes []*ledger.Node, seen *Facts) reservation.Request {
 	request := reservation.Request{Nodes: ledger.IDs(nodes), Limit: explicitLimit(v, seen), Idle: v.StageSpec().Health == nil}
-	if protects(v.Records) {
+	if admits(v) {
 		request.Admit = func(ids []string, locked map[string]reservation.Holder) int {
 			fit, _ := admitted(v, g, v.Named(ids), locked)
 			return fit
@@ -67,10 +66,15 @@ func Disrupts(r *ledger.Records) bool {
 	return r.SafeDefaults() && r.StageSpec().Health != nil && !r.Pass.AfterOutcome()
 }
 
+// mayHold reports whether anything may hold the current stage for the cluster's sake. Nothing holds a rollback, a cleanup, or a stage
+// that runs together with the one before it.
+func mayHold(r *ledger.Records) bool { return !r.Pass.AfterOutcome() && !r.LaterTogether() }
+
 // protects reports whether the default limit and the copies of shards may hold a batch.
-func protects(r *ledger.Records) bool {
-	return Disrupts(r) && !r.Run.OverrideLimit && !r.LaterTogether()
-}
+func protects(r *ledger.Records) bool { return Disrupts(r) && mayHold(r) && !r.Run.OverrideLimit }
+
+// admits reports whether an admission may refuse any node.
+func admits(v *View) bool { return protects(v.Records) || v.heedsFailovers() }
 
 // DefaultLimit returns how many nodes of a group may be down: the stage's largest batch plus its allowed failures. It is 0 if there is no such limit.
 func DefaultLimit(stage *playbook.Stage, b ledger.Budget) int {
@@ -84,116 +88,6 @@ func DefaultLimit(stage *playbook.Stage, b ledger.Budget) int {
 	return largest + max(b.Allowed, b.Accepted)
 }
 
-// clusterState sums up the statuses and shards of all nodes.
-type clusterState struct {
-	down   []*ledger.Node
-	shards map[string]*shard
-}
-
-// Down returns the nodes that use up the default limit. Nodes that are disabled, were removed or were never HEALTHY do not.
-func (v *View) Down() []*ledger.Node { return v.state().down }
-
-func (v *View) state() *clusterState {
-	if v.cluster == nil {
-		v.cluster = &clusterState{shards: countCopies(v), down: v.Filter(func(n *ledger.Node) bool {
-			return !n.Healthy() && !n.Fact.Disabled && !n.Fact.NeverHealthy && !n.Removed()
-		})}
-	}
-	return v.cluster
-}
-
-// ownLocks returns the locks of this run that an admission counts.
-func (v *View) ownLocks() map[string]reservation.Holder {
-	own := make(map[string]reservation.Holder, len(v.Locked))
-	for n := range v.Locked {
-		own[n.ID()] = reservation.Holder{RunID: v.Run.ID, Unsettled: n.Unsettled()}
-	}
-	return own
-}
-
-// admission decides, node by node, whether the cluster can spare one more.
-type admission struct {
-	view       *View
-	group      *ledger.Group
-	perGroup   int // the default limit; 0: none
-	perCluster int
-	out        map[string]bool // down, locked or admitted
-	outInGroup int
-	copies     copies
-}
-
-// shortage is why the cluster cannot spare a node: a limit is used up, or a shard would lack copies.
-type shortage struct {
-	node    *ledger.Node
-	limit   int
-	ofGroup bool // the limit is the group's, not the cluster's
-	shard   string
-}
-
-func newAdmission(v *View, g *ledger.Group, locked map[string]reservation.Holder) *admission {
-	a := &admission{view: v, group: g, out: make(map[string]bool, len(locked)), copies: newCopies(v, locked)}
-	if !v.Simulated {
-		a.perGroup = DefaultLimit(v.StageSpec(), v.Budget(v.StageSpec()))
-		a.perCluster = a.perGroup * AtOnce(v.Records)
-	}
-	for _, n := range v.Down() {
-		a.add(n.ID(), n)
-	}
-	for id := range locked {
-		if n := v.Node(id); n == nil || !n.Fact.NeverHealthy {
-			a.add(id, n)
-		}
-	}
-	return a
-}
-
-// inGroup reports whether a node, which may be nil, counts against the limit of one group among several.
-func inGroup(r *ledger.Records, g *ledger.Group, n *ledger.Node) bool {
-	if n == nil || len(r.Groups) < 2 {
-		return false
-	}
-	entry := r.Entry(n)
-	return entry != nil && entry.Group == g.Key
-}
-
-func (a *admission) add(id string, n *ledger.Node) {
-	if !a.out[id] && inGroup(a.view.Records, a.group, n) {
-		a.outInGroup++
-	}
-	a.out[id] = true
-}
-
-// admit counts one more node as out, or returns why it cannot. A node that is already out, or was never HEALTHY, costs nothing.
-func (a *admission) admit(n *ledger.Node) *shortage {
-	switch {
-	case a.out[n.ID()] || n.Fact.NeverHealthy:
-		return nil
-	case a.perCluster > 0 && len(a.out) >= a.perCluster:
-		return &shortage{node: n, limit: a.perCluster}
-	case a.perGroup > 0 && a.outInGroup >= a.perGroup && inGroup(a.view.Records, a.group, n):
-		return &shortage{node: n, limit: a.perGroup, ofGroup: true}
-	}
-	if shard := a.copies.lacking(n); shard != "" {
-		return &shortage{node: n, shard: shard}
-	}
-	a.copies.take(n)
-	a.add(n.ID(), n)
-	return nil
-}
-
-// admitted returns how many of the nodes, from the first, the cluster can spare beside the locked ones, and why not the next.
-func admitted(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]reservation.Holder) (int, *shortage) {
-	if protects(v.Records) {
-		a := newAdmission(v, g, locked)
-		for i, n := range nodes {
-			if why := a.admit(n); why != nil {
-				return i, why
-			}
-		}
-	}
-	return len(nodes), nil
-}
-
 // Spare returns the first nodes that the cluster can spare beside the locked ones. If it can spare none, Spare returns the group's wait.
 // The wait has no deadline if only open batches are in the way, because these end by themselves.
 func Spare(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]reservation.Holder) ([]*ledger.Node, *record.Wait) {
@@ -201,16 +95,7 @@ func Spare(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]res
 	if fit > 0 || why == nil {
 		return nodes[:fit], nil
 	}
-	wait := newLimitWait(v.Records, g)
-	if why.shard == "" {
-		wait.Data = limitData(v, g, why, locked)
-	} else {
-		wait.Data = copiesData(v, why.shard, locked)
-	}
-	wait.Node, wait.Data["next"] = why.node.ID(), why.node.ID()
-	if named := namedNodes(wait.Data); len(named) > 0 {
-		wait.Node = named[0]
-	}
+	wait := why.wait(v, g, locked)
 	if alone, _ := admitted(v, g, nodes[:1], nil); alone == 0 {
 		patience, onTimeout := Patience(v.Records)
 		wait.Until, wait.Data["on_timeout"] = v.After(patience), string(onTimeout)
@@ -219,6 +104,24 @@ func Spare(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]res
 		}
 	}
 	return nil, &wait
+}
+
+// wait returns the wait of a group for a shortage, without a deadline.
+func (why *shortage) wait(v *View, g *ledger.Group, locked map[string]reservation.Holder) record.Wait {
+	wait := newLimitWait(v.Records, g)
+	switch wait.Node = why.node.ID(); why.rule {
+	case record.RuleFailover:
+		wait.Data, wait.Node = failoverData(why), why.primary.ID()
+	case record.RuleCopies:
+		wait.Data = copiesData(v, why.shard, locked)
+	default:
+		wait.Data = limitData(v, g, why, locked)
+	}
+	if named := namedNodes(wait.Data); len(named) > 0 {
+		wait.Node = named[0]
+	}
+	wait.Data["next"] = why.node.ID()
+	return wait
 }
 
 // newLimitWait returns an empty wait for a limit. It continues the group's current one.
@@ -245,9 +148,9 @@ func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reserv
 		}
 		named = append(named, item)
 	}
-	data := record.Document{"code": record.CauseMaxUnavailable, "default": true, "max_unavailable": int64(why.limit),
+	data := record.Document{"code": record.CauseMaxUnavailable, "default": v.StageSpec().MaxUnavailable == nil, "max_unavailable": int64(why.limit),
 		"nodes": int64(len(v.Nodes)), "out": int64(len(out)), "named": named}
-	if impliedEffect(v.StageSpec().Steps) != playbook.EffectTrue {
+	if stopsNode(v.StageSpec().Steps, &why.node.Fact) {
 		data["restarts"] = true
 	}
 	if why.ofGroup {
@@ -283,10 +186,10 @@ func OverLimit(v *View, g *ledger.Group, limit *reservation.Limit, out []reserva
 	return &wait
 }
 
-// LimitWait returns a group's wait for any of the three limits, or nil.
+// LimitWait returns a group's wait for the cluster to spare a node, or nil.
 func LimitWait(r *ledger.Records, g *ledger.Group) *record.Wait {
 	w := r.GroupRecord(g).Waiting
-	if w != nil && w.For == record.WaitNode && (w.Data["code"] == record.CauseMaxUnavailable || w.Data["code"] == record.CauseCopies) {
+	if w != nil && w.For == record.WaitNode && w.Data["code"] != record.CauseKeyGone && w.Data["code"] != record.CauseLocked {
 		return w
 	}
 	return nil
@@ -307,6 +210,9 @@ func Overdue(r *ledger.Records, guardSeen bool) *record.Error {
 		return guardTimeout(r, w)
 	}
 	for _, g := range r.Groups {
+		if w := r.GroupRecord(g).Waiting; w != nil && w.For == record.WaitGuard && r.Due(w.Until) {
+			return guardTimeout(r, w)
+		}
 		if w := LimitWait(r, g); w != nil && r.Due(w.Until) {
 			err := overdue(r, record.CodeLimitTimeout, map[string]any{"code": w.Data["code"], "data": map[string]any(w.Data)})
 			if ByClusterRule(w) {

@@ -49,7 +49,11 @@ func Maintenance(v *View) (Direction, record.Document) {
 
 // idleWait returns what the run waits for while it works on no node, or nil.
 func idleWait(r *ledger.Records, members []*ledger.Node) *record.Wait {
-	if slices.ContainsFunc(members, func(n *ledger.Node) bool { return n.LastEntry().State != record.NodeStageSettling }) {
+	held := slices.ContainsFunc(members, func(n *ledger.Node) bool { return n.LastEntry().Held })
+	if slices.ContainsFunc(members, func(n *ledger.Node) bool {
+		entry := n.LastEntry()
+		return entry.State != record.NodeStageSettling && !entry.Held && !(held && entry.State == record.NodeStagePassed)
+	}) {
 		return nil
 	}
 	return cmp.Or(stageWait(r), nodeWait(r), recoveryWait(r))
@@ -59,7 +63,7 @@ func idleWait(r *ledger.Records, members []*ledger.Node) *record.Wait {
 func stepsDue(r *ledger.Records) bool {
 	return MayWork(r) && slices.ContainsFunc(r.Members(), func(n *ledger.Node) bool {
 		state := n.LastEntry().State
-		return (state == record.NodeStageReady || state == record.NodeStageBackoff) && r.Step(n) != nil && !n.Unwinding()
+		return (state == record.NodeStageReady || state == record.NodeStageBackoff) && r.Step(n) != nil && !n.Unwinding() && !n.LastEntry().Held
 	})
 }
 
@@ -89,8 +93,7 @@ func DownInMaintenance(v *View, n *ledger.Node) bool {
 		_, silent := v.Silent[n]
 		return (silent || n.GoneTS != nil) && (MayBeLost(v.Records, n) || entry.State == record.NodeStageSettling)
 	}
-	status := currentStatus(n).Status
-	return (status == record.StatusUnreachable || status == record.StatusUnavailable) && !n.Fact.Disabled && !n.Fact.NeverHealthy && !n.Removed() && !n.Failed()
+	return isDown(n) && !n.Fact.Disabled && !n.Fact.NeverHealthy && !n.Removed() && !n.Failed()
 }
 
 // LostInMaintenance returns the nodes that went down during the run's own maintenance, and still are.
@@ -156,10 +159,30 @@ func Round(v *View) (Outcome, []*ledger.Node) {
 	switch {
 	case open+len(next) > 0:
 		return Wait, next
+	case pick == 0 && v.MaintenanceIs(record.MaintenanceExiting): // each node that still owes it fails the round
+		if Entered(v.Records) {
+			return Fail, nil
+		}
 	case done < max(1, pick) || pick == 0 && failed > 0:
 		return Fail, nil
 	}
 	return Open, nil
+}
+
+// Entered reports whether exit is owed: an action of enter may have started, and exit has not undone it.
+func Entered(r *ledger.Records) bool {
+	return slices.ContainsFunc(r.Nodes, func(n *ledger.Node) bool { return n.Part().Entered })
+}
+
+// Attempted reports whether this exit has tried a node's step: on that node or, with pick, on any.
+func Attempted(r *ledger.Records, n *ledger.Node) bool {
+	step := r.Switch().Steps[n.Part().Step].Name
+	tried := func(n *ledger.Node) bool {
+		return slices.ContainsFunc(n.Actions, func(a record.Action) bool {
+			return a.Stage == record.StageExit && a.Step == step && !a.StartTS.Before(r.Maintenance().Since)
+		})
+	}
+	return r.MaintenanceIs(record.MaintenanceExiting) && (tried(n) || r.Switch().Pick > 0 && slices.ContainsFunc(r.Nodes, tried))
 }
 
 // taskCandidates returns the nodes without a task that may get one. A pick prefers nodes whose tasks have failed least, then healthy

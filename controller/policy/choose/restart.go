@@ -1,7 +1,6 @@
 package choose
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -13,7 +12,7 @@ import (
 
 // A restart may return before it takes effect, and its node is HEALTHY until then. Without wait_for, the health check guards against that in two ways:
 //
-//   - If an action is named like a restart, the check waits to see one. Each batch that passes without halves that wait, because the action may
+//   - If the effect of an action is a restart, the check waits to see one. Each batch that passes without halves that wait, because the action may
 //     restart something else, or only what needs it.
 //   - If a node goes down after it has passed, the check watches the next nodes for longer than that took.
 
@@ -22,27 +21,20 @@ const (
 	restartPatience = time.Minute
 	// maxDelay is how long after its action a node may go down for that to count as the action's effect.
 	maxDelay = 2 * time.Minute
-	// testActions is the prefix of the built-in actions that change nothing.
-	testActions = "agent.replicante.io/test."
 )
 
-var namedLikeRestart = regexp.MustCompile(`(^|[^a-z])(restart|reboot|upgrade|update|patch|bounce|deploy|install|maintenance|recycle)([^a-z]|$)`)
-
-// impliedEffect returns the restart or reboot that the names of actions imply. It returns playbook.EffectTrue if they imply none, or if a step
-// waits for its effect itself.
-func impliedEffect(steps []playbook.Step) playbook.Effect {
-	effect := playbook.EffectTrue
+// impliedEffect returns the restart or reboot that the steps cause on a node. It returns "" if they cause none, or if a step waits for its
+// effect itself.
+func impliedEffect(steps []playbook.Step, fact *record.Node) (implied record.Effect) {
 	for i := range steps {
 		if waitFor := steps[i].WaitFor; waitFor != nil && (waitFor.Kind != playbook.EffectTrue || waitFor.Expr.MentionsBefore()) {
-			return playbook.EffectTrue
+			return ""
 		}
-		if name := namedLikeRestart.FindStringSubmatch(steps[i].Action); name != nil {
-			if effect = playbook.EffectRestart; name[2] == string(playbook.EffectReboot) {
-				effect = playbook.EffectReboot
-			}
+		if effect, _ := EffectOf(&steps[i], fact); effect == record.EffectRestart || effect == record.EffectReboot {
+			implied = effect
 		}
 	}
-	return effect
+	return implied
 }
 
 // StartID returns the value that changes with the restart or reboot that the stage implies, or "" if there is none.
@@ -50,10 +42,10 @@ func StartID(r *ledger.Records, fact *record.Node) string {
 	if !Disrupts(r) {
 		return ""
 	}
-	switch effect := impliedEffect(r.StageSpec().Steps); {
-	case effect == playbook.EffectRestart:
+	switch effect := impliedEffect(r.StageSpec().Steps, fact); {
+	case effect == record.EffectRestart:
 		return fact.StartID
-	case effect == playbook.EffectReboot && fact.StartTS != nil: // an agent ends with its machine
+	case effect == record.EffectReboot && fact.StartTS != nil: // an agent ends with its machine
 		return fact.BootID + " " + fact.StartTS.Format(time.RFC3339Nano)
 	}
 	return ""
@@ -63,14 +55,19 @@ func StartID(r *ledger.Records, fact *record.Node) string {
 // The health check then compares with the StartID from just before this step.
 func RestartsAgain(r *ledger.Records, n *ledger.Node) bool {
 	entry := n.LastEntry()
-	return entry.Start != "" && entry.FailedAttempts == 0 && strings.Contains(r.Step(n).Action, string(playbook.EffectRestart)) &&
-		impliedEffect(r.StageSpec().Steps[:entry.Step]) == playbook.EffectRestart
+	if entry.Start == "" || entry.FailedAttempts > 0 {
+		return false
+	}
+	effect, guessed := EffectOf(r.Step(n), &n.Fact)
+	return effect == record.EffectRestart && (!guessed || strings.Contains(r.Step(n).Action, string(effect))) &&
+		impliedEffect(r.StageSpec().Steps[:entry.Step], &n.Fact) == effect
 }
 
 // sameStart reports whether an action has run on a node that has not restarted since its batch took it.
 func sameStart(r *ledger.Records, n *ledger.Node, fact *record.Node) bool {
 	entry := n.LastEntry()
-	return entry.Start != "" && n.LastActionOf(entry) != nil && entry.Start == StartID(r, fact)
+	a := n.LastActionOf(entry)
+	return entry.Start != "" && a != nil && !a.Replayed && entry.Start == StartID(r, fact)
 }
 
 // notRestarted returns a cause while the health check waits for a node to restart, or nil.
@@ -109,17 +106,26 @@ func LateEffect(r *ledger.Records, n *ledger.Node) (delay time.Duration, late bo
 	return delay, delay < maxDelay
 }
 
+// Changed reports whether an action has run on a member of a batch that may have changed anything.
+func Changed(n *ledger.Node) bool {
+	return slices.ContainsFunc(n.Actions, func(a record.Action) bool {
+		return ledger.BelongsTo(&a, n.LastEntry()) && !strings.HasPrefix(a.Kind, testActions)
+	})
+}
+
+// Settle returns the settle time of a member of a batch.
+func Settle(r *ledger.Records, n *ledger.Node) time.Duration {
+	return r.StageSpec().Health.SettleAt(n.LastEntry().Rung)
+}
+
 // watchTime returns how long a node has to stay healthy before it passes: settle, or one and a half times the longest LateEffect.
 // It is 0 if nothing was done on the node.
 func watchTime(r *ledger.Records, n *ledger.Node) time.Duration {
-	changes := func(a record.Action) bool {
-		return ledger.BelongsTo(&a, n.LastEntry()) && !strings.HasPrefix(a.Kind, testActions)
-	}
-	if !slices.ContainsFunc(n.Actions, changes) {
+	if !Changed(n) {
 		return 0
 	}
-	health, learned := r.StageSpec().Health, time.Duration(r.Stage().DelayMS)*time.Millisecond*3/2
-	return max(health.Settle, min(learned, health.Timeout*3/4))
+	learned := time.Duration(r.Stage().DelayMS) * time.Millisecond * 3 / 2
+	return max(Settle(r, n), min(learned, r.StageSpec().Health.Timeout*3/4))
 }
 
 // leastWatchTime returns how long a node must have been healthy to pass at the timeout. A slow start needs only settle, even with one
@@ -128,7 +134,7 @@ func leastWatchTime(r *ledger.Records, n *ledger.Node) time.Duration {
 	if n.Relapses > 1 {
 		return watchTime(r, n)
 	}
-	return min(r.StageSpec().Health.Settle, watchTime(r, n))
+	return min(Settle(r, n), watchTime(r, n))
 }
 
 // Unseen is a stage that restarts datastores, and its nodes that report no start_id.
@@ -140,20 +146,19 @@ type Unseen struct {
 
 // UnseenRestarts returns the first stage that could miss a late restart, or nil.
 func UnseenRestarts(spec *playbook.Spec, known []record.Node) *Unseen {
-	at := slices.IndexFunc(spec.Stages, func(s playbook.Stage) bool {
-		return s.Health != nil && impliedEffect(s.Steps) == playbook.EffectRestart
-	})
-	if at < 0 || spec.Defaults < 2 {
-		return nil
-	}
-	unseen := Unseen{Stage: spec.Stages[at].Name, Settle: spec.Stages[at].Health.Settle}
-	for i := range known {
-		if n := &known[i]; n.Status == record.StatusHealthy && n.StartID == "" && !n.NoProbe {
-			unseen.Nodes = append(unseen.Nodes, n.NodeID)
+	for _, stage := range spec.Stages {
+		if stage.Health == nil || spec.Defaults < 2 {
+			continue
+		}
+		unseen := Unseen{Stage: stage.Name, Settle: stage.Health.Settle}
+		for i := range known {
+			if n := &known[i]; n.Status == record.StatusHealthy && n.StartID == "" && !n.NoProbe && impliedEffect(stage.Steps, n) == record.EffectRestart {
+				unseen.Nodes = append(unseen.Nodes, n.NodeID)
+			}
+		}
+		if len(unseen.Nodes) > 0 {
+			return &unseen
 		}
 	}
-	if len(unseen.Nodes) == 0 {
-		return nil
-	}
-	return &unseen
+	return nil
 }

@@ -20,9 +20,9 @@ func ByClusterRule(w *record.Wait) bool { return w != nil && w.Data[clusterRule]
 // Ruled reports whether a stage is one that the rules of a cluster are for: it has a health check, and is not a cleanup.
 func Ruled(stage *playbook.Stage) bool { return stage.Health != nil && !stage.Always }
 
-// ruled reports whether the rules of the cluster hold the next batch of the current stage.
-func (v *View) ruled() bool {
-	return !v.Run.OverrideLimit && !v.Pass.AfterOutcome() && !v.LaterTogether() && v.Stage() != nil && Ruled(v.StageSpec())
+// ruled reports whether a rule of the cluster holds the next batch of the current stage.
+func (v *View) ruled(rule record.Rule) bool {
+	return !v.Run.Overrides(rule) && mayHold(v.Records) && v.Stage() != nil && Ruled(v.StageSpec())
 }
 
 // Describes reports whether a document, which may be nil, says the same as the one that the view has.
@@ -38,7 +38,7 @@ func ClusterAsksAll(v *View) bool { return v.clusterGuard() != nil || v.clusterL
 
 // clusterGuard returns the guard of the cluster if it holds the current stage, or nil.
 func (v *View) clusterGuard() *playbook.Guard {
-	if v.document.Guard == nil || !v.ruled() {
+	if v.document.Guard == nil || !v.ruled(record.RuleGuard) {
 		return nil
 	}
 	return v.document.Guard
@@ -62,7 +62,7 @@ func ClusterLimit(document *playbook.Cluster, nodes int) int {
 
 // clusterLimit is ClusterLimit if that holds the current stage, and otherwise 0.
 func (v *View) clusterLimit(nodes int) int {
-	if v.document.MaxUnavailable == nil || !v.ruled() {
+	if v.document.MaxUnavailable == nil || !v.ruled(record.RuleLimit) {
 		return 0
 	}
 	return ClusterLimit(v.document, nodes)

@@ -67,15 +67,18 @@ func newSelection(v *View, g *ledger.Group, try Try) selection {
 
 func (s *selection) observe(seen *Facts) { s.seen, s.rank = seen, rank(s.view, seen) }
 
-// rank returns the order among nodes that order_by treats alike, or nil. A node that is down costs nothing and comes first; one that is
-// JOINING comes last. Revisions with the earlier defaults prefer down nodes only once these use up max_unavailable.
+// rank returns the order among nodes that order_by treats alike, or nil. A node that is down costs nothing and comes first, a primary before
+// its replicas; one that is JOINING comes last. A node that still serves is not down. Revisions with the earlier defaults prefer nodes that are
+// not HEALTHY, except primaries that serve, only once these use up max_unavailable: they would wait for them without end.
 func rank(v *View, seen *Facts) func(*ledger.Node) int {
 	if protects(v.Records) {
 		return func(n *ledger.Node) int {
-			switch n.Fact.Status {
-			case record.StatusJoining:
+			switch down := n.Fact.Status == record.StatusUnavailable || n.Fact.Hangs; {
+			case n.Fact.Status == record.StatusJoining:
 				return 1
-			case record.StatusUnavailable, record.StatusUnhealthy, record.StatusLeaving:
+			case down && len(ledShards(n)) > 0:
+				return -2
+			case down:
 				return -1
 			}
 			return 0
@@ -85,7 +88,7 @@ func rank(v *View, seen *Facts) func(*ledger.Node) int {
 		return nil
 	}
 	return func(n *ledger.Node) int {
-		if fact := seen.Node(n.ID()); fact != nil && fact.Status != record.StatusHealthy && fact.Status != record.StatusUnreachable {
+		if fact := seen.Node(n.ID()); fact != nil && fact.Status != record.StatusHealthy && fact.Status != record.StatusUnreachable && (!serves(n) || len(ledShards(n)) == 0) {
 			return -1
 		}
 		return 0
@@ -185,7 +188,7 @@ func (s *selection) sort(queue []candidate) (ordered []candidate, undecided []ho
 			ordered = append(ordered, c)
 		case !errors.Is(err, playbook.ErrAbsent):
 			return nil, nil, fmt.Errorf("node %s: %w", c.node.ID(), err)
-		case protects(s.view.Records) && s.rank(c.node) < 0:
+		case protects(s.view.Records) && (s.rank(c.node) < 0 || unwellWithoutRole(c.node)):
 			down = append(down, c)
 		default:
 			undecided = append(undecided, hold{c, record.WaitFacts, undecidable("order_by", c.node, err)})
@@ -199,7 +202,12 @@ func (s *selection) sort(queue []candidate) (ordered []candidate, undecided []ho
 			ordered = ordered[:at]
 		}
 	}
-	return slices.Insert(ordered, 0, down...), undecided, values.err
+	return slices.Insert(ordered, 0, s.ranked(down)...), undecided, values.err
+}
+
+// unwellWithoutRole reports whether a node is too unwell to have a role, and was no primary. Waiting for its facts would be in vain.
+func unwellWithoutRole(n *ledger.Node) bool {
+	return (n.Fact.Status == record.StatusUnhealthy || n.Fact.Status == record.StatusLeaving) && n.Fact.Role == "" && len(ledShards(n)) == 0
 }
 
 func (s *selection) ranked(candidates []candidate) []candidate {
@@ -212,18 +220,21 @@ func (s *selection) ranked(candidates []candidate) []candidate {
 
 // take returns the first candidates that the cluster can spare together. If it can spare none, take returns the first: the batch waits for it.
 func (s *selection) take(ordered []candidate) []candidate {
-	if !protects(s.view.Records) || len(ordered) == 0 {
+	if !admits(s.view) || len(ordered) == 0 {
 		return ordered[:min(s.size, len(ordered))]
 	}
 	a := newAdmission(s.view, s.group, s.view.ownLocks())
 	taken := make([]candidate, 0, min(s.size, len(ordered)))
 	var skipped *candidate // the first
 	for i, c := range ordered {
-		overtakes := skipped != nil && (!sameOrder(c.order, skipped.order) || s.rank(c.node) > 0)
+		overtakes := skipped != nil && (!sameOrder(c.order, skipped.order) || s.rank != nil && s.rank(c.node) > 0)
 		// A condition such as node.role == "PRIMARY" puts some nodes last. They share no batch with the others.
 		mixes := len(taken) > 0 && c.order == true && taken[len(taken)-1].order != true
 		if len(taken) == s.size || overtakes || mixes {
 			break
+		}
+		if skipped != nil && serves(c.node) && !c.node.Healthy() && !c.node.Fact.NeverHealthy {
+			continue // it is not down, so it keeps its place
 		}
 		if a.admit(c.node) == nil {
 			taken = append(taken, c)

@@ -1,6 +1,7 @@
 package choose
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,8 +31,8 @@ type TargetsVerdict struct {
 	Undecided []Failure               // a fact stayed absent for too long
 	// Missed failed in an earlier stage, which picked other nodes instead. This stage would have been for them.
 	Missed []Failure
-	// Down and Later keep nodes from being left out when roles change: if no stage takes such a node, it goes through the one named here at
-	// the end. Down are too far down to tell whether this stage is for them. Later are those that a later stage is for right now.
+	// Down and Later keep nodes from being left out when roles change: if no stage takes such a node, it is due to get the steps of the one
+	// named here at the end. Down are too far down to tell whether this stage is for them. Later are those that a later stage is for right now.
 	Down  []*ledger.Node
 	Later []Meant
 }
@@ -82,6 +83,12 @@ func (t *TargetsVerdict) place(v *View, n *ledger.Node, seen *Facts) {
 		return
 	}
 	key, matches, group, err := match(v, n, chosen, seen)
+	if v.Pass.Kind == record.PassRemaining && key == "targets" && errors.Is(err, playbook.ErrAbsent) && !n.Answers() {
+		// A node that is down matches no stage. It keeps its own, unless it may still be the primary.
+		if err = nil; n.MeantFor == v.StageSpec().Name && !slices.Contains(v.DeadPrimaries(), n) {
+			key, matches, group, err = match(v, n, true, seen)
+		}
+	}
 	place := Place{Key: key, Stage: v.StageSpec().Name, Node: n.ID()}
 	mayDefer := v.SafeDefaults() && key == "targets"
 	switch {
@@ -125,7 +132,7 @@ func dueInStage(r *ledger.Records, n *ledger.Node) (due, chosen bool) {
 	case r.Entry(n) != nil:
 		return false, false
 	case r.Pass.Kind == record.PassRemaining:
-		return n.MeantFor == stage.Name, true
+		return wasDue(r, n, stage), false
 	case r.Pass.Kind != record.PassRetry:
 		return true, false
 	case n.Newcomer && stage.Pick != nil, r.ResumesAt(n) > r.SpecIndex(stage.Name):
@@ -229,13 +236,49 @@ func NoTargets(r *ledger.Records, t *TargetsVerdict) *record.Error {
 	return &record.Error{Code: record.CodeNoTargets, Data: data}
 }
 
-// RemainingStages returns the stages that were meant for nodes which no stage has taken.
-func RemainingStages(r *ledger.Records) []string {
-	var stages []string
-	for _, n := range r.Nodes {
-		if r.Pass.Kind != record.PassRemaining && n.Remains() && !slices.Contains(stages, n.MeantFor) {
-			stages = append(stages, n.MeantFor)
+// wasDue reports whether a node that no stage has taken was due to get all actions of a stage, with the same arguments.
+func wasDue(r *ledger.Records, n *ledger.Node, stage *playbook.Stage) bool {
+	meant := r.SpecOf(n.MeantFor)
+	return stage.Name == meant.Name || !stage.Always && stage.Pick == nil && !slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool {
+		return !step.IsWait() && !slices.ContainsFunc(meant.Steps, func(due playbook.Step) bool { return due.Includes(&step) })
+	})
+}
+
+// RemainingStages returns the stages that may be for nodes which no stage has taken. Their targets decide.
+func RemainingStages(r *ledger.Records) (stages []string) {
+	if r.Pass.Kind == record.PassRemaining {
+		return nil
+	}
+	left := r.Filter((*ledger.Node).Remains)
+	for i := range r.Spec.Stages {
+		if stage := &r.Spec.Stages[i]; slices.ContainsFunc(left, func(n *ledger.Node) bool { return wasDue(r, n, stage) }) {
+			stages = append(stages, stage.Name)
 		}
 	}
 	return stages
+}
+
+// Rechecks reports whether a member of a batch has to be asked for its role: the stage's targets read it, and the node has not begun.
+// Once it has, it keeps its stage. So does the node of a stage that runs together with the one before it.
+func Rechecks(v *View, n *ledger.Node) bool {
+	stage := v.StageSpec()
+	return stage.Targets.MentionsRole() && !v.Simulated && !v.LaterTogether() &&
+		!slices.ContainsFunc(n.Actions, func(a record.Action) bool { return a.Stage == stage.Name })
+}
+
+// StillTarget reports whether the stage is still for a node that Rechecks. The error is playbook.ErrAbsent if its role may have changed unseen.
+func StillTarget(v *View, n *ledger.Node, seen *Facts) (bool, error) {
+	was := n.LastEntry().Role
+	if role := n.Fact.Role; role == was || HasNoRole(n) && cmp.Or(n.Fact.LastRole, was) == was {
+		return true, nil
+	}
+	if HasNoRole(n) { // it had another role before it went down
+		return false, nil
+	}
+	return v.Matches(v.StageSpec().Targets, n, seen)
+}
+
+// RoleChanged returns the cause for a node that a stage is no longer for.
+func RoleChanged(stage string, n *ledger.Node) *record.Error {
+	return &record.Error{Code: record.CauseRoleChanged, Data: record.Document{"stage": stage, "role": lastRole(&n.Fact)}}
 }

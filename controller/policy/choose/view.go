@@ -8,6 +8,8 @@
 //	Targets         which nodes a stage is for           targets.go
 //	Turn            which group is next                  order.go
 //	Batch           whether a batch may open             batch.go, which calls calendar.go, check.go, selection.go, limit.go and rules.go
+//	admission       whether the cluster can spare a node admission.go, with copies.go and failover.go
+//	Stops           whether a step may take its node out stop.go; effect.go says which step does
 //	Health, Lasting whether nodes are well, and stay so  health.go
 //	NodeEnd, RunEnd how nodes and the run end            end.go
 //	Maintenance     whether to enter or exit             maintenance.go
@@ -29,7 +31,7 @@ import (
 const (
 	// FactsPatience is how long a node waits for an absent fact, or for another run's unsettled action.
 	FactsPatience = 2 * time.Minute
-	// AnswerPatience is how long past a timeout a leader waits if it has had no answer at all, for example because it is new.
+	// AnswerPatience is how long past the timeout of a guard a leader waits if it has had no answer at all, for example because it is new.
 	AnswerPatience = 10 * time.Second
 	// MaxNamed is how many nodes an error or a wait names.
 	MaxNamed = 3

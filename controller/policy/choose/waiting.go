@@ -146,7 +146,7 @@ func silentWait(v *View) *record.Wait {
 	} else if gone := GraceEnd(v, n); gone != nil && gone.Before(*until) {
 		until = gone
 	}
-	if lost := SilenceEnd(v, n); lost != nil && lost.Before(*until) {
+	if lost := SilenceEnd(v, n); lost != nil && (lost.Before(*until) || n.Acts() && !v.Run.Kill) {
 		until = lost
 	}
 	if old := runWait(v.Records, record.WaitAgent); old != nil && old.Node == n.ID() && !v.Due(old.Until) && old.Until.Before(*until) {
@@ -287,5 +287,5 @@ func recoveryWait(r *ledger.Records) *record.Wait {
 	n := slices.MinFunc(nodes, func(a, b *ledger.Node) int { return RecoveryEnd(r, a).Compare(*RecoveryEnd(r, b)) })
 	stage := n.PassedWell().Name
 	return &record.Wait{For: record.WaitHealth, Since: *n.LostTS, Until: RecoveryEnd(r, n), Stage: stage, Node: n.ID(),
-		Data: WithStatus(record.Document{"stage": stage, "nodes": int64(len(nodes))}, currentStatus(n))}
+		Data: lostData(n, record.Document{"stage": stage, "nodes": int64(len(nodes))})}
 }

@@ -37,6 +37,7 @@ type ActionEnd struct {
 	StderrTail     string
 	Error          *record.Error
 	Unsettled      bool // it is UNKNOWN, and may still be running
+	Replayed       bool // see record.Action
 }
 
 // LastAction returns the node's latest action, or nil. No other action can be in flight or unsettled.
@@ -158,6 +159,12 @@ func (l *Ledger) StopAction(n *Node, code string) {
 	l.mark(n)
 }
 
+// AwaitStop changes when the run gives up on an action that is being stopped.
+func (l *Ledger) AwaitStop(n *Node, until *time.Time) {
+	n.LastAction().CancelUntil = until
+	l.mark(n)
+}
+
 // SetCannotStop records that the agent cannot stop the node's action.
 func (l *Ledger) SetCannotStop(n *Node) {
 	a := n.LastAction()
@@ -179,7 +186,7 @@ func (l *Ledger) EndAction(n *Node, end ActionEnd, refused string) {
 	if a.State.InFlight() {
 		l.ActionsInFlight--
 	}
-	a.State, a.FinishTS, a.CancelUntil = end.State, new(l.Now), nil
+	a.State, a.FinishTS, a.CancelUntil, a.Replayed = end.State, new(l.Now), nil, end.Replayed
 	a.Payload, a.ExitCode, a.StdoutTail, a.StderrTail, a.Error = end.Payload, end.ExitCode, end.StdoutTail, end.StderrTail, end.Error
 	if a.State != record.ActionDone {
 		a.Error = actionError(a)

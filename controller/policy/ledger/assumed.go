@@ -43,7 +43,7 @@ func PastItsSteps(n record.RunNode, pass Pass) record.RunNode {
 	}
 	for i := range n.Stages {
 		entry := &n.Stages[i]
-		entry.Waiting, entry.Well, entry.Start = nil, false, ""
+		entry.Waiting, entry.Well, entry.Start, entry.Held = nil, false, "", false
 		if at := slices.IndexFunc(pass.Stages, func(s *playbook.Stage) bool { return s.Name == entry.Name }); at >= 0 && entry.State.InBatch() {
 			entry.State, entry.Step, entry.FailedAttempts, entry.Interrupted = record.NodeStageReady, len(pass.Stages[at].Steps), 0, nil
 		}

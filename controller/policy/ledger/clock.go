@@ -7,12 +7,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-const (
-	// takeoverMargin is the least time that a new leader has to ask once more before anything times out.
-	takeoverMargin = 10 * time.Second
-	// heartbeat is how often a run commits at least while it measures time. The last commit tells a new leader how long nobody led.
-	heartbeat = time.Minute
-)
+// heartbeat is how often a run commits at least while it measures time. The last commit tells a new leader how long nobody led.
+const heartbeat = time.Minute
 
 // AlignClock keeps the times in the records in order. If this leader's clock is behind the last commit, it counts on from that commit.
 func (l *Ledger) AlignClock(now time.Time) { l.Offset = max(0, l.Run.UpdateTS.Sub(record.Time(now))) }
@@ -58,7 +54,7 @@ func (r *Records) Stopwatches() []Stopwatch { return []Stopwatch{r.RunStopwatch(
 // working reports whether time counts now. It does while one group works, even if another waits for the calendar.
 func (r *Records) working() bool {
 	w := r.Run.Waiting
-	return r.Running() && (w == nil || w.For != record.WaitApproval && !ByCalendar(w) || r.BatchOpen())
+	return r.Running() && (w == nil || w.For != record.WaitApproval && w.For != record.WaitQueue && !ByCalendar(w) || r.BatchWorks())
 }
 
 // Deadline returns when a stopwatch reaches its limit, or nil while it stands still.
@@ -97,7 +93,7 @@ func (l *Ledger) timeHolds() {
 		return
 	}
 	w := l.Run.Waiting
-	held := l.Run.State == record.RunPaused || (ByCalendar(w) || w != nil && w.For == record.WaitGuard) && !l.BatchOpen()
+	held := l.Run.State == record.RunPaused || (ByCalendar(w) || w != nil && (w.For == record.WaitGuard || w.For == record.WaitQueue)) && !l.BatchWorks()
 	switch since := l.Stage().HeldSince; {
 	case held && since == nil:
 		l.changeStage().HeldSince = new(l.Now)
@@ -120,64 +116,10 @@ func (r *Records) NextHeartbeat() *time.Time {
 	case slices.ContainsFunc(r.Stopwatches(), func(s Stopwatch) bool { return *s.since != nil }),
 		r.Run.State == record.RunPendingApprove && r.Run.ApprovalUntil != nil,
 		r.Running() && approval != nil && approval.Until != nil,
-		r.Progresses() && r.StageWait(record.WaitGuard) != nil:
+		r.Progresses() && r.Run.Waiting != nil && r.Run.Waiting.For == record.WaitGuard, r.Progresses() && r.StageWait(record.WaitGuard) != nil:
 		return new(r.Run.UpdateTS.Add(heartbeat))
 	}
 	return nil
-}
-
-// ForgiveAbsence gives back the time since the last commit after a takeover: either nobody led, or the last leader's clock was different.
-// A health check watches its nodes for the whole settle time again.
-func (l *Ledger) ForgiveAbsence() {
-	absence := l.Now.Sub(l.Run.UpdateTS)
-	if absence <= 0 {
-		return
-	}
-	for _, s := range l.Stopwatches() {
-		if *s.since != nil {
-			*s.since, l.next.run = new((*s.since).Add(absence)), true
-		}
-	}
-	if until := l.Run.ApprovalUntil; until != nil {
-		l.change().ApprovalUntil = new(until.Add(absence))
-	}
-	if m := l.Maintenance(); m.LostTS != nil {
-		m.LostTS = new(m.LostTS.Add(absence))
-		l.SetMaintenance(m)
-	}
-	if l.Stage() != nil {
-		st := l.changeStage()
-		st.Waiting = l.extendedWait(st.Waiting, absence)
-		for i := range st.Groups {
-			st.Groups[i].Waiting = l.extendedWait(st.Groups[i].Waiting, absence)
-		}
-	}
-	for _, n := range l.Nodes {
-		l.forgiveNode(n, absence)
-	}
-}
-
-func (l *Ledger) forgiveNode(n *Node, absence time.Duration) {
-	if a := n.LastAction(); n.Acts() {
-		switch next := l.extended(ActionDeadline(a), absence, 0); {
-		case next.Equal(ActionDeadline(a)):
-		case a.State == record.ActionCancelling:
-			a.CancelUntil = &next
-			l.mark(n)
-		default:
-			a.DeadlineTS = next
-			l.mark(n)
-		}
-	}
-	if n.LastEntry() == nil {
-		return
-	}
-	l.SetNodeWait(n, l.extendedWait(n.LastEntry().Waiting, absence))
-	if n.LostTS != nil {
-		n.LostTS = new(n.LostTS.Add(absence))
-		l.mark(n)
-	}
-	l.StoreHealth(n, false)
 }
 
 // ActionDeadline returns when an action in flight is stopped or, if it is being stopped, given up.
@@ -186,46 +128,4 @@ func ActionDeadline(a *record.Action) time.Time {
 		return *a.CancelUntil
 	}
 	return a.DeadlineTS
-}
-
-// extendedWait returns a wait after an absence. Approvals and guards get all the time back, other timeouts only if they are nearly due.
-// Backoffs, pauses and the calendar need no leader, and stay.
-func (r *Records) extendedWait(wait *record.Wait, absence time.Duration) *record.Wait {
-	if wait == nil || wait.Until == nil || wait.For == record.WaitRetry || wait.For == record.WaitPause || ByCalendar(wait) {
-		return wait
-	}
-	next := *wait
-	switch wait.For {
-	case record.WaitApproval:
-		next.Until = new(wait.Until.Add(absence))
-	case record.WaitGuard:
-		next.Until = new(latest(wait.Until.Add(absence), r.Now.Add(takeoverMargin)))
-	default:
-		var settle time.Duration
-		if health := r.StageSpec().Health; wait.For == record.WaitGate && health != nil {
-			settle = health.Settle
-		}
-		until := r.extended(*wait.Until, absence, settle)
-		if until.Equal(*wait.Until) {
-			return wait
-		}
-		next.Since, next.Until = wait.Since.Add(until.Sub(*wait.Until)), &until
-	}
-	return &next
-}
-
-// extended moves a deadline by the absence if it leaves less than takeoverMargin and settle. The result leaves at least that much.
-func (r *Records) extended(deadline time.Time, absence, settle time.Duration) time.Time {
-	least := r.Now.Add(takeoverMargin + settle)
-	if !deadline.Before(least) {
-		return deadline
-	}
-	return latest(deadline.Add(absence), least)
-}
-
-func latest(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return b
-	}
-	return a
 }

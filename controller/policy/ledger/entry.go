@@ -165,16 +165,16 @@ func (l *Ledger) EnsureEntry(n *Node) *record.NodeStage {
 
 // continueEntry makes a node's entry in a retry. It continues at the step that the node was at, or at the first after a rollback.
 func (l *Ledger) continueEntry(n *Node) {
-	step, wasHealthy := 0, (*bool)(nil)
+	step, wasHealthy, role := 0, (*bool)(nil), ""
 	switch before := n.LastWork(); {
 	case before == nil || before.Name != l.StageSpec().Name:
 	case before.Pass != record.PassRollback:
-		step, wasHealthy = l.StepToRetry(n, before), before.WasHealthy
+		step, wasHealthy, role = l.StepToRetry(n, before), before.WasHealthy, before.Role
 	case n.ForwardEntry(before.Name) != nil:
 		wasHealthy = n.ForwardEntry(before.Name).WasHealthy
 	}
 	entry := l.EnsureEntry(n)
-	entry.Step, entry.WasHealthy = step, wasHealthy
+	entry.Step, entry.WasHealthy, entry.Role = step, wasHealthy, role
 }
 
 // SetEntry changes the state of an entry, and the counts of its stage and group. It ends the node's wait.
@@ -190,7 +190,9 @@ func (l *Ledger) SetEntry(n *Node, entry *record.NodeStage, state record.NodeSta
 	if st := l.StageRecord(entry.Name, entry.Pass, entry.PassNumber); st != nil {
 		l.count(st.Counts, countedAs(entry.State), countedAs(state))
 	}
-	entry.State, entry.Cause = state, cause
+	if entry.State, entry.Cause, entry.Held = state, cause, false; !state.InBatch() {
+		entry.Resumed, entry.Opened = false, nil
+	}
 	l.mark(n)
 }
 
@@ -217,9 +219,30 @@ func (l *Ledger) Requeue(n *Node, step int, cause *record.Error) {
 	l.AddPending(l.byKey[entry.Group], n)
 }
 
+// Dismiss takes a member out of its batch before its first step, as if no batch had taken it.
+func (l *Ledger) Dismiss(n *Node, cause *record.Error) {
+	l.SetEntry(n, n.LastEntry(), record.NodeStageSkipped, cause)
+	n.LastEntry().Batch = 0
+	l.TrackHealth(n)
+}
+
+// SetHeld records whether the step that takes a member of a batch out of service is held.
+func (l *Ledger) SetHeld(n *Node, held bool) {
+	if entry := n.LastEntry(); entry.Held != held {
+		entry.Held = held
+		l.mark(n)
+	}
+}
+
+// SetResumed records that the batch of a node has been paused.
+func (l *Ledger) SetResumed(n *Node) {
+	n.LastEntry().Resumed = true
+	l.mark(n)
+}
+
 // PassStage ends the entry of a member of a batch DONE. With well, the node has to stay HEALTHY.
 func (l *Ledger) PassStage(n *Node, well bool) {
-	n.LastEntry().Well = well
+	n.LastEntry().Well, n.LastEntry().Restarted = well, false
 	l.SetEntry(n, n.LastEntry(), record.NodeStageDone, nil)
 }
 

@@ -98,6 +98,11 @@ func (r *Records) BatchOpen() bool {
 	return r.StageOpen() && slices.ContainsFunc(r.Stage().Groups, func(g record.StageGroup) bool { return g.State != record.GroupIdle })
 }
 
+// BatchWorks reports whether any group has an open batch that does not wait for the calendar.
+func (r *Records) BatchWorks() bool {
+	return r.StageOpen() && slices.ContainsFunc(r.Stage().Groups, func(g record.StageGroup) bool { return g.State != record.GroupIdle && !ByCalendar(g.Waiting) })
+}
+
 // BatchesOpened returns how many batches the whole run has opened.
 func (r *Records) BatchesOpened() int {
 	opened := 0
@@ -107,18 +112,25 @@ func (r *Records) BatchesOpened() int {
 	return opened
 }
 
-// BatchesBefore returns how far a group has climbed the ladder of batch sizes, in all passes that share the stage's budget.
+// BatchesBefore returns how far a group has climbed the ladder of batch sizes.
 func (r *Records) BatchesBefore(g *Group) int {
-	before := 0
+	return r.climbed(g, func(rec *record.StageGroup) int { return rec.Batch - rec.LadderFrom })
+}
+
+// climbed adds up a count of a group over all passes that share the stage's budget.
+func (r *Records) climbed(g *Group, count func(*record.StageGroup) int) (sum int) {
 	for st := range r.sharing(r.StageSpec().Name) {
 		for i := range st.Groups {
 			if st.Groups[i].Key == g.Key {
-				before += st.Groups[i].Batch - st.Groups[i].LadderFrom
+				sum += count(&st.Groups[i])
 			}
 		}
 	}
-	return before
+	return sum
 }
+
+// CountActed moves a group on to the next entry of settle.
+func (l *Ledger) CountActed(g *Group) { l.changeStage().Groups[g.Index].Acted++ }
 
 // Acted reports whether the open batch of a group has started any action.
 func (r *Records) Acted(g *Group) bool {
@@ -219,10 +231,20 @@ func (l *Ledger) DropChosen() (dropped []string) {
 	return dropped
 }
 
-// EnterBatch makes a node a member of the open batch. The health check compares with wasHealthy and start: see record.NodeStage.
-func (l *Ledger) EnterBatch(g *Group, n *Node, wasHealthy *bool, start string) {
+// Entering is what a batch remembers of a node as it enters: see record.NodeStage.
+type Entering struct {
+	WasHealthy *bool
+	Start      string
+	Opened     *record.Node
+}
+
+// EnterBatch makes a node a member of the open batch.
+func (l *Ledger) EnterBatch(g *Group, n *Node, as Entering) {
 	entry := l.EnsureEntry(n)
-	entry.Batch, entry.WasHealthy, entry.Start = l.GroupRecord(g).Batch, cmp.Or(entry.WasHealthy, wasHealthy), start
+	entry.Batch, entry.WasHealthy, entry.Start, entry.Opened = l.GroupRecord(g).Batch, cmp.Or(entry.WasHealthy, as.WasHealthy), as.Start, as.Opened
+	if health := l.StageSpec().Health; health != nil && len(health.LaterSettles) > 0 {
+		entry.Rung = l.climbed(g, func(rec *record.StageGroup) int { return rec.Acted })
+	}
 	n.Absent, n.entered = false, true // it may have no key, but its agent has answered
 	l.SetEntry(n, entry, record.NodeStageReady, nil)
 	l.SetNode(n, record.NodeRunning, nil)

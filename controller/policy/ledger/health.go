@@ -12,7 +12,7 @@ func (l *Ledger) NoteHealth(n *Node, healthy bool) bool {
 		return false
 	}
 	if entry.HealthyTS = nil; healthy {
-		entry.HealthyTS = new(l.Now)
+		entry.HealthyTS, entry.StartID = new(l.Now), n.Fact.StartID
 	} else {
 		n.Relapses++
 	}
@@ -29,7 +29,7 @@ func (l *Ledger) StoreHealth(n *Node, healthy bool) {
 // NoteStart replaces the start that the health check waits to see end. It is stored with the node's next action.
 func (l *Ledger) NoteStart(n *Node, start string) { n.LastEntry().Start = start }
 
-// Lost returns the nodes that passed their last stage HEALTHY and are no longer so, by ID.
+// Lost returns the nodes that passed their last stage HEALTHY and are no longer so, or have not settled after another start, by ID.
 func (r *Records) Lost() []*Node {
 	if len(r.lost) == 0 {
 		return nil
@@ -40,13 +40,53 @@ func (r *Records) Lost() []*Node {
 // IsLost reports whether Lost has the node.
 func (r *Records) IsLost(n *Node) bool { return r.lost[n] && n.PassedWell() != nil }
 
-// TrackHealth updates Lost after a node's status or its last batch has changed.
+// noteStart begins settle again if the datastore has started since the health check began to hold.
+func (l *Ledger) noteStart(n *Node) {
+	entry := n.LastBatch()
+	if entry == nil || entry.StartID == "" || n.Fact.StartID == "" || entry.StartID == n.Fact.StartID {
+		return
+	}
+	if entry.State.InBatch() {
+		l.NoteHealth(n, false)
+	} else if n.PassedWell() != nil {
+		entry.StartID, entry.HealthyTS, entry.Restarted = n.Fact.StartID, nil, true
+		l.mark(n)
+	}
+}
+
+// Resettle takes in a look at a lost node. One that has started again has recovered once it has been HEALTHY for its settle time.
+func (l *Ledger) Resettle(n *Node) {
+	entry := n.PassedWell()
+	if !entry.Restarted || !n.Healthy() {
+		return
+	}
+	if entry.HealthyTS == nil {
+		entry.HealthyTS = new(l.Now)
+		l.mark(n)
+	}
+	if l.Now.Sub(*entry.HealthyTS) >= l.SpecOf(entry.Name).Health.SettleAt(entry.Rung) {
+		entry.Restarted = false
+		l.mark(n)
+		l.TrackHealth(n)
+	}
+}
+
+// TrackHealth updates Lost after a node's status, its start or its last batch has changed.
 func (l *Ledger) TrackHealth(n *Node) {
-	if n.PassedWell() != nil && !n.Healthy() && !n.Fact.Disabled && !n.Removed() {
-		l.lost[n] = true
+	l.noteStart(n)
+	if entry := n.PassedWell(); entry != nil && (!n.Healthy() || entry.Restarted) && !n.Fact.Disabled && !n.Removed() {
+		if l.lost[n] = true; entry.Restarted && !n.Healthy() && entry.HealthyTS != nil {
+			entry.HealthyTS = nil
+			l.mark(n)
+		}
 		return
 	}
 	delete(l.lost, n)
+	l.EndRecovery(n)
+}
+
+// EndRecovery ends the time that a node has to recover. If it is still lost, BeginRecovery gives it the whole time again.
+func (l *Ledger) EndRecovery(n *Node) {
 	if n.LostTS != nil {
 		n.LostTS = nil
 		l.mark(n)

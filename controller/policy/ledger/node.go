@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -14,6 +15,8 @@ type Node struct {
 	Fact record.Node // not stored with the run
 	// Relapses counts how often the node has lost its health again during the current health check. It is not stored either.
 	Relapses int
+	// AskedTS is when its agent was last asked for facts. It is not stored either.
+	AskedTS time.Time
 
 	index    int              // see PerNode
 	reported record.NodeState // by the last event
@@ -211,6 +214,15 @@ func (l *Ledger) AddNode(fact *record.Node) *Node {
 
 // SetFact replaces the latest facts of a node.
 func (l *Ledger) SetFact(n *Node, fact *record.Node) { n.Fact = *fact }
+
+// NoteAsked keeps that the node's agent has just been asked.
+func (l *Ledger) NoteAsked(n *Node) { n.AskedTS = l.Now }
+
+// EndFailoverWait forgets that a person was warned of a primary that was down. If it goes down again, nobody has been.
+func (l *Ledger) EndFailoverWait(n *Node) {
+	n.FailoverUntil = nil
+	l.mark(n)
+}
 
 // SetMember records that a node belongs to the run, as a newcomer or from its start.
 func (l *Ledger) SetMember(n *Node, newcomer bool) {

@@ -224,6 +224,7 @@ func fold(st *record.RunStage, later record.RunStage) {
 	for _, g := range later.Groups {
 		if at := slices.IndexFunc(st.Groups, func(other record.StageGroup) bool { return other.Key == g.Key }); at >= 0 {
 			st.Groups[at].Batch += g.Batch
+			st.Groups[at].Acted += g.Acted
 		} else {
 			st.Groups = append(st.Groups, g)
 		}

@@ -75,6 +75,9 @@ func (l *Ledger) RequireApproval(timeout time.Duration) {
 	}
 }
 
+// DropApprovalTimeout makes the run wait for its approval without end.
+func (l *Ledger) DropApprovalTimeout() { l.change().ApprovalUntil = nil }
+
 // Enqueue gives an approved run a place in the queue of its cluster.
 func (l *Ledger) Enqueue(place time.Time) {
 	run := l.change()
@@ -170,6 +173,19 @@ func (l *Ledger) SetRollback(rollback record.RunRollback) { l.change().Rollback 
 
 // OverrideLimit records that the default limit, missing copies and the rules of the cluster do not hold the run.
 func (l *Ledger) OverrideLimit() { l.change().OverrideLimit = true }
+
+// Override records that rules do not hold the run.
+func (l *Ledger) Override(rules []record.Rule) {
+	all := slices.Concat(l.Run.Override, rules)
+	slices.Sort(all)
+	l.change().Override = slices.Compact(all)
+}
+
+// SetRestored records that the store has been restored from a backup.
+func (l *Ledger) SetRestored() {
+	l.change().RestoredTS = new(l.Now)
+	l.AddEvent(record.Event{Type: record.EventRunRestored})
+}
 
 // SetLastCommand records an operator's command for the whole run.
 func (l *Ledger) SetLastCommand(c record.Command, actor string) {

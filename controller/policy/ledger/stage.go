@@ -149,7 +149,10 @@ func (l *Ledger) OpenStage(total int, targets []*Node, keys map[*Node]string) {
 			l.continueEntry(n)
 		}
 		if l.listsTargets() {
-			l.EnsureEntry(n).Group = keys[n]
+			entry := l.EnsureEntry(n)
+			if entry.Group = keys[n]; entry.Role == "" && l.StageSpec().Targets.MentionsRole() {
+				entry.Role = n.Fact.Role
+			}
 		}
 	}
 	l.makeGroups(members)
@@ -187,10 +190,13 @@ func (l *Ledger) ApproveStage() {
 // AcceptFailures records that an operator has accepted the failures of the current stage so far.
 func (l *Ledger) AcceptFailures() { l.changeStage().AcceptedFailures = l.Budget(l.StageSpec()).Failed }
 
-// RestartLadder begins the batch sizes of the open stage again, and accepts exactly the failures that are left.
+// RestartLadder begins the batch sizes and settle times of the open stage again, and accepts exactly the failures that are left.
 func (l *Ledger) RestartLadder() {
 	for st := range l.sharing(l.StageSpec().Name) {
 		st.AcceptedFailures = 0
+		for i := range st.Groups {
+			st.Groups[i].Acted = 0
+		}
 	}
 	l.AcceptFailures()
 	for _, g := range l.Groups {

@@ -1,0 +1,72 @@
+package controller_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+)
+
+func codesOf(warnings []record.Error) (codes []string) {
+	for _, w := range warnings {
+		codes = append(codes, w.Code)
+	}
+	return codes
+}
+
+func TestPlanAndStartSayWhatARunMayCostTheCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newInstallation(t, 2, "  stages: [{name: a, batch: 2, min_healthy_copies: 2, steps: [{name: a, action: x/restart}]}]\n")
+		h.fleet.reports = map[string]wire.NodeInfo{"http://node-1": {NodeStatus: wire.FormatStatus("HEALTHY", ""), Role: "PRIMARY", OneProbe: true}}
+		h.lead()
+		defer func() { h.kill() }()
+		plan := func() record.Plan {
+			plan, err := h.current.Plan(t.Context(), record.Request{}, record.RunRequest{Playbook: "test", Cluster: "c"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return plan
+		}
+		well := plan()
+		if codes := codesOf(well.Warnings); !slices.Contains(codes, record.CodeNoSpareCopy) || !slices.Contains(codes, record.CodePrimaryFirst) || well.WouldWait != nil {
+			t.Errorf("want no_spare_copy, primary_first and no wait; got %v, %+v", codes, well.WouldWait)
+		}
+		if st := well.Stages[0]; len(st.Batches) != 2 || st.Steps[0].Effect != record.EffectRestart || !st.Steps[0].Guessed {
+			t.Errorf("want the nodes one by one, and a guessed restart; got %+v", st)
+		}
+
+		h.fleet.mu.Lock()
+		h.fleet.reports["http://node-1"] = wire.NodeInfo{NodeStatus: wire.FormatStatus("UNAVAILABLE", ""), OneProbe: true}
+		h.fleet.mu.Unlock()
+		if w := plan().WouldWait; w == nil || w.Data["code"] != record.CauseFailover {
+			t.Errorf("want the plan to say that the run would wait for a failover; got %+v", w)
+		}
+		run := h.start(record.Request{}, record.RunRequest{})
+		if codes := codesOf(run.Warnings); !slices.Equal(codes, []string{record.CodeNoSpareCopy, record.CodePrimaryDown}) {
+			t.Errorf("want no_spare_copy and primary_down; got %v", codes)
+		}
+		for _, want := range []int{0, 1} {
+			time.Sleep(65 * time.Second)
+			if _, byNode := h.fleet.starts(); byNode["node-1"] != want {
+				t.Errorf("want %d starts on the dead primary by now; got %v", want, byNode)
+			}
+		}
+	})
+}
+
+func TestAnOverrideStandsInTheAudit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newInstallation(t, 1, minutes)
+		h.lead()
+		defer func() { h.kill() }()
+		run := h.start(record.Request{}, record.RunRequest{Override: []record.Rule{record.RuleCopies}, Reason: "why"})
+		entries, _, err := h.store.AuditEntries(t.Context(), store.AuditFilter{RunID: run.ID}, store.Page{})
+		if err != nil || len(entries) != 1 || !slices.Equal(entries[0].Target.Objects, []string{"override/copies"}) || run.Overrides(record.RuleLimit) {
+			t.Errorf("want one entry that names copies, and no other rule lifted; got %+v, %v", entries, err)
+		}
+	})
+}

@@ -1,0 +1,218 @@
+package policy_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// replicated returns a run that has not begun, over nodes of which node-1 is the primary.
+func replicated(t *testing.T, nodes int, spec string) *world {
+	w := newWorld(t, nodes, spec)
+	for name := range w.known {
+		w.known[name] = healthy(w, name)
+		w.says(name, func(n *record.Node) { n.StartID = "first" })
+	}
+	w.members(true)
+	return w
+}
+
+func (w *world) crashes(name string) {
+	w.says(name, func(n *record.Node) { n.Status, n.Role, n.LastRole = record.StatusUnavailable, "", n.Role })
+}
+
+func (w *world) becomes(name, role string) {
+	w.says(name, func(n *record.Node) { n.Status, n.Role, n.LastRole = record.StatusHealthy, role, "" })
+}
+
+// worked returns the stage/step of each action on a node.
+func (w *world) worked(name string) string {
+	var steps []string
+	for _, a := range w.nodes[name].Actions {
+		steps = append(steps, a.Stage+"/"+a.Step)
+	}
+	return strings.Join(steps, " ")
+}
+
+func TestADeadPrimaryAndItsReplicasAreLeftAloneUntilTheFailover(t *testing.T) {
+	for _, spec := range []string{today + upgrade(""), today + upgrade("max_unavailable: 3"), upgrade("health: none")} {
+		w := replicated(t, 3, spec)
+		w.crashes("node-1")
+		w.members(true)
+		w.admit()
+		if w.does("-"); w.run.Waiting == nil || w.run.Waiting.Data["code"] != record.CauseFailover {
+			t.Fatalf("want a wait for the failover; got %+v", w.run.Waiting)
+		}
+		w.becomes("node-3", record.RolePrimary)
+		w.members(true)
+		if node := w.does("get restart"); node != "node-1" {
+			t.Errorf("want the dead node first; got %s", node)
+		}
+	}
+}
+
+func TestAPrimaryThatCrashesInItsBatchIsNotRestarted(t *testing.T) {
+	w := replicated(t, 2, today+upgrade(""))
+	w.admit()
+	w.does("get")
+	w.crashes("node-1")
+	w.does("get -")
+	w.heldBy(record.CauseFailover)
+	w.apply(override(record.RuleFailover))
+	w.does("restart")
+}
+
+func TestOnlyTheShardsOfADeadPrimaryWaitForIt(t *testing.T) {
+	w := newWorld(t, 4, today+upgrade("max_unavailable: 3"))
+	for name, shard := range map[string]record.Shard{"node-1": {ID: "a", Role: "PRIMARY"}, "node-2": {ID: "a", Role: "SECONDARY"},
+		"node-3": {ID: "b", Role: "SECONDARY"}, "node-4": {ID: "b", Role: "PRIMARY"}} {
+		w.says(name, func(n *record.Node) { n.Role, n.Shards = shard.Role, []record.Shard{shard} })
+	}
+	w.says("node-1", func(n *record.Node) {
+		n.Status, n.Role, n.Shards, n.LastShards = record.StatusUnavailable, "", nil, n.Shards
+	})
+	w.members(true)
+	w.admit()
+	w.does("get restart undrain get restart undrain -")
+	if w.worked("node-1")+w.worked("node-2") != "" {
+		t.Errorf("want shard a left alone; got\n%s", w.story())
+	}
+}
+
+func TestAClusterThatIsAllDownIsRepairedFromItsPrimary(t *testing.T) {
+	w := replicated(t, 2, today+upgrade(""))
+	w.becomes("node-1", "SECONDARY")
+	w.becomes("node-2", record.RolePrimary)
+	w.crashes("node-1")
+	w.crashes("node-2")
+	w.members(true)
+	w.admit()
+	if node := w.does("get restart"); node != "node-2" {
+		t.Errorf("want the last primary first; got %s", node)
+	}
+}
+
+func TestAPrimaryThatTheRunHasStoppedHoldsNothing(t *testing.T) {
+	w := replicated(t, 2, today+`  stages:
+    - {name: down, health: none, steps: [{name: stop, action: x/stop}]}
+    - {name: up, health: none, steps: [{name: restart, action: x/restart}]}
+`)
+	w.admit()
+	w.does("stop")
+	w.crashes("node-1")
+	w.does("stop stop restart restart -")
+	w.ended(record.RunDone)
+}
+
+func TestAPersonWhoWasWarnedOfADeadPrimaryWaitsTwoMinutes(t *testing.T) {
+	w := replicated(t, 2, today+upgrade(""))
+	n := w.nodes["node-1"]
+	n.FailoverUntil = new(w.now.Add(2 * time.Minute))
+	w.nodes["node-1"] = n
+	w.crashes("node-1")
+	w.members(true)
+	w.crash()
+	w.admit()
+	if w.watch(119 * time.Second); len(acting(w)) > 0 {
+		t.Fatalf("want a wait of two minutes; the run acts on %v", acting(w))
+	}
+	if w.watch(4 * time.Second); !slices.Equal(acting(w), []string{"node-1"}) {
+		t.Errorf("want the run to go on with the primary; it acts on %v and waits for %+v", acting(w), w.run.Waiting)
+	}
+}
+
+func TestANodeThatStillServesIsNotTakenAsDown(t *testing.T) {
+	w := replicated(t, 3, today+upgrade(""))
+	w.status("node-3", record.StatusUnhealthy) // it does not go first
+	w.members(true)
+	w.admit()
+	w.does("-")
+
+	w = replicated(t, 2, today+upgrade("")) // and it is not free: the primary is unwell because its replica's machine is dead
+	w.status("node-1", record.StatusUnhealthy)
+	w.tellStatus("node-2", record.StatusUnreachable)
+	w.admit()
+	w.does("-")
+}
+
+const byRole = today + `  stages:
+    - {name: replicas, targets: 'node.role == "SECONDARY"', steps: [{name: a, action: x/ACTION}]}
+    - {name: primary, targets: 'node.role == "PRIMARY"', steps: [{name: hand_over, action: x/switch}, {name: a, action: x/roll}]}
+`
+
+func TestANodeWhoseRoleHasChangedGetsOnlyStepsThatAreForIt(t *testing.T) {
+	for action, oldPrimary := range map[string]string{"roll": "replicas/a", "wipe": ""} {
+		w := replicated(t, 3, strings.Replace(byRole, "ACTION", action, 1))
+		w.admit()
+		w.does("a")
+		w.becomes("node-1", "SECONDARY")
+		w.becomes("node-3", record.RolePrimary)
+		w.work()
+		w.ended(record.RunDone)
+		if got := w.worked("node-3"); got != "primary/hand_over primary/a" {
+			t.Errorf("%s: want the new primary to get the stage for primaries; got %q", action, got)
+		}
+		if got := w.worked("node-1"); got != oldPrimary {
+			t.Errorf("%s: want the old primary to get %q; got %q", action, oldPrimary, got)
+		}
+		if n := w.nodes["node-1"]; oldPrimary == "" && (n.State != record.NodeSkipped || n.History[len(n.History)-1].Cause.Code != record.CauseRoleChanged) {
+			t.Errorf("want the old primary SKIPPED for its role; got %+v", n.History)
+		}
+	}
+}
+
+func TestANodeThatHasBegunKeepsItsStageInARetry(t *testing.T) {
+	w := replicated(t, 3, strings.Replace(byRole, "ACTION", "wipe", 1))
+	w.admit()
+	w.fails("a")
+	w.ended(record.RunFailed)
+	w.becomes("node-2", record.RolePrimary)
+	w.becomes("node-3", record.RolePrimary)
+	w.retry()
+	w.admit()
+	if w.work(); !strings.HasPrefix(w.worked("node-2"), "replicas/a replicas/a") || strings.Contains(w.worked("node-3"), "replicas") {
+		t.Errorf("want the stage for the node that had begun, and not for the other; got %q and %q", w.worked("node-2"), w.worked("node-3"))
+	}
+}
+
+func TestARestoredRunPausesAndOwesItsMaintenance(t *testing.T) {
+	for _, queued := range []bool{true, false} {
+		w := newWorld(t, 1, inMaintenance+twoSteps(""))
+		if w.setPaused(false); !queued {
+			w.admit()
+			w.does("enter a")
+		}
+		w.restored = true
+		w.crash()
+		w.restored = false
+		w.setPaused(true)
+		w.admit()
+		if w.work(); w.run.State != record.RunPaused || w.run.Error.Code != record.CodeRestored || w.run.Maintenance.State != record.MaintenanceLeftOn {
+			t.Fatalf("want the run PAUSED and LEFT_ON; got %s, %+v, %+v", w.run.State, w.run.Error, w.run.Maintenance)
+		}
+		w.apply(command(record.VerbResume))
+		if w.work(); w.run.State != record.RunDone || w.paused {
+			t.Errorf("want the run DONE, and maintenance off; got %s, on: %t", w.run.State, w.paused)
+		}
+	}
+}
+
+func TestAResultFromBeforeARestorePausesTheRunAndFailsNoNode(t *testing.T) {
+	w := replicated(t, 2, today+"  stages: [{name: s, steps: [{name: a, action: x/a, wait_for: restart}]}]\n")
+	w.admit()
+	for range 2 {
+		node := w.does("a")
+		in := policy.Ended{Node: node, ActionID: w.orders[node].Action.ID, State: record.ActionDone, Replayed: true}
+		delete(w.orders, node)
+		if w.apply(in); node == "node-1" {
+			w.ended(record.RunPaused)
+			w.apply(command(record.VerbResume))
+		}
+	}
+	w.work()
+	w.ended(record.RunDone)
+}

@@ -1,0 +1,143 @@
+package choose
+
+import (
+	"cmp"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/controller/reservation"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// clusterState sums up the statuses, roles and shards of all nodes.
+type clusterState struct {
+	down      []*ledger.Node
+	shards    map[string]*shard
+	failovers failovers
+}
+
+// Down returns the nodes that use up the default limit. Nodes that are disabled, were removed or were never HEALTHY do not.
+func (v *View) Down() []*ledger.Node { return v.state().down }
+
+func (v *View) state() *clusterState {
+	if v.cluster == nil {
+		v.cluster = &clusterState{shards: countCopies(v), failovers: findFailovers(v), down: v.Filter(func(n *ledger.Node) bool {
+			return !n.Healthy() && !n.Fact.Disabled && !n.Fact.NeverHealthy && !n.Removed()
+		})}
+	}
+	return v.cluster
+}
+
+// ownLocks returns the locks of this run that an admission counts.
+func (v *View) ownLocks() map[string]reservation.Holder {
+	own := make(map[string]reservation.Holder, len(v.Locked))
+	for n := range v.Locked {
+		own[n.ID()] = reservation.Holder{RunID: v.Run.ID, Unsettled: n.Unsettled()}
+	}
+	return own
+}
+
+// admission decides, node by node, whether the cluster can spare one more. It is asked when a batch opens, and again before the step that
+// takes a node out.
+type admission struct {
+	view       *View
+	group      *ledger.Group
+	perGroup   int // the default limit; 0: none
+	perCluster int
+	out        map[string]bool // down, locked or admitted
+	outInGroup int
+	stopped    map[string]bool // those of them that do not serve, or are about to stop
+	copies     copies
+}
+
+// shortage is why the cluster cannot spare a node.
+type shortage struct {
+	node    *ledger.Node
+	rule    record.Rule // limit, copies or failover
+	limit   int
+	ofGroup bool // the limit is the group's, not the cluster's
+	shard   string
+	primary *ledger.Node
+}
+
+func newAdmission(v *View, g *ledger.Group, locked map[string]reservation.Holder) *admission {
+	a := &admission{view: v, group: g, out: make(map[string]bool, len(locked)), stopped: make(map[string]bool, len(locked)), copies: newCopies(v, locked)}
+	if !v.Simulated && !v.Run.Overrides(record.RuleLimit) {
+		a.perGroup = DefaultLimit(v.StageSpec(), v.Budget(v.StageSpec()))
+		a.perCluster = a.perGroup * AtOnce(v.Records)
+	}
+	for _, n := range v.Down() {
+		a.add(n.ID(), n, !serves(n))
+	}
+	for id := range locked {
+		if n := v.Node(id); n == nil || !n.Fact.NeverHealthy {
+			a.add(id, n, true)
+		}
+	}
+	return a
+}
+
+// inGroup reports whether a node, which may be nil, counts against the limit of one group among several.
+func inGroup(r *ledger.Records, g *ledger.Group, n *ledger.Node) bool {
+	if n == nil || len(r.Groups) < 2 {
+		return false
+	}
+	entry := r.Entry(n)
+	return entry != nil && entry.Group == g.Key
+}
+
+func (a *admission) add(id string, n *ledger.Node, stops bool) {
+	if !a.out[id] && inGroup(a.view.Records, a.group, n) {
+		a.outInGroup++
+	}
+	if a.out[id] = true; stops {
+		a.stopped[id] = true
+	}
+}
+
+// lacks returns why the cluster cannot spare a node, or nil. More is 0 if the node is already counted as taken, and otherwise 1.
+//
+// A healthy node counts beside all that are not. One that is not healthy but still serves counts beside those that do not: otherwise
+// nothing could be done in a cluster whose nodes are all unwell. A node that is down, or was never HEALTHY, costs nothing.
+func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
+	v := a.view
+	if why := v.awaitsFailover(n); why != nil || !protects(v.Records) || n.Fact.NeverHealthy || !healthy && (v.Simulated || !serves(n)) {
+		return why
+	}
+	explicit, _ := v.mostOut(len(v.Nodes))
+	switch most := cmp.Or(a.perCluster, explicit); {
+	case healthy && a.perCluster > 0 && len(a.out)+more > most, !healthy && most > 0 && len(a.stopped)+more > most:
+		return &shortage{node: n, rule: record.RuleLimit, limit: most}
+	case healthy && a.perGroup > 0 && a.outInGroup+more > a.perGroup && inGroup(v.Records, a.group, n):
+		return &shortage{node: n, rule: record.RuleLimit, limit: a.perGroup, ofGroup: true}
+	}
+	if shard, lacks := a.copies.lacking(n, healthy, more); lacks && !v.Run.Overrides(record.RuleCopies) {
+		return &shortage{node: n, rule: record.RuleCopies, shard: shard}
+	}
+	return nil
+}
+
+// admit counts one more node as out, or returns why it cannot.
+func (a *admission) admit(n *ledger.Node) *shortage {
+	if a.stopped[n.ID()] || n.Fact.NeverHealthy {
+		return a.view.awaitsFailover(n)
+	}
+	why := a.lacks(n, !a.out[n.ID()], 1)
+	if why == nil && (!a.view.Simulated || !a.out[n.ID()]) {
+		a.copies.take(n)
+		a.add(n.ID(), n, true)
+	}
+	return why
+}
+
+// admitted returns how many of the nodes, from the first, the cluster can spare beside the locked ones, and why not the next.
+func admitted(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]reservation.Holder) (int, *shortage) {
+	if admits(v) {
+		a := newAdmission(v, g, locked)
+		for i, n := range nodes {
+			if why := a.admit(n); why != nil {
+				return i, why
+			}
+		}
+	}
+	return len(nodes), nil
+}

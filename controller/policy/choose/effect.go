@@ -1,0 +1,107 @@
+package choose
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// testActions is the prefix of the built-in actions that change nothing.
+const testActions = "agent.replicante.io/test."
+
+var (
+	namedLikeRestart = regexp.MustCompile(`(^|[^a-z])(restart|reboot|upgrade|update|patch|bounce|deploy|install|maintenance|recycle)([^a-z]|$)`)
+	namedLikeStop    = regexp.MustCompile(`(^|[^a-z])(stop|shutdown)([^a-z]|$)`)
+)
+
+// EffectOf returns what a step does to a node, as its agent declares or its wait_for says. If neither does, EffectOf guesses from the name of
+// the action. The effect is empty if that says nothing either.
+func EffectOf(step *playbook.Step, fact *record.Node) (effect record.Effect, guessed bool) {
+	switch declared := fact.Effects[step.Action]; {
+	case takesOut(declared):
+		return declared, false
+	case step.WaitFor != nil && step.WaitFor.Kind != playbook.EffectTrue:
+		return record.Effect(step.WaitFor.Kind), false
+	case declared != "" || step.IsWait() || strings.HasPrefix(step.Action, testActions):
+		return record.EffectNone, false
+	}
+	if name := namedLikeRestart.FindStringSubmatch(step.Action); name != nil && name[2] == string(record.EffectReboot) {
+		return record.EffectReboot, true
+	} else if name != nil {
+		return record.EffectRestart, true
+	}
+	if namedLikeStop.MatchString(step.Action) {
+		return record.EffectStop, true
+	}
+	return "", false
+}
+
+func takesOut(effect record.Effect) bool {
+	return effect == record.EffectRestart || effect == record.EffectReboot || effect == record.EffectStop
+}
+
+// stopsNode reports whether one of the steps is known, or guessed, to take a node out of service.
+func stopsNode(steps []playbook.Step, fact *record.Node) bool {
+	return slices.ContainsFunc(steps, func(step playbook.Step) bool {
+		effect, _ := EffectOf(&step, fact)
+		return takesOut(effect)
+	})
+}
+
+// MayStopNode is stopsNode for a stage. If it has a health check, a step of unknown effect is assumed to take the node out.
+func MayStopNode(stage *playbook.Stage, fact *record.Node) bool {
+	return slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool {
+		effect, _ := EffectOf(&step, fact)
+		return takesOut(effect) || effect == "" && stage.Health != nil
+	})
+}
+
+// stepsRun returns those of the steps that have started an action in an entry.
+func stepsRun(n *ledger.Node, entry *record.NodeStage, steps []playbook.Step) []playbook.Step {
+	return slices.DeleteFunc(slices.Clone(steps), func(step playbook.Step) bool {
+		return !slices.ContainsFunc(n.Actions, func(a record.Action) bool {
+			return a.Stage == entry.Name && a.Step == step.Name && a.Pass != record.PassMaintenance
+		})
+	})
+}
+
+// tookOut reports whether this run may have stopped a node, and has not seen it healthy since.
+func tookOut(r *ledger.Records, n *ledger.Node) bool {
+	for i := range slices.Backward(n.Stages) {
+		entry, stage := &n.Stages[i], *r.SpecOf(n.Stages[i].Name)
+		if entry.Pass == record.PassRollback {
+			stage.Steps = stage.Rollback
+		}
+		ran := stepsRun(n, entry, stage.Steps)
+		if len(ran) == 0 {
+			continue
+		}
+		last, _ := EffectOf(&ran[len(ran)-1], &n.Fact)
+		if entry.Well || entry.State == record.NodeStageDone && stage.Health != nil && last != record.EffectStop {
+			return false
+		}
+		if stopsNode(ran, &n.Fact) || !stopsNode(stage.Steps, &n.Fact) && MayStopNode(&playbook.Stage{Steps: ran, Health: stage.Health}, &n.Fact) {
+			return true
+		}
+	}
+	return false
+}
+
+// isDown reports whether a node's datastore is down or hangs, or its agent is silent.
+func isDown(n *ledger.Node) bool {
+	fact := currentStatus(n)
+	return fact.Status == record.StatusUnavailable || fact.Status == record.StatusUnreachable || fact.Hangs
+}
+
+// serves reports whether a node may still have clients, even if it is not HEALTHY.
+func serves(n *ledger.Node) bool {
+	return !isDown(n) && n.Fact.Status != record.StatusJoining && n.Fact.Status != record.StatusNotInCluster && n.Fact.Status != ""
+}
+
+// lastRole returns the role that a node has, or had when it last said.
+func lastRole(fact *record.Node) string { return cmp.Or(fact.Role, fact.LastRole) }

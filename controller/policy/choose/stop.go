@@ -1,0 +1,173 @@
+package choose
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/controller/reservation"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// A batch may open hours before the step that takes its node out of service. So the limits, the copies, the failovers and the guards are asked
+// again before that step. The members of the run's open batches count as they did when these opened: only changes outside them hold the step.
+
+// AtStop reports whether the step of a member of a batch takes it out of service, and may be held. The steps after that one never are.
+func AtStop(v *View, n *ledger.Node) bool {
+	entry := n.BatchEntry()
+	if v.Simulated || entry == nil || entry.State != record.NodeStageReady || n.Unwinding() || !mayHold(v.Records) {
+		return false
+	}
+	step := v.Step(n)
+	if step == nil || step.Always {
+		return false
+	}
+	effect, guessed := EffectOf(step, &n.Fact)
+	return takesOut(effect) && !slices.ContainsFunc(stepsRun(n, entry, v.StageSpec().Steps[:entry.Step]), func(before playbook.Step) bool {
+		effect, unsure := EffectOf(&before, &n.Fact) // a guess gives way to a declaration, or to a datastore that has not started again
+		return takesOut(effect) && (!unsure || guessed && !sameStart(v.Records, n, &n.Fact))
+	})
+}
+
+// StopAsksAll reports whether all agents are asked before such a step. Otherwise the node keys speak for those outside the batch.
+func StopAsksAll(v *View) bool {
+	return len(v.Nodes) <= fewNodes || AsksAll(v) || v.Spec.Maintenance != nil && v.Spec.Maintenance.IsOn().NeedsAllNodes()
+}
+
+// Entering returns what a batch has to remember of a node that enters it.
+func Entering(v *View, n *ledger.Node) ledger.Entering {
+	as := ledger.Entering{WasHealthy: wasHealthy(v.Records, n), Start: StartID(v.Records, &n.Fact)}
+	if !mayHold(v.Records) || as.WasHealthy != nil && !Guarded(v) || !stopsNode(v.StageSpec().Steps, &n.Fact) {
+		return as
+	}
+	if as.WasHealthy = new(n.Fact.Status == record.StatusHealthy); Guarded(v) {
+		f := &n.Fact
+		as.Opened = &record.Node{Status: f.Status, Role: f.Role, Shards: f.Shards, Attributes: f.Attributes, StoreID: f.StoreID, StoreVersion: f.StoreVersion}
+	}
+	return as
+}
+
+// StopClosed returns the wait of a node at such a step if its run has been paused, and the calendar has closed meanwhile. Otherwise it returns nil.
+func StopClosed(v *View, n *ledger.Node) *record.Wait {
+	if !n.LastEntry().Resumed || CalendarAllows(v) || inert(n) {
+		return nil
+	}
+	wait := *CalendarWait(v, v.Group(n.LastEntry().Group))
+	wait.Data = atStep(v, n, wait.Data)
+	return &wait
+}
+
+// inert reports whether a node's datastore is known not to serve. Stopping it costs nothing, and holding it would keep it down.
+func inert(n *ledger.Node) bool {
+	return !serves(n) && currentStatus(n).Status != record.StatusUnreachable
+}
+
+// atStep returns a copy of the data of a wait that names the node and the step.
+func atStep(v *View, n *ledger.Node, data record.Document) record.Document {
+	with := record.Document{"next": n.ID(), "step": v.Step(n).Name}
+	maps.Copy(with, data)
+	return with
+}
+
+// Stops decides on one look which nodes may leave service now.
+type Stops struct {
+	view        *View
+	seen        *Facts
+	locked      map[string]reservation.Holder
+	admissions  map[*ledger.Group]*admission
+	downOutside bool              // a node is not healthy that no run has in a batch. Without that, no limit holds a step
+	out         []reservation.Out // if they exceed an explicit max_unavailable
+	guard       *playbook.Guard   // the first that is false, and why
+	why         *record.Error
+}
+
+// NewStops takes in a look. Others are the nodes that runs have locked.
+func NewStops(v *View, seen *Facts, others map[string]reservation.Holder) *Stops {
+	s := &Stops{view: v, seen: seen, locked: v.ownLocks(), admissions: map[*ledger.Group]*admission{}}
+	for id, holder := range others {
+		if holder.RunID != v.Run.ID {
+			s.locked[id] = holder
+		}
+	}
+	s.downOutside = slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool {
+		holder, locked := s.locked[n.ID()]
+		return !n.Healthy() && (!locked || holder.Unsettled)
+	})
+	if limit := explicitLimit(v, seen); limit != nil && s.downOutside {
+		s.out = limit.Exceeded(s.locked)
+	}
+	for _, guard := range v.guards() {
+		if s.why == nil && Check(v, guard.Check, nil, seen) != nil {
+			s.guard, s.why = guard, Check(v, guard.Check, nil, asOpened(v, seen))
+		}
+	}
+	return s
+}
+
+// asOpened returns a look in which the members of open batches are as they were when these opened. A role that has moved stays where it is now.
+func asOpened(v *View, seen *Facts) *Facts {
+	nodes := maps.Clone(seen.Nodes)
+	for _, n := range v.Members() {
+		now := nodes[n.ID()]
+		if now == nil {
+			continue
+		}
+		then := *now
+		if opened := n.LastEntry().Opened; opened == nil { // the guard is newer than the batch
+			then.Status = record.StatusHealthy
+		} else if then = *opened; now.Role != "" && now.Role != then.Role {
+			then.Role, then.Shards = now.Role, now.Shards
+		}
+		nodes[n.ID()] = &then
+	}
+	return &Facts{Nodes: nodes}
+}
+
+// Hold returns why a node at its stop may not leave service now, or nil. Since is an earlier hold whose time goes on, or nil.
+func (s *Stops) Hold(n *ledger.Node, since *record.Wait) *record.Wait {
+	v, g := s.view, s.view.Group(n.LastEntry().Group)
+	if s.admissions[g] == nil {
+		s.admissions[g] = newAdmission(v, g, s.locked)
+	}
+	was := n.LastEntry().WasHealthy
+	healthy := n.Healthy() || !inert(n) && (was == nil || *was)
+	patience, onTimeout := Patience(v.Records)
+	var wait record.Wait
+	switch why := s.admissions[g].lacks(n, healthy, 0); {
+	case why != nil && (why.rule == record.RuleFailover || s.downOutside):
+		wait = why.wait(v, g, s.locked)
+	case inert(n):
+		return nil
+	case healthy && len(s.out) > 0:
+		wait = *OverLimit(v, g, explicitLimit(v, s.seen), s.out)
+	case s.why != nil:
+		wait, patience, onTimeout = guardWait(v, s.guard, s.why), s.guard.Timeout, s.guard.OnTimeout
+	case n.Fact.UnsafeToStop != "" && !v.Run.Overrides(record.RuleUnsafeToStop):
+		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.Document{"code": record.CauseUnsafeToStop, "why": n.Fact.UnsafeToStop})
+	default:
+		return nil
+	}
+	wait.Since, wait.Until, wait.Data = v.Now, v.After(patience), atStep(v, n, wait.Data)
+	if wait.Data["on_timeout"] = string(onTimeout); since != nil && since.For == wait.For && ByClusterRule(since) == ByClusterRule(&wait) {
+		wait.Since, wait.Until = since.Since, since.Until
+	}
+	return &wait
+}
+
+// SwitchedOff reports whether somebody has ended the maintenance that the run takes to be on.
+func SwitchedOff(v *View, seen *Facts) bool {
+	if !v.MaintenanceIs(record.MaintenanceOn, record.MaintenanceAlreadyOn) {
+		return false
+	}
+	isOn, answering := v.Spec.Maintenance.IsOn(), Answering(v, seen)
+	for _, n := range v.Nodes {
+		if !n.Part().On || isOn.MentionsNode() && answering.Node(n.ID()) == nil {
+			continue
+		}
+		if on, err := v.Matches(isOn, n, answering); err == nil && !on || !isOn.MentionsNode() {
+			return err == nil && !on && len(answering.Nodes) > 0
+		}
+	}
+	return false
+}

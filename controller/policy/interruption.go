@@ -1,0 +1,49 @@
+package policy
+
+import (
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// What happens to the control plane itself: it stands still, or its store goes back in time.
+
+func (e *Engine) onStalled(length time.Duration) {
+	if e.ledger.Ended() {
+		return
+	}
+	e.ledger.ForgiveStall(length)
+	for n, silence := range e.view.Silent {
+		e.view.Silent[n] = choose.Silence{Reason: silence.Reason, Since: silence.Since.Add(length)}
+		e.agenda.add(n)
+	}
+}
+
+// restored stops a run whose records may be older than what it has done, or was told. A run that is already ending goes on to its end.
+func (e *Engine) restored() {
+	if e.ledger.SetRestored(); e.ledger.Run.Outcome != "" || e.ledger.Pass.AfterOutcome() {
+		return
+	}
+	err := &record.Error{Code: record.CodeRestored}
+	if e.pauseNow(err); e.ledger.Run.Error == nil { // a queued run pauses as it begins
+		e.ledger.SetError(err)
+	}
+	e.doubtMaintenance()
+}
+
+// doubtMaintenance says that the run may have entered maintenance, on any node. A resume or a retry takes it up again.
+func (e *Engine) doubtMaintenance() {
+	if e.ledger.Spec.Maintenance == nil {
+		return
+	}
+	for _, n := range e.ledger.Nodes {
+		part := n.Part()
+		part.Entered = part.Entered || n.LeftOut() == ""
+		e.ledger.SetPart(n, part)
+	}
+	m := e.ledger.Maintenance()
+	m.Error = &record.Error{Code: record.CodeMaintenanceLeftOn, Data: record.Document{"restored": true}}
+	e.ledger.SetMaintenance(m)
+	e.reportLeftOn(m.Error)
+}

@@ -1,0 +1,169 @@
+package policy
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/controller/reservation"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// This file carries out choose.Stops. All members at the step that takes them out of service share one request for facts. Those that may go on
+// start in the Apply of its answer. The others are held, and the wait of their group says why.
+
+var stopKey = FactKey{Purpose: ForStop}
+
+// stops is what the engine knows in memory about those members.
+type stops struct {
+	asked    map[*ledger.Node]bool // false: it has come after the open request was made
+	answered bool                  // that request has had an answer
+	locked   map[string]reservation.Holder
+	cleared  map[*ledger.Node]*choose.Facts // in this Apply, and on which look
+	// lifted is a hold that ended once the run had left maintenance. If it is back once the run has entered again, maintenance is its cause.
+	lifted *record.Wait
+}
+
+// begin keeps only the clearances of steps that did not fit into the last commit.
+func (s *stops) begin(postponed []*ledger.Node) {
+	cleared := s.cleared
+	s.cleared = map[*ledger.Node]*choose.Facts{}
+	for _, n := range postponed {
+		s.cleared[n] = cleared[n]
+	}
+}
+
+// clearance returns the look on which a node may leave service now. If there is none, the node waits for the next one.
+func (s *stops) clearance(n *ledger.Node) *choose.Facts {
+	if _, waits := s.asked[n]; !waits && s.cleared[n] == nil {
+		s.asked[n] = false
+	}
+	return s.cleared[n]
+}
+
+// advanceStops decides about the members that wait for a clearance, and keeps asking for them. It reports whether any has got one, or is newly held.
+func (e *Engine) advanceStops() (moved bool) {
+	s := &e.stops
+	if len(s.asked) == 0 {
+		e.facts.cancel(stopKey)
+		return e.setHolds(nil)
+	}
+	seen := e.facts.answers[stopKey]
+	if e.facts.spend(stopKey); seen != nil && choose.MayWork(e.Records()) && choose.SwitchedOff(e.view, seen) {
+		e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceSwitchedOff})
+		e.setMaintenance(record.MaintenanceUnsure)
+		seen, moved = nil, true
+	}
+	var verdicts *choose.Stops
+	if seen != nil {
+		verdicts, s.answered = choose.NewStops(e.view, seen, s.locked), true
+	}
+	var ask []*ledger.Node
+	holds := map[string]*record.Wait{} // by group
+	for _, n := range slices.SortedFunc(maps.Keys(s.asked), func(a, b *ledger.Node) int { return record.CompareIDs(a.ID(), b.ID()) }) {
+		held := n.LastEntry().Held
+		if !choose.MayWork(e.Records()) || !choose.AtStop(e.view, n) || !held && !e.mayStart(n) {
+			moved = e.release(n) || moved
+			continue
+		}
+		wait := choose.StopClosed(e.view, n)
+		if wait != nil {
+			s.asked[n] = false
+		} else if seen == nil || !s.asked[n] {
+			ask = append(ask, n)
+		} else if wait = e.hold(n, verdicts, seen); wait != nil {
+			ask = append(ask, n)
+		} else {
+			s.cleared[n], moved = seen, true
+			e.release(n)
+			continue
+		}
+		if group := n.LastEntry().Group; wait != nil {
+			e.ledger.SetHeld(n, true)
+			moved = moved || !held
+			if holds[group] == nil {
+				holds[group] = wait
+			}
+		}
+	}
+	e.askStops(ask)
+	return e.setHolds(holds) || moved
+}
+
+// release ends a node's wait for a clearance, and reports whether it was held.
+func (e *Engine) release(n *ledger.Node) (held bool) {
+	held = n.LastEntry().Held
+	delete(e.stops.asked, n)
+	e.ledger.SetHeld(n, false)
+	e.agenda.add(n)
+	return held
+}
+
+// hold returns why a node may not leave service on a look, or nil. A step that is not going to start is never held.
+func (e *Engine) hold(n *ledger.Node, verdicts *choose.Stops, seen *choose.Facts) *record.Wait {
+	s, old := &e.stops, e.ledger.GroupRecord(e.ledger.Group(n.LastEntry().Group)).Waiting
+	if old == nil {
+		old = s.lifted
+	}
+	wait := verdicts.Hold(n, old)
+	inMaintenance := e.ledger.MaintenanceIs(record.MaintenanceOn, record.MaintenanceAlreadyOn)
+	switch {
+	case wait == nil && n.LastEntry().Held && e.ledger.Spec.Maintenance != nil && !inMaintenance:
+		s.lifted = old
+	case wait == nil, inMaintenance && causedByMaintenance(wait, s.lifted), !e.wouldStart(n, seen):
+		return nil
+	}
+	return wait
+}
+
+// causedByMaintenance reports whether a hold is the same as one that ended with maintenance, and of a kind that maintenance can cause.
+func causedByMaintenance(wait, lifted *record.Wait) bool {
+	code := wait.Data["code"]
+	return lifted != nil && wait.For == lifted.For && code == lifted.Data["code"] && code != record.CauseFailover && code != record.CauseUnsafeToStop
+}
+
+// wouldStart reports whether the stage is still for a node, and the when of its step is true.
+func (e *Engine) wouldStart(n *ledger.Node, seen *choose.Facts) bool {
+	if choose.Rechecks(e.view, n) {
+		if still, err := choose.StillTarget(e.view, n, seen); err != nil || !still {
+			return false
+		}
+	}
+	runs, err := e.when(n, e.ledger.Step(n), e.view.Vars(n, seen))
+	return err == nil && runs
+}
+
+// askStops keeps a request open for nodes. It makes a new one for those that came later, because their facts have to be newer than their last step.
+func (e *Engine) askStops(nodes []*ledger.Node) {
+	s, all := &e.stops, choose.StopAsksAll(e.view)
+	for _, n := range nodes {
+		all = all || e.stepNeedsAll(n)
+	}
+	late := slices.ContainsFunc(nodes, func(n *ledger.Node) bool { return !s.asked[n] })
+	if len(nodes) == 0 || s.answered && (late || e.facts.open[stopKey].Every != e.selectionEvery()) {
+		e.facts.cancel(stopKey)
+	}
+	if len(nodes) > 0 && !e.facts.isOpen(stopKey) {
+		e.facts.ask(stopKey, e.selectionEvery(), all, ledger.IDs(nodes)...)
+		for _, n := range nodes {
+			s.asked[n] = true
+		}
+		s.answered = false
+	}
+}
+
+// setHolds gives open batches their new holds, and ends the waits of those that have no held member. It reports whether any wait has ended.
+func (e *Engine) setHolds(holds map[string]*record.Wait) (ended bool) {
+	for _, g := range e.ledger.Groups {
+		switch rec := e.ledger.GroupRecord(g); {
+		case rec.State != record.GroupOpen:
+		case holds[g.Key] != nil:
+			e.ledger.SetGroupWait(g, holds[g.Key])
+		case rec.Waiting != nil && !slices.ContainsFunc(e.ledger.Members(), func(n *ledger.Node) bool { return n.LastEntry().Held && n.LastEntry().Group == g.Key }):
+			e.ledger.SetGroupWait(g, nil)
+			ended = true
+		}
+	}
+	return ended
+}

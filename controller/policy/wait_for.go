@@ -1,0 +1,100 @@
+package policy
+
+import (
+	"errors"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// actionDone moves a node on after its action has ended well. A command may return before it takes effect, so wait_for comes first.
+func (e *Engine) actionDone(n *ledger.Node) {
+	if step := e.ledger.Step(n); step != nil && step.WaitFor != nil && !missedChange(n, step) {
+		e.await(n, record.NodeStageAwaiting, record.WaitEffect, step.Timeout, record.Document{"wait_for": step.WaitFor.String()})
+	} else {
+		e.passStep(n)
+	}
+}
+
+// missedChange reports whether a step waits for a change that happened before the store was restored, so that it cannot be seen any more.
+func missedChange(n *ledger.Node, step *playbook.Step) bool {
+	a := n.LastAction()
+	return a != nil && a.Replayed && a.Step == step.Name && (step.WaitFor.Kind != playbook.EffectTrue || step.WaitFor.Expr.MentionsBefore())
+}
+
+// effectFact returns the fact that changes with a restart or a reboot.
+func effectFact(effect playbook.Effect, fact *record.Node) (name, value string) {
+	if effect == playbook.EffectReboot {
+		return "boot_id", fact.BootID
+	}
+	return "start_id", fact.StartID
+}
+
+// noteBefore keeps what wait_for compares with, before the first attempt. It returns an error if the effect could never be seen.
+func (e *Engine) noteBefore(n *ledger.Node, step *playbook.Step, fact *record.Node) *record.Error {
+	switch {
+	case step.WaitFor == nil || n.LastEntry().Before != nil:
+	case step.WaitFor.Kind != playbook.EffectTrue:
+		name, value := effectFact(step.WaitFor.Kind, fact)
+		if value == "" && n.Answers() { // a node that is down has none until it starts
+			return &record.Error{Code: record.CodeCannotObserve, Data: record.Document{"step": step.Name, "wait_for": step.WaitFor.String(), "fact": name}}
+		}
+		e.ledger.NoteBefore(n, record.Document{name: value})
+	case step.WaitFor.Expr.MentionsBefore():
+		normal, _ := record.Normalize(e.view.NodeVar(n.ID(), fact)) // facts are JSON, so this cannot fail
+		before, _ := normal.(map[string]any)
+		e.ledger.NoteBefore(n, before)
+	default:
+		e.ledger.NoteBefore(n, record.Document{"id": n.ID()})
+	}
+	return nil
+}
+
+// checkEffect passes a step once its wait_for holds on fresh facts. The node fails at the step's timeout.
+func (e *Engine) checkEffect(n *ledger.Node) {
+	step, key := e.ledger.Step(n), nodeKey(ForEffect, n)
+	due := e.ledger.Due(n.LastEntry().Waiting.Until)
+	seen := e.facts.askBy(due, key, factsEvery, step.WaitFor.Expr.NeedsAllNodes(), n.ID())
+	if seen == nil {
+		return
+	}
+	e.facts.spend(key)
+	data := record.Document{"step": step.Name, "wait_for": step.WaitFor.String()}
+	if why := e.missingEffect(n, step.WaitFor, seen); why == nil {
+		e.passStep(n)
+	} else if due {
+		data["timeout"], data["why"] = step.Timeout.String(), ledger.ErrorData(why)
+		e.failNode(n, &record.Error{Code: record.CodeNoEffect, Data: data})
+	} else {
+		data["error"] = ledger.ErrorData(why)
+		e.ledger.ExplainNodeWait(n, data)
+	}
+}
+
+// missingEffect returns why wait_for does not hold, or nil if it does.
+func (e *Engine) missingEffect(n *ledger.Node, waitFor *playbook.WaitFor, seen *choose.Facts) *record.Error {
+	fact, before := seen.Node(n.ID()), n.LastEntry().Before
+	if fact == nil || fact.Status == record.StatusUnreachable {
+		return choose.StatusCause(&record.Node{Status: record.StatusUnreachable})
+	}
+	if waitFor.Kind != playbook.EffectTrue {
+		if name, value := effectFact(waitFor.Kind, fact); value != "" && value != before[name] {
+			return nil
+		}
+		return &record.Error{Code: record.CauseNotInEffect, Data: choose.WithStatus(record.Document{}, fact)}
+	}
+	vars := e.view.Vars(n, seen)
+	vars["before"] = map[string]any(before)
+	switch holds, err := waitFor.Expr.Bool(vars); {
+	case errors.Is(err, playbook.ErrAbsent):
+		return &record.Error{Code: record.CodeFactsAbsent, Data: e.placeInStep(n, "wait_for").Data(err)}
+	case err != nil:
+		return e.placeInStep(n, "wait_for").Failure(err)
+	case holds:
+		return nil
+	}
+	read := waitFor.Expr.Explain(vars, new(maxExplainSteps)).Readings
+	return &record.Error{Code: record.CauseCheckFalse, Data: choose.WithValues(record.Document{"check": waitFor.String()}, read)}
+}

@@ -1,0 +1,43 @@
+package policy
+
+import (
+	"slices"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Warnings returns the harm that a new run may do all the same. Known are all nodes of its cluster. ByPerson is true if somebody reads the
+// warnings now: dead are then the primaries that are already down, by ID, for whose failover the run waits only choose.FailoverPatience.
+func Warnings(create *record.Commit, spec *playbook.Spec, known []record.Node, byPerson bool) (warnings []record.Error, dead []string) {
+	l, err := ledger.Load(create.Run, spec, create.Nodes, known)
+	if err != nil {
+		return nil, nil // its runner reports that
+	}
+	v, seen := choose.NewView(&l.Records), choose.NewFacts(0, known)
+	stops := false
+	for _, stage := range l.Pass.Stages {
+		nodes := l.Filter(func(n *ledger.Node) bool {
+			if !l.TakesPart(n) || !choose.MayStopNode(stage, &n.Fact) {
+				return false
+			}
+			matches, err := v.Matches(stage.Targets, n, seen)
+			return matches || err != nil
+		})
+		stops = stops || len(nodes) > 0
+		if !l.SafeDefaults() || stage.Health == nil || l.Run.Overrides(record.RuleCopies) || slices.Index(spec.TogetherWith(stage.Name), stage.Name) > 0 {
+			continue
+		}
+		if tight := choose.TightShards(v, stage, nodes); len(tight) > 0 {
+			warnings = append(warnings, record.Error{Code: record.CodeNoSpareCopy, Data: record.Document{
+				"stage": stage.Name, "shard": tight[0].ID, "copies": int64(tight[0].Copies), "needs": int64(tight[0].Needs), "count": int64(len(tight))}})
+		}
+	}
+	if dead = ledger.IDs(v.DeadPrimaries()); len(dead) == 0 || !stops || !byPerson || l.Run.Overrides(record.RuleFailover) {
+		return warnings, nil
+	}
+	return append(warnings, record.Error{Code: record.CodePrimaryDown, Data: record.Document{
+		"nodes": ledger.ListData(dead[:min(len(dead), choose.MaxNamed)]), "count": int64(len(dead)), "wait": choose.FailoverPatience.String()}}), dead
+}

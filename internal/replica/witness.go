@@ -1,0 +1,62 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/replicante-io/playbooks/controller"
+	"github.com/replicante-io/playbooks/internal/etcd"
+)
+
+// witness returns where leaders note their latest commit: in etcd, unless that is empty at every start.
+func (r *Replica) witness() controller.Witness {
+	switch alone := r.config.Alone; {
+	case alone == nil:
+		return etcdWitness{r.etcd, r.config.Etcd.Prefix + "/last-commit"}
+	case alone.LastCommitFile != "":
+		return fileWitness(alone.LastCommitFile)
+	}
+	return nil
+}
+
+type etcdWitness struct {
+	client *clientv3.Client
+	key    string
+}
+
+func (w etcdWitness) Read(ctx context.Context) (note []byte, err error) {
+	err = etcd.Ask(ctx, w.client, etcdTimeout, func(ctx context.Context) error {
+		answer, err := w.client.Get(ctx, w.key)
+		if err == nil && len(answer.Kvs) > 0 {
+			note = answer.Kvs[0].Value
+		}
+		return err
+	})
+	return note, err
+}
+
+func (w etcdWitness) Write(ctx context.Context, note []byte) error {
+	_, err := w.client.Put(ctx, w.key, string(note))
+	return err
+}
+
+type fileWitness string
+
+func (w fileWitness) Read(context.Context) ([]byte, error) {
+	note, err := os.ReadFile(string(w))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return note, err
+}
+
+func (w fileWitness) Write(_ context.Context, note []byte) error {
+	if err := os.WriteFile(string(w)+".new", note, 0o600); err != nil {
+		return err
+	}
+	return os.Rename(string(w)+".new", string(w))
+}
