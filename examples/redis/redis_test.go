@@ -30,7 +30,7 @@ const (
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
 func TestARollingRestartSurvivesKillsOfItsControlPlane(t *testing.T) {
-	x := newExample(t)
+	x := newExample(t, ".", servers)
 	x.write()
 	before := make([]string, servers)
 	for i := range before {
@@ -95,7 +95,8 @@ type redisExample struct {
 	redis []int  // ports
 }
 
-func newExample(t *testing.T) *redisExample {
+// newExample starts count servers by the scripts in a folder.
+func newExample(t *testing.T, folder string, count int, env ...string) *redisExample {
 	server := testenv.Redis(t)
 	x := &redisExample{dir: t.TempDir()}
 	// A server that does not start while there is a file "hold".
@@ -108,10 +109,10 @@ func newExample(t *testing.T) *redisExample {
 	if err := os.WriteFile(filepath.Join(path, "redis-server"), []byte(slow), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for range servers {
+	for range count {
 		x.redis = append(x.redis, testenv.FreePort(t))
 	}
-	x.Example = example.New(t, "redis", servers, "PATH="+path+":"+os.Getenv("PATH"), "REDIS_PORTS="+joined(x.redis))
+	x.Example = example.NewIn(t, folder, "redis", count, append(env, "PATH="+path+":"+os.Getenv("PATH"), "REDIS_PORTS="+joined(x.redis))...)
 	return x
 }
 
