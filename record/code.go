@@ -125,6 +125,7 @@ const (
 const (
 	CauseNoStage       = "no_stage"       // No stage was for the node.
 	CauseNotPicked     = "not_picked"     // The stage had picked enough other nodes. Data: stage.
+	CauseRecovered     = "recovered"      // A batch took the node while it was down. It is healthy now, and waits until the cluster can spare it.
 	CauseRoleChanged   = "role_changed"   // The node's role has changed, so the stage is no longer for it. Data: stage, role.
 	CauseFailedBefore  = "failed_before"  // The node failed in an earlier stage, where `pick` replaced it. Data: stage.
 	CauseSubset        = "subset"         // The run was started for other nodes. Data: where, named (how many), error.

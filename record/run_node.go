@@ -188,6 +188,8 @@ type RunNode struct {
 	MeantFor string `json:"meant_for,omitempty"`
 	// LostTS is since when the node, which had passed its last stage HEALTHY, is known not to be any longer.
 	LostTS *time.Time `json:"lost_ts,omitempty"`
+	// Demoted is true once the run has seen the node give up the role of a primary.
+	Demoted bool `json:"demoted,omitempty"`
 	// FailoverUntil is when the run stops waiting for the failover of this primary. It was down at the start, and a person was warned.
 	FailoverUntil *time.Time `json:"failover_until,omitempty"`
 	// Absent is true while a node that was known at the start had no live key since.

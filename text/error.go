@@ -312,6 +312,7 @@ func init() {
 		record.CauseCopies:         copiesText,
 		record.CauseFailover:       failoverText,
 		record.CauseUnsafeToStop:   unsafeText,
+		record.CauseRecovered:      fixed("it is healthy again, and waits until the cluster can spare it"),
 		record.CauseRoleChanged: func(v values) string {
 			return "its role has changed" + optional(" to ", v.text("role")) + ", so stage " + v.text("stage") + " is no longer for it"
 		},

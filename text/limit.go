@@ -82,6 +82,8 @@ func outText(out values) string {
 	var why []string
 	if out["disabled"] == true {
 		why = append(why, "disabled")
+	} else if restartedWell(out) {
+		why = append(why, "it has started again, and has not settled")
 	} else if status := out.text("status"); status != "" {
 		why = append(why, status+optional(": ", Shorten(out.text("status_reason"))))
 	}

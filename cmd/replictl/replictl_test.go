@@ -425,7 +425,7 @@ func TestOnATerminalAStartHasToBeConfirmed(t *testing.T) {
 		requests, _, _ := d.Received()
 		return slices.DeleteFunc(requests, func(r record.Request) bool { return !strings.HasSuffix(r.Call, "/runs") })
 	}
-	d.Planned(record.Plan{Cluster: "demo", Warnings: []record.Error{{Code: record.CodePrimaryDown}}})
+	d.Planned(record.Plan{Cluster: "demo", Playbook: record.PlanPlaybook{Name: "restart"}, Stages: []record.PlanStage{}, Warnings: []record.Error{{Code: record.CodePrimaryDown}}})
 	s := ask("\n")
 	for _, want := range []string{d.url, "demo", "3: node-1, node-2, node-3", "revision 1", "warning: a primary is down", "Start it?", "not started"} {
 		if !strings.Contains(s.err, want) {

@@ -66,6 +66,87 @@ func TestAPrimaryThatCrashesInItsBatchIsNotRestarted(t *testing.T) {
 	w.does("restart")
 }
 
+func TestAPrimaryThatMayBeDeadIsNotRestarted(t *testing.T) {
+	for name, happen := range map[string]func(*world){
+		"one probe has timed out": func(w *world) {
+			w.says("node-1", func(n *record.Node) { n.Status, n.Role, n.LastRole = record.StatusUnknown, "", n.Role })
+		},
+		"only the agent of its replica is silent": func(w *world) {
+			w.crashes("node-1")
+			w.says("node-2", func(n *record.Node) { n.Status = record.StatusUnreachable })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := replicated(t, 2, today+upgrade(""))
+			w.admit()
+			w.does("get")
+			happen(w)
+			w.does("get -")
+			w.heldBy(record.CauseFailover)
+		})
+	}
+}
+
+func TestANodeThatDiesRightAfterItGotTheRoleIsAPrimary(t *testing.T) {
+	w := replicated(t, 3, today+upgrade(""))
+	w.admit()
+	w.does("get")
+	w.becomes("node-1", "SECONDARY")
+	w.crashes("node-3")
+	w.members(true)
+	w.crash()
+	w.does("get -")
+	w.heldBy(record.CauseFailover)
+}
+
+func TestANodeThatWasTakenAsDownAndRecoversWaitsForItsTurn(t *testing.T) {
+	w := replicated(t, 3, today+upgrade(""))
+	w.crashes("node-2")
+	w.members(true)
+	w.admit()
+	w.does("get")
+	w.becomes("node-2", "SECONDARY")
+	w.crashes("node-3")
+	if node := w.does("get get restart"); node != "node-3" {
+		t.Fatalf("want the node that is down now; got %s\n%s", node, w.story())
+	}
+	w.becomes("node-3", "SECONDARY")
+	if w.work(); w.worked("node-2") != "s/get s/restart s/undrain" {
+		t.Errorf("want node-2 to go on at its restart; got %q", w.worked("node-2"))
+	}
+}
+
+func TestAFinishedNodeThatStartsAgainHoldsTheNextRestart(t *testing.T) {
+	w := replicated(t, 3, today+upgrade("health: {settle: 10m, timeout: 1h}"))
+	w.admit()
+	w.does("get restart undrain -")
+	w.watch(9 * time.Minute)
+	w.does("get")
+	w.says("node-1", func(n *record.Node) { n.StartID = "second" })
+	w.does("get -")
+	w.heldBy(record.CauseMaxUnavailable)
+	w.watch(8*time.Minute + 30*time.Second)
+	if len(acting(w)) == 0 {
+		t.Errorf("want the restart once the node has settled; the run waits for %+v", w.run.Waiting)
+	}
+}
+
+func TestNoNodeIsTakenOutOnAnswersFromBeforeAStall(t *testing.T) {
+	w := replicated(t, 3, today+upgrade(""))
+	w.admit()
+	w.does("get")
+	w.meanwhile = func(answered bool) []policy.Input {
+		if !answered {
+			return nil
+		}
+		w.meanwhile, w.now = nil, w.now.Add(30*time.Second)
+		w.crashes("node-3")
+		return []policy.Input{policy.Stalled{For: 30 * time.Second}}
+	}
+	w.does("get -")
+	w.heldBy(record.CauseMaxUnavailable)
+}
+
 func TestOnlyTheShardsOfADeadPrimaryWaitForIt(t *testing.T) {
 	w := newWorld(t, 4, today+upgrade("max_unavailable: 3"))
 	for name, shard := range map[string]record.Shard{"node-1": {ID: "a", Role: "PRIMARY"}, "node-2": {ID: "a", Role: "SECONDARY"},

@@ -1,6 +1,8 @@
 package policy
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -145,6 +147,14 @@ func (f *factRequests) cancel(key FactKey) {
 	}
 }
 
+// renew makes all open requests again, so that answers to the old ones are stale.
+func (f *factRequests) renew() {
+	for _, r := range slices.SortedFunc(maps.Values(f.open), func(a, b FactRequest) int { return cmp.Compare(a.ID, b.ID) }) {
+		f.cancel(r.Key)
+		f.askBy(r.Last, r.Key, r.Every, r.All, r.Nodes...)
+	}
+}
+
 func (f *factRequests) cancelIf(matches func(FactRequest) bool) {
 	for key, request := range f.open {
 		if matches(request) {
@@ -199,7 +209,9 @@ func (e *Engine) observe(in Facts) *choose.Facts {
 		for _, n := range e.ledger.Lost() {
 			if f.roundFacts.Node(n.ID()) != nil {
 				e.ledger.NoteAsked(n)
-				e.ledger.Resettle(n)
+				if e.ledger.Resettle(n); n.Steady() {
+					e.statusChanged(n)
+				}
 			}
 		}
 	}

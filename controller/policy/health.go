@@ -127,6 +127,9 @@ func (e *Engine) statusChanged(n *ledger.Node) {
 	if n.FailoverUntil != nil && n.Healthy() {
 		e.ledger.EndFailoverWait(n)
 	}
+	if n.Part().Entered && n.Healthy() { // exit may have waited for it
+		e.hastenExit()
+	}
 	e.view.StatusChanged()
 	if delay, late := choose.LateEffect(e.Records(), n); late {
 		e.ledger.RaiseDelay(delay)

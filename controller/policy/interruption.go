@@ -9,11 +9,18 @@ import (
 
 // What happens to the control plane itself: it stands still, or its store goes back in time.
 
+// staleAfter is the shortest stall after which earlier answers are not used. With a shorter time, a store that is always slow would let none through.
+const staleAfter = 8 * time.Second
+
 func (e *Engine) onStalled(length time.Duration) {
 	if e.ledger.Ended() {
 		return
 	}
-	e.ledger.ForgiveStall(length)
+	if e.ledger.ForgiveStall(length); length >= staleAfter {
+		clear(e.stops.cleared)
+		e.forgetLook()
+		e.facts.renew()
+	}
 	for n, silence := range e.view.Silent {
 		e.view.Silent[n] = choose.Silence{Reason: silence.Reason, Since: silence.Since.Add(length)}
 		e.agenda.add(n)

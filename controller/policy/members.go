@@ -47,11 +47,16 @@ func (e *Engine) updateFact(n *ledger.Node, fact *record.Node) {
 	old := n.Fact
 	e.ledger.SetFact(n, fact)
 	sameShards := slices.EqualFunc(old.Shards, fact.Shards, sameCopy) && slices.EqualFunc(old.LastShards, fact.LastShards, sameCopy)
+	if !n.Demoted && !e.ledger.Ended() && n.Answers() && len(choose.LedShards(&old)) > len(choose.LedShards(fact)) {
+		e.ledger.SetDemoted(n)
+	}
 	sameRole := old.Role == fact.Role && old.LastRole == fact.LastRole && old.MinHealthyCopies == fact.MinHealthyCopies
 	if old.Status != fact.Status || old.Hangs != fact.Hangs || old.Disabled != fact.Disabled || old.NeverHealthy != fact.NeverHealthy || !sameShards || !sameRole {
 		e.statusChanged(n)
-	} else if old.StartID != fact.StartID {
-		e.ledger.TrackHealth(n)
+	} else if old.StartID != fact.StartID && n.LastBatch() != nil {
+		if e.ledger.TrackHealth(n); !n.Steady() {
+			e.view.StatusChanged()
+		}
 	}
 	if (n.Acts() || n.Unsettled()) && agentURL(&old, n.LastAction()) != agentURL(fact, n.LastAction()) {
 		e.orders.send(n)

@@ -109,6 +109,19 @@ func (e *Engine) dismiss(n *ledger.Node) {
 	e.leaveBatch(n)
 }
 
+// putOff takes a node out of its batch at its step, and leaves it to a later one.
+func (e *Engine) putOff(n *ledger.Node) {
+	cause := &record.Error{Code: record.CauseRecovered}
+	e.facts.cancelSteps(n)
+	e.ledger.PutOff(n, cause)
+	if n.Worked() || len(n.PassedStages()) > 0 {
+		e.ledger.SetNode(n, record.NodeWaiting, cause)
+	} else {
+		e.ledger.SetNode(n, record.NodePending, cause)
+	}
+	e.leaveBatch(n)
+}
+
 func (e *Engine) leaveBatch(n *ledger.Node) {
 	delete(e.view.Holders, n.ID())
 	if !n.Acts() {

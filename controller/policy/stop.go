@@ -72,6 +72,11 @@ func (e *Engine) advanceStops() (moved bool) {
 			s.asked[n] = false
 		} else if seen == nil || !s.asked[n] {
 			ask = append(ask, n)
+		} else if verdicts.Recovered(n) {
+			e.release(n)
+			e.putOff(n)
+			moved = true
+			continue
 		} else if wait = e.hold(n, verdicts, seen); wait != nil {
 			ask = append(ask, n)
 		} else {

@@ -36,6 +36,7 @@ type world struct {
 	nodes  map[string]record.RunNode // as committed
 	known  map[string]record.Node
 	facts  map[string]record.Node // as the plan has them
+	forgot []string               // under this leader. Their late answers are dropped
 	engine *watchedEngine
 	checks checkLevel
 	bytes  int // of one commit; 0: as usual
@@ -286,6 +287,7 @@ func committedNodes(nodes map[string]record.RunNode, commit record.Commit) map[s
 // crash is kill -9 and a new leader: what must be in flight must be an effect again.
 func (w *world) crash() {
 	before := maps.Clone(w.orders)
+	w.forgot = nil
 	w.load(true)
 	for node, p := range before {
 		again, ok := w.orders[node]
@@ -436,14 +438,21 @@ func (w *world) note(input policy.Input) {
 	case policy.Forgotten:
 		if _, known := w.nodes[in.Node]; known && !w.run.State.Final() {
 			w.facts[in.Node] = record.Node{NodeID: in.Node, Disabled: true, Status: record.StatusUnreachable}
+			w.forgot = append(w.forgot, in.Node)
 		}
 	case policy.Facts:
-		for _, n := range in.Nodes {
-			w.facts[n.NodeID] = n
-		}
+		w.noteAnswers(in)
 		w.noteGuard(in)
 		w.noteLimit(in)
 		w.noteOrder(in)
+	}
+}
+
+func (w *world) noteAnswers(in policy.Facts) {
+	for _, n := range in.Nodes {
+		if n.Present || !slices.Contains(w.forgot, n.NodeID) {
+			w.facts[n.NodeID] = n
+		}
 	}
 }
 
@@ -462,9 +471,7 @@ func (w *world) land(commit record.Commit, effects policy.Effects) {
 		}
 		for _, answer := range answers {
 			if in, is := answer.(policy.Facts); is {
-				for _, n := range in.Nodes {
-					w.facts[n.NodeID] = n
-				}
+				w.noteAnswers(in)
 			}
 		}
 		commit, effects, _ = w.engine.Apply(w.now, append(answers, policy.Tick{}))

@@ -26,12 +26,13 @@ type Limit struct {
 }
 
 // Exceeded returns the nodes that are out beside the locked ones, and then these, if together they are more than the limit.
-func (l *Limit) Exceeded(locked map[string]Holder) []Out {
+// A HEALTHY node is out too if it is not steady.
+func (l *Limit) Exceeded(locked map[string]Holder, steady func(node string) bool) []Out {
 	var down, taken []Out
 	for id, seen := range l.Known {
 		if holder, held := locked[id]; held {
 			taken = append(taken, Out{id, seen.Status, holder})
-		} else if seen.Status != record.StatusHealthy {
+		} else if seen.Status != record.StatusHealthy || !steady(id) {
 			down = append(down, Out{Node: id, Status: seen.Status})
 		}
 	}

@@ -21,7 +21,7 @@ func (v *View) Down() []*ledger.Node { return v.state().down }
 func (v *View) state() *clusterState {
 	if v.cluster == nil {
 		v.cluster = &clusterState{shards: countCopies(v), failovers: findFailovers(v), down: v.Filter(func(n *ledger.Node) bool {
-			return !n.Healthy() && !n.Fact.Disabled && !n.Fact.NeverHealthy && !n.Removed()
+			return !n.Steady() && !n.Fact.Disabled && !n.Fact.NeverHealthy && !n.Removed()
 		})}
 	}
 	return v.cluster

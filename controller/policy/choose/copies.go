@@ -47,7 +47,7 @@ func countCopies(v *View) map[string]*shard {
 
 // add counts the copy on a node in, or out.
 func (s *shard) add(v *View, n *ledger.Node, by int) {
-	if v.Simulated || n.Healthy() && !n.Fact.Disabled {
+	if v.Simulated || n.Steady() && !n.Fact.Disabled {
 		s.healthy += by
 	}
 	if v.Simulated || serves(n) && !n.Fact.Disabled {
@@ -160,13 +160,13 @@ func copiesData(v *View, id string, locked map[string]reservation.Holder) record
 	named := []any{}
 	for _, n := range v.Nodes {
 		holder, held := locked[n.ID()]
-		missing := held || !n.Healthy() || n.Fact.Disabled
+		missing := held || !n.Steady() || n.Fact.Disabled
 		if len(named) == MaxNamed || !missing || !slices.ContainsFunc(copiesOn(n), func(s record.Shard) bool { return s.ID == id }) {
 			continue
 		}
 		item := map[string]any{"node": n.ID()}
-		if !n.Healthy() {
-			WithStatus(item, currentStatus(n))
+		if !n.Steady() {
+			lostData(n, item)
 		}
 		if n.Fact.Disabled {
 			item["disabled"] = true

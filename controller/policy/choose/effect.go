@@ -82,11 +82,25 @@ func tookOut(r *ledger.Records, n *ledger.Node) bool {
 			continue
 		}
 		last, _ := EffectOf(&ran[len(ran)-1], &n.Fact)
-		if entry.Well || entry.State == record.NodeStageDone && stage.Health != nil && last != record.EffectStop {
+		if entry.Well || last != record.EffectStop && cameBack(entry, &stage, &n.Fact) {
 			return false
 		}
 		if stopsNode(ran, &n.Fact) || !stopsNode(stage.Steps, &n.Fact) && MayStopNode(&playbook.Stage{Steps: ran, Health: stage.Health}, &n.Fact) {
 			return true
+		}
+	}
+	return false
+}
+
+// cameBack reports whether a node has been seen up after the steps of an entry that take it out: by the health check, or by their wait_for.
+func cameBack(entry *record.NodeStage, stage *playbook.Stage, fact *record.Node) bool {
+	if entry.State == record.NodeStageDone && stage.Health != nil || entry.StartID != "" && entry.StartID != entry.Start {
+		return true
+	}
+	done := min(entry.Step, len(stage.Steps))
+	for i, step := range slices.Backward(stage.Steps[:done]) {
+		if step.WaitFor != nil && step.WaitFor.Kind != playbook.EffectTrue {
+			return !stopsNode(stage.Steps[i+1:], fact)
 		}
 	}
 	return false

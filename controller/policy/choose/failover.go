@@ -20,60 +20,70 @@ type failovers struct {
 	awaited    map[string]*ledger.Node // by shard, those that the run waits for
 }
 
-// ledShards returns the shards of which a node is, or last was, the primary. Without roles in shards, it leads the whole cluster.
-func ledShards(n *ledger.Node) (ids []string) {
+// LedShards returns the shards of which a node is, or last was, the primary. Without roles in shards, it leads the whole cluster.
+func LedShards(fact *record.Node) (ids []string) {
 	hasRoles := false
-	for _, held := range lastShards(&n.Fact) {
+	for _, held := range lastShards(fact) {
 		if hasRoles = hasRoles || held.Role != ""; held.Role == record.RolePrimary {
 			ids = append(ids, held.ID)
 		}
 	}
-	if !hasRoles && lastRole(&n.Fact) == record.RolePrimary {
+	if !hasRoles && lastRole(fact) == record.RolePrimary {
 		return []string{wholeCluster}
 	}
 	return ids
 }
 
-// liveShards returns the shards for which a node could become the primary.
-func liveShards(n *ledger.Node) (ids []string) {
-	if isDown(n) || n.Fact.Status == record.StatusNotInCluster {
-		return nil
-	}
+// eligibleFor returns the shards of which a node can be the primary.
+func eligibleFor(n *ledger.Node) (ids []string) {
 	for _, held := range copiesOn(n) {
-		if held.ID != wholeCluster {
+		if held.Role != "" {
 			ids = append(ids, held.ID)
 		}
 	}
-	if role := lastRole(&n.Fact); (role != "" || len(ids) > 0) && !slices.Contains(withoutCopy, role) {
-		ids = append(ids, wholeCluster)
+	if role := lastRole(&n.Fact); len(ids) == 0 && len(copiesOn(n)) > 0 && (role != "" || len(lastShards(&n.Fact)) > 0) && !slices.Contains(withoutCopy, role) {
+		return []string{wholeCluster}
 	}
 	return ids
 }
 
+// mayBeDead reports whether nothing shows that a node's datastore works. One probe that has timed out is enough.
+func mayBeDead(n *ledger.Node) bool { return isDown(n) || n.Fact.Status == record.StatusUnknown }
+
+// mayBeLive reports whether nothing shows that it does not. Behind a silent agent it may well.
+func mayBeLive(n *ledger.Node) bool {
+	return !inert(n) && !n.Removed() || n.Fact.Status == record.StatusJoining
+}
+
 func findFailovers(v *View) (f failovers) {
 	dead := v.Filter(func(n *ledger.Node) bool {
-		return isDown(n) && !n.Fact.Disabled && len(ledShards(n)) > 0 && !tookOut(v.Records, n)
+		return mayBeDead(n) && !n.Fact.Disabled && len(eligibleFor(n)) > 0 && !tookOut(v.Records, n)
 	})
 	if len(dead) == 0 {
 		return f
 	}
-	led, live := map[string]bool{}, map[string]bool{}
+	led, handedOver, live := map[string]bool{}, map[string]bool{}, map[string]int{}
 	for _, n := range v.Nodes {
-		for _, id := range liveShards(n) {
-			live[id] = true
+		for _, id := range eligibleFor(n) {
+			if handedOver[id] = handedOver[id] || n.Demoted; mayBeLive(n) {
+				live[id]++
+			}
 		}
-		for _, id := range ledShards(n) { // one that this run has stopped was the primary until then
-			led[id] = led[id] || !isDown(n) || tookOut(v.Records, n)
+		for _, id := range LedShards(&n.Fact) { // one that this run has stopped was the primary until then
+			led[id] = led[id] || !mayBeDead(n) || tookOut(v.Records, n)
 		}
 	}
 	f.awaited = map[string]*ledger.Node{}
 	for _, n := range dead {
-		orphans := slices.DeleteFunc(ledShards(n), func(id string) bool { return led[id] })
+		own := LedShards(&n.Fact)
+		// A node that got the role just before it died has never been seen with it.
+		orphans := slices.DeleteFunc(eligibleFor(n), func(id string) bool { return led[id] || !handedOver[id] && !slices.Contains(own, id) })
 		if len(orphans) > 0 {
 			f.unreplaced = append(f.unreplaced, n)
 		}
 		for _, id := range orphans {
-			if live[id] && !v.Due(n.FailoverUntil) {
+			others := live[id] > 1 || live[id] == 1 && !mayBeLive(n)
+			if others && !v.Due(n.FailoverUntil) && (f.awaited[id] == nil || slices.Contains(own, id)) {
 				f.awaited[id] = n
 			}
 		}
@@ -89,14 +99,12 @@ func (v *View) awaitsFailover(n *ledger.Node) *shortage {
 	if !v.heedsFailovers() {
 		return nil
 	}
-	var shards []string
-	if isDown(n) && MayStopNode(v.StageSpec(), &n.Fact) {
-		shards = ledShards(n)
-	} else if stopsNode(v.StageSpec().Steps, &n.Fact) {
-		shards = liveShards(n)
+	f, stage := &v.state().failovers, v.StageSpec()
+	if dead := slices.Contains(f.unreplaced, n); dead && !MayStopNode(stage, &n.Fact) || !dead && (inert(n) || !stopsNode(stage.Steps, &n.Fact)) {
+		return nil
 	}
-	for _, id := range shards {
-		if primary := v.state().failovers.awaited[id]; primary != nil {
+	for _, id := range eligibleFor(n) {
+		if primary := f.awaited[id]; primary != nil {
 			return &shortage{node: n, rule: record.RuleFailover, shard: id, primary: primary}
 		}
 	}

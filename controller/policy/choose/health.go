@@ -217,9 +217,9 @@ func Lasting(r *ledger.Records) LastingVerdict {
 	return LastingVerdict{Outcome: Wait, Recovering: lost}
 }
 
-// lostData adds to new data why a node that has passed is lost.
-func lostData(n *ledger.Node, data record.Document) record.Document {
-	if n.PassedWell().Restarted {
+// lostData adds to new data why a node is not Steady.
+func lostData(n *ledger.Node, data map[string]any) map[string]any {
+	if entry := n.PassedWell(); entry != nil && entry.Restarted {
 		data["restarted"] = true
 	}
 	return WithStatus(data, currentStatus(n))

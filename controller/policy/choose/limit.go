@@ -144,7 +144,7 @@ func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reserv
 		if holder, held := locked[id]; held {
 			item["run"], item["unsettled"] = holder.RunID, holder.Unsettled
 		} else {
-			WithStatus(item, currentStatus(v.Node(id)))
+			lostData(v.Node(id), item)
 		}
 		named = append(named, item)
 	}

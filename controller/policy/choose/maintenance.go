@@ -87,11 +87,12 @@ func FinishesBatch(r *ledger.Records) bool {
 }
 
 // DownInMaintenance reports whether a node is down in a way that the run has neither caused nor accepted. UNHEALTHY does not count: replicas
-// are so while their primary restarts. A member of a batch counts only if its agent has died during an action.
+// are so while their primary restarts. A member of a batch counts only if its agent has died during an action, or it is a primary that needs its failover.
 func DownInMaintenance(v *View, n *ledger.Node) bool {
 	if entry := n.BatchEntry(); entry != nil {
 		_, silent := v.Silent[n]
-		return (silent || n.GoneTS != nil) && (MayBeLost(v.Records, n) || entry.State == record.NodeStageSettling)
+		return (silent || n.GoneTS != nil) && (MayBeLost(v.Records, n) || entry.State == record.NodeStageSettling) ||
+			isDown(n) && slices.Contains(v.DeadPrimaries(), n) && v.awaitsFailover(n) != nil
 	}
 	return isDown(n) && !n.Fact.Disabled && !n.Fact.NeverHealthy && !n.Removed() && !n.Failed()
 }

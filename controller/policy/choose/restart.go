@@ -129,10 +129,10 @@ func watchTime(r *ledger.Records, n *ledger.Node) time.Duration {
 }
 
 // leastWatchTime returns how long a node must have been healthy to pass at the timeout. A slow start needs only settle, even with one
-// late restart. A node that keeps going down needs the whole watchTime.
+// late restart. A node that has gone down more often must also have outlasted its longest time before by half.
 func leastWatchTime(r *ledger.Records, n *ledger.Node) time.Duration {
 	if n.Relapses > 1 {
-		return watchTime(r, n)
+		return min(max(Settle(r, n), n.LongestWell*3/2), watchTime(r, n))
 	}
 	return min(Settle(r, n), watchTime(r, n))
 }

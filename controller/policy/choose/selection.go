@@ -76,7 +76,7 @@ func rank(v *View, seen *Facts) func(*ledger.Node) int {
 			switch down := n.Fact.Status == record.StatusUnavailable || n.Fact.Hangs; {
 			case n.Fact.Status == record.StatusJoining:
 				return 1
-			case down && len(ledShards(n)) > 0:
+			case down && len(LedShards(&n.Fact)) > 0:
 				return -2
 			case down:
 				return -1
@@ -88,7 +88,7 @@ func rank(v *View, seen *Facts) func(*ledger.Node) int {
 		return nil
 	}
 	return func(n *ledger.Node) int {
-		if fact := seen.Node(n.ID()); fact != nil && fact.Status != record.StatusHealthy && fact.Status != record.StatusUnreachable && (!serves(n) || len(ledShards(n)) == 0) {
+		if fact := seen.Node(n.ID()); fact != nil && fact.Status != record.StatusHealthy && fact.Status != record.StatusUnreachable && (!serves(n) || len(LedShards(&n.Fact)) == 0) {
 			return -1
 		}
 		return 0
@@ -207,7 +207,7 @@ func (s *selection) sort(queue []candidate) (ordered []candidate, undecided []ho
 
 // unwellWithoutRole reports whether a node is too unwell to have a role, and was no primary. Waiting for its facts would be in vain.
 func unwellWithoutRole(n *ledger.Node) bool {
-	return (n.Fact.Status == record.StatusUnhealthy || n.Fact.Status == record.StatusLeaving) && n.Fact.Role == "" && len(ledShards(n)) == 0
+	return (n.Fact.Status == record.StatusUnhealthy || n.Fact.Status == record.StatusLeaving) && n.Fact.Role == "" && len(LedShards(&n.Fact)) == 0
 }
 
 func (s *selection) ranked(candidates []candidate) []candidate {

@@ -92,10 +92,10 @@ func NewStops(v *View, seen *Facts, others map[string]reservation.Holder) *Stops
 	}
 	s.downOutside = slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool {
 		holder, locked := s.locked[n.ID()]
-		return !n.Healthy() && (!locked || holder.Unsettled)
+		return !n.Steady() && (!locked || holder.Unsettled)
 	})
-	if limit := explicitLimit(v, seen); limit != nil && s.downOutside {
-		s.out = limit.Exceeded(s.locked)
+	if limit := explicitLimit(v, seen); limit != nil {
+		s.out = limit.Exceeded(s.locked, func(id string) bool { return v.Node(id) == nil || v.Node(id).Steady() })
 	}
 	for _, guard := range v.guards() {
 		if s.why == nil && Check(v, guard.Check, nil, seen) != nil {
@@ -124,22 +124,33 @@ func asOpened(v *View, seen *Facts) *Facts {
 	return &Facts{Nodes: nodes}
 }
 
+func (s *Stops) lacks(n *ledger.Node, healthy bool) *shortage {
+	g := s.view.Group(n.LastEntry().Group)
+	if s.admissions[g] == nil {
+		s.admissions[g] = newAdmission(s.view, g, s.locked)
+	}
+	return s.admissions[g].lacks(n, healthy, 0)
+}
+
+// Recovered reports whether a node that its batch took as down is healthy by now, and no longer fits into that batch. It needs a later one.
+func (s *Stops) Recovered(n *ledger.Node) bool {
+	was := n.LastEntry().WasHealthy
+	return was != nil && !*was && n.Healthy() && (len(s.out) > 0 || s.lacks(n, true) != nil)
+}
+
 // Hold returns why a node at its stop may not leave service now, or nil. Since is an earlier hold whose time goes on, or nil.
 func (s *Stops) Hold(n *ledger.Node, since *record.Wait) *record.Wait {
 	v, g := s.view, s.view.Group(n.LastEntry().Group)
-	if s.admissions[g] == nil {
-		s.admissions[g] = newAdmission(v, g, s.locked)
-	}
 	was := n.LastEntry().WasHealthy
 	healthy := n.Healthy() || !inert(n) && (was == nil || *was)
 	patience, onTimeout := Patience(v.Records)
 	var wait record.Wait
-	switch why := s.admissions[g].lacks(n, healthy, 0); {
+	switch why := s.lacks(n, healthy); {
 	case why != nil && (why.rule == record.RuleFailover || s.downOutside):
 		wait = why.wait(v, g, s.locked)
 	case inert(n):
 		return nil
-	case healthy && len(s.out) > 0:
+	case healthy && len(s.out) > 0 && s.downOutside:
 		wait = *OverLimit(v, g, explicitLimit(v, s.seen), s.out)
 	case s.why != nil:
 		wait, patience, onTimeout = guardWait(v, s.guard, s.why), s.guard.Timeout, s.guard.OnTimeout

@@ -219,6 +219,13 @@ func (l *Ledger) Requeue(n *Node, step int, cause *record.Error) {
 	l.AddPending(l.byKey[entry.Group], n)
 }
 
+// PutOff is Requeue for a member of a batch that has become HEALTHY since it entered.
+func (l *Ledger) PutOff(n *Node, cause *record.Error) {
+	n.LastEntry().WasHealthy = new(true)
+	l.Requeue(n, n.LastEntry().Step, cause)
+	l.TrackHealth(n)
+}
+
 // Dismiss takes a member out of its batch before its first step, as if no batch had taken it.
 func (l *Ledger) Dismiss(n *Node, cause *record.Error) {
 	l.SetEntry(n, n.LastEntry(), record.NodeStageSkipped, cause)

@@ -258,7 +258,7 @@ func (l *Ledger) OpenGate(g *Group, members []*Node) {
 	l.batchEvent(record.EventBatchChecking, st.Name, rec, record.Document{"until": rec.Waiting.Until.Format(time.RFC3339Nano)})
 	for _, n := range members {
 		l.StoreHealth(n, false)
-		n.Relapses = 0
+		n.Relapses, n.LongestWell = 0, 0
 	}
 }
 

@@ -11,10 +11,10 @@ func (l *Ledger) NoteHealth(n *Node, healthy bool) bool {
 	if healthy == (entry.HealthyTS != nil) {
 		return false
 	}
-	if entry.HealthyTS = nil; healthy {
+	if healthy {
 		entry.HealthyTS, entry.StartID = new(l.Now), n.Fact.StartID
 	} else {
-		n.Relapses++
+		n.Relapses, n.LongestWell, entry.HealthyTS = n.Relapses+1, max(n.LongestWell, l.Now.Sub(*entry.HealthyTS)), nil
 	}
 	return true
 }
@@ -74,7 +74,7 @@ func (l *Ledger) Resettle(n *Node) {
 // TrackHealth updates Lost after a node's status, its start or its last batch has changed.
 func (l *Ledger) TrackHealth(n *Node) {
 	l.noteStart(n)
-	if entry := n.PassedWell(); entry != nil && (!n.Healthy() || entry.Restarted) && !n.Fact.Disabled && !n.Removed() {
+	if entry := n.PassedWell(); entry != nil && !n.Steady() && !n.Fact.Disabled && !n.Removed() {
 		if l.lost[n] = true; entry.Restarted && !n.Healthy() && entry.HealthyTS != nil {
 			entry.HealthyTS = nil
 			l.mark(n)

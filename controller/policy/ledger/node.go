@@ -13,8 +13,10 @@ import (
 type Node struct {
 	record.RunNode
 	Fact record.Node // not stored with the run
-	// Relapses counts how often the node has lost its health again during the current health check. It is not stored either.
-	Relapses int
+	// Relapses counts how often the node has lost its health again during the current health check, and LongestWell is how long it had
+	// been healthy before at most. They are not stored either.
+	Relapses    int
+	LongestWell time.Duration
 	// AskedTS is when its agent was last asked for facts. It is not stored either.
 	AskedTS time.Time
 
@@ -86,6 +88,12 @@ func (n *Node) Reopened() bool { return n.Before != nil }
 // Healthy reports whether the node is present and HEALTHY by its latest facts.
 func (n *Node) Healthy() bool {
 	return n.GoneTS == nil && !n.Removed() && n.Fact.Status == record.StatusHealthy
+}
+
+// Steady reports whether the node is Healthy, and has settled since its last start if the run has passed it.
+func (n *Node) Steady() bool {
+	entry := n.PassedWell()
+	return n.Healthy() && (entry == nil || !entry.Restarted)
 }
 
 // Answers reports whether the node's agent answers and its datastore is up, by its latest facts.
@@ -217,6 +225,12 @@ func (l *Ledger) SetFact(n *Node, fact *record.Node) { n.Fact = *fact }
 
 // NoteAsked keeps that the node's agent has just been asked.
 func (l *Ledger) NoteAsked(n *Node) { n.AskedTS = l.Now }
+
+// SetDemoted records that a node has given up the role of a primary.
+func (l *Ledger) SetDemoted(n *Node) {
+	n.Demoted = true
+	l.mark(n)
+}
 
 // EndFailoverWait forgets that a person was warned of a primary that was down. If it goes down again, nobody has been.
 func (l *Ledger) EndFailoverWait(n *Node) {

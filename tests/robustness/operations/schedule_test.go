@@ -4,6 +4,8 @@ package operations
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/api/client"
@@ -36,7 +38,7 @@ spec: {playbook: NAME, cluster: NAME, cron: "* * * * *"}
 	d.killLeader()
 	wait.For(d.T, "the due time to be decided", func() error {
 		s, err := d.Client.Schedule(d.T.Context(), d.cluster)
-		if err == nil && len(s.Results) == 0 {
+		if err == nil && (len(s.Results) == 0 || s.Results[0].DueTS.Before(due)) {
 			err = fmt.Errorf("it is not")
 		}
 		return err
@@ -55,7 +57,7 @@ spec: {playbook: NAME, cluster: NAME, cron: "* * * * *"}
 			started[result.RunID] = result.DueTS
 		}
 	}
-	if first := s.Results[len(s.Results)-1]; !first.DueTS.Equal(due) || !started[first.RunID].Equal(due) || len(runs) != len(started) {
+	if !slices.ContainsFunc(slices.Collect(maps.Values(started)), due.Equal) || len(runs) != len(started) {
 		d.T.Errorf("%d runs were started, and the due times have the results %+v", len(runs), s.Results)
 	}
 	for i := range runs {
