@@ -35,7 +35,7 @@ spec:
   stages:
     - name: change
       health: none
-      steps: [{name: apply, action: external.agent.replicante.io/apply, timeout: 2s}]
+      steps: [{name: apply, action: external.agent.replicante.io/apply, timeout: 2s, lost_after: 3s}]
     - name: report
       always: true
       health: none
