@@ -75,7 +75,7 @@ spec:
       max_failures: "100%"
       on_failure: continue
       health: none
-      steps: [{name: act, action: external.agent.replicante.io/act, timeout: 3s, args: {seconds: "${params.seconds}"}}]
+      steps: [{name: act, action: external.agent.replicante.io/act, timeout: 3s, lost_after: 3s, args: {seconds: "${params.seconds}"}}]
 ---
 apiVersion: replicante.io/v1
 kind: Playbook
