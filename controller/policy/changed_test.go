@@ -220,6 +220,17 @@ func TestANodeThatStillServesIsNotTakenAsDown(t *testing.T) {
 	w.does("-")
 }
 
+func TestAnUnwellReplicaOfALostPrimaryCanBePromoted(t *testing.T) {
+	w := replicated(t, 2, today+`  stages:
+    - {name: s, targets: 'has(node.role) && node.role == "SECONDARY"', steps: [{name: promote, action: x/promote}]}
+`)
+	w.crashes("node-1")
+	w.status("node-2", record.StatusUnhealthy)
+	w.members(true)
+	w.admit()
+	w.does("promote")
+}
+
 const byRole = today + `  stages:
     - {name: replicas, targets: 'node.role == "SECONDARY"', steps: [{name: a, action: x/ACTION}]}
     - {name: primary, targets: 'node.role == "PRIMARY"', steps: [{name: hand_over, action: x/switch}, {name: a, action: x/roll}]}

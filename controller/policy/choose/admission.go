@@ -96,11 +96,12 @@ func (a *admission) add(id string, n *ledger.Node, stops bool) {
 
 // lacks returns why the cluster cannot spare a node, or nil. More is 0 if the node is already counted as taken, and otherwise 1.
 //
-// A healthy node counts beside all that are not. One that is not healthy but still serves counts beside those that do not: otherwise
-// nothing could be done in a cluster whose nodes are all unwell. A node that is down, or was never HEALTHY, costs nothing.
+// A healthy node counts beside all that are not. One that is not healthy but still serves counts beside those that do not, and only if a step
+// stops it: otherwise nothing could be done in a cluster whose nodes are all unwell. A node that is down, or was never HEALTHY, costs nothing.
 func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	v := a.view
-	if why := v.awaitsFailover(n); why != nil || !protects(v.Records) || n.Fact.NeverHealthy || !healthy && (v.Simulated || !serves(n)) {
+	free := n.Fact.NeverHealthy || !healthy && (v.Simulated || !serves(n) || !stopsNode(v.StageSpec().Steps, &n.Fact))
+	if why := v.awaitsFailover(n); why != nil || !protects(v.Records) || free {
 		return why
 	}
 	explicit, _ := v.mostOut(len(v.Nodes))

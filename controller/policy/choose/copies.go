@@ -10,9 +10,6 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// withoutCopy are the roles that take part in a shard without holding its data.
-var withoutCopy = []string{"ARBITER", "LEARNER", "OBSERVER", "WITNESS"}
-
 // wholeCluster is the ID of the shard that nodes without shards hold together.
 const wholeCluster = ""
 
@@ -65,7 +62,7 @@ func lastShards(fact *record.Node) []record.Shard {
 
 // copiesOn returns the shards of which a node holds a copy. A node that a person has forgotten holds none.
 func copiesOn(n *ledger.Node) []record.Shard {
-	held, empty := lastShards(&n.Fact), func(s record.Shard) bool { return slices.Contains(withoutCopy, s.Role) }
+	held, empty := lastShards(&n.Fact), func(s record.Shard) bool { return !s.IsCopy() }
 	switch {
 	case len(held) == 0 && n.Fact.AgentURL != "" && n.Fact.Status != record.StatusNotInCluster && !empty(record.Shard{Role: lastRole(&n.Fact)}):
 		return holdsCluster

@@ -41,7 +41,7 @@ func eligibleFor(n *ledger.Node) (ids []string) {
 			ids = append(ids, held.ID)
 		}
 	}
-	if role := lastRole(&n.Fact); len(ids) == 0 && len(copiesOn(n)) > 0 && (role != "" || len(lastShards(&n.Fact)) > 0) && !slices.Contains(withoutCopy, role) {
+	if role := lastRole(&n.Fact); len(ids) == 0 && len(copiesOn(n)) > 0 && (role != "" || len(lastShards(&n.Fact)) > 0) && (record.Shard{Role: role}).IsCopy() {
 		return []string{wholeCluster}
 	}
 	return ids
