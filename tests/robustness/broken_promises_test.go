@@ -54,12 +54,12 @@ func (in *installation) executions() []validate.Execution {
 	return executions
 }
 
-// awaitEnd waits until the replica that followed reports the end of the run.
+// awaitEnd waits until the replica that followed reports the end of the run. A run pauses instead if an agent has done more than the store knows.
 func (in *installation) awaitEnd() {
 	in.T.Helper()
 	wait.Until(in.T, "the run ends", func() bool {
 		run, err := in.ClientOf(in.follower).Run(in.T.Context(), in.run.ID)
-		return err == nil && run.State.Final()
+		return err == nil && (run.State.Final() || run.State == record.RunPaused)
 	})
 }
 
