@@ -106,6 +106,8 @@ func wrongStateText(v values) string {
 		return text + ", and in its " + v.text("pass") + ", which only kill stops"
 	case verb == record.VerbResolve && v.text("node") != "" && v["campaign"] != true:
 		return text + "; it has to be UNKNOWN; a FAILED node can be resolved as DONE"
+	case v.text("rule") != "":
+		return text + ", and the rule " + v.text("rule") + " holds it; to go on all the same, override that rule by its name"
 	case verb == record.VerbPause && v.text("outcome") != "":
 		return text + "; a run that is about to end cannot be paused any more"
 	}

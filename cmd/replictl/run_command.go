@@ -49,16 +49,25 @@ together. Both also work on a run that such a rule holds, and that is not paused
 func overrideFlags(cmd *cobra.Command, limit *bool, rules *[]record.Rule) {
 	cmd.Flags().BoolVar(limit, "override-limit", false, "do not wait for nodes that are down, for missing copies, or for the rules of the cluster; --reason is required")
 	names := record.RuleNames(record.Rules)
-	cmd.Flags().Func("override", "lift one `rule`: "+strings.Join(names, ", ")+"; repeatable; --reason is required", func(given string) error {
-		for name := range strings.SplitSeq(given, ",") {
-			if !slices.Contains(names, name) {
-				return fmt.Errorf("the rules are %s", strings.Join(names, ", "))
-			}
-			*rules = append(*rules, record.Rule(name))
-		}
-		return nil
-	})
+	cmd.Flags().Var((*ruleList)(rules), "override", "lift one `rule`: "+strings.Join(names, ", ")+"; repeatable; --reason is required")
 	_ = cmd.RegisterFlagCompletionFunc("override", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp))
+}
+
+// ruleList is the value of --override.
+type ruleList []record.Rule
+
+func (l *ruleList) String() string { return strings.Join(record.RuleNames(*l), ",") }
+
+func (l *ruleList) Type() string { return "rules" }
+
+func (l *ruleList) Set(given string) error {
+	for name := range strings.SplitSeq(given, ",") {
+		if !slices.Contains(record.Rules, record.Rule(name)) {
+			return fmt.Errorf("the rules are %s", strings.Join(record.RuleNames(record.Rules), ", "))
+		}
+		*l = append(*l, record.Rule(name))
+	}
+	return nil
 }
 
 // checkOverride refuses these flags without a reason.

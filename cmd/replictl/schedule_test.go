@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -72,6 +73,20 @@ func TestAStartOverridesAFreezeOnlyWithAReason(t *testing.T) {
 		if line := eventText(e); line != want {
 			t.Errorf("%q, not %q", line, want)
 		}
+	}
+}
+
+func TestRulesAreOverriddenByNameAndWithAReason(t *testing.T) {
+	d := newOperator(t)
+	id := d.start("--override", "failover", "--reason", "it has none").ID
+	for _, args := range [][]string{{"run", "start", "restart", "--cluster", "demo"}, {"run", "resume", id}, {"run", "retry", id}} {
+		d.fails(exitUsage, "--override requires --reason", append(args, "--override", "copies")...)
+		d.fails(exitUsage, "the rules are limit, copies", append(args, "--override", "all")...)
+	}
+	d.ok("run", "resume", id, "--override", "limit,copies", "--override", "guard", "--reason", "spare nodes")
+	_, starts, commands := d.Received()
+	if !slices.Equal(starts[0].Override, []record.Rule{record.RuleFailover}) || len(commands) != 1 || len(commands[0].Override) != 3 {
+		t.Errorf("want the rules sent with the start and with the command; got %+v, %+v", starts, commands)
 	}
 }
 

@@ -131,6 +131,34 @@ func TestAFinishedNodeThatStartsAgainHoldsTheNextRestart(t *testing.T) {
 	}
 }
 
+func TestAFinishedNodeThatHoldsTheNextRestartFailsAfterItsTimeout(t *testing.T) {
+	w := replicated(t, 3, today+upgrade("health: {timeout: 5m}"))
+	w.admit()
+	w.does("get restart undrain get")
+	w.status("node-1", record.StatusUnhealthy)
+	w.does("get -")
+	w.watch(4 * time.Minute)
+	if w.ended(record.RunFailed); w.nodes["node-1"].Error.Code != record.CodeHealthLost {
+		t.Errorf("want node-1 failed with health_lost; got %+v", w.nodes["node-1"].Error)
+	}
+}
+
+func TestDisablingADeadPrimaryDoesNotReplaceIt(t *testing.T) {
+	w := replicated(t, 3, today+upgrade(""))
+	w.crashes("node-1")
+	w.members(true)
+	w.admit()
+	w.says("node-1", func(n *record.Node) { n.Disabled, n.Present = true, false })
+	w.apply(policy.Members{Gone: []string{"node-1"}, Disabled: map[string]bool{"node-1": true}})
+	w.crash()
+	if w.does("-"); w.run.Waiting == nil || w.run.Waiting.Data["code"] != record.CauseFailover {
+		t.Fatalf("want a wait for the failover; got %+v", w.run.Waiting)
+	}
+	w.becomes("node-3", record.RolePrimary)
+	w.members(true)
+	w.does("get restart")
+}
+
 func TestNoNodeIsTakenOutOnAnswersFromBeforeAStall(t *testing.T) {
 	w := replicated(t, 3, today+upgrade(""))
 	w.admit()

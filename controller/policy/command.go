@@ -60,6 +60,9 @@ func (c Command) WrongState(l *ledger.Ledger, allowed ...record.RunState) *recor
 			data["pass"] = string(l.Pass.Kind)
 		}
 	}
+	if rule, _ := l.Run.HeldBy(); rule != "" && c.Verb == record.VerbResume && !l.Ended() {
+		data["rule"] = string(rule)
+	}
 	return c.Rejection(l, record.CodeWrongState, data)
 }
 

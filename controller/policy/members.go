@@ -45,6 +45,9 @@ func (e *Engine) updateFacts(facts []record.Node) {
 // updateFact takes in what a node's key or agent says. If the agent has moved, the node's action follows it.
 func (e *Engine) updateFact(n *ledger.Node, fact *record.Node) {
 	old := n.Fact
+	if fact.Disabled && !old.Disabled && !e.ledger.Ended() {
+		e.ledger.SetDisabledDead(n, slices.Contains(e.view.DeadPrimaries(), n))
+	}
 	e.ledger.SetFact(n, fact)
 	sameShards := slices.EqualFunc(old.Shards, fact.Shards, sameCopy) && slices.EqualFunc(old.LastShards, fact.LastShards, sameCopy)
 	if !n.Demoted && !e.ledger.Ended() && n.Answers() && len(choose.LedShards(&old)) > len(choose.LedShards(fact)) {

@@ -93,6 +93,9 @@ func (e *Engine) advanceStops() (moved bool) {
 		}
 	}
 	e.askStops(ask)
+	if slices.ContainsFunc(slices.Collect(maps.Values(holds)), choose.AwaitsRepair) { // a node that has passed has no more time than between batches
+		moved = e.awaitRecovery(choose.Lasting(e.Records())) || moved
+	}
 	return e.setHolds(holds) || moved
 }
 

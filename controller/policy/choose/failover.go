@@ -57,7 +57,7 @@ func mayBeLive(n *ledger.Node) bool {
 
 func findFailovers(v *View) (f failovers) {
 	dead := v.Filter(func(n *ledger.Node) bool {
-		return mayBeDead(n) && !n.Fact.Disabled && len(eligibleFor(n)) > 0 && !tookOut(v.Records, n)
+		return mayBeDead(n) && (!n.Fact.Disabled || n.DisabledDead) && len(eligibleFor(n)) > 0 && !tookOut(v.Records, n)
 	})
 	if len(dead) == 0 {
 		return f

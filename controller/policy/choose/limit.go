@@ -137,7 +137,7 @@ func newLimitWait(r *ledger.Records, g *ledger.Group) record.Wait {
 func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reservation.Holder) record.Document {
 	out := slices.DeleteFunc(ledger.IDs(v.Down()), func(id string) bool { _, held := locked[id]; return held })
 	out = append(out, slices.SortedFunc(maps.Keys(locked), record.CompareIDs)...)
-	out = slices.DeleteFunc(out, func(id string) bool { return why.ofGroup && !inGroup(v.Records, g, v.Node(id)) })
+	out = slices.DeleteFunc(out, func(id string) bool { return id == why.node.ID() || why.ofGroup && !inGroup(v.Records, g, v.Node(id)) })
 	named := []any{}
 	for _, id := range out[:min(len(out), MaxNamed)] {
 		item := map[string]any{"node": id}

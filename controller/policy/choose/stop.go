@@ -166,6 +166,11 @@ func (s *Stops) Hold(n *ledger.Node, since *record.Wait) *record.Wait {
 	return &wait
 }
 
+// AwaitsRepair reports whether a hold is for nodes that are out of service.
+func AwaitsRepair(hold *record.Wait) bool {
+	return hold.Data["code"] == record.CauseMaxUnavailable || hold.Data["code"] == record.CauseCopies
+}
+
 // SwitchedOff reports whether somebody has ended the maintenance that the run takes to be on.
 func SwitchedOff(v *View, seen *Facts) bool {
 	if !v.MaintenanceIs(record.MaintenanceOn, record.MaintenanceAlreadyOn) {

@@ -232,6 +232,14 @@ func (l *Ledger) SetDemoted(n *Node) {
 	l.mark(n)
 }
 
+// SetDisabledDead records whether a node that is being disabled is a primary that awaits its failover.
+func (l *Ledger) SetDisabledDead(n *Node, dead bool) {
+	if n.DisabledDead != dead {
+		n.DisabledDead = dead
+		l.mark(n)
+	}
+}
+
 // EndFailoverWait forgets that a person was warned of a primary that was down. If it goes down again, nobody has been.
 func (l *Ledger) EndFailoverWait(n *Node) {
 	n.FailoverUntil = nil

@@ -19,6 +19,7 @@ func TestOperatorsStopRepeatAndUndoRuns(t *testing.T) {
 		name string
 		test func(o *operator)
 	}{
+		{"AnObjectionIsOverridden", overridden}, // in the cluster of objectingNode
 		{"AChangeIsRolledBackAndRetried", rolledBackAndRetried},
 		{"ARollbackFails", rollbackFails},
 		{"AllStagesAreRolledBack", allStagesRolledBack},
@@ -43,6 +44,18 @@ func TestOperatorsStopRepeatAndUndoRuns(t *testing.T) {
 	t.Run("TheLeaderIsKilled", func(t *testing.T) {
 		leaderKilled(operatorOf(t, in, clusters, len(scenarios)), operatorOf(t, in, clusters, len(scenarios)+1))
 	})
+}
+
+func overridden(o *operator) {
+	id := o.StartRun(record.RunRequest{Playbook: "bounce", Cluster: o.cluster, Nodes: o.nodes[:1]}).ID
+	o.AwaitRun(id, "the step is held", func(run record.Run) bool { return run.Waiting != nil && run.Waiting.Data["step"] == "bounce" })
+	o.ends(0, []string{"a backup is running", "--override unsafe_to_stop"}, "run", "get", id)
+	o.ends(1, []string{"the rule unsafe_to_stop holds it"}, "run", "resume", id, "--override-limit", "--reason", "another rule")
+	o.checkStarted("prepare 1")
+	o.ok("run", "resume", id, "--override", "unsafe_to_stop", "--reason", "the backup is not needed")
+	o.AwaitState(id, record.RunDone)
+	o.checkStarted("prepare 1, bounce 1")
+	o.ends(0, []string{"override/unsafe_to_stop"}, "audit", "--run", id, "-o", "json")
 }
 
 func rolledBackAndRetried(o *operator) {

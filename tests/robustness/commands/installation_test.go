@@ -34,6 +34,9 @@ var (
 // nodesPerCluster are in the zones a, b and c.
 const nodesPerCluster = 3
 
+// objectingNode is the first of all nodes. Its probe objects to a stop.
+const objectingNode = "node-01"
+
 // operator uses one cluster of an installation.
 type operator struct {
 	testenv.Installation
@@ -51,10 +54,14 @@ func start(t *testing.T, clusters []string) testenv.Installation {
 	}
 	in := testenv.Start(t, cluster.Config{
 		Dir: dir, Replicas: 2, Agents: len(clusters) * nodesPerCluster, ClusterOf: func(i int) string { return clusters[i/nodesPerCluster] },
-		AgentYAML: func(string) string {
+		AgentYAML: func(node string) string {
 			yaml := "actions:\n"
 			for _, name := range []string{"prepare", "tidy", "apply", "restore", "report"} {
 				yaml += fmt.Sprintf("  %s: {command: [/bin/sh, %q, %q, %s], timeout: 2m}\n", name, script, dir, name)
+			}
+			if node == objectingNode {
+				yaml += fmt.Sprintf("  bounce: {command: [/bin/sh, %q, %q, bounce], effect: restart}\n", script, dir) +
+					`probe: {command: [echo, '{"status": "HEALTHY", "unsafe_to_stop": "a backup is running"}']}` + "\n"
 			}
 			return yaml
 		},

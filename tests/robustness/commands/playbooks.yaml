@@ -30,6 +30,15 @@ spec:
 ---
 apiVersion: replicante.io/v1
 kind: Playbook
+metadata: {name: bounce}
+spec:
+  stages:
+    - name: bounce
+      health: none
+      steps: [{name: prepare, action: prepare}, {name: bounce, action: bounce}]
+---
+apiVersion: replicante.io/v1
+kind: Playbook
 metadata: {name: impatient}
 spec:
   stages:
