@@ -62,6 +62,27 @@ func TestOpenRunsPauseOnceIfTheStoreLacksTheLastCommit(t *testing.T) {
 	})
 }
 
+// silentWitness takes no note.
+type silentWitness struct{ notebook }
+
+func (*silentWitness) Write(ctx context.Context, _ []byte) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestAWitnessThatHangsDoesNotProlongATerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newInstallation(t, 1, minutes)
+		h.witness = &silentWitness{}
+		h.lead()
+		h.await(h.start(record.Request{}, record.RunRequest{}).ID, record.RunRunning)
+		begun := time.Now()
+		if h.kill(); time.Since(begun) > 500*time.Millisecond {
+			t.Errorf("want the term to end at once; it took %s", time.Since(begun))
+		}
+	})
+}
+
 func TestAStoreThatHangsFailsNoHealthCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 1, "  stages: [{name: a, health: {timeout: 30s, settle: 20s}, steps: [{name: a, action: x/a, args: {delay: 10s}}]}]\n")

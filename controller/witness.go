@@ -19,6 +19,8 @@ const (
 	// witnessEvery is how often the note is written at most, and witnessTimeout bounds one write.
 	witnessEvery   = 2 * time.Second
 	witnessTimeout = time.Second
+	// lastWriteTimeout bounds the write at the end of a term, which may have ended because etcd does not answer.
+	lastWriteTimeout = 250 * time.Millisecond
 )
 
 // Witness keeps a few bytes outside the primary store.
@@ -105,22 +107,25 @@ func (w *witness) stored(run *record.Run) {
 
 // Run writes the note as it changes, and once more when ctx ends. A write that fails is repeated.
 func (w *witness) Run(ctx context.Context) {
-	for due := false; w.Witness != nil; {
+	if w.Witness == nil {
+		return
+	}
+	due := false
+	for ctx.Err() == nil {
 		if !due {
 			select {
 			case <-w.changed:
 			case <-ctx.Done():
-				if len(w.changed) == 0 {
-					return
-				}
-				<-w.changed
+				continue
 			}
 		}
-		ended := ctx.Err() != nil
-		if due = w.write(context.WithoutCancel(ctx)) != nil; ended {
-			return
-		}
+		due = w.write(ctx) != nil
 		retry.Sleep(ctx, witnessEvery)
+	}
+	if due || len(w.changed) > 0 {
+		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWriteTimeout)
+		defer cancel()
+		_ = w.write(last) // the next leader finds an earlier note
 	}
 }
 
