@@ -87,7 +87,7 @@ var allowed = map[string][]string{
 	"tests/robustness":          everything,
 	"tests/robustness/cluster":  {"internal/retry"},
 	"tests/robustness/traffic":  {"access", "api/client", "internal/retry", "internal/transport", "record", "tests/robustness/cluster", "tests/robustness/harm", "tests/robustness/validate"},
-	"tests/robustness/faults":   {"internal/failpoint", "internal/retry", "tests/robustness/cluster"},
+	"tests/robustness/faults":   {"internal/failpoint", "internal/retry", "tests/robustness/cluster", "tests/robustness/harm"},
 	"tests/robustness/harm":     {},                        // it knows a datastore, and nothing of ours
 	"tests/robustness/validate": {"tests/robustness/harm"}, // it judges, and shares no code with what it judges
 	"tests/walkthrough":         {},

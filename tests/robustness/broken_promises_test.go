@@ -32,16 +32,18 @@ type installation struct {
 func start(t *testing.T, broken string) *installation {
 	t.Helper()
 	config := cluster.Config{Dir: t.TempDir(), Programs: testenv.Programs(t, "failpoints"), Replicas: 2, Agents: 8, Env: []string{"REPLICANTE_BREAK=" + broken}}
-	if err := traffic.AddWork(&config); err != nil {
+	datastores, err := traffic.AddWork(&config)
+	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(datastores.Close)
 	in := &installation{Installation: testenv.Start(t, config)}
 	in.leader = in.AwaitLeader()
 	in.follower = in.Replicas[0]
 	if in.follower == in.leader {
 		in.follower = in.Replicas[1]
 	}
-	_, err := in.Client.Apply(t.Context(), traffic.Playbooks())
+	_, err = in.Client.Apply(t.Context(), traffic.Playbooks())
 	in.Must(err)
 	in.run = in.StartRun(record.RunRequest{Playbook: "rolling", Cluster: in.Cluster, Reason: "one"})
 	return in

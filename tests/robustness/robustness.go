@@ -70,7 +70,16 @@ func Run(ctx context.Context, config Config) (Summary, error) {
 	log := config.logger()
 	schedule := faults.Schedule(config.Seed, config.Duration, config.LeaseTTL)
 	config.show(schedule, log)
-	installation, err := config.start(ctx)
+	layout := config.installation()
+	datastores, err := traffic.AddWork(&layout)
+	if err != nil {
+		return summary, err
+	}
+	defer datastores.Close()
+	if err := cluster.Build(ctx, layout.Programs, "failpoints"); err != nil {
+		return summary, err
+	}
+	installation, err := cluster.Start(ctx, layout)
 	if err != nil {
 		return summary, err
 	}
@@ -108,6 +117,7 @@ func Run(ctx context.Context, config Config) (Summary, error) {
 		},
 		ResetProbe: func(node string) error { return traffic.ResetProbe(config.Dir, node) },
 		Foreign:    strangers,
+		Suffer:     datastores.Suffer,
 	})
 	working, stop := context.WithCancel(ctx)
 	var work sync.WaitGroup
@@ -128,12 +138,7 @@ func Run(ctx context.Context, config Config) (Summary, error) {
 	if evidence.Said, err = traffic.Said(config.Dir); err != nil {
 		return summary, err
 	}
-	if evidence.Copies, err = traffic.Copies(config.Dir); err != nil {
-		return summary, err
-	}
-	if evidence.Switches, err = traffic.Switches(config.Dir); err != nil {
-		return summary, err
-	}
+	datastores.Testify(&evidence)
 	requests, commands, unexpected := operators.Recorded()
 	evidence.Requests, evidence.Commands, evidence.Gentle = requests, commands, gentle(installation)
 	if evidence.Commits, err = validate.ReadCommits(ctx, installation.ReplicaSet.URL, database, since); err != nil {
@@ -212,20 +217,12 @@ func gentle(installation *cluster.Installation) []string {
 	return nodes
 }
 
-func (c Config) start(ctx context.Context) (*cluster.Installation, error) {
-	programs := filepath.Join(c.Dir, "bin")
-	if err := cluster.Build(ctx, programs, "failpoints"); err != nil {
-		return nil, err
-	}
-	config := cluster.Config{
-		Dir: c.Dir, Programs: programs, Mongod: c.Mongod, LeaseTTL: c.LeaseTTL, Env: c.Env,
+func (c Config) installation() cluster.Config {
+	return cluster.Config{
+		Dir: c.Dir, Programs: filepath.Join(c.Dir, "bin"), Mongod: c.Mongod, LeaseTTL: c.LeaseTTL, Env: c.Env,
 		Etcds: c.Etcds, Replicas: c.Replicas, Mongods: c.Mongods, Agents: c.Agents, ClusterOf: clusterOf,
 		TLS: true, Relayed: []string{clusterOf(1)}, NoPort: noPort,
 	}
-	if err := traffic.AddWork(&config); err != nil {
-		return nil, err
-	}
-	return cluster.Start(ctx, config)
 }
 
 func (c Config) operators(ctx context.Context, installation *cluster.Installation) (*traffic.Operators, error) {

@@ -13,16 +13,18 @@ type Action string
 
 // The actions. A process that was killed or terminated is started again when the fault ends.
 const (
-	Kill        Action = "kill"       // SIGKILL
-	Terminate   Action = "terminate"  // SIGTERM
-	Freeze      Action = "freeze"     // SIGSTOP, then SIGCONT
-	Disconnect  Action = "disconnect" // from a peer
-	KillAtPoint Action = "kill at"    // a failpoint
-	StopAtPoint Action = "stop at"    // a failpoint
-	SlowProbe   Action = "slow probe of"
-	Sicken      Action = "sicken node of" // it says that it is UNHEALTHY
-	StepClock   Action = "step clock of"  // and step it back
-	Hostile     Action = "hostile"        // values in everything that it says
+	Kill          Action = "kill"       // SIGKILL
+	Terminate     Action = "terminate"  // SIGTERM
+	Freeze        Action = "freeze"     // SIGSTOP, then SIGCONT
+	Disconnect    Action = "disconnect" // from a peer
+	KillAtPoint   Action = "kill at"    // a failpoint
+	StopAtPoint   Action = "stop at"    // a failpoint
+	SlowProbe     Action = "slow probe of"
+	Sicken        Action = "sicken node of"    // it says that it is UNHEALTHY
+	StepClock     Action = "step clock of"     // and step it back
+	Hostile       Action = "hostile"           // values in everything that it says
+	SwitchOver    Action = "switch over"       // a datastore, to its other copies
+	PauseFailover Action = "pause failover of" // and switch it on again, even if a run has paused it too
 )
 
 // The actions that need a machine. One that was powered off is powered on again when the fault ends.
@@ -46,6 +48,7 @@ const (
 	BusyAgent    = "busy agent" // one that executes a command, if there is any soon
 	GentleAgent  = "gentle agent"
 	ForeignAgent = "foreign agent"
+	Datastore    = "datastore" // of a node whose agent is not gentle
 	// NextLeader is whichever replica follows the leader, which is killed.
 	NextLeader   = "next leader"
 	EtcdMember   = "etcd"

@@ -11,6 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/robustness/harm"
 )
 
 const (
@@ -38,6 +39,8 @@ type Config struct {
 	SetProbe   func(node string, takes time.Duration, status string) error
 	ResetProbe func(node string) error
 	Foreign    []*cluster.ForeignAgent
+	// Suffer has something happen to the datastore of a node.
+	Suffer func(harm.Event)
 	// StartExtraRun has one more run started soon.
 	StartExtraRun func()
 	Log           func(format string, args ...any)
@@ -98,11 +101,27 @@ func (p *Processes) breakTarget(ctx context.Context, f Fault) (string, error) {
 		return p.skewNextLeader(ctx, f)
 	case ForeignAgent:
 		return p.makeHostile(ctx, f)
+	case Datastore:
+		return p.breakDatastore(ctx, f), nil
 	default:
 		m := p.takeAgent(ctx, f)
 		defer p.returnAgent(m)
 		return m.Name, p.breakMembers(ctx, f, m)
 	}
+}
+
+// breakDatastore returns the node whose datastore it has broken.
+func (p *Processes) breakDatastore(ctx context.Context, f Fault) string {
+	nodes := slices.DeleteFunc(slices.Clone(p.Installation.Nodes), p.Gentle)
+	e := harm.Event{Node: nodes[f.Nth%len(nodes)], Lasts: f.Lasts}
+	e.Verb = map[Action]harm.Verb{Kill: harm.Crash, Freeze: harm.Hang, SwitchOver: harm.Switchover, PauseFailover: harm.SwitchOff}[f.Action]
+	if f.Action == PauseFailover {
+		e.Switch = harm.Failover
+		defer p.Suffer(harm.Event{Verb: harm.SwitchOn, Node: e.Node, Switch: e.Switch})
+	}
+	p.Suffer(e)
+	retry.Sleep(ctx, f.Lasts)
+	return e.Node
 }
 
 // takeAgent returns an agent that no other track works on.

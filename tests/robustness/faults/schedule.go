@@ -77,6 +77,10 @@ func tracks(ttl time.Duration) []track {
 		{"gentle 1", gentle, s, 4 * s},
 		{"gentle 2", gentle, s, 4 * s},
 		{"foreign", []kind{{Hostile, ForeignAgent, "", s, 6 * s}}, 500 * ms, 3 * s},
+		{"datastores", []kind{
+			{Kill, Datastore, "", 3 * s, 15 * s}, {Kill, Datastore, "", 3 * s, 15 * s}, {Freeze, Datastore, "", 3 * s, 30 * s},
+			{SwitchOver, Datastore, "", 0, 0}, {SwitchOver, Datastore, "", 0, 0}, {PauseFailover, Datastore, "", s, 4 * s},
+		}, s, 4 * s},
 	}
 }
 

@@ -1,6 +1,10 @@
 package validate
 
-import "time"
+import (
+	"time"
+
+	"github.com/replicante-io/playbooks/tests/robustness/harm"
+)
 
 // Evidence is what an installation has left, and what operators asked of it.
 type Evidence struct {
@@ -19,6 +23,9 @@ type Evidence struct {
 	Commands   []Command
 	// Switches are the flips of each switch of the datastores, in order. All switches begin on.
 	Switches map[string][]Flip
+	// Datastores has what happened to the datastore of each cluster, in times after DatastoresSince. A command names its action as its Run.
+	Datastores      map[string]harm.History
+	DatastoresSince time.Time
 	// Commits are those of each run. Without them the records are believed about times.
 	Commits map[string][]Commit
 	// Gentle are the nodes of agents that were slow, restarted, and had wrong clocks, and nothing worse.

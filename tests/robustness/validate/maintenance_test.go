@@ -2,13 +2,7 @@ package validate
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
-	"testing"
-	"time"
-
-	gocmp "github.com/google/go-cmp/cmp"
 )
 
 // inMaintenance is a run that has opened its first batch. A node outside the batch has switched failover off.
@@ -50,21 +44,4 @@ func (s *story) flip(direction, node string) *story {
 	s.Switches["failover"] = append(s.Switches["failover"], Flip{at(s.now + 15), a.ID, direction == "exit"})
 	s.now += 20
 	return s
-}
-
-func TestSwitchesAreReadFromTheirFiles(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "failover")
-	for text, want := range map[string][]Flip{
-		"1700000000.000000 x off\n1700000001.000000 y on\n": {{time.Unix(1700000000, 0), "x", false}, {time.Unix(1700000001, 0), "y", true}},
-		"1700000000.000000 x false\n":                       nil,
-		"soon x on\n":                                       nil,
-	} {
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		got, err := ReadSwitches(file)
-		if diff := gocmp.Diff(want, got["failover"]); diff != "" || (err == nil) != (want != nil) {
-			t.Errorf("%q: %v %s", text, err, diff)
-		}
-	}
 }

@@ -131,67 +131,6 @@ func ReadSaid(pattern string) ([]Said, error) {
 	return all, nil
 }
 
-// ReadCopies reads which copies datastores hold from the files that match a pattern, each with the name of its node: a line "copy shard needed" for
-// each of them, among others.
-func ReadCopies(pattern string) ([]Copy, error) {
-	files, err := filepath.Glob(pattern)
-	if err != nil {
-		return nil, err
-	}
-	slices.Sort(files)
-	var all []Copy
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			return nil, err
-		}
-		for line := range strings.Lines(string(text)) {
-			fields := strings.Fields(line)
-			if len(fields) == 0 || fields[0] != "copy" {
-				continue
-			}
-			if len(fields) != 3 {
-				return nil, fmt.Errorf("the line %q in %s is not a copy with its shard and a number", line, file)
-			}
-			needed, err := strconv.Atoi(fields[2])
-			if err != nil {
-				return nil, fmt.Errorf("the line %q in %s: %w", line, file, err)
-			}
-			all = append(all, Copy{Node: filepath.Base(file), Shard: fields[1], Needed: needed})
-		}
-	}
-	return all, nil
-}
-
-// ReadSwitches reads the files that match a pattern, each with the name of its switch: a line "seconds action on" or "seconds action off" for
-// each time that it was set.
-func ReadSwitches(pattern string) (map[string][]Flip, error) {
-	files, err := filepath.Glob(pattern)
-	if err != nil {
-		return nil, err
-	}
-	all := map[string][]Flip{}
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			return nil, err
-		}
-		name := filepath.Base(file)
-		for line := range strings.Lines(string(text)) {
-			fields := strings.Fields(line)
-			if len(fields) != 3 || fields[2] != "on" && fields[2] != "off" {
-				return nil, fmt.Errorf("the line %q in %s is not a time, an action and a position", line, file)
-			}
-			at, err := parseTime(fields[0])
-			if err != nil {
-				return nil, fmt.Errorf("the line %q in %s: %w", line, file, err)
-			}
-			all[name] = append(all[name], Flip{TS: at, Action: fields[1], On: fields[2] == "on"})
-		}
-	}
-	return all, nil
-}
-
 // parseTime reads seconds since 1970 with six decimals.
 func parseTime(text string) (time.Time, error) {
 	whole, fraction, _ := strings.Cut(text, ".")

@@ -57,6 +57,7 @@ var rules = []struct {
 	{"max_unavailable", (*history).maxUnavailable},
 	{"down nodes", (*history).downNodes},
 	{"copies", (*history).copies},
+	{"no harm", (*history).noHarm},
 	{"approvals", (*history).approvals},
 	{"together", (*history).together},
 	{"schedules", (*history).schedules},

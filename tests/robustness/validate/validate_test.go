@@ -13,6 +13,8 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/replicante-io/playbooks/tests/robustness/harm"
 )
 
 func at(ms int) time.Time { return time.UnixMilli(1_700_000_000_000 + int64(ms)) }
@@ -165,6 +167,11 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 	}{
 		{"started once", "an action was started again", func(e *Evidence) {
 			e.Executions = append(e.Executions, Execution{"a-1-2-1", "n2", 1, at(395), ptr(at(398)), 0, false})
+		}},
+		{"no harm", "the only copy that is left is restarted", func(e *Evidence) { e.restartBeside(harm.Crash) }},
+		{"no harm", "a stage for replicas restarts the new primary", func(e *Evidence) {
+			e.restartBeside(harm.Switchover)
+			e.Runs[0].Playbook.Spec.Stages[1].Targets = `node.role == "SECONDARY"`
 		}},
 		{"saved before sent", "no record contains it", func(e *Evidence) {
 			e.Executions = append(e.Executions, Execution{"unsaved", "n2", 2, at(900), ptr(at(910)), 0, false})
@@ -352,6 +359,18 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 	}
 }
 
+// restartBeside makes the last action on n2 a restart. Ten seconds before, something has happened to n1, the primary.
+func (e *Evidence) restartBeside(verb harm.Verb) {
+	e.DatastoresSince = at(730 - 20_000)
+	e.Datastores = map[string]harm.History{"c": {
+		Layout: harm.Layout{Shards: []harm.Shard{{ID: "s", Nodes: []string{"n1", "n2"}, Needs: 1}}, Tick: time.Second},
+		Events: []harm.Event{
+			{At: 10 * time.Second, Verb: verb, Node: "n1", Lasts: time.Minute},
+			{At: 20 * time.Second, Verb: harm.Restart, Node: "n2", Run: "a-2-2-1", Lasts: time.Second},
+		},
+	}}
+}
+
 // secondBatch is the batch in which run b goes on with n2.
 var secondBatch = Event{RunID: "b", TS: at(1105), Type: "batch.started", Stage: "one", Data: Data{Batch: 2, Nodes: []string{"n2"}}}
 
@@ -485,23 +504,6 @@ func TestWhatProbesSaidIsReadFromTheirFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := ReadSaid(file)
-		if diff := gocmp.Diff(want, got); diff != "" || (err == nil) != (want != nil) {
-			t.Errorf("%q: %v %s", text, err, diff)
-		}
-	}
-}
-
-func TestCopiesAreReadFromDatastores(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "n1")
-	for text, want := range map[string][]Copy{
-		"member 0 3\ncopy a 1\ncopy b 2\nrestart 1 2 0 0\n": {{"n1", "a", 1}, {"n1", "b", 2}},
-		"copy a\n":     nil,
-		"copy a one\n": nil,
-	} {
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		got, err := ReadCopies(file)
 		if diff := gocmp.Diff(want, got); diff != "" || (err == nil) != (want != nil) {
 			t.Errorf("%q: %v %s", text, err, diff)
 		}

@@ -1,0 +1,215 @@
+package traffic
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"hash/fnv"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/robustness/harm"
+	"github.com/replicante-io/playbooks/tests/robustness/validate"
+)
+
+// Datastores are those of the clusters of an installation: models of package harm that run in real time. Probes and commands reach them
+// with one line on a port: see answer.
+type Datastores struct {
+	listener net.Listener
+	serving  sync.WaitGroup
+	since    time.Time
+
+	mu     sync.Mutex
+	byNode map[string]*datastore
+}
+
+type datastore struct {
+	*harm.Datastore
+	cluster string
+	history harm.History
+	coming  []harm.Event // in order of time
+}
+
+// startDatastores gives each cluster a ring: each node shares a shard with the next one, and every shard needs one of its two copies.
+func startDatastores(config *cluster.Config) (*Datastores, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, fmt.Errorf("listen for the datastores: %w", err)
+	}
+	d := &Datastores{listener: listener, since: time.Now(), byNode: map[string]*datastore{}}
+	members := map[string][]string{} // by cluster
+	for i := range config.Agents {
+		name := ""
+		if config.ClusterOf != nil {
+			name = config.ClusterOf(i)
+		}
+		members[name] = append(members[name], cluster.NodeID(i))
+	}
+	for name, nodes := range members {
+		layout := harm.Layout{Tick: 100 * time.Millisecond, Failover: 8 * time.Second}
+		for i, node := range nodes {
+			pair := []string{node, nodes[(i+1)%len(nodes)]}
+			if i%2 == 1 { // every second node is no primary
+				slices.Reverse(pair)
+			}
+			layout.Shards = append(layout.Shards, harm.Shard{ID: fmt.Sprint("shard-", i), Nodes: slices.Compact(pair), Needs: 1})
+		}
+		store := &datastore{Datastore: harm.New(layout), cluster: name, history: harm.History{Layout: layout}}
+		for _, node := range nodes {
+			d.byNode[node] = store
+		}
+	}
+	d.serving.Go(d.serve)
+	return d, nil
+}
+
+// Close stops the datastores. Call it after the agents have ended.
+func (d *Datastores) Close() {
+	_ = d.listener.Close()
+	d.serving.Wait()
+}
+
+func (d *Datastores) serve() {
+	for {
+		conn, err := d.listener.Accept()
+		if err != nil {
+			return
+		}
+		d.serving.Go(func() {
+			defer func() { _ = conn.Close() }()
+			_ = conn.SetDeadline(time.Now().Add(time.Minute))
+			if line, err := bufio.NewReader(conn).ReadString('\n'); err == nil {
+				_, _ = fmt.Fprintln(conn, d.answer(strings.Fields(line)))
+			}
+		})
+	}
+}
+
+// answer takes one of these requests:
+//
+//	probe NODE STATUS               answers a status, and what the probe prints
+//	restart NODE ACTION             answers how many seconds the command takes
+//	off|on NODE ACTION SWITCH       sets the cluster's switch failover, or the node's switch alerts
+func (d *Datastores) answer(words []string) string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(words) < 3 || d.byNode[words[1]] == nil {
+		return ""
+	}
+	node, store := words[1], d.byNode[words[1]]
+	e := harm.Event{At: store.catchUp(time.Since(d.since)), Node: node, Run: words[2], Verb: harm.SwitchOn}
+	switch words[0] {
+	case "probe":
+		return store.probe(node, words[2])
+	case "restart":
+		return fmt.Sprint(store.restart(e).Seconds())
+	case "off":
+		e.Verb = harm.SwitchOff
+	}
+	e.Switch = switchOf(node, words[len(words)-1])
+	store.happen(e)
+	return ""
+}
+
+func switchOf(node, name string) string {
+	if name == harm.Failover {
+		return name
+	}
+	return name + " of " + node
+}
+
+// Suffer has a fault, or somebody's command, happen to the datastore of a node now.
+func (d *Datastores) Suffer(e harm.Event) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	store := d.byNode[e.Node]
+	e.At = store.catchUp(time.Since(d.since))
+	store.happen(e)
+}
+
+func (s *datastore) catchUp(now time.Duration) time.Duration {
+	for ; len(s.coming) > 0 && s.coming[0].At <= now; s.coming = s.coming[1:] {
+		s.happen(s.coming[0])
+	}
+	s.Advance(now)
+	return now
+}
+
+func (s *datastore) happen(e harm.Event) {
+	s.Apply(e)
+	s.history.Events = append(s.history.Events, e)
+}
+
+// restart returns how long the command takes. Of ten restarts, four begin up to 3.3 s after their command. After two the node dies within
+// 7 s, and after one it is in a crash loop, for 15 to 25 s. All this follows from the action's ID.
+func (s *datastore) restart(e harm.Event) time.Duration {
+	id := fnv.New64a()
+	_, _ = id.Write([]byte(e.Run))
+	random := rand.New(rand.NewPCG(id.Sum64(), 0))
+	between := func(least, most int) time.Duration {
+		return time.Duration(least+random.IntN(most-least)) * time.Millisecond
+	}
+	e.Verb, e.Lasts = harm.Restart, between(200, 1200)
+	kind := random.IntN(10)
+	if kind < 4 {
+		e.Delay = between(300, 3300)
+	} else if kind > 6 {
+		after := harm.Event{At: e.At + e.Lasts + between(1000, 7000), Verb: harm.Crash, Node: e.Node, Lasts: between(15000, 25000)}
+		if kind == 9 {
+			after.Verb = harm.CrashLoop
+		}
+		s.coming = append(s.coming, after)
+		slices.SortFunc(s.coming, func(a, b harm.Event) int { return int(a.At - b.At) })
+	}
+	if s.happen(e); e.Delay > 0 {
+		return 0
+	}
+	return e.Lasts
+}
+
+func (s *datastore) probe(node, status string) string {
+	r := s.Probe(node)
+	if r.State == harm.Hung {
+		return "UNKNOWN"
+	} else if r.State != harm.Running {
+		return "UNAVAILABLE"
+	}
+	var shards []map[string]any
+	for _, c := range r.Copies {
+		shards = append(shards, map[string]any{"id": c.Shard, "role": c.Role, "min_healthy_copies": c.Needs})
+	}
+	position := map[bool]string{false: "on", true: "off"}
+	text, _ := json.Marshal(map[string]any{ // has only texts and numbers
+		"status": status, "role": r.Role, "start_id": strconv.Itoa(r.Starts), "shards": shards,
+		"attributes": map[string]string{"failover": position[s.Off(harm.Failover)], "alerts": position[s.Off(switchOf(node, "alerts"))]},
+	})
+	return status + " " + string(text)
+}
+
+// Testify adds to the evidence what has happened to the datastores.
+func (d *Datastores) Testify(e *validate.Evidence) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e.Datastores, e.DatastoresSince, e.Switches = map[string]harm.History{}, d.since, map[string][]validate.Flip{}
+	for node, store := range d.byNode {
+		for _, c := range store.Probe(node).Copies {
+			e.Copies = append(e.Copies, validate.Copy{Node: node, Shard: c.Shard, Needed: c.Needs})
+		}
+		store.history.End = store.catchUp(time.Since(d.since))
+		e.Datastores[store.cluster] = store.history
+	}
+	for name, history := range e.Datastores {
+		for _, flip := range history.Events {
+			if flip.Switch != "" {
+				key := flip.Switch + " in " + name
+				e.Switches[key] = append(e.Switches[key], validate.Flip{TS: d.since.Add(flip.At), Action: flip.Run, On: flip.Verb == harm.SwitchOn})
+			}
+		}
+	}
+}
