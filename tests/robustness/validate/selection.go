@@ -20,6 +20,16 @@ func (h *history) mayBeOut(node string, at time.Time) bool {
 	})
 }
 
+// possiblyOut returns the nodes of a cluster that may be out.
+func (h *history) possiblyOut(cluster string, at time.Time) (nodes []string) {
+	for _, k := range h.Known {
+		if k.Cluster == cluster && h.mayBeOut(k.Node, at) {
+			nodes = append(nodes, k.Node)
+		}
+	}
+	return nodes
+}
+
 // attribute is a text with an attribute of a node, if expression is that of such an attribute.
 func (h *history) attribute(r *Run, node, expression string) (value string, known bool) {
 	name, known := strings.CutPrefix(expression, "node.attributes.")
@@ -76,7 +86,7 @@ func (h *history) groups() {
 }
 
 // order: no batch of a group takes a node while an earlier one is left that can be taken. Only orders by id and by attributes are judged: they never
-// change. A node cannot be taken with another copy of one of its shards.
+// change. A node cannot be taken with another copy of one of its shards, nor while such a copy is down.
 func (h *history) order() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
@@ -93,7 +103,8 @@ func (h *history) order() {
 				for _, taken := range b.nodes {
 					for _, left := range later.nodes {
 						if order, known := h.compare(r, spec, left, taken); !known || order >= 0 || takenBefore(batches[:j+1], b.place, left) ||
-							h.mayBeOut(left, b.at) || h.mayBeOut(taken, b.at) || h.shareShard(left, b.nodes) {
+							h.mayBeOut(left, b.at) || h.mayBeOut(taken, b.at) || h.shareShard(left, b.nodes) ||
+							r.protected(spec) && h.shareShard(left, h.possiblyOut(r.Cluster, b.at)) {
 							continue
 						}
 						h.report(Violation{Run: r.ID, Node: left}, "it comes before %s by the order of stage %s, which batch %d took at %s; batch %d took it at %s",

@@ -331,6 +331,11 @@ var stories = []struct {
 	{"order", "a later node first", func() *story {
 		return simple(ordered).batch("one", "", "", "n1", "n3").act("", "n1", "n3").batch("one", "", "", "n2", "n4").act("", "n2", "n4").finish("DONE", "", "DONE")
 	}},
+	{"", "a later node first, as the other copy of the earlier one is down", func() *story {
+		s := simple(careful).say("UNAVAILABLE", "n4")
+		s.Copies = []Copy{{"n1", "a", 1}, {"n4", "a", 1}}
+		return restOf(s, "n2", "n1", "n3", "n4")
+	}},
 	{"", "a later node first, as the agent of the earlier one was killed", func() *story {
 		s := simple(ordered).batch("one", "", "", "n1", "n3").act("", "n1", "n3").batch("one", "", "", "n2", "n4").act("", "n2", "n4").finish("DONE", "", "DONE")
 		s.Faults = []AgentFault{{"n2", at(0), at(15)}}
