@@ -180,6 +180,8 @@ type Run struct {
 
 	// Warnings are what may surprise whoever has started the run, as of its creation. The API makes their messages.
 	Warnings []Error `json:"warnings,omitempty"`
+	// HasPrimaries is true once the run has seen a primary in its cluster. A shard without one is then taken to have lost it.
+	HasPrimaries bool `json:"has_primaries,omitempty"`
 	// RestoredTS is when the run last learned that the store has been restored from a backup.
 	RestoredTS *time.Time `json:"restored_ts,omitempty"`
 

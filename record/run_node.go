@@ -188,8 +188,6 @@ type RunNode struct {
 	MeantFor string `json:"meant_for,omitempty"`
 	// LostTS is since when the node, which had passed its last stage HEALTHY, is known not to be any longer.
 	LostTS *time.Time `json:"lost_ts,omitempty"`
-	// Demoted is true once the run has seen the node give up the role of a primary.
-	Demoted bool `json:"demoted,omitempty"`
 	// DisabledDead is true if the node was disabled while it was a dead primary. That does not end the wait for its failover.
 	DisabledDead bool `json:"disabled_dead,omitempty"`
 	// FailoverUntil is when the run stops waiting for the failover of this primary. It was down at the start, and a person was warned.

@@ -143,6 +143,27 @@ func TestAFinishedNodeThatHoldsTheNextRestartFailsAfterItsTimeout(t *testing.T) 
 	}
 }
 
+func TestAFailedNodeThatKeepsStartingIsNoHealthyCopy(t *testing.T) {
+	w := replicated(t, 3, today+upgrade("on_failure: pause, min_healthy_copies: 2, health: {settle: 10s, timeout: 1m}"))
+	loop := func(starts int) {
+		for range starts {
+			w.says("node-1", func(n *record.Node) { n.StartID = w.now.String() })
+			w.watch(5 * time.Second)
+		}
+	}
+	w.admit()
+	w.does("get restart undrain")
+	w.end("node-1", record.ActionDone, "")
+	if loop(30); w.run.State != record.RunPaused {
+		t.Fatalf("want the run PAUSED; got %s", w.run.State)
+	}
+	w.apply(command(record.VerbResume))
+	if loop(10); len(acting(w)) > 0 {
+		t.Fatalf("want no batch beside a crash loop; the run acts on %v", acting(w))
+	}
+	w.does("get restart")
+}
+
 func TestDisablingADeadPrimaryDoesNotReplaceIt(t *testing.T) {
 	w := replicated(t, 3, today+upgrade(""))
 	w.crashes("node-1")

@@ -206,7 +206,7 @@ func (e *Engine) observe(in Facts) *choose.Facts {
 		f.observations++
 		f.round, f.roundFacts = in.Round, choose.NewFacts(f.observations, in.Nodes)
 		e.updateFacts(in.Nodes)
-		for _, n := range e.ledger.Lost() {
+		for _, n := range e.ledger.Watched() {
 			if f.roundFacts.Node(n.ID()) != nil {
 				e.ledger.NoteAsked(n)
 				if e.ledger.Resettle(n); n.Steady() {
@@ -271,13 +271,13 @@ func (e *Engine) askBlockers() {
 	if r := e.Records(); r.SafeDefaults() && choose.MayWork(r) {
 		for _, n := range choose.Recovering(r) {
 			ids, due = append(ids, n.ID()), due || r.Due(choose.RecoveryEnd(r, n))
-			if n.PassedWell().Restarted {
-				every = factsEvery
-			}
 		}
 		if slices.ContainsFunc(r.Groups, func(g *ledger.Group) bool { return choose.LimitWait(r, g) != nil }) {
 			ids = append(ids, ledger.IDs(e.view.Down())...)
 		}
+	}
+	if slices.ContainsFunc(ids, func(id string) bool { return e.ledger.Node(id).Restarted() }) {
+		every = factsEvery
 	}
 	slices.SortFunc(ids, record.CompareIDs)
 	key := FactKey{Purpose: ForStatus}

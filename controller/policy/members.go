@@ -50,8 +50,8 @@ func (e *Engine) updateFact(n *ledger.Node, fact *record.Node) {
 	}
 	e.ledger.SetFact(n, fact)
 	sameShards := slices.EqualFunc(old.Shards, fact.Shards, sameCopy) && slices.EqualFunc(old.LastShards, fact.LastShards, sameCopy)
-	if !n.Demoted && !e.ledger.Ended() && n.Answers() && len(choose.LedShards(&old)) > len(choose.LedShards(fact)) {
-		e.ledger.SetDemoted(n)
+	if !e.ledger.Run.HasPrimaries && !e.ledger.Ended() && len(choose.LedShards(fact)) > 0 {
+		e.ledger.SetHasPrimaries()
 	}
 	sameRole := old.Role == fact.Role && old.LastRole == fact.LastRole && old.MinHealthyCopies == fact.MinHealthyCopies
 	if old.Status != fact.Status || old.Hangs != fact.Hangs || old.Disabled != fact.Disabled || old.NeverHealthy != fact.NeverHealthy || !sameShards || !sameRole {
@@ -87,6 +87,7 @@ func (e *Engine) appeared(fact *record.Node) {
 	}
 	if n.Removed() {
 		e.returned(n)
+		e.statusChanged(n)
 	}
 }
 

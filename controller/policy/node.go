@@ -54,6 +54,7 @@ func (e *Engine) endNode(n *ledger.Node, state record.NodeState, err *record.Err
 		e.facts.cancelSteps(n)
 		err = e.withAlwaysLeft(n, entry, entry.Step+1, err)
 		e.ledger.SetEntry(n, entry, record.NodeStageState(state), err)
+		e.ledger.TrackHealth(n)
 	}
 	if n.Reopened() {
 		e.endReopened(n, err)

@@ -128,7 +128,7 @@ func (e *Engine) hold(n *ledger.Node, verdicts *choose.Stops, seen *choose.Facts
 // causedByMaintenance reports whether a hold is the same as one that ended with maintenance, and of a kind that maintenance can cause.
 func causedByMaintenance(wait, lifted *record.Wait) bool {
 	code := wait.Data["code"]
-	return lifted != nil && wait.For == lifted.For && code == lifted.Data["code"] && code != record.CauseFailover && code != record.CauseUnsafeToStop
+	return lifted != nil && wait.For == lifted.For && wait.Node == lifted.Node && code == lifted.Data["code"] && code != record.CauseFailover && code != record.CauseUnsafeToStop
 }
 
 // wouldStart reports whether the stage is still for a node, and the when of its step is true.

@@ -62,10 +62,10 @@ func findFailovers(v *View) (f failovers) {
 	if len(dead) == 0 {
 		return f
 	}
-	led, handedOver, live := map[string]bool{}, map[string]bool{}, map[string]int{}
+	led, live := map[string]bool{}, map[string]int{} // led has each shard that any node is or was the primary of
 	for _, n := range v.Nodes {
 		for _, id := range eligibleFor(n) {
-			if handedOver[id] = handedOver[id] || n.Demoted; mayBeLive(n) {
+			if mayBeLive(n) {
 				live[id]++
 			}
 		}
@@ -76,14 +76,17 @@ func findFailovers(v *View) (f failovers) {
 	f.awaited = map[string]*ledger.Node{}
 	for _, n := range dead {
 		own := LedShards(&n.Fact)
-		// A node that got the role just before it died has never been seen with it.
-		orphans := slices.DeleteFunc(eligibleFor(n), func(id string) bool { return led[id] || !handedOver[id] && !slices.Contains(own, id) })
+		orphans := slices.DeleteFunc(eligibleFor(n), func(id string) bool {
+			replaced, known := led[id]
+			unseen := !known && v.Run.HasPrimaries // a node that got the role just before it died has never been seen with it
+			return replaced || !unseen && !slices.Contains(own, id)
+		})
 		if len(orphans) > 0 {
 			f.unreplaced = append(f.unreplaced, n)
 		}
 		for _, id := range orphans {
 			others := live[id] > 1 || live[id] == 1 && !mayBeLive(n)
-			if others && !v.Due(n.FailoverUntil) && (f.awaited[id] == nil || slices.Contains(own, id)) {
+			if others && !v.Due(n.FailoverUntil) {
 				f.awaited[id] = n
 			}
 		}

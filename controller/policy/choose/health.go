@@ -219,7 +219,7 @@ func Lasting(r *ledger.Records) LastingVerdict {
 
 // lostData adds to new data why a node is not Steady.
 func lostData(n *ledger.Node, data map[string]any) map[string]any {
-	if entry := n.PassedWell(); entry != nil && entry.Restarted {
+	if n.Restarted() {
 		data["restarted"] = true
 	}
 	return WithStatus(data, currentStatus(n))

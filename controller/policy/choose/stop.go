@@ -92,7 +92,8 @@ func NewStops(v *View, seen *Facts, others map[string]reservation.Holder) *Stops
 	}
 	s.downOutside = slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool {
 		holder, locked := s.locked[n.ID()]
-		return !n.Steady() && (!locked || holder.Unsettled)
+		forTask := holder.RunID == v.Run.ID && n.BatchEntry() == nil
+		return !n.Steady() && (!locked || holder.Unsettled || forTask)
 	})
 	if limit := explicitLimit(v, seen); limit != nil {
 		s.out = limit.Exceeded(s.locked, func(id string) bool { return v.Node(id) == nil || v.Node(id).Steady() })

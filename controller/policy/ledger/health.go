@@ -31,10 +31,15 @@ func (l *Ledger) NoteStart(n *Node, start string) { n.LastEntry().Start = start 
 
 // Lost returns the nodes that passed their last stage HEALTHY and are no longer so, or have not settled after another start, by ID.
 func (r *Records) Lost() []*Node {
+	return slices.DeleteFunc(r.Watched(), func(n *Node) bool { return !r.IsLost(n) })
+}
+
+// Watched returns the lost nodes, and the failed ones that have started again and have not settled, by ID.
+func (r *Records) Watched() []*Node {
 	if len(r.lost) == 0 {
 		return nil
 	}
-	return slices.DeleteFunc(slices.SortedFunc(maps.Keys(r.lost), compareNodes), func(n *Node) bool { return !r.IsLost(n) })
+	return slices.DeleteFunc(slices.SortedFunc(maps.Keys(r.lost), compareNodes), func(n *Node) bool { return n.checked() == nil })
 }
 
 // IsLost reports whether Lost has the node.
@@ -48,15 +53,15 @@ func (l *Ledger) noteStart(n *Node) {
 	}
 	if entry.State.InBatch() {
 		l.NoteHealth(n, false)
-	} else if n.PassedWell() != nil {
+	} else if n.checked() != nil && l.SafeDefaults() {
 		entry.StartID, entry.HealthyTS, entry.Restarted = n.Fact.StartID, nil, true
 		l.mark(n)
 	}
 }
 
-// Resettle takes in a look at a lost node. One that has started again has recovered once it has been HEALTHY for its settle time.
+// Resettle takes in a look at a watched node. One that has started again has recovered once it has been HEALTHY for its settle time.
 func (l *Ledger) Resettle(n *Node) {
-	entry := n.PassedWell()
+	entry := n.checked()
 	if !entry.Restarted || !n.Healthy() {
 		return
 	}
@@ -74,15 +79,18 @@ func (l *Ledger) Resettle(n *Node) {
 // TrackHealth updates Lost after a node's status, its start or its last batch has changed.
 func (l *Ledger) TrackHealth(n *Node) {
 	l.noteStart(n)
-	if entry := n.PassedWell(); entry != nil && !n.Steady() && !n.Fact.Disabled && !n.Removed() {
-		if l.lost[n] = true; entry.Restarted && !n.Healthy() && entry.HealthyTS != nil {
-			entry.HealthyTS = nil
-			l.mark(n)
-		}
-		return
+	if watched := n.Restarted() || n.PassedWell() != nil && !n.Healthy(); watched && !n.Fact.Disabled && !n.Removed() {
+		l.lost[n] = true
+	} else {
+		delete(l.lost, n)
 	}
-	delete(l.lost, n)
-	l.EndRecovery(n)
+	if entry := n.checked(); n.Restarted() && !n.Healthy() && entry.HealthyTS != nil {
+		entry.HealthyTS = nil
+		l.mark(n)
+	}
+	if !l.IsLost(n) {
+		l.EndRecovery(n)
+	}
 }
 
 // EndRecovery ends the time that a node has to recover. If it is still lost, BeginRecovery gives it the whole time again.

@@ -90,10 +90,21 @@ func (n *Node) Healthy() bool {
 	return n.GoneTS == nil && !n.Removed() && n.Fact.Status == record.StatusHealthy
 }
 
-// Steady reports whether the node is Healthy, and has settled since its last start if the run has passed it.
-func (n *Node) Steady() bool {
-	entry := n.PassedWell()
-	return n.Healthy() && (entry == nil || !entry.Restarted)
+// Steady reports whether the node is Healthy, and has settled since its last start.
+func (n *Node) Steady() bool { return n.Healthy() && !n.Restarted() }
+
+// Restarted reports whether the node has started again after its health check, and has not settled since.
+func (n *Node) Restarted() bool {
+	entry := n.checked()
+	return entry != nil && entry.Restarted
+}
+
+// checked returns the entry of the node's last batch if the node passed it HEALTHY, or failed in it. A failed node may be in a crash loop.
+func (n *Node) checked() *record.NodeStage {
+	if entry := n.LastBatch(); entry != nil && entry.State == record.NodeStageFailed {
+		return entry
+	}
+	return n.PassedWell()
 }
 
 // Answers reports whether the node's agent answers and its datastore is up, by its latest facts.
@@ -225,12 +236,6 @@ func (l *Ledger) SetFact(n *Node, fact *record.Node) { n.Fact = *fact }
 
 // NoteAsked keeps that the node's agent has just been asked.
 func (l *Ledger) NoteAsked(n *Node) { n.AskedTS = l.Now }
-
-// SetDemoted records that a node has given up the role of a primary.
-func (l *Ledger) SetDemoted(n *Node) {
-	n.Demoted = true
-	l.mark(n)
-}
 
 // SetDisabledDead records whether a node that is being disabled is a primary that awaits its failover.
 func (l *Ledger) SetDisabledDead(n *Node, dead bool) {

@@ -187,6 +187,9 @@ func (l *Ledger) SetRestored() {
 	l.AddEvent(record.Event{Type: record.EventRunRestored})
 }
 
+// SetHasPrimaries records that the run has seen a primary in its cluster.
+func (l *Ledger) SetHasPrimaries() { l.change().HasPrimaries = true }
+
 // SetLastCommand records an operator's command for the whole run.
 func (l *Ledger) SetLastCommand(c record.Command, actor string) {
 	l.change().LastCommand = &record.LastCommand{Verb: c.Verb, Actor: actor, Reason: c.Reason, TS: l.Now}

@@ -263,6 +263,12 @@ func storeRestored(in *installation) {
 		in.copyTo(data+".old", data)
 		in.Must(mongod.Start())
 	})
+	if paused := in.AwaitState(run.ID, record.RunPaused); paused.Error.Code != record.CodeRestored {
+		in.T.Errorf("want the run paused because of the restore; got %+v", paused.Error)
+	}
+	if resumed := in.Try("", nil, "run", "resume", run.ID); resumed.Exit != 0 {
+		in.T.Fatalf("want the run resumed; got %s", resumed.Stderr)
+	}
 	again := in.awaitDone(run.ID, 60*time.Second) // each action was started once
 	if again.Term <= ended.Term {
 		in.T.Errorf("it ended in term %d, and agents know term %d", again.Term, ended.Term)

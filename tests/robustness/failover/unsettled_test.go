@@ -101,6 +101,6 @@ kind: Playbook
 metadata: {name: %s}
 spec:
   membership: {removed: ignore, grace: 1s}
-  stages: [{name: one, targets: 'node.id == "%s"', health: none, steps: [{name: act, action: %s, timeout: 5m}]}]
+  stages: [{name: one, targets: 'node.id == "%s"', health: none, steps: [{name: act, action: %s, timeout: 5m, lost_after: 2s}]}]
 `, name, node, action)
 }
