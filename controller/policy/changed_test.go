@@ -145,6 +145,7 @@ func TestAFinishedNodeThatHoldsTheNextRestartFailsAfterItsTimeout(t *testing.T) 
 
 func TestAFailedNodeThatKeepsStartingIsNoHealthyCopy(t *testing.T) {
 	w := replicated(t, 3, today+upgrade("on_failure: pause, min_healthy_copies: 2, health: {settle: 10s, timeout: 1m}"))
+	w.checks = basicChecks // a new leader looks at once, and so sees a start earlier
 	loop := func(starts int) {
 		for range starts {
 			w.says("node-1", func(n *record.Node) { n.StartID = w.now.String() })
