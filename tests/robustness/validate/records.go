@@ -59,7 +59,7 @@ func (h *history) commands() {
 	}
 	types := map[string][]string{
 		"pause": {"run.pausing"}, "resume": {"run.resumed"}, "cancel": {"run.cancelling"}, "retry": {"run.retried"},
-		"approve": {"run.approved", "stage.approved"}, "reject": {"run.rejected", "stage.rejected"},
+		"approve": {"run.approved", "stage.approved"}, "reject": {"run.rejected", "stage.rejected"}, "resolve": {"node.resolved"},
 	}
 	for key := range most {
 		n, before := 0, ""

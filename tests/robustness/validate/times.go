@@ -1,6 +1,7 @@
 package validate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,9 +55,7 @@ func withDatabase(url, database string, do func(*mongo.Database) error) error {
 func ReadCommits(ctx context.Context, url, database string, since LogPosition) (map[string][]Commit, error) {
 	commits := map[string][]Commit{}
 	err := readLog(ctx, url, database, "playbook_runs", since, func(change *runChange) {
-		if says := change.says(); !says.IsZero() {
-			commits[change.Key.ID] = append(commits[change.Key.ID], Commit{Says: says, Stored: change.WallTime})
-		}
+		commits[change.Key.ID] = change.addTo(commits[change.Key.ID])
 	})
 	return commits, err
 }
@@ -96,7 +95,7 @@ func readLog[Change any](ctx context.Context, url, database, collection string, 
 	return nil
 }
 
-// runChange is a change of a document of playbook_runs. Each commit of a run writes its update_ts.
+// runChange is a change of a document of playbook_runs. Each commit of a run changes its commit_id.
 type runChange struct {
 	Key struct {
 		ID string `bson:"_id"`
@@ -108,15 +107,21 @@ type runChange struct {
 	Update struct {
 		Fields struct {
 			UpdateTS time.Time `bson:"update_ts"`
+			CommitID string    `bson:"commit_id"`
 		} `bson:"updatedFields"`
 	} `bson:"updateDescription"`
 }
 
-func (c *runChange) says() time.Time {
-	if !c.Document.UpdateTS.IsZero() {
-		return c.Document.UpdateTS
+// addTo appends the change to the commits of its run if it is one. A leader whose clock is behind the last commit repeats its update_ts.
+func (c *runChange) addTo(commits []Commit) []Commit {
+	says := cmp.Or(c.Document.UpdateTS, c.Update.Fields.UpdateTS)
+	if says.IsZero() && c.Update.Fields.CommitID != "" && len(commits) > 0 {
+		says = commits[len(commits)-1].Says
 	}
-	return c.Update.Fields.UpdateTS
+	if says.IsZero() {
+		return commits
+	}
+	return append(commits, Commit{Says: says, Stored: c.WallTime})
 }
 
 // timeline translates what the records of a run say.
