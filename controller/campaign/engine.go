@@ -128,19 +128,12 @@ func (e *Engine) Children() (ids []string) {
 }
 
 // Resume is called once, before the first Apply, with all Children that exist.
-func (e *Engine) Resume(now time.Time, config policy.Config, children []record.Run) {
+func (e *Engine) Resume(now time.Time, claimed bool, children []record.Run) {
 	e.ledger.AlignClock(now)
-	if e.ledger.SetNow(now); config.Claimed && !e.ledger.Ended() {
+	if e.ledger.SetNow(now); claimed && !e.ledger.Ended() {
 		e.ledger.ForgiveAbsence()
 		e.forgiveAbsence()
 		e.ledger.AddEvent(record.Event{Type: record.EventRunClaimed, Data: record.Document{"term": e.ledger.Run.Term}})
-	}
-	if config.Restored && !e.ledger.Ended() {
-		if e.ledger.SetRestored(); e.ledger.Running() {
-			e.pauseFor(&record.Error{Code: record.CodeRestored})
-		} else if e.ledger.Run.State == record.RunPendingApprove {
-			e.ledger.DropApprovalTimeout() // a person has to decide
-		}
 	}
 	for i := range children {
 		e.observe(&children[i])
@@ -149,6 +142,18 @@ func (e *Engine) Resume(now time.Time, config policy.Config, children []record.R
 		if child := n.Child(); child.State != "" && e.children[child.RunID] == nil {
 			e.observe(new(Gone(record.Run{ID: child.RunID, Cluster: n.ID()})))
 		}
+	}
+}
+
+// Restored is called after Resume if the store has been restored from a backup. The campaign then waits for a person.
+func (e *Engine) Restored() {
+	if e.ledger.Ended() {
+		return
+	}
+	if e.ledger.SetRestored(); e.ledger.Running() {
+		e.pauseFor(&record.Error{Code: record.CodeRestored})
+	} else if e.ledger.Run.State == record.RunPendingApprove {
+		e.ledger.DropApprovalTimeout()
 	}
 }
 

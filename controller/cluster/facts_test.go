@@ -150,10 +150,10 @@ func TestNodesAreAskedAtOnceBesideAClusterThatDoesNotAnswer(t *testing.T) {
 		}
 		silent, three := names("silent", 2000), names("trio", 3)
 		asked := make(chan []record.Node)
-		go func() { asked <- v.NewLook("silent").Round(t.Context(), silent).Nodes }()
+		go func() { asked <- v.NewLook("silent").Round(t.Context(), silent) }()
 		synctest.Wait()
 		begun := time.Now()
-		for _, n := range v.NewLook("trio").Round(t.Context(), three).Nodes {
+		for _, n := range v.NewLook("trio").Round(t.Context(), three) {
 			if n.Status != record.StatusHealthy {
 				t.Errorf("%s: %s", n.NodeID, n.Status)
 			}

@@ -138,7 +138,7 @@ func TestANodeWhoseKeyCannotBeReadSaysSoUntilItIsCorrected(t *testing.T) {
 	if known := deliver(unreadable); known.Present || !strings.Contains(known.StatusReason, "cannot be read: no JSON") {
 		t.Errorf("want it absent, since its key cannot be read; got %+v", known)
 	}
-	asked := v.NewLook("c").Round(t.Context(), []string{"n"}).Nodes
+	asked := v.NewLook("c").Round(t.Context(), []string{"n"})
 	if asked[0].Status != record.StatusHealthy || !strings.Contains(asked[0].StatusReason, "cannot be read: no JSON") {
 		t.Errorf("asked: %+v", asked)
 	}

@@ -53,7 +53,12 @@ func (v *Inventory) NewLook(cluster string) *Look {
 // Round asks the agents of nodes what they are like now. All facts were observed since the first round began. A node whose agent does
 // not answer is UNREACHABLE, among several also one that was silent before and answers late: a later round has its answer. Round returns
 // early, with nothing, when ctx ends, which has to be that of all rounds.
-func (l *Look) Round(ctx context.Context, names []string) Seen {
+func (l *Look) Round(ctx context.Context, names []string) []record.Node {
+	return l.See(ctx, names).Nodes
+}
+
+// See is Round, and also says how long the leader could not ask.
+func (l *Look) See(ctx context.Context, names []string) Seen {
 	return l.round(ctx, names, time.Time{})
 }
 

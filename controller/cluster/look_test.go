@@ -49,7 +49,7 @@ func TestAnAgentThatDoesNotAnswerKeepsOtherAnswersBackOnlyOnce(t *testing.T) {
 		look := lookAt(slowAgents{"prompt": time.Millisecond, "silent": time.Hour})
 		for i, most := range []time.Duration{askTimeout + silentPatience, time.Millisecond, time.Millisecond} {
 			begun := time.Now()
-			nodes := look.Round(t.Context(), []string{"prompt", "silent"}).Nodes
+			nodes := look.Round(t.Context(), []string{"prompt", "silent"})
 			if took := time.Since(begun); took > most {
 				t.Errorf("round %d took %s", i, took)
 			}
@@ -76,7 +76,7 @@ func TestASlowProbeGetsItsWholeTimeout(t *testing.T) {
 		look := lookAt(slowAgents{"prompt": time.Millisecond, "slow": 25 * time.Second})
 		look.inventory.nodes["c"]["slow"].ProbeTimeout = "1m"
 		for range 3 {
-			if n := look.Round(t.Context(), []string{"prompt", "slow"}).Nodes[1]; n.Status != record.StatusHealthy {
+			if n := look.Round(t.Context(), []string{"prompt", "slow"})[1]; n.Status != record.StatusHealthy {
 				t.Errorf("want the node HEALTHY; got %+v", n)
 			}
 		}
@@ -91,7 +91,7 @@ func TestAnAgentIsNotWaitedForOnceItsKeyIsGone(t *testing.T) {
 			defer look.inventory.mu.Unlock()
 			look.inventory.nodes["c"]["silent"].Present = false
 		})
-		if n := look.Round(t.Context(), []string{"prompt", "silent"}).Nodes[1]; n.Status != record.StatusUnreachable || time.Since(begun) > 6*time.Second {
+		if n := look.Round(t.Context(), []string{"prompt", "silent"})[1]; n.Status != record.StatusUnreachable || time.Since(begun) > 6*time.Second {
 			t.Errorf("want the node UNREACHABLE soon after 5s; got %s after %s", n.Status, time.Since(begun))
 		}
 	})
@@ -118,7 +118,7 @@ func TestNoNodeIsUnreachableBecauseThisReplicaCannotCall(t *testing.T) {
 		for _, name := range []string{"one", "two"} {
 			look.inventory.took[record.NodeKey{Cluster: "c", Node: name}] = silentPatience
 		}
-		for _, n := range look.Round(t.Context(), []string{"one", "two"}).Nodes {
+		for _, n := range look.Round(t.Context(), []string{"one", "two"}) {
 			if n.Status != record.StatusHealthy {
 				t.Errorf("want the node HEALTHY; got %+v", n)
 			}
@@ -175,7 +175,7 @@ func TestNoNodeStaysUnreachableBecauseItsReplicaHangs(t *testing.T) {
 				look.Round(t.Context(), []string{"one", "two"})
 				time.Sleep(2 * time.Second)
 			}
-			for _, n := range look.Round(t.Context(), []string{"one", "two"}).Nodes {
+			for _, n := range look.Round(t.Context(), []string{"one", "two"}) {
 				if n.Status != record.StatusHealthy {
 					t.Errorf("noticed after %s: %+v", noticed, n)
 				}
@@ -199,7 +199,7 @@ func TestARoundThatHadToWaitForAReplicaHasNoOldAnswers(t *testing.T) {
 		agents := slowAgents{"prompt": time.Millisecond, "held": time.Millisecond}
 		look := lookAt(agents)
 		look.inventory.Agents = partlyBusyAgents{busyAgents{agents, time.Now().Add(time.Minute)}}
-		for _, n := range look.Round(t.Context(), []string{"prompt", "held"}).Nodes {
+		for _, n := range look.Round(t.Context(), []string{"prompt", "held"}) {
 			if n.Status != record.StatusHealthy || time.Since(*n.ObservedTS) > time.Second {
 				t.Errorf("at %s: %+v", time.Now(), n)
 			}
@@ -210,7 +210,7 @@ func TestARoundThatHadToWaitForAReplicaHasNoOldAnswers(t *testing.T) {
 func TestANodeThatIsAskedAloneIsWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		look := lookAt(slowAgents{"slow": 14 * time.Second})
-		if n := look.Round(t.Context(), []string{"slow"}).Nodes[0]; n.Status != record.StatusHealthy {
+		if n := look.Round(t.Context(), []string{"slow"})[0]; n.Status != record.StatusHealthy {
 			t.Errorf("want the node HEALTHY; got %+v", n)
 		}
 	})
@@ -221,7 +221,7 @@ func TestAnAgentWithAnotherAddressIsAskedThere(t *testing.T) {
 		look := lookAt(slowAgents{"prompt": time.Millisecond, "silent": time.Hour, "moved": time.Millisecond})
 		look.Round(t.Context(), []string{"prompt", "silent"})
 		look.inventory.nodes["c"]["silent"].AgentURL = "moved"
-		if n := look.Round(t.Context(), []string{"prompt", "silent"}).Nodes[1]; n.Status != record.StatusHealthy {
+		if n := look.Round(t.Context(), []string{"prompt", "silent"})[1]; n.Status != record.StatusHealthy {
 			t.Errorf("want the node HEALTHY; got %+v", n)
 		}
 	})

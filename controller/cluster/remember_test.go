@@ -56,7 +56,7 @@ func answer(t *testing.T, v *Inventory, status string, shards ...wire.Shard) rec
 		info.NodeID = "another"
 	}
 	v.Agents = &answers{node: info}
-	return v.NewLook("c").Round(t.Context(), []string{"n"}).Nodes[0]
+	return v.NewLook("c").Round(t.Context(), []string{"n"})[0]
 }
 
 func TestWhatANodeHeldIsKnownUntilItSaysWhatItHolds(t *testing.T) {

@@ -297,7 +297,9 @@ func (e *Engine) enterBatch(g *group) (entered bool) {
 			e.unlock(n)
 			continue
 		}
-		e.ledger.EnterBatch(g.Group, n, choose.Entering(e.view, n))
+		wasHealthy, opened := choose.Entering(e.view, n)
+		e.ledger.EnterBatch(g.Group, n, wasHealthy, choose.StartID(r, &n.Fact))
+		e.ledger.SetOpened(n, opened)
 		e.cycle.entries++
 		e.agenda.add(n)
 		entered = true

@@ -65,7 +65,9 @@ func (r *Runner) runCampaign(ctx context.Context, run record.Run, clusters []rec
 	if err != nil {
 		return fmt.Errorf("read the children of run %s: %w", r.id, err)
 	}
-	engine.Resume(r.Clock.Now(), r.policy, stored)
+	if engine.Resume(r.Clock.Now(), r.policy.Claimed, stored); r.policy.Restored {
+		engine.Restored()
+	}
 	var in campaign.Inputs
 	var keep keeping
 	for commands := []post(nil); ; {

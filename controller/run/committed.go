@@ -77,6 +77,15 @@ func (r *Runner) Nodes() []record.RunNode {
 	return slices.Clone(r.committed.nodes)
 }
 
+// Unsettled reports whether an action of the run may still be running on a node although its end is not known, as the last commit
+// left it.
+func (r *Runner) Unsettled(node string) bool {
+	r.committed.mu.Lock()
+	defer r.committed.mu.Unlock()
+	at, found := slices.BinarySearchFunc(r.committed.nodes, node, byName)
+	return found && r.committed.nodes[at].Unsettled()
+}
+
 // Delayed is since when the run's next commit waits for the store, zero when none does, and why.
 func (r *Runner) Delayed() (since time.Time, reason error) {
 	r.committed.mu.Lock()

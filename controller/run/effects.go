@@ -99,7 +99,7 @@ func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, st
 
 // askForFacts asks agents until the engine needs their answers no longer.
 func (r *Runner) askForFacts(ctx context.Context, request policy.FactRequest) {
-	round := r.Inventory.NewLook(r.cluster).Round
+	round := r.Inventory.NewLook(r.cluster).See
 	look := func() cluster.Seen { return round(ctx, request.Nodes) }
 	if request.All {
 		share := r.Inventory.Share(r.cluster)

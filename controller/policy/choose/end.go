@@ -112,11 +112,11 @@ func Untaken(r *ledger.Records, n *ledger.Node) (record.NodeState, *record.Error
 	case n.Remains():
 		return record.NodeSkipped, RoleChanged(n.MeantFor, n)
 	}
-	return record.NodeSkipped, whyUntouched(r, n)
+	return record.NodeSkipped, WhyUntouched(r, n)
 }
 
-// whyUntouched returns why a complete run did nothing on a node: a stage picked others, or no stage was for it.
-func whyUntouched(r *ledger.Records, n *ledger.Node) *record.Error {
+// WhyUntouched returns why a complete run did nothing on a node: a stage picked others, or no stage was for it.
+func WhyUntouched(r *ledger.Records, n *ledger.Node) *record.Error {
 	for _, change := range slices.Backward(n.History) {
 		if change.Cause != nil && change.Cause.Code == record.CauseNotPicked {
 			return change.Cause

@@ -158,7 +158,7 @@ func inBatch(ids string) change {
 		g := f.PendingIn(f.nodes(ids)[0])
 		for f.OpenBatch(g, strings.Split(ids, "")); len(g.Chosen) > 0; {
 			n := f.NextChosen(g)
-			f.EnterBatch(g, n, ledger.Entering{Start: choose.StartID(&f.Records, &n.Fact)})
+			f.EnterBatch(g, n, nil, choose.StartID(&f.Records, &n.Fact))
 			action, _ := f.NextAction(n, nil, nil)
 			f.SaveAction(n, action)
 			f.view.Locked[n] = true

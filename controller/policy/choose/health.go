@@ -113,8 +113,8 @@ func defaultCheck(r *ledger.Records) bool {
 	return r.StageSpec().Health != nil && r.StageSpec().Health.Check == nil
 }
 
-// wasHealthy returns what the default check remembers of a node that enters a batch, or nil for other checks.
-func wasHealthy(r *ledger.Records, n *ledger.Node) *bool {
+// WasHealthy returns what the default check remembers of a node that enters a batch, or nil for other checks.
+func WasHealthy(r *ledger.Records, n *ledger.Node) *bool {
 	if !defaultCheck(r) {
 		return nil
 	}

@@ -35,17 +35,17 @@ func StopAsksAll(v *View) bool {
 	return len(v.Nodes) <= fewNodes || AsksAll(v) || v.Spec.Maintenance != nil && v.Spec.Maintenance.IsOn().NeedsAllNodes()
 }
 
-// Entering returns what a batch has to remember of a node that enters it.
-func Entering(v *View, n *ledger.Node) ledger.Entering {
-	as := ledger.Entering{WasHealthy: wasHealthy(v.Records, n), Start: StartID(v.Records, &n.Fact)}
-	if !mayHold(v.Records) || as.WasHealthy != nil && !Guarded(v) || !stopsNode(v.StageSpec().Steps, &n.Fact) {
-		return as
+// Entering returns what a batch has to remember of a node that enters it: see WasHealthy and Opened in record.NodeStage.
+func Entering(v *View, n *ledger.Node) (wasHealthy *bool, opened *record.Node) {
+	wasHealthy = WasHealthy(v.Records, n)
+	if !mayHold(v.Records) || wasHealthy != nil && !Guarded(v) || !stopsNode(v.StageSpec().Steps, &n.Fact) {
+		return wasHealthy, nil
 	}
-	if as.WasHealthy = new(n.Fact.Status == record.StatusHealthy); Guarded(v) {
-		f := &n.Fact
-		as.Opened = &record.Node{Status: f.Status, Role: f.Role, Shards: f.Shards, Attributes: f.Attributes, StoreID: f.StoreID, StoreVersion: f.StoreVersion}
+	f := &n.Fact
+	if Guarded(v) {
+		opened = &record.Node{Status: f.Status, Role: f.Role, Shards: f.Shards, Attributes: f.Attributes, StoreID: f.StoreID, StoreVersion: f.StoreVersion}
 	}
-	return as
+	return new(f.Status == record.StatusHealthy), opened
 }
 
 // StopClosed returns the wait of a node at such a step if its run has been paused, and the calendar has closed meanwhile. Otherwise it returns nil.

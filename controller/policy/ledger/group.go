@@ -231,17 +231,16 @@ func (l *Ledger) DropChosen() (dropped []string) {
 	return dropped
 }
 
-// Entering is what a batch remembers of a node as it enters: see record.NodeStage.
-type Entering struct {
-	WasHealthy *bool
-	Start      string
-	Opened     *record.Node
+// SetOpened keeps the facts of a node that has just entered a batch.
+func (l *Ledger) SetOpened(n *Node, facts *record.Node) {
+	n.LastEntry().Opened = facts
+	l.mark(n)
 }
 
-// EnterBatch makes a node a member of the open batch.
-func (l *Ledger) EnterBatch(g *Group, n *Node, as Entering) {
+// EnterBatch makes a node a member of the open batch. The health check compares with wasHealthy and start: see record.NodeStage.
+func (l *Ledger) EnterBatch(g *Group, n *Node, wasHealthy *bool, start string) {
 	entry := l.EnsureEntry(n)
-	entry.Batch, entry.WasHealthy, entry.Start, entry.Opened = l.GroupRecord(g).Batch, cmp.Or(entry.WasHealthy, as.WasHealthy), as.Start, as.Opened
+	entry.Batch, entry.WasHealthy, entry.Start = l.GroupRecord(g).Batch, cmp.Or(entry.WasHealthy, wasHealthy), start
 	if health := l.StageSpec().Health; health != nil && len(health.LaterSettles) > 0 {
 		entry.Rung = l.climbed(g, func(rec *record.StageGroup) int { return rec.Acted })
 	}
