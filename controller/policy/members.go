@@ -79,7 +79,9 @@ func (e *Engine) appeared(fact *record.Node) {
 		e.joined(e.ledger.AddNode(fact))
 		return
 	}
-	if e.updateFact(n, fact); n.Absent || n.GoneTS != nil {
+	delete(e.forgotten, n)
+	e.updateFact(n, fact)
+	if n.Absent || n.GoneTS != nil {
 		e.ledger.ClearGone(n, false)
 		e.facts.cancel(nodeKey(ForRemoval, n))
 		e.agenda.add(n)

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -21,7 +22,7 @@ type stops struct {
 	answered bool                  // that request has had an answer
 	locked   map[string]reservation.Holder
 	cleared  map[*ledger.Node]*choose.Facts // in this Apply, and on which look
-	// lifted is a hold that ended once the run had left maintenance. If it is back once the run has entered again, maintenance is its cause.
+	// lifted is a hold that ended once the run had left maintenance. If it comes back, its time goes on.
 	lifted *record.Wait
 }
 
@@ -50,46 +51,42 @@ func (e *Engine) advanceStops() (moved bool) {
 		return e.setHolds(nil)
 	}
 	seen := e.facts.answers[stopKey]
-	if e.facts.spend(stopKey); seen != nil && choose.MayWork(e.Records()) && choose.SwitchedOff(e.view, seen) {
+	e.facts.spend(stopKey)
+	if seen != nil && choose.MayWork(e.Records()) && choose.SwitchedOff(e.view, seen) {
 		e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceSwitchedOff})
 		e.setMaintenance(record.MaintenanceUnsure)
 		seen, moved = nil, true
 	}
 	var verdicts *choose.Stops
 	if seen != nil {
-		verdicts, s.answered = choose.NewStops(e.view, seen, s.locked), true
+		verdicts, s.answered = choose.NewStops(e.view, seen, s.locked, s.lifted), true
 	}
 	var ask []*ledger.Node
 	holds := map[string]*record.Wait{} // by group
-	for _, n := range slices.SortedFunc(maps.Keys(s.asked), func(a, b *ledger.Node) int { return record.CompareIDs(a.ID(), b.ID()) }) {
+	for _, n := range slices.SortedFunc(maps.Keys(s.asked), ledger.CompareNodes) {
 		held := n.LastEntry().Held
 		if !choose.MayWork(e.Records()) || !choose.AtStop(e.view, n) || !held && !e.mayStart(n) {
-			moved = e.release(n) || moved
+			e.release(n)
+			moved = moved || held
 			continue
 		}
 		wait := choose.StopClosed(e.view, n)
-		if wait != nil {
+		switch {
+		case wait != nil:
 			s.asked[n] = false
-		} else if seen == nil || !s.asked[n] {
+		case seen == nil || !s.asked[n]:
 			ask = append(ask, n)
-		} else if verdicts.Recovered(n) {
-			e.release(n)
-			e.putOff(n)
-			moved = true
-			continue
-		} else if wait = e.hold(n, verdicts, seen); wait != nil {
-			ask = append(ask, n)
-		} else {
-			s.cleared[n], moved = seen, true
-			e.release(n)
-			continue
+		default:
+			wait = e.decideStop(n, verdicts, seen)
+			if wait == nil {
+				moved = true
+			} else {
+				ask = append(ask, n)
+			}
 		}
 		if group := n.LastEntry().Group; wait != nil {
 			e.ledger.SetHeld(n, true)
-			moved = moved || !held
-			if holds[group] == nil {
-				holds[group] = wait
-			}
+			moved, holds[group] = moved || !held, cmp.Or(holds[group], wait)
 		}
 	}
 	e.askStops(ask)
@@ -99,36 +96,32 @@ func (e *Engine) advanceStops() (moved bool) {
 	return e.setHolds(holds) || moved
 }
 
-// release ends a node's wait for a clearance, and reports whether it was held.
-func (e *Engine) release(n *ledger.Node) (held bool) {
-	held = n.LastEntry().Held
+// decideStop returns why a node is held on a look. If it returns nil, it has cleared the node, or put it off to a later batch.
+func (e *Engine) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choose.Facts) *record.Wait {
+	if verdicts.Recovered(n) {
+		e.release(n)
+		e.putOff(n)
+		return nil
+	}
+	s := &e.stops
+	old := cmp.Or(e.ledger.GroupRecord(e.ledger.Group(n.LastEntry().Group)).Waiting, s.lifted)
+	wait := verdicts.Hold(n, old)
+	if wait != nil && e.wouldStart(n, seen) { // a step that is not going to start is never held
+		return wait
+	}
+	if wait == nil && n.LastEntry().Held && e.ledger.Spec.Maintenance != nil && !e.ledger.MaintenanceIs(record.MaintenanceOn, record.MaintenanceAlreadyOn) {
+		s.lifted = old
+	}
+	s.cleared[n] = seen
+	e.release(n)
+	return nil
+}
+
+// release ends a node's wait for a clearance.
+func (e *Engine) release(n *ledger.Node) {
 	delete(e.stops.asked, n)
 	e.ledger.SetHeld(n, false)
 	e.agenda.add(n)
-	return held
-}
-
-// hold returns why a node may not leave service on a look, or nil. A step that is not going to start is never held.
-func (e *Engine) hold(n *ledger.Node, verdicts *choose.Stops, seen *choose.Facts) *record.Wait {
-	s, old := &e.stops, e.ledger.GroupRecord(e.ledger.Group(n.LastEntry().Group)).Waiting
-	if old == nil {
-		old = s.lifted
-	}
-	wait := verdicts.Hold(n, old)
-	inMaintenance := e.ledger.MaintenanceIs(record.MaintenanceOn, record.MaintenanceAlreadyOn)
-	switch {
-	case wait == nil && n.LastEntry().Held && e.ledger.Spec.Maintenance != nil && !inMaintenance:
-		s.lifted = old
-	case wait == nil, inMaintenance && causedByMaintenance(wait, s.lifted), !e.wouldStart(n, seen):
-		return nil
-	}
-	return wait
-}
-
-// causedByMaintenance reports whether a hold is the same as one that ended with maintenance, and of a kind that maintenance can cause.
-func causedByMaintenance(wait, lifted *record.Wait) bool {
-	code := wait.Data["code"]
-	return lifted != nil && wait.For == lifted.For && wait.Node == lifted.Node && code == lifted.Data["code"] && code != record.CauseFailover && code != record.CauseUnsafeToStop
 }
 
 // wouldStart reports whether the stage is still for a node, and the when of its step is true.

@@ -165,6 +165,26 @@ func TestAGuardThatMaintenanceMakesFalseDoesNotHoldItsRunForEver(t *testing.T) {
 	w.ended(record.RunDone)
 }
 
+func TestANodeThatIsUnwellAgainAfterMaintenanceWasEnteredAgainHoldsTheRestart(t *testing.T) {
+	w := maintained(t, 3, inMaintenance+upgrade(""))
+	w.does("enter get")
+	w.status("node-3", record.StatusUnhealthy)
+	w.does("get exit -")
+	w.status("node-3", record.StatusHealthy)
+	w.observe()
+	w.status("node-3", record.StatusUnhealthy)
+	w.does("enter exit -")
+	w.heldBy(record.CauseMaxUnavailable)
+}
+
+func TestAGuardThatMaintenanceMakesFalseDoesNotHideTheObjectionOfAProbe(t *testing.T) {
+	w := maintained(t, 2, inMaintenance+upgrade("guard: 'nodes.all(n, !n.attributes.paused)'"))
+	w.does("enter get exit enter")
+	w.says("node-1", func(n *record.Node) { n.UnsafeToStop = "a backup is running" })
+	w.does("enter exit -")
+	w.heldBy(record.CauseUnsafeToStop)
+}
+
 func TestMaintenanceThatSomebodyHasEndedIsEnteredAgain(t *testing.T) {
 	w := maintained(t, 1, inMaintenance+upgrade(""))
 	w.does("enter get")

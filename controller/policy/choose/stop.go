@@ -82,8 +82,9 @@ type Stops struct {
 	why         *record.Error
 }
 
-// NewStops takes in a look. Others are the nodes that runs have locked.
-func NewStops(v *View, seen *Facts, others map[string]reservation.Holder) *Stops {
+// NewStops takes in a look. Others are the nodes that runs have locked. Lifted is nil, or a hold that ended once the run had left maintenance.
+// If it was a guard's, that guard is not asked during maintenance: maintenance itself makes it false, so it would hold the run for ever.
+func NewStops(v *View, seen *Facts, others map[string]reservation.Holder, lifted *record.Wait) *Stops {
 	s := &Stops{view: v, seen: seen, locked: v.ownLocks(), admissions: map[*ledger.Group]*admission{}}
 	for id, holder := range others {
 		if holder.RunID != v.Run.ID {
@@ -98,7 +99,11 @@ func NewStops(v *View, seen *Facts, others map[string]reservation.Holder) *Stops
 	if limit := explicitLimit(v, seen); limit != nil {
 		s.out = limit.Exceeded(s.locked, func(id string) bool { return v.Node(id) == nil || v.Node(id).Steady() })
 	}
+	excused := lifted != nil && lifted.For == record.WaitGuard && v.MaintenanceIs(record.MaintenanceOn, record.MaintenanceAlreadyOn)
 	for _, guard := range v.guards() {
+		if excused && ByClusterRule(lifted) == (guard != v.StageSpec().Guard) {
+			continue
+		}
 		if s.why == nil && Check(v, guard.Check, nil, seen) != nil {
 			s.guard, s.why = guard, Check(v, guard.Check, nil, asOpened(v, seen))
 		}

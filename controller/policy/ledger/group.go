@@ -46,7 +46,7 @@ func (g *Group) PassedNodes() []*Node {
 			members = append(members, n)
 		}
 	}
-	slices.SortFunc(members, compareNodes)
+	slices.SortFunc(members, CompareNodes)
 	return slices.Compact(members)
 }
 
@@ -60,7 +60,7 @@ func (r *Records) Members() []*Node {
 			}
 		}
 	}
-	slices.SortFunc(members, compareNodes)
+	slices.SortFunc(members, CompareNodes)
 	return members
 }
 
@@ -192,7 +192,7 @@ func (l *Ledger) AddPending(g *Group, n *Node) {
 	if g == nil {
 		return
 	}
-	if at, found := slices.BinarySearchFunc(g.pending, n, compareNodes); !found {
+	if at, found := slices.BinarySearchFunc(g.pending, n, CompareNodes); !found {
 		g.pending = slices.Insert(g.pending, at, n)
 	}
 }

@@ -39,7 +39,7 @@ func (r *Records) Watched() []*Node {
 	if len(r.lost) == 0 {
 		return nil
 	}
-	return slices.DeleteFunc(slices.SortedFunc(maps.Keys(r.lost), compareNodes), func(n *Node) bool { return n.checked() == nil })
+	return slices.DeleteFunc(slices.SortedFunc(maps.Keys(r.lost), CompareNodes), func(n *Node) bool { return n.checked() == nil })
 }
 
 // IsLost reports whether Lost has the node.

@@ -83,7 +83,7 @@ func Load(run record.Run, spec *playbook.Spec, nodes []record.RunNode, known []r
 			l.indexWait(n, entry)
 		}
 	}
-	slices.SortFunc(l.Nodes, compareNodes)
+	slices.SortFunc(l.Nodes, CompareNodes)
 	for i := range known {
 		if n := l.byID[known[i].NodeID]; n != nil {
 			n.Fact = known[i]

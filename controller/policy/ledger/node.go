@@ -49,7 +49,8 @@ func IDs(nodes []*Node) []string {
 	return ids
 }
 
-func compareNodes(a, b *Node) int { return record.CompareIDs(a.ID(), b.ID()) }
+// CompareNodes orders nodes by their ids.
+func CompareNodes(a, b *Node) int { return record.CompareIDs(a.ID(), b.ID()) }
 
 // Node returns a node of the run, or nil.
 func (r *Records) Node(id string) *Node { return r.byID[id] }
@@ -225,7 +226,7 @@ func (l *Ledger) ReplaceEnd(n *Node, state record.NodeState, err *record.Error) 
 // AddNode makes the record of a node that has appeared. The caller gives it its first state.
 func (l *Ledger) AddNode(fact *record.Node) *Node {
 	n := &Node{Fact: *fact, index: len(l.Nodes), RunNode: record.RunNode{RunID: l.Run.ID, Cluster: l.Run.Cluster, Node: fact.NodeID}}
-	at, _ := slices.BinarySearchFunc(l.Nodes, n, compareNodes)
+	at, _ := slices.BinarySearchFunc(l.Nodes, n, CompareNodes)
 	l.Nodes, l.byID[n.ID()] = slices.Insert(l.Nodes, at, n), n
 	l.SetMember(n, true)
 	return n
