@@ -43,6 +43,18 @@ complete=yes`)
 	}
 }
 
+// TestAKernelThatTheAgentInstallsCanBoot compares its initramfs with one that root makes outside the agent's unit.
+func TestAKernelThatTheAgentInstallsCanBoot(t *testing.T) {
+	root := testenv.Machine(t, "../../tools/machine", "kernel")
+	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
+	run(t, "cp", "-a", "testdata/.", root)
+	run(t, "mv", root+"/root/kernel.sh", root+"/root/inside.sh")
+	want := "installed=yes\nhas_disk_driver=yes\ndifferences=0\ncomplete=yes"
+	if got, all := testenv.Boot(t, root); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s\nall:\n%s", got, want, all)
+	}
+}
+
 func run(t *testing.T, name string, args ...string) {
 	t.Helper()
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {

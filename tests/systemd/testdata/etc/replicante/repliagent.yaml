@@ -5,6 +5,7 @@ actions:
   restart: {command: [systemctl, restart, redis-server], timeout: 60s}
   payload: {command: [runuser, -u, redis, --, sh, -c, 'echo "{\"user\": \"$(id -un)\"}" >"$REPLICANTE_OUTPUT"']}
   upgrade: {command: [apt-get, install, -y, /srv/tool-2.deb], timeout: 60s}
+  kernel: {command: [sh, -c, 'apt-get install -y /srv/linux-image-*.deb'], timeout: 5m}
   slow: {command: [sh, -c, 'echo start >>/srv/starts; sleep 6']}
   # What is started has neither the parent nor the session nor the environment of the action.
   escape: {command: [sh, -c, '(setsid setsid env -i sh -c "sleep 6; touch /srv/escaped" &); sleep 60'], timeout: 2s}
