@@ -124,7 +124,7 @@ func (h *history) queueOrder() {
 			if started == nil || startedLater == nil || startedLater.Before(queuedLater) {
 				continue
 			}
-			if startedLater.Before(*started) && queued.Before(*startedLater) {
+			if h.latest(second.ID, *startedLater).Before(*started) && h.latest(first.ID, queued).Before(*startedLater) {
 				h.report(Violation{Run: second.ID}, "it was queued at %s and started at %s; run %s was queued at %s and started at %s",
 					clock(*second.QueuedTS), clock(*startedLater), first.ID, clock(*first.QueuedTS), clock(*started))
 			}

@@ -464,6 +464,16 @@ func TestEveryTimeOfARunIsThatOfTheStore(t *testing.T) {
 	}
 }
 
+func TestARunMayHaveBeenQueuedByTheLastCommitThatSaysItsTime(t *testing.T) {
+	e := example()
+	e.Runs[0].QueuedTS = ptr(at(60))
+	e.event("b", "run.created").TS = at(-10)
+	e.Commits = map[string][]Commit{"b": {{at(-10), at(-10)}, {at(-10), at(50)}}}
+	for _, v := range Validate(*e) {
+		t.Errorf("found %s", v)
+	}
+}
+
 func TestExecutionsAreReadFromTheirFiles(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name string, lines ...string) {
