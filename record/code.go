@@ -13,7 +13,7 @@ const (
 	CodeCancelled    = "cancelled"     // An operator cancelled the run. The run has this code too.
 	CodeFailed       = "failed"        // The agent reported a failure without a code.
 	CodeLost         = "lost"          // The action was running when its agent stopped.
-	CodeNeverStarted = "never_started" // The action was still queued when its agent stopped.
+	CodeNeverStarted = "never_started" // The action was still queued when its agent stopped, or its cancel reached the agent first.
 	CodeRejected     = "rejected"      // The agent does not know the action, or cannot read its arguments. The step is not tried again.
 	CodeUnreachable  = "unreachable"   // The agent does not answer, or belongs to another node. Nothing was sent.
 	CodeUnknown      = "unknown"       // It is unknown how, or whether, the action ended.

@@ -115,7 +115,7 @@ func (e *Engine) endAction(n *ledger.Node, end Ended) {
 		e.actionDone(n)
 	case a.State != record.ActionFailed:
 		e.actionUnknown(n)
-	case a.Error.Code == record.CodeCancelled && e.cancelled(n):
+	case e.cancelled(n) && (a.Error.Code == record.CodeCancelled || a.Error.Code == record.CodeNeverStarted && a.CancelCode == record.CodeCancelled):
 		e.endNode(n, record.NodeCancelled, a.Error)
 	default:
 		e.attemptFailed(n)

@@ -755,6 +755,16 @@ func TestCancelWaitsForWhatIsInFlightAndKillStopsIt(t *testing.T) {
 	}
 }
 
+func TestAKillThatOvertakesItsActionCancelsTheNode(t *testing.T) {
+	w := newWorld(t, 1, oneStep)
+	w.apply(policy.Admit{})
+	w.observe()
+	w.apply(policy.Command{Command: record.Command{Verb: record.VerbCancel, Kill: true}})
+	w.end("node-1", record.ActionFailed, record.CodeNeverStarted)
+	w.ended(record.RunCancelled)
+	w.want("node-1", record.NodeCancelled)
+}
+
 func TestPausedRunHasNothingInFlightAndResumesWhereItWas(t *testing.T) {
 	w := newWorld(t, 2, strings.Replace(oneStep, "steps: [", "steps: [{name: first, action: x/first}, ", 1))
 	w.apply(policy.Admit{})
