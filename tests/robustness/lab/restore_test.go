@@ -99,11 +99,14 @@ func (s *Site) loseWhatFollowsADump(t *testing.T) error {
 	if err := tell(record.VerbResume, record.RunState.Final); err != nil {
 		return err
 	}
-	if _, err := awaitRun(ctx, c, other.ID, record.RunState.Final); err != nil {
-		return err
-	}
 	if run.State != ended {
 		t.Errorf("the run ended %s, and after the store was restored %s", ended, run.State)
+	}
+	if run, err = awaitRun(ctx, c, other.ID, paused); err != nil { // the restore pauses it for a person
+		return err
+	}
+	if err := tell(record.VerbResume, record.RunState.Final); err != nil {
+		return err
 	}
 	executions, err := traffic.Executions(s.Shared())
 	if err != nil {
