@@ -84,7 +84,7 @@ func oneLineEach(t *testing.T, i *installation) {
 		return i.start(config, memory), log
 	}
 	first, firstLog := start("core-1")
-	first.ready()
+	firstLog.want(t, "gained 1 open_runs=0") // it is ready before that
 	second, secondLog := start("core-2")
 	second.ready()
 	secondLog.want(t, "followed 1 leader=core-1")
