@@ -137,6 +137,9 @@ func TestANodeThatLosesItsPowerRightAfterItHasEnrolledStaysEnrolled(t *testing.T
 		if _, err := s.enrolNode(ctx, m, datastores[1]); err != nil {
 			return err
 		}
+		if _, err := m.Run(ctx, "sync /usr/local/sbin/*-probe"); err != nil { // the guide has copied it again
+			return err
+		}
 		if _, err := m.PowerOff(ctx); err != nil {
 			return err
 		}
