@@ -163,3 +163,9 @@ func includes(patterns []string, name string, permission Permission, match func(
 	}
 	return slices.ContainsFunc(patterns, func(pattern string) bool { return match(pattern, name) })
 }
+
+// CheckName is record.CheckCallerName.
+func CheckName(name string) error { return record.CheckCallerName(name) }
+
+// CheckBinding says what is wrong with a binding that somebody asks for.
+func CheckBinding(b *record.Binding) error { return b.Check() }

@@ -22,13 +22,12 @@ import (
 	"github.com/replicante-io/playbooks/api/live"
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/ca"
-	"github.com/replicante-io/playbooks/internal/idempotency"
 	"github.com/replicante-io/playbooks/internal/manual"
 	"github.com/replicante-io/playbooks/internal/openid"
 	"github.com/replicante-io/playbooks/internal/schema"
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/internal/tunnel"
 	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/web"
@@ -95,7 +94,7 @@ type Config struct {
 	// Metrics serves /metrics, if it is not nil.
 	Metrics http.Handler
 	// Hub takes the lasting connections of agents and of other replicas; nil: none are taken.
-	Hub *tunnel.Hub
+	Hub hub
 	// Agents are asked for the output of actions; nil: only what runs have stored is served.
 	Agents outputAgents
 	// TLS is for calls of the leader; nil: none.
@@ -116,7 +115,7 @@ type server struct {
 	controller func() controller // nil while this replica does not lead
 	api        huma.API
 	leaders    *http.Client // of writes that are forwarded
-	keys       idempotency.Keys
+	keys       store.OpenKeys
 	reads      readBound
 	streams    streamPlaces
 	replays    places
@@ -193,7 +192,7 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 		_, _ = w.Write(description)
 	})))
 	for _, kind := range schema.Kinds {
-		text := schema.JSON(kind)
+		text := schema.JSON(kind, playbook.Keys)
 		mux.HandleFunc("GET /schemas/"+kind+".json", compressed(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/schema+json")
 			_, _ = w.Write(text)

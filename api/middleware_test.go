@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/schema"
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
@@ -164,7 +165,7 @@ func TestTheSchemasAreServed(t *testing.T) {
 	_, h := leading(t)
 	for _, kind := range schema.Kinds {
 		a := ok(t, call(t, h, "GET", "/schemas/"+kind+".json", ""), 200)
-		if a.header.Get("Content-Type") != "application/schema+json" || a.body != string(schema.JSON(kind)) {
+		if a.header.Get("Content-Type") != "application/schema+json" || a.body != string(schema.JSON(kind, playbook.Keys)) {
 			t.Errorf("%s: %s", kind, a.body)
 		}
 	}

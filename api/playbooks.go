@@ -12,7 +12,6 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/replicante-io/playbooks/access"
-	"github.com/replicante-io/playbooks/internal/idempotency"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -57,7 +56,7 @@ func (s *server) registerPlaybooks() {
 }
 
 func (s *server) apply(ctx context.Context, in *uploadInput) (*appliedOutput, error) {
-	items, err := idempotency.Do(ctx, &s.keys, idempotency.Write[[]Applied]{
+	items, err := store.DoOnce(ctx, &s.keys, store.Once[[]Applied]{
 		Request: requestOf(ctx),
 		Find:    s.Store.IdempotencyRecord,
 		Replay: func(_ context.Context, done record.IdempotencyRecord) (items []Applied, err error) {

@@ -8,10 +8,19 @@ import (
 	"net/http"
 
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/internal/tunnel"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 )
+
+// hub holds the lasting connections of a replica. An error of its Accept methods says why it takes none now.
+type hub interface {
+	AcceptRegistration(allowed func(cluster, node string) error) (transport.ServeUpgraded, error)
+	AcceptAgent(header http.Header, allowed func(cluster, node string) error) (transport.ServeUpgraded, error)
+	AcceptSecond(header http.Header) (transport.ServeUpgraded, error)
+	AcceptLink(header http.Header) (transport.ServeUpgraded, error)
+	// Holder returns the name of the replica that holds the tunnel of a node's agent.
+	Holder(ctx context.Context, cluster, node string) string
+}
 
 // relay takes the lasting connections of agents, and the links of other replicas.
 func (s *server) relay(w http.ResponseWriter, r *http.Request) {
@@ -27,7 +36,7 @@ func (s *server) relay(w http.ResponseWriter, r *http.Request) {
 		if peer.Node != "" && s.Directory != nil {
 			defer s.Directory.whenDisabled(record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}, upgraded)()
 		}
-		if err := serve(ctx, upgraded); err != nil && protocol == tunnel.ProtocolSecond {
+		if err := serve(ctx, upgraded); err != nil && protocol == transport.ProtocolSecond {
 			s.Log.Warn("the output of a command cannot be read", "caller", caller.Actor(), "address", caller.Address, "error", err)
 		} else if err != nil {
 			s.Log.Warn("agent not registered", "caller", caller.Actor(), "address", caller.Address, "error", err)
@@ -38,29 +47,29 @@ func (s *server) relay(w http.ResponseWriter, r *http.Request) {
 }
 
 // acceptUpgrade returns what serves the connection of a request once it has changed to protocol.
-func (s *server) acceptUpgrade(r *http.Request, protocol string) (tunnel.Serve, *Failure) {
+func (s *server) acceptUpgrade(r *http.Request, protocol string) (transport.ServeUpgraded, *Failure) {
 	caller := callerOf(r.Context())
 	peer, proven := transport.PeerOf(r.Context())
 	unproven := caller.Kind == record.CallerAnonymous // where nobody has to log in
-	var serve tunnel.Serve
+	var serve transport.ServeUpgraded
 	var err error
 	switch {
 	case s.Hub == nil:
 	case protocol == membership.RelayProtocol:
 		serve, err = s.Hub.AcceptRegistration(mayRegister(caller))
-	case protocol == tunnel.ProtocolLink && !unproven && !peer.IsController():
+	case protocol == transport.ProtocolLink && !unproven && !peer.IsController():
 		return nil, fail(http.StatusForbidden, codeForbidden, "only replicas open links")
-	case protocol == tunnel.ProtocolLink:
+	case protocol == transport.ProtocolLink:
 		serve, err = s.Hub.AcceptLink(r.Header)
-	case (protocol == tunnel.ProtocolAgent || protocol == tunnel.ProtocolSecond) && !unproven && !proven:
+	case (protocol == transport.ProtocolAgent || protocol == transport.ProtocolSecond) && !unproven && !proven:
 		return nil, fail(http.StatusForbidden, codeForbidden, "an agent needs the certificate of its node")
-	case protocol == tunnel.ProtocolAgent:
+	case protocol == transport.ProtocolAgent:
 		serve, err = s.Hub.AcceptAgent(r.Header, mayRegister(caller))
-	case protocol == tunnel.ProtocolSecond:
+	case protocol == transport.ProtocolSecond:
 		serve, err = s.Hub.AcceptSecond(r.Header)
 	}
 	switch {
-	case errors.Is(err, tunnel.ErrBadUpgrade):
+	case errors.Is(err, transport.ErrBadUpgrade):
 		return nil, fail(http.StatusBadRequest, codeBadRequest, err.Error())
 	case err != nil:
 		return nil, fail(http.StatusServiceUnavailable, codeBusy, err.Error())

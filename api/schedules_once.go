@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/access"
-	"github.com/replicante-io/playbooks/internal/idempotency"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -34,7 +33,7 @@ const startWithin = "1h"
 // startLater makes the schedule that starts a run once. Whoever may start the run may do so: nothing is replaced, and the request is checked as one
 // for a run that starts now.
 func (s *server) startLater(ctx context.Context, in *laterInput) (*oneOutput[warnedSchedule], error) {
-	name, err := idempotency.Do(ctx, &s.keys, idempotency.Write[string]{
+	name, err := store.DoOnce(ctx, &s.keys, store.Once[string]{
 		Request: requestOf(ctx),
 		Find:    s.Store.IdempotencyRecord,
 		Replay: func(_ context.Context, done record.IdempotencyRecord) (name string, err error) {

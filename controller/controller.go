@@ -15,7 +15,6 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/controller/notify"
-	"github.com/replicante-io/playbooks/internal/idempotency"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -163,7 +162,7 @@ func (c *Controller) RetryDelivery(ctx context.Context, request record.Request, 
 // once carries a request out under its key, unless it was before.
 func (t *term) once(ctx context.Context, request record.Request,
 	do func(ctx context.Context, written *record.RequestRecord) (record.Run, error)) (record.Run, error) {
-	return idempotency.Do(ctx, &t.keys, idempotency.Write[record.Run]{
+	return store.DoOnce(ctx, &t.keys, store.Once[record.Run]{
 		Request: request,
 		Find:    t.shared.Store.IdempotencyRecord,
 		Replay:  t.replay,

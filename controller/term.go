@@ -16,7 +16,6 @@ import (
 	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/run"
-	"github.com/replicante-io/playbooks/internal/idempotency"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -28,7 +27,7 @@ type term struct {
 	grace  time.Duration
 	watch  func(ctx context.Context) error
 	log    hclog.Logger
-	keys   idempotency.Keys // of the requests that are being carried out
+	keys   store.OpenKeys // of the requests that are being carried out
 
 	knownToOthers  func(ctx context.Context, documents record.Documents) error
 	notifier       *notify.Notifier

@@ -93,7 +93,7 @@ var metricKinds = map[string]string{"NewDesc": "gauge", "NewGauge": "gauge", "Ne
 
 func metrics(t *testing.T) []metric {
 	var found []metric
-	inspect(t, "../internal/replica/*.go", func(n ast.Node) {
+	inspect(t, "../cmd/internal/replica/*.go", func(n ast.Node) {
 		call, ok := n.(*ast.CallExpr)
 		if !ok || metricKinds[called(call)] == "" {
 			return

@@ -34,7 +34,7 @@ func TestYAMLOfTheDocumentsIsValid(t *testing.T) {
 		first, _, _ := strings.Cut(b.text, "\n")
 		switch key, _, _ := strings.Cut(first, ":"); key {
 		case "# yaml-language-server":
-			if _, kind, _ := strings.Cut(first, "/schemas/"); schema.JSON(strings.TrimSuffix(kind, ".json")) == nil {
+			if _, kind, _ := strings.Cut(first, "/schemas/"); schema.JSON(strings.TrimSuffix(kind, ".json"), playbook.Keys) == nil {
 				t.Errorf("%s: there is no such schema", b)
 			}
 		case "apiVersion":

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/replicante-io/playbooks/internal/bench"
+	"github.com/replicante-io/playbooks/cmd/internal/bench"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/version"
 )

@@ -8,7 +8,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/bench"
+	"github.com/replicante-io/playbooks/cmd/internal/bench"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/internal/bench"
+	"github.com/replicante-io/playbooks/cmd/internal/bench"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 

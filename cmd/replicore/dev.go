@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/replicante-io/playbooks/cmd/internal/contexts"
+	"github.com/replicante-io/playbooks/cmd/internal/dev"
 	"github.com/replicante-io/playbooks/internal/config"
-	"github.com/replicante-io/playbooks/internal/contexts"
-	"github.com/replicante-io/playbooks/internal/dev"
 	"github.com/replicante-io/playbooks/internal/version"
 )
 

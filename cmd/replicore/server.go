@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
+	"github.com/replicante-io/playbooks/cmd/internal/replica"
 	"github.com/replicante-io/playbooks/internal/config"
-	"github.com/replicante-io/playbooks/internal/replica"
 	"github.com/replicante-io/playbooks/internal/systemd"
 	"github.com/replicante-io/playbooks/internal/version"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/replicante-io/playbooks/internal/contexts"
+	"github.com/replicante-io/playbooks/cmd/internal/contexts"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 

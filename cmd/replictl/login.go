@@ -13,7 +13,7 @@ import (
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api/client"
-	"github.com/replicante-io/playbooks/internal/contexts"
+	"github.com/replicante-io/playbooks/cmd/internal/contexts"
 	"github.com/replicante-io/playbooks/record"
 )
 

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/internal/schema"
+	"github.com/replicante-io/playbooks/playbook"
 )
 
 func (t *tool) schema() *cobra.Command {
@@ -18,7 +19,7 @@ func (t *tool) schema() *cobra.Command {
 			if !slices.Contains(schema.Kinds, args[0]) {
 				return usagef("%q is not a kind of file; use one of %s", args[0], strings.Join(schema.Kinds, ", "))
 			}
-			_, err := fmt.Fprint(t.out, string(schema.JSON(args[0])))
+			_, err := fmt.Fprint(t.out, string(schema.JSON(args[0], playbook.Keys)))
 			return err
 		}}
 	return t.completing(cmd, fixed(schema.Kinds...))

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/spf13/viper"
 
-	"github.com/replicante-io/playbooks/internal/contexts"
+	"github.com/replicante-io/playbooks/cmd/internal/contexts"
 )
 
 // settings come from flags, the environment and the context; the first that sets a key wins.

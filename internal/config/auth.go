@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"os"
 
-	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -97,14 +96,14 @@ func (a Auth) check(s *source, t TLS) {
 	}
 	records := a.Records()
 	for i := range records {
-		if err := access.CheckBinding(&records[i]); err != nil {
+		if err := records[i].Check(); err != nil {
 			s.invalid(fmt.Sprintf("auth.bindings[%d]", i), "%v", err)
 		}
 	}
 	a.OIDC.check(s)
 	for name, program := range a.JWT {
 		key := "auth.jwt." + name
-		if err := access.CheckName(name); err != nil {
+		if err := record.CheckCallerName(name); err != nil {
 			s.invalid(key, "%v", err)
 		}
 		checkIssuer(s, key+".issuer", program.Issuer)

@@ -37,45 +37,41 @@ var allowed = map[string][]string{
 	"controller/run":                {"agent/wire", "controller/campaign", "controller/policy", "controller/policy/choose", "controller/cluster", "internal/failpoint", "internal/jsonkeys", "internal/retry", "playbook", "record", "store"},
 	"controller/notify":             {"internal/retry", "internal/transport", "internal/yamltree", "record", "store", "text"},
 	"controller/cluster":            {"agent/wire", "controller/reservation", "internal/retry", "membership", "record", "store"},
-	"controller": {"access", "agent/wire", "controller/campaign", "controller/cluster", "controller/notify", "controller/policy", "controller/policy/choose", "controller/preview", "controller/run", "internal/calendar", "internal/failpoint", "internal/idempotency",
+	"controller": {"access", "agent/wire", "controller/campaign", "controller/cluster", "controller/notify", "controller/policy", "controller/policy/choose", "controller/preview", "controller/run", "internal/calendar", "internal/failpoint",
 		"internal/retry", "internal/spelling", "membership", "playbook", "record", "store"},
-	"api":                  {"access", "agent/wire", "api/live", "election", "internal/ca", "internal/calendar", "internal/failpoint", "internal/idempotency", "internal/jsonkeys", "internal/manual", "internal/openid", "internal/retry", "internal/schema", "internal/spelling", "internal/transport", "internal/tunnel", "membership", "playbook", "record", "store", "text", "web"},
-	"api/live":             {"record", "store"},
-	"api/client":           {"access", "internal/retry", "internal/transport", "record"},
-	"internal/calendar":    {},
-	"internal/ca":          {},
-	"internal/contexts":    {},
-	"internal/config":      {"access", "internal/keys", "internal/transport", "internal/yamltree", "record"},
-	"internal/keys":        {"internal/yamltree"},
-	"internal/schema":      {"internal/config", "internal/keys", "playbook"},
-	"internal/yamltree":    {"internal/spelling", "record"},
-	"internal/etcd":        {"internal/failpoint", "internal/retry"},
-	"internal/failpoint":   {},
-	"internal/idempotency": {"record", "store"},
-	"internal/imports":     {},
-	"internal/jsonkeys":    {},
-	"internal/manpages":    {},
-	"internal/openid":      {},
-	"internal/retry":       {},
-	"internal/spelling":    {},
-	"internal/systemd":     {"internal/transport"},
-	"internal/tracing":     {"record"},
-	"internal/manual":      {},
-	"internal/transport":   {"internal/failpoint"},
-	"internal/version":     {},
-	"internal/node":        {"agent", "agent/client", "agent/wire", "internal/failpoint", "internal/retry", "internal/transport", "internal/tunnel", "membership"},
-	"internal/tunnel":      {"agent/wire", "election", "internal/failpoint", "internal/retry", "internal/transport", "membership"},
-	"internal/replica":     everything,
-	"internal/dev":         everything,
-	"internal/bench":       everything,
-	"cmd":                  everything,
-	"examples":             everything,
-	"docs":                 everything,
+	"api":                   {"access", "agent/wire", "api/live", "election", "internal/ca", "internal/calendar", "internal/failpoint", "internal/jsonkeys", "internal/manual", "internal/openid", "internal/retry", "internal/schema", "internal/spelling", "internal/transport", "membership", "playbook", "record", "store", "text", "web"},
+	"api/live":              {"record", "store"},
+	"api/client":            {"access", "internal/retry", "internal/transport", "record"},
+	"internal/calendar":     {},
+	"internal/ca":           {},
+	"cmd/internal/contexts": {},
+	"internal/config":       {"internal/keys", "internal/transport", "internal/yamltree", "record"},
+	"internal/keys":         {"internal/yamltree"},
+	"internal/schema":       {"internal/config", "internal/keys"},
+	"internal/yamltree":     {"internal/spelling", "record"},
+	"internal/etcd":         {"internal/failpoint", "internal/retry"},
+	"internal/failpoint":    {},
+	"internal/imports":      {},
+	"internal/jsonkeys":     {},
+	"internal/manpages":     {},
+	"internal/openid":       {},
+	"internal/retry":        {},
+	"internal/spelling":     {},
+	"internal/systemd":      {"internal/transport"},
+	"internal/tracing":      {"record"},
+	"internal/manual":       {},
+	"internal/transport":    {"internal/failpoint"},
+	"internal/version":      {},
+	"cmd/internal/node":     {"agent", "agent/client", "agent/wire", "internal/failpoint", "internal/retry", "internal/transport", "cmd/internal/tunnel", "membership"},
+	"cmd/internal/tunnel":   {"agent/wire", "election", "internal/failpoint", "internal/retry", "internal/transport", "membership"},
+	"cmd":                   everything,
+	"examples":              everything,
+	"docs":                  everything,
 
 	"web": {},
 
 	"tests/storetest":           {"record", "store", "tests/wait"},
-	"tests/apitest":             {"api", "election", "internal/idempotency", "internal/transport", "playbook", "record", "store", "tests/storetest"}, // for tests of its clients
+	"tests/apitest":             {"api", "election", "internal/transport", "playbook", "record", "store", "tests/storetest"}, // for tests of its clients
 	"tests/testenv":             {"api/client", "internal/transport", "record", "tests/robustness/cluster", "tests/wait"},
 	"tests/example":             {"api/client", "record", "tests/testenv", "tests/wait"},
 	"tests/wait":                {},
@@ -100,8 +96,8 @@ var everything = []string{"*"}
 
 // only lists packages of others, by prefix, with the packages of ours that may import them.
 var only = map[string][]string{
-	"go.etcd.io/etcd/client/":               {"election", "membership", "internal", "tests/etcdtest"},
-	"go.etcd.io/etcd/server/":               {"internal", "tests/robustness"},
+	"go.etcd.io/etcd/client/":               {"election", "membership", "internal/etcd", "cmd/internal", "tests/etcdtest"},
+	"go.etcd.io/etcd/server/":               {"internal/etcd", "tests/robustness"},
 	"go.mongodb.org/mongo-driver/":          {"store/mongo", "tests/robustness"},
 	"modernc.org/sqlite":                    {"store/sqlite"},
 	"cel.dev/":                              {"playbook"},
@@ -113,7 +109,7 @@ var only = map[string][]string{
 	"github.com/danielgtaylor/huma":         {"api"},
 	"github.com/klauspost/compress":         {"api"},
 	"github.com/coreos/go-systemd/":         {"internal/systemd"},
-	"gopkg.in/yaml.v3":                      {"internal/contexts", "internal/yamltree", "cmd/replictl"},
+	"gopkg.in/yaml.v3":                      {"cmd/internal/contexts", "internal/yamltree", "cmd/replictl"},
 	"github.com/spf13/cobra":                {"cmd", "internal/manpages", "tests/generated"},
 	"github.com/yuin/goldmark":              {"internal/manual"},
 }
@@ -220,14 +216,31 @@ func TestOnlyProgramsAndTheirTestsLinkTheServerOfEtcd(t *testing.T) {
 	}
 }
 
+// floors are the top-level folders, from the top down. CONTRIBUTING.md has the picture.
+var floors = []string{"cmd", "api", "web", "controller", "text", "playbook", "store", "agent", "election", "membership", "access", "internal", "record"}
+
+func TestNoImportRunsUpward(t *testing.T) {
+	floor := func(path string) int {
+		folder, _, _ := strings.Cut(strings.TrimPrefix(path, module), "/")
+		return slices.Index(floors, folder)
+	}
+	for _, p := range list(t, "./...") {
+		for _, imported := range p.Imports {
+			if strings.HasPrefix(imported, module) && floor(imported) >= 0 && floor(imported) < floor(p.ImportPath) {
+				t.Errorf("%s imports %s, which stands above it", p.ImportPath, imported)
+			}
+		}
+	}
+}
+
 func TestWhatOnlyTestsUseStandsUnderTests(t *testing.T) {
 	for _, p := range list(t, "./...") {
 		path := strings.TrimPrefix(p.ImportPath, module)
 		for _, imported := range p.Imports {
-			if path == "internal/bench" && imported == module+"tests/robustness/cluster" {
+			if path == "cmd/internal/bench" && imported == module+"tests/robustness/cluster" {
 				continue // replibench failover starts and kills replicas as the tests do
 			}
-			if (imported == "testing" || strings.HasPrefix(imported, module+"tests/")) && !under(path, []string{"tests"}) {
+			if (imported == "testing" || imported == module+"cmd/cmdtest" || strings.HasPrefix(imported, module+"tests/")) && !under(path, []string{"tests"}) {
 				t.Errorf("%s imports %s outside its tests", path, imported)
 			}
 		}

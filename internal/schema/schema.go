@@ -3,38 +3,32 @@
 package schema
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/keys"
-	"github.com/replicante-io/playbooks/playbook"
 )
 
 // Kinds are the kinds of files, in the order in which they are listed.
 var Kinds = []string{"playbook", "schedule", "freeze", "cluster", "campaign", "replicore", "repliagent"}
 
-// Table is the table of keys of a kind; nil for one that is not known.
-func Table(kind string) *keys.Mapping {
-	switch kind {
-	case "playbook":
-		return playbook.Keys("Playbook")
-	case "schedule":
-		return playbook.Keys("Schedule")
-	case "freeze":
-		return playbook.Keys("Freeze")
-	case "cluster":
-		return playbook.Keys("Cluster")
-	case "campaign":
-		return playbook.Keys("Campaign")
-	case "replicore":
+// Table returns the table of keys of a kind, or nil if the kind is not known. Documents is playbook.Keys.
+func Table(kind string, documents func(kind string) *keys.Mapping) *keys.Mapping {
+	switch {
+	case kind == "replicore":
 		return config.CoreKeys()
-	case "repliagent":
+	case kind == "repliagent":
 		return config.AgentKeys()
+	case slices.Contains(Kinds, kind):
+		return documents(strings.ToUpper(kind[:1]) + kind[1:])
 	}
 	return nil
 }
 
-// JSON is the schema of a kind; nil for one that is not known.
-func JSON(kind string) []byte {
-	if table := Table(kind); table != nil {
+// JSON returns the schema of what Table returns, or nil.
+func JSON(kind string, documents func(kind string) *keys.Mapping) []byte {
+	if table := Table(kind, documents); table != nil {
 		return keys.JSONSchema(table)
 	}
 	return nil

@@ -86,7 +86,7 @@ func TestTheParserAndTheSchemaAgreeOnRandomDocuments(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			compiled := compile(t, kind)
 			samples := samplesOf(t, kind)
-			if unused := keystest.Unused(schema.Table(kind), samples...); len(unused) > 0 {
+			if unused := keystest.Unused(schema.Table(kind, playbook.Keys), samples...); len(unused) > 0 {
 				t.Fatalf("testdata/%s.yaml does not use %v", kind, unused)
 			}
 			var accepted, refused, further int
@@ -96,7 +96,7 @@ func TestTheParserAndTheSchemaAgreeOnRandomDocuments(t *testing.T) {
 					if rapid.Bool().Draw(t, "anywhere") {
 						document = changedAnywhere(t, document)
 					} else {
-						document = changed(t, schema.Table(kind), document)
+						document = changed(t, schema.Table(kind, playbook.Keys), document)
 					}
 				}
 				text, err := json.Marshal(document)
@@ -165,7 +165,7 @@ func messages(err error) string {
 func compile(t *testing.T, kind string) *jsonschema.Schema {
 	t.Helper()
 	compiler := jsonschema.NewCompiler()
-	document, err := jsonschema.UnmarshalJSON(bytes.NewReader(schema.JSON(kind)))
+	document, err := jsonschema.UnmarshalJSON(bytes.NewReader(schema.JSON(kind, playbook.Keys)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -300,7 +300,7 @@ func namesOf(table *keys.Mapping) []string {
 
 func TestEveryKeyHasADescription(t *testing.T) {
 	for _, kind := range schema.Kinds {
-		for path, about := range abouts(schema.Table(kind), "") {
+		for path, about := range abouts(schema.Table(kind, playbook.Keys), "") {
 			if !strings.HasSuffix(about, ".") {
 				t.Errorf("%s: %s is described as %q: write a sentence", kind, path, about)
 			}

@@ -15,6 +15,22 @@ import (
 	"time"
 )
 
+// The protocols to which a connection to a replica can change, besides that of a registration.
+const (
+	// ProtocolAgent is the tunnel of an agent without a port.
+	ProtocolAgent = "replicante-agent"
+	// ProtocolSecond is a second connection of such an agent, for one answer that may be long.
+	ProtocolSecond = "replicante-agent-second"
+	// ProtocolLink is a link between two replicas.
+	ProtocolLink = "replicante-link"
+)
+
+// ErrBadUpgrade means that a request for an upgrade is not valid.
+var ErrBadUpgrade = errors.New("the upgrade is not valid")
+
+// ServeUpgraded serves a connection until that ends, or ctx does. It closes conn.
+type ServeUpgraded func(ctx context.Context, conn *Upgraded) error
+
 // ErrNoUpgrade means that the connection of a request cannot change to another protocol. The request is still to be answered.
 var ErrNoUpgrade = errors.New("this connection cannot be upgraded")
 

@@ -16,7 +16,6 @@ import (
 
 	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/election"
-	"github.com/replicante-io/playbooks/internal/idempotency"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
@@ -53,7 +52,7 @@ type Plane struct {
 	*storetest.Memory
 	t    testing.TB
 	term int64
-	keys idempotency.Keys
+	keys store.OpenKeys
 
 	mu       sync.Mutex
 	leader   election.Leader
@@ -300,7 +299,7 @@ func (p *Plane) Received() ([]record.Request, []record.RunRequest, []record.Comm
 
 // once carries a request out, unless it was before.
 func (p *Plane) once(ctx context.Context, request record.Request, do func(written *record.RequestRecord) (record.Run, error)) (record.Run, error) {
-	return idempotency.Do(ctx, &p.keys, idempotency.Write[record.Run]{
+	return store.DoOnce(ctx, &p.keys, store.Once[record.Run]{
 		Request: request,
 		Find:    p.IdempotencyRecord,
 		Replay: func(ctx context.Context, done record.IdempotencyRecord) (record.Run, error) {

@@ -18,7 +18,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/api/client"
-	"github.com/replicante-io/playbooks/internal/bench"
+	"github.com/replicante-io/playbooks/cmd/cmdtest"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/wait"
@@ -77,7 +77,7 @@ func (in *installation) startShops(clusters, size int, command string, hold func
 	ctx, stop := context.WithCancel(context.Background())
 	var serving sync.WaitGroup
 	serving.Go(func() {
-		err := bench.RunFleet(ctx, bench.FleetConfig{
+		err := cmdtest.RunFleet(ctx, cmdtest.FleetConfig{
 			Nodes: clusters * size, Clusters: clusters, Cluster: "shop", Listen: "127.0.0.1:0", Endpoints: in.Endpoints, Prefix: "/replicante",
 			Command: command, Log: hclog.NewNullLogger(),
 			Starting: func(cluster, node string, action wire.Action) {

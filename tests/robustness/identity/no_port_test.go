@@ -19,8 +19,8 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/cmdtest"
 	"github.com/replicante-io/playbooks/internal/transport"
-	"github.com/replicante-io/playbooks/internal/tunnel"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
@@ -108,13 +108,13 @@ func (in dialling) onlyReplicasOpenLinks() {
 		certificate, token, protocol string
 		want                         int
 	}{
-		{"", "", tunnel.ProtocolLink, http.StatusUnauthorized},
-		{"", in.Token, tunnel.ProtocolLink, http.StatusForbidden},
-		{node, "", tunnel.ProtocolLink, http.StatusForbidden},
-		{node, in.Token, tunnel.ProtocolLink, http.StatusForbidden},
-		{"", "", tunnel.ProtocolAgent, http.StatusUnauthorized},
-		{"", in.Token, tunnel.ProtocolAgent, http.StatusForbidden},
-		{"", in.Token, tunnel.ProtocolSecond, http.StatusForbidden},
+		{"", "", transport.ProtocolLink, http.StatusUnauthorized},
+		{"", in.Token, transport.ProtocolLink, http.StatusForbidden},
+		{node, "", transport.ProtocolLink, http.StatusForbidden},
+		{node, in.Token, transport.ProtocolLink, http.StatusForbidden},
+		{"", "", transport.ProtocolAgent, http.StatusUnauthorized},
+		{"", in.Token, transport.ProtocolAgent, http.StatusForbidden},
+		{"", in.Token, transport.ProtocolSecond, http.StatusForbidden},
 	} {
 		request, err := http.NewRequestWithContext(in.T.Context(), http.MethodGet, in.Replicas[0].URL+membership.RelayPath, nil)
 		in.Must(err)
@@ -137,7 +137,7 @@ func (in dialling) registersOnlyItself() {
 	own, err := transport.NewCredentials(transport.TLSFiles{CertFile: certificate, KeyFile: key, CAFile: in.Peers.Roots(),
 		Self: func(transport.Peer) error { return nil }}, hclog.NewNullLogger())
 	in.Must(err)
-	dialer := tunnel.NewDialer(tunnel.DialerConfig{Replicas: in.Servers(), Handler: http.NotFoundHandler(), MaxBody: 1 << 20, TLS: own, Log: hclog.NewNullLogger()})
+	dialer := cmdtest.NewDialer(cmdtest.DialerConfig{Replicas: in.Servers(), Handler: http.NotFoundHandler(), MaxBody: 1 << 20, TLS: own, Log: hclog.NewNullLogger()})
 	defer dialer.Close()
 	registration, err := dialer.Connect(in.T.Context())
 	in.Must(err)

@@ -21,7 +21,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/internal/node"
+	"github.com/replicante-io/playbooks/cmd/cmdtest"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"
@@ -180,9 +180,9 @@ func (d *datastore) serveAgents(nodes ...nodeFacts) {
 	d.T.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	d.Must(err)
-	agents := map[string]*node.Node{}
+	agents := map[string]*cmdtest.Node{}
 	for _, facts := range nodes {
-		agents[facts.id] = node.New(node.Config{
+		agents[facts.id] = cmdtest.NewNode(cmdtest.NodeConfig{
 			Agent: agent.Config{
 				NodeID: facts.id, ClusterID: d.cluster, Attributes: map[string]any{"zone": facts.zone},
 				Actions: d.actions(), ProbeInterval: probeInterval,
@@ -196,7 +196,7 @@ func (d *datastore) serveAgents(nodes ...nodeFacts) {
 	ctx, stop := context.WithCancel(context.Background())
 	var serving sync.WaitGroup
 	serving.Go(func() {
-		if err := node.Serve(ctx, listener, mux, len(agents), nil, nil, hclog.NewNullLogger()); err != nil {
+		if err := cmdtest.ServeNode(ctx, listener, mux, len(agents), nil, nil, hclog.NewNullLogger()); err != nil {
 			d.T.Errorf("serve the agents: %v", err)
 		}
 	})

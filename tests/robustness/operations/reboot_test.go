@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/internal/node"
+	"github.com/replicante-io/playbooks/cmd/cmdtest"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -82,7 +82,7 @@ func (d *datastore) boot(ctx context.Context, id string, boot int, listener net.
 	ctx, goDown := context.WithCancel(ctx)
 	defer goDown()
 	asked := filepath.Join(d.dir, "asked-"+id)
-	n := node.New(node.Config{
+	n := cmdtest.NewNode(cmdtest.NodeConfig{
 		Agent: agent.Config{
 			NodeID: id, ClusterID: d.cluster, DataDir: filepath.Join(d.dir, id), BootID: fmt.Sprint("boot-", boot), ProbeInterval: probeInterval,
 			Actions: map[string]agent.Command{"reboot": {Command: d.command(`touch "asked-$node"`)}},
@@ -92,7 +92,7 @@ func (d *datastore) boot(ctx context.Context, id string, boot int, listener net.
 	})
 	var running sync.WaitGroup
 	var served, ran error
-	running.Go(func() { served = node.Serve(ctx, listener, n.Handler(), 1, nil, nil, hclog.NewNullLogger()) })
+	running.Go(func() { served = cmdtest.ServeNode(ctx, listener, n.Handler(), 1, nil, nil, hclog.NewNullLogger()) })
 	running.Go(func() { ran = n.Run(ctx) })
 	for retry.Sleep(ctx, 20*time.Millisecond) {
 		if os.Remove(asked) == nil {

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/replicante-io/playbooks/internal/tunnel"
+	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
@@ -30,7 +30,7 @@ func (in *installation) launchWithoutPort() *cluster.Member {
 	in.T.Helper()
 	request, err := http.NewRequestWithContext(in.T.Context(), http.MethodGet, in.Replicas[0].URL+membership.RelayPath, nil)
 	in.Must(err)
-	request.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {tunnel.ProtocolAgent}}
+	request.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {transport.ProtocolAgent}}
 	answer, err := http.DefaultClient.Do(request)
 	in.Must(err)
 	in.Must(answer.Body.Close())

@@ -24,7 +24,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// written are the documents of the data that internal/replica continues.
+// written are the documents of the data that cmd/internal/replica continues.
 const written = `
 apiVersion: replicante.io/v1
 kind: Playbook
@@ -58,7 +58,7 @@ metadata: {name: friday}
 spec: {clusters: ["orders*"], from: 2026-11-27T00:00:00Z, to: 2026-11-30T00:00:00Z, reason: peak sales}
 `
 
-// TestDataIsWrittenByThePreviousVersion writes, with UPDATE=1, what the tests of internal/replica continue: a run that has ended, one that
+// TestDataIsWrittenByThePreviousVersion writes, with UPDATE=1, what the tests of cmd/internal/replica continue: a run that has ended, one that
 // waits for an approval, and one that is queued behind it.
 func TestDataIsWrittenByThePreviousVersion(t *testing.T) {
 	if os.Getenv("UPDATE") == "" {

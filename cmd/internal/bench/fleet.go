@@ -1,0 +1,319 @@
+// Package bench measures a run over a simulated fleet against the bare fan-out.
+//
+// The fleet and its etcd are in one process and the control plane is in another, so that its memory and processor time can be
+// measured. The agents are real, with journals in memory, and are called by HTTP; every node has its key in etcd.
+package bench
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/cmd/internal/node"
+	"github.com/replicante-io/playbooks/internal/etcd"
+	"github.com/replicante-io/playbooks/internal/etcd/embedded"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/membership"
+)
+
+// FleetConfig describes a fleet, and where it is registered.
+type FleetConfig struct {
+	Nodes     int
+	Clusters  int      // that the nodes are in; 0 is 1
+	Cluster   string   // its name, or what the names of several begin with
+	Listen    string   // address; port 0 takes any
+	Endpoints []string // of etcd; without any the fleet starts an etcd of its own, in Dir
+	Prefix    string   // of the installation in etcd
+	Dir       string
+	Version   string
+	TLS       bool // agents and control plane prove themselves
+	// Command is a program that the action external.agent.replicante.io/command runs; "" for none.
+	Command string
+	// Replicas are URLs of the control plane through which each node is registered, as agents do without a connection to etcd; without any
+	// the fleet writes the keys of all nodes itself.
+	Replicas []string
+	// NoPort has the agents reached through these connections too.
+	NoPort bool
+	Log    hclog.Logger
+	// Ready is called once all agents answer and, without Replicas, are registered.
+	Ready func(Fleet)
+	// Starting is called before an agent runs an action, by several goroutines. The action waits for it to return. It may be nil.
+	Starting func(cluster, node string, action wire.Action)
+
+	first int // the number of the first node
+}
+
+// Fleet is the address of a fleet.
+type Fleet struct {
+	URL       string   `json:"url"` // the agent of a node is at <url>/agents/<node>; <url>/starts counts the actions they have started
+	Endpoints []string `json:"endpoints"`
+	Prefix    string   `json:"prefix"`
+	Cluster   string   `json:"cluster"`
+	Clusters  int      `json:"clusters"`
+	Nodes     int      `json:"nodes"`
+	Command   string   `json:"command,omitempty"`
+	// Certificates are for its control plane; nil: connections have no TLS.
+	Certificates *Certificates `json:"certificates,omitempty"`
+
+	parts []string // the URLs of its processes, in the place of URL, if its agents have no port
+}
+
+// Starts counts the actions that a fleet's agents have started.
+type Starts struct {
+	Starts   int `json:"starts"`
+	Distinct int `json:"distinct"` // by ID
+	Asked    int `json:"asked"`    // how often agents were asked for the facts of their nodes
+	// FirstTS is when the first action of each term was started.
+	FirstTS map[int64]time.Time `json:"first_ts"`
+}
+
+// nodeID is the ID of a node: in the order of their numbers.
+func nodeID(i int) string { return fmt.Sprintf("node-%06d", i+1) }
+
+// clusterOf is the cluster of a node, where there are so many: all have as many nodes, or one more.
+func clusterOf(i int, cluster string, clusters int) string {
+	if clusters <= 1 {
+		return cluster
+	}
+	return fmt.Sprintf("%s-%05d", cluster, i%clusters+1)
+}
+
+// action is what runs and fan-outs have each node do.
+func (f Fleet) action() string {
+	if f.Command != "" {
+		return wire.KindExternalPrefix + "command"
+	}
+	return wire.KindSuccess
+}
+
+// agent is that of a node.
+func (f Fleet) agent(i int) wire.Agent {
+	a := wire.Agent{URL: agentURL(f.URL, i), Cluster: clusterOf(i, f.Cluster, f.Clusters), Node: nodeID(i)}
+	if f.parts != nil {
+		a.URL = wire.NoPort
+	}
+	return a
+}
+
+// attributes are those of a node.
+func attributes(i int) map[string]any { return map[string]any{"zone": string("abc"[i%3])} }
+
+// role is that of every node.
+const role = "SECONDARY"
+
+func probe(context.Context) (agent.Info, error) {
+	return agent.Info{Status: wire.StatusHealthy, Role: role}, nil
+}
+
+// agentURL is the URL of the agent of a node, in a fleet at url.
+func agentURL(url string, i int) string { return url + "/agents/" + nodeID(i) }
+
+const (
+	leaseTTL = 30 * time.Second
+	// relayTTL is etcd.lease_ttl of an agent where its configuration does not say otherwise.
+	relayTTL = 10 * time.Second
+	// maxPuts bounds the keys that one transaction writes: etcd accepts at most 128.
+	maxPuts = 100
+)
+
+// RunFleet serves the fleet until ctx ends (nil).
+func RunFleet(ctx context.Context, c FleetConfig) error {
+	f, err := newFleet(ctx, c)
+	if err != nil {
+		return err
+	}
+	listener, err := net.Listen("tcp", c.Listen)
+	if err != nil {
+		return fmt.Errorf("listen for the agents: %w", err)
+	}
+	defer func() { _ = listener.Close() }()
+	endpoints := c.Endpoints
+	if len(endpoints) == 0 {
+		own, err := embedded.Start(ctx, c.Dir, "127.0.0.1:0")
+		if err != nil {
+			return err
+		}
+		defer own.Close()
+		endpoints = []string{own.Endpoint}
+	}
+	client, err := etcd.Dial(etcd.DialConfig{Endpoints: endpoints})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = client.Close() }()
+	at := Fleet{URL: "http://" + listener.Addr().String(), Endpoints: endpoints, Prefix: c.Prefix, Cluster: c.Cluster, Clusters: max(1, c.Clusters), Nodes: c.Nodes, Command: c.Command}
+	if c.TLS {
+		files, config, err := newCertificates(c.Dir, at)
+		if err != nil {
+			return fmt.Errorf("make the certificates of the nodes: %w", err)
+		}
+		at.URL, at.Certificates = "https://"+listener.Addr().String(), &files
+		listener = tls.NewListener(listener, config)
+	}
+	work, ctx := errgroup.WithContext(ctx)
+	work.Go(func() error { return node.Serve(ctx, listener, f.handler(), len(f.agents), nil, nil, c.Log) })
+	if len(c.Replicas) > 0 {
+		work.Go(func() error { return f.registerThrough(ctx, at) })
+	} else {
+		work.Go(func() error { return f.register(ctx, client, at) })
+	}
+	return work.Wait()
+}
+
+// fleet are the agents, by node.
+type fleet struct {
+	config FleetConfig
+	agents map[string]*agent.Agent
+	begin  time.Time
+	asked  atomic.Int64
+
+	mu      sync.Mutex
+	starts  int
+	started map[string]struct{}
+	firstTS map[int64]time.Time
+}
+
+func newFleet(ctx context.Context, c FleetConfig) (*fleet, error) {
+	f := &fleet{config: c, agents: make(map[string]*agent.Agent, c.Nodes), started: map[string]struct{}{}, firstTS: map[int64]time.Time{}, begin: time.Now().UTC()}
+	var actions map[string]agent.Command
+	if c.Command != "" {
+		actions = map[string]agent.Command{"command": {Command: []string{c.Command}}}
+	}
+	for n := range c.Nodes {
+		i := c.first + n
+		cluster := clusterOf(i, c.Cluster, c.Clusters)
+		start := func(action wire.Action) {
+			if f.start(action); c.Starting != nil {
+				c.Starting(cluster, nodeID(i), action)
+			}
+		}
+		a := agent.New(agent.Config{Actions: actions,
+			NodeID: nodeID(i), ClusterID: cluster, Attributes: attributes(i), Probe: probe, OnStart: start, Version: wire.AgentVersion{Number: c.Version},
+		})
+		if err := a.Open(ctx); err != nil {
+			return nil, err
+		}
+		f.agents[nodeID(i)] = a
+	}
+	return f, nil
+}
+
+func (f *fleet) start(action wire.Action) {
+	term, _ := strconv.ParseInt(action.Metadata[wire.MetaTerm], 10, 64) // the bare fan-out has none
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.starts++
+	f.started[action.ID] = struct{}{}
+	if f.firstTS[term].IsZero() {
+		f.firstTS[term] = time.Now()
+	}
+}
+
+// agent returns the agent of a node for a request, and counts a question for facts.
+func (f *fleet) agent(r *http.Request, node string) *agent.Agent {
+	if strings.HasSuffix(r.URL.Path, "/info/node") {
+		f.asked.Add(1)
+	}
+	return f.agents[node]
+}
+
+func (f *fleet) handler() http.Handler {
+	mux := http.NewServeMux()
+	agent.Mount(mux, "/agents/{agent}", func(r *http.Request) *agent.Agent { return f.agent(r, r.PathValue("agent")) })
+	mux.HandleFunc("GET /starts", func(w http.ResponseWriter, _ *http.Request) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		_ = json.NewEncoder(w).Encode(Starts{Starts: f.starts, Distinct: len(f.started), Asked: int(f.asked.Load()), FirstTS: f.firstTS})
+	})
+	return mux
+}
+
+// register keeps the keys of all nodes on one lease, and writes them again whenever the lease is lost.
+func (f *fleet) register(ctx context.Context, client *clientv3.Client, at Fleet) error {
+	ready := sync.OnceFunc(func() {
+		if f.config.Ready != nil {
+			f.config.Ready(at)
+		}
+	})
+	backoff := etcd.NewBackoff()
+	for ctx.Err() == nil {
+		err := etcd.Hold(ctx, client, leaseTTL, func(ctx context.Context, lease clientv3.LeaseID) error {
+			if err := f.put(ctx, client, lease, at.URL); err != nil {
+				return err
+			}
+			ready()
+			backoff.Reset()
+			<-ctx.Done()
+			return nil
+		})
+		if err != nil && ctx.Err() == nil {
+			f.config.Log.Warn("cannot register the nodes; trying again", "error", err)
+		}
+		backoff.Wait(ctx)
+	}
+	return nil
+}
+
+// node is what the key of a node says.
+func (f *fleet) node(i int, url string) membership.Node {
+	id := nodeID(i)
+	return membership.Node{
+		NodeID: id, ClusterID: clusterOf(i, f.config.Cluster, f.config.Clusters), AgentURL: agentURL(url, i), JournalID: f.agents[id].JournalID(),
+		Attributes: attributes(i), StoreID: id, StoreVersion: "1.0.0", Status: wire.StatusHealthy,
+		Role: role, Kinds: f.agents[id].Kinds(), AgentVersion: f.config.Version, StartTS: f.begin,
+	}
+}
+
+// registerThrough has the replicas keep the key of each node, over a connection for each.
+func (f *fleet) registerThrough(ctx context.Context, at Fleet) error {
+	if f.config.Ready != nil {
+		f.config.Ready(at)
+	}
+	if f.config.NoPort {
+		return f.dialOut(ctx, func(int) (*transport.Credentials, error) { return nil, nil })
+	}
+	work, ctx := errgroup.WithContext(ctx)
+	for i := range f.config.Nodes {
+		remote := membership.NewRemote(membership.RemoteConfig{
+			Connect: node.ConnectRelays(f.config.Replicas, nil), TTL: relayTTL, Node: f.node(i, at.URL), Log: hclog.NewNullLogger(),
+		})
+		work.Go(func() error { return remote.Run(ctx) })
+	}
+	return work.Wait()
+}
+
+func (f *fleet) put(ctx context.Context, client *clientv3.Client, lease clientv3.LeaseID, url string) error {
+	var puts []clientv3.Op
+	for i := range f.config.Nodes {
+		id := nodeID(i)
+		node := f.node(i, url)
+		value, err := json.Marshal(node)
+		if err != nil {
+			return fmt.Errorf("encode the key of node %s: %w", id, err)
+		}
+		key := strings.TrimSuffix(f.config.Prefix, "/") + "/clusters/" + node.ClusterID + "/nodes/" + id
+		puts = append(puts, clientv3.OpPut(key, string(value), clientv3.WithLease(lease)))
+		if len(puts) < maxPuts && i < f.config.Nodes-1 {
+			continue
+		}
+		if _, err := client.Txn(ctx).Then(puts...).Commit(); err != nil {
+			return fmt.Errorf("write the keys of the nodes: %w", err)
+		}
+		puts = puts[:0]
+	}
+	return nil
+}

@@ -1,0 +1,252 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	agentclient "github.com/replicante-io/playbooks/agent/client"
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/internal/tunnel"
+	"github.com/replicante-io/playbooks/election"
+	"github.com/replicante-io/playbooks/internal/etcd"
+	"github.com/replicante-io/playbooks/internal/etcd/embedded"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+)
+
+// ReplicasConfig is an installation of several processes whose agents have no port.
+type ReplicasConfig struct {
+	Replicas int
+	Programs string // directory of replicore
+	TLS      bool
+	// Kill has a follower killed at the end.
+	Kill bool
+	// StartPart starts a process that calls RunPart, and returns its URL. The process ends with ctx; wait waits for that.
+	StartPart func(ctx context.Context, part Part) (url string, pid int, wait func(), err error)
+}
+
+// Replicas is what is measured only of several processes.
+type Replicas struct {
+	Replicas int `json:"replicas"`
+	// AgentKiB is by how much the memory of all replicas together has grown once the agents are connected, per agent.
+	AgentKiB float64 `json:"agent_kib"`
+	// LeaderS, FollowersS and AgentsS are the processor time that these used during the run.
+	LeaderS    float64 `json:"leader_s"`
+	FollowersS float64 `json:"followers_s"`
+	AgentsS    float64 `json:"agents_s"`
+	// Moved is how many agents a follower held when it was killed, MovedS after how long the others had registered all of them.
+	Moved  int     `json:"moved,omitempty"`
+	MovedS float64 `json:"moved_s,omitempty"`
+}
+
+// prefix is that of the keys of a cluster.Installation.
+const prefix = "/replicante"
+
+// RunReplicas is Run with replicas in processes of their own, and with agents that dial them. Of c.Fleet it takes the numbers and the command.
+func RunReplicas(ctx context.Context, c Config, r ReplicasConfig) (result Result, err error) {
+	dir, err := os.MkdirTemp("", "replibench-")
+	if err != nil {
+		return result, fmt.Errorf("make a directory: %w", err)
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if c.Store == "" {
+		c.Store = "sqlite://" + filepath.Join(dir, "core.db")
+	}
+	own, err := embedded.Start(ctx, filepath.Join(dir, "etcd"), "127.0.0.1:0")
+	if err != nil {
+		return result, err
+	}
+	defer own.Close()
+	in, err := cluster.Start(ctx, cluster.Config{
+		Dir: filepath.Join(dir, "replicas"), Programs: r.Programs, Endpoints: []string{own.Endpoint}, Store: c.Store, TLS: r.TLS,
+		Database: "replibench_" + uuid.NewString()[:8], Replicas: r.Replicas, LeaseTTL: 15 * time.Second, Env: []string{"REPLICORE_LOG_LEVEL=warn"},
+	})
+	if err != nil {
+		return result, err
+	}
+	defer in.Stop()
+	leader, err := in.Leader(ctx)
+	if err != nil {
+		return result, err
+	}
+	c.plane = processes{leader.Pid()}
+	var followers []*cluster.Member
+	for _, m := range in.Replicas {
+		if m != leader {
+			c.plane, followers = append(c.plane, m.Pid()), append(followers, m)
+		}
+	}
+	initial, err := c.plane.memory("VmRSS")
+	if err != nil {
+		return result, err
+	}
+
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	c.Fleet.Cluster = "bench"
+	agents, err := r.startParts(ctx, &c, in, &running)
+	if err != nil {
+		return result, err
+	}
+	api, credentials, err := clientOf(in, leader, c.Version)
+	if err != nil {
+		return result, err
+	}
+	if err := errors.Join(c.Fleet.awaitKnown(ctx, api), c.awaitIdle(ctx)); err != nil {
+		return result, err
+	}
+	connected, err := c.plane.memory("VmRSS")
+	if err != nil {
+		return result, err
+	}
+	holders, err := c.reachAgents(ctx, in, credentials, &running)
+	if err != nil {
+		return result, err
+	}
+
+	replicas := &Replicas{Replicas: r.Replicas, AgentKiB: float64(connected-initial) / float64(c.Fleet.Nodes)}
+	c.Measuring = func() func() {
+		first, others, simulated := c.plane[:1].processorTime(), c.plane[1:].processorTime(), agents.processorTime()
+		return func() {
+			replicas.LeaderS, replicas.FollowersS = (c.plane[:1].processorTime() - first).Seconds(), (c.plane[1:].processorTime() - others).Seconds()
+			replicas.AgentsS = (agents.processorTime() - simulated).Seconds()
+		}
+	}
+	if result, err = c.measure(ctx, api, initial); err != nil {
+		return result, err
+	}
+	result.Replicas = replicas
+	if r.Kill {
+		err = holders.kill(ctx, followers[0], c.Fleet.Nodes, replicas)
+	}
+	return result, err
+}
+
+// startParts starts the processes of the fleet, and enters them in c.Fleet.
+func (r ReplicasConfig) startParts(ctx context.Context, c *Config, in *cluster.Installation, running *sync.WaitGroup) (processes, error) {
+	most := min(transport.MaxDescriptors()*3/4, 20_000)
+	parts := (c.Fleet.Nodes + most - 1) / most
+	part := Part{Clusters: c.Fleet.Clusters, Command: c.Fleet.Command, Replicas: in.Servers(), Version: c.Version}
+	if r.TLS {
+		part.Authority = in.Peers.Dir
+	}
+	var pids processes
+	for i := range parts {
+		part.First = i * c.Fleet.Nodes / parts
+		part.Nodes, part.Dir = (i+1)*c.Fleet.Nodes/parts-part.First, filepath.Join(in.Dir, fmt.Sprint("agents-", i+1))
+		url, pid, wait, err := r.StartPart(ctx, part)
+		if err != nil {
+			return nil, err
+		}
+		running.Go(wait)
+		c.Fleet.parts, pids = append(c.Fleet.parts, url), append(pids, pid)
+	}
+	return pids, nil
+}
+
+// clientOf returns a client of the leader, and the credentials of a replica; these are nil without TLS.
+func clientOf(in *cluster.Installation, leader *cluster.Member, version string) (_ *client.Client, credentials *transport.Credentials, err error) {
+	config := client.Config{Servers: []string{leader.URL}, Version: version, Token: in.Token}
+	if in.TLS {
+		files := transport.TLSFiles{CAFile: in.Peers.Roots(), Self: func(transport.Peer) error { return nil }}
+		files.CertFile, files.KeyFile = in.Peers.Pair(cluster.Tester)
+		if credentials, err = transport.NewCredentials(files, nil); err != nil {
+			return nil, nil, err
+		}
+		config.TLS, err = transport.NewCredentials(transport.TLSFiles{CAFile: files.CAFile}, nil)
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	api, err := client.New(config)
+	return api, credentials, err
+}
+
+// holders knows which replica holds each agent.
+type holders struct {
+	mu     sync.Mutex
+	byNode map[string]membership.Connection
+}
+
+// reachAgents gives c the client of the bare fan-out. It reaches agents as a leader does, through links to the replicas.
+func (c *Config) reachAgents(ctx context.Context, in *cluster.Installation, tls *transport.Credentials, running *sync.WaitGroup) (*holders, error) {
+	keys, err := etcd.Dial(etcd.DialConfig{Endpoints: in.Endpoints})
+	if err != nil {
+		return nil, err
+	}
+	h := &holders{byNode: map[string]membership.Connection{}}
+	urls, replicas := map[string]string{}, []election.Leader(nil)
+	for _, m := range in.Replicas {
+		urls[m.Name] = m.URL
+	}
+	hub := tunnel.NewHub(tunnel.HubConfig{Name: "bench", Instance: "bench", TLS: tls, Log: c.Log, Replicas: func() []election.Leader { return replicas }})
+	known := make(chan struct{})
+	complete := sync.OnceFunc(func() {
+		seen := map[string]bool{}
+		replicas = []election.Leader{{Instance: "bench"}}
+		for _, held := range h.byNode {
+			if !seen[held.Instance] {
+				seen[held.Instance] = true
+				replicas = append(replicas, election.Leader{Instance: held.Instance, Advertise: urls[held.Replica], Tunnels: true})
+			}
+		}
+		close(known)
+	})
+	running.Go(func() {
+		defer func() { _ = keys.Close() }()
+		_ = membership.NewWatcher(membership.WatcherConfig{Client: keys, Prefix: prefix, Log: c.Log}).Run(ctx, func(update membership.Update) error {
+			hub.Follow(&update)
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			for _, change := range update.Changes {
+				if delete(h.byNode, change.Node.NodeID); change.Node.Connection != nil {
+					h.byNode[change.Node.NodeID] = *change.Node.Connection
+				}
+			}
+			complete()
+			return nil
+		})
+	})
+	select {
+	case <-known:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	running.Go(func() { hub.Run(ctx) })
+	c.agents = agentclient.New(agentclient.Config{}).Through(hub)
+	return h, nil
+}
+
+// elsewhere counts the nodes that other replicas hold.
+func (h *holders) elsewhere(replica string) (count int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, held := range h.byNode {
+		if held.Replica != replica {
+			count++
+		}
+	}
+	return count
+}
+
+// kill kills a replica, and measures when the others hold all nodes.
+func (h *holders) kill(ctx context.Context, m *cluster.Member, nodes int, result *Replicas) error {
+	result.Moved = nodes - h.elsewhere(m.Name)
+	begin := time.Now()
+	m.Kill()
+	err := await(ctx, 200*time.Millisecond, "the other replicas to hold all agents", func(context.Context) (bool, error) {
+		return h.elsewhere(m.Name) == nodes, nil
+	})
+	result.MovedS = time.Since(begin).Seconds()
+	return err
+}

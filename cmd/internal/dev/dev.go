@@ -1,0 +1,261 @@
+// Package dev is a whole installation in one process, for a laptop: an embedded etcd, one replica of the control plane
+// on an embedded store or one that is named, and agents of made-up nodes. All of them have certificates, of an authority of its own, and
+// callers need its token.
+//
+// With a data directory it continues after any end, a kill -9 included: runs are in the store, and what the agents have
+// done is in their journals. What etcd holds is made again at every start, so that nothing of an earlier life has to
+// expire first.
+package dev
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/errgroup"
+
+	agentclient "github.com/replicante-io/playbooks/agent/client"
+	"github.com/replicante-io/playbooks/cmd/internal/replica"
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/etcd/embedded"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Cluster is the cluster of the made-up nodes.
+const Cluster = "demo"
+
+const (
+	name         = "dev" // of the replica, and of the token
+	installation = "dev" // in the certificates
+
+	prefix   = "/replicante"
+	database = "replicante" // of a store in MongoDB
+	leaseTTL = 5 * time.Second
+	// MaxAgents is how many agents one process may have.
+	MaxAgents = 500
+)
+
+// Config says what the installation consists of.
+type Config struct {
+	Agents int
+	Data   string // directory; "" for one that is gone at the end
+	Listen string // loopback
+	Store  string // URL of a primary store; "" for an embedded one
+	// Etcd is where on loopback the embedded etcd serves agents of other processes, which need no certificates then; "" for none.
+	Etcd    string
+	Version string
+	Log     hclog.Logger
+	// Ready is called once, when the control plane leads and knows all agents. An error ends it all.
+	Ready func(Access) error
+}
+
+// Run works until ctx ends (nil).
+func Run(ctx context.Context, c Config) (err error) {
+	if !config.Loopback(c.Listen) {
+		return fmt.Errorf("listen on %s: this is for one machine alone: use an address such as 127.0.0.1:16016", c.Listen)
+	}
+	if c.Etcd != "" && !config.Loopback(c.Etcd) {
+		return fmt.Errorf("listen on %s with etcd: this is for one machine alone: use an address such as 127.0.0.1:2379", c.Etcd)
+	}
+	if c.Agents < 0 || c.Agents > MaxAgents {
+		return fmt.Errorf("%d agents: at most %d", c.Agents, MaxAgents)
+	}
+	if c.Data == "" {
+		if c.Data, err = os.MkdirTemp("", "replicore-dev-"); err != nil {
+			return fmt.Errorf("make a data directory: %w", err)
+		}
+		defer func() { err = errors.Join(err, os.RemoveAll(c.Data)) }()
+	} else if c.Data, err = filepath.Abs(c.Data); err != nil {
+		return fmt.Errorf("find the data directory: %w", err)
+	}
+	unlock, err := lock(c.Data)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
+	stores := &ownStore{unmarked: c.Store == "" && madeByFirstVersion(c.Data)}
+	defer stores.release()
+	authority, err := openAuthority(c.Data)
+	if err != nil {
+		return err
+	}
+	host, _, _ := net.SplitHostPort(c.Listen)
+	tls, err := authority.issue(transport.Peer{Installation: installation, Controller: name}, c.Data, host)
+	if err != nil {
+		return err
+	}
+	token, err := tokenIn(c.Data)
+	if err != nil {
+		return err
+	}
+	etcd, err := c.startEtcd(ctx, tls)
+	if err != nil {
+		return err
+	}
+	defer etcd.Close()
+	core := c.core(etcd.Endpoint, tls)
+	credentials, err := replica.NewCredentials(core, c.Log)
+	if err != nil {
+		return err
+	}
+	var agents *agentclient.Client // nil: the replica makes one
+	if c.Etcd != "" {
+		if agents, err = c.agentClient(core); err != nil {
+			return err
+		}
+		defer agents.Close()
+	}
+
+	// The replica ends first, with everything it needs still there.
+	work, working := errgroup.WithContext(context.WithoutCancel(ctx))
+	working, stop := context.WithCancel(working)
+	defer stop()
+	leading, end := context.WithCancel(working)
+	defer context.AfterFunc(ctx, end)()
+	fleet, err := newFleet(c, authority, core.Etcd, credentials.Etcd)
+	if err != nil {
+		return err
+	}
+	defer fleet.Close()
+	work.Go(func() error { return fleet.Run(working) })
+	work.Go(func() error {
+		select {
+		case err := <-etcd.Err():
+			return fmt.Errorf("the embedded etcd ended: %w", err)
+		case <-working.Done():
+			return nil
+		}
+	})
+	work.Go(func() error {
+		defer stop()
+		serving := make(chan string, 1)
+		work.Go(func() error { return c.await(leading, serving) })
+		return replica.New(replica.Config{Core: core, Credentials: credentials, Agents: agents, Alone: stores.alone(token, c.Data), Version: c.Version, Log: c.Log,
+			Serving: func(url string) { serving <- url }}).Run(leading)
+	})
+	return work.Wait()
+}
+
+// startEtcd starts an etcd for this process alone, or one for everybody on this machine.
+func (c Config) startEtcd(ctx context.Context, tls config.TLS) (*embedded.Etcd, error) {
+	dir := filepath.Join(c.Data, "etcd")
+	if c.Etcd != "" {
+		return embedded.Start(ctx, dir, c.Etcd)
+	}
+	return embedded.StartTLS(ctx, dir, "127.0.0.1:0", tls.CertFile, tls.KeyFile, tls.CAFile)
+}
+
+// agentClient calls agents. Those of other processes that register in etcd may have no certificates.
+func (c Config) agentClient(core config.Core) (*agentclient.Client, error) {
+	core.TLS.Mode = config.TLSOptional
+	credentials, err := replica.NewCredentials(core, c.Log)
+	if err != nil {
+		return nil, err
+	}
+	return agentclient.New(agentclient.Config{TLS: credentials.Peers}), nil
+}
+
+// core is what the replica would have in its configuration file.
+func (c Config) core(etcd string, tls config.TLS) config.Core {
+	url := c.Store
+	if url == "" {
+		url = "sqlite://" + filepath.Join(c.Data, "core.db")
+	}
+	everything := []string{"*"}
+	return config.Core{
+		Name:       name,
+		API:        config.API{Listen: c.Listen},
+		TLS:        tls,
+		CA:         issuingIn(c.Data),
+		Auth:       config.Auth{Bindings: []config.Binding{{Token: name, Role: string(record.RoleAdmin), Clusters: everything, Playbooks: everything}}},
+		Etcd:       config.Etcd{Endpoints: []string{etcd}, Prefix: prefix, LeaseTTL: leaseTTL, TLS: config.Files{CertFile: tls.CertFile, KeyFile: tls.KeyFile, CAFile: tls.CAFile}},
+		Store:      config.Store{URL: url, Database: database},
+		Runs:       config.Runs{FinishedTTL: 14 * 24 * time.Hour},
+		Audit:      config.Audit{TTL: 90 * 24 * time.Hour},
+		Membership: config.Membership{Grace: 30 * time.Second, ForgetAfter: 72 * time.Hour},
+	}
+}
+
+// await calls Ready when the control plane is.
+func (c Config) await(ctx context.Context, serving <-chan string) error {
+	var url string
+	select {
+	case url = <-serving:
+	case <-ctx.Done():
+		return nil
+	}
+	if c.Ready == nil {
+		return nil
+	}
+	access, err := AccessTo(c.Data, url)
+	if err != nil {
+		return err
+	}
+	plane, err := access.Client()
+	if err != nil {
+		return err
+	}
+	tick := time.NewTicker(50 * time.Millisecond)
+	defer tick.Stop()
+	for {
+		present := 0
+		if c.Agents > 0 { // else there is no such cluster
+			nodes, _ := plane.Nodes(ctx, Cluster)
+			for i := range nodes {
+				if nodes[i].Present {
+					present++
+				}
+			}
+		}
+		if _, err := plane.Leader(ctx); err == nil && present >= c.Agents {
+			if err := storeExamples(ctx, plane, c.Data); err != nil {
+				if ctx.Err() != nil {
+					return nil
+				}
+				return err
+			}
+			return c.Ready(access)
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// lock makes the data directory and keeps others out of it.
+func lock(dir string) (unlock func(), err error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, fmt.Errorf("make the data directory: %w", err)
+	}
+	unlock, err = lockFile(filepath.Join(dir, "lock"))
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		return nil, fmt.Errorf("another process uses %s: end it, or give this one another data directory (%w)", dir, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("lock the data directory: %w", err)
+	}
+	return unlock, nil
+}
+
+// lockFile keeps a file for this process.
+func lockFile(path string) (unlock func(), err error) {
+	file, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|syscall.O_NOFOLLOW, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		_ = file.Close()
+		return nil, fmt.Errorf("lock %s: %w", path, err)
+	}
+	return func() { _ = file.Close() }, nil
+}

@@ -1,0 +1,181 @@
+// Package node is one agent as a library: the agent itself, and its node's key in etcd, which says where the agent is
+// and how the node was when it last changed.
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/cmd/internal/tunnel"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/membership"
+)
+
+// Config says what the node is, and where it is registered.
+type Config struct {
+	Agent agent.Config // OnInfo, Warning and Version are set here
+	URL   string       // of the agent, as others reach it; with wire.NoPort they reach it through its connection to a replica
+	// CheckURL has the agent call itself under its URL, and warn while that fails.
+	CheckURL bool
+	// TLS is the node's own; nil: none.
+	TLS *transport.Credentials
+	// Etcd is where the node's key is kept; nil: Replicas, by their URLs, keep it.
+	Etcd     *clientv3.Client
+	Prefix   string
+	Replicas []string
+	TTL      time.Duration
+	// Version is the agent program's.
+	Version string
+	Log     hclog.Logger
+}
+
+// Node is one agent with its key.
+type Node struct {
+	config Config
+	agent  *agent.Agent
+
+	mu        sync.Mutex
+	reported  membership.Node // what the key holds
+	reason    string          // why the node's status is what it is
+	warned    string          // what is wrong with the URL
+	registrar registrar
+}
+
+// registrar keeps the node's key, itself or through replicas.
+type registrar interface {
+	Update(membership.Node)
+	UpdateAtOnce(membership.Node)
+	Run(ctx context.Context) error
+}
+
+// New makes a node that does nothing yet.
+func New(config Config) *Node {
+	n := &Node{config: config, reported: membership.Node{
+		NodeID: config.Agent.NodeID, ClusterID: config.Agent.ClusterID, AgentURL: config.URL,
+		Attributes: config.Agent.Attributes, Status: wire.StatusUnknown,
+		AgentVersion: config.Version, StartTS: time.Now().UTC().Truncate(time.Millisecond),
+	}}
+	if config.Agent.ProbeTimeout > 0 {
+		n.reported.ProbeTimeout = config.Agent.ProbeTimeout.String()
+	}
+	config.Agent.OnInfo, config.Agent.Warning = n.publish, n.warning
+	config.Agent.Version = wire.AgentVersion{Number: config.Version}
+	n.agent = agent.New(config.Agent)
+	n.reported.BootID, n.reported.NoProbe = n.agent.BootID(), config.Agent.Probe == nil
+	n.reported.Effects = n.agent.Effects()
+	if kinds := n.agent.Kinds(); len(strings.Join(kinds, "")) <= maxKinds {
+		n.reported.Kinds = kinds
+	}
+	return n
+}
+
+// maxShards is how many bytes of shards a node's key may have: a relay takes no line that is much longer. An agent with more is asked for them.
+const maxShards = 200 << 10
+
+// shards returns the shards as the node's key has them; nil if they are not known, or too many for a key.
+func shards(probed []agent.Shard) []membership.Shard {
+	if probed == nil {
+		return nil
+	}
+	shards := make([]membership.Shard, len(probed))
+	for i, s := range probed {
+		shards[i] = membership.Shard{ID: s.ID, Role: s.Role, Lag: (*membership.Lag)(s.Lag), MinHealthyCopies: s.MinHealthyCopies}
+	}
+	if encoded, err := json.Marshal(shards); err != nil || len(encoded) > maxShards {
+		return nil
+	}
+	return shards
+}
+
+// maxKinds is how many bytes of kinds of actions a node's key may have. An agent with more is asked for them.
+const maxKinds = 8 << 10
+
+// Handler serves the agent.
+func (n *Node) Handler() http.Handler { return n.agent.Handler() }
+
+// Agent is for agent.Mount, where many agents share a server.
+func (n *Node) Agent() *agent.Agent { return n.agent }
+
+// Run opens the agent, keeps its key, and works until ctx ends. The key is not there before the agent answers.
+func (n *Node) Run(ctx context.Context) error {
+	work, ctx := errgroup.WithContext(ctx)
+	work.Go(func() error {
+		if err := n.agent.Run(ctx); err != nil && !errors.Is(err, context.Canceled) {
+			return fmt.Errorf("agent of %s: %w", n.config.Agent.NodeID, err)
+		}
+		return nil
+	})
+	work.Go(func() error {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-n.agent.Ready():
+		}
+		var dialer *tunnel.Dialer
+		if n.config.URL == wire.NoPort {
+			dialer = tunnel.NewDialer(tunnel.DialerConfig{Replicas: n.config.Replicas, Cluster: n.config.Agent.ClusterID,
+				Node: n.config.Agent.NodeID, Handler: n.Handler(), MaxBody: agent.MaxBody, TLS: n.config.TLS, Log: n.config.Log.Named("tunnel")})
+			defer dialer.Close()
+		}
+		registrar := n.register(dialer)
+		if n.config.CheckURL {
+			work.Go(func() error {
+				n.checkAddress(ctx)
+				return nil
+			})
+		}
+		return registrar.Run(ctx)
+	})
+	return work.Wait()
+}
+
+// register makes the registrar, with what has been published so far. dialer is nil if the agent has a port.
+func (n *Node) register(dialer *tunnel.Dialer) registrar {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.reported.JournalID, n.reported.MachineID = n.agent.JournalID(), n.agent.MachineID()
+	if n.reported.MachineID != "" {
+		n.reported.Machine = machine()
+	}
+	if n.config.Etcd == nil {
+		remote := membership.RemoteConfig{
+			Connect: ConnectRelays(n.config.Replicas, n.config.TLS), TTL: n.config.TTL, Node: n.reported, Log: n.config.Log,
+		}
+		if dialer != nil {
+			remote.Connect, remote.Tunnels = dialer.Connect, true
+		}
+		n.registrar = membership.NewRemote(remote)
+		return n.registrar
+	}
+	n.registrar = membership.NewRegistrar(membership.RegistrarConfig{
+		Client: n.config.Etcd, Prefix: n.config.Prefix, TTL: n.config.TTL, Node: n.reported, Log: n.config.Log,
+	})
+	return n.registrar
+}
+
+// publish puts what is known of the node into its key.
+func (n *Node) publish(info agent.Info) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.reason = info.StatusReason()
+	n.reported.Status, n.reported.StatusReason = info.Status, agent.JoinReasons(n.warned, n.reason)
+	n.reported.Role, n.reported.Attributes = info.Role, info.Attributes
+	n.reported.StoreID, n.reported.StoreVersion, n.reported.StartID = info.StoreID, info.StoreVersion, info.StartID
+	n.reported.Shards, n.reported.MinHealthyCopies = shards(info.Shards), info.MinHealthyCopies
+	n.reported.UnsafeToStop, n.reported.Hangs = info.UnsafeToStop, info.Hangs
+	if n.registrar != nil {
+		n.registrar.Update(n.reported)
+	}
+}

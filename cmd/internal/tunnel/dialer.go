@@ -1,0 +1,348 @@
+package tunnel
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/membership"
+)
+
+const (
+	// maxReplicas bounds the replicas that an agent learns of.
+	maxReplicas = 32
+	// firstMove and lastMove bound the wait before an agent tries the replica that it prefers. The wait grows with each try.
+	firstMove = 10 * time.Second
+	lastMove  = 10 * time.Minute
+)
+
+// DialerConfig is what a Dialer needs.
+type DialerConfig struct {
+	Replicas      []string // URLs; the Dialer learns of others
+	Cluster, Node string
+	Handler       http.Handler // of the agent
+	MaxBody       int64
+	TLS           *transport.Credentials // nil: none
+	Log           hclog.Logger
+}
+
+// Dialer keeps a tunnel to a replica for a membership.Remote, and serves the agent in it.
+//
+// Each node ranks the replicas by a hash of its name and their URLs, and goes to the first that takes it. So nodes spread evenly without
+// anybody counting them, and a replica that comes or goes moves only its own share.
+type Dialer struct {
+	config    DialerConfig
+	client    *http.Client
+	firstMove time.Duration
+	seconds   chan struct{} // holds a token for each second connection
+
+	life    context.Context // until Close
+	end     context.CancelFunc
+	running sync.WaitGroup
+
+	mu      sync.Mutex // no other lock is taken under it
+	number  int64      // of the last tunnel
+	learned []string
+	spread  time.Duration
+	last    *session // that Connect returned; nil after a failure
+	moved   *session // open, and waiting for Connect
+	moves   *retry.Backoff
+}
+
+// NewDialer returns a Dialer that has not dialled yet.
+func NewDialer(c DialerConfig) *Dialer {
+	c.Replicas = usable(c.Replicas)
+	// Numbers begin at the time, so that two processes of one agent do not use the same.
+	d := &Dialer{config: c, client: newClient(c.TLS), firstMove: firstMove, seconds: make(chan struct{}, maxSeconds), number: time.Now().UnixMicro()}
+	d.life, d.end = context.WithCancel(context.Background())
+	return d
+}
+
+// Close closes all connections. Connect must not run any more.
+func (d *Dialer) Close() {
+	d.mu.Lock()
+	d.end()
+	d.mu.Unlock()
+	d.running.Wait()
+}
+
+// start runs work until it returns, and has Close wait for it. It returns false after Close.
+func (d *Dialer) start(work func()) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.life.Err() != nil {
+		return false
+	}
+	d.running.Go(work)
+	return true
+}
+
+// Connect returns the registration of a new tunnel. It tries each replica once.
+func (d *Dialer) Connect(ctx context.Context) (io.ReadWriteCloser, error) {
+	d.mu.Lock()
+	s, last := d.moved, d.last
+	d.moved, d.last = nil, nil
+	if s == nil {
+		d.moves = retry.New(d.firstMove, lastMove)
+	}
+	d.mu.Unlock()
+	if s == nil {
+		var err error
+		if s, err = d.reconnect(ctx, last); err != nil {
+			return nil, err
+		}
+	}
+	d.mu.Lock()
+	d.last = s
+	d.mu.Unlock()
+	d.config.Log.Info("connected to a replica", "replica", s.url)
+	d.start(func() { d.tend(s) })
+	return s, nil
+}
+
+// reconnect opens a tunnel after the last one has failed; last is nil if there was none.
+func (d *Dialer) reconnect(ctx context.Context, last *session) (*session, error) {
+	urls := d.ranked()
+	if last != nil {
+		// Perhaps only the connection has failed. Then this agent is alone with its trouble, and must be back before its key is removed.
+		if !last.dismissed.Load() {
+			if s, err := d.open(ctx, last.url); err == nil {
+				return s, nil
+			}
+		}
+		urls = append(without(urls, last.url), last.url)
+	}
+	if !retry.Sleep(ctx, d.jitter()) {
+		return nil, context.Cause(ctx)
+	}
+	return d.openAny(ctx, urls)
+}
+
+// jitter returns how long this agent waits when all agents of its replica go elsewhere.
+func (d *Dialer) jitter() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return rand.N(d.spread + 1)
+}
+
+// openAny opens a tunnel to the first replica that takes it.
+func (d *Dialer) openAny(ctx context.Context, urls []string) (*session, error) {
+	var reasons []string
+	for _, url := range urls {
+		s, err := d.open(ctx, url)
+		if err == nil {
+			return s, nil
+		}
+		reasons = append(reasons, err.Error())
+	}
+	return nil, errors.New(cmp.Or(strings.Join(reasons, "; "), "no other replica is known"))
+}
+
+// open opens a tunnel, and waits until the replica has asked for the registration.
+func (d *Dialer) open(ctx context.Context, url string) (*session, error) {
+	d.mu.Lock()
+	d.number++
+	header := http.Header{headerNumber: {strconv.FormatInt(d.number, 10)}}
+	d.mu.Unlock()
+	conn, err := transport.DialUpgrade(transport.ExpectController(ctx), d.client, upgradeURL(url), transport.ProtocolAgent, header)
+	if err != nil {
+		return nil, explainRefusal(url, err)
+	}
+	s := newSession(d, url, conn)
+	if !d.start(s.serve) {
+		_ = conn.Close()
+		return nil, context.Canceled
+	}
+	silent := time.NewTimer(stepTimeout)
+	defer silent.Stop()
+	select {
+	case <-s.opened:
+		return s, nil
+	case <-conn.Closed():
+	case <-silent.C:
+	case <-ctx.Done():
+	}
+	_ = conn.Close()
+	return nil, fmt.Errorf("%s has taken the connection, but has not asked for the registration", url)
+}
+
+// explainRefusal words why the replica at url has not taken a tunnel.
+func explainRefusal(url string, err error) error {
+	var refusal *transport.UpgradeError
+	if !errors.As(err, &refusal) {
+		return err
+	}
+	if refusal.Status == http.StatusUpgradeRequired || refusal.Status == http.StatusNotFound {
+		return fmt.Errorf("%s cannot reach an agent without a port: upgrade all replicas, have a proxy in between pass upgrades on, "+
+			"or set api.listen to an address", url)
+	}
+	var problem struct {
+		Detail string `json:"detail"`
+	}
+	if json.Unmarshal(refusal.Body, &problem) == nil && problem.Detail != "" {
+		return fmt.Errorf("%s refuses: %s", url, problem.Detail)
+	}
+	return err
+}
+
+// tend moves the agent to the replica that it prefers, away from one that asks for it, and out of a tunnel with an expired certificate,
+// until the registration of s ends.
+func (d *Dialer) tend(s *session) {
+	var latest announcement
+	var due, expired, stale <-chan time.Time
+	// A tunnel keeps the certificates that it began with, and so does a resumed session. Only after their expiry does a dial show the renewed
+	// ones. If one has expired already, the clocks disagree, and another dial would not help.
+	if at, ok := s.trust.Expires(); ok && time.Until(at) > 0 {
+		expired = time.After(time.Until(at))
+	}
+	for {
+		select {
+		case <-s.registered.Done():
+			return
+		case <-expired:
+			stale = time.After(d.jitter())
+			continue
+		case <-stale:
+			d.replace(s)
+			return
+		case latest = <-s.announced:
+			d.learn(latest)
+		case <-due:
+			if d.move(s, latest) {
+				return
+			}
+			latest.Leave = false // the replica asks again
+		}
+		due = nil
+		if latest.Leave {
+			due = time.After(d.jitter())
+		} else if preferred := d.preferred(); preferred != "" && preferred != strings.TrimRight(latest.Self, "/") {
+			due = time.After(d.jitter() + d.nextMove())
+		}
+	}
+}
+
+func (d *Dialer) nextMove() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.moves.Next()
+}
+
+// move opens another tunnel, and only then ends the registration of s. Requests in flight still get their answers.
+func (d *Dialer) move(s *session, why announcement) bool {
+	ctx, urls := s.registered, []string{d.preferred()}
+	if why.Leave {
+		ctx = transport.ExpectAnother(ctx)
+		// The same URL may be a load balancer. If it leads to the same replica, that one refuses.
+		urls = append(without(without(d.ranked(), s.url), why.Self), s.url)
+	}
+	next, err := d.openAny(ctx, urls)
+	if err != nil {
+		level := hclog.Debug
+		if why.Leave {
+			level = hclog.Warn
+		}
+		d.config.Log.Log(level, "cannot move to another replica; staying", "replica", s.url, "error", err)
+		return false
+	}
+	d.config.Log.Info("moving to another replica", "from", s.url, "to", next.url, "asked", why.Leave)
+	d.handOver(s, next)
+	return true
+}
+
+// replace ends s, in which a certificate has expired. If it can, it opens another tunnel to the same replica first.
+func (d *Dialer) replace(s *session) {
+	next, err := d.open(s.registered, s.url)
+	if err != nil {
+		s.finish(fmt.Errorf("a certificate of the connection has expired: %w", err))
+		return
+	}
+	d.handOver(s, next)
+}
+
+// handOver ends the registration of s, and has Connect return next.
+func (d *Dialer) handOver(s, next *session) {
+	d.mu.Lock()
+	wanted := d.last == s
+	if wanted {
+		d.moved = next
+	}
+	d.mu.Unlock()
+	if !wanted {
+		_ = next.Close()
+		return
+	}
+	s.finish(membership.ErrMoved)
+}
+
+// learn takes in an announcement. If it names a new replica, the next move comes soon.
+func (d *Dialer) learn(a announcement) {
+	replicas := usable(a.Replicas[:min(len(a.Replicas), maxReplicas)])
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !slices.Equal(replicas, d.learned) {
+		d.moves = retry.New(d.firstMove, lastMove)
+	}
+	d.learned, d.spread = replicas, time.Duration(min(max(a.SpreadMS, 0), int(maxSpread.Milliseconds())))*time.Millisecond
+}
+
+// preferred returns the URL of the live replica that this node ranks first; "" if none is known.
+func (d *Dialer) preferred() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.learned) == 0 {
+		return ""
+	}
+	return d.rank(d.learned)[0]
+}
+
+// ranked returns all known replicas in the order in which they are tried. Those of the configuration come first: the agent may be behind a
+// proxy, and unable to reach the others.
+func (d *Dialer) ranked() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	others := slices.DeleteFunc(d.rank(d.learned), func(url string) bool { return slices.Contains(d.config.Replicas, url) })
+	return append(d.rank(d.config.Replicas), others...)
+}
+
+// rank sorts URLs by rendezvous hashing.
+func (d *Dialer) rank(urls []string) []string {
+	weight := func(url string) uint64 {
+		sum := sha256.Sum256([]byte(d.config.Cluster + "/" + d.config.Node + "@" + url))
+		return binary.BigEndian.Uint64(sum[:])
+	}
+	return slices.SortedFunc(slices.Values(urls), func(a, b string) int { return cmp.Compare(weight(b), weight(a)) })
+}
+
+// usable returns the valid URLs, sorted, each once and without a final slash.
+func usable(urls []string) []string {
+	var valid []string
+	for _, url := range urls {
+		if wire.CheckURL(url) == nil {
+			valid = append(valid, strings.TrimRight(url, "/"))
+		}
+	}
+	slices.Sort(valid)
+	return slices.Compact(valid)
+}
+
+func without(urls []string, url string) []string {
+	return slices.DeleteFunc(urls, func(other string) bool { return other == url })
+}

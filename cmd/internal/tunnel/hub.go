@@ -1,0 +1,214 @@
+package tunnel
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/replicante-io/playbooks/election"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/membership"
+)
+
+const (
+	// Patience is how long the leader may fail to reach a replica before that sends its agents elsewhere.
+	Patience = 10 * time.Second
+	// maxArriving bounds the agents that wait for their keys. Further ones are refused, and try again.
+	maxArriving = 2048
+	// maxLinks bounds the links that other replicas have open.
+	maxLinks = 4 * maxReplicas
+)
+
+// HubConfig is what a Hub needs.
+type HubConfig struct {
+	Name, Instance, URL string // of this replica
+	// Replicas returns all that take part in the election, the leader first.
+	Replicas func() []election.Leader
+	Relay    *membership.Relay
+	// MaxAgents bounds the connections of agents, with or without a port.
+	MaxAgents int
+	// Patience replaces the constant of this name, if it is not 0.
+	Patience time.Duration
+	TLS      *transport.Credentials // nil: none
+	Log      hclog.Logger
+}
+
+// Hub is a replica's side of all tunnels. It holds those of its own agents, and as an http.RoundTripper it reaches any agent without a port.
+type Hub struct {
+	config HubConfig
+	client *http.Client
+	routes routes
+
+	life    context.Context // until Run returns
+	end     context.CancelFunc
+	running sync.WaitGroup
+
+	agents, arriving, linked atomic.Int64 // open connections
+	cutOff                   atomic.Bool  // the leader does not reach this replica
+
+	mu      sync.Mutex // no other lock is taken under it
+	tunnels map[address]*tunnel
+	links   map[string]*link                    // by instance
+	invited map[string]chan *transport.Upgraded // by ticket
+	leader  string                              // its instance
+	heard   time.Time                           // when it became the leader, or last pinged
+}
+
+// NewHub returns a Hub that does nothing yet.
+func NewHub(c HubConfig) *Hub {
+	c.Patience = cmp.Or(c.Patience, Patience)
+	h := &Hub{config: c, client: newClient(c.TLS), tunnels: map[address]*tunnel{}, links: map[string]*link{},
+		invited: map[string]chan *transport.Upgraded{}}
+	h.life, h.end = context.WithCancel(context.Background())
+	return h
+}
+
+// Agents returns how many connections of agents are open, and how many may be.
+func (h *Hub) Agents() (open, most int) { return int(h.agents.Load()), h.config.MaxAgents }
+
+// CutOff reports whether this replica sends its agents elsewhere.
+func (h *Hub) CutOff() bool { return h.cutOff.Load() }
+
+// AcceptRegistration returns what serves an agent that has a port and only registers. allowed refuses a node that the agent is not. The
+// error, as that of the other Accept methods, says why this replica does not take the connection now.
+func (h *Hub) AcceptRegistration(allowed func(cluster, node string) error) (transport.ServeUpgraded, error) {
+	if err := h.checkRoom(); err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, conn *transport.Upgraded) error {
+		h.agents.Add(1)
+		counted := &countedConn{Upgraded: conn, closed: sync.OnceFunc(func() { h.agents.Add(-1) })}
+		return h.config.Relay.Serve(ctx, counted, counted, allowed)
+	}, nil
+}
+
+// AcceptAgent returns what serves a tunnel.
+func (h *Hub) AcceptAgent(header http.Header, allowed func(cluster, node string) error) (transport.ServeUpgraded, error) {
+	number, err := strconv.ParseInt(header.Get(headerNumber), 10, 64)
+	if err != nil || number <= 0 {
+		return nil, fmt.Errorf("%w: the header %s needs a positive number", transport.ErrBadUpgrade, headerNumber)
+	}
+	replicas := h.config.Replicas()
+	if i := slices.IndexFunc(replicas, func(r election.Leader) bool { return !r.Tunnels }); i >= 0 {
+		return nil, fmt.Errorf("replica %s (%s) cannot reach an agent without a port: upgrade all replicas, or set api.listen to an address",
+			replicas[i].Name, cmp.Or(replicas[i].Version, "an older version"))
+	}
+	switch {
+	case len(replicas) == 0:
+		return nil, errors.New("this replica does not know the other replicas yet")
+	case h.cutOff.Load():
+		return nil, errors.New("the leader cannot reach this replica")
+	case h.arriving.Load() >= maxArriving:
+		return nil, errors.New("this replica is busy with other agents that register")
+	}
+	if err := h.checkRoom(); err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, conn *transport.Upgraded) error { return h.hold(ctx, conn, number, allowed) }, nil
+}
+
+func (h *Hub) checkRoom() error {
+	if open, most := h.Agents(); open >= most {
+		return fmt.Errorf("this replica holds %d agents, as many as its limit of open files allows", open)
+	}
+	return nil
+}
+
+// countedConn reports when it is closed.
+type countedConn struct {
+	*transport.Upgraded
+	closed func() // may be called several times
+}
+
+func (c *countedConn) Close() error {
+	c.closed()
+	return c.Upgraded.Close()
+}
+
+// Run keeps the leader's links, and tells this replica's agents of the others, until ctx ends. A Hub runs once.
+func (h *Hub) Run(ctx context.Context) {
+	announce := make(chan struct{}, 1)
+	h.start(func() { h.announceAll(announce) })
+	ticker := time.NewTicker(h.config.Patience / 10)
+	defer ticker.Stop()
+	var told audience
+	for ctx.Err() == nil {
+		replicas := h.config.Replicas()
+		h.keepLinks(replicas)
+		h.judgeLeader(replicas)
+		if told.outdated(h, replicas) {
+			select {
+			case announce <- struct{}{}:
+			default:
+			}
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+		}
+	}
+	h.mu.Lock()
+	h.end()
+	h.mu.Unlock()
+	h.running.Wait()
+}
+
+// start runs work, and has Run wait for it. It returns false once Run has ended.
+func (h *Hub) start(work func()) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.life.Err() != nil {
+		return false
+	}
+	h.running.Go(work)
+	return true
+}
+
+// judgeLeader decides whether the leader reaches this replica.
+func (h *Hub) judgeLeader(replicas []election.Leader) {
+	var leader election.Leader
+	if len(replicas) > 0 {
+		leader = replicas[0]
+	}
+	h.mu.Lock()
+	if leader.Instance != h.leader || leader.Instance == "" || leader.Instance == h.config.Instance {
+		h.leader, h.heard = leader.Instance, time.Now()
+	}
+	cutOff, held := time.Since(h.heard) > h.config.Patience, len(h.tunnels)
+	h.mu.Unlock()
+	switch was := h.cutOff.Swap(cutOff); {
+	case was == cutOff:
+	case cutOff && (leader.Tunnels || held > 0):
+		h.config.Log.Warn("the leader does not reach this replica: agents without a port are sent to other replicas; check api.advertise",
+			"leader", leader.Name, "url", h.config.URL, "agents", held)
+	case !cutOff:
+		h.config.Log.Info("the leader reaches this replica")
+	}
+}
+
+// pinged notes that a replica reaches this one.
+func (h *Hub) pinged(instance string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if instance == h.leader {
+		h.heard = time.Now()
+	}
+}
+
+// replica returns the replica with this instance, if it takes part in the election.
+func (h *Hub) replica(instance string) (election.Leader, bool) {
+	replicas := h.config.Replicas()
+	if i := slices.IndexFunc(replicas, func(r election.Leader) bool { return r.Instance == instance }); i >= 0 {
+		return replicas[i], true
+	}
+	return election.Leader{}, false
+}

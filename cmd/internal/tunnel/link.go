@@ -1,0 +1,278 @@
+package tunnel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/replicante-io/playbooks/election"
+	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/internal/transport"
+)
+
+const (
+	// awayFor is how long a replica that cannot be reached is blamed instead of its agents. By then they have gone elsewhere, and the
+	// lease of their keys has ended.
+	awayFor = 2 * time.Minute
+	// unusedFor is how long a link is kept that nobody needs.
+	unusedFor = time.Minute
+	// maxCalls bounds the requests in flight on one link: a few for each agent of a full replica.
+	maxCalls = 1 << 19
+)
+
+// link sends requests to the agents of another replica.
+type link struct {
+	hub      *Hub
+	instance string
+	stop     context.CancelFunc
+	tried    chan struct{} // closed once the first dial has ended
+	used     time.Time     // under the hub's mu
+
+	mu      sync.Mutex
+	channel *channel // nil while the link is down
+	down    time.Time
+	reason  error // why it is down
+	lastID  uint64
+	waiting map[uint64]chan *message
+}
+
+// link returns the link to a replica, which is dialled if there is none; nil once the hub has stopped.
+func (h *Hub) link(instance string) *link {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.life.Err() != nil {
+		return nil
+	}
+	l := h.links[instance]
+	if l == nil {
+		ctx, stop := context.WithCancel(h.life)
+		l = &link{hub: h, instance: instance, stop: stop, tried: make(chan struct{}), down: time.Now(), reason: context.Canceled,
+			waiting: map[uint64]chan *message{}}
+		h.links[instance] = l
+		h.running.Go(func() { l.keep(ctx) })
+	}
+	l.used = time.Now()
+	return l
+}
+
+// keepLinks has the leader keep a link to each replica, by which these know that it reaches them. It closes links that nobody needs.
+func (h *Hub) keepLinks(replicas []election.Leader) {
+	if len(replicas) > 0 && replicas[0].Instance == h.config.Instance {
+		for _, r := range replicas[1:] {
+			if r.Tunnels {
+				h.link(r.Instance)
+			}
+		}
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for instance, l := range h.links {
+		if time.Since(l.used) > unusedFor {
+			l.stop()
+			delete(h.links, instance)
+		}
+	}
+}
+
+// keep dials the replica again and again until ctx ends.
+func (l *link) keep(ctx context.Context) {
+	tried := sync.OnceFunc(func() { close(l.tried) })
+	defer tried()
+	backoff := retry.New(50*time.Millisecond, l.hub.config.Patience/10)
+	for {
+		conn, err := l.dial(ctx)
+		if err == nil {
+			err = l.use(ctx, conn, func() {
+				tried()
+				backoff.Reset()
+			})
+		}
+		l.fail(err)
+		tried()
+		if !backoff.Wait(ctx) {
+			return
+		}
+	}
+}
+
+func (l *link) dial(ctx context.Context) (*transport.Upgraded, error) {
+	replica, known := l.hub.replica(l.instance)
+	if !known {
+		return nil, errors.New("it has stopped, hangs, or has lost etcd")
+	}
+	return transport.DialUpgrade(transport.ExpectController(ctx), l.hub.client, upgradeURL(replica.Advertise), transport.ProtocolLink,
+		http.Header{headerInstance: {l.instance}, headerFrom: {l.hub.config.Instance}})
+}
+
+// use carries requests on conn until it fails. It calls up once they can be sent.
+func (l *link) use(ctx context.Context, conn *transport.Upgraded, up func()) error {
+	c := newChannel(conn, l.hub.config.Patience/2)
+	trust := l.hub.config.TLS.TrustServer(conn)
+	var pinging sync.WaitGroup
+	defer pinging.Wait()
+	var answered atomic.Bool
+	pinging.Go(func() {
+		// A ping follows only an answer. So the other side misses them whichever direction hangs.
+		ticker := time.NewTicker(l.hub.config.Patience / 5)
+		defer ticker.Stop()
+		c.send(&message{Ping: true})
+		for {
+			select {
+			case <-ticker.C:
+				if answered.Swap(false) {
+					c.send(&message{Ping: true})
+				}
+			case <-ctx.Done():
+				c.close()
+				return
+			case <-conn.Closed():
+				return
+			}
+		}
+	})
+	l.mu.Lock()
+	l.channel = c
+	l.mu.Unlock()
+	up()
+	return c.run(func(answer *message) error {
+		if answer.Ping {
+			answered.Store(true)
+			return trust.Check()
+		}
+		if waiting := l.take(answer.ID); waiting != nil {
+			waiting <- answer
+		}
+		return nil
+	})
+}
+
+// take returns who waits for an answer, once; nil if nobody does.
+func (l *link) take(id uint64) chan *message {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	waiting := l.waiting[id]
+	delete(l.waiting, id)
+	return waiting
+}
+
+// fail takes the link down. What became of the requests in flight is unknown.
+func (l *link) fail(reason error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.channel != nil {
+		l.down = time.Now()
+	}
+	l.channel, l.reason = nil, reason
+	for _, waiting := range l.waiting {
+		waiting <- &message{Error: "the link to its replica has failed: " + reason.Error(), Away: true}
+	}
+	clear(l.waiting)
+}
+
+// exchange has the other replica send a request to its agent.
+func (l *link) exchange(ctx context.Context, call *message) *message {
+	select {
+	case <-l.tried:
+	case <-ctx.Done():
+		return &message{Error: "its replica has not answered yet", NotSent: true, Away: true}
+	}
+	l.mu.Lock()
+	c := l.channel
+	if c == nil {
+		defer l.mu.Unlock()
+		return &message{Error: "its replica cannot be reached: " + l.reason.Error(), NotSent: true, Away: time.Since(l.down) < awayFor}
+	}
+	l.lastID++
+	call.ID = l.lastID
+	waiting := make(chan *message, 1)
+	l.waiting[call.ID] = waiting
+	l.mu.Unlock()
+	if !c.send(call) {
+		l.take(call.ID)
+		return &message{Error: "the link to its replica has failed", NotSent: true, Away: true}
+	}
+	select {
+	case answer := <-waiting:
+		if answer.Status == 0 && !answer.Away { // a replica that has lost etcd drops its agents
+			_, elects := l.hub.replica(l.instance)
+			answer.Away = !elects
+		}
+		return answer
+	case <-ctx.Done():
+		if l.take(call.ID) != nil {
+			c.send(&message{ID: call.ID, Cancel: true})
+		}
+		return &message{Error: context.Cause(ctx).Error()}
+	}
+}
+
+// AcceptLink returns what serves the link of another replica. The caller has checked that it is one.
+func (h *Hub) AcceptLink(header http.Header) (transport.ServeUpgraded, error) {
+	if header.Get(headerInstance) != h.config.Instance {
+		return nil, fmt.Errorf("another process answers at this address: replica %s", h.config.Name)
+	}
+	if h.linked.Load() >= maxLinks {
+		return nil, errors.New("this replica has too many links")
+	}
+	from := header.Get(headerFrom)
+	return func(ctx context.Context, conn *transport.Upgraded) error {
+		h.linked.Add(1)
+		defer h.linked.Add(-1)
+		h.serveLink(ctx, conn, from)
+		return nil
+	}, nil
+}
+
+// serveLink passes requests on to agents, and sends each answer as soon as it comes.
+func (h *Hub) serveLink(serving context.Context, conn *transport.Upgraded, from string) {
+	c := newChannel(conn, h.config.Patience)
+	trust := h.config.TLS.TrustClient(conn)
+	defer context.AfterFunc(serving, c.close)()
+	var calling sync.WaitGroup
+	defer calling.Wait()
+	ctx, end := context.WithCancel(serving)
+	defer end()
+	var mu sync.Mutex
+	cancels := map[uint64]context.CancelFunc{}
+	cancel := func(id uint64) {
+		mu.Lock()
+		defer mu.Unlock()
+		if cancel := cancels[id]; cancel != nil {
+			cancel()
+			delete(cancels, id)
+		}
+	}
+	answered := false
+	_ = c.run(func(call *message) error { // the other replica reports a link that fails
+		switch {
+		case call.Ping:
+			if answered { // only the second ping proves that answers arrive
+				h.pinged(from)
+			}
+			answered = true
+			c.send(&message{Ping: true})
+			return trust.Check()
+		case call.Cancel:
+			cancel(call.ID)
+			return nil
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if len(cancels) >= maxCalls || cancels[call.ID] != nil {
+			return errors.New("too many requests, or one twice")
+		}
+		callCtx, stop := context.WithCancel(ctx)
+		cancels[call.ID] = stop
+		calling.Go(func() {
+			defer cancel(call.ID)
+			answer := h.exchange(callCtx, call)
+			answer.ID, answer.Away = call.ID, serving.Err() != nil
+			c.send(answer)
+		})
+		return nil
+	})
+}

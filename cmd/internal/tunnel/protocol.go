@@ -1,0 +1,79 @@
+// Package tunnel reaches agents that have no port.
+//
+// Such an agent dials any replica and upgrades the connection to HTTP/2, with itself as the server. This tunnel carries its registration and
+// all requests to it. The node's key names the replica that holds the tunnel. Other replicas send their requests to that one over a link.
+//
+// Dialer is the agent's side, Hub a replica's. docs/reference/agent-protocol.md describes the messages.
+package tunnel
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/failpoint"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/membership"
+)
+
+// Headers of the upgrades.
+const (
+	headerNumber   = "Replicante-Connection" // of a tunnel: see membership.Connection
+	headerInstance = "Replicante-Instance"   // of the replica that a link or a second connection is for
+	headerFrom     = "Replicante-From"       // the instance of the replica that dials
+	headerTicket   = "Replicante-Ticket"     // of a second connection
+)
+
+// What an agent serves in a tunnel beside its API. All are POST.
+const (
+	// pathRegistration takes an announcement. Its answer lasts as long as the registration, and has the agent's lines of package membership.
+	pathRegistration = "/tunnel/registration"
+	// pathAnswers takes the relay's lines.
+	pathAnswers = "/tunnel/answers"
+	// pathReplicas takes a later announcement.
+	pathReplicas = "/tunnel/replicas"
+	// pathSecond takes an invitation, and is answered once the agent has dialled.
+	pathSecond = "/tunnel/second"
+)
+
+// announcement tells an agent of the replicas.
+type announcement struct {
+	Replicas []string `json:"replicas"` // their URLs
+	Self     string   `json:"self"`     // the URL of the one that holds the tunnel
+	// SpreadMS is over how many milliseconds the agents of this replica spread when all of them go to another.
+	SpreadMS int `json:"spread_ms"`
+	// Leave asks the agent to go to another replica.
+	Leave bool `json:"leave,omitempty"`
+}
+
+// invitation asks an agent for a second connection.
+type invitation struct {
+	Ticket   string `json:"ticket"`
+	Instance string `json:"instance"` // of the replica that waits for it
+}
+
+const (
+	dialTimeout = 3 * time.Second
+	// stepTimeout bounds each short exchange about a tunnel itself.
+	stepTimeout = 10 * time.Second
+	// drainTime is how long an agent that has moved still answers in its old tunnel. It is longer than a request is held.
+	drainTime = 15 * time.Second
+	// maxSpread bounds the time over which agents spread: all are to be registered again within a minute.
+	maxSpread = 30 * time.Second
+)
+
+// newClient returns a client that dials replicas.
+func newClient(tls *transport.Credentials) *http.Client {
+	return transport.NewClient(transport.ClientConfig{
+		Peer: failpoint.Replica, DialTimeout: dialTimeout, HeaderTimeout: 5 * time.Second, NewConnections: true, TLS: tls,
+	})
+}
+
+// DialRegistration opens the connection by which the replica at url keeps an agent with a port registered.
+func DialRegistration(ctx context.Context, url string, tls *transport.Credentials) (*transport.Upgraded, error) {
+	return transport.DialUpgrade(transport.ExpectController(ctx), newClient(tls), upgradeURL(url), membership.RelayProtocol, nil)
+}
+
+// upgradeURL returns where the replica at url takes upgrades.
+func upgradeURL(url string) string { return strings.TrimRight(url, "/") + membership.RelayPath }

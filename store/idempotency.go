@@ -1,0 +1,107 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Once is a request that writes, and takes effect once under its Idempotency-Key however often it is sent.
+//
+// The write stores its key and its audit entry in the same commit as its effect. A request whose key is recorded gets the answer of the
+// first one. If two leaders carry out the same request, the store refuses the second, which then gets that answer too.
+type Once[T any] struct {
+	Request record.Request
+	// Find reads what was recorded under a key: Store's IdempotencyRecord.
+	Find func(ctx context.Context, key, digest string) (record.IdempotencyRecord, error)
+	// Replay makes the answer of a request that was carried out before from its record.
+	Replay func(ctx context.Context, done record.IdempotencyRecord) (T, error)
+	// Do carries the request out. It must store the record of the request in the same commit as its effect.
+	// An error that is ErrExists means that the key may have been recorded meanwhile.
+	Do func(ctx context.Context, request *record.RequestRecord) (T, error)
+}
+
+// OpenKeys are the idempotency keys of the requests that this process carries out now. The zero value is ready for use.
+type OpenKeys struct {
+	mu   sync.Mutex
+	held map[string]chan struct{} // each closed on release
+}
+
+// DoOnce carries the request out, unless its key has been recorded. It first waits for other requests with the same key. If ctx ends meanwhile,
+// the error is ErrUnavailable.
+func DoOnce[T any](ctx context.Context, keys *OpenKeys, w Once[T]) (T, error) {
+	release, err := keys.hold(ctx, w.Request.Key)
+	if err != nil {
+		var none T
+		return none, err
+	}
+	defer release()
+	return w.once(ctx)
+}
+
+// hold waits until no other request holds key, and holds it until release.
+func (k *OpenKeys) hold(ctx context.Context, key string) (release func(), err error) {
+	if key == "" {
+		return func() {}, nil
+	}
+	for {
+		k.mu.Lock()
+		other := k.held[key]
+		if other == nil {
+			mine := make(chan struct{})
+			if k.held == nil {
+				k.held = map[string]chan struct{}{}
+			}
+			k.held[key] = mine
+			k.mu.Unlock()
+			return func() {
+				k.mu.Lock()
+				delete(k.held, key)
+				k.mu.Unlock()
+				close(mine)
+			}, nil
+		}
+		k.mu.Unlock()
+		select {
+		case <-other:
+		case <-ctx.Done():
+			return nil, fmt.Errorf("another request with idempotency key %s is in progress: %w", key, ErrUnavailable)
+		}
+	}
+}
+
+// once replays w where its key is recorded, before or by somebody else meanwhile, and otherwise carries it out.
+func (w Once[T]) once(ctx context.Context) (T, error) {
+	if w.Request.Key == "" {
+		return w.Do(ctx, w.Request.Record())
+	}
+	value, found, err := w.replay(ctx)
+	if found || err != nil {
+		return value, err
+	}
+	value, err = w.Do(ctx, w.Request.Record())
+	if errors.Is(err, ErrExists) {
+		if value, found, findErr := w.replay(ctx); found || findErr != nil {
+			return value, findErr
+		}
+	}
+	return value, err
+}
+
+func (w Once[T]) replay(ctx context.Context) (value T, found bool, err error) {
+	done, err := w.Find(ctx, w.Request.Key, w.Request.Digest)
+	switch {
+	case errors.Is(err, ErrNotFound):
+		return value, false, nil
+	case err != nil:
+		return value, false, fmt.Errorf("find idempotency key %s: %w", w.Request.Key, err)
+	}
+	value, err = w.Replay(ctx, done)
+	if err != nil {
+		return value, true, fmt.Errorf("repeat the answer to idempotency key %s: %w", w.Request.Key, err)
+	}
+	return value, true, nil
+}
