@@ -56,11 +56,11 @@ func (s *server) events(ctx context.Context, in *eventsInput) (*huma.StreamRespo
 		}
 		after = max(after, seq)
 	}
+	run, err := s.readRun(ctx, in.ID)
+	if err != nil {
+		return nil, noRun(in.ID, err)
+	}
 	if acceptsStream(in.Accept) {
-		run, err := s.readRun(ctx, in.ID)
-		if err != nil {
-			return nil, noRun(in.ID, err)
-		}
 		stream := s.newStream(ctx, &run, after)
 		return &huma.StreamResponse{Body: func(ctx huma.Context) {
 			leaveReads(ctx.Context())
@@ -74,7 +74,10 @@ func (s *server) events(ctx context.Context, in *eventsInput) (*huma.StreamRespo
 	if err != nil {
 		return nil, noRun(in.ID, err)
 	}
-	page := List[record.Event]{Items: withTexts(events, func(e record.Event) record.Event { return text.ForEvent(s.visibleEvent(ctx, e)) }), NextCursor: next}
+	shown := func(e record.Event) record.Event {
+		return text.ForListedEvent(s.visibleEvent(ctx, e), run.Campaign != nil)
+	}
+	page := List[record.Event]{Items: withTexts(events, shown), NextCursor: next}
 	return &huma.StreamResponse{Body: func(ctx huma.Context) {
 		ctx.SetHeader("Content-Type", "application/json")
 		_ = huma.DefaultJSONFormat.Marshal(ctx.BodyWriter(), page) // the client has gone if this fails

@@ -27,11 +27,12 @@ const (
 
 // eventStream sends the events of a run as server-sent events (WHATWG HTML, section 9.2).
 type eventStream struct {
-	server  *server
-	id      string // of the run
-	reader  reader
-	w       io.Writer
-	control *http.ResponseController
+	server   *server
+	id       string // of the run
+	campaign bool   // the run is that of a campaign
+	reader   reader
+	w        io.Writer
+	control  *http.ResponseController
 
 	seq      int64            // of the last event that was sent
 	last     record.EventType // its type
@@ -45,7 +46,7 @@ var errStreamEnds = errors.New("the stream has ended")
 
 // newStream makes the stream of a run, as it has just been read, after the event with seq after. ctx is of the operation.
 func (s *server) newStream(ctx context.Context, run *record.Run, after int64) *eventStream {
-	return &eventStream{server: s, id: run.ID, reader: readerOf(ctx, targetOf(run)), seq: after, finished: run.State.Final() || run.Seq < after, end: run.Seq}
+	return &eventStream{server: s, id: run.ID, campaign: run.Campaign != nil, reader: readerOf(ctx, targetOf(run)), seq: after, finished: run.State.Final() || run.Seq < after, end: run.Seq}
 }
 
 // serve sends events, as they are stored, until the run has finished or ctx ends.
@@ -162,7 +163,7 @@ func (s *server) readAgain(ctx context.Context, id string) (record.Run, error) {
 func (e *eventStream) sendEvents(ctx context.Context, events []record.Event) error {
 	var messages strings.Builder
 	for i := range events {
-		data, err := json.Marshal(text.ForEvent(e.server.visibleEvent(ctx, events[i])))
+		data, err := json.Marshal(text.ForListedEvent(e.server.visibleEvent(ctx, events[i]), e.campaign))
 		if err != nil {
 			return err
 		}

@@ -149,4 +149,5 @@ type Event struct {
 	Data     Document   `json:"data,omitempty"`
 	Actor    string     `json:"actor,omitempty"`
 	FinishTS *time.Time `json:"finish_ts,omitempty"`
+	Text     string     `json:"text,omitempty"` // the event in one line, for people; the API adds it, and it is never stored
 }

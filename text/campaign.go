@@ -1,8 +1,6 @@
 package text
 
 import (
-	"strings"
-
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -194,12 +192,6 @@ func lastText(w *record.Wait) string {
 	}
 	return text + ": " + waitText(w)
 }
-
-// inClusters turns a template of eventTexts into that for a campaign.
-var inClusters = strings.NewReplacer("{node", "{node", "node", "cluster", "the run", "the campaign", "its actions", "its runs", "its cluster is", "clusters are")
-
-// CampaignSummary is Summary for an event of a campaign's run.
-func CampaignSummary(e *record.Event) string { return summary(e, inClusters.Replace) }
 
 // clusterRule is the key that marks a wait or an error which is due to the document of the cluster.
 const clusterRule = "cluster_rule"

@@ -1,6 +1,7 @@
 package text
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,6 +28,51 @@ func TestEventsOfMaintenanceAndLostHealthSayWhy(t *testing.T) {
 	} {
 		if got := values(ForEvent(record.Event{Type: c.event, Data: c.data}).Data).text("message"); !strings.Contains(got, c.want) {
 			t.Errorf("%s says %q, without %q", c.event, got, c.want)
+		}
+	}
+}
+
+func TestEveryTypeOfEventHasAWording(t *testing.T) {
+	for _, kind := range record.EventTypes {
+		if eventWordings[kind].summary == "" {
+			t.Errorf("%s has no summary: add an entry to eventWordings", kind)
+		}
+	}
+	for kind := range eventWordings {
+		if !slices.Contains(record.EventTypes, kind) {
+			t.Errorf("%s has a wording, but is not in record.EventTypes", kind)
+		}
+	}
+}
+
+func TestAListedEventHasItsLineAsText(t *testing.T) {
+	exit := record.Document{"state": "FAILED", "code": record.CodeExit, "about": map[string]any{"step": "stop", "exit_code": int64(1)}}
+	for _, c := range []struct {
+		event    record.Event
+		campaign bool
+		want     string
+	}{
+		{record.Event{Type: record.EventNodeState, Node: "a", Data: exit}, false, "node a: FAILED: step stop failed: exit code 1"},
+		{record.Event{Type: record.EventNodeState, Node: "node-db", Data: record.Document{"state": "DONE"}}, true, "cluster node-db: DONE"},
+		{record.Event{Type: record.EventStageStarted, Stage: "s", Data: record.Document{"nodes": int64(2)}}, true, "stage s started on 2 clusters"},
+		{record.Event{Type: record.EventMaintenanceExited}, false, "maintenance is off"},
+		{record.Event{Type: "moon.full", Node: "a"}, false, "moon.full a"},
+	} {
+		if got := ForListedEvent(c.event, c.campaign).Text; got != c.want {
+			t.Errorf("want %q; got %q", c.want, got)
+		}
+	}
+}
+
+// TestTheLineOfABatchSaysWhetherItFailed: events of earlier versions have no state.
+func TestTheLineOfABatchSaysWhetherItFailed(t *testing.T) {
+	for state, want := range map[string]string{"": "batch 2 finished", "DONE": "batch 2 finished", "FAILED": "batch 2 finished: FAILED", "CANCELLED": "batch 2 finished: CANCELLED"} {
+		data := record.Document{"batch": int64(2)}
+		if state != "" {
+			data["state"] = state
+		}
+		if line := EventLine(&record.Event{Type: record.EventBatchFinished, Stage: "s", Data: data}, false); !strings.HasSuffix(line, want) {
+			t.Errorf("%q: %s", state, line)
 		}
 	}
 }

@@ -18,6 +18,20 @@ func Plural[N int | int64](n N, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
+const maxListed = 10
+
+// List joins the first ten names, and says how many more there are.
+func List(names []string) string { return listOf(names, len(names)) }
+
+// listOf is List if names are only the first of total.
+func listOf(names []string, total int) string {
+	names = names[:min(len(names), maxListed)]
+	if more := total - len(names); more > 0 && len(names) > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), more)
+	}
+	return strings.Join(names, ", ")
+}
+
 // Time returns t as all texts write it: RFC 3339, in UTC.
 func Time(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 

@@ -3,6 +3,7 @@ package text
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -54,12 +55,25 @@ func (v values) or(key, otherwise string) string {
 
 // list is a list of texts, as "a, b or c".
 func (v values) list(key, last string) string {
-	items, _ := v[key].([]any)
-	all := texts(items)
+	all := v.strings(key)
 	if len(all) < 2 {
 		return strings.Join(all, "")
 	}
 	return strings.Join(all[:len(all)-1], ", ") + " " + last + " " + all[len(all)-1]
+}
+
+// strings returns the items of the list under key.
+func (v values) strings(key string) []string {
+	items, _ := v[key].([]any)
+	return texts(items)
+}
+
+// time returns the time under key, or nil.
+func (v values) time(key string) *time.Time {
+	if t, err := time.Parse(time.RFC3339Nano, v.text(key)); err == nil {
+		return &t
+	}
+	return nil
 }
 
 // names lists the names under key, and says how many of total are missing from the data.
@@ -88,6 +102,8 @@ func (v values) first(key string, total int64, separator string, text func(item 
 // number is a count; 0 where there is none.
 func (v values) number(key string) int64 {
 	switch n := v[key].(type) {
+	case int:
+		return int64(n)
 	case int64:
 		return n
 	case float64:

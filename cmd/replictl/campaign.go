@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/api/client"
@@ -48,7 +47,7 @@ func needsText(needs record.WaitReason) string {
 
 // waitsForChild reports whether a campaign cannot go on until a person decides about one of its runs.
 func waitsForChild(run *record.Run) bool {
-	return run.Waiting != nil && run.Waiting.For == record.WaitChild && text(run.Waiting.Data, "needs") != ""
+	return run.Waiting != nil && run.Waiting.For == record.WaitChild && field(run.Waiting.Data, "needs") != ""
 }
 
 // familyLines say whose child a run is, or what limits a campaign.
@@ -178,32 +177,6 @@ func childLogs(ctx context.Context, c *client.Client, clusters []record.RunNode,
 		}
 	}
 	return logs, nil
-}
-
-// inClusters turns the text of an event into that for a campaign.
-func inClusters(kind record.EventType, line string) string {
-	switch kind {
-	case record.EventStageStarted:
-		if at := strings.LastIndex(line, " node"); at >= 0 {
-			return line[:at] + strings.Replace(line[at:], "node", "cluster", 1)
-		}
-	case record.EventNodeState, record.EventNodesState, record.EventNodeAdded, record.EventNodeResolved, record.EventRunRetried:
-		return strings.Replace(line, "node", "cluster", 1)
-	}
-	return line
-}
-
-func childEventText(e record.Event) string {
-	run := "cluster " + e.Node + ": run " + text(e.Data, "run")
-	switch {
-	case e.Type == record.EventChildWaiting:
-		return run + " " + needsText(record.WaitReason(text(e.Data, "needs")))
-	case e.Type != record.EventChildStarted:
-		return unknownEventText(e)
-	case e.Data["retried"] == true:
-		return run + " retried"
-	}
-	return run + " of " + text(e.Data, "playbook") + " revision " + text(e.Data, "revision") + " started"
 }
 
 // confirmCampaign shows which clusters a campaign would take, and asks.

@@ -167,7 +167,7 @@ func (t *tool) params(cmd *cobra.Command, args []string, word string) ([]string,
 func paramNames(spec record.Document, given []string) []string {
 	var found []string
 	for _, p := range paramsOf(spec) {
-		name, about := text(p, "name"), text(p, "type")
+		name, about := field(p, "name"), field(p, "type")
 		if slices.ContainsFunc(given, func(param string) bool { return strings.HasPrefix(param, name+"=") }) {
 			continue
 		}
@@ -176,7 +176,7 @@ func paramNames(spec record.Document, given []string) []string {
 		} else if value, ok := p["default"]; ok {
 			about += fmt.Sprintf(", default %v", value)
 		}
-		if description := text(p, "description"); description != "" {
+		if description := field(p, "description"); description != "" {
 			about += ": " + cut(description, maxSuggestion)
 		}
 		found = append(found, name+"=\t"+about)
@@ -187,7 +187,7 @@ func paramNames(spec record.Document, given []string) []string {
 // paramValues are the values of a param that are known: both of a bool, and of others the choices or the default that are one word.
 func paramValues(spec record.Document, name string) []string {
 	for _, p := range paramsOf(spec) {
-		if choices, has := p["choices"].([]any); has && text(p, "name") == name {
+		if choices, has := p["choices"].([]any); has && field(p, "name") == name {
 			var found []string
 			for _, choice := range choices {
 				if word := fmt.Sprint(choice); shellWord(word) == word {
@@ -199,11 +199,11 @@ func paramValues(spec record.Document, name string) []string {
 		switch value := p["default"].(type) {
 		case map[string]any, []any:
 		case any:
-			if word := fmt.Sprint(value); text(p, "name") == name && text(p, "type") != "bool" && shellWord(word) == word {
+			if word := fmt.Sprint(value); field(p, "name") == name && field(p, "type") != "bool" && shellWord(word) == word {
 				return []string{name + "=" + word + "\tdefault"}
 			}
 		}
-		if text(p, "name") == name && text(p, "type") == "bool" {
+		if field(p, "name") == name && field(p, "type") == "bool" {
 			return []string{name + "=true", name + "=false"}
 		}
 	}

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // eventPrinter prints events, one per line. Nodes on which nothing was done, and that end together, share a line.
@@ -24,14 +24,28 @@ func (p *eventPrinter) print(event record.Event) {
 		p.kept = append(p.kept, event)
 		return
 	}
-	p.write(event.Type, eventLine(event))
+	p.write(event)
 }
 
-func (p *eventPrinter) write(kind record.EventType, line string) {
-	if p.campaign {
-		line = inClusters(kind, line)
+func (p *eventPrinter) write(event record.Event) {
+	line := text.Time(event.TS) + "  " + text.EventLine(&event, p.campaign)
+	if event.Actor != "" {
+		line += " (by " + event.Actor + ")"
 	}
-	_, _ = fmt.Fprintln(p.to, line)
+	_, _ = fmt.Fprintln(p.to, cut(line, maxEventLine))
+}
+
+// maxEventLine is the greatest width of an event's line.
+const maxEventLine = 1000
+
+// printAll prints events, one per line. A run that at once waits for something else has not continued.
+func (p *eventPrinter) printAll(items []record.Event) {
+	for i, event := range items {
+		if !endsWait(event) || i == len(items)-1 || items[i+1].Type != record.EventRunWaiting {
+			p.print(event)
+		}
+	}
+	p.flush()
 }
 
 // flush prints what is kept.
@@ -39,22 +53,32 @@ func (p *eventPrinter) flush() {
 	switch kept := p.kept; len(kept) {
 	case 0:
 	case 1:
-		p.write(kept[0].Type, eventLine(kept[0]))
+		p.write(kept[0])
 	default:
-		names := make([]string, len(kept))
+		names := make([]any, len(kept))
 		for i, event := range kept {
 			names[i] = event.Node
 		}
-		p.write(record.EventNodesState, cut(kept[0].TS.UTC().Format(time.RFC3339)+"  "+nodesText(untouchedText(kept[0]), names), maxEventLine))
+		p.write(record.Event{TS: kept[0].TS, Type: record.EventNodesState, Data: record.Document{"state": untouchedText(kept[0]), "nodes": names}})
 	}
 	p.kept = nil
 }
 
 // untouchedText is how a node has ended on which nothing was done; "" for any other event.
 func untouchedText(event record.Event) string {
-	state := record.NodeState(text(event.Data, "state"))
+	state := record.NodeState(field(event.Data, "state"))
 	if event.Type != record.EventNodeState || state != record.NodeNotReached && state != record.NodeSkipped {
 		return ""
 	}
-	return strings.TrimPrefix(eventText(event), "node "+event.Node+": ")
+	return strings.TrimPrefix(text.EventLine(&event, false), "node "+event.Node+": ")
+}
+
+// endsWait reports whether an event says only that the run no longer waits for what it waited for.
+func endsWait(e record.Event) bool {
+	return e.Type == record.EventRunWaiting && field(e.Data, "message")+field(e.Data, "state") == ""
+}
+
+// waitsForSwitch reports whether an event says only that the run waits for enter or exit, which have events of their own.
+func waitsForSwitch(e record.Event) bool {
+	return e.Type == record.EventRunWaiting && field(e.Data, "for") == string(record.WaitMaintenance) && e.Node == ""
 }

@@ -38,31 +38,6 @@ func maintenanceLines(run *record.Run) []string {
 	return []string{line}
 }
 
-func maintenanceEventText(e record.Event) string {
-	switch e.Type {
-	case record.EventMaintenanceEntering:
-		return "entering maintenance"
-	case record.EventMaintenanceSwitchedOff:
-		return "somebody else has ended maintenance"
-	case record.EventMaintenanceReleased:
-		return e.Node + ": disabled or forgotten, so maintenance is not ended there"
-	case record.EventMaintenanceExiting:
-		return "exiting maintenance" + because(e.Data)
-	case record.EventMaintenanceExited:
-		return "maintenance is off"
-	case record.EventMaintenanceEntered:
-		return "maintenance is on" + because(e.Data)
-	case record.EventMaintenanceStuck, record.EventMaintenanceLeftOn:
-		return "warning" + because(e.Data)
-	}
-	return unknownEventText(e)
-}
-
-// waitsForSwitch reports whether an event says only that the run waits for enter or exit, which have events of their own.
-func waitsForSwitch(e record.Event) bool {
-	return e.Type == record.EventRunWaiting && text(e.Data, "for") == string(record.WaitMaintenance) && e.Node == ""
-}
-
 // maintenanceReason returns a node's part in maintenance if that is unfinished, or "". Its stages say nothing about that.
 func maintenanceReason(node *record.RunNode) string {
 	if len(node.Actions) == 0 {

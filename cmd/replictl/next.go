@@ -133,8 +133,8 @@ func failedInOpenStage(run *record.Run) bool {
 func nodeDown(held record.Document) string {
 	named, _ := held["named"].([]any)
 	for _, item := range named {
-		if one, _ := item.(map[string]any); held["default"] == true && text(one, "status") != "" && text(one, "run") == "" {
-			return text(one, "node")
+		if one, _ := item.(map[string]any); held["default"] == true && field(one, "status") != "" && field(one, "run") == "" {
+			return field(one, "node")
 		}
 	}
 	return ""
@@ -217,15 +217,15 @@ func afterRun(v view) []suggestion {
 		add(pastRule[rule], "run "+verb+" "+run.ID+" --override "+string(rule)+" --reason WHY")
 	}
 	all = append(all, afterApproval(run)...)
-	if w := run.Waiting; w != nil && w.For == record.WaitQueue && text(w.Data, "run") != "" {
-		add("see what that run waits for", "run get "+text(w.Data, "run"))
-		if record.WaitReason(text(w.Data, "needs")) == record.WaitPause {
-			add("resume that run", "run resume "+text(w.Data, "run"))
-			add("end that run", "run cancel "+text(w.Data, "run"))
+	if w := run.Waiting; w != nil && w.For == record.WaitQueue && field(w.Data, "run") != "" {
+		add("see what that run waits for", "run get "+field(w.Data, "run"))
+		if record.WaitReason(field(w.Data, "needs")) == record.WaitPause {
+			add("resume that run", "run resume "+field(w.Data, "run"))
+			add("end that run", "run cancel "+field(w.Data, "run"))
 		}
 	}
 	if w := run.Waiting; w != nil && w.For == record.WaitFreeze {
-		add("see what is frozen, and until when", "freeze get "+text(w.Data, "freeze"))
+		add("see what is frozen, and until when", "freeze get "+field(w.Data, "freeze"))
 	}
 	const afterALook = ", after a look at it"
 	unknown := []string{}
@@ -233,8 +233,8 @@ func afterRun(v view) []suggestion {
 		if node.State == record.NodeUnknown {
 			unknown = append(unknown, node.Node)
 		}
-		if e := node.Error; e != nil && e.Code == record.CodeUnsettled && text(e.Data, "run") != "" {
-			resolve(text(e.Data, "run"), node.Node, "release node "+node.Node+afterALook)
+		if e := node.Error; e != nil && e.Code == record.CodeUnsettled && field(e.Data, "run") != "" {
+			resolve(field(e.Data, "run"), node.Node, "release node "+node.Node+afterALook)
 		}
 	}
 	if node := nodeToAccept(v); node != "" {
@@ -247,7 +247,7 @@ func afterRun(v view) []suggestion {
 		resolve(run.ID, "NODE", "decide how an UNKNOWN node ended"+afterALook)
 	}
 	if w := run.Waiting; w != nil && w.For == record.WaitUnsettled && w.Node != "" {
-		runID := text(w.Data, "run")
+		runID := field(w.Data, "run")
 		if runID == "" {
 			runID = run.ID
 		}

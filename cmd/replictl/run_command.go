@@ -116,7 +116,7 @@ func (t *tool) decide(ctx context.Context, name string, command record.Command, 
 		if w := run.Waiting; w != nil && w.For == record.WaitApproval && w.Stage != "" {
 			command.Stage = w.Stage
 			about := "stage " + w.Stage + " of run " + runID + " waits for its approval"
-			if message := text(w.Data, "message"); message != "" {
+			if message := field(w.Data, "message"); message != "" {
 				about += ": " + message
 			}
 			t.noteWrapped(about)
@@ -186,6 +186,6 @@ func writeRun(w io.Writer, run *record.Run) {
 		_, _ = fmt.Fprintln(w, line)
 	}
 	if run.Waiting != nil {
-		_, _ = fmt.Fprintln(w, waitingText(run.Waiting.Message, ""))
+		_, _ = fmt.Fprintln(w, waitingText(run.Waiting.Message))
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/api/client"
-	"github.com/replicante-io/playbooks/record"
 )
 
 func (t *tool) runEvents() *cobra.Command {
@@ -27,14 +26,4 @@ func (t *tool) runEvents() *cobra.Command {
 		}}
 	cmd.Flags().Int64Var(&after, "after", 0, "only the events after this `number`")
 	return t.completing(cmd, runNames)
-}
-
-// printAll prints events, one per line. A run that at once waits for something else has not continued.
-func (p *eventPrinter) printAll(items []record.Event) {
-	for i, event := range items {
-		if !endsWait(event) || i == len(items)-1 || items[i+1].Type != record.EventRunWaiting {
-			p.print(event)
-		}
-	}
-	p.flush()
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // plainWidth is the width of a picture that goes to no terminal; maxSuggestion is that of its hints, whose commands are copied.
@@ -40,7 +41,7 @@ func (t *tool) showRun(ctx context.Context, c *client.Client, runID string) erro
 		if err != nil {
 			return err
 		}
-		shown.disabled, shown.noProbe = namesOf(created.Data, "disabled"), namesOf(created.Data, "no_probe")
+		shown.disabled, shown.noProbe = text.CreatedWithout(&created)
 	}
 	return t.one(run, func(w io.Writer) {
 		width, hintWidth := plainWidth, maxSuggestion

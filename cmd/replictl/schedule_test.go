@@ -7,6 +7,7 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/apitest"
+	"github.com/replicante-io/playbooks/text"
 )
 
 const documents = apitest.Playbook + `---
@@ -70,7 +71,7 @@ func TestAStartOverridesAFreezeOnlyWithAReason(t *testing.T) {
 	}
 	for data, want := range map[string]string{"sales": "freeze sales is overridden: disk full", "": "freezes are overridden: disk full"} {
 		e := record.Event{Type: record.EventFreezeOverridden, Data: record.Document{"freeze": data, "reason": "disk full"}}
-		if line := eventText(e); line != want {
+		if line := text.EventLine(&e, false); line != want {
 			t.Errorf("%q, not %q", line, want)
 		}
 	}

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/mattn/go-runewidth"
+
+	"github.com/replicante-io/playbooks/record"
 )
 
 // escaped is text without what could move a terminal's cursor or hide or turn its text: such characters are written as in Go, \x1b
@@ -135,4 +138,23 @@ func escapedColumns(text string) string {
 		columns[i] = escaped(columns[i])
 	}
 	return strings.Join(columns, "\t")
+}
+
+// field returns a value of data as text, or "" if there is none.
+func field(data record.Document, key string) string {
+	value, ok := data[key]
+	if !ok || value == nil {
+		return ""
+	}
+	return fmt.Sprint(value)
+}
+
+// namesIn are the names in a list of data.
+func namesIn(value any) []string {
+	items, _ := value.([]any)
+	names := make([]string, len(items))
+	for i, item := range items {
+		names[i] = fmt.Sprint(item)
+	}
+	return names
 }

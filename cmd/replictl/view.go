@@ -9,6 +9,7 @@ import (
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // view is all that the picture of a run shows.
@@ -63,7 +64,7 @@ func (v *view) readResolved(ctx context.Context, c *client.Client) error {
 	named, _ := v.run.Error.Data["named"].([]any)
 	for _, item := range named[:min(len(named), maxUnwell)] {
 		one, _ := item.(map[string]any)
-		name := text(one, "node")
+		name := field(one, "node")
 		if name == "" || slices.ContainsFunc(v.unwell, func(n record.RunNode) bool { return n.Node == name }) {
 			continue
 		}
@@ -199,7 +200,7 @@ func headLines(v view, now time.Time) []string {
 		lines = append(lines, line)
 	}
 	if v.streamWaits != "" {
-		lines = append(lines, waitingText(v.streamWaits, ""))
+		lines = append(lines, waitingText(v.streamWaits))
 	} else if run.Waiting != nil {
 		lines = append(lines, waitingLine(run))
 	}
@@ -264,17 +265,17 @@ func commandLine(c *record.LastCommand) string {
 	return line
 }
 
-// waitingLine is what a run waits for, without its error, which has a line of its own.
+// waitingLine says what a run waits for. It leaves out the run's error, which has a line of its own.
 func waitingLine(run *record.Run) string {
-	message, until := run.Waiting.Message, ""
+	message := run.Waiting.Message
 	if run.Error != nil {
 		message = strings.TrimSuffix(message, ": "+run.Error.Message)
 	}
-	if run.Waiting.Until != nil {
-		until = run.Waiting.Until.Format(time.RFC3339Nano)
-	}
-	return waitingText(message, until)
+	return oneLine(text.Waiting(message, run.Waiting.Until))
 }
+
+// waitingText is the line for the message of a wait. An empty message means that the run continues.
+func waitingText(message string) string { return oneLine(text.Waiting(message, nil)) }
 
 // timesLine is who requested a run, and when it was requested, started and ended, and when nothing of it was unsettled any more where that
 // was later.
@@ -424,8 +425,8 @@ func gateReasons(run *record.Run) map[string]string {
 			named, _ := group.Waiting.Data["named"].([]any)
 			for _, item := range named {
 				one, _ := item.(map[string]any)
-				if node := text(one, "node"); node != "" {
-					reasons[node] = "not healthy yet: " + text(one, "message")
+				if node := field(one, "node"); node != "" {
+					reasons[node] = "not healthy yet: " + field(one, "message")
 				}
 			}
 		}

@@ -245,7 +245,7 @@ func TestEveryEventIsPrintedAsOneLine(t *testing.T) {
 		{Type: "moon.full", Node: "a", Data: map[string]any{"phase": "full"}},
 	} {
 		e.TS = started
-		text.WriteString(eventLine(e) + "\n")
+		(&eventPrinter{to: &text}).write(e)
 	}
 	golden(t, "events.txt", text.String())
 }

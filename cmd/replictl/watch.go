@@ -128,7 +128,7 @@ func (w *watcher) streamInterrupted(err error) {
 
 func (w *watcher) streamWaits(message string) {
 	if w.note != nil && (message == "") != (w.shown.streamWaits == "") {
-		w.note(waitingText(message, ""))
+		w.note(waitingText(message))
 	}
 	w.shown.streamWaits, w.drawn = message, time.Time{}
 }

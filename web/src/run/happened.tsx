@@ -2,9 +2,7 @@ import type {JSX} from 'preact'
 import {read} from '../api/client'
 import type {List, Run} from '../api/types'
 import {useLoaded} from '../data/load'
-import {unitOf} from '../data/runs'
 import {Said} from '../ui/said'
-import {wordsOf} from '../ui/state'
 import {Table} from '../ui/table'
 import {Time} from '../ui/time'
 
@@ -12,16 +10,14 @@ interface Event {
   seq: number
   ts: string
   type: string
-  node?: string
-  stage?: string
-  step?: string
+  text?: string
   actor?: string
   data?: Record<string, unknown>
 }
 
 const shown = 30
 
-/** Happened is what the run did last. */
+/** Happened lists the last events of a run, in the server's words. */
 export function Happened({run}: {run: Run}): JSX.Element {
   const events = useLoaded(
     `events ${run.id}`,
@@ -38,22 +34,15 @@ export function Happened({run}: {run: Run}): JSX.Element {
         id={(event) => String(event.seq)}
         columns={[
           {name: 'When', cell: (event) => <Time ts={event.ts} />},
-          {name: 'What', cell: (event) => event.type.replaceAll('.', ' ')},
-          {name: 'Where', cell: (event) => [event.stage, event.node, event.step].filter(Boolean).join(' / ')},
-          {name: 'Details', cell: (event) => <Said text={details(event, unitOf(run))} />, grows: true},
+          {name: 'What', cell: (event) => <Said text={event.text ?? event.type} />, grows: true},
+          {name: 'By', cell: (event) => event.actor},
         ]}
       />
     </details>
   )
 }
 
-/** says: that a run no longer waits is said by what it does next. */
+/** says is false for the end of a wait: the next event shows that the run continues. */
 function says({type, data}: Event): boolean {
   return type !== 'run.waiting' || data?.message !== undefined
-}
-
-function details(event: Event, unit: string): string {
-  const {message, reason, state, batch, nodes} = event.data ?? {}
-  const parts = [typeof state === 'string' && wordsOf(state), batch !== undefined && `batch ${batch}`, Array.isArray(nodes) ? nodes.slice(0, 5).join(', ') + (nodes.length > 5 ? ' …' : '') : nodes !== undefined && `${nodes} ${unit}s`, message, reason, event.actor && `by ${event.actor}`]
-  return parts.filter(Boolean).join('; ')
 }

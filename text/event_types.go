@@ -1,0 +1,79 @@
+package text
+
+import "github.com/replicante-io/playbooks/record"
+
+// wording is all that is said about one type of event. A new type needs only a summary.
+//
+// Summary and line are templates. Braces name a field of the event, a key of its data, or one of eventPhrases. People's alerts and
+// scripts match both, so a released template does not change.
+type wording struct {
+	summary string             // the sentence for hooks; a list in the data stands for its length
+	line    string             // for the list of a run's events; if it is empty, the list shows the summary
+	message func(event) string // makes data.message; if it is nil or returns "", the message is the text of data.code
+}
+
+// eventWordings has an entry for each of record.EventTypes.
+var eventWordings = map[record.EventType]wording{
+	record.EventRunCreated:       {summary: "the run was created", line: "run created{left_out}{because}"},
+	record.EventRunStarted:       {summary: "the run started", line: "run started{because}"},
+	record.EventRunWaiting:       {summary: "{wait_ended}", line: "{waiting}", message: event.waitMessage},
+	record.EventRunPausing:       {summary: "the run pauses once its actions have ended", line: "run pausing{because}"},
+	record.EventRunPaused:        {summary: "the run is paused", line: "run paused{because}"},
+	record.EventRunResumed:       {summary: "the run was resumed", line: "run resumed{because}"},
+	record.EventFreezeOverridden: {summary: "the run goes on although its cluster is frozen", line: "{freezes_are} overridden{because}"},
+	record.EventLimitOverridden:  {summary: "the run goes on however many nodes are down", line: "the run goes on however many nodes are down{because}"},
+	record.EventOverridden:       {summary: "the run goes on past rules that an operator has overridden ({rule_list})", line: "overridden: {rule_words}{because}"},
+	record.EventRunRestored:      {summary: "the store was restored from a backup"},
+	record.EventRunRetried:       {summary: "the run was retried (nodes: {nodes})", line: "run retried, {retried_nodes}{because}"},
+	record.EventRunCancelling:    {summary: "the run is being cancelled", line: "run cancelling{because}"},
+	record.EventRunRollingBack:   {summary: "stage {stage} failed, and the run is rolled back (nodes: {nodes})", line: "run rolls back {nodes} nodes because stage {stage} failed"},
+	record.EventRunRolledBack:    {summary: "the run was rolled back (nodes: {rolled_back})", line: "rollback finished: {rolled_back} ROLLED_BACK"},
+	record.EventRunRollbackFailed: {summary: "the rollback ended {state} (nodes rolled back: {rolled_back}, not rolled back: {failed})",
+		line: "rollback failed: {rolled_back} ROLLED_BACK, {failed} ROLLBACK_FAILED{because}", message: func(e event) string { return rollbackText(e.values) }},
+	record.EventRunClaimed:  {summary: "a new leader continues the run", line: "a new leader continues the run (term {term})"},
+	record.EventRunFinished: {summary: "the run ended {state}", line: "run finished: {state}{because}"},
+	record.EventRunApproved: {summary: "the run was approved", line: "run approved{because}"},
+	record.EventRunRejected: {summary: "the run was rejected", line: "run rejected{because}"},
+
+	record.EventStageApproved: {summary: "stage {stage} was approved", line: "{place} approved{because}"},
+	record.EventStageRejected: {summary: "stage {stage} was rejected", line: "{place} rejected{because}"},
+	record.EventStageStarted:  {summary: "stage {stage} started (nodes: {nodes})", line: "{place} started{stage_size}"},
+	record.EventStageFinished: {summary: "stage {stage} ended {state}", line: "{place} finished: {state}{because}"},
+
+	record.EventBatchStarted:  {summary: "batch {batch} of stage {stage} started (nodes: {size})", line: "{place}: batch {batch} started{batch_nodes}"},
+	record.EventBatchChecking: {summary: "batch {batch} of stage {stage} waits until its nodes are healthy", line: "{place}: batch {batch} waits until its nodes are healthy{deadline}"},
+	record.EventBatchUnhealthy: {summary: "batch {batch} of stage {stage} is no longer healthy", line: "{place}: batch {batch} is no longer healthy{because}",
+		message: func(e event) string { return gateText(&record.Wait{Stage: e.Stage}, e.about()) }},
+	record.EventBatchFinished: {summary: "batch {batch} of stage {stage} ended {state}", line: "{place}: batch {batch} finished{unless_done}"},
+
+	record.EventNodeState:    {summary: "node {node} is {state}", line: "{noun} {node}: {state}{because}"},
+	record.EventNodesState:   {summary: "nodes are {state}: {nodes}", line: "{nodes_state}"},
+	record.EventNodeAdded:    {summary: "node {node} appeared during the run", line: "{noun} {node} appeared during the run{because}"},
+	record.EventNodeRemoved:  {summary: "node {node} was removed from the run", line: "node {node} removed from the run{because}"},
+	record.EventNodeReturned: {summary: "node {node} returned", line: "node {node} returned{because}"},
+	record.EventNodeResolved: {summary: "an operator resolved node {node} as {state}", line: "{noun} {node} resolved as {state}{because}"},
+
+	record.EventStepSkipped:  {summary: "step {step} of stage {stage} was skipped on node {node}: its when is false", line: "node {node}: {stage}/{step} skipped: its when is false"},
+	record.EventActionFailed: {summary: "step {step} of stage {stage} failed on node {node}", line: "node {node}: attempt {attempt} of {stage}/{step} failed{because}"},
+	record.EventActionRetry: {summary: "attempt {attempt} of step {step} of stage {stage} failed on node {node}, and the next one follows",
+		line: "node {node}: attempt {attempt} of {stage}/{step} failed{because}{next_attempt}"},
+	record.EventActionUnknown: {summary: "it is unknown how step {step} of stage {stage} ended on node {node}",
+		line: "node {node}: attempt {attempt} of {stage}/{step} has an unknown end{because}"},
+	record.EventActionSettled: {summary: "step {step} of stage {stage} no longer runs on node {node}", line: "node {node}: {settled}"},
+	record.EventActionCannotStop: {summary: "the agent of node {node} cannot stop step {step} of stage {stage}, which has to end by itself",
+		line: "node {node}: its agent cannot stop actions: {stage}/{step} has to end by itself"},
+
+	record.EventChildStarted: {summary: "a run started in cluster {node}", line: "cluster {node}: run {run} {child_started}"},
+	record.EventChildWaiting: {summary: "its run in cluster {node} waits for a person", line: "cluster {node}: run {run} {child_needs}",
+		message: func(e event) string { return e.fill("run {run} in cluster {node} {child_needs}", e.text) }},
+
+	record.EventMaintenanceEntering:    {summary: "the run is entering maintenance", line: "entering maintenance"},
+	record.EventMaintenanceEntered:     {summary: "maintenance is on", line: "maintenance is on{because}", message: event.alreadyOnMessage},
+	record.EventMaintenanceExiting:     {summary: "the run is exiting maintenance", line: "exiting maintenance{because}", message: func(e event) string { return exitReason(e.values) }},
+	record.EventMaintenanceExited:      {summary: "maintenance is off"},
+	record.EventMaintenanceSwitchedOff: {summary: "somebody else has ended maintenance, so the run enters it again", line: "somebody else has ended maintenance"},
+	record.EventMaintenanceReleased: {summary: "node {node} was disabled or forgotten, so maintenance is not ended there",
+		line: "{node}: disabled or forgotten, so maintenance is not ended there"},
+	record.EventMaintenanceStuck:  {summary: "the run cannot exit maintenance", line: "warning{because}", message: func(e event) string { return stuckText(e.values) }},
+	record.EventMaintenanceLeftOn: {summary: "maintenance was left on", line: "warning{because}"},
+}
