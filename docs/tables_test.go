@@ -70,7 +70,8 @@ func TestGeneratedTablesOfConstants(t *testing.T) {
 // codes are all codes that users see.
 func codes(t *testing.T) []constant {
 	return slices.Concat(declared(t, "../record/code*.go", "C"), declared(t, "../api/codes.go", "code"),
-		declared(t, "../record/schedule.go", "CodeSchedule"), declared(t, "../internal/yamltree/*.go", "Code"), declared(t, "../playbook/*.go", "code"))
+		declared(t, "../record/schedule.go", "CodeSchedule"), declared(t, "../internal/yamltree/*.go", "Code"),
+		declared(t, "../playbook/internal/expr/*.go", "Code"), declared(t, "../playbook/*.go", "code"))
 }
 
 // TestGeneratedCodes makes a section of each block of constants. The first line of the block's comment is its heading.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/playbook/internal/expr"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -86,8 +87,8 @@ func (w *walk) campaignSpec(v yamltree.Value) *Spec {
 	names := map[string]int{}
 	o.List("params", func(_ int, v yamltree.Value) { spec.Params = append(spec.Params, w.param(v, names)) })
 	spec.Windows = w.windows(o.Get("windows"))
-	w.scope = newScope(spec.Params, nil)
-	w.scope.hide("a campaign takes clusters, and sees cluster, params and run", "node", "nodes", "results")
+	w.useScope(newScope(spec.Params, nil))
+	w.exprs.Scope.Hide("a campaign takes clusters, and sees cluster, params and run", "node", "nodes", "results")
 	spec.Approval = w.approval(o, -1)
 	names = map[string]int{}
 	o.List("stages", func(i int, v yamltree.Value) { spec.Stages = append(spec.Stages, w.campaignStage(v, i, names)) })
@@ -103,8 +104,8 @@ func (w *walk) campaignStage(v yamltree.Value, index int, names map[string]int) 
 	}
 	defer o.End()
 	s.Name = w.name(o.Get("name"), names)
-	s.Targets = w.expr(o.Get("targets"), wantBool, index)
-	s.OrderBy = w.expr(o.Get("order_by"), wantComparable, index)
+	s.Targets = w.exprs.Expr(o.Get("targets"), expr.ForNode, index)
+	s.OrderBy = w.exprs.Expr(o.Get("order_by"), expr.ForOrder, index)
 	s.AllowEmpty = o.Bool("allow_empty")
 	s.Batch = w.sizes(o, "at_once")
 	s.MaxFailures = o.Amount("max_failures")
@@ -129,7 +130,7 @@ func (w *walk) childRun(v yamltree.Value, index int, run *ChildRun) {
 		run.place = w.Problem(name, "", "")
 	}
 	if v := o.Get("params"); v.Given() {
-		if run.Params = w.template(v, index); run.Params.NamesSecrets() {
+		if run.Params = w.exprs.Template(v, index); run.Params.NamesSecrets() {
 			w.Add(v, yamltree.CodeBadValue, "cannot name a secret, because params are stored; name it in the args of the playbook")
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/playbook/internal/expr"
 )
 
 // Check is what must hold: all its parts.
@@ -25,7 +26,7 @@ func (c *Check) NeedsAllNodes() bool {
 
 // check reads a check: an expression, or a mapping of names to expressions. One that is not given is nil. Parts have no order in a
 // run's copy of the playbook, so they are sorted by name.
-func (w *walk) check(v yamltree.Value, k want, stage int) *Check {
+func (w *walk) check(v yamltree.Value, k expr.Kind, stage int) *Check {
 	if !v.Given() {
 		return nil
 	}
@@ -33,7 +34,7 @@ func (w *walk) check(v yamltree.Value, k want, stage int) *Check {
 	if !v.IsMapping() {
 		if v.IsList() {
 			w.WrongType(v, "an expression, or expressions by name such as {up: '…', lag: '…'}")
-		} else if e := w.expr(v, k, stage); e != nil {
+		} else if e := w.exprs.Expr(v, k, stage); e != nil {
 			c.Parts = []CheckPart{{Expr: e}}
 		}
 		return c
@@ -49,7 +50,7 @@ func (w *walk) check(v yamltree.Value, k want, stage int) *Check {
 	names := map[string]int{}
 	for _, key := range o.Keys() {
 		name := w.name(o.Key(key), names)
-		if e := w.expr(o.Get(key), k, stage); e != nil {
+		if e := w.exprs.Expr(o.Get(key), k, stage); e != nil {
 			c.Parts = append(c.Parts, CheckPart{name, e})
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/keys"
+	"github.com/replicante-io/playbooks/playbook/internal/expr"
 )
 
 // Keys returns the table of keys for a kind of document, or nil for an unknown kind. The table has every rule that needs no expression
@@ -55,7 +56,7 @@ var (
 	lineValue        = keys.Text{Most: maxLine}
 	textValue        = keys.Text{Most: maxDescription}
 	nameValue        = keys.Text{Most: maxName, Pattern: plainName, Called: "name"}
-	exprValue        = keys.Text{Most: maxExpression, Pattern: notBlank, Called: "expression"}
+	exprValue        = keys.Text{Most: expr.MaxLength, Pattern: notBlank, Called: "expression"}
 	partsValue       = keys.Map{Of: exprValue, Names: plainName, Least: 1, Most: maxParts}
 	checkValue       = keys.OneOf{exprValue, partsValue}
 	timeValue        = keys.Duration{Least: minDuration, Most: maxDuration}
@@ -63,7 +64,8 @@ var (
 	countValue       = keys.Int{Least: 1, Most: maxCount}
 	sizeValue        = keys.Amount{Least: 1, Most: maxCount}
 	limitValue       = keys.Amount{Most: maxCount}
-	effectValue      = keys.OneOf{keys.Choice{string(EffectRestart), string(EffectReboot)}, keys.Text{Most: maxExpression, Pattern: notWords, Called: "expression"}}
+	effects          = keys.Choice{string(EffectRestart), string(EffectReboot)}
+	effectValue      = keys.OneOf{effects, keys.Text{Most: expr.MaxLength, Pattern: notWords, Called: "expression"}}
 	consecutiveValue = keys.List{Of: keys.Text{Most: maxName}, Items: "stages", Most: maxStages}
 	togetherValue    = keys.List{Of: consecutiveValue, Items: "lists of stages", Most: maxStages}
 	labelsValue      = keys.Map{Of: lineValue, Names: regexp.MustCompile(`.`)}
@@ -188,7 +190,7 @@ var paramKeys = &keys.Mapping{
 		{Name: "name", Type: nameValue, Required: "a param needs a name",
 			About:   "The name of the param: lower-case letters, digits and `_`.",
 			Example: "params: [{name: version, type: string}]"},
-		{Name: "type", Type: keys.Choice{typeString, typeInt, typeFloat, typeBool, typeDuration, typeList, typeMap},
+		{Name: "type", Type: keys.Choice{expr.ParamString, expr.ParamInt, expr.ParamFloat, expr.ParamBool, expr.ParamDuration, expr.ParamList, expr.ParamMap},
 			Required: "one of string, int, float, bool, duration, list, map",
 			About:    "The type of the value.",
 			Example:  "params: [{name: max_lag, type: int}]"},

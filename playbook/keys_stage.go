@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/keys"
+	"github.com/replicante-io/playbooks/playbook/internal/expr"
 )
 
 var stageKeys = &keys.Mapping{
@@ -57,7 +58,7 @@ var stageKeys = &keys.Mapping{
 			About:   "Whether an operator must approve the stage before it starts. A mapping means `required`, and can add a message and a timeout.",
 			Example: "approval: {message: 'is the canary well on ${run.cluster}?', timeout: 24h}",
 			See:     "[Approvals](runs.md#approvals)"},
-		{Name: "health", Type: keys.OneOf{keys.Choice{"none"}, keys.Text{Most: maxExpression, Pattern: notOneWord, Called: "expression"}, healthKeys},
+		{Name: "health", Type: keys.OneOf{keys.Choice{"none"}, keys.Text{Most: expr.MaxLength, Pattern: notOneWord, Called: "expression"}, healthKeys},
 			Unset: "the nodes are `HEALTHY`",
 			About: "The check that all nodes of a batch must pass after their steps. An expression is short for `{check: …}`.\n\n" +
 				"`none` checks nothing. Use it for steps that take nothing out of service, such as a report.",

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/replicante-io/playbooks/playbook/internal/expr"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -63,7 +64,7 @@ func (w *walk) lacksOf(spec *Spec) []record.Error {
 	}
 	for i := range spec.Stages {
 		s := &spec.Stages[i]
-		if s.Targets != nil && s.Pick == nil && !s.Always && s.Targets.changingFact(s.Targets.ast.Expr()) != "" {
+		if s.Targets != nil && s.Pick == nil && !s.Always && expr.ReadsChangingFact(s.Targets) {
 			w.lacking(LacksNodes, i)
 		}
 		if s.Health == nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/spelling"
 	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/playbook/internal/expr"
 )
 
 const (
@@ -31,10 +32,10 @@ type paramRules struct {
 
 // ruleTypes are the types of params that each rule is for.
 var ruleTypes = map[string][]string{
-	"choices": {typeString, typeInt, typeFloat, typeDuration},
-	"pattern": {typeString},
-	"min":     {typeString, typeInt, typeFloat, typeDuration, typeList},
-	"max":     {typeString, typeInt, typeFloat, typeDuration, typeList},
+	"choices": {expr.ParamString, expr.ParamInt, expr.ParamFloat, expr.ParamDuration},
+	"pattern": {expr.ParamString},
+	"min":     {expr.ParamString, expr.ParamInt, expr.ParamFloat, expr.ParamDuration, expr.ParamList},
+	"max":     {expr.ParamString, expr.ParamInt, expr.ParamFloat, expr.ParamDuration, expr.ParamList},
 }
 
 // paramRules reads the rules of a param whose type is known. It returns nil if there are none.
@@ -79,11 +80,11 @@ func (w *walk) paramPattern(o *object) *regexp.Regexp {
 	if !ok {
 		return nil
 	}
-	compiled, err := compilePattern(text)
+	compiled, err := expr.CompilePattern(text)
 	switch {
 	case text == "":
 		w.Add(o.Get("pattern"), yamltree.CodeMissing, "is empty; give a regular expression, or remove the key")
-	case errors.Is(err, errLongPattern):
+	case errors.Is(err, expr.ErrLongPattern):
 		w.Add(o.Get("pattern"), yamltree.CodeTooLarge, "is too large (more than 5,000 instructions); use min and max for the length")
 	case err != nil:
 		w.Add(o.Get("pattern"), yamltree.CodeBadValue, "is not a valid regular expression: %s", strings.TrimPrefix(err.Error(), "error parsing regexp: "))
@@ -96,7 +97,7 @@ func (w *walk) paramPattern(o *object) *regexp.Regexp {
 
 // paramBound reads min or max. It returns nil if v is wrong.
 func (w *walk) paramBound(v yamltree.Value, p Param) any {
-	if p.Type != typeString && p.Type != typeList {
+	if p.Type != expr.ParamString && p.Type != expr.ParamList {
 		return w.paramValue(v, p)
 	}
 	if !v.IsInt() {
@@ -154,9 +155,9 @@ func (r *paramRules) check(kind string, value any) error {
 func (r *paramRules) checkBounds(kind string, value any) error {
 	unit := ""
 	switch kind {
-	case typeString:
+	case expr.ParamString:
 		value, unit = int64(utf8.RuneCountInString(value.(string))), "character"
-	case typeList:
+	case expr.ParamList:
 		value, unit = int64(len(value.([]any))), "item"
 	}
 	var side string
@@ -208,7 +209,7 @@ func (r *paramRules) meant(value any) string {
 }
 
 func showParam(kind string, value any) string {
-	if kind == typeString {
+	if kind == expr.ParamString {
 		return yamltree.Quote(value.(string))
 	}
 	return fmt.Sprint(value)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/playbook/internal/expr"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -26,16 +27,6 @@ type Param struct {
 
 	rules *paramRules // nil: every value of the type
 }
-
-const (
-	typeString   = "string"
-	typeInt      = "int"
-	typeFloat    = "float"
-	typeBool     = "bool"
-	typeDuration = "duration"
-	typeList     = "list"
-	typeMap      = "map"
-)
 
 func (w *walk) param(v yamltree.Value, names map[string]int) Param {
 	var p Param
@@ -76,12 +67,12 @@ func (w *walk) param(v yamltree.Value, names map[string]int) Param {
 // paramValue reads a value of the param's type, and returns it as a run carries it. It returns nil if v is wrong.
 func (w *walk) paramValue(v yamltree.Value, p Param) any {
 	switch p.Type {
-	case typeString:
+	case expr.ParamString:
 		if _, ok := w.String(v, math.MaxInt); !ok {
 			return nil
 		}
 		w.CheckText(v)
-	case typeList, typeMap:
+	case expr.ParamList, expr.ParamMap:
 		w.CheckUntyped(v)
 	}
 	if w.Reported(v) {
@@ -145,7 +136,7 @@ func (s *Spec) BindParams(given record.Document) (record.Document, record.Proble
 			if len(known) == 0 {
 				hint = "; the playbook declares no params"
 			}
-			problems = append(problems, record.Problem{Path: "params." + name, Code: codeUnknownParam,
+			problems = append(problems, record.Problem{Path: "params." + name, Code: expr.CodeUnknownParam,
 				Message: "unknown param " + yamltree.Quote(name) + hint})
 		}
 	}
@@ -183,9 +174,9 @@ func (s *Spec) CheckGiven(given record.Document) record.Problems {
 func (p Param) checkGiven(value any) (code string, err error) {
 	text, isText := value.(string)
 	switch {
-	case isText && yamltree.Trim(text) == "" && p.Required && p.Type == typeString:
+	case isText && yamltree.Trim(text) == "" && p.Required && p.Type == expr.ParamString:
 		return yamltree.CodeMissing, errors.New("is required, and its value is empty; give one")
-	case isText && (p.Type == typeList || p.Type == typeMap):
+	case isText && (p.Type == expr.ParamList || p.Type == expr.ParamMap):
 		reader, roots := yamltree.Parse("", []byte(text), record.MaxPlaybookText)
 		for _, root := range roots {
 			reader.CheckUntyped(root)
@@ -224,9 +215,9 @@ func (p Param) accept(value any) (any, error) {
 	switch v := value.(type) {
 	case string:
 		switch p.Type {
-		case typeString:
+		case expr.ParamString:
 			return v, nil
-		case typeDuration:
+		case expr.ParamDuration:
 			d, err := time.ParseDuration(v)
 			if err != nil {
 				return nil, fmt.Errorf("must be a duration such as 30s, not %s", yamltree.Quote(v))
@@ -234,29 +225,29 @@ func (p Param) accept(value any) (any, error) {
 			return yamltree.FormatDuration(d), nil
 		}
 	case bool:
-		if p.Type == typeBool {
+		if p.Type == expr.ParamBool {
 			return v, nil
 		}
 	case int64:
 		switch p.Type {
-		case typeInt:
+		case expr.ParamInt:
 			return v, nil
-		case typeFloat:
+		case expr.ParamFloat:
 			return float64(v), nil
 		}
 	case float64:
 		switch {
-		case p.Type == typeFloat:
+		case p.Type == expr.ParamFloat:
 			return v, nil
-		case p.Type == typeInt && v == math.Trunc(v) && math.Abs(v) < 1<<53:
+		case p.Type == expr.ParamInt && v == math.Trunc(v) && math.Abs(v) < 1<<53:
 			return int64(v), nil
 		}
 	case []any:
-		if p.Type == typeList {
+		if p.Type == expr.ParamList {
 			return v, nil
 		}
 	case map[string]any:
-		if p.Type == typeMap {
+		if p.Type == expr.ParamMap {
 			return v, nil
 		}
 	case nil:
@@ -266,30 +257,30 @@ func (p Param) accept(value any) (any, error) {
 		return nil, errors.New("has no value; omit it to use the default")
 	}
 	hint := ""
-	if p.Type == typeString {
+	if p.Type == expr.ParamString {
 		hint = "; quote it"
 	}
 	return nil, fmt.Errorf("must be %s, not %s%s", wantedType[p.Type], yamltree.DescribeValue(value), hint)
 }
 
 var wantedType = map[string]string{
-	typeString:   "a string",
-	typeInt:      "an integer (int)",
-	typeFloat:    "a number (float)",
-	typeBool:     "true or false (bool)",
-	typeDuration: "a duration such as 30s",
-	typeList:     "a list",
-	typeMap:      "a mapping",
+	expr.ParamString:   "a string",
+	expr.ParamInt:      "an integer (int)",
+	expr.ParamFloat:    "a number (float)",
+	expr.ParamBool:     "true or false (bool)",
+	expr.ParamDuration: "a duration such as 30s",
+	expr.ParamList:     "a list",
+	expr.ParamMap:      "a mapping",
 }
 
 // read reads a string as a value of the type, by the rules of values in a playbook. Strings and durations are left to accept.
 func (p Param) read(text string) (any, error) {
 	switch p.Type {
-	case typeString, typeDuration:
+	case expr.ParamString, expr.ParamDuration:
 		return text, nil
 	}
-	value, err := readValue(text, p.Type == typeList || p.Type == typeMap)
-	if _, fraction := value.(float64); fraction && p.Type == typeInt {
+	value, err := readValue(text, p.Type == expr.ParamList || p.Type == expr.ParamMap)
+	if _, fraction := value.(float64); fraction && p.Type == expr.ParamInt {
 		return nil, fmt.Errorf("must be %s, not %s", wantedType[p.Type], yamltree.Quote(text))
 	}
 	return value, err

@@ -11,9 +11,6 @@ import (
 
 // Problems of playbooks and schedules.
 const (
-	codeUnknownParam    = "unknown_param"    // An expression uses a param that is not declared, or a value is given for one.
-	codeBadExpression   = "bad_expression"   // An expression or a template does not compile.
-	codeUnknownStatus   = "unknown_status"   // An expression compares a status with one that no node can have. A warning if already stored.
 	codeUnknownPlaybook = "unknown_playbook" // A schedule names a playbook, or a revision, that does not exist.
 	codeNotSupported    = "not_supported"    // Another version stored the schedule's playbook, with something that this one does not know.
 )

@@ -60,8 +60,9 @@ func (w *walk) clusterSpec(v yamltree.Value, c *Cluster) {
 		return
 	}
 	defer o.End()
-	w.version, w.scope = DefaultsNow, newScope(nil, nil)
-	w.scope.hide("the guard of a cluster holds for all playbooks", "params", "results")
+	w.version = DefaultsNow
+	w.useScope(newScope(nil, nil))
+	w.exprs.Scope.Hide("the guard of a cluster holds for all playbooks", "params", "results")
 	c.Description, _ = o.Text("description")
 	c.Windows = w.windows(o.Get("windows"))
 	if o.Given("max_unavailable") {

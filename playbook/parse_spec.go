@@ -7,6 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/keys"
 	"github.com/replicante-io/playbooks/internal/spelling"
 	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/playbook/internal/expr"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -71,7 +72,7 @@ func (w *walk) spec(v yamltree.Value) *Spec {
 	}
 	defer o.End()
 	w.advise()
-	w.roles, w.lacks = nil, map[string][]int{}
+	w.lacks = map[string][]int{}
 	if w.stored { // it was accepted once
 		w.Newer = w.advice
 	}
@@ -87,7 +88,8 @@ func (w *walk) spec(v yamltree.Value) *Spec {
 	spec.Concurrency = choice[record.Concurrency](o, "concurrency")
 	spec.Membership = w.membership(o.Get("membership"))
 	spec.Windows = w.windows(o.Get("windows"))
-	w.scope = newScope(spec.Params, stageNames(o.Get("stages")))
+	w.useScope(newScope(spec.Params, stageNames(o.Get("stages"))))
+	w.exprs.Scope.Effects = effects
 	spec.Approval = w.approval(o, -1)
 	names = map[string]int{}
 	var targets []yamltree.Value
@@ -99,7 +101,7 @@ func (w *walk) spec(v yamltree.Value) *Spec {
 	spec.Together = w.together(o.Get("together"), spec.Stages)
 	w.someStage(o.Get("stages"), spec.Stages)
 	w.warnOfDividedStages(spec, targets)
-	spec.warnings, spec.roles, spec.lacks = w.advice.Problems(), w.roles, w.lacksOf(spec)
+	spec.warnings, spec.roles, spec.lacks = w.advice.Problems(), w.exprs.Roles, w.lacksOf(spec)
 	return spec
 }
 
@@ -118,18 +120,18 @@ func (w *walk) membership(v yamltree.Value) MembershipPolicy {
 
 // stageNames are the names of the stages and of their steps, also of those that are otherwise invalid, so that one problem
 // does not make every expression that refers to the stage wrong as well.
-func stageNames(v yamltree.Value) []stageName {
+func stageNames(v yamltree.Value) []expr.Stage {
 	name := func(v yamltree.Value) string {
 		if name := v.Child("name"); name.IsString() {
 			return name.Text()
 		}
 		return ""
 	}
-	var stages []stageName
+	var stages []expr.Stage
 	for _, stage := range v.Items() {
-		named := stageName{name: name(stage)}
+		named := expr.Stage{Name: name(stage)}
 		for _, step := range slices.Concat(stage.Child("steps").Items(), stage.Child("rollback").Items()) {
-			named.steps = append(named.steps, name(step))
+			named.Steps = append(named.Steps, name(step))
 		}
 		stages = append(stages, named)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/playbook/internal/expr"
 )
 
 // stage reads a stage. Names maps the names of the stages before it to their lines.
@@ -15,10 +16,10 @@ func (w *walk) stage(v yamltree.Value, index int, names map[string]int) Stage {
 	}
 	defer o.End()
 	s.Name = w.name(o.Get("name"), names)
-	s.Targets = w.expr(o.Get("targets"), wantBool, index)
-	s.OrderBy = w.expr(o.Get(w.named(o, "order_by", "order")), wantComparable, index)
+	s.Targets = w.exprs.Expr(o.Get("targets"), expr.ForNode, index)
+	s.OrderBy = w.exprs.Expr(o.Get(w.named(o, "order_by", "order")), expr.ForOrder, index)
 	if key := w.named(o, "groups", "within"); key == "within" {
-		s.Groups = &Groups{By: w.expr(o.Get(key), wantGroup, index), AtOnce: Amount{Count: 1}}
+		s.Groups = &Groups{By: w.exprs.Expr(o.Get(key), expr.ForGroup, index), AtOnce: Amount{Count: 1}}
 	} else if v := o.Get(key); v.Given() {
 		s.Groups = w.groups(v, index)
 	}
@@ -101,7 +102,7 @@ func (w *walk) groups(v yamltree.Value, index int) *Groups {
 		return g
 	}
 	defer o.End()
-	g.By = w.expr(o.Get("by"), wantGroup, index)
+	g.By = w.exprs.Expr(o.Get("by"), expr.ForGroup, index)
 	g.AtOnce = o.Amount("at_once")
 	return g
 }
@@ -128,7 +129,7 @@ func (w *walk) guard(v yamltree.Value, index int) *Guard {
 		defer o.End()
 		check = o.Get("check")
 	}
-	g := &Guard{Check: w.check(check, wantGuard, index), Timeout: o.Duration("timeout"), OnTimeout: choice[OnTimeout](o, "on_timeout")}
+	g := &Guard{Check: w.check(check, expr.ForGuard, index), Timeout: o.Duration("timeout"), OnTimeout: choice[OnTimeout](o, "on_timeout")}
 	if w.version == defaultsFirst && !o.Given("on_timeout") {
 		g.OnTimeout = TimeoutPause
 		w.lacking(LacksEnd, index)
@@ -151,7 +152,7 @@ func (w *walk) health(v yamltree.Value, index int) *Health {
 		w.WrongType(v, "none, a check such as 'node.status == \"HEALTHY\"', or a mapping such as {timeout: 2m}")
 		return nil
 	}
-	h := &Health{Check: w.check(check, wantBool, index), Timeout: o.Duration("timeout"), Interval: o.Duration("interval")}
+	h := &Health{Check: w.check(check, expr.ForNode, index), Timeout: o.Duration("timeout"), Interval: o.Duration("interval")}
 	if o.Get("settle").IsList() {
 		o.List("settle", func(i int, v yamltree.Value) {
 			if settle := w.duration(v, pauseValue, 0); i == 0 {

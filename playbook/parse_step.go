@@ -5,9 +5,9 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/replicante-io/playbooks/internal/keys"
 	"github.com/replicante-io/playbooks/internal/spelling"
 	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/playbook/internal/expr"
 )
 
 // step reads a step of a stage. Names maps the names of the steps before it to their lines.
@@ -24,10 +24,10 @@ func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *H
 		s.Action = w.action(o.mapping.Need("action", "a step needs an action, or wait_for if it only waits"))
 	}
 	if v := o.Get("args"); v.Given() {
-		s.Args = w.template(v, index)
+		s.Args = w.exprs.Template(v, index)
 	}
-	s.When = w.expr(o.Get("when"), wantBool, index)
-	s.Expect = w.expr(o.Get("expect"), wantExpect, index)
+	s.When = w.exprs.Expr(o.Get("when"), expr.ForNode, index)
+	s.Expect = w.exprs.Expr(o.Get("expect"), expr.ForExpect, index)
 	s.Timeout = o.Duration("timeout")
 	s.Retry = w.retry(o.Get("retry"))
 	s.OnUnknown = choice[OnUnknown](o, "on_unknown")
@@ -46,7 +46,7 @@ func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *H
 		w.advice.Add(o.Get("action"), codeNoWaitFor, "a command that starts a reboot returns before the machine goes down, and the node still looks healthy; "+
 			"write wait_for: reboot, so that nothing follows before it has booted again")
 	}
-	if s.Expect != nil && !s.Expect.readsVerdict() {
+	if s.Expect != nil && !expr.ReadsVerdict(s.Expect) {
 		w.advice.Add(o.Get("expect"), codeUncheckedExit, "it replaces the action's own verdict, so a command that fails or is killed may count as done; "+
 			"write result.exit_code == 0 && (…), or !has(result.error) && (…) if the action is not a command")
 	}
@@ -81,7 +81,6 @@ func does(action, what string) bool {
 
 // waitFor reads what a step waits for: an effect by its name, or an expression.
 func (w *walk) waitFor(v yamltree.Value, index int) *WaitFor {
-	effects := keys.As[keys.Choice](stepKeys.Key("wait_for"))
 	switch {
 	case !v.Given():
 		return nil
@@ -92,14 +91,14 @@ func (w *walk) waitFor(v yamltree.Value, index int) *WaitFor {
 		return &WaitFor{Kind: Effect(v.Text())}
 	case !notWords.MatchString(v.Text()) && strings.TrimSpace(v.Text()) != "":
 		w.Add(v, yamltree.CodeBadValue, "must be restart, reboot, or an expression such as 'node.store_version != before.store_version', not %s%s",
-			yamltree.Quote(v.Text()), effectHint(v.Text(), effects))
+			yamltree.Quote(v.Text()), effectHint(v.Text()))
 		return nil
 	}
-	return &WaitFor{Kind: EffectTrue, Expr: w.expr(v, wantEffect, index)}
+	return &WaitFor{Kind: EffectTrue, Expr: w.exprs.Expr(v, expr.ForEffect, index)}
 }
 
 // effectHint is which effect, or which other key, was probably meant by a text that is neither an effect nor an expression.
-func effectHint(text string, effects []string) string {
+func effectHint(text string) string {
 	for _, word := range append([]string{text}, strings.Fields(text)...) {
 		if near := spelling.Nearest(word, effects); near != "" {
 			return "; did you mean " + near + "?"

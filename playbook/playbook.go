@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/calendar"
+	"github.com/replicante-io/playbooks/playbook/internal/expr"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -111,7 +112,7 @@ func (s *Step) IsWait() bool { return s.Action == "" && s.WaitFor != nil }
 
 // Includes reports whether the step does all that another one does: the same action with the same arguments, and not more rarely.
 func (s *Step) Includes(other *Step) bool {
-	return s.Action == other.Action && s.Args.same(other.Args) && (s.When == nil || other.When != nil && s.When.String() == other.When.String())
+	return s.Action == other.Action && expr.SameTemplate(s.Args, other.Args) && (s.When == nil || other.When != nil && s.When.String() == other.When.String())
 }
 
 // AllSteps yields every step with the name of its stage: also those of rollbacks and of maintenance.

@@ -7,19 +7,19 @@ import (
 	"unicode"
 
 	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/playbook/internal/expr"
 )
 
 // walk reads the documents of one file.
 type walk struct {
 	*yamltree.Reader
-	scope    *scope // of the document being read
-	rollback bool   // a stage so far has rollback steps
-	stored   bool   // the document was applied before
-	version  int    // of the defaults of the document being read
+	exprs    *expr.Reader // of the document being read
+	rollback bool         // a stage so far has rollback steps
+	stored   bool         // the document was applied before
+	version  int          // of the defaults of the document being read
 
 	fresh  yamltree.Reader  // as the reader was before anything was read
 	advice *yamltree.Reader // a copy of fresh: its problems are the warnings about the document being read
-	roles  []ComparedRole   // with which the document compares those of nodes
 	lacks  map[string][]int // by code, the indexes of stages whose keys leave today's defaults out
 }
 

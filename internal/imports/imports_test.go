@@ -16,7 +16,8 @@ const module = "github.com/replicante-io/playbooks/"
 // nearest parent that is.
 var allowed = map[string][]string{
 	strings.TrimSuffix(module, "/"): {}, // the embedded documents
-	"playbook":                      {"internal/calendar", "internal/keys", "internal/spelling", "internal/yamltree", "record"},
+	"playbook":                      {"internal/calendar", "internal/keys", "internal/spelling", "internal/yamltree", "playbook/internal/expr", "record"},
+	"playbook/internal/expr":        {"internal/spelling", "internal/yamltree", "record"},
 	"record":                        {},
 	"access":                        {"record"},
 	"text":                          {"playbook", "record"},
@@ -100,7 +101,7 @@ var only = map[string][]string{
 	"go.etcd.io/etcd/server/":               {"internal/etcd", "tests/robustness"},
 	"go.mongodb.org/mongo-driver/":          {"store/mongo", "tests/robustness"},
 	"modernc.org/sqlite":                    {"store/sqlite"},
-	"cel.dev/":                              {"playbook"},
+	"cel.dev/":                              {"playbook/internal/expr"},
 	"github.com/robfig/cron":                {"internal/calendar"},
 	"github.com/coreos/go-oidc":             {"internal/openid"},
 	"github.com/santhosh-tekuri/jsonschema": {"internal/schema"},

@@ -1,4 +1,4 @@
-package playbook
+package expr
 
 import (
 	"errors"
@@ -16,10 +16,11 @@ import (
 // maxPattern bounds a pattern of matches, in instructions of the program that it becomes: time is that times the text's length.
 const maxPattern = 5_000
 
-var errLongPattern = errors.New("has a pattern that is too large (more than 5,000 instructions)")
+// ErrLongPattern is the error of a pattern that would take too long to match.
+var ErrLongPattern = errors.New("has a pattern that is too large (more than 5,000 instructions)")
 
-// pattern is a compiled regular expression.
-type pattern struct {
+// Pattern is a compiled regular expression.
+type Pattern struct {
 	text string
 	size int // instructions
 	*regexp.Regexp
@@ -27,14 +28,14 @@ type pattern struct {
 
 // patterns are the regular expressions of one expression.
 type patterns struct {
-	fixed map[string]*pattern // those that are written in it
+	fixed map[string]*Pattern // those that are written in it
 	mu    sync.Mutex
-	last  *pattern // of those that were computed
+	last  *Pattern // of those that were computed
 }
 
 // fixedPatterns compiles the patterns that are written in an expression.
 func fixedPatterns(checked *ast.AST) (*patterns, error) {
-	p := &patterns{fixed: map[string]*pattern{}}
+	p := &patterns{fixed: map[string]*Pattern{}}
 	var bad error
 	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
 		if x.Kind() != ast.CallKind || x.AsCall().FunctionName() != overloads.Matches {
@@ -43,7 +44,7 @@ func fixedPatterns(checked *ast.AST) (*patterns, error) {
 		args := x.AsCall().Args()
 		if last := args[len(args)-1]; last.Kind() == ast.LiteralKind {
 			if text, ok := last.AsLiteral().(types.String); ok {
-				compiled, err := compilePattern(string(text))
+				compiled, err := CompilePattern(string(text))
 				if err != nil && bad == nil {
 					bad = err
 				}
@@ -54,9 +55,10 @@ func fixedPatterns(checked *ast.AST) (*patterns, error) {
 	return p, bad
 }
 
-func compilePattern(text string) (*pattern, error) {
+// CompilePattern compiles a regular expression, unless it is too large.
+func CompilePattern(text string) (*Pattern, error) {
 	if len(text) > maxPattern {
-		return nil, errLongPattern
+		return nil, ErrLongPattern
 	}
 	parsed, err := syntax.Parse(text, syntax.Perl)
 	if err != nil {
@@ -64,13 +66,13 @@ func compilePattern(text string) (*pattern, error) {
 	}
 	size := instructions(parsed)
 	if size > maxPattern {
-		return nil, errLongPattern
+		return nil, ErrLongPattern
 	}
 	compiled, err := regexp.Compile(text)
 	if err != nil {
 		return nil, err
 	}
-	return &pattern{text, size, compiled}, nil
+	return &Pattern{text, size, compiled}, nil
 }
 
 // instructions is about how many instructions a regular expression becomes. Repetitions are copied.
@@ -85,7 +87,7 @@ func instructions(r *syntax.Regexp) int {
 	return min(size, 2*maxPattern)
 }
 
-func (p *patterns) get(text string) (*pattern, error) {
+func (p *patterns) get(text string) (*Pattern, error) {
 	if fixed := p.fixed[text]; fixed != nil {
 		return fixed, nil
 	}
@@ -94,7 +96,7 @@ func (p *patterns) get(text string) (*pattern, error) {
 	if p.last != nil && p.last.text == text {
 		return p.last, nil
 	}
-	compiled, err := compilePattern(text)
+	compiled, err := CompilePattern(text)
 	if err == nil {
 		p.last = compiled
 	}
@@ -109,7 +111,7 @@ func (p *patterns) matches(text, by ref.Val) ref.Val {
 	}
 	compiled, err := p.get(string(written))
 	switch {
-	case errors.Is(err, errLongPattern):
+	case errors.Is(err, ErrLongPattern):
 		return types.WrapErr(err)
 	case err != nil:
 		return types.WrapErr(fmt.Errorf("matches: %w", err))
@@ -120,7 +122,7 @@ func (p *patterns) matches(text, by ref.Val) ref.Val {
 }
 
 // steps is the work of matching a text: each of its bytes may meet each instruction.
-func (p *pattern) steps(text types.String) int { return p.size + p.size*len(text)/textStep }
+func (p *Pattern) steps(text types.String) int { return p.size + p.size*len(text)/textStep }
 
 // steps is the work of a call of matches, which has compiled its pattern.
 func (p *patterns) steps(args []ref.Val) int {

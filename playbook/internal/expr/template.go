@@ -1,4 +1,4 @@
-package playbook
+package expr
 
 import (
 	"bytes"
@@ -8,12 +8,10 @@ import (
 	"maps"
 	"math"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/record"
@@ -26,7 +24,7 @@ type Template struct {
 	root    part
 	exprs   []*Expr
 	secrets int  // how often it names a secret
-	kind    want // of the expressions
+	kind    Kind // of the expressions
 	written any
 }
 
@@ -43,9 +41,9 @@ func (t *Template) NeedsAllNodes() bool {
 // NamesSecrets reports whether the agent has to resolve secrets.
 func (t *Template) NamesSecrets() bool { return t != nil && t.secrets > 0 }
 
-// same reports whether two templates, which may be nil, were written alike.
-func (t *Template) same(other *Template) bool {
-	return t == other || t != nil && other != nil && reflect.DeepEqual(t.written, other.written)
+// SameTemplate reports whether two templates, which may be nil, were written alike.
+func SameTemplate(a, b *Template) bool {
+	return a == b || a != nil && b != nil && reflect.DeepEqual(a.written, b.written)
 }
 
 func (t *Template) any(is func(*Expr) bool) bool {
@@ -209,172 +207,104 @@ func encode(v any) (string, error) {
 	return strings.TrimSuffix(b.String(), "\n"), nil
 }
 
-// template reads the args of a step. No args are nil.
-func (w *walk) template(v yamltree.Value, stage int) *Template {
-	if o, ok := w.Reader.Object(v); !ok || len(o.Keys()) == 0 {
+// Known is the template as far as a plan can know it: a value with an expression that is known at run time is as it was written. Places
+// are where such values are, such as peers[0].url.
+func (t *Template) Known() (known *Template, places []string) {
+	if t == nil || !t.any((*Expr).KnownAtRunTime) {
+		return t, nil
+	}
+	root := knownPart(t.root, "", &places)
+	known = &Template{root: root, kind: t.kind}
+	for _, e := range t.exprs {
+		if !e.KnownAtRunTime() {
+			known.exprs = append(known.exprs, e)
+		}
+	}
+	return known, places
+}
+
+func knownPart(p part, place string, places *[]string) part {
+	written := func(text string) part {
+		*places = append(*places, place)
+		return literal{text}
+	}
+	switch p := p.(type) {
+	case whole:
+		if p.expr.KnownAtRunTime() {
+			return written("${" + p.expr.text + "}")
+		}
+	case textPart:
+		if slices.ContainsFunc(p, func(piece any) bool { e, _ := piece.(*Expr); return e.KnownAtRunTime() }) {
+			return written(p.written())
+		}
+	case listPart:
+		known := make(listPart, len(p))
+		for i, item := range p {
+			known[i] = knownPart(item, place+"["+strconv.Itoa(i)+"]", places)
+		}
+		return known
+	case objectPart:
+		known := make(objectPart, len(p))
+		for _, key := range slices.Sorted(maps.Keys(p)) {
+			at := key
+			if place != "" {
+				at = place + "." + key
+			}
+			known[key] = knownPart(p[key], at, places)
+		}
+		return known
+	}
+	return p
+}
+
+// written is the text with its expressions.
+func (p textPart) written() string {
+	var b strings.Builder
+	for _, piece := range p {
+		switch piece := piece.(type) {
+		case *Expr:
+			b.WriteString("${" + piece.text + "}")
+		case *secret:
+			b.WriteString(piece.text)
+		case string:
+			b.WriteString(strings.ReplaceAll(piece, "${", "$${"))
+		}
+	}
+	return b.String()
+}
+
+// Message is a text for people that may contain ${expressions} over params and run.
+type Message struct {
+	source string
+	parts  part
+	most   int // characters
+}
+
+// Text is the message. One whose expressions cannot be evaluated is as it was written.
+func (m *Message) Text(v Vars) string {
+	if m == nil {
+		return ""
+	}
+	resolved, err := m.parts.resolve(v, &resolution{left: maxValue})
+	if err != nil {
+		return m.source
+	}
+	text, ok := resolved.(string)
+	if !ok {
+		if text, err = encode(resolved); err != nil {
+			return m.source
+		}
+	}
+	if runes := []rune(text); len(runes) > m.most {
+		text = string(runes[:m.most-1]) + "…"
+	}
+	return text
+}
+
+// Known is the message as far as a plan can know it.
+func (m *Message) Known() *Message {
+	if m == nil {
 		return nil
 	}
-	w.CheckUntyped(v)
-	t := &Template{kind: wantJSON, written: v.Decode()}
-	t.root = w.part(v, stage, "", t)
-	return t
-}
-
-// part reads a value. Pointer is the JSON Pointer (RFC 6901) to it in the args.
-func (w *walk) part(v yamltree.Value, stage int, pointer string, t *Template) part {
-	before := len(t.exprs) + t.secrets
-	var built part
-	switch {
-	case v.IsMapping():
-		o, _ := w.Reader.Object(v)
-		object := objectPart{}
-		for _, key := range o.Keys() {
-			object[key] = w.part(o.Untyped(key), stage, pointer+"/"+pointerEscapes.Replace(key), t)
-		}
-		built = object
-	case v.IsList():
-		items := v.Items()
-		list := make(listPart, len(items))
-		for i, item := range items {
-			list[i] = w.part(item, stage, pointer+"/"+strconv.Itoa(i), t)
-		}
-		built = list
-	case v.IsString() && strings.Contains(v.Text(), "${"):
-		return w.textPart(v, stage, pointer, t)
-	case v.IsString() && v.Line() > 0 && otherTemplate.MatchString(v.Text()):
-		w.AddInside(v, utf8.RuneCountInString(v.Text()[:otherTemplate.FindStringIndex(v.Text())[0]]), codeBadExpression,
-			"{{ … }} is not an expression here: write ${…}; for the text itself write ${'{{ … }}'}")
-	}
-	if len(t.exprs)+t.secrets == before {
-		plain, _ := unescape(v.Decode(), built)
-		return literal{plain}
-	}
-	return built
-}
-
-// unescape is a value without expressions, in which $${ has become ${.
-func unescape(plain any, built part) (any, error) {
-	if built == nil {
-		return plain, nil
-	}
-	return built.resolve(nil, &resolution{left: maxValue})
-}
-
-// otherTemplate is how other tools write an expression over what a playbook knows.
-var otherTemplate = regexp.MustCompile(`\{\{-?\s*(params|node|nodes|run|results)\b`)
-
-// textPart reads a string that contains ${.
-func (w *walk) textPart(v yamltree.Value, stage int, pointer string, t *Template) part {
-	var pieces textPart
-	var text strings.Builder
-	rest, at := v.Text(), 0 // at: the character where rest begins
-	skip := func(size int) {
-		at += utf8.RuneCountInString(rest[:size])
-		rest = rest[size:]
-	}
-	for rest != "" {
-		dollar := strings.Index(rest, "${")
-		if dollar < 0 {
-			text.WriteString(rest)
-			break
-		}
-		if dollar > 0 && rest[dollar-1] == '$' {
-			text.WriteString(rest[:dollar-1] + "${")
-			skip(dollar + 2)
-			continue
-		}
-		text.WriteString(rest[:dollar])
-		skip(dollar)
-		end := exprEnd(rest[2:])
-		if end < 0 {
-			w.AddInside(v, at, codeBadExpression, "${ is not closed with }; write $${ for a literal ${")
-			return literal{v.Text()}
-		}
-		source := rest[2 : 2+end]
-		if text.Len() > 0 {
-			pieces = append(pieces, text.String())
-			text.Reset()
-		}
-		if s := w.secret(v, source, at+2, pointer, t); s != nil {
-			pieces = append(pieces, s)
-		} else {
-			e := w.compile(v, source, at+2, t.kind, stage)
-			if e == nil {
-				e = &Expr{text: source} // never evaluated, since a problem was reported
-			}
-			t.exprs = append(t.exprs, e)
-			pieces = append(pieces, e)
-		}
-		skip(2 + end + 1)
-	}
-	if text.Len() > 0 {
-		pieces = append(pieces, text.String())
-	}
-	switch {
-	case len(pieces) == 0:
-		return literal{""}
-	case len(pieces) > 1:
-		return pieces
-	}
-	switch piece := pieces[0].(type) {
-	case *Expr:
-		return whole{piece}
-	case *secret:
-		return pieces
-	default:
-		return literal{piece}
-	}
-}
-
-// exprEnd is the index of the } that ends the expression at the start of s, or -1. A } inside a string of the expression,
-// or one that closes a { of the expression, does not end it.
-func exprEnd(s string) int {
-	depth := 0
-	for i := 0; i < len(s); i++ {
-		switch s[i] {
-		case '{':
-			depth++
-		case '}':
-			if depth == 0 {
-				return i
-			}
-			depth--
-		case '"', '\'':
-			size := stringEnd(s[i:], i > 0 && (s[i-1] == 'r' || s[i-1] == 'R') && !identBefore(s[:i-1]))
-			if size < 0 {
-				return -1
-			}
-			i += size - 1
-		}
-	}
-	return -1
-}
-
-// identBefore reports whether s ends in a character that makes a following r part of a name, except for b, as in br"".
-func identBefore(s string) bool {
-	if s == "" {
-		return false
-	}
-	c := s[len(s)-1]
-	if c == 'b' || c == 'B' {
-		return identBefore(s[:len(s)-1])
-	}
-	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
-}
-
-// stringEnd is the length of the CEL string that s starts with, or -1 if it does not end. In a raw string \ does not escape.
-func stringEnd(s string, raw bool) int {
-	quotes := s[:1]
-	if triple := strings.Repeat(quotes, 3); strings.HasPrefix(s, triple) {
-		quotes = triple
-	}
-	for i := len(quotes); i < len(s); i++ {
-		switch {
-		case s[i] == '\\' && !raw:
-			i++
-		case strings.HasPrefix(s[i:], quotes):
-			return i + len(quotes)
-		}
-	}
-	return -1
+	return &Message{m.source, knownPart(m.parts, "", new([]string)), m.most}
 }

@@ -1,4 +1,4 @@
-package playbook
+package expr
 
 import (
 	"fmt"
@@ -8,8 +8,6 @@ import (
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/parser"
-
-	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
 // changing are the facts of a node that may be others when the next stage begins.
@@ -18,8 +16,8 @@ var changing = []string{"status", "role", "shards", "store_version", "store_id"}
 // maxTests bounds the tests of all cases of a condition. One with more is not looked at.
 const maxTests = 200
 
-// aCase is one way in which a condition can be true: all of its tests hold.
-type aCase []test
+// Case is one way in which a condition can be true: all of its tests hold.
+type Case []test
 
 // test says which values a part of an expression has to have, or, with not, which it cannot have.
 type test struct {
@@ -32,30 +30,9 @@ type test struct {
 // isAbsent is the value of a part that is absent. Nothing is equal or unequal to it.
 const isAbsent = "absent"
 
-// warnOfDividedStages looks for stages whose targets divide the nodes by something that can change before the second one begins: a node may then
-// match neither or both.
-func (w *walk) warnOfDividedStages(spec *Spec, targets []yamltree.Value) {
-	stages := spec.Stages
-	cases := make([][]aCase, len(stages))
-	for i := range stages {
-		if s := &stages[i]; s.Targets != nil && !s.Always && s.Pick == nil {
-			cases[i] = s.Targets.cases()
-		}
-		for j := range i {
-			fact := divides(cases[j], cases[i])
-			if fact == "" || stages[i].Targets.mentionsResultsOf(stages[j].Name) || slices.Contains(spec.TogetherWith(stages[i].Name), stages[j].Name) {
-				continue
-			}
-			w.advice.Add(targets[i], codeDividedStages, "stages %s and %s divide the nodes by %s, which can change in between: a node may then match "+
-				"neither when its turn comes, or both; write one stage, with order_by for the order, and when for steps that only some nodes need", stages[j].Name, stages[i].Name, fact)
-			break
-		}
-	}
-}
-
-// divides is the fact by which two conditions exclude each other; "" where both can be true of a node, or where it never changes what
+// DividingFact is the fact by which two conditions exclude each other; "" where both can be true of a node, or where it never changes what
 // excludes them.
-func divides(a, b []aCase) string {
+func DividingFact(a, b []Case) string {
 	by := ""
 	for _, x := range a {
 		for _, y := range b {
@@ -72,7 +49,7 @@ func divides(a, b []aCase) string {
 }
 
 // excludes reports whether two cases cannot both hold, and by which fact that can change; "" where one that cannot is enough.
-func excludes(a, b aCase) (fact string, excluded bool) {
+func excludes(a, b Case) (fact string, excluded bool) {
 	for _, x := range a {
 		for _, y := range b {
 			if x.part != y.part || !disjoint(x, y) {
@@ -94,19 +71,8 @@ func disjoint(x, y test) bool {
 	return !x.not && !slices.ContainsFunc(x.values, func(value string) bool { return slices.Contains(y.values, value) != y.not })
 }
 
-func (e *Expr) mentionsResultsOf(stage string) bool {
-	found := false
-	ast.PostOrderVisit(e.ast.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
-		if x.Kind() == ast.SelectKind && x.AsSelect().FieldName() == stage {
-			of := x.AsSelect().Operand()
-			found = found || of.Kind() == ast.IdentKind && of.AsIdent() == "results"
-		}
-	}))
-	return found
-}
-
-// cases are all ways in which the expression can be true; nil where they are too many.
-func (e *Expr) cases() []aCase {
+// Cases are all ways in which the expression can be true; nil where they are too many.
+func Cases(e *Expr) []Case {
 	c := &caseFinder{Expr: e, left: maxTests}
 	if found := c.cases(e.ast.Expr(), true); c.left >= 0 {
 		return found
@@ -121,7 +87,7 @@ type caseFinder struct {
 }
 
 // cases are all ways in which a condition comes out as wanted.
-func (c *caseFinder) cases(x ast.Expr, want bool) []aCase {
+func (c *caseFinder) cases(x ast.Expr, want bool) []Case {
 	if c.left--; c.left < 0 || x.Kind() == ast.LiteralKind && x.AsLiteral() == types.Bool(!want) {
 		return nil
 	}
@@ -140,12 +106,12 @@ func (c *caseFinder) cases(x ast.Expr, want bool) []aCase {
 			return append(c.both(c.cases(args[0], true), c.cases(args[1], want)), c.both(c.cases(args[0], false), c.cases(args[2], want))...)
 		}
 	}
-	return []aCase{{c.test(x, want)}}
+	return []Case{{c.test(x, want)}}
 }
 
 // both are the cases in which one of each holds.
-func (c *caseFinder) both(first, second []aCase) []aCase {
-	var all []aCase
+func (c *caseFinder) both(first, second []Case) []Case {
+	var all []Case
 	for _, x := range first {
 		for _, y := range second {
 			if c.left -= len(x) + len(y); c.left < 0 {
@@ -220,3 +186,6 @@ func (e *Expr) changingFact(part ast.Expr) string {
 	}))
 	return fact
 }
+
+// ReadsChangingFact reports whether the expression reads a fact of a node that may change during a run.
+func ReadsChangingFact(e *Expr) bool { return e.changingFact(e.ast.Expr()) != "" }

@@ -1,4 +1,4 @@
-package playbook
+package expr
 
 import (
 	"fmt"
@@ -240,4 +240,35 @@ func (c comparison) never() string {
 		return fmt.Sprintf("%s; write %s and %s", message, meant[0], meant[1])
 	}
 	return message + yamltree.DidYouMean(c.with, statuses)
+}
+
+// Roles are those with which the expression compares roles of nodes, each once.
+func (e *Expr) Roles() []string {
+	if e == nil {
+		return nil
+	}
+	var roles []string
+	for _, c := range e.compared {
+		if c.fact == "role" && !slices.Contains(roles, c.with) {
+			roles = append(roles, c.with)
+		}
+	}
+	return roles
+}
+
+// never is what is wrong with comparisons that no node can make true.
+func (e *Expr) never() []issue {
+	if e == nil {
+		return nil
+	}
+	var issues []issue
+	for _, c := range e.compared {
+		if len(issues) == maxNever {
+			break
+		}
+		if message := c.never(); message != "" {
+			issues = append(issues, issue{character(e.text, e.ast.SourceInfo().GetStartLocation(c.text)), CodeUnknownStatus, message})
+		}
+	}
+	return issues
 }

@@ -1,0 +1,66 @@
+package playbook
+
+import (
+	"github.com/replicante-io/playbooks/playbook/internal/expr"
+	"github.com/replicante-io/playbooks/record"
+)
+
+type (
+	// Expr is a compiled expression. Bool and Value evaluate it, and Explain says why it has its value. It is safe for concurrent use.
+	Expr = expr.Expr
+	// Vars are the variables of an expression: params, run, cluster, node, nodes, results and, in a wait_for, before.
+	Vars = expr.Vars
+	// Template is the args of a step: a Document whose strings may contain ${expressions}. Resolve evaluates it.
+	Template = expr.Template
+	// Message is a text for people that may contain ${expressions} over params and run. Text evaluates it.
+	Message = expr.Message
+	// Steps is one budget for many evaluations. The zero value is a full budget.
+	Steps = expr.Steps
+	// Explanation lists the values that decided a condition.
+	Explanation = expr.Explanation
+	// NodeReadings are the values that an expression read about one node.
+	NodeReadings = expr.NodeReadings
+	// Reading is a value that an expression read.
+	Reading = expr.Reading
+	// ComparedRole is a text that an expression compares with the role of a node.
+	ComparedRole = expr.ComparedRole
+)
+
+// ErrAbsent is the error of an expression that depends on an unknown fact. Its message names the fact.
+var ErrAbsent = expr.ErrAbsent
+
+// ClusterVar returns the variable cluster of expressions.
+func ClusterVar(id string, labels map[string]string) map[string]any {
+	return expr.ClusterVar(id, labels)
+}
+
+// Compare orders two results of an order_by expression: false before true, numbers by size, strings by their bytes, lists
+// by their first difference. Values of different kinds are an error.
+func Compare(a, b any) (int, error) { return expr.Compare(a, b) }
+
+// Where compiles the expression that says for which nodes a run of the playbook is, as it is stored. It sees params, run, cluster, node and nodes.
+func (s *Spec) Where(text string) (*Expr, record.Problems) {
+	return newScope(s.Params, nil).Where(text, true)
+}
+
+// ParseWhere is Where for an expression that somebody gives now: it also refuses what no node can make true, and characters that nobody
+// means. For one that is stored, these are warnings.
+func (s *Spec) ParseWhere(text string) (*Expr, record.Problems) {
+	return newScope(s.Params, nil).Where(text, false)
+}
+
+func newScope(params []Param, stages []expr.Stage) *expr.Scope {
+	declared := make([]expr.Param, len(params))
+	for i, p := range params {
+		declared[i] = expr.Param{Name: p.Name, Type: p.Type}
+	}
+	return expr.NewScope(declared, stages)
+}
+
+// useScope sets what the expressions of the current document can refer to. Call it after advise.
+func (w *walk) useScope(scope *expr.Scope) {
+	w.exprs = &expr.Reader{Scope: scope, YAML: w.Reader, Newer: w.Reader}
+	if w.stored { // it was accepted once
+		w.exprs.Newer = w.advice
+	}
+}

@@ -1,0 +1,220 @@
+package expr
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common"
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/types"
+
+	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Problems of playbooks and schedules.
+const (
+	CodeUnknownParam  = "unknown_param"  // An expression uses a param that is not declared, or a value is given for one.
+	CodeBadExpression = "bad_expression" // An expression or a template does not compile.
+	CodeUnknownStatus = "unknown_status" // An expression compares a status with one that no node can have. A warning if already stored.
+)
+
+// issue is something wrong with an expression, at one of its characters, counted from 0.
+type issue struct {
+	character int
+	code      string
+	message   string
+}
+
+// compile compiles an expression of a stage.
+func (s *Scope) compile(text string, k Kind, stage int) (*Expr, []issue) {
+	s.left--
+	s.bytes -= len(text)
+	switch {
+	case strings.TrimSpace(text) == "":
+		return nil, []issue{{0, yamltree.CodeMissing, "the expression is empty"}}
+	case utf8.RuneCountInString(text) > MaxLength:
+		return nil, []issue{{0, yamltree.CodeTooLarge, fmt.Sprintf("the expression is longer than %d characters", MaxLength)}}
+	case s.left < 0 || s.bytes < 0:
+		return nil, []issue{{0, yamltree.CodeTooLarge, fmt.Sprintf("the playbook has more than %d expressions, or more than %d bytes of expressions", maxExpressions, record.MaxPlaybookText)}}
+	}
+	env := s.env(k)
+	clear(s.missed)
+	checked, bad := env.Parse(text)
+	if bad.Err() == nil {
+		if issues := s.usesHidden(text, checked.NativeRep()); len(issues) > 0 {
+			return nil, issues
+		}
+		checked, bad = env.Check(checked)
+	}
+	if bad.Err() != nil {
+		return nil, s.explain(text, bad.Errors(), k)
+	}
+	if !k.allows(checked.OutputType()) {
+		return nil, []issue{{0, yamltree.CodeWrongType, fmt.Sprintf("must be %s, but the expression returns %s", wantedOf[k], a(cel.FormatCELType(checked.OutputType())))}}
+	}
+	e := &Expr{text: text, ast: checked.NativeRep()}
+	if k == forMessage {
+		if issues := beyondMessage(text, e.ast); len(issues) > 0 {
+			return nil, issues
+		}
+	}
+	if issues := s.tooEarly(text, e.ast, stage); len(issues) > 0 {
+		return nil, issues
+	}
+	program, err := plan(env, e.ast)
+	if err != nil {
+		return nil, []issue{{0, CodeBadExpression, err.Error()}}
+	}
+	e.program, e.env = program, env
+	e.mentions()
+	e.compared = comparisons(e.ast)
+	if k == ForExpect && (e.NeedsFacts() || e.NeedsAllNodes()) {
+		return nil, []issue{{0, CodeBadExpression, "expect sees result, params, run, results, node.id and node.cluster, and no facts of nodes; check those with health"}}
+	}
+	return e, nil
+}
+
+// plan makes the program of a checked expression.
+func plan(env *cel.Env, checked *ast.AST) (cel.Program, error) {
+	options, err := bounds(checked)
+	if err != nil {
+		return nil, fmt.Errorf("matches %w", err)
+	}
+	return env.PlanProgram(checked, append(options, cel.EvalOptions(cel.OptOptimize))...)
+}
+
+// usesHidden finds variables that the scope hides.
+func (s *Scope) usesHidden(text string, parsed *ast.AST) (issues []issue) {
+	if len(s.hidden) == 0 {
+		return nil
+	}
+	ast.PostOrderVisit(parsed.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
+		if why := s.hidden[x.AsIdent()]; why != "" {
+			place := parsed.SourceInfo().GetStartLocation(x.ID())
+			issues = append(issues, issue{character(text, place), CodeBadExpression, "cannot use " + x.AsIdent() + ": " + why})
+		}
+	}))
+	return issues
+}
+
+// tooEarly finds references to results of stages that run after this one.
+func (s *Scope) tooEarly(text string, checked *ast.AST, stage int) []issue {
+	var issues []issue
+	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
+		if x.Kind() != ast.SelectKind {
+			return
+		}
+		of, name := x.AsSelect().Operand(), x.AsSelect().FieldName()
+		if of.Kind() != ast.IdentKind || of.AsIdent() != "results" {
+			return
+		}
+		if slices.IndexFunc(s.stages, func(n Stage) bool { return n.Name == name }) > stage {
+			place := checked.SourceInfo().GetStartLocation(x.ID())
+			issues = append(issues, issue{character(text, place), CodeBadExpression,
+				fmt.Sprintf("stage %s runs after this one, so it has no results yet", name)})
+		}
+	}))
+	return issues
+}
+
+// character is the character of text at a location of CEL.
+func character(text string, place common.Location) int {
+	line, before := 1, 0
+	for _, r := range text {
+		if line >= place.Line() {
+			break
+		}
+		before++
+		if r == '\n' {
+			line++
+		}
+	}
+	return before + max(0, place.Column())
+}
+
+// beyondMessage finds what an expression of a message mentions and does not see: facts would be others when a person reads it.
+func beyondMessage(text string, checked *ast.AST) []issue {
+	var issues []issue
+	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
+		if x.Kind() == ast.IdentKind && (x.AsIdent() == "nodes" || x.AsIdent() == "results") {
+			place := checked.SourceInfo().GetStartLocation(x.ID())
+			issues = append(issues, issue{character(text, place), CodeBadExpression, "the message of an approval sees params and run only, not " + x.AsIdent()})
+		}
+	}))
+	return issues
+}
+
+// newlyWrong is what is wrong with an expression that earlier versions accepted.
+func (e *Expr) newlyWrong() []issue {
+	if e == nil {
+		return nil
+	}
+	return append(misleading(e.text), e.never()...)
+}
+
+// quotedTwice is a text of an expression that has typographic quotes within its own.
+var quotedTwice = regexp.MustCompile(`"[“”„‘’‚«»][^"]*[“”„‘’‚«»]"|'[“”„‘’‚«»][^']*[“”„‘’‚«»]'`)
+
+// misleading finds characters of an expression that look like nothing, or like something else. They can only be in its texts: elsewhere it does not
+// compile.
+func misleading(text string) []issue {
+	if at, problem := yamltree.Invisible(text); at >= 0 {
+		return []issue{{at, yamltree.CodeEncoding, problem}}
+	}
+	if found := quotedTwice.FindStringIndex(text); found != nil {
+		return []issue{{utf8.RuneCountInString(text[:found[0]]) + 1, CodeBadExpression, "the typographic quotes are part of this text; remove them"}}
+	}
+	return nil
+}
+
+// Kind says what type an expression must have.
+type Kind int
+
+const (
+	ForNode    Kind = iota
+	ForGuard        // bool, about the cluster: it does not see node
+	ForOrder        // for order_by
+	ForGroup        // for groups.by
+	forArgs         // for templates
+	ForExpect       // bool, about an action that has ended: it sees its result, and of node only what never changes
+	forMessage      // for templates that see params and run only
+	ForEffect       // bool, about a node after an action: it also sees the node before
+)
+
+var wantedOf = map[Kind]string{
+	ForNode:    "true or false",
+	ForGuard:   "true or false",
+	ForExpect:  "true or false",
+	ForEffect:  "true or false",
+	ForOrder:   "a value that can be ordered (bool, number, string, duration, timestamp, or a list of those)",
+	ForGroup:   "a string, an integer or a boolean",
+	forArgs:    "a JSON value",
+	forMessage: "a JSON value",
+}
+
+func (k Kind) allows(t *cel.Type) bool {
+	switch t.Kind() {
+	case types.DynKind, types.AnyKind, types.TypeParamKind:
+		return true // checked when it is evaluated
+	case types.BoolKind:
+		return true
+	}
+	switch k {
+	case ForOrder:
+		if t.Kind() == types.ListKind {
+			return slices.IndexFunc(t.Parameters(), func(t *cel.Type) bool { return !ForOrder.allows(t) }) < 0
+		}
+		return slices.Contains([]types.Kind{types.IntKind, types.UintKind, types.DoubleKind, types.StringKind,
+			types.TimestampKind, types.DurationKind}, t.Kind())
+	case ForGroup:
+		return t.Kind() == types.StringKind || t.Kind() == types.IntKind
+	case forArgs, forMessage:
+		return t.Kind() != types.BytesKind && t.Kind() != types.TypeKind && t.Kind() != types.OpaqueKind
+	}
+	return false
+}

@@ -1,0 +1,235 @@
+// Package expr compiles and evaluates the expressions and templates of playbooks. It is the only package that knows CEL.
+//
+// A Scope says what the expressions of one document can refer to, and a Reader compiles them from its YAML. No evaluation takes time or
+// memory without bound: see bounds.go. An expression over an absent fact is neither true nor false: see ErrAbsent.
+//
+// Package playbook exports some of these types by alias, so their exported methods are released. What only the parser needs of them is
+// a function. The tests are in playbook, because they write expressions into playbooks.
+package expr
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/interpreter"
+	"cel.dev/cel-go/parser"
+
+	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	MaxLength      = 4096   // characters of an expression
+	maxExpressions = 20_000 // in a playbook
+	maxNever       = 20     // comparisons of an expression that are reported, of those that no node can make true
+	maxErrorText   = 1024   // bytes of an error of CEL, which may repeat values
+	// maxCost bounds one evaluation, in steps. A filter over 10,000 nodes costs a few hundred thousand.
+	maxCost = 5_000_000
+	// maxValue bounds the result of an expression, in values and bytes.
+	maxValue = 1 << 20
+)
+
+// ErrAbsent is the error of an expression that depends on a fact that is not known. Its message names the fact.
+var ErrAbsent = errors.New("a fact is absent")
+
+// absent is the ErrAbsent for one fact.
+type absent struct{ fact string }
+
+func (a *absent) Error() string        { return a.fact + " is absent" }
+func (a *absent) Is(target error) bool { return target == ErrAbsent }
+
+// Vars are the variables of an expression: params, run, cluster, node, nodes, results and, of a wait_for, before, with a Document's values. A param may
+// also be a time.Duration. A fact that is missing, nil or "" is absent. A variable that is missing is empty, and one that is a
+// func() any is made when an expression mentions it.
+type Vars = map[string]any
+
+// Expr is a compiled expression. Any number of goroutines may evaluate it at the same time.
+type Expr struct {
+	text     string
+	program  cel.Program
+	ast      *ast.AST
+	node     bool
+	facts    bool
+	allNodes bool
+	runtime  bool
+	before   bool
+	compared []comparison
+
+	env   *cel.Env
+	parts sync.Map // of its parts' programs by their IDs in ast, which explanations need
+}
+
+// String is the expression as written.
+func (e *Expr) String() string { return e.text }
+
+// Bool evaluates an expression that is true or false. The error is ErrAbsent when it depends on an absent fact.
+func (e *Expr) Bool(v Vars) (bool, error) { return e.truth(v, nil) }
+
+func (e *Expr) truth(v Vars, within *Steps) (bool, error) {
+	result, err := e.eval(v, within)
+	if err != nil {
+		return false, err
+	}
+	truth, ok := result.(types.Bool)
+	if !ok {
+		return false, fmt.Errorf("expression %s returns %s, not true or false", yamltree.Quote(e.text), typeName(result))
+	}
+	return bool(truth), nil
+}
+
+// Value evaluates an expression. The result is a Document's value, a uint64, a time.Duration or a time.Time. The error is
+// ErrAbsent when it depends on an absent fact.
+func (e *Expr) Value(v Vars) (any, error) {
+	left := maxValue
+	return e.value(v, &left, nil)
+}
+
+func (e *Expr) value(v Vars, left *int, within *Steps) (any, error) {
+	result, err := e.eval(v, within)
+	if err != nil {
+		return nil, err
+	}
+	plain, err := native(result, left, 0)
+	if err != nil {
+		return nil, fmt.Errorf("expression %s: %w", yamltree.Quote(e.text), err)
+	}
+	return plain, nil
+}
+
+func (e *Expr) eval(v Vars, within *Steps) (ref.Val, error) {
+	if within.none() {
+		return nil, fmt.Errorf("expression %s %w", yamltree.Quote(e.text), errTooManyInAll)
+	}
+	result, details, err := e.program.Eval(variables(v))
+	within.spend(details)
+	if err == nil {
+		return result, nil
+	}
+	var gone *absent
+	if errors.As(err, &gone) {
+		return nil, gone
+	}
+	var failure *types.Err
+	if errors.As(err, &failure) {
+		if fact := e.missingFact(failure); fact != "" {
+			return nil, &absent{fact: fact}
+		}
+	}
+	return nil, e.failure(err)
+}
+
+// failure says which part of the expression went too far, where a bound stopped it.
+func (e *Expr) failure(err error) error {
+	var cancelled interpreter.EvalCancelledError
+	if errors.As(err, &cancelled) && cancelled.Cause == interpreter.CostLimitExceeded {
+		return fmt.Errorf("expression %s %w; simplify it", yamltree.Quote(e.text), errTooMany)
+	}
+	var failure *types.Err
+	for _, bound := range []error{errTooLarge, errLongText, errTooMany, ErrLongPattern} {
+		if errors.Is(err, bound) && errors.As(err, &failure) {
+			return fmt.Errorf("expression %s: %s %w; simplify it", yamltree.Quote(e.text), yamltree.Quote(e.written(failure)), bound)
+		}
+	}
+	message := err.Error()
+	if len(message) > maxErrorText {
+		return fmt.Errorf("expression %s: %s…", yamltree.Quote(e.text), strings.ToValidUTF8(message[:maxErrorText], ""))
+	}
+	return fmt.Errorf("expression %s: %w", yamltree.Quote(e.text), err)
+}
+
+// written is the part of the expression that failed.
+func (e *Expr) written(failure *types.Err) string {
+	written, err := parser.Unparse(e.place(failure), e.ast.SourceInfo())
+	if err != nil {
+		return e.text
+	}
+	return written
+}
+
+func (e *Expr) place(failure *types.Err) ast.Expr {
+	place := e.ast.Expr()
+	ast.PostOrderVisit(e.ast.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
+		if x.ID() == failure.NodeID() {
+			place = x
+		}
+	}))
+	return place
+}
+
+// variables adapts Vars to CEL.
+type variables Vars
+
+func (v variables) ResolveName(name string) (any, bool) {
+	found := v[name]
+	if found == nil {
+		switch name {
+		case "params", "run", "cluster", "results", "node", "before", "result":
+			return noObject, true
+		case "nodes":
+			return []any{}, true
+		}
+		return nil, false
+	}
+	if lazy, ok := found.(func() any); ok {
+		return lazy(), true
+	}
+	if document, ok := found.(record.Document); ok {
+		return map[string]any(document), true
+	}
+	return found, true
+}
+
+func (v variables) Parent() cel.Activation { return nil }
+
+// missingFact is the fact whose absence made an evaluation fail, or "" when it failed for another reason. A key or an
+// index that is missing in node, nodes or results is a fact that may still come; in params it is a mistake.
+func (e *Expr) missingFact(failure *types.Err) string {
+	// CEL does not export the types of these errors.
+	text := failure.Error()
+	if !strings.HasPrefix(text, "no such key: ") && !strings.HasPrefix(text, "index out of bounds: ") {
+		return ""
+	}
+	if !e.aboutFacts(e.place(failure), 0) {
+		return ""
+	}
+	written := e.written(failure)
+	if key, missing := strings.CutPrefix(text, "no such key: "); missing && strings.HasSuffix(written, "."+key) {
+		return written
+	}
+	return written + " (" + text + ")"
+}
+
+// aboutFacts reports whether x comes from node, nodes or results, directly or through the variables of macros.
+func (e *Expr) aboutFacts(x ast.Expr, depth int) bool {
+	if depth > 10 {
+		return true
+	}
+	ranges := map[string]ast.Expr{}
+	ast.PostOrderVisit(e.ast.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
+		if x.Kind() == ast.ComprehensionKind {
+			ranges[x.AsComprehension().IterVar()] = x.AsComprehension().IterRange()
+			ranges[x.AsComprehension().IterVar2()] = x.AsComprehension().IterRange()
+		}
+	}))
+	found := false
+	ast.PostOrderVisit(x, ast.NewExprVisitor(func(x ast.Expr) {
+		if found || x.Kind() != ast.IdentKind {
+			return
+		}
+		switch name := x.AsIdent(); name {
+		case "node", "nodes", "before", "results", "result":
+			found = true
+		default:
+			if from, ok := ranges[name]; ok && name != "" {
+				found = e.aboutFacts(from, depth+1)
+			}
+		}
+	}))
+	return found
+}

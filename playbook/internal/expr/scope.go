@@ -1,0 +1,196 @@
+package expr
+
+import (
+	"fmt"
+	"sync"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/ext"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Param declares a param of a playbook.
+type Param struct{ Name, Type string }
+
+// The types of params.
+const (
+	ParamString   = "string"
+	ParamInt      = "int"
+	ParamFloat    = "float"
+	ParamBool     = "bool"
+	ParamDuration = "duration"
+	ParamList     = "list"
+	ParamMap      = "map"
+)
+
+// Stage names a stage and its steps.
+type Stage struct {
+	Name  string
+	Steps []string
+}
+
+// Scope is what the expressions of one playbook can refer to.
+type Scope struct {
+	// Effects are the words that wait_for takes instead of an expression. They are only for hints.
+	Effects []string
+
+	shapes  map[string]*shape
+	stages  []Stage
+	node    *cel.Env // for expressions that are evaluated for one node
+	ended   *cel.Env // for expressions about an action of a node that has ended; nil until there is one
+	changed *cel.Env // for expressions about what an action has changed on a node; nil until there is one
+	cluster *cel.Env // for expressions that are evaluated for the cluster
+	left    int      // how many more expressions are allowed
+	bytes   int      // how many more bytes of expressions are allowed
+	// missed maps a field to the type that was last asked for it and does not have it.
+	missed map[string]string
+	// hidden has the variables that expressions must not use, each with the reason.
+	hidden map[string]string
+}
+
+// Hide refuses variables in all expressions of the scope.
+func (s *Scope) Hide(why string, variables ...string) {
+	s.hidden = map[string]string{}
+	for _, name := range variables {
+		s.hidden[name] = why
+	}
+}
+
+// NewScope returns the scope of a playbook with these params and stages.
+func NewScope(params []Param, stages []Stage) *Scope {
+	s := &Scope{shapes: map[string]*shape{}, stages: stages, left: maxExpressions, bytes: record.MaxPlaybookText, missed: map[string]string{}}
+	for name, fixed := range factShapes() {
+		s.shapes[name] = fixed
+	}
+	declared := &shape{}
+	for _, p := range params {
+		if p.Name == "" {
+			continue
+		}
+		t := paramTypes[p.Type]
+		if t == nil {
+			t = cel.DynType
+		}
+		plain := plainParam(p.Type)
+		declared.add(p.Name, t, func(object map[string]any) (any, error) {
+			found := object[p.Name]
+			if found == nil {
+				return nil, fmt.Errorf("param %s was not given and has no default", p.Name)
+			}
+			if plain != nil {
+				found = plain(found)
+			}
+			return found, nil
+		}, func(object map[string]any) bool { return object[p.Name] != nil })
+	}
+	s.shapes[typeParams] = declared
+	results := &shape{}
+	s.shapes[typeResults] = results
+	for _, stage := range stages {
+		if stage.Name == "" || results.fields[stage.Name] != nil {
+			continue
+		}
+		steps := &shape{}
+		for _, step := range stage.Steps {
+			if step != "" && steps.fields[step] == nil {
+				steps.always(step, cel.MapType(cel.StringType, cel.ObjectType(typeResult)), noObject, plainObject)
+			}
+		}
+		s.shapes[typeStage+stage.Name] = steps
+		results.always(stage.Name, cel.ObjectType(typeStage+stage.Name), noObject, plainObject)
+	}
+	var err error
+	if s.cluster, err = language().Extend(cel.CustomTypeProvider(&provider{scope: s, Provider: language().CELTypeProvider()})); err == nil {
+		s.node, err = s.cluster.Extend(cel.Variable("node", cel.ObjectType(typeNode)))
+	}
+	if err != nil {
+		panic(fmt.Sprintf("declare the language of expressions: %v", err)) // depends on no input
+	}
+	return s
+}
+
+// env is where expressions of a kind are compiled.
+func (s *Scope) env(k Kind) *cel.Env {
+	switch k {
+	case ForGuard, forMessage:
+		return s.cluster
+	case ForExpect:
+		return s.extended(&s.ended, "result", typeEnd)
+	case ForEffect:
+		return s.extended(&s.changed, "before", typeNode)
+	}
+	return s.node
+}
+
+// extended is the environment for one node with one more variable, which is made when it is first needed.
+func (s *Scope) extended(env **cel.Env, variable, of string) *cel.Env {
+	if *env == nil {
+		made, err := s.node.Extend(cel.Variable(variable, cel.ObjectType(of)))
+		if err != nil {
+			panic(fmt.Sprintf("declare the language of expressions: %v", err)) // depends on no input
+		}
+		*env = made
+	}
+	return *env
+}
+
+// language is CEL with its extensions and our variables, without the types that differ between playbooks.
+var language = sync.OnceValue(func() *cel.Env {
+	env, err := cel.NewEnv(
+		ext.Strings(), ext.Lists(), ext.Math(), ext.Sets(),
+		cel.ParserExpressionSizeLimit(MaxLength),
+		cel.ParserRecursionLimit(100),
+		cel.ExpressionNodeLimit(10_000),
+		cel.EnableMacroCallTracking(),
+		cel.Variable("params", cel.ObjectType(typeParams)),
+		cel.Variable("run", cel.ObjectType(typeRun)),
+		cel.Variable("cluster", cel.ObjectType(typeCluster)),
+		cel.Variable("nodes", cel.ListType(cel.ObjectType(typeNode))),
+		cel.Variable("results", cel.ObjectType(typeResults)),
+	)
+	if err != nil {
+		panic(fmt.Sprintf("declare the language of expressions: %v", err)) // depends on no input
+	}
+	return env
+})
+
+// provider makes the shapes of a scope known to CEL.
+type provider struct {
+	types.Provider
+	scope *Scope
+}
+
+func (p *provider) FindStructType(name string) (*types.Type, bool) {
+	if p.scope.shapes[name] != nil {
+		return types.NewTypeTypeWithParam(types.NewObjectType(name)), true
+	}
+	return p.Provider.FindStructType(name)
+}
+
+func (p *provider) FindStructFieldNames(name string) ([]string, bool) {
+	if s := p.scope.shapes[name]; s != nil {
+		return s.names, true
+	}
+	return p.Provider.FindStructFieldNames(name)
+}
+
+func (p *provider) FindStructFieldType(name, field string) (*types.FieldType, bool) {
+	if s := p.scope.shapes[name]; s != nil {
+		t, ok := s.fields[field]
+		if !ok {
+			p.scope.missed[field] = name
+		}
+		return t, ok
+	}
+	return p.Provider.FindStructFieldType(name, field)
+}
+
+func (p *provider) NewValue(name string, fields map[string]ref.Val) ref.Val {
+	if p.scope.shapes[name] != nil {
+		return types.NewErr("an expression cannot construct %s", name)
+	}
+	return p.Provider.NewValue(name, fields)
+}
