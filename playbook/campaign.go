@@ -58,14 +58,13 @@ func Everywhere(playbook string) record.Document {
 // campaign reads a document. It also returns the value of the campaign's name, if that is valid.
 func (w *walk) campaign(root yamltree.Value) (p *Playbook, name yamltree.Value) {
 	p = &Playbook{}
-	o, _ := w.Object(root, campaignKeys)
-	w.constant(o, "apiVersion")
-	w.constant(o, "kind")
+	o := w.top(root, campaignKeys)
 	if v := o.Get("metadata"); v.Given() {
 		name = w.metadata(v, p)
 	}
 	if v := o.Get("spec"); v.Given() {
-		if p.Spec = w.campaignSpec(v); v.IsMapping() {
+		p.Spec = w.campaignSpec(v)
+		if v.IsMapping() {
 			p.Document = v.Decode().(map[string]any)
 			p.Document["kind"] = record.KindCampaign
 		}
@@ -125,12 +124,14 @@ func (w *walk) childRun(v yamltree.Value, index int, run *ChildRun) {
 	}
 	defer o.End()
 	run.written = v.Decode()
-	var name yamltree.Value
-	if run.Playbook, name = w.dnsName(o.Get("playbook")); name.Given() {
+	playbook, name := w.dnsName(o.Get("playbook"))
+	run.Playbook = playbook
+	if name.Given() {
 		run.place = w.Problem(name, "", "")
 	}
 	if v := o.Get("params"); v.Given() {
-		if run.Params = w.exprs.Template(v, index); run.Params.NamesSecrets() {
+		run.Params = w.exprs.Template(v, index)
+		if run.Params.NamesSecrets() {
 			w.Add(v, yamltree.CodeBadValue, "cannot name a secret, because params are stored; name it in the args of the playbook")
 		}
 	}

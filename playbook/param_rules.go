@@ -40,37 +40,33 @@ var ruleTypes = map[string][]string{
 
 // paramRules reads the rules of a param whose type is known. It returns nil if there are none.
 func (w *walk) paramRules(o *object, p Param) *paramRules {
-	given := false
-	has := func(key string) bool {
-		if !o.Given(key) {
-			return false
-		}
-		if !slices.Contains(ruleTypes[key], p.Type) {
+	has := map[string]bool{}
+	for _, key := range []string{"pattern", "min", "max", "choices"} {
+		if o.Given(key) && slices.Contains(ruleTypes[key], p.Type) {
+			has[key] = true
+		} else if o.Given(key) {
 			w.Add(o.Key(key), yamltree.CodeBadValue, "is not for a param of type %s, only for %s; remove it", p.Type, strings.Join(ruleTypes[key], ", "))
-			return false
 		}
-		given = true
-		return true
+	}
+	if len(has) == 0 {
+		return nil
 	}
 	rules := &paramRules{}
-	if has("pattern") {
+	if has["pattern"] {
 		rules.pattern = w.paramPattern(o)
 	}
-	if has("min") {
+	if has["min"] {
 		rules.min = w.paramBound(o.Get("min"), p)
 	}
-	if has("max") {
+	if has["max"] {
 		rules.max = w.paramBound(o.Get("max"), p)
 	}
 	if rules.min != nil && rules.max != nil && compareParams(rules.min, rules.max) > 0 {
 		w.Add(o.Get("max"), yamltree.CodeBadValue, "must be at least min, which is %v", rules.min)
 		rules.max = nil
 	}
-	if has("choices") {
+	if has["choices"] {
 		rules.choices = w.paramChoices(o, p, rules)
-	}
-	if !given {
-		return nil
 	}
 	return rules
 }

@@ -54,7 +54,8 @@ func (w *walk) param(v yamltree.Value, names map[string]int) Param {
 		if p.Type == "" {
 			return p
 		}
-		if p.Default = w.paramValue(v, p); p.Default == nil {
+		p.Default = w.paramValue(v, p)
+		if p.Default == nil {
 			return p
 		}
 		if err := p.rules.check(p.Type, p.Default); err != nil {
@@ -131,7 +132,7 @@ func (s *Spec) BindParams(given record.Document) (record.Document, record.Proble
 		bound[p.Name] = normal
 	}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
-		if !s.hasParam(name) {
+		if !slices.Contains(known, name) {
 			hint := yamltree.DidYouMean(name, known)
 			if len(known) == 0 {
 				hint = "; the playbook declares no params"
@@ -184,7 +185,6 @@ func (p Param) checkGiven(value any) (code string, err error) {
 		if found := reader.Problems(); len(found) > 0 {
 			return found[0].Code, errors.New(found[0].Message)
 		}
-		return "", nil
 	}
 	return "", nil
 }
@@ -199,15 +199,6 @@ func CheckWritten(params map[string]json.RawMessage) record.Problems {
 		}
 	}
 	return problems
-}
-
-func (s *Spec) hasParam(name string) bool {
-	for _, p := range s.Params {
-		if p.Name == name {
-			return true
-		}
-	}
-	return false
 }
 
 // accept checks a Document's value against the type and returns it as a run carries it.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/replicante-io/playbooks/internal/keys"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -118,6 +119,14 @@ func (w *walk) document(root yamltree.Value, documents *Documents) (kind string,
 	return kindPlaybook, name
 }
 
+// top starts to read a document whose kind is known.
+func (w *walk) top(root yamltree.Value, table *keys.Mapping) *object {
+	o, _ := w.Object(root, table)
+	w.constant(o, "apiVersion")
+	w.constant(o, "kind")
+	return o
+}
+
 // Load compiles the spec of a playbook's Document. The error, when it is record.Problems, has no lines and columns.
 func Load(spec record.Document) (*Spec, error) {
 	read := (*walk).spec
@@ -143,7 +152,8 @@ func load(spec record.Document, read func(*walk, yamltree.Value)) error {
 	}
 	w := newWalk(reader)
 	w.stored = true
-	if read(w, root.At("spec")); len(w.Problems()) > 0 {
+	read(w, root.At("spec"))
+	if len(w.Problems()) > 0 {
 		return w.Problems()
 	}
 	return nil

@@ -30,12 +30,11 @@ func (c *Cluster) Warnings() record.Problems { return c.warnings }
 func (w *walk) cluster(root yamltree.Value) (c *Cluster, name yamltree.Value) {
 	c = &Cluster{Document: record.Document{}}
 	w.advise()
-	o, _ := w.Object(root, clusterKeys)
-	w.constant(o, "apiVersion")
-	w.constant(o, "kind")
+	o := w.top(root, clusterKeys)
 	if v := o.Get("metadata"); v.Given() {
 		if m, ok := w.Object(v, clusterMetadataKeys); ok {
-			if c.Name = w.clusterID(m.Get("name")); c.Name != "" {
+			c.Name = w.clusterID(m.Get("name"))
+			if c.Name != "" {
 				name = m.Get("name")
 			}
 			if v := m.Get("labels"); v.Given() {
@@ -45,7 +44,8 @@ func (w *walk) cluster(root yamltree.Value) (c *Cluster, name yamltree.Value) {
 		}
 	}
 	if v := o.Get("spec"); v.Given() {
-		if w.clusterSpec(v, c); v.IsMapping() {
+		w.clusterSpec(v, c)
+		if v.IsMapping() {
 			c.Document = v.Decode().(map[string]any)
 		}
 	}
@@ -84,7 +84,8 @@ func LoadCluster(stored record.Cluster) (*Cluster, error) {
 		w.advise()
 		w.clusterSpec(spec, &loaded)
 	})
-	if c.Unreadable = err != nil; c.Unreadable {
+	if err != nil {
+		c.Unreadable = true
 		return c, err
 	}
 	return &loaded, nil

@@ -33,9 +33,7 @@ func (f *Freeze) Warnings(now time.Time) record.Problems {
 func (w *walk) freeze(root yamltree.Value) (f *Freeze, name yamltree.Value) {
 	f = &Freeze{}
 	w.advise()
-	o, _ := w.Object(root, freezeKeys)
-	w.constant(o, "apiVersion")
-	w.constant(o, "kind")
+	o := w.top(root, freezeKeys)
 	if v := o.Get("metadata"); v.Given() {
 		f.Name, f.Labels, name = w.nameAndLabels(v, freezeMetadataKeys)
 	}
@@ -57,7 +55,8 @@ func (w *walk) freezeSpec(v yamltree.Value) record.FreezeSpec {
 	o.List("clusters", func(_ int, v yamltree.Value) {
 		spec.Clusters = append(spec.Clusters, w.clusterPattern(v))
 	})
-	if spec.Selector = w.selector(o.Get("selector")); len(spec.Clusters) == 0 {
+	spec.Selector = w.selector(o.Get("selector"))
+	if len(spec.Clusters) == 0 {
 		spec.Clusters = []string{record.AllClusters}
 	}
 	if !o.Given("selector") {

@@ -37,9 +37,7 @@ func (s *Schedule) Warnings(now time.Time) record.Problems {
 func (w *walk) schedule(root yamltree.Value) (s *Schedule, name yamltree.Value) {
 	s = &Schedule{places: map[string]record.Problem{}}
 	w.advise()
-	o, _ := w.Object(root, scheduleKeys)
-	w.constant(o, "apiVersion")
-	w.constant(o, "kind")
+	o := w.top(root, scheduleKeys)
 	if v := o.Get("metadata"); v.Given() {
 		s.Name, s.Labels, name = w.nameAndLabels(v, scheduleMetadataKeys)
 	}
@@ -65,7 +63,8 @@ func (w *walk) scheduleSpec(v yamltree.Value, s *Schedule) {
 		spec.Revision = int64(o.Int("revision"))
 		s.place(w, "revision", v)
 	}
-	switch spec.Selector = w.selector(o.Get("selector")); {
+	spec.Selector = w.selector(o.Get("selector"))
+	switch {
 	case o.Get("cluster").IsString() && record.IsPattern(o.Get("cluster").Text()):
 		spec.Cluster = w.clusterPattern(o.Get("cluster"))
 	case o.Given("selector") && !o.Given("cluster"):
@@ -201,10 +200,11 @@ func (s *Schedule) UnusablePlaybook(why record.Problems) record.Problem {
 // at gives a problem its place, that of what the value is in where it has none.
 func (s *Schedule) at(p record.Problem) record.Problem {
 	place, found := s.places[p.Path]
+	if !found && strings.HasPrefix(p.Path, "params.") {
+		place, found = s.places["params"]
+	}
 	if !found {
-		if place, found = s.places["params"]; !found || !strings.HasPrefix(p.Path, "params.") {
-			place = s.places["playbook"]
-		}
+		place = s.places["playbook"]
 	}
 	p.File, p.Line, p.Column = place.File, place.Line, place.Column
 	p.Path = "spec." + p.Path

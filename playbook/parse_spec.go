@@ -19,8 +19,8 @@ func (w *walk) playbook(root yamltree.Value) (p *Playbook, name yamltree.Value) 
 	if !ok {
 		return p, name
 	}
-	ours := w.constant(o, "apiVersion")
-	if !w.kind(o) && !ours {
+	ours, meant := w.constant(o, "apiVersion"), w.kind(o)
+	if !ours && !meant {
 		return p, name // not a playbook at all: its keys are not checked
 	}
 	if v := o.Get("metadata"); v.Given() {
@@ -56,12 +56,9 @@ func (w *walk) kind(o *object) bool {
 	if !ok || text == kindPlaybook {
 		return !v.Given() || ok
 	}
-	hint, near := "", spelling.Nearest(text, []string{kindPlaybook, kindSchedule, kindFreeze, kindCluster, kindCampaign})
-	if near != "" {
-		hint = "; did you mean " + near + "?"
-	}
-	w.Add(v, yamltree.CodeBadValue, "must be Playbook, Schedule, Freeze, Cluster or Campaign, not %s%s", yamltree.Quote(text), hint)
-	return near == kindPlaybook
+	kinds := []string{kindPlaybook, kindSchedule, kindFreeze, kindCluster, kindCampaign}
+	w.Add(v, yamltree.CodeBadValue, "must be Playbook, Schedule, Freeze, Cluster or Campaign, not %s%s", yamltree.Quote(text), spelling.Hint(text, kinds))
+	return spelling.Nearest(text, kinds) == kindPlaybook
 }
 
 func (w *walk) spec(v yamltree.Value) *Spec {
@@ -76,7 +73,8 @@ func (w *walk) spec(v yamltree.Value) *Spec {
 	if w.stored { // it was accepted once
 		w.Newer = w.advice
 	}
-	if spec.Defaults = o.Int("defaults"); w.stored && !o.Given("defaults") {
+	spec.Defaults = o.Int("defaults")
+	if w.stored && !o.Given("defaults") {
 		spec.Defaults = defaultsFirst
 	}
 	w.version = spec.Defaults

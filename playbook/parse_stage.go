@@ -30,8 +30,7 @@ func (w *walk) stage(v yamltree.Value, index int, names map[string]int) Stage {
 	s.Batch = w.sizes(o, "batch")
 	s.MaxFailures = o.Amount("max_failures")
 	if o.Given("max_unavailable") {
-		limit := o.Amount("max_unavailable")
-		s.MaxUnavailable = &limit
+		s.MaxUnavailable = new(o.Amount("max_unavailable"))
 	}
 	s.MinHealthyCopies = o.Int("min_healthy_copies")
 	if v := o.Get("guard"); v.Given() {
@@ -54,7 +53,8 @@ func (w *walk) stage(v yamltree.Value, index int, names map[string]int) Stage {
 	s.Rollback = steps("rollback")
 	w.rollback = w.rollback || o.Given("rollback")
 	s.OnFailure = w.onFailure(o)
-	if s.Always = o.Bool("always"); s.Always {
+	s.Always = o.Bool("always")
+	if s.Always {
 		w.always(o, &s)
 	}
 	return s
@@ -85,9 +85,11 @@ func (w *walk) pick(stage *object) *Pick {
 	}
 	o, _ := w.Object(v, pickKeys)
 	defer o.End()
-	pick := &Pick{Count: o.Int("count")}
-	if pick.AtLeast = pick.Count; o.Given("at_least") {
-		if pick.AtLeast = o.Int("at_least"); pick.Count > 0 && pick.AtLeast > pick.Count {
+	count := o.Int("count")
+	pick := &Pick{Count: count, AtLeast: count}
+	if o.Given("at_least") {
+		pick.AtLeast = o.Int("at_least")
+		if pick.Count > 0 && pick.AtLeast > pick.Count {
 			w.Add(o.Get("at_least"), yamltree.CodeBadValue, "must not be more than count, which is %d", pick.Count)
 		}
 	}
@@ -212,12 +214,7 @@ func (w *walk) always(o *object, s *Stage) {
 
 // someStage checks that not all stages are those that run at the end.
 func (w *walk) someStage(v yamltree.Value, stages []Stage) {
-	for i := range stages {
-		if !stages[i].Always {
-			return
-		}
-	}
-	if len(stages) > 0 {
+	if len(stages) > 0 && !slices.ContainsFunc(stages, func(s Stage) bool { return !s.Always }) {
 		w.Add(v, yamltree.CodeBadValue, "a playbook needs a stage without always")
 	}
 }

@@ -7,6 +7,7 @@
 package playbook
 
 import (
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/calendar"
@@ -192,19 +193,15 @@ type Health struct {
 
 // SettleAt returns the settle time of a batch that follows so many others that have acted.
 func (h *Health) SettleAt(acted int) time.Duration {
-	if acted = min(acted, len(h.LaterSettles)); acted > 0 {
-		return h.LaterSettles[acted-1]
+	if later := min(acted, len(h.LaterSettles)); later > 0 {
+		return h.LaterSettles[later-1]
 	}
 	return h.Settle
 }
 
 // LongestSettle returns the longest settle time.
 func (h *Health) LongestSettle() time.Duration {
-	longest := h.Settle
-	for _, settle := range h.LaterSettles {
-		longest = max(longest, settle)
-	}
-	return longest
+	return slices.Max(append([]time.Duration{h.Settle}, h.LaterSettles...))
 }
 
 // AddedPolicy says what happens when a node appears during a run.

@@ -70,9 +70,5 @@ func (w *walk) unknownStage(v yamltree.Value, name string, stages []Stage) {
 	for i := range stages {
 		names[i] = stages[i].Name
 	}
-	hint := ""
-	if near := spelling.Nearest(name, names); near != "" {
-		hint = "; did you mean " + near + "?"
-	}
-	w.Add(v, yamltree.CodeBadValue, "there is no stage %s%s", yamltree.Quote(name), hint)
+	w.Add(v, yamltree.CodeBadValue, "there is no stage %s%s", yamltree.Quote(name), spelling.Hint(name, names))
 }

@@ -1,6 +1,7 @@
 package playbook
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -30,11 +31,7 @@ func (c Clusters) unknown(name string, at record.Problem, follows string) record
 	}
 	at.Code = codeUnknownCluster
 	at.Message = "no node of cluster " + yamltree.Quote(name) + " is known, so " + follows
-	if near := c.Near(name); near != "" {
-		at.Message += "; did you mean " + near + "?"
-	} else {
-		at.Message += "; to see the known clusters: replictl cluster list"
-	}
+	at.Message += cmp.Or(spelling.Hint(name, c.Known), "; to see the known clusters: replictl cluster list")
 	return record.Problems{at}
 }
 

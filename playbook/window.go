@@ -79,7 +79,8 @@ func (w *walk) cron(v yamltree.Value, zone *time.Location) *calendar.Cron {
 	case errors.Is(err, calendar.ErrNever):
 		w.Add(v, yamltree.CodeBadValue, "%s never comes: there is no such day", yamltree.Quote(text))
 	case err != nil:
-		if w.CheckText(v); !w.Reported(v) {
+		w.CheckText(v)
+		if !w.Reported(v) {
 			w.Add(v, yamltree.CodeBadValue, "%s %s", yamltree.Quote(text), err)
 		}
 	case cron.EitherDay() != "":

@@ -13,9 +13,9 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 )
 
-// refusals puts functions that refuse too much in the place of CEL's own: those whose result can be larger than their arguments,
+// boundedCalls puts functions that refuse too much in the place of CEL's own: those whose result can be larger than their arguments,
 // and those that compare everything with everything.
-func refusals(p *patterns) []cel.ProgramOption {
+func boundedCalls(p *patterns) []cel.ProgramOption {
 	//lint:ignore SA1019 only a program option can put bounded functions in the place of an extension's own
 	return []cel.ProgramOption{cel.Functions(boundedFunctions...), cel.Functions(
 		&functions.Overload{Operator: overloads.Matches, OperandTrait: traits.MatcherType, Binary: p.matches})}
@@ -36,15 +36,11 @@ var boundedFunctions = append([]*functions.Overload{
 func refusing(names ...string) []*functions.Overload {
 	var all []*functions.Overload
 	for _, name := range names {
-		bound, err := language().Functions()[name].Bindings()
-		if err != nil {
-			panic("the functions of the language: " + err.Error()) // depends on no input
-		}
-		for _, own := range bound {
+		for _, own := range must(language().Functions()[name].Bindings()) {
 			guarded := *own
 			if own.Unary != nil {
 				guarded.Unary = func(a ref.Val) ref.Val {
-					if err := refuse(name, a); err != nil {
+					if err := checkCall(name, a); err != nil {
 						return types.WrapErr(err)
 					}
 					return own.Unary(a)
@@ -52,7 +48,7 @@ func refusing(names ...string) []*functions.Overload {
 			}
 			if own.Binary != nil {
 				guarded.Binary = func(a, b ref.Val) ref.Val {
-					if err := refuse(name, a, b); err != nil {
+					if err := checkCall(name, a, b); err != nil {
 						return types.WrapErr(err)
 					}
 					return own.Binary(a, b)
@@ -60,7 +56,7 @@ func refusing(names ...string) []*functions.Overload {
 			}
 			if own.Function != nil {
 				guarded.Function = func(args ...ref.Val) ref.Val {
-					if err := refuse(name, args...); err != nil {
+					if err := checkCall(name, args...); err != nil {
 						return types.WrapErr(err)
 					}
 					return own.Function(args...)
@@ -72,8 +68,8 @@ func refusing(names ...string) []*functions.Overload {
 	return all
 }
 
-// refuse is why a call with these arguments is not made.
-func refuse(name string, args ...ref.Val) error {
+// checkCall is why a call with these arguments is not made.
+func checkCall(name string, args ...ref.Val) error {
 	switch {
 	case name == "format":
 		for _, arg := range args {
@@ -81,14 +77,14 @@ func refuse(name string, args ...ref.Val) error {
 				return errLongText
 			}
 		}
-	case compared(name, args) > maxCost: // of a third argument nothing is compared
+	case comparisonWork(name, args) > maxCost: // of a third argument nothing is compared
 		return errTooMany
 	}
 	return nil
 }
 
-// compared is the work of the functions that compare everything with everything.
-func compared(name string, args []ref.Val) int {
+// comparisonWork is the work of the functions that compare everything with everything.
+func comparisonWork(name string, args []ref.Val) int {
 	switch name {
 	case "sort", "@sortByAssociatedKeys":
 		items := allWork(args)

@@ -2,6 +2,7 @@ package expr
 
 import (
 	"errors"
+	"slices"
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
@@ -42,7 +43,7 @@ func bounds(checked *ast.AST) ([]cel.ProgramOption, error) {
 		return nil, err
 	}
 	watched := makers(checked)
-	options := append(refusals(patterns), prices(checked, patterns)...)
+	options := append(boundedCalls(patterns), costs(checked, patterns)...)
 	return append(options,
 		cel.CustomDecoratorV2(func(i interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
 			if call, is := i.(interpreter.InterpretableCall); is && call.Function() == overloads.Matches {
@@ -63,16 +64,9 @@ type opaque struct{ interpreter.InterpretableV2 }
 // plain reports whether an expression only selects, compares and calculates, so that its length bounds its cost. Counting
 // the steps of such an expression would take longer than evaluating it.
 func plain(checked *ast.AST) bool {
-	is := true
-	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
-		switch x.Kind() {
-		case ast.ComprehensionKind:
-			is = false
-		case ast.CallKind:
-			is = is && plainCall(checked, x)
-		}
-	}))
-	return is
+	return !slices.ContainsFunc(parts(checked.Expr()), func(x ast.Expr) bool {
+		return x.Kind() == ast.ComprehensionKind || x.Kind() == ast.CallKind && !plainCall(checked, x)
+	})
 }
 
 func plainCall(checked *ast.AST, x ast.Expr) bool {
@@ -130,23 +124,16 @@ func makers(checked *ast.AST) map[int64]bool {
 		switch x.Kind() {
 		case ast.ComprehensionKind:
 			watched[x.ID()] = true
-		case ast.ListKind, ast.MapKind:
-			watched[x.ID()] = !growing[x.ID()] && hasVariables(x)
-		case ast.CallKind:
-			switch x.AsCall().FunctionName() {
-			case operators.Index, operators.Conditional:
-			default:
-				watched[x.ID()] = !growing[x.ID()] && hasVariables(x)
-			}
+		case ast.ListKind, ast.MapKind, ast.CallKind:
+			selects := x.AsCall().FunctionName() == operators.Index || x.AsCall().FunctionName() == operators.Conditional
+			watched[x.ID()] = !selects && !growing[x.ID()] && hasVariables(x)
 		}
 	}))
 	return watched
 }
 
 func hasVariables(x ast.Expr) bool {
-	found := false
-	ast.PostOrderVisit(x, ast.NewExprVisitor(func(x ast.Expr) { found = found || x.Kind() == ast.IdentKind }))
-	return found
+	return slices.ContainsFunc(parts(x), func(x ast.Expr) bool { return x.Kind() == ast.IdentKind })
 }
 
 // measured is a part of an expression that fails if its result is too large. Measuring costs steps too.
@@ -186,7 +173,8 @@ func work(v any, most int) int {
 
 // weigh subtracts the work of v from left, and stops when that is below 0.
 func weigh(v any, left *int, depth int) {
-	if *left--; depth > 2*yamltree.MaxDepth {
+	*left--
+	if depth > 2*yamltree.MaxDepth {
 		*left = -1
 	}
 	if *left < 0 {

@@ -9,7 +9,6 @@ import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
-	"cel.dev/cel-go/parser"
 
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/record"
@@ -131,10 +130,7 @@ func (c *comparer) note(operator string, left ast.Expr, of source, with ...ast.E
 	if of.fact == "" || len(with) == 0 {
 		return
 	}
-	written, err := parser.Unparse(left, c.checked.SourceInfo())
-	if err != nil {
-		written = "node." + of.fact
-	}
+	written := unparse(c.checked, left, "node."+of.fact)
 	for _, x := range with {
 		if text, ok := literalText(x); ok && !slices.Contains(of.also, text) {
 			c.found = append(c.found, comparison{of.fact, text, operator, written, x.ID()})
@@ -258,9 +254,6 @@ func (e *Expr) Roles() []string {
 
 // never is what is wrong with comparisons that no node can make true.
 func (e *Expr) never() []issue {
-	if e == nil {
-		return nil
-	}
 	var issues []issue
 	for _, c := range e.compared {
 		if len(issues) == maxNever {

@@ -46,7 +46,7 @@ func (s *Scope) compile(text string, k Kind, stage int) (*Expr, []issue) {
 	clear(s.missed)
 	checked, bad := env.Parse(text)
 	if bad.Err() == nil {
-		if issues := s.usesHidden(text, checked.NativeRep()); len(issues) > 0 {
+		if issues := refuse(text, checked.NativeRep(), s.usesHidden); len(issues) > 0 {
 			return nil, issues
 		}
 		checked, bad = env.Check(checked)
@@ -59,11 +59,11 @@ func (s *Scope) compile(text string, k Kind, stage int) (*Expr, []issue) {
 	}
 	e := &Expr{text: text, ast: checked.NativeRep()}
 	if k == forMessage {
-		if issues := beyondMessage(text, e.ast); len(issues) > 0 {
+		if issues := refuse(text, e.ast, beyondMessage); len(issues) > 0 {
 			return nil, issues
 		}
 	}
-	if issues := s.tooEarly(text, e.ast, stage); len(issues) > 0 {
+	if issues := refuse(text, e.ast, func(x ast.Expr) string { return s.tooEarly(x, stage) }); len(issues) > 0 {
 		return nil, issues
 	}
 	program, err := plan(env, e.ast)
@@ -88,38 +88,30 @@ func plan(env *cel.Env, checked *ast.AST) (cel.Program, error) {
 	return env.PlanProgram(checked, append(options, cel.EvalOptions(cel.OptOptimize))...)
 }
 
-// usesHidden finds variables that the scope hides.
-func (s *Scope) usesHidden(text string, parsed *ast.AST) (issues []issue) {
-	if len(s.hidden) == 0 {
-		return nil
-	}
-	ast.PostOrderVisit(parsed.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
-		if why := s.hidden[x.AsIdent()]; why != "" {
-			place := parsed.SourceInfo().GetStartLocation(x.ID())
-			issues = append(issues, issue{character(text, place), CodeBadExpression, "cannot use " + x.AsIdent() + ": " + why})
+// refuse returns an issue for each part of an expression for which why returns a message.
+func refuse(text string, tree *ast.AST, why func(ast.Expr) string) (issues []issue) {
+	for _, x := range parts(tree.Expr()) {
+		if message := why(x); message != "" {
+			issues = append(issues, issue{character(text, tree.SourceInfo().GetStartLocation(x.ID())), CodeBadExpression, message})
 		}
-	}))
+	}
 	return issues
 }
 
-// tooEarly finds references to results of stages that run after this one.
-func (s *Scope) tooEarly(text string, checked *ast.AST, stage int) []issue {
-	var issues []issue
-	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
-		if x.Kind() != ast.SelectKind {
-			return
-		}
-		of, name := x.AsSelect().Operand(), x.AsSelect().FieldName()
-		if of.Kind() != ast.IdentKind || of.AsIdent() != "results" {
-			return
-		}
-		if slices.IndexFunc(s.stages, func(n Stage) bool { return n.Name == name }) > stage {
-			place := checked.SourceInfo().GetStartLocation(x.ID())
-			issues = append(issues, issue{character(text, place), CodeBadExpression,
-				fmt.Sprintf("stage %s runs after this one, so it has no results yet", name)})
-		}
-	}))
-	return issues
+// usesHidden refuses a variable that the scope hides.
+func (s *Scope) usesHidden(x ast.Expr) string {
+	if why := s.hidden[x.AsIdent()]; why != "" {
+		return "cannot use " + x.AsIdent() + ": " + why
+	}
+	return ""
+}
+
+// tooEarly refuses the results of a stage that runs after this one.
+func (s *Scope) tooEarly(x ast.Expr, stage int) string {
+	if name := fieldOf(x, "results"); name != "" && slices.IndexFunc(s.stages, func(n Stage) bool { return n.Name == name }) > stage {
+		return "stage " + name + " runs after this one, so it has no results yet"
+	}
+	return ""
 }
 
 // character is the character of text at a location of CEL.
@@ -137,16 +129,12 @@ func character(text string, place common.Location) int {
 	return before + max(0, place.Column())
 }
 
-// beyondMessage finds what an expression of a message mentions and does not see: facts would be others when a person reads it.
-func beyondMessage(text string, checked *ast.AST) []issue {
-	var issues []issue
-	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
-		if x.Kind() == ast.IdentKind && (x.AsIdent() == "nodes" || x.AsIdent() == "results") {
-			place := checked.SourceInfo().GetStartLocation(x.ID())
-			issues = append(issues, issue{character(text, place), CodeBadExpression, "the message of an approval sees params and run only, not " + x.AsIdent()})
-		}
-	}))
-	return issues
+// beyondMessage refuses facts in a message. They would be out of date when a person reads it.
+func beyondMessage(x ast.Expr) string {
+	if name := x.AsIdent(); name == "nodes" || name == "results" {
+		return "the message of an approval sees params and run only, not " + name
+	}
+	return ""
 }
 
 // newlyWrong is what is wrong with an expression that earlier versions accepted.

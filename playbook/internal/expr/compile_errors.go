@@ -46,11 +46,9 @@ func (s *Scope) explain(text string, errors []*common.Error, k Kind) []issue {
 			if slip := syntaxSlip(text, at); slip != "" { // what follows is no longer understood
 				return append(issues, issue{at, code, "syntax error: " + slip})
 			}
-			switch {
-			case strings.Contains(syntax, "'<EOF>'"):
+			message = "syntax error: " + strings.ReplaceAll(syntax, "<EOF>", "the end of the expression")
+			if strings.Contains(syntax, "'<EOF>'") {
 				message = "the expression is incomplete"
-			default:
-				message = "syntax error: " + strings.ReplaceAll(syntax, "<EOF>", "the end of the expression")
 			}
 		}
 		issues = append(issues, issue{at, code, message})
@@ -90,7 +88,7 @@ func (s *Scope) noField(of, field string) (code, message string) {
 	case of == typeResults:
 		return CodeBadExpression, "unknown stage " + yamltree.Quote(field) + hint
 	case strings.HasPrefix(of, typeStage):
-		return CodeBadExpression, shapeLabel(of) + " has no step " + yamltree.Quote(field) + hint
+		return CodeBadExpression, "stage " + strings.TrimPrefix(of, typeStage) + " has no step " + yamltree.Quote(field) + hint
 	case of == typeNode:
 		hint += " (custom attributes are in node.attributes)"
 	}
@@ -103,11 +101,7 @@ func (s *Scope) unknownName(text, name string, k Kind) string {
 		if name == "secret" {
 			return misusedSecret(k)
 		}
-		message := "unknown function " + yamltree.Quote(name)
-		if near := spelling.Nearest(name, slices.Sorted(maps.Keys(s.cluster.Functions()))); near != "" {
-			message += "; did you mean " + near + "?"
-		}
-		return message
+		return "unknown function " + yamltree.Quote(name) + spelling.Hint(name, slices.Sorted(maps.Keys(s.cluster.Functions())))
 	}
 	switch {
 	case k == ForExpect:
@@ -126,7 +120,7 @@ func (s *Scope) unknownName(text, name string, k Kind) string {
 			return "a guard is evaluated for the whole cluster; use nodes, not node"
 		}
 	}
-	if k == forMessage && slices.Contains(known, name) && name == "node" {
+	if k == forMessage && name == "node" {
 		return "the message of an approval sees params and run only, not node"
 	}
 	if slices.Contains(known, name) {

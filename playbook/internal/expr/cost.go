@@ -18,9 +18,9 @@ const (
 	zoneSteps = 1000
 )
 
-// prices has each call of an expression cost what it works through, also inside its arguments.
-func prices(checked *ast.AST, p *patterns) []cel.ProgramOption {
-	price := pricing{p}
+// costs has each call of an expression cost what it works through, also inside its arguments.
+func costs(checked *ast.AST, p *patterns) []cel.ProgramOption {
+	model := costModel{p}
 	var own []cost.TrackerOption // where an extension has prices of its own, these are asked first
 	seen := map[string]bool{}
 	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
@@ -31,22 +31,22 @@ func prices(checked *ast.AST, p *patterns) []cel.ProgramOption {
 		seen[name] = true
 		for _, overload := range language().Functions()[name].OverloadDecls() {
 			own = append(own, cost.OverloadTracker(overload.ID(), func(args []ref.Val, result ref.Val) *uint64 {
-				return price.CallCost(name, overload.ID(), args, result)
+				return model.CallCost(name, overload.ID(), args, result)
 			}))
 		}
 	}))
-	return []cel.ProgramOption{cel.CostLimit(maxCost), cel.CostTracking(price), cel.CostTrackerOptions(own...)}
+	return []cel.ProgramOption{cel.CostLimit(maxCost), cel.CostTracking(model), cel.CostTrackerOptions(own...)}
 }
 
-type pricing struct{ patterns *patterns }
+type costModel struct{ patterns *patterns }
 
 // CallCost is the number of steps of a call that was made.
-func (p pricing) CallCost(function, _ string, args []ref.Val, result ref.Val) *uint64 {
+func (p costModel) CallCost(function, _ string, args []ref.Val, result ref.Val) *uint64 {
 	steps := uint64(max(1, p.steps(function, args, result)))
 	return &steps
 }
 
-func (p pricing) steps(function string, args []ref.Val, result ref.Val) int {
+func (p costModel) steps(function string, args []ref.Val, result ref.Val) int {
 	switch function {
 	case operators.LogicalAnd, operators.LogicalOr, operators.LogicalNot, operators.Conditional, operators.Index,
 		operators.NotStrictlyFalse, overloads.TypeConvertDyn, overloads.TypeConvertType:
@@ -65,11 +65,11 @@ func (p pricing) steps(function string, args []ref.Val, result ref.Val) int {
 		return 1 + length(result)
 	case "distinct", "hasAll", "hasAny", "hasExactly", "hasOnly", "sets.contains", "sets.equivalent", "sets.intersects",
 		"sort", "@sortByAssociatedKeys":
-		return compared(function, args)
+		return comparisonWork(function, args)
 	case overloads.Matches:
 		return p.patterns.steps(args)
 	case "indexOf", "lastIndexOf":
-		return compared(function, args[:2])
+		return comparisonWork(function, args[:2])
 	}
 	steps := 1 + allWork(args) + work(result, maxCost)
 	if len(args) == 2 && args[0].Type() == types.TimestampType && args[1].Type() == types.StringType {

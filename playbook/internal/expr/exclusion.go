@@ -7,7 +7,6 @@ import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
-	"cel.dev/cel-go/parser"
 )
 
 // changing are the facts of a node that may be others when the next stage begins.
@@ -55,13 +54,13 @@ func excludes(a, b Case) (fact string, excluded bool) {
 			if x.part != y.part || !disjoint(x, y) {
 				continue
 			}
-			if excluded = true; x.fact == "" {
+			if x.fact == "" {
 				return "", true
 			}
 			fact = x.fact
 		}
 	}
-	return fact, excluded
+	return fact, fact != ""
 }
 
 func disjoint(x, y test) bool {
@@ -74,7 +73,8 @@ func disjoint(x, y test) bool {
 // Cases are all ways in which the expression can be true; nil where they are too many.
 func Cases(e *Expr) []Case {
 	c := &caseFinder{Expr: e, left: maxTests}
-	if found := c.cases(e.ast.Expr(), true); c.left >= 0 {
+	found := c.cases(e.ast.Expr(), true)
+	if c.left >= 0 {
 		return found
 	}
 	return nil
@@ -88,7 +88,8 @@ type caseFinder struct {
 
 // cases are all ways in which a condition comes out as wanted.
 func (c *caseFinder) cases(x ast.Expr, want bool) []Case {
-	if c.left--; c.left < 0 || x.Kind() == ast.LiteralKind && x.AsLiteral() == types.Bool(!want) {
+	c.left--
+	if c.left < 0 || x.Kind() == ast.LiteralKind && x.AsLiteral() == types.Bool(!want) {
 		return nil
 	}
 	if x.Kind() == ast.CallKind {
@@ -114,7 +115,8 @@ func (c *caseFinder) both(first, second []Case) []Case {
 	var all []Case
 	for _, x := range first {
 		for _, y := range second {
-			if c.left -= len(x) + len(y); c.left < 0 {
+			c.left -= len(x) + len(y)
+			if c.left < 0 {
 				return nil
 			}
 			all = append(all, slices.Concat(x, y))
@@ -167,13 +169,7 @@ func (e *Expr) test(x ast.Expr, want bool) test {
 	return t
 }
 
-func (e *Expr) unparse(x ast.Expr) string {
-	text, err := parser.Unparse(x, e.ast.SourceInfo())
-	if err != nil {
-		return fmt.Sprint("part ", x.ID())
-	}
-	return text
-}
+func (e *Expr) unparse(x ast.Expr) string { return unparse(e.ast, x, fmt.Sprint("part ", x.ID())) }
 
 // changingFact is the first fact in a part that may change.
 func (e *Expr) changingFact(part ast.Expr) string {

@@ -1,9 +1,9 @@
 package expr
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,7 +15,6 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
-	"cel.dev/cel-go/parser"
 
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/record"
@@ -53,7 +52,7 @@ type Reading struct {
 // Explain says why a condition is true, false or neither: of what is joined by && and ||, only what decided is looked at. Left bounds
 // the steps of all explanations that share it; without any, the explanation is empty.
 func (e *Expr) Explain(v Vars, left *int) Explanation {
-	x := &explainer{expr: e, left: left}
+	x := &explainer{expr: e, left: left, labels: map[string]string{}}
 	x.into = &x.found.Readings
 	x.because(e.ast.Expr(), variables(v), x.outcome(e.ast.Expr(), variables(v)))
 	return x.found
@@ -136,11 +135,9 @@ func (e *Expr) partProgram(part ast.Expr) (cel.Program, error) {
 func (x *explainer) outcome(condition ast.Expr, vars cel.Activation) outcome {
 	result, err := x.eval(condition, vars)
 	switch {
-	case err != nil:
-		return isNeither
-	case result == types.True:
+	case err == nil && result == types.True:
 		return isTrue
-	case result == types.False:
+	case err == nil && result == types.False:
 		return isFalse
 	}
 	return isNeither
@@ -153,7 +150,11 @@ func (x *explainer) because(condition ast.Expr, vars cel.Activation, what outcom
 		args := condition.AsCall().Args()
 		switch condition.AsCall().FunctionName() {
 		case operators.LogicalAnd, operators.LogicalOr:
-			x.operands(args, vars, what)
+			for _, arg := range args {
+				if x.outcome(arg, vars) == what { // it decided
+					x.because(arg, vars, what)
+				}
+			}
 			return
 		case operators.LogicalNot:
 			x.because(args[0], vars, what.not())
@@ -166,7 +167,8 @@ func (x *explainer) because(condition ast.Expr, vars cel.Activation, what outcom
 			}
 			return
 		}
-		if x.size(condition.AsCall(), vars) {
+		explained := x.size(condition.AsCall(), vars)
+		if explained {
 			return
 		}
 	case ast.ComprehensionKind:
@@ -176,15 +178,6 @@ func (x *explainer) because(condition ast.Expr, vars cel.Activation, what outcom
 		}
 	}
 	x.read(condition, vars)
-}
-
-// operands notes those of && or || that decided.
-func (x *explainer) operands(args []ast.Expr, vars cel.Activation, what outcome) {
-	for _, arg := range args {
-		if x.outcome(arg, vars) == what {
-			x.because(arg, vars, what)
-		}
-	}
 }
 
 // test is the condition that a macro of conditions (all, exists, exists_one) has for each item; nil for anything else.
@@ -301,12 +294,8 @@ func (x *explainer) node(test ast.Expr, b bound, what outcome) {
 
 func (x *explainer) item(test ast.Expr, b bound, what outcome, label string) {
 	labels := x.labels
-	x.labels = map[string]string{b.name: label}
-	for name, label := range labels {
-		if name != b.name {
-			x.labels[name] = label
-		}
-	}
+	x.labels = maps.Clone(labels)
+	x.labels[b.name] = label
 	x.because(test, b, what)
 	x.labels = labels
 }
@@ -383,11 +372,7 @@ func (x *explainer) name(part ast.Expr) string {
 	case part.Kind() == ast.SelectKind && !part.AsSelect().IsTestOnly():
 		return x.name(part.AsSelect().Operand()) + "." + part.AsSelect().FieldName()
 	}
-	text, err := parser.Unparse(part, x.expr.ast.SourceInfo())
-	if err != nil {
-		return x.expr.text
-	}
-	return text
+	return unparse(x.expr.ast, part, x.expr.text)
 }
 
 // shown is a value as it is stored and shown.
@@ -436,5 +421,5 @@ func (x *explainer) shownList(list traits.Lister, depth int) any {
 	if more := size - len(items); more > 0 {
 		items = append(items, fmt.Sprintf("and %d more", more))
 	}
-	return cmp.Or(record.CleanText("["+strings.Join(items, ", ")+"]", maxReadingText), "[]")
+	return x.shownText("[" + strings.Join(items, ", ") + "]")
 }

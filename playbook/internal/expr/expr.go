@@ -10,6 +10,7 @@ package expr
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -85,10 +86,7 @@ func (e *Expr) truth(v Vars, within *Steps) (bool, error) {
 
 // Value evaluates an expression. The result is a Document's value, a uint64, a time.Duration or a time.Time. The error is
 // ErrAbsent when it depends on an absent fact.
-func (e *Expr) Value(v Vars) (any, error) {
-	left := maxValue
-	return e.value(v, &left, nil)
-}
+func (e *Expr) Value(v Vars) (any, error) { return e.value(v, new(maxValue), nil) }
 
 func (e *Expr) value(v Vars, left *int, within *Steps) (any, error) {
 	result, err := e.eval(v, within)
@@ -103,7 +101,7 @@ func (e *Expr) value(v Vars, left *int, within *Steps) (any, error) {
 }
 
 func (e *Expr) eval(v Vars, within *Steps) (ref.Val, error) {
-	if within.none() {
+	if within.Spent() {
 		return nil, fmt.Errorf("expression %s %w", yamltree.Quote(e.text), errTooManyInAll)
 	}
 	result, details, err := e.program.Eval(variables(v))
@@ -144,12 +142,15 @@ func (e *Expr) failure(err error) error {
 }
 
 // written is the part of the expression that failed.
-func (e *Expr) written(failure *types.Err) string {
-	written, err := parser.Unparse(e.place(failure), e.ast.SourceInfo())
+func (e *Expr) written(failure *types.Err) string { return unparse(e.ast, e.place(failure), e.text) }
+
+// unparse returns a part of an expression as text, or otherwise if CEL cannot write it.
+func unparse(tree *ast.AST, part ast.Expr, otherwise string) string {
+	text, err := parser.Unparse(part, tree.SourceInfo())
 	if err != nil {
-		return e.text
+		return otherwise
 	}
-	return written
+	return text
 }
 
 func (e *Expr) place(failure *types.Err) ast.Expr {
@@ -217,19 +218,9 @@ func (e *Expr) aboutFacts(x ast.Expr, depth int) bool {
 			ranges[x.AsComprehension().IterVar2()] = x.AsComprehension().IterRange()
 		}
 	}))
-	found := false
-	ast.PostOrderVisit(x, ast.NewExprVisitor(func(x ast.Expr) {
-		if found || x.Kind() != ast.IdentKind {
-			return
-		}
-		switch name := x.AsIdent(); name {
-		case "node", "nodes", "before", "results", "result":
-			found = true
-		default:
-			if from, ok := ranges[name]; ok && name != "" {
-				found = e.aboutFacts(from, depth+1)
-			}
-		}
-	}))
-	return found
+	return slices.ContainsFunc(parts(x), func(x ast.Expr) bool {
+		name := x.AsIdent()
+		from, looped := ranges[name]
+		return slices.Contains([]string{"node", "nodes", "before", "results", "result"}, name) || looped && name != "" && e.aboutFacts(from, depth+1)
+	})
 }

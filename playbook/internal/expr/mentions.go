@@ -10,19 +10,7 @@ import (
 // AwaitsResults reports whether the expression, which may be nil, may read the results of one of these stages.
 // Any use of results that does not name its stage counts for all of them.
 func (e *Expr) AwaitsResults(stages []string) bool {
-	if !e.KnownAtRunTime() || len(stages) == 0 {
-		return false
-	}
-	isResults := func(x ast.Expr) bool { return x.Kind() == ast.IdentKind && x.AsIdent() == "results" }
-	uses, others := 0, 0
-	ast.PostOrderVisit(e.ast.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
-		if isResults(x) {
-			uses++
-		} else if x.Kind() == ast.SelectKind && isResults(x.AsSelect().Operand()) && !slices.Contains(stages, x.AsSelect().FieldName()) {
-			others++
-		}
-	}))
-	return uses > others
+	return e.KnownAtRunTime() && len(stages) > 0 && e.mayRead("results", stages...)
 }
 
 // AwaitsResults reports whether an expression of the template, which may be nil, may read the results of one of these stages.
@@ -52,58 +40,48 @@ func (e *Expr) KnownAtRunTime() bool { return e != nil && e.runtime }
 
 // mentions records which variables the expression needs.
 func (e *Expr) mentions() {
-	nodes, cheap, runs, known := 0, 0, 0, 0 // known are fields of run that are known before it begins
-	ast.PostOrderVisit(e.ast.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
-		switch x.Kind() {
-		case ast.IdentKind:
-			switch x.AsIdent() {
-			case "node":
-				nodes++
-			case "nodes":
-				e.allNodes = true
-			case "before":
-				e.before = true
-			case "run":
-				runs++
-			case "results":
-				e.runtime = true
-			}
-		case ast.SelectKind:
-			of, field := x.AsSelect().Operand(), x.AsSelect().FieldName()
-			switch {
-			case of.Kind() != ast.IdentKind:
-			case of.AsIdent() == "node" && (field == "id" || field == "cluster"):
-				cheap++
-			case of.AsIdent() == "run" && field != "id":
-				known++
-			}
+	uses, cheap := map[string]int{}, 0 // cheap uses of node need no facts
+	for _, x := range parts(e.ast.Expr()) {
+		uses[x.AsIdent()]++
+		if field := fieldOf(x, "node"); field == "id" || field == "cluster" {
+			cheap++
 		}
-	}))
-	e.node, e.facts, e.runtime = nodes > 0, nodes > cheap, e.runtime || runs > known
+	}
+	e.node, e.facts, e.allNodes, e.before = uses["node"] > 0, uses["node"] > cheap, uses["nodes"] > 0, uses["before"] > 0
+	e.runtime = uses["results"] > 0 || e.mayRead("run", "id")
 }
 
 // ReadsVerdict reports whether the expression may read result.exit_code or result.error. Any use of result but for another field counts.
-func ReadsVerdict(e *Expr) bool {
+func ReadsVerdict(e *Expr) bool { return e.mayRead("result", "exit_code", "error") }
+
+// mayRead reports whether the expression may read one of these fields of a variable. Every use counts, unless it selects another field.
+func (e *Expr) mayRead(variable string, fields ...string) bool {
 	uses, otherFields := 0, 0
-	isResult := func(x ast.Expr) bool { return x.Kind() == ast.IdentKind && x.AsIdent() == "result" }
-	ast.PostOrderVisit(e.ast.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
-		if isResult(x) {
+	for _, x := range parts(e.ast.Expr()) {
+		if x.AsIdent() == variable {
 			uses++
-		} else if x.Kind() == ast.SelectKind && isResult(x.AsSelect().Operand()) && !slices.Contains([]string{"exit_code", "error"}, x.AsSelect().FieldName()) {
+		} else if field := fieldOf(x, variable); field != "" && !slices.Contains(fields, field) {
 			otherFields++
 		}
-	}))
+	}
 	return uses > otherFields
 }
 
 // MentionsResultsOf reports whether the expression names the results of a stage.
 func MentionsResultsOf(e *Expr, stage string) bool {
-	found := false
-	ast.PostOrderVisit(e.ast.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
-		if x.Kind() == ast.SelectKind && x.AsSelect().FieldName() == stage {
-			of := x.AsSelect().Operand()
-			found = found || of.Kind() == ast.IdentKind && of.AsIdent() == "results"
-		}
-	}))
-	return found
+	return stage != "" && slices.ContainsFunc(parts(e.ast.Expr()), func(x ast.Expr) bool { return fieldOf(x, "results") == stage })
+}
+
+// parts returns x and everything in it, each part after the parts that it contains.
+func parts(x ast.Expr) (all []ast.Expr) {
+	ast.PostOrderVisit(x, ast.NewExprVisitor(func(x ast.Expr) { all = append(all, x) }))
+	return all
+}
+
+// fieldOf returns the field that x selects from a variable, or "" if x is something else.
+func fieldOf(x ast.Expr, variable string) string {
+	if x.Kind() != ast.SelectKind || x.AsSelect().Operand().AsIdent() != variable {
+		return ""
+	}
+	return x.AsSelect().FieldName()
 }

@@ -42,14 +42,8 @@ func fixedPatterns(checked *ast.AST) (*patterns, error) {
 			return
 		}
 		args := x.AsCall().Args()
-		if last := args[len(args)-1]; last.Kind() == ast.LiteralKind {
-			if text, ok := last.AsLiteral().(types.String); ok {
-				compiled, err := CompilePattern(string(text))
-				if err != nil && bad == nil {
-					bad = err
-				}
-				p.fixed[string(text)] = compiled
-			}
+		if text, ok := literalText(args[len(args)-1]); ok && bad == nil {
+			p.fixed[text], bad = CompilePattern(text)
 		}
 	}))
 	return p, bad

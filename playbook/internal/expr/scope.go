@@ -1,7 +1,9 @@
 package expr
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"sync"
 
 	"cel.dev/cel-go/cel"
@@ -61,30 +63,15 @@ func (s *Scope) Hide(why string, variables ...string) {
 
 // NewScope returns the scope of a playbook with these params and stages.
 func NewScope(params []Param, stages []Stage) *Scope {
-	s := &Scope{shapes: map[string]*shape{}, stages: stages, left: maxExpressions, bytes: record.MaxPlaybookText, missed: map[string]string{}}
-	for name, fixed := range factShapes() {
-		s.shapes[name] = fixed
-	}
+	s := &Scope{shapes: maps.Clone(factShapes()), stages: stages, left: maxExpressions, bytes: record.MaxPlaybookText, missed: map[string]string{}}
 	declared := &shape{}
 	for _, p := range params {
 		if p.Name == "" {
 			continue
 		}
-		t := paramTypes[p.Type]
-		if t == nil {
-			t = cel.DynType
-		}
-		plain := plainParam(p.Type)
-		declared.add(p.Name, t, func(object map[string]any) (any, error) {
-			found := object[p.Name]
-			if found == nil {
-				return nil, fmt.Errorf("param %s was not given and has no default", p.Name)
-			}
-			if plain != nil {
-				found = plain(found)
-			}
-			return found, nil
-		}, func(object map[string]any) bool { return object[p.Name] != nil })
+		declared.add(p.Name, cmp.Or(paramTypes[p.Type], cel.DynType), plainParam(p.Type), notNil, func(map[string]any) (any, error) {
+			return nil, fmt.Errorf("param %s was not given and has no default", p.Name)
+		})
 	}
 	s.shapes[typeParams] = declared
 	results := &shape{}
@@ -102,13 +89,8 @@ func NewScope(params []Param, stages []Stage) *Scope {
 		s.shapes[typeStage+stage.Name] = steps
 		results.always(stage.Name, cel.ObjectType(typeStage+stage.Name), noObject, plainObject)
 	}
-	var err error
-	if s.cluster, err = language().Extend(cel.CustomTypeProvider(&provider{scope: s, Provider: language().CELTypeProvider()})); err == nil {
-		s.node, err = s.cluster.Extend(cel.Variable("node", cel.ObjectType(typeNode)))
-	}
-	if err != nil {
-		panic(fmt.Sprintf("declare the language of expressions: %v", err)) // depends on no input
-	}
+	s.cluster = must(language().Extend(cel.CustomTypeProvider(&provider{scope: s, Provider: language().CELTypeProvider()})))
+	s.node = must(s.cluster.Extend(cel.Variable("node", cel.ObjectType(typeNode))))
 	return s
 }
 
@@ -128,18 +110,22 @@ func (s *Scope) env(k Kind) *cel.Env {
 // extended is the environment for one node with one more variable, which is made when it is first needed.
 func (s *Scope) extended(env **cel.Env, variable, of string) *cel.Env {
 	if *env == nil {
-		made, err := s.node.Extend(cel.Variable(variable, cel.ObjectType(of)))
-		if err != nil {
-			panic(fmt.Sprintf("declare the language of expressions: %v", err)) // depends on no input
-		}
-		*env = made
+		*env = must(s.node.Extend(cel.Variable(variable, cel.ObjectType(of))))
 	}
 	return *env
 }
 
+// must panics if the language cannot be declared. No input can cause that.
+func must[T any](declared T, err error) T {
+	if err != nil {
+		panic(fmt.Sprintf("declare the language of expressions: %v", err))
+	}
+	return declared
+}
+
 // language is CEL with its extensions and our variables, without the types that differ between playbooks.
 var language = sync.OnceValue(func() *cel.Env {
-	env, err := cel.NewEnv(
+	return must(cel.NewEnv(
 		ext.Strings(), ext.Lists(), ext.Math(), ext.Sets(),
 		cel.ParserExpressionSizeLimit(MaxLength),
 		cel.ParserRecursionLimit(100),
@@ -150,11 +136,7 @@ var language = sync.OnceValue(func() *cel.Env {
 		cel.Variable("cluster", cel.ObjectType(typeCluster)),
 		cel.Variable("nodes", cel.ListType(cel.ObjectType(typeNode))),
 		cel.Variable("results", cel.ObjectType(typeResults)),
-	)
-	if err != nil {
-		panic(fmt.Sprintf("declare the language of expressions: %v", err)) // depends on no input
-	}
-	return env
+	))
 })
 
 // provider makes the shapes of a scope known to CEL.

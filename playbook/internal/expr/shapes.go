@@ -1,7 +1,6 @@
 package expr
 
 import (
-	"strings"
 	"sync"
 	"time"
 
@@ -35,17 +34,30 @@ type shape struct {
 	fields map[string]*types.FieldType
 }
 
-func (s *shape) add(name string, t *types.Type, get func(object map[string]any) (any, error), set func(object map[string]any) bool) {
+// add adds a field. Plain, which may be nil, converts its value. If isSet refuses the value, missing says what reading the field gives.
+func (s *shape) add(name string, t *types.Type, plain func(any) any, isSet func(any) bool, missing func(object map[string]any) (any, error)) {
 	if s.fields == nil {
 		s.fields = map[string]*types.FieldType{}
 	}
 	s.names = append(s.names, name)
 	s.fields[name] = &types.FieldType{
-		Type:    t,
-		IsSet:   func(target any) bool { return set(objectOf(target)) },
-		GetFrom: func(target any) (any, error) { return get(objectOf(target)) },
+		Type:  t,
+		IsSet: func(target any) bool { return isSet(objectOf(target)[name]) },
+		GetFrom: func(target any) (any, error) {
+			object := objectOf(target)
+			found := object[name]
+			switch {
+			case !isSet(found):
+				return missing(object)
+			case plain != nil:
+				return plain(found), nil
+			}
+			return found, nil
+		},
 	}
 }
+
+func notNil(v any) bool { return v != nil }
 
 // objectOf converts an object of any type. Anything else has no fields.
 func objectOf(target any) map[string]any {
@@ -62,38 +74,18 @@ func objectOf(target any) map[string]any {
 
 // fact adds a field that may be absent. An empty string is absent too.
 func (s *shape) fact(of, name string, t *types.Type, plain func(any) any) {
-	find := func(object map[string]any) (any, bool) {
-		found := object[name]
-		return found, found != nil && found != ""
-	}
-	s.add(name, t, func(object map[string]any) (any, error) {
-		found, ok := find(object)
-		if !ok {
-			fact := of + "." + name
-			if id, named := object["id"].(string); named && id != "" {
-				fact += " of " + id
-			}
-			return nil, &absent{fact: fact}
+	s.add(name, t, plain, func(v any) bool { return v != nil && v != "" }, func(object map[string]any) (any, error) {
+		fact := of + "." + name
+		if id, named := object["id"].(string); named && id != "" {
+			fact += " of " + id
 		}
-		if plain != nil {
-			found = plain(found)
-		}
-		return found, nil
-	}, func(object map[string]any) bool { _, ok := find(object); return ok })
+		return nil, &absent{fact: fact}
+	})
 }
 
 // always adds a field that has a default.
 func (s *shape) always(name string, t *types.Type, otherwise any, plain func(any) any) {
-	s.add(name, t, func(object map[string]any) (any, error) {
-		found := object[name]
-		if found == nil {
-			return otherwise, nil
-		}
-		if plain != nil {
-			found = plain(found)
-		}
-		return found, nil
-	}, func(object map[string]any) bool { return object[name] != nil })
+	s.add(name, t, plain, notNil, func(map[string]any) (any, error) { return otherwise, nil })
 }
 
 func plainObject(v any) any {
@@ -176,14 +168,6 @@ func plainParam(kind string) func(any) any {
 		return plainObject
 	}
 	return nil
-}
-
-// shapeLabel is the name of a shape in messages.
-func shapeLabel(name string) string {
-	if stage, ok := strings.CutPrefix(name, typeStage); ok {
-		return "stage " + stage
-	}
-	return strings.TrimPrefix(strings.TrimPrefix(strings.TrimPrefix(name, "the "), "an "), "a ")
 }
 
 // ClusterVar returns the variable cluster of expressions.

@@ -22,10 +22,7 @@ type Steps struct{ taken uint64 }
 func (s *Steps) Bool(e *Expr, v Vars) (bool, error) { return e.truth(v, s) }
 
 // Value is Expr.Value within the steps that are left.
-func (s *Steps) Value(e *Expr, v Vars) (any, error) {
-	left := maxValue
-	return e.value(v, &left, s)
-}
+func (s *Steps) Value(e *Expr, v Vars) (any, error) { return e.value(v, new(maxValue), s) }
 
 // Resolve is Template.Resolve within the steps that are left.
 func (s *Steps) Resolve(t *Template, v Vars) (record.Document, []record.SecretRef, error) {
@@ -36,9 +33,7 @@ func (s *Steps) Resolve(t *Template, v Vars) (record.Document, []record.SecretRe
 func (s *Steps) Many() bool { return s.taken >= maxCost }
 
 // Spent reports whether no steps are left.
-func (s *Steps) Spent() bool { return s.none() }
-
-func (s *Steps) none() bool { return s != nil && s.taken >= maxStepsInAll }
+func (s *Steps) Spent() bool { return s != nil && s.taken >= maxStepsInAll }
 
 // spend counts an evaluation. Of an expression whose length bounds its cost nothing is known.
 func (s *Steps) spend(details *cel.EvalDetails) {

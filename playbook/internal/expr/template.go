@@ -46,17 +46,7 @@ func SameTemplate(a, b *Template) bool {
 	return a == b || a != nil && b != nil && reflect.DeepEqual(a.written, b.written)
 }
 
-func (t *Template) any(is func(*Expr) bool) bool {
-	if t == nil {
-		return false
-	}
-	for _, e := range t.exprs {
-		if is(e) {
-			return true
-		}
-	}
-	return false
-}
+func (t *Template) any(is func(*Expr) bool) bool { return t != nil && slices.ContainsFunc(t.exprs, is) }
 
 // Resolve evaluates the expressions. Secrets are where the result names secrets: what looks like ${secret('name')} anywhere else is part
 // of a value. Parts without expressions are shared between results, so callers must not change them. The error is ErrAbsent when it
@@ -127,11 +117,9 @@ func (p textPart) resolve(v Vars, r *resolution) (any, error) {
 			if err != nil {
 				return nil, err
 			}
-			plain, ok := result.(string)
-			if !ok {
-				if plain, err = encode(result); err != nil {
-					return nil, fmt.Errorf("expression %s: %w", yamltree.Quote(piece.text), err)
-				}
+			plain, err := asText(result)
+			if err != nil {
+				return nil, fmt.Errorf("expression %s: %w", yamltree.Quote(piece.text), err)
 			}
 			text.WriteString(plain)
 		}
@@ -196,8 +184,11 @@ func documentValue(v any) (any, error) {
 	return v, nil
 }
 
-// encode is a value as JSON, without escapes for HTML.
-func encode(v any) (string, error) {
+// asText returns a string as it is, and any other value as JSON, without escapes for HTML.
+func asText(v any) (string, error) {
+	if text, ok := v.(string); ok {
+		return text, nil
+	}
 	var b bytes.Buffer
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
@@ -214,13 +205,7 @@ func (t *Template) Known() (known *Template, places []string) {
 		return t, nil
 	}
 	root := knownPart(t.root, "", &places)
-	known = &Template{root: root, kind: t.kind}
-	for _, e := range t.exprs {
-		if !e.KnownAtRunTime() {
-			known.exprs = append(known.exprs, e)
-		}
-	}
-	return known, places
+	return &Template{root: root, kind: t.kind, exprs: slices.DeleteFunc(slices.Clone(t.exprs), (*Expr).KnownAtRunTime)}, places
 }
 
 func knownPart(p part, place string, places *[]string) part {
@@ -289,11 +274,9 @@ func (m *Message) Text(v Vars) string {
 	if err != nil {
 		return m.source
 	}
-	text, ok := resolved.(string)
-	if !ok {
-		if text, err = encode(resolved); err != nil {
-			return m.source
-		}
+	text, err := asText(resolved)
+	if err != nil {
+		return m.source
 	}
 	if runes := []rune(text); len(runes) > m.most {
 		text = string(runes[:m.most-1]) + "…"

@@ -46,19 +46,14 @@ func (r *Reader) part(v yamltree.Value, stage int, pointer string, t *Template) 
 		r.YAML.AddInside(v, utf8.RuneCountInString(v.Text()[:otherTemplate.FindStringIndex(v.Text())[0]]), CodeBadExpression,
 			"{{ … }} is not an expression here: write ${…}; for the text itself write ${'{{ … }}'}")
 	}
+	if built == nil {
+		return literal{v.Decode()}
+	}
 	if len(t.exprs)+t.secrets == before {
-		plain, _ := unescape(v.Decode(), built)
+		plain, _ := built.resolve(nil, &resolution{}) // it has no expressions, but $${ becomes ${
 		return literal{plain}
 	}
 	return built
-}
-
-// unescape is a value without expressions, in which $${ has become ${.
-func unescape(plain any, built part) (any, error) {
-	if built == nil {
-		return plain, nil
-	}
-	return built.resolve(nil, &resolution{left: maxValue})
 }
 
 // otherTemplate is how other tools write an expression over what a playbook knows.
@@ -207,7 +202,8 @@ func (r *Reader) secret(v yamltree.Value, source string, at int, pointer string,
 	if !secretName.MatchString(name) {
 		r.YAML.AddInside(v, at, CodeBadExpression, "%s is not a valid name of a secret; use letters, digits, '.', '_' and '-'", yamltree.Quote(name))
 	}
-	if t.secrets++; t.secrets == maxSecrets+1 {
+	t.secrets++
+	if t.secrets == maxSecrets+1 {
 		r.YAML.AddInside(v, at, yamltree.CodeTooLarge, "the args of a step cannot name more than %d secrets", maxSecrets)
 	}
 	return &secret{"${" + source + "}", record.SecretRef{Name: name, Path: pointer}}
