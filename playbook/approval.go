@@ -12,7 +12,7 @@ import (
 // Approval says that an operator must approve first.
 type Approval struct {
 	Message   *Message      // nil: none
-	Timeout   time.Duration // 0: it is waited for without end
+	Timeout   time.Duration // 0: no limit
 	OnTimeout ApprovalTimeout
 }
 
@@ -37,13 +37,13 @@ const (
 // ApprovalTimeout says what happens when nobody approves or rejects in time.
 type ApprovalTimeout string
 
-// What may happen then.
+// The values of ApprovalTimeout.
 const (
 	TimeoutReject  ApprovalTimeout = "reject"
 	TimeoutApprove ApprovalTimeout = "approve"
 )
 
-// approval reads an approval: none, required, or a mapping. Nil is none. Stage is the index of the stage, -1 for the run's.
+// approval reads none, required, or a mapping. It returns nil for none. Stage is the index of the stage, or -1 for the run.
 func (w *walk) approval(o *object, stage int) *Approval {
 	v := o.Get("approval")
 	switch {

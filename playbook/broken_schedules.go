@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Misfits are what is wrong with a stored schedule where it starts the playbook.
+// Misfits returns the problems that keep a stored schedule from starting this playbook.
 func (s *Spec) Misfits(schedule *record.ScheduleSpec) record.Problems {
 	_, problems := s.BindParams(schedule.Params)
 	if schedule.Where != "" {
@@ -18,12 +18,12 @@ func (s *Spec) Misfits(schedule *record.ScheduleSpec) record.Problems {
 	return problems
 }
 
-// BrokenSchedules are the warnings that stored schedules, which start the latest revision, do not fit this one of the playbook: one for all that
-// have the same problem. Before is the latest revision that is stored, and its number; nil where there is none that differs.
+// BrokenSchedules warns of stored schedules that start the latest revision and do not fit this one. Schedules with the same problem share a
+// warning. Before returns the latest stored revision and its number, or nil if there is none or it is the same as this one.
 func (p *Playbook) BrokenSchedules(schedules []record.Schedule, before func() (*Spec, int64)) record.Problems {
 	type cause struct {
 		problem string
-		fitted  bool // the revision before
+		fitted  bool // the schedule fits the previous revision
 	}
 	broken := map[cause][]string{}
 	var fitted *Spec

@@ -20,8 +20,8 @@ type ChildRun struct {
 	Params    *Template     // nil: none
 	WaitAfter time.Duration // before the next stage
 
-	written any            // the key run
-	place   record.Problem // of Playbook
+	written any            // the value of the key run
+	place   record.Problem // where Playbook is written
 }
 
 // Same reports whether two stages start the same thing.
@@ -137,7 +137,7 @@ func (w *walk) childRun(v yamltree.Value, index int, run *ChildRun) {
 	}
 }
 
-// notForClusters has the keys of playbooks that a campaign refuses, each with what to do instead.
+// notForClusters lists the keys of playbooks that a campaign refuses, each with what to do instead.
 var notForClusters = map[string]string{
 	"pick":            "a campaign takes every cluster that a stage is for; choose fewer with targets",
 	"together":        "the runs of different clusters cannot be kept from stopping; put together into the playbook",

@@ -8,12 +8,12 @@ import (
 	"github.com/replicante-io/playbooks/playbook/internal/expr"
 )
 
-// Check is what must hold: all its parts.
+// Check is a condition that holds if all its parts hold.
 type Check struct {
 	Parts []CheckPart // by name; at least one
 }
 
-// CheckPart is an expression of a check that is true or false. The only part of a check that is written as a text has no name.
+// CheckPart is one condition of a check. A check that is written as a single expression has one part without a name.
 type CheckPart struct {
 	Name string
 	*Expr
@@ -24,8 +24,8 @@ func (c *Check) NeedsAllNodes() bool {
 	return c != nil && slices.ContainsFunc(c.Parts, func(p CheckPart) bool { return p.NeedsAllNodes() })
 }
 
-// check reads a check: an expression, or a mapping of names to expressions. One that is not given is nil. Parts have no order in a
-// run's copy of the playbook, so they are sorted by name.
+// check reads an expression, or a mapping of names to expressions. It returns nil if v is not given. It sorts the parts by name, because a
+// run's copy of the playbook does not keep their order.
 func (w *walk) check(v yamltree.Value, k expr.Kind, stage int) *Check {
 	if !v.Given() {
 		return nil

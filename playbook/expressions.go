@@ -38,13 +38,12 @@ func ClusterVar(id string, labels map[string]string) map[string]any {
 // by their first difference. Values of different kinds are an error.
 func Compare(a, b any) (int, error) { return expr.Compare(a, b) }
 
-// Where compiles the expression that says for which nodes a run of the playbook is, as it is stored. It sees params, run, cluster, node and nodes.
+// Where compiles a stored condition that selects the nodes of a run. It sees params, run, cluster, node and nodes.
 func (s *Spec) Where(text string) (*Expr, record.Problems) {
 	return newScope(s.Params, nil).Where(text, true)
 }
 
-// ParseWhere is Where for an expression that somebody gives now: it also refuses what no node can make true, and characters that nobody
-// means. For one that is stored, these are warnings.
+// ParseWhere is Where for new input. It also refuses a status that does not exist, and invisible or misleading characters.
 func (s *Spec) ParseWhere(text string) (*Expr, record.Problems) {
 	return newScope(s.Params, nil).Where(text, false)
 }

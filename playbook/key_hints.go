@@ -7,8 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/spelling"
 )
 
-// otherNames are names by which people know keys: former ones, and those of other tools. Of the keys here, the first that the mapping has is
-// meant.
+// otherNames maps former keys, and keys of other tools, to ours. The hint names the first of ours that the mapping has.
 var otherNames = map[string][]string{
 	"sort_by": {"order_by"}, "group_by": {"groups"},
 	"serial": {"batch"}, "parallelism": {"batch"}, "parallel": {"batch"}, "batch_size": {"batch"},
@@ -20,19 +19,19 @@ var otherNames = map[string][]string{
 	"command": {"action"}, "cmd": {"action"}, "run": {"action"}, "shell": {"action"}, "script": {"action"}, "exec": {"action"}, "uses": {"action"},
 }
 
-// place is a mapping by the name that people give it.
+// place is a table of keys, with its name in messages.
 type place struct {
 	keys *keys.Mapping
 	name string
 }
 
-// places are those in which keys are often written that belong to another one.
+// places returns the mappings whose keys people often mix up.
 func places() []place {
 	return []place{{playbookKeys, "the document"}, {metadataKeys, "metadata"}, {specKeys, "spec"}, {stageKeys, "a stage"}, {stepKeys, "a step"}, {retryKeys, "retry of a step"},
 		{healthKeys, "health of a stage"}}
 }
 
-// hint is what to write instead of an unknown key of a mapping; "" where only the names of its keys can be told.
+// hint returns what to write instead of an unknown key. If it returns "", the message only lists or suggests known keys.
 func hint(table *keys.Mapping, key string) string {
 	if table == campaignSpecKeys || table == campaignStageKeys {
 		if instead := notForClusters[key]; instead != "" {

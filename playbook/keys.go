@@ -34,7 +34,7 @@ const (
 	maxBatch       = 100 // entries of a batch list
 	maxParts       = 20  // of a check
 	maxAttempts    = 100
-	maxCount       = 1_000_000 // of nodes: far more than any cluster has, and far less than what overflows Of
+	maxCount       = 1_000_000 // nodes; far more than any cluster has, and too few to overflow Amount.Of
 
 	minDuration = time.Millisecond // the precision of stored times
 	maxDuration = 30 * 24 * time.Hour
@@ -43,12 +43,12 @@ const (
 var (
 	dnsLabel  = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`)
 	plainName = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
-	// actionKind is what an action may be called. It is wide because agents written by others choose their own names.
+	// actionKind matches the name of an action. It allows much, because agents written by others choose their own names.
 	actionKind = regexp.MustCompile(`^[!-~]+$`)
 	notBlank   = regexp.MustCompile(`\S`)
-	// notOneWord is a text that can be an expression, unlike none.
+	// notOneWord matches a text that may be an expression. A single word such as "none" does not match.
 	notOneWord = regexp.MustCompile(`[^\w\s]|\S\s|\s\S`)
-	// notWords is a text that can be an expression, unlike until restart.
+	// notWords matches a text that may be an expression. Plain words such as "until restart" do not match.
 	notWords = regexp.MustCompile(`[^\w\s-]`)
 )
 
@@ -72,7 +72,7 @@ var (
 	stepsValue       = keys.List{Of: stepKeys, Items: "steps", Most: maxSteps}
 )
 
-// document returns the top-level keys of a kind. Does is the hint for a missing spec, and example is a short spec.
+// document returns the top-level keys of a kind. The parameter does is the hint for a missing spec, and example is a short spec.
 func document(kind, about, does, example string, metadata, spec *keys.Mapping) *keys.Mapping {
 	noun := strings.ToLower(kind)
 	return &keys.Mapping{Title: kind, About: about, Ignored: "x-", Example: "{apiVersion: " + apiVersion + ", kind: " + kind + ", …}", Keys: []keys.Key{

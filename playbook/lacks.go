@@ -19,7 +19,7 @@ const (
 	LacksNodes    = "lacks_nodes"    // a node that no stage takes, because a fact of it changes, is left out
 )
 
-// lacksTexts say what follows, in the order in which they are told: the most dangerous first.
+// lacksTexts describe each lack, the most dangerous first. Lacks keeps this order.
 var lacksTexts = []struct{ code, text string }{
 	{LacksLimit, "batches open however many nodes are down"},
 	{LacksCopies, "a batch may take every healthy copy of a shard"},
@@ -30,12 +30,12 @@ var lacksTexts = []struct{ code, text string }{
 	{LacksNodes, "a node that changes during the run, such as its role, may be left out"},
 }
 
-// Lacks are the differences that today's defaults would make to this very playbook; none where it has them. Data has the names of the stages
-// that they concern, as stages. To get today's defaults, name them in the text and apply it again.
+// Lacks returns the protections that today's defaults would add to this playbook. It is empty if the playbook has those defaults. The key
+// stages of each Data names the stages concerned. To get today's defaults, name them in the text and apply it again.
 func (s *Spec) Lacks() []record.Error { return slices.Clone(s.lacks) }
 
-// KeepDefaults gives a playbook the earlier defaults of the stored spec that it replaces, unless its text names others.
-// The Document then has no version, as one that was stored before there were versions: nobody has chosen it.
+// KeepDefaults makes a playbook keep the earlier defaults of the stored spec that it replaces, unless its text names a version. Nobody chose
+// these defaults, so the Document then names no version, like one that was stored before versions existed.
 func (p *Playbook) KeepDefaults(replaced record.Document) error {
 	version, named := replaced["defaults"]
 	if p.namesDefaults || p.Spec.IsCampaign() || record.IsCampaign(replaced) || named && version != int64(defaultsFirst) {
@@ -51,7 +51,7 @@ func (p *Playbook) KeepDefaults(replaced record.Document) error {
 	return nil
 }
 
-// lacking notes that a stage would have another default today.
+// lacking notes that today's defaults would change a stage.
 func (w *walk) lacking(code string, stage int) {
 	if stages := w.lacks[code]; len(stages) == 0 || stages[len(stages)-1] != stage {
 		w.lacks[code] = append(stages, stage)
@@ -78,7 +78,7 @@ func (w *walk) lacksOf(spec *Spec) []record.Error {
 		}
 		w.lacking(LacksLasting, i)
 		if together := spec.TogetherWith(s.Name); len(together) > 0 && together[0] != s.Name {
-			continue // nothing holds it
+			continue // no limit holds back a later stage of together
 		}
 		if s.MaxUnavailable == nil && s.OnFailure != FailureContinue {
 			w.lacking(LacksLimit, i)

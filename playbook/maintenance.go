@@ -10,7 +10,7 @@ import (
 // switchTimeout is the default timeout of a step in maintenance. It is short, because failover may be off while the step hangs.
 const switchTimeout = time.Minute
 
-// Maintenance is what a run switches off while it works, and on again whenever it stops working.
+// Maintenance is what a run switches off while it works, and switches on again whenever it stops.
 type Maintenance struct{ Enter, Exit Switch }
 
 // Switch is one direction of a Maintenance.

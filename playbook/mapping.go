@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// object is a mapping that is read by its table of keys. A value that is not given, or wrong, is read as its default.
+// object reads a mapping by its table of keys. A missing or wrong value reads as its default.
 type object struct {
 	mapping *yamltree.Object
 	table   *keys.Mapping
@@ -32,7 +32,7 @@ func (w *walk) Object(v yamltree.Value, table *keys.Mapping) (o *object, ok bool
 	return &object{mapping, table, w}, ok
 }
 
-// defaults is a mapping without keys.
+// defaults returns an empty mapping, in which every key reads as its default.
 func (w *walk) defaults(table *keys.Mapping) *object {
 	return &object{&yamltree.Object{}, table, w}
 }
@@ -40,7 +40,7 @@ func (w *walk) defaults(table *keys.Mapping) *object {
 // End reports the keys that are not in the table.
 func (o *object) End() { o.mapping.End(func(key string) string { return hint(o.table, key) }) }
 
-// Get is the value of a key. One that is required and not given is reported.
+// Get returns the value of a key. It reports a required key that is missing.
 func (o *object) Get(key string) yamltree.Value {
 	if k := o.table.Key(key); k.Required != "" {
 		return o.mapping.Need(key, k.Required)
@@ -48,7 +48,7 @@ func (o *object) Get(key string) yamltree.Value {
 	return o.mapping.Get(key)
 }
 
-// Key is the place of a key, or of the mapping if the key is not given.
+// Key returns the place of a key, or of the mapping if the key is not given.
 func (o *object) Key(key string) yamltree.Value { return o.mapping.Key(key) }
 
 // Given reports whether a key is given.
@@ -81,7 +81,7 @@ func (o *object) Duration(key string) time.Duration {
 	return o.walk.duration(v, keys.As[keys.Duration](k), otherwise)
 }
 
-// duration reads a duration within bounds. It returns otherwise if there is none.
+// duration reads a duration within bounds. It returns otherwise if v is missing or wrong.
 func (w *walk) duration(v yamltree.Value, bounds keys.Duration, otherwise time.Duration) time.Duration {
 	d, ok := w.Duration(v)
 	switch {

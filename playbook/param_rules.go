@@ -17,20 +17,21 @@ import (
 
 const (
 	maxChoices = 100
-	// maxMatched bounds a text that is matched with the pattern of a param, in characters: the time is that times the size of the pattern.
+	// maxMatched bounds the characters of a text that is matched with a param's pattern. A match takes that number times the size of the
+	// pattern.
 	maxMatched = 1024
 	// shownChoices is how many choices a message lists.
 	shownChoices = 10
 )
 
-// paramRules narrow the values of a param beyond its type. Their values are as a run carries them.
+// paramRules restrict the values of a param beyond its type. They hold values in the form that a run stores.
 type paramRules struct {
 	choices  []any          // none: any
 	pattern  *regexp.Regexp // finds the longest match; nil: any
 	min, max any            // for a string or a list, an int64 that bounds its length; nil: none
 }
 
-// ruleTypes are the types of params that each rule is for.
+// ruleTypes lists the types of params that each rule applies to.
 var ruleTypes = map[string][]string{
 	"choices": {expr.ParamString, expr.ParamInt, expr.ParamFloat, expr.ParamDuration},
 	"pattern": {expr.ParamString},
@@ -127,7 +128,7 @@ func (w *walk) paramChoices(o *object, p Param, others *paramRules) (choices []a
 	return choices
 }
 
-// check returns which rule a value of the type breaks.
+// check returns an error if a value of the type breaks a rule.
 func (r *paramRules) check(kind string, value any) error {
 	if r == nil {
 		return nil
@@ -188,7 +189,7 @@ func (r *paramRules) oneOf(kind string) string {
 	return text
 }
 
-// meant is the hint at the choice that a text resembles, or "".
+// meant returns a hint at the choice that resembles a text, or "".
 func (r *paramRules) meant(value any) string {
 	text, isText := value.(string)
 	if !isText || len(text) > maxLine {

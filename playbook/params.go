@@ -15,14 +15,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Param is a value that is given when a run starts. One that is neither required nor has a Default may be left out: then
-// has(params.x) is false, and an expression that uses params.x fails.
+// Param is a value that is given when a run starts. It may be left out if it is not required. Without a Default, has(params.x) is then false,
+// and an expression that uses params.x fails.
 type Param struct {
 	Name     string
 	Type     string // string, int, float, bool, duration, list or map
 	Required bool
 	Default  any // as a record.Document's value; nil: none
-	// Description tells whoever starts a run what to give.
+	// Description tells the person who starts a run what to give.
 	Description string
 
 	rules *paramRules // nil: every value of the type
@@ -65,7 +65,7 @@ func (w *walk) param(v yamltree.Value, names map[string]int) Param {
 	return p
 }
 
-// paramValue reads a value of the param's type, and returns it as a run carries it. It returns nil if v is wrong.
+// paramValue reads a value of the param's type, in the form that a run stores. It returns nil if v is wrong.
 func (w *walk) paramValue(v yamltree.Value, p Param) any {
 	switch p.Type {
 	case expr.ParamString:
@@ -86,8 +86,8 @@ func (w *walk) paramValue(v yamltree.Value, p Param) any {
 	return accepted
 }
 
-// BindParams checks the values given for the params against their types and rules, and adds defaults. A string is converted to the declared type, since
-// a command line has only strings. The result is what a run carries: durations are strings such as 30s.
+// BindParams checks the given values against the types and rules of the params, and adds defaults. It converts a string to the declared type,
+// because a command line has only strings. The result has the form that a run stores: durations are strings such as 30s.
 func (s *Spec) BindParams(given record.Document) (record.Document, record.Problems) {
 	var problems record.Problems
 	report := func(name, code, format string, args ...any) {
@@ -144,22 +144,22 @@ func (s *Spec) BindParams(given record.Document) (record.Document, record.Proble
 	return bound, problems
 }
 
-// BindGiven is BindParams and CheckGiven, for values that somebody gives now. It reports every param that is wrong, each once.
+// BindGiven is BindParams plus CheckGiven, for new input. It reports each wrong param once.
 func (s *Spec) BindGiven(given record.Document) (record.Document, record.Problems) {
 	bound, problems := s.BindParams(given)
 	for _, stricter := range s.CheckGiven(given) {
 		switch i := slices.IndexFunc(problems, func(p record.Problem) bool { return p.Path == stricter.Path }); {
 		case i < 0:
 			problems = append(problems, stricter)
-		case stricter.Code == yamltree.CodeMissing: // that a text is empty says more than that it breaks a rule
+		case stricter.Code == yamltree.CodeMissing: // "is empty" helps more than the rule that this breaks
 			problems[i] = stricter
 		}
 	}
 	return bound, problems
 }
 
-// CheckGiven refuses of the values that somebody gives for the params now what BindParams accepts because it may be stored: an empty text for a required
-// param, and in a list or a map that is written as text, what an apply refuses.
+// CheckGiven has the stricter checks for new input. BindParams lacks them, because it must accept stored values. CheckGiven refuses an empty
+// text for a required param. It checks a list or map that is given as text as an apply would.
 func (s *Spec) CheckGiven(given record.Document) record.Problems {
 	var problems record.Problems
 	for _, p := range s.Params {
@@ -189,7 +189,7 @@ func (p Param) checkGiven(value any) (code string, err error) {
 	return "", nil
 }
 
-// CheckWritten refuses values of params, as they are written in JSON, with characters that look like a space or like nothing. Escapes say that they are meant.
+// CheckWritten refuses params whose JSON contains invisible characters, or characters that look like a space. It accepts them as escapes.
 func CheckWritten(params map[string]json.RawMessage) record.Problems {
 	var problems record.Problems
 	for _, name := range slices.Sorted(maps.Keys(params)) {
@@ -201,7 +201,7 @@ func CheckWritten(params map[string]json.RawMessage) record.Problems {
 	return problems
 }
 
-// accept checks a Document's value against the type and returns it as a run carries it.
+// accept checks a Document's value against the type, and returns it in the form that a run stores.
 func (p Param) accept(value any) (any, error) {
 	switch v := value.(type) {
 	case string:
@@ -277,10 +277,10 @@ func (p Param) read(text string) (any, error) {
 	return value, err
 }
 
-// readValue reads one YAML or JSON value. Untyped are values in it whose types nothing declares.
+// readValue reads one YAML or JSON value. Set untyped if nothing declares the types of the values inside it.
 func readValue(text string, untyped bool) (any, error) {
 	reader, roots := yamltree.Parse("", []byte(text), record.MaxPlaybookText)
-	reader.Newer = reader.Fresh() // the text may have been stored; CheckGiven is for what was not
+	reader.Newer = reader.Fresh() // the text may be a stored one; CheckGiven checks new input
 	if len(roots) == 1 && untyped {
 		reader.CheckUntyped(roots[0])
 	}

@@ -38,7 +38,7 @@ const (
 	codeFreezeOver = "freeze_over"
 )
 
-// Documents are what a text contains, of each kind in its order.
+// Documents are the documents of a text by kind, in the order of the text.
 type Documents struct {
 	Playbooks []*Playbook // and campaigns
 	Schedules []*Schedule
@@ -46,8 +46,8 @@ type Documents struct {
 	Clusters  []*Cluster
 }
 
-// ParseDocuments reads every document of a YAML or JSON text. The error, when there is one, is record.Problems: everything that is
-// wrong in any of them. The file name is only used in messages.
+// ParseDocuments reads every document of a YAML or JSON text. An error is record.Problems, and lists all problems of all documents. The file
+// name is only used in messages.
 func ParseDocuments(file string, data []byte) (Documents, error) {
 	reader, roots := yamltree.Parse(file, data, record.MaxPlaybookText)
 	if len(roots) == 0 && len(reader.Problems()) == 0 {
@@ -85,7 +85,7 @@ func ParseDocuments(file string, data []byte) (Documents, error) {
 	return documents, nil
 }
 
-// Parse is ParseDocuments for the playbooks of a text.
+// Parse is like ParseDocuments, but returns only the playbooks.
 func Parse(file string, data []byte) ([]*Playbook, error) {
 	documents, err := ParseDocuments(file, data)
 	return documents.Playbooks, err
@@ -127,7 +127,7 @@ func (w *walk) top(root yamltree.Value, table *keys.Mapping) *object {
 	return o
 }
 
-// Load compiles the spec of a playbook's Document. The error, when it is record.Problems, has no lines and columns.
+// Load compiles the Document of a playbook. If the error is record.Problems, these have no lines and columns.
 func Load(spec record.Document) (*Spec, error) {
 	read := (*walk).spec
 	if record.IsCampaign(spec) {

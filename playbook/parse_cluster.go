@@ -23,7 +23,7 @@ type Cluster struct {
 	warnings record.Problems
 }
 
-// Warnings are what is probably wrong with the document, although it is accepted.
+// Warnings returns the likely mistakes in the accepted document.
 func (c *Cluster) Warnings() record.Problems { return c.warnings }
 
 // cluster reads a document. It also returns the value of the cluster's name, if that is valid.

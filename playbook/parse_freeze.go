@@ -19,7 +19,7 @@ type Freeze struct {
 	warnings record.Problems
 }
 
-// Warnings are what is probably wrong with the freeze now, although it is accepted.
+// Warnings returns the likely mistakes in the accepted freeze, as of now.
 func (f *Freeze) Warnings(now time.Time) record.Problems {
 	warnings := slices.Clone(f.warnings)
 	if to := f.Spec.To; to != nil && !to.After(now) {
@@ -77,7 +77,7 @@ func (w *walk) freezeSpec(v yamltree.Value) record.FreezeSpec {
 	return spec
 }
 
-// windowTexts are windows as they are stored. Those that are wrong were reported before.
+// windowTexts returns windows in their stored form. It reports no problems: walk.windows does that.
 func windowTexts(v yamltree.Value) []record.Window {
 	var texts []record.Window
 	for _, item := range v.Items() {
@@ -103,7 +103,7 @@ func (w *walk) clusterPattern(v yamltree.Value) string {
 	return text
 }
 
-// time reads a time with its offset from UTC, which need not be quoted. If v is not given, or wrong, it is nil.
+// time reads a time with its offset from UTC. Quotes are optional. It returns nil if v is not given or wrong.
 func (w *walk) time(v yamltree.Value) *time.Time {
 	if !v.Given() {
 		return nil
@@ -121,7 +121,7 @@ func (w *walk) time(v yamltree.Value) *time.Time {
 	return &t
 }
 
-// PeriodOf is when a freeze that was checked when it was applied holds.
+// PeriodOf returns the period in which a stored freeze holds.
 func PeriodOf(spec *record.FreezeSpec) (calendar.Period, error) {
 	period := calendar.Period{From: spec.From, To: spec.To}
 	for i := range spec.Windows {

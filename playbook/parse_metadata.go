@@ -6,7 +6,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// metadata returns the value of the name, if that is valid.
+// metadata reads the metadata into p. It returns the value of the name, if that is valid.
 func (w *walk) metadata(v yamltree.Value, p *Playbook) (valid yamltree.Value) {
 	o, ok := w.Object(v, metadataKeys)
 	if !ok {
@@ -24,7 +24,7 @@ func (w *walk) metadata(v yamltree.Value, p *Playbook) (valid yamltree.Value) {
 	return valid
 }
 
-// nameAndLabels reads the metadata of a document that has no more than them. It also returns the value of the name, if that is valid.
+// nameAndLabels reads metadata that has only a name and labels. It also returns the value of the name, if that is valid.
 func (w *walk) nameAndLabels(v yamltree.Value, table *keys.Mapping) (name string, labels map[string]string, valid yamltree.Value) {
 	o, ok := w.Object(v, table)
 	if !ok {
@@ -38,7 +38,7 @@ func (w *walk) nameAndLabels(v yamltree.Value, table *keys.Mapping) (name string
 	return name, labels, valid
 }
 
-// dnsName reads a name that is a DNS label. The value is returned only where it is one.
+// dnsName reads a name that must be a DNS label. It also returns v, if the name is valid.
 func (w *walk) dnsName(v yamltree.Value) (name string, valid yamltree.Value) {
 	text, ok := w.String(v, maxLine)
 	switch {
@@ -65,7 +65,7 @@ func (w *walk) source(v yamltree.Value) *record.Source {
 	return source
 }
 
-// comparedLabels reads labels that decide which clusters a freeze or a campaign is for. They must be what they look like.
+// comparedLabels reads labels that decide which clusters a freeze or a campaign is for. It refuses invisible and misleading characters.
 func (w *walk) comparedLabels(v yamltree.Value) map[string]string {
 	labels := w.labels(v)
 	o, _ := w.Reader.Object(v)

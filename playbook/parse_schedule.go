@@ -17,14 +17,14 @@ type Schedule struct {
 	Name   string
 	Labels map[string]string
 	Spec   record.ScheduleSpec
-	// KeepSuspended is true where the document does not say whether the schedule is suspended.
+	// KeepSuspended is true if the document does not say whether the schedule is suspended.
 	KeepSuspended bool
 
-	places   map[string]record.Problem // where values of the spec are, by their paths in it
+	places   map[string]record.Problem // where each value of the spec is written, by its path
 	warnings record.Problems
 }
 
-// Warnings are what is probably wrong with the schedule now, although it is accepted.
+// Warnings returns the likely mistakes in the accepted schedule, as of now.
 func (s *Schedule) Warnings(now time.Time) record.Problems {
 	warnings := slices.Clone(s.warnings)
 	if at := s.Spec.At; at != nil && !at.After(now) {
@@ -110,7 +110,7 @@ func (w *walk) scheduleSpec(v yamltree.Value, s *Schedule) {
 	s.KeepSuspended = !o.Given("suspended")
 }
 
-// moment reads a time with its offset from UTC or, without one, in a zone. It need not be quoted. If v is wrong, it is nil.
+// moment reads a time. One without an offset from UTC is in zone. Quotes are optional. It returns nil if v is wrong.
 func (w *walk) moment(v yamltree.Value, zone *time.Location) *time.Time {
 	if !v.IsString() {
 		w.WrongType(v, "a time such as 2026-12-29T03:00:00+01:00")
@@ -132,7 +132,7 @@ func (s *Schedule) place(w *walk, path string, v yamltree.Value) {
 	}
 }
 
-// scheduleParams reads values of params: their types are known once the playbook is.
+// scheduleParams reads the values of params. Only the playbook knows their types, so Check checks them later.
 func (w *walk) scheduleParams(v yamltree.Value, s *Schedule) record.Document {
 	s.place(w, "params", v)
 	o, ok := w.Reader.Object(v)
@@ -156,7 +156,7 @@ func (w *walk) clusterID(v yamltree.Value) string {
 	return text
 }
 
-// Check returns what is wrong with the schedule where spec is that of the playbook which it starts.
+// Check returns the problems that keep the schedule from starting a playbook with this spec.
 func (s *Schedule) Check(spec *Spec) record.Problems {
 	_, problems := spec.BindGiven(s.Spec.Params)
 	if _, given := s.places["where"]; given && spec.IsCampaign() {
@@ -171,7 +171,7 @@ func (s *Schedule) Check(spec *Spec) record.Problems {
 	return problems
 }
 
-// UnknownPlaybook is the problem that the playbook, or its revision, does not exist.
+// UnknownPlaybook returns the problem that the playbook, or its revision, does not exist.
 func (s *Schedule) UnknownPlaybook() record.Problem {
 	if s.Spec.Revision != 0 {
 		return s.UnknownPlaybookAmong([]string{s.Spec.Playbook})
@@ -191,13 +191,13 @@ func (s *Schedule) UnknownPlaybookAmong(known []string) record.Problem {
 	return s.at(p)
 }
 
-// UnusablePlaybook is the problem that this version cannot run the playbook as it is stored.
+// UnusablePlaybook returns the problem that this version cannot run the stored playbook.
 func (s *Schedule) UnusablePlaybook(why record.Problems) record.Problem {
 	return s.at(record.Problem{Path: "playbook", Code: codeNotSupported, Message: "playbook: " + yamltree.Quote(s.Spec.Playbook) +
 		" needs what this version does not know: " + why.Error()})
 }
 
-// at gives a problem its place, that of what the value is in where it has none.
+// at gives a problem its place in the text. If the value is not written there, it takes the place of params or of playbook.
 func (s *Schedule) at(p record.Problem) record.Problem {
 	place, found := s.places[p.Path]
 	if !found && strings.HasPrefix(p.Path, "params.") {
@@ -211,7 +211,7 @@ func (s *Schedule) at(p record.Problem) record.Problem {
 	return p
 }
 
-// TimesOf are the due times of a schedule that was checked when it was applied.
+// TimesOf returns the due times of a stored schedule.
 func TimesOf(spec *record.ScheduleSpec) (calendar.Times, error) {
 	if spec.At != nil {
 		return calendar.Once(*spec.At), nil
@@ -219,7 +219,7 @@ func TimesOf(spec *record.ScheduleSpec) (calendar.Times, error) {
 	return CronOf(spec.Cron, spec.TimeZone)
 }
 
-// CronOf is the cron expression of a schedule or window that was checked when it was applied, in its time zone.
+// CronOf compiles the cron expression of a stored schedule or window, in its time zone.
 func CronOf(text, timeZone string) (*calendar.Cron, error) {
 	zone, err := calendar.ParseZone(timeZone)
 	if err != nil {

@@ -38,7 +38,7 @@ func (w *walk) playbook(root yamltree.Value) (p *Playbook, name yamltree.Value) 
 	return p, name
 }
 
-// constant reads a key that has only one valid value, and reports whether that one may have been meant.
+// constant reads a key that has only one valid value. It reports whether the author may have meant that value.
 func (w *walk) constant(o *object, key string) bool {
 	v, want := o.Get(key), keys.As[keys.Choice](o.table.Key(key))[0]
 	text, ok := w.String(v, maxLine)
@@ -49,7 +49,7 @@ func (w *walk) constant(o *object, key string) bool {
 	return spelling.Nearest(text, []string{want}) != "" || strings.HasPrefix(text, strings.SplitAfter(want, "/")[0])
 }
 
-// kind reads the kind of a document, which is not one of the others, and reports whether a playbook may have been meant.
+// kind reads the kind of a document that has none of the other kinds. It reports whether the author may have meant a playbook.
 func (w *walk) kind(o *object) bool {
 	v := o.Get("kind")
 	text, ok := w.String(v, maxLine)
@@ -116,8 +116,8 @@ func (w *walk) membership(v yamltree.Value) MembershipPolicy {
 	return MembershipPolicy{Added: choice[AddedPolicy](o, "added"), Removed: choice[RemovedPolicy](o, "removed"), Grace: o.Duration("grace")}
 }
 
-// stageNames are the names of the stages and of their steps, also of those that are otherwise invalid, so that one problem
-// does not make every expression that refers to the stage wrong as well.
+// stageNames returns the names of the stages and their steps. It includes invalid stages, so that one problem does not also break every
+// expression that refers to the stage.
 func stageNames(v yamltree.Value) []expr.Stage {
 	name := func(v yamltree.Value) string {
 		if name := v.Child("name"); name.IsString() {

@@ -60,7 +60,7 @@ func (w *walk) stage(v yamltree.Value, index int, names map[string]int) Stage {
 	return s
 }
 
-// named is the name by which a key of a stage is given: its own, or its earlier one.
+// named returns the name under which the stage has a key: its present or its earlier one.
 func (w *walk) named(stage *object, key, earlier string) string {
 	switch {
 	case !slices.Contains(stage.mapping.Keys(), earlier):
@@ -72,7 +72,7 @@ func (w *walk) named(stage *object, key, earlier string) string {
 	return earlier
 }
 
-// pick reads how many nodes are enough. A number alone is their count, and as many have to be picked.
+// pick reads how many nodes are enough. A number alone is both count and at_least.
 func (w *walk) pick(stage *object) *Pick {
 	v := stage.Get("pick")
 	if !v.IsMapping() {
@@ -139,7 +139,7 @@ func (w *walk) guard(v yamltree.Value, index int) *Guard {
 	return g
 }
 
-// health reads the health check of a stage, which is nil for none. A text alone is its check.
+// health reads the health check of a stage. It returns nil for none. A text alone is its check.
 func (w *walk) health(v yamltree.Value, index int) *Health {
 	o := w.defaults(healthKeys)
 	check := v
@@ -194,8 +194,8 @@ func (w *walk) onFailure(stage *object) OnFailure {
 	return policy
 }
 
-// always checks a stage that runs at the end of the run, whatever happened: nothing may keep it from running, and there is nothing after it that
-// could be stopped.
+// always checks a stage that runs at the end of the run, whatever happened. It refuses keys that could keep the stage from running, and keys
+// that only concern later stages.
 func (w *walk) always(o *object, s *Stage) {
 	for _, key := range []string{"rollback", "pick", "guard", "approval", "min_healthy_copies"} {
 		v := o.Get(key)
@@ -212,7 +212,7 @@ func (w *walk) always(o *object, s *Stage) {
 	}
 }
 
-// someStage checks that not all stages are those that run at the end.
+// someStage checks that at least one stage does not have always.
 func (w *walk) someStage(v yamltree.Value, stages []Stage) {
 	if len(stages) > 0 && !slices.ContainsFunc(stages, func(s Stage) bool { return !s.Always }) {
 		w.Add(v, yamltree.CodeBadValue, "a playbook needs a stage without always")

@@ -56,7 +56,7 @@ func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *H
 	return s
 }
 
-// refuseKeys reports those of some keys that a step has.
+// refuseKeys reports each of the named keys that the step has.
 func (w *walk) refuseKeys(step yamltree.Value, why string, names ...string) {
 	for _, name := range names {
 		if v := step.Child(name); v.Given() {
@@ -65,13 +65,13 @@ func (w *walk) refuseKeys(step yamltree.Value, why string, names ...string) {
 	}
 }
 
-// aboutReboots are words in the names of actions that do not reboot, or not always.
+// aboutReboots are words that show that an action only concerns a reboot, such as check in check-reboot.
 var aboutReboots = []string{"check", "needed", "required", "pending", "if", "cancel", "no", "without", "before", "after", "prepare", "pre", "post"}
 
-// reboots reports whether an action reboots the machine, by its name.
+// reboots guesses from its name whether an action reboots the machine.
 func reboots(action string) bool { return does(action, "reboot") }
 
-// restarts reports whether an action restarts or reboots something, by its name.
+// restarts guesses from its name whether an action restarts or reboots something.
 func restarts(action string) bool { return does(action, "restart") || reboots(action) }
 
 func does(action, what string) bool {
@@ -97,7 +97,7 @@ func (w *walk) waitFor(v yamltree.Value, index int) *WaitFor {
 	return &WaitFor{Kind: EffectTrue, Expr: w.exprs.Expr(v, expr.ForEffect, index)}
 }
 
-// effectHint is which effect, or which other key, was probably meant by a text that is neither an effect nor an expression.
+// effectHint suggests an effect or another key for a text that is neither an effect nor an expression.
 func effectHint(text string) string {
 	for _, word := range append([]string{text}, strings.Fields(text)...) {
 		if near := spelling.Nearest(word, effects); near != "" {

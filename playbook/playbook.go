@@ -1,9 +1,10 @@
 // Package playbook is the playbook language: it turns YAML into a checked model, binds params and evaluates expressions.
 //
-// Parse reports everything that is wrong with a text at once, each problem with its line, its column and what would be
-// right. A model that it returns without an error needs no further checks. Load compiles the copy of a spec that a run
-// carries, with the same checks. Nothing here reads a clock, a file or the network: the same input always gives the same
-// result. Everything that Parse and Load return may be used by many goroutines, as long as none of them changes it.
+// Parse reports all problems of a text at once, each with its line, its column and what would be right. A model that it returns without an
+// error needs no further checks. Load compiles a run's copy of a spec, with the same checks.
+//
+// Nothing here reads a clock, a file or the network, so the same input always gives the same result. Many goroutines may use what Parse and
+// Load return, as long as none changes it.
 package playbook
 
 import (
@@ -36,13 +37,13 @@ type Spec struct {
 	Approval    *Approval // of the run; nil: none
 	Concurrency record.Concurrency
 	Membership  MembershipPolicy
-	Windows     calendar.Windows // in which batches may open; none: always
+	Windows     calendar.Windows // when batches may open; none: always
 	Stages      []Stage
 	Timeout     time.Duration // of the run; 0: none
 	Together    [][]string    // names of consecutive stages between which nothing stops
 	Maintenance *Maintenance  // nil: none
-	// Defaults is the version of the defaults that hold: 1 for what was applied before there were versions, else DefaultsNow at the time
-	// of the apply, which writes it into the revision.
+	// Defaults is the version of the defaults. An apply writes DefaultsNow into the revision. It is 1 for a revision from before versions
+	// existed.
 	Defaults int
 
 	warnings record.Problems
@@ -60,16 +61,16 @@ type MembershipPolicy struct {
 // Stage is a set of nodes that go through Steps in batches.
 type Stage struct {
 	Name           string
-	Targets        *Expr   // of a node, bool; nil: all nodes
-	OrderBy        *Expr   // of a node, comparable by Compare; nil: by node id
+	Targets        *Expr   // a condition for each node; nil: all nodes
+	OrderBy        *Expr   // a value for each node, ordered by Compare; nil: by node id
 	Groups         *Groups // nil: all nodes of the stage are one group
 	Guard          *Guard  // nil: none
 	Pick           *Pick   // nil: all
 	AllowEmpty     bool
 	Batch          []Amount // at least one; the last repeats
 	MaxFailures    Amount
-	MaxUnavailable *Amount // nil: with Defaults 2 the default limit, else none
-	// MinHealthyCopies is how many healthy copies each shard keeps at least; 0: as many as its probe says.
+	MaxUnavailable *Amount // nil: the default limit with Defaults 2, and no limit with Defaults 1
+	// MinHealthyCopies is how many healthy copies each shard must keep. With 0, its probe decides.
 	MinHealthyCopies int
 	Approval         *Approval     // before the stage starts; nil: none
 	Steps            []Step        // at least one
@@ -83,14 +84,14 @@ type Stage struct {
 
 // Groups divides the nodes of a stage. A batch never spans two groups.
 type Groups struct {
-	By     *Expr  // of a node, a string, an int or a bool: nodes with the same value are one group
+	By     *Expr  // a string, an int or a bool for each node; nodes with the same value are one group
 	AtOnce Amount // how many groups may have an open batch at the same time
 }
 
 // Pick is how many nodes of a stage are enough.
 type Pick struct {
 	Count   int
-	AtLeast int // with fewer the stage fails
+	AtLeast int // the stage fails with fewer
 }
 
 // Step is one action on each node of a stage.
@@ -98,8 +99,8 @@ type Step struct {
 	Name      string
 	Action    string
 	Args      *Template // nil: none
-	When      *Expr     // of a node, bool; nil: always
-	Expect    *Expr     // of an action that has ended, bool; nil: what the action says of itself
+	When      *Expr     // a condition for each node; nil: always
+	Expect    *Expr     // a condition about the ended action; nil: the action's own verdict
 	Timeout   time.Duration
 	Retry     Retry
 	OnUnknown OnUnknown
@@ -111,12 +112,12 @@ type Step struct {
 // IsWait reports whether the step has no action, and only waits.
 func (s *Step) IsWait() bool { return s.Action == "" && s.WaitFor != nil }
 
-// Includes reports whether the step does all that another one does: the same action with the same arguments, and not more rarely.
+// Includes reports whether the step does all that other does. It must have the same action and arguments, and the same when or none.
 func (s *Step) Includes(other *Step) bool {
 	return s.Action == other.Action && expr.SameTemplate(s.Args, other.Args) && (s.When == nil || other.When != nil && s.When.String() == other.When.String())
 }
 
-// AllSteps yields every step with the name of its stage: also those of rollbacks and of maintenance.
+// AllSteps yields every step with the name of its stage, including the steps of rollbacks and of maintenance.
 func (s *Spec) AllSteps(yield func(stage string, step *Step) bool) {
 	each := func(stage string, steps []Step) bool {
 		for i := range steps {
@@ -136,10 +137,10 @@ func (s *Spec) AllSteps(yield func(stage string, step *Step) bool) {
 	}
 }
 
-// WaitFor is what has to happen on the node after the action of a step has ended, before the node goes on.
+// WaitFor is what must happen on a node after the action of a step, before the node goes on.
 type WaitFor struct {
 	Kind Effect
-	Expr *Expr // of a node and of before, which is the node before the first attempt, bool; for EffectTrue only
+	Expr *Expr // only for EffectTrue: a condition over node and before, which is the node before the first attempt
 }
 
 // String returns the wait_for as it was written.
@@ -155,15 +156,15 @@ type Effect string
 
 // The kinds of WaitFor.
 const (
-	EffectRestart Effect = "restart" // the datastore has started again: its start_id is another one
-	EffectReboot  Effect = "reboot"  // the machine has booted again: its boot_id is another one
+	EffectRestart Effect = "restart" // the datastore has restarted: its start_id has changed
+	EffectReboot  Effect = "reboot"  // the machine has rebooted: its boot_id has changed
 	EffectTrue    Effect = ""        // an expression is true
 )
 
 // DefaultsNow is the version of the defaults that apply writes into revisions.
 const DefaultsNow = 2
 
-// defaultsFirst is the version of the defaults of what was stored before there were versions.
+// defaultsFirst is the version of the defaults for revisions from before versions existed.
 const defaultsFirst = 1
 
 // Retry says how often a step is tried. Attempts includes the first: 1 means no retry.
@@ -180,18 +181,18 @@ type Guard struct {
 	OnTimeout OnTimeout
 }
 
-// Health is what must hold for the nodes of a batch after their steps. Without a Check, they must be HEALTHY; with Defaults 1 only
-// those that were before the batch.
+// Health is what must hold for the nodes of a batch after their steps. Without a Check, they must be HEALTHY. With Defaults 1, that holds only
+// for nodes that were HEALTHY before the batch.
 type Health struct {
 	Check    *Check // of a node
 	Timeout  time.Duration
 	Interval time.Duration
 	Settle   time.Duration // of the first batch that acts
-	// LaterSettles are those of the following batches that act. The last one repeats.
+	// LaterSettles are the settle times of the following batches that act. The last one repeats.
 	LaterSettles []time.Duration
 }
 
-// SettleAt returns the settle time of a batch that follows so many others that have acted.
+// SettleAt returns the settle time of a batch. Acted is how many batches have acted before it.
 func (h *Health) SettleAt(acted int) time.Duration {
 	if later := min(acted, len(h.LaterSettles)); later > 0 {
 		return h.LaterSettles[later-1]
@@ -240,13 +241,13 @@ const (
 // OnTimeout says what happens when a guard does not hold in time.
 type OnTimeout string
 
-// What may happen then.
+// The values of OnTimeout.
 const (
 	TimeoutPause OnTimeout = "pause"
 	TimeoutFail  OnTimeout = "fail"
 )
 
-// OnUnknown says what happens to a step when it is unknown how its action ended.
+// OnUnknown says what happens to a step if the outcome of its action is unknown.
 type OnUnknown string
 
 // What may happen to such a step.

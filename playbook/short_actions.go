@@ -8,8 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// ShortActions are the actions of steps that have no prefix, each once. Such a name is an action that agents report under this very name or, if none
-// does, the command of that name in their configuration.
+// ShortActions returns the actions without a prefix, each once. Such a name means the action that agents report under that name. If no agent
+// reports one, it means the command of that name in their configuration.
 func (s *Spec) ShortActions() []string {
 	var names []string
 	for _, step := range s.AllSteps {
@@ -20,7 +20,7 @@ func (s *Spec) ShortActions() []string {
 	return names
 }
 
-// WithActions is a copy of the spec of a Document with other actions: full has those that are replaced.
+// WithActions returns a copy of a stored spec in which actions are renamed. Full maps old names to new ones.
 func WithActions(spec record.Document, full map[string]string) (record.Document, error) {
 	normal, err := record.Normalize(spec)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// TogetherWith are the stages that run together with the stage of that name, in their order; nil where none do.
+// TogetherWith returns the list in spec.together that contains the stage, or nil.
 func (s *Spec) TogetherWith(stage string) []string {
 	for _, group := range s.Together {
 		if slices.Contains(group, stage) {

@@ -12,19 +12,19 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Clusters are those that somebody who applies a document may know of.
+// Clusters are the clusters that the sender of a document is allowed to know of.
 type Clusters struct {
-	Known []string // that have nodes
+	Known []string // the clusters that have nodes
 	// Labels has an entry for each cluster with a document.
 	Labels map[string]map[string]string
-	// Hidden reports whether it must not be told if a cluster is known; nil: of none.
+	// Hidden reports whether the sender must not learn if a cluster exists. If it is nil, no cluster is hidden.
 	Hidden func(cluster string) bool
 }
 
-// Near is the known cluster that was probably meant by a name; "" where there is none.
+// Near returns the known cluster that a name probably means, or "".
 func (c Clusters) Near(name string) string { return spelling.Nearest(name, c.Known) }
 
-// unknown are the warning that no node of a cluster is known which a document names at a place, and what follows; none where there is one.
+// unknown warns if a cluster has neither nodes nor a document. At is the place of the name, and follows says what the consequence is.
 func (c Clusters) unknown(name string, at record.Problem, follows string) record.Problems {
 	if _, described := c.Labels[name]; described || slices.Contains(c.Known, name) || c.Hidden != nil && c.Hidden(name) {
 		return nil
@@ -35,7 +35,7 @@ func (c Clusters) unknown(name string, at record.Problem, follows string) record
 	return record.Problems{at}
 }
 
-// UnknownCluster is the warning that an installation does not know the cluster of the schedule; nothing where it does.
+// UnknownCluster warns if the installation does not know the cluster of the schedule.
 func (s *Schedule) UnknownCluster(clusters Clusters) record.Problems {
 	at, follows := s.at(record.Problem{Path: "cluster"}), "schedule "+s.Name+" starts nothing"
 	if warnings := clusters.unmatched(s.Spec.Cluster, at, follows); len(warnings) > 0 {
@@ -44,7 +44,7 @@ func (s *Schedule) UnknownCluster(clusters Clusters) record.Problems {
 	return clusters.unselected([]string{s.Spec.Cluster}, s.Spec.Selector, s.at(record.Problem{Path: "selector"}), follows)
 }
 
-// UnknownClusters are the warnings that an installation does not know clusters which the freeze names.
+// UnknownClusters warns of each cluster in the freeze that the installation does not know.
 func (f *Freeze) UnknownClusters(clusters Clusters) record.Problems {
 	var warnings record.Problems
 	for i, name := range f.Spec.Clusters {
@@ -54,7 +54,8 @@ func (f *Freeze) UnknownClusters(clusters Clusters) record.Problems {
 	return append(warnings, clusters.unselected(f.Spec.Clusters, f.Spec.Selector, record.Problem{Path: "spec.selector"}, "freeze "+f.Name+" holds nothing")...)
 }
 
-// unmatched is unknown for a name or a pattern. A pattern without a similar one may be for clusters that are still to come.
+// unmatched is like unknown, but also takes a pattern. It warns of a pattern only if a similar one would match, because its clusters may still
+// be to come.
 func (c Clusters) unmatched(name string, at record.Problem, follows string) record.Problems {
 	if !record.IsPattern(name) {
 		return c.unknown(name, at, follows)
@@ -67,7 +68,7 @@ func (c Clusters) unmatched(name string, at record.Problem, follows string) reco
 	return record.Problems{at}
 }
 
-// unselected returns the warning that a selector selects none of the clusters that match some patterns.
+// unselected warns if a selector selects none of the clusters that match the patterns.
 func (c Clusters) unselected(patterns []string, selector record.Selector, at record.Problem, follows string) record.Problems {
 	selects := func(cluster string) bool {
 		return record.MatchesCluster(patterns, cluster) && selector.Selects(c.Labels[cluster])
@@ -87,8 +88,8 @@ func (c Clusters) unselected(patterns []string, selector record.Selector, at rec
 // maxMisspelt bounds how many documents Misspelt compares with all clusters.
 const maxMisspelt = 100
 
-// Misspelt returns warnings, by name, about documents of clusters without nodes whose names resemble that of a cluster without a document.
-// Any other may be for a cluster that is still to come.
+// Misspelt returns warnings by the name of the document. It warns if a document's cluster has no nodes, and its name resembles a cluster that
+// has no document. Other documents may be for clusters that are still to come.
 func (c Clusters) Misspelt(documents []*Cluster) map[string]record.Problems {
 	hasNodes, warnings := map[string]bool{}, map[string]record.Problems{}
 	var undescribed []string
@@ -112,7 +113,7 @@ func (c Clusters) Misspelt(documents []*Cluster) map[string]record.Problems {
 	return warnings
 }
 
-// nearPattern returns what was probably meant by a pattern such as ordrs-* that matches no known cluster, or "".
+// nearPattern corrects a pattern such as ordrs-* that matches no known cluster. It returns "" if it finds no correction.
 func (c Clusters) nearPattern(pattern string) string {
 	prefix := strings.TrimSuffix(pattern, "*")
 	if strings.ContainsAny(prefix, "*?") || c.Hidden != nil && c.Hidden(prefix) {

@@ -18,9 +18,9 @@ type walk struct {
 	stored   bool         // the document was applied before
 	version  int          // of the defaults of the document being read
 
-	fresh  yamltree.Reader  // as the reader was before anything was read
+	fresh  yamltree.Reader  // a copy of the reader from before anything was read
 	advice *yamltree.Reader // a copy of fresh: its problems are the warnings about the document being read
-	lacks  map[string][]int // by code, the indexes of stages whose keys leave today's defaults out
+	lacks  map[string][]int // by code, the indexes of the stages that today's defaults would change
 }
 
 func newWalk(reader *yamltree.Reader) *walk {
@@ -31,13 +31,13 @@ func newWalk(reader *yamltree.Reader) *walk {
 	return w
 }
 
-// advise begins the warnings about a document.
+// advise starts to collect the warnings about a new document.
 func (w *walk) advise() {
 	advice := w.fresh
 	w.advice = &advice
 }
 
-// beforeLimits reports whether the document was stored by a version that did not limit durations: it was accepted, and has to start.
+// beforeLimits reports whether a version without limits on durations stored the document. It was accepted then, so it must still load.
 func (w *walk) beforeLimits() bool { return w.stored && w.version == defaultsFirst }
 
 // reservedWords of CEL cannot be selected in an expression: results.true is a syntax error.

@@ -8,16 +8,16 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Warnings are what is probably wrong with the playbook, although it is accepted. Their codes are stable. Of a spec that was loaded they have
-// no lines and columns.
+// Warnings returns the likely mistakes in the accepted playbook. Their codes are stable. They have no lines and columns if the spec came from
+// Load.
 func (s *Spec) Warnings() record.Problems { return slices.Clone(s.warnings) }
 
-// Roles are all roles with which the playbook compares those of nodes. Datastores name their roles themselves, so only their nodes can tell
+// Roles returns the texts that the playbook compares with the roles of nodes. Each datastore names its own roles, so only its nodes can tell
 // which of these exist.
 func (s *Spec) Roles() []ComparedRole { return slices.Clone(s.roles) }
 
-// warnOfDividedStages looks for stages whose targets divide the nodes by something that can change before the second one begins: a node may then
-// match neither or both.
+// warnOfDividedStages warns if the targets of two stages divide the nodes by a fact that can change between them. A node may then match
+// neither stage, or both.
 func (w *walk) warnOfDividedStages(spec *Spec, targets []yamltree.Value) {
 	stages := spec.Stages
 	cases := make([][]expr.Case, len(stages))

@@ -13,8 +13,8 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 )
 
-// boundedCalls puts functions that refuse too much in the place of CEL's own: those whose result can be larger than their arguments,
-// and those that compare everything with everything.
+// boundedCalls replaces some functions of CEL with ones that refuse too much work. These are the functions whose result can be larger than
+// their arguments, and those that compare everything with everything.
 func boundedCalls(p *patterns) []cel.ProgramOption {
 	//lint:ignore SA1019 only a program option can put bounded functions in the place of an extension's own
 	return []cel.ProgramOption{cel.Functions(boundedFunctions...), cel.Functions(
@@ -32,7 +32,7 @@ var boundedFunctions = append([]*functions.Overload{
 }, refusing("format", "distinct", "hasAll", "hasAny", "hasExactly", "hasOnly", "sets.contains", "sets.equivalent", "sets.intersects",
 	"sort", "@sortByAssociatedKeys", "indexOf", "lastIndexOf")...)
 
-// refusing are the language's own functions of these names, made only where refuse allows it.
+// refusing wraps the named functions of CEL, so that checkCall runs before them.
 func refusing(names ...string) []*functions.Overload {
 	var all []*functions.Overload
 	for _, name := range names {
@@ -68,7 +68,7 @@ func refusing(names ...string) []*functions.Overload {
 	return all
 }
 
-// checkCall is why a call with these arguments is not made.
+// checkCall returns an error if a call with these arguments would be too expensive.
 func checkCall(name string, args ...ref.Val) error {
 	switch {
 	case name == "format":
@@ -77,13 +77,13 @@ func checkCall(name string, args ...ref.Val) error {
 				return errLongText
 			}
 		}
-	case comparisonWork(name, args) > maxCost: // of a third argument nothing is compared
+	case comparisonWork(name, args) > maxCost: // a third argument is only an offset
 		return errTooMany
 	}
 	return nil
 }
 
-// comparisonWork is the work of the functions that compare everything with everything.
+// comparisonWork returns the work of a function that compares everything with everything.
 func comparisonWork(name string, args []ref.Val) int {
 	switch name {
 	case "sort", "@sortByAssociatedKeys":
@@ -111,7 +111,7 @@ func allWork(args []ref.Val) int {
 	return sum
 }
 
-// add is +. What it adds to the result of a macro stays that: lists know how.
+// add implements +, and bounds strings and bytes. It leaves lists to CEL, which grows the result of a macro in place.
 func add(a, b ref.Val) ref.Val {
 	switch a := a.(type) {
 	case types.String:

@@ -17,13 +17,15 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// CEL's cost limit ends an evaluation after a call that took too many steps, and counts the outer size of values only:
-// nodes.map(n, nodes) is cheap, since its items are all the same list, but comparing two such values would take minutes and
-// encoding one would use all memory. So three things hold together. Every list and map that an expression builds is measured
-// where it is built (measured). A call whose work or result may be larger than its arguments and its result together is
-// refused before it is made (refusals.go). Every call then costs what it worked through (price.go).
+// CEL's own cost limit is not enough. It ends an evaluation only after an expensive call, and counts only the outer size of values. For
+// example, nodes.map(n, nodes) is cheap, because all its items are the same list. But comparing two such values would take minutes, and
+// encoding one would use all memory. So there are three more bounds:
+//
+//   - Every list and map is measured when an expression builds it (measured).
+//   - A call that may work or grow far beyond its arguments is checked before it is made (bounded_functions.go).
+//   - Every call costs as much as it has worked through (cost.go).
 const (
-	maxHeld = 2_000_000 // values, and 16 bytes of strings, in one that an expression builds; 10,000 nodes have a few hundred thousand
+	maxHeld = 2_000_000 // work in one value that an expression builds; 10,000 nodes have a few hundred thousand
 	maxText = 1 << 20   // bytes of a string that an expression builds
 )
 
@@ -33,7 +35,7 @@ var (
 	errTooMany  = errors.New("needs too many steps (more than 5,000,000)")
 )
 
-// bounds are the options that keep an expression from taking too much time or memory.
+// bounds returns the options that keep an expression from taking too much time or memory.
 func bounds(checked *ast.AST) ([]cel.ProgramOption, error) {
 	if plain(checked) {
 		return nil, nil
@@ -49,7 +51,7 @@ func bounds(checked *ast.AST) ([]cel.ProgramOption, error) {
 			if call, is := i.(interpreter.InterpretableCall); is && call.Function() == overloads.Matches {
 				return &opaque{i}, nil
 			}
-			// A selection from a watched part has its number too, and must stay what it is.
+			// A selection from a watched part has the same ID, and must not be wrapped.
 			if _, selection := i.(interpreter.InterpretableAttribute); selection || !watched[i.ID()] {
 				return i, nil
 			}
@@ -58,7 +60,7 @@ func bounds(checked *ast.AST) ([]cel.ProgramOption, error) {
 		})), nil
 }
 
-// opaque hides a call of matches from CEL's optimizer, which would put its own in the place of ours.
+// opaque hides a call of matches from CEL's optimizer, which would replace our function with its own.
 type opaque struct{ interpreter.InterpretableV2 }
 
 // plain reports whether an expression only selects, compares and calculates, so that its length bounds its cost. Counting
@@ -99,7 +101,7 @@ func text(checked *ast.AST, x ast.Expr) bool {
 	return checked.GetType(x.ID()).Kind() == types.StringKind
 }
 
-// makers are the parts of an expression that build lists and maps.
+// makers returns the IDs of the parts that build lists and maps.
 func makers(checked *ast.AST) map[int64]bool {
 	watched := map[int64]bool{}
 	accumulators := map[string]bool{}
@@ -108,7 +110,7 @@ func makers(checked *ast.AST) map[int64]bool {
 			accumulators[x.AsComprehension().AccuVar()] = true
 		}
 	}))
-	growing := map[int64]bool{} // what adds one item to the result of a macro; the result is measured as a whole
+	growing := map[int64]bool{} // the parts that add one item to the result of a macro, which is measured as a whole
 	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
 		if x.Kind() == ast.CallKind && x.AsCall().FunctionName() == operators.Add {
 			args := x.AsCall().Args()
@@ -154,7 +156,7 @@ func (m *measured) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 		}
 	}
 	if list, ok := result.(traits.Lister); ok && m.sum {
-		// CEL's own sum of two lists looks into both for each item: of a hundred lists, a hundred times.
+		// Copy the sum. CEL's own only points to both lists, so reading an item of a sum of 100 lists would take 100 steps.
 		return types.NewMutableList(types.DefaultTypeAdapter).Add(list).(traits.MutableLister).ToImmutableList()
 	}
 	return result
@@ -164,7 +166,7 @@ func (m *measured) Eval(vars interpreter.Activation) ref.Val {
 	return interpreter.EvalActivation(vars, m.Exec)
 }
 
-// work is how many values are in v, and for strings one more per 16 bytes. It stops counting above most.
+// work counts the values in v, plus one for each 16 bytes of a string. It stops counting above most.
 func work(v any, most int) int {
 	left := most
 	weigh(v, &left, 0)
@@ -212,7 +214,7 @@ func weigh(v any, left *int, depth int) {
 			weigh(v.Get(key), left, depth+1)
 		}
 	case traits.Lister:
-		// Its Value may be made for this question: a list that is there many times, as many copies.
+		// Iterate, because Value may copy: a list that occurs many times would be copied each time.
 		for it := v.Iterator(); *left >= 0 && it.HasNext() == types.True; {
 			weigh(it.Next(), left, depth+1)
 		}

@@ -14,11 +14,11 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// statuses are all that a node can have.
+// statuses lists every status that a node can have.
 var statuses = []string{string(record.StatusHealthy), string(record.StatusUnhealthy), string(record.StatusUnavailable), string(record.StatusJoining),
 	string(record.StatusLeaving), string(record.StatusNotInCluster), string(record.StatusUnknown), string(record.StatusUnreachable)}
 
-// otherStatuses are what other tools call a status, and the statuses that are meant.
+// otherStatuses maps the status names of other tools to ours.
 var otherStatuses = map[string][]record.Status{
 	"UP": healthy, "ONLINE": healthy, "READY": healthy, "OK": healthy, "RUNNING": healthy, "ALIVE": healthy, "ACTIVE": healthy, "AVAILABLE": healthy, "GREEN": healthy,
 	"DOWN": away, "OFFLINE": away, "DEAD": away, "STOPPED": away, "INACTIVE": away, "LOST": away,
@@ -30,16 +30,16 @@ var (
 	healthy = []record.Status{record.StatusHealthy}
 	unwell  = []record.Status{record.StatusUnhealthy}
 	joining = []record.Status{record.StatusJoining}
-	away    = []record.Status{record.StatusUnavailable, record.StatusUnreachable} // the datastore does not answer, or the agent
+	away    = []record.Status{record.StatusUnavailable, record.StatusUnreachable} // the datastore or the agent does not answer
 )
 
-// otherRoles are roles that are taken for statuses.
+// otherRoles are roles that people mistake for statuses.
 var otherRoles = []string{"PRIMARY", "SECONDARY", "MASTER", "REPLICA", "SLAVE", "LEADER", "FOLLOWER", "STANDBY", "ARBITER"}
 
-// source says which fact of nodes a part of an expression is.
+// source says which fact of a node a part of an expression yields.
 type source struct {
 	fact string   // status or role; "": neither
-	also []string // texts that the part can be instead, such as "none" in has(node.role) ? node.role : "none"
+	also []string // other texts that it may yield, such as "none" in has(node.role) ? node.role : "none"
 }
 
 // comparison compares a fact of a node with a text.
@@ -48,7 +48,7 @@ type comparison struct {
 	with     string
 	operator string
 	left     string // the fact as it was written
-	text     int64  // the part that is the text
+	text     int64  // the ID of the string literal
 }
 
 // comparer finds the comparisons of an expression.
@@ -63,7 +63,7 @@ func comparisons(checked *ast.AST) []comparison {
 	return c.found
 }
 
-// visit looks for comparisons in a part. Vars are the variables of macros around it that are facts of nodes.
+// visit looks for comparisons in a part. Vars says which facts the variables of the enclosing macros stand for.
 func (c *comparer) visit(x ast.Expr, vars map[string]source) {
 	switch x.Kind() {
 	case ast.CallKind:
@@ -96,7 +96,7 @@ func (c *comparer) visit(x ast.Expr, vars map[string]source) {
 	}
 }
 
-// compare notes what a call compares a fact with: with a text, or with those of a list or a map.
+// compare notes the texts that a call compares with a fact: one text, the items of a list, or the keys of a map.
 func (c *comparer) compare(call ast.CallExpr, vars map[string]source) {
 	function, args := call.FunctionName(), call.Args()
 	switch function {
@@ -111,7 +111,7 @@ func (c *comparer) compare(call ast.CallExpr, vars map[string]source) {
 	}
 }
 
-// textsOf are the items of a list, or the keys of a map, as far as they are written.
+// textsOf returns the items of a list literal, or the keys of a map literal.
 func textsOf(x ast.Expr) []ast.Expr {
 	switch x.Kind() {
 	case ast.ListKind:
@@ -146,7 +146,7 @@ func literalText(x ast.Expr) (string, bool) {
 	return string(text), ok
 }
 
-// source is which fact a part is.
+// source returns the fact that a part yields.
 func (c *comparer) source(x ast.Expr, vars map[string]source) source {
 	switch x.Kind() {
 	case ast.IdentKind:
@@ -164,7 +164,7 @@ func (c *comparer) source(x ast.Expr, vars map[string]source) source {
 	return source{}
 }
 
-// either is which fact a part is that is one of two.
+// either returns the fact that a conditional with the branches a and b yields.
 func (c *comparer) either(a, b ast.Expr, vars map[string]source) source {
 	first, second := c.source(a, vars), c.source(b, vars)
 	if text, ok := literalText(a); ok {
@@ -179,7 +179,7 @@ func (c *comparer) either(a, b ast.Expr, vars map[string]source) source {
 	return source{first.fact, slices.Concat(first.also, second.also)}
 }
 
-// items is which fact the items of a list are, such as those of nodes.map(n, n.status).
+// items returns the fact that the items of a list stand for, such as the status in nodes.map(n, n.status).
 func (c *comparer) items(x ast.Expr, vars map[string]source) source {
 	switch x.Kind() {
 	case ast.CallKind:
@@ -206,7 +206,7 @@ func (c *comparer) items(x ast.Expr, vars map[string]source) source {
 	return source{}
 }
 
-// never is what is wrong with a comparison that no node can make true, or false where it is !=; "" where a node can.
+// never explains why no node can have the compared status. It returns "" if a node can.
 func (c comparison) never() string {
 	if c.fact != "status" || slices.Contains(statuses, c.with) {
 		return ""
@@ -238,7 +238,7 @@ func (c comparison) never() string {
 	return message + yamltree.DidYouMean(c.with, statuses)
 }
 
-// Roles are those with which the expression compares roles of nodes, each once.
+// Roles returns the texts that the expression compares with the role of a node, each once.
 func (e *Expr) Roles() []string {
 	if e == nil {
 		return nil
@@ -252,7 +252,7 @@ func (e *Expr) Roles() []string {
 	return roles
 }
 
-// never is what is wrong with comparisons that no node can make true.
+// never returns an issue for each comparison with a status that does not exist.
 func (e *Expr) never() []issue {
 	var issues []issue
 	for _, c := range e.compared {

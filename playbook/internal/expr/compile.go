@@ -23,7 +23,7 @@ const (
 	CodeUnknownStatus = "unknown_status" // An expression compares a status with one that no node can have. A warning if already stored.
 )
 
-// issue is something wrong with an expression, at one of its characters, counted from 0.
+// issue is a problem at one character of an expression, counted from 0.
 type issue struct {
 	character int
 	code      string
@@ -79,7 +79,7 @@ func (s *Scope) compile(text string, k Kind, stage int) (*Expr, []issue) {
 	return e, nil
 }
 
-// plan makes the program of a checked expression.
+// plan returns the bounded program of a checked expression.
 func plan(env *cel.Env, checked *ast.AST) (cel.Program, error) {
 	options, err := bounds(checked)
 	if err != nil {
@@ -114,7 +114,7 @@ func (s *Scope) tooEarly(x ast.Expr, stage int) string {
 	return ""
 }
 
-// character is the character of text at a location of CEL.
+// character converts a location of CEL to the index of a character in text.
 func character(text string, place common.Location) int {
 	line, before := 1, 0
 	for _, r := range text {
@@ -137,7 +137,7 @@ func beyondMessage(x ast.Expr) string {
 	return ""
 }
 
-// newlyWrong is what is wrong with an expression that earlier versions accepted.
+// newlyWrong returns the issues that earlier versions did not report.
 func (e *Expr) newlyWrong() []issue {
 	if e == nil {
 		return nil
@@ -145,11 +145,10 @@ func (e *Expr) newlyWrong() []issue {
 	return append(misleading(e.text), e.never()...)
 }
 
-// quotedTwice is a text of an expression that has typographic quotes within its own.
+// quotedTwice matches a string literal with typographic quotes just inside its own quotes.
 var quotedTwice = regexp.MustCompile(`"[“”„‘’‚«»][^"]*[“”„‘’‚«»]"|'[“”„‘’‚«»][^']*[“”„‘’‚«»]'`)
 
-// misleading finds characters of an expression that look like nothing, or like something else. They can only be in its texts: elsewhere it does not
-// compile.
+// misleading finds characters that are invisible or look like others. They can only be in string literals: elsewhere they do not compile.
 func misleading(text string) []issue {
 	if at, problem := yamltree.Invisible(text); at >= 0 {
 		return []issue{{at, yamltree.CodeEncoding, problem}}
@@ -160,18 +159,18 @@ func misleading(text string) []issue {
 	return nil
 }
 
-// Kind says what type an expression must have.
+// Kind says what an expression is for. That decides which variables it sees, and which type it must have.
 type Kind int
 
 const (
-	ForNode    Kind = iota
-	ForGuard        // bool, about the cluster: it does not see node
-	ForOrder        // for order_by
-	ForGroup        // for groups.by
-	forArgs         // for templates
-	ForExpect       // bool, about an action that has ended: it sees its result, and of node only what never changes
-	forMessage      // for templates that see params and run only
-	ForEffect       // bool, about a node after an action: it also sees the node before
+	ForNode    Kind = iota // a condition about a node
+	ForGuard               // a condition about the cluster: it does not see node
+	ForOrder               // for order_by
+	ForGroup               // for groups.by
+	forArgs                // for the args of a step
+	ForExpect              // a condition about an ended action: it sees result, node.id and node.cluster
+	forMessage             // for messages, which see only params and run
+	ForEffect              // a condition about a node after an action: it also sees before
 )
 
 var wantedOf = map[Kind]string{

@@ -21,7 +21,7 @@ var (
 	noOverload     = regexp.MustCompile(`^found no matching overload for '([^']*)' applied to '(.*)'$`)
 )
 
-// explain turns the errors of CEL into problems that name what a playbook can refer to.
+// explain turns the errors of CEL into issues that tell the author of a playbook what to write.
 func (s *Scope) explain(text string, errors []*common.Error, k Kind) []issue {
 	var issues []issue
 	for _, e := range errors {
@@ -43,7 +43,7 @@ func (s *Scope) explain(text string, errors []*common.Error, k Kind) []issue {
 			message = fmt.Sprintf("the operator or function %s cannot be applied to %s", strings.Trim(m[1], "_"), m[2])
 		} else if syntax, ok := strings.CutPrefix(message, "Syntax error: "); ok {
 			syntax, _, _ = strings.Cut(syntax, " expecting {")
-			if slip := syntaxSlip(text, at); slip != "" { // what follows is no longer understood
+			if slip := syntaxSlip(text, at); slip != "" { // later errors only follow from this one
 				return append(issues, issue{at, code, "syntax error: " + slip})
 			}
 			message = "syntax error: " + strings.ReplaceAll(syntax, "<EOF>", "the end of the expression")
@@ -56,7 +56,7 @@ func (s *Scope) explain(text string, errors []*common.Error, k Kind) []issue {
 	return issues
 }
 
-// syntaxSlip is what is wrong at a character of an expression where that is common: an operator or a quote of another language.
+// syntaxSlip explains a common mistake at a character: an operator or a quote from another language. It returns "" for other mistakes.
 func syntaxSlip(text string, at int) string {
 	before, rest := string([]rune(text)[:at]), string([]rune(text)[at:])
 	word := regexp.MustCompile(`^\w*`).FindString(rest)
@@ -132,7 +132,7 @@ func (s *Scope) unknownName(text, name string, k Kind) string {
 	return "unknown name " + yamltree.Quote(name) + yamltree.DidYouMean(name, known)
 }
 
-// a is the name of a CEL type with its article.
+// a returns the name of a CEL type with its article.
 func a(name string) string {
 	switch {
 	case strings.HasPrefix(name, "a "), strings.HasPrefix(name, "an "), strings.HasPrefix(name, "the "):

@@ -14,14 +14,14 @@ import (
 const (
 	// textStep is how many bytes of a string count as one step.
 	textStep = 16
-	// zoneSteps is what loading a time zone counts as.
+	// zoneSteps is the cost of loading a time zone.
 	zoneSteps = 1000
 )
 
-// costs has each call of an expression cost what it works through, also inside its arguments.
+// costs makes each call cost as much as the data that it works through, nested values included.
 func costs(checked *ast.AST, p *patterns) []cel.ProgramOption {
 	model := costModel{p}
-	var own []cost.TrackerOption // where an extension has prices of its own, these are asked first
+	var own []cost.TrackerOption // an extension may have costs of its own, which these override
 	seen := map[string]bool{}
 	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
 		if x.Kind() != ast.CallKind || seen[x.AsCall().FunctionName()] {
@@ -40,7 +40,7 @@ func costs(checked *ast.AST, p *patterns) []cel.ProgramOption {
 
 type costModel struct{ patterns *patterns }
 
-// CallCost is the number of steps of a call that was made.
+// CallCost returns the steps that a finished call took.
 func (p costModel) CallCost(function, _ string, args []ref.Val, result ref.Val) *uint64 {
 	steps := uint64(max(1, p.steps(function, args, result)))
 	return &steps
@@ -53,7 +53,7 @@ func (p costModel) steps(function string, args []ref.Val, result ref.Val) int {
 		return 1
 	case operators.Add:
 		if _, list := args[0].(traits.Lister); list {
-			return 1 // where the result is measured, its items count
+			return 1 // its items count when the result is measured
 		}
 	case operators.Equals, operators.NotEquals:
 		return min(work(args[0], maxCost), work(args[1], maxCost))
@@ -78,7 +78,7 @@ func (p costModel) steps(function string, args []ref.Val, result ref.Val) int {
 	return steps
 }
 
-// searched is the work of looking for an item.
+// searched returns the work of looking for an item.
 func searched(item, in ref.Val) int {
 	if _, object := in.(traits.Mapper); object {
 		return 1
@@ -93,7 +93,7 @@ func searched(item, in ref.Val) int {
 	return each * length(in)
 }
 
-// sized is the work of size, which counts the characters of a string.
+// sized returns the work of size, which has to count the characters of a string.
 func sized(v ref.Val) int {
 	if _, text := v.(types.String); text {
 		return work(v, maxCost)

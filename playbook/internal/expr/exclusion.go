@@ -9,28 +9,31 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// changing are the facts of a node that may be others when the next stage begins.
+// This file finds out whether two conditions exclude each other by a fact that can change, as node.role == "primary" and node.role !=
+// "primary" do.
+
+// changing lists the facts of a node that may change before the next stage begins.
 var changing = []string{"status", "role", "shards", "store_version", "store_id"}
 
-// maxTests bounds the tests of all cases of a condition. One with more is not looked at.
+// maxTests bounds the tests in all cases of a condition. A larger condition is not analysed.
 const maxTests = 200
 
 // Case is one way in which a condition can be true: all of its tests hold.
 type Case []test
 
-// test says which values a part of an expression has to have, or, with not, which it cannot have.
+// test says that a part of an expression has one of some values or, with not, none of them.
 type test struct {
 	part   string
 	values []string
 	not    bool
-	fact   string // the first fact in it that may change, such as node.role; "": none
+	fact   string // the first fact in part that may change, such as node.role; "": none
 }
 
-// isAbsent is the value of a part that is absent. Nothing is equal or unequal to it.
+// isAbsent stands for the value of an absent part. Neither == nor != holds for it.
 const isAbsent = "absent"
 
-// DividingFact is the fact by which two conditions exclude each other; "" where both can be true of a node, or where it never changes what
-// excludes them.
+// DividingFact returns the changing fact by which two conditions exclude each other. It returns "" if both can be true of one node, or if only
+// facts that never change keep them apart.
 func DividingFact(a, b []Case) string {
 	by := ""
 	for _, x := range a {
@@ -47,7 +50,8 @@ func DividingFact(a, b []Case) string {
 	return by
 }
 
-// excludes reports whether two cases cannot both hold, and by which fact that can change; "" where one that cannot is enough.
+// excludes reports whether two cases cannot both hold, and names the changing fact that keeps them apart. The fact is "" if one that never
+// changes does so too.
 func excludes(a, b Case) (fact string, excluded bool) {
 	for _, x := range a {
 		for _, y := range b {
@@ -70,7 +74,7 @@ func disjoint(x, y test) bool {
 	return !x.not && !slices.ContainsFunc(x.values, func(value string) bool { return slices.Contains(y.values, value) != y.not })
 }
 
-// Cases are all ways in which the expression can be true; nil where they are too many.
+// Cases returns all ways in which the expression can be true, or nil if there are too many.
 func Cases(e *Expr) []Case {
 	c := &caseFinder{Expr: e, left: maxTests}
 	found := c.cases(e.ast.Expr(), true)
@@ -80,13 +84,13 @@ func Cases(e *Expr) []Case {
 	return nil
 }
 
-// caseFinder finds the cases of a condition within what is left of maxTests.
+// caseFinder finds the cases of a condition. It gives up after maxTests.
 type caseFinder struct {
 	*Expr
 	left int
 }
 
-// cases are all ways in which a condition comes out as wanted.
+// cases returns all ways in which a condition can have the value want.
 func (c *caseFinder) cases(x ast.Expr, want bool) []Case {
 	c.left--
 	if c.left < 0 || x.Kind() == ast.LiteralKind && x.AsLiteral() == types.Bool(!want) {
@@ -110,7 +114,7 @@ func (c *caseFinder) cases(x ast.Expr, want bool) []Case {
 	return []Case{{c.test(x, want)}}
 }
 
-// both are the cases in which one of each holds.
+// both combines each case of first with each case of second.
 func (c *caseFinder) both(first, second []Case) []Case {
 	var all []Case
 	for _, x := range first {
@@ -125,7 +129,7 @@ func (c *caseFinder) both(first, second []Case) []Case {
 	return all
 }
 
-// test is what a condition without && and || asks of a part of it, where it comes out as wanted.
+// test returns what must hold for a condition without && and || to have the value want.
 func (e *Expr) test(x ast.Expr, want bool) test {
 	t := test{part: e.unparse(x), values: []string{"true"}, not: !want, fact: e.changingFact(x)}
 	switch x.Kind() {
@@ -171,7 +175,7 @@ func (e *Expr) test(x ast.Expr, want bool) test {
 
 func (e *Expr) unparse(x ast.Expr) string { return unparse(e.ast, x, fmt.Sprint("part ", x.ID())) }
 
-// changingFact is the first fact in a part that may change.
+// changingFact returns the first fact in a part that may change, or "".
 func (e *Expr) changingFact(part ast.Expr) string {
 	fact := ""
 	ast.PostOrderVisit(part, ast.NewExprVisitor(func(x ast.Expr) {

@@ -21,36 +21,37 @@ import (
 )
 
 const (
-	maxReadings    = 8   // values in an explanation, and of each of its nodes
+	maxReadings    = 8   // values in an explanation, and for each of its nodes
 	maxNodes       = 3   // nodes that an explanation names
 	maxReadingText = 200 // bytes of a value, and of its name
 	maxShownItems  = 5   // items of a list
 )
 
-// Explanation says on what an expression came out as it did.
+// Explanation lists the values that decided a condition.
 type Explanation struct {
-	// Nodes are the nodes that decided a condition over nodes, such as those for which the condition of all is false: some of
-	// NodeCount.
+	// Nodes are the first nodes that decided a condition over nodes, such as those that fail the test of nodes.all. NodeCount counts all of
+	// them.
 	Nodes     []NodeReadings
 	NodeCount int
-	Readings  []Reading // beside those of Nodes
+	Readings  []Reading // what was read apart from Nodes
 }
 
-// NodeReadings is what was read about one node.
+// NodeReadings are the values that an expression read about one node.
 type NodeReadings struct {
 	Node     string
 	Readings []Reading
 }
 
-// Reading is a value that an expression read, under the name by which the expression refers to it. Value is nil where it is absent;
-// else a bool, int64, float64 or string, whatever its type is.
+// Reading is a value that an expression read, named as in the expression. Value is nil if it is absent. Any other value becomes a bool, an
+// int64, a float64 or a string.
 type Reading struct {
 	Name  string
 	Value any
 }
 
-// Explain says why a condition is true, false or neither: of what is joined by && and ||, only what decided is looked at. Left bounds
-// the steps of all explanations that share it; without any, the explanation is empty.
+// Explain says why a condition is true, false or neither. It follows only the operands of && and || that decided.
+//
+// Left is a budget of steps that several explanations may share. If it is used up, the explanation is empty.
 func (e *Expr) Explain(v Vars, left *int) Explanation {
 	x := &explainer{expr: e, left: left, labels: map[string]string{}}
 	x.into = &x.found.Readings
@@ -58,7 +59,7 @@ func (e *Expr) Explain(v Vars, left *int) Explanation {
 	return x.found
 }
 
-// outcome is what a condition comes to.
+// outcome is the value of a condition.
 type outcome int
 
 const (
@@ -82,7 +83,7 @@ type explainer struct {
 	left   *int
 	found  Explanation
 	into   *[]Reading        // where readings go
-	labels map[string]string // of the variables of macros, where they stand for an item of a list that is no node
+	labels map[string]string // names for the variables of macros that stand for items other than nodes
 }
 
 // bound is an activation with the variable of a macro.
@@ -118,7 +119,7 @@ func (x *explainer) eval(part ast.Expr, vars cel.Activation) (ref.Val, error) {
 	return result, err
 }
 
-// partProgram is the program of a part of the expression, made once.
+// partProgram returns the program of a part of the expression, and caches it.
 func (e *Expr) partProgram(part ast.Expr) (cel.Program, error) {
 	if known, ok := e.parts.Load(part.ID()); ok {
 		return known.(cel.Program), nil
@@ -143,7 +144,7 @@ func (x *explainer) outcome(condition ast.Expr, vars cel.Activation) outcome {
 	return isNeither
 }
 
-// because notes why a condition comes to what.
+// because notes why a condition has the outcome what.
 func (x *explainer) because(condition ast.Expr, vars cel.Activation, what outcome) {
 	switch condition.Kind() {
 	case ast.CallKind:
@@ -180,7 +181,7 @@ func (x *explainer) because(condition ast.Expr, vars cel.Activation, what outcom
 	x.read(condition, vars)
 }
 
-// test is the condition that a macro of conditions (all, exists, exists_one) has for each item; nil for anything else.
+// test returns the condition that all, exists or exists_one applies to each item. It returns nil for any other macro.
 func (x *explainer) test(macro ast.Expr) ast.Expr {
 	call, ok := x.expr.ast.SourceInfo().GetMacroCall(macro.ID())
 	if !ok || macro.AsComprehension().HasIterVar2() || macro.AsComprehension().LoopStep().Kind() != ast.CallKind {
@@ -196,8 +197,8 @@ func (x *explainer) test(macro ast.Expr) ast.Expr {
 	return nil
 }
 
-// size notes why a comparison of how many items pass a filter comes to what it does: the items that do not pass where they are too few, and
-// those that do where they are too many. It returns false for any other condition.
+// size explains a condition such as nodes.filter(…).size() >= 2. If too few items pass the filter, it notes those that fail. If too many pass,
+// it notes those that pass. It returns false for any other kind of condition.
 func (x *explainer) size(condition ast.CallExpr, vars cel.Activation) bool {
 	function, args := condition.FunctionName(), condition.Args()
 	if !slices.Contains([]string{operators.Greater, operators.GreaterEquals, operators.Less, operators.LessEquals, operators.Equals}, function) {
@@ -226,7 +227,7 @@ func (x *explainer) size(condition ast.CallExpr, vars cel.Activation) bool {
 	return false
 }
 
-// filterIn is the macro filter of whose result a part is the size; nil where it is anything else.
+// filterIn returns the filter of a part such as list.filter(…).size(), or nil for any other part.
 func (x *explainer) filterIn(part ast.Expr) ast.Expr {
 	if part.Kind() != ast.CallKind || part.AsCall().FunctionName() != "size" {
 		return nil
@@ -283,7 +284,7 @@ func (x *explainer) items(macro, test ast.Expr, vars cel.Activation, what outcom
 	}
 }
 
-// node notes why the condition over nodes comes to what for one of them.
+// node notes why the test has the outcome what for one node.
 func (x *explainer) node(test ast.Expr, b bound, what outcome) {
 	of := NodeReadings{Node: itemName(b.value, 0)}
 	x.into = &of.Readings
@@ -300,7 +301,7 @@ func (x *explainer) item(test ast.Expr, b bound, what outcome, label string) {
 	x.labels = labels
 }
 
-// itemName is the id of an item that has one, else its place.
+// itemName returns the id of an item or, if it has none, its index.
 func itemName(item ref.Val, at int) string {
 	if id, ok := objectOf(item)["id"].(string); ok && id != "" {
 		return id
@@ -313,7 +314,7 @@ func (x *explainer) isNodes(list ast.Expr) bool {
 	return t.Kind() == types.ListKind && len(t.Parameters()) == 1 && t.Parameters()[0].TypeName() == typeNode
 }
 
-// read notes the values that a part of the expression refers to. What a macro makes of a list is one value.
+// read notes the values that a part refers to. The result of a macro counts as one value.
 func (x *explainer) read(part ast.Expr, vars cel.Activation) {
 	switch {
 	case isPath(part), part.Kind() == ast.ComprehensionKind, part.Kind() == ast.SelectKind && part.AsSelect().IsTestOnly():
@@ -364,7 +365,7 @@ func isPath(part ast.Expr) bool {
 	return false
 }
 
-// name is how the expression refers to a part.
+// name returns what the expression calls a part.
 func (x *explainer) name(part ast.Expr) string {
 	switch {
 	case part.Kind() == ast.IdentKind && x.labels[part.AsIdent()] != "":
@@ -375,7 +376,7 @@ func (x *explainer) name(part ast.Expr) string {
 	return unparse(x.expr.ast, part, x.expr.text)
 }
 
-// shown is a value as it is stored and shown.
+// shown converts a value to the form in which it is stored and shown.
 func (x *explainer) shown(v ref.Val, depth int) any {
 	switch v := v.(type) {
 	case types.Bool:

@@ -27,16 +27,16 @@ import (
 
 const (
 	MaxLength      = 4096   // characters of an expression
-	maxExpressions = 20_000 // in a playbook
-	maxNever       = 20     // comparisons of an expression that are reported, of those that no node can make true
-	maxErrorText   = 1024   // bytes of an error of CEL, which may repeat values
+	maxExpressions = 20_000 // expressions in a playbook
+	maxNever       = 20     // impossible comparisons that are reported for one expression
+	maxErrorText   = 1024   // bytes of an error from CEL, which may quote values
 	// maxCost bounds one evaluation, in steps. A filter over 10,000 nodes costs a few hundred thousand.
 	maxCost = 5_000_000
-	// maxValue bounds the result of an expression, in values and bytes.
+	// maxValue bounds the result of an expression. Each value and each byte of a string counts as one.
 	maxValue = 1 << 20
 )
 
-// ErrAbsent is the error of an expression that depends on a fact that is not known. Its message names the fact.
+// ErrAbsent is the error of an expression that depends on an unknown fact. Its message names the fact.
 var ErrAbsent = errors.New("a fact is absent")
 
 // absent is the ErrAbsent for one fact.
@@ -45,9 +45,11 @@ type absent struct{ fact string }
 func (a *absent) Error() string        { return a.fact + " is absent" }
 func (a *absent) Is(target error) bool { return target == ErrAbsent }
 
-// Vars are the variables of an expression: params, run, cluster, node, nodes, results and, of a wait_for, before, with a Document's values. A param may
-// also be a time.Duration. A fact that is missing, nil or "" is absent. A variable that is missing is empty, and one that is a
-// func() any is made when an expression mentions it.
+// Vars are the variables of an expression: params, run, cluster, node, nodes, results and, in a wait_for, before. They hold the values of a
+// Document; a param may also be a time.Duration.
+//
+// A fact that is missing, nil or "" is absent. A missing variable is empty. A variable may be a func() any, which is called only if the
+// expression mentions it.
 type Vars = map[string]any
 
 // Expr is a compiled expression. Any number of goroutines may evaluate it at the same time.
@@ -63,13 +65,13 @@ type Expr struct {
 	compared []comparison
 
 	env   *cel.Env
-	parts sync.Map // of its parts' programs by their IDs in ast, which explanations need
+	parts sync.Map // the programs of its parts by their IDs in ast, for explanations
 }
 
-// String is the expression as written.
+// String returns the expression as written.
 func (e *Expr) String() string { return e.text }
 
-// Bool evaluates an expression that is true or false. The error is ErrAbsent when it depends on an absent fact.
+// Bool evaluates a condition. The error is ErrAbsent if the result depends on an absent fact.
 func (e *Expr) Bool(v Vars) (bool, error) { return e.truth(v, nil) }
 
 func (e *Expr) truth(v Vars, within *Steps) (bool, error) {
@@ -84,8 +86,8 @@ func (e *Expr) truth(v Vars, within *Steps) (bool, error) {
 	return bool(truth), nil
 }
 
-// Value evaluates an expression. The result is a Document's value, a uint64, a time.Duration or a time.Time. The error is
-// ErrAbsent when it depends on an absent fact.
+// Value evaluates an expression. The result is a Document's value, a uint64, a time.Duration or a time.Time. The error is ErrAbsent if the
+// result depends on an absent fact.
 func (e *Expr) Value(v Vars) (any, error) { return e.value(v, new(maxValue), nil) }
 
 func (e *Expr) value(v Vars, left *int, within *Steps) (any, error) {
@@ -122,7 +124,7 @@ func (e *Expr) eval(v Vars, within *Steps) (ref.Val, error) {
 	return nil, e.failure(err)
 }
 
-// failure says which part of the expression went too far, where a bound stopped it.
+// failure words an error of CEL. If a bound stopped the evaluation, it names the part that went too far.
 func (e *Expr) failure(err error) error {
 	var cancelled interpreter.EvalCancelledError
 	if errors.As(err, &cancelled) && cancelled.Cause == interpreter.CostLimitExceeded {
@@ -141,7 +143,7 @@ func (e *Expr) failure(err error) error {
 	return fmt.Errorf("expression %s: %w", yamltree.Quote(e.text), err)
 }
 
-// written is the part of the expression that failed.
+// written returns the text of the part that failed.
 func (e *Expr) written(failure *types.Err) string { return unparse(e.ast, e.place(failure), e.text) }
 
 // unparse returns a part of an expression as text, or otherwise if CEL cannot write it.
@@ -188,8 +190,8 @@ func (v variables) ResolveName(name string) (any, bool) {
 
 func (v variables) Parent() cel.Activation { return nil }
 
-// missingFact is the fact whose absence made an evaluation fail, or "" when it failed for another reason. A key or an
-// index that is missing in node, nodes or results is a fact that may still come; in params it is a mistake.
+// missingFact returns the absent fact that made an evaluation fail, or "" if it failed for another reason. A missing key or index in node,
+// nodes or results is a fact that may still come. In params it is a mistake.
 func (e *Expr) missingFact(failure *types.Err) string {
 	// CEL does not export the types of these errors.
 	text := failure.Error()

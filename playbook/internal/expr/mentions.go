@@ -18,10 +18,10 @@ func (t *Template) AwaitsResults(stages []string) bool {
 	return t.any(func(e *Expr) bool { return e.AwaitsResults(stages) })
 }
 
-// MentionsNode reports whether the expression mentions node, so that it may come out differently for each.
+// MentionsNode reports whether the expression mentions node. Its value may then differ from node to node.
 func (e *Expr) MentionsNode() bool { return e != nil && e.node }
 
-// NeedsFacts reports whether the expression mentions more of node than its id and cluster.
+// NeedsFacts reports whether the expression reads more than node.id and node.cluster from node.
 func (e *Expr) NeedsFacts() bool { return e != nil && e.facts }
 
 // NeedsAllNodes reports whether the expression mentions nodes.
@@ -32,10 +32,10 @@ func (e *Expr) MentionsRole() bool {
 	return (e.NeedsFacts() || e.NeedsAllNodes()) && strings.Contains(e.text, "role")
 }
 
-// MentionsBefore reports whether the expression mentions before: what the node was like before the first attempt of its step.
+// MentionsBefore reports whether the expression mentions before, which is the node before the first attempt of its step.
 func (e *Expr) MentionsBefore() bool { return e != nil && e.before }
 
-// KnownAtRunTime reports whether the expression mentions what there is only once a run has begun: results, or the id of the run.
+// KnownAtRunTime reports whether the expression mentions results or the id of the run. Neither exists before the run starts.
 func (e *Expr) KnownAtRunTime() bool { return e != nil && e.runtime }
 
 // mentions records which variables the expression needs.
@@ -51,7 +51,7 @@ func (e *Expr) mentions() {
 	e.runtime = uses["results"] > 0 || e.mayRead("run", "id")
 }
 
-// ReadsVerdict reports whether the expression may read result.exit_code or result.error. Any use of result but for another field counts.
+// ReadsVerdict reports whether the expression may read result.exit_code or result.error.
 func ReadsVerdict(e *Expr) bool { return e.mayRead("result", "exit_code", "error") }
 
 // mayRead reports whether the expression may read one of these fields of a variable. Every use counts, unless it selects another field.

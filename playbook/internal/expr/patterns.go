@@ -13,7 +13,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 )
 
-// maxPattern bounds a pattern of matches, in instructions of the program that it becomes: time is that times the text's length.
+// maxPattern bounds the instructions of a compiled regular expression. A match takes that number times the length of the text.
 const maxPattern = 5_000
 
 // ErrLongPattern is the error of a pattern that would take too long to match.
@@ -28,12 +28,12 @@ type Pattern struct {
 
 // patterns are the regular expressions of one expression.
 type patterns struct {
-	fixed map[string]*Pattern // those that are written in it
+	fixed map[string]*Pattern // the literals
 	mu    sync.Mutex
-	last  *Pattern // of those that were computed
+	last  *Pattern // the latest computed one
 }
 
-// fixedPatterns compiles the patterns that are written in an expression.
+// fixedPatterns compiles the patterns that are literals in an expression.
 func fixedPatterns(checked *ast.AST) (*patterns, error) {
 	p := &patterns{fixed: map[string]*Pattern{}}
 	var bad error
@@ -69,7 +69,7 @@ func CompilePattern(text string) (*Pattern, error) {
 	return &Pattern{text, size, compiled}, nil
 }
 
-// instructions is about how many instructions a regular expression becomes. Repetitions are copied.
+// instructions estimates the size of a compiled regular expression. The compiler copies repetitions.
 func instructions(r *syntax.Regexp) int {
 	size := 1 + len(r.Rune)
 	for _, sub := range r.Sub {
@@ -115,10 +115,10 @@ func (p *patterns) matches(text, by ref.Val) ref.Val {
 	return types.Bool(compiled.MatchString(string(in)))
 }
 
-// steps is the work of matching a text: each of its bytes may meet each instruction.
+// steps returns the work of matching a text: each byte may meet each instruction.
 func (p *Pattern) steps(text types.String) int { return p.size + p.size*len(text)/textStep }
 
-// steps is the work of a call of matches, which has compiled its pattern.
+// steps returns the work of a finished call of matches.
 func (p *patterns) steps(args []ref.Val) int {
 	text, ok1 := args[0].(types.String)
 	written, ok2 := args[1].(types.String)

@@ -16,13 +16,13 @@ type Reader struct {
 	Roles       []ComparedRole // of all expressions so far
 }
 
-// ComparedRole is a role with which an expression compares those of nodes.
+// ComparedRole is a text that an expression compares with the role of a node.
 type ComparedRole struct {
 	Role string
 	Path string // of the expression, such as spec.stages[0].targets
 }
 
-// Expr reads an expression. One that is not given is nil.
+// Expr reads an expression of the stage with this index. It returns nil if v is not given or wrong.
 func (r *Reader) Expr(v yamltree.Value, k Kind, stage int) *Expr {
 	if !v.Given() {
 		return nil
@@ -44,7 +44,7 @@ func (r *Reader) Expr(v yamltree.Value, k Kind, stage int) *Expr {
 	return r.compile(v, text, 0, k, stage)
 }
 
-// compile compiles an expression that starts at character from of v.
+// compile compiles an expression inside v. From is the index of its first character there.
 func (r *Reader) compile(v yamltree.Value, text string, from int, k Kind, stage int) *Expr {
 	e, issues := r.Scope.compile(text, k, stage)
 	for _, i := range issues {

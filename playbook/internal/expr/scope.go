@@ -42,18 +42,18 @@ type Scope struct {
 	shapes  map[string]*shape
 	stages  []Stage
 	node    *cel.Env // for expressions that are evaluated for one node
-	ended   *cel.Env // for expressions about an action of a node that has ended; nil until there is one
-	changed *cel.Env // for expressions about what an action has changed on a node; nil until there is one
+	ended   *cel.Env // for expect; nil until it is needed
+	changed *cel.Env // for wait_for; nil until it is needed
 	cluster *cel.Env // for expressions that are evaluated for the cluster
 	left    int      // how many more expressions are allowed
 	bytes   int      // how many more bytes of expressions are allowed
-	// missed maps a field to the type that was last asked for it and does not have it.
+	// missed maps an unknown field to the type in which it was last looked up.
 	missed map[string]string
 	// hidden has the variables that expressions must not use, each with the reason.
 	hidden map[string]string
 }
 
-// Hide refuses variables in all expressions of the scope.
+// Hide makes all expressions of the scope refuse these variables. Why is part of the message.
 func (s *Scope) Hide(why string, variables ...string) {
 	s.hidden = map[string]string{}
 	for _, name := range variables {
@@ -94,7 +94,7 @@ func NewScope(params []Param, stages []Stage) *Scope {
 	return s
 }
 
-// env is where expressions of a kind are compiled.
+// env returns the environment in which expressions of a kind are compiled.
 func (s *Scope) env(k Kind) *cel.Env {
 	switch k {
 	case ForGuard, forMessage:
@@ -107,7 +107,7 @@ func (s *Scope) env(k Kind) *cel.Env {
 	return s.node
 }
 
-// extended is the environment for one node with one more variable, which is made when it is first needed.
+// extended returns the environment for one node plus one more variable. It caches the result in env.
 func (s *Scope) extended(env **cel.Env, variable, of string) *cel.Env {
 	if *env == nil {
 		*env = must(s.node.Extend(cel.Variable(variable, cel.ObjectType(of))))

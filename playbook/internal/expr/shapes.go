@@ -59,7 +59,7 @@ func (s *shape) add(name string, t *types.Type, plain func(any) any, isSet func(
 
 func notNil(v any) bool { return v != nil }
 
-// objectOf converts an object of any type. Anything else has no fields.
+// objectOf returns the fields of an object, whichever Go type holds it. It returns nil for any other value.
 func objectOf(target any) map[string]any {
 	switch v := target.(type) {
 	case map[string]any:
@@ -109,7 +109,7 @@ var factShapes = sync.OnceValue(func() map[string]*shape {
 	shard.fact("shard", "id", cel.StringType, nil)
 	shard.fact("shard", "role", cel.StringType, nil)
 	shard.fact("shard", "lag", cel.ObjectType(typeLag), plainObject)
-	lag.fact("lag", "value", cel.DynType, nil) // an int, or a double where it is not whole
+	lag.fact("lag", "value", cel.DynType, nil) // an int, or a double if it has a fraction
 	lag.fact("lag", "unit", cel.StringType, nil)
 	for _, name := range []string{"id", "cluster", "playbook", "requested_by"} {
 		run.always(name, cel.StringType, "", nil)
@@ -142,7 +142,7 @@ var paramTypes = map[string]*types.Type{
 	ParamMap:      cel.MapType(cel.StringType, cel.DynType),
 }
 
-// plainParam converts a param from its JSON value to the type that expressions see.
+// plainParam returns a function that converts a param from JSON to the type that expressions see, or nil if none is needed.
 func plainParam(kind string) func(any) any {
 	switch kind {
 	case ParamDuration:
@@ -175,7 +175,7 @@ func ClusterVar(id string, labels map[string]string) map[string]any {
 	return map[string]any{"id": id, "labels": newLabels(labels)}
 }
 
-// labels is a map in which a missing key reads as an empty text. It lacks Find, because CEL would use that for has() too.
+// labels is a map in which a missing key reads as "". It has no Find method, because CEL would use that for has() too.
 type labels struct{ labelsMap }
 
 type labelsMap interface {

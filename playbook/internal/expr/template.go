@@ -17,9 +17,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Template is a step's args: a Document whose strings may contain ${expressions}. A string that is one whole ${expression}
-// becomes its result, of any type. In other strings the result is inserted: strings as they are, durations as 30s,
-// everything else as JSON. ${secret('name')} stays as it is, for the agent. $${ is a literal ${. Keys are never templates.
+// Template is the args of a step: a Document whose strings may contain ${expressions}.
+//
+// A string that is one whole ${expression} becomes its result, of any type. Other strings have the result inserted: strings as they are,
+// durations as 30s, everything else as JSON. ${secret('name')} stays as it is, for the agent. $${ is a literal ${. Keys are never templates.
 type Template struct {
 	root    part
 	exprs   []*Expr
@@ -28,7 +29,7 @@ type Template struct {
 	written any
 }
 
-// NeedsFacts reports whether an expression mentions more of node than its id and cluster.
+// NeedsFacts reports whether an expression reads more than node.id and node.cluster from node.
 func (t *Template) NeedsFacts() bool {
 	return t.any((*Expr).NeedsFacts)
 }
@@ -48,9 +49,10 @@ func SameTemplate(a, b *Template) bool {
 
 func (t *Template) any(is func(*Expr) bool) bool { return t != nil && slices.ContainsFunc(t.exprs, is) }
 
-// Resolve evaluates the expressions. Secrets are where the result names secrets: what looks like ${secret('name')} anywhere else is part
-// of a value. Parts without expressions are shared between results, so callers must not change them. The error is ErrAbsent when it
-// depends on an absent fact. A nil template gives an empty Document.
+// Resolve evaluates the expressions. A nil template gives an empty Document. The error is ErrAbsent if the result depends on an absent fact.
+//
+// Secrets lists the places where args name a secret. Anywhere else, a text like ${secret('name')} is only a value. Results share the parts
+// that have no expressions, so callers must not change them.
 func (t *Template) Resolve(v Vars) (args record.Document, secrets []record.SecretRef, err error) {
 	return t.resolve(v, nil)
 }
@@ -67,10 +69,10 @@ func (t *Template) resolve(v Vars, within *Steps) (record.Document, []record.Sec
 	return record.Document(resolved.(map[string]any)), r.secrets, nil
 }
 
-// resolution is one evaluation of a template. Its bounds are of all expressions together.
+// resolution is one evaluation of a template. Its bounds hold for all its expressions together.
 type resolution struct {
-	left    int    // of their results, in values and bytes
-	within  *Steps // nil: each alone
+	left    int    // what is left of maxValue
+	within  *Steps // nil: no shared budget
 	secrets []record.SecretRef
 }
 
@@ -141,7 +143,7 @@ func (p listPart) resolve(v Vars, r *resolution) (any, error) {
 
 func (p objectPart) resolve(v Vars, r *resolution) (any, error) {
 	object := make(map[string]any, len(p))
-	for _, key := range slices.Sorted(maps.Keys(p)) { // in order, so that of several errors it is always the same one
+	for _, key := range slices.Sorted(maps.Keys(p)) { // sorted, so that the same error always comes first
 		resolved, err := p[key].resolve(v, r)
 		if err != nil {
 			return nil, err
@@ -151,7 +153,7 @@ func (p objectPart) resolve(v Vars, r *resolution) (any, error) {
 	return object, nil
 }
 
-// documentValue is what an expression gave as a Document holds it.
+// documentValue converts the result of an expression to a value of a Document.
 func documentValue(v any) (any, error) {
 	switch v := v.(type) {
 	case time.Duration:
@@ -198,8 +200,8 @@ func asText(v any) (string, error) {
 	return strings.TrimSuffix(b.String(), "\n"), nil
 }
 
-// Known is the template as far as a plan can know it: a value with an expression that is known at run time is as it was written. Places
-// are where such values are, such as peers[0].url.
+// Known returns the template for a plan. A value that needs a started run stays as it was written. Places lists such values, for example
+// peers[0].url.
 func (t *Template) Known() (known *Template, places []string) {
 	if t == nil || !t.any((*Expr).KnownAtRunTime) {
 		return t, nil
@@ -242,7 +244,7 @@ func knownPart(p part, place string, places *[]string) part {
 	return p
 }
 
-// written is the text with its expressions.
+// written returns the text with its expressions unevaluated.
 func (p textPart) written() string {
 	var b strings.Builder
 	for _, piece := range p {
@@ -265,7 +267,7 @@ type Message struct {
 	most   int // characters
 }
 
-// Text is the message. One whose expressions cannot be evaluated is as it was written.
+// Text evaluates the message. If that fails, it returns the message as it was written.
 func (m *Message) Text(v Vars) string {
 	if m == nil {
 		return ""
@@ -284,7 +286,7 @@ func (m *Message) Text(v Vars) string {
 	return text
 }
 
-// Known is the message as far as a plan can know it.
+// Known returns the message for a plan. If it needs a started run, it stays as it was written.
 func (m *Message) Known() *Message {
 	if m == nil {
 		return nil

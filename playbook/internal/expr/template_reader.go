@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Template reads the args of a step. No args are nil.
+// Template reads the args of a step. It returns nil if there are none.
 func (r *Reader) Template(v yamltree.Value, stage int) *Template {
 	if o, ok := r.YAML.Object(v); !ok || len(o.Keys()) == 0 {
 		return nil
@@ -56,7 +56,7 @@ func (r *Reader) part(v yamltree.Value, stage int, pointer string, t *Template) 
 	return built
 }
 
-// otherTemplate is how other tools write an expression over what a playbook knows.
+// otherTemplate matches our variables in the template syntax of other tools, such as {{ params.x }}.
 var otherTemplate = regexp.MustCompile(`\{\{-?\s*(params|node|nodes|run|results)\b`)
 
 // textPart reads a string that contains ${.
@@ -122,8 +122,7 @@ func (r *Reader) textPart(v yamltree.Value, stage int, pointer string, t *Templa
 	}
 }
 
-// exprEnd is the index of the } that ends the expression at the start of s, or -1. A } inside a string of the expression,
-// or one that closes a { of the expression, does not end it.
+// exprEnd returns the index of the } that ends the expression at the start of s, or -1. It skips strings and nested braces.
 func exprEnd(s string) int {
 	depth := 0
 	for i := 0; i < len(s); i++ {
@@ -146,7 +145,7 @@ func exprEnd(s string) int {
 	return -1
 }
 
-// identBefore reports whether s ends in a character that makes a following r part of a name, except for b, as in br"".
+// identBefore reports whether an r after s would be part of a name, and not the prefix of a raw string such as r"" or br"".
 func identBefore(s string) bool {
 	if s == "" {
 		return false
@@ -158,7 +157,7 @@ func identBefore(s string) bool {
 	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
 }
 
-// stringEnd is the length of the CEL string that s starts with, or -1 if it does not end. In a raw string \ does not escape.
+// stringEnd returns the length of the CEL string at the start of s, or -1 if it does not end. A raw string has no escapes.
 func stringEnd(s string, raw bool) int {
 	quotes := s[:1]
 	if triple := strings.Repeat(quotes, 3); strings.HasPrefix(s, triple) {
@@ -178,13 +177,13 @@ func stringEnd(s string, raw bool) int {
 // maxSecrets is how often the args of a step may name a secret.
 const maxSecrets = 100
 
-// secret is a ${secret('name')} in args. Only the agent knows its value: here the text stays as it was written.
+// secret is a ${secret('name')} in args. Only the agent knows its value, so the text stays as it was written.
 type secret struct {
 	text string
 	ref  record.SecretRef // without At
 }
 
-// pointerEscapes are for a key in a JSON Pointer.
+// pointerEscapes escapes a key for a JSON Pointer.
 var pointerEscapes = strings.NewReplacer("~", "~0", "/", "~1")
 
 var (
@@ -192,7 +191,7 @@ var (
 	secretName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,126}[A-Za-z0-9])?$`)
 )
 
-// secret reads the source of an expression at a character of v. It is nil where that is anything else than secret('name').
+// secret reads secret('name') from source, which starts at character at of v. It returns nil for any other expression.
 func (r *Reader) secret(v yamltree.Value, source string, at int, pointer string, t *Template) *secret {
 	call := secretCall.FindStringSubmatch(source)
 	if call == nil || t.kind != forArgs {
@@ -209,7 +208,7 @@ func (r *Reader) secret(v yamltree.Value, source string, at int, pointer string,
 	return &secret{"${" + source + "}", record.SecretRef{Name: name, Path: pointer}}
 }
 
-// misusedSecret is what is wrong with a call of secret that is not a whole ${…} in args.
+// misusedSecret returns the message for a call of secret that is not a whole ${…} in args.
 func misusedSecret(k Kind) string {
 	if k == forArgs {
 		return "secret has to be alone in its ${…}, with the name of the secret in quotes, such as ${secret('admin')}: " +

@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// native converts a value of CEL. Left bounds how much it may contain.
+// native converts a CEL value to a Go value. It subtracts the size from left, and fails if that is used up.
 func native(v ref.Val, left *int, depth int) (any, error) {
 	*left--
 	if *left < 0 || depth > yamltree.MaxDepth {
