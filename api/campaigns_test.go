@@ -149,7 +149,8 @@ func TestACampaignOffersWhatItTakes(t *testing.T) {
 	expect("?node=demo", "")
 	expect("?node=other", "retry retry+latest")
 	p.Move(id, apitest.Change{State: record.RunPaused, Event: record.EventRunPaused, Nodes: []record.RunNode{{Node: "other", State: record.NodeFailed},
-		{Node: "demo", State: record.NodeRunning, Children: []record.Child{{State: record.RunPaused, PausedWith: true}}}}})
+		{Node: "demo", State: record.NodeRunning, Children: []record.Child{{State: record.RunPaused, PausedWith: true}},
+			Stages: []record.NodeStage{{State: record.NodeStageActing}}}}})
 	expect("", "retry retry+latest resume resume+all cancel cancel+kill")
 	expect("?node=other", "retry retry+latest resolve")
 	ok(t, call(t, h, "POST", run+"/resume", `{"all":true}`), 200)

@@ -115,7 +115,8 @@ type retryInput struct {
 		Reason        string        `json:"reason,omitempty"`
 		OverrideLimit bool          `json:"override_limit,omitempty" doc:"Do not wait for nodes that are down or for missing copies. It needs a reason."`
 		Override      []record.Rule `json:"override,omitempty" doc:"Lift these rules, and no others. It needs a reason."`
-		Latest        bool          `json:"latest,omitempty" doc:"For a campaign: new children of the latest revisions do the nodes that are not done."`
+		Latest        bool          `json:"latest,omitempty" doc:"A new run of the latest revision does the nodes that are not done, and is the answer. For a campaign: new children do."`
+		Revision      int64         `json:"revision,omitempty" minimum:"1" doc:"As latest, with this revision. Not for a campaign."`
 	} `nameHint:"Retry"`
 }
 
@@ -123,10 +124,13 @@ func (s *server) retry(ctx context.Context, in *retryInput) (*runOutput, error) 
 	command := record.Command{Verb: record.VerbRetry}
 	if in.Body != nil {
 		command.Nodes, command.Reason, command.OverrideLimit, command.Latest = in.Body.Nodes, in.Body.Reason, in.Body.OverrideLimit, in.Body.Latest
-		command.Failed, command.Override = in.Body.Failed, in.Body.Override
+		command.Failed, command.Override, command.Revision = in.Body.Failed, in.Body.Override, in.Body.Revision
 	}
 	if command.Failed && len(command.Nodes) > 0 {
 		return nil, fail(http.StatusBadRequest, codeBadRequest, "body.failed and body.nodes exclude each other")
+	}
+	if command.Latest && command.Revision > 0 {
+		return nil, fail(http.StatusBadRequest, codeBadRequest, "body.latest and body.revision exclude each other")
 	}
 	return s.command(ctx, in.ID, command)
 }
@@ -157,7 +161,7 @@ func (s *server) command(ctx context.Context, id string, command record.Command)
 	}
 	run, err := c.Command(ctx, requestOf(ctx), id, command)
 	if err != nil {
-		return nil, s.problemOfWrite(ctx, noRun(id, fmt.Errorf("%s run %s: %w", command.Verb, id, err)))
+		return nil, s.problemOfWrite(ctx, noRun(id, fmt.Errorf("%s run %s: %w", command.Verb, id, s.withHints(ctx, err))))
 	}
 	return &runOutput{Body: shownRun(run)}, nil
 }

@@ -98,7 +98,7 @@ type runPlans struct {
 
 // positionOf changes when an earlier plan of a run would mislead. Further batches of the open stage do not change it.
 func positionOf(run *record.Run) string {
-	return fmt.Sprint(run.ID, run.State, run.Pass, run.PassNumber, run.StageIndex, run.Outcome, openStage(run) != nil, run.LastCommand)
+	return fmt.Sprint(run.ID, run.State, run.Pass, run.PassNumber, run.StageIndex, run.Outcome, run.OpenStage() != nil, run.LastCommand)
 }
 
 // get returns the plan of a run. Those who ask at the same time share it, and must not change it.

@@ -27,6 +27,8 @@ type launch struct {
 	id         string
 	parent     *record.Parent
 	approvedBy string
+	// Of a retry with another revision.
+	warnings []record.Error
 }
 
 // spreads reports whether a schedule starts its playbook in several clusters.
@@ -188,21 +190,6 @@ func (t *term) comesTo(other *run.Runner, clusters map[string]bool) record.Docum
 		named = append(named, cluster)
 	}
 	return record.Document{"campaign": head.Playbook.Name, "run": head.ID, "stage": engine.Ahead(ahead[0]), "named": named, "clusters": int64(len(ahead))}
-}
-
-// revisionsOfRetry returns the revisions that a retry asks for; nil if it keeps those that the campaign has.
-func (t *term) revisionsOfRetry(ctx context.Context, runID string, command record.Command) (map[string]int64, error) {
-	if !command.Latest {
-		return nil, nil
-	}
-	r, err := t.shared.Store.Run(ctx, runID)
-	if err != nil {
-		return nil, fmt.Errorf("read run %s: %w", runID, err)
-	}
-	if r.Campaign == nil {
-		return nil, notForCampaign("latest", false)
-	}
-	return t.latestRevisions(ctx, slices.Sorted(maps.Keys(r.Campaign.Revisions)))
 }
 
 // childCommitted tells a campaign that one of its children has changed.

@@ -18,14 +18,16 @@ const handoverPause = 20 * time.Millisecond
 
 // command passes an operator's command to the run's runner and waits for its answer.
 func (t *term) command(ctx context.Context, request record.Request, runID string, command record.Command, written *record.RequestRecord) (record.Run, error) {
-	revisions, err := t.revisionsOfRetry(ctx, runID, command)
-	if err != nil {
-		return record.Run{}, err
+	if command.Verb == record.VerbRetry && (command.Latest || command.Revision > 0) {
+		return t.retryWith(ctx, request, runID, command, written)
 	}
+	return t.tell(ctx, runID, commandInput(request, command, written))
+}
+
+func commandInput(request record.Request, command record.Command, written *record.RequestRecord) policy.Command {
 	caller := request.Caller
 	caller.Address = ""
-	return t.tell(ctx, runID, policy.Command{Command: command, Actor: request.Actor, Also: request.Also(),
-		Anonymous: caller.Kind == record.CallerAnonymous, Caller: caller, Revisions: revisions, Request: written})
+	return policy.Command{Command: command, Actor: request.Actor, Also: request.Also(), Anonymous: caller.Kind == record.CallerAnonymous, Caller: caller, Request: written}
 }
 
 // tell gives an input to the run's runner, and returns the run once the result is committed.

@@ -174,7 +174,7 @@ func (t *term) prepare(ctx context.Context, request record.Request, start launch
 	if err != nil {
 		return nil, err
 	}
-	p.overridden = overridden
+	p.overridden, p.create.Run.Warnings = overridden, append(p.create.Run.Warnings, start.warnings...)
 	if start.parent == nil { // the start of its campaign has named them
 		p.create.Run.Warnings = append(p.create.Run.Warnings, t.openCampaigns(&p.create.Run, p.plan)...)
 	}

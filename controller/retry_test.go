@@ -2,11 +2,16 @@ package controller_test
 
 import (
 	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // TestAFailedCanaryIsRetriedToItsEnd has a canary fail, repairs the node, and retries the stamped run, with a takeover in the middle and a run
@@ -63,5 +68,77 @@ func TestAFailedCanaryIsRetriedToItsEnd(t *testing.T) {
 		if _, err := h.current.Command(t.Context(), record.Request{}, id, command); !errors.As(err, &rejected) || rejected.Code != record.CodeNothingToRetry {
 			t.Errorf("a retry of what is done: %v", err)
 		}
+	})
+}
+
+// failedRun has a run of revision 1 do k1.1 and fail on k1.2. Then it applies revision 2, with these params.
+func (h *campaigns) failedRun(params string) record.Run {
+	const stages = `stages: [{name: s, health: none, steps: [{name: t, action: x/t}]}]`
+	h.document("Playbook", "test", `params: [{name: grace, type: string, default: none}, {name: size, type: string, default: s}], `+stages)
+	h.broken("k1.2")
+	run, err := h.current.Start(h.t.Context(), record.Request{}, record.RunRequest{Playbook: "test", Cluster: "k1", Params: record.Document{"size": "l"}})
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	h.document("Playbook", "test", `params: [{name: grace, type: string, default: 20s}, {name: size, type: string, default: s}`+params+`], `+stages)
+	h.wantRefused(run.ID, record.Command{Latest: true}, "until it has ended")
+	h.await(run.ID, record.RunFailed)
+	h.broken()
+	return run
+}
+
+func (h *campaigns) wantRefused(run string, retry record.Command, words string) {
+	h.t.Helper()
+	retry.Verb = record.VerbRetry
+	_, err := h.current.Command(h.t.Context(), record.Request{}, run, retry)
+	if rejected, is := errors.AsType[*record.RejectedError](err); !is || !strings.Contains(text.Rejection(rejected), words) {
+		h.t.Errorf("want %+v refused with %q; got %v", retry, words, err)
+	}
+}
+
+func TestRetriesWithAnotherRevisionAtOnceStartOneRunOfTheNodesThatAreLeft(t *testing.T) {
+	withCampaigns(t, 1, func(t *testing.T, h *campaigns) {
+		old := h.failedRun("")
+		h.wantRefused(old.ID, record.Command{Latest: true, Nodes: []string{"k1.1"}}, "it is DONE")
+		h.wantRefused(old.ID, record.Command{Latest: true, Nodes: []string{"k9"}}, "has no node k9")
+		h.wantRefused(old.ID, record.Command{Revision: 7}, "there is no revision 7")
+		retry := func(i int) (record.Run, error) {
+			key := strconv.Itoa(i)
+			return h.current.Command(t.Context(), record.Request{Key: key, Digest: key}, old.ID, record.Command{Verb: record.VerbRetry, Latest: true})
+		}
+		var callers sync.WaitGroup
+		var runs [8]record.Run
+		for i := range runs {
+			callers.Go(func() { runs[i], _ = retry(i) })
+		}
+		callers.Wait()
+		winner := slices.IndexFunc(runs[:], func(r record.Run) bool { return r.ID != "" })
+		started := runs[winner]
+		if slices.ContainsFunc(runs[winner+1:], func(r record.Run) bool { return r.ID != "" }) {
+			t.Fatal("want one run; got several")
+		}
+		if !slices.Equal(started.Nodes, []string{"k1.2"}) || started.Params["grace"] != "20s" || started.Params["size"] != "l" || started.Reason != "retries run "+old.ID {
+			t.Errorf("want a run of k1.2 with the new default and the param that was given; got %+v", started)
+		}
+		h.kill()
+		h.lead()
+		if again, err := retry(winner); err != nil || again.ID != started.ID {
+			t.Errorf("want the same run under the same key; got %s, %v", again.ID, err)
+		}
+		h.wantRefused(old.ID, record.Command{Latest: true}, "run "+started.ID+" of revision")
+		h.await(started.ID, record.RunDone)
+		h.wantStartedTwice("k1.2")
+		if state := h.read(old.ID).State; state != record.RunFailed {
+			t.Errorf("want the old run to stay FAILED; got %s", state)
+		}
+	})
+}
+
+func TestARetryWhoseParamsDoNotFitTheRevisionNamesTheStartAndItsOwnRevisionStillWorks(t *testing.T) {
+	withCampaigns(t, 1, func(t *testing.T, h *campaigns) {
+		old := h.failedRun(", {name: bucket, type: string, required: true}")
+		h.wantRefused(old.ID, record.Command{Latest: true}, "--cluster k1 --node k1.2 -p NAME=VALUE")
+		h.tell(old.ID, record.Command{Verb: record.VerbRetry, Revision: old.Playbook.Revision})
+		h.await(old.ID, record.RunDone)
 	})
 }

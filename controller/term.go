@@ -54,6 +54,8 @@ type term struct {
 
 	// reviving holds one token, which is taken while an ended run is claimed for a command: two commands make one runner.
 	reviving chan struct{}
+	// retrying does so while a retry starts a run of another revision: two retries make one run.
+	retrying chan struct{}
 
 	setAsideMu sync.Mutex              // no other lock is taken under it
 	setAside   map[record.NodeKey]bool // nodes whose terms are not believed; true: logged
@@ -70,6 +72,7 @@ func newTerm(config Config, of record.Term) *term {
 		campaigns: map[string]bool{},
 		setAside:  map[record.NodeKey]bool{},
 		reviving:  make(chan struct{}, 1),
+		retrying:  make(chan struct{}, 1),
 		changing:  make(chan struct{}, 1), scheduleResult: config.ScheduleResult, knownToOthers: config.KnownToOthers,
 	}
 	t.scheduler, t.children = newScheduler(t), newChildren(t, config.Bindings)

@@ -1,6 +1,9 @@
 package record
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // A campaign is stored as a revision of a playbook, and its run as a run. The node records of that run stand for clusters, and its Cluster
 // is a pattern of them. Each cluster gets an ordinary run: a child.
@@ -172,4 +175,26 @@ type PlanCluster struct {
 	Last bool `json:"last,omitempty"`
 	// Error is why its params cannot be made.
 	Error *Error `json:"error,omitempty"`
+}
+
+// Followed reports whether a cluster has an open child in its campaign.
+func (n *RunNode) Followed() bool {
+	entry := n.LastEntry()
+	return entry != nil && entry.State == NodeStageActing
+}
+
+// NeedsPerson reports whether a cluster's open child does not go on without a person.
+func (n *RunNode) NeedsPerson() bool {
+	return n.Followed() && n.Child().Order == "" && n.Child().Needs != ""
+}
+
+// Watched reports whether a campaign still watches a cluster that has passed a stage.
+func (n *RunNode) Watched() bool {
+	return n.Watch != nil && n.State != NodeFailed && n.State != NodeUnknown && !n.Followed() &&
+		slices.ContainsFunc(n.Stages, func(entry NodeStage) bool { return entry.Name == n.Watch.Stage && entry.State == NodeStageDone })
+}
+
+// Worse reports whether a watched cluster has got worse.
+func (n *RunNode) Worse() bool {
+	return n.Watched() && (len(n.Watch.Lost) > 0 || n.Watch.SinceTS != nil)
 }

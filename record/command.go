@@ -53,8 +53,10 @@ type Command struct {
 	Failed bool `json:"failed,omitempty"`
 	// All is of pause and resume of a campaign: it pauses the open children too, or resumes those that were paused so.
 	All bool `json:"all,omitempty"`
-	// Latest is of the retry of a campaign: new children of the latest revisions do the nodes that are not finished.
-	Latest bool `json:"latest,omitempty"`
+	// Latest and Revision are of retry: a new run of that revision does the nodes that are not done. A campaign takes only Latest, and
+	// starts new children.
+	Latest   bool  `json:"latest,omitempty"`
+	Revision int64 `json:"revision,omitempty"`
 }
 
 // LastCommand is a command that an operator gave a run as a whole.

@@ -231,9 +231,29 @@ type Run struct {
 // Open reports whether the leader still has work with the run: it is not finished, or its records are not all stamped.
 func (r *Run) Open() bool { return r.FinishTS == nil || !r.Stamped }
 
+// AskedFor reports whether somebody has asked for what the run does, and so may not approve it.
+func (r *Run) AskedFor(actor string) bool {
+	return actor == r.RequestedBy || slices.Contains(r.AlsoRequestedBy, actor)
+}
+
+// OpenStage returns the stage that has chosen its targets and not ended, or nil.
+func (r *Run) OpenStage() *RunStage {
+	for i := range slices.Backward(r.Stages) {
+		if r.Stages[i].State == StageRunning {
+			return &r.Stages[i]
+		}
+	}
+	return nil
+}
+
 // Touched reports whether a batch has opened since the run last entered the queue of its cluster.
 func (r *Run) Touched() bool {
 	return slices.ContainsFunc(r.Stages, func(st RunStage) bool {
 		return st.Batch > 0 && (r.Pass != PassRetry || st.Pass == PassRetry && st.PassNumber == r.PassNumber)
 	})
+}
+
+// AboutTargets reports whether an error, which may be nil, means that nobody knows if a stage is for a node.
+func (e *Error) AboutTargets() bool {
+	return e != nil && (e.Data["what"] == "targets" || e.Data["what"] == "groups")
 }

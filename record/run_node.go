@@ -204,6 +204,14 @@ type RunNode struct {
 	GoneTS *time.Time `json:"gone_ts,omitempty"`
 }
 
+// LastEntry returns the node's part in the last stage that has chosen it, or nil.
+func (n *RunNode) LastEntry() *NodeStage {
+	if len(n.Stages) == 0 {
+		return nil
+	}
+	return &n.Stages[len(n.Stages)-1]
+}
+
 // LastBatch is the node's part in the last stage in which a batch has taken it; nil where none has.
 func (n *RunNode) LastBatch() *NodeStage {
 	for i := range slices.Backward(n.Stages) {

@@ -84,6 +84,8 @@ func notForCampaignText(v values) string {
 	switch v.text("what") {
 	case "where":
 		return "where selects nodes, but a campaign takes clusters: give a pattern as its cluster, or name clusters as its nodes"
+	case "revision":
+		return "a campaign takes only the latest revisions: it may start several playbooks"
 	case "child":
 		return v.text("playbook") + " is a campaign, and a campaign starts only playbooks"
 	case "override_limit":

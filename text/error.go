@@ -230,6 +230,7 @@ func init() {
 		},
 		record.CodeGuardTimeout: guardTimeoutText,
 		record.CodeLimitTimeout: limitTimeoutText,
+		record.CodeNotRetried:   func(v values) string { return notRetriedText(record.CodeNotRetried, v) },
 		record.CodeNoCopies: func(v values) string {
 			return "stage " + v.text("stage") + " sets min_healthy_copies, but no node reports shards: add them to the probes, or remove the key"
 		},

@@ -39,7 +39,16 @@ func Rejection(e *record.RejectedError) string {
 			return "there is no revision " + v.text("revision") + " of playbook " + v.text("playbook") + "; apply it first"
 		}
 		return "there is no playbook " + v.text("playbook") + "; apply it first"
+	case record.CodeKeepsRevision:
+		return "run " + v.text("run") + " is " + v.text("state") + ", and keeps revision " + v.text("revision") + " until it has ended; end it first, then repeat this"
+	case record.CodeAlreadyRetried:
+		return "run " + v.text("run") + " of revision " + v.text("revision") + " was already started on these nodes, and is " + v.text("state") +
+			"; retry that run, or start another to do them once more"
 	case record.CodeBadParams, record.CodeBadWhere:
+		if v.text("nodes") != "" { // of a retry
+			return fmt.Sprintf("%v; to start it on these nodes with other params: replictl run start %s --revision %s --cluster %s --node %s -p NAME=VALUE",
+				record.Problems(e.Problems), v.text("playbook"), v.text("revision"), v.text("cluster"), strings.ReplaceAll(v.text("nodes"), " ", " --node "))
+		}
 		return record.Problems(e.Problems).Error()
 	case record.CodeNoClusters, record.CodeNoRight, record.CodeNotForCampaign, record.CodeExpression:
 		return Error(&record.Error{Code: e.Code, Data: e.Data})
@@ -172,6 +181,8 @@ func notRetriedText(code string, v values) string {
 		return text + "an action may still be running on it; resolve it first"
 	case "removed":
 		return text + "it was removed, and has no live key"
+	case "disabled":
+		return text + "it is disabled, or no longer known"
 	case "stage":
 		return text + "it did not fail in the open stage; it can be retried once the run has ended"
 	}

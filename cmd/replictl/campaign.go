@@ -103,7 +103,6 @@ func openLines(v view) []string {
 func afterCampaign(v view) (all []suggestion) {
 	run := &v.run
 	add := func(purpose, command string) { all = append(all, suggestion{purpose, command}) }
-	paused := slices.ContainsFunc(run.Campaign.Attention, func(a record.Attention) bool { return a.Needs == record.WaitPause })
 	if w := run.Waiting; w != nil && w.For == record.WaitHealth {
 		add("see the nodes of cluster "+w.Node, "node list --cluster "+w.Node)
 		add("accept that cluster as it is", "run resolve "+run.ID+" "+w.Node+" DONE --reason WHY")
@@ -114,16 +113,16 @@ func afterCampaign(v view) (all []suggestion) {
 	if at := slices.IndexFunc(v.unwell, func(n record.RunNode) bool { return n.Child() != nil && n.Child().State != "" }); at >= 0 {
 		add("see what happened in cluster "+v.unwell[at].Node, "run get "+v.unwell[at].Child().RunID)
 	}
-	if run.StartTS != nil && run.State != record.RunPausing && run.State != record.RunCancelling && (paused || retryable(run.Counts) > 0) {
+	if v.takes(record.Command{Verb: record.VerbRetry}) {
 		add("retry the clusters that are not done", "run retry "+run.ID)
 		add("retry them with corrected playbooks", "run retry "+run.ID+" --revision latest")
 	}
-	if slices.ContainsFunc(v.open, func(n record.RunNode) bool { return n.Child() != nil && n.Child().PausedWith }) {
+	if v.known().Children().PausedWith > 0 && v.takes(record.Command{Verb: record.VerbResume, All: true}) {
 		add("resume it and the runs that were paused with it", "run resume "+run.ID+" --all")
 	}
 	if run.State == record.RunPaused {
 		resume := "resume it"
-		if failedInOpenStage(run) {
+		if st := run.OpenStage(); st != nil && st.Counts[record.NodeFailed] > 0 {
 			resume += " without the clusters that failed"
 		}
 		add(resume, "run resume "+run.ID)
@@ -217,23 +216,6 @@ func (t *tool) confirmCampaign(ctx context.Context, c *client.Client, start reco
 		return t.ask(ctx, "Start it then? [y/N] ", "not scheduled")
 	}
 	return t.ask(ctx, "Start it? [y/N] ", "not started")
-}
-
-// retryCampaign sends a retry to a campaign. It continues the same run, whatever the revision.
-func (t *tool) retryCampaign(ctx context.Context, c *client.Client, runID string, command record.Command, revision string) (record.Run, error) {
-	if command.Latest = revision == latestRevision; revision != "" && !command.Latest {
-		return record.Run{}, usagef("a campaign takes only --revision %s: it may start several playbooks", latestRevision)
-	}
-	run, err := c.Command(ctx, runID, command)
-	if err != nil || run.Campaign == nil {
-		return run, err
-	}
-	for name, kept := range run.Campaign.Revisions {
-		if latest, err := c.Playbook(ctx, name, 0); err == nil && latest.Revision > kept { // the retry has succeeded, whatever can be read
-			t.noteWrapped(fmt.Sprintf("the campaign keeps revision %d of playbook %s; to use revision %d: replictl run retry %s --revision latest", kept, name, latest.Revision, runID))
-		}
-	}
-	return run, nil
 }
 
 func writeResolvedCluster(w io.Writer, cluster *record.RunNode) {

@@ -74,7 +74,7 @@ func TestACampaignShowsItsChildrenAndTakesTheCommandsOfRuns(t *testing.T) {
 	id := read[record.Run](t, d.ok("run", "start", "everywhere", "-o", "json")).ID
 	running, paused := d.StartChild(id, "demo", record.RunRunning), d.StartChild(id, "other", record.RunPaused)
 	d.shows(d.ok("run", "get", "last"), "other needs a person: run "+paused+" is paused demo: run "+running, "replictl run get "+paused, "clusters [")
-	d.shows(d.ok("run", "nodes", id), "REASON other RUNNING - "+paused+" its run is paused demo RUNNING - "+running)
+	d.shows(d.ok("run", "nodes", id), "REASON other RUNNING restart ACTING "+paused+" its run is paused demo RUNNING restart ACTING "+running)
 	d.shows(d.ok("run", "events", id), "cluster other: RUNNING")
 	d.shows(d.ok("run", "get", paused[:13]), "of campaign everywhere, run "+id)
 	d.fails(exitError, `has no cluster "x"`, "run", "logs", id, "x")

@@ -9,6 +9,7 @@ import (
 	"github.com/mattn/go-runewidth"
 
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/internal/command"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -86,11 +87,13 @@ func afterError(code, path string, args []string, cluster string) []suggestion {
 		return []suggestion{{"let a node in again", "node enable NODE --cluster " + cluster}}
 	case code == record.CodeClusterBusy:
 		return []suggestion{{"see the runs of the cluster", "run list --cluster " + cluster}}
+	case code == record.CodeKeepsRevision:
+		return []suggestion{{"end it", "run cancel " + subject}}
 	case code == record.CodeWrongState && path == "run resolve":
 		return []suggestion{{"see the nodes of the run", "run nodes " + subject}}
 	case code == record.CodeWrongState:
 		return []suggestion{{"see its state", "run get " + subject}}
-	case code == record.CodeBadParams:
+	case code == record.CodeBadParams && path != "run retry":
 		return []suggestion{{"see the params of the playbook", "playbook get " + subject}}
 	}
 	return nil
@@ -109,25 +112,13 @@ func noNodes(err error) error {
 
 // waitsForApproval reports whether the run, or a stage of it, waits for an approval.
 func waitsForApproval(run *record.Run) bool {
-	return run.State == record.RunPendingApprove || run.Waiting != nil && run.Waiting.For == record.WaitApproval && !run.State.Final()
+	return command.With(run).Takes(record.Command{Verb: record.VerbApprove})
 }
 
-// retryable is how many nodes a retry is for; some of them may have to be resolved first.
-func retryable(counts map[record.NodeState]int) int {
-	n := 0
-	for _, state := range []record.NodeState{record.NodeFailed, record.NodeNotReached, record.NodeIncomplete, record.NodeCancelled,
-		record.NodeRolledBack, record.NodeRollbackFailed} {
-		n += counts[state]
-	}
-	return n
-}
+// known returns the run with those of its nodes that the view has.
+func (v *view) known() command.Run { return command.With(&v.run, slices.Concat(v.unwell, v.open)...) }
 
-// failedInOpenStage reports whether a retry of the paused run has nodes to put back.
-func failedInOpenStage(run *record.Run) bool {
-	return slices.ContainsFunc(run.Stages, func(st record.RunStage) bool {
-		return st.State == record.StageRunning && st.Counts[record.NodeFailed] > 0
-	})
-}
+func (v *view) takes(c record.Command) bool { return v.known().Takes(c) }
 
 // nodeDown is a node that uses up the limit on nodes that are down, and that no run has locked.
 func nodeDown(held record.Document) string {
@@ -159,12 +150,12 @@ func nodeToAccept(v view) string {
 
 // afterApproval is what may be typed if a run waits for an approval.
 func afterApproval(run *record.Run) []suggestion {
-	if !waitsForApproval(run) {
+	stage, waits := command.With(run).Approval()
+	if !waits {
 		return nil
 	}
-	stage := ""
-	if run.Waiting != nil && run.Waiting.Stage != "" {
-		stage = " --stage " + run.Waiting.Stage
+	if stage != "" {
+		stage = " --stage " + stage
 	}
 	return []suggestion{{"approve it", "run approve " + run.ID + stage}, {"reject it, which ends the run", "run reject " + run.ID + stage + " --reason WHY"}}
 }
@@ -173,9 +164,9 @@ func afterApproval(run *record.Run) []suggestion {
 func afterRun(v view) []suggestion {
 	run := &v.run
 	var all []suggestion
-	add := func(purpose, command string) {
-		s := suggestion{purpose, command}
-		if !slices.ContainsFunc(all, func(other suggestion) bool { return other.command == command }) {
+	add := func(purpose, line string) {
+		s := suggestion{purpose, line}
+		if !slices.ContainsFunc(all, func(other suggestion) bool { return other.command == line }) {
 			all = append(all, s)
 		}
 	}
@@ -192,29 +183,30 @@ func afterRun(v view) []suggestion {
 	if w := run.Waiting; w != nil && w.For == record.WaitMaintenance && w.Node != "" {
 		add("leave out node "+w.Node+" while it is repaired", "node disable "+w.Node+" --cluster "+run.Cluster+" --reason WHY")
 	}
-	if run.State == record.RunPaused {
-		resume := "resume it"
-		if failedInOpenStage(run) {
-			add("retry the nodes that failed, and resume it", "run retry "+run.ID)
-			resume += " without them"
-		}
-		add(resume, "run resume "+run.ID)
-		add("end it", "run cancel "+run.ID)
-	}
-	if run.State.Final() && run.StartTS != nil && retryable(run.Counts) > 0 {
+	retries := v.takes(record.Command{Verb: record.VerbRetry})
+	switch _, nodes := v.known().Retries(record.Command{}); {
+	case run.State == record.RunPaused && retries && nodes > 0:
+		add("retry the nodes that failed, and resume it", "run retry "+run.ID)
+		add("resume it without them", "run resume "+run.ID)
+	case retries && nodes > 0:
 		add("retry the nodes that are not done", "run retry "+run.ID)
-	} else if m := run.Maintenance; run.State.Final() && m != nil && m.State == record.MaintenanceLeftOn {
+	case retries:
 		add("try again to exit maintenance", "run retry "+run.ID)
+	}
+	if run.State == record.RunPaused {
+		add("resume it", "run resume "+run.ID)
+		add("end it", "run cancel "+run.ID)
 	}
 	if rule, held := run.HeldBy(); held != nil {
 		if node := nodeDown(held.Data); node != "" {
 			add("leave out node "+node+" while it is repaired", "node disable "+node+" --cluster "+run.Cluster+" --reason WHY")
 		}
-		verb := "resume"
-		if run.State.Final() {
-			verb = "retry"
+		for _, verb := range []record.Verb{record.VerbResume, record.VerbRetry} {
+			if v.takes(record.Command{Verb: verb, Override: []record.Rule{rule}}) {
+				add(pastRule[rule], "run "+string(verb)+" "+run.ID+" --override "+string(rule)+" --reason WHY")
+				break
+			}
 		}
-		add(pastRule[rule], "run "+verb+" "+run.ID+" --override "+string(rule)+" --reason WHY")
 	}
 	all = append(all, afterApproval(run)...)
 	if w := run.Waiting; w != nil && w.For == record.WaitQueue && field(w.Data, "run") != "" {

@@ -382,7 +382,7 @@ func TestAnApprovalWithoutAStageNamesTheOneThatWaits(t *testing.T) {
 }
 
 func TestARunWhoseStageWaitsForItsApprovalSaysHowToApproveIt(t *testing.T) {
-	run := record.Run{ID: "r", State: record.RunRunning, Waiting: &record.Wait{For: record.WaitApproval, Stage: "wipe"}}
+	run := record.Run{ID: "r", State: record.RunRunning, Stages: []record.RunStage{{Name: "wipe", Waiting: &record.Wait{For: record.WaitApproval}}}}
 	if got := fmt.Sprint(afterRun(view{run: run})); !strings.Contains(got, "run approve r --stage wipe") || !blocked(run) {
 		t.Error(got)
 	}

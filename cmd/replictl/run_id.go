@@ -63,6 +63,9 @@ func (t *tool) campaignID(ctx context.Context, c *client.Client, name string) (s
 	return id, err
 }
 
+// recentRuns is how many runs are searched for the newest.
+const recentRuns = 100
+
 // lastRunID returns the newest run. Without --cluster, a child stands for its campaign if the caller may read that: otherwise
 // last would change its meaning a moment after the start of a campaign.
 func (t *tool) lastRunID(ctx context.Context, c *client.Client) (string, error) {

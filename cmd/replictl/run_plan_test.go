@@ -1,12 +1,10 @@
 package main
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 func TestThePlanOfARunSaysWhatHasChanged(t *testing.T) {
@@ -28,12 +26,6 @@ func TestARetryCanTakeOnlyTheNodesThatFailed(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)
 	id := d.ended()
-	d.write(d.file, strings.Replace(apitest.Playbook, "default: none", "default: 20s", 1))
-	d.ok("apply", "-f", d.file)
-	d.ok("run", "retry", id, "--failed", "--revision", "latest")
-	if got := d.lastStart(); !slices.Equal(got.Nodes, []string{"node-2"}) {
-		t.Errorf("with another revision, it starts %+v", got)
-	}
 	if s := d.run("run", "retry", id, "--failed", "--node", "node-3"); s.code != exitUsage {
 		t.Errorf("want a usage error; got %+v", s)
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -39,12 +41,10 @@ A campaign can be retried while it runs, and --node names its clusters. Their ru
 			if command.Failed && len(command.Nodes) > 0 {
 				return usagef("--failed and --node exclude each other")
 			}
-			if revision != "" {
-				if _, err := revisionOf(revision); err != nil {
-					return err
-				}
+			if err := readRevision(revision, &command); err != nil {
+				return err
 			}
-			return t.retry(cmd.Context(), args[0], command, revision, wait || timeout > 0, timeout)
+			return t.retry(cmd.Context(), args[0], command, wait || timeout > 0, timeout)
 		}}
 	f := cmd.Flags()
 	f.StringArrayVar(&command.Nodes, "node", nil, "a `node` to retry; repeatable; without it, all nodes that are not done")
@@ -57,31 +57,33 @@ A campaign can be retried while it runs, and --node names its clusters. Their ru
 	return t.completing(cmd, runNames)
 }
 
-func (t *tool) retry(ctx context.Context, name string, command record.Command, revision string, wait bool, timeout time.Duration) error {
+// readRevision puts --revision into a retry.
+func readRevision(text string, command *record.Command) (err error) {
+	command.Latest = text == "latest"
+	if text == "" || command.Latest {
+		return nil
+	}
+	if command.Revision, err = strconv.ParseInt(text, 10, 64); err != nil || command.Revision < 1 {
+		return usagef("%q is not a valid --revision: use a number from 1, or latest", text)
+	}
+	return nil
+}
+
+func (t *tool) retry(ctx context.Context, name string, command record.Command, wait bool, timeout time.Duration) error {
 	return t.withRun(ctx, name, func(c *client.Client, runID string) error {
-		run, err := c.Run(ctx, runID)
-		if err != nil {
-			return err
-		}
-		if revision != "" && run.Campaign == nil {
-			started, is, err := t.retryWith(ctx, c, runID, revision, command)
-			switch {
-			case err != nil:
-				return err
-			case is && wait:
-				return t.wait(ctx, c, started.ID, timeout, true)
-			case is:
-				return t.writeRetried(runID, &started)
+		if command.Revision > 0 {
+			if run, err := c.Run(ctx, runID); err == nil && run.Campaign != nil {
+				return usagef("a campaign takes only --revision latest: it may start several playbooks")
 			}
 		}
-		if run.Campaign != nil {
-			run, err = t.retryCampaign(ctx, c, runID, command, revision)
-		} else if run, err = c.Command(ctx, runID, command); err == nil {
-			t.noteNewerRevision(ctx, c, &run)
-		}
+		run, err := c.Command(ctx, runID, command)
 		if err != nil {
 			return err
 		}
+		if run.ID != runID {
+			return t.showRetried(ctx, c, runID, &run, wait, timeout)
+		}
+		t.noteNewerRevisions(ctx, c, &run)
 		if !wait {
 			return t.one(run, func(w io.Writer) { writeRun(w, &run) })
 		}
@@ -89,12 +91,29 @@ func (t *tool) retry(ctx context.Context, name string, command record.Command, r
 	})
 }
 
-// noteNewerRevision says that a run keeps the revision that it began with where its playbook has been corrected since.
-func (t *tool) noteNewerRevision(ctx context.Context, c *client.Client, run *record.Run) {
-	latest, err := c.Playbook(ctx, run.Playbook.Name, 0)
-	if err != nil || latest.Revision <= run.Playbook.Revision { // the retry has succeeded, whatever can be read
-		return
+// showRetried shows the new run that a retry with another revision has started.
+func (t *tool) showRetried(ctx context.Context, c *client.Client, old string, run *record.Run, wait bool, timeout time.Duration) error {
+	applied, _ := c.WarnedPlaybook(ctx, run.Playbook.Name, run.Playbook.Revision) // the retry has succeeded, whatever can be read
+	t.warn(slices.Concat(applied.Warnings, run.Warnings))
+	if wait {
+		return t.wait(ctx, c, run.ID, timeout, true)
 	}
-	t.noteWrapped(fmt.Sprintf("the run keeps revision %d of playbook %s; to have revision %d do what it leaves, once it has ended: replictl run retry %s --revision latest",
-		run.Playbook.Revision, latest.Name, latest.Revision, run.ID))
+	return t.one(run, func(w io.Writer) {
+		_, _ = fmt.Fprintf(w, "run %s stays as it ended; a new run does the nodes that it left, from their first step\n", old)
+		writeStarted(w, run, maxSuggestion)
+	})
+}
+
+// noteNewerRevisions names the playbooks that have been corrected since the run or campaign took its revisions.
+func (t *tool) noteNewerRevisions(ctx context.Context, c *client.Client, run *record.Run) {
+	revisions := map[string]int64{run.Playbook.Name: run.Playbook.Revision}
+	note := "the run keeps revision %d of playbook %s; to have revision %d do what it leaves, once it has ended: replictl run retry %s --revision latest"
+	if run.Campaign != nil {
+		revisions, note = run.Campaign.Revisions, "the campaign keeps revision %d of playbook %s; to use revision %d: replictl run retry %s --revision latest"
+	}
+	for name, kept := range revisions {
+		if latest, err := c.Playbook(ctx, name, 0); err == nil && latest.Revision > kept { // the retry has succeeded, whatever can be read
+			t.noteWrapped(fmt.Sprintf(note, kept, name, latest.Revision, run.ID))
+		}
+	}
 }

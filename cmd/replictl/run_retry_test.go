@@ -1,7 +1,7 @@
 package main
 
 import (
-	"slices"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -18,59 +18,21 @@ func (d *operator) ended(args ...string) string {
 	return run.ID
 }
 
-func (d *operator) lastStart() record.RunRequest {
-	_, starts, _ := d.Received()
-	return starts[len(starts)-1]
-}
-
-func TestARetryWithAnotherRevisionIsANewRunOfTheNodesThatAreLeft(t *testing.T) {
-	d := newOperator(t)
-	d.ok("apply", "-f", d.file)
-	id := d.ended("-p", "grace=none", "-p", "count=2")
-	d.write(d.file, strings.Replace(apitest.Playbook, "default: none", "default: 20s", 1))
-	d.ok("apply", "-f", d.file)
-
-	d.ok("run", "retry", id, "--revision", "2", "--node", "node-3", "--reason", "corrected")
-	if got := d.lastStart(); !slices.Equal(got.Nodes, []string{"node-3"}) || got.Reason != "corrected" {
-		t.Errorf("of one node, it starts %+v", got)
-	}
-	if s := d.run("run", "retry", id, "--revision", "latest"); s.code != 0 || !strings.Contains(s.out, "run "+id+" stays as it ended") || !strings.Contains(s.out, "revision 2") {
-		t.Fatalf("want a new run of revision 2, and the old one left alone; got %+v", s)
-	}
-	got := d.lastStart()
-	if _, old := got.Params["grace"]; old || len(got.Params) != 1 {
-		t.Errorf("a param with the default that the revision had stays: %v", got.Params)
-	}
-	if got.Revision != 2 || got.Cluster != "demo" || !slices.Equal(got.Nodes, []string{"node-2", "node-3"}) || got.Reason != "retries run "+id {
-		t.Errorf("it starts %+v", got)
-	}
-	d.fails(exitError, "of revision 2 was already started on these nodes, and is RUNNING", "run", "retry", id, "--revision", "latest")
-	d.fails(exitError, "node node-1 is DONE", "run", "retry", id, "--revision", "2", "--node", "node-1")
-	d.fails(exitError, "has no node node-9", "run", "retry", id, "--revision", "2", "--node", "node-9")
-	d.fails(exitError, "there is no revision 7", "run", "retry", id, "--revision", "7")
-	for _, wrong := range []string{"0", "-1", "newest"} {
-		d.fails(exitUsage, "use a number from 1, or latest", "run", "retry", id, "--revision="+wrong)
-	}
-
-	_, before, _ := d.Received()
-	d.ok("run", "retry", id, "--revision", "1") // its own: the nodes continue where they were
-	if _, starts, commands := d.Received(); len(starts) != len(before) || commands[len(commands)-1].Verb != record.VerbRetry {
-		t.Errorf("with its own revision: %+v, %+v", starts[len(before):], commands)
-	}
-	d.fails(exitError, "replictl run cancel "+id, "run", "retry", id, "--revision", "2")
-}
-
-func TestARetryWhoseParamsDoNotFitTheRevisionNamesTheCommand(t *testing.T) {
+func TestARetrySendsItsRevisionAndItsNodes(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)
 	id := d.ended()
-	d.write(d.file, strings.Replace(apitest.Playbook, "  params:\n", "  params:\n    - {name: bucket, type: string, required: true}\n", 1))
-	d.ok("apply", "-f", d.file)
-	d.Fail(&record.RejectedError{Code: record.CodeBadParams, Problems: record.Problems{{Message: "param bucket: is required (type string)"}}})
-	s := d.fails(exitError, "param bucket: is required", "run", "retry", id, "--revision", "latest")
-	if want := "replictl run start restart --revision 2 --cluster demo --node node-2 --node node-3 -p NAME=VALUE\n"; !strings.Contains(s.err, want) {
-		t.Errorf("want the command that starts the new run; got %s", s.err)
+	d.ok("run", "retry", id, "--revision", "2", "--node", "node-3", "--reason", "corrected")
+	d.ok("run", "retry", id, "--revision", "latest", "--failed")
+	want := []record.Command{{Verb: record.VerbRetry, Revision: 2, Nodes: []string{"node-3"}, Reason: "corrected"}, {Verb: record.VerbRetry, Latest: true, Failed: true}}
+	if _, _, got := d.Received(); !reflect.DeepEqual(got, want) {
+		t.Errorf("want %+v; got %+v", want, got)
 	}
+	for _, wrong := range []string{"0", "-1", "newest"} {
+		d.fails(exitUsage, "use a number from 1, or latest", "run", "retry", id, "--revision="+wrong)
+	}
+	d.Fail(&record.RejectedError{Code: record.CodeKeepsRevision, Data: record.Document{"run": id, "state": "RUNNING", "revision": 1}})
+	d.fails(exitError, "replictl run cancel "+id, "run", "retry", id, "--revision", "2")
 }
 
 func TestAMistypedClusterIsNotAnsweredAsAPlaybookThatIsMissing(t *testing.T) {

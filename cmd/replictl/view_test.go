@@ -91,6 +91,8 @@ func TestARunIsDrawnToFitTheWidth(t *testing.T) {
 		Message: "its agent did not report how step stop ended"}},
 		{Node: "node-1", State: record.NodeIncomplete, History: []record.NodeChange{{State: record.NodeIncomplete,
 			Reason: "the run ended before step start of stage restart; done on it: drain and restart/stop"}}}}
+	open := passes.run.OpenStage()
+	passes.unwell[0].Stages = []record.NodeStage{{Name: open.Name, Pass: open.Pass, PassNumber: open.PassNumber}}
 
 	retried := failed
 	retried.run.State, retried.run.Error, retried.run.Reason, retried.unwell = record.RunDone, nil, "", nil

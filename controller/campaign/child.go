@@ -12,18 +12,10 @@ import (
 // maxAttention bounds how many waiting children the run's record names.
 const maxAttention = 20
 
-// followed reports whether the campaign waits for the end of a cluster's child.
-func followed(n *ledger.Node) bool {
-	entry := n.LastEntry()
-	return entry != nil && entry.State == record.NodeStageActing
-}
-
 // works reports whether a cluster's child goes on without a person.
 func works(n *ledger.Node) bool {
-	return followed(n) && (n.Child().Order != "" || n.Child().Needs == "")
+	return n.Followed() && !n.NeedsPerson()
 }
-
-func needsPerson(n *ledger.Node) bool { return followed(n) && !works(n) }
 
 // hadChild reports whether a child of the cluster has ever been created.
 func hadChild(n *ledger.Node) bool {
@@ -204,10 +196,10 @@ func (e *Engine) sync(n *ledger.Node) {
 		e.dropOrders(n)
 		e.passCluster(n, nil)
 	case !run.State.Final():
-		if !followed(n) && run.State != record.RunPaused {
+		if !n.Followed() && run.State != record.RunPaused {
 			e.follow(n)
 		}
-	case followed(n):
+	case n.Followed():
 		e.dropOrders(n)
 		e.childEnded(n, run)
 	}
@@ -291,7 +283,7 @@ func (e *Engine) forgetFailure(n *ledger.Node) {
 func (e *Engine) waitForChildren(clusters []*ledger.Node, data record.Document) {
 	child := clusters[0].Child()
 	data["run"], data["clusters"] = child.RunID, int64(len(clusters))
-	if needsPerson(clusters[0]) {
+	if clusters[0].NeedsPerson() {
 		data["needs"] = string(child.Needs)
 	}
 	e.wait = &record.Wait{For: record.WaitChild, Stage: child.Stage, Node: clusters[0].ID(), Data: data}
@@ -300,7 +292,7 @@ func (e *Engine) waitForChildren(clusters []*ledger.Node, data record.Document) 
 // noteAttention names the children that wait for a person in the run's record, so that lists can show them first.
 func (e *Engine) noteAttention() {
 	paused := e.ledger.Run.State == record.RunPausing || e.ledger.Run.State == record.RunPaused
-	waiting := e.ledger.Filter(func(n *ledger.Node) bool { return needsPerson(n) && !(paused && n.Child().PausedWith) })
+	waiting := e.ledger.Filter(func(n *ledger.Node) bool { return n.NeedsPerson() && !(paused && n.Child().PausedWith) })
 	e.changeCampaign(func(c *record.Campaign) {
 		c.Attention, c.AttentionTotal = nil, len(waiting)
 		for _, n := range waiting[:min(len(waiting), maxAttention)] {

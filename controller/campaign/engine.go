@@ -138,7 +138,7 @@ func (e *Engine) Resume(now time.Time, claimed bool, children []record.Run) {
 	for i := range children {
 		e.observe(&children[i])
 	}
-	for _, n := range e.ledger.Filter(followed) {
+	for _, n := range e.ledger.Filter((*ledger.Node).Followed) {
 		if child := n.Child(); child.State != "" && e.children[child.RunID] == nil {
 			e.observe(new(Gone(record.Run{ID: child.RunID, Cluster: n.ID()})))
 		}

@@ -82,7 +82,7 @@ func didWork(a *record.Action) bool {
 // unreviewed reports whether the child of a cluster has ended, and the campaign does not know yet what it has done.
 func unreviewed(n *ledger.Node) bool {
 	child := n.Child()
-	return child != nil && child.State.Final() && child.Canary == nil && !followed(n)
+	return child != nil && child.State.Final() && child.Canary == nil && !n.Followed()
 }
 
 // askReviews makes effects of the reviews that are not under way yet.
@@ -115,5 +115,5 @@ func (e *Engine) onFindings(f Findings) {
 // isCanary reports whether a cluster that has had a turn uses up a place in the first sizes of at_once.
 func isCanary(n *ledger.Node) bool {
 	child := n.Child()
-	return followed(n) || child != nil && child.Canary != nil && *child.Canary
+	return n.Followed() || child != nil && child.Canary != nil && *child.Canary
 }

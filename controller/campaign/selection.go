@@ -102,7 +102,7 @@ func (e *Engine) Ahead(cluster string) string {
 	}
 	if entry := n.LastEntry(); entry != nil {
 		at := e.ledger.SpecIndex(entry.Name)
-		if followed(n) || entry.State == record.NodeStagePending && e.relabelled(&e.ledger.Spec.Stages[at], n) == nil {
+		if n.Followed() || entry.State == record.NodeStagePending && e.relabelled(&e.ledger.Spec.Stages[at], n) == nil {
 			return entry.Name
 		}
 		from = max(from, at+1)

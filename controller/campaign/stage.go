@@ -13,7 +13,7 @@ func (e *Engine) advanceStage() bool {
 	}
 	stage, st := e.ledger.StageSpec(), e.ledger.Stage()
 	limited := stage.OnFailure != playbook.FailureContinue
-	spare, waiting := e.spare(e.ledger.Run.StageIndex), e.inStage(needsPerson)
+	spare, waiting := e.spare(e.ledger.Run.StageIndex), e.inStage((*ledger.Node).NeedsPerson)
 	switch {
 	case st.Counts[record.NodePending]+st.Counts[record.NodeRunning] == 0:
 		e.ledger.CloseClusterStage(e.stageEnd(e.ledger.Run.StageIndex))
@@ -34,7 +34,7 @@ func (e *Engine) advanceStage() bool {
 // inStage returns the clusters whose children the current stage follows, and for which a condition holds.
 func (e *Engine) inStage(is func(*ledger.Node) bool) []*ledger.Node {
 	stage := e.ledger.StageSpec().Name
-	return e.ledger.Filter(func(n *ledger.Node) bool { return followed(n) && n.Child().Stage == stage && is(n) })
+	return e.ledger.Filter(func(n *ledger.Node) bool { return n.Followed() && n.Child().Stage == stage && is(n) })
 }
 
 // openStage waits for what stands before the current stage, and then opens it. It passes over a stage that has nothing to do.

@@ -24,15 +24,6 @@ type Unwell struct {
 	InBatch bool // of any run
 }
 
-// watched reports whether a cluster has passed a stage with a health check, and no child works in it now.
-func watched(n *ledger.Node) bool {
-	return n.Watch != nil && !n.Failed() && !followed(n) && n.EntryIn(n.Watch.Stage).State == record.NodeStageDone
-}
-
-func isWorse(n *ledger.Node) bool {
-	return watched(n) && (len(n.Watch.Lost) > 0 || n.Watch.SinceTS != nil)
-}
-
 func failedForWorse(n *ledger.Node) bool {
 	return n.Failed() && n.Error != nil && n.Error.Code == record.CodeClusterWorse
 }
@@ -41,7 +32,7 @@ func failedForWorse(n *ledger.Node) bool {
 func (e *Engine) watch() *record.Wait {
 	var first record.Wait
 	worse := 0
-	for _, n := range e.ledger.Filter(watched) {
+	for _, n := range e.ledger.Filter((*ledger.Node).Watched) {
 		e.wakeAt(e.ledger.After(watchEvery))
 		w, data := e.look(n)
 		if e.ledger.SetWatch(n, &w); w.SinceTS == nil {

@@ -1,9 +1,6 @@
 package policy
 
 import (
-	"cmp"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
@@ -65,51 +62,12 @@ func (e *Engine) deny(stage string, err *record.Error) record.Event {
 	return record.Event{Type: record.EventStageRejected, Stage: stage}
 }
 
-func (e *Engine) approve(c Command) *record.RejectedError {
-	stage, rejected := c.Approves(e.ledger)
-	if rejected == nil {
-		c.Report(e.ledger, e.grant(stage))
-	}
-	return rejected
+func (e *Engine) approve(c Command) {
+	stage, _ := c.Answers(e.ledger)
+	c.Report(e.ledger, e.grant(stage))
 }
 
-// Approves is Answers for an approval. Nobody approves what they have asked for.
-func (c Command) Approves(l *ledger.Ledger) (stage string, rejected *record.RejectedError) {
-	if stage, rejected = c.Answers(l); rejected == nil && !c.Anonymous && l.RequestedBy(c.Actor) {
-		return "", c.Rejection(l, record.CodeOwnRequest, record.Document{"requested_by": l.Run.RequestedBy, "actor": c.Actor})
-	}
-	return stage, rejected
-}
-
-func (e *Engine) reject(c Command) *record.RejectedError {
-	stage, rejected := c.Answers(e.ledger)
-	if rejected == nil {
-		c.Report(e.ledger, e.deny(stage, &record.Error{Code: record.CodeApprovalRejected, Data: withText(e.cancelData(c), "stage", stage)}))
-	}
-	return rejected
-}
-
-// Answers returns the open approval that a command answers.
-func (c Command) Answers(l *ledger.Ledger) (stage string, rejected *record.RejectedError) {
-	switch current := l.StageSpec().Name; {
-	case l.Run.State == record.RunPendingApprove && c.Stage == "":
-		return "", nil
-	case l.Running() && l.StageWait(record.WaitApproval) != nil && cmp.Or(c.Stage, current) == current:
-		return current, nil
-	case c.Stage == "":
-		return "", c.WrongState(l, record.RunPendingApprove, record.RunRunning)
-	}
-	for _, st := range slices.Backward(l.Run.Stages) {
-		if st.Name == c.Stage {
-			rejected = c.WrongState(l)
-			maps.Copy(rejected.Data, record.Document{
-				"stage": c.Stage, "run_state": string(l.Run.State), "state": string(st.State), "allowed": []any{string(record.StagePending)}})
-			return "", rejected
-		}
-	}
-	var names []any
-	for i := range l.Spec.Stages {
-		names = append(names, l.Spec.Stages[i].Name)
-	}
-	return "", &record.RejectedError{Code: record.CodeBadValue, Data: record.Document{"field": "stage", "allowed": names}}
+func (e *Engine) reject(c Command) {
+	stage, _ := c.Answers(e.ledger)
+	c.Report(e.ledger, e.deny(stage, &record.Error{Code: record.CodeApprovalRejected, Data: withText(e.cancelData(c), "stage", stage)}))
 }

@@ -5,11 +5,12 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/internal/command"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// commands has a handler for each verb. A handler that rejects its command has changed nothing.
-var commands = map[record.Verb]func(*Engine, Command) *record.RejectedError{
+// commands has a handler for each verb. It gets only commands that the run takes.
+var commands = map[record.Verb]func(*Engine, Command){
 	record.VerbPause:   (*Engine).pause,
 	record.VerbResume:  (*Engine).resume,
 	record.VerbCancel:  (*Engine).cancel,
@@ -20,18 +21,12 @@ var commands = map[record.Verb]func(*Engine, Command) *record.RejectedError{
 }
 
 func (e *Engine) onCommand(c Command) *record.RejectedError {
-	handle := commands[c.Verb]
-	if handle == nil {
-		return &record.RejectedError{Code: record.CodeNotSupported, Data: record.Document{"verb": string(c.Verb)}}
+	if rejected := c.Refusal(e.ledger); rejected != nil {
+		return rejected
 	}
-	if c.All {
-		return c.Rejection(e.ledger, record.CodeNotForCampaign, record.Document{"what": "all", "campaign": false})
-	}
-	rejected := handle(e, c)
-	if rejected == nil {
-		c.Audit(e.ledger)
-	}
-	return rejected
+	commands[c.Verb](e, c)
+	c.Audit(e.ledger)
+	return nil
 }
 
 // The exported methods of Command serve the engine of campaigns too.
@@ -44,26 +39,54 @@ func (c Command) Audit(l *ledger.Ledger) {
 	}
 }
 
+// Refusal returns why the run does not take the command, or nil. Nobody approves what they have asked for.
+func (c Command) Refusal(l *ledger.Ledger) *record.RejectedError {
+	run := command.Run{Run: &l.Run, Nodes: make([]command.Node, len(l.Nodes))}
+	for i, n := range l.Nodes {
+		run.Nodes[i] = commandNode(n)
+	}
+	rejected := run.Refusal(c.Command)
+	if rejected == nil && c.Verb == record.VerbApprove && !c.Anonymous && run.AskedFor(c.Actor) {
+		return run.Rejection(record.CodeOwnRequest, record.Document{"requested_by": l.Run.RequestedBy, "actor": c.Actor})
+	}
+	return rejected
+}
+
+func commandNode(n *ledger.Node) command.Node {
+	return command.Node{RunNode: &n.RunNode, Present: n.Fact.Present}
+}
+
+// Retried returns the nodes that a retry takes.
+func (c Command) Retried(l *ledger.Ledger) []*ledger.Node {
+	chosen := c.Chooses()
+	return l.Filter(func(n *ledger.Node) bool { return chosen(n) && command.With(&l.Run).WhyNoRetry(commandNode(n)) == "" })
+}
+
+// Chooses returns which nodes a retry asks for: those that it names, those that have failed, or all.
+func (c Command) Chooses() func(*ledger.Node) bool {
+	chosen := command.Chooses(c.Command)
+	return func(n *ledger.Node) bool { return chosen(&n.RunNode) }
+}
+
+// Answers returns the stage whose approval the command would answer, or why it would not. An empty name stands for the run.
+func (c Command) Answers(l *ledger.Ledger) (stage string, rejected *record.RejectedError) {
+	stage, _ = command.With(&l.Run).Approval()
+	return stage, c.Refusal(l)
+}
+
+// Approves is Answers.
+func (c Command) Approves(l *ledger.Ledger) (stage string, rejected *record.RejectedError) {
+	return c.Answers(l)
+}
+
 // Rejection returns a refusal that names the run.
 func (Command) Rejection(l *ledger.Ledger, code string, data record.Document) *record.RejectedError {
-	if data["run"] = l.Run.ID; l.Run.Campaign != nil { // its text says cluster for node
-		data["campaign"] = true
-	}
-	return &record.RejectedError{Code: code, Data: data}
+	return command.With(&l.Run).Rejection(code, data)
 }
 
 // WrongState rejects a command that the run's state does not allow.
 func (c Command) WrongState(l *ledger.Ledger, allowed ...record.RunState) *record.RejectedError {
-	data := record.Document{"verb": string(c.Verb), "state": string(l.Run.State), "allowed": ledger.ListData(allowed)}
-	if l.Run.Outcome != "" && !l.Ended() {
-		if data["outcome"] = string(l.Run.Outcome); l.Pass.AfterOutcome() {
-			data["pass"] = string(l.Pass.Kind)
-		}
-	}
-	if rule, _ := l.Run.HeldBy(); rule != "" && c.Verb == record.VerbResume && !l.Ended() {
-		data["rule"] = string(rule)
-	}
-	return c.Rejection(l, record.CodeWrongState, data)
+	return command.With(&l.Run).WrongState(c.Verb, allowed...)
 }
 
 // Report adds the event of a command, with its actor and reason.
@@ -77,26 +100,16 @@ func (c Command) Report(l *ledger.Ledger, event record.Event) {
 	l.AddEvent(event)
 }
 
-func (e *Engine) pause(c Command) *record.RejectedError {
-	if !e.ledger.Running() {
-		return c.WrongState(e.ledger, record.RunRunning)
-	}
+func (e *Engine) pause(c Command) {
 	c.Report(e.ledger, record.Event{Type: record.EventRunPausing, Data: e.stopSoon(record.RunPausing)})
-	return nil
 }
 
-func (e *Engine) resume(c Command) *record.RejectedError {
-	paused := e.ledger.Run.State == record.RunPaused || e.ledger.Run.State == record.RunPausing
-	_, why := e.ledger.Run.HeldBy()
-	held := e.ledger.Run.State == record.RunRunning && (c.OverrideLimit && e.ledger.Run.HeldByLimit() != nil || len(c.Override) > 0 && why != nil)
-	if !paused && !held {
-		return c.WrongState(e.ledger, record.RunPaused, record.RunPausing)
-	}
-	if e.override(c); paused {
+func (e *Engine) resume(c Command) {
+	e.override(c)
+	if e.ledger.Run.State != record.RunRunning {
 		c.Report(e.ledger, record.Event{Type: record.EventRunResumed})
 		e.unpause()
 	}
-	return nil
 }
 
 // override lifts the rules that a command names.
@@ -162,11 +175,7 @@ func (e *Engine) unpause() {
 	}
 }
 
-// cancel ends the run. Once it is cancelled, rolling back or cleaning up, only a first kill changes anything.
-func (e *Engine) cancel(c Command) *record.RejectedError {
-	if e.ledger.Ended() || (e.ledger.Run.State == record.RunCancelling || e.ledger.Pass.AfterOutcome()) && (e.ledger.Run.Kill || !c.Kill) {
-		return c.WrongState(e.ledger, record.RunPendingApprove, record.RunPending, record.RunRunning, record.RunPausing, record.RunPaused)
-	}
+func (e *Engine) cancel(c Command) {
 	e.ledger.SetError(&record.Error{Code: record.CodeCancelled, Data: e.cancelData(c)})
 	e.cancelRollback()
 	event := record.Event{Type: record.EventRunCancelling}
@@ -179,7 +188,6 @@ func (e *Engine) cancel(c Command) *record.RejectedError {
 		event.Data = e.stopSoon(record.RunCancelling)
 	}
 	c.Report(e.ledger, event)
-	return nil
 }
 
 // cancelData says who ends the run, and why. A second cancel without a reason keeps the first one's.
@@ -196,28 +204,19 @@ func (e *Engine) cancelData(c Command) record.Document {
 }
 
 // resolve takes an operator's word for how an UNKNOWN action ended, or that a FAILED node is well.
-func (e *Engine) resolve(c Command) *record.RejectedError {
+func (e *Engine) resolve(c Command) {
 	n := e.ledger.Node(c.Node)
-	switch {
-	case n == nil:
-		return c.Rejection(e.ledger, record.CodeNoSuchNode, record.Document{"node": c.Node})
-	case c.State != record.NodeDone && c.State != record.NodeFailed:
-		return &record.RejectedError{Code: record.CodeBadValue, Data: record.Document{"field": "state", "allowed": []any{"DONE", "FAILED"}}}
-	case n.State != record.NodeUnknown && !n.Unsettled() && (n.State != record.NodeFailed || c.State != record.NodeDone):
-		return c.Rejection(e.ledger, record.CodeWrongState, record.Document{
-			"verb": string(c.Verb), "node": c.Node, "state": string(n.State), "allowed": []any{string(record.NodeUnknown)}})
-	}
 	c.Report(e.ledger, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
 	if n.Unsettled() {
 		if e.writeOff(n); n.Switched() { // that says nothing about its stages
 			e.taskSettled(n, true)
-			return nil
+			return
 		}
 	}
 	cause := &record.Error{Code: record.CauseResolved, Data: withText(record.Document{"state": string(c.State), "actor": c.Actor}, "reason", c.Reason)}
 	if n.State == record.NodeFailed && c.State == record.NodeDone {
 		e.acceptNode(n, cause)
-		return nil
+		return
 	}
 	if a := n.LastAction(); a != nil && a.State == record.ActionUnknown && a.Error != nil {
 		e.ledger.SetActionError(n, withLater(a.Error, map[string]any{}, cause))
@@ -231,5 +230,4 @@ func (e *Engine) resolve(c Command) *record.RejectedError {
 	if n.State == record.NodeUnknown {
 		e.resolveNode(n, c.State, cause)
 	}
-	return nil
 }

@@ -411,7 +411,9 @@ func (w *world) apply(inputs ...policy.Input) {
 	for _, input := range inputs {
 		w.note(input)
 	}
+	check := w.checkOffer(inputs)
 	commit, effects, rejected := w.engine.Apply(w.now, inputs)
+	check(rejected[0])
 	for _, r := range rejected {
 		w.rejected = r
 	}

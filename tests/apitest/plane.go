@@ -408,7 +408,8 @@ func (p *Plane) StartChild(campaignID, cluster string, state record.RunState) st
 	p.must(p.Create(ctx, p.term, record.Commit{ID: run.CommitID, Fence: true, Run: run, Events: []record.Event{{RunID: run.ID, Seq: 1, TS: now, Type: record.EventRunCreated}}}))
 	child := record.Child{RunID: run.ID, Stage: "restart", Playbook: "restart", Revision: 1, State: state, Begun: true, Needs: run.NeedsOperator()}
 	change := Change{State: parent.State, Event: record.EventNodesState, Campaign: parent.Campaign,
-		Nodes: []record.RunNode{{Node: cluster, State: record.NodeRunning, Membership: record.MemberKnown, Children: []record.Child{child}}}}
+		Nodes: []record.RunNode{{Node: cluster, State: record.NodeRunning, Membership: record.MemberKnown, Children: []record.Child{child},
+			Stages: []record.NodeStage{{Name: "restart", State: record.NodeStageActing}}}}}
 	if child.Needs != "" {
 		change.Campaign.Attention = append(change.Campaign.Attention, record.Attention{Cluster: cluster, RunID: run.ID, Needs: child.Needs})
 		change.Campaign.AttentionTotal++

@@ -145,7 +145,7 @@ func dueInStage(r *ledger.Records, n *ledger.Node) (due, chosen bool) {
 
 // UndecidedTarget reports whether a node failed because targets or groups could not be decided for it.
 func UndecidedTarget(cause *record.Error) bool {
-	return cause != nil && (cause.Data["what"] == "targets" || cause.Data["what"] == "groups")
+	return cause.AboutTargets()
 }
 
 // match evaluates targets, unless the node is already chosen, and then groups. Key names the last one that it evaluated.

@@ -1,11 +1,13 @@
-package api
+package command_test
 
 import (
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/command"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func TestARunOffersTheCommandsThatItTakes(t *testing.T) {
@@ -24,17 +26,20 @@ func TestARunOffersTheCommandsThatItTakes(t *testing.T) {
 		{"waits for its approval", record.Run{State: record.RunPendingApprove}, "approve reject cancel"},
 		{"is queued", record.Run{State: record.RunPending}, "cancel"},
 		{"works", record.Run{State: record.RunRunning, Counts: counts}, "pause cancel cancel!"},
-		{"waits for the approval of a stage", record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitApproval, Stage: "work"}}, "approve reject pause cancel"},
+		{"waits for the approval of a stage", record.Run{State: record.RunRunning, Stages: []record.RunStage{{Name: "work", Waiting: &record.Wait{For: record.WaitApproval}}}}, "approve reject pause cancel"},
 		{"waits because nodes are down", record.Run{State: record.RunRunning, Waiting: down}, "resume+ pause cancel"},
 		{"has paused because nodes are down", record.Run{State: record.RunPaused, Error: tooLong, Waiting: &record.Wait{For: record.WaitPause}}, "resume resume+ cancel"},
 		{"has failed because nodes are down", record.Run{State: record.RunFailed, Error: tooLong, StartTS: &begun, Counts: counts}, "retry retry+"},
+		{"waits for a failover", record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitNode, Until: &begun,
+			Data: record.Document{"code": record.CauseFailover}}}, "resume pause cancel"},
 		{"waits for another batch", record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitNode, Data: down.Data}}, "pause cancel"},
 		{"waits for a limit of its playbook", record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitNode, Until: &begun,
 			Data: record.Document{"code": record.CauseMaxUnavailable}}}, "pause cancel"},
 		{"comes to its end", record.Run{State: record.RunRunning, Outcome: record.RunFailed, Counts: counts}, "cancel cancel!"},
 		{"pauses", record.Run{State: record.RunPausing, Counts: counts}, "resume cancel cancel!"},
 		{"is paused", record.Run{State: record.RunPaused, Stages: stages(record.StageRunning, 0)}, "resume cancel"},
-		{"is paused after a failure", record.Run{State: record.RunPaused, Stages: stages(record.StageRunning, 1)}, "retry resume cancel"},
+		{"is paused after a failure", record.Run{State: record.RunPaused, StartTS: &begun, Counts: map[record.NodeState]int{record.NodeFailed: 1},
+			Stages: stages(record.StageRunning, 1)}, "retry resume cancel"},
 		{"is cancelled", record.Run{State: record.RunCancelling, Outcome: record.RunCancelled, Counts: counts}, "cancel!"},
 		{"is cancelled, and its actions are stopped", record.Run{State: record.RunCancelling, Outcome: record.RunCancelled, Kill: true, Counts: counts}, ""},
 		{"is rolled back", record.Run{State: record.RunRollingBack, Outcome: record.RunFailed, Pass: record.PassRollback}, "cancel!"},
@@ -45,7 +50,7 @@ func TestARunOffersTheCommandsThatItTakes(t *testing.T) {
 	} {
 		t.Run("a run that "+c.name, func(t *testing.T) {
 			var got []string
-			for _, o := range offersOf(&c.run) {
+			for _, o := range command.With(&c.run).Offers() {
 				verb := string(o.Verb)
 				if o.Kill {
 					verb += "!"
@@ -53,7 +58,8 @@ func TestARunOffersTheCommandsThatItTakes(t *testing.T) {
 				if o.OverrideLimit {
 					verb += "+"
 				}
-				if got = append(got, verb); o.Consequence == "" {
+				got = append(got, verb)
+				if _, sentence := text.Consequence(command.With(&c.run), o); sentence == "" {
 					t.Errorf("it is not said what %s does", verb)
 				}
 			}
@@ -65,10 +71,11 @@ func TestARunOffersTheCommandsThatItTakes(t *testing.T) {
 }
 
 func TestARetryWarnsOfStepsThatMayHaveRun(t *testing.T) {
-	offers := offersOf(&record.Run{State: record.RunFailed, StartTS: new(time.Now()), Unsettled: 1,
+	run := command.With(&record.Run{State: record.RunFailed, StartTS: new(time.Now()), Unsettled: 1,
 		Counts: map[record.NodeState]int{record.NodeFailed: 1, record.NodeUnknown: 2, record.NodeNotReached: 5}})
+	offers := run.Offers()
 	for _, o := range offers {
-		if !strings.Contains(o.Consequence, "On 1 node a step has ended in an unknown way") {
+		if _, sentence := text.Consequence(run, o); !strings.Contains(sentence, "On 1 node a step has ended in an unknown way") {
 			t.Errorf("want a warning of one node; got %+v", o)
 		}
 	}
@@ -94,7 +101,7 @@ func TestANodeOffersTheCommandsThatItTakes(t *testing.T) {
 		{open, record.RunNode{State: record.NodeRunning, Actions: unsettled}, record.VerbResolve},
 	} {
 		got := record.Verb("")
-		if offers := offersOfNode(&c.run, &c.node); len(offers) > 0 {
+		if offers := command.With(&c.run, c.node).OffersFor(""); len(offers) > 0 {
 			got = offers[0].Verb
 		}
 		if got != c.want {

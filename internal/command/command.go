@@ -1,0 +1,185 @@
+// Package command says which commands a run takes. It is pure, and reads only records: the engines ask it before they obey, and the API and
+// replictl before they offer a command.
+package command
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Node is a node of a run, or a cluster of a campaign.
+type Node struct {
+	*record.RunNode
+	// Present is true if the node has a live key. It matters only for a node that is REMOVED.
+	Present bool
+}
+
+// Run is a run with those of its nodes that the caller has read. The counts of the run stand in for the others. Answers are exact if Nodes has
+// those that a command names, and all that are in one of the states of Doubtful.
+type Run struct {
+	*record.Run
+	Nodes []Node
+	// Outdated is true if the playbook has a later revision. Only Offers asks.
+	Outdated bool
+}
+
+// With returns a run with some of its nodes. None of them counts as present.
+func With(run *record.Run, nodes ...record.RunNode) Run {
+	r := Run{Run: run}
+	for i := range nodes {
+		r.Nodes = append(r.Nodes, Node{RunNode: &nodes[i]})
+	}
+	return r
+}
+
+// Takes reports whether the run takes a command now.
+func (r Run) Takes(c record.Command) bool { return r.Refusal(c) == nil }
+
+// Refusal returns why the run does not take a command now, or nil. Who gives the command is not its concern: see record.Run.AskedFor.
+func (r Run) Refusal(c record.Command) *record.RejectedError {
+	campaign := r.Campaign != nil
+	refuse := map[record.Verb]func(record.Command) *record.RejectedError{
+		record.VerbPause: r.pause, record.VerbResume: r.resume, record.VerbCancel: r.cancel, record.VerbApprove: r.answer, record.VerbReject: r.answer,
+		record.VerbRetry: r.retry, record.VerbResolve: r.resolve,
+	}[c.Verb]
+	switch {
+	case refuse == nil:
+		return &record.RejectedError{Code: record.CodeNotSupported, Data: record.Document{"verb": string(c.Verb)}}
+	case !campaign && c.All:
+		return r.Rejection(record.CodeNotForCampaign, record.Document{"what": "all", "campaign": false})
+	case campaign && (c.OverrideLimit || len(c.Override) > 0): // a rule holds a child, and is overridden there
+		return r.Rejection(record.CodeNotForCampaign, record.Document{"what": "override_limit"})
+	}
+	return refuse(c)
+}
+
+// Rejection returns a refusal that names the run.
+func (r Run) Rejection(code string, data record.Document) *record.RejectedError {
+	data["run"] = r.ID
+	if r.Campaign != nil { // its text says cluster for node
+		data["campaign"] = true
+	}
+	return &record.RejectedError{Code: code, Data: data}
+}
+
+// WrongState returns the refusal of a verb that the run's state does not allow.
+func (r Run) WrongState(verb record.Verb, allowed ...record.RunState) *record.RejectedError {
+	names := make([]any, len(allowed))
+	for i, state := range allowed {
+		names[i] = string(state)
+	}
+	data := record.Document{"verb": string(verb), "state": string(r.State), "allowed": names}
+	if r.Outcome != "" && !r.State.Final() {
+		data["outcome"] = string(r.Outcome)
+		if r.afterOutcome() {
+			data["pass"] = string(r.Pass)
+		}
+	}
+	if rule, _ := r.HeldBy(); rule != "" && verb == record.VerbResume && !r.State.Final() {
+		data["rule"] = string(rule)
+	}
+	return r.Rejection(record.CodeWrongState, data)
+}
+
+func (r Run) running() bool { return r.State == record.RunRunning && r.Outcome == "" }
+
+func (r Run) paused() bool { return r.State == record.RunPaused || r.State == record.RunPausing }
+
+func (r Run) afterOutcome() bool {
+	return r.Pass == record.PassRollback || r.Pass == record.PassCleanup
+}
+
+func (r Run) node(id string) *Node {
+	if at := slices.IndexFunc(r.Nodes, func(n Node) bool { return n.Node == id }); at >= 0 {
+		return &r.Nodes[at]
+	}
+	return nil
+}
+
+func (r Run) pause(c record.Command) *record.RejectedError {
+	if r.running() || c.All && r.paused() {
+		return nil
+	}
+	return r.WrongState(c.Verb, record.RunRunning)
+}
+
+// resume is also for a run that is not paused, if it overrides a rule that holds the run, or continues the children of a campaign.
+func (r Run) resume(c record.Command) *record.RejectedError {
+	_, why := r.HeldBy()
+	overrides := r.State == record.RunRunning && (c.OverrideLimit && r.HeldByLimit() != nil || len(c.Override) > 0 && why != nil)
+	if r.paused() || overrides || c.All && r.running() && r.Children().PausedWith > 0 {
+		return nil
+	}
+	return r.WrongState(c.Verb, record.RunPaused, record.RunPausing)
+}
+
+// cancel ends the run. Once it is cancelled, rolling back or cleaning up, only a first kill changes anything.
+func (r Run) cancel(c record.Command) *record.RejectedError {
+	switch ending := r.State == record.RunCancelling || r.afterOutcome(); {
+	case !r.State.Final() && (!ending || c.Kill && !r.Kill):
+		return nil
+	case r.Campaign != nil:
+		return r.WrongState(c.Verb, record.RunPendingApprove, record.RunRunning, record.RunPausing, record.RunPaused)
+	}
+	return r.WrongState(c.Verb, record.RunPendingApprove, record.RunPending, record.RunRunning, record.RunPausing, record.RunPaused)
+}
+
+// Approval reports whether the run waits for an approval, and of which stage. An empty name stands for the run itself.
+func (r Run) Approval() (stage string, waits bool) {
+	for i := range r.Stages {
+		if st := &r.Stages[i]; r.running() && st.Waiting != nil && st.Waiting.For == record.WaitApproval {
+			return st.Name, true
+		}
+	}
+	return "", r.State == record.RunPendingApprove
+}
+
+// answer approves or rejects. If it names a stage, that must be the one that waits.
+func (r Run) answer(c record.Command) *record.RejectedError {
+	if stage, waits := r.Approval(); waits && cmp.Or(c.Stage, stage) == stage {
+		return nil
+	}
+	if c.Stage == "" {
+		return r.WrongState(c.Verb, record.RunPendingApprove, record.RunRunning)
+	}
+	for _, st := range slices.Backward(r.Stages) {
+		if st.Name == c.Stage {
+			rejected := r.WrongState(c.Verb)
+			maps.Copy(rejected.Data, record.Document{
+				"stage": c.Stage, "run_state": string(r.State), "state": string(st.State), "allowed": []any{string(record.StagePending)}})
+			return rejected
+		}
+	}
+	var names []any
+	stages, _ := r.Playbook.Spec["stages"].([]any)
+	for _, item := range stages {
+		stage, _ := item.(map[string]any)
+		names = append(names, stage["name"])
+	}
+	return &record.RejectedError{Code: record.CodeBadValue, Data: record.Document{"field": "stage", "allowed": names}}
+}
+
+// resolve takes an operator's word for how an UNKNOWN action ended, or that a FAILED node is well. A cluster can only be DONE: one that has
+// failed, has got worse, or still waits for its turn.
+func (r Run) resolve(c record.Command) *record.RejectedError {
+	n := r.node(c.Node)
+	if n == nil {
+		return r.Rejection(record.CodeNoSuchNode, record.Document{"node": c.Node})
+	}
+	states, from := []any{"DONE", "FAILED"}, record.NodeUnknown
+	takes := n.State == record.NodeUnknown || n.Unsettled()
+	if r.Campaign != nil {
+		states, from = states[:1], record.NodeFailed
+		takes = n.Worse() || n.LastEntry() != nil && n.LastEntry().State == record.NodeStagePending
+	}
+	switch {
+	case !slices.Contains(states, any(string(c.State))):
+		return &record.RejectedError{Code: record.CodeBadValue, Data: record.Document{"field": "state", "allowed": states}}
+	case takes || n.State == record.NodeFailed && c.State == record.NodeDone:
+		return nil
+	}
+	return r.Rejection(record.CodeWrongState, record.Document{"verb": string(c.Verb), "node": c.Node, "state": string(n.State), "allowed": []any{string(from)}})
+}

@@ -1,0 +1,76 @@
+package command
+
+import (
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Offers returns the commands that the run takes now: first what it waits for, last what ends it. It leaves out a variant that would do the same
+// as the plain command.
+func (r Run) Offers() (offers []record.Command) {
+	add := func(differs bool, c record.Command) {
+		if differs && r.Takes(c) {
+			offers = append(offers, c)
+		}
+	}
+	stage, _ := r.Approval()
+	rule, _ := r.HeldBy()
+	children := r.Children()
+	_, all := r.Retries(record.Command{})
+	_, failed := r.Retries(record.Command{Failed: true})
+	add(true, record.Command{Verb: record.VerbApprove, Stage: stage})
+	add(true, record.Command{Verb: record.VerbReject, Stage: stage})
+	add(true, record.Command{Verb: record.VerbRetry})
+	add(r.HeldByLimit() != nil && r.State.Final(), record.Command{Verb: record.VerbRetry, OverrideLimit: true})
+	add(r.Campaign != nil || r.Outdated && all > 0, record.Command{Verb: record.VerbRetry, Latest: true})
+	add(failed > 0 && failed < all, record.Command{Verb: record.VerbRetry, Failed: true})
+	add(true, record.Command{Verb: record.VerbResume})
+	add(r.HeldByLimit() != nil, record.Command{Verb: record.VerbResume, OverrideLimit: true})
+	add(r.HeldByLimit() == nil && !r.paused(), record.Command{Verb: record.VerbResume, Override: []record.Rule{rule}})
+	add(children.PausedWith > 0, record.Command{Verb: record.VerbResume, All: true})
+	add(true, record.Command{Verb: record.VerbPause})
+	add(children.Moving > 0, record.Command{Verb: record.VerbPause, All: true})
+	cancel := record.Command{Verb: record.VerbCancel}
+	add(true, cancel)
+	add(r.Counts[record.NodeRunning] > 0 || !r.Takes(cancel), record.Command{Verb: record.VerbCancel, Kill: true})
+	return offers
+}
+
+// OffersFor returns the commands that the run takes for one of its Nodes. A resolve that may name either state names none.
+func (r Run) OffersFor(node string) []record.Command {
+	retry, resolve := record.Command{Verb: record.VerbRetry, Nodes: []string{node}}, record.Command{Verb: record.VerbResolve, Node: node, State: record.NodeFailed}
+	offers := []record.Command{retry}
+	if r.Campaign != nil {
+		retry.Latest = true
+		offers = append(offers, retry)
+	}
+	either := r.Takes(resolve)
+	resolve.State = record.NodeDone
+	offers = slices.DeleteFunc(append(offers, resolve), func(c record.Command) bool { return !r.Takes(c) })
+	if either { // a person has to look at the node first
+		resolve.State = ""
+		return append([]record.Command{resolve}, offers[:len(offers)-1]...)
+	}
+	return offers
+}
+
+// Children counts the open children of a campaign.
+type Children struct {
+	Moving     int // a pause with all stops them
+	PausedWith int // a resume with all continues them
+}
+
+// Children counts those among Nodes.
+func (r Run) Children() (open Children) {
+	for _, n := range r.Nodes {
+		switch child := n.Child(); {
+		case child == nil || !n.Followed():
+		case child.PausedWith:
+			open.PausedWith++
+		case child.State == "", child.State == record.RunPending, child.State == record.RunRunning:
+			open.Moving++
+		}
+	}
+	return open
+}

@@ -1,0 +1,165 @@
+package command
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Why a node cannot be retried.
+const (
+	WhyState     = "state"     // a retry is not for nodes in its state
+	WhyUnsettled = "unsettled" // an action may still be running on it
+	WhyRemoved   = "removed"   // it was removed, and has not returned
+	WhyStage     = "stage"     // it did not fail in the open stage of the paused run
+)
+
+// Doubtful returns the states of the nodes that the run's counts cannot stand in for.
+func Doubtful(run *record.Run) []record.NodeState {
+	return slices.DeleteFunc(slices.Clone(record.NodeStates), func(state record.NodeState) bool {
+		switch {
+		case run.Counts[state] == 0:
+			return true
+		case run.Campaign != nil:
+			return state != record.NodeRunning
+		case state == record.NodeRemoved:
+			return !run.State.Final()
+		}
+		return !state.Retried() || run.State != record.RunPaused && (!run.State.Final() || run.Unsettled == 0)
+	})
+}
+
+// WhyNoRetry returns why a retry cannot take a node, or "" if it can. It takes a cluster whose child is paused, too.
+func (r Run) WhyNoRetry(n Node) string {
+	switch removed := n.State == record.NodeRemoved; {
+	case r.Campaign != nil && (n.State.Retried() || n.NeedsPerson() && n.Child().State == record.RunPaused):
+		return ""
+	case r.Campaign != nil, !removed && !n.State.Retried():
+		return WhyState
+	case removed && (!r.State.Final() || !n.Present):
+		return WhyRemoved
+	case n.Unsettled():
+		return WhyUnsettled
+	case r.State == record.RunPaused && !r.failedInOpenStage(n.LastEntry()):
+		return WhyStage
+	}
+	return ""
+}
+
+func (r Run) failedInOpenStage(entry *record.NodeStage) bool {
+	st := r.OpenStage()
+	return entry != nil && st != nil && entry.Name == st.Name && entry.Pass == st.Pass && entry.PassNumber == st.PassNumber &&
+		!entry.Cause.AboutTargets() && entry.State != record.NodeStageNotReached
+}
+
+// Chooses returns which nodes a retry asks for: those that it names, those that have failed, or all.
+func Chooses(c record.Command) func(*record.RunNode) bool {
+	named := make(map[string]bool, len(c.Nodes))
+	for _, id := range c.Nodes {
+		named[id] = true
+	}
+	return func(n *record.RunNode) bool {
+		return (len(named) == 0 || named[n.Node]) && (!c.Failed || n.State.Failed())
+	}
+}
+
+// Retries counts the nodes that a retry takes, by their states.
+func (r Run) Retries(c record.Command) (counts map[record.NodeState]int, total int) {
+	counts = map[record.NodeState]int{}
+	if len(c.Nodes) == 0 {
+		counts = r.unread()
+	}
+	maps.DeleteFunc(counts, func(state record.NodeState, n int) bool { return n <= 0 || c.Failed && !state.Failed() })
+	chosen := Chooses(c)
+	for _, n := range r.Nodes {
+		if chosen(n.RunNode) && r.WhyNoRetry(n) == "" {
+			counts[n.State]++
+		}
+	}
+	for _, n := range counts {
+		total += n
+	}
+	return counts, total
+}
+
+// unread estimates how many nodes a retry takes besides those in Nodes. A count may be negative.
+func (r Run) unread() map[record.NodeState]int {
+	counts := map[record.NodeState]int{}
+	switch st := r.OpenStage(); {
+	case r.Campaign != nil:
+		maps.Copy(counts, r.Counts)
+	case r.State.Final():
+		maps.Copy(counts, r.Counts)
+		counts[record.NodeUnknown] -= r.Unsettled
+	case st != nil:
+		counts[record.NodeFailed] = min(st.Counts[record.NodeFailed], r.Counts[record.NodeFailed])
+	}
+	for _, n := range r.Nodes {
+		counts[n.State]--
+		if n.Unsettled() && r.State.Final() {
+			counts[record.NodeUnknown]++
+		}
+	}
+	open := counts[record.NodeRunning]
+	maps.DeleteFunc(counts, func(state record.NodeState, _ int) bool { return !state.Retried() })
+	if r.Campaign != nil {
+		for _, child := range r.Campaign.Attention {
+			if child.Needs == record.WaitPause && r.node(child.Cluster) == nil && counts[record.NodeRunning] < open {
+				counts[record.NodeRunning]++
+			}
+		}
+	}
+	return counts
+}
+
+// retry needs a run that is paused or has ended. A campaign takes it while it runs, too.
+func (r Run) retry(c record.Command) *record.RejectedError {
+	data := record.Document{"state": string(r.State)}
+	switch campaign := r.Campaign != nil; {
+	case campaign && !r.State.Final() && !r.running() && r.State != record.RunPaused:
+		return r.WrongState(c.Verb, record.RunRunning, record.RunPaused, record.RunFailed, record.RunCancelled)
+	case !campaign && !r.State.Final() && (r.State != record.RunPaused || r.Outcome != ""):
+		return r.WrongState(c.Verb, record.RunPaused, record.RunFailed, record.RunCancelled, record.RunDone)
+	case r.StartTS == nil: // it may not even have been approved
+		data["begun"] = false
+		return r.Rejection(record.CodeNothingToRetry, data)
+	}
+	rejected := r.CheckNodes(c)
+	switch {
+	case rejected == nil || rejected.Code != record.CodeNothingToRetry:
+	case r.Maintenance != nil && r.Maintenance.State == record.MaintenanceLeftOn: // there is exit to retry
+		return nil
+	case r.Campaign != nil && r.State == record.RunFailed && !c.Failed: // a stage is to be tried again, or people have resolved all that had failed
+		return nil
+	}
+	return rejected
+}
+
+// CheckNodes refuses a retry that names a node which it cannot take, or that would take none.
+func (r Run) CheckNodes(c record.Command) *record.RejectedError {
+	byID, unsettled := make(map[string]Node, len(r.Nodes)), int64(0)
+	for _, n := range r.Nodes {
+		byID[n.Node] = n
+		if r.WhyNoRetry(n) == WhyUnsettled {
+			unsettled++
+		}
+	}
+	for _, id := range c.Nodes {
+		n, known := byID[id]
+		if !known {
+			return r.Rejection(record.CodeNoSuchNode, record.Document{"node": id})
+		}
+		if why := r.WhyNoRetry(n); why != "" {
+			return r.Rejection(record.CodeNotRetried, record.Document{"node": id, "state": string(n.State), "why": why})
+		}
+	}
+	if _, total := r.Retries(c); total > 0 {
+		return nil
+	}
+	data := record.Document{"state": string(r.State), "unsettled": unsettled}
+	if c.Failed {
+		data["failed"] = true
+	}
+	return r.Rejection(record.CodeNothingToRetry, data)
+}

@@ -1,0 +1,170 @@
+package text
+
+import (
+	"fmt"
+
+	"github.com/replicante-io/playbooks/internal/command"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Consequence says what a command that the run offers would do, and how many nodes or clusters it concerns.
+func Consequence(run command.Run, c record.Command) (concerns int, sentence string) {
+	left := run.Counts[record.NodePending] + run.Counts[record.NodeAdded] + run.Counts[record.NodeWaiting]
+	switch one := c.Node != "" || len(c.Nodes) > 0; {
+	case one && run.Campaign != nil:
+		return 1, forCluster(run.Nodes[0], c)
+	case one:
+		return 1, forNode(run, run.Nodes[0], c)
+	case run.Campaign != nil:
+		return forCampaign(run, c, left, run.Counts[record.NodeRunning])
+	}
+	return forRun(run, c, left, run.Counts[record.NodeRunning])
+}
+
+func forRun(run command.Run, c record.Command, left, working int) (int, string) {
+	switch st := run.OpenStage(); {
+	case c.Verb == record.VerbApprove && c.Stage == "":
+		return left, "the run gets its place in the queue of its cluster, and begins when it is its turn"
+	case c.Verb == record.VerbApprove && st != nil && st.Total > 0:
+		return st.Total, "stage " + c.Stage + " begins"
+	case c.Verb == record.VerbApprove:
+		return left, "stage " + c.Stage + " begins"
+	case c.Verb == record.VerbReject && c.Stage == "":
+		return left, "the run ends before anything is done on a node"
+	case c.Verb == record.VerbReject:
+		return left, "the run ends; " + Plural(left, "node") + " will not go through stage " + c.Stage
+	case c.Verb == record.VerbRetry:
+		return forRetry(run, c)
+	case c.OverrideLimit:
+		return left + working, pastLimit(run)
+	case len(c.Override) > 0:
+		return left + working, "the run goes on, although the rule " + string(c.Override[0]) + " holds it; that can lose writes"
+	case c.Verb == record.VerbResume:
+		return left + working, "the run continues where each node was: " + Plural(left+working, "node") + " left" + withoutFailed(run)
+	case c.Verb == record.VerbPause:
+		return working, forPause(run, working)
+	case c.Kill:
+		return left + working, "the run ends for good" + ifAny(working, "node", "; actions on %s are stopped in the middle: look at those nodes afterwards")
+	}
+	return left + working, "the run ends for good: nothing begins on " + Plural(left, "waiting node") + ifAny(working, "node", "; actions on %s end first")
+}
+
+func forRetry(run command.Run, c record.Command) (int, string) {
+	states, nodes := run.Retries(c)
+	_, all := run.Retries(record.Command{})
+	unknown := ifAny(states[record.NodeUnknown], "node", ". On %s a step has ended in an unknown way, and may run a second time: look there first")
+	switch {
+	case c.OverrideLimit:
+		return nodes, pastLimit(run)
+	case nodes == 0:
+		return 0, "the run tries again to exit maintenance"
+	case c.Latest:
+		return nodes, "this run stays as it ended; a new run of the latest revision takes " + Plural(nodes, "node") + ", each from its first step" + unknown
+	case !run.State.Final():
+		return nodes, Plural(nodes, "node") + " that failed in the open stage will begin again at the step that failed, and the run continues" + unknown
+	case c.Failed:
+		return nodes, Plural(nodes, "node") + " that failed will begin again at the step that failed; the run then ends without " +
+			Plural(all-nodes, "other node") + ", which a further retry can take" + unknown
+	}
+	return nodes, Plural(nodes, "node") + " will begin again where each stopped, in this same run; nodes that are done are left alone" + unknown
+}
+
+func pastLimit(run command.Run) string {
+	const sentence = "the run goes on, and no longer waits for nodes that are down or for missing copies"
+	if run.HeldByLimit().Data["cluster_rule"] == true {
+		return sentence + ", or for the rules of its cluster"
+	}
+	return sentence
+}
+
+func withoutFailed(run command.Run) string {
+	if st := run.OpenStage(); st != nil && st.Counts[record.NodeFailed] > 0 {
+		return ", without those that failed"
+	}
+	return ""
+}
+
+func forPause(run command.Run, working int) string {
+	const sentence = "no new action starts until the run is resumed"
+	switch m := run.Maintenance; {
+	case m != nil && m.State == record.MaintenanceOn:
+		return "the run finishes its open batch and exits maintenance; then " + sentence
+	case m != nil && m.State == record.MaintenanceAlreadyOn:
+		return "the run finishes its open batch; then " + sentence
+	}
+	return sentence + ifAny(working, "node", "; actions on %s end first")
+}
+
+func forNode(run command.Run, n command.Node, c record.Command) string {
+	switch {
+	case c.Verb == record.VerbRetry:
+		return "the node will begin again where it stopped; the others are left alone"
+	case c.State == record.NodeDone:
+		return "what failed on the node counts as done, and is not repeated; the run, or a retry of it, does what is left"
+	case n.Unsettled() && n.Actions[len(n.Actions)-1].Pass == record.PassMaintenance:
+		return "its maintenance action no longer counts as running; the node keeps its state"
+	case run.State.Final():
+		return "the node is released for further actions; the run stays as it ended"
+	}
+	return "done: the node continues with its next step; failed: it is tried again if the step has attempts left"
+}
+
+func forCampaign(run command.Run, c record.Command, left, open int) (int, string) {
+	const covers, paused = "; your approval also covers the runs that you may approve", "no further cluster begins until the campaign is resumed"
+	children := run.Children()
+	_, again := run.Retries(c)
+	if !c.Failed {
+		again += children.PausedWith
+	}
+	turn := "the campaign continues, with another turn for " + Plural(again, "cluster")
+	switch {
+	case c.Verb == record.VerbApprove && c.Stage == "":
+		return left, "the campaign begins" + covers
+	case c.Verb == record.VerbApprove:
+		return left, "stage " + c.Stage + " begins" + covers
+	case c.Verb == record.VerbReject && c.Stage == "":
+		return left, "the campaign ends before it starts another run"
+	case c.Verb == record.VerbReject:
+		return left, "the campaign ends; " + Plural(left, "cluster") + " will not go through stage " + c.Stage
+	case c.Failed:
+		return again, turn + " that failed"
+	case c.Latest:
+		return again, turn + ": new runs of the latest revisions do the nodes that are not done"
+	case c.Verb == record.VerbRetry:
+		return again, turn + ": their runs continue where they stopped; what is done is left alone"
+	case c.Verb == record.VerbResume && c.All:
+		return children.PausedWith, "the campaign continues" + ifAny(children.PausedWith, "run", ", and resumes the %s paused with it")
+	case c.Verb == record.VerbResume:
+		return left + open, "the campaign continues: " + Plural(left+open, "cluster") + " left" + withoutFailed(run) +
+			ifAny(children.PausedWith, "run", "; it does not resume the %s paused with it")
+	case c.All:
+		return children.Moving, paused + ifAny(children.Moving, "run", "; it pauses %s too")
+	case c.Verb == record.VerbPause:
+		return children.Moving, paused + ifAny(children.Moving, "run", "; it lets %s go on")
+	case c.Kill:
+		return left + open, "the campaign ends" + ifAny(open, "run", "; actions of %s are stopped in the middle: look at those clusters afterwards")
+	}
+	return left + open, "the campaign ends: nothing begins in " + Plural(left, "waiting cluster") + ifAny(open, "run", "; it cancels %s, whose actions end first")
+}
+
+func forCluster(n command.Node, c record.Command) string {
+	switch worse := n.Worse() || n.Error != nil && n.Error.Code == record.CodeClusterWorse; {
+	case worse && c.Verb == record.VerbRetry:
+		return "the campaign continues once the cluster has recovered; its run is not repeated"
+	case worse:
+		return "the nodes that are not HEALTHY now no longer hold the campaign"
+	case c.Latest:
+		return "the campaign continues with the latest revisions, and a new run does the nodes of the cluster that are not done"
+	case c.Verb == record.VerbRetry:
+		return "the campaign continues, and the cluster gets another turn: its run continues where it stopped"
+	}
+	return "the cluster counts as done with its stage, and its run is not continued"
+}
+
+// ifAny formats a count with its noun. It returns "" for 0.
+func ifAny(count int, noun, format string) string {
+	if count == 0 {
+		return ""
+	}
+	return fmt.Sprintf(format, Plural(count, noun))
+}
