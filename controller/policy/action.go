@@ -19,14 +19,14 @@ const (
 )
 
 // nodeOfAction returns a node if its latest action has this id, or nil. Reports about other actions are stale.
-func (e *Engine) nodeOfAction(node, id string) *ledger.Node {
+func (e *stepper) nodeOfAction(node, id string) *ledger.Node {
 	if n := e.ledger.Node(node); n != nil && n.LastAction() != nil && n.LastAction().ID == id {
 		return n
 	}
 	return nil
 }
 
-func (e *Engine) onAccepted(in Accepted) {
+func (e *stepper) onAccepted(in Accepted) {
 	delete(e.view.Silent, e.ledger.Node(in.Node))
 	if n := e.nodeOfAction(in.Node, in.ActionID); n != nil && n.LastAction().State == record.ActionSaved {
 		e.ledger.AcceptAction(n)
@@ -34,21 +34,21 @@ func (e *Engine) onAccepted(in Accepted) {
 	}
 }
 
-func (e *Engine) onSilent(in AgentSilent) {
+func (e *stepper) onSilent(in AgentSilent) {
 	if n := e.ledger.Node(in.Node); n != nil && (n.Acts() || n.AwaitsEnd()) {
 		e.view.Silent[n] = choose.Silence{Reason: in.Reason, Since: cmp.Or(e.view.Silent[n].Since, e.ledger.Now)}
 		e.agenda.add(n)
 	}
 }
 
-func (e *Engine) onCannotStop(in CannotStop) {
+func (e *stepper) onCannotStop(in CannotStop) {
 	n := e.nodeOfAction(in.Node, in.ActionID)
 	if n != nil && !n.LastAction().CannotStop && (n.LastAction().State == record.ActionCancelling || n.Unsettled()) {
 		e.ledger.SetCannotStop(n)
 	}
 }
 
-func (e *Engine) onEnded(in Ended) {
+func (e *stepper) onEnded(in Ended) {
 	n := e.nodeOfAction(in.Node, in.ActionID)
 	switch delete(e.view.Silent, n); {
 	case n == nil:
@@ -60,7 +60,7 @@ func (e *Engine) onEnded(in Ended) {
 }
 
 // watchAction stops an action in flight at its timeout or on a kill. It gives up on one that does not stop, or whose agent stays silent.
-func (e *Engine) watchAction(n *ledger.Node) {
+func (e *stepper) watchAction(n *ledger.Node) {
 	a := n.LastAction()
 	switch due := e.ledger.Due(new(ledger.ActionDeadline(a))); {
 	case e.ledger.Due(choose.SilenceEnd(e.view, n)):
@@ -86,13 +86,13 @@ func (e *Engine) watchAction(n *ledger.Node) {
 }
 
 // giveUp ends an action UNKNOWN. It stays unsettled, because it may still be running.
-func (e *Engine) giveUp(n *ledger.Node, code string, data record.Document) {
+func (e *stepper) giveUp(n *ledger.Node, code string, data record.Document) {
 	data["agent_url"] = n.LastAction().AgentURL
 	e.endAction(n, Ended{State: record.ActionUnknown, Unsettled: true, Error: &record.Error{Code: code, Data: data}})
 }
 
 // endAction records the end of an action in flight, and moves its node on.
-func (e *Engine) endAction(n *ledger.Node, end Ended) {
+func (e *stepper) endAction(n *ledger.Node, end Ended) {
 	a := n.LastAction()
 	if a.CancelCode == record.CodeTimeout && end.State == record.ActionFailed {
 		end.Error = &record.Error{Code: record.CodeTimeout, Data: record.Document{"timeout": a.Timeout}}
@@ -122,16 +122,16 @@ func (e *Engine) endAction(n *ledger.Node, end Ended) {
 	}
 }
 
-func (e *Engine) cancelled(n *ledger.Node) bool {
+func (e *stepper) cancelled(n *ledger.Node) bool {
 	return e.ledger.Run.State == record.RunCancelling && e.ledger.Ending() && (e.ledger.Run.Kill || !n.Unwinding())
 }
 
-func (e *Engine) recordEnd(n *ledger.Node, end Ended) {
+func (e *stepper) recordEnd(n *ledger.Node, end Ended) {
 	e.ledger.EndAction(n, ledger.ActionEnd(e.expect(n, end)), e.refusal(n))
 }
 
 // expect lets the step's expect, if it has one, decide whether an action that ran to its end has succeeded.
-func (e *Engine) expect(n *ledger.Node, end Ended) Ended {
+func (e *stepper) expect(n *ledger.Node, end Ended) Ended {
 	a := n.LastAction()
 	expect := expectOf(e.ledger.Spec, a)
 	if expect == nil || !ranToItsEnd(a, end) {
@@ -174,7 +174,7 @@ func ranToItsEnd(a *record.Action, end Ended) bool {
 }
 
 // actionUnknown does what on_unknown says.
-func (e *Engine) actionUnknown(n *ledger.Node) {
+func (e *stepper) actionUnknown(n *ledger.Node) {
 	e.ledger.AddEvent(failureEvent(n, record.EventActionUnknown, record.Document{}))
 	switch step := e.ledger.Step(n); {
 	case e.cancelled(n) || step.OnUnknown != playbook.UnknownHealth && step.OnUnknown != playbook.UnknownRetry:
@@ -189,7 +189,7 @@ func (e *Engine) actionUnknown(n *ledger.Node) {
 }
 
 // attemptFailed schedules the next attempt of a node's step, or ends the node.
-func (e *Engine) attemptFailed(n *ledger.Node) {
+func (e *stepper) attemptFailed(n *ledger.Node) {
 	a, entry, step := n.LastAction(), n.LastEntry(), e.ledger.Step(n)
 	retry := step.Retry
 	if a.State == record.ActionUnknown && step.OnUnknown == playbook.UnknownRetry && retry.Attempts == 1 {
@@ -225,7 +225,7 @@ func failureEvent(n *ledger.Node, kind record.EventType, data record.Document) r
 	return n.ActionEvent(kind, ledger.WithCause(data, n.LastAction().Error))
 }
 
-func (e *Engine) backOff(n *ledger.Node, retry playbook.Retry, wait time.Duration) {
+func (e *stepper) backOff(n *ledger.Node, retry playbook.Retry, wait time.Duration) {
 	a := n.LastAction()
 	last := e.reportRetry(n, retry.Attempts-n.LastEntry().FailedAttempts, *e.ledger.After(wait))
 	e.facts.cancel(nodeKey(ForVerifying, n))
@@ -233,7 +233,7 @@ func (e *Engine) backOff(n *ledger.Node, retry playbook.Retry, wait time.Duratio
 }
 
 // reportRetry adds the event of an attempt that is tried again, and returns the number of the last possible one.
-func (e *Engine) reportRetry(n *ledger.Node, left int, at time.Time) int64 {
+func (e *stepper) reportRetry(n *ledger.Node, left int, at time.Time) int64 {
 	last := int64(n.LastAction().Attempt + left)
 	e.ledger.AddEvent(failureEvent(n, record.EventActionRetry, record.Document{"next_ts": at.Format(time.RFC3339Nano), "attempts": last}))
 	return last
@@ -252,7 +252,7 @@ func backoff(retry playbook.Retry, failed int) time.Duration {
 }
 
 // settle records that an unsettled action has ended, and how, if its agent knows.
-func (e *Engine) settle(n *ledger.Node, end Ended) {
+func (e *stepper) settle(n *ledger.Node, end Ended) {
 	e.ledger.SettleAction(n)
 	e.unlock(n)
 	var reported *record.Error
@@ -265,29 +265,15 @@ func (e *Engine) settle(n *ledger.Node, end Ended) {
 }
 
 // writeOff stops waiting for an unsettled action, on an operator's word.
-func (e *Engine) writeOff(n *ledger.Node) {
+func (e *stepper) writeOff(n *ledger.Node) {
 	e.ledger.SettleAction(n)
 	e.orders.abandon(n)
 	delete(e.view.Silent, n)
 	e.unlock(n)
 }
 
-func (e *Engine) onForgotten(in Forgotten) {
-	n := e.ledger.Node(in.Node)
-	if n != nil && n.Unsettled() {
-		e.writeOff(n)
-		e.afterSettled(n, &record.Error{Code: record.CauseNodeForgotten}, in.Actor)
-		e.addLater(n, map[string]any{}, &record.Error{Code: record.CauseNodeForgotten, Data: record.Document{"actor": in.Actor}})
-	}
-	if n != nil && !e.ledger.Ended() { // it is disabled, and without facts it holds no copy
-		e.ledger.SetFact(n, &record.Node{})
-		e.disable(n)
-		e.forgotten[n] = true
-	}
-}
-
 // afterSettled reports that an action is settled, and moves its node on if that was waiting for it.
-func (e *Engine) afterSettled(n *ledger.Node, cause *record.Error, actor string) {
+func (e *stepper) afterSettled(n *ledger.Node, cause *record.Error, actor string) {
 	event := n.ActionEvent(record.EventActionSettled, ledger.WithCause(record.Document{"state": string(n.LastAction().State)}, cause))
 	event.Actor = actor
 	if e.ledger.AddEvent(event); n.Switched() {
@@ -306,7 +292,7 @@ func (e *Engine) afterSettled(n *ledger.Node, cause *record.Error, actor string)
 }
 
 // addLater adds to the error of an UNKNOWN node what has since become known of its action.
-func (e *Engine) addLater(n *ledger.Node, later map[string]any, cause *record.Error) {
+func (e *stepper) addLater(n *ledger.Node, later map[string]any, cause *record.Error) {
 	if n.State == record.NodeUnknown && n.Error != nil && !n.Switched() {
 		e.ledger.SetNodeError(n, withLater(n.Error, later, cause))
 	}

@@ -14,7 +14,7 @@ import (
 // runs them, and only then ends as it would have.
 
 // nextAlways returns the first step with always from an index on, or -1.
-func (e *Engine) nextAlways(from int) int {
+func (e *core) nextAlways(from int) int {
 	for at := from; at < len(e.ledger.StageSpec().Steps); at++ {
 		if e.ledger.StageSpec().Steps[at].Always {
 			return at
@@ -24,12 +24,12 @@ func (e *Engine) nextAlways(from int) int {
 }
 
 // mayUnwind reports whether anything may still start on a node.
-func (e *Engine) mayUnwind(n *ledger.Node) bool {
+func (e *core) mayUnwind(n *ledger.Node) bool {
 	return n.BatchEntry() != nil && !n.Unsettled() && !e.ledger.Run.Kill && e.refusal(n) == "" && e.ledger.Run.State != record.RunPaused
 }
 
 // unwindAfter moves a node past its step to the next one with always, and reports whether there is one. The first error stands.
-func (e *Engine) unwindAfter(n *ledger.Node, state record.NodeState, err *record.Error) bool {
+func (e *core) unwindAfter(n *ledger.Node, state record.NodeState, err *record.Error) bool {
 	if !e.mayUnwind(n) || e.nextAlways(n.LastEntry().Step+1) < 0 || n.LastEntry().Interrupted != nil && !n.Unwinding() {
 		return false
 	}
@@ -42,7 +42,7 @@ func (e *Engine) unwindAfter(n *ledger.Node, state record.NodeState, err *record
 }
 
 // unwindForEnd begins to unwind a member of a batch whose run is ending, if a step has run on it. A kill ends the unwinding.
-func (e *Engine) unwindForEnd(n *ledger.Node) {
+func (e *core) unwindForEnd(n *ledger.Node) {
 	switch entry := n.LastEntry(); {
 	case n.Unwinding() && e.ledger.Run.Kill && n.AwaitsEnd():
 		e.endNode(n, record.NodeUnknown, n.LastAction().Error)
@@ -62,7 +62,7 @@ func (e *Engine) unwindForEnd(n *ledger.Node) {
 }
 
 // unwound ends the unwinding of a node. Complete is true if its last step with always has passed.
-func (e *Engine) unwound(n *ledger.Node, complete bool) {
+func (e *core) unwound(n *ledger.Node, complete bool) {
 	stop := *n.LastEntry().Interrupted
 	skipped := slices.ContainsFunc(e.ledger.StageSpec().Steps[stop.Step:], func(s playbook.Step) bool { return !s.Always })
 	if stop.Error != nil {
@@ -75,7 +75,7 @@ func (e *Engine) unwound(n *ledger.Node, complete bool) {
 }
 
 // withAlwaysLeft returns why a node ends, together with the steps with always that it leaves outstanding from an index on.
-func (e *Engine) withAlwaysLeft(n *ledger.Node, entry *record.NodeStage, from int, why *record.Error) *record.Error {
+func (e *core) withAlwaysLeft(n *ledger.Node, entry *record.NodeStage, from int, why *record.Error) *record.Error {
 	left := e.ledger.AlwaysLeft(n, entry, from)
 	if why == nil || len(left) == 0 {
 		return why
@@ -88,7 +88,7 @@ func (e *Engine) withAlwaysLeft(n *ledger.Node, entry *record.NodeStage, from in
 }
 
 // attendMembers puts all members of open batches on the agenda.
-func (e *Engine) attendMembers() {
+func (e *core) attendMembers() {
 	for _, n := range e.ledger.Members() {
 		e.agenda.add(n)
 	}

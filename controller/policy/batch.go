@@ -15,8 +15,6 @@ type batches struct {
 	groups    []*group // in the order of the ledger's
 	selecting bool     // a group needs facts for its next batch
 	guardSeen bool     // this leader has seen the guard false
-	changes   int      // grows with each change of the cluster that may end a refusal
-	refusedOn int64    // the ID of the request for facts on which a limit last refused a batch
 }
 
 // group is a group of the open stage.
@@ -26,7 +24,7 @@ type group struct {
 	// Of its next batch.
 	locking   int      // how many nodes its lock request under way asks for
 	blocked   []string // the nodes of a request that another run stood in the way of
-	refusedAt int      // batches.changes when the cluster could not spare a node
+	refusedAt int      // refusals.changes when the cluster could not spare a node
 	notAfter  *any     // see choose.TurnVerdict
 
 	// Of the health check of its open batch.
@@ -35,7 +33,7 @@ type group struct {
 }
 
 // resetGroups follows the ledger after a stage has opened or closed.
-func (e *Engine) resetGroups() {
+func (e *stager) resetGroups() {
 	e.batches.groups = nil
 	for _, g := range e.ledger.Groups {
 		e.batches.groups = append(e.batches.groups, &group{Group: g})
@@ -43,7 +41,7 @@ func (e *Engine) resetGroups() {
 }
 
 // wanted returns how many nodes the stage needs besides those that a batch has, or is about to take.
-func (e *Engine) wanted() int {
+func (e *stager) wanted() int {
 	wanted := choose.LeftToPick(e.Records())
 	for _, g := range e.batches.groups {
 		wanted -= len(g.Chosen) + g.locking
@@ -52,7 +50,7 @@ func (e *Engine) wanted() int {
 }
 
 // advanceGroup takes a batch through its life: it opens, its nodes enter and do their steps, their health is checked, and it closes.
-func (e *Engine) advanceGroup(g *group) bool {
+func (e *stager) advanceGroup(g *group) bool {
 	switch {
 	case e.ledger.GroupRecord(g.Group).State == record.GroupIdle:
 		return e.tryBatch(g)
@@ -71,10 +69,10 @@ func (e *Engine) advanceGroup(g *group) bool {
 }
 
 // tryBatch carries out choose.Batch.
-func (e *Engine) tryBatch(g *group) bool {
+func (e *stager) tryBatch(g *group) bool {
 	key := e.selectionKey(g)
 	// A pause or a window ends the wait for a limit. Another try then begins it again.
-	limited := g.refusedAt == e.batches.changes && choose.LimitWait(e.Records(), g.Group) != nil
+	limited := g.refusedAt == e.refusals.changes && choose.LimitWait(e.Records(), g.Group) != nil
 	b := choose.Batch(e.view, g.Group, choose.Try{
 		Wanted: e.wanted(), Locking: g.locking > 0, Refused: e.view.AnyHeld(g.blocked) || limited,
 		NotAfter: g.notAfter, Seen: e.facts.answers[key],
@@ -102,9 +100,9 @@ func (e *Engine) tryBatch(g *group) bool {
 		return e.awaitNodes(g, key, &b)
 	case choose.Spared:
 		if e.ledger.SetGroupWait(g.Group, b.Wait); b.Seen == nil && !choose.Guarded(e.view) {
-			g.refusedAt = e.batches.changes
+			g.refusedAt = e.refusals.changes
 		} else {
-			e.batches.refusedOn = e.facts.open[key].ID
+			e.refusals.refusedOn = e.facts.open[key].ID
 			e.spendSelection(key)
 		}
 	case choose.NotHeld:
@@ -116,7 +114,7 @@ func (e *Engine) tryBatch(g *group) bool {
 }
 
 // noteMet ends the waits for conditions that are met, and keeps asking for the facts that the decision reads.
-func (e *Engine) noteMet(g *group, key FactKey, b *choose.BatchVerdict) {
+func (e *stager) noteMet(g *group, key FactKey, b *choose.BatchVerdict) {
 	if b.Met(choose.PauseOver) && choose.BatchPause(e.Records(), g.Group) != nil {
 		e.ledger.SetGroupWait(g.Group, nil)
 	}
@@ -143,7 +141,7 @@ func (e *Engine) noteMet(g *group, key FactKey, b *choose.BatchVerdict) {
 	}
 }
 
-func (e *Engine) awaitGuard(g *group, key FactKey, b *choose.BatchVerdict) bool {
+func (e *stager) awaitGuard(g *group, key FactKey, b *choose.BatchVerdict) bool {
 	if e.askSelection(key); b.Outcome == choose.Ask {
 		return false
 	}
@@ -161,7 +159,7 @@ func (e *Engine) awaitGuard(g *group, key FactKey, b *choose.BatchVerdict) bool 
 }
 
 // awaitNodes handles a batch for which no node is ready.
-func (e *Engine) awaitNodes(g *group, key FactKey, b *choose.BatchVerdict) bool {
+func (e *stager) awaitNodes(g *group, key FactKey, b *choose.BatchVerdict) bool {
 	if b.Outcome == choose.Wait {
 		if e.ledger.SetGroupWait(g.Group, b.Wait); len(b.Held) > 0 {
 			e.askSelection(key, ledger.IDs(b.Held)...)
@@ -181,7 +179,7 @@ func (e *Engine) awaitNodes(g *group, key FactKey, b *choose.BatchVerdict) bool 
 }
 
 // awaitHolders makes a group wait if other runs work on its nodes. It asks for facts again once they are free.
-func (e *Engine) awaitHolders(g *group, ids []string, holders map[string]reservation.Holder) {
+func (e *stager) awaitHolders(g *group, ids []string, holders map[string]reservation.Holder) {
 	if wait := choose.HeldWait(e.Records(), g.Group, ids, holders); wait != nil {
 		g.blocked = ids
 		e.facts.cancel(e.selectionKey(g))
@@ -189,7 +187,7 @@ func (e *Engine) awaitHolders(g *group, ids []string, holders map[string]reserva
 	}
 }
 
-func (e *Engine) dropLimitWaits(groups ...*group) {
+func (e *stager) dropLimitWaits(groups ...*group) {
 	for _, g := range groups {
 		if choose.LimitWait(e.Records(), g.Group) != nil && e.ledger.GroupRecord(g.Group).State == record.GroupIdle {
 			e.ledger.SetGroupWait(g.Group, nil)
@@ -198,7 +196,7 @@ func (e *Engine) dropLimitWaits(groups ...*group) {
 }
 
 // lock asks the cluster for the nodes of a batch, or opens the batch if the run already has them.
-func (e *Engine) lock(g *group, b *choose.BatchVerdict) bool {
+func (e *stager) lock(g *group, b *choose.BatchVerdict) bool {
 	if e.view.AllLocked(b.Nodes) {
 		e.openBatch(g, ledger.IDs(b.Nodes))
 		return true
@@ -208,7 +206,7 @@ func (e *Engine) lock(g *group, b *choose.BatchVerdict) bool {
 	return false
 }
 
-func (e *Engine) onLockAnswer(in LockAnswer) {
+func (e *stager) onLockAnswer(in LockAnswer) {
 	maps.Copy(e.view.Holders, in.Holders)
 	if len(in.Locked) > 0 { // from now on, the cluster reports only on nodes that unsettled actions hold
 		maps.DeleteFunc(e.view.Holders, func(_ string, holder reservation.Holder) bool { return !holder.Unsettled })
@@ -238,22 +236,22 @@ func (e *Engine) onLockAnswer(in LockAnswer) {
 }
 
 // awaitLimit makes a group wait after the cluster has refused its request because of a limit.
-func (e *Engine) awaitLimit(g *group, in LockAnswer) {
+func (e *stager) awaitLimit(g *group, in LockAnswer) {
 	switch key := e.selectionKey(g); {
 	case in.Outdated:
 		e.facts.cancel(key)
 	case len(in.Out) > 0:
-		e.batches.refusedOn = e.facts.open[key].ID
+		e.refusals.refusedOn = e.facts.open[key].ID
 		e.ledger.SetGroupWait(g.Group, choose.OverLimit(e.view, g.Group, in.Limit, in.Out))
 	default:
 		if _, wait := choose.Spare(e.view, g.Group, e.ledger.Named(in.Nodes), in.Beside); wait != nil {
 			e.ledger.SetGroupWait(g.Group, wait)
-			g.refusedAt, e.batches.refusedOn = e.batches.changes, cmp.Or(e.facts.open[key].ID, e.batches.refusedOn)
+			g.refusedAt, e.refusals.refusedOn = e.refusals.changes, cmp.Or(e.facts.open[key].ID, e.refusals.refusedOn)
 		}
 	}
 }
 
-func (e *Engine) onUnlocked(in Unlocked) {
+func (e *stager) onUnlocked(in Unlocked) {
 	for _, id := range in.Nodes {
 		delete(e.view.Holders, id)
 	}
@@ -267,17 +265,8 @@ func (e *Engine) onUnlocked(in Unlocked) {
 	e.retryRefused()
 }
 
-// retryRefused has batches that a limit refused tried again at once, on new facts.
-func (e *Engine) retryRefused() {
-	e.batches.changes++
-	if id := e.batches.refusedOn; id != 0 {
-		e.facts.cancelIf(func(r FactRequest) bool { return r.ID == id })
-		e.batches.refusedOn = 0
-	}
-}
-
 // openBatch opens a batch of locked nodes. A pick may need fewer of them by now.
-func (e *Engine) openBatch(g *group, ids []string) {
+func (e *stager) openBatch(g *group, ids []string) {
 	e.facts.cancel(e.selectionKey(g))
 	wanted := min(e.wanted(), len(ids))
 	if e.giveBack(ids[wanted:]); wanted > 0 {
@@ -286,7 +275,7 @@ func (e *Engine) openBatch(g *group, ids []string) {
 }
 
 // enterBatch lets as many chosen nodes into the open batch as the commit can hold. It reports whether any entered.
-func (e *Engine) enterBatch(g *group) (entered bool) {
+func (e *stager) enterBatch(g *group) (entered bool) {
 	for r := e.Records(); len(g.Chosen) > 0; {
 		if e.cycle.entries >= maxEntries || e.yield() {
 			e.cycle.effects.Continue = true
@@ -305,24 +294,4 @@ func (e *Engine) enterBatch(g *group) (entered bool) {
 		entered = true
 	}
 	return entered
-}
-
-// unlock gives a node back if the run has locked it and no longer needs it.
-func (e *Engine) unlock(n *ledger.Node) {
-	switch effects := &e.cycle.effects; {
-	case !e.view.Locked[n]:
-	case !n.NeedsLock():
-		delete(e.view.Locked, n)
-		e.retryRefused()
-		effects.UnlockNodes = append(effects.UnlockNodes, n.ID())
-	case n.OnlyUnsettled():
-		effects.UnsettledNodes = append(effects.UnsettledNodes, n.ID())
-	}
-}
-
-// giveBack unlocks nodes that did not enter a batch.
-func (e *Engine) giveBack(ids []string) {
-	for _, n := range e.ledger.Named(ids) {
-		e.unlock(n)
-	}
 }

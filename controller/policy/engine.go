@@ -59,34 +59,29 @@ type Refused struct {
 }
 
 // Engine advances one run. It is not safe for concurrent use. Drop it if one of its commits fails.
+//
+// It has four floors, and each sees only the state and the methods of those below: core, stager, stepper, and the engine itself.
+// All state besides the ledger's is known only in memory. A new leader learns it again.
 type Engine struct {
-	config Config
+	stepper
 	where  *playbook.Expr // nil: the run is for all nodes
-	ledger *ledger.Ledger
-	view   *choose.View
-	cycle  cycle
-
-	// Known only in memory. A new leader learns it again.
-	agenda  agenda
-	timers  timers
-	facts   factRequests
-	orders  orders
-	batches batches
-	stops   stops
-	queue   queuePlace
-	refused map[*ledger.Node]string // see refusal
+	timers timers
+	queue  queuePlace
 	// forgotten nodes keep their empty facts until they have a key again: an answer may still be on its way.
 	forgotten map[*ledger.Node]bool
 }
 
-// cycle is what lasts for one Apply.
-type cycle struct {
-	effects  Effects
-	entries  int // nodes that entered a batch, plus steps that start
-	starts   []start
-	reserved int            // bytes that starts will add to the commit
-	steps    playbook.Steps // bounds when and args
-	looking  bool           // a decision waits for a look at all nodes
+// stepper runs the steps of nodes and of maintenance, and follows their actions.
+type stepper struct {
+	stager
+	orders orders
+	stops  stops
+}
+
+// stager opens and closes stages and their batches, and checks their health.
+type stager struct {
+	core
+	batches batches
 }
 
 // Load returns the engine of stored records, which it then owns. Spec is the run's playbook. Known are the nodes of its cluster.
@@ -100,12 +95,13 @@ func Load(config Config, run record.Run, spec *playbook.Spec, nodes []record.Run
 		return nil, err
 	}
 	config.CommitBytes = cmp.Or(config.CommitBytes, CommitBytes)
-	e := &Engine{config: config, where: where, ledger: l, view: choose.NewView(&l.Records)}
+	e := &Engine{where: where}
+	e.core = core{config: config, ledger: l, view: choose.NewView(&l.Records)}
 	e.view.Grace, e.view.Simulated, e.view.Unstorable = cmp.Or(spec.Membership.Grace, config.Grace), config.Simulated, config.Refused.Run != ""
 	e.view.SetFreezes(config.Freezes)
 	e.view.SetCluster(config.Cluster)
 	e.facts = factRequests{effects: &e.cycle.effects, open: map[FactKey]FactRequest{}}
-	e.orders.effects, e.batches.changes = &e.cycle.effects, 1
+	e.orders.effects, e.refusals.changes = &e.cycle.effects, 1
 	e.refused, e.forgotten, e.stops = map[*ledger.Node]string{}, map[*ledger.Node]bool{}, stops{asked: map[*ledger.Node]bool{}}
 	for _, n := range l.Nodes {
 		if why := cmp.Or(config.Refused.Nodes[n.ID()], config.Refused.Run); why != "" {
@@ -118,12 +114,6 @@ func Load(config Config, run record.Run, spec *playbook.Spec, nodes []record.Run
 
 // Run returns the run as of the last Apply. The caller must not change what it points to.
 func (e *Engine) Run() record.Run { return e.ledger.Run }
-
-// Records returns all records as of the last Apply, to be read.
-func (e *Engine) Records() *ledger.Records { return &e.ledger.Records }
-
-// Grace returns how long a node may be gone, or its agent silent at its turn.
-func (e *Engine) Grace() time.Duration { return e.view.Grace }
 
 // Resume returns every effect that the records call for, and decides what can be decided now. Call it once, before Apply.
 // A takeover has no other code: open batches, actions and health checks continue from their records.
@@ -230,15 +220,6 @@ func (e *Engine) finish() (record.Commit, Effects) {
 	return commit, *effects
 }
 
-// yield reports whether the commit is full, and then asks for another Apply at once. Work that goes node by node stops there.
-func (e *Engine) yield() bool {
-	full := e.ledger.ChangedBytes() >= e.config.CommitBytes
-	if full {
-		e.cycle.effects.Continue = true
-	}
-	return full
-}
-
 // Weight returns roughly how many bytes an input adds to the commit of its Apply.
 func (e *Engine) Weight(input Input) int {
 	id, content := "", 0
@@ -253,9 +234,6 @@ func (e *Engine) Weight(input Input) int {
 	}
 	return 0
 }
-
-// refusal returns why the store has refused the record of a node, or "".
-func (e *Engine) refusal(n *ledger.Node) string { return e.refused[n] }
 
 // endRefused fails what the store has refused. A node whose action may still be running fails when that ends.
 func (e *Engine) endRefused() {

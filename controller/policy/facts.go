@@ -68,7 +68,7 @@ func nodeKey(purpose FactPurpose, n *ledger.Node) FactKey {
 }
 
 // stageKey returns the key of a request for a group or, if g is nil, for the whole current stage.
-func (e *Engine) stageKey(purpose FactPurpose, g *group) FactKey {
+func (e *core) stageKey(purpose FactPurpose, g *group) FactKey {
 	key := FactKey{Purpose: purpose, Stage: e.ledger.StageSpec().Name, Pass: e.ledger.Pass.Kind, PassNumber: e.ledger.Pass.Number}
 	if g != nil {
 		key.Group, key.Batch = g.Key, e.ledger.GroupRecord(g.Group).Batch
@@ -186,13 +186,13 @@ func (e *Engine) onFacts(in Facts) {
 	}
 }
 
-func (e *Engine) onAssumed(in Assumed) {
+func (e *core) onAssumed(in Assumed) {
 	if e.facts.awaits(in.Key, in.ID) {
 		e.answer(in.Key, in.Seen)
 	}
 }
 
-func (e *Engine) answer(key FactKey, seen *choose.Facts) {
+func (e *core) answer(key FactKey, seen *choose.Facts) {
 	e.facts.answers[key] = seen
 	if n := e.ledger.Node(key.Node); n != nil {
 		e.agenda.add(n)
@@ -219,31 +219,21 @@ func (e *Engine) observe(in Facts) *choose.Facts {
 }
 
 // selectionKey returns the key of the facts by which a group selects its next batch.
-func (e *Engine) selectionKey(g *group) FactKey {
+func (e *core) selectionKey(g *group) FactKey {
 	if choose.SharesFacts(e.view) {
 		g = nil
 	}
 	return e.stageKey(ForSelection, g)
 }
 
-// askSelection keeps a request open for the facts by which a batch is guarded and selected.
-func (e *Engine) askSelection(key FactKey, nodes ...string) {
-	e.batches.selecting = true
-	every := e.selectionEvery()
-	if e.facts.open[key].Every != every && e.facts.answers[key] == nil {
-		e.facts.cancel(key)
-	}
-	e.facts.ask(key, every, choose.AsksAll(e.view) || e.ledger.StageSpec().OrderBy.NeedsAllNodes(), nodes...)
-}
-
 // spendSelection drops the answer that one group has used. A shared answer stays for the other groups.
-func (e *Engine) spendSelection(key FactKey) {
+func (e *core) spendSelection(key FactKey) {
 	if !choose.SharesFacts(e.view) {
 		e.facts.spend(key)
 	}
 }
 
-func (e *Engine) selectionEvery() time.Duration {
+func (e *core) selectionEvery() time.Duration {
 	if slices.ContainsFunc(e.clusterWaits(), func(w *record.Wait) bool { return e.ledger.Now.Sub(w.Since) >= slowAfter }) {
 		return slowFactsEvery
 	}
@@ -251,7 +241,7 @@ func (e *Engine) selectionEvery() time.Duration {
 }
 
 // clusterWaits returns the waits of the open stage for its guard and for limits.
-func (e *Engine) clusterWaits() []*record.Wait {
+func (e *core) clusterWaits() []*record.Wait {
 	var waits []*record.Wait
 	if w := e.ledger.StageWait(record.WaitGuard); w != nil {
 		waits = append(waits, w)
@@ -265,7 +255,7 @@ func (e *Engine) clusterWaits() []*record.Wait {
 }
 
 // askBlockers keeps asking the nodes that hold the run because they are down, or have to settle. Their keys may be late, or carry no status.
-func (e *Engine) askBlockers() {
+func (e *core) askBlockers() {
 	var ids []string
 	every, due := slowFactsEvery, false
 	if r := e.Records(); r.SafeDefaults() && choose.MayWork(r) {

@@ -1,9 +1,7 @@
 package policy
 
 import (
-	"cmp"
 	"slices"
-	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
@@ -15,7 +13,7 @@ import (
 //
 // After a takeover the check continues from its records: the group is CHECKING, and its wait has the deadline. The new leader asks for facts
 // again. ledger.ForgiveAbsence extends a deadline that is nearly due, and begins the settle time again.
-func (e *Engine) checkHealth(g *group) bool {
+func (e *stager) checkHealth(g *group) bool {
 	members := g.PassedNodes()
 	if rec := e.ledger.GroupRecord(g.Group); rec.State != record.GroupChecking || rec.Waiting == nil {
 		e.ledger.OpenGate(g.Group, members)
@@ -36,7 +34,7 @@ func (e *Engine) checkHealth(g *group) bool {
 }
 
 // lookAtHealth returns the final verdict of a health check, or nil while it goes on. At the timeout, one more look decides.
-func (e *Engine) lookAtHealth(g *group, members []*ledger.Node) *choose.HealthVerdict {
+func (e *stager) lookAtHealth(g *group, members []*ledger.Node) *choose.HealthVerdict {
 	health, key := e.ledger.StageSpec().Health, e.stageKey(ForGate, g)
 	wait := *e.ledger.GroupRecord(g.Group).Waiting
 	seen := e.facts.askBy(e.ledger.Due(wait.Until), key, health.Interval, health.Check.NeedsAllNodes(), ledger.IDs(members)...)
@@ -65,7 +63,7 @@ func (e *Engine) lookAtHealth(g *group, members []*ledger.Node) *choose.HealthVe
 }
 
 // endHealth passes or fails each member. It returns false if the commit is full first.
-func (e *Engine) endHealth(g *group, members []*ledger.Node) bool {
+func (e *stager) endHealth(g *group, members []*ledger.Node) bool {
 	for n, err := range g.verdict.Failures(e.view, members) {
 		switch {
 		case e.yield():
@@ -89,19 +87,19 @@ func (e *Engine) endHealth(g *group, members []*ledger.Node) bool {
 }
 
 // lookAgain asks all agents whether their nodes are still well.
-func (e *Engine) lookAgain() {
+func (e *stager) lookAgain() {
 	e.cycle.looking = true
 	e.facts.ask(lastingKey, factsEvery, true)
 }
 
 // forgetLook has all agents asked again before the next batch. A node may have gone down while the run stood still, and its key may not say so yet.
-func (e *Engine) forgetLook() {
+func (e *core) forgetLook() {
 	e.view.LookedAfter = choose.NotLooked
 	e.facts.cancel(lastingKey)
 }
 
 // awaitRecovery carries out choose.Lasting, and reports whether a node has failed. If its stage has ended, that is not rolled back.
-func (e *Engine) awaitRecovery(lasting choose.LastingVerdict) bool {
+func (e *stager) awaitRecovery(lasting choose.LastingVerdict) bool {
 	for _, n := range lasting.Recovering {
 		e.ledger.BeginRecovery(n)
 	}
@@ -123,7 +121,7 @@ func (e *Engine) awaitRecovery(lasting choose.LastingVerdict) bool {
 }
 
 // statusChanged updates what depends on the status, role, shards or presence of a node.
-func (e *Engine) statusChanged(n *ledger.Node) {
+func (e *stager) statusChanged(n *ledger.Node) {
 	if n.FailoverUntil != nil && n.Healthy() {
 		e.ledger.EndFailoverWait(n)
 	}
@@ -139,32 +137,7 @@ func (e *Engine) statusChanged(n *ledger.Node) {
 }
 
 // startVerifying lets the health of a node decide about its UNKNOWN step (on_unknown: health).
-func (e *Engine) startVerifying(n *ledger.Node) {
+func (e *stager) startVerifying(n *ledger.Node) {
 	e.ledger.NoteHealth(n, false)
 	e.await(n, record.NodeStageVerifying, record.WaitGate, e.ledger.StageSpec().Health.Timeout, record.Document{})
-}
-
-// verify lets a node past its UNKNOWN step once it is healthy and its agent has reported the end of the action.
-func (e *Engine) verify(n *ledger.Node) {
-	health, key := e.ledger.StageSpec().Health, nodeKey(ForVerifying, n)
-	due := e.ledger.Due(n.LastEntry().Waiting.Until)
-	seen := e.facts.askBy(due, key, health.Interval, health.Check.NeedsAllNodes(), n.ID())
-	if seen == nil {
-		return
-	}
-	e.facts.spend(key)
-	why := choose.Unhealthy(e.view, n, seen)
-	if why == nil && n.Unsettled() {
-		why = &record.Error{Code: record.CauseNotEnded}
-	}
-	e.ledger.StoreHealth(n, why == nil)
-	if why == nil && choose.HealthyFor(e.Records(), n) >= choose.Settle(e.Records(), n) {
-		e.facts.cancel(key)
-		e.actionDone(n)
-	} else if why = cmp.Or(why, &record.Error{Code: record.CauseNotSettled}); due {
-		e.endNode(n, record.NodeUnknown, &record.Error{Code: record.CodeHealthTimeout, Data: record.Document{
-			"step": n.LastAction().Step, "timeout": health.Timeout.Round(time.Second).String(), "why": ledger.ErrorData(why)}})
-	} else {
-		e.ledger.ExplainNodeWait(n, record.Document{"step": e.ledger.Step(n).Name, "error": ledger.ErrorData(why)})
-	}
 }

@@ -28,7 +28,7 @@ func (e *Engine) onStalled(length time.Duration) {
 }
 
 // restored stops a run whose records may be older than what it has done, or was told. A run that is already ending goes on to its end.
-func (e *Engine) restored() {
+func (e *stepper) restored() {
 	if e.ledger.SetRestored(); e.ledger.Run.Outcome != "" || e.ledger.Pass.AfterOutcome() {
 		return
 	}
@@ -40,7 +40,7 @@ func (e *Engine) restored() {
 }
 
 // doubtMaintenance says that the run may have entered maintenance, on any node. A resume or a retry takes it up again.
-func (e *Engine) doubtMaintenance() {
+func (e *stepper) doubtMaintenance() {
 	if e.ledger.Spec.Maintenance == nil {
 		return
 	}

@@ -25,7 +25,7 @@ const (
 var exitBackoff = playbook.Retry{Backoff: 5 * time.Second, MaxBackoff: 5 * time.Minute}
 
 // advanceMaintenance carries out choose.Maintenance. It runs after the stages have made all their moves, so that it sees what they wait for.
-func (e *Engine) advanceMaintenance() bool {
+func (e *stepper) advanceMaintenance() bool {
 	if e.ledger.Spec.Maintenance == nil || !e.ledger.Begun() || e.cycle.effects.Continue || len(e.cycle.effects.LockNodes) > 0 {
 		return false // with Continue and LockNodes, another Apply follows at once
 	}
@@ -55,7 +55,7 @@ func (e *Engine) advanceMaintenance() bool {
 }
 
 // releaseDisabled stops owing exit to nodes that a person has disabled or forgotten, and names them. With pick, any other node can pay that debt.
-func (e *Engine) releaseDisabled() (released bool) {
+func (e *stepper) releaseDisabled() (released bool) {
 	if e.ledger.Spec.Maintenance.Exit.Pick > 0 {
 		return false
 	}
@@ -73,7 +73,7 @@ func (e *Engine) releaseDisabled() (released bool) {
 }
 
 // trackLost records the nodes that went down during maintenance, until they are back or the run has waited too long.
-func (e *Engine) trackLost() bool {
+func (e *stepper) trackLost() bool {
 	for _, n := range e.ledger.Nodes {
 		if part := n.Part(); part.WasDown && n.Healthy() && !choose.DownInMaintenance(e.view, n) {
 			part.WasDown = false
@@ -95,7 +95,7 @@ func (e *Engine) trackLost() bool {
 	return overdue
 }
 
-func (e *Engine) enter() {
+func (e *stepper) enter() {
 	e.setMaintenance(record.MaintenanceEntering)
 	for _, n := range e.ledger.Nodes {
 		mayEnter := n.Unsettled() && n.LastAction().Stage == record.StageEnter // what it switches must not pass for somebody else's
@@ -105,7 +105,7 @@ func (e *Engine) enter() {
 }
 
 // exit begins to undo enter, if that has started any action.
-func (e *Engine) exit(why record.Document) {
+func (e *stepper) exit(why record.Document) {
 	if !choose.Entered(e.Records()) {
 		e.setMaintenance(record.MaintenanceOff)
 		return
@@ -115,7 +115,7 @@ func (e *Engine) exit(why record.Document) {
 }
 
 // setMaintenance changes the state, which ends all tasks and may let steps start.
-func (e *Engine) setMaintenance(state record.MaintenanceState) {
+func (e *stepper) setMaintenance(state record.MaintenanceState) {
 	m := e.ledger.Maintenance()
 	alreadyOn := state == record.MaintenanceAlreadyOn || m.AlreadyOn && (state == record.MaintenanceOff || state == record.MaintenanceEntering)
 	e.ledger.SetMaintenance(record.Maintenance{State: state, Since: e.ledger.Now, AlreadyOn: alreadyOn, Error: m.Error, Lost: m.Lost, LostTS: m.LostTS,
@@ -126,7 +126,7 @@ func (e *Engine) setMaintenance(state record.MaintenanceState) {
 }
 
 // advanceRound carries out choose.Round.
-func (e *Engine) advanceRound() bool {
+func (e *stepper) advanceRound() bool {
 	if m := e.ledger.Maintenance(); m.NextTS != nil {
 		if !e.ledger.Due(m.NextTS) && !e.inAHurry() {
 			return false
@@ -163,7 +163,7 @@ func (e *Engine) advanceRound() bool {
 }
 
 // hastenExit begins the next round of exit now, because a node that was busy can take part.
-func (e *Engine) hastenExit() {
+func (e *core) hastenExit() {
 	if m := e.ledger.Maintenance(); m.NextTS != nil {
 		m.NextTS = nil
 		e.ledger.SetMaintenance(m)
@@ -171,12 +171,12 @@ func (e *Engine) hastenExit() {
 }
 
 // inAHurry reports whether the run has to end now, even if exit keeps failing.
-func (e *Engine) inAHurry() bool {
+func (e *stepper) inAHurry() bool {
 	return (e.ledger.Run.Kill || e.view.Unstorable) && e.ledger.Maintenance().Rounds >= quietRounds
 }
 
 // exitFailed schedules the next round of exit, or gives up.
-func (e *Engine) exitFailed() {
+func (e *stepper) exitFailed() {
 	m := e.ledger.Maintenance()
 	m.Rounds++
 	m.NextTS = e.ledger.After(backoff(exitBackoff, m.Rounds))
@@ -190,16 +190,16 @@ func (e *Engine) exitFailed() {
 }
 
 // leaveOn says that maintenance may still be on, and that the run will not end it.
-func (e *Engine) leaveOn() {
+func (e *stepper) leaveOn() {
 	e.reportLeftOn(e.failMaintenance(record.CodeMaintenanceLeftOn))
 }
 
-func (e *Engine) reportLeftOn(err *record.Error) {
+func (e *stepper) reportLeftOn(err *record.Error) {
 	e.setMaintenance(record.MaintenanceLeftOn)
 	e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceLeftOn, Data: ledger.WithCause(record.Document{}, err)})
 }
 
-func (e *Engine) failMaintenance(code string) *record.Error {
+func (e *stepper) failMaintenance(code string) *record.Error {
 	m := e.ledger.Maintenance()
 	m.Error = &record.Error{Code: code, Data: choose.MaintenanceData(e.Records())}
 	if e.ledger.SetMaintenance(m); !e.ledger.Ended() {
@@ -210,7 +210,7 @@ func (e *Engine) failMaintenance(code string) *record.Error {
 
 // taskSettled handles the late end of an action of enter or exit. Even one that failed may have taken effect after its opposite.
 // An operator who writes it off vouches that it has not.
-func (e *Engine) taskSettled(n *ledger.Node, writtenOff bool) {
+func (e *stepper) taskSettled(n *ledger.Node, writtenOff bool) {
 	if entry := n.BatchEntry(); entry != nil && entry.State == record.NodeStageReady {
 		e.ledger.SetNodeWait(n, nil)
 		e.agenda.add(n)

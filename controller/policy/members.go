@@ -230,15 +230,6 @@ func (e *Engine) disable(n *ledger.Node) {
 	}
 }
 
-// checkGone asks the agent of a node whose grace is over whether it is still there.
-func (e *Engine) checkGone(n *ledger.Node) {
-	if e.ledger.Due(choose.GraceEnd(e.view, n)) {
-		e.facts.ask(nodeKey(ForRemoval, n), e.Grace(), false, n.ID())
-	} else {
-		e.facts.cancel(nodeKey(ForRemoval, n))
-	}
-}
-
 // endGrace decides about a node without a key, by the answer to checkGone.
 func (e *Engine) endGrace(n *ledger.Node, seen *choose.Facts) {
 	fact, end, acts := seen.Node(n.ID()), choose.GraceEnd(e.view, n), choose.MayBeLost(e.Records(), n)
@@ -274,5 +265,19 @@ func (e *Engine) remove(n *ledger.Node) {
 		e.pauseSoon(err)
 	case rule == playbook.RemovedFail:
 		e.fail(err)
+	}
+}
+
+func (e *Engine) onForgotten(in Forgotten) {
+	n := e.ledger.Node(in.Node)
+	if n != nil && n.Unsettled() {
+		e.writeOff(n)
+		e.afterSettled(n, &record.Error{Code: record.CauseNodeForgotten}, in.Actor)
+		e.addLater(n, map[string]any{}, &record.Error{Code: record.CauseNodeForgotten, Data: record.Document{"actor": in.Actor}})
+	}
+	if n != nil && !e.ledger.Ended() { // it is disabled, and without facts it holds no copy
+		e.ledger.SetFact(n, &record.Node{})
+		e.disable(n)
+		e.forgotten[n] = true
 	}
 }

@@ -3,6 +3,7 @@ package policy
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
@@ -19,7 +20,7 @@ import (
 //	resolveNode  by an operator's decision
 
 // passStage ends a node's part in the open stage well. It is DONE after the last stage of its pass.
-func (e *Engine) passStage(n *ledger.Node) {
+func (e *core) passStage(n *ledger.Node) {
 	e.ledger.PassStage(n, choose.Disrupts(e.Records()) && n.Healthy())
 	switch {
 	case n.Reopened():
@@ -32,15 +33,15 @@ func (e *Engine) passStage(n *ledger.Node) {
 	e.leaveBatch(n)
 }
 
-func (e *Engine) awaitNextStage(n *ledger.Node) {
+func (e *core) awaitNextStage(n *ledger.Node) {
 	e.ledger.SetNode(n, record.NodeWaiting, &record.Error{Code: record.CauseBetween, Data: record.Document{"after": e.ledger.StageSpec().Name}})
 }
 
 // failNode ends a node FAILED in the current stage. In a rollback it ends ROLLBACK_FAILED instead; for a cleanup see endCleanup.
-func (e *Engine) failNode(n *ledger.Node, err *record.Error) { e.endNode(n, record.NodeFailed, err) }
+func (e *core) failNode(n *ledger.Node, err *record.Error) { e.endNode(n, record.NodeFailed, err) }
 
 // endNode ends a node, and its part in the current stage, FAILED, UNKNOWN or CANCELLED. Its steps with always run first.
-func (e *Engine) endNode(n *ledger.Node, state record.NodeState, err *record.Error) {
+func (e *core) endNode(n *ledger.Node, state record.NodeState, err *record.Error) {
 	if n.State.Final() || e.unwindAfter(n, state, err) {
 		return
 	}
@@ -66,14 +67,14 @@ func (e *Engine) endNode(n *ledger.Node, state record.NodeState, err *record.Err
 }
 
 // ensurePendingEntry gives a node an entry if the open stage counts it as pending without one.
-func (e *Engine) ensurePendingEntry(n *ledger.Node) {
+func (e *core) ensurePendingEntry(n *ledger.Node) {
 	if e.ledger.PendingIn(n) != nil {
 		e.ledger.EnsureEntry(n)
 	}
 }
 
 // failPassed fails a node in the last stage that it had passed.
-func (e *Engine) failPassed(n *ledger.Node, err *record.Error) {
+func (e *core) failPassed(n *ledger.Node, err *record.Error) {
 	e.ensurePendingEntry(n)
 	if next := n.LastEntry(); next.State == record.NodeStagePending {
 		e.ledger.SetEntry(n, next, record.NodeStageNotReached, err)
@@ -85,7 +86,7 @@ func (e *Engine) failPassed(n *ledger.Node, err *record.Error) {
 }
 
 // skipNode ends a node that the run goes on without.
-func (e *Engine) skipNode(n *ledger.Node, state record.NodeState, cause *record.Error) {
+func (e *core) skipNode(n *ledger.Node, state record.NodeState, cause *record.Error) {
 	if e.ledger.PendingIn(n) != nil {
 		e.ledger.SetEntry(n, e.ledger.EnsureEntry(n), record.NodeStageSkipped, cause)
 	}
@@ -93,7 +94,7 @@ func (e *Engine) skipNode(n *ledger.Node, state record.NodeState, cause *record.
 }
 
 // dismiss takes a node out of its batch before its first step, because its role has changed. A later stage may take it, or the pass remaining.
-func (e *Engine) dismiss(n *ledger.Node) {
+func (e *core) dismiss(n *ledger.Node) {
 	stage := e.ledger.StageSpec()
 	cause := choose.RoleChanged(stage.Name, n)
 	e.facts.cancelSteps(n)
@@ -111,7 +112,7 @@ func (e *Engine) dismiss(n *ledger.Node) {
 }
 
 // putOff takes a node out of its batch at its step, and leaves it to a later one.
-func (e *Engine) putOff(n *ledger.Node) {
+func (e *core) putOff(n *ledger.Node) {
 	cause := &record.Error{Code: record.CauseRecovered}
 	e.facts.cancelSteps(n)
 	e.ledger.PutOff(n, cause)
@@ -123,7 +124,7 @@ func (e *Engine) putOff(n *ledger.Node) {
 	e.leaveBatch(n)
 }
 
-func (e *Engine) leaveBatch(n *ledger.Node) {
+func (e *core) leaveBatch(n *ledger.Node) {
 	delete(e.view.Holders, n.ID())
 	if !n.Acts() {
 		delete(e.view.Silent, n)
@@ -133,7 +134,7 @@ func (e *Engine) leaveBatch(n *ledger.Node) {
 }
 
 // finishNodes ends all open nodes with their pass. It returns false if the commit is full first.
-func (e *Engine) finishNodes(outcome record.RunState) bool {
+func (e *core) finishNodes(outcome record.RunState) bool {
 	for _, n := range e.ledger.Nodes {
 		if !n.State.Final() && e.yield() {
 			return false
@@ -144,7 +145,7 @@ func (e *Engine) finishNodes(outcome record.RunState) bool {
 }
 
 // finishNode carries out choose.NodeEnd.
-func (e *Engine) finishNode(n *ledger.Node, outcome record.RunState) {
+func (e *core) finishNode(n *ledger.Node, outcome record.RunState) {
 	if n.State.Final() {
 		return
 	}
@@ -167,7 +168,7 @@ func (e *Engine) finishNode(n *ledger.Node, outcome record.RunState) {
 
 // resolveNode takes a node out of UNKNOWN. If it is resolved DONE while its stage is open, it continues after the step in doubt.
 // After that stage, see acceptNode.
-func (e *Engine) resolveNode(n *ledger.Node, state record.NodeState, cause *record.Error) {
+func (e *core) resolveNode(n *ledger.Node, state record.NodeState, cause *record.Error) {
 	switch entry := n.LastEntry(); {
 	case entry == nil || entry.State != record.NodeStageUnknown:
 	case state == record.NodeDone && e.ledger.StageOpen() && e.ledger.IsCurrent(entry) && !e.ledger.Ending() && !e.ledger.Pass.AfterOutcome():
@@ -187,7 +188,7 @@ func (e *Engine) resolveNode(n *ledger.Node, state record.NodeState, cause *reco
 
 // acceptNode takes an operator's word that a FAILED or UNKNOWN node is well. The step at which it stopped counts as done; without one, the whole
 // stage does. The node goes on with what is left if the run is still there. Otherwise it is INCOMPLETE, and a retry does the rest.
-func (e *Engine) acceptNode(n *ledger.Node, cause *record.Error) {
+func (e *core) acceptNode(n *ledger.Node, cause *record.Error) {
 	e.ledger.SetNodeError(n, nil)
 	entry := n.LastWork()
 	open := entry != nil && e.ledger.StageOpen() && e.ledger.IsCurrent(entry) && !e.ledger.Ending()
@@ -221,7 +222,7 @@ func (e *Engine) acceptNode(n *ledger.Node, cause *record.Error) {
 }
 
 // endReopened ends a node's part in a stage of a rollback or a cleanup. Err is nil if it went well.
-func (e *Engine) endReopened(n *ledger.Node, err *record.Error) {
+func (e *core) endReopened(n *ledger.Node, err *record.Error) {
 	if e.ledger.Pass.Kind == record.PassRollback {
 		e.rolledBack(n, err)
 	} else {
@@ -231,7 +232,7 @@ func (e *Engine) endReopened(n *ledger.Node, err *record.Error) {
 
 // endCleanup gives a node its earlier state again, with two exceptions. A SKIPPED node that was cleaned up is DONE. A SKIPPED or DONE node
 // whose cleanup failed is FAILED.
-func (e *Engine) endCleanup(n *ledger.Node, err *record.Error) {
+func (e *core) endCleanup(n *ledger.Node, err *record.Error) {
 	if err != nil {
 		err = &record.Error{Code: record.CodeCleanupFailed, Data: record.Document{"stage": e.ledger.StageSpec().Name, "error": ledger.ErrorData(err)}}
 	}
@@ -247,7 +248,7 @@ func (e *Engine) endCleanup(n *ledger.Node, err *record.Error) {
 }
 
 // stopReopened ends a node's part in a rollback or a cleanup that was stopped.
-func (e *Engine) stopReopened(n *ledger.Node) {
+func (e *core) stopReopened(n *ledger.Node) {
 	entry, why := n.LastEntry(), e.whyStopped()
 	if entry.State.InBatch() {
 		e.ledger.SetEntry(n, entry, record.NodeStageCancelled, choose.Position(e.Records(), n))
@@ -259,7 +260,7 @@ func (e *Engine) stopReopened(n *ledger.Node) {
 }
 
 // skipReopened takes a node out of a rollback or a cleanup before its turn. Only for a rollback is that a failure.
-func (e *Engine) skipReopened(n *ledger.Node, state record.NodeStageState, cause *record.Error) {
+func (e *core) skipReopened(n *ledger.Node, state record.NodeStageState, cause *record.Error) {
 	if entry := e.ledger.Entry(n); entry != nil && entry.State == record.NodeStagePending {
 		e.ledger.SetEntry(n, entry, state, cause)
 	}
@@ -267,5 +268,22 @@ func (e *Engine) skipReopened(n *ledger.Node, state record.NodeStageState, cause
 		e.rolledBack(n, cause)
 	} else {
 		e.ledger.RestoreNode(n)
+	}
+}
+
+// await makes a node wait at its step, in a new state.
+func (e *core) await(n *ledger.Node, state record.NodeStageState, reason record.WaitReason, timeout time.Duration, data record.Document) {
+	data["step"] = e.ledger.Step(n).Name
+	e.ledger.SetEntry(n, n.LastEntry(), state, nil)
+	e.ledger.SetNodeWait(n, e.ledger.NewWait(reason, timeout, n.ID(), data))
+	e.agenda.add(n)
+}
+
+// checkGone asks the agent of a node whose grace is over whether it is still there.
+func (e *core) checkGone(n *ledger.Node) {
+	if e.ledger.Due(choose.GraceEnd(e.view, n)) {
+		e.facts.ask(nodeKey(ForRemoval, n), e.Grace(), false, n.ID())
+	} else {
+		e.facts.cancel(nodeKey(ForRemoval, n))
 	}
 }

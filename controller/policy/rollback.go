@@ -13,12 +13,12 @@ import (
 // The cleanup runs the stages with always. Both reopen nodes that have ended, stage by stage.
 
 // scheduleRollback records that the open stage has to be rolled back. That begins once no action is in flight.
-func (e *Engine) scheduleRollback() {
+func (e *stager) scheduleRollback() {
 	e.ledger.SetRollback(record.RunRollback{State: record.RollbackPending, Number: e.ledger.Passes(record.PassRollback) + 1, Stage: e.ledger.StageSpec().Name})
 }
 
 // cancelRollback drops a rollback that has not begun.
-func (e *Engine) cancelRollback() {
+func (e *stager) cancelRollback() {
 	if choose.RollbackDue(e.view) {
 		rollback := *e.ledger.Run.Rollback
 		rollback.State = record.RollbackCancelled
@@ -27,7 +27,7 @@ func (e *Engine) cancelRollback() {
 }
 
 // beginRollback begins to undo the stage that failed or, with rollback_run, all stages.
-func (e *Engine) beginRollback() {
+func (e *stager) beginRollback() {
 	rollback, touched := *e.ledger.Run.Rollback, map[*ledger.Node]bool{}
 	wholeRun := e.ledger.SpecOf(rollback.Stage).OnFailure != playbook.FailureRollback
 	for _, stage := range slices.Backward(e.ledger.Spec.Stages) {
@@ -52,7 +52,7 @@ func (e *Engine) beginRollback() {
 }
 
 // toRollBack returns the nodes on which a stage still has to be undone, without those on which this rollback has already failed.
-func (e *Engine) toRollBack(stage string) []*ledger.Node {
+func (e *stager) toRollBack(stage string) []*ledger.Node {
 	failed := func(entry record.NodeStage) bool {
 		return entry.Pass == record.PassRollback && entry.PassNumber == e.ledger.Pass.Number &&
 			entry.State != record.NodeStageDone && entry.State != record.NodeStagePending && !entry.State.InBatch()
@@ -61,7 +61,7 @@ func (e *Engine) toRollBack(stage string) []*ledger.Node {
 }
 
 // openRollback opens a stage of the rollback. It fails at once on nodes that are removed or may still run an action.
-func (e *Engine) openRollback() {
+func (e *stager) openRollback() {
 	stage := e.ledger.StageSpec().Name
 	targets := e.toRollBack(stage)
 	e.ledger.OpenStage(len(targets), targets, nil)
@@ -77,12 +77,12 @@ func (e *Engine) openRollback() {
 }
 
 // stagesLeft returns the stages of the pass from the current one on, less the first skip.
-func (e *Engine) stagesLeft(skip int) []*playbook.Stage {
+func (e *core) stagesLeft(skip int) []*playbook.Stage {
 	return e.ledger.Pass.Stages[min(e.ledger.Run.StageIndex+skip, len(e.ledger.Pass.Stages)):]
 }
 
 // rolledBack ends a node's part in a stage of the rollback. It is ROLLBACK_FAILED at the first error, and ROLLED_BACK after its last stage.
-func (e *Engine) rolledBack(n *ledger.Node, err *record.Error) {
+func (e *core) rolledBack(n *ledger.Node, err *record.Error) {
 	rollback := *e.ledger.Run.Rollback
 	switch {
 	case err != nil:
@@ -99,7 +99,7 @@ func (e *Engine) rolledBack(n *ledger.Node, err *record.Error) {
 }
 
 // endRollback records how a running rollback ended. It has failed on the nodes that it did not reach. It returns false if the commit is full first.
-func (e *Engine) endRollback() bool {
+func (e *stager) endRollback() bool {
 	if e.ledger.Pass.Kind != record.PassRollback || e.ledger.Run.Rollback.State != record.RollbackRunning {
 		return true
 	}
@@ -131,14 +131,14 @@ func (e *Engine) endRollback() bool {
 }
 
 // whyStopped returns why a rollback or a cleanup did not go on.
-func (e *Engine) whyStopped() *record.Error {
+func (e *core) whyStopped() *record.Error {
 	if e.ledger.Run.Error != nil && e.ledger.Run.Outcome == record.RunCancelled {
 		return e.ledger.Run.Error
 	}
 	return &record.Error{Code: record.CauseRunFailed}
 }
 
-func (e *Engine) beginCleanup(outcome record.RunState) {
+func (e *stager) beginCleanup(outcome record.RunState) {
 	if e.ledger.SetOutcome(choose.RunEnd(e.Records(), outcome)); e.ledger.Run.State == record.RunRollingBack {
 		e.ledger.SetState(record.RunRunning)
 	}
@@ -146,7 +146,7 @@ func (e *Engine) beginCleanup(outcome record.RunState) {
 }
 
 // failCleanup fails the run in a stage of the cleanup. Its open batches finish, no other opens, and the later stages still run.
-func (e *Engine) failCleanup(err *record.Error) {
+func (e *stager) failCleanup(err *record.Error) {
 	if e.ledger.Run.Outcome == record.RunDone {
 		e.ledger.SetOutcome(record.RunFailed, err)
 	}

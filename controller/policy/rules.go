@@ -6,7 +6,7 @@ import (
 )
 
 // onCluster takes in the document of the cluster. It arrives whenever any rule of any cluster has changed, and is mostly the same as before.
-func (e *Engine) onCluster(document *playbook.Cluster) {
+func (e *stager) onCluster(document *playbook.Cluster) {
 	if !e.view.Describes(document) {
 		e.view.SetCluster(document)
 		e.reselect()
@@ -14,13 +14,13 @@ func (e *Engine) onCluster(document *playbook.Cluster) {
 }
 
 // reselect has the next batches decided again, on new facts. The rules of the cluster decide which nodes are asked, and under which key.
-func (e *Engine) reselect() {
+func (e *stager) reselect() {
 	e.facts.cancelIf(func(r FactRequest) bool { return r.Key.Purpose == ForSelection || r.Key.Purpose == ForStop })
 	e.retryRefused()
 }
 
 // dropLiftedWaits ends the waits for rules that the cluster no longer has. The document may have changed under an earlier leader.
-func (e *Engine) dropLiftedWaits() {
+func (e *stager) dropLiftedWaits() {
 	if choose.GuardLifted(e.view) {
 		e.ledger.SetStageWait(nil)
 	}

@@ -32,7 +32,7 @@ func (e *Engine) advanceStage() bool {
 }
 
 // openStage carries out choose.Targets.
-func (e *Engine) openStage() bool {
+func (e *stager) openStage() bool {
 	if e.ledger.Pass.Kind == record.PassRollback {
 		e.openRollback()
 		return true
@@ -60,7 +60,7 @@ func (e *Engine) openStage() bool {
 	return true
 }
 
-func (e *Engine) startStage(t *choose.TargetsVerdict) {
+func (e *stager) startStage(t *choose.TargetsVerdict) {
 	e.ledger.OpenStage(len(t.Targets)+len(t.Undecided)+len(t.Missed), t.Targets, t.Groups)
 	e.resetGroups()
 	e.ledger.SetBatchesAhead(choose.BatchesAhead(e.Records(), e.wanted()))
@@ -88,7 +88,7 @@ func (e *Engine) startStage(t *choose.TargetsVerdict) {
 }
 
 // onFailure does what on_failure of the open stage says. With continue, choose.Stage never asks for this.
-func (e *Engine) onFailure(err *record.Error) {
+func (e *stager) onFailure(err *record.Error) {
 	switch e.ledger.StageSpec().OnFailure {
 	case playbook.FailurePause:
 		e.pauseNow(err)
@@ -101,7 +101,7 @@ func (e *Engine) onFailure(err *record.Error) {
 }
 
 // onTimeout does what on_timeout says after the stage has waited too long for its guard or a limit.
-func (e *Engine) onTimeout(err *record.Error) {
+func (e *stager) onTimeout(err *record.Error) {
 	if err.Data["on_timeout"] == string(playbook.TimeoutFail) {
 		e.failStage(err)
 	} else {
@@ -110,7 +110,7 @@ func (e *Engine) onTimeout(err *record.Error) {
 }
 
 // failStage fails the run because the current stage cannot continue.
-func (e *Engine) failStage(err *record.Error) {
+func (e *stager) failStage(err *record.Error) {
 	if e.ledger.SetStageError(err); e.ledger.Pass.Kind == record.PassCleanup {
 		e.failCleanup(err)
 	} else {
@@ -118,13 +118,13 @@ func (e *Engine) failStage(err *record.Error) {
 	}
 }
 
-func (e *Engine) closeStage() {
+func (e *stager) closeStage() {
 	e.ledger.CloseStage()
 	e.resetGroups()
 }
 
 // closePick closes a stage that has picked enough nodes. It leaves the others to later stages, as if it had not been for them.
-func (e *Engine) closePick() bool {
+func (e *stager) closePick() bool {
 	for _, n := range e.ledger.Nodes {
 		entry := e.ledger.Entry(n)
 		if !e.ledger.TakesPart(n) || entry == nil && !e.ledger.LastStage() || entry != nil && entry.State != record.NodeStagePending {
@@ -143,7 +143,7 @@ func (e *Engine) closePick() bool {
 	return true
 }
 
-func (e *Engine) leaveUnpicked(n *ledger.Node, entry *record.NodeStage) {
+func (e *stager) leaveUnpicked(n *ledger.Node, entry *record.NodeStage) {
 	cause := choose.NotPicked(e.ledger.StageSpec().Name)
 	if entry != nil && entry.Cause != nil { // it was in a batch, and was put back
 		e.ledger.SetEntry(n, entry, record.NodeStageSkipped, cause)
@@ -161,7 +161,7 @@ func (e *Engine) leaveUnpicked(n *ledger.Node, entry *record.NodeStage) {
 }
 
 // advanceGroups advances the groups that have a place of at_once, gives the free places to others, and closes the stage when all are done.
-func (e *Engine) advanceGroups() bool {
+func (e *stager) advanceGroups() bool {
 	e.dropLiftedWaits()
 	open := choose.CalendarAllows(e.view)
 	if open && e.facts.answers[e.selectionKey(nil)] == nil { // new facts get their chance first
@@ -197,12 +197,12 @@ func (e *Engine) advanceGroups() bool {
 }
 
 // hasPlace reports whether a group has an open batch, pauses after one, or waits for the locks of the next.
-func (e *Engine) hasPlace(g *group) bool {
+func (e *stager) hasPlace(g *group) bool {
 	return e.ledger.GroupRecord(g.Group).State != record.GroupIdle || choose.BatchPause(e.Records(), g.Group) != nil || g.locking > 0 || e.view.AnyHeld(g.blocked)
 }
 
 // followCalendar begins or ends the waits of idle groups for the calendar. No agent is asked while it is closed, and other waits begin again after it.
-func (e *Engine) followCalendar(open bool) {
+func (e *stager) followCalendar(open bool) {
 	if !open {
 		e.ledger.DropStageWait(record.WaitGuard)
 	}
@@ -226,7 +226,7 @@ func (e *Engine) followCalendar(open bool) {
 }
 
 // nextGroups carries out choose.Turn, and returns the groups that get the free places.
-func (e *Engine) nextGroups(places int) ([]*ledger.Group, choose.Outcome) {
+func (e *stager) nextGroups(places int) ([]*ledger.Group, choose.Outcome) {
 	if places <= 0 || choose.FillsLimit(e.view) {
 		e.dropLimitWaits(e.batches.groups...)
 		return nil, choose.Open
@@ -267,7 +267,7 @@ func (e *Engine) nextGroups(places int) ([]*ledger.Group, choose.Outcome) {
 }
 
 // tryBatches tries the next batch of each group. Afterwards the facts that they share are used up.
-func (e *Engine) tryBatches(turn []*ledger.Group) bool {
+func (e *stager) tryBatches(turn []*ledger.Group) bool {
 	for _, next := range turn {
 		g := e.batches.groups[next.Index]
 		if e.tryBatch(g) {
@@ -291,7 +291,7 @@ func (e *Engine) tryBatches(turn []*ledger.Group) bool {
 }
 
 // guardOutlastsLocks reports whether the guard would hold even if all nodes were down that this Apply wants to lock.
-func (e *Engine) guardOutlastsLocks() bool {
+func (e *stager) guardOutlastsLocks() bool {
 	down := map[string]bool{}
 	for _, request := range e.cycle.effects.LockNodes {
 		for _, id := range request.Nodes {
@@ -299,4 +299,14 @@ func (e *Engine) guardOutlastsLocks() bool {
 		}
 	}
 	return choose.GuardHoldsWithout(e.view, down, e.facts.answers[e.selectionKey(nil)])
+}
+
+// askSelection keeps a request open for the facts by which a batch is guarded and selected.
+func (e *stager) askSelection(key FactKey, nodes ...string) {
+	e.batches.selecting = true
+	every := e.selectionEvery()
+	if e.facts.open[key].Every != every && e.facts.answers[key] == nil {
+		e.facts.cancel(key)
+	}
+	e.facts.ask(key, every, choose.AsksAll(e.view) || e.ledger.StageSpec().OrderBy.NeedsAllNodes(), nodes...)
 }

@@ -17,7 +17,7 @@ import (
 const maxExplainSteps = 100_000
 
 // attend handles what a node waits for. It returns false if the node waits for nothing, so that its next step may start.
-func (e *Engine) attend(n *ledger.Node) bool {
+func (e *stepper) attend(n *ledger.Node) bool {
 	if e.ledger.Ending() && n.BatchEntry() != nil && !n.Acts() {
 		e.unwindForEnd(n)
 	}
@@ -38,18 +38,10 @@ func (e *Engine) attend(n *ledger.Node) bool {
 	return true
 }
 
-// await makes a node wait at its step, in a new state.
-func (e *Engine) await(n *ledger.Node, state record.NodeStageState, reason record.WaitReason, timeout time.Duration, data record.Document) {
-	data["step"] = e.ledger.Step(n).Name
-	e.ledger.SetEntry(n, n.LastEntry(), state, nil)
-	e.ledger.SetNodeWait(n, e.ledger.NewWait(reason, timeout, n.ID(), data))
-	e.agenda.add(n)
-}
-
-func (e *Engine) mayStart(n *ledger.Node) bool { return n.Unwinding() || choose.MayStart(e.Records()) }
+func (e *stepper) mayStart(n *ledger.Node) bool { return n.Unwinding() || choose.MayStart(e.Records()) }
 
 // runSteps takes a member of a batch through its steps, as far as it can go now.
-func (e *Engine) runSteps(n *ledger.Node) {
+func (e *stepper) runSteps(n *ledger.Node) {
 	entry := n.LastEntry()
 	for step := e.ledger.Step(n); step != nil; step = e.ledger.Step(n) {
 		if !e.mayStart(n) {
@@ -80,7 +72,7 @@ func (e *Engine) runSteps(n *ledger.Node) {
 }
 
 // awaitSettled holds a node's step for a while because an action of maintenance may still be running there.
-func (e *Engine) awaitSettled(n *ledger.Node) {
+func (e *stepper) awaitSettled(n *ledger.Node) {
 	data := record.Document{"run": e.ledger.Run.ID, "node": n.ID(), "stage": e.ledger.StageSpec().Name}
 	if wait := n.LastEntry().Waiting; wait == nil {
 		e.ledger.SetNodeWait(n, e.ledger.NewWait(record.WaitUnsettled, choose.FactsPatience, n.ID(), data))
@@ -90,7 +82,7 @@ func (e *Engine) awaitSettled(n *ledger.Node) {
 }
 
 // tryStep prepares the start of a node's step. It returns true if when skips the step instead.
-func (e *Engine) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
+func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 	entry, key := n.LastEntry(), nodeKey(ForStep, n)
 	seen, known := e.stepFacts(n, step)
 	if !known {
@@ -128,7 +120,7 @@ func (e *Engine) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 }
 
 // stepFacts returns the fresh facts that a node's step needs, which may be none. Known is false until they have come.
-func (e *Engine) stepFacts(n *ledger.Node, step *playbook.Step) (seen *choose.Facts, known bool) {
+func (e *stepper) stepFacts(n *ledger.Node, step *playbook.Step) (seen *choose.Facts, known bool) {
 	switch all := e.stepNeedsAll(n); {
 	case choose.AtStop(e.view, n):
 		// While a fact is absent, the node's own request sets the pace.
@@ -144,13 +136,13 @@ func (e *Engine) stepFacts(n *ledger.Node, step *playbook.Step) (seen *choose.Fa
 	return seen, seen != nil
 }
 
-func (e *Engine) stepNeedsAll(n *ledger.Node) bool {
+func (e *stepper) stepNeedsAll(n *ledger.Node) bool {
 	step := e.ledger.Step(n)
 	return step.When.NeedsAllNodes() || step.Args.NeedsAllNodes() || e.ledger.StageSpec().Targets.NeedsAllNodes() && choose.Rechecks(e.view, n)
 }
 
 // when reports whether a step runs on a node. Once an attempt has failed, it is not asked again.
-func (e *Engine) when(n *ledger.Node, step *playbook.Step, vars playbook.Vars) (bool, error) {
+func (e *stepper) when(n *ledger.Node, step *playbook.Step, vars playbook.Vars) (bool, error) {
 	if step.When == nil || n.LastEntry().FailedAttempts > 0 {
 		return true, nil
 	}
@@ -164,7 +156,7 @@ func (e *Engine) when(n *ledger.Node, step *playbook.Step, vars playbook.Vars) (
 }
 
 // awaitFact handles the error of an expression in a step. The node waits a while for an absent fact, and fails at once for anything else.
-func (e *Engine) awaitFact(n *ledger.Node, key string, err error) {
+func (e *stepper) awaitFact(n *ledger.Node, key string, err error) {
 	entry := n.LastEntry()
 	e.facts.spend(nodeKey(ForStep, n))
 	delete(e.stops.cleared, n)
@@ -183,7 +175,7 @@ func (e *Engine) awaitFact(n *ledger.Node, key string, err error) {
 	e.facts.ask(nodeKey(ForStep, n), factsEvery, false, n.ID())
 }
 
-func (e *Engine) placeInStep(n *ledger.Node, key string) choose.Place {
+func (e *stepper) placeInStep(n *ledger.Node, key string) choose.Place {
 	return choose.Place{Key: key, Stage: e.ledger.StageSpec().Name, Step: e.ledger.Step(n).Name}
 }
 
@@ -195,12 +187,12 @@ type start struct {
 }
 
 // roomToStart reports whether the commit can hold one more start. A node that enters a batch can start in the same commit.
-func (e *Engine) roomToStart() bool {
+func (e *stepper) roomToStart() bool {
 	return e.cycle.entries < 2*maxEntries && e.ledger.ChangedBytes()+e.cycle.reserved < e.config.CommitBytes && !e.cycle.steps.Many()
 }
 
 // postpone leaves a node's step to the next Apply.
-func (e *Engine) postpone(n *ledger.Node) {
+func (e *stepper) postpone(n *ledger.Node) {
 	e.cycle.effects.Continue = true
 	e.agenda.postponed = append(e.agenda.postponed, n)
 }
@@ -217,7 +209,7 @@ func unsendable(n *ledger.Node, step *playbook.Step, args record.Document, secre
 }
 
 // prepareStart prepares the next attempt of a node's step, or returns why it can never start.
-func (e *Engine) prepareStart(n *ledger.Node, args record.Document, secrets []record.SecretRef, seen *choose.Facts) *record.Error {
+func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []record.SecretRef, seen *choose.Facts) *record.Error {
 	step := e.ledger.Step(n)
 	if err := unsendable(n, step, args, secrets); err != nil {
 		return err
@@ -248,7 +240,7 @@ func (e *Engine) prepareStart(n *ledger.Node, args record.Document, secrets []re
 }
 
 // startPrepared saves the prepared actions that may still start, and orders them sent. It reports whether nodes need attention again.
-func (e *Engine) startPrepared() bool {
+func (e *stepper) startPrepared() bool {
 	for _, s := range e.cycle.starts {
 		n := s.node
 		*e.agenda.starting.At(n) = false
@@ -271,7 +263,7 @@ func (e *Engine) startPrepared() bool {
 	return len(e.agenda.due) > 0
 }
 
-func (e *Engine) passStep(n *ledger.Node) {
+func (e *stepper) passStep(n *ledger.Node) {
 	delete(e.stops.cleared, n)
 	e.facts.cancel(nodeKey(ForVerifying, n))
 	e.facts.cancel(nodeKey(ForEffect, n))
@@ -282,4 +274,29 @@ func (e *Engine) passStep(n *ledger.Node) {
 		e.unwound(n, !e.ledger.Run.Kill)
 	}
 	e.agenda.add(n)
+}
+
+// verify lets a node past its UNKNOWN step once it is healthy and its agent has reported the end of the action.
+func (e *stepper) verify(n *ledger.Node) {
+	health, key := e.ledger.StageSpec().Health, nodeKey(ForVerifying, n)
+	due := e.ledger.Due(n.LastEntry().Waiting.Until)
+	seen := e.facts.askBy(due, key, health.Interval, health.Check.NeedsAllNodes(), n.ID())
+	if seen == nil {
+		return
+	}
+	e.facts.spend(key)
+	why := choose.Unhealthy(e.view, n, seen)
+	if why == nil && n.Unsettled() {
+		why = &record.Error{Code: record.CauseNotEnded}
+	}
+	e.ledger.StoreHealth(n, why == nil)
+	if why == nil && choose.HealthyFor(e.Records(), n) >= choose.Settle(e.Records(), n) {
+		e.facts.cancel(key)
+		e.actionDone(n)
+	} else if why = cmp.Or(why, &record.Error{Code: record.CauseNotSettled}); due {
+		e.endNode(n, record.NodeUnknown, &record.Error{Code: record.CodeHealthTimeout, Data: record.Document{
+			"step": n.LastAction().Step, "timeout": health.Timeout.Round(time.Second).String(), "why": ledger.ErrorData(why)}})
+	} else {
+		e.ledger.ExplainNodeWait(n, record.Document{"step": e.ledger.Step(n).Name, "error": ledger.ErrorData(why)})
+	}
 }

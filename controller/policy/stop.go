@@ -44,7 +44,7 @@ func (s *stops) clearance(n *ledger.Node) *choose.Facts {
 }
 
 // advanceStops decides about the members that wait for a clearance, and keeps asking for them. It reports whether any has got one, or is newly held.
-func (e *Engine) advanceStops() (moved bool) {
+func (e *stepper) advanceStops() (moved bool) {
 	s := &e.stops
 	if len(s.asked) == 0 {
 		e.facts.cancel(stopKey)
@@ -97,7 +97,7 @@ func (e *Engine) advanceStops() (moved bool) {
 }
 
 // decideStop returns why a node is held on a look. If it returns nil, it has cleared the node, or put it off to a later batch.
-func (e *Engine) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choose.Facts) *record.Wait {
+func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choose.Facts) *record.Wait {
 	if verdicts.Recovered(n) {
 		e.release(n)
 		e.putOff(n)
@@ -118,14 +118,14 @@ func (e *Engine) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choose
 }
 
 // release ends a node's wait for a clearance.
-func (e *Engine) release(n *ledger.Node) {
+func (e *stepper) release(n *ledger.Node) {
 	delete(e.stops.asked, n)
 	e.ledger.SetHeld(n, false)
 	e.agenda.add(n)
 }
 
 // wouldStart reports whether the stage is still for a node, and the when of its step is true.
-func (e *Engine) wouldStart(n *ledger.Node, seen *choose.Facts) bool {
+func (e *stepper) wouldStart(n *ledger.Node, seen *choose.Facts) bool {
 	if choose.Rechecks(e.view, n) {
 		if still, err := choose.StillTarget(e.view, n, seen); err != nil || !still {
 			return false
@@ -136,7 +136,7 @@ func (e *Engine) wouldStart(n *ledger.Node, seen *choose.Facts) bool {
 }
 
 // askStops keeps a request open for nodes. It makes a new one for those that came later, because their facts have to be newer than their last step.
-func (e *Engine) askStops(nodes []*ledger.Node) {
+func (e *stepper) askStops(nodes []*ledger.Node) {
 	s, all := &e.stops, choose.StopAsksAll(e.view)
 	for _, n := range nodes {
 		all = all || e.stepNeedsAll(n)
@@ -155,7 +155,7 @@ func (e *Engine) askStops(nodes []*ledger.Node) {
 }
 
 // setHolds gives open batches their new holds, and ends the waits of those that have no held member. It reports whether any wait has ended.
-func (e *Engine) setHolds(holds map[string]*record.Wait) (ended bool) {
+func (e *stepper) setHolds(holds map[string]*record.Wait) (ended bool) {
 	for _, g := range e.ledger.Groups {
 		switch rec := e.ledger.GroupRecord(g); {
 		case rec.State != record.GroupOpen:

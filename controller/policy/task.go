@@ -18,7 +18,7 @@ const taskFactsEvery = time.Second
 var taskKey = FactKey{Purpose: ForMaintenance}
 
 // advanceTasks gives tasks to the next nodes, and makes one move of each open task.
-func (e *Engine) advanceTasks(next []*ledger.Node) (moved bool) {
+func (e *stepper) advanceTasks(next []*ledger.Node) (moved bool) {
 	first := record.TaskReady
 	if e.ledger.Spec.Maintenance.IsOn() != nil && e.ledger.MaintenanceIs(record.MaintenanceEntering) {
 		first = record.TaskChecking
@@ -40,7 +40,7 @@ func (e *Engine) advanceTasks(next []*ledger.Node) (moved bool) {
 }
 
 // advanceTask returns Open if it has made a move.
-func (e *Engine) advanceTask(n *ledger.Node, seen *choose.Facts) choose.Outcome {
+func (e *stepper) advanceTask(n *ledger.Node, seen *choose.Facts) choose.Outcome {
 	switch err := choose.CannotSwitch(e.view, n); {
 	case err != nil:
 		e.failTask(n, err)
@@ -62,24 +62,24 @@ func (e *Engine) advanceTask(n *ledger.Node, seen *choose.Facts) choose.Outcome 
 }
 
 // isOn asks the playbook's expression whether maintenance is on.
-func (e *Engine) isOn(n *ledger.Node, seen *choose.Facts) (on, known bool) {
+func (e *stepper) isOn(n *ledger.Node, seen *choose.Facts) (on, known bool) {
 	on, err := e.view.Matches(e.ledger.Spec.Maintenance.IsOn(), n, seen)
 	return on, err == nil && len(seen.Nodes) > 0
 }
 
 // seenOn records that maintenance was seen to be on, by the facts of a node.
-func (e *Engine) seenOn(n *ledger.Node) {
+func (e *stepper) seenOn(n *ledger.Node) {
 	part := n.Part()
 	part.On = true
 	e.ledger.SetPart(n, part)
 }
 
-func (e *Engine) taskStep(n *ledger.Node) *playbook.Step {
+func (e *stepper) taskStep(n *ledger.Node) *playbook.Step {
 	return &e.ledger.Switch().Steps[n.Part().Step]
 }
 
 // startTaskStep locks the node, and starts or skips its step.
-func (e *Engine) startTaskStep(n *ledger.Node, seen *choose.Facts) choose.Outcome {
+func (e *stepper) startTaskStep(n *ledger.Node, seen *choose.Facts) choose.Outcome {
 	step := e.taskStep(n)
 	mayBeDone := step.WaitFor != nil && choose.Attempted(e.Records(), n)
 	switch until := n.Part().Until; {
@@ -114,7 +114,7 @@ func (e *Engine) startTaskStep(n *ledger.Node, seen *choose.Facts) choose.Outcom
 	return choose.Open
 }
 
-func (e *Engine) startTaskAction(n *ledger.Node, step *playbook.Step, seen *choose.Facts) *record.Error {
+func (e *stepper) startTaskAction(n *ledger.Node, step *playbook.Step, seen *choose.Facts) *record.Error {
 	args, secrets, err := e.cycle.steps.Resolve(step.Args, e.view.Vars(n, seen))
 	if err != nil {
 		return choose.Place{Key: "args", Stage: e.ledger.Switch().Name, Step: step.Name}.Failure(err)
@@ -132,7 +132,7 @@ func (e *Engine) startTaskAction(n *ledger.Node, step *playbook.Step, seen *choo
 }
 
 // taskActionEnded moves a task on after the end of its action.
-func (e *Engine) taskActionEnded(n *ledger.Node) {
+func (e *stepper) taskActionEnded(n *ledger.Node) {
 	delete(e.view.Silent, n)
 	e.unlock(n)
 	e.agenda.add(n) // its batch may have waited for it
@@ -157,7 +157,7 @@ func (e *Engine) taskActionEnded(n *ledger.Node) {
 	}
 }
 
-func (e *Engine) taskActionDone(n *ledger.Node) {
+func (e *stepper) taskActionDone(n *ledger.Node) {
 	if step := e.taskStep(n); step.WaitFor != nil || choose.ConfirmsExit(e.Records(), n) {
 		e.ledger.SetTask(n, record.TaskAwaiting, e.ledger.After(step.Timeout))
 	} else {
@@ -166,7 +166,7 @@ func (e *Engine) taskActionDone(n *ledger.Node) {
 }
 
 // hasEffect reports whether what a task waits for after its step has happened.
-func (e *Engine) hasEffect(n *ledger.Node, seen *choose.Facts) bool {
+func (e *stepper) hasEffect(n *ledger.Node, seen *choose.Facts) bool {
 	if choose.ConfirmsExit(e.Records(), n) {
 		if on, known := e.isOn(n, seen); on && known {
 			return false
@@ -179,7 +179,7 @@ func (e *Engine) hasEffect(n *ledger.Node, seen *choose.Facts) bool {
 	return true
 }
 
-func (e *Engine) checkTaskEffect(n *ledger.Node, seen *choose.Facts) choose.Outcome {
+func (e *stepper) checkTaskEffect(n *ledger.Node, seen *choose.Facts) choose.Outcome {
 	switch step := e.taskStep(n); {
 	case e.hasEffect(n, seen):
 		if e.ledger.MaintenanceIs(record.MaintenanceEntering) && n.Part().Step == len(e.ledger.Switch().Steps)-1 {
@@ -194,7 +194,7 @@ func (e *Engine) checkTaskEffect(n *ledger.Node, seen *choose.Facts) choose.Outc
 	return choose.Open
 }
 
-func (e *Engine) passTaskStep(n *ledger.Node) {
+func (e *stepper) passTaskStep(n *ledger.Node) {
 	part := n.Part()
 	part.Task, part.Step, part.FailedAttempts, part.Until = record.TaskReady, part.Step+1, 0, nil
 	if e.ledger.SetPart(n, part); part.Step == len(e.ledger.Switch().Steps) {
@@ -202,7 +202,7 @@ func (e *Engine) passTaskStep(n *ledger.Node) {
 	}
 }
 
-func (e *Engine) failTask(n *ledger.Node, err *record.Error) {
+func (e *stepper) failTask(n *ledger.Node, err *record.Error) {
 	m := e.ledger.Maintenance()
 	m.FailedOn, m.Failure = n.ID(), err
 	e.ledger.SetMaintenance(m)
@@ -210,13 +210,13 @@ func (e *Engine) failTask(n *ledger.Node, err *record.Error) {
 }
 
 // endTask ends a node's task; an empty state removes it. A switch on each node needs no further exit where one is done.
-func (e *Engine) endTask(n *ledger.Node, state record.TaskState) {
+func (e *stepper) endTask(n *ledger.Node, state record.TaskState) {
 	undone := state == record.TaskDone && e.ledger.MaintenanceIs(record.MaintenanceExiting) && e.ledger.Switch().Pick == 0
 	e.ledger.SetPart(n, record.NodeMaintenance{Task: state, Entered: n.Part().Entered && !undone, On: n.Part().On, WasDown: n.Part().WasDown})
 	e.unlock(n)
 }
 
-func (e *Engine) clearTasks() {
+func (e *stepper) clearTasks() {
 	e.facts.cancel(taskKey)
 	for _, n := range e.ledger.Filter(func(n *ledger.Node) bool { return n.Part().Task != "" }) {
 		e.endTask(n, "")
@@ -224,7 +224,7 @@ func (e *Engine) clearTasks() {
 }
 
 // stopTasks stops the actions of all tasks, and reports whether none is in flight.
-func (e *Engine) stopTasks() bool {
+func (e *stepper) stopTasks() bool {
 	e.facts.cancel(taskKey)
 	acting := e.ledger.Filter((*ledger.Node).Switches)
 	for _, n := range acting {
@@ -237,7 +237,7 @@ func (e *Engine) stopTasks() bool {
 }
 
 // dropSilentTasks gives up the actions of tasks whose agents do not answer: another node can do them sooner. It reports whether there were any.
-func (e *Engine) dropSilentTasks() bool {
+func (e *stepper) dropSilentTasks() bool {
 	silent := e.ledger.Filter(func(n *ledger.Node) bool { return n.Switches() && choose.CannotSwitch(e.view, n) != nil })
 	for _, n := range silent {
 		e.giveUp(n, record.CodeAgentLost, record.Document{})

@@ -10,7 +10,7 @@ import (
 )
 
 // actionDone moves a node on after its action has ended well. A command may return before it takes effect, so wait_for comes first.
-func (e *Engine) actionDone(n *ledger.Node) {
+func (e *stepper) actionDone(n *ledger.Node) {
 	if step := e.ledger.Step(n); step != nil && step.WaitFor != nil && !missedChange(n, step) {
 		e.await(n, record.NodeStageAwaiting, record.WaitEffect, step.Timeout, record.Document{"wait_for": step.WaitFor.String()})
 	} else {
@@ -33,7 +33,7 @@ func effectFact(effect playbook.Effect, fact *record.Node) (name, value string) 
 }
 
 // noteBefore keeps what wait_for compares with, before the first attempt. It returns an error if the effect could never be seen.
-func (e *Engine) noteBefore(n *ledger.Node, step *playbook.Step, fact *record.Node) *record.Error {
+func (e *stepper) noteBefore(n *ledger.Node, step *playbook.Step, fact *record.Node) *record.Error {
 	switch {
 	case step.WaitFor == nil || n.LastEntry().Before != nil:
 	case step.WaitFor.Kind != playbook.EffectTrue:
@@ -53,7 +53,7 @@ func (e *Engine) noteBefore(n *ledger.Node, step *playbook.Step, fact *record.No
 }
 
 // checkEffect passes a step once its wait_for holds on fresh facts. The node fails at the step's timeout.
-func (e *Engine) checkEffect(n *ledger.Node) {
+func (e *stepper) checkEffect(n *ledger.Node) {
 	step, key := e.ledger.Step(n), nodeKey(ForEffect, n)
 	due := e.ledger.Due(n.LastEntry().Waiting.Until)
 	seen := e.facts.askBy(due, key, factsEvery, step.WaitFor.Expr.NeedsAllNodes(), n.ID())
@@ -74,7 +74,7 @@ func (e *Engine) checkEffect(n *ledger.Node) {
 }
 
 // missingEffect returns why wait_for does not hold, or nil if it does.
-func (e *Engine) missingEffect(n *ledger.Node, waitFor *playbook.WaitFor, seen *choose.Facts) *record.Error {
+func (e *stepper) missingEffect(n *ledger.Node, waitFor *playbook.WaitFor, seen *choose.Facts) *record.Error {
 	fact, before := seen.Node(n.ID()), n.LastEntry().Before
 	if fact == nil || fact.Status == record.StatusUnreachable {
 		return choose.StatusCause(&record.Node{Status: record.StatusUnreachable})
