@@ -32,7 +32,8 @@ func newMask(readings ...secrets) mask {
 			}
 			m = append(m, []byte(s.value))
 			for line := range strings.Lines(s.value) {
-				if line = strings.TrimSpace(line); len(line) >= minLine {
+				line = strings.TrimSpace(line)
+				if len(line) >= minLine {
 					m = append(m, []byte(line))
 				}
 			}

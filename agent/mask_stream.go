@@ -81,7 +81,8 @@ func beginningAtEnd(text, value []byte) int {
 		if next < 0 {
 			return len(text)
 		}
-		if from += next; bytes.HasPrefix(value, text[from:]) {
+		from += next
+		if bytes.HasPrefix(value, text[from:]) {
 			return from
 		}
 	}

@@ -85,7 +85,8 @@ func (a *Agent) sendOutput(ctx context.Context, w http.ResponseWriter, id string
 		var changed <-chan struct{}
 		if a.outputs != nil {
 			var kept *keptOutput
-			if kept, changed = a.outputs.find(id); kept != nil && reader == nil {
+			kept, changed = a.outputs.find(id)
+			if kept != nil && reader == nil {
 				reader = a.outputs.newReader(kept, request)
 			}
 		}

@@ -53,7 +53,8 @@ func splitOutput(output []byte) (before string, object json.RawMessage, after st
 	rest := bytes.TrimSpace(bytes.TrimPrefix(bytes.TrimSpace(output), byteOrderMark))
 	for start := rest; len(start) > 0 && start[0] != '{'; {
 		_, start, _ = bytes.Cut(start, []byte("\n"))
-		if start = bytes.TrimPrefix(bytes.TrimLeft(start, " \t\r\n"), byteOrderMark); len(start) > 0 && start[0] == '{' {
+		start = bytes.TrimPrefix(bytes.TrimLeft(start, " \t\r\n"), byteOrderMark)
+		if len(start) > 0 && start[0] == '{' {
 			before, rest = firstLine(string(rest)), start
 		}
 	}
@@ -103,7 +104,8 @@ func (p *infoParser) info(raw json.RawMessage) (info Info) {
 		"store_id":      p.text(&info.StoreID),
 		"store_version": p.text(&info.StoreVersion),
 		"start_id": func(path string, raw json.RawMessage) {
-			if p.text(&info.StartID)(path, raw); len(info.StartID) > maxStartID {
+			p.text(&info.StartID)(path, raw)
+			if len(info.StartID) > maxStartID {
 				p.fail(path, fmt.Sprintf("at most %d bytes long", maxStartID), raw)
 			}
 		},

@@ -53,12 +53,14 @@ func (p *placeFinder) isAt(path string) bool {
 	for i, in := range p.levels {
 		part := "[" + strconv.Itoa(in.index) + "]"
 		if in.object {
-			if part = in.key; i > 0 {
+			part = in.key
+			if i > 0 {
 				part = "." + part
 			}
 		}
 		var found bool
-		if path, found = strings.CutPrefix(path, part); !found || in.object && !in.named {
+		path, found = strings.CutPrefix(path, part)
+		if !found || in.object && !in.named {
 			return false
 		}
 	}

@@ -72,7 +72,8 @@ func (t *term) trial(start record.RunRequest, spec *playbook.Spec, known []recor
 		disabled = append(disabled, record.DisabledNode{NodeID: node})
 	}
 	addNodes(create, spec, known, selected, disabled)
-	if policy.Preapprove(create, spec, ""); byPerson {
+	policy.Preapprove(create, spec, "")
+	if byPerson {
 		t.forewarn(create, spec, true)
 	}
 	engine, _ := policy.Load(policy.Config{Grace: t.grace, Cluster: document}, create.Run, spec, create.Nodes, t.shared.Inventory.Known(id))

@@ -48,7 +48,8 @@ func (f *refusals) note(err error) bool {
 			f.failures = 0
 		}
 		f.last = time.Now()
-		if f.failures++; f.failures < maxRefusals {
+		f.failures++
+		if f.failures < maxRefusals {
 			return true
 		}
 	}

@@ -42,7 +42,8 @@ func (s *scheduler) tell(ctx context.Context, one *scheduled) error {
 		s.mu.Lock()
 		schedule := one.record
 		left := untoldOf(&schedule)
-		if one.telling = len(left) > 0 && s.schedules[schedule.Name] == one; !one.telling {
+		one.telling = len(left) > 0 && s.schedules[schedule.Name] == one
+		if !one.telling {
 			s.mu.Unlock()
 			return nil
 		}
@@ -50,7 +51,8 @@ func (s *scheduler) tell(ctx context.Context, one *scheduled) error {
 		var told []untold
 		failed := map[string]bool{} // hooks: what follows is not sent before
 		for _, u := range left {
-			if failed[u.hook] = failed[u.hook] || !s.term.notifier.TellSchedule(ctx, u.hook, &schedule, &u.result); !failed[u.hook] {
+			failed[u.hook] = failed[u.hook] || !s.term.notifier.TellSchedule(ctx, u.hook, &schedule, &u.result)
+			if !failed[u.hook] {
 				told = append(told, u)
 			}
 		}

@@ -212,7 +212,8 @@ func (one *scheduled) ends(ttl time.Duration) *time.Time {
 	if len(schedule.Results) > 0 && schedule.Results[0].TS.After(ends) {
 		ends = schedule.Results[0].TS
 	}
-	if ends = ends.Add(ttl); one.later != nil && one.later.until.After(ends) {
+	ends = ends.Add(ttl)
+	if one.later != nil && one.later.until.After(ends) {
 		ends = one.later.until
 	}
 	return &ends

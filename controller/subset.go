@@ -169,7 +169,8 @@ func nameWithoutProbe(create *record.Commit, selected map[string]bool, known []r
 		if !known[i].NoProbe || !selected[known[i].NodeID] {
 			continue
 		}
-		if count++; len(named) < maxListed {
+		count++
+		if len(named) < maxListed {
 			named = append(named, known[i].NodeID)
 		}
 	}

@@ -76,7 +76,8 @@ func newTerm(config Config, of record.Term) *term {
 		changing:  make(chan struct{}, 1), scheduleResult: config.ScheduleResult, knownToOthers: config.KnownToOthers,
 	}
 	t.scheduler, t.children = newScheduler(t), newChildren(t, config.Bindings)
-	if t.wall = config.Wall; t.wall == nil {
+	t.wall = config.Wall
+	if t.wall == nil {
 		t.wall = clock.Now
 	}
 	t.notifier = config.Hooks.Lead(config.Store, of, clock, t.log)
@@ -198,7 +199,8 @@ func (t *term) own(r *run.Runner) bool {
 		t.mu.Unlock()
 		return false
 	}
-	if t.runners[r.ID()] = r; r.IsCampaign() {
+	t.runners[r.ID()] = r
+	if r.IsCampaign() {
 		t.campaigns[r.ID()] = true
 	}
 	t.mu.Unlock()

@@ -72,11 +72,13 @@ func (w *witness) check(ctx context.Context, s store.Store, now time.Time) (rest
 		missing := errors.Is(err, store.ErrNotFound) && (last.ExpiresTS == nil || now.Before(*last.ExpiresTS))
 		restored = missing || err == nil && run.Seq < last.Seq
 	}
-	if restored = restored || last.RestoredIn > w.term.Term; restored {
+	restored = restored || last.RestoredIn > w.term.Term
+	if restored {
 		last = note{RestoredIn: w.term.Term}
 	}
 	last.Installation = w.term.Installation
-	if w.note = last; restored { // a leader that dies while it pauses the runs leaves the rest to the next one
+	w.note = last
+	if restored { // a leader that dies while it pauses the runs leaves the rest to the next one
 		err = w.write(ctx)
 	}
 	return restored, err

@@ -75,7 +75,8 @@ func dropAttributes(n *Node, excess int) {
 	n.Attributes = maps.Clone(n.Attributes)
 	for _, name := range names {
 		delete(n.Attributes, name)
-		if excess -= sizes[name]; excess <= 0 {
+		excess -= sizes[name]
+		if excess <= 0 {
 			return
 		}
 	}

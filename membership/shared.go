@@ -132,7 +132,8 @@ func (s *shared) follow(key string, changed chan struct{}) (stop func()) {
 	return func() {
 		unfollow := func() {}
 		s.mu.Lock()
-		if delete(s.changed[key], changed); len(s.changed[key]) == 0 {
+		delete(s.changed[key], changed)
+		if len(s.changed[key]) == 0 {
 			delete(s.changed, key)
 		}
 		if len(s.changed) == 0 {

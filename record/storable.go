@@ -84,7 +84,8 @@ func sizeOf(value any) int {
 const maxPlace = 100 // bytes
 
 func place(at string) string {
-	if at = strings.TrimPrefix(at, "."); at == "" {
+	at = strings.TrimPrefix(at, ".")
+	if at == "" {
 		return "it"
 	}
 	if len(at) > maxPlace {

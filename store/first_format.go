@@ -169,7 +169,8 @@ func (f *firstFormat) run(r record.Document) record.Document {
 	if waiting := int64(len(f.waiting[text(r["id"])])); waiting > 0 {
 		counts, _ := r["counts"].(object)
 		counts[string(record.NodeWaiting)] = waiting
-		if counts[string(record.NodeRunning)] = number(counts[string(record.NodeRunning)]) - waiting; number(counts[string(record.NodeRunning)]) <= 0 {
+		counts[string(record.NodeRunning)] = number(counts[string(record.NodeRunning)]) - waiting
+		if number(counts[string(record.NodeRunning)]) <= 0 {
 			delete(counts, string(record.NodeRunning))
 		}
 		changes["counts"] = counts

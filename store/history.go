@@ -74,7 +74,8 @@ func PlaybookStats(ctx context.Context, s Store, query StatsQuery) (record.Playb
 			return stats, fmt.Errorf("read the runs of playbook %s: %w", query.Playbook, err)
 		}
 		stats.Runs = append(stats.Runs, runs[:min(len(runs), query.Limit-len(stats.Runs))]...)
-		if page.Cursor = next; next == "" {
+		page.Cursor = next
+		if next == "" {
 			break
 		}
 	}
@@ -151,7 +152,8 @@ func (r *failureRanking) add(run *record.RunSummary, failures []record.NodeFailu
 			r.stepAt[step] = len(r.steps)
 			r.steps = append(r.steps, record.FailingStep{Stage: step.stage, Step: step.step, Code: step.code, Last: last})
 		}
-		if r.steps[r.stepAt[step]].Nodes++; !inRun[step] {
+		r.steps[r.stepAt[step]].Nodes++
+		if !inRun[step] {
 			inRun[step] = true
 			r.steps[r.stepAt[step]].Runs++
 		}
@@ -205,7 +207,8 @@ func NodeRuns(ctx context.Context, s Store, reader Reader, node record.NodeKey, 
 			}
 			found = append(found, done)
 		}
-		if cursor = next; next == "" {
+		cursor = next
+		if next == "" {
 			break
 		}
 	}

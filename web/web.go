@@ -78,7 +78,8 @@ func newHandler() http.Handler {
 			return
 		}
 		// While replicas are upgraded, one may have sent the page and another is asked for its files.
-		if w.Header().Set("Cache-Control", "no-cache"); hash == f.hash {
+		w.Header().Set("Cache-Control", "no-cache")
+		if hash == f.hash {
 			w.Header().Set("Cache-Control", "public, max-age=31536000, immutable")
 		}
 		f.write(w, r)

@@ -153,7 +153,8 @@ func peerNamed(installation, name string, node bool) (transport.Peer, error) {
 	peer := transport.Peer{Installation: installation, Controller: name}
 	if node {
 		cluster, id, _ := strings.Cut(name, "/")
-		if peer = (transport.Peer{Installation: installation, Cluster: cluster, Node: id}); cluster == "" || id == "" {
+		peer = (transport.Peer{Installation: installation, Cluster: cluster, Node: id})
+		if cluster == "" || id == "" {
 			return peer, fmt.Errorf("%q is not a node: write CLUSTER/NODE", name)
 		}
 	}

@@ -51,7 +51,8 @@ func (e *Engine) startChild(stage *playbook.Stage, n *ledger.Node, wave int) boo
 		replaced.Replaced, order = true, record.OrderCancel
 		e.ledger.SetChild(n, replaced)
 	default:
-		if next.From = last.From; last.Begun {
+		next.From = last.From
+		if last.Begun {
 			next.From = last.RunID
 		}
 		e.ledger.AddChild(n, next)
@@ -111,7 +112,8 @@ func (e *Engine) onResult(result Result) {
 	}
 	order, then := child.Order, child.Then
 	child.Order, child.Then = "", ""
-	if e.remember(result.Run); result.Refusal != nil || result.Deferred {
+	e.remember(result.Run)
+	if result.Refusal != nil || result.Deferred {
 		child.PausedWith = false
 	}
 	e.ledger.SetChild(n, child)
@@ -264,7 +266,8 @@ func (e *Engine) passCluster(n *ledger.Node, cause *record.Error) {
 	case next < e.ledger.Run.StageIndex || e.ledger.Ended():
 		e.ledger.SetNode(n, record.NodeIncomplete, after)
 	default:
-		if e.ledger.SetNode(n, record.NodeWaiting, after); next == e.ledger.Run.StageIndex && e.ledger.StageOpen() {
+		e.ledger.SetNode(n, record.NodeWaiting, after)
+		if next == e.ledger.Run.StageIndex && e.ledger.StageOpen() {
 			e.ledger.SelectCluster(n, n.Labels)
 			e.ordered = nil
 		}

@@ -110,7 +110,8 @@ func (e *Engine) retry(c policy.Command) {
 	}
 	revised := c.Revisions != nil && !maps.Equal(c.Revisions, e.ledger.Run.Campaign.Revisions)
 	e.changeCampaign(func(campaign *record.Campaign) {
-		if campaign.StartBy, campaign.Waves = nil, map[string]int{}; revised { // nobody has approved these revisions
+		campaign.StartBy, campaign.Waves = nil, map[string]int{}
+		if revised { // nobody has approved these revisions
 			campaign.Revisions, campaign.Approvals = c.Revisions, nil
 		}
 		for _, st := range e.ledger.Run.Stages {
@@ -176,7 +177,8 @@ func (e *Engine) awaitApproval(approval *playbook.Approval, stage string, until 
 	granted := approval.OnTimeout == playbook.TimeoutApprove
 	event := answer(stage, granted)
 	event.Data = ledger.WithCause(record.Document{}, err)
-	if e.ledger.AddEvent(event); granted {
+	e.ledger.AddEvent(event)
+	if granted {
 		e.grant(stage)
 	} else {
 		e.stop(err)

@@ -130,7 +130,8 @@ func (e *Engine) Children() (ids []string) {
 // Resume is called once, before the first Apply, with all Children that exist.
 func (e *Engine) Resume(now time.Time, claimed bool, children []record.Run) {
 	e.ledger.AlignClock(now)
-	if e.ledger.SetNow(now); claimed && !e.ledger.Ended() {
+	e.ledger.SetNow(now)
+	if claimed && !e.ledger.Ended() {
 		e.ledger.ForgiveAbsence()
 		e.forgiveAbsence()
 		e.ledger.AddEvent(record.Event{Type: record.EventRunClaimed, Data: record.Document{"term": e.ledger.Run.Term}})
@@ -150,7 +151,8 @@ func (e *Engine) Restored() {
 	if e.ledger.Ended() {
 		return
 	}
-	if e.ledger.SetRestored(); e.ledger.Running() {
+	e.ledger.SetRestored()
+	if e.ledger.Running() {
 		e.pauseFor(&record.Error{Code: record.CodeRestored})
 	} else if e.ledger.Run.State == record.RunPendingApprove {
 		e.ledger.DropApprovalTimeout()
@@ -247,7 +249,8 @@ func (e *Engine) finish() {
 	e.ledger.StampFinish()
 	if old := e.ledger.Run.Waiting; e.wait != nil {
 		wait := *e.wait
-		if wait.Since = e.ledger.Now; old != nil && old.For == wait.For && old.Stage == wait.Stage {
+		wait.Since = e.ledger.Now
+		if old != nil && old.For == wait.For && old.Stage == wait.Stage {
 			wait.Since = old.Since
 		}
 		e.wait = &wait

@@ -49,7 +49,8 @@ func (r Review) Find(spec *playbook.Spec, nodes []record.RunNode, known []record
 				f.changed, touched[n.ID()], stopped = true, true, effect == record.EffectStop
 			}
 		}
-		if well[n.ID()] = n.PassedWell() != nil; stopped && !well[n.ID()] {
+		well[n.ID()] = n.PassedWell() != nil
+		if stopped && !well[n.ID()] {
 			w.Stopped = append(w.Stopped, n.ID())
 		}
 	}
@@ -104,7 +105,8 @@ func (e *Engine) onFindings(f Findings) {
 	}
 	child := *n.Child()
 	child.Canary = &f.canary
-	if e.ledger.SetChild(n, child); f.changed || n.Watch == nil {
+	e.ledger.SetChild(n, child)
+	if f.changed || n.Watch == nil {
 		e.ledger.SetWatch(n, f.watch)
 	}
 	if cause := n.LastEntry().Cause; cause != nil && cause.Code == record.CauseResolved { // while the campaign had ended

@@ -128,7 +128,8 @@ func (e *Engine) selectClusters() (s selection, err *record.Error) {
 	stage, first := e.ledger.StageSpec(), e.ledger.Stage().StartTS == nil
 	for _, n := range e.ledger.Nodes {
 		if entry := n.EntryIn(stage.Name); entry != nil {
-			if s.matched = true; entry.State == record.NodeStagePending || entry.State == record.NodeStageActing {
+			s.matched = true
+			if entry.State == record.NodeStagePending || entry.State == record.NodeStageActing {
 				s.resumed++
 			}
 			continue
@@ -243,7 +244,8 @@ func (e *Engine) plan() (*record.PlanCampaign, *record.Error) {
 		planned := e.describe(stage, len(s.fresh))
 		var last []record.PlanCluster
 		for _, n := range s.fresh {
-			if e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageDone, nil); !e.fleet.HasNodes(n.ID()) {
+			e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageDone, nil)
+			if !e.fleet.HasNodes(n.ID()) {
 				continue
 			}
 			if cluster := e.planCluster(stage, n); cluster.Last {
@@ -261,7 +263,8 @@ func (e *Engine) plan() (*record.PlanCampaign, *record.Error) {
 
 func (e *Engine) planCluster(stage *playbook.Stage, n *ledger.Node) record.PlanCluster {
 	cluster := record.PlanCluster{Cluster: n.ID(), Waiting: e.hold(stage, n)}
-	if cluster.Params, cluster.Error = e.params(stage, n); cluster.Waiting == nil {
+	cluster.Params, cluster.Error = e.params(stage, n)
+	if cluster.Waiting == nil {
 		cluster.Waiting = e.wouldWait(stage, n)
 		cluster.Last = cluster.Waiting != nil
 	}

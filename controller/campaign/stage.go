@@ -40,7 +40,8 @@ func (e *Engine) inStage(is func(*ledger.Node) bool) []*ledger.Node {
 // openStage waits for what stands before the current stage, and then opens it. It passes over a stage that has nothing to do.
 func (e *Engine) openStage() bool {
 	stage, st := e.ledger.StageSpec(), e.ledger.Stage()
-	if e.wait = e.waitAfter(); e.wait != nil {
+	e.wait = e.waitAfter()
+	if e.wait != nil {
 		e.wakeAt(e.wait.Until)
 		return false
 	}
@@ -62,7 +63,8 @@ func (e *Engine) openStage() bool {
 			e.ledger.AddEvent(record.Event{Type: record.EventNodeAdded, Node: cluster})
 		}
 		for _, n := range s.fresh {
-			if e.ledger.SelectCluster(n, e.labels(n)); n.State != record.NodeWaiting {
+			e.ledger.SelectCluster(n, e.labels(n))
+			if n.State != record.NodeWaiting {
 				e.ledger.SetNode(n, record.NodePending, nil)
 			}
 		}

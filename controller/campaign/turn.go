@@ -63,7 +63,8 @@ func (e *Engine) startChildren() (moved bool) {
 		switch n := e.ordered[i]; {
 		case n.EntryIn(stage.Name).State != record.NodeStagePending:
 		case e.leaveOut(stage, n):
-			if moved = true; n.Failed() { // which the budget must see first
+			moved = true
+			if n.Failed() { // which the budget must see first
 				return true
 			}
 		case e.hold(stage, n) != nil && e.ledger.Due(e.ledger.Run.Campaign.StartBy):
@@ -114,7 +115,8 @@ func (e *Engine) tooLate(n *ledger.Node, reason record.WaitReason) {
 
 // awaitRecovery waits for the clusters that have got worse. It reports whether others have missed the start_within of their schedule meanwhile.
 func (e *Engine) awaitRecovery() (moved bool) {
-	if e.wait = e.worse; !e.ledger.Due(e.ledger.Run.Campaign.StartBy) {
+	e.wait = e.worse
+	if !e.ledger.Due(e.ledger.Run.Campaign.StartBy) {
 		return false
 	}
 	for _, n := range e.ledger.Nodes {

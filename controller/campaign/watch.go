@@ -35,7 +35,8 @@ func (e *Engine) watch() *record.Wait {
 	for _, n := range e.ledger.Filter((*ledger.Node).Watched) {
 		e.wakeAt(e.ledger.After(watchEvery))
 		w, data := e.look(n)
-		if e.ledger.SetWatch(n, &w); w.SinceTS == nil {
+		e.ledger.SetWatch(n, &w)
+		if w.SinceTS == nil {
 			continue
 		}
 		until := w.SinceTS.Add(time.Duration(w.TimeoutMS) * time.Millisecond)
@@ -43,7 +44,8 @@ func (e *Engine) watch() *record.Wait {
 			e.failWorse(n, data)
 			continue
 		}
-		if worse++; worse == 1 || until.Before(*first.Until) {
+		worse++
+		if worse == 1 || until.Before(*first.Until) {
 			first = record.Wait{For: record.WaitHealth, Stage: w.Stage, Node: n.ID(), Until: &until, Data: data}
 		}
 	}
@@ -67,7 +69,8 @@ func (e *Engine) look(n *ledger.Node) (record.Watch, record.Document) {
 		case has(n.Watch.Down, id):
 			w.Down = append(w.Down, id)
 		case !u.InBatch || has(n.Watch.Lost, id): // a repair has not helped until the node is back
-			if w.Lost = append(w.Lost, id); len(w.Lost) == 1 {
+			w.Lost = append(w.Lost, id)
+			if len(w.Lost) == 1 {
 				data = choose.WithStatus(record.Document{"node": id}, &u.Node)
 			}
 			data["nodes"] = int64(len(w.Lost))
@@ -77,7 +80,8 @@ func (e *Engine) look(n *ledger.Node) (record.Watch, record.Document) {
 	case !e.ledger.Running():
 		w.SinceTS, w.WellTS = nil, nil
 	case len(w.Lost) > 0:
-		if w.WellTS = nil; w.SinceTS == nil {
+		w.WellTS = nil
+		if w.SinceTS == nil {
 			w.SinceTS = new(e.ledger.Now)
 		}
 	case w.SinceTS != nil && w.WellTS == nil:
@@ -110,7 +114,8 @@ func (e *Engine) takeBack(n *ledger.Node, cause *record.Error) {
 		return
 	}
 	e.requeue(n, cause)
-	if e.forgetFailure(n); e.ledger.Ended() {
+	e.forgetFailure(n)
+	if e.ledger.Ended() {
 		e.ledger.SetNode(n, record.NodeIncomplete, cause)
 	}
 }

@@ -154,7 +154,8 @@ func (v *Inventory) nodeInfo(ctx context.Context, agent wire.Agent, timeout time
 		info, err := v.Agents.NodeInfo(call, agent)
 		cancel()
 		if errors.Is(err, wire.ErrCannotCall) {
-			if called.Store(nil); backoff.Wait(ctx) {
+			called.Store(nil)
+			if backoff.Wait(ctx) {
 				begun = time.Now()
 				continue
 			}

@@ -146,7 +146,8 @@ func (l *Limiter) next() (*calls, func()) {
 	c := l.waiting[at]
 	call := c.waiting[0]
 	c.waiting[0] = nil
-	if c.waiting = c.waiting[1:]; len(c.waiting) == 0 {
+	c.waiting = c.waiting[1:]
+	if len(c.waiting) == 0 {
 		c.waiting = nil
 		l.waiting = slices.Delete(l.waiting, at, at+1)
 	}

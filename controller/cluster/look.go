@@ -184,7 +184,8 @@ func (q *question) await(patience time.Duration) {
 	for {
 		left := patience
 		if called := q.called.Load(); called != nil {
-			if left -= time.Since(*called); left <= 0 {
+			left -= time.Since(*called)
+			if left <= 0 {
 				return
 			}
 		} else {

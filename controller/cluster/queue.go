@@ -228,7 +228,8 @@ func (one *capacity) admit() {
 			}
 		}
 		p.admitted = behind.Run == ""
-		if p.run.Queued(behind); one.ahead(p) == nil {
+		p.run.Queued(behind)
+		if one.ahead(p) == nil {
 			for _, node := range p.wants {
 				p.run.Unlocked(node)
 			}

@@ -82,7 +82,8 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 // silenceOnly has the silences of a run be one for these nodes: what else there is ends soon. It returns when that one has to be extended. Where
 // the run stands still, none is made or extended. The times of silences are by the clock of Alertmanager.
 func (q *queue) silenceOnly(ctx context.Context, e *entry, d *record.Delivery, nodes []string, still bool) (extend time.Duration, failed *sendError) {
-	if failed = q.findSilences(ctx, e); failed != nil {
+	failed = q.findSilences(ctx, e)
+	if failed != nil {
 		return 0, failed
 	}
 	now := q.hook.theirNow()
@@ -93,7 +94,8 @@ func (q *queue) silenceOnly(ctx context.Context, e *entry, d *record.Delivery, n
 		if len(nodes) > 0 && kept == nil && s.EndsAt.After(now) && s.silencesAs(&wanted) {
 			kept = s
 		} else if soon := now.Add(silenceAfter); s.EndsAt.After(soon) {
-			if failed = q.silenceUntil(ctx, e, s, soon); failed != nil {
+			failed = q.silenceUntil(ctx, e, s, soon)
+			if failed != nil {
 				return 0, failed
 			}
 		}

@@ -244,7 +244,8 @@ func (q *queue) read(ctx context.Context) error {
 				continue
 			}
 			e := q.entryOf(found[i].RunID)
-			if full = e == nil; full {
+			full = e == nil
+			if full {
 				break
 			}
 			if !e.busy {
@@ -273,7 +274,8 @@ func (q *queue) describe(e *entry, d *record.Delivery) {
 func (q *queue) answered(e *entry, answered bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if e.noAnswer = !answered && e.early < maxEarly; !e.noAnswer {
+	e.noAnswer = !answered && e.early < maxEarly
+	if !e.noAnswer {
 		e.early = 0
 	}
 	if !answered || !q.silent {

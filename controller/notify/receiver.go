@@ -154,7 +154,8 @@ func readLines(name string) ([]string, error) {
 	}
 	var lines []string
 	for line := range strings.Lines(yamltree.Trim(string(content))) {
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			lines = append(lines, line)
 		}
 	}

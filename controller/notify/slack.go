@@ -35,7 +35,8 @@ func slackEscape(text string, most int) string {
 	length := 0
 	for _, r := range text {
 		one := slackEscapes.Replace(string(r))
-		if length += len(utf16.Encode([]rune(one))); length > most {
+		length += len(utf16.Encode([]rune(one)))
+		if length > most {
 			return escaped.String() + "…"
 		}
 		escaped.WriteString(one)

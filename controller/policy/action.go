@@ -50,7 +50,8 @@ func (e *stepper) onCannotStop(in CannotStop) {
 
 func (e *stepper) onEnded(in Ended) {
 	n := e.nodeOfAction(in.Node, in.ActionID)
-	switch delete(e.view.Silent, n); {
+	delete(e.view.Silent, n)
+	switch {
 	case n == nil:
 	case n.Acts():
 		e.endAction(n, in)
@@ -98,13 +99,15 @@ func (e *stepper) endAction(n *ledger.Node, end Ended) {
 		end.Error = &record.Error{Code: record.CodeTimeout, Data: record.Document{"timeout": a.Timeout}}
 	}
 	e.orders.withdraw(n)
-	if e.recordEnd(n, end); end.Unsettled {
+	e.recordEnd(n, end)
+	if end.Unsettled {
 		e.orders.send(n)
 	}
 	if end.Replayed && e.ledger.Run.RestoredTS == nil {
 		defer e.restored() // the leader had not noticed
 	}
-	if e.checkGone(n); n.Switched() {
+	e.checkGone(n)
+	if n.Switched() {
 		e.taskActionEnded(n)
 		return
 	}
@@ -139,7 +142,8 @@ func (e *stepper) expect(n *ledger.Node, end Ended) Ended {
 	}
 	vars, result := e.view.Vars(n, nil), ledger.ResultVar(end.Payload, end.Error)
 	result["stdout"], result["stderr"] = end.StdoutTail, end.StderrTail
-	if vars["result"] = result; end.ExitCode != nil {
+	vars["result"] = result
+	if end.ExitCode != nil {
 		result["exit_code"] = int64(*end.ExitCode)
 	}
 	switch holds, err := expect.Bool(vars); {
@@ -197,13 +201,15 @@ func (e *stepper) attemptFailed(n *ledger.Node) {
 	}
 	hopeless := e.refusal(n) != "" || failsAgain(a)
 	neverStarted := !hopeless && a.Error.Code == record.CodeNeverStarted && a.CancelCode == ""
-	switch e.ledger.CountAttempt(n, neverStarted); {
+	e.ledger.CountAttempt(n, neverStarted)
+	switch {
 	case neverStarted && entry.NeverStarted <= maxNeverStarted:
 		e.backOff(n, retry, retry.Backoff)
 	case !neverStarted && !hopeless && entry.FailedAttempts < retry.Attempts:
 		e.backOff(n, retry, backoff(retry, entry.FailedAttempts))
 	default:
-		if e.ledger.AddEvent(failureEvent(n, record.EventActionFailed, record.Document{})); a.State == record.ActionUnknown {
+		e.ledger.AddEvent(failureEvent(n, record.EventActionFailed, record.Document{}))
+		if a.State == record.ActionUnknown {
 			e.endNode(n, record.NodeUnknown, a.Error)
 		} else {
 			e.failNode(n, a.Error)
@@ -276,7 +282,8 @@ func (e *stepper) writeOff(n *ledger.Node) {
 func (e *stepper) afterSettled(n *ledger.Node, cause *record.Error, actor string) {
 	event := n.ActionEvent(record.EventActionSettled, ledger.WithCause(record.Document{"state": string(n.LastAction().State)}, cause))
 	event.Actor = actor
-	if e.ledger.AddEvent(event); n.Switched() {
+	e.ledger.AddEvent(event)
+	if n.Switched() {
 		e.taskSettled(n, cause != nil && cause.Code == record.CauseNodeForgotten)
 		return
 	}

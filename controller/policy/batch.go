@@ -99,7 +99,8 @@ func (e *stager) tryBatch(g *group) bool {
 	case choose.NodesReady:
 		return e.awaitNodes(g, key, &b)
 	case choose.Spared:
-		if e.ledger.SetGroupWait(g.Group, b.Wait); b.Seen == nil && !choose.Guarded(e.view) {
+		e.ledger.SetGroupWait(g.Group, b.Wait)
+		if b.Seen == nil && !choose.Guarded(e.view) {
 			g.refusedAt = e.refusals.changes
 		} else {
 			e.refusals.refusedOn = e.facts.open[key].ID
@@ -135,19 +136,22 @@ func (e *stager) noteMet(g *group, key FactKey, b *choose.BatchVerdict) {
 	}
 	for _, w := range b.TurnWaits {
 		e.ledger.EnsureEntry(w.Node)
-		if e.ledger.SetNodeWait(w.Node, w.Wait); w.Wait != nil {
+		e.ledger.SetNodeWait(w.Node, w.Wait)
+		if w.Wait != nil {
 			e.agenda.add(w.Node)
 		}
 	}
 }
 
 func (e *stager) awaitGuard(g *group, key FactKey, b *choose.BatchVerdict) bool {
-	if e.askSelection(key); b.Outcome == choose.Ask {
+	e.askSelection(key)
+	if b.Outcome == choose.Ask {
 		return false
 	}
 	e.ledger.ForgetTurns(g.Group)
 	e.ledger.SetStageWait(b.Wait)
-	if e.batches.guardSeen = true; b.Outcome == choose.Fail {
+	e.batches.guardSeen = true
+	if b.Outcome == choose.Fail {
 		e.onTimeout(b.Err)
 		return true
 	}
@@ -161,7 +165,8 @@ func (e *stager) awaitGuard(g *group, key FactKey, b *choose.BatchVerdict) bool 
 // awaitNodes handles a batch for which no node is ready.
 func (e *stager) awaitNodes(g *group, key FactKey, b *choose.BatchVerdict) bool {
 	if b.Outcome == choose.Wait {
-		if e.ledger.SetGroupWait(g.Group, b.Wait); len(b.Held) > 0 {
+		e.ledger.SetGroupWait(g.Group, b.Wait)
+		if len(b.Held) > 0 {
 			e.askSelection(key, ledger.IDs(b.Held)...)
 			e.spendSelection(key)
 		}
@@ -223,7 +228,8 @@ func (e *stager) onLockAnswer(in LockAnswer) {
 	}
 	g := e.batches.groups[e.ledger.Group(in.Group).Index]
 	wanted := g.locking > 0 && choose.StillWanted(e.Records())
-	switch g.locking = 0; {
+	g.locking = 0
+	switch {
 	case len(in.Holders) > 0:
 		e.awaitHolders(g, in.Nodes, in.Holders)
 	case wanted && len(in.Locked) == 0:
@@ -269,7 +275,8 @@ func (e *stager) onUnlocked(in Unlocked) {
 func (e *stager) openBatch(g *group, ids []string) {
 	e.facts.cancel(e.selectionKey(g))
 	wanted := min(e.wanted(), len(ids))
-	if e.giveBack(ids[wanted:]); wanted > 0 {
+	e.giveBack(ids[wanted:])
+	if wanted > 0 {
 		e.ledger.OpenBatch(g.Group, ids[:wanted])
 	}
 }

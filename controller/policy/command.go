@@ -117,7 +117,8 @@ func (e *Engine) override(c Command) {
 	if !c.OverrideLimit && len(c.Override) == 0 {
 		return
 	}
-	if e.facts.cancel(stopKey); choose.ClusterAsksAll(e.view) {
+	e.facts.cancel(stopKey)
+	if choose.ClusterAsksAll(e.view) {
 		e.reselect()
 	}
 	if c.OverrideLimit {
@@ -141,7 +142,8 @@ func Overridden(rules []record.Rule, data record.Document) record.Event {
 // unpause continues a paused run. Its waits have their full time again, and the failures that paused it are accepted.
 func (e *Engine) unpause() {
 	stopped, why := !e.ledger.Run.AfterTogether, e.ledger.Run.Error
-	if e.ledger.Resume(); !stopped {
+	e.ledger.Resume()
+	if !stopped {
 		return
 	}
 	for _, n := range e.ledger.Lost() {
@@ -150,7 +152,8 @@ func (e *Engine) unpause() {
 	if e.ledger.Stage() == nil {
 		return
 	}
-	if e.ledger.SetStageWait(nil); why != nil && why.Code == record.CodeMaxFailures {
+	e.ledger.SetStageWait(nil)
+	if why != nil && why.Code == record.CodeMaxFailures {
 		e.ledger.AcceptFailures()
 	}
 	for _, g := range e.batches.groups {
@@ -179,7 +182,8 @@ func (e *Engine) cancel(c Command) {
 	e.ledger.SetError(&record.Error{Code: record.CodeCancelled, Data: e.cancelData(c)})
 	e.cancelRollback()
 	event := record.Event{Type: record.EventRunCancelling}
-	if e.ledger.SetKill(c.Kill); c.Kill {
+	e.ledger.SetKill(c.Kill)
+	if c.Kill {
 		e.stop(record.RunCancelling)
 		for _, n := range e.ledger.Filter((*ledger.Node).Acts) {
 			e.agenda.add(n)
@@ -208,7 +212,8 @@ func (e *Engine) resolve(c Command) {
 	n := e.ledger.Node(c.Node)
 	c.Report(e.ledger, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
 	if n.Unsettled() {
-		if e.writeOff(n); n.Switched() { // that says nothing about its stages
+		e.writeOff(n)
+		if n.Switched() { // that says nothing about its stages
 			e.taskSettled(n, true)
 			return
 		}

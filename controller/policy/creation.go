@@ -137,7 +137,8 @@ func idsWhere(nodes []record.RunNode, matches func(*ledger.Node) bool) []string 
 	var ids []string
 	var n ledger.Node
 	for i := range nodes {
-		if n.RunNode = nodes[i]; matches(&n) {
+		n.RunNode = nodes[i]
+		if matches(&n) {
 			ids = append(ids, n.ID())
 		}
 	}

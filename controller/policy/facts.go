@@ -209,7 +209,8 @@ func (e *Engine) observe(in Facts) *choose.Facts {
 		for _, n := range e.ledger.Watched() {
 			if f.roundFacts.Node(n.ID()) != nil {
 				e.ledger.NoteAsked(n)
-				if e.ledger.Resettle(n); n.Steady() {
+				e.ledger.Resettle(n)
+				if n.Steady() {
 					e.statusChanged(n)
 				}
 			}
@@ -271,10 +272,12 @@ func (e *core) askBlockers() {
 	}
 	slices.SortFunc(ids, record.CompareIDs)
 	key := FactKey{Purpose: ForStatus}
-	if ids = slices.Compact(ids); !slices.Equal(e.facts.open[key].Nodes, ids) || e.facts.open[key].Every != every {
+	ids = slices.Compact(ids)
+	if !slices.Equal(e.facts.open[key].Nodes, ids) || e.facts.open[key].Every != every {
 		e.facts.cancel(key)
 	}
-	if e.facts.spend(key); len(ids) > 0 {
+	e.facts.spend(key)
+	if len(ids) > 0 {
 		e.facts.askBy(due, key, every, false, ids...)
 	}
 }

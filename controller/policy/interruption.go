@@ -16,7 +16,8 @@ func (e *Engine) onStalled(length time.Duration) {
 	if e.ledger.Ended() {
 		return
 	}
-	if e.ledger.ForgiveStall(length); length >= staleAfter {
+	e.ledger.ForgiveStall(length)
+	if length >= staleAfter {
 		clear(e.stops.cleared)
 		e.forgetLook()
 		e.facts.renew()
@@ -29,11 +30,13 @@ func (e *Engine) onStalled(length time.Duration) {
 
 // restored stops a run whose records may be older than what it has done, or was told. A run that is already ending goes on to its end.
 func (e *stepper) restored() {
-	if e.ledger.SetRestored(); e.ledger.Run.Outcome != "" || e.ledger.Pass.AfterOutcome() {
+	e.ledger.SetRestored()
+	if e.ledger.Run.Outcome != "" || e.ledger.Pass.AfterOutcome() {
 		return
 	}
 	err := &record.Error{Code: record.CodeRestored}
-	if e.pauseNow(err); e.ledger.Run.Error == nil { // a queued run pauses as it begins
+	e.pauseNow(err)
+	if e.ledger.Run.Error == nil { // a queued run pauses as it begins
 		e.ledger.SetError(err)
 	}
 	e.doubtMaintenance()

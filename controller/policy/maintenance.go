@@ -61,7 +61,8 @@ func (e *stepper) releaseDisabled() (released bool) {
 	}
 	for _, n := range e.ledger.Filter(func(n *ledger.Node) bool { return n.Part().Entered && n.Fact.Disabled }) {
 		part, m := n.Part(), e.ledger.Maintenance()
-		if part.Entered, released = false, true; len(m.Released) < ledger.MaxEventNames && !slices.Contains(m.Released, n.ID()) {
+		part.Entered, released = false, true
+		if len(m.Released) < ledger.MaxEventNames && !slices.Contains(m.Released, n.ID()) {
 			m.Released = append(slices.Clip(m.Released), n.ID())
 		}
 		m.NextTS = nil // the next round need not wait
@@ -82,7 +83,8 @@ func (e *stepper) trackLost() bool {
 	}
 	m, lost := e.ledger.Maintenance(), ledger.IDs(choose.LostInMaintenance(e.view))
 	if !slices.Equal(lost, m.Lost) {
-		if m.Lost, m.LostTS = lost, cmp.Or(m.LostTS, new(e.ledger.Now)); len(lost) == 0 {
+		m.Lost, m.LostTS = lost, cmp.Or(m.LostTS, new(e.ledger.Now))
+		if len(lost) == 0 {
 			m.Lost, m.LostTS = nil, nil
 		}
 		e.ledger.SetMaintenance(m)
@@ -202,7 +204,8 @@ func (e *stepper) reportLeftOn(err *record.Error) {
 func (e *stepper) failMaintenance(code string) *record.Error {
 	m := e.ledger.Maintenance()
 	m.Error = &record.Error{Code: code, Data: choose.MaintenanceData(e.Records())}
-	if e.ledger.SetMaintenance(m); !e.ledger.Ended() {
+	e.ledger.SetMaintenance(m)
+	if !e.ledger.Ended() {
 		e.fail(m.Error)
 	}
 	return m.Error
@@ -222,7 +225,8 @@ func (e *stepper) taskSettled(n *ledger.Node, writtenOff bool) {
 	}
 	part := n.Part()
 	part.Entered = part.Entered || a.Stage == record.StageEnter
-	switch e.ledger.SetPart(n, part); {
+	e.ledger.SetPart(n, part)
+	switch {
 	case on && a.Stage == record.StageEnter:
 		if e.ledger.MaintenanceIs(record.MaintenanceAlreadyOn) { // it was the run's own
 			e.setMaintenance(record.MaintenanceOn)

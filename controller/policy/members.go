@@ -57,7 +57,8 @@ func (e *Engine) updateFact(n *ledger.Node, fact *record.Node) {
 	if old.Status != fact.Status || old.Hangs != fact.Hangs || old.Disabled != fact.Disabled || old.NeverHealthy != fact.NeverHealthy || !sameShards || !sameRole {
 		e.statusChanged(n)
 	} else if old.StartID != fact.StartID && n.LastBatch() != nil {
-		if e.ledger.TrackHealth(n); !n.Steady() {
+		e.ledger.TrackHealth(n)
+		if !n.Steady() {
 			e.view.StatusChanged()
 		}
 	}
@@ -104,7 +105,8 @@ func (e *Engine) joined(n *ledger.Node) {
 		e.ledger.SetMember(n, false)
 		e.ledger.SetNode(n, record.NodePending, nil)
 	default:
-		if e.ledger.SetNode(n, record.NodeAdded, &record.Error{Code: record.CauseJoined}); e.ledger.Begun() {
+		e.ledger.SetNode(n, record.NodeAdded, &record.Error{Code: record.CauseJoined})
+		if e.ledger.Begun() {
 			e.added(n)
 		}
 	}
@@ -138,7 +140,8 @@ var subsetKey = FactKey{Purpose: ForSubset}
 func (e *Engine) admitNewcomers(added []*ledger.Node) bool {
 	var seen *choose.Facts
 	if choose.ReadsFacts(e.where) {
-		if seen = e.facts.ask(subsetKey, factsEvery, e.where.NeedsAllNodes(), ledger.IDs(added)...); seen == nil {
+		seen = e.facts.ask(subsetKey, factsEvery, e.where.NeedsAllNodes(), ledger.IDs(added)...)
+		if seen == nil {
 			return false
 		}
 	}
@@ -173,7 +176,8 @@ func (e *Engine) leaveOut(n *ledger.Node, err error) {
 // returned takes a removed node back. It continues where it was, unless a stage has opened without it: then it is a newcomer.
 func (e *Engine) returned(n *ledger.Node) {
 	e.ledger.AddEvent(record.Event{Type: record.EventNodeReturned, Node: n.ID()})
-	if e.ledger.SetMember(n, n.Newcomer); n.State != record.NodeRemoved || e.ledger.AwaitsRetry() {
+	e.ledger.SetMember(n, n.Newcomer)
+	if n.State != record.NodeRemoved || e.ledger.AwaitsRetry() {
 		return
 	}
 	if e.missedStage(n) {
@@ -237,7 +241,8 @@ func (e *Engine) endGrace(n *ledger.Node, seen *choose.Facts) {
 	if answers && end != nil && acts {
 		return // keep asking while its action is in flight
 	}
-	switch e.facts.cancel(nodeKey(ForRemoval, n)); {
+	e.facts.cancel(nodeKey(ForRemoval, n))
+	switch {
 	case !e.ledger.Due(end):
 	case answers: // it is asked again at its turn
 		e.ledger.ClearGone(n, true)

@@ -98,13 +98,15 @@ func (e *core) dismiss(n *ledger.Node) {
 	stage := e.ledger.StageSpec()
 	cause := choose.RoleChanged(stage.Name, n)
 	e.facts.cancelSteps(n)
-	switch e.ledger.Dismiss(n, cause); {
+	e.ledger.Dismiss(n, cause)
+	switch {
 	case n.Reopened():
 		e.ledger.RestoreNode(n)
 	case n.LastBatch() != nil:
 		e.ledger.SetNode(n, record.NodeWaiting, cause)
 	default:
-		if e.ledger.SetNode(n, record.NodePending, cause); stage.Pick == nil && e.ledger.SafeDefaults() {
+		e.ledger.SetNode(n, record.NodePending, cause)
+		if stage.Pick == nil && e.ledger.SafeDefaults() {
 			e.ledger.SetMeantFor(n, stage.Name)
 		}
 	}
@@ -161,7 +163,8 @@ func (e *core) finishNode(n *ledger.Node, outcome record.RunState) {
 	if end.Failure {
 		e.ledger.SetNodeError(n, end.Cause)
 	}
-	if e.ledger.SetNode(n, end.State, end.Cause); member {
+	e.ledger.SetNode(n, end.State, end.Cause)
+	if member {
 		e.leaveBatch(n)
 	}
 }
@@ -206,7 +209,8 @@ func (e *core) acceptNode(n *ledger.Node, cause *record.Error) {
 		if !open {
 			cause = e.withAlwaysLeft(n, entry, step, cause)
 		}
-		if e.ledger.AcceptEntry(n, entry, step, cause); open && step < len(steps) {
+		e.ledger.AcceptEntry(n, entry, step, cause)
+		if open && step < len(steps) {
 			e.ledger.Requeue(n, step, cause)
 		}
 	}

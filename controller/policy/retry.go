@@ -60,7 +60,8 @@ func (e *Engine) putBack() bool {
 			e.putNodeBack(n)
 		}
 	}
-	if e.ledger.SetPutBack(nil); e.ledger.StageOpen() {
+	e.ledger.SetPutBack(nil)
+	if e.ledger.StageOpen() {
 		e.ledger.RestartLadder()
 		e.ledger.SetBatchesAhead(choose.BatchesAhead(e.Records(), e.wanted()))
 	}
@@ -68,7 +69,8 @@ func (e *Engine) putBack() bool {
 }
 
 func (e *Engine) putNodeBack(n *ledger.Node) {
-	if e.ledger.SetNodeError(n, nil); n.Removed() {
+	e.ledger.SetNodeError(n, nil)
+	if n.Removed() {
 		e.ledger.SetMember(n, n.Newcomer)
 	}
 	state, cause := record.NodePending, &record.Error{Code: record.CauseRetried}

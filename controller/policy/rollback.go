@@ -139,7 +139,8 @@ func (e *core) whyStopped() *record.Error {
 }
 
 func (e *stager) beginCleanup(outcome record.RunState) {
-	if e.ledger.SetOutcome(choose.RunEnd(e.Records(), outcome)); e.ledger.Run.State == record.RunRollingBack {
+	e.ledger.SetOutcome(choose.RunEnd(e.Records(), outcome))
+	if e.ledger.Run.State == record.RunRollingBack {
 		e.ledger.SetState(record.RunRunning)
 	}
 	e.ledger.BeginPass(record.PassCleanup, nil)

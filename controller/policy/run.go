@@ -44,7 +44,8 @@ func (e *Engine) leavePass() bool {
 	checking := false
 	for _, g := range e.batches.groups {
 		if e.ledger.Run.Outcome == record.RunFailed && g.Passed > 0 {
-			if checking = true; e.checkHealth(g) {
+			checking = true
+			if e.checkHealth(g) {
 				return true
 			}
 		}
@@ -92,7 +93,8 @@ func (e *Engine) nextPass() bool {
 	if !e.finishNodes(outcome) || !e.endRollback() {
 		return false
 	}
-	switch e.endPass(outcome); {
+	e.endPass(outcome)
+	switch {
 	case choose.RollbackDue(e.view):
 		e.beginRollback()
 	case choose.CleanupDue(e.view):
@@ -144,7 +146,8 @@ func (e *Engine) updateQueue() {
 	leave := pending && choose.Frozen(e.view)
 	enter := pending && !leave
 	e.cycle.effects.EnterQueue, e.cycle.effects.LeaveQueue = enter && !e.queue.entered, leave && !e.queue.left
-	if e.queue.entered, e.queue.left = enter, leave; leave {
+	e.queue.entered, e.queue.left = enter, leave
+	if leave {
 		e.queue.behind = choose.Queue{}
 	}
 }

@@ -52,7 +52,8 @@ func (e *stager) openStage() bool {
 		e.facts.ask(key, factsEvery, true)
 		return false
 	}
-	if e.facts.cancel(key); t.Outcome == choose.Fail {
+	e.facts.cancel(key)
+	if t.Outcome == choose.Fail {
 		e.failStage(t.Err)
 	} else {
 		e.startStage(&t)
@@ -68,7 +69,8 @@ func (e *stager) startStage(t *choose.TargetsVerdict) {
 		e.ledger.SetMeantFor(meant.Node, meant.Stage)
 	}
 	for _, f := range t.Undecided {
-		if e.ledger.EnsureEntry(f.Node); e.ledger.Pass.AfterOutcome() {
+		e.ledger.EnsureEntry(f.Node)
+		if e.ledger.Pass.AfterOutcome() {
 			e.ledger.ReopenNode(f.Node)
 		}
 		e.failNode(f.Node, f.Err)
@@ -111,7 +113,8 @@ func (e *stager) onTimeout(err *record.Error) {
 
 // failStage fails the run because the current stage cannot continue.
 func (e *stager) failStage(err *record.Error) {
-	if e.ledger.SetStageError(err); e.ledger.Pass.Kind == record.PassCleanup {
+	e.ledger.SetStageError(err)
+	if e.ledger.Pass.Kind == record.PassCleanup {
 		e.failCleanup(err)
 	} else {
 		e.fail(err)
@@ -180,7 +183,8 @@ func (e *stager) advanceGroups() bool {
 			active++
 		}
 	}
-	if e.followCalendar(open); open {
+	e.followCalendar(open)
+	if open {
 		turn, outcome := e.nextGroups(choose.AtOnce(e.Records()) - active)
 		if outcome != choose.Open {
 			return outcome == choose.Fail
@@ -283,7 +287,8 @@ func (e *stager) tryBatches(turn []*ledger.Group) bool {
 		e.ledger.DropStageWait(record.WaitGuard)
 		e.facts.cancel(key)
 	default:
-		if e.facts.spend(key); e.facts.isOpen(key) && choose.AsksAll(e.view) {
+		e.facts.spend(key)
+		if e.facts.isOpen(key) && choose.AsksAll(e.view) {
 			e.askSelection(key) // its interval may have changed
 		}
 	}

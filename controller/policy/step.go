@@ -232,7 +232,8 @@ func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []r
 	}
 	*e.agenda.starting.At(n) = true
 	e.cycle.entries++
-	if e.cycle.reserved += record.Size(action.Args); !n.Changed() {
+	e.cycle.reserved += record.Size(action.Args)
+	if !n.Changed() {
 		e.cycle.reserved += n.Size()
 	}
 	e.cycle.starts = append(e.cycle.starts, start{n, step, action})

@@ -31,7 +31,8 @@ func (e *stepper) advanceTasks(next []*ledger.Node) (moved bool) {
 		outcome := e.advanceTask(n, seen)
 		moved, asks = moved || outcome == choose.Open, asks || outcome == choose.Ask
 	}
-	if e.facts.spend(taskKey); asks {
+	e.facts.spend(taskKey)
+	if asks {
 		e.facts.ask(taskKey, taskFactsEvery, true)
 	} else {
 		e.facts.cancel(taskKey)
@@ -137,7 +138,8 @@ func (e *stepper) taskActionEnded(n *ledger.Node) {
 	e.unlock(n)
 	e.agenda.add(n) // its batch may have waited for it
 	a, part := n.LastAction(), n.Part()
-	switch part.FailedAttempts++; {
+	part.FailedAttempts++
+	switch {
 	case part.Task != record.TaskActing: // the task was cleared meanwhile
 	case a.Replayed: // it has switched nothing now
 		e.ledger.SetTask(n, record.TaskReady, nil)
@@ -197,7 +199,8 @@ func (e *stepper) checkTaskEffect(n *ledger.Node, seen *choose.Facts) choose.Out
 func (e *stepper) passTaskStep(n *ledger.Node) {
 	part := n.Part()
 	part.Task, part.Step, part.FailedAttempts, part.Until = record.TaskReady, part.Step+1, 0, nil
-	if e.ledger.SetPart(n, part); part.Step == len(e.ledger.Switch().Steps) {
+	e.ledger.SetPart(n, part)
+	if part.Step == len(e.ledger.Switch().Steps) {
 		e.endTask(n, record.TaskDone)
 	}
 }

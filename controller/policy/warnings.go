@@ -35,7 +35,8 @@ func Warnings(create *record.Commit, spec *playbook.Spec, known []record.Node, b
 				"stage": stage.Name, "shard": tight[0].ID, "copies": int64(tight[0].Copies), "needs": int64(tight[0].Needs), "count": int64(len(tight))}})
 		}
 	}
-	if dead = ledger.IDs(v.DeadPrimaries()); len(dead) == 0 || !stops || !byPerson || l.Run.Overrides(record.RuleFailover) {
+	dead = ledger.IDs(v.DeadPrimaries())
+	if len(dead) == 0 || !stops || !byPerson || l.Run.Overrides(record.RuleFailover) {
 		return warnings, nil
 	}
 	return append(warnings, record.Error{Code: record.CodePrimaryDown, Data: record.Document{

@@ -63,7 +63,8 @@ func continuedSpec(spec *playbook.Spec, run *record.Run, cluster *playbook.Clust
 			stage.Targets, stage.Groups, stage.Pick, stage.AllowEmpty = none, nil, nil, true
 		}
 		if run.Rollback != nil {
-			if stage.Rollback = assumedSteps(written.Rollback, h); written.Name == run.Rollback.Stage {
+			stage.Rollback = assumedSteps(written.Rollback, h)
+			if written.Name == run.Rollback.Stage {
 				stage.OnFailure = written.OnFailure // it says which stages are undone
 			}
 		}

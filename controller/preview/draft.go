@@ -105,7 +105,8 @@ func (d *draft) listStage(id stageID) {
 		return
 	}
 	stage := d.described[id.name]
-	if stage.Pass = id.pass; d.RunID != "" {
+	stage.Pass = id.pass
+	if d.RunID != "" {
 		stage.PassNumber = id.number
 	}
 	if id.pass == record.PassRollback {
@@ -116,7 +117,8 @@ func (d *draft) listStage(id stageID) {
 }
 
 func (d *draft) addStage(r *ledger.Records, id stageID) {
-	if d.listStage(id); id.pass == record.PassRollback {
+	d.listStage(id)
+	if id.pass == record.PassRollback {
 		d.Stages[d.stages[id]].Total = r.StageRecord(id.name, id.pass, id.number).Total
 		return
 	}
@@ -182,7 +184,8 @@ func (d *draft) addStep(node, stage string, step record.PlanNodeStep) {
 
 // finish completes the plan from the last records of the simulation. Call it once.
 func (d *draft) finish(r *ledger.Records, seen *choose.Facts, stopped *record.Error) record.Plan {
-	if d.Error = cmp.Or(d.Error, stopped); d.Error == nil && d.foresees(r.Run.Error) {
+	d.Error = cmp.Or(d.Error, stopped)
+	if d.Error == nil && d.foresees(r.Run.Error) {
 		d.Error = r.Run.Error
 	}
 	d.dropHidden()
@@ -221,7 +224,8 @@ func (d *draft) finishStage(stage *record.PlanStage, r *ledger.Records, seen *ch
 	}
 	for _, u := range d.Undecided {
 		if u.Stage == stage.Name {
-			if stage.Undecided++; !guarded || choose.UndecidedTarget(u.Error) {
+			stage.Undecided++
+			if !guarded || choose.UndecidedTarget(u.Error) {
 				failures++
 			}
 		}
@@ -247,7 +251,8 @@ func (d *draft) allowForUndecided(err *record.Error) *record.Error {
 		picked, _ := err.Data["picked"].(int64)
 		nodes, _ := err.Data["nodes"].(int64)
 		least, _ := err.Data["at_least"].(int64)
-		if data["at_least"], data["picked"] = least, picked; picked+undecided < least {
+		data["at_least"], data["picked"] = least, picked
+		if picked+undecided < least {
 			data["picked"], data["nodes"] = picked+undecided, nodes+before
 			return &record.Error{Code: err.Code, Data: data}
 		}

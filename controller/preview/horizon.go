@@ -27,7 +27,8 @@ func horizonOf(run *record.Run, spec *playbook.Spec, pass record.PassKind, numbe
 		if st.Pass != pass || st.PassNumber != number || st.State != record.StagePending && st.State != record.StageRunning {
 			continue
 		}
-		if h.ahead = append(h.ahead, st.Name); st.State == record.StageRunning {
+		h.ahead = append(h.ahead, st.Name)
+		if st.State == record.StageRunning {
 			h.opened = st.Name
 		}
 	}

@@ -218,7 +218,8 @@ func (s *Simulation) lock(request reservation.Request) (answer reservation.Answe
 // passTime moves on to the next moment at which something may change. It returns false if nothing ever will.
 func (s *Simulation) passTime() bool {
 	wake := s.effects.WakeAt
-	if s.idle++; s.idle > maxIdle || wake == nil && len(s.asked) == 0 {
+	s.idle++
+	if s.idle > maxIdle || wake == nil && len(s.asked) == 0 {
 		return false
 	}
 	s.now = s.now.Add(max(s.engine.Grace(), choose.FactsPatience)) // facts never change, so only the end of a wait matters

@@ -65,7 +65,8 @@ func (r *Runner) runCampaign(ctx context.Context, run record.Run, clusters []rec
 	if err != nil {
 		return fmt.Errorf("read the children of run %s: %w", r.id, err)
 	}
-	if engine.Resume(r.Clock.Now(), r.policy.Claimed, stored); r.policy.Restored {
+	engine.Resume(r.Clock.Now(), r.policy.Claimed, stored)
+	if r.policy.Restored {
 		engine.Restored()
 	}
 	var in campaign.Inputs
@@ -131,7 +132,8 @@ func campaignInputs(posts []post, keep *keeping) (in campaign.Inputs, commands [
 		case policy.Freezes:
 			in.RulesChanged = true
 		}
-		if others = append(others, p); p.news == nil {
+		others = append(others, p)
+		if p.news == nil {
 			continue
 		}
 		in.Children, err = append(in.Children, p.news.children...), errors.Join(err, p.news.err)

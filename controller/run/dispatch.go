@@ -299,7 +299,8 @@ func (d *dispatcher) follow(ctx context.Context) {
 		case err == nil && d.reportEnd(action):
 			return
 		case err == nil:
-			if d.answered(); time.Since(asked) < holdWait/2 {
+			d.answered()
+			if time.Since(asked) < holdWait/2 {
 				poll.Wait(ctx)
 			}
 		case errors.Is(err, wire.ErrNotFound):
@@ -464,7 +465,8 @@ func failure(raw json.RawMessage) *record.Error {
 	}
 	var text string
 	if json.Unmarshal(raw, &text) != nil {
-		if text = string(raw); text == "null" {
+		text = string(raw)
+		if text == "null" {
 			text = ""
 		}
 	}

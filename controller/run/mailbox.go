@@ -211,7 +211,8 @@ func (m *mailbox) take(weight func(policy.Input) int) []post {
 		n++
 	}
 	posts = append(posts, m.queue[:n]...)
-	if m.queue = m.queue[n:]; len(m.queue) == 0 {
+	m.queue = m.queue[n:]
+	if len(m.queue) == 0 {
 		m.queue = nil
 	} else {
 		m.signal()

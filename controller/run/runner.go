@@ -273,7 +273,8 @@ func (r *Runner) commitWithRetry(ctx context.Context, commit record.Commit) erro
 	}
 	failpoint.Point(failpoint.Committed)
 	r.stalls.add(time.Since(begun))
-	if r.committed.take(&commit); r.Stored != nil && len(commit.Events) > 0 {
+	r.committed.take(&commit)
+	if r.Stored != nil && len(commit.Events) > 0 {
 		r.Stored(&commit.Run)
 	}
 	r.Capacity.Committed(&commit.Run)

@@ -75,7 +75,8 @@ func (s *stalls) take(pulse *Pulse) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	length := min(max(s.longest, total-s.pulse), time.Since(s.taken))
-	if s.longest, s.pulse = 0, total; length < leastStall {
+	s.longest, s.pulse = 0, total
+	if length < leastStall {
 		return 0
 	}
 	s.taken = time.Now()

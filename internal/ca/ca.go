@@ -206,7 +206,8 @@ func ParseCertificates(text []byte) ([]*x509.Certificate, error) {
 		if block == nil {
 			break
 		}
-		if text = rest; block.Type != "CERTIFICATE" {
+		text = rest
+		if block.Type != "CERTIFICATE" {
 			continue
 		}
 		certificate, err := x509.ParseCertificate(block.Bytes)

@@ -60,7 +60,8 @@ func ParseCron(text string, zone *time.Location) (*Cron, error) {
 			return nil, err
 		}
 		for i := range fields {
-			if without[i] = fields[i] == ""; without[i] {
+			without[i] = fields[i] == ""
+			if without[i] {
 				fields[i] = "1"
 			}
 		}

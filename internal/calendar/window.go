@@ -55,7 +55,8 @@ func (ws Windows) Closes(from time.Time) time.Time {
 // lastOpening is the last time at which a window that is open at a moment has opened.
 func (w Window) lastOpening(at time.Time) (opened time.Time, found bool) {
 	low, high := at.Add(-w.For), at
-	if opened, found = w.Cron.Next(low); !found || opened.After(at) {
+	opened, found = w.Cron.Next(low)
+	if !found || opened.After(at) {
 		return time.Time{}, false
 	}
 	for high.Sub(low) > time.Minute {

@@ -201,7 +201,8 @@ func parse(v reflect.Value, text string) error {
 	case v.Kind() == reflect.Slice:
 		var list []string
 		for item := range strings.SplitSeq(text, ",") {
-			if item = strings.TrimSpace(item); item != "" {
+			item = strings.TrimSpace(item)
+			if item != "" {
 				list = append(list, item)
 			}
 		}

@@ -64,7 +64,8 @@ func Point(name string) {
 	armed.Lock()
 	a := armed.points[name]
 	if a != nil {
-		if a.nth--; a.nth > 0 {
+		a.nth--
+		if a.nth > 0 {
 			a = nil
 		} else {
 			delete(armed.points, name)

@@ -219,7 +219,8 @@ func (m *material) takeRoots(name string) error {
 	m.roots = x509.NewCertPool()
 	for rest := m.contents[2]; ; {
 		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
+		block, rest = pem.Decode(rest)
+		if block == nil {
 			break
 		}
 		if block.Type != "CERTIFICATE" {

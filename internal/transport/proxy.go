@@ -28,7 +28,8 @@ func ClientAddress(r *http.Request, proxies []netip.Prefix) string {
 		if !ok {
 			break // the proxy after it is all that is known
 		}
-		if address = client; !isProxy(address, proxies) {
+		address = client
+		if !isProxy(address, proxies) {
 			break
 		}
 	}

@@ -79,7 +79,8 @@ func (r *Reader) notVisible(v Value) (at int, found rune) {
 	}
 	var source *scalarReader // nil: there are no escapes, or they cannot be told from the characters themselves
 	if r.text != nil && v.node.Style&yaml.DoubleQuotedStyle != 0 {
-		if r.followed++; r.followed > 2*maxProblems { // it costs as much as the line is long
+		r.followed++
+		if r.followed > 2*maxProblems { // it costs as much as the line is long
 			return -1, 0
 		}
 		source = r.text.reader(v.node)

@@ -22,7 +22,8 @@ func (r *Reader) Sources(roots []Value) []string {
 				line--
 			}
 			marker = min(written.starts[line-1], end)
-			if start = marker; strings.TrimSpace(r.text.line(line)) == "---" && line < len(written.starts) {
+			start = marker
+			if strings.TrimSpace(r.text.line(line)) == "---" && line < len(written.starts) {
 				start = min(written.starts[line], end)
 			}
 		}

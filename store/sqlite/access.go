@@ -25,7 +25,8 @@ func (s *Store) TouchTokens(ctx context.Context, used map[string]time.Time) erro
 			if errors.Is(err, store.ErrNotFound) {
 				continue
 			}
-			if at = record.Time(at); err == nil && (token.LastUseTS == nil || token.LastUseTS.Before(at)) {
+			at = record.Time(at)
+			if err == nil && (token.LastUseTS == nil || token.LastUseTS.Before(at)) {
 				token.LastUseTS = &at
 				err = tx{w}.Put(key, token)
 			}

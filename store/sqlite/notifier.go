@@ -30,7 +30,8 @@ func (n *notifier) subscribe(runID string) {
 func (n *notifier) unsubscribe(runID string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.runs[runID].followers--; n.runs[runID].followers == 0 {
+	n.runs[runID].followers--
+	if n.runs[runID].followers == 0 {
 		delete(n.runs, runID)
 	}
 }

@@ -134,13 +134,15 @@ func (f *file) share(writes []*write) bool {
 // savepoint makes one write of a transaction, or nothing of it. Its error is one of the whole transaction, which SQLite may have rolled back
 // because of the write.
 func (f *file) savepoint(w *write) error {
-	if w.err = w.ctx.Err(); w.err != nil {
+	w.err = w.ctx.Err()
+	if w.err != nil {
 		return nil
 	}
 	if err := f.execAll("SAVEPOINT one"); err != nil {
 		return err
 	}
-	if w.err = w.do(f.writer); w.err == nil {
+	w.err = w.do(f.writer)
+	if w.err == nil {
 		w.err = w.ctx.Err()
 	}
 	if w.err != nil {

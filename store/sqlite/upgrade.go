@@ -103,7 +103,8 @@ func (w *writer) changeAll(ctx context.Context, collection string, change store.
 			continue
 		}
 		for name, value := range fields {
-			if document[name] = value; value == nil {
+			document[name] = value
+			if value == nil {
 				delete(document, name)
 			}
 		}

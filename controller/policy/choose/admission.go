@@ -89,7 +89,8 @@ func (a *admission) add(id string, n *ledger.Node, stops bool) {
 	if !a.out[id] && inGroup(a.view.Records, a.group, n) {
 		a.outInGroup++
 	}
-	if a.out[id] = true; stops {
+	a.out[id] = true
+	if stops {
 		a.stopped[id] = true
 	}
 }

@@ -53,7 +53,8 @@ var conditions = [AllMet]func(*batch) Outcome{
 func Batch(v *View, g *ledger.Group, try Try) BatchVerdict {
 	b := batch{view: v, group: g, try: try}
 	for ; b.Stop < AllMet; b.Stop++ {
-		if b.Outcome = conditions[b.Stop](&b); b.Outcome != Open {
+		b.Outcome = conditions[b.Stop](&b)
+		if b.Outcome != Open {
 			break
 		}
 	}
@@ -151,10 +152,12 @@ func (b *batch) guardHolds() Outcome {
 func (b *batch) factsKnown() Outcome {
 	b.selection = newSelection(b.view, b.group, b.try)
 	var ask []string
-	if ask, b.orderErr = b.selection.needs(); len(ask) == 0 && !limited(b.view) {
+	ask, b.orderErr = b.selection.needs()
+	if len(ask) == 0 && !limited(b.view) {
 		return Open
 	}
-	if b.Need, b.Seen = (&Need{Nodes: ask}), b.try.Seen; b.Seen == nil {
+	b.Need, b.Seen = (&Need{Nodes: ask}), b.try.Seen
+	if b.Seen == nil {
 		return Ask
 	}
 	b.selection.observe(b.Seen)

@@ -114,7 +114,8 @@ func nextOpen(windows calendar.Windows, from time.Time) *time.Time {
 func bothOpen(a, b calendar.Windows, from time.Time) (opens, searched *time.Time) {
 	at := &from
 	for range maxOpenings {
-		if at = nextOpen(b, *at); at == nil || isOpen(a, *at) {
+		at = nextOpen(b, *at)
+		if at == nil || isOpen(a, *at) {
 			return at, nil
 		}
 		a, b = b, a

@@ -142,7 +142,8 @@ func (f *Facts) evaluate(part *playbook.CheckPart, vars playbook.Vars) partResul
 	if known {
 		return result
 	}
-	if result.holds, result.err = f.steps.Bool(part.Expr, vars); !part.MentionsNode() {
+	result.holds, result.err = f.steps.Bool(part.Expr, vars)
+	if !part.MentionsNode() {
 		if f.parts == nil {
 			f.parts = map[*playbook.CheckPart]partResult{}
 		}
@@ -189,7 +190,8 @@ func (u *unmet) explainPart(v *View, n *ledger.Node, seen *Facts, steps *int) *r
 	code, key := record.CauseCheckFalse, "false_for"
 	if u.err != nil {
 		data["what"], data["error"] = "check", u.err.Error()
-		if code, key = record.CodeExpression, "undecided_for"; errors.Is(u.err, playbook.ErrAbsent) {
+		code, key = record.CodeExpression, "undecided_for"
+		if errors.Is(u.err, playbook.ErrAbsent) {
 			code = record.CodeFactsAbsent
 		}
 	}

@@ -33,7 +33,8 @@ func countCopies(v *View) map[string]*shard {
 				shards[held.ID] = s
 			}
 			s.copies++
-			if s.needs = max(s.needs, held.MinHealthyCopies); held.ID == wholeCluster {
+			s.needs = max(s.needs, held.MinHealthyCopies)
+			if held.ID == wholeCluster {
 				s.needs = max(s.needs, n.Fact.MinHealthyCopies)
 			}
 			s.add(v, n, +1)

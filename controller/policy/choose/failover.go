@@ -24,7 +24,8 @@ type failovers struct {
 func LedShards(fact *record.Node) (ids []string) {
 	hasRoles := false
 	for _, held := range lastShards(fact) {
-		if hasRoles = hasRoles || held.Role != ""; held.Role == record.RolePrimary {
+		hasRoles = hasRoles || held.Role != ""
+		if held.Role == record.RolePrimary {
 			ids = append(ids, held.ID)
 		}
 	}

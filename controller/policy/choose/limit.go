@@ -109,7 +109,8 @@ func Spare(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]res
 // wait returns the wait of a group for a shortage, without a deadline.
 func (why *shortage) wait(v *View, g *ledger.Group, locked map[string]reservation.Holder) record.Wait {
 	wait := newLimitWait(v.Records, g)
-	switch wait.Node = why.node.ID(); why.rule {
+	wait.Node = why.node.ID()
+	switch why.rule {
 	case record.RuleFailover:
 		wait.Data, wait.Node = failoverData(why), why.primary.ID()
 	case record.RuleCopies:

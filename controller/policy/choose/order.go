@@ -49,7 +49,8 @@ func Turn(v *View, idle []*ledger.Group, seen *Facts) TurnVerdict {
 	var first map[*ledger.Group]any
 	var values comparer
 	if v.StageSpec().OrderBy != nil {
-		if t.Need = turnNeed(v, idle); t.Need == nil {
+		t.Need = turnNeed(v, idle)
+		if t.Need == nil {
 			seen = nil
 		} else if seen == nil {
 			return TurnVerdict{Outcome: Ask, Need: t.Need}

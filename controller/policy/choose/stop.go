@@ -166,7 +166,8 @@ func (s *Stops) Hold(n *ledger.Node, since *record.Wait) *record.Wait {
 		return nil
 	}
 	wait.Since, wait.Until, wait.Data = v.Now, v.After(patience), atStep(v, n, wait.Data)
-	if wait.Data["on_timeout"] = string(onTimeout); since != nil && since.For == wait.For && ByClusterRule(since) == ByClusterRule(&wait) {
+	wait.Data["on_timeout"] = string(onTimeout)
+	if since != nil && since.For == wait.For && ByClusterRule(since) == ByClusterRule(&wait) {
 		wait.Since, wait.Until = since.Since, since.Until
 	}
 	return &wait

@@ -58,7 +58,8 @@ func Targets(v *View, seen *Facts) TargetsVerdict {
 	}
 	t := TargetsVerdict{Groups: map[*ledger.Node]string{}, Wait: v.Stage().Waiting}
 	for _, n := range nodes {
-		if t.place(v, n, seen); t.Outcome == Fail {
+		t.place(v, n, seen)
+		if t.Outcome == Fail {
 			return t
 		}
 	}

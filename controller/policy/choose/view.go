@@ -164,7 +164,8 @@ func (v *View) Vars(n *ledger.Node, seen *Facts) playbook.Vars {
 	vars := v.RunVars()
 	vars["results"] = v.Results
 	if n != nil {
-		if vars["node"] = v.seenVar(n.ID(), seen); vars["node"] == nil {
+		vars["node"] = v.seenVar(n.ID(), seen)
+		if vars["node"] == nil {
 			vars["node"] = v.NodeVar(n.ID(), &n.Fact)
 		}
 	}

@@ -71,7 +71,8 @@ func pauseWait(r *ledger.Records) *record.Wait {
 		if len(left) == 0 {
 			continue
 		}
-		if held++; held <= MaxNamed {
+		held++
+		if held <= MaxNamed {
 			named = append(named, map[string]any{"node": n.ID(), "always_left": ledger.ListData(left)})
 		}
 	}
@@ -191,7 +192,8 @@ func actionsWait(v *View) *record.Wait {
 			unstoppable = append(unstoppable, n.ID())
 		}
 	}
-	if data["named"] = named; len(unstoppable) > 0 {
+	data["named"] = named
+	if len(unstoppable) > 0 {
 		data["cannot_stop"] = unstoppable
 	}
 	return &record.Wait{For: record.WaitAction, Since: v.Now, Until: until, Data: data}
