@@ -1,9 +1,11 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -11,6 +13,10 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/auth"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/internal/view"
+	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
@@ -18,28 +24,43 @@ import (
 // MaxTokenLife is how long after it was made a token expires at the latest.
 const MaxTokenLife = 366 * 24 * time.Hour
 
-func (s *server) registerAccess() {
-	register(s, huma.Operation{OperationID: "whoami", Method: http.MethodGet, Path: "/whoami",
-		Summary: "Who the caller is, and the bindings for it"}, somewhere[struct{}](access.Known), s.whoAmI)
-	register(s, huma.Operation{OperationID: "can-i", Method: http.MethodGet, Path: "/can-i",
-		Summary: "Whether the caller may do something"}, somewhere[canInput](access.Known), s.canI)
-	register(s, huma.Operation{OperationID: "list-tokens", Method: http.MethodGet, Path: "/tokens",
-		Summary: "List the tokens, also those that have expired or were revoked"}, onKnown(access.Grant, all[PageInput]), s.tokens)
-	register(s, write(huma.Operation{OperationID: "create-token", Method: http.MethodPost, Path: "/tokens", DefaultStatus: http.StatusCreated,
-		Summary: "Register a token by its SHA-256. The caller creates and keeps its text: rpl_ and at least 43 random characters."}),
-		onKnown(access.Grant, all[createTokenInput]), s.createToken)
-	register(s, write(huma.Operation{OperationID: "revoke-token", Method: http.MethodDelete, Path: "/tokens/{id}",
-		Summary: "Revoke a token: every replica refuses it within 5 seconds"}), onKnown(access.Grant, all[idInput]), s.revokeToken)
-	register(s, huma.Operation{OperationID: "list-bindings", Method: http.MethodGet, Path: "/bindings",
-		Summary: "List who has which role for what, as far as the caller may grant it"}, somewhere[struct{}](access.Grant), s.listBindings)
-	register(s, write(huma.Operation{OperationID: "bind", Method: http.MethodPost, Path: "/bindings", DefaultStatus: http.StatusCreated,
-		Summary: "Give a role to a user, a group or all tokens with a name"}), somewhere[bindInput](access.Grant), s.bind)
-	register(s, write(huma.Operation{OperationID: "unbind", Method: http.MethodDelete, Path: "/bindings/{id}",
-		Summary: "Take a role away"}), somewhere[idInput](access.Grant), s.unbind)
+// accessRoutes manage tokens, bindings and the certificates of nodes.
+type accessRoutes struct {
+	backend
+	gate      *auth.Gate
+	browser   *auth.Browser
+	Authority func() (*ca.Authority, error)
 }
 
-// all is the target of what is about every cluster and playbook.
-func all[I any](*I) access.Target { return access.Target{} }
+func (r *accessRoutes) registerAccess(s *server) {
+	register(s, huma.Operation{OperationID: "whoami", Method: http.MethodGet, Path: "/whoami",
+		Summary: "Who the caller is, and the bindings for it"}, somewhere[struct{}](access.Known), r.whoAmI)
+	register(s, huma.Operation{OperationID: "can-i", Method: http.MethodGet, Path: "/can-i",
+		Summary: "Whether the caller may do something"}, somewhere[canInput](access.Known), r.canI)
+	register(s, huma.Operation{OperationID: "list-tokens", Method: http.MethodGet, Path: "/tokens",
+		Summary: "List the tokens, also those that have expired or were revoked"}, onKnown(access.Grant, all[PageInput]), r.tokens)
+	register(s, write(huma.Operation{OperationID: "create-token", Method: http.MethodPost, Path: "/tokens", DefaultStatus: http.StatusCreated,
+		Summary: "Register a token by its SHA-256. The caller creates and keeps its text: rpl_ and at least 43 random characters."}),
+		onKnown(access.Grant, all[createTokenInput]), r.createToken)
+	register(s, write(huma.Operation{OperationID: "revoke-token", Method: http.MethodDelete, Path: "/tokens/{id}",
+		Summary: "Revoke a token: every replica refuses it within 5 seconds"}), onKnown(access.Grant, all[idInput]), r.revokeToken)
+	register(s, huma.Operation{OperationID: "list-bindings", Method: http.MethodGet, Path: "/bindings",
+		Summary: "List who has which role for what, as far as the caller may grant it"}, somewhere[struct{}](access.Grant), r.listBindings)
+	register(s, write(huma.Operation{OperationID: "bind", Method: http.MethodPost, Path: "/bindings", DefaultStatus: http.StatusCreated,
+		Summary: "Give a role to a user, a group or all tokens with a name"}), somewhere[bindInput](access.Grant), r.bind)
+	register(s, write(huma.Operation{OperationID: "unbind", Method: http.MethodDelete, Path: "/bindings/{id}",
+		Summary: "Take a role away"}), somewhere[idInput](access.Grant), r.unbind)
+	register(s, onLeader(huma.Operation{OperationID: "create-own-token", Method: http.MethodPost, Path: "/own-token", DefaultStatus: http.StatusCreated,
+		Summary: "Register a token for 12 hours, for the person who has logged in with a browser. Browsers and replictl login do this."}),
+		somewhere[ownTokenInput](access.Known), r.createOwnToken)
+	register(s, onLeader(huma.Operation{OperationID: "revoke-own-token", Method: http.MethodDelete, Path: "/own-token",
+		Summary: "Revoke the token, or the session, that the request is made with"}), somewhere[struct{}](access.Known), r.revokeOwnToken)
+	register(s, huma.Operation{OperationID: "create-login-code", Method: http.MethodPost, Path: "/login-codes", DefaultStatus: http.StatusCreated,
+		Summary: "Make a code that logs one browser in with the token of the request, at this replica, within 10 minutes"},
+		somewhere[loginCodeInput](access.Known), r.createLoginCode)
+	register(s, huma.Operation{OperationID: "list-audit", Method: http.MethodGet, Path: "/audit",
+		Summary: "List the audit, newest first: who requested what, and the result"}, onKnown(access.Audit, func(in *auditInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.audit)
+}
 
 type idInput struct {
 	ID string `path:"id"`
@@ -52,9 +73,9 @@ type whoAmI struct {
 	Bindings []record.Binding `json:"bindings"`
 }
 
-func (s *server) whoAmI(ctx context.Context, _ *struct{}) (*oneOutput[whoAmI], error) {
-	caller := callerOf(ctx)
-	return &oneOutput[whoAmI]{Body: whoAmI{Caller: caller, Bindings: access.Of(caller, s.Directory.readBindings(ctx))}}, nil
+func (r *accessRoutes) whoAmI(ctx context.Context, _ *struct{}) (*oneOutput[whoAmI], error) {
+	caller := auth.CallerOf(ctx)
+	return &oneOutput[whoAmI]{Body: whoAmI{Caller: caller, Bindings: access.Of(caller, r.rights.Bindings(ctx))}}, nil
 }
 
 type canInput struct {
@@ -69,16 +90,16 @@ type canAnswer struct {
 	Roles []record.Role `json:"roles"`
 }
 
-func (s *server) canI(ctx context.Context, in *canInput) (*oneOutput[canAnswer], error) {
-	caller := callerOf(ctx)
+func (r *accessRoutes) canI(ctx context.Context, in *canInput) (*oneOutput[canAnswer], error) {
+	caller := auth.CallerOf(ctx)
 	return &oneOutput[canAnswer]{Body: canAnswer{
-		Allowed: access.Can(caller, s.Directory.readBindings(ctx), in.Permission, access.Target{Cluster: in.Cluster, Playbook: in.Playbook}),
+		Allowed: access.Can(caller, r.rights.Bindings(ctx), in.Permission, access.Target{Cluster: in.Cluster, Playbook: in.Playbook}),
 		Roles:   access.RolesWith(in.Permission),
 	}}, nil
 }
 
-func (s *server) tokens(ctx context.Context, in *PageInput) (*listOutput[record.Token], error) {
-	items, next, err := readPage(in.page(), nil, func(page store.Page) ([]record.Token, string, error) { return store.Tokens(ctx, s.Store, page) })
+func (r *accessRoutes) tokens(ctx context.Context, in *PageInput) (*listOutput[record.Token], error) {
+	items, next, err := view.ReadPage(in.page(), nil, func(page store.Page) ([]record.Token, string, error) { return store.Tokens(ctx, r.Store, page) })
 	for i := range items {
 		items[i].Hash = ""
 	}
@@ -94,25 +115,29 @@ type createTokenInput struct {
 	}
 }
 
-func (s *server) createToken(ctx context.Context, in *createTokenInput) (*oneOutput[record.Token], error) {
-	now := record.Now()
-	token := record.Token{Name: in.Body.Name, User: in.Body.User, Hash: in.Body.Hash, Kind: record.TokenAPI,
-		ExpireTS: in.Body.ExpireTS.UTC().Truncate(time.Millisecond)}
-	if err := checkNames(token.Name, token.User); err != nil {
+func (r *accessRoutes) createToken(ctx context.Context, in *createTokenInput) (*oneOutput[record.Token], error) {
+	expire, badExpiry := checkExpiry(in.Body.ExpireTS, MaxTokenLife)
+	if err := cmp.Or(checkNames(in.Body.Name, in.Body.User), badExpiry); err != nil {
 		return nil, err
 	}
-	if !token.ExpireTS.After(now) || token.ExpireTS.After(now.Add(MaxTokenLife)) {
-		return nil, fail(http.StatusUnprocessableEntity, "bad_value", "body.expire_ts must be in the future, in at most 366 days")
-	}
-	return s.saveToken(ctx, token)
+	return r.saveToken(ctx, record.Token{Name: in.Body.Name, User: in.Body.User, Hash: in.Body.Hash, Kind: record.TokenAPI, ExpireTS: expire})
 }
 
-func (s *server) saveToken(ctx context.Context, token record.Token) (*oneOutput[record.Token], error) {
-	token.ID, token.CreatedBy, token.CreatedTS = access.TokenID(token.Hash), callerOf(ctx).Actor(), record.Now()
-	if err := s.save(ctx, "token/"+token.ID, func(ctx context.Context, term int64, written *record.RequestRecord) error {
-		return store.SaveToken(ctx, s.Store, term, token, written)
+// checkExpiry returns the expiry of a token as it is stored. It must be in the future, and within life.
+func checkExpiry(expire time.Time, life time.Duration) (time.Time, error) {
+	now, expire := record.Now(), expire.UTC().Truncate(time.Millisecond)
+	if !expire.After(now) || expire.After(now.Add(life)) {
+		return expire, problem.BadValue(fmt.Sprintf("body.expire_ts must be in the future, in at most %d days", life/(24*time.Hour)))
+	}
+	return expire, nil
+}
+
+func (r *accessRoutes) saveToken(ctx context.Context, token record.Token) (*oneOutput[record.Token], error) {
+	token.ID, token.CreatedBy, token.CreatedTS = access.TokenID(token.Hash), auth.CallerOf(ctx).Actor(), record.Now()
+	if err := r.leader.save(ctx, object("token/"+token.ID), func(ctx context.Context, term int64, written *record.RequestRecord) error {
+		return store.SaveToken(ctx, r.Store, term, token, written)
 	}); errors.Is(err, store.ErrExists) {
-		return nil, fail(http.StatusConflict, codeExists, "this token is known already: make another one")
+		return nil, problem.New(http.StatusConflict, problem.CodeExists, "this token is known already: make another one")
 	} else if err != nil {
 		return nil, err
 	}
@@ -120,15 +145,15 @@ func (s *server) saveToken(ctx context.Context, token record.Token) (*oneOutput[
 	return &oneOutput[record.Token]{Body: token}, nil
 }
 
-func (s *server) revokeToken(ctx context.Context, in *idInput) (*struct{}, error) {
-	return nil, s.save(ctx, "token/"+in.ID, func(ctx context.Context, term int64, written *record.RequestRecord) error {
-		return noDocument("token", in.ID, store.RevokeToken(ctx, s.Store, term, in.ID, record.Now(), written))
+func (r *accessRoutes) revokeToken(ctx context.Context, in *idInput) (*struct{}, error) {
+	return nil, r.leader.save(ctx, object("token/"+in.ID), func(ctx context.Context, term int64, written *record.RequestRecord) error {
+		return problem.Missing("token", in.ID, store.RevokeToken(ctx, r.Store, term, in.ID, record.Now(), written))
 	})
 }
 
-func (s *server) listBindings(ctx context.Context, _ *struct{}) (*listOutput[record.Binding], error) {
-	bindings := slices.Clone(s.Directory.readBindings(ctx))
-	return list(slices.DeleteFunc(bindings, func(b record.Binding) bool { return s.mayGrant(ctx, &b) != nil }), "", nil)
+func (r *accessRoutes) listBindings(ctx context.Context, _ *struct{}) (*listOutput[record.Binding], error) {
+	bindings := slices.Clone(r.rights.Bindings(ctx))
+	return list(slices.DeleteFunc(bindings, func(b record.Binding) bool { return r.rights.MayGrant(ctx, &b) != nil }), "", nil)
 }
 
 type bindInput struct {
@@ -154,18 +179,18 @@ func (in *bindInput) binding() record.Binding {
 	return binding
 }
 
-func (s *server) bind(ctx context.Context, in *bindInput) (*oneOutput[record.Binding], error) {
+func (r *accessRoutes) bind(ctx context.Context, in *bindInput) (*oneOutput[record.Binding], error) {
 	binding := in.binding()
-	binding.CreatedBy, binding.CreatedTS = callerOf(ctx).Actor(), record.Now()
+	binding.CreatedBy, binding.CreatedTS = auth.CallerOf(ctx).Actor(), record.Now()
 	if err := access.CheckBinding(&binding); err != nil {
-		return nil, fail(http.StatusUnprocessableEntity, "bad_value", err.Error())
+		return nil, problem.BadValue(err.Error())
 	}
-	if err := s.mayGrant(ctx, &binding); err != nil {
+	if err := r.rights.MayGrant(ctx, &binding); err != nil {
 		return nil, err
 	}
 	binding.ID = bindingID(&binding)
-	return &oneOutput[record.Binding]{Body: binding}, s.save(ctx, "binding/"+binding.ID, func(ctx context.Context, term int64, written *record.RequestRecord) error {
-		return store.SaveBinding(ctx, s.Store, term, binding, written)
+	return &oneOutput[record.Binding]{Body: binding}, r.leader.save(ctx, object("binding/"+binding.ID), func(ctx context.Context, term int64, written *record.RequestRecord) error {
+		return store.SaveBinding(ctx, r.Store, term, binding, written)
 	})
 }
 
@@ -175,48 +200,86 @@ func bindingID(b *record.Binding) string {
 	return access.TokenID(access.HashToken(string(text)))
 }
 
-// mayGrant refuses a binding that is for more than what the caller may grant roles for.
-func (s *server) mayGrant(ctx context.Context, binding *record.Binding) error {
-	for _, cluster := range binding.Clusters {
-		for _, playbook := range binding.Playbooks {
-			if err := s.allow(ctx, access.Grant, access.Target{Cluster: cluster, Playbook: playbook}); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (s *server) unbind(ctx context.Context, in *idInput) (*struct{}, error) {
-	bindings := s.Directory.readBindings(ctx)
+func (r *accessRoutes) unbind(ctx context.Context, in *idInput) (*struct{}, error) {
+	bindings := r.rights.Bindings(ctx)
 	if i := slices.IndexFunc(bindings, func(b record.Binding) bool { return b.ID == in.ID }); i >= 0 {
-		if err := s.mayGrant(ctx, &bindings[i]); err != nil {
+		if err := r.rights.MayGrant(ctx, &bindings[i]); err != nil {
 			return nil, err
 		}
-	} else if err := s.allow(ctx, access.Grant, access.Target{}); err != nil {
+	} else if err := r.rights.Allow(ctx, access.Grant, access.Target{}); err != nil {
 		return nil, err
 	}
-	return nil, s.save(ctx, "binding/"+in.ID, func(ctx context.Context, term int64, written *record.RequestRecord) error {
-		return noDocument("binding", in.ID, store.DeleteBinding(ctx, s.Store, term, in.ID, written))
+	return nil, r.leader.save(ctx, object("binding/"+in.ID), func(ctx context.Context, term int64, written *record.RequestRecord) error {
+		return problem.Missing("binding", in.ID, store.DeleteBinding(ctx, r.Store, term, in.ID, written))
 	})
-}
-
-// save has the leader store something that is about no run, once under the request's key.
-func (s *server) save(ctx context.Context, object string, save func(ctx context.Context, term int64, written *record.RequestRecord) error) error {
-	c, err := s.leading()
-	if err != nil {
-		return err
-	}
-	defer s.Directory.reread()
-	return s.problemOfWrite(ctx, c.Save(ctx, requestOf(ctx), record.AuditTarget{Objects: []string{object}}, save))
 }
 
 // checkNames refuses names that a person could not tell from others.
 func checkNames(names ...string) error {
 	for _, name := range names {
 		if err := access.CheckName(name); name != "" && err != nil {
-			return fail(http.StatusUnprocessableEntity, "bad_value", err.Error())
+			return problem.BadValue(err.Error())
 		}
 	}
 	return nil
 }
+
+type ownTokenInput struct {
+	Body struct {
+		Hash string           `json:"hash" pattern:"^[0-9a-f]{64}$" doc:"The SHA-256 of the token, in hex."`
+		Kind record.TokenKind `json:"kind" enum:"api,session"`
+	}
+}
+
+func (r *accessRoutes) createOwnToken(ctx context.Context, in *ownTokenInput) (*oneOutput[record.Token], error) {
+	caller := auth.CallerOf(ctx)
+	if !auth.InBrowser(caller) { // else a token could be used to outlive itself
+		return nil, auth.ErrNoPerson
+	}
+	return r.saveToken(ctx, record.Token{Name: record.LoginName, User: caller.Name, Groups: caller.Groups, Hash: in.Body.Hash, Kind: in.Body.Kind,
+		ExpireTS: record.Now().Add(auth.LoginLife)})
+}
+
+func (r *accessRoutes) revokeOwnToken(ctx context.Context, _ *struct{}) (*struct{}, error) {
+	id := auth.CallerOf(ctx).TokenID
+	if id == "" {
+		return nil, auth.ErrNoPerson
+	}
+	return r.revokeToken(ctx, &idInput{ID: id})
+}
+
+type loginCodeInput struct {
+	Authorization string `header:"Authorization"`
+}
+
+type loginCodeAnswer struct {
+	Code     string    `json:"code" doc:"It works once, as /#code=… of this replica."`
+	ExpireTS time.Time `json:"expire_ts"`
+}
+
+func (r *accessRoutes) createLoginCode(ctx context.Context, in *loginCodeInput) (*oneOutput[loginCodeAnswer], error) {
+	code, expire, err := r.browser.NewCode(ctx, in.Authorization)
+	return &oneOutput[loginCodeAnswer]{Body: loginCodeAnswer{code, expire}}, err
+}
+
+type auditInput struct {
+	Caller    string             `query:"caller" doc:"The name of the caller, or of the user on whose behalf it asked."`
+	Operation string             `query:"operation" doc:"The operationId, such as start-run."`
+	Cluster   string             `query:"cluster"`
+	Run       string             `query:"run" doc:"The id of a run."`
+	Result    record.AuditResult `query:"result" enum:"done,rejected,denied"`
+	Since     time.Time          `query:"since" doc:"Only entries at this time and later."`
+	Until     time.Time          `query:"until" doc:"Only entries before this time."`
+	PageInput
+}
+
+func (r *accessRoutes) audit(ctx context.Context, in *auditInput) (*listOutput[record.AuditEntry], error) {
+	filter := store.AuditFilter{Caller: in.Caller, Operation: in.Operation, Cluster: in.Cluster, RunID: in.Run, Result: in.Result,
+		Since: in.Since, Until: in.Until}
+	return list(view.ReadPage(in.page(), nil, func(page store.Page) ([]record.AuditEntry, string, error) {
+		return r.Store.AuditEntries(ctx, filter, page)
+	}))
+}
+
+// object returns the target of an audit entry about a token or a binding.
+func object(name string) record.AuditTarget { return record.AuditTarget{Objects: []string{name}} }

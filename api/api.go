@@ -10,16 +10,19 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/netip"
-	"sync"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 	"github.com/hashicorp/go-hclog"
-	"golang.org/x/sync/singleflight"
 
 	playbooks "github.com/replicante-io/playbooks"
-	"github.com/replicante-io/playbooks/api/live"
+	"github.com/replicante-io/playbooks/api/internal/auth"
+	"github.com/replicante-io/playbooks/api/internal/limit"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/internal/stream"
+	"github.com/replicante-io/playbooks/api/internal/upload"
+	"github.com/replicante-io/playbooks/api/internal/view"
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/manual"
@@ -57,13 +60,7 @@ type controller interface {
 	// RetryDelivery has what a hook was not told of a run sent to it again.
 	RetryDelivery(ctx context.Context, request record.Request, runID, hook string) error
 
-	// CommittedRun is an unfinished run as its last commit left it, from memory. delayed is true while its next commit waits
-	// for the store, which its Waiting then says.
-	CommittedRun(runID string) (run record.Run, delayed, ok bool)
-	// CommittedNodes are the records of its nodes, by name.
-	CommittedNodes(runID string) ([]record.RunNode, bool)
-	// CommittedRuns are all unfinished runs, newest first, without their playbooks' specs.
-	CommittedRuns() []record.Run
+	view.Memory
 }
 
 // Config is what the API works with.
@@ -102,51 +99,79 @@ type Config struct {
 	Log hclog.Logger
 }
 
-const (
-	readTimeout  = 5 * time.Second
-	writeTimeout = 30 * time.Second
+// Types that packages below internal define.
+type (
+	// Failure is the body of every answer that is not a success.
+	Failure = problem.Failure
+	// Directory knows the tokens, bindings and disabled nodes of an installation.
+	Directory = auth.Directory
+	// Login says whether callers have to log in.
+	Login = auth.Login
+	// Applied is the result for one document of an upload.
+	Applied = upload.Applied
+	// Cluster is a cluster that has known nodes, a document, or both.
+	Cluster = view.Cluster
+
+	outputAgents = stream.Agents
 )
+
+// The values of Login. Without a login, a caller may do everything unless it is LoginRequired.
+const (
+	LoginNone     Login = auth.LoginNone
+	LoginOptional       = auth.LoginOptional
+	LoginRequired       = auth.LoginRequired
+)
+
+// CallbackPath is where the OpenID provider sends browsers back to.
+const CallbackPath = auth.CallbackPath
+
+// NewDirectory makes a directory that knows only its own tokens and bindings until its Run has read the store.
+func NewDirectory(s store.Store, own record.Access, log hclog.Logger) *Directory {
+	return auth.NewDirectory(s, own, log)
+}
+
+const writeTimeout = 30 * time.Second
 
 // MaxBody bounds a request's body: it is for the server.
 const MaxBody = 4 << 20
 
+// server has what every request passes through, and the routes that read and command runs. Other routes have types of their own.
 type server struct {
 	Config
-	controller func() controller // nil while this replica does not lead
-	api        huma.API
-	leaders    *http.Client // of writes that are forwarded
-	keys       store.OpenKeys
-	reads      readBound
-	streams    streamPlaces
-	replays    places
-	outputs    outputPlaces
-	followers  followers
-	live       live.Runs
-	columns    singleflight.Group // of grids
-	uploads    places
-	plans      places
-	runPlans   runPlans
-	naming     sync.Mutex // held while a schedule gets a name and is stored under it
-	refusals   refusalCount
-	targets    runTargets
-	codes      loginCodes
-	advice     adviser
-	actions    actionIndex
-	files      http.Handler // of the page
+	api      huma.API
+	files    http.Handler // of the page
+	gate     *auth.Gate
+	browser  *auth.Browser
+	rights   *auth.Rights
+	leader   *leadership
+	reads    *limit.Reads
+	runs     *view.Runs
+	clusters *view.Clusters
+	streams  *stream.Streams
+	starts   *startRoutes
+	runPlans runPlans
+}
+
+// backend is what the other types of routes share.
+type backend struct {
+	Store    store.Store
+	Log      hclog.Logger
+	rights   *auth.Rights
+	leader   *leadership
+	clusters *view.Clusters
+	uploads  *upload.Checker
 }
 
 // New returns the handler of all paths. leading returns the controller while this replica leads. A stream ends with its
 // request's context, which therefore has to end when the replica stops.
 func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 	mux := http.NewServeMux()
-	s := &server{Config: config, leaders: newLeaderClient(config.TLS), reads: readBound{places: make(places, maxReads)},
-		replays: make(places, maxReplays), uploads: make(places, maxUploads), plans: make(places, maxPlans), files: web.Handler()}
-	s.controller = func() controller {
+	s := newServer(config, func() controller {
 		if c, leads := leading(); leads {
 			return c
 		}
 		return nil
-	}
+	})
 	s.api = humago.New(mux, huma.Config{
 		OpenAPI: &huma.OpenAPI{
 			OpenAPI:    "3.1.0",
@@ -158,45 +183,17 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 		// A misspelt filter would select everything.
 		RejectUnknownQueryParameters: true,
 	})
-	s.registerPlaybooks()
-	s.registerDrafts()
-	s.registerSchedules()
-	s.registerRuns()
-	s.registerStats()
-	s.registerCommands()
-	s.registerOffers()
-	s.registerRunPlan()
-	s.registerStageGrid()
-	s.registerConsequences()
-	s.registerEvents()
-	s.registerLive()
-	s.registerOutput()
-	s.registerClusters()
-	s.registerNodes()
-	s.registerNodeSearch()
-	s.registerAccess()
-	s.registerAudit()
-	s.registerNotifications()
-	s.registerBrowser(mux)
-	s.registerPage(mux)
-	s.registerEnrolment()
-	s.registerHealth()
+	s.registerRoutes()
+	s.browser.Register(mux)
 	complete(s.api.OpenAPI())
 	// The description is encoded here: huma would do it in the first request, with a race.
 	description, err := json.Marshal(s.api.OpenAPI())
 	if err != nil {
 		panic(err) // of our own types: a mistake in this package
 	}
-	mux.HandleFunc("GET /openapi.json", compressed(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/openapi+json")
-		_, _ = w.Write(description)
-	})))
+	mux.Handle("GET /openapi.json", constant("application/openapi+json", description))
 	for _, kind := range schema.Kinds {
-		text := schema.JSON(kind, playbook.Keys)
-		mux.HandleFunc("GET /schemas/"+kind+".json", compressed(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", "application/schema+json")
-			_, _ = w.Write(text)
-		})))
+		mux.Handle("GET /schemas/"+kind+".json", constant("application/schema+json", schema.JSON(kind, playbook.Keys)))
 	}
 	mux.Handle("GET /{$}", s.files)
 	mux.Handle("GET "+web.AssetPath, s.files)
@@ -209,44 +206,54 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 	return s.middleware(mux)
 }
 
-// register adds an operation of /api/v1, which its caller needs a right for. Its errors become problems, and its context has a deadline.
-func register[I, O any](s *server, op huma.Operation, needs right[I], answer func(context.Context, *I) (*O, error)) {
-	op.Path = "/api/v1" + op.Path
-	op.MaxBodyBytes = MaxBody + 1 // the server's limit is reached first
-	op.BodyReadTimeout = writeTimeout
-	op.Middlewares = append(op.Middlewares, compressAnswers)
-	writes, audited := op.Metadata[writes] != nil, op.Metadata[audited] != nil
-	if writes {
-		op.Middlewares = append(op.Middlewares, s.toLeader)
-	} else if op.Method == http.MethodGet {
-		op.Middlewares = append(op.Middlewares, s.boundReads)
-	}
-	huma.Register(s.api, op, func(ctx context.Context, input *I) (*O, error) {
-		timeout := readTimeout
-		switch {
-		case writes:
-			timeout = writeTimeout
-		case s.storeWait() != nil:
-			timeout = degradedAfter
-		}
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		err := needs.check(ctx, s, input)
-		var output *O
-		if err == nil {
-			output, err = answer(ctx, input)
-		}
-		if err != nil {
-			err = s.problem(ctx, err)
-			if failure, ok := err.(*Failure); ok && failure == errManyLogins {
-				return nil, err // there are entries enough
-			} else if ok && failure.Status == http.StatusForbidden {
-				s.recordRefusal(ctx, op.OperationID, needs.about(ctx, input), record.AuditDenied, failure)
-			} else if ok && audited && failure.Status < http.StatusInternalServerError { // else it may have been carried out
-				s.recordRefusal(ctx, op.OperationID, needs.about(ctx, input), record.AuditRejected, failure)
-			}
-			return nil, err
-		}
-		return output, nil
-	})
+// newServer makes the parts of a server, from the bottom up.
+func newServer(config Config, controller func() controller) *server {
+	s := &server{Config: config, files: web.Handler(), reads: limit.NewReads()}
+	s.gate = &auth.Gate{Login: s.Login, Directory: s.Directory, Programs: s.Programs, Proxies: s.Proxies, Log: s.Log}
+	s.browser = &auth.Browser{Gate: s.gate, Provider: s.Provider}
+	s.rights = &auth.Rights{Store: s.Store, Directory: s.Directory}
+	s.runs = &view.Runs{Store: s.Store, Memory: func() view.Memory { return controller() }, StoreUnavailable: s.StoreUnavailable}
+	s.streams = stream.New(stream.Config{Store: s.Store, Runs: s.runs, Rights: s.rights, Reads: s.reads, Leader: s.Leader, Agents: s.Agents, Log: s.Log}, headOfRun)
+	s.leader = &leadership{Config: &s.Config, controller: controller, client: newLeaderClient(s.TLS), rights: s.rights}
+	s.clusters = &view.Clusters{Store: s.Store, Rights: s.rights}
+	s.leader.uploads = upload.NewChecker(s.Store, s.rights, s.clusters)
+	return s
+}
+
+// registerRoutes adds all operations.
+func (s *server) registerRoutes() {
+	shared := backend{Store: s.Store, Log: s.Log, rights: s.rights, leader: s.leader, clusters: s.clusters, uploads: s.leader.uploads}
+	s.starts = &startRoutes{backend: shared, plans: make(limit.Places, maxPlans)}
+	documents := &documentRoutes{backend: shared, starts: s.starts}
+	fleet := &fleetRoutes{backend: shared, Hub: s.Hub}
+	grants := &accessRoutes{backend: shared, gate: s.gate, browser: s.browser, Authority: s.Authority}
+	grids := &gridRoutes{backend: shared, runs: s.runs, streams: s.streams}
+	documents.registerPlaybooks(s)
+	documents.registerDrafts(s)
+	documents.registerSchedules(s)
+	s.starts.registerStarts(s)
+	s.registerRuns()
+	s.registerStats()
+	s.registerCommands()
+	s.registerOffers()
+	s.registerRunPlan()
+	s.registerEvents()
+	s.registerLive()
+	s.registerOutput()
+	s.registerNotifications()
+	s.registerHealth()
+	grids.registerGrids(s)
+	fleet.registerClusters(s)
+	fleet.registerNodes(s)
+	grants.registerAccess(s)
+	grants.registerEnrolment(s)
+	s.registerConsequences(documents, fleet, grants)
+}
+
+// constant serves a text that never changes.
+func constant(mediaType string, text []byte) http.Handler {
+	return compressed(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", mediaType)
+		_, _ = w.Write(text)
+	}))
 }

@@ -11,6 +11,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/internal/jsonkeys"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/text"
@@ -31,15 +32,15 @@ func checkBody(r *http.Request, body []byte) *Failure {
 		return nil
 	}
 	if !utf8.Valid(body) {
-		return fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("the request's body is not UTF-8: see byte %d", len(validStart(body))))
+		return problem.BadRequest(fmt.Sprintf("the request's body is not UTF-8: see byte %d", len(validStart(body))))
 	}
 	w := &bodyWalk{body: body, decoder: json.NewDecoder(bytes.NewReader(body))}
 	w.decoder.UseNumber()
 	if reason := w.value("body", 1); reason != "" {
-		return fail(http.StatusBadRequest, codeBadRequest, reason)
+		return problem.BadRequest(reason)
 	}
 	if err := jsonkeys.Check(body); err != nil {
-		return fail(http.StatusBadRequest, codeBadRequest, "the request's body is not valid: "+err.Error())
+		return problem.BadRequest("the request's body is not valid: " + err.Error())
 	}
 	return nil
 }
@@ -160,7 +161,7 @@ func badNumber(place string, number json.Number) string {
 // checkReason rejects a reason that is too long.
 func checkReason(reason string) error {
 	if len(reason) > maxReason {
-		return fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("body.reason must be at most %d bytes", maxReason))
+		return problem.BadRequest(fmt.Sprintf("body.reason must be at most %d bytes", maxReason))
 	}
 	return nil
 }

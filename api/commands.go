@@ -10,6 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -127,10 +128,10 @@ func (s *server) retry(ctx context.Context, in *retryInput) (*runOutput, error) 
 		command.Failed, command.Override, command.Revision = in.Body.Failed, in.Body.Override, in.Body.Revision
 	}
 	if command.Failed && len(command.Nodes) > 0 {
-		return nil, fail(http.StatusBadRequest, codeBadRequest, "body.failed and body.nodes exclude each other")
+		return nil, problem.BadRequest("body.failed and body.nodes exclude each other")
 	}
 	if command.Latest && command.Revision > 0 {
-		return nil, fail(http.StatusBadRequest, codeBadRequest, "body.latest and body.revision exclude each other")
+		return nil, problem.BadRequest("body.latest and body.revision exclude each other")
 	}
 	return s.command(ctx, in.ID, command)
 }
@@ -155,13 +156,13 @@ func (s *server) command(ctx context.Context, id string, command record.Command)
 	if err := checkOverride(command.OverrideLimit, &command.Override, command.Reason); err != nil {
 		return nil, err
 	}
-	c, err := s.leading()
+	c, err := s.leader.leading()
 	if err != nil {
 		return nil, err
 	}
 	run, err := c.Command(ctx, requestOf(ctx), id, command)
 	if err != nil {
-		return nil, s.problemOfWrite(ctx, noRun(id, fmt.Errorf("%s run %s: %w", command.Verb, id, s.withHints(ctx, err))))
+		return nil, s.leader.problemOfWrite(ctx, problem.NoRun(id, fmt.Errorf("%s run %s: %w", command.Verb, id, s.starts.withHints(ctx, err))))
 	}
 	return &runOutput{Body: shownRun(run)}, nil
 }
@@ -172,11 +173,11 @@ func checkOverride(limit bool, rules *[]record.Rule, reason string) error {
 	*rules = slices.Compact(*rules)
 	switch {
 	case slices.ContainsFunc(*rules, func(rule record.Rule) bool { return !slices.Contains(record.Rules, rule) }):
-		return fail(http.StatusBadRequest, codeBadRequest, "body.override may name only "+strings.Join(record.RuleNames(record.Rules), ", "))
+		return problem.BadRequest("body.override may name only " + strings.Join(record.RuleNames(record.Rules), ", "))
 	case limit && reason == "":
-		return fail(http.StatusBadRequest, codeBadRequest, "body.reason is required with body.override_limit")
+		return problem.BadRequest("body.reason is required with body.override_limit")
 	case len(*rules) > 0 && reason == "":
-		return fail(http.StatusBadRequest, codeBadRequest, "body.reason is required with body.override")
+		return problem.BadRequest("body.reason is required with body.override")
 	}
 	return nil
 }

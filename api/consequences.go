@@ -11,29 +11,31 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/internal/upload"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
 )
 
-func (s *server) registerConsequences() {
-	foresee(s, "apply", "/apply", somewhere[uploadInput](access.Write), s.ifApplied, upload)
-	foresee(s, "delete-schedule", "/schedules/{name}", s.mayRevoke(), s.ifScheduleDeleted)
-	foresee(s, "suspend-schedule", "/schedules/{name}/suspend", s.onSchedule(access.Write), s.ifScheduleSuspended)
-	foresee(s, "resume-schedule", "/schedules/{name}/resume", s.onSchedule(access.Write, access.Start), s.ifScheduleResumed)
-	foresee(s, "delete-freeze", "/freezes/{name}", s.onFreeze(access.Write), s.ifFreezeDeleted)
-	foresee(s, "delete-cluster", "/clusters/{id}", onKnown(access.Describe, (*clusterInput).target), s.ifClusterDeleted)
+func (s *server) registerConsequences(documents *documentRoutes, fleet *fleetRoutes, grants *accessRoutes) {
+	foresee(s, "apply", "/apply", somewhere[upload.Input](access.Write), documents.ifApplied, withDocuments)
+	foresee(s, "delete-schedule", "/schedules/{name}", documents.toDeleteSchedule(), documents.ifScheduleDeleted)
+	foresee(s, "suspend-schedule", "/schedules/{name}/suspend", documents.onSchedule(access.Write), documents.ifScheduleSuspended)
+	foresee(s, "resume-schedule", "/schedules/{name}/resume", documents.onSchedule(access.Write, access.Start), documents.ifScheduleResumed)
+	foresee(s, "delete-freeze", "/freezes/{name}", documents.onFreeze(access.Write), documents.ifFreezeDeleted)
+	foresee(s, "delete-cluster", "/clusters/{id}", onKnown(access.Describe, (*clusterInput).target), fleet.ifClusterDeleted)
 	foresee(s, "retry-notification", "/runs/{id}/notifications/{hook}/retry", onRun(s, access.Control, func(in *notificationInput) string { return in.ID }), s.ifToldAgain)
-	foresee(s, "forget-node", "/clusters/{id}/nodes/{node}", onKnown(access.Forget, (*nodeInput).target), s.ifForgotten)
-	foresee(s, "disable-node", "/clusters/{id}/nodes/{node}/disable", onKnown(access.Forget, (*nodeInput).target), s.ifDisabled)
-	foresee(s, "enable-node", "/clusters/{id}/nodes/{node}/enable", onKnown(access.Forget, (*nodeInput).target), s.ifEnabled)
+	foresee(s, "forget-node", "/clusters/{id}/nodes/{node}", onKnown(access.Forget, (*nodeInput).target), fleet.ifForgotten)
+	foresee(s, "disable-node", "/clusters/{id}/nodes/{node}/disable", onKnown(access.Forget, (*nodeInput).target), fleet.ifDisabled)
+	foresee(s, "enable-node", "/clusters/{id}/nodes/{node}/enable", onKnown(access.Forget, (*nodeInput).target), fleet.ifEnabled)
 	foresee(s, "create-enroll-token", "/clusters/{id}/enroll-tokens",
-		onKnown(access.Enroll, func(in *ifEnrolsInput) access.Target { return access.Target{Cluster: in.Cluster} }), s.ifNodeEnrols)
-	foresee(s, "create-token", "/tokens", onKnown(access.Grant, all[ifTokenInput]), s.ifTokenCreated)
-	foresee(s, "revoke-token", "/tokens/{id}", onKnown(access.Grant, all[idInput]), s.ifTokenRevoked)
-	foresee(s, "bind", "/bindings", somewhere[bindInput](access.Grant), s.ifBound)
-	foresee(s, "unbind", "/bindings/{id}", somewhere[idInput](access.Grant), s.ifUnbound)
+		onKnown(access.Enroll, func(in *ifEnrolsInput) access.Target { return access.Target{Cluster: in.Cluster} }), grants.ifNodeEnrols)
+	foresee(s, "create-token", "/tokens", onKnown(access.Grant, all[ifTokenInput]), grants.ifTokenCreated)
+	foresee(s, "revoke-token", "/tokens/{id}", onKnown(access.Grant, all[idInput]), grants.ifTokenRevoked)
+	foresee(s, "bind", "/bindings", somewhere[bindInput](access.Grant), grants.ifBound)
+	foresee(s, "unbind", "/bindings/{id}", somewhere[idInput](access.Grant), grants.ifUnbound)
 }
 
 // consequence is what a command would do if it were given now.
@@ -56,30 +58,30 @@ func foresee[I any](s *server, command, path string, needs right[I], say func(co
 		})
 }
 
-func (s *server) ifApplied(ctx context.Context, in *uploadInput) (string, error) {
-	up, err := s.readDocuments(ctx, in)
+func (r *documentRoutes) ifApplied(ctx context.Context, in *upload.Input) (string, error) {
+	up, err := r.uploads.Read(ctx, in)
 	if err == nil {
-		err = s.mayStore(ctx, up.Documents)
+		err = r.rights.MayStore(ctx, up.Documents)
 	}
 	if err != nil {
 		return "", err
 	}
-	before, err := s.before(ctx, up)
+	before, err := r.uploads.Before(ctx, up)
 	if err != nil {
 		return "", err
 	}
 	var created, replaced, reworded, same []string
-	for _, of := range up.order {
-		message := strings.ToLower(up.kind(of)) + " " + of.Name
+	for _, of := range up.Order {
+		message := strings.ToLower(up.Kind(of)) + " " + of.Name
 		switch {
-		case before[of].revision == 0:
+		case before[of].Revision == 0:
 			created = append(created, message)
-		case before[of].same && before[of].newText:
-			reworded = append(reworded, fmt.Sprintf("%s (it stays revision %d)", message, before[of].revision))
-		case before[of].same:
+		case before[of].Same && before[of].NewText:
+			reworded = append(reworded, fmt.Sprintf("%s (it stays revision %d)", message, before[of].Revision))
+		case before[of].Same:
 			same = append(same, message)
 		default:
-			replaced = append(replaced, fmt.Sprintf("%s (revision %d)", message, before[of].revision+1))
+			replaced = append(replaced, fmt.Sprintf("%s (revision %d)", message, before[of].Revision+1))
 		}
 	}
 	var parts []string
@@ -92,46 +94,32 @@ func (s *server) ifApplied(ctx context.Context, in *uploadInput) (string, error)
 		}
 	}
 	for _, p := range up.Playbooks {
-		if was := before[playbook.DocumentName{Kind: kindPlaybook, Name: p.Name}]; len(was.lacks) > 0 && up.playbooks[p.Name].Spec.Defaults >= playbook.DefaultsNow {
-			gained := make([]string, len(was.lacks))
+		if was := before[playbook.DocumentName{Kind: upload.KindPlaybook, Name: p.Name}]; len(was.Lacks) > 0 && up.Parsed[p.Name].Spec.Defaults >= playbook.DefaultsNow {
+			gained := make([]string, len(was.Lacks))
 			for i := range gained {
-				gained[i] = was.lacks[i].Message
+				gained[i] = was.Lacks[i].Message
 			}
 			parts = append(parts, p.Name+" gets the current defaults, so this no longer applies: "+strings.Join(gained, "; "))
 		}
 	}
-	for _, of := range up.order {
-		for _, w := range up.warnings[of] {
+	for _, of := range up.Order {
+		for _, w := range up.Warnings[of] {
 			parts = append(parts, "warning: "+w.Message)
 		}
 	}
 	return strings.Join(parts, "; "), nil
 }
 
-func (s *server) ifToldAgain(ctx context.Context, in *notificationInput) (string, error) {
-	delivery, err := s.Store.Delivery(ctx, in.ID, in.Hook)
-	if errors.Is(err, store.ErrNotFound) {
-		return "nothing changes: hook " + in.Hook + " has no pending events of this run", nil
-	} else if err != nil {
-		return "", err
-	}
-	from := delivery.Seq + 1
-	if delivery.Undelivered != nil {
-		from = delivery.Undelivered.From
-	}
-	return "hook " + in.Hook + " is sent " + text.Plural(delivery.Until-from+1, "event") + " of the run, in order; it may already have received some of them, with the same ids", nil
+func (r *documentRoutes) ifScheduleDeleted(ctx context.Context, in *nameInput) (string, error) {
+	return r.ifScheduleStops(ctx, in, "it starts no further run", "; only applying its document again brings it back")
 }
 
-func (s *server) ifScheduleDeleted(ctx context.Context, in *nameInput) (string, error) {
-	return s.ifScheduleStops(ctx, in, "it starts no further run", "; only applying its document again brings it back")
+func (r *documentRoutes) ifScheduleSuspended(ctx context.Context, in *nameInput) (string, error) {
+	return r.ifScheduleStops(ctx, in, "it starts no run until it is resumed", "")
 }
 
-func (s *server) ifScheduleSuspended(ctx context.Context, in *nameInput) (string, error) {
-	return s.ifScheduleStops(ctx, in, "it starts no run until it is resumed", "")
-}
-
-func (s *server) ifScheduleStops(ctx context.Context, in *nameInput, message, after string) (string, error) {
-	found, err := s.schedule(ctx, in)
+func (r *documentRoutes) ifScheduleStops(ctx context.Context, in *nameInput, message, after string) (string, error) {
+	found, err := r.schedule(ctx, in)
 	if err != nil {
 		return "", err
 	}
@@ -145,10 +133,10 @@ func (s *server) ifScheduleStops(ctx context.Context, in *nameInput, message, af
 	return message + after, nil
 }
 
-func (s *server) ifScheduleResumed(ctx context.Context, in *nameInput) (string, error) {
-	schedule, err := store.Schedule(ctx, s.Store, in.Name)
+func (r *documentRoutes) ifScheduleResumed(ctx context.Context, in *nameInput) (string, error) {
+	schedule, err := store.Schedule(ctx, r.Store, in.Name)
 	if err != nil {
-		return "", noSchedule(in.Name, err)
+		return "", problem.Missing("schedule", in.Name, err)
 	}
 	next := nextDue(&schedule, record.Now())
 	if next == nil {
@@ -157,10 +145,10 @@ func (s *server) ifScheduleResumed(ctx context.Context, in *nameInput) (string, 
 	return "its next run starts at " + text.Time(*next) + "; missed runs are skipped", nil
 }
 
-func (s *server) ifFreezeDeleted(ctx context.Context, in *nameInput) (string, error) {
-	freeze, err := store.Freeze(ctx, s.Store, in.Name)
+func (r *documentRoutes) ifFreezeDeleted(ctx context.Context, in *nameInput) (string, error) {
+	freeze, err := store.Freeze(ctx, r.Store, in.Name)
 	if err != nil {
-		return "", noFreeze(in.Name, err)
+		return "", problem.Missing("freeze", in.Name, err)
 	}
 	if now := freezeNow(freeze).Now; now != nil && !now.Holds {
 		if now.NextTS == nil {
@@ -168,11 +156,11 @@ func (s *server) ifFreezeDeleted(ctx context.Context, in *nameInput) (string, er
 		}
 		return "nothing changes now; it will not begin again at " + text.Time(*now.NextTS), nil
 	}
-	freezes, _, err := store.Freezes(ctx, s.Store, store.Page{})
+	freezes, _, err := store.Freezes(ctx, r.Store, store.Page{})
 	if err != nil {
 		return "", err
 	}
-	clusters, err := s.clusters(ctx)
+	clusters, err := r.clusters.List(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -194,7 +182,7 @@ func (s *server) ifFreezeDeleted(ctx context.Context, in *nameInput) (string, er
 	if free+held == 0 {
 		return "nothing changes: it applies to no known cluster", nil
 	}
-	runs, err := s.Store.OpenRuns(ctx)
+	runs, err := r.Store.OpenRuns(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -214,15 +202,15 @@ func (s *server) ifFreezeDeleted(ctx context.Context, in *nameInput) (string, er
 	return message, nil
 }
 
-func (s *server) ifForgotten(ctx context.Context, in *nodeInput) (string, error) {
-	node, err := s.Store.Node(ctx, in.key())
+func (r *fleetRoutes) ifForgotten(ctx context.Context, in *nodeInput) (string, error) {
+	node, err := r.Store.Node(ctx, in.key())
 	if err != nil {
 		return "", in.notFound(err)
 	}
 	if node.Present {
 		return "nothing changes: its agent is present, and only a node that is gone can be forgotten; disable it first", nil
 	}
-	acting, _, err := s.runsOn(ctx, in.key())
+	acting, _, err := r.runsOn(ctx, in.key())
 	message := "it is no longer listed, and comes back only when it enrols again or is enabled"
 	if len(acting) > 0 {
 		return message + "; actions of " + runsText(acting) + " on it no longer count as running: make sure that its machine is off", err
@@ -230,11 +218,11 @@ func (s *server) ifForgotten(ctx context.Context, in *nodeInput) (string, error)
 	return message, err
 }
 
-func (s *server) ifDisabled(ctx context.Context, in *nodeInput) (string, error) {
-	if _, err := s.Store.Node(ctx, in.key()); err != nil {
+func (r *fleetRoutes) ifDisabled(ctx context.Context, in *nodeInput) (string, error) {
+	if _, err := r.Store.Node(ctx, in.key()); err != nil {
 		return "", in.notFound(err)
 	}
-	acting, others, err := s.runsOn(ctx, in.key())
+	acting, others, err := r.runsOn(ctx, in.key())
 	message := "every replica refuses its certificate within 5 seconds, and runs leave it out"
 	if len(acting) > 0 {
 		message += "; the action of " + runsText(acting) + " on it is not stopped, and nobody learns how it ends"
@@ -245,8 +233,8 @@ func (s *server) ifDisabled(ctx context.Context, in *nodeInput) (string, error) 
 	return message, err
 }
 
-func (s *server) ifEnabled(ctx context.Context, in *nodeInput) (string, error) {
-	known, err := store.Access(ctx, s.Store)
+func (r *fleetRoutes) ifEnabled(ctx context.Context, in *nodeInput) (string, error) {
+	known, err := store.Access(ctx, r.Store)
 	if err != nil {
 		return "", err
 	}
@@ -263,8 +251,8 @@ func (s *server) ifEnabled(ctx context.Context, in *nodeInput) (string, error) {
 }
 
 // runsOn are the open runs that a node has a part in: those with an action on it that may be running, and those that are not done with it.
-func (s *server) runsOn(ctx context.Context, key record.NodeKey) (acting, others []string, err error) {
-	runs, err := s.Store.OpenRuns(ctx)
+func (r *fleetRoutes) runsOn(ctx context.Context, key record.NodeKey) (acting, others []string, err error) {
+	runs, err := r.Store.OpenRuns(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -272,7 +260,7 @@ func (s *server) runsOn(ctx context.Context, key record.NodeKey) (acting, others
 		if runs[i].Cluster != key.Cluster || runs[i].Campaign != nil {
 			continue
 		}
-		node, err := s.Store.RunNode(ctx, runs[i].ID, key.Node)
+		node, err := r.Store.RunNode(ctx, runs[i].ID, key.Node)
 		if errors.Is(err, store.ErrNotFound) {
 			continue
 		} else if err != nil {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/auth"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
@@ -19,12 +20,12 @@ type ifEnrolsInput struct {
 	}
 }
 
-func (s *server) ifNodeEnrols(ctx context.Context, in *ifEnrolsInput) (string, error) {
+func (r *accessRoutes) ifNodeEnrols(ctx context.Context, in *ifEnrolsInput) (string, error) {
 	if in.Body.Node == "" {
 		return "whoever has the token gets the certificate of any node of the cluster, once, even of an existing node: name the node if you know it", nil
 	}
 	message := "whoever has the token gets the certificate of node " + in.Body.Node + ", once"
-	node, err := s.Store.Node(ctx, record.NodeKey{Cluster: in.Cluster, Node: in.Body.Node})
+	node, err := r.Store.Node(ctx, record.NodeKey{Cluster: in.Cluster, Node: in.Body.Node})
 	switch {
 	case errors.Is(err, store.ErrNotFound):
 		return message + "; there is no node of this name yet", nil
@@ -43,20 +44,20 @@ type ifTokenInput struct {
 	}
 }
 
-func (s *server) ifTokenCreated(ctx context.Context, in *ifTokenInput) (string, error) {
+func (r *accessRoutes) ifTokenCreated(ctx context.Context, in *ifTokenInput) (string, error) {
 	subject := record.Binding{User: in.Body.User}
 	if subject.User == "" {
 		subject.Token = in.Body.Name
 	}
-	roles := rolesOf(s.Directory.readBindings(ctx), &subject)
+	roles := rolesOf(r.rights.Bindings(ctx), &subject)
 	if len(roles) == 0 {
 		return "whoever has the token may do nothing yet: no role is given to " + bearers(&subject), nil
 	}
 	return "whoever has the token has the roles of " + bearers(&subject) + ": " + strings.Join(roles, ", "), nil
 }
 
-func (s *server) ifTokenRevoked(ctx context.Context, in *idInput) (string, error) {
-	known, err := store.Access(ctx, s.Store)
+func (r *accessRoutes) ifTokenRevoked(ctx context.Context, in *idInput) (string, error) {
+	known, err := store.Access(ctx, r.Store)
 	if err != nil {
 		return "", err
 	}
@@ -64,7 +65,7 @@ func (s *server) ifTokenRevoked(ctx context.Context, in *idInput) (string, error
 	switch {
 	case i < 0:
 		return "nothing changes: no token with this id can be used", nil
-	case in.ID == callerOf(ctx).TokenID:
+	case in.ID == auth.CallerOf(ctx).TokenID:
 		return "this is the token that you use here: you are logged out within 5 seconds", nil
 	case known.Tokens[i].Kind == record.TokenEnroll:
 		return "no node can enrol with it any more; one that has enrolled keeps its certificate", nil
@@ -82,12 +83,12 @@ var doing = map[record.Role]string{
 	record.RoleDelegate: "acts on behalf of users, within their rights",
 }
 
-func (s *server) ifBound(ctx context.Context, in *bindInput) (string, error) {
+func (r *accessRoutes) ifBound(ctx context.Context, in *bindInput) (string, error) {
 	binding := in.binding()
-	if err := s.mayGrant(ctx, &binding); err != nil {
+	if err := r.rights.MayGrant(ctx, &binding); err != nil {
 		return "", err
 	}
-	clusters, err := s.clusters(ctx)
+	clusters, err := r.clusters.List(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -105,17 +106,17 @@ func (s *server) ifBound(ctx context.Context, in *bindInput) (string, error) {
 	return message, nil
 }
 
-func (s *server) ifUnbound(ctx context.Context, in *idInput) (string, error) {
-	bindings := slices.Clone(s.Directory.readBindings(ctx))
+func (r *accessRoutes) ifUnbound(ctx context.Context, in *idInput) (string, error) {
+	bindings := slices.Clone(r.rights.Bindings(ctx))
 	i := slices.IndexFunc(bindings, func(b record.Binding) bool { return b.ID == in.ID })
 	if i < 0 {
-		if err := s.allow(ctx, access.Grant, access.Target{}); err != nil {
+		if err := r.rights.Allow(ctx, access.Grant, access.Target{}); err != nil {
 			return "", err
 		}
 		return "nothing changes: there is no such role", nil
 	}
 	binding := bindings[i]
-	if err := s.mayGrant(ctx, &binding); err != nil {
+	if err := r.rights.MayGrant(ctx, &binding); err != nil {
 		return "", err
 	}
 	left := rolesOf(slices.Delete(bindings, i, i+1), &binding)

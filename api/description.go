@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/replicante-io/playbooks/api/internal/auth"
 )
 
 // bearer is the name of the way to log in that the description has.
@@ -25,7 +27,7 @@ func complete(description *huma.OpenAPI) {
 			if op == nil {
 				continue
 			}
-			if openPaths[path] || path == enrollPath {
+			if auth.OpenPaths[path] || path == auth.EnrollPath {
 				op.Security = []map[string][]string{}
 			}
 			if op.RequestBody == nil {

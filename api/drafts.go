@@ -4,14 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/internal/upload"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
 )
 
 // A draft is a text of documents that has not been applied. Nothing here stores anything.
@@ -19,15 +25,15 @@ import (
 // foreseenTimes is how many due times of a schedule a check tells.
 const foreseenTimes = 3
 
-func (s *server) registerDrafts() {
+func (r *documentRoutes) registerDrafts(s *server) {
 	register(s, huma.Operation{OperationID: "check-draft", Method: http.MethodPost, Path: "/drafts/check",
-		Summary: "Check a text for an editor: its problems, or its documents"}, somewhere[checkDraftInput](access.Read), s.checkDraft)
+		Summary: "Check a text for an editor: its problems, or its documents"}, somewhere[checkDraftInput](access.Read), r.checkDraft)
 	// The right to write a playbook is for all clusters, and includes reading them: the plan tells nothing that the caller may not see.
 	register(s, onLeader(huma.Operation{OperationID: "plan-draft", Method: http.MethodPost, Path: "/drafts/plan",
 		Summary: "Plan a run of a playbook or campaign in a text that has not been applied"}),
-		onKnown(access.Write, func(in *planDraftInput) access.Target { return access.Target{Playbook: in.Body.Playbook} }), s.planDraft)
+		onKnown(access.Write, func(in *planDraftInput) access.Target { return access.Target{Playbook: in.Body.Playbook} }), r.planDraft)
 	register(s, huma.Operation{OperationID: "list-actions", Method: http.MethodGet, Path: "/actions",
-		Summary: "List the actions that the agents of nodes know"}, somewhere[struct{}](access.Read), s.listActions)
+		Summary: "List the actions that the agents of nodes know"}, somewhere[struct{}](access.Read), r.listActions)
 }
 
 // Draft is a text that has not been applied.
@@ -56,16 +62,16 @@ type checkDraftInput struct {
 	Body Draft
 }
 
-func (s *server) readDraft(ctx context.Context, draft Draft) (*uploaded, error) {
-	if !printableName(draft.File) {
-		return nil, fail(http.StatusBadRequest, codeBadRequest, "body.file: a file name must be at most 255 printable characters")
+func (r *documentRoutes) readDraft(ctx context.Context, draft Draft) (*upload.Upload, error) {
+	if !upload.PrintableName(draft.File) {
+		return nil, problem.BadRequest("body.file: a file name must be at most 255 printable characters")
 	}
-	return s.readDocuments(ctx, &uploadInput{File: draft.File, RawBody: []byte(draft.Text)})
+	return r.uploads.Read(ctx, &upload.Input{File: draft.File, RawBody: []byte(draft.Text)})
 }
 
-func (s *server) checkDraft(ctx context.Context, in *checkDraftInput) (*oneOutput[CheckedDraft], error) {
+func (r *documentRoutes) checkDraft(ctx context.Context, in *checkDraftInput) (*oneOutput[CheckedDraft], error) {
 	checked := CheckedDraft{Problems: []record.Problem{}, Documents: []DraftDocument{}}
-	up, err := s.readDraft(ctx, in.Body)
+	up, err := r.readDraft(ctx, in.Body)
 	if failure := (*Failure)(nil); errors.As(err, &failure) && len(failure.Problems) > 0 {
 		checked.Problems = failure.Problems
 		return &oneOutput[CheckedDraft]{Body: checked}, nil
@@ -74,13 +80,13 @@ func (s *server) checkDraft(ctx context.Context, in *checkDraftInput) (*oneOutpu
 		return nil, err
 	}
 	next := map[playbook.DocumentName][]time.Time{}
-	for _, schedule := range up.schedules {
-		next[playbook.DocumentName{Kind: kindSchedule, Name: schedule.Name}] = nextTimes(&schedule.Spec, record.Now())
+	for _, schedule := range up.ParsedSchedules {
+		next[playbook.DocumentName{Kind: upload.KindSchedule, Name: schedule.Name}] = nextTimes(&schedule.Spec, record.Now())
 	}
-	for _, name := range up.order {
-		document := DraftDocument{Kind: up.kind(name), Name: name.Name, Warnings: up.warnings[name], NextTS: next[name]}
-		if name.Kind == kindPlaybook {
-			document.Text, document.Spec = up.playbooks[name.Name].Text, up.playbooks[name.Name].Document
+	for _, name := range up.Order {
+		document := DraftDocument{Kind: up.Kind(name), Name: name.Name, Warnings: up.Warnings[name], NextTS: next[name]}
+		if name.Kind == upload.KindPlaybook {
+			document.Text, document.Spec = up.Parsed[name.Name].Text, up.Parsed[name.Name].Document
 		}
 		checked.Documents = append(checked.Documents, document)
 	}
@@ -114,52 +120,131 @@ type planDraftInput struct {
 	Body DraftPlanRequest
 }
 
-func (s *server) planDraft(ctx context.Context, in *planDraftInput) (*oneOutput[record.Plan], error) {
+func (r *documentRoutes) planDraft(ctx context.Context, in *planDraftInput) (*oneOutput[record.Plan], error) {
 	asked := &in.Body
-	up, err := s.readDraft(ctx, asked.Draft)
+	up, err := r.readDraft(ctx, asked.Draft)
 	if err != nil {
 		return nil, err
 	}
-	p := up.playbooks[asked.Playbook]
+	p := up.Parsed[asked.Playbook]
 	if p == nil {
-		return nil, fail(http.StatusUnprocessableEntity, codeNoPlaybook, fmt.Sprintf("the text contains no playbook or campaign %q", asked.Playbook))
+		return nil, problem.New(http.StatusUnprocessableEntity, problem.CodeNoPlaybook, fmt.Sprintf("the text contains no playbook or campaign %q", asked.Playbook))
 	}
-	if err := s.checkDraftChildren(ctx, up, p); err != nil {
+	if err := r.checkDraftChildren(ctx, up, p); err != nil {
 		return nil, err
 	}
 	start := record.RunRequest{Playbook: p.Name, Cluster: asked.Cluster, Params: asked.Params, Where: asked.Where, Nodes: asked.Nodes}
 	if start.Cluster == "" && !p.Spec.IsCampaign() {
-		return nil, fail(http.StatusBadRequest, codeBadRequest, "body.cluster is required")
+		return nil, problem.BadRequest("body.cluster is required")
 	} else if start.Cluster == "" {
 		start.Cluster = record.AllClusters
 	}
-	plan, err := s.planStart(ctx, start, new(revision(p)))
+	plan, err := r.starts.planStart(ctx, start, new(upload.RevisionOf(p)))
 	if err != nil {
 		return nil, err
 	}
-	for _, w := range p.Spec.Warnings() {
-		addWarnings(&plan, []record.Error{{Code: w.Code, Message: withPath(w.Path, w.Message), Data: record.Document{"path": w.Path}}})
-	}
+	addWarnings(&plan, upload.AsWarnings(p.Spec.Warnings()))
 	return &oneOutput[record.Plan]{Body: plan}, nil
 }
 
 // checkDraftChildren refuses to plan a campaign whose text also changes a playbook that it starts: the plan would be of the stored one.
-func (s *server) checkDraftChildren(ctx context.Context, up *uploaded, p *playbook.Playbook) error {
+func (r *documentRoutes) checkDraftChildren(ctx context.Context, up *upload.Upload, p *playbook.Playbook) error {
 	if !p.Spec.IsCampaign() {
 		return nil
 	}
-	before, err := s.before(ctx, up)
+	before, err := r.uploads.Before(ctx, up)
 	if err != nil {
 		return err
 	}
 	for _, child := range p.Spec.Children() {
-		if err := s.allow(ctx, access.Read, access.Target{Playbook: child}); err != nil {
+		if err := r.rights.Allow(ctx, access.Read, access.Target{Playbook: child}); err != nil {
 			return err
 		}
-		if up.playbooks[child] != nil && !before[playbook.DocumentName{Kind: kindPlaybook, Name: child}].same {
-			return fail(http.StatusBadRequest, codeBadRequest,
+		if up.Parsed[child] != nil && !before[playbook.DocumentName{Kind: upload.KindPlaybook, Name: child}].Same {
+			return problem.BadRequest(
 				fmt.Sprintf("campaign %s is planned with the stored revision of playbook %s, which the text changes; apply that playbook first", p.Name, child))
 		}
 	}
 	return nil
+}
+
+const (
+	// actionsLife is how long a replica remembers which actions nodes know. To find out, it reads every node.
+	actionsLife = 15 * time.Second
+	// actionsPage is how many nodes it reads at a time.
+	actionsPage = 2000
+	// maxActions bounds the actions of a cluster, and those of an answer. Agents choose their names.
+	maxActions = 1000
+)
+
+// KnownAction is an action that agents report.
+type KnownAction struct {
+	Action   string `json:"action"`
+	Nodes    int    `json:"nodes" doc:"How many nodes know it."`
+	Clusters int    `json:"clusters" doc:"In how many clusters they are."`
+}
+
+// actionCounts says by cluster and action how many nodes know it.
+type actionCounts map[string]map[string]int
+
+// actionIndex remembers the latest counts.
+type actionIndex struct {
+	mu     sync.Mutex // held while the nodes are read, so that one request reads them for all
+	counts actionCounts
+	read   time.Time
+}
+
+// get returns counts that are at most actionsLife old. Callers must not change them.
+func (x *actionIndex) get(ctx context.Context, from store.Store) (actionCounts, error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if len(x.counts) > 0 && time.Since(x.read) < actionsLife {
+		return x.counts, nil
+	}
+	counts := actionCounts{}
+	for page := (store.Page{Limit: actionsPage}); ; {
+		nodes, next, err := from.Nodes(ctx, "", page)
+		if err != nil {
+			return nil, fmt.Errorf("list the nodes: %w", err)
+		}
+		for i := range nodes {
+			counts.add(&nodes[i])
+		}
+		if page.Cursor = next; next == "" {
+			x.counts, x.read = counts, time.Now()
+			return counts, nil
+		}
+	}
+}
+
+func (c actionCounts) add(node *record.Node) {
+	for _, action := range record.ActionKinds(node.Kinds) {
+		if c[node.ClusterID] == nil {
+			c[node.ClusterID] = map[string]int{}
+		}
+		if known := c[node.ClusterID]; known[action] > 0 || len(known) < maxActions {
+			known[action]++
+		}
+	}
+}
+
+func (r *documentRoutes) listActions(ctx context.Context, _ *struct{}) (*listOutput[KnownAction], error) {
+	counts, err := r.actions.get(ctx, r.Store)
+	if err != nil {
+		return nil, err
+	}
+	sees, known := r.rights.Sees(ctx), map[string]KnownAction{}
+	for cluster, actions := range counts {
+		if sees != nil && !sees(cluster, "") {
+			continue
+		}
+		for action, nodes := range actions {
+			known[action] = KnownAction{action, known[action].Nodes + nodes, known[action].Clusters + 1}
+		}
+	}
+	var items []KnownAction
+	for _, action := range slices.Sorted(maps.Keys(known))[:min(len(known), maxActions)] {
+		items = append(items, known[action])
+	}
+	return list(items, "", nil)
 }

@@ -11,44 +11,40 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/auth"
+	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
 
-// enrollPath is called by nodes that have no certificate yet: the token in the body says for which node they get one.
-const enrollPath = "/api/v1/enroll"
-
-// enrolling is the caller of enrollPath, who has proven nothing.
-const enrolling = "a node that enrols"
-
 var (
-	errNoAuthority = fail(http.StatusNotFound, codeNoAuthority,
+	errNoAuthority = problem.New(http.StatusNotFound, problem.CodeNoAuthority,
 		"this replica has no certificate authority: set ca.cert_file and ca.key_file, or issue certificates with your own")
-	errNotEnrolled = fail(http.StatusUnauthorized, codeUnauthenticated,
+	errNotEnrolled = problem.New(http.StatusUnauthorized, problem.CodeUnauthenticated,
 		"the token does not enrol this node: it is for another one, was used, has expired or was revoked; make another one with replictl node enroll-token")
 )
 
-func (s *server) registerEnrolment() {
+func (r *accessRoutes) registerEnrolment(s *server) {
 	register(s, write(huma.Operation{OperationID: "create-enroll-token", Method: http.MethodPost, Path: "/clusters/{id}/enroll-tokens", DefaultStatus: http.StatusCreated,
 		Summary: "Register a token that enrols one node, once"}),
-		onKnown(access.Enroll, func(in *enrollTokenInput) access.Target { return access.Target{Cluster: in.Cluster} }), s.createEnrollToken)
+		onKnown(access.Enroll, func(in *enrollTokenInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.createEnrollToken)
 	register(s, write(huma.Operation{OperationID: "enroll", Method: http.MethodPost, Path: "/enroll",
-		Summary: "Get the certificate of a node, with a token for it"}), somewhere[enrollInput](access.Known), s.enroll)
+		Summary: "Get the certificate of a node, with a token for it"}), somewhere[enrollInput](access.Known), r.enroll)
 	register(s, huma.Operation{OperationID: "renew", Method: http.MethodPost, Path: "/renew",
-		Summary: "Renew the caller's certificate"}, somewhere[renewInput](access.Known), s.renew)
+		Summary: "Renew the caller's certificate"}, somewhere[renewInput](access.Known), r.renew)
 }
 
 // authority is the present one. It is read at each use: its files may be replaced at any time.
-func (s *server) authority() (*ca.Authority, error) {
-	if s.Authority == nil {
+func (r *accessRoutes) authority() (*ca.Authority, error) {
+	if r.Authority == nil {
 		return nil, errNoAuthority
 	}
-	authority, err := s.Authority()
+	authority, err := r.Authority()
 	if err != nil {
-		s.Log.Error("the certificate authority cannot be used", "error", err)
-		return nil, fail(http.StatusServiceUnavailable, codeNoAuthority, "this replica cannot read its certificate authority: see its log")
+		r.Log.Error("the certificate authority cannot be used", "error", err)
+		return nil, problem.New(http.StatusServiceUnavailable, problem.CodeNoAuthority, "this replica cannot read its certificate authority: see its log")
 	}
 	return authority, nil
 }
@@ -71,33 +67,27 @@ type enrollToken struct {
 	Pin string `json:"pin"`
 }
 
-func (s *server) createEnrollToken(ctx context.Context, in *enrollTokenInput) (*oneOutput[enrollToken], error) {
-	authority, err := s.authority()
+func (r *accessRoutes) createEnrollToken(ctx context.Context, in *enrollTokenInput) (*oneOutput[enrollToken], error) {
+	authority, err := r.authority()
 	if err != nil {
 		return nil, err
 	}
-	now := record.Now()
 	node := in.Body.Node
 	if node == "" {
 		node = "any"
 	}
 	if err := (transport.Peer{Installation: authority.Installation(), Cluster: in.Cluster, Node: node}).Check(); err != nil {
-		return nil, fail(http.StatusUnprocessableEntity, "bad_value", err.Error())
+		return nil, problem.BadValue(err.Error())
 	}
-	token := record.Token{ID: access.TokenID(in.Body.Hash), Hash: in.Body.Hash, Kind: record.TokenEnroll, Cluster: in.Cluster, Node: in.Body.Node,
-		CreatedBy: callerOf(ctx).Actor(), CreatedTS: now, ExpireTS: in.Body.ExpireTS.UTC().Truncate(time.Millisecond)}
-	if !token.ExpireTS.After(now) || token.ExpireTS.After(now.Add(maxEnrollLife)) {
-		return nil, fail(http.StatusUnprocessableEntity, "bad_value", "body.expire_ts must be in the future, in at most 7 days")
-	}
-	if err := s.save(ctx, "token/"+token.ID, func(ctx context.Context, term int64, written *record.RequestRecord) error {
-		return store.SaveToken(ctx, s.Store, term, token, written)
-	}); errors.Is(err, store.ErrExists) {
-		return nil, fail(http.StatusConflict, codeExists, "this token is known already: make another one")
-	} else if err != nil {
+	token := record.Token{Hash: in.Body.Hash, Kind: record.TokenEnroll, Cluster: in.Cluster, Node: in.Body.Node}
+	if token.ExpireTS, err = checkExpiry(in.Body.ExpireTS, maxEnrollLife); err != nil {
 		return nil, err
 	}
-	token.Hash = ""
-	return &oneOutput[enrollToken]{Body: enrollToken{token, ca.Pin(authority.Root())}}, nil
+	saved, err := r.saveToken(ctx, token)
+	if err != nil {
+		return nil, err
+	}
+	return &oneOutput[enrollToken]{Body: enrollToken{saved.Body, ca.Pin(authority.Root())}}, nil
 }
 
 // maxRequest bounds a certificate request: one for a key on P-256 has about 200 bytes.
@@ -119,14 +109,13 @@ type issued struct {
 
 // enroll issues the certificate of a node. The same request under the same key gets a certificate again, so that a lost answer does not
 // cost the token.
-func (s *server) enroll(ctx context.Context, in *enrollInput) (*oneOutput[issued], error) {
-	authority, err := s.authority()
+func (r *accessRoutes) enroll(ctx context.Context, in *enrollInput) (*oneOutput[issued], error) {
+	authority, err := r.authority()
 	if err != nil {
 		return nil, err
 	}
-	address := callerOf(ctx).Address
-	if s.refusals.many(address) && !s.enrolsAnyway(ctx, in.Body.Token) {
-		return nil, errManyLogins
+	if r.gate.TurnsAway(ctx, in.Body.Token) && !r.isRepeated(ctx) {
+		return nil, auth.ErrManyLogins
 	}
 	request, err := parseRequest(in.Body.Request)
 	if err != nil {
@@ -134,40 +123,40 @@ func (s *server) enroll(ctx context.Context, in *enrollInput) (*oneOutput[issued
 	}
 	peer := transport.Peer{Installation: authority.Installation(), Cluster: in.Body.Cluster, Node: in.Body.Node}
 	if peer.Cluster == "" || peer.Node == "" || peer.Check() != nil {
-		return nil, fail(http.StatusUnprocessableEntity, "bad_value", "body.cluster and body.node must be the ids of a node and its cluster")
+		return nil, problem.BadValue("body.cluster and body.node must be the ids of a node and its cluster")
 	}
 	certificate, err := authority.Issue(request, ca.Subject{Path: peer.URI().Path}, ca.Life, time.Now())
 	if err != nil {
-		return nil, fail(http.StatusUnprocessableEntity, "bad_value", err.Error())
+		return nil, problem.BadValue(err.Error())
 	}
-	c, err := s.leading()
+	c, err := r.leader.leading()
 	if err != nil {
 		return nil, err
 	}
 	id, node := access.TokenID(access.HashToken(in.Body.Token)), record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}
 	err = c.Save(ctx, requestOf(ctx), record.AuditTarget{Cluster: node.Cluster, Node: node.Node, Objects: []string{"token/" + id}},
 		func(ctx context.Context, term int64, written *record.RequestRecord) error {
-			_, err := store.UseToken(ctx, s.Store, term, id, node, record.Now(), written)
+			_, err := store.UseToken(ctx, r.Store, term, id, node, record.Now(), written)
 			return err
 		})
 	if errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrConflict) {
-		s.refusals.count(address)
+		r.gate.CountRefusal(ctx)
 		return nil, errNotEnrolled
 	}
 	if err != nil {
-		return nil, s.problemOfWrite(ctx, err)
+		return nil, r.leader.problemOfWrite(ctx, err)
 	}
-	s.Directory.reread()
+	r.rights.Changed()
 	return &oneOutput[issued]{Body: issued{string(certificate)}}, nil
 }
 
 func parseRequest(der []byte) (*x509.CertificateRequest, error) {
 	if len(der) > maxRequest {
-		return nil, fail(http.StatusUnprocessableEntity, "bad_value", fmt.Sprintf("body.request must have at most %d bytes", maxRequest))
+		return nil, problem.BadValue(fmt.Sprintf("body.request must have at most %d bytes", maxRequest))
 	}
 	request, err := x509.ParseCertificateRequest(der)
 	if err != nil {
-		return nil, fail(http.StatusUnprocessableEntity, "bad_value", "body.request is not a certificate request: "+err.Error())
+		return nil, problem.BadValue("body.request is not a certificate request: " + err.Error())
 	}
 	return request, nil
 }
@@ -179,24 +168,24 @@ type renewInput struct {
 }
 
 // renew issues a certificate for whom the present one is for, as long as that node is known and not disabled.
-func (s *server) renew(ctx context.Context, in *renewInput) (*oneOutput[issued], error) {
-	authority, err := s.authority()
+func (r *accessRoutes) renew(ctx context.Context, in *renewInput) (*oneOutput[issued], error) {
+	authority, err := r.authority()
 	if err != nil {
 		return nil, err
 	}
 	peer, proven := transport.PeerOf(ctx)
 	present := transport.CertificatesOf(ctx)
 	if !proven || peer.IsController() || len(present) == 0 {
-		return nil, fail(http.StatusForbidden, codeForbidden, "only the agent of a node, with its present certificate, gets another one")
+		return nil, problem.Forbidden("only the agent of a node, with its present certificate, gets another one")
 	}
-	if !s.Directory.Read(ctx) { // another replica may have disabled the node just now
+	if !r.gate.Directory.Read(ctx) { // another replica may have disabled the node just now
 		return nil, fmt.Errorf("read which nodes are disabled: %w", store.ErrUnavailable)
 	}
-	if s.disabled(peer) != nil {
-		return nil, errDisabled
+	if r.gate.Disabled(peer) {
+		return nil, auth.ErrDisabled
 	}
-	if _, err := s.Store.Node(ctx, record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}); errors.Is(err, store.ErrNotFound) {
-		return nil, fail(http.StatusForbidden, codeNotKnown, fmt.Sprintf("%s is not known: its certificate is not renewed; start its agent, or enrol it again", peer))
+	if _, err := r.Store.Node(ctx, record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}); errors.Is(err, store.ErrNotFound) {
+		return nil, problem.New(http.StatusForbidden, problem.CodeNotKnown, fmt.Sprintf("%s is not known: its certificate is not renewed; start its agent, or enrol it again", peer))
 	} else if err != nil {
 		return nil, err
 	}
@@ -205,8 +194,18 @@ func (s *server) renew(ctx context.Context, in *renewInput) (*oneOutput[issued],
 	}
 	certificate, err := authority.Renew(present[0], present[1:], in.Body.Request, time.Now())
 	if err != nil {
-		return nil, fail(http.StatusUnprocessableEntity, "bad_value", err.Error())
+		return nil, problem.BadValue(err.Error())
 	}
-	s.Log.Info("certificate renewed", "cluster", peer.Cluster, "node", peer.Node)
+	r.Log.Info("certificate renewed", "cluster", peer.Cluster, "node", peer.Node)
 	return &oneOutput[issued]{Body: issued{string(certificate)}}, nil
+}
+
+// isRepeated reports whether the request has been carried out before under its key.
+func (r *accessRoutes) isRepeated(ctx context.Context) bool {
+	request := requestOf(ctx)
+	if request.Key == "" {
+		return false
+	}
+	_, err := r.Store.IdempotencyRecord(ctx, request.Key, request.Digest)
+	return err == nil
 }

@@ -2,14 +2,19 @@ package api
 
 import (
 	"bytes"
-	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/api/internal/auth"
+	"github.com/replicante-io/playbooks/api/internal/limit"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/internal/upload"
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/internal/transport"
@@ -28,30 +33,30 @@ func newLeaderClient(tls *transport.Credentials) *http.Client {
 }
 
 // leaderFor is the leader that a write is sent to, or why it cannot be.
-func (s *server) leaderFor(r *http.Request) (election.Leader, *Failure) {
-	if r.Header.Get(headerForwarded) != "" {
+func (l *leadership) leaderFor(r *http.Request) (election.Leader, *Failure) {
+	if r.Header.Get(auth.HeaderForwarded) != "" {
 		return election.Leader{}, errNotLeader
 	}
-	leader, known := s.Leader()
-	if !known || leader.Advertise == "" || leader.Instance == s.Instance && s.Instance != "" {
-		return leader, s.noLeader(r.Context()) // also where this replica has been elected and does not lead yet
+	leader, known := l.Leader()
+	if !known || leader.Advertise == "" || leader.Instance == l.Instance && l.Instance != "" {
+		return leader, l.noLeader(r.Context()) // also where this replica has been elected and does not lead yet
 	}
 	return leader, nil
 }
 
 // forward sends a write to the leader, once, and answers with its answer. A failure says whether the write may have been
 // carried out.
-func (s *server) forward(w http.ResponseWriter, r *http.Request, body []byte, request record.Request) *Failure {
-	leader, failure := s.leaderFor(r)
+func (l *leadership) forward(w http.ResponseWriter, r *http.Request, body []byte, request record.Request) *Failure {
+	leader, failure := l.leaderFor(r)
 	if failure != nil {
 		return failure
 	}
-	ctx, stop := s.whileLeads(r.Context(), leader)
+	ctx, stop := l.whileLeads(r.Context(), leader)
 	defer stop()
 	forwarded, err := http.NewRequestWithContext(transport.ExpectController(ctx), r.Method,
 		strings.TrimSuffix(leader.Advertise, "/")+r.URL.RequestURI(), bytes.NewReader(body))
 	if err != nil {
-		return fail(http.StatusServiceUnavailable, codeLeaderUnreachable,
+		return problem.New(http.StatusServiceUnavailable, problem.CodeLeaderUnreachable,
 			"the leader "+leader.Name+" advertises "+leader.Advertise+", which is not a valid URL: correct api.advertise there")
 	}
 	for _, name := range []string{"Content-Type", "Accept", "Prefer", headerKey} {
@@ -59,27 +64,26 @@ func (s *server) forward(w http.ResponseWriter, r *http.Request, body []byte, re
 			forwarded.Header.Set(name, value)
 		}
 	}
-	forwarded.Header.Set(headerCaller, encodeCaller(request.Caller))
-	forwarded.Header.Set(headerRequestID, request.RequestID)
-	forwarded.Header.Set(headerForwarded, cmp.Or(s.Name, "a replica")) // an empty value would not be noticed
-	forwarded.GetBody = nil                                            // or net/http may repeat the write by itself
+	auth.PassOn(forwarded.Header, request.Caller, l.Name)
+	forwarded.Header.Set(auth.HeaderRequestID, request.RequestID)
+	forwarded.GetBody = nil // or net/http may repeat the write by itself
 
-	answer, err := s.leaders.Do(forwarded)
+	answer, err := l.client.Do(forwarded)
 	if err != nil {
-		s.Log.Debug("forward failed", "leader", leader.Name, "path", r.URL.Path, "error", err)
+		l.Log.Debug("forward failed", "leader", leader.Name, "path", r.URL.Path, "error", err)
 		var dial *net.OpError
 		if errors.As(err, &dial) && dial.Op == "dial" {
-			return fail(http.StatusServiceUnavailable, codeLeaderUnreachable,
+			return problem.New(http.StatusServiceUnavailable, problem.CodeLeaderUnreachable,
 				"the leader "+leader.Name+" cannot be reached at "+leader.Advertise+": nothing was changed; try again in a moment")
 		}
-		return errInDoubt
+		return problem.ErrInDoubt
 	}
 	defer func() { _ = answer.Body.Close() }()
 	content, err := transport.ReadAll(answer.Body, maxAnswer)
 	if err != nil {
-		return errInDoubt
+		return problem.ErrInDoubt
 	}
-	if failure := s.olderLeader(r, body, leader, answer.StatusCode, content); failure != nil {
+	if failure := l.olderLeader(r, body, leader, answer.StatusCode, content); failure != nil {
 		return failure
 	}
 	for _, name := range []string{"Content-Type", "Retry-After", "Allow"} {
@@ -93,9 +97,9 @@ func (s *server) forward(w http.ResponseWriter, r *http.Request, body []byte, re
 }
 
 // whileLeads is a context that ends when leader no longer leads: one that hangs may never answer. stop ends it, and waits.
-func (s *server) whileLeads(ctx context.Context, leader election.Leader) (_ context.Context, stop func()) {
+func (l *leadership) whileLeads(ctx context.Context, leader election.Leader) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	if s.LeaderChanged == nil {
+	if l.LeaderChanged == nil {
 		return ctx, cancel
 	}
 	watched := make(chan struct{})
@@ -103,8 +107,8 @@ func (s *server) whileLeads(ctx context.Context, leader election.Leader) (_ cont
 		defer close(watched)
 		defer cancel()
 		for {
-			changed := s.LeaderChanged()
-			if now, known := s.Leader(); !known || now.Instance != leader.Instance {
+			changed := l.LeaderChanged()
+			if now, known := l.Leader(); !known || now.Instance != leader.Instance {
 				return
 			}
 			select {
@@ -118,4 +122,38 @@ func (s *server) whileLeads(ctx context.Context, leader election.Leader) (_ cont
 		cancel()
 		<-watched
 	}
+}
+
+var errNotLeader = problem.New(http.StatusServiceUnavailable, problem.CodeNotLeader,
+	"this replica does not lead, and the request has been forwarded once already: try again in a moment")
+
+// noLeader is the answer where no replica leads. It says why this one is not ready, such as that etcd does not answer: the reason is probably the same.
+func (l *leadership) noLeader(ctx context.Context) *Failure {
+	message := "no replica leads at the moment"
+	if l.NotReady == nil {
+		return problem.New(http.StatusServiceUnavailable, record.CodeNotLeading, message+": try again in a moment")
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit.ReadTimeout)
+	defer cancel()
+	reasons := slices.DeleteFunc(l.NotReady(ctx), func(reason string) bool { return reason == NoLeaderKnown })
+	if len(reasons) == 0 {
+		return problem.New(http.StatusServiceUnavailable, record.CodeNotLeading, message+": try again in a moment")
+	}
+	return problem.New(http.StatusServiceUnavailable, record.CodeNotLeading, message+", and replica "+l.Name+" is not ready: "+strings.Join(reasons, "; "))
+}
+
+// olderLeader is the answer where the leader refuses an upload only because it is of another version: this replica knows all of it.
+func (l *leadership) olderLeader(r *http.Request, body []byte, leader election.Leader, status int, answer []byte) *Failure {
+	if status != http.StatusUnprocessableEntity || !isUpload(r) || leader.Version == l.Version {
+		return nil
+	}
+	var refused Failure
+	if err := json.Unmarshal(answer, &refused); err != nil || refused.Code != "invalid_playbook" {
+		return nil
+	}
+	in := &upload.Input{File: r.URL.Query().Get("file"), ContentType: r.Header.Get("Content-Type"), RawBody: body}
+	if _, err := l.uploads.Read(r.Context(), in); err != nil {
+		return nil
+	}
+	return problem.Rejection(&record.RejectedError{Code: record.CodeUnknownFeature, Data: record.Document{"replicas": []any{versioned(leader)}}, Problems: refused.Problems})
 }

@@ -12,11 +12,37 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/danielgtaylor/huma/v2"
+	"golang.org/x/sync/singleflight"
+
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/limit"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/internal/stream"
+	"github.com/replicante-io/playbooks/api/internal/view"
 	"github.com/replicante-io/playbooks/api/live"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
+
+// gridRoutes answer with a value for each node of a run, in columns.
+type gridRoutes struct {
+	backend
+	runs    *view.Runs
+	streams *stream.Streams
+	columns singleflight.Group
+}
+
+func (r *gridRoutes) registerGrids(s *server) {
+	register(s, huma.Operation{OperationID: "get-run-grid", Method: http.MethodGet, Path: "/runs/{id}/grid",
+		Summary: "Get the names of all nodes of a run, in the natural order of their ids",
+		Description: "The revision is that of the nodes: a node that appears during the run makes another one. " +
+			"The states of the nodes, in this order, are in the messages of live.",
+	}, onRun(s, access.Read, func(in *gridInput) string { return in.ID }), r.grid)
+	register(s, huma.Operation{OperationID: "get-stage-grid", Method: http.MethodGet, Path: "/runs/{id}/grid/{name}",
+		Summary: "Get the state and the batch of each node in one stage of a run, in the order of the run's grid"},
+		onRun(s, access.Read, func(in *stageGridInput) string { return in.ID }), r.stageGrid)
+}
 
 type gridInput struct {
 	ID          string `path:"id"`
@@ -46,19 +72,19 @@ type Column[T any] struct {
 	Of     []int `json:"of" doc:"Of each node, in the order of the grid, the place of its value in values; -1: it has none."`
 }
 
-func (s *server) grid(ctx context.Context, in *gridInput) (*gridOutput, error) {
-	shown, err := s.joinLive(ctx, in.ID)
+func (r *gridRoutes) grid(ctx context.Context, in *gridInput) (*gridOutput, error) {
+	shown, err := r.streams.Join(ctx, in.ID)
 	if err != nil {
 		return nil, err
 	}
-	defer s.live.Leave(shown)
+	defer r.streams.Leave(shown)
 	grid, batches, of := shown.Grid()
 	body := &Grid{Revision: grid.Revision, Nodes: grid.Nodes}
 	if in.Batches {
 		body.Batches = &Column[live.Batch]{Values: batches, Of: of}
 	}
 	if in.Attributes {
-		if body.Attributes, err = s.attributes(ctx, in.ID, grid); err != nil {
+		if body.Attributes, err = r.attributes(ctx, in.ID, grid); err != nil {
 			return nil, err
 		}
 	}
@@ -103,18 +129,18 @@ const (
 
 // attributes are those of the nodes of a run that are texts, numbers or booleans, by name. They take much memory while they are read: who asks
 // at the same time gets the same.
-func (s *server) attributes(ctx context.Context, id string, grid *live.Grid) (map[string]Column[string], error) {
-	run, err := s.targetOfRun(ctx, id)
+func (r *gridRoutes) attributes(ctx context.Context, id string, grid *live.Grid) (map[string]Column[string], error) {
+	run, err := r.runs.Target(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.allow(ctx, access.Read, access.Target{Cluster: run.Cluster}); err != nil {
+	if err := r.rights.Allow(ctx, access.Read, access.Target{Cluster: run.Cluster}); err != nil {
 		return nil, err
 	}
-	columns, err, _ := s.columns.Do(run.Cluster+"/"+grid.Revision, func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTimeout) // the first one may leave
+	columns, err, _ := r.columns.Do(run.Cluster+"/"+grid.Revision, func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit.ReadTimeout) // the first one may leave
 		defer cancel()
-		return s.readAttributes(ctx, run.Cluster, grid.Nodes)
+		return r.readAttributes(ctx, run.Cluster, grid.Nodes)
 	})
 	if err != nil {
 		return nil, err
@@ -122,10 +148,10 @@ func (s *server) attributes(ctx context.Context, id string, grid *live.Grid) (ma
 	return columns.(map[string]Column[string]), nil
 }
 
-func (s *server) readAttributes(ctx context.Context, cluster string, names []string) (map[string]Column[string], error) {
+func (r *gridRoutes) readAttributes(ctx context.Context, cluster string, names []string) (map[string]Column[string], error) {
 	of, count := make([]record.Document, len(names)), map[string]int{}
 	for page := (store.Page{Limit: nodesAtOnce}); ; {
-		nodes, next, err := s.Store.Nodes(ctx, cluster, page)
+		nodes, next, err := r.Store.Nodes(ctx, cluster, page)
 		if err != nil {
 			return nil, fmt.Errorf("read the nodes of cluster %s: %w", cluster, err)
 		}
@@ -167,4 +193,129 @@ func attributeText(value any) string {
 		return fmt.Sprint(value)
 	}
 	return ""
+}
+
+type stageGridInput struct {
+	ID         string `path:"id"`
+	Name       string `path:"name" maxLength:"256" doc:"Of the stage."`
+	Pass       string `query:"pass" default:"main" maxLength:"32"`
+	PassNumber int    `query:"pass_number" default:"1" minimum:"1"`
+}
+
+// StageGrid is the part of each node in one stage. A node that the stage is not for has no state. Before the stage opens, none has.
+type StageGrid struct {
+	Revision string             `json:"revision" doc:"Of the run's grid."`
+	Seq      int64              `json:"seq" doc:"The states are at least as new as this event of the run."`
+	States   Column[string]     `json:"states" doc:"As the counts of the stage name them."`
+	Batches  Column[live.Batch] `json:"batches"`
+}
+
+func (r *gridRoutes) stageGrid(ctx context.Context, in *stageGridInput) (*oneOutput[*StageGrid], error) {
+	// Reading the nodes takes much memory: who asks at the same time gets the same.
+	grid, err, _ := r.columns.Do(fmt.Sprintf("%#v", *in), func() (any, error) {
+		run, nodes, after, err := r.runs.Heads(context.WithoutCancel(ctx), in.ID)
+		if err != nil {
+			return nil, problem.NoRun(in.ID, err)
+		}
+		at := recordIndex(&run, in.Name, record.PassKind(in.Pass), in.PassNumber)
+		if at < 0 {
+			return nil, problem.NotFound(fmt.Sprintf("run %s has no stage %q in pass %s %d", run.ID, in.Name, in.Pass, in.PassNumber))
+		}
+		return gridOfStage(&run, at, nodes, after), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &oneOutput[*StageGrid]{Body: grid.(*StageGrid)}, nil
+}
+
+// recordIndex returns the place of a stage's record in the run, or -1. Ended passes of one kind share the record of the last.
+func recordIndex(run *record.Run, name string, pass record.PassKind, number int) int {
+	return slices.IndexFunc(run.Stages, func(st record.RunStage) bool { return st.Name == name && st.Pass == pass && st.PassNumber >= number })
+}
+
+// gridOfStage sorts nodes, and returns their parts in the stage whose record is at an index.
+func gridOfStage(run *record.Run, at int, nodes []record.RunNode, seq int64) *StageGrid {
+	slices.SortFunc(nodes, func(a, b record.RunNode) int { return record.CompareIDs(a.Node, b.Node) })
+	stage, names := &run.Stages[at], make([]string, len(nodes))
+	entries, listed := make([]*record.NodeStage, len(nodes)), 0
+	for i := range nodes {
+		names[i] = nodes[i].Node
+		for j := range nodes[i].Stages {
+			if e := &nodes[i].Stages[j]; e.Name == stage.Name && recordIndex(run, e.Name, e.Pass, e.PassNumber) == at {
+				entries[i] = e
+			}
+		}
+		if entries[i] != nil {
+			listed++
+		}
+	}
+	var states columnMaker[string]
+	var batches columnMaker[live.Batch]
+	for i, e := range entries {
+		state, batch := "", live.Batch{}
+		if e != nil {
+			if state = string(e.State); e.State.InBatch() {
+				state = string(record.NodeRunning)
+			}
+			if e.Batch > 0 {
+				batch = live.Batch{Stage: e.Name, Pass: e.Pass, PassNumber: e.PassNumber, Group: e.Group, Batch: e.Batch}
+			}
+		} else if listed < stage.Total {
+			state = string(unlistedState(stage, &nodes[i]))
+		}
+		states.add(state)
+		batches.add(batch)
+	}
+	return &StageGrid{Revision: live.Revision(names), Seq: seq, States: states.column(), Batches: batches.column()}
+}
+
+// unlistedState returns the state of a node that has no entry in a stage, or "" if the stage is not for it.
+// A stage that is simply for all nodes of its pass makes a node's entry only at its turn.
+func unlistedState(stage *record.RunStage, n *record.RunNode) record.NodeState {
+	open := n.State == record.NodePending || n.State == record.NodeWaiting
+	if stage.State == record.StageRunning {
+		if open {
+			return record.NodePending
+		}
+		return ""
+	}
+	if n.State == record.NodeSkipped || n.State == record.NodeAdded || n.State == record.NodeRemoved {
+		return ""
+	}
+	for i := range n.Stages {
+		e := &n.Stages[i]
+		newcomer := e.Pass == record.PassNewcomers
+		if e.Pass == stage.Pass && e.State != record.NodeStageDone || (newcomer || e.Pass == record.PassMain) && e.Pass != stage.Pass {
+			return "" // it stopped in an earlier stage, or belongs to the other pass
+		}
+	}
+	return record.NodeNotReached
+}
+
+// columnMaker makes a Column node by node. The zero value of T stands for no value.
+type columnMaker[T comparable] struct {
+	made   Column[T]
+	places map[T]int
+}
+
+func (m *columnMaker[T]) add(value T) {
+	var none T
+	at, known := m.places[value]
+	switch {
+	case value == none:
+		at = -1
+	case !known:
+		if m.places == nil {
+			m.places = map[T]int{}
+		}
+		at = len(m.made.Values)
+		m.made.Values, m.places[value] = append(m.made.Values, value), at
+	}
+	m.made.Of = append(m.made.Of, at)
+}
+
+// column returns lists that are never null in JSON.
+func (m *columnMaker[T]) column() Column[T] {
+	return Column[T]{Values: append([]T{}, m.made.Values...), Of: append([]int{}, m.made.Of...)}
 }

@@ -4,28 +4,35 @@ import (
 	"context"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/limit"
+	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/election"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func (s *server) registerHealth() {
 	register(s, huma.Operation{OperationID: "leader", Method: http.MethodGet, Path: "/leader",
-		Summary: "Get the replica that leads"}, somewhere[struct{}](access.Known), s.leader)
+		Summary: "Get the replica that leads"}, somewhere[struct{}](access.Known), s.getLeader)
 	register(s, huma.Operation{OperationID: "list-replicas", Method: http.MethodGet, Path: "/replicas",
 		Summary: "List the running replicas, the leader first"}, somewhere[struct{}](access.Known), s.replicas)
+	register(s, huma.Operation{OperationID: "status", Method: http.MethodGet, Path: "/status",
+		Summary: "Who leads, and whether this replica reaches the primary store"}, somewhere[struct{}](access.Known), s.status)
 	huma.Register(s.api, huma.Operation{OperationID: "healthz", Method: http.MethodGet, Path: "/healthz",
 		Summary: "Check that this replica is alive"}, s.healthz)
 	huma.Register(s.api, huma.Operation{OperationID: "readyz", Method: http.MethodGet, Path: "/readyz",
 		Summary: "Check that this replica is ready, or why it is not"}, s.readyz)
 }
 
-func (s *server) leader(ctx context.Context, _ *struct{}) (*oneOutput[election.Leader], error) {
+func (s *server) getLeader(ctx context.Context, _ *struct{}) (*oneOutput[election.Leader], error) {
 	leader, known := s.Leader()
-	if !known || s.Instance != "" && leader.Instance == s.Instance && s.controller() == nil { // without etcd, it never sees its own key go
-		return nil, s.noLeader(ctx)
+	if !known || s.Instance != "" && leader.Instance == s.Instance && s.leader.controller() == nil { // without etcd, it never sees its own key go
+		return nil, s.leader.noLeader(ctx)
 	}
 	return &oneOutput[election.Leader]{Body: leader}, nil
 }
@@ -49,7 +56,7 @@ type Health struct {
 }
 
 func (s *server) health() Health {
-	return Health{Alive: true, Name: s.Name, Instance: s.Instance, Version: s.Version, Leading: s.controller() != nil}
+	return Health{Alive: true, Name: s.Name, Instance: s.Instance, Version: s.Version, Leading: s.leader.controller() != nil}
 }
 
 func (s *server) healthz(context.Context, *struct{}) (*oneOutput[Health], error) {
@@ -57,14 +64,43 @@ func (s *server) healthz(context.Context, *struct{}) (*oneOutput[Health], error)
 }
 
 func (s *server) readyz(ctx context.Context, _ *struct{}) (*oneOutput[Health], error) {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	ctx, cancel := context.WithTimeout(ctx, limit.ReadTimeout)
 	defer cancel()
 	if s.NotReady != nil {
 		if reasons := s.NotReady(ctx); len(reasons) > 0 {
-			return nil, fail(http.StatusServiceUnavailable, codeNotReady, "this replica is not ready: "+strings.Join(reasons, "; "))
+			return nil, problem.New(http.StatusServiceUnavailable, problem.CodeNotReady, "this replica is not ready: "+strings.Join(reasons, "; "))
 		}
 	}
 	health := s.health()
 	health.Ready = true
 	return &oneOutput[Health]{Body: health}, nil
+}
+
+// NoLeaderKnown is the reason for which a replica is not ready that only repeats that none leads.
+const NoLeaderKnown = "the leader: none is known"
+
+type status struct {
+	Replica string           `json:"replica"`
+	Version string           `json:"version"`
+	Leader  *election.Leader `json:"leader,omitempty" doc:"Absent while nobody leads."`
+	// StoreUnavailable is absent while the primary store answers.
+	StoreUnavailable *storeUnavailable `json:"store_unavailable,omitempty" doc:"Absent while the primary store answers this replica."`
+	TS               time.Time         `json:"ts"`
+}
+
+type storeUnavailable struct {
+	Since  time.Time `json:"since"`
+	Reason string    `json:"reason,omitempty"`
+}
+
+func (s *server) status(context.Context, *struct{}) (*oneOutput[status], error) {
+	now := status{Replica: s.Name, Version: s.Version, TS: record.Now()}
+	if leader, known := s.Leader(); known {
+		now.Leader = &leader
+	}
+	if wait := s.runs.StoreWait(); wait != nil {
+		reason, _ := wait.Data["error"].(string)
+		now.StoreUnavailable = &storeUnavailable{Since: wait.Since, Reason: text.Shorten(reason)}
+	}
+	return &oneOutput[status]{Body: now}, nil
 }

@@ -1,13 +1,23 @@
 package api
 
 import (
+	"context"
 	"net/http"
-	"net/url"
 	"runtime/debug"
 	"strings"
+	"sync"
 
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+	"github.com/klauspost/compress/gzhttp"
+	"github.com/klauspost/compress/gzip"
+
+	"github.com/replicante-io/playbooks/api/internal/auth"
+	"github.com/replicante-io/playbooks/api/internal/limit"
+	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/web"
 )
 
 // maxSmallBody bounds the bodies of nodes, and of those who have not logged in. It is less than what the server reads of a body without
@@ -26,13 +36,13 @@ func Guard(names []string) *transport.Guard {
 			if isUpload(r) {
 				return uploadTypes
 			}
-			if r.URL.Path == confirmPath {
+			if r.URL.Path == auth.ConfirmPath {
 				return []string{"application/x-www-form-urlencoded"}
 			}
 			return uploadTypes[:1]
 		},
 		Refuse: func(w http.ResponseWriter, refusal transport.Refusal) {
-			fail(refusal.Status, refusal.Code, refusal.Message).write(w)
+			problem.New(refusal.Status, refusal.Code, refusal.Message).Write(w)
 		},
 	}
 }
@@ -60,7 +70,7 @@ func (s *server) middleware(mux *http.ServeMux) http.Handler {
 			if out.started {
 				panic(http.ErrAbortHandler)
 			}
-			fail(http.StatusInternalServerError, codeInternal, "internal error: see the log of this replica").write(w)
+			problem.New(http.StatusInternalServerError, problem.CodeInternal, "internal error: see the log of this replica").Write(w)
 		}()
 		s.Log.Trace("request", "method", r.Method, "path", r.URL.Path)
 		// Unless a handler says otherwise, an answer is for its caller alone and, opened in a browser, no page: nobody frames it, and nothing
@@ -73,17 +83,12 @@ func (s *server) middleware(mux *http.ServeMux) http.Handler {
 			s.files.ServeHTTP(out, r)
 			return
 		}
-		r, failure := s.login(r)
-		if failure == errNoLogin && s.wantsPage(r) {
-			http.Redirect(w, r, loginPath+"?next="+url.QueryEscape(r.URL.RequestURI()), http.StatusSeeOther)
-			return
-		}
+		r, failure := s.gate.Admit(r)
 		if failure != nil {
-			w.Header().Set("WWW-Authenticate", `Bearer realm="replicante"`)
-			failure.write(w)
+			s.browser.Refuse(w, r, failure)
 			return
 		}
-		if caller := callerOf(r.Context()); caller.Kind == "" || caller.Kind == record.CallerNode {
+		if caller := auth.CallerOf(r.Context()); caller.Kind == "" || caller.Kind == record.CallerNode {
 			r.Body = http.MaxBytesReader(w, r.Body, maxSmallBody)
 		}
 		if pattern == "" {
@@ -96,35 +101,25 @@ func (s *server) middleware(mux *http.ServeMux) http.Handler {
 
 // notServed answers a request that the mux has no pattern for. handler is the mux's own, which answers in plain text.
 func notServed(handler http.Handler, w http.ResponseWriter, r *http.Request) {
-	answer := &headerWriter{header: http.Header{}}
+	answer := &problem.Recorder{Headers: http.Header{}}
 	handler.ServeHTTP(answer, r)
-	if allow := answer.header.Get("Allow"); answer.status == http.StatusMethodNotAllowed {
+	if allow := answer.Headers.Get("Allow"); answer.Status == http.StatusMethodNotAllowed {
 		w.Header().Set("Allow", allow)
 		if r.Method == http.MethodOptions {
 			w.Header().Set("Allow", allow+", OPTIONS")
 			w.WriteHeader(http.StatusNoContent)
 			return
 		}
-		fail(http.StatusMethodNotAllowed, codeMethodNotAllowed,
-			"method "+r.Method+" is not allowed for "+r.URL.Path+"; allowed: "+allow).write(w)
+		problem.New(http.StatusMethodNotAllowed, problem.CodeMethodNotAllowed,
+			"method "+r.Method+" is not allowed for "+r.URL.Path+"; allowed: "+allow).Write(w)
 		return
 	}
 	detail := "there is no " + r.URL.Path
 	if !strings.HasPrefix(r.URL.Path, "/api/v1/") {
 		detail += ": the API is under /api/v1 and described by /openapi.json"
 	}
-	fail(http.StatusNotFound, codeNoSuchPath, detail).write(w)
+	problem.New(http.StatusNotFound, problem.CodeNoSuchPath, detail).Write(w)
 }
-
-// headerWriter keeps the status and the headers of an answer, and drops its body.
-type headerWriter struct {
-	header http.Header
-	status int
-}
-
-func (h *headerWriter) Header() http.Header            { return h.header }
-func (h *headerWriter) WriteHeader(status int)         { h.status = status }
-func (h *headerWriter) Write(body []byte) (int, error) { return len(body), nil }
 
 // startedWriter records whether an answer has been started.
 type startedWriter struct {
@@ -144,3 +139,73 @@ func (w *startedWriter) Write(body []byte) (int, error) {
 
 // Unwrap is for http.ResponseController.
 func (w *startedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// isPage reports whether a request is for the page, which has the same text for everybody, or for a file of it. Which paths have a screen
+// is known by the page.
+func isPage(r *http.Request, served bool) bool {
+	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+		return false
+	}
+	return r.URL.Path == "/" || strings.HasPrefix(r.URL.Path, web.AssetPath) ||
+		!served && !strings.HasPrefix(r.URL.Path, "/api/") && strings.Contains(r.Header.Get("Accept"), "text/html")
+}
+
+// boundReads is the middleware of reads: an answer has its place until it is sent, or, of a stream, until that begins.
+func (s *server) boundReads(ctx huma.Context, next func(huma.Context)) {
+	_, w := humago.Unwrap(ctx)
+	if isStream(ctx) {
+		entered, leave, failure := s.streams.Enter(ctx.Context())
+		if failure != nil {
+			failure.Write(w)
+			return
+		}
+		defer leave()
+		ctx = huma.WithContext(ctx, entered)
+	}
+	waiting, cancel := context.WithTimeout(ctx.Context(), limit.ReadTimeout)
+	defer cancel()
+	answer := s.reads.Take(waiting, http.NewResponseController(w))
+	if answer == nil {
+		problem.ErrBusy.Write(w)
+		return
+	}
+	leave := sync.OnceFunc(func() { s.reads.Leave(answer) })
+	defer leave()
+	next(huma.WithValue(ctx, leaveKey{}, leave))
+}
+
+// leaveKey is of a func() in the context of a read, with which that leaves its place early.
+type leaveKey struct{}
+
+// minCompressed is the size from which an answer is compressed: a smaller one fits into one packet anyway.
+const minCompressed = 1024
+
+// compressed compresses the JSON of a handler for clients that accept it.
+//
+// The length of a compressed answer can betray a secret in it to who sees the connection and can make the victim's browser repeat the
+// request with a guess in it (BREACH). Here, neither is there: answers in JSON have no secrets (of tokens and sessions not even the hashes),
+// and what another site makes a browser request comes without its session, whose cookie is SameSite. Pages, which may have secrets of the
+// login, are not compressed.
+var compressed = func() func(http.Handler) http.HandlerFunc {
+	wrap, err := gzhttp.NewWrapper(gzhttp.MinSize(minCompressed), gzhttp.CompressionLevel(gzip.BestSpeed), gzhttp.EnableZstd(false),
+		gzhttp.ContentTypes([]string{transport.MediaTypeJSON, "application/openapi+json", "application/schema+json"}), gzhttp.SuffixETag(compressedTag))
+	if err != nil {
+		panic(err) // of constants: a mistake in this package
+	}
+	return wrap
+}()
+
+// compressedTag is at the end of the ETag of a compressed answer, whose bytes are others.
+const compressedTag = "-gzip"
+
+// compressAnswers is the middleware of all operations. Streams are left alone: each of their messages has to leave at once.
+func compressAnswers(ctx huma.Context, next func(huma.Context)) {
+	if isStream(ctx) {
+		next(ctx)
+		return
+	}
+	r, w := humago.Unwrap(ctx)
+	compressed(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		next(humago.NewContext(ctx.Operation(), r, w))
+	})).ServeHTTP(w, r)
+}

@@ -7,29 +7,42 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/api/internal/auth"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/internal/view"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
 )
 
-func (s *server) registerNodes() {
+// fleetRoutes show and change clusters and their nodes.
+type fleetRoutes struct {
+	backend
+	Hub hub
+}
+
+func (r *fleetRoutes) registerNodes(s *server) {
 	register(s, huma.Operation{OperationID: "list-nodes", Method: http.MethodGet, Path: "/clusters/{id}/nodes",
 		Summary: "List the known nodes of a cluster by name"},
-		onKnown(access.Read, func(in *nodesInput) access.Target { return access.Target{Cluster: in.Cluster} }), s.nodes)
+		onKnown(access.Read, func(in *nodesInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.nodes)
 	register(s, huma.Operation{OperationID: "get-node", Method: http.MethodGet, Path: "/clusters/{id}/nodes/{node}",
-		Summary: "Get a known node"}, onKnown(access.Read, (*nodeInput).target), s.node)
+		Summary: "Get a known node"}, onKnown(access.Read, (*nodeInput).target), r.node)
 	register(s, write(huma.Operation{OperationID: "forget-node", Method: http.MethodDelete, Path: "/clusters/{id}/nodes/{node}",
-		Summary: "Forget a node that is gone"}), onKnown(access.Forget, (*nodeInput).target), s.forget)
+		Summary: "Forget a node that is gone"}), onKnown(access.Forget, (*nodeInput).target), r.forget)
 	register(s, write(huma.Operation{OperationID: "disable-node", Method: http.MethodPost, Path: "/clusters/{id}/nodes/{node}/disable",
 		Summary: "Disable a node: its certificate is refused, and runs leave it out"}),
-		onKnown(access.Forget, func(in *disableInput) access.Target { return access.Target{Cluster: in.Cluster} }), s.disable)
+		onKnown(access.Forget, func(in *disableInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.disable)
 	register(s, write(huma.Operation{OperationID: "enable-node", Method: http.MethodPost, Path: "/clusters/{id}/nodes/{node}/enable",
-		Summary: "Enable a node that was disabled or forgotten"}), onKnown(access.Forget, (*nodeInput).target), s.enable)
+		Summary: "Enable a node that was disabled or forgotten"}), onKnown(access.Forget, (*nodeInput).target), r.enable)
+	register(s, huma.Operation{OperationID: "find-nodes", Method: http.MethodGet, Path: "/nodes",
+		Summary: "Find nodes of all clusters by parts of their names, the shortest names first"}, somewhere[findNodesInput](access.Read), r.findNodes)
 }
 
 type nodesInput struct {
@@ -37,15 +50,15 @@ type nodesInput struct {
 	PageInput
 }
 
-func (s *server) nodes(ctx context.Context, in *nodesInput) (*listOutput[record.Node], error) {
-	items, next, err := readPage(in.page(), nil, func(page store.Page) ([]record.Node, string, error) {
-		return s.Store.Nodes(ctx, in.Cluster, page)
+func (r *fleetRoutes) nodes(ctx context.Context, in *nodesInput) (*listOutput[record.Node], error) {
+	items, next, err := view.ReadPage(in.page(), nil, func(page store.Page) ([]record.Node, string, error) {
+		return r.Store.Nodes(ctx, in.Cluster, page)
 	})
 	for i := range items {
 		items[i].Kinds = record.ActionKinds(items[i].Kinds)
 	}
 	if err == nil && len(items) == 0 && in.Cursor == "" {
-		return nil, fail(http.StatusNotFound, "not_found", fmt.Sprintf("there is no known node of cluster %q", in.Cluster)+text.DidYouMean(s.nearCluster(ctx, in.Cluster)))
+		return nil, problem.NotFound(fmt.Sprintf("there is no known node of cluster %q", in.Cluster) + text.DidYouMean(r.clusters.Near(ctx, in.Cluster)))
 	}
 	return list(items, next, err)
 }
@@ -62,7 +75,7 @@ func (in *nodeInput) key() record.NodeKey { return record.NodeKey{Cluster: in.Cl
 // notFound names the node where err is that it does not exist.
 func (in *nodeInput) notFound(err error) error {
 	if errors.Is(err, store.ErrNotFound) {
-		return fail(http.StatusNotFound, "not_found", in.unknown())
+		return problem.NotFound(in.unknown())
 	}
 	return err
 }
@@ -72,35 +85,35 @@ func (in *nodeInput) unknown() string {
 }
 
 // otherCase names the node whose id differs only in its letters' case, among the first of the cluster.
-func (s *server) otherCase(ctx context.Context, in *nodeInput) error {
-	known, _, err := s.Store.Nodes(ctx, in.Cluster, store.Page{Limit: 1000})
+func (in *nodeInput) otherCase(ctx context.Context, from store.Store) error {
+	known, _, err := from.Nodes(ctx, in.Cluster, store.Page{Limit: 1000})
 	if at := slices.IndexFunc(known, func(n record.Node) bool { return strings.EqualFold(n.NodeID, in.Node) }); err == nil && at >= 0 {
-		return fail(http.StatusNotFound, "not_found", in.unknown()+"; did you mean "+known[at].NodeID+"?")
+		return problem.NotFound(in.unknown() + "; did you mean " + known[at].NodeID + "?")
 	}
 	return in.notFound(store.ErrNotFound)
 }
 
-func (s *server) node(ctx context.Context, in *nodeInput) (*oneOutput[record.Node], error) {
-	node, err := s.Store.Node(ctx, in.key())
+func (r *fleetRoutes) node(ctx context.Context, in *nodeInput) (*oneOutput[record.Node], error) {
+	node, err := r.Store.Node(ctx, in.key())
 	if errors.Is(err, store.ErrNotFound) {
-		return nil, s.otherCase(ctx, in)
+		return nil, in.otherCase(ctx, r.Store)
 	}
 	node.Kinds = record.ActionKinds(node.Kinds)
-	if s.Hub != nil && node.AgentURL == wire.NoPort {
-		node.Replica = s.Hub.Holder(ctx, node.ClusterID, node.NodeID)
+	if r.Hub != nil && node.AgentURL == wire.NoPort {
+		node.Replica = r.Hub.Holder(ctx, node.ClusterID, node.NodeID)
 	}
 	return &oneOutput[record.Node]{Body: node}, in.notFound(err)
 }
 
-func (s *server) forget(ctx context.Context, in *nodeInput) (*struct{}, error) {
-	c, err := s.leading()
+func (r *fleetRoutes) forget(ctx context.Context, in *nodeInput) (*struct{}, error) {
+	c, err := r.leader.leading()
 	if err != nil {
 		return nil, err
 	}
 	if err := c.Forget(ctx, requestOf(ctx), in.key()); err != nil {
-		return nil, s.problemOfWrite(ctx, in.notFound(fmt.Errorf("forget node %s of cluster %s: %w", in.Node, in.Cluster, err)))
+		return nil, r.leader.problemOfWrite(ctx, in.notFound(fmt.Errorf("forget node %s of cluster %s: %w", in.Node, in.Cluster, err)))
 	}
-	s.Directory.reread()
+	r.rights.Changed()
 	return nil, nil
 }
 
@@ -112,36 +125,69 @@ type disableInput struct {
 	} `nameHint:"Disable"`
 }
 
-func (s *server) disable(ctx context.Context, in *disableInput) (*struct{}, error) {
+func (r *fleetRoutes) disable(ctx context.Context, in *disableInput) (*struct{}, error) {
 	node := nodeInput{in.Cluster, in.Node}
-	if _, err := s.Store.Node(ctx, node.key()); err != nil {
+	if _, err := r.Store.Node(ctx, node.key()); err != nil {
 		return nil, node.notFound(err)
 	}
-	disabled := record.DisabledNode{ClusterID: in.Cluster, NodeID: in.Node, DisabledBy: callerOf(ctx).Actor(), DisabledTS: record.Now()}
+	disabled := record.DisabledNode{ClusterID: in.Cluster, NodeID: in.Node, DisabledBy: auth.CallerOf(ctx).Actor(), DisabledTS: record.Now()}
 	if in.Body != nil {
 		disabled.Reason = record.CleanText(in.Body.Reason, record.MaxReason)
 	}
-	return nil, s.saveNode(ctx, node.key(), func(ctx context.Context, term int64, written *record.RequestRecord) error {
-		return store.DisableNode(ctx, s.Store, term, disabled, written)
+	return nil, r.leader.save(ctx, record.AuditTarget{Cluster: in.Cluster, Node: in.Node}, func(ctx context.Context, term int64, written *record.RequestRecord) error {
+		return store.DisableNode(ctx, r.Store, term, disabled, written)
 	})
 }
 
-func (s *server) enable(ctx context.Context, in *nodeInput) (*struct{}, error) {
-	return nil, s.saveNode(ctx, in.key(), func(ctx context.Context, term int64, written *record.RequestRecord) error {
-		err := store.EnableNode(ctx, s.Store, term, in.key(), written)
+func (r *fleetRoutes) enable(ctx context.Context, in *nodeInput) (*struct{}, error) {
+	return nil, r.leader.save(ctx, record.AuditTarget{Cluster: in.Cluster, Node: in.Node}, func(ctx context.Context, term int64, written *record.RequestRecord) error {
+		err := store.EnableNode(ctx, r.Store, term, in.key(), written)
 		if errors.Is(err, store.ErrNotFound) {
-			return fail(http.StatusNotFound, "not_found", fmt.Sprintf("node %q of cluster %q is not disabled", in.Node, in.Cluster))
+			return problem.NotFound(fmt.Sprintf("node %q of cluster %q is not disabled", in.Node, in.Cluster))
 		}
 		return err
 	})
 }
 
-// saveNode has the leader store something about a node, once under the request's key.
-func (s *server) saveNode(ctx context.Context, node record.NodeKey, save func(ctx context.Context, term int64, written *record.RequestRecord) error) error {
-	c, err := s.leading()
-	if err != nil {
-		return err
+const (
+	maxFindWords = 8
+	// maxNodesRead is how many nodes a search reads when the store cannot tell which ones the caller may see.
+	maxNodesRead = 5000
+)
+
+type findNodesInput struct {
+	Find  string `query:"find" maxLength:"256" doc:"Required: up to 8 words. Each is part of the name of the node or of its cluster, and at least one is part of the node's. Case is ignored."`
+	Limit int    `query:"limit" default:"20" minimum:"1" maximum:"100"`
+}
+
+type foundNodes struct {
+	Items []store.NodeHead `json:"items"`
+	More  bool             `json:"more" doc:"More nodes fit than the limit allows."`
+}
+
+func (r *fleetRoutes) findNodes(ctx context.Context, in *findNodesInput) (*oneOutput[foundNodes], error) {
+	search := store.NodeSearch{Words: strings.Fields(in.Find)}
+	switch {
+	case len(search.Words) == 0 || len(search.Words) > maxFindWords:
+		return nil, problem.BadRequest(fmt.Sprintf("query.find must have 1 to %d words", maxFindWords))
+	case !utf8.ValidString(in.Find) || strings.ContainsFunc(strings.Join(search.Words, ""), unicode.IsControl):
+		return nil, problem.BadRequest("query.find must be UTF-8 without control characters")
 	}
-	defer s.Directory.reread()
-	return s.problemOfWrite(ctx, c.Save(ctx, requestOf(ctx), record.AuditTarget{Cluster: node.Cluster, Node: node.Node}, save))
+	sees := r.rights.Sees(ctx)
+	if sees != nil {
+		for _, binding := range access.Reading(auth.CallerOf(ctx), r.rights.KnownBindings()) {
+			search.Clusters = append(search.Clusters, binding.Clusters...)
+		}
+	}
+	hidden := func(node store.NodeHead) bool { return sees != nil && !sees(node.ClusterID, "") }
+	found, err := r.Store.FindNodes(ctx, search, in.Limit+1)
+	if err == nil && slices.ContainsFunc(found, hidden) {
+		found, err = r.Store.FindNodes(ctx, search, maxNodesRead)
+	}
+	if err != nil {
+		return nil, err
+	}
+	found = slices.DeleteFunc(found, hidden)
+	items := append([]store.NodeHead{}, found[:min(len(found), in.Limit)]...)
+	return &oneOutput[foundNodes]{Body: foundNodes{Items: items, More: len(found) > in.Limit}}, nil
 }

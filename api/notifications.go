@@ -9,8 +9,11 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/internal/view"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func (s *server) registerNotifications() {
@@ -28,7 +31,7 @@ type notificationsInput struct {
 }
 
 func (s *server) notifications(ctx context.Context, in *notificationsInput) (*listOutput[record.Delivery], error) {
-	items, next, err := readPage(in.page(), visible(ctx, s, func(of *record.Delivery) (string, string) { return of.Cluster, of.Playbook }),
+	items, next, err := view.ReadPage(in.page(), visible(s.rights.Sees(ctx), func(of *record.Delivery) (string, string) { return of.Cluster, of.Playbook }),
 		func(page store.Page) ([]record.Delivery, string, error) {
 			return s.Store.Deliveries(ctx, in.Hook, page)
 		})
@@ -41,13 +44,27 @@ type notificationInput struct {
 }
 
 func (s *server) retryNotification(ctx context.Context, in *notificationInput) (*struct{}, error) {
-	c, err := s.leading()
+	c, err := s.leader.leading()
 	if err != nil {
 		return nil, err
 	}
 	err = c.RetryDelivery(ctx, requestOf(ctx), in.ID, in.Hook)
 	if errors.Is(err, store.ErrNotFound) {
-		return nil, fail(http.StatusNotFound, "not_found", fmt.Sprintf("hook %q has no pending events of run %s, or the leader has no hook of this name", in.Hook, in.ID))
+		return nil, problem.NotFound(fmt.Sprintf("hook %q has no pending events of run %s, or the leader has no hook of this name", in.Hook, in.ID))
 	}
-	return nil, s.problemOfWrite(ctx, err)
+	return nil, s.leader.problemOfWrite(ctx, err)
+}
+
+func (s *server) ifToldAgain(ctx context.Context, in *notificationInput) (string, error) {
+	delivery, err := s.Store.Delivery(ctx, in.ID, in.Hook)
+	if errors.Is(err, store.ErrNotFound) {
+		return "nothing changes: hook " + in.Hook + " has no pending events of this run", nil
+	} else if err != nil {
+		return "", err
+	}
+	from := delivery.Seq + 1
+	if delivery.Undelivered != nil {
+		from = delivery.Undelivered.From
+	}
+	return "hook " + in.Hook + " is sent " + text.Plural(delivery.Until-from+1, "event") + " of the run, in order; it may already have received some of them, with the same ids", nil
 }

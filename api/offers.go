@@ -2,13 +2,13 @@ package api
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/auth"
+	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/internal/command"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -55,15 +55,15 @@ func permissionFor(verb record.Verb) access.Permission {
 }
 
 func (s *server) offers(ctx context.Context, in *offersInput) (*listOutput[offer], error) {
-	stored, err := s.readRun(ctx, in.ID)
+	stored, err := s.runs.Run(ctx, in.ID)
 	if err != nil {
-		return nil, noRun(in.ID, err)
+		return nil, problem.NoRun(in.ID, err)
 	}
 	run, commands, err := s.commandsOf(ctx, &stored, in.Node)
 	if err != nil {
 		return nil, err
 	}
-	caller, bindings := callerOf(ctx), s.Directory.bindings()
+	caller, bindings := auth.CallerOf(ctx), s.rights.KnownBindings()
 	target := access.Target{Cluster: run.Cluster, Playbook: run.Playbook.Name}
 	own := caller.Kind != record.CallerAnonymous && run.AskedFor(caller.Actor())
 	var offers []offer
@@ -81,18 +81,15 @@ func (s *server) offers(ctx context.Context, in *offersInput) (*listOutput[offer
 // commandsOf reads what decides about the commands for a run or, if one is named, for a node of it.
 func (s *server) commandsOf(ctx context.Context, stored *record.Run, name string) (run command.Run, commands []record.Command, err error) {
 	if name != "" {
-		node, err := s.readNode(ctx, stored.ID, name)
-		if errors.Is(err, store.ErrNotFound) {
-			err = fail(http.StatusNotFound, "not_found", fmt.Sprintf("there is no run %q with a node %q", stored.ID, name))
-		}
+		node, err := s.runs.Node(ctx, stored.ID, name)
 		run = s.withPresence(ctx, command.With(stored, node))
-		return run, run.OffersFor(name), err
+		return run, run.OffersFor(name), problem.NoRunNode(stored.ID, name, err)
 	}
 	var nodes []record.RunNode
 	states := command.Doubtful(stored)
 	for page, more := (store.Page{Limit: 1000}), len(states) > 0; more; more = page.Cursor != "" {
 		var items []record.RunNode
-		if items, page.Cursor, err = s.readNodes(ctx, stored.ID, states, page); err != nil {
+		if items, page.Cursor, err = s.runs.Nodes(ctx, stored.ID, states, page); err != nil {
 			return run, nil, err
 		}
 		nodes = append(nodes, items...)

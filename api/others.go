@@ -14,6 +14,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/replicante-io/playbooks/api/internal/auth"
+	"github.com/replicante-io/playbooks/api/internal/upload"
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/internal/transport"
@@ -98,8 +100,7 @@ func (o *Others) ask(ctx context.Context, other election.Leader, text []byte) (r
 		return nil, err
 	}
 	request.Header.Set("Content-Type", "application/yaml")
-	request.Header.Set(headerCaller, encodeCaller(record.Caller{Name: o.Name, Kind: record.CallerAnonymous})) // replicas may read everything
-	request.Header.Set(headerForwarded, cmp.Or(o.Name, "a replica"))
+	auth.PassOn(request.Header, record.Caller{Name: o.Name, Kind: record.CallerAnonymous}, o.Name) // replicas may read everything
 	answer, err := o.client.Do(request)
 	if err != nil {
 		return nil, err
@@ -111,38 +112,13 @@ func (o *Others) ask(ctx context.Context, other election.Leader, text []byte) (r
 	}
 	var failure Failure
 	if err := json.Unmarshal(content, &failure); err != nil || failure.Code != "invalid_playbook" || len(failure.Problems) == 0 {
-		return nil, fmt.Errorf("it answers %s %s", answer.Status, record.CleanText(failure.Detail, maxName))
+		return nil, fmt.Errorf("it answers %s %s", answer.Status, record.CleanText(failure.Detail, 200))
 	}
 	problems := make(record.Problems, len(failure.Problems))
 	for i, p := range failure.Problems {
-		problems[i] = record.Problem{Path: p.Path, Code: p.Code, Message: withPath(p.Path, p.Message)}
+		problems[i] = record.Problem{Path: p.Path, Code: p.Code, Message: upload.WithPath(p.Path, p.Message)}
 	}
 	return problems, nil
-}
-
-// withPath is the message of a problem with its path, for whoever does not see the text that it is in.
-func withPath(path, message string) string {
-	where := path + ": "
-	if last := strings.LastIndexByte(path, '.') + 1; strings.HasPrefix(message, path[last:]+":") { // it names the key
-		where = path[:last]
-	}
-	return strings.TrimPrefix(where+message, ": ")
-}
-
-// olderLeader is the answer where the leader refuses an upload only because it is of another version: this replica knows all of it.
-func (s *server) olderLeader(r *http.Request, body []byte, leader election.Leader, status int, answer []byte) *Failure {
-	if status != http.StatusUnprocessableEntity || !isUpload(r) || leader.Version == s.Version {
-		return nil
-	}
-	var refused Failure
-	if err := json.Unmarshal(answer, &refused); err != nil || refused.Code != "invalid_playbook" {
-		return nil
-	}
-	in := &uploadInput{File: r.URL.Query().Get("file"), ContentType: r.Header.Get("Content-Type"), RawBody: body}
-	if _, err := s.readDocuments(r.Context(), in); err != nil {
-		return nil
-	}
-	return rejection(&record.RejectedError{Code: record.CodeUnknownFeature, Data: record.Document{"replicas": []any{versioned(leader)}}, Problems: refused.Problems})
 }
 
 // versioned names a replica with its version.

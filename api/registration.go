@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/http"
 
+	"github.com/replicante-io/playbooks/api/internal/auth"
+	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
@@ -24,31 +26,29 @@ type hub interface {
 
 // relay takes the lasting connections of agents, and the links of other replicas.
 func (s *server) relay(w http.ResponseWriter, r *http.Request) {
-	caller, protocol := callerOf(r.Context()), r.Header.Get("Upgrade")
+	caller, protocol := auth.CallerOf(r.Context()), r.Header.Get("Upgrade")
 	serve, failure := s.acceptUpgrade(r, protocol)
 	if failure != nil {
-		failure.write(w)
+		failure.Write(w)
 		return
 	}
 	peer, _ := transport.PeerOf(r.Context())
 	if err := transport.Upgrade(w, r, protocol, func(ctx context.Context, conn net.Conn, received io.Reader) {
 		upgraded := transport.NewUpgraded(conn, received)
-		if peer.Node != "" && s.Directory != nil {
-			defer s.Directory.whenDisabled(record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}, upgraded)()
-		}
+		defer s.gate.WhenDisabled(peer, upgraded)()
 		if err := serve(ctx, upgraded); err != nil && protocol == transport.ProtocolSecond {
 			s.Log.Warn("the output of a command cannot be read", "caller", caller.Actor(), "address", caller.Address, "error", err)
 		} else if err != nil {
 			s.Log.Warn("agent not registered", "caller", caller.Actor(), "address", caller.Address, "error", err)
 		}
 	}); err != nil {
-		fail(http.StatusHTTPVersionNotSupported, codeBadRequest, "registrations need HTTP/1.1").write(w)
+		problem.New(http.StatusHTTPVersionNotSupported, problem.CodeBadRequest, "registrations need HTTP/1.1").Write(w)
 	}
 }
 
 // acceptUpgrade returns what serves the connection of a request once it has changed to protocol.
 func (s *server) acceptUpgrade(r *http.Request, protocol string) (transport.ServeUpgraded, *Failure) {
-	caller := callerOf(r.Context())
+	caller := auth.CallerOf(r.Context())
 	peer, proven := transport.PeerOf(r.Context())
 	unproven := caller.Kind == record.CallerAnonymous // where nobody has to log in
 	var serve transport.ServeUpgraded
@@ -58,11 +58,11 @@ func (s *server) acceptUpgrade(r *http.Request, protocol string) (transport.Serv
 	case protocol == membership.RelayProtocol:
 		serve, err = s.Hub.AcceptRegistration(mayRegister(caller))
 	case protocol == transport.ProtocolLink && !unproven && !peer.IsController():
-		return nil, fail(http.StatusForbidden, codeForbidden, "only replicas open links")
+		return nil, problem.Forbidden("only replicas open links")
 	case protocol == transport.ProtocolLink:
 		serve, err = s.Hub.AcceptLink(r.Header)
 	case (protocol == transport.ProtocolAgent || protocol == transport.ProtocolSecond) && !unproven && !proven:
-		return nil, fail(http.StatusForbidden, codeForbidden, "an agent needs the certificate of its node")
+		return nil, problem.Forbidden("an agent needs the certificate of its node")
 	case protocol == transport.ProtocolAgent:
 		serve, err = s.Hub.AcceptAgent(r.Header, mayRegister(caller))
 	case protocol == transport.ProtocolSecond:
@@ -70,11 +70,11 @@ func (s *server) acceptUpgrade(r *http.Request, protocol string) (transport.Serv
 	}
 	switch {
 	case errors.Is(err, transport.ErrBadUpgrade):
-		return nil, fail(http.StatusBadRequest, codeBadRequest, err.Error())
+		return nil, problem.BadRequest(err.Error())
 	case err != nil:
-		return nil, fail(http.StatusServiceUnavailable, codeBusy, err.Error())
+		return nil, problem.Busy(err.Error())
 	case serve == nil:
-		return nil, fail(http.StatusUpgradeRequired, codeBadRequest, "only agents call "+membership.RelayPath)
+		return nil, problem.New(http.StatusUpgradeRequired, problem.CodeBadRequest, "only agents call "+membership.RelayPath)
 	}
 	return serve, nil
 }

@@ -13,6 +13,9 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/limit"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/internal/view"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/text"
 )
@@ -29,7 +32,7 @@ const (
 )
 
 func (s *server) registerRunPlan() {
-	s.runPlans.known, s.runPlans.fresh = make(places, 1), make(places, maxPlans)
+	s.runPlans.known, s.runPlans.fresh = make(limit.Places, 1), make(limit.Places, maxPlans)
 	register(s, onLeader(huma.Operation{OperationID: "plan-run", Method: http.MethodPost, Path: "/runs/{id}/plan",
 		Summary: "Plan the rest of a run: what it will still do, and what has changed since its request. Nothing is changed"}),
 		onRun(s, access.Read, func(in *runPlanInput) string { return in.ID }), s.planRun)
@@ -44,28 +47,28 @@ type runPlanInput struct {
 }
 
 func (s *server) planRun(ctx context.Context, in *runPlanInput) (*oneOutput[record.Plan], error) {
-	run, err := s.readRun(ctx, in.ID)
+	run, err := s.runs.Run(ctx, in.ID)
 	if err != nil {
-		return nil, noRun(in.ID, err)
+		return nil, problem.NoRun(in.ID, err)
 	}
 	fresh := in.Body != nil && in.Body.Fresh
-	if fresh && s.allow(ctx, access.Start, targetOf(&run)) != nil {
-		if err := s.allow(ctx, access.Approve, targetOf(&run)); err != nil {
+	if fresh && s.rights.Allow(ctx, access.Start, view.TargetOf(&run)) != nil {
+		if err := s.rights.Allow(ctx, access.Approve, view.TargetOf(&run)); err != nil {
 			return nil, err
 		}
 	}
-	c, err := s.leading()
+	c, err := s.leader.leading()
 	if err != nil {
 		return nil, err
 	}
 	plan, err := s.runPlans.get(ctx, c, &run, fresh)
 	if err != nil {
-		return nil, noRun(in.ID, fmt.Errorf("plan run %s: %w", in.ID, err))
+		return nil, problem.NoRun(in.ID, fmt.Errorf("plan run %s: %w", in.ID, err))
 	}
 	if in.Body != nil && in.Body.Brief {
 		plan.Stages = briefStages(plan.Stages)
 	}
-	return &oneOutput[record.Plan]{Body: text.ForPlan(s.visiblePlan(ctx, plan))}, nil
+	return &oneOutput[record.Plan]{Body: text.ForPlan(s.rights.VisiblePlan(ctx, plan))}, nil
 }
 
 // briefStages returns stages in which only the first nodes have their steps. It leaves its argument unchanged.
@@ -89,7 +92,7 @@ func briefStages(stages []record.PlanStage) []record.PlanStage {
 
 // runPlans makes the plans of runs. They have places of their own, so that open pages never hold up the plan of a start or of an approval.
 type runPlans struct {
-	known, fresh places
+	known, fresh limit.Places
 	flights      singleflight.Group
 
 	mu   sync.Mutex
@@ -115,12 +118,12 @@ func (p *runPlans) get(ctx context.Context, c controller, run *record.Run, fresh
 	plan, err, _ := p.flights.Do(fmt.Sprint(position, fresh), func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout) // the first one may leave
 		defer cancel()
-		waiting, stop := context.WithTimeout(ctx, readTimeout)
+		waiting, stop := context.WithTimeout(ctx, limit.ReadTimeout)
 		defer stop()
-		if !room.take(waiting) {
+		if !room.Take(waiting) {
 			return nil, errManyPlans
 		}
-		defer room.leave()
+		defer room.Leave()
 		began := time.Now()
 		plan, err := c.PlanRun(ctx, run.ID, fresh)
 		if took := time.Since(began); err == nil && !fresh && took > cheapPlan {

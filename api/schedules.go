@@ -2,125 +2,78 @@ package api
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/internal/upload"
+	"github.com/replicante-io/playbooks/api/internal/view"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
 )
 
-func (s *server) registerSchedules() {
+func (r *documentRoutes) registerSchedules(s *server) {
 	register(s, huma.Operation{OperationID: "list-schedules", Method: http.MethodGet, Path: "/schedules",
-		Summary: "List the schedules by name"}, somewhere[PageInput](access.Read), s.schedules)
+		Summary: "List the schedules by name"}, somewhere[PageInput](access.Read), r.schedules)
 	register(s, huma.Operation{OperationID: "get-schedule", Method: http.MethodGet, Path: "/schedules/{name}",
-		Summary: "Get a schedule, with its next due time and its last results"}, s.onSchedule(access.Read), s.schedule)
+		Summary: "Get a schedule, with its next due time and its last results"}, r.onSchedule(access.Read), r.schedule)
 	register(s, write(huma.Operation{OperationID: "start-run-later", Method: http.MethodPost, Path: "/schedules", DefaultStatus: http.StatusCreated,
-		Summary: "Start a run at a time: make a schedule that starts it once"}), mayStart(s, (*laterInput).request), s.startLater)
+		Summary: "Start a run at a time: make a schedule that starts it once"}), mayStart(r.starts, (*laterInput).request), r.startLater)
 	register(s, write(huma.Operation{OperationID: "delete-schedule", Method: http.MethodDelete, Path: "/schedules/{name}",
-		Summary: "Delete a schedule; runs that it has started continue"}), s.mayRevoke(), s.deleteSchedule)
+		Summary: "Delete a schedule; runs that it has started continue"}), r.toDeleteSchedule(), r.deleteSchedule)
 	register(s, write(huma.Operation{OperationID: "suspend-schedule", Method: http.MethodPost, Path: "/schedules/{name}/suspend",
-		Summary: "Suspend a schedule: it starts no run until it is resumed"}), s.onSchedule(access.Write), s.suspend(true))
+		Summary: "Suspend a schedule: it starts no run until it is resumed"}), r.onSchedule(access.Write), r.suspend(true))
 	register(s, write(huma.Operation{OperationID: "resume-schedule", Method: http.MethodPost, Path: "/schedules/{name}/resume",
-		Summary: "Resume a suspended schedule; missed runs are skipped"}), s.onSchedule(access.Write, access.Start), s.suspend(false))
+		Summary: "Resume a suspended schedule; missed runs are skipped"}), r.onSchedule(access.Write, access.Start), r.suspend(false))
 	register(s, huma.Operation{OperationID: "list-freezes", Method: http.MethodGet, Path: "/freezes",
-		Summary: "List the freezes by name"}, somewhere[PageInput](access.Read), s.freezes)
+		Summary: "List the freezes by name"}, somewhere[PageInput](access.Read), r.freezes)
 	register(s, huma.Operation{OperationID: "get-freeze", Method: http.MethodGet, Path: "/freezes/{name}",
-		Summary: "Get a freeze"}, s.onFreeze(access.Read), s.freeze)
+		Summary: "Get a freeze"}, r.onFreeze(access.Read), r.freeze)
 	register(s, write(huma.Operation{OperationID: "delete-freeze", Method: http.MethodDelete, Path: "/freezes/{name}",
-		Summary: "Delete a freeze"}), s.onFreeze(access.Write), s.deleteFreeze)
+		Summary: "Delete a freeze"}), r.onFreeze(access.Write), r.deleteFreeze)
 }
 
-// checkSchedules finds what is wrong with the schedules of an upload where they start playbooks, of the upload or stored before.
-func (s *server) checkSchedules(ctx context.Context, up *uploaded) (problems record.Problems, err error) {
-	playbooks := sync.OnceValues(func() ([]string, error) { return s.playbookNames(ctx, up) })
-	for _, schedule := range up.schedules {
-		spec, err := s.specOf(ctx, up, schedule)
-		var wrong record.Problems
-		switch {
-		case errors.Is(err, store.ErrNotFound):
-			known, err := playbooks()
-			if err != nil {
-				return nil, err
-			}
-			problems = append(problems, schedule.UnknownPlaybookAmong(known))
-		case errors.As(err, &wrong):
-			problems = append(problems, schedule.UnusablePlaybook(wrong))
-		case err != nil:
-			return nil, err
-		default:
-			problems = append(problems, schedule.Check(spec)...)
-		}
-	}
-	return problems, nil
+func (r *documentRoutes) onSchedule(permission access.Permission, further ...access.Permission) right[nameInput] {
+	return on(permission, func(ctx context.Context, in *nameInput) (access.Target, error) {
+		return r.rights.OnSchedule(ctx, in.Name, further...)
+	})
 }
 
-// playbookNames returns the playbooks of an upload, and the stored ones that the caller may see.
-func (s *server) playbookNames(ctx context.Context, up *uploaded) ([]string, error) {
-	stored, _, err := s.Store.Playbooks(ctx, store.Page{})
-	if err != nil {
-		return nil, fmt.Errorf("list the playbooks: %w", err)
-	}
-	names, sees := slices.Sorted(maps.Keys(up.playbooks)), s.sees(ctx)
-	for i := range stored {
-		if sees == nil || sees("", stored[i].Name) {
-			names = append(names, stored[i].Name)
-		}
-	}
-	return names, nil
+func (r *documentRoutes) toDeleteSchedule() right[nameInput] {
+	return on(access.Read, func(ctx context.Context, in *nameInput) (access.Target, error) {
+		return r.rights.ToDeleteSchedule(ctx, in.Name)
+	})
 }
 
-// specOf is the spec of the playbook that a schedule starts. The upload's is its next revision.
-func (s *server) specOf(ctx context.Context, up *uploaded, schedule *playbook.Schedule) (*playbook.Spec, error) {
-	name, number := schedule.Spec.Playbook, schedule.Spec.Revision
-	own := up.playbooks[name]
-	if own != nil && number == 0 {
-		return own.Spec, nil
-	}
-	if sees := s.sees(ctx); sees != nil && !sees("", name) {
-		return nil, store.ErrNotFound
-	}
-	stored, err := s.Store.Playbook(ctx, name, number)
-	if own != nil && errors.Is(err, store.ErrNotFound) {
-		latest, latestErr := s.Store.Playbook(ctx, name, 0)
-		if latestErr != nil && !errors.Is(latestErr, store.ErrNotFound) {
-			return nil, fmt.Errorf("read playbook %s: %w", name, latestErr)
-		}
-		if number == latest.Revision+1 && revision(own).Digest != latest.Digest {
-			return own.Spec, nil
-		}
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read playbook %s: %w", name, err)
-	}
-	return playbook.Load(stored.Spec)
+func (r *documentRoutes) onFreeze(permission access.Permission) right[nameInput] {
+	return on(permission, func(ctx context.Context, in *nameInput) (access.Target, error) {
+		return r.rights.OnFreeze(ctx, in.Name, permission)
+	})
 }
 
-func (s *server) schedules(ctx context.Context, in *PageInput) (*listOutput[warnedSchedule], error) {
-	items, next, err := readPage(in.page(), visible(ctx, s, func(of *record.Schedule) (string, string) { return of.Spec.Cluster, of.Spec.Playbook }), func(page store.Page) ([]record.Schedule, string, error) {
-		return store.Schedules(ctx, s.Store, page)
+func (r *documentRoutes) schedules(ctx context.Context, in *PageInput) (*listOutput[upload.WarnedSchedule], error) {
+	items, next, err := view.ReadPage(in.page(), visible(r.rights.Sees(ctx), func(of *record.Schedule) (string, string) { return of.Spec.Cluster, of.Spec.Playbook }), func(page store.Page) ([]record.Schedule, string, error) {
+		return store.Schedules(ctx, r.Store, page)
 	})
 	if err == nil {
-		err = s.addRunStates(ctx, items, false)
+		err = r.addRunStates(ctx, items, false)
 	}
-	var warned []warnedSchedule
+	var warned []upload.WarnedSchedule
 	if err == nil {
-		warned, err = s.warnedSchedules(ctx, withTexts(items, scheduleWithTexts))
+		warned, err = r.uploads.WarnedSchedules(ctx, withTexts(items, scheduleWithTexts))
 	}
 	return list(warned, next, err)
 }
 
 // addRunStates says what the last run of each schedule is now and, with results, every run that its results name.
-func (s *server) addRunStates(ctx context.Context, schedules []record.Schedule, results bool) error {
+func (r *documentRoutes) addRunStates(ctx context.Context, schedules []record.Schedule, results bool) error {
 	var ids []string
 	for i := range schedules {
 		ids = append(ids, schedules[i].LastRunID)
@@ -135,7 +88,7 @@ func (s *server) addRunStates(ctx context.Context, schedules []record.Schedule, 
 	if len(ids) == 0 {
 		return nil
 	}
-	runs, _, err := s.Store.Runs(ctx, store.RunFilter{IDs: ids}, store.Page{Limit: len(ids)})
+	runs, _, err := r.Store.Runs(ctx, store.RunFilter{IDs: ids}, store.Page{Limit: len(ids)})
 	if err != nil {
 		return fmt.Errorf("read the runs of schedules: %w", err)
 	}
@@ -157,56 +110,38 @@ type nameInput struct {
 	Name string `path:"name"`
 }
 
-// noSchedule and noFreeze name what does not exist where err is that.
-func noSchedule(name string, err error) error { return noDocument("schedule", name, err) }
-func noFreeze(name string, err error) error   { return noDocument("freeze", name, err) }
-
-func noDocument(kind, name string, err error) error {
-	if errors.Is(err, store.ErrNotFound) {
-		return fail(http.StatusNotFound, "not_found", fmt.Sprintf("there is no %s %q", kind, name))
-	}
-	return err
-}
-
-func (s *server) schedule(ctx context.Context, in *nameInput) (*oneOutput[warnedSchedule], error) {
-	found, err := store.Schedule(ctx, s.Store, in.Name)
+func (r *documentRoutes) schedule(ctx context.Context, in *nameInput) (*oneOutput[upload.WarnedSchedule], error) {
+	found, err := store.Schedule(ctx, r.Store, in.Name)
 	if err != nil {
-		return nil, noSchedule(in.Name, err)
+		return nil, problem.Missing("schedule", in.Name, err)
 	}
 	one := []record.Schedule{found}
-	if err := s.addRunStates(ctx, one, true); err != nil {
+	if err := r.addRunStates(ctx, one, true); err != nil {
 		return nil, err
 	}
-	warned, err := s.warnedSchedules(ctx, withTexts(one, scheduleWithTexts))
+	warned, err := r.uploads.WarnedSchedules(ctx, withTexts(one, scheduleWithTexts))
 	if err != nil {
 		return nil, err
 	}
-	return &oneOutput[warnedSchedule]{Body: warned[0]}, nil
+	return &oneOutput[upload.WarnedSchedule]{Body: warned[0]}, nil
 }
 
-func (s *server) deleteSchedule(ctx context.Context, in *nameInput) (*struct{}, error) {
-	c, err := s.leading()
-	if err != nil {
-		return nil, err
+func (r *documentRoutes) deleteSchedule(ctx context.Context, in *nameInput) (*struct{}, error) {
+	do := func(c controller) error {
+		return problem.Missing("schedule", in.Name, c.DeleteSchedule(ctx, requestOf(ctx), in.Name))
 	}
-	if err := c.DeleteSchedule(ctx, requestOf(ctx), in.Name); err != nil {
-		return nil, s.problemOfWrite(ctx, noSchedule(in.Name, err))
-	}
-	s.Log.Info("schedule deleted", "schedule", in.Name, "actor", requestOf(ctx).Actor)
-	return nil, nil
+	return nil, r.leader.change(ctx, do, "schedule deleted", "schedule", in.Name)
 }
 
-func (s *server) suspend(suspended bool) func(context.Context, *nameInput) (*oneOutput[warnedSchedule], error) {
-	return func(ctx context.Context, in *nameInput) (*oneOutput[warnedSchedule], error) {
-		c, err := s.leading()
-		if err != nil {
+func (r *documentRoutes) suspend(suspended bool) func(context.Context, *nameInput) (*oneOutput[upload.WarnedSchedule], error) {
+	return func(ctx context.Context, in *nameInput) (*oneOutput[upload.WarnedSchedule], error) {
+		do := func(c controller) error {
+			return problem.Missing("schedule", in.Name, c.Suspend(ctx, requestOf(ctx), in.Name, suspended))
+		}
+		if err := r.leader.change(ctx, do, "schedule suspended or resumed", "schedule", in.Name, "suspended", suspended); err != nil {
 			return nil, err
 		}
-		if err := c.Suspend(ctx, requestOf(ctx), in.Name, suspended); err != nil {
-			return nil, s.problemOfWrite(ctx, noSchedule(in.Name, err))
-		}
-		s.Log.Info("schedule suspended or resumed", "schedule", in.Name, "suspended", suspended, "actor", requestOf(ctx).Actor)
-		return s.schedule(ctx, in)
+		return r.schedule(ctx, in)
 	}
 }
 
@@ -235,9 +170,9 @@ func nextDue(schedule *record.Schedule, now time.Time) *time.Time {
 	return &next
 }
 
-func (s *server) freezes(ctx context.Context, in *PageInput) (*listOutput[record.Freeze], error) {
-	items, next, err := readPage(in.page(), s.seesFreeze(ctx), func(page store.Page) ([]record.Freeze, string, error) {
-		return store.Freezes(ctx, s.Store, page)
+func (r *documentRoutes) freezes(ctx context.Context, in *PageInput) (*listOutput[record.Freeze], error) {
+	items, next, err := view.ReadPage(in.page(), r.rights.SeesFreeze(ctx), func(page store.Page) ([]record.Freeze, string, error) {
+		return store.Freezes(ctx, r.Store, page)
 	})
 	return list(withTexts(items, freezeNow), next, err)
 }
@@ -263,19 +198,14 @@ func freezeNow(freeze record.Freeze) record.Freeze {
 	return freeze
 }
 
-func (s *server) freeze(ctx context.Context, in *nameInput) (*oneOutput[record.Freeze], error) {
-	found, err := store.Freeze(ctx, s.Store, in.Name)
-	return &oneOutput[record.Freeze]{Body: freezeNow(found)}, noFreeze(in.Name, err)
+func (r *documentRoutes) freeze(ctx context.Context, in *nameInput) (*oneOutput[record.Freeze], error) {
+	found, err := store.Freeze(ctx, r.Store, in.Name)
+	return &oneOutput[record.Freeze]{Body: freezeNow(found)}, problem.Missing("freeze", in.Name, err)
 }
 
-func (s *server) deleteFreeze(ctx context.Context, in *nameInput) (*struct{}, error) {
-	c, err := s.leading()
-	if err != nil {
-		return nil, err
+func (r *documentRoutes) deleteFreeze(ctx context.Context, in *nameInput) (*struct{}, error) {
+	do := func(c controller) error {
+		return problem.Missing("freeze", in.Name, c.DeleteFreeze(ctx, requestOf(ctx), in.Name))
 	}
-	if err := c.DeleteFreeze(ctx, requestOf(ctx), in.Name); err != nil {
-		return nil, s.problemOfWrite(ctx, noFreeze(in.Name, err))
-	}
-	s.Log.Info("freeze deleted", "freeze", in.Name, "actor", requestOf(ctx).Actor)
-	return nil, nil
+	return nil, r.leader.change(ctx, do, "freeze deleted", "freeze", in.Name)
 }

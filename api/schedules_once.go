@@ -5,11 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
-	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/auth"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/internal/upload"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -32,37 +33,30 @@ const startWithin = "1h"
 
 // startLater makes the schedule that starts a run once. Whoever may start the run may do so: nothing is replaced, and the request is checked as one
 // for a run that starts now.
-func (s *server) startLater(ctx context.Context, in *laterInput) (*oneOutput[warnedSchedule], error) {
-	name, err := store.DoOnce(ctx, &s.keys, store.Once[string]{
-		Request: requestOf(ctx),
-		Find:    s.Store.IdempotencyRecord,
-		Replay: func(_ context.Context, done record.IdempotencyRecord) (name string, err error) {
-			return name, json.Unmarshal([]byte(done.Answer), &name)
-		},
-		Do: func(ctx context.Context, written *record.RequestRecord) (string, error) {
-			return s.storeLater(ctx, &in.Body, written)
-		},
+func (r *documentRoutes) startLater(ctx context.Context, in *laterInput) (*oneOutput[upload.WarnedSchedule], error) {
+	name, err := once(ctx, r, func(ctx context.Context, written *record.RequestRecord) (string, error) {
+		return r.storeLater(ctx, &in.Body, written)
 	})
 	if err != nil {
-		return nil, s.problemOfWrite(ctx, fmt.Errorf("start playbook %s on cluster %s later: %w", in.Body.Playbook, in.Body.Cluster, err))
+		return nil, r.leader.problemOfWrite(ctx, fmt.Errorf("start playbook %s on cluster %s later: %w", in.Body.Playbook, in.Body.Cluster, err))
 	}
-	return s.schedule(ctx, &nameInput{Name: name})
+	return r.schedule(ctx, &nameInput{Name: name})
 }
 
 // storeLater checks the request and stores the schedule. It returns the name that it has given it.
-func (s *server) storeLater(ctx context.Context, later *LaterRun, written *record.RequestRecord) (string, error) {
-	if err := s.checkLater(ctx, later); err != nil {
+func (r *documentRoutes) storeLater(ctx context.Context, later *LaterRun, written *record.RequestRecord) (string, error) {
+	if err := r.checkLater(ctx, later); err != nil {
 		return "", err
 	}
-	c, err := s.leading()
+	c, err := r.leader.leading()
 	if err != nil {
 		return "", err
 	}
-	if !s.plans.tryTake() {
+	if !r.starts.plans.TryTake() {
 		return "", errManyPlans
 	}
 	plan, err := c.Plan(ctx, requestOf(ctx), later.RunRequest)
-	s.plans.leave()
+	r.starts.plans.Leave()
 	if err != nil {
 		return "", err
 	}
@@ -70,57 +64,57 @@ func (s *server) storeLater(ctx context.Context, later *LaterRun, written *recor
 		return "", &record.RejectedError{Code: plan.Error.Code, Data: plan.Error.Data}
 	}
 	at := record.Time(later.At)
-	schedule := record.Schedule{CreatedTS: record.Now(), AppliedBy: callerOf(ctx).Actor(), Spec: record.ScheduleSpec{
+	schedule := record.Schedule{CreatedTS: record.Now(), AppliedBy: auth.CallerOf(ctx).Actor(), Spec: record.ScheduleSpec{
 		Playbook: later.Playbook, Revision: later.Revision, Cluster: later.Cluster, Params: later.Params, Where: whereOf(&later.RunRequest), Reason: later.Reason,
 		At: &at, TimeZone: time.UTC.String(), StartWithin: startWithin, IfRunning: record.IfRunningSkip}}
 	if later.IfBusy == "queue" {
 		schedule.Spec.IfRunning = record.IfRunningQueue
 	}
-	s.naming.Lock() // two requests do not get the same name
-	defer s.naming.Unlock()
-	if schedule.Name, err = s.freeName(ctx, later); err != nil {
+	r.naming.Lock() // two requests do not get the same name
+	defer r.naming.Unlock()
+	if schedule.Name, err = r.freeName(ctx, later); err != nil {
 		return "", err
 	}
 	answer := func(record.Documents) string { text, _ := json.Marshal(schedule.Name); return string(text) }
 	if _, err = c.Apply(ctx, record.Documents{Schedules: []record.Schedule{schedule}}, written, answer); err != nil {
 		return "", err
 	}
-	s.Log.Info("run scheduled", "schedule", schedule.Name, "at", at, "actor", requestOf(ctx).Actor)
+	r.Log.Info("run scheduled", "schedule", schedule.Name, "at", at, "actor", requestOf(ctx).Actor)
 	return schedule.Name, nil
 }
 
 // checkLater rejects what cannot be started later, or not at that time.
-func (s *server) checkLater(ctx context.Context, later *LaterRun) error {
-	if err := s.checkStart(ctx, &later.RunRequest); err != nil {
+func (r *documentRoutes) checkLater(ctx context.Context, later *LaterRun) error {
+	if err := r.starts.checkStart(ctx, &later.RunRequest); err != nil {
 		return err
 	}
 	now := record.Now()
 	switch {
 	case !later.At.After(now):
-		return fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("body.at: %s has passed: it is %s", later.At.Format(time.RFC3339), now.In(later.At.Location()).Format(time.RFC3339)))
+		return problem.BadRequest(fmt.Sprintf("body.at: %s has passed: it is %s", later.At.Format(time.RFC3339), now.In(later.At.Location()).Format(time.RFC3339)))
 	case later.OverrideFreeze || later.OverrideLimit || len(later.Override) > 0:
-		return fail(http.StatusBadRequest, codeBadRequest, "body.at cannot be given together with override_freeze, override_limit or override: what holds then is not known yet")
+		return problem.BadRequest("body.at cannot be given together with override_freeze, override_limit or override: what holds then is not known yet")
 	case later.IfBusy == "fail":
-		return fail(http.StatusBadRequest, codeBadRequest, "body.at cannot be given together with if_busy: fail; leave it out, and the run waits for up to "+startWithin)
+		return problem.BadRequest("body.at cannot be given together with if_busy: fail; leave it out, and the run waits for up to " + startWithin)
 	}
-	switch kind, err := s.storedKind(ctx, later.Playbook); {
+	switch kind, err := r.uploads.StoredKind(ctx, later.Playbook); {
 	case err != nil:
 		return err
 	case kind != record.KindCampaign:
-		return s.checkFrozenLater(ctx, later)
+		return r.checkFrozenLater(ctx, later)
 	case len(later.Nodes) > 0:
-		return fail(http.StatusBadRequest, codeBadRequest, "body.at cannot be given together with the clusters of a campaign in nodes; give a pattern as cluster")
+		return problem.BadRequest("body.at cannot be given together with the clusters of a campaign in nodes; give a pattern as cluster")
 	}
 	return nil // a campaign passes over frozen clusters
 }
 
 // checkFrozenLater rejects a start at a time when its cluster is frozen.
-func (s *server) checkFrozenLater(ctx context.Context, later *LaterRun) error {
-	document, err := store.ClusterDocument(ctx, s.Store, later.Cluster)
+func (r *documentRoutes) checkFrozenLater(ctx context.Context, later *LaterRun) error {
+	document, err := store.ClusterDocument(ctx, r.Store, later.Cluster)
 	if err != nil && !errors.Is(err, store.ErrNotFound) {
 		return err
 	}
-	freezes, _, err := store.Freezes(ctx, s.Store, store.Page{})
+	freezes, _, err := store.Freezes(ctx, r.Store, store.Page{})
 	if err != nil {
 		return err
 	}
@@ -133,7 +127,7 @@ func (s *server) checkFrozenLater(ctx context.Context, later *LaterRun) error {
 		if end := period.Ends(later.At); end != nil {
 			until = ", until " + end.In(later.At.Location()).Format(time.RFC3339)
 		}
-		return fail(http.StatusBadRequest, codeBadRequest, fmt.Sprintf("cluster %s is frozen at that time by freeze %s%s: choose another time", later.Cluster, freezes[i].Name, until))
+		return problem.BadRequest(fmt.Sprintf("cluster %s is frozen at that time by freeze %s%s: choose another time", later.Cluster, freezes[i].Name, until))
 	}
 	return nil
 }
@@ -152,7 +146,7 @@ func whereOf(start *record.RunRequest) string {
 }
 
 // freeName is a name for the schedule of a request that no schedule has, such as restart-20261229-0300.
-func (s *server) freeName(ctx context.Context, later *LaterRun) (string, error) {
+func (r *documentRoutes) freeName(ctx context.Context, later *LaterRun) (string, error) {
 	const most = 63 // of a DNS label
 	at := later.At.Format("-20060102-1504")
 	for n := 1; ; n++ {
@@ -161,40 +155,10 @@ func (s *server) freeName(ctx context.Context, later *LaterRun) (string, error) 
 			end += fmt.Sprint("-", n)
 		}
 		name := strings.TrimRight(later.Playbook[:min(len(later.Playbook), most-len(end))], "-") + end
-		if _, err := store.Schedule(ctx, s.Store, name); errors.Is(err, store.ErrNotFound) {
+		if _, err := store.Schedule(ctx, r.Store, name); errors.Is(err, store.ErrNotFound) {
 			return name, nil
 		} else if err != nil {
 			return "", err
 		}
 	}
-}
-
-// mayRevoke is the right to delete a schedule. One that starts a single run is deleted by whoever may start that run, too.
-func (s *server) mayRevoke() right[nameInput] {
-	return on(access.Read, func(ctx context.Context, in *nameInput) (access.Target, error) {
-		schedule, err := store.Schedule(ctx, s.Store, in.Name)
-		if errors.Is(err, store.ErrNotFound) && !s.mayRevokeAny(ctx) {
-			return access.Target{}, s.forbidden(ctx, access.Write, nil)
-		}
-		if err != nil {
-			return access.Target{}, err
-		}
-		target := access.Target{Cluster: schedule.Spec.Cluster, Playbook: schedule.Spec.Playbook}
-		if sees := s.sees(ctx); sees != nil && !sees(target.Cluster, target.Playbook) {
-			return target, noSchedule(in.Name, store.ErrNotFound)
-		}
-		err = s.allow(ctx, access.Write, target)
-		if err != nil && schedule.Spec.At != nil {
-			err = s.allow(ctx, access.Start, target)
-		}
-		return target, err
-	})
-}
-
-// mayRevokeAny reports whether the caller may delete any schedule that could exist.
-func (s *server) mayRevokeAny(ctx context.Context) bool {
-	caller := callerOf(ctx)
-	return caller.Kind == record.CallerAnonymous || s.granted(ctx, func(bindings []record.Binding) bool {
-		return access.Somewhere(caller, bindings, access.Write) || access.Somewhere(caller, bindings, access.Start)
-	})
 }

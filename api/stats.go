@@ -3,13 +3,13 @@ package api
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
@@ -26,18 +26,6 @@ func (s *server) registerStats() {
 		Summary: "Suggest values to filter runs by: who requested the newest runs, and why"}, somewhere[suggestionsInput](access.Read), s.runSuggestions)
 }
 
-// reader limits a read of runs to those that the caller may see.
-func (s *server) reader(ctx context.Context) store.Reader {
-	reader := store.Reader{Sees: s.sees(ctx)}
-	if reader.Sees != nil {
-		reader.For = access.Reading(callerOf(ctx), s.Directory.bindings())
-		for i := range reader.For { // so that the store also finds campaigns, whose cluster is *
-			reader.For[i].Clusters = append(slices.Clip(reader.For[i].Clusters), "?")
-		}
-	}
-	return reader
-}
-
 type statsInput struct {
 	Name    string `path:"name"`
 	Cluster string `query:"cluster" maxLength:"200" doc:"Only runs on this cluster count."`
@@ -49,17 +37,16 @@ func (s *server) playbookStats(ctx context.Context, in *statsInput) (*oneOutput[
 	if err := checkTexts("path.name", in.Name, "query.cluster", in.Cluster); err != nil {
 		return nil, err
 	}
-	stats, err := store.PlaybookStats(ctx, s.Store, store.StatsQuery{Reader: s.reader(ctx), Playbook: in.Name, Cluster: in.Cluster, Limit: in.Limit, Brief: in.Brief})
+	stats, err := store.PlaybookStats(ctx, s.Store, store.StatsQuery{Reader: s.rights.Reader(ctx), Playbook: in.Name, Cluster: in.Cluster, Limit: in.Limit, Brief: in.Brief})
 	if err == nil && len(stats.Runs) == 0 {
-		if _, err = s.Store.Playbook(ctx, in.Name, 0); errors.Is(err, store.ErrNotFound) {
-			return nil, fail(http.StatusNotFound, "not_found", fmt.Sprintf("there is no playbook %q", in.Name))
-		}
+		_, err = s.Store.Playbook(ctx, in.Name, 0)
+		err = problem.Missing("playbook", in.Name, err)
 	}
 	for i := range stats.Steps {
-		stats.Steps[i].Last.Error = text.ForError(s.visibleError(ctx, stats.Steps[i].Last.Error))
+		stats.Steps[i].Last.Error = text.ForError(s.rights.VisibleError(ctx, stats.Steps[i].Last.Error))
 	}
 	for i := range stats.Nodes {
-		stats.Nodes[i].Last.Error = text.ForError(s.visibleError(ctx, stats.Nodes[i].Last.Error))
+		stats.Nodes[i].Last.Error = text.ForError(s.rights.VisibleError(ctx, stats.Nodes[i].Last.Error))
 	}
 	return &oneOutput[record.PlaybookStats]{Body: stats}, err
 }
@@ -78,14 +65,14 @@ func (s *server) nodeRuns(ctx context.Context, in *nodeRunsInput) (*listOutput[r
 		return nil, err
 	}
 	node := nodeInput{in.Cluster, in.Node}
-	items, next, err := store.NodeRuns(ctx, s.Store, s.reader(ctx), node.key(), store.Page{Limit: min(in.Limit, maxNodeRuns), Cursor: in.Cursor})
+	items, next, err := store.NodeRuns(ctx, s.Store, s.rights.Reader(ctx), node.key(), store.Page{Limit: min(in.Limit, maxNodeRuns), Cursor: in.Cursor})
 	if err == nil && len(items) == 0 && in.Cursor == "" { // a forgotten node keeps its history
 		if _, err = s.Store.Node(ctx, node.key()); errors.Is(err, store.ErrNotFound) {
-			return nil, s.otherCase(ctx, &node)
+			return nil, node.otherCase(ctx, s.Store)
 		}
 	}
 	for i := range items {
-		items[i].Error = text.ForError(s.visibleError(ctx, items[i].Error))
+		items[i].Error = text.ForError(s.rights.VisibleError(ctx, items[i].Error))
 	}
 	return list(items, next, err)
 }
@@ -99,7 +86,7 @@ func (s *server) runSuggestions(ctx context.Context, in *suggestionsInput) (*one
 	if err := checkTexts("query.cluster", in.Cluster, "query.playbook", in.Playbook); err != nil {
 		return nil, err
 	}
-	suggestions, err := store.RunSuggestions(ctx, s.Store, s.reader(ctx), store.RunFilter{Cluster: in.Cluster, Playbook: in.Playbook})
+	suggestions, err := store.RunSuggestions(ctx, s.Store, s.rights.Reader(ctx), store.RunFilter{Cluster: in.Cluster, Playbook: in.Playbook})
 	return &oneOutput[record.RunSuggestions]{Body: suggestions}, err
 }
 
@@ -107,7 +94,7 @@ func (s *server) runSuggestions(ctx context.Context, in *suggestionsInput) (*one
 func checkTexts(pairs ...string) error {
 	for pair := range slices.Chunk(pairs, 2) {
 		if err := record.CheckText(pair[1]); err != nil {
-			return fail(http.StatusBadRequest, codeBadRequest, pair[0]+" "+err.Error())
+			return problem.BadRequest(pair[0] + " " + err.Error())
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -12,38 +13,26 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"github.com/replicante-io/playbooks/api/internal/auth"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/internal/upload"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
 )
 
-// Headers of a write.
-const (
-	headerKey       = "Idempotency-Key"
-	headerForwarded = "Replicante-Forwarded"
-)
+// headerKey is the header of a write that makes it safe to repeat.
+const headerKey = "Idempotency-Key"
 
 const maxKey = 200
 
-// Metadata of an operation.
-const (
-	writes  = "writes"  // only the leader carries it out
-	audited = "audited" // it stores something
-)
-
-func write(op huma.Operation) huma.Operation {
-	op = onLeader(op)
-	op.Metadata[audited] = true
-	op.Parameters = append(op.Parameters, &huma.Param{Name: headerKey, In: "header", Schema: &huma.Schema{Type: huma.TypeString},
-		Description: "A request that is repeated under the same key is carried out once and gets the same answer."})
-	return op
-}
-
-// onLeader is an operation that only the leader can carry out; what it does may be repeated.
-func onLeader(op huma.Operation) huma.Operation {
-	op.Metadata = map[string]any{writes: true}
-	op.Parameters = []*huma.Param{{Name: headerOnBehalf, In: "header", Schema: &huma.Schema{Type: huma.TypeString},
-		Description: "The user for whom a program asks, which needs the role delegate."}}
-	return op
+// leadership has writes carried out: by the controller while this replica leads, else by the leader.
+type leadership struct {
+	*Config
+	controller func() controller // returns nil while this replica does not lead
+	client     *http.Client      // for forwarded writes
+	rights     *auth.Rights
+	uploads    *upload.Checker
 }
 
 // requestKey is of the record.Request in the context of a write.
@@ -60,33 +49,33 @@ func requestOf(ctx context.Context) record.Request {
 
 // toLeader is the middleware of writes. It has the write carried out here while this replica leads, and forwards it to the
 // leader otherwise. It reads the body, of which both need a copy.
-func (s *server) toLeader(ctx huma.Context, next func(huma.Context)) {
+func (l *leadership) toLeader(ctx huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(ctx)
 	request, failure := requestFor(r, ctx.Operation().OperationID)
-	if failure == nil && s.controller() == nil {
-		_, failure = s.leaderFor(r)
+	if failure == nil && l.controller() == nil {
+		_, failure = l.leaderFor(r)
 	}
 	if failure != nil { // before the body is read
-		failure.write(w)
+		failure.Write(w)
 		return
 	}
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
-		failure := fail(http.StatusBadRequest, codeBadRequest, "the request's body ended early")
-		if known := failureOfBody(err); known != nil {
+		failure := problem.BadRequest("the request's body ended early")
+		if known := problem.OfBody(err); known != nil {
 			failure = known
 		}
-		failure.write(w)
+		failure.Write(w)
 		return
 	}
 	if failure := checkBody(r, body); failure != nil {
-		failure.write(w)
+		failure.Write(w)
 		return
 	}
 	request.Digest = digestOf(r, body)
-	if s.controller() == nil {
-		if failure := s.forward(w, r, body, request); failure != nil {
-			failure.write(w)
+	if l.controller() == nil {
+		if failure := l.forward(w, r, body, request); failure != nil {
+			failure.Write(w)
 		}
 		return
 	}
@@ -96,8 +85,8 @@ func (s *server) toLeader(ctx huma.Context, next func(huma.Context)) {
 
 // leading is the controller, for a write that toLeader has let through. The error means that this replica has stopped leading
 // since.
-func (s *server) leading() (controller, error) {
-	if c := s.controller(); c != nil {
+func (l *leadership) leading() (controller, error) {
+	if c := l.controller(); c != nil {
 		return c, nil
 	}
 	return nil, &record.RejectedError{Code: record.CodeNotLeading}
@@ -105,13 +94,13 @@ func (s *server) leading() (controller, error) {
 
 // requestFor is who makes the request, and under which key.
 func requestFor(r *http.Request, operation string) (record.Request, *Failure) {
-	caller, call := callerOf(r.Context()), callOf(r.Context())
-	request := record.Request{Actor: caller.Actor(), Caller: caller, Call: call.text, RequestID: call.id, Operation: operation, Key: r.Header.Get(headerKey)}
+	request := auth.RequestOf(r.Context(), operation)
+	request.Actor, request.Key = request.Caller.Actor(), r.Header.Get(headerKey)
 	if !transport.Printable(request.Key, maxKey) {
-		return request, fail(http.StatusBadRequest, codeBadIdempotencyKey, "an Idempotency-Key must be at most 200 printable ASCII characters")
+		return request, problem.New(http.StatusBadRequest, problem.CodeBadIdempotencyKey, "an Idempotency-Key must be at most 200 printable ASCII characters")
 	}
 	if strings.HasPrefix(request.Key, record.ScheduleKeys) {
-		return request, fail(http.StatusBadRequest, codeBadIdempotencyKey, "an Idempotency-Key cannot begin with "+record.ScheduleKeys+
+		return request, problem.New(http.StatusBadRequest, problem.CodeBadIdempotencyKey, "an Idempotency-Key cannot begin with "+record.ScheduleKeys+
 			": such keys are those of the runs that schedules start")
 	}
 	return request, nil
@@ -123,4 +112,47 @@ func digestOf(r *http.Request, body []byte) string {
 	_, _ = io.WriteString(digest, r.Method+"\n"+r.URL.EscapedPath()+"\n")
 	_, _ = digest.Write(body)
 	return hex.EncodeToString(digest.Sum(nil))
+}
+
+// problemOfWrite replaces the error of a write by problem.ErrInDoubt where the write may have been carried out: this replica has
+// stopped leading, or the time ran out.
+func (l *leadership) problemOfWrite(ctx context.Context, err error) error {
+	if errors.As(err, new(*record.RejectedError)) || errors.As(err, new(*Failure)) {
+		return err
+	}
+	if ctx.Err() != nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		return problem.ErrInDoubt
+	}
+	for _, known := range []error{store.ErrNotFound, store.ErrKeyReused, store.ErrUnavailable, store.ErrUnusable, store.ErrNotStorable} {
+		if errors.Is(err, known) {
+			return err
+		}
+	}
+	if l.controller() == nil {
+		return problem.ErrInDoubt
+	}
+	return err
+}
+
+// change calls the controller. If that succeeds, it logs the message with its keys and values, and with the actor.
+func (l *leadership) change(ctx context.Context, do func(controller) error, message string, keysAndValues ...any) error {
+	c, err := l.leading()
+	if err != nil {
+		return err
+	}
+	if err := do(c); err != nil {
+		return l.problemOfWrite(ctx, err)
+	}
+	l.Log.Info(message, append(keysAndValues, "actor", requestOf(ctx).Actor)...)
+	return nil
+}
+
+// save stores a token, a binding or a disabled node, once under the request's key.
+func (l *leadership) save(ctx context.Context, about record.AuditTarget, save func(ctx context.Context, term int64, written *record.RequestRecord) error) error {
+	c, err := l.leading()
+	if err != nil {
+		return err
+	}
+	defer l.rights.Changed()
+	return l.problemOfWrite(ctx, c.Save(ctx, requestOf(ctx), about, save))
 }

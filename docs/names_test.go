@@ -2,6 +2,7 @@ package docs_test
 
 import (
 	"go/ast"
+	"go/types"
 	"regexp"
 	"slices"
 	"strings"
@@ -34,9 +35,9 @@ func TestTheDocumentOfProbesNamesEveryStatus(t *testing.T) {
 // TestEveryCodeOfAnAnswerIsDescribed looks at the codes that are not written as one of the described constants.
 func TestEveryCodeOfAnAnswerIsDescribed(t *testing.T) {
 	used := constants("../agent/wire/wire.go", "Code")(t)
-	for _, pattern := range []string{"../api/*.go", "../internal/transport/*.go"} {
+	for _, pattern := range []string{"../api/*.go", "../api/internal/*/*.go", "../internal/transport/*.go"} {
 		inspect(t, pattern, func(n ast.Node) {
-			if call, ok := n.(*ast.CallExpr); ok && called(call) == "fail" && len(call.Args) > 1 {
+			if call, ok := n.(*ast.CallExpr); ok && slices.Contains([]string{"problem.New", "New"}, types.ExprString(call.Fun)) && len(call.Args) > 1 {
 				used = append(used, literals(call.Args[1])...)
 			} else if c, ok := n.(*ast.CompositeLit); ok && len(c.Elts) > 1 {
 				if name, ok := c.Type.(*ast.Ident); ok && name.Name == "Refusal" {
@@ -48,7 +49,7 @@ func TestEveryCodeOfAnAnswerIsDescribed(t *testing.T) {
 	described := codes(t)
 	for _, code := range used {
 		if !slices.ContainsFunc(described, func(c constant) bool { return c.value == code }) {
-			t.Errorf("the code %s has no constant with a comment in api/codes.go or record/code.go", code)
+			t.Errorf("the code %s has no constant with a comment in api/internal/problem/codes.go or record/code.go", code)
 		}
 	}
 }

@@ -69,7 +69,7 @@ func TestGeneratedTablesOfConstants(t *testing.T) {
 
 // codes are all codes that users see.
 func codes(t *testing.T) []constant {
-	return slices.Concat(declared(t, "../record/code*.go", "C"), declared(t, "../api/codes.go", "code"),
+	return slices.Concat(declared(t, "../record/code*.go", "C"), declared(t, "../api/internal/problem/codes.go", "Code"),
 		declared(t, "../record/schedule.go", "CodeSchedule"), declared(t, "../internal/yamltree/*.go", "Code"),
 		declared(t, "../playbook/internal/expr/*.go", "Code"), declared(t, "../playbook/*.go", "code"))
 }

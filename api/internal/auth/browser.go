@@ -1,0 +1,320 @@
+package auth
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"html/template"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/internal/openid"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Paths where people log in with a browser.
+const (
+	loginPath  = "/login"
+	logoutPath = "/logout"
+	// CallbackPath is where the provider sends browsers back to.
+	CallbackPath = "/login/callback"
+	// ConfirmPath is where somebody lets a replictl log in; it waits at acceptedPath.
+	ConfirmPath  = "/login/replictl"
+	acceptedPath = "/login/accepted"
+)
+
+// The cookies of a browser. One whose name begins with __Host- can only be set by this very host, over TLS.
+const (
+	sessionCookie = "__Host-replicante-session"
+	attemptCookie = "__Host-replicante-login"
+)
+
+const (
+	// LoginLife is how long a login lasts, of a browser and of replictl.
+	LoginLife = 12 * time.Hour
+	// attemptLife is how long somebody may take to log in at the provider.
+	attemptLife = 10 * time.Minute
+	maxGroups   = 200
+)
+
+var (
+	errNoProvider = problem.New(http.StatusNotFound, problem.CodeNoProvider,
+		"this installation has no provider where people log in (auth.oidc); use a token: replictl auth token create makes one")
+	errProviderAway = problem.New(http.StatusServiceUnavailable, problem.CodeProviderUnavailable,
+		"the provider where people log in does not answer: try again in a moment")
+	errLoginRefused = problem.New(http.StatusUnauthorized, problem.CodeLoginRefused,
+		"the login was refused, or took longer than 10 minutes: begin it again; the log of the replica says why")
+	ErrNoPerson = problem.Forbidden("only people who have logged in with a browser can do this")
+	errBadHash  = problem.BadRequest("the address is not complete: copy all of what replictl login printed")
+)
+
+// Browser logs browsers in and out: at the OpenID provider, or with a token.
+type Browser struct {
+	*Gate
+	Provider *openid.Provider // nil if there is none
+
+	api   http.Handler // for calls that the leader carries out
+	codes loginCodes
+}
+
+// Register adds the paths of the login to the mux of the API.
+func (b *Browser) Register(mux *http.ServeMux) {
+	b.api = mux
+	mux.HandleFunc("GET "+loginPath, b.page(b.beginLogin))
+	mux.HandleFunc("GET "+CallbackPath, b.page(b.endLogin))
+	mux.HandleFunc("POST "+logoutPath, b.page(b.logout))
+	mux.HandleFunc("GET "+ConfirmPath, b.page(b.askToConfirm))
+	mux.HandleFunc("POST "+ConfirmPath, b.page(b.confirm))
+	mux.HandleFunc("GET "+acceptedPath, b.accepted)
+	mux.HandleFunc("GET "+loginStatePath, b.loginState)
+	mux.HandleFunc("POST "+loginTokenPath, b.loginWithToken)
+	mux.HandleFunc("DELETE "+loginTokenPath, b.logoutOfPage)
+}
+
+// InBrowser reports whether a caller has logged in at the provider, with the browser that makes the request.
+func InBrowser(caller record.Caller) bool {
+	return caller.How == howProvider || caller.How == howSession
+}
+
+// Refuse answers a request that the gate has not admitted. A browser that asks for a page is sent to the login.
+func (b *Browser) Refuse(w http.ResponseWriter, r *http.Request, failure *problem.Failure) {
+	if failure == errNoLogin && b.Provider != nil && r.Method == http.MethodGet && strings.Contains(r.Header.Get("Accept"), "text/html") {
+		sendToLogin(w, r)
+		return
+	}
+	w.Header().Set("WWW-Authenticate", `Bearer realm="replicante"`)
+	failure.Write(w)
+}
+
+func sendToLogin(w http.ResponseWriter, r *http.Request) {
+	http.Redirect(w, r, loginPath+"?next="+url.QueryEscape(r.URL.RequestURI()), http.StatusSeeOther)
+}
+
+// beginLogin sends a browser to the provider.
+func (b *Browser) beginLogin(w http.ResponseWriter, r *http.Request) *problem.Failure {
+	if b.Provider == nil {
+		return errNoProvider
+	}
+	to, attempt, err := b.Provider.Begin(r.Context(), ownPath(r.URL.Query().Get("next")))
+	if err != nil {
+		return b.loginFailed(r.Context(), err)
+	}
+	kept, _ := json.Marshal(attempt) // texts only
+	setCookie(w, attemptCookie, base64.RawURLEncoding.EncodeToString(kept), attemptLife)
+	http.Redirect(w, r, to, http.StatusFound)
+	return nil
+}
+
+// ownPath is a path of this server that a browser asks to go to: never one elsewhere.
+func ownPath(text string) string {
+	to, err := url.Parse(text)
+	if err != nil || to.Scheme != "" || to.Host != "" || !strings.HasPrefix(to.Path, "/") || strings.HasPrefix(to.Path, "//") || strings.Contains(text, "\\") {
+		return "/"
+	}
+	return to.RequestURI()
+}
+
+// endLogin is where the provider sends a browser back to: it gets a session.
+func (b *Browser) endLogin(w http.ResponseWriter, r *http.Request) *problem.Failure {
+	if b.Provider == nil {
+		return errNoProvider
+	}
+	attempt := openid.Attempt{}
+	if cookie, err := r.Cookie(attemptCookie); err == nil {
+		if kept, err := base64.RawURLEncoding.DecodeString(cookie.Value); err == nil {
+			_ = json.Unmarshal(kept, &attempt) // what is not complete is refused
+		}
+	}
+	setCookie(w, attemptCookie, "", 0)
+	user, err := b.Provider.End(r.Context(), attempt, r.URL.Query())
+	if err != nil {
+		return b.loginFailed(r.Context(), err)
+	}
+	if err := checkUser(&user); err != nil {
+		return b.loginFailed(r.Context(), err)
+	}
+	caller := CallerOf(r.Context())
+	caller.Name, caller.Kind, caller.How, caller.Groups = user.Name, record.CallerUser, howProvider, user.Groups
+	text := access.NewTokenText()
+	if failure := b.askLeader(context.WithValue(r.Context(), callerKey{}, caller), http.MethodPost, access.HashToken(text), record.TokenSession); failure != nil {
+		return failure
+	}
+	b.Log.Info("somebody has logged in", "user", caller.Name, "address", caller.Address, "groups", len(user.Groups), "no_groups", user.NoGroups, "claims", user.Found)
+	setCookie(w, sessionCookie, text, LoginLife)
+	next := ownPath(attempt.Next)
+	if user.NoGroups != "" && len(access.Of(caller, b.Directory.readBindings(r.Context()))) == 0 {
+		show(w, http.StatusOK, notice{Title: "You have no role here yet", Next: next, Text: "You are logged in as " + caller.Name +
+			", who has no role here, and none by a group: " + user.NoGroups + "."})
+		return nil
+	}
+	http.Redirect(w, r, next, http.StatusSeeOther)
+	return nil
+}
+
+// checkUser refuses a name that cannot be shown, and leaves such groups out.
+func checkUser(user *openid.User) error {
+	if err := access.CheckName(user.Name); err != nil {
+		return err
+	}
+	user.Groups = slices.DeleteFunc(user.Groups, func(group string) bool { return access.CheckName(group) != nil })
+	if len(user.Groups) > maxGroups {
+		return fmt.Errorf("the user %s is in more than %d groups: have the provider send fewer", user.Name, maxGroups)
+	}
+	return nil
+}
+
+// loginFailed logs why somebody cannot log in; the stranger learns less.
+func (b *Browser) loginFailed(ctx context.Context, err error) *problem.Failure {
+	if errors.Is(err, openid.ErrUnavailable) {
+		b.Log.Warn("people cannot log in", "error", err)
+		return errProviderAway
+	}
+	b.Log.Info("login refused", "address", CallerOf(ctx).Address, "error", err)
+	b.RecordRefusal(ctx, "login", record.AuditTarget{}, record.AuditDenied, errLoginRefused)
+	if refused := new(openid.RefusedError); errors.As(err, &refused) { // it has told this browser already
+		return problem.New(errLoginRefused.Status, errLoginRefused.Code, refused.Error())
+	}
+	return errLoginRefused
+}
+
+func (b *Browser) logout(w http.ResponseWriter, r *http.Request) *problem.Failure {
+	if failure := b.endSession(w, r); failure != nil {
+		return failure
+	}
+	show(w, http.StatusOK, notice{Title: "You are logged out"})
+	return nil
+}
+
+// endSession revokes the session of a browser and deletes its cookie. A token that it has logged in with stays valid.
+func (b *Browser) endSession(w http.ResponseWriter, r *http.Request) *problem.Failure {
+	if CallerOf(r.Context()).How == howSession {
+		if failure := b.askLeader(r.Context(), http.MethodDelete, "", ""); failure != nil {
+			return failure
+		}
+	}
+	setCookie(w, sessionCookie, "", 0)
+	return nil
+}
+
+var validHash = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// askToConfirm asks whoever has logged in whether a replictl may act for them. replictl has made the token, and keeps it: this path
+// has its hash.
+func (b *Browser) askToConfirm(w http.ResponseWriter, r *http.Request) *problem.Failure {
+	hash := r.URL.Query().Get("token")
+	if !validHash.MatchString(hash) {
+		return errBadHash
+	}
+	caller := CallerOf(r.Context())
+	if caller.How != howSession {
+		sendToLogin(w, r)
+		return nil
+	}
+	show(w, http.StatusOK, notice{Title: "Log replictl in?", User: caller.Name, Code: access.ConfirmCode(hash), Hash: hash})
+	return nil
+}
+
+func (b *Browser) confirm(w http.ResponseWriter, r *http.Request) *problem.Failure {
+	hash := r.PostFormValue("token")
+	if !validHash.MatchString(hash) {
+		return errBadHash
+	}
+	if CallerOf(r.Context()).How != howSession {
+		return ErrNoPerson
+	}
+	if failure := b.askLeader(r.Context(), http.MethodPost, hash, record.TokenAPI); failure != nil {
+		return failure
+	}
+	show(w, http.StatusOK, notice{Title: "replictl is logged in", Text: "You can close this page and go on in the terminal."})
+	return nil
+}
+
+// accepted says whether a token of this hash can be used: replictl waits for it. Who knows the hash of a token made it, or confirms it.
+func (b *Browser) accepted(w http.ResponseWriter, r *http.Request) {
+	if b.Provider == nil {
+		errNoProvider.Write(w)
+		return
+	}
+	writeJSON(w, map[string]bool{"accepted": b.Directory.known(r.URL.Query().Get("token"), record.TokenAPI) != nil})
+}
+
+// askLeader makes a call about the caller's own token to the API, as if it had come from outside: the leader carries it out.
+func (b *Browser) askLeader(ctx context.Context, method, hash string, kind record.TokenKind) *problem.Failure {
+	body := []byte{}
+	if method == http.MethodPost {
+		body, _ = json.Marshal(map[string]any{"hash": hash, "kind": kind}) // texts only
+	}
+	r, err := http.NewRequestWithContext(ctx, method, "/api/v1/own-token", bytes.NewReader(body))
+	if err != nil {
+		panic(err) // of our own: a mistake in this package
+	}
+	r.Header.Set("Content-Type", transport.MediaTypeJSON)
+	answer := &problem.Recorder{Headers: http.Header{}}
+	b.api.ServeHTTP(answer, r)
+	if answer.Status < http.StatusBadRequest {
+		return nil
+	}
+	failure := &problem.Failure{}
+	if err := json.Unmarshal(answer.Body.Bytes(), failure); err != nil {
+		return problem.ErrInDoubt
+	}
+	return failure
+}
+
+// setCookie sets a cookie that scripts cannot read, and that requests from other sites do not carry, but for links to here. A life of 0
+// deletes it.
+func setCookie(w http.ResponseWriter, name, value string, life time.Duration) {
+	cookie := &http.Cookie{Name: name, Value: value, Path: "/", MaxAge: int(life.Seconds()), Secure: true, HttpOnly: true, SameSite: http.SameSiteLaxMode}
+	if life == 0 {
+		cookie.MaxAge = -1
+	}
+	http.SetCookie(w, cookie)
+}
+
+// notice is a page with a text, or with the question whether a replictl may log in.
+type notice struct{ Title, Text, Next, User, Code, Hash string }
+
+var noticePage = template.Must(template.New("notice").Parse(`<!doctype html>
+<html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>{{.Title}} – Replicante Playbooks</title>
+<body style="font: 16px/1.5 sans-serif; max-width: 34em; margin: 3em auto; padding: 0 1em">
+<h1>{{.Title}}</h1>
+{{with .Text}}<p>{{.}}</p>{{end}}
+{{with .Next}}<p><a href="{{.}}">Go on</a></p>{{end}}
+{{if .Hash}}<p>You are <b>{{.User}}</b>. A replictl asks to act for you for 12 hours. Let it only if you have just started
+<code>replictl login</code> yourself, and it shows this code:</p>
+<p style="font: 28px monospace">{{.Code}}</p>
+<form method="post" action="/login/replictl"><input type="hidden" name="token" value="{{.Hash}}">
+<button style="font: inherit; padding: .4em 1em">Log it in</button></form>{{end}}
+`))
+
+func show(w http.ResponseWriter, status int, content notice) {
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'")
+	w.WriteHeader(status)
+	_ = noticePage.Execute(w, content) // the client has gone if this fails
+}
+
+// page is a handler for people, who get a failure as a page.
+func (b *Browser) page(answer func(http.ResponseWriter, *http.Request) *problem.Failure) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Referrer-Policy", "no-referrer")
+		if failure := answer(w, r); failure != nil {
+			show(w, failure.Status, notice{Title: "That did not work", Text: failure.Detail})
+		}
+	}
+}
+
+func writeJSON(w http.ResponseWriter, answer any) {
+	w.Header().Set("Content-Type", transport.MediaTypeJSON)
+	_ = json.NewEncoder(w).Encode(answer) // the client has gone if this fails
+}

@@ -1,0 +1,307 @@
+package auth
+
+import (
+	"context"
+	"io"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+)
+
+const (
+	// accessEvery is how often it is looked whether tokens or bindings have changed, so that what is revoked is refused by every
+	// replica within seconds; accessTimeout bounds one look.
+	accessEvery   = 2 * time.Second
+	accessTimeout = 5 * time.Second
+	// accessAgain is how long after a look that failed no other is begun.
+	accessAgain = time.Second
+	// touchEvery is how often it is stored when tokens were last used.
+	touchEvery = time.Minute
+	// maxWaitingAudit is how many entries about refusals wait to be stored; further ones are counted in the log.
+	maxWaitingAudit = 1000
+)
+
+// Directory knows the tokens, bindings and disabled nodes of an installation, from memory: it answers while the store is away. It stores when tokens
+// were last used, and what was refused.
+type Directory struct {
+	store    store.Store
+	log      hclog.Logger
+	own      record.Access // beside what the store has
+	current  atomic.Pointer[accessList]
+	changed  chan struct{} // something was stored by this replica
+	refusals chan record.AuditEntry
+	lost     atomic.Int64 // refusals that were not stored
+
+	reading          sync.Mutex // held while the store is read; before mu
+	readAt, failedAt time.Time  // when the last look that succeeded began, and when the last one failed
+
+	mu        sync.Mutex
+	used      map[string]time.Time         // when tokens were last used, by id, as far as that is not stored
+	connected map[io.Closer]record.NodeKey // the lasting connections of agents
+}
+
+type accessList struct {
+	revision int64
+	tokens   map[string]*record.Token // by hash
+	byID     map[string]*record.Token
+	bindings []record.Binding
+	disabled map[record.NodeKey]*record.DisabledNode
+	// others is closed once other nodes are disabled.
+	others chan struct{}
+}
+
+// NewDirectory makes a directory that knows only its own tokens and bindings until Run has read the store. Later it knows both.
+func NewDirectory(s store.Store, own record.Access, log hclog.Logger) *Directory {
+	d := &Directory{store: s, log: log, own: own, changed: make(chan struct{}, 1), refusals: make(chan record.AuditEntry, maxWaitingAudit), used: map[string]time.Time{},
+		connected: map[io.Closer]record.NodeKey{}}
+	d.current.Store(d.list(record.Access{Revision: -1}))
+	return d
+}
+
+// Run keeps the directory up to date until ctx ends.
+func (d *Directory) Run(ctx context.Context) {
+	look, touch := time.NewTicker(accessEvery), time.NewTicker(touchEvery)
+	defer look.Stop()
+	defer touch.Stop()
+	d.readSince(ctx, time.Now())
+	for {
+		select {
+		case <-look.C:
+			d.readSince(ctx, time.Now())
+		case <-d.changed:
+			d.readSince(ctx, time.Now())
+		case <-touch.C:
+			d.touch(ctx)
+		case first := <-d.refusals:
+			d.storeRefusals(ctx, first)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// refresh reads the tokens and bindings again if they have changed. What was read before counts while the store does not answer.
+func (d *Directory) refresh(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
+	defer cancel()
+	revision, err := d.store.AccessRevision(ctx)
+	if err != nil || revision == d.current.Load().revision {
+		return err
+	}
+	read, err := store.Access(ctx, d.store)
+	if err != nil {
+		d.log.Warn("tokens and bindings cannot be read; those that were read before count", "error", err)
+		return err
+	}
+	before, list := d.current.Load(), d.list(read)
+	if reflect.DeepEqual(list.disabled, before.disabled) {
+		list.others = before.others
+		d.current.Store(list)
+		return nil
+	}
+	d.current.Store(list)
+	close(before.others)
+	d.disconnect(list.disabled)
+	return nil
+}
+
+// list adds our own tokens and bindings to those that were read.
+func (d *Directory) list(read record.Access) *accessList {
+	tokens := slices.Concat(read.Tokens, d.own.Tokens)
+	list := &accessList{revision: read.Revision, tokens: make(map[string]*record.Token, len(tokens)),
+		byID: make(map[string]*record.Token, len(tokens)), bindings: slices.Concat(read.Bindings, d.own.Bindings),
+		disabled: make(map[record.NodeKey]*record.DisabledNode, len(read.Disabled)), others: make(chan struct{})}
+	for i := range tokens {
+		list.tokens[tokens[i].Hash], list.byID[tokens[i].ID] = &tokens[i], &tokens[i]
+	}
+	for i := range read.Disabled {
+		list.disabled[read.Disabled[i].Key()] = &read.Disabled[i]
+	}
+	return list
+}
+
+// Disabled are the nodes that are disabled, as they were last read. The channel is closed once they are others.
+func (d *Directory) Disabled() (nodes map[record.NodeKey]*record.DisabledNode, others <-chan struct{}) {
+	list := d.current.Load()
+	return list.disabled, list.others
+}
+
+// whenDisabled closes conn once a node is disabled, unless stop was called before.
+func (d *Directory) whenDisabled(node record.NodeKey, conn io.Closer) (stop func()) {
+	d.mu.Lock()
+	d.connected[conn] = node
+	d.mu.Unlock()
+	if nodes, _ := d.Disabled(); nodes[node] != nil {
+		_ = conn.Close()
+	}
+	return func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		delete(d.connected, conn)
+	}
+}
+
+// disconnect closes the connections of disabled nodes.
+func (d *Directory) disconnect(disabled map[record.NodeKey]*record.DisabledNode) {
+	var closing sync.WaitGroup
+	defer closing.Wait()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for conn, node := range d.connected {
+		if disabled[node] != nil {
+			closing.Go(func() { _ = conn.Close() })
+		}
+	}
+}
+
+// Read reads the directory as it is now. It is false where the store does not answer.
+func (d *Directory) Read(ctx context.Context) bool { return d.readSince(ctx, time.Now()) }
+
+// reread has tokens and bindings read again soon, after this replica has changed some.
+func (d *Directory) reread() {
+	if d == nil {
+		return
+	}
+	select {
+	case d.changed <- struct{}{}:
+	default:
+	}
+}
+
+// find is the token of one of these kinds that can be used now, nil where there is none. One that is not known may have been stored by another
+// replica just now: the directory is read again first. The failure is for one that may exist, where the store does not answer.
+func (d *Directory) find(ctx context.Context, text string, kinds ...record.TokenKind) (*record.Token, *problem.Failure) {
+	if !strings.HasPrefix(text, access.TokenPrefix) {
+		return nil, nil
+	}
+	hash := access.HashToken(text)
+	known := d.known(hash, kinds...)
+	if known == nil {
+		if !d.readSince(ctx, time.Now()) {
+			return nil, errTokensAway
+		}
+		known = d.known(hash, kinds...)
+	}
+	if known == nil {
+		return nil, nil
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.used[known.ID] = time.Now()
+	return known, nil
+}
+
+// known is the token with this hash as it was last read, if it can be used now.
+func (d *Directory) known(hash string, kinds ...record.TokenKind) *record.Token {
+	if token := d.current.Load().tokens[hash]; token != nil && slices.Contains(kinds, token.Kind) && token.Usable(time.Now()) {
+		return token
+	}
+	return nil
+}
+
+// mayEnrol reports whether a token can enrol a node now, as far as that can be known: it may, while the store does not answer. Unlike find it
+// does not count as a use, after which such a token is spent.
+func (d *Directory) mayEnrol(ctx context.Context, text string) bool {
+	hash := access.HashToken(text)
+	return d.known(hash, record.TokenEnroll) != nil || !d.readSince(ctx, time.Now()) || d.known(hash, record.TokenEnroll) != nil
+}
+
+// readSince reads the directory, unless another read of it has begun after that time. It is false where the store does not answer.
+// However many requests have unknown tokens, there is one short read at a time.
+func (d *Directory) readSince(ctx context.Context, asked time.Time) bool {
+	d.reading.Lock()
+	defer d.reading.Unlock()
+	if d.readAt.After(asked) {
+		return true
+	}
+	if time.Since(d.failedAt) < accessAgain || ctx.Err() != nil {
+		return false
+	}
+	begun := time.Now()
+	if err := d.refresh(ctx); err != nil {
+		if ctx.Err() == nil { // else a stranger who leaves would keep what was revoked valid
+			d.failedAt = time.Now()
+		}
+		return false
+	}
+	d.readAt = begun
+	return true
+}
+
+// usable reports whether a token that was accepted before would be accepted now.
+func (d *Directory) usable(id string) bool {
+	known := d.current.Load().byID[id]
+	return known != nil && known.Usable(time.Now())
+}
+
+// bindings are all bindings; none where d is nil.
+func (d *Directory) bindings() []record.Binding {
+	if d == nil {
+		return nil
+	}
+	return d.current.Load().bindings
+}
+
+// readBindings are all bindings as they are now, or as they were last read where the store does not answer.
+func (d *Directory) readBindings(ctx context.Context) []record.Binding {
+	if d != nil {
+		d.Read(ctx)
+	}
+	return d.bindings()
+}
+
+func (d *Directory) touch(ctx context.Context) {
+	d.mu.Lock()
+	used := d.used
+	d.used = map[string]time.Time{}
+	d.mu.Unlock()
+	if len(used) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
+	defer cancel()
+	if err := d.store.TouchTokens(ctx, used); err != nil {
+		d.log.Debug("the last use of tokens was not stored", "error", err)
+	}
+}
+
+// refused has the entry of a request stored that was refused.
+func (d *Directory) refused(entry record.AuditEntry) {
+	select {
+	case d.refusals <- entry:
+	default:
+		d.lost.Add(1)
+	}
+}
+
+// storeRefusals stores first and all others that wait.
+func (d *Directory) storeRefusals(ctx context.Context, first record.AuditEntry) {
+	entries := []record.AuditEntry{first}
+	for more := true; more; {
+		select {
+		case entry := <-d.refusals:
+			entries = append(entries, entry)
+		default:
+			more = false
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
+	defer cancel()
+	err := d.store.SaveAudit(ctx, entries)
+	if err != nil {
+		d.lost.Add(int64(len(entries)))
+	}
+	if lost := d.lost.Swap(0); lost > 0 {
+		d.log.Warn("refused requests are missing in the audit of the store; each is in the log", "missing", lost, "error", err)
+	}
+}

@@ -1,0 +1,318 @@
+// Package auth finds out who makes a request (Gate, Browser), and what that caller may do and see (Rights).
+// Both work from the Directory, which keeps tokens and bindings in memory.
+package auth
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/internal/openid"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Headers about who makes a request.
+const (
+	// headerCaller is who made a request that a replica forwards, as base64 of JSON. It is believed only from replicas.
+	headerCaller = "Replicante-Caller"
+	// HeaderOnBehalf names the user for whom a program asks. It needs the role delegate.
+	HeaderOnBehalf  = "Replicante-On-Behalf-Of"
+	HeaderRequestID = "X-Request-Id"
+	// HeaderForwarded names the replica that forwards a request.
+	HeaderForwarded = "Replicante-Forwarded"
+)
+
+const (
+	// maxRefused is how many requests without a valid login are answered and recorded one by one, per address and minute.
+	maxRefused = 30
+	// maxAddresses bounds the addresses that are counted.
+	maxAddresses = 10000
+	maxName      = 200
+)
+
+var (
+	errNoLogin = problem.New(http.StatusUnauthorized, problem.CodeUnauthenticated,
+		"log in first: the request has no valid token, session or certificate")
+	errSignedToken = problem.New(http.StatusUnauthorized, problem.CodeUnauthenticated,
+		"the signed token is not accepted: the log of this replica says why")
+	errTokensAway = problem.New(http.StatusServiceUnavailable, problem.CodeStoreUnavailable,
+		"this replica does not know the token, and the primary store does not answer: try again in a moment, or at another replica")
+	ErrManyLogins = problem.New(http.StatusTooManyRequests, problem.CodeTooManyRequests,
+		"the login is not valid, and too many such requests came from this address: try again in a minute")
+	ErrDisabled = problem.New(http.StatusForbidden, problem.CodeNodeDisabled,
+		"the certificate is of a node that is disabled, or was forgotten: enrol it again with a new token, or run replictl node enable")
+	errBadCaller = problem.New(http.StatusBadRequest, problem.CodeBadCaller, "the header "+HeaderOnBehalf+" must be given once, with the name of a user: 1 to 200 bytes of text; leave it out to ask for the program itself")
+)
+
+// OpenPaths are answered without a login.
+var OpenPaths = map[string]bool{"/healthz": true, "/readyz": true, "/metrics": true,
+	loginPath: true, loginStatePath: true, loginTokenPath: true, CallbackPath: true, logoutPath: true, ConfirmPath: true, acceptedPath: true}
+
+// Login is whether callers have to log in.
+type Login int
+
+// The zero Login is LoginNone: nobody can log in, and everybody may do everything. LoginOptional is for while an installation changes to
+// LoginRequired: who does not log in may do everything, too.
+const (
+	LoginNone Login = iota
+	LoginOptional
+	LoginRequired
+)
+
+// Gate finds out who makes a request, and records the requests that are refused. Its exported fields are as in api.Config.
+type Gate struct {
+	Login     Login
+	Directory *Directory
+	Programs  *openid.Programs
+	Proxies   []netip.Prefix
+	Log       hclog.Logger
+
+	refusals refusalCount
+}
+
+type callerKey struct{}
+
+// CallerOf is who made the request of ctx.
+func CallerOf(ctx context.Context) record.Caller {
+	caller, _ := ctx.Value(callerKey{}).(record.Caller)
+	return caller
+}
+
+// callKey holds the method, the path and the id of a request, as a record.Request.
+type callKey struct{}
+
+// RequestOf returns the request of ctx, without its key and its digest.
+func RequestOf(ctx context.Context, operation string) record.Request {
+	request, _ := ctx.Value(callKey{}).(record.Request)
+	request.Caller, request.Operation = CallerOf(ctx), operation
+	return request
+}
+
+// Admit finds out who makes a request. The failure answers one that needs a login and has none.
+func (g *Gate) Admit(r *http.Request) (*http.Request, *problem.Failure) {
+	id := r.Header.Get(HeaderRequestID)
+	if id == "" || !transport.Printable(id, maxName) {
+		id = uuid.NewString()
+	}
+	ctx := context.WithValue(r.Context(), callKey{}, record.Request{Call: r.Method + " " + r.URL.Path, RequestID: id})
+	caller, failure := g.identify(r)
+	if failure == errTokensAway && OpenPaths[r.URL.Path] {
+		failure = nil
+	}
+	if failure == nil && caller.Kind == "" && !OpenPaths[r.URL.Path] {
+		failure = errNoLogin
+	}
+	r = r.WithContext(context.WithValue(ctx, callerKey{}, caller))
+	if failure == nil || failure == errTokensAway { // which is nobody's fault
+		return r, failure
+	}
+	tooMany := g.CountRefusal(r.Context())
+	if tooMany {
+		if r.Header.Get("Authorization") == "" { // a browser beside a bad program still has to find the login
+			return r, failure
+		}
+		return r, ErrManyLogins
+	}
+	g.RecordRefusal(r.Context(), "", record.AuditTarget{}, record.AuditDenied, failure)
+	return r, failure
+}
+
+// identify returns the caller of a request: the zero Kind where nothing proves one.
+func (g *Gate) identify(r *http.Request) (record.Caller, *problem.Failure) {
+	address := transport.ClientAddress(r, g.Proxies)
+	caller := record.Caller{Address: address}
+	if g.Login == LoginNone {
+		if text := r.Header.Get(headerCaller); text != "" && r.Header.Get(HeaderForwarded) != "" {
+			if passedOn, failure := decodeCaller(text); failure == nil {
+				address = passedOn.Address // nothing is proven here, and nobody gains anything by another address
+			}
+		}
+		return record.Caller{Name: address, Kind: record.CallerAnonymous, Address: address}, nil
+	}
+	peer, proven := transport.PeerOf(r.Context())
+	bearer, given := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+	bearer = strings.TrimSpace(bearer)
+	session, unread := g.session(r)
+	if g.Disabled(peer) {
+		caller.Name, caller.Kind, caller.How = peer.Cluster+"/"+peer.Node, record.CallerNode, "certificate"
+		return caller, ErrDisabled
+	}
+	switch {
+	case proven && peer.IsController():
+		caller.Name, caller.Kind, caller.How = peer.Controller, record.CallerController, "certificate"
+		if text := r.Header.Get(headerCaller); text != "" {
+			return decodeCaller(text)
+		}
+		return caller, nil
+	case given && g.Programs != nil && openid.IsSigned(bearer):
+		name, subject, err := g.Programs.Identify(r.Context(), bearer)
+		if errors.Is(err, openid.ErrUnavailable) {
+			return caller, problem.New(http.StatusServiceUnavailable, problem.CodeProviderUnavailable, "the issuer of the token does not answer: try again in a moment")
+		} else if err != nil {
+			if !g.refusals.many(address) {
+				g.Log.Info("signed token refused", "address", address, "error", err)
+			}
+			return caller, errSignedToken
+		}
+		caller.Name, caller.Kind, caller.How = name, record.CallerToken, "signed token of "+record.CleanText(subject, maxName)
+	case given:
+		token, failure := g.Directory.find(r.Context(), bearer, record.TokenAPI)
+		if token == nil {
+			return caller, cmp.Or(failure, errNoLogin)
+		}
+		caller = withToken(caller, token)
+	case session != nil && session.Kind == record.TokenAPI:
+		caller = withToken(caller, session)
+	case session != nil:
+		caller.Name, caller.Kind, caller.How, caller.TokenID, caller.Groups = session.User, record.CallerUser, howSession, session.ID, session.Groups
+	case unread != nil:
+		return caller, unread
+	case proven:
+		caller.Name, caller.Kind, caller.How = peer.Cluster+"/"+peer.Node, record.CallerNode, "certificate"
+	case r.URL.Path == EnrollPath:
+		caller.Name, caller.Kind = enrolling, record.CallerNode
+	case g.Login == LoginOptional:
+		caller.Name, caller.Kind = address, record.CallerAnonymous
+	}
+	if users, given := r.Header[HeaderOnBehalf]; given {
+		if len(users) != 1 || access.CheckName(users[0]) != nil { // an empty name would have the program act with its own roles
+			return caller, errBadCaller
+		}
+		caller.OnBehalfOf = users[0]
+	}
+	return caller, nil
+}
+
+// withToken is a caller who has proven a token.
+func withToken(caller record.Caller, token *record.Token) record.Caller {
+	caller.Name, caller.Kind, caller.How, caller.TokenID = token.Name, record.CallerToken, howToken, token.ID
+	if token.User != "" {
+		caller.Name, caller.Kind, caller.Groups = token.User, record.CallerUser, token.Groups
+	}
+	if token.Name == record.LoginName {
+		caller.How = record.HowLogin
+	}
+	return caller
+}
+
+// Disabled reports whether a peer is a node that is disabled.
+func (g *Gate) Disabled(peer transport.Peer) bool {
+	if peer.Node == "" || g.Directory == nil {
+		return false
+	}
+	nodes, _ := g.Directory.Disabled()
+	return nodes[record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}] != nil
+}
+
+// WhenDisabled closes conn once the node that peer is gets disabled, unless stop was called before.
+func (g *Gate) WhenDisabled(peer transport.Peer, conn io.Closer) (stop func()) {
+	if peer.Node == "" || g.Directory == nil {
+		return func() {}
+	}
+	return g.Directory.whenDisabled(record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}, conn)
+}
+
+// TurnsAway reports whether an enrolment is refused unseen: its address has had too many requests refused, and its token cannot be used.
+func (g *Gate) TurnsAway(ctx context.Context, token string) bool {
+	return g.refusals.many(CallerOf(ctx).Address) && (g.Directory == nil || !g.Directory.mayEnrol(ctx, token))
+}
+
+// CountRefusal counts a request without a valid login. It reports whether its address has made too many of them.
+func (g *Gate) CountRefusal(ctx context.Context) bool {
+	return g.refusals.count(CallerOf(ctx).Address) > maxRefused
+}
+
+// How callers are authenticated.
+const (
+	howToken    = "token"    // record.HowLogin for one that replictl login made
+	howSession  = "session"  // of a browser
+	howProvider = "provider" // the browser has just come back from it
+)
+
+// session is the session of the browser that makes a request, or the token that it is logged in with; nil where there is none. The failure is
+// that of Directory.find.
+func (g *Gate) session(r *http.Request) (*record.Token, *problem.Failure) {
+	cookie, err := r.Cookie(sessionCookie)
+	if err != nil {
+		return nil, nil
+	}
+	return g.Directory.find(r.Context(), cookie.Value, record.TokenSession, record.TokenAPI)
+}
+
+// PassOn sets the headers with which a replica makes a request for a caller.
+func PassOn(header http.Header, caller record.Caller, replica string) {
+	text, _ := json.Marshal(caller) // texts only
+	header.Set(headerCaller, base64.StdEncoding.EncodeToString(text))
+	header.Set(HeaderForwarded, cmp.Or(replica, "a replica")) // an empty value would not be noticed
+}
+
+// decodeCaller reads the caller that another replica passes on.
+func decodeCaller(text string) (caller record.Caller, _ *problem.Failure) {
+	raw, err := base64.StdEncoding.DecodeString(text)
+	if err == nil {
+		err = json.Unmarshal(raw, &caller)
+	}
+	if err != nil || caller.Kind == "" {
+		return record.Caller{}, problem.New(http.StatusBadRequest, problem.CodeBadCaller, "the header "+headerCaller+" cannot be read: are all replicas of the same version?")
+	}
+	return caller, nil
+}
+
+// RecordRefusal records a request that was denied, or a write that was rejected.
+func (g *Gate) RecordRefusal(ctx context.Context, operation string, about record.AuditTarget, result record.AuditResult, failure *problem.Failure) {
+	request := RequestOf(ctx, operation)
+	entry := request.AuditEntry(result)
+	entry.Target, entry.Status, entry.Code = about, failure.Status, failure.Code
+	g.Log.Info("request refused", "call", request.Call, "caller", cmp.Or(request.Caller.Actor(), "unknown"), "address", request.Caller.Address,
+		"result", result, "code", failure.Code, "request_id", request.RequestID)
+	if g.Directory != nil {
+		g.Directory.refused(entry)
+	}
+}
+
+// refusalCount counts refused requests by address, from 0 each minute.
+type refusalCount struct {
+	mu        sync.Mutex
+	since     time.Time
+	byAddress map[string]int
+}
+
+// many reports whether no more are answered one by one.
+func (c *refusalCount) many(address string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.byAddress[address] > maxRefused && time.Since(c.since) <= time.Minute
+}
+
+func (c *refusalCount) count(address string) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now := time.Now(); c.byAddress == nil || now.Sub(c.since) > time.Minute {
+		c.since, c.byAddress = now, map[string]int{}
+	}
+	if _, known := c.byAddress[address]; !known && len(c.byAddress) >= maxAddresses {
+		address = "" // all others together
+	}
+	c.byAddress[address]++
+	return c.byAddress[address]
+}
+
+// EnrollPath is called by nodes that have no certificate yet: the token in the body says for which node they get one.
+const EnrollPath = "/api/v1/enroll"
+
+// enrolling is the caller of EnrollPath, who has proven nothing.
+const enrolling = "a node that enrols"

@@ -1,0 +1,152 @@
+package auth
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Paths with which the page finds out whether the browser is logged in, and logs it in with a token.
+const (
+	loginStatePath = "/login/state"
+	loginTokenPath = "/login/token"
+)
+
+const (
+	// codeLife is how long a link can be used that logs a browser in.
+	codeLife = 10 * time.Minute
+	// maxCodes bounds the codes of all tokens, and maxCodesOf those of one: nobody pushes out the codes of others.
+	maxCodes   = 1000
+	maxCodesOf = 10
+)
+
+var (
+	errBadCode = problem.New(http.StatusUnauthorized, problem.CodeLoginRefused,
+		"the link was used already, or is older than 10 minutes: replictl page prints another one")
+	errBadToken = problem.New(http.StatusUnauthorized, problem.CodeUnauthenticated,
+		"the token is not valid: it is not complete, was revoked, or has expired")
+	errNoToken = problem.Forbidden("only a caller with a token can log a browser in")
+)
+
+// loginCodes are the codes of links that log browsers in, with the tokens that they stand for. They are in the memory of the replica that made them.
+type loginCodes struct {
+	mu    sync.Mutex
+	codes []loginCode // the oldest first
+}
+
+type loginCode struct {
+	hash, token string
+	expire      time.Time
+}
+
+// add makes a code for a token.
+func (c *loginCodes) add(token string, now time.Time) loginCode {
+	code := rand.Text()
+	added := loginCode{hash: access.HashToken(code), token: token, expire: now.Add(codeLife)}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	own := func(known loginCode) bool { return known.token == token }
+	of := 0
+	for _, known := range c.codes {
+		if own(known) {
+			of++
+		}
+	}
+	switch {
+	case of == maxCodesOf:
+		oldest := slices.IndexFunc(c.codes, own)
+		c.codes = slices.Delete(c.codes, oldest, oldest+1)
+	case len(c.codes) == maxCodes:
+		c.codes = slices.Delete(c.codes, 0, 1)
+	}
+	c.codes = append(c.codes, added)
+	return loginCode{hash: code, expire: added.expire}
+}
+
+// take returns the token that a code stands for, once.
+func (c *loginCodes) take(code string, now time.Time) (token string, ok bool) {
+	hash := access.HashToken(code)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	i := slices.IndexFunc(c.codes, func(known loginCode) bool { return known.hash == hash })
+	if i < 0 {
+		return "", false
+	}
+	known := c.codes[i]
+	c.codes = slices.Delete(c.codes, i, i+1)
+	return known.token, now.Before(known.expire)
+}
+
+// NewCode makes a code that logs one browser in with the token in a header Authorization.
+func (b *Browser) NewCode(ctx context.Context, authorization string) (string, time.Time, error) {
+	token, given := strings.CutPrefix(authorization, "Bearer ")
+	if caller := CallerOf(ctx); !given || caller.TokenID == "" || caller.OnBehalfOf != "" {
+		return "", time.Time{}, errNoToken
+	}
+	code := b.codes.add(strings.TrimSpace(token), time.Now())
+	return code.hash, code.expire.UTC().Truncate(time.Second), nil
+}
+
+// loginState says whether a browser is logged in, and how it can be. It is for who is not, too.
+func (b *Browser) loginState(w http.ResponseWriter, r *http.Request) {
+	writeJSON(w, map[string]bool{"logged_in": CallerOf(r.Context()).Kind != "", "provider": b.Provider != nil})
+}
+
+// loginWithToken keeps a token in a cookie of the browser, which scripts cannot read. It is the token itself, not one that is made for it:
+// so the browser is logged in for no longer than the token is valid.
+func (b *Browser) loginWithToken(w http.ResponseWriter, r *http.Request) {
+	var by struct{ Token, Code string }
+	if err := json.NewDecoder(r.Body).Decode(&by); err != nil {
+		problem.BadRequest("the body must be JSON with a token or a code").Write(w)
+		return
+	}
+	token, failure := by.Token, errBadToken
+	if by.Code != "" {
+		token, _ = b.codes.take(by.Code, time.Now())
+		failure = errBadCode
+	}
+	if b.Directory == nil {
+		b.refuseLogin(w, r, failure)
+		return
+	}
+	known, unread := b.Directory.find(r.Context(), token, record.TokenAPI)
+	switch {
+	case unread != nil:
+		unread.Write(w)
+		return
+	case known == nil:
+		b.refuseLogin(w, r, failure)
+		return
+	}
+	setCookie(w, sessionCookie, token, LoginLife)
+	w.WriteHeader(http.StatusNoContent)
+}
+
+// refuseLogin answers a login that failed. It counts as any request without a valid login.
+func (b *Browser) refuseLogin(w http.ResponseWriter, r *http.Request, failure *problem.Failure) {
+	tooMany := b.CountRefusal(r.Context())
+	if tooMany {
+		ErrManyLogins.Write(w)
+		return
+	}
+	b.RecordRefusal(r.Context(), "login", record.AuditTarget{}, record.AuditDenied, failure)
+	failure.Write(w)
+}
+
+// logoutOfPage is logout for the script of the page.
+func (b *Browser) logoutOfPage(w http.ResponseWriter, r *http.Request) {
+	if failure := b.endSession(w, r); failure != nil {
+		failure.Write(w)
+		return
+	}
+	w.WriteHeader(http.StatusNoContent)
+}

@@ -1,0 +1,224 @@
+// Package problem makes the answers of the API that are not a success.
+package problem
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// Failure is the body of every answer that is not a success: an RFC 9457 problem with a stable code.
+type Failure struct {
+	Type     string           `json:"type,omitempty"`
+	Title    string           `json:"title"`
+	Status   int              `json:"status"`
+	Detail   string           `json:"detail"`
+	Code     string           `json:"code" doc:"Stable, for programs."`
+	Problems []record.Problem `json:"problems,omitempty" doc:"Where in the request the problems are."`
+
+	retryAfter int // seconds
+}
+
+// New returns a failure. One with the status 503 asks the client to try again after a second.
+func New(status int, code, detail string) *Failure {
+	f := &Failure{Title: http.StatusText(status), Status: status, Code: code, Detail: detail}
+	if status == http.StatusServiceUnavailable {
+		f.retryAfter = 1
+	}
+	return f
+}
+
+// BadRequest says that something in a request is not valid.
+func BadRequest(detail string) *Failure { return New(http.StatusBadRequest, CodeBadRequest, detail) }
+
+// BadValue says that a value is well formed, but not allowed.
+func BadValue(detail string) *Failure {
+	return New(http.StatusUnprocessableEntity, "bad_value", detail)
+}
+
+// Forbidden says that the caller may not do something.
+func Forbidden(detail string) *Failure { return New(http.StatusForbidden, CodeForbidden, detail) }
+
+// Busy says that this replica has reached a limit.
+func Busy(detail string) *Failure { return New(http.StatusServiceUnavailable, CodeBusy, detail) }
+
+// NotFound says that something does not exist.
+func NotFound(detail string) *Failure { return New(http.StatusNotFound, "not_found", detail) }
+
+// Missing names what does not exist if err is store.ErrNotFound. It returns any other err unchanged, also nil.
+func Missing(kind, name string, err error) error {
+	if errors.Is(err, store.ErrNotFound) {
+		return NotFound(fmt.Sprintf("there is no %s %q", kind, name))
+	}
+	return err
+}
+
+// NoRun is Missing for a run.
+func NoRun(id string, err error) error { return Missing("run", id, err) }
+
+// NoRunNode is Missing for a node of a run.
+func NoRunNode(id, node string, err error) error {
+	return Missing(fmt.Sprintf("run %q with a node", id), node, err)
+}
+
+func (f *Failure) Error() string { return f.Detail }
+
+// GetStatus is the answer's status.
+func (f *Failure) GetStatus() int { return f.Status }
+
+// GetHeaders are the answer's further headers.
+func (f *Failure) GetHeaders() http.Header {
+	if f.retryAfter == 0 {
+		return nil
+	}
+	return http.Header{"Retry-After": {strconv.Itoa(f.retryAfter)}}
+}
+
+// ContentType is the answer's content type.
+func (f *Failure) ContentType(string) string { return "application/problem+json" }
+
+// Write answers a request that huma does not.
+func (f *Failure) Write(w http.ResponseWriter) {
+	for name, values := range f.GetHeaders() {
+		w.Header()[name] = values
+	}
+	w.Header().Set("Content-Type", f.ContentType(""))
+	w.Header().Set("Cache-Control", "no-store")
+	w.WriteHeader(f.Status)
+	_ = json.NewEncoder(w).Encode(f) // the client has gone if this fails
+}
+
+// Failures that several packages answer with.
+var (
+	ErrBusy    = Busy("this replica is busy with other requests: try again in a moment")
+	ErrInDoubt = New(http.StatusServiceUnavailable, CodeInDoubt,
+		"it is not known whether the request was carried out: repeat it with the same Idempotency-Key; it is carried out only once")
+)
+
+// OfBody is the answer where reading a request's body failed with err because of a bound of the server, else nil.
+func OfBody(err error) *Failure {
+	switch {
+	case errors.As(err, new(*http.MaxBytesError)):
+		return New(http.StatusRequestEntityTooLarge, CodeBodyTooLarge, "the request's body is too large: the limit is 4 MiB, or 12 KiB from a node or without a login")
+	case errors.Is(err, transport.ErrBusy):
+		return ErrBusy
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return New(http.StatusRequestTimeout, CodeRequestTimeout, "the request's body did not arrive in time")
+	}
+	return nil
+}
+
+// huma makes its errors, of bodies and parameters that it rejects, with this function.
+func init() {
+	huma.NewError = func(status int, message string, errs ...error) huma.StatusError {
+		details := []string{}
+		for _, err := range errs {
+			var detail *huma.ErrorDetail
+			switch {
+			case OfBody(err) != nil:
+				return OfBody(err)
+			case errors.As(err, &detail) && detail.Location != "":
+				details = append(details, detail.Location+": "+detail.Message)
+			case err != nil:
+				details = append(details, err.Error())
+			}
+		}
+		if len(details) > 0 {
+			message = strings.Join(details, "; ")
+		}
+		switch status {
+		case http.StatusUnprocessableEntity:
+			status = http.StatusBadRequest
+		case http.StatusUnsupportedMediaType:
+			message += ": send Content-Type: application/json"
+		}
+		return New(status, codesByStatus[status], message)
+	}
+}
+
+// codesByStatus are the codes of requests that are rejected before they reach a handler.
+var codesByStatus = map[int]string{
+	http.StatusBadRequest:            CodeBadRequest,
+	http.StatusRequestTimeout:        CodeRequestTimeout,
+	http.StatusRequestEntityTooLarge: CodeBodyTooLarge,
+	http.StatusUnsupportedMediaType:  CodeUnsupportedMediaType,
+	http.StatusInternalServerError:   CodeInternal,
+}
+
+// rejection is the answer to a rejected request.
+func Rejection(e *record.RejectedError) *Failure {
+	f := New(rejectionStatus(e.Code), e.Code, text.Rejection(e))
+	f.Problems = e.Problems
+	return f
+}
+
+func rejectionStatus(code string) int {
+	switch code {
+	case record.CodeNotSupported, record.CodeBadValue:
+		return http.StatusBadRequest
+	case record.CodeOwnRequest:
+		return http.StatusForbidden
+	case record.CodeNoSuchNode, record.CodePlaybookNotFound:
+		return http.StatusNotFound
+	case record.CodeBadParams, record.CodeNoNodes, record.CodeBadWhere, record.CodeUnknownNodes, record.CodeNodesDisabled, record.CodeNoCopies,
+		record.CodeNoneSelected, record.CodeNodesUndecided, record.CodeUnknownAction, record.CodeNoClusters, record.CodeNotForCampaign, record.CodeExpression:
+		return http.StatusUnprocessableEntity
+	case record.CodeNotLeading:
+		return http.StatusServiceUnavailable
+	}
+	return http.StatusConflict
+}
+
+// Of is the answer to err. An error that is not expected is logged here.
+func Of(ctx context.Context, err error, log hclog.Logger) *Failure {
+	var failure *Failure
+	var rejected *record.RejectedError
+	switch {
+	case errors.As(err, &failure):
+		return failure
+	case errors.As(err, &rejected):
+		return Rejection(rejected)
+	case errors.Is(err, store.ErrNotFound):
+		return NotFound(err.Error())
+	case errors.Is(err, store.ErrNotStorable):
+		return New(http.StatusUnprocessableEntity, CodeNotStorable, err.Error()+": nothing was written; send less data, or change it")
+	case errors.Is(err, store.ErrKeyReused):
+		return New(http.StatusConflict, CodeIdempotencyKeyReused,
+			"this Idempotency-Key was used for another request: use a new key")
+	case errors.Is(err, store.ErrUnavailable):
+		return New(http.StatusServiceUnavailable, CodeStoreUnavailable, err.Error()+": try again in a moment")
+	case errors.Is(err, store.ErrUnusable):
+		return New(http.StatusServiceUnavailable, CodeStoreUnusable, err.Error())
+	case errors.Is(err, store.ErrStaleTerm), errors.Is(err, store.ErrConflict):
+		return ErrInDoubt
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), ctx.Err() != nil:
+		return New(http.StatusServiceUnavailable, CodeTimeout, "no answer in time: try again in a moment")
+	}
+	log.Error("request failed", "error", err)
+	return New(http.StatusInternalServerError, CodeInternal, "internal error: "+err.Error())
+}
+
+// Recorder keeps the answer of a handler, so that its caller can make a failure of it.
+type Recorder struct {
+	Headers http.Header
+	Status  int
+	Body    bytes.Buffer
+}
+
+func (r *Recorder) Header() http.Header            { return r.Headers }
+func (r *Recorder) WriteHeader(status int)         { r.Status = status }
+func (r *Recorder) Write(body []byte) (int, error) { return r.Body.Write(body) }

@@ -1,0 +1,271 @@
+package stream
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/api/internal/limit"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/internal/view"
+	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
+)
+
+const (
+	heartbeatInterval = 15 * time.Second
+	// staleInterval is how long after the event run.finished a stream reads the run again that has not finished as far as it
+	// could see: what was read may be older than the event.
+	staleInterval = 500 * time.Millisecond
+	// storeInterval is how often a stream looks whether the store is available, and calls one again that failed.
+	storeInterval = time.Second
+)
+
+// eventStream sends the events of a run as server-sent events (WHATWG HTML, section 9.2).
+type eventStream struct {
+	streams  *Streams
+	id       string // of the run
+	campaign bool   // the run is that of a campaign
+	reader   reader
+	sender
+
+	seq      int64            // of the last event that was sent
+	last     record.EventType // its type
+	finished bool             // the run may have finished: to be read when events up to end were sent
+	end      int64            // the seq of the run's last event when it was read
+	waiting  *record.Wait     // that the client was sent last
+}
+
+// Events opens the stream of a run's events after the one with seq after. The run must have been read just now.
+func (s *Streams) Events(ctx context.Context, run *record.Run, after int64) Serve {
+	stream := &eventStream{streams: s, id: run.ID, campaign: run.Campaign != nil, reader: readerOf(ctx, view.TargetOf(run)),
+		seq: after, finished: run.State.Final() || run.Seq < after, end: run.Seq}
+	return stream.serve
+}
+
+// serve sends events, as they are stored, until the run has finished or ctx ends.
+func (e *eventStream) serve(ctx context.Context, w http.ResponseWriter) {
+	ctx, cancel := context.WithCancel(ctx)
+	e.sender = newSender(w)
+	events, broken := make(chan []record.Event), make(chan error, 1)
+	following := make(chan struct{})
+	go func(after int64) {
+		defer close(following)
+		broken <- e.streams.follow(ctx, e.id, after, events)
+	}(e.seq)
+	defer func() {
+		cancel()
+		<-following
+	}()
+	if err := e.run(ctx, events, broken); err != nil && !errors.Is(err, errStreamEnds) && ctx.Err() == nil {
+		e.streams.Log.Warn("event stream failed", "run", e.id, "error", err)
+	}
+}
+
+// run sends what arrives until there is nothing more to send (errStreamEnds) or something fails.
+func (e *eventStream) run(ctx context.Context, events <-chan []record.Event, broken <-chan error) error {
+	if err := e.send(": events of run " + e.id + "\n\n"); err != nil {
+		return err
+	}
+	heartbeat := time.NewTicker(heartbeatInterval)
+	defer heartbeat.Stop()
+	storeCheck := time.NewTicker(storeInterval)
+	defer storeCheck.Stop()
+	readRun := time.NewTimer(0)
+	defer readRun.Stop()
+	if !e.finished || e.seq < e.end {
+		readRun.Stop()
+	}
+	if err := e.sendWaiting(e.streams.Runs.Wait(e.id)); err != nil {
+		return err
+	}
+	for {
+		var err error
+		select {
+		case arrived := <-events:
+			err = e.sendEvents(ctx, arrived)
+			if e.finished && e.seq >= e.end {
+				readRun.Reset(0)
+			}
+		case <-readRun.C:
+			var again time.Duration
+			if again, err = e.checkFinished(ctx); again > 0 {
+				readRun.Reset(again)
+			}
+		case <-storeCheck.C:
+			if !e.streams.mayStay(ctx, e.reader) {
+				return errStreamEnds
+			}
+			err = e.sendWaiting(e.streams.Runs.Wait(e.id))
+		case <-heartbeat.C:
+			err = e.send(": \n\n")
+		case err = <-broken:
+			if err == nil {
+				return ctx.Err()
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// checkFinished ends the stream where the run has finished and all its events were sent. Otherwise it returns when to check
+// again, 0 for when events arrive.
+func (e *eventStream) checkFinished(ctx context.Context) (again time.Duration, err error) {
+	run, err := e.streams.readAgain(ctx, e.id)
+	switch {
+	case errors.Is(err, store.ErrNotFound), err == nil && run.State.Final() && e.seq >= run.Seq:
+		if err := e.sendWaiting(nil); err != nil {
+			return 0, err
+		}
+		if err := e.send(streamEnd); err != nil {
+			return 0, err
+		}
+		return 0, errStreamEnds
+	case ctx.Err() != nil:
+		return 0, ctx.Err()
+	case view.StoreFailed(err), errors.Is(err, problem.ErrBusy):
+		return storeInterval, nil
+	case err != nil:
+		return 0, fmt.Errorf("read run %s: %w", e.id, err)
+	case run.State.Final():
+		e.finished, e.end = true, run.Seq // and more events are about to arrive
+	case e.last == record.EventRunFinished:
+		return staleInterval, nil
+	default:
+		e.finished = false
+	}
+	return 0, nil
+}
+
+// readAgain reads the run of a stream while it has a place among the reads; problem.ErrBusy where there is none in time.
+func (s *Streams) readAgain(ctx context.Context, id string) (record.Run, error) {
+	waiting, cancel := context.WithTimeout(ctx, limit.ReadTimeout)
+	defer cancel()
+	answer := s.Reads.Take(waiting, nil)
+	if answer == nil {
+		return record.Run{}, problem.ErrBusy
+	}
+	defer s.Reads.Leave(answer)
+	reading, cancel := context.WithTimeout(ctx, limit.ReadTimeout)
+	defer cancel()
+	return s.Store.Run(reading, id)
+}
+
+// sendEvents sends each event as a message.
+func (e *eventStream) sendEvents(ctx context.Context, events []record.Event) error {
+	var messages strings.Builder
+	for i := range events {
+		data, err := json.Marshal(text.ForListedEvent(e.streams.Rights.VisibleEvent(ctx, events[i]), e.campaign))
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(&messages, "id: %d\ndata: %s\n\n", events[i].Seq, data)
+		e.seq, e.last = events[i].Seq, events[i].Type
+		e.finished = e.finished || e.last == record.EventRunFinished
+	}
+	return e.send(messages.String())
+}
+
+// sendWaiting sends what the stream waits for, nil for nothing, where it did not wait before, or did.
+func (e *eventStream) sendWaiting(wait *record.Wait) error {
+	if (wait == nil) == (e.waiting == nil) {
+		return nil
+	}
+	e.waiting = wait
+	return e.sendJSON("event: waiting\n", map[string]*record.Wait{"waiting": text.ForWait(wait)})
+}
+
+// follow hands over a run's events after the one with seq after, as they are stored, until ctx ends (nil). It reads those that
+// are stored already page by page, while it has a place, and leaves that while the client receives a page.
+func (s *Streams) follow(ctx context.Context, id string, after int64, events chan<- []record.Event) error {
+	after, err := s.replay(ctx, id, after, events)
+	if err != nil || ctx.Err() != nil {
+		return err
+	}
+	shared := s.followers.join(ctx, s.Store, id, after)
+	defer s.followers.leave(id, shared)
+	for ctx.Err() == nil {
+		arrived, kept, changed, err := shared.after(after)
+		switch {
+		case len(arrived) > 0:
+			if !handOver(ctx, events, arrived) {
+				return nil
+			}
+			after = arrived[len(arrived)-1].Seq
+		case err != nil:
+			return err
+		case !kept: // the client is slower than the run
+			before := after
+			if after, err = s.replay(ctx, id, after, events); err != nil {
+				return err
+			}
+			if after == before { // what was read is older than what the follower has
+				retry.Sleep(ctx, storeInterval)
+			}
+		default:
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+	}
+	return nil
+}
+
+// replay hands over the events that are stored after the one with seq after, and returns the seq of the last one. A store that
+// does not answer is called again until ctx ends.
+func (s *Streams) replay(ctx context.Context, id string, after int64, events chan<- []record.Event) (last int64, err error) {
+	for ctx.Err() == nil {
+		page, err := s.readReplay(ctx, id, after)
+		switch {
+		case ctx.Err() != nil:
+			return after, nil
+		case view.StoreFailed(err):
+			retry.Sleep(ctx, storeInterval)
+			continue
+		case err != nil:
+			return after, err
+		}
+		if len(page) > 0 {
+			if !handOver(ctx, events, page) {
+				return after, nil
+			}
+			after = page[len(page)-1].Seq
+		}
+		if len(page) < streamPage {
+			break
+		}
+	}
+	return after, nil
+}
+
+// readReplay reads a page of events. It has a place among the replays and among all reads meanwhile.
+func (s *Streams) readReplay(ctx context.Context, id string, after int64) (events []record.Event, err error) {
+	if !s.replays.Take(ctx) {
+		return nil, ctx.Err()
+	}
+	defer s.replays.Leave()
+	err = s.Reads.Do(ctx, func(ctx context.Context) (err error) {
+		events, err = s.Store.Events(ctx, id, after, streamPage)
+		return err
+	})
+	return events, err
+}
+
+// handOver returns false where ctx ends first.
+func handOver(ctx context.Context, events chan<- []record.Event, arrived []record.Event) bool {
+	select {
+	case events <- arrived:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

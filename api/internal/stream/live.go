@@ -1,0 +1,118 @@
+package stream
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/live"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// beatInterval is how often a live stream says that it is alive, who leads, and how old its data is.
+const beatInterval = 5 * time.Second
+
+// beat is what it says.
+type beat struct {
+	Term       int64        `json:"term,omitempty"`
+	Leader     string       `json:"leader,omitempty"` // its name
+	TS         time.Time    `json:"ts"`
+	CompleteTS time.Time    `json:"complete_ts"`
+	Waiting    *record.Wait `json:"waiting,omitempty"`
+}
+
+// liveStream sends a run that is shown live to one client.
+type liveStream struct {
+	streams *Streams
+	id      string // of the run
+	reader  reader
+	shown   *live.Run
+	sender
+	number int64 // of the last update that was sent
+	last   beat
+	beaten time.Time // when it was sent: the times in it change with the clock of the machine
+}
+
+// Live opens the stream of the states of a run's nodes.
+func (s *Streams) Live(ctx context.Context, id string) (Serve, error) {
+	target, err := s.Runs.Target(ctx, id)
+	if err != nil {
+		return nil, problem.NoRun(id, err)
+	}
+	shown, err := s.Join(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	stream := &liveStream{streams: s, id: id, reader: readerOf(ctx, target), shown: shown}
+	return func(ctx context.Context, w http.ResponseWriter) {
+		defer s.Leave(shown)
+		stream.sender = newSender(w)
+		if err := stream.run(ctx); err != nil && !errors.Is(err, errStreamEnds) && ctx.Err() == nil {
+			s.Log.Warn("live stream failed", "run", id, "error", err)
+		}
+	}, nil
+}
+
+func (l *liveStream) run(ctx context.Context) error {
+	check := time.NewTicker(storeInterval)
+	defer check.Stop()
+	for {
+		next := l.shown.After(l.number)
+		if len(next.Text) > 0 {
+			if err := l.write(next.Text); err != nil {
+				return err
+			}
+			l.number = next.Number
+		}
+		if err := l.sendBeat(); err != nil {
+			return err
+		}
+		switch {
+		case next.Err != nil:
+			return next.Err
+		case next.Over:
+			return errors.Join(errStreamEnds, l.send(streamEnd))
+		}
+		select {
+		case <-next.Changed:
+		case <-check.C:
+			if !l.streams.mayStay(ctx, l.reader) {
+				return errStreamEnds
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// sendBeat sends a beat where it is time for one, or where there is something new in it.
+func (l *liveStream) sendBeat() error {
+	now := beat{TS: record.Now(), CompleteTS: record.Time(l.shown.Complete()), Waiting: l.streams.Runs.Wait(l.id)}
+	if leader, known := l.streams.Leader(); known {
+		now.Term, now.Leader = leader.Term, leader.Name
+	}
+	if now.Waiting != nil && now.Waiting.Since.Before(now.CompleteTS) {
+		now.CompleteTS = now.Waiting.Since // the leader has it from memory
+	}
+	if now.Term == l.last.Term && now.Leader == l.last.Leader && (now.Waiting == nil) == (l.last.Waiting == nil) && time.Since(l.beaten) < beatInterval {
+		return nil
+	}
+	l.last, l.beaten = now, time.Now()
+	now.Waiting = text.ForWait(now.Waiting)
+	return l.sendJSON("event: beat\n", now)
+}
+
+// Join is followed by one Leave, unless it fails.
+func (s *Streams) Join(ctx context.Context, id string) (*live.Run, error) {
+	shown, err := s.live.Join(ctx, id)
+	if errors.Is(err, live.ErrTooMany) {
+		return nil, errManyLive
+	}
+	return shown, problem.NoRun(id, err)
+}
+
+// Leave ends what Join has begun.
+func (s *Streams) Leave(shown *live.Run) { s.live.Leave(shown) }

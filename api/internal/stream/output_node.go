@@ -1,0 +1,285 @@
+package stream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/api/internal/view"
+	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	// A node's record is read again, and its agent is called again, first after outputFirstPause and then every outputLongestPause.
+	outputFirstPause   = 100 * time.Millisecond
+	outputLongestPause = time.Second
+	// The agent of an attempt that is not followed is called outputCalls times, and not again after outputPatience.
+	outputCalls    = 4
+	outputPatience = 4 * time.Second
+	// maxOutputError bounds the error of an agent in a note.
+	maxOutputError = 500
+)
+
+// nodeOutput reads the output of the actions of one node, one after the other. It asks the agent for what they print, and the node's record
+// for which actions there are and how they end.
+type nodeOutput struct {
+	streams  *Streams
+	request  *OutputRequest
+	revisits bool // the run may act on the node again after it is done
+	messages chan<- record.Output
+
+	node   record.RunNode      // as it was read last
+	index  int                 // of the action that is being read, or is next. A record only gains actions, at its end
+	cursor record.OutputCursor // of the last message
+	// unreachable is why the agent did not answer about the last attempt. It is not asked about further ones that have ended.
+	unreachable *record.Error
+}
+
+func indexOfAction(actions []record.Action, id string) int {
+	return slices.IndexFunc(actions, func(a record.Action) bool { return a.ID == id })
+}
+
+// begin finds the first action to read. cursors are by the ids of their actions.
+func (n *nodeOutput) begin(cursors map[string]record.OutputCursor) {
+	actions := n.node.Actions
+	switch {
+	case n.request.Action != "":
+		n.index = indexOfAction(actions, n.request.Action)
+	case n.request.LastStage && len(actions) > 0:
+		last := &actions[len(actions)-1]
+		n.index = slices.IndexFunc(actions, func(a record.Action) bool { return a.Stage == last.Stage && a.Pass == last.Pass })
+	}
+	for i := range actions {
+		if cursor, given := cursors[actions[i].ID]; given && (n.request.Action == "" || i == n.index) {
+			n.index, n.cursor = i, cursor
+		}
+	}
+}
+
+// run sends messages until there are no more (nil), or ctx ends.
+func (n *nodeOutput) run(ctx context.Context) error {
+	for pause := retry.New(outputFirstPause, outputLongestPause); ; {
+		for ; n.index < len(n.node.Actions); n.index++ {
+			if err := n.sendAction(ctx); err != nil || n.request.Action != "" {
+				return err
+			}
+			if !n.cursor.Ended { // it still runs, and is not followed
+				return nil
+			}
+			pause.Reset()
+		}
+		if !n.request.Follow {
+			return nil
+		}
+		if over, err := n.isOver(ctx); err != nil || over {
+			return err
+		}
+		if err := n.refresh(ctx, pause); err != nil {
+			return err
+		}
+	}
+}
+
+// isOver reports whether the node, all of whose known actions were sent, gets no further one. A node that has failed may be retried until
+// its run ends.
+func (n *nodeOutput) isOver(ctx context.Context) (bool, error) {
+	if !n.node.State.Final() {
+		return false, nil
+	}
+	if n.node.State == record.NodeDone && !n.revisits {
+		return true, nil
+	}
+	var run record.Run
+	err := n.read(ctx, func(ctx context.Context) (err error) {
+		run, err = n.streams.Runs.Run(ctx, n.request.ID)
+		return err
+	})
+	if err != nil || !run.State.Final() {
+		return false, err
+	}
+	err = n.readRecord(ctx) // the record was older than the run
+	return n.index >= len(n.node.Actions), err
+}
+
+// refresh reads the record again, after a pause.
+func (n *nodeOutput) refresh(ctx context.Context, pause *retry.Backoff) error {
+	if !pause.Wait(ctx) {
+		return ctx.Err()
+	}
+	return n.readRecord(ctx)
+}
+
+func (n *nodeOutput) readRecord(ctx context.Context) error {
+	return n.read(ctx, func(ctx context.Context) error {
+		node, err := n.streams.Runs.Node(ctx, n.request.ID, n.node.Node)
+		if err == nil && len(node.Actions) >= len(n.node.Actions) { // else it is older than what was read before
+			n.node = node
+		}
+		return err
+	})
+}
+
+// read calls the store while it has a place among the reads, and again until the store answers.
+func (n *nodeOutput) read(ctx context.Context, call func(context.Context) error) error {
+	for {
+		err := n.streams.Reads.Do(ctx, call)
+		switch {
+		case err == nil:
+			return nil
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case !view.StoreFailed(err):
+			return fmt.Errorf("read node %s of run %s: %w", n.node.Node, n.request.ID, err)
+		case !retry.Sleep(ctx, storeInterval):
+			return ctx.Err()
+		}
+	}
+}
+
+func (n *nodeOutput) action() *record.Action { return &n.node.Actions[n.index] }
+
+// sendAction sends the rest of the present action: up to its end if that has come or it is followed, else what it has printed so far.
+func (n *nodeOutput) sendAction(ctx context.Context) error {
+	if id := n.action().ID; n.cursor.Action != id {
+		n.cursor = record.OutputCursor{Action: id}
+		if err := n.send(ctx, record.Output{Type: record.OutputBegin, Attempt: attemptOf(n.action())}); err != nil {
+			return err
+		}
+	} else if n.cursor.Ended {
+		return nil
+	}
+	note, err := n.sendPrinted(ctx)
+	if err != nil {
+		return err
+	}
+	if n.action().State.InFlight() && note != nil {
+		if err := n.send(ctx, record.Output{Type: record.OutputWait, Note: note}); err != nil {
+			return err
+		}
+	}
+	for pause := retry.New(outputFirstPause, outputLongestPause); n.action().State.InFlight(); {
+		if !n.request.Follow {
+			return nil
+		}
+		if err := n.refresh(ctx, pause); err != nil {
+			return err
+		}
+	}
+	action, end := n.action(), attemptOf(n.action())
+	if note != nil {
+		end.StdoutTail, end.StderrTail = action.StdoutTail, action.StderrTail
+	}
+	n.cursor.Ended = true
+	return n.send(ctx, record.Output{Type: record.OutputEnd, Attempt: end, Note: note})
+}
+
+func attemptOf(a *record.Action) *record.OutputAttempt {
+	return &record.OutputAttempt{Stage: a.Stage, Pass: a.Pass, Step: a.Step, Attempt: a.Attempt, State: a.State, ExitCode: a.ExitCode, Error: a.Error}
+}
+
+// sendPrinted sends what the agent has of the present action. note says why that is not all; nil if it is.
+func (n *nodeOutput) sendPrinted(ctx context.Context) (note *record.Error, err error) {
+	if n.unreachable != nil && !n.action().State.InFlight() {
+		return n.unreachable, nil
+	}
+	n.unreachable = nil
+	pause := retry.New(outputFirstPause, outputLongestPause)
+	waiting := false // the client knows that the agent does not answer
+	for calls, since := 1, time.Now(); ; calls++ {
+		inFlight, before := n.action().State.InFlight(), n.cursor.Offset
+		complete, err := n.callAgent(ctx, inFlight && n.request.Follow, &waiting)
+		if n.cursor.Offset > before {
+			calls, since = 1, time.Now()
+			pause.Reset()
+		}
+		exhausted := calls >= outputCalls || time.Since(since) > outputPatience
+		switch {
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case err == nil && complete:
+			return nil, nil
+		case err == nil, errors.Is(err, wire.ErrOutputGone):
+			return &record.Error{Code: record.OutputNotKept}, nil
+		case errors.Is(err, wire.ErrNoOutput):
+			return &record.Error{Code: record.OutputUnsupported}, nil
+		case errors.Is(err, wire.ErrNotFound):
+			if note, known := n.explainNotFound(); known {
+				return note, nil
+			}
+		case exhausted && !(inFlight && n.request.Follow):
+			n.unreachable = unreachableNote(err)
+			return n.unreachable, nil
+		case exhausted && !waiting:
+			waiting = true
+			if err := n.send(ctx, record.Output{Type: record.OutputWait, Note: unreachableNote(err)}); err != nil {
+				return nil, err
+			}
+		}
+		if err := n.refresh(ctx, pause); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// explainNotFound returns the note for an action that its agent answers 404 about. known is false while the action may be on its way.
+func (n *nodeOutput) explainNotFound() (note *record.Error, known bool) {
+	switch action := n.action(); {
+	case action.State == record.ActionSaved:
+		return nil, !n.request.Follow
+	case action.Error != nil && (action.Error.Code == record.CodeRejected || action.Error.Code == record.CodeUnreachable):
+		return nil, true // it never ran
+	case action.JournalID == "": // agents of others answer so to every path that they do not know
+		return &record.Error{Code: record.OutputUnsupported}, true
+	}
+	return &record.Error{Code: record.OutputNotKept}, true
+}
+
+func unreachableNote(err error) *record.Error {
+	return &record.Error{Code: record.OutputUnreachable, Data: record.Document{"error": record.CleanText(err.Error(), maxOutputError)}}
+}
+
+// callAgent sends the output of the present action from the cursor on. complete is false if the output ends with a gap. If the client is
+// waiting, it is told when the agent answers.
+func (n *nodeOutput) callAgent(ctx context.Context, follow bool, waiting *bool) (complete bool, err error) {
+	if n.streams.Agents == nil {
+		return false, wire.ErrNoOutput
+	}
+	agent := wire.Agent{URL: n.action().AgentURL, Cluster: n.node.Cluster, Node: n.node.Node}
+	request := wire.OutputRequest{Offset: n.cursor.Offset, Tail: n.request.Tail, Follow: follow}
+	complete = true
+	err = n.streams.Agents.Output(ctx, agent, n.action().ID, request, func(line wire.OutputLine) error {
+		if *waiting {
+			*waiting = false
+			if err := n.send(ctx, record.Output{Type: record.OutputWait}); err != nil {
+				return err
+			}
+		}
+		// A gap is sent once it is known where it ends.
+		if missing := line.Offset - n.cursor.Offset; missing > 0 && (line.Text != "" || line.Ended) {
+			complete, n.cursor.Offset = false, line.Offset
+			if err := n.send(ctx, record.Output{Type: record.OutputGap, Missing: missing}); err != nil {
+				return err
+			}
+		}
+		if line.Text == "" {
+			return nil
+		}
+		complete, n.cursor.Offset = true, line.Offset+int64(len(line.Text))
+		return n.send(ctx, record.Output{Type: record.OutputText, Stream: line.Stream, Text: line.Text})
+	})
+	return complete, err
+}
+
+func (n *nodeOutput) send(ctx context.Context, m record.Output) error {
+	m.Node, m.Action, m.Cursor = n.node.Node, n.cursor.Action, n.cursor.String()
+	select {
+	case n.messages <- m:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,117 @@
+package upload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// Applied is the result for one document of an upload.
+type Applied struct {
+	Kind     string `json:"kind"`
+	Name     string `json:"name"`
+	Revision int64  `json:"revision,omitempty"`
+	Version  string `json:"version,omitempty"`
+	// Created is false where the latest revision was this already.
+	Created bool `json:"created"`
+	// TextChanged is true if only the comments or the layout of a playbook differed. Its latest revision has the new text now.
+	TextChanged bool `json:"text_changed,omitempty"`
+	// Warnings are what is probably wrong with a document, or with what is stored because of it, although it is accepted.
+	Warnings []record.Problem `json:"warnings,omitempty"`
+	// Gained is what the revision before lacked of today's defaults, and this one has.
+	Gained []record.Error `json:"gained,omitempty"`
+}
+
+// Stored is what was stored before under the name of a document: its latest revision, 0 for none, and whether that is the same.
+type Stored struct {
+	Revision int64
+	Same     bool
+	Lacks    []record.Error // of a playbook
+	NewText  bool           // a playbook has other comments or another layout
+}
+
+// Before finds what is stored under the names of an upload's documents.
+func (c *Checker) Before(ctx context.Context, up *Upload) (map[playbook.DocumentName]Stored, error) {
+	before := map[playbook.DocumentName]Stored{}
+	add := func(kind, name string, revision int64, same bool, err error) error {
+		switch {
+		case errors.Is(err, store.ErrNotFound):
+			return nil
+		case err != nil:
+			return fmt.Errorf("read %s %s: %w", strings.ToLower(kind), name, err)
+		}
+		before[playbook.DocumentName{Kind: kind, Name: name}] = Stored{Revision: revision, Same: same}
+		return nil
+	}
+	for _, p := range up.Playbooks {
+		if stored, replaces := up.latest[p.Name]; replaces {
+			name := playbook.DocumentName{Kind: KindPlaybook, Name: p.Name}
+			before[name] = Stored{stored.Revision, stored.Digest == p.Digest, c.advice.about(&stored).lacks, p.Text != "" && p.Text != stored.Text}
+		}
+	}
+	for _, p := range up.Schedules {
+		stored, err := store.Schedule(ctx, c.Store, p.Name)
+		_, changes := store.NextSchedule(&stored, p)
+		if err := add(KindSchedule, p.Name, stored.Revision, !changes, err); err != nil {
+			return nil, err
+		}
+	}
+	for _, p := range up.Freezes {
+		stored, err := store.Freeze(ctx, c.Store, p.Name)
+		_, changes := store.NextFreeze(&stored, p)
+		if err := add(KindFreeze, p.Name, stored.Revision, !changes, err); err != nil {
+			return nil, err
+		}
+	}
+	for _, p := range up.Clusters {
+		stored, err := store.ClusterDocument(ctx, c.Store, p.Name)
+		_, changes := store.NextCluster(&stored, p)
+		if err := add(KindCluster, p.Name, stored.Revision, !changes, err); err != nil {
+			return nil, err
+		}
+	}
+	return before, nil
+}
+
+// Applied are the results of an upload, in its order, where stored is what it became.
+func (up *Upload) Applied(stored record.Documents, before map[playbook.DocumentName]Stored) []Applied {
+	of := map[playbook.DocumentName]Applied{}
+	for _, p := range stored.Playbooks {
+		name := playbook.DocumentName{Kind: KindPlaybook, Name: p.Name}
+		item := Applied{Revision: p.Revision, Version: p.Version, Created: p.Revision > before[name].Revision && p.CreatedTS.Equal(up.Playbooks[0].CreatedTS)}
+		item.TextChanged = !item.Created && before[name].NewText
+		if _, has := p.Spec["defaults"]; !has && !record.IsCampaign(p.Spec) && up.Parsed[p.Name].Spec.Defaults >= playbook.DefaultsNow {
+			item.Warnings = append(item.Warnings, record.Problem{Code: record.CodeOldDefaults, Message: "playbook " + p.Name +
+				" is stored with earlier defaults, because some replicas do not know the current ones; once all are upgraded, " + text.GetDefaults})
+		} else if item.Created && up.Parsed[p.Name].Spec.Defaults >= playbook.DefaultsNow {
+			item.Gained = before[name].Lacks
+		}
+		of[name] = item
+	}
+	for _, p := range stored.Schedules {
+		name := playbook.DocumentName{Kind: KindSchedule, Name: p.Name}
+		of[name] = Applied{Revision: p.Revision, Created: p.Revision > before[name].Revision && p.UpdateTS.Equal(up.Schedules[0].CreatedTS)}
+	}
+	for _, p := range stored.Freezes {
+		name := playbook.DocumentName{Kind: KindFreeze, Name: p.Name}
+		of[name] = Applied{Revision: p.Revision, Created: p.Revision > before[name].Revision && p.UpdateTS.Equal(up.Freezes[0].CreatedTS)}
+	}
+	for _, p := range stored.Clusters {
+		name := playbook.DocumentName{Kind: KindCluster, Name: p.Name}
+		of[name] = Applied{Revision: p.Revision, Created: p.Revision > before[name].Revision && p.UpdateTS.Equal(up.Clusters[0].CreatedTS)}
+	}
+	items := make([]Applied, len(up.Order))
+	for i, name := range up.Order {
+		items[i] = of[name]
+		items[i].Warnings = slices.Concat(up.Warnings[name], items[i].Warnings)
+		items[i].Kind, items[i].Name = up.Kind(name), name.Name
+	}
+	return items
+}

@@ -1,0 +1,149 @@
+package upload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/replicante-io/playbooks/internal/spelling"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+)
+
+// KindOf returns the kind of the document that a stored spec comes from.
+func KindOf(spec record.Document) string {
+	if record.IsCampaign(spec) {
+		return record.KindCampaign
+	}
+	return KindPlaybook
+}
+
+// StoredKind returns the kind of the latest revision of a name. It returns "" if there is none, or the caller may not see it.
+func (c *Checker) StoredKind(ctx context.Context, name string) (string, error) {
+	if !c.rights.CanRead(ctx, "", name) {
+		return "", nil
+	}
+	latest, err := c.Store.Playbook(ctx, name, 0)
+	if errors.Is(err, store.ErrNotFound) {
+		return "", nil
+	} else if err != nil {
+		return "", fmt.Errorf("read playbook %s: %w", name, err)
+	}
+	return KindOf(latest.Spec), nil
+}
+
+// checkCampaigns finds the names of an upload that would change their kind, and the stages of its campaigns that start no playbook.
+func (c *Checker) checkCampaigns(ctx context.Context, up *Upload) (problems record.Problems, err error) {
+	names := sync.OnceValues(func() ([]string, error) { return c.playbookNames(ctx, up) })
+	for i := range up.Playbooks {
+		p := up.Parsed[up.Playbooks[i].Name]
+		before, err := c.StoredKind(ctx, p.Name)
+		if err != nil {
+			return nil, err
+		}
+		if before != "" && before != KindOf(p.Document) {
+			problems = append(problems, up.files.Taken(playbook.DocumentName{Kind: KindPlaybook, Name: p.Name}, before))
+		}
+		for _, stage := range p.Spec.Stages {
+			if stage.Run == nil {
+				continue
+			}
+			wrong, err := c.checkChild(ctx, up, stage.Run.Playbook, names)
+			if err != nil {
+				return nil, err
+			}
+			if wrong != "" {
+				problems = append(problems, stage.Run.Problem(wrong))
+			}
+		}
+	}
+	return problems, nil
+}
+
+// checkChild returns why a campaign cannot start a playbook, or "".
+func (c *Checker) checkChild(ctx context.Context, up *Upload, name string, names func() ([]string, error)) (string, error) {
+	kind, err := c.StoredKind(ctx, name)
+	if own := up.Parsed[name]; own != nil {
+		kind = KindOf(own.Document)
+	}
+	switch {
+	case err != nil || kind == KindPlaybook:
+		return "", err
+	case kind == record.KindCampaign:
+		return fmt.Sprintf("%q is a campaign, and a campaign starts only playbooks; copy its stages instead", name), nil
+	}
+	known, err := names()
+	if hint := spelling.Hint(name, known); hint != "" {
+		return fmt.Sprintf("there is no playbook %q%s", name, hint), err
+	}
+	return fmt.Sprintf("there is no playbook %q; apply it first, or together with the campaign", name), err
+}
+
+// checkSchedules finds what is wrong with the schedules of an upload where they start playbooks, of the upload or stored before.
+func (c *Checker) checkSchedules(ctx context.Context, up *Upload) (problems record.Problems, err error) {
+	playbooks := sync.OnceValues(func() ([]string, error) { return c.playbookNames(ctx, up) })
+	for _, schedule := range up.ParsedSchedules {
+		spec, err := c.specOf(ctx, up, schedule)
+		var wrong record.Problems
+		switch {
+		case errors.Is(err, store.ErrNotFound):
+			known, err := playbooks()
+			if err != nil {
+				return nil, err
+			}
+			problems = append(problems, schedule.UnknownPlaybookAmong(known))
+		case errors.As(err, &wrong):
+			problems = append(problems, schedule.UnusablePlaybook(wrong))
+		case err != nil:
+			return nil, err
+		default:
+			problems = append(problems, schedule.Check(spec)...)
+		}
+	}
+	return problems, nil
+}
+
+// playbookNames returns the playbooks of an upload, and the stored ones that the caller may see.
+func (c *Checker) playbookNames(ctx context.Context, up *Upload) ([]string, error) {
+	stored, _, err := c.Store.Playbooks(ctx, store.Page{})
+	if err != nil {
+		return nil, fmt.Errorf("list the playbooks: %w", err)
+	}
+	names, sees := slices.Sorted(maps.Keys(up.Parsed)), c.rights.Sees(ctx)
+	for i := range stored {
+		if sees == nil || sees("", stored[i].Name) {
+			names = append(names, stored[i].Name)
+		}
+	}
+	return names, nil
+}
+
+// specOf is the spec of the playbook that a schedule starts. The upload's is its next revision.
+func (c *Checker) specOf(ctx context.Context, up *Upload, schedule *playbook.Schedule) (*playbook.Spec, error) {
+	name, number := schedule.Spec.Playbook, schedule.Spec.Revision
+	own := up.Parsed[name]
+	if own != nil && number == 0 {
+		return own.Spec, nil
+	}
+	if !c.rights.CanRead(ctx, "", name) {
+		return nil, store.ErrNotFound
+	}
+	stored, err := c.Store.Playbook(ctx, name, number)
+	if own != nil && errors.Is(err, store.ErrNotFound) {
+		latest, latestErr := c.Store.Playbook(ctx, name, 0)
+		if latestErr != nil && !errors.Is(latestErr, store.ErrNotFound) {
+			return nil, fmt.Errorf("read playbook %s: %w", name, latestErr)
+		}
+		if number == latest.Revision+1 && RevisionOf(own).Digest != latest.Digest {
+			return own.Spec, nil
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read playbook %s: %w", name, err)
+	}
+	return playbook.Load(stored.Spec)
+}

@@ -1,0 +1,70 @@
+package view
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/replicante-io/playbooks/api/internal/auth"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/store"
+)
+
+// Cluster is a cluster that has known nodes, a document, or both.
+type Cluster struct {
+	store.Cluster
+	Labels      map[string]string `json:"labels,omitempty"`
+	Description string            `json:"description,omitempty"`
+	Revision    int64             `json:"revision,omitempty" doc:"Of its document; absent if it has none."`
+}
+
+// Clusters lists the clusters that a caller may see.
+type Clusters struct {
+	Store  store.Store
+	Rights *auth.Rights
+}
+
+// List returns those that the caller may see, by name.
+func (c *Clusters) List(ctx context.Context) ([]Cluster, error) {
+	known, err := c.Store.Clusters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	documents, err := store.ClusterHeads(ctx, c.Store)
+	if err != nil {
+		return nil, err
+	}
+	clusters, places := make([]Cluster, len(known), len(known)+len(documents)), make(map[string]int, len(known))
+	for i := range known {
+		clusters[i].Cluster, places[known[i].ClusterID] = known[i], i
+	}
+	for i := range documents {
+		at, hasNodes := places[documents[i].Name]
+		if !hasNodes {
+			at, clusters = len(clusters), append(clusters, Cluster{Cluster: store.Cluster{ClusterID: documents[i].Name}})
+		}
+		clusters[at].Labels, clusters[at].Revision = documents[i].Labels, documents[i].Revision
+		clusters[at].Description = documents[i].Spec.Description
+	}
+	slices.SortFunc(clusters, func(a, b Cluster) int { return cmp.Compare(a.ClusterID, b.ClusterID) })
+	if sees := c.Rights.Sees(ctx); sees != nil {
+		clusters = slices.DeleteFunc(clusters, func(c Cluster) bool { return !sees(c.ClusterID, "") })
+	}
+	return clusters, nil
+}
+
+// Near returns the cluster that was probably meant by an unknown name, of those that the caller may see, or "".
+func (c *Clusters) Near(ctx context.Context, name string) string {
+	known, err := c.List(ctx)
+	if err != nil { // the answer is worth more than its hint
+		return ""
+	}
+	var clusters playbook.Clusters
+	for i := range known {
+		if known[i].ClusterID == name {
+			return ""
+		}
+		clusters.Known = append(clusters.Known, known[i].ClusterID)
+	}
+	return clusters.Near(name)
+}

@@ -1,0 +1,57 @@
+package view
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/replicante-io/playbooks/store"
+)
+
+const (
+	maxPage     = 1 << 20 // bytes of a page, after which it ends; a page has one item at least
+	firstItems  = 4       // read of the store at first, until it is known how large they are
+	hiddenItems = 50      // read at a time while the caller may see none of them
+)
+
+// ReadPage reads a page of the store that ends after about maxPage bytes.
+func ReadPage[T any](page store.Page, keep func(*T) bool, read func(store.Page) (items []T, next string, err error)) ([]T, string, error) {
+	all, leftOut := []T{}, 0
+	var size byteCount
+	encoder := json.NewEncoder(&size)
+	for {
+		count := firstItems
+		if len(all) == 0 && leftOut > 0 {
+			count = hiddenItems
+		} else if len(all) > 0 {
+			count = max(1, (maxPage-int(size))/max(1, int(size)/len(all)))
+		}
+		items, next, err := read(store.Page{Limit: min(count, page.Limit-len(all)), Cursor: page.Cursor})
+		if err != nil {
+			return nil, "", err
+		}
+		end := len(items) == 0
+		if keep != nil {
+			found := len(items)
+			items = slices.DeleteFunc(items, func(item T) bool { return !keep(&item) })
+			leftOut += found - len(items)
+		}
+		all = append(all, items...)
+		for i := range items {
+			if err := encoder.Encode(&items[i]); err != nil {
+				return nil, "", err
+			}
+		}
+		if next == "" || end || len(all) >= page.Limit || size >= maxPage {
+			return all, next, nil
+		}
+		page.Cursor = next
+	}
+}
+
+// byteCount counts what is written to it.
+type byteCount int
+
+func (c *byteCount) Write(data []byte) (int, error) {
+	*c += byteCount(len(data))
+	return len(data), nil
+}

@@ -1,0 +1,291 @@
+// Package view reads runs and clusters for the API.
+package view
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/limit"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+)
+
+// While the primary store does not answer, the leader answers reads about its unfinished runs from memory: as the last commit
+// left them.
+
+// DegradedAfter is how long the leader waits for the store before it answers a read from memory. Where the store is known to
+// be unavailable, the leader does not ask it.
+const DegradedAfter = 3 * time.Second
+
+// Memory is what the leader knows of its unfinished runs.
+type Memory interface {
+	// CommittedRun is an unfinished run as its last commit left it, from memory. delayed is true while its next commit waits
+	// for the store, which its Waiting then says.
+	CommittedRun(runID string) (run record.Run, delayed, ok bool)
+	// CommittedNodes are the records of its nodes, by name.
+	CommittedNodes(runID string) ([]record.RunNode, bool)
+	// CommittedRuns are all unfinished runs, newest first, without their playbooks' specs.
+	CommittedRuns() []record.Run
+}
+
+// Runs reads runs and the records of their nodes.
+type Runs struct {
+	Store store.Store
+	// Memory returns nil while this replica does not lead.
+	Memory func() Memory
+	// StoreUnavailable is as in api.Config.
+	StoreUnavailable func() (since time.Time, reason error)
+
+	targets runTargets
+}
+
+// StoreFailed reports whether err means that the store did not answer.
+func StoreFailed(err error) bool {
+	return errors.Is(err, store.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// StoreWait is a wait for the store while that is known to be unavailable; else nil.
+func (r *Runs) StoreWait() *record.Wait {
+	if r.StoreUnavailable == nil {
+		return nil
+	}
+	since, reason := r.StoreUnavailable()
+	if since.IsZero() {
+		return nil
+	}
+	wait := &record.Wait{For: record.WaitStore, Since: since}
+	if reason != nil {
+		wait.Data = record.Document{"error": reason.Error()}
+	}
+	return wait
+}
+
+// committed is an unfinished run of this replica in memory.
+type committed struct {
+	Memory
+	run     record.Run
+	delayed bool // it is known that the store does not accept its commits
+}
+
+// committedRun is nil where this replica has no such run.
+func (r *Runs) committedRun(id string) *committed {
+	c := r.Memory()
+	if c == nil {
+		return nil
+	}
+	run, delayed, found := c.CommittedRun(id)
+	if !found {
+		return nil
+	}
+	if !delayed && !run.State.Final() {
+		if run.Waiting = r.StoreWait(); run.Waiting == nil {
+			run.Waiting = &record.Wait{For: record.WaitStore, Since: record.Now()}
+		}
+	}
+	return &committed{Memory: c, run: run, delayed: delayed}
+}
+
+// read calls fromStore. It returns true where the answer has to come from memory instead, which inMemory says is possible:
+// when the store does not answer soon, or, without asking it, when it is known to be unavailable.
+func (r *Runs) read(ctx context.Context, inMemory, unavailable bool, fromStore func(ctx context.Context) error) (degraded bool, err error) {
+	if !inMemory {
+		return false, fromStore(ctx)
+	}
+	if unavailable {
+		return true, nil
+	}
+	asking, cancel := context.WithTimeout(ctx, DegradedAfter)
+	defer cancel()
+	if err = fromStore(asking); StoreFailed(err) && ctx.Err() == nil {
+		return true, nil
+	}
+	return false, err
+}
+
+func (r *Runs) Run(ctx context.Context, id string) (run record.Run, err error) {
+	memory := r.committedRun(id)
+	degraded, err := r.read(ctx, memory != nil, memory != nil && memory.delayed, func(ctx context.Context) (err error) {
+		run, err = r.Store.Run(ctx, id)
+		return err
+	})
+	if degraded {
+		return memory.run, nil
+	}
+	return run, err
+}
+
+// memoryCursor begins the cursors of pages from memory: no store's cursor has a colon.
+const memoryCursor = "memory:"
+
+// Nodes reads a page of a run's node records. A list that was begun from memory is continued from memory, and one that
+// was begun from the store, from the store.
+func (r *Runs) Nodes(ctx context.Context, id string, states []record.NodeState, page store.Page) (items []record.RunNode, next string, err error) {
+	memory := r.committedRun(id)
+	after, continued := strings.CutPrefix(page.Cursor, memoryCursor)
+	if continued && memory == nil {
+		return nil, "", problem.New(http.StatusServiceUnavailable, problem.CodeStoreUnavailable,
+			"this list was begun by a leader that no longer leads: read it again from its beginning")
+	}
+	inMemory := memory != nil && (continued || page.Cursor == "")
+	degraded, err := r.read(ctx, inMemory, inMemory && (memory.delayed || continued), func(ctx context.Context) (err error) {
+		items, next, err = ReadPage(page, nil, func(page store.Page) ([]record.RunNode, string, error) {
+			return r.Store.RunNodes(ctx, id, states, page)
+		})
+		return err
+	})
+	if !degraded {
+		return items, next, err
+	}
+	nodes, found := memory.CommittedNodes(id)
+	if !found {
+		return nil, "", fmt.Errorf("list the nodes of run %s: %w", id, store.ErrUnavailable)
+	}
+	items = nil
+	for _, n := range nodes {
+		switch {
+		case continued && n.Node <= after, len(states) > 0 && !slices.Contains(states, n.State):
+		case len(items) == page.Limit:
+			return items, memoryCursor + items[len(items)-1].Node, nil
+		default:
+			items = append(items, n)
+		}
+	}
+	return items, "", nil
+}
+
+func (r *Runs) Node(ctx context.Context, id, name string) (node record.RunNode, err error) {
+	memory := r.committedRun(id)
+	degraded, err := r.read(ctx, memory != nil, memory != nil && memory.delayed, func(ctx context.Context) (err error) {
+		node, err = r.Store.RunNode(ctx, id, name)
+		return err
+	})
+	if !degraded {
+		return node, err
+	}
+	nodes, found := memory.CommittedNodes(id)
+	if !found {
+		return node, fmt.Errorf("read the record of node %s: %w", name, store.ErrUnavailable)
+	}
+	at, found := slices.BinarySearchFunc(nodes, name, func(n record.RunNode, name string) int { return cmp.Compare(n.Node, name) })
+	if !found {
+		return node, store.ErrNotFound
+	}
+	return nodes[at], nil
+}
+
+// searchReads bounds the reads for one page of a search for a text.
+const searchReads = 3
+
+// List reads a page of runs. From memory it is of unfinished runs only, and says so in Partial.
+func (r *Runs) List(ctx context.Context, filter store.RunFilter, keep func(*record.Run) bool, page store.Page) (items []record.Run, next string, partial bool, err error) {
+	reads := 0
+	c := r.Memory()
+	degraded, err := r.read(ctx, c != nil && page.Cursor == "", r.StoreWait() != nil, func(ctx context.Context) (err error) {
+		items, next, err = ReadPage(page, keep, func(page store.Page) ([]record.Run, string, error) {
+			if reads++; filter.Scan > 0 && reads > searchReads {
+				return nil, page.Cursor, nil // ends the page
+			}
+			return r.Store.Runs(ctx, filter, page)
+		})
+		return err
+	})
+	if !degraded {
+		return items, next, false, err
+	}
+	items = slices.DeleteFunc(c.CommittedRuns(), func(run record.Run) bool {
+		return keep != nil && !keep(&run) || !filter.Matches(&run)
+	})
+	return items[:min(len(items), page.Limit)], "", true, nil
+}
+
+// Wait is why nothing new of a run arrives where that is the store; else nil.
+func (r *Runs) Wait(id string) *record.Wait {
+	if memory := r.committedRun(id); memory != nil && memory.delayed && !memory.run.State.Final() {
+		return memory.run.Waiting
+	}
+	return r.StoreWait()
+}
+
+// Heads reads a run and the heads of its nodes; the leader has those of an open run in memory. It takes no place among the reads: its
+// first reader has one.
+func (r *Runs) Heads(ctx context.Context, id string) (run record.Run, nodes []record.RunNode, after int64, err error) {
+	if c := r.Memory(); c != nil {
+		run, delayed, known := c.CommittedRun(id)
+		if nodes, found := c.CommittedNodes(id); known && found { // as of that commit or a later one, whose events come again
+			if wait := r.StoreWait(); wait != nil && !delayed && !run.State.Final() {
+				run.Waiting = wait
+			}
+			return run, nodes, run.Seq, nil
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit.ReadTimeout)
+	defer cancel()
+	if run, err = r.Store.Run(ctx, id); err != nil {
+		return run, nil, 0, err
+	}
+	after = run.Seq
+	if nodes, err = r.Store.RunNodeHeads(ctx, id); err == nil {
+		run, err = r.Store.Run(ctx, id)
+	}
+	return run, nodes, after, err
+}
+
+// runTargets remembers what runs are about, which never changes.
+type runTargets struct {
+	mu     sync.Mutex
+	known  map[string]access.Target
+	oldest []string
+}
+
+// maxRunTargets bounds what is remembered.
+const maxRunTargets = 10000
+
+func (t *runTargets) get(id string) (access.Target, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	target, known := t.known[id]
+	return target, known
+}
+
+func (t *runTargets) put(id string, target access.Target) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.known == nil {
+		t.known = map[string]access.Target{}
+	}
+	if _, known := t.known[id]; known {
+		return
+	}
+	if len(t.oldest) == maxRunTargets {
+		delete(t.known, t.oldest[0])
+		t.oldest = slices.Delete(t.oldest, 0, 1)
+	}
+	t.known[id], t.oldest = target, append(t.oldest, id)
+}
+
+// Target is what a run is about.
+func (r *Runs) Target(ctx context.Context, id string) (access.Target, error) {
+	if target, known := r.targets.get(id); known {
+		return target, nil
+	}
+	run, err := r.Run(ctx, id)
+	if err != nil {
+		return access.Target{}, err
+	}
+	target := TargetOf(&run)
+	r.targets.put(id, target)
+	return target, nil
+}
+
+func TargetOf(run *record.Run) access.Target {
+	return access.Target{Cluster: run.Cluster, Playbook: run.Playbook.Name}
+}
