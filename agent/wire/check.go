@@ -41,7 +41,10 @@ func CheckJSON(raw []byte) error {
 		case json.Delim:
 			if t == '}' || t == ']' {
 				depth--
-			} else if depth++; depth > MaxDepth {
+			} else {
+				depth++
+			}
+			if depth > MaxDepth {
 				return fmt.Errorf("it is nested more than %d levels deep", MaxDepth)
 			}
 		case string:

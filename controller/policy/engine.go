@@ -185,20 +185,31 @@ func (e *Engine) begin(now time.Time) {
 // advance decides until nothing is left to decide. What has ended comes before what may start. Steps start last, because any other decision
 // may exceed the budget or pause the run.
 func (e *Engine) advance() {
-	for !e.ledger.Ended() {
-		if n := e.agenda.next(); n != nil {
-			if !e.attend(n) {
-				e.agenda.ready = append(e.agenda.ready, n)
-			}
-		} else if n := e.agenda.nextReady(); n != nil {
-			if !*e.agenda.starting.At(n) && !e.attend(n) { // a node may be ready twice
-				e.runSteps(n)
-			}
-		} else if !e.advanceStops() && !e.advanceRun() && !e.advanceMaintenance() && !e.startPrepared() {
-			return
-		}
+	for moved := true; moved && !e.ledger.Ended(); {
+		moved = e.advanceNode() || e.advanceStops() || e.advanceRun() || e.advanceMaintenance() || e.startPrepared()
 	}
-	e.startPrepared() // this drops them: the run has ended
+	if e.ledger.Ended() {
+		e.startPrepared() // this drops them
+	}
+}
+
+// advanceNode takes one node from the agenda, and reports whether there was one.
+func (e *Engine) advanceNode() bool {
+	if n := e.agenda.next(); n != nil {
+		if attended := e.attend(n); !attended {
+			e.agenda.ready = append(e.agenda.ready, n)
+		}
+		return true
+	}
+	n := e.agenda.nextReady()
+	if n == nil {
+		return false
+	}
+	attended := *e.agenda.starting.At(n) || e.attend(n) // a node may be ready twice
+	if !attended {
+		e.runSteps(n)
+	}
+	return true
 }
 
 // finish derives what follows from all decisions together, and returns the commit.

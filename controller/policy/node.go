@@ -42,7 +42,8 @@ func (e *core) failNode(n *ledger.Node, err *record.Error) { e.endNode(n, record
 
 // endNode ends a node, and its part in the current stage, FAILED, UNKNOWN or CANCELLED. Its steps with always run first.
 func (e *core) endNode(n *ledger.Node, state record.NodeState, err *record.Error) {
-	if n.State.Final() || e.unwindAfter(n, state, err) {
+	handled := n.State.Final() || e.unwindAfter(n, state, err)
+	if handled {
 		return
 	}
 	if n.Unwinding() {
@@ -257,8 +258,11 @@ func (e *core) stopReopened(n *ledger.Node) {
 	if entry.State.InBatch() {
 		e.ledger.SetEntry(n, entry, record.NodeStageCancelled, choose.Position(e.Records(), n))
 		e.endReopened(n, why)
-	} else if e.skipReopened(n, record.NodeStageNotReached, why); e.ledger.Pass.Kind == record.PassCleanup {
-		return
+	} else {
+		e.skipReopened(n, record.NodeStageNotReached, why)
+		if e.ledger.Pass.Kind == record.PassCleanup {
+			return
+		}
 	}
 	e.leaveBatch(n)
 }

@@ -90,7 +90,8 @@ func (e *Engine) nextPass() bool {
 		e.facts.cancel(subsetKey)
 	}
 	outcome := cmp.Or(e.ledger.Run.Outcome, record.RunDone)
-	if !e.finishNodes(outcome) || !e.endRollback() {
+	finished := e.finishNodes(outcome) && e.endRollback()
+	if !finished {
 		return false
 	}
 	e.endPass(outcome)

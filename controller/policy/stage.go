@@ -176,7 +176,8 @@ func (e *stager) advanceGroups() bool {
 	active := 0
 	e.batches.selecting = false
 	for _, g := range e.batches.groups {
-		if e.hasPlace(g) && e.advanceGroup(g) {
+		moved := e.hasPlace(g) && e.advanceGroup(g)
+		if moved {
 			return true
 		}
 		if e.hasPlace(g) {

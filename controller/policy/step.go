@@ -124,7 +124,8 @@ func (e *stepper) stepFacts(n *ledger.Node, step *playbook.Step) (seen *choose.F
 	switch all := e.stepNeedsAll(n); {
 	case choose.AtStop(e.view, n):
 		// While a fact is absent, the node's own request sets the pace.
-		if e.stops.cleared[n] != nil || n.LastEntry().Waiting == nil || e.facts.ask(nodeKey(ForStep, n), factsEvery, false, n.ID()) != nil {
+		due := e.stops.cleared[n] != nil || n.LastEntry().Waiting == nil || e.facts.ask(nodeKey(ForStep, n), factsEvery, false, n.ID()) != nil
+		if due {
 			seen = e.stops.clearance(n)
 		}
 	case all, step.When.NeedsFacts(), step.Args.NeedsFacts(), step.WaitFor != nil && n.LastEntry().Before == nil,
@@ -294,7 +295,10 @@ func (e *stepper) verify(n *ledger.Node) {
 	if why == nil && choose.HealthyFor(e.Records(), n) >= choose.Settle(e.Records(), n) {
 		e.facts.cancel(key)
 		e.actionDone(n)
-	} else if why = cmp.Or(why, &record.Error{Code: record.CauseNotSettled}); due {
+		return
+	}
+	why = cmp.Or(why, &record.Error{Code: record.CauseNotSettled})
+	if due {
 		e.endNode(n, record.NodeUnknown, &record.Error{Code: record.CodeHealthTimeout, Data: record.Document{
 			"step": n.LastAction().Step, "timeout": health.Timeout.Round(time.Second).String(), "why": ledger.ErrorData(why)}})
 	} else {

@@ -1,6 +1,7 @@
 package choose
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -119,10 +120,11 @@ func asOpened(v *View, seen *Facts) *Facts {
 		if now == nil {
 			continue
 		}
-		then := *now
-		if opened := n.LastEntry().Opened; opened == nil { // the guard is newer than the batch
+		opened := n.LastEntry().Opened
+		then := *cmp.Or(opened, now)
+		if opened == nil { // the guard is newer than the batch
 			then.Status = record.StatusHealthy
-		} else if then = *opened; now.Role != "" && now.Role != then.Role {
+		} else if now.Role != "" && now.Role != then.Role {
 			then.Role, then.Shards = now.Role, now.Shards
 		}
 		nodes[n.ID()] = &then
