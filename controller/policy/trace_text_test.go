@@ -99,7 +99,7 @@ func appendStruct(b []byte, v reflect.Value) []byte {
 	}
 	b = append(b, '{')
 	for _, field := range textFields(v.Type()) {
-		if value := v.FieldByIndex(field.index); !value.IsZero() && !(field.omitEmpty && value.Len() == 0) {
+		if value, err := v.FieldByIndexErr(field.index); err == nil && !value.IsZero() && !(field.omitEmpty && value.Len() == 0) {
 			b = append(appendValue(append(b, field.label...), value), ' ')
 		}
 	}
