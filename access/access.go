@@ -73,7 +73,7 @@ type Target struct {
 	Playbook string
 }
 
-// Can reports whether a caller may do something. Where the installation has no login, everybody may do everything.
+// Can reports whether a caller may do something. If the installation has no login, everybody may do everything.
 func Can(caller record.Caller, bindings []record.Binding, permission Permission, target Target) bool {
 	switch {
 	case caller.Kind == record.CallerAnonymous:
@@ -109,7 +109,7 @@ func granted(caller record.Caller, bindings []record.Binding, permission Permiss
 // maxReading bounds the patterns of Reading: a store has to compare each with what it lists.
 const maxReading = 200
 
-// Reading are the bindings by which a caller may read, for a list that leaves out most of what Can refuses; nil where they do not help: they are for
+// Reading are the bindings by which a caller may read, for a list that leaves out most of what Can refuses; nil if they do not help: they are for
 // everything, or too many.
 func Reading(caller record.Caller, bindings []record.Binding) []record.Binding {
 	if caller.OnBehalfOf != "" {

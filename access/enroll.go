@@ -7,7 +7,7 @@ import "strings"
 // JoinPin is a token with a pin.
 func JoinPin(token, pin string) string { return token + "." + pin }
 
-// SplitPin is the opposite of JoinPin. It is false where there is no pin.
+// SplitPin is the opposite of JoinPin. It is false if there is no pin.
 func SplitPin(text string) (token, pin string, ok bool) {
 	token, pin, ok = strings.Cut(text, ".")
 	return token, pin, ok && strings.HasPrefix(token, TokenPrefix) && pin != ""

@@ -19,12 +19,12 @@ const (
 )
 
 // actionProcesses finds the processes of one action. A process is the action's if it is in the action's cgroup, in a session or
-// process group of the action, has the action's ID in its environment, or was started by a process that was found. Where the agent
+// process group of the action, has the action's ID in its environment, or was started by a process that was found. If the agent
 // inherits orphans (Reaper), so is every orphan that cannot be another's. What a service manager starts is not the action's.
 type actionProcesses struct {
 	mark   []byte   // the variable with the action's ID
 	cgroup *cgroup  // nil for none
-	leader *process // the process of the command; nil where it is not known
+	leader *process // the process of the command; nil if it is not known
 	reaper *Reaper
 	// found are the processes found before: the start of each by PID. sessions are the action's.
 	found    map[int]uint64

@@ -50,7 +50,7 @@ type Config struct {
 	// return when its context ends. An error that is context.DeadlineExceeded says that it timed out. Without it the node is HEALTHY.
 	Probe         func(context.Context) (Info, error)
 	ProbeInterval time.Duration // 5 s by default
-	ProbeTimeout  time.Duration // at most how long Probe takes; 0 where that is not known
+	ProbeTimeout  time.Duration // at most how long Probe takes; 0 if that is not known
 	// BootID identifies the boot of the machine. By default it is what the kernel reports; a simulated node (no DataDir) has none.
 	BootID string
 	// MachineID identifies the machine and the journal on it. By default it is determined when the agent opens; a simulated node (no DataDir)

@@ -18,7 +18,7 @@ type cgroup struct{ dir string }
 
 const cgroupPrefix = "replicante-action-"
 
-// ownCgroup is the directory of the agent's own cgroup v2, "" where there is none.
+// ownCgroup is the directory of the agent's own cgroup v2, "" if there is none.
 var ownCgroup = sync.OnceValue(func() string {
 	mount, root := cgroupMount()
 	if mount == "" {
@@ -63,7 +63,7 @@ func cgroupOf(id string) *cgroup {
 	return nil
 }
 
-// startInCgroup starts a command in a new cgroup of an action, below the agent's own. It returns nil where that is not possible.
+// startInCgroup starts a command in a new cgroup of an action, below the agent's own. It returns nil if that is not possible.
 func startInCgroup(id string, start func(*syscall.SysProcAttr) error) (*cgroup, error) {
 	c := cgroupOf(id)
 	if c == nil {

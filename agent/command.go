@@ -81,7 +81,7 @@ func withoutPayload(state wire.State, reason error) wire.State {
 	return state
 }
 
-// startCommand starts the command in a session and, where possible, a cgroup of its own.
+// startCommand starts the command in a session and, if possible, a cgroup of its own.
 func (a *Agent) startCommand(t *task, action wire.Action, configured Command) (*runningCommand, error) {
 	environment, err := argEnvironment(action.Args)
 	if err != nil {
@@ -134,7 +134,7 @@ func (a *Agent) recordLeader(t *task, pid int, group *cgroup) *process {
 	return &leader
 }
 
-// waitForProcesses waits until no process of the action is left. It returns true where ctx ended before, and they were stopped.
+// waitForProcesses waits until no process of the action is left. It returns true if ctx ended before, and they were stopped.
 func (a *Agent) waitForProcesses(ctx context.Context, t *task, e *runningCommand) (interrupted bool) {
 	select {
 	case <-e.exited:
@@ -148,7 +148,7 @@ func (a *Agent) waitForProcesses(ctx context.Context, t *task, e *runningCommand
 	return true
 }
 
-// waitForRest waits for what the command left running when it exited. It returns false where ctx ends before.
+// waitForRest waits for what the command left running when it exited. It returns false if ctx ends before.
 func (a *Agent) waitForRest(ctx context.Context, t *task, e *runningCommand) bool {
 	for wait := minPollInterval; ; wait = min(2*wait, maxPollInterval) {
 		left, err := e.processes.find()

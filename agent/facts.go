@@ -25,7 +25,7 @@ type facts struct {
 
 	// mu is taken before Agent.mu.
 	mu sync.Mutex
-	// last is of the probe that was started at lastStart. It may not be used where it is older than validFrom.
+	// last is of the probe that was started at lastStart. It may not be used if it is older than validFrom.
 	last      Info
 	lastStart time.Time
 	validFrom time.Time
@@ -102,7 +102,7 @@ func (f *facts) fresh(ctx context.Context) (Info, time.Time, error) {
 	}
 }
 
-// startProbe starts a probe, which continues when its caller has gone: others may wait for it. It returns false where the
+// startProbe starts a probe, which continues when its caller has gone: others may wait for it. It returns false if the
 // agent is closed. The caller holds mu.
 func (f *facts) startProbe() bool {
 	a := f.agent
@@ -134,7 +134,7 @@ func (f *facts) startProbe() bool {
 	return true
 }
 
-// publish calls OnInfo where something has changed. The next probe starts after it, so that calls follow each other.
+// publish calls OnInfo if something has changed. The next probe starts after it, so that calls follow each other.
 func (f *facts) publish(info Info) {
 	if f.published != nil && reflect.DeepEqual(*f.published, info) {
 		return

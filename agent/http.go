@@ -35,7 +35,7 @@ func (a *Agent) Handler() http.Handler {
 }
 
 // Mount adds the paths of agents to mux. prefix is a pattern such as "/agents/{agent}"; find returns the agent of a request, nil
-// where there is none (404).
+// if there is none (404).
 func Mount(mux *http.ServeMux, prefix string, find func(*http.Request) *Agent) {
 	handle := func(method, path string, serve func(*Agent, http.ResponseWriter, *http.Request) error) {
 		mux.HandleFunc(method+" "+prefix+wire.Base+path, func(w http.ResponseWriter, r *http.Request) {
@@ -148,7 +148,7 @@ func (a *Agent) postCancel(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, wire.CancelAnswer{ID: id, State: action.State})
 }
 
-// hold waits until an action has ended. It returns false where there is nothing to wait for.
+// hold waits until an action has ended. It returns false if there is nothing to wait for.
 func (a *Agent) hold(ctx context.Context, ended <-chan struct{}, wait time.Duration) bool {
 	if ended == nil || wait <= 0 {
 		return false

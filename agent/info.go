@@ -20,7 +20,7 @@ type Info struct {
 	Reason string
 	// Role is PRIMARY, SECONDARY, RECOVERING or the probe's own. By default it is that of the shards, if all have the same.
 	Role string
-	// Shards is nil where they are not known.
+	// Shards is nil if they are not known.
 	Shards     []Shard // shards
 	Attributes map[string]any
 	// MinHealthyCopies is how many healthy nodes the cluster needs, for a probe without shards; 0 if it does not say.
@@ -115,7 +115,7 @@ func (a *Agent) storeInfo(i Info) wire.StoreInfo {
 
 var unknownUnit = wire.FormatUnit("unknown")
 
-// shards is nil where they are not known.
+// shards is nil if they are not known.
 func shards(i Info) []wire.Shard {
 	if i.Shards == nil {
 		return nil

@@ -13,7 +13,7 @@ import (
 const (
 	// masked is what stands in the place of a secret's value.
 	masked = "***"
-	// minLine is from how many bytes on a line of a value is hidden also where it stands alone.
+	// minLine is from how many bytes on a line of a value is hidden even if it stands alone.
 	minLine = 8
 	// maxEscapes is how often a text may have been written as JSON within JSON, longestEscape how many bytes become one by that.
 	maxEscapes    = 3
@@ -52,7 +52,7 @@ func (m mask) reach() int {
 	return longest * longestEscape
 }
 
-// find reports for each byte whether it is to be hidden; nil where none is. A value is found as it is and as JSON writes it. At the end of a
+// find reports for each byte whether it is to be hidden; nil if none is. A value is found as it is and as JSON writes it. At the end of a
 // log, whose command may have been stopped while it wrote, the beginning of a value is too.
 func (m mask) find(text []byte, log bool) []bool {
 	if len(m) == 0 {
@@ -207,7 +207,7 @@ func (v view) unescapeUntil(stop func(rest []byte) bool) view {
 	return plain
 }
 
-// unicodeEscape reads the character that text begins with as \u00e9, or as two of them; nil where it begins with something else.
+// unicodeEscape reads the character that text begins with as \u00e9, or as two of them; nil if it begins with something else.
 func unicodeEscape(text []byte) (char []byte, size int) {
 	for _, size := range []int{12, 6} {
 		var char string

@@ -108,7 +108,7 @@ func removeFiles(dataDir, id string) {
 	}
 }
 
-// readOutput reads the JSON object that a command wrote, nil where it wrote none.
+// readOutput reads the JSON object that a command wrote, nil if it wrote none.
 func readOutput(path string, hide mask) (json.RawMessage, error) {
 	const name = "$REPLICANTE_OUTPUT"
 	// A command may have replaced the file: do not wait for a pipe, and follow no link.

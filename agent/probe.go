@@ -16,12 +16,12 @@ import (
 const (
 	// maxProbeOutput bounds what a probe may print.
 	maxProbeOutput = 1 << 20
-	// drainDelay is how long the output of a probe is read after it has ended, where something that it left running keeps it open.
+	// drainDelay is how long the output of a probe is read after it has ended, if something that it left running keeps it open.
 	drainDelay = 500 * time.Millisecond
 )
 
-// CommandProbe is a probe that runs a command which prints an Info as JSON. Where the command exits with another status than 0,
-// the node is UNAVAILABLE; where it cannot be started, takes longer than timeout or prints anything else, the node is UNKNOWN.
+// CommandProbe is a probe that runs a command which prints an Info as JSON. If the command exits with another status than 0,
+// the node is UNAVAILABLE; if it cannot be started, takes longer than timeout or prints anything else, the node is UNKNOWN.
 // reaper is that of the agent.
 func CommandProbe(argv []string, timeout time.Duration, reaper *Reaper) func(context.Context) (Info, error) {
 	return func(ctx context.Context) (Info, error) {
@@ -83,7 +83,7 @@ func (l *limited) Write(p []byte) (int, error) {
 	return l.buffer.Write(p)
 }
 
-// firstLine is the first line of a text, cut where it is long, for a reason.
+// firstLine is the first line of a text, cut if it is long, for a reason.
 func firstLine(text string) string {
 	const most = 200
 	line, _, _ := strings.Cut(strings.TrimSpace(text), "\n")

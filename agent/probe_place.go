@@ -97,7 +97,7 @@ func (p *placeFinder) last() *level {
 	return &p.levels[len(p.levels)-1]
 }
 
-// lineOf is the number of the line in which the value of a path is, of output, in which the JSON text raw is; 0 where output has only one line.
+// lineOf is the number of the line in which the value of a path is, of output, in which the JSON text raw is; 0 if output has only one line.
 func lineOf(output, raw []byte, path string) int {
 	start := bytes.Index(output, raw)
 	if start < 0 || bytes.IndexByte(bytes.TrimSpace(output), '\n') < 0 {

@@ -29,12 +29,12 @@ func invalid(format string, args ...any) error {
 	return &invalidError{message: fmt.Sprintf(format, args...)}
 }
 
-// timeoutError is the cause of an action's context where its time was over.
+// timeoutError is the cause of an action's context if its time was over.
 type timeoutError struct{ limit time.Duration }
 
 func (t *timeoutError) Error() string { return "the action did not end within " + t.limit.String() }
 
-// killError is the cause of an action's context where a cancel ended it.
+// killError is the cause of an action's context if a cancel ended it.
 type killError struct{ code string }
 
 func (k *killError) Error() string { return "the action was stopped by a cancel request" }
@@ -126,7 +126,7 @@ func (a *Agent) accept(request wire.ActionRequest) (string, error) {
 }
 
 // cancel keeps an action from being started, and with Kill stops one that runs. ended is closed when the action has ended; nil
-// where it has.
+// if it has.
 func (a *Agent) cancel(id string, request wire.CancelRequest) (ended <-chan struct{}, err error) {
 	sender, err := readFence(request.Metadata)
 	if err != nil {
@@ -187,7 +187,7 @@ func (a *Agent) forbid(id string, request wire.CancelRequest) error {
 	return nil
 }
 
-// lookUp reads the state of an action. ended is closed when the action has ended; nil where it has.
+// lookUp reads the state of an action. ended is closed when the action has ended; nil if it has.
 func (a *Agent) lookUp(id string) (action wire.Action, ended <-chan struct{}, err error) {
 	action, ended, err = a.findAction(id)
 	if err == nil && ended == nil && !action.State.Phase.Ended() {

@@ -19,7 +19,7 @@ import (
 const reapInterval = 100 * time.Millisecond
 
 // Reaper makes its process the parent of every process that its children leave behind, and waits for them when they end: none stays
-// a zombie, also where the agent is the first process of a container. It is for a process that is one agent and nothing else.
+// a zombie, even if the agent is the first process of a container. It is for a process that is one agent and nothing else.
 type Reaper struct {
 	mu  sync.Mutex
 	own map[int]bool // commands and probes, which are waited for by those who started them

@@ -37,7 +37,7 @@ func (a *Agent) work() {
 	}
 }
 
-// next writes the start of the first action of the queue to the journal, and returns the action. It returns nil where there is
+// next writes the start of the first action of the queue to the journal, and returns the action. It returns nil if there is
 // none: this worker then ends.
 func (a *Agent) next() (*task, context.Context) {
 	for {
@@ -137,7 +137,7 @@ func (a *Agent) conclude(t *task, e *entry) {
 	close(t.ended)
 }
 
-// waitForJournal waits before a write to the journal is repeated. It returns false where the agent is closed.
+// waitForJournal waits before a write to the journal is repeated. It returns false if the agent is closed.
 func (a *Agent) waitForJournal() bool {
 	timer := time.NewTimer(journalInterval)
 	defer timer.Stop()

@@ -72,7 +72,7 @@ func fullActions(names []string, nodes ...[]record.Node) map[string]string {
 // replica, sees one name only.
 //
 // It refuses a run with an action that some node would surely get and does not know, or that no node knows. Nodes report their
-// actions in their keys; before a refusal, and where a key does not report them, agents are asked. What agents of others know, which have
+// actions in their keys; before a refusal, and if a key does not report them, agents are asked. What agents of others know, which have
 // no such answer, is not known: they are no reason for a refusal.
 // It gives spec the same names.
 func (t *term) resolveActions(ctx context.Context, document record.Document, spec *playbook.Spec, known []record.Node) (record.Document, error) {
@@ -133,7 +133,7 @@ func refuseUnknown(uses []actionUse, latest []record.Node, answers map[string][]
 	return nil
 }
 
-// doubtfulNodes are those to ask: that lack an action by their keys, where that could be a reason to refuse it, and then those whose keys
+// doubtfulNodes are those to ask: that lack an action by their keys, if that could be a reason to refuse it, and then those whose keys
 // do not report any.
 func doubtfulNodes(uses []actionUse, known []record.Node) []record.Node {
 	var refusable []string

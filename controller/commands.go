@@ -60,7 +60,7 @@ func (t *term) tryTell(ctx context.Context, runID string, input policy.Input) (r
 	return wait(ctx)
 }
 
-// runnerOf is the runner of a run, nil where there is none. The error says why this leader leaves the run alone.
+// runnerOf is the runner of a run, nil if there is none. The error says why this leader leaves the run alone.
 func (t *term) runnerOf(runID string) (*run.Runner, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -34,7 +34,7 @@ func (e *HigherTermError) Error() string {
 		e.Node.Node, e.Node.Cluster, e.Term)
 }
 
-// Concurrency is how many short calls to agents are made at one time, where the Config does not say.
+// Concurrency is how many short calls to agents are made at one time, if the Config does not say.
 const Concurrency = 256
 
 // agents is what is asked of agents; agent/client does it. Its errors are those of agent/wire.
@@ -55,11 +55,11 @@ type Config struct {
 	// Watch delivers which nodes have a live key until ctx ends, first all of them.
 	Watch       func(ctx context.Context, deliver func(membership.Update) error) error
 	Log         hclog.Logger
-	Grace       time.Duration // how long a vanished node may come back, where the playbook does not say
+	Grace       time.Duration // how long a vanished node may come back, if the playbook does not say
 	ForgetAfter time.Duration // how long a known node may have no key
 	// Ready is called once the controller takes commands, with how many runs it continues; it may be nil.
 	Ready func(openRuns int)
-	// StoreUnavailable reports since when the store has not answered, zero where it does, and why; it may be nil.
+	// StoreUnavailable reports since when the store has not answered, zero if it does, and why; it may be nil.
 	StoreUnavailable func() (since time.Time, reason error)
 	// Wall is the wall clock, which schedules follow also when it is set; nil: the clock of the term.
 	Wall func() time.Time

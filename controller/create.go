@@ -90,7 +90,7 @@ func (t *term) ownPlaced(ctx context.Context, r *run.Runner) record.Run {
 	return r.Committed() // the run exists, so its start has not failed
 }
 
-// enter gives a new run its place in the queue, unless it has to be approved first. With ifFree it is refused where another run is in the way now.
+// enter gives a new run its place in the queue, unless it has to be approved first. With ifFree it is refused if another run is in the way now.
 func (t *term) enter(r *record.Run, ifFree bool) (inTheWay string) {
 	if r.Campaign != nil { // only its children are queued
 		return ""

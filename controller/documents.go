@@ -174,7 +174,7 @@ func (c *Controller) Save(ctx context.Context, request record.Request, about rec
 	return err
 }
 
-// change has schedules or freezes written, one write after the other. Where it is not known whether a write took place, what is
+// change has schedules or freezes written, one write after the other. If it is not known whether a write took place, what is
 // stored is read.
 func (t *term) change(ctx context.Context, write func() error) error {
 	select {

@@ -67,7 +67,7 @@ func scheduleKey(name string, at time.Time) string {
 	return record.ScheduleKeys + name + "/" + at.UTC().Format(time.RFC3339)
 }
 
-// tryDecide is decide where the store answers. While another run is in the way, the error is a *record.RejectedError.
+// tryDecide is decide if the store answers. While another run is in the way, the error is a *record.RejectedError.
 func (s *scheduler) tryDecide(ctx context.Context, schedule *record.Schedule, request record.Request, at time.Time, later *time.Time) (record.ScheduleResult, error) {
 	started, err := s.term.shared.Store.IdempotencyRecord(ctx, request.Key, request.Digest)
 	switch {

@@ -86,7 +86,7 @@ func (r *rules) described() []string {
 }
 
 // checkFreeze rejects the start of a run in a cluster that is frozen, unless the request overrides that. The event says which freeze was
-// overridden; nil where none was.
+// overridden; nil if none was.
 func (t *term) checkFreeze(start record.RunRequest) (overridden *record.Event, err error) {
 	held, until := t.rules.of(start.Cluster).Freezes.Holding(t.wall())
 	if held == nil && !start.OverrideFreeze {

@@ -70,7 +70,7 @@ func (s *scheduler) tell(ctx context.Context, one *scheduled) error {
 	}
 }
 
-// saveTold stores what hooks were told of. The error is store.ErrNotFound where the schedule is gone.
+// saveTold stores what hooks were told of. The error is store.ErrNotFound if the schedule is gone.
 func (s *scheduler) saveTold(ctx context.Context, schedule record.Schedule, told []untold) error {
 	for {
 		changes := false

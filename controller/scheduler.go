@@ -328,7 +328,7 @@ func (s *scheduler) fire(ctx context.Context, one *scheduled) error {
 	return s.save(ctx, decided, due)
 }
 
-// tryAgain is when a due time is tried again that could not be decided: once it is too late, or the next one has come. Where it was not a run that
+// tryAgain is when a due time is tried again that could not be decided: once it is too late, or the next one has come. If it was not a run that
 // was in the way, it is soon.
 func tryAgain(spec *record.ScheduleSpec, times calendar.Times, due, now time.Time, inTheWay string) time.Time {
 	until := due.Add(spec.Within() + time.Millisecond)

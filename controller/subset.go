@@ -16,7 +16,7 @@ import (
 // lookTimeout bounds the look at the nodes of a cluster that a start or a plan needs.
 const lookTimeout = 10 * time.Second
 
-// selectNodes decides which of the known nodes a run is for, by the where and the nodes of its request, on fresh facts where the
+// selectNodes decides which of the known nodes a run is for, by the where and the nodes of its request, on fresh facts if the
 // expression needs them, or with looks; it returns the nodes as they were seen. A node about which it cannot decide refuses the start.
 func (t *term) selectNodes(ctx context.Context, spec *playbook.Spec, params record.Document, start record.RunRequest, known []record.Node,
 	looks bool) (map[string]bool, []record.Node, error) {

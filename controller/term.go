@@ -141,7 +141,7 @@ func (t *term) run(ctx context.Context, ready func(open int)) error {
 	return t.reason(ctx, group.Wait())
 }
 
-// reason is why the term ended, where it ended with err; nil when it was told to.
+// reason is why the term ended, if it ended with err; nil when it was told to.
 func (t *term) reason(ctx context.Context, err error) error {
 	ended := func(err error) bool {
 		return err == nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
@@ -157,7 +157,7 @@ func (t *term) reason(ctx context.Context, err error) error {
 
 // higherTerm decides about a later term that a node's agent reports. It ends this term, so that the next can start above it; but
 // not for a term that no election can have reached, nor for a node that has ended a term before: no single agent raises terms
-// without bound, or makes leaders step down again and again. Where it is false the node's agent cannot be used by this leader.
+// without bound, or makes leaders step down again and again. If it is false the node's agent cannot be used by this leader.
 func (t *term) higherTerm(node record.NodeKey, reported int64) bool {
 	t.setAsideMu.Lock()
 	defer t.setAsideMu.Unlock()
@@ -192,7 +192,7 @@ type claimed struct {
 	spec  *playbook.Spec   // nil: not parsed yet
 }
 
-// own keeps a runner for a run until the run needs none. It is false where the run has one already, or the term is over.
+// own keeps a runner for a run until the run needs none. It is false if the run has one already, or the term is over.
 func (t *term) own(r *run.Runner) bool {
 	t.mu.Lock()
 	if t.runners[r.ID()] != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// unknownFeature is the rejection of what a playbook needs that this version does not know; nil where err is another error.
+// unknownFeature is the rejection of what a playbook needs that this version does not know; nil if err is another error.
 func unknownFeature(err error, about record.Document) error {
 	var problems record.Problems
 	if !errors.As(err, &problems) {
@@ -21,7 +21,7 @@ func unknownFeature(err error, about record.Document) error {
 }
 
 // leaveUnknown leaves a run alone whose playbook this version does not know all of, and reports whether it did. The run is not
-// claimed: nothing of its records changes but what it waits for. Until a later leader knows it, its nodes stay locked where it may have begun something on
+// claimed: nothing of its records changes but what it waits for. Until a later leader knows it, its nodes stay locked if it may have begun something on
 // them; and if it has begun, it keeps its place among the runs of its cluster.
 func (t *term) leaveUnknown(ctx context.Context, id string) (bool, error) {
 	var run record.Run
@@ -63,7 +63,7 @@ func (t *term) leaveUnknown(ctx context.Context, id string) (bool, error) {
 	return true, nil
 }
 
-// recordLeft records in a run that this leader leaves alone what it waits for, so that every replica shows it. Where that cannot be
+// recordLeft records in a run that this leader leaves alone what it waits for, so that every replica shows it. If that cannot be
 // stored, the log alone says it.
 func (t *term) recordLeft(ctx context.Context, id, code string, reason error) {
 	wait := record.Wait{For: record.WaitLeader, Since: t.shared.Clock.Now(), Data: record.Document{

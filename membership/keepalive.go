@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setKeepalive has the kernel fail a connection whose other machine has not answered for as long as silence. It is false where conn does not
+// setKeepalive has the kernel fail a connection whose other machine has not answered for as long as silence. It is false if conn does not
 // lead to a TCP connection.
 func setKeepalive(conn any, silence time.Duration) bool {
 	socket, isTCP := conn.(*net.TCPConn)

@@ -123,7 +123,7 @@ func checkID(id string) error {
 	return nil
 }
 
-// maxKinds bounds the kinds of actions in a key. Where they are not usable, they are not known: the agent may be asked.
+// maxKinds bounds the kinds of actions in a key. If they are not usable, they are not known: the agent may be asked.
 const maxKinds = 1000
 
 func badKind(kind string) bool {

@@ -31,7 +31,7 @@ type RegistrarConfig struct {
 	TTL    time.Duration // of the lease, in whole seconds
 	Node   Node
 	Log    hclog.Logger
-	// Report is called with "" when the node is registered, and else with why it is not; away is true where etcd cannot be used. It may
+	// Report is called with "" when the node is registered, and else with why it is not; away is true if etcd cannot be used. It may
 	// be nil.
 	Report func(problem string, away bool)
 }
@@ -342,7 +342,7 @@ func (g *registration) own(current *mvccpb.KeyValue) bool {
 		(g.registrar.shared == nil || current.ModRevision == g.revision || g.revision == 0 && bytes.Equal(current.Value, g.sent))
 }
 
-// remove removes the key if it is its own. It is false where etcd does not answer.
+// remove removes the key if it is its own. It is false if etcd does not answer.
 func (g *registration) remove(ctx context.Context) bool {
 	r := g.registrar
 	if r.shared != nil {

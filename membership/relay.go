@@ -21,9 +21,9 @@ import (
 // An agent that does not use etcd itself has a replica of the control plane keep its node's key. It holds one connection to that relay, on
 // which the agent sends lines of JSON, and the relay answers each.
 //
-// A process that dies closes the connection. Where a machine dies or is cut off, TCP keepalive fails the connection within the agent's
+// A process that dies closes the connection. If a machine dies or is cut off, TCP keepalive fails the connection within the agent's
 // lease_ttl. Lines are needed only to notice a program that hangs, or a proxy in between whose other connection has failed: they are rare, and
-// the relay's lease is so long that a key outlives a relay that hangs until its agent has found another one. Where one of the two cannot set
+// the relay's lease is so long that a key outlives a relay that hangs until its agent has found another one. If one of the two cannot set
 // TCP keepalive, or does not know of it, the agent sends a line in each third of its lease_ttl.
 //
 // An agent without a port sends the same lines in a tunnel. That has pings of its own. Only an empty line is answered there, and the
@@ -61,7 +61,7 @@ const (
 const (
 	// maxLine bounds a line. A relay keeps one for each node.
 	maxLine = 256 << 10
-	// firstLine is the size of a relay's buffer for an agent, where no line is longer.
+	// firstLine is the size of a relay's buffer for an agent, if no line is longer.
 	firstLine = 1 << 10
 	// minRelayTTL and maxRelayTTL bound the lease that an agent asks for.
 	minRelayTTL = 2 * time.Second
@@ -75,7 +75,7 @@ const (
 	lineTimeout = 10 * time.Second
 	// minLineTimeout replaces it in a tunnel whose lines are frequent.
 	minLineTimeout = 5 * time.Second
-	// slot is the time between the moments at which a relay has its agents send rare lines: it uses less processor time where it wakes up once
+	// slot is the time between the moments at which a relay has its agents send rare lines: it uses less processor time if it wakes up once
 	// for many of them.
 	slot = time.Second
 )
@@ -254,7 +254,7 @@ func (s *relaySession) next() relayAnswer {
 	return relayAnswer{NextMS: int(now.Add(s.interval()).Round(slot).Sub(now) / time.Millisecond)}
 }
 
-// write sends a line. Where that fails, the agent no longer reads, and soon sends nothing either.
+// write sends a line. If that fails, the agent no longer reads, and soon sends nothing either.
 func (s *relaySession) write(answer relayAnswer) {
 	line, _ := json.Marshal(answer) // texts only
 	s.writing.Lock()
@@ -270,7 +270,7 @@ func (s *relaySession) refuse(err error) error {
 	return err
 }
 
-// report tells the agent how its registration is. Where etcd cannot be used, the agent shall find another relay.
+// report tells the agent how its registration is. If etcd cannot be used, the agent shall find another relay.
 func (s *relaySession) report(problem string, away bool) {
 	var answer relayAnswer
 	if s.timed == nil { // in a tunnel, no other line answers the first

@@ -17,7 +17,7 @@ import (
 
 // RemoteConfig is what a Remote needs.
 type RemoteConfig struct {
-	// Connect connects to a relay, each time to another one. Where a method NetConn of the connection, as that of a tls.Conn, leads to a
+	// Connect connects to a relay, each time to another one. If a method NetConn of the connection, as that of a tls.Conn, leads to a
 	// *net.TCPConn, lines are rare.
 	Connect func(ctx context.Context) (io.ReadWriteCloser, error)
 	TTL     time.Duration // for how long the node stays registered when its agent is away, in whole seconds
@@ -156,7 +156,7 @@ func (s *remoteSession) close() {
 	_ = s.conn.Close()
 }
 
-// sendNode sends a line with what the key is to have. The agent has waited where it may: the relay need not.
+// sendNode sends a line with what the key is to have. The agent has waited if it may: the relay need not.
 func (s *remoteSession) sendNode(node *keyValue, request relayRequest) error {
 	value, err := node.value(maxRelayedValue)
 	if err != nil {

@@ -85,7 +85,7 @@ func (s *shared) keep(ctx context.Context, ttl time.Duration, lease *sharedLease
 		close(lease.begun)
 		<-held.Done()
 		s.forget(ttl, lease)
-		lease.end(etcd.ErrLeaseLeft) // where it was not renewed in time, its keys can move to the next one before it ends
+		lease.end(etcd.ErrLeaseLeft) // if it was not renewed in time, its keys can move to the next one before it ends
 		return context.Cause(held)
 	})
 	if lease.held == nil {

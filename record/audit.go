@@ -12,11 +12,11 @@ type AuditEntry struct {
 	ID        string      `json:"id"`
 	TS        time.Time   `json:"ts"`
 	Caller    Caller      `json:"caller"`
-	Call      string      `json:"call,omitempty"` // method and path; none where a schedule asks
+	Call      string      `json:"call,omitempty"` // method and path; none if a schedule asks
 	Operation string      `json:"operation"`      // of the API
 	Target    AuditTarget `json:"target"`
 	Result    AuditResult `json:"result"`
-	Status    int         `json:"status,omitempty"` // of HTTP, where it was refused
+	Status    int         `json:"status,omitempty"` // of HTTP, if it was refused
 	Code      string      `json:"code,omitempty"`   // why it was refused
 	RequestID string      `json:"request_id,omitempty"`
 }
@@ -48,7 +48,7 @@ const (
 // Request is who asks for a write, and how a repetition is recognised.
 type Request struct {
 	Actor     string   // the caller as runs and events show it
-	AlsoBy    []string // who else asks, where a schedule does: see Schedule.RequestedBy
+	AlsoBy    []string // who else asks, if a schedule does: see Schedule.RequestedBy
 	Caller    Caller
 	Call      string // method and path
 	Operation string // of the API
@@ -90,7 +90,7 @@ func (r *Request) Record() *RequestRecord {
 // RequestRecord is what is stored about a request, in the same commit as what the request does: neither is there without the
 // other.
 type RequestRecord struct {
-	Idempotency *IdempotencyRecord // nil where the request has no key
+	Idempotency *IdempotencyRecord // nil if the request has no key
 	Audit       *AuditEntry
 }
 

@@ -9,7 +9,7 @@ type Caller struct {
 	TokenID string   `json:"token_id,omitempty"` // of the token or the session that it was done with
 	Address string   `json:"address,omitempty"`  // of the client, without its port
 	Groups  []string `json:"groups,omitempty"`
-	// OnBehalfOf is the user for whom the caller asks, where that is another one.
+	// OnBehalfOf is the user for whom the caller asks, if that is another one.
 	OnBehalfOf string `json:"on_behalf_of,omitempty"`
 }
 
@@ -44,7 +44,7 @@ func (c Caller) Actor() string {
 	return c.Name
 }
 
-// Program is the program that asks on behalf of a user, as Actor shows it where it asks for itself; "" where nobody asks for another.
+// Program is the program that asks on behalf of a user, as Actor shows it if it asks for itself; "" if nobody asks for another.
 func (c Caller) Program() string {
 	if c.OnBehalfOf == "" {
 		return ""

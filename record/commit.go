@@ -41,7 +41,7 @@ type IdempotencyRecord struct {
 	Digest string `json:"digest"`
 	// RunID is the run it was about, if any: the key then lives as long as the run.
 	RunID string `json:"run_id,omitempty"`
-	// Answer is the JSON that was answered where the run does not tell it.
+	// Answer is the JSON that was answered if the run does not tell it.
 	Answer string `json:"answer,omitempty"`
 }
 
@@ -52,7 +52,7 @@ type Term struct {
 	Schema       int    `json:"schema"`
 	// Upgrading is true while records may still be those of the schema before.
 	Upgrading bool `json:"upgrading,omitempty"`
-	// CreatedBy is the program that made the store where it is only for that program: CreatedByDev, else "".
+	// CreatedBy is the program that made the store if it is only for that program: CreatedByDev, else "".
 	CreatedBy string `json:"created_by,omitempty"`
 	// FinishedTTLSeconds is how long finished runs of the installation are kept; 0: not decided.
 	FinishedTTLSeconds int64 `json:"finished_ttl_seconds,omitempty"`

@@ -17,13 +17,13 @@ type Freeze struct {
 // FreezeNow is whether a freeze holds at the moment of the answer.
 type FreezeNow struct {
 	Holds bool `json:"holds"`
-	// UntilTS is when one that holds ends; absent where it holds until it is deleted.
+	// UntilTS is when one that holds ends; absent if it holds until it is deleted.
 	UntilTS *time.Time `json:"until_ts,omitempty"`
-	// NextTS is when one that does not hold begins; absent where it never does again.
+	// NextTS is when one that does not hold begins; absent if it never does again.
 	NextTS *time.Time `json:"next_ts,omitempty"`
 }
 
-// FreezeSpec is which clusters are frozen, and when: in Windows or, where there are none, from From, or at once, until To, or until it is deleted.
+// FreezeSpec is which clusters are frozen, and when: in Windows or, if there are none, from From, or at once, until To, or until it is deleted.
 type FreezeSpec struct {
 	Clusters []string   `json:"clusters"`           // patterns: * stands for any characters, ? for one
 	Selector Selector   `json:"selector,omitempty"` // only those of Clusters that have these labels

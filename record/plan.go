@@ -71,7 +71,7 @@ type PlanFreeze struct {
 	Until  *time.Time `json:"until,omitempty"`
 }
 
-// PlanWindows are the windows of a playbook. OpensTS is when the next one opens, where none is open now; ClosesTS is until when one is.
+// PlanWindows are the windows of a playbook. OpensTS is when the next one opens, if none is open now; ClosesTS is until when one is.
 type PlanWindows struct {
 	Windows  []Window   `json:"windows"`
 	OpensTS  *time.Time `json:"opens_ts,omitempty"`
@@ -104,15 +104,15 @@ type PlanStage struct {
 	Health     *PlanHealth   `json:"health,omitempty"` // the gate after each batch
 	Steps      []PlanStep    `json:"steps"`
 	Rollback   []PlanStep    `json:"rollback,omitempty"` // the steps that undo the stage
-	Groups     []string      `json:"groups,omitempty"`   // their keys, where the stage has groups
+	Groups     []string      `json:"groups,omitempty"`   // their keys, if the stage has groups
 	AtOnce     int           `json:"at_once,omitempty"`  // how many of them have an open batch at a time
 	BatchPause string        `json:"batch_pause,omitempty"`
 	Pick       *PlanPick     `json:"pick,omitempty"` // nil: all of its nodes
 	// MaxUnavailable is how many nodes of the cluster may be out when a batch opens; 0: no limit.
 	MaxUnavailable int `json:"max_unavailable,omitempty"`
-	// DefaultLimit is how many nodes of each group may be down where the playbook sets no max_unavailable; 0: no limit.
+	// DefaultLimit is how many nodes of each group may be down if the playbook sets no max_unavailable; 0: no limit.
 	DefaultLimit int `json:"default_limit,omitempty"`
-	// KeepsCopies is true where a batch leaves every shard the healthy copies that it needs.
+	// KeepsCopies is true if a batch leaves every shard the healthy copies that it needs.
 	KeepsCopies bool   `json:"keeps_copies,omitempty"`
 	MaxFailures int    `json:"max_failures"`
 	OnFailure   string `json:"on_failure"`
@@ -120,7 +120,7 @@ type PlanStage struct {
 	// order_by the batches are by node id.
 	AtRunTime []string    `json:"at_run_time,omitempty"`
 	Batches   []PlanBatch `json:"batches"`
-	// Undecided is how many nodes could not be decided about in the stage; Stops is true where those are more failures than it allows, and no
+	// Undecided is how many nodes could not be decided about in the stage; Stops is true if those are more failures than it allows, and no
 	// guard keeps the run waiting before they fail.
 	Undecided int    `json:"undecided,omitempty"`
 	Stops     bool   `json:"stops,omitempty"`
@@ -133,7 +133,7 @@ type PlanPick struct {
 	AtLeast int `json:"at_least"`
 }
 
-// PlanGuard is the guard of a stage. Holds is whether it holds now, and Error why not; it is absent where that is known at run time.
+// PlanGuard is the guard of a stage. Holds is whether it holds now, and Error why not; it is absent if that is known at run time.
 type PlanGuard struct {
 	Checks    []PlanCheck `json:"checks"`
 	Timeout   string      `json:"timeout"`
@@ -142,14 +142,14 @@ type PlanGuard struct {
 	Error     *Error      `json:"error,omitempty"`
 }
 
-// PlanHealth is the health gate of a stage. Checks is empty where the nodes that were HEALTHY before have to be so again.
+// PlanHealth is the health gate of a stage. Checks is empty if the nodes that were HEALTHY before have to be so again.
 type PlanHealth struct {
 	Checks  []PlanCheck `json:"checks,omitempty"`
 	Timeout string      `json:"timeout"`
 	Settle  string      `json:"settle,omitempty"`
 	// LaterSettles are those of the batches after the first that acts. The last one repeats.
 	LaterSettles []string `json:"later_settles,omitempty"`
-	// Holds is whether the check holds now for every node that the stage is for, and Error why not; absent where that is known at run time.
+	// Holds is whether the check holds now for every node that the stage is for, and Error why not; absent if that is known at run time.
 	Holds *bool  `json:"holds,omitempty"`
 	Error *Error `json:"error,omitempty"`
 }
@@ -190,12 +190,12 @@ type PlanNode struct {
 	Steps []PlanNodeStep `json:"steps"`
 }
 
-// PlanNodeStep is a step on one node. Skipped is true where its when is false now.
+// PlanNodeStep is a step on one node. Skipped is true if its when is false now.
 type PlanNodeStep struct {
 	Step    string   `json:"step"`
 	Args    Document `json:"args,omitempty"`
 	Skipped bool     `json:"skipped,omitempty"`
-	// ArgsLeftOut is true where the arguments are more than a plan may hold.
+	// ArgsLeftOut is true if the arguments are more than a plan may hold.
 	ArgsLeftOut bool `json:"args_left_out,omitempty"`
 }
 

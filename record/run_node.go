@@ -138,7 +138,7 @@ type NodeStage struct {
 	Rung int `json:"rung,omitempty"`
 	// Well is true when the node was HEALTHY as it passed the stage: it has to stay so.
 	Well bool `json:"well,omitempty"`
-	// Start tells in which start of its datastore or machine the node was when the batch took it, where an action is called restart or reboot.
+	// Start tells in which start of its datastore or machine the node was when the batch took it, if an action is called restart or reboot.
 	Start string `json:"start,omitempty"`
 	// Role is the role with which the node matched the stage's targets.
 	Role string `json:"role,omitempty"`
@@ -148,7 +148,7 @@ type NodeStage struct {
 	Resumed bool `json:"resumed,omitempty"`
 	// Opened is what the guard saw of the node when its batch opened. It is kept until the node has passed.
 	Opened *Node `json:"opened,omitempty"`
-	// Before is what the node was like before the first attempt of Step, where the step waits for an effect.
+	// Before is what the node was like before the first attempt of Step, if the step waits for an effect.
 	Before Document `json:"before,omitempty"`
 	// Interrupted is where the node stopped, if it then went on with the steps that have always.
 	Interrupted *Interruption `json:"interrupted,omitempty"`
@@ -212,7 +212,7 @@ func (n *RunNode) LastEntry() *NodeStage {
 	return &n.Stages[len(n.Stages)-1]
 }
 
-// LastBatch is the node's part in the last stage in which a batch has taken it; nil where none has.
+// LastBatch is the node's part in the last stage in which a batch has taken it; nil if none has.
 func (n *RunNode) LastBatch() *NodeStage {
 	for i := range slices.Backward(n.Stages) {
 		if n.Stages[i].Batch > 0 {

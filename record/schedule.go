@@ -175,7 +175,7 @@ const EventScheduleNotStarted EventType = "schedule.not_started"
 // ScheduleKeys is what the idempotency keys of the runs of schedules begin with. No request has such a key.
 const ScheduleKeys = "schedule/"
 
-// Told notes that a hook was told of a due time. It is false where the schedule does not have to remember that.
+// Told notes that a hook was told of a due time. It is false if the schedule does not have to remember that.
 func (s *Schedule) Told(due time.Time, hook string) bool {
 	i := slices.IndexFunc(s.Results, func(r ScheduleResult) bool { return r.DueTS.Equal(due) && slices.Contains(r.Untold, hook) })
 	if i < 0 {

@@ -8,7 +8,7 @@ import (
 
 // What every store decides in the same way about deliveries.
 
-// CommittedDelivery is a delivery after a commit that has committed. stored is the record before, nil where there is none.
+// CommittedDelivery is a delivery after a commit that has committed. stored is the record before, nil if there is none.
 func CommittedDelivery(stored *record.Delivery, committed record.Delivery) record.Delivery {
 	if stored == nil {
 		committed.Rev = 1
@@ -22,7 +22,7 @@ func CommittedDelivery(stored *record.Delivery, committed record.Delivery) recor
 	return next
 }
 
-// SavedDelivery is a delivery after saved was saved in the place of stored. keep is false where nothing is left of it.
+// SavedDelivery is a delivery after saved was saved in the place of stored. keep is false if nothing is left of it.
 func SavedDelivery(stored, saved record.Delivery) (next record.Delivery, keep bool, err error) {
 	if stored.Rev != saved.Rev-1 {
 		return stored, true, fmt.Errorf("it has rev %d, not %d: %w", stored.Rev, saved.Rev-1, ErrConflict)

@@ -182,7 +182,7 @@ func NextCluster(stored *record.Cluster, applied record.Cluster) (record.Cluster
 }
 
 // NextSchedule is the record of a schedule after applied was applied, and whether that changes it. stored is the record before, nil
-// where there is none. What became of due times stays. Where the times change, or the schedule is no longer suspended, no due
+// if there is none. What became of due times stays. If the times change, or the schedule is no longer suspended, no due
 // time before now is made up.
 func NextSchedule(stored *record.Schedule, applied record.Schedule) (record.Schedule, bool) {
 	applied.SinceTS, applied.Revision, applied.Rev = applied.CreatedTS, 1, 1
@@ -216,7 +216,7 @@ func sameTimes(a, b *record.ScheduleSpec) bool {
 }
 
 // NextFreeze is the record of a freeze after applied was applied, and whether that changes it. stored is the record before, nil
-// where there is none.
+// if there is none.
 func NextFreeze(stored *record.Freeze, applied record.Freeze) (record.Freeze, bool) {
 	applied.Revision, applied.UpdateTS = 1, applied.CreatedTS
 	if stored == nil {

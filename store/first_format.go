@@ -120,7 +120,7 @@ var causes = map[any]string{
 }
 
 // nameCause makes the text that is the reason of a change a cause, which has a code: that of the error which has the same text. It is false
-// where there is no such text.
+// if there is no such text.
 func nameCause(change object, failure any) bool {
 	reason := text(change["reason"])
 	if reason == "" {

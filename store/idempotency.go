@@ -73,7 +73,7 @@ func (k *OpenKeys) hold(ctx context.Context, key string) (release func(), err er
 	}
 }
 
-// once replays w where its key is recorded, before or by somebody else meanwhile, and otherwise carries it out.
+// once replays w if its key is recorded, before or by somebody else meanwhile, and otherwise carries it out.
 func (w Once[T]) once(ctx context.Context) (T, error) {
 	if w.Request.Key == "" {
 		return w.Do(ctx, w.Request.Record())

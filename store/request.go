@@ -18,7 +18,7 @@ func MatchDigest(recorded record.IdempotencyRecord, digest string) error {
 }
 
 // KeyIsRecorded is the error of a write under a key that recorded, the record of the same key, keeps from being carried out:
-// ErrExists where both have the same digest, ErrKeyReused where not.
+// ErrExists if both have the same digest, ErrKeyReused if not.
 func KeyIsRecorded(recorded, written record.IdempotencyRecord) error {
 	if err := MatchDigest(recorded, written.Digest); err != nil {
 		return err

@@ -20,7 +20,7 @@ type Step struct {
 	Changes map[string]Change
 }
 
-// Change returns which fields of a record have to change, each with its value, nil for one that has to go; none where the record is as it has
+// Change returns which fields of a record have to change, each with its value, nil for one that has to go; none if the record is as it has
 // to be: it is called again for records that it has changed. Whole numbers are int64, and times are what the store has in their place.
 type Change func(stored record.Document) record.Document
 

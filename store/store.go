@@ -28,7 +28,7 @@ var (
 	// ErrUnusable means that the store cannot be used by this program, or is not set up for it: the message says what to do.
 	ErrUnusable = errors.New("the primary store cannot be used")
 	// ErrNotStorable means that the store never takes a record as it is, however often it is tried: it is too large, nested too deep,
-	// or has what the database cannot hold. A RecordError names the record where it is known.
+	// or has what the database cannot hold. A RecordError names the record if it is known.
 	ErrNotStorable = errors.New("a record cannot be stored")
 	// ErrKeyReused means that the idempotency key was used before, for another request.
 	ErrKeyReused = errors.New("the idempotency key was used for another request")
@@ -46,7 +46,7 @@ func (e *RecordError) Error() string { return "node " + e.Node + ": " + e.Err.Er
 func (e *RecordError) Unwrap() []error { return []error{ErrNotStorable, e.Err} }
 
 // Store is a primary store. Its methods may be called from many goroutines; each returns when its context ends and wraps one
-// of the errors above where one fits.
+// of the errors above if one fits.
 type Store interface {
 	// Check lists what is wrong with the store, each with what to do, without changing it.
 	Check(ctx context.Context) ([]string, error)
@@ -54,27 +54,27 @@ type Store interface {
 	// that has none yet, and of any with Config.SetFinishedTTL, becomes the configured one; else it stays. Init is idempotent, and
 	// refuses a store whose schema is newer (ErrUnusable).
 	Init(ctx context.Context) error
-	// Maintain does the store's own background work (expiry where the database has none, what Follow needs) until ctx ends.
+	// Maintain does the store's own background work (expiry if the database has none, what Follow needs) until ctx ends.
 	Maintain(ctx context.Context) error
 	// Close frees everything. Calls in progress may return ErrUnavailable.
 	Close() error
 
-	// Ping reports whether the store answers, without writing anything. ErrNotFound before Init; ErrUnusable, as from Term, where the schema
+	// Ping reports whether the store answers, without writing anything. ErrNotFound before Init; ErrUnusable, as from Term, if the schema
 	// is newer.
 	Ping(ctx context.Context) error
 	// Term reads the terms record, linearizably. ErrNotFound before Init.
 	Term(ctx context.Context) (record.Term, error)
 	// BeginTerm begins a new term, greater than every earlier one and than floor, and returns it: see NextTerm, whose errors it
-	// returns. It ends whatever an earlier leader has left open in the store that could block this one. The record says Upgrading where Upgrade
+	// returns. It ends whatever an earlier leader has left open in the store that could block this one. The record says Upgrading if Upgrade
 	// has to be called, with its schema, before runs are read: records may be those of the first released version, or of the schema before.
 	BeginTerm(ctx context.Context, floor int64) (record.Term, error)
 
 	// Upgrade takes all records to a schema, step by step, in a term under which nobody writes anything else. Versions that do not know the
-	// schema are refused from when it begins. The terms record that it returns says Upgrading while steps are not complete: where it was
-	// interrupted, the next term continues it before anything else. ErrStaleTerm where that is not the latest term.
+	// schema are refused from when it begins. The terms record that it returns says Upgrading while steps are not complete: if it was
+	// interrupted, the next term continues it before anything else. ErrStaleTerm if that is not the latest term.
 	Upgrade(ctx context.Context, term int64, schema int) (record.Term, error)
 
-	// IdempotencyRecord reads the record of an idempotency key. ErrNotFound where there is none; ErrKeyReused where its
+	// IdempotencyRecord reads the record of an idempotency key. ErrNotFound if there is none; ErrKeyReused if its
 	// digest differs.
 	IdempotencyRecord(ctx context.Context, key, digest string) (record.IdempotencyRecord, error)
 
@@ -95,32 +95,32 @@ type Store interface {
 	// the terms record. ErrExists if the run exists already, with the same CommitID or another.
 	//
 	// Wherever the record of a request is written together with what the request does, a key that is recorded already refuses all of
-	// it: ErrExists where the digest is the same (see IdempotencyRecord), ErrKeyReused where it differs. So does an audit entry
+	// it: ErrExists if the digest is the same (see IdempotencyRecord), ErrKeyReused if it differs. So does an audit entry
 	// whose ID is: ErrExists.
 	Create(ctx context.Context, term int64, create record.Commit) error
 	// Claim takes a run for term: later commits of earlier terms are refused. It then reads the run and all its node
 	// records as of one moment, nodes by name. A claim of the same term may be repeated; one of an earlier term than the
 	// run's is refused with ErrStaleTerm. It increments Run.Rev and keeps Run.CommitID.
 	Claim(ctx context.Context, term int64, runID string) (record.Run, []record.RunNode, error)
-	// Commit applies commit, once, if the run is as its Rev-1, After and term say: ErrStaleTerm where a later term has
-	// claimed it (or, for a Fence, has begun), ErrConflict where anything else changed it. After ErrUnavailable it may have
-	// been applied: repeat the same commit. ErrNotFound where there is no such run.
+	// Commit applies commit, once, if the run is as its Rev-1, After and term say: ErrStaleTerm if a later term has
+	// claimed it (or, for a Fence, has begun), ErrConflict if anything else changed it. After ErrUnavailable it may have
+	// been applied: repeat the same commit. ErrNotFound if there is no such run.
 	//
 	// A commit leaves Run.Stamped false, whatever its Run says. One that reopens a finished run (FinishTS is nil again) also
 	// removes, in the same write, the finish_ts that StampFinished set, so that nothing of an open run expires.
 	Commit(ctx context.Context, term int64, commit record.Commit) error
 	// SetWaiting records what a run waits for that this leader does not claim: nothing else of the run changes, also nothing that this
-	// version does not know. ErrStaleTerm where a later term has claimed it.
+	// version does not know. ErrStaleTerm if a later term has claimed it.
 	SetWaiting(ctx context.Context, term int64, runID string, wait record.Wait) error
 	// StampFinished sets finish_ts (the run's) on every node record, event and idempotency record of a finished run that has
 	// none, then sets Run.Stamped without changing Rev. Only then may the run expire. It is idempotent and may be interrupted; the run
-	// need not be claimed first. ErrConflict if the run has no FinishTS, also where it has ended with something unsettled; ErrStaleTerm
-	// where a later term has claimed it.
+	// need not be claimed first. ErrConflict if the run has no FinishTS, even if it has ended with something unsettled; ErrStaleTerm
+	// if a later term has claimed it.
 	StampFinished(ctx context.Context, term int64, runID string) error
 
 	// OpenRuns lists the heads (without Playbook.Spec) of runs that are Open, in the order of CompareQueued, linearizably.
 	OpenRuns(ctx context.Context) ([]record.Run, error)
-	// Run reads a whole run. ErrNotFound, here and below, where there is none.
+	// Run reads a whole run. ErrNotFound, here and below, if there is none.
 	Run(ctx context.Context, runID string) (record.Run, error)
 	// Runs pages through run heads (without Playbook.Spec), newest first: by created_ts, then by id.
 	Runs(ctx context.Context, filter RunFilter, page Page) ([]record.Run, string, error)
@@ -132,24 +132,24 @@ type Store interface {
 	// NodeInRuns reads the records that one node has in some runs, in any order. It skips runs that lack the node or do not exist.
 	NodeInRuns(ctx context.Context, node string, runIDs []string) ([]record.RunNode, error)
 	RunNode(ctx context.Context, runID, node string) (record.RunNode, error)
-	// RunNodes pages through a run's node records by node name. ErrNotFound where there is no such run.
+	// RunNodes pages through a run's node records by node name. ErrNotFound if there is no such run.
 	RunNodes(ctx context.Context, runID string, states []record.NodeState, page Page) ([]record.RunNode, string, error)
 	// RunNodeHeads reads what is needed to show all nodes of a run at once, by node name: of each record only Node and State, and of its
-	// Stages only Name, Pass, PassNumber, Group, Batch and State. ErrNotFound where there is no such run.
+	// Stages only Name, Pass, PassNumber, Group, Batch and State. ErrNotFound if there is no such run.
 	RunNodeHeads(ctx context.Context, runID string) ([]record.RunNode, error)
-	// Events reads at most limit events (0: all) of a run after seq, in order. ErrNotFound where there is no such run.
+	// Events reads at most limit events (0: all) of a run after seq, in order. ErrNotFound if there is no such run.
 	Events(ctx context.Context, runID string, after int64, limit int) ([]record.Event, error)
 	// Follow delivers a run's events after seq, in order, each once, as they are committed, in slices of at least one, until
 	// ctx ends (nil) or deliver returns an error (that error). It works on every replica while Maintain runs. ErrNotFound
-	// where there is no such run.
+	// if there is no such run.
 	Follow(ctx context.Context, runID string, after int64, deliver func([]record.Event) error) error
 
-	// Delivery reads what a hook still has to be told about a run. ErrNotFound where that is nothing. It expires with the run.
+	// Delivery reads what a hook still has to be told about a run. ErrNotFound if that is nothing. It expires with the run.
 	Delivery(ctx context.Context, runID, hook string) (record.Delivery, error)
-	// Deliveries pages through those of a hook, or of all where that is "", by run and hook.
+	// Deliveries pages through those of a hook, or of all if that is "", by run and hook.
 	Deliveries(ctx context.Context, hook string, page Page) ([]record.Delivery, string, error)
 	// SaveDelivery replaces a delivery whose Rev is one less, fenced as SaveNodes is, and returns it as it is stored then: Until stays what
-	// commits have made it, and a delivery of which nothing is left is deleted. ErrConflict where it has another Rev, and ErrNotFound where
+	// commits have made it, and a delivery of which nothing is left is deleted. ErrConflict if it has another Rev, and ErrNotFound if
 	// it does not exist. request may be nil.
 	SaveDelivery(ctx context.Context, term int64, delivery record.Delivery, request *record.RequestRecord) (record.Delivery, error)
 
@@ -202,7 +202,7 @@ type AuditFilter struct {
 type Config struct {
 	URL         string
 	Database    string
-	FinishedTTL time.Duration // how long after finish_ts a record is kept, where the store has no TTL yet; 0: forever
+	FinishedTTL time.Duration // how long after finish_ts a record is kept, if the store has no TTL yet; 0: forever
 	// SetFinishedTTL makes Init change the store's TTL to FinishedTTL.
 	SetFinishedTTL bool
 	CreatedBy      string // of a store that Init creates: see record.Term

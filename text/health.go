@@ -126,7 +126,7 @@ func undecidedText(v values) string {
 	return text
 }
 
-// checkName is how a part of a check is called: by its name or, where it is the whole check, by the expression.
+// checkName is how a part of a check is called: by its name or, if it is the whole check, by the expression.
 func checkName(v values) string {
 	if part := v.text("part"); part != "" {
 		return "check " + part

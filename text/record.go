@@ -39,7 +39,7 @@ func ForWait(w *record.Wait) *record.Wait {
 	return &text
 }
 
-// namedWithTexts is the data of a health gate where each node that is named has the text of why it is not healthy, as message.
+// namedWithTexts is the data of a health gate if each node that is named has the text of why it is not healthy, as message.
 func namedWithTexts(data record.Document) record.Document {
 	named, _ := data["named"].([]any)
 	if len(named) == 0 {

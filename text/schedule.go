@@ -42,7 +42,7 @@ func scheduleReasonText(reason *record.Error) string {
 	return Rejection(&record.RejectedError{Code: reason.Code, Data: reason.Data})
 }
 
-// waitingNow is what a schedule waits for, with the text for people; nil where that due time is decided.
+// waitingNow is what a schedule waits for, with the text for people; nil if that due time is decided.
 func waitingNow(schedule *record.Schedule) *record.ScheduleWait {
 	if schedule.Waiting == nil || schedule.Spec.Suspended || !schedule.Waiting.DueTS.After(schedule.SinceTS) { // an older version may have left it there
 		return nil

@@ -99,7 +99,7 @@ func (v values) first(key string, total int64, separator string, text func(item 
 	return strings.Join(texts, separator)
 }
 
-// number is a count; 0 where there is none.
+// number is a count; 0 if there is none.
 func (v values) number(key string) int64 {
 	switch n := v[key].(type) {
 	case int:

@@ -253,7 +253,7 @@ func (c *Client) send(agent wire.Agent, request *http.Request) (*http.Response, 
 	return nil, err
 }
 
-// where names an agent in errors, after the cause: by its URL, and what was asked for where that is not one action.
+// where names an agent in errors, after the cause: by its URL, and what was asked for if that is not one action.
 func where(agentURL string, path []string) string {
 	if agentURL == wire.NoPort {
 		return "the agent dials out"

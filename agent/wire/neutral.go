@@ -77,7 +77,7 @@ func FormatRole(role string) json.RawMessage {
 	}
 }
 
-// NodeRole is the role that all shards of a node have; "" where they differ or there are none.
+// NodeRole is the role that all shards of a node have; "" if they differ or there are none.
 func NodeRole(shards []Shard) string {
 	role := ""
 	for i := range shards {

@@ -231,7 +231,7 @@ type NodeInfo struct {
 	// StartID changes with each start of the datastore, BootID with each boot of the machine. Absent: not known.
 	StartID string `json:"start_id,omitempty"`
 	BootID  string `json:"boot_id,omitempty"`
-	// NoProbe is true where the agent has no probe: HEALTHY then says only that it answers.
+	// NoProbe is true if the agent has no probe: HEALTHY then says only that it answers.
 	NoProbe bool `json:"no_probe,omitempty"`
 	// UnsafeToStop is why the node must not be stopped now; absent if the probe does not object.
 	UnsafeToStop string `json:"unsafe_to_stop,omitempty"`
@@ -266,7 +266,7 @@ type StoreInfo struct {
 	Attributes map[string]any `json:"attributes"`
 }
 
-// ShardsInfo is the answer to GET /info/shards. Shards is absent where they are not known.
+// ShardsInfo is the answer to GET /info/shards. Shards is absent if they are not known.
 type ShardsInfo struct {
 	Shards []Shard `json:"shards,omitzero"`
 }
@@ -277,7 +277,7 @@ type Shard struct {
 	Role         json.RawMessage `json:"role"` // "Primary", "Secondary", "Recovering", {"Other": "role"}
 	CommitOffset Offset          `json:"commit_offset"`
 	Lag          *Offset         `json:"lag"`
-	// MinHealthyCopies is ours: how many healthy copies the shard needs; 0 where the probe does not say.
+	// MinHealthyCopies is ours: how many healthy copies the shard needs; 0 if the probe does not say.
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
 }
 

@@ -30,7 +30,7 @@ type capacity struct {
 
 // run is a run as capacity sees it. Its methods must not block.
 type run interface {
-	// Queued tells the run that it is queued behind another one, or, where there is none, that it may begin.
+	// Queued tells the run that it is queued behind another one, or, if there is none, that it may begin.
 	Queued(behind Before)
 	// Unlocked tells it that a node which it could not lock is worth another try.
 	Unlocked(node string)

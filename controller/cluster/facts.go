@@ -122,7 +122,7 @@ func (v *Inventory) askRest(ctx context.Context, n *record.Node, attributes map[
 	}
 }
 
-// shards is nil where they are not known.
+// shards is nil if they are not known.
 func shards(published []wire.Shard) []record.Shard {
 	if published == nil {
 		return nil

@@ -189,7 +189,7 @@ func (v *Inventory) Deliver(update membership.Update) error {
 	return nil
 }
 
-// Forget removes a node from the store and from what is known, and disables it where disabled is not nil. One that has a live key again
+// Forget removes a node from the store and from what is known, and disables it if disabled is not nil. One that has a live key again
 // meanwhile stays known, and is saved again. request may be nil. The errors are the store's; after ErrNotFound the node is not known either.
 func (v *Inventory) Forget(ctx context.Context, key record.NodeKey, disabled *record.DisabledNode, request *record.RequestRecord) error {
 	select {

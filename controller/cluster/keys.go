@@ -133,7 +133,7 @@ func (v *Inventory) appear(fresh record.Node, now time.Time) *record.Node {
 	return known
 }
 
-// sharedKinds is the same list of kinds, in the memory of the one before where both are equal. The caller holds mu.
+// sharedKinds is the same list of kinds, in the memory of the one before if both are equal. The caller holds mu.
 func (v *Inventory) sharedKinds(kinds []string) []string {
 	if !slices.Equal(v.kinds, kinds) {
 		v.kinds = kinds

@@ -55,7 +55,7 @@ func (l *Limiter) Len() int {
 	return count
 }
 
-// Do has call made when there is room for it, or never called where ctx ends before. It does not block.
+// Do has call made when there is room for it, or never called if ctx ends before. It does not block.
 func (l *Limiter) Do(ctx context.Context, cluster string, call, never func()) {
 	var taken atomic.Bool
 	stop := context.AfterFunc(ctx, func() {
@@ -156,7 +156,7 @@ func (l *Limiter) next() (*calls, func()) {
 	return c, call
 }
 
-// room reports whether a cluster may have one more call in progress. Where it may not, one with more may not either.
+// room reports whether a cluster may have one more call in progress. If it may not, one with more may not either.
 func (l *Limiter) room(c *calls) bool {
 	if c.busy < l.floor {
 		return l.busy < mostLimits*l.limit

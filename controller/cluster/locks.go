@@ -26,7 +26,7 @@ type waiter struct {
 	unsettled []string
 }
 
-// Lock locks nodes for a run. Where it does not, the run is told by Unlocked when it is worth another try.
+// Lock locks nodes for a run. If it does not, the run is told by Unlocked when it is worth another try.
 func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by run) reservation.Answer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -101,7 +101,7 @@ func (one *capacity) outOfService() map[string]reservation.Holder {
 	return nodes
 }
 
-// waiting is the place of a run among those that wait; -1 where it does not.
+// waiting is the place of a run among those that wait; -1 if it does not.
 func (one *capacity) waiting(runID string) int {
 	return slices.IndexFunc(one.waiters, func(w *waiter) bool { return w.runID == runID })
 }

@@ -175,7 +175,7 @@ func (q *question) ask(ctx context.Context, v *Inventory) {
 	q.answered.Store(ctx.Err() == nil)
 }
 
-// await waits for the answer, not longer than the patience, where there is one, after the agent was called.
+// await waits for the answer, not longer than the patience, if there is one, after the agent was called.
 func (q *question) await(patience time.Duration) {
 	if patience == 0 {
 		<-q.done
@@ -245,7 +245,7 @@ func (v *Inventory) silent(n *record.Node) bool {
 	return known == nil || !known.Present || known.Status == record.StatusUnreachable || known.AgentURL != n.AgentURL
 }
 
-// learn notes how long an agent took, where that is unusual.
+// learn notes how long an agent took, if that is unusual.
 func (v *Inventory) learn(q *question) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

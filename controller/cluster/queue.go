@@ -33,7 +33,7 @@ func yields(r *record.Run) bool {
 	return r.State == record.RunRunning && w != nil && (w.For == record.WaitWindow || w.For == record.WaitFreeze) && !r.Touched()
 }
 
-// Before is the run that keeps another one in the queue. Needs is what it waits for where an operator has to act on it: record.WaitPause or
+// Before is the run that keeps another one in the queue. Needs is what it waits for if an operator has to act on it: record.WaitPause or
 // record.WaitApproval; else "".
 type Before struct {
 	Run   string
@@ -50,7 +50,7 @@ func (p *place) conflicts(other *place) bool {
 }
 
 // Enter gives a new run the last place in the queue of its cluster and sets its QueuedTS. Places are in the order of this leader's own
-// sequence, whatever its clock does. With ifFree the run is refused, and the run that is in the way returned, where it would
+// sequence, whatever its clock does. With ifFree the run is refused, and the run that is in the way returned, if it would
 // have to wait.
 func (c *Capacity) Enter(r *record.Run, ifFree bool) (inTheWay string) {
 	c.mu.Lock()
@@ -136,7 +136,7 @@ func (c *Capacity) Enqueue(r *record.Run, tell run) {
 	one.admit()
 }
 
-// InTheWay is a run that a new run would have to wait for now; "" where there is none.
+// InTheWay is a run that a new run would have to wait for now; "" if there is none.
 func (c *Capacity) InTheWay(r *record.Run) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 
 // Seen is what one round of questions to agents found.
 type Seen struct {
-	// Round is the same for everybody who was given the same Nodes, which nobody may change. It is 0 where nobody else has them.
+	// Round is the same for everybody who was given the same Nodes, which nobody may change. It is 0 if nobody else has them.
 	Round int64
 	Nodes []record.Node
 	// Stalled is how long the control plane could not call an agent.

@@ -37,7 +37,7 @@ func (one *capacity) out(limit *reservation.Limit) outNodes {
 	return out
 }
 
-// fit is how many of nodes, from the first, can be locked within the limit. Where it is none, outdated is whether a newer observation may
+// fit is how many of nodes, from the first, can be locked within the limit. If it is none, outdated is whether a newer observation may
 // allow some.
 func (one *capacity) fit(nodes []string, limit *reservation.Limit) (fit int, outdated bool) {
 	out := one.out(limit)

@@ -79,7 +79,7 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 	return next, nil
 }
 
-// silenceOnly has the silences of a run be one for these nodes: what else there is ends soon. It returns when that one has to be extended. Where
+// silenceOnly has the silences of a run be one for these nodes: what else there is ends soon. It returns when that one has to be extended. If
 // the run stands still, none is made or extended. The times of silences are by the clock of Alertmanager.
 func (q *queue) silenceOnly(ctx context.Context, e *entry, d *record.Delivery, nodes []string, still bool) (extend time.Duration, failed *sendError) {
 	failed = q.findSilences(ctx, e)

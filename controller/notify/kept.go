@@ -12,7 +12,7 @@ import (
 // keepUndelivered is how long what was given up is kept at least, for somebody to repair the hook and have it sent again.
 const keepUndelivered = 24 * time.Hour
 
-// StampFinished lets a finished run expire, once the hooks were told of it where it would be gone before they are given up.
+// StampFinished lets a finished run expire, once the hooks were told of it if it would be gone before they are given up.
 func (s notingStore) StampFinished(ctx context.Context, term int64, runID string) error {
 	if ttl := s.n.term.FinishedTTL(); ttl == 0 || ttl >= giveUpAfter+keepUndelivered {
 		return s.Store.StampFinished(ctx, term, runID)

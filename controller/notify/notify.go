@@ -113,7 +113,7 @@ func (n *Notifier) Run(ctx context.Context) error {
 // noSuchHook is why nobody sends something.
 const noSuchHook = "the leader has no hook of this name: give all replicas the same notify, or ignore this if the hook was removed"
 
-// reportUnknown logs which hooks still have to be told something and are not configured here, and says so where that is listed.
+// reportUnknown logs which hooks still have to be told something and are not configured here, and says so if that is listed.
 func (n *Notifier) reportUnknown(ctx context.Context) error {
 	unknown := map[string]int{}
 	page := store.Page{Limit: pageSize}
@@ -162,7 +162,7 @@ func (n *Notifier) explain(ctx context.Context, d record.Delivery, reason string
 	return err
 }
 
-// Retry has what is undelivered of a run sent to a hook again, and what waits for its next try, now. store.ErrNotFound where that is
+// Retry has what is undelivered of a run sent to a hook again, and what waits for its next try, now. store.ErrNotFound if that is
 // nothing, or the leader does not have the hook.
 func (n *Notifier) Retry(ctx context.Context, runID, hook string, request *record.RequestRecord) error {
 	q := n.queue(hook)

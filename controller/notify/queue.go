@@ -77,7 +77,7 @@ func (q *queue) signal() {
 	q.changed = make(chan struct{})
 }
 
-// entryOf is the entry of a run; nil where the queue is full. The lock is held.
+// entryOf is the entry of a run; nil if the queue is full. The lock is held.
 func (q *queue) entryOf(run string) *entry {
 	if e := q.runs[run]; e != nil {
 		return e
@@ -151,7 +151,7 @@ func (q *queue) work(ctx context.Context) error {
 	}
 }
 
-// take waits for a run whose turn has come; nil where ctx ends first.
+// take waits for a run whose turn has come; nil if ctx ends first.
 func (q *queue) take(ctx context.Context) (*entry, error) {
 	for {
 		q.mu.Lock()
@@ -270,7 +270,7 @@ func (q *queue) describe(e *entry, d *record.Delivery) {
 	}
 }
 
-// answered notes whether the receiver answers. Where it does again, what got no answer before is due now.
+// answered notes whether the receiver answers. If it does again, what got no answer before is due now.
 func (q *queue) answered(e *entry, answered bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -31,7 +31,7 @@ type receiver struct {
 	private []string
 }
 
-// receiver reads the files. Where they cannot be used, what they had before is, with a warning.
+// receiver reads the files. If they cannot be used, what they had before is, with a warning.
 func (h *hook) receiver() (*receiver, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 const againAfter = time.Hour
 
 // OfSchedule are the hooks that have to be told of a result of a schedule, which still has the results before it. These are those that started no run.
-// Of a run that was started after that, only PagerDuty is told, where it ends the incident.
+// Of a run that was started after that, only PagerDuty is told, if it ends the incident.
 func (n *Notifier) OfSchedule(schedule *record.Schedule, result *record.ScheduleResult) []string {
 	started := result.State == record.FiringStarted
 	if started && (len(schedule.Results) == 0 || schedule.Results[0].State == record.FiringStarted) {
@@ -39,7 +39,7 @@ func (n *Notifier) OfSchedule(schedule *record.Schedule, result *record.Schedule
 	return hooks
 }
 
-// TellSchedule tells a hook of a result of a schedule, once. It is true where nothing more has to be sent: the hook has taken it, will never do so,
+// TellSchedule tells a hook of a result of a schedule, once. It is true if nothing more has to be sent: the hook has taken it, will never do so,
 // or has not for a day.
 func (n *Notifier) TellSchedule(ctx context.Context, name string, schedule *record.Schedule, result *record.ScheduleResult) bool {
 	q, old := n.queue(name), n.clock.Now().Sub(result.TS) >= giveUpAfter

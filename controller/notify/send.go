@@ -60,7 +60,7 @@ func (h *hook) try(ctx context.Context, build func(to *receiver) (message, error
 	return nil
 }
 
-// exchange is try where the answer matters.
+// exchange is try if the answer matters.
 func (h *hook) exchange(ctx context.Context, build func(to *receiver) (message, error)) ([]byte, *sendError) {
 	response, to, failed := h.call(ctx, build)
 	if failed != nil {

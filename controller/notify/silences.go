@@ -43,7 +43,7 @@ func (s *silence) silencesAs(other *silence) bool {
 	return slices.Equal(sorted(s.Matchers), sorted(other.Matchers))
 }
 
-// run is the run that the silence was made for; "" where it is not one of ours.
+// run is the run that the silence was made for; "" if it is not one of ours.
 func (s *silence) run() string {
 	about, ours := strings.CutPrefix(s.Comment, silencedRun)
 	if !ours || s.CreatedBy != silencer {
@@ -101,7 +101,7 @@ func (h *hook) listSilences(ctx context.Context) (map[string][]silence, *sendErr
 	return found, nil
 }
 
-// noteClock notes how far the clock of the receiver is ahead of this one, to the second, where it says so.
+// noteClock notes how far the clock of the receiver is ahead of this one, to the second, if it says so.
 func (h *hook) noteClock(header http.Header) {
 	if at, err := http.ParseTime(header.Get("Date")); err == nil {
 		h.ahead.Store(int64(at.Sub(time.Now().Truncate(time.Second))))

@@ -107,9 +107,9 @@ func (q *queue) refused(ctx context.Context, e *entry, d *record.Delivery, seq i
 	return q.delivered(ctx, e, d, seq)
 }
 
-// nextEvent is the next event of which the hook has to be told; nil where there is none up to d.Until.
+// nextEvent is the next event of which the hook has to be told; nil if there is none up to d.Until.
 func (q *queue) nextEvent(ctx context.Context, d *record.Delivery, run *record.Run) (*record.Event, error) {
-	// The event before the next one says whether the run waited for a person; where it does not say, it may have.
+	// The event before the next one says whether the run waited for a person; if it does not say, it may have.
 	after, sieve := max(d.Seq-1, 0), sieve{hook: q.hook, run: run, waits: true}
 	for limit := 2; after < d.Until; limit = maxEvents { // most often the next one is for the hook
 		events, err := q.n.store.Events(ctx, d.RunID, after, limit)
@@ -150,7 +150,7 @@ func (q *queue) save(ctx context.Context, d *record.Delivery) error {
 	})
 }
 
-// failed saves that a try has failed, and gives up after a day of them, or at once where the receiver wants nothing any more.
+// failed saves that a try has failed, and gives up after a day of them, or at once if the receiver wants nothing any more.
 func (q *queue) failed(ctx context.Context, e *entry, d *record.Delivery, why *sendError) (time.Time, error) {
 	q.answered(e, why.answered)
 	if why.wait > 0 {

@@ -212,7 +212,7 @@ func (e *stepper) failTask(n *ledger.Node, err *record.Error) {
 	e.endTask(n, record.TaskFailed)
 }
 
-// endTask ends a node's task; an empty state removes it. A switch on each node needs no further exit where one is done.
+// endTask ends a node's task; an empty state removes it. A switch on each node needs no further exit if one is done.
 func (e *stepper) endTask(n *ledger.Node, state record.TaskState) {
 	undone := state == record.TaskDone && e.ledger.MaintenanceIs(record.MaintenanceExiting) && e.ledger.Switch().Pick == 0
 	e.ledger.SetPart(n, record.NodeMaintenance{Task: state, Entered: n.Part().Entered && !undone, On: n.Part().On, WasDown: n.Part().WasDown})

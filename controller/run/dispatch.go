@@ -40,7 +40,7 @@ const (
 	maxBackoff = 5 * time.Second
 )
 
-// Agents' codes are those of records: a policy knows no others. This does not compile where one differs.
+// Agents' codes are those of records: a policy knows no others. This does not compile if one differs.
 var _ = map[bool]struct{}{
 	false: {},
 	record.CodeTimeout == wire.CodeTimeout && record.CodeCancelled == wire.CodeCancelled && record.CodeExit == wire.CodeExit &&
@@ -87,7 +87,7 @@ type dispatcher struct {
 }
 
 // Start does the work until the end of the action is reported or ctx ends, and then calls done. It does not block, and has no goroutine
-// before there is room for its first call, nor after it where the action ends at once.
+// before there is room for its first call, nor after it if the action ends at once.
 func (d *dispatcher) Start(ctx context.Context, done func()) {
 	d.backoff = retry.New(firstPoll, maxPoll)
 	d.accepted = d.Action.State == record.ActionRunning
@@ -289,7 +289,7 @@ func (d *dispatcher) forgotten() {
 	d.end(record.ActionUnknown, record.CodeForgotten, true, record.Document{})
 }
 
-// follow learns the action's end: by a held request, or by asking more and more rarely where the agent does not hold.
+// follow learns the action's end: by a held request, or by asking more and more rarely if the agent does not hold.
 func (d *dispatcher) follow(ctx context.Context) {
 	poll := retry.New(firstPoll, maxPoll)
 	for ctx.Err() == nil {

@@ -10,7 +10,7 @@ import (
 // identifyTimeout bounds the question whose node an agent is of.
 const identifyTimeout = 5 * time.Second
 
-// identify asks an agent whose node it is of before it is sent the action, where no journal says so: a key may have the URL of another
+// identify asks an agent whose node it is of before it is sent the action, if no journal says so: a key may have the URL of another
 // node's agent. It is true when the action has ended instead.
 func (d *dispatcher) identify(ctx context.Context) (ended bool) {
 	if d.Action.JournalID != "" || d.identified {

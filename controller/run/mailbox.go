@@ -127,7 +127,7 @@ func (m *mailbox) Unlocked(node string) {
 	})
 }
 
-// Queued tells the run behind which run it is queued, or, where there is none, that it may begin.
+// Queued tells the run behind which run it is queued, or, if there is none, that it may begin.
 func (m *mailbox) Queued(behind cluster.Before) {
 	m.merge(func(w *merged) { w.admit, w.behind, w.queued = behind.Run == "", behind, behind.Run != "" })
 }
@@ -172,7 +172,7 @@ func (w *merged) take() []post {
 }
 
 // Drain waits for the first input and takes what is there: the merged inputs and at most maxDrain others, of which weight, in bytes, makes
-// one commit. At wake (nil: never), or at once with now, it returns a Tick where there is nothing else. It is false when ctx ended.
+// one commit. At wake (nil: never), or at once with now, it returns a Tick if there is nothing else. It is false when ctx ended.
 func (m *mailbox) Drain(ctx context.Context, clock record.Clock, wake *time.Time, now bool, weight func(policy.Input) int) ([]post, bool) {
 	var due <-chan time.Time
 	if wake != nil {

@@ -47,7 +47,7 @@ type Shared struct {
 	Pulse *Pulse
 	// Stored is called after each commit of a run, and must not block. It may be nil.
 	Stored func(run *record.Run)
-	// HigherTerm is told of a term that a node's agent knows and that is later than Term. It is false where the leader continues
+	// HigherTerm is told of a term that a node's agent knows and that is later than Term. It is false if the leader continues
 	// without this agent. It must not block.
 	HigherTerm func(node record.NodeKey, term int64) bool
 }

@@ -149,7 +149,7 @@ func (a *Authority) IssuePair(subject Subject, life time.Duration, now time.Time
 // Root is the certificate that others have to trust.
 func (a *Authority) Root() *x509.Certificate { return a.chain[len(a.chain)-1] }
 
-// Installation is the name of the installation that the authority is for; "" where it has none.
+// Installation is the name of the installation that the authority is for; "" if it has none.
 func (a *Authority) Installation() string {
 	for _, name := range a.chain[0].URIs {
 		if name.Scheme == scheme {

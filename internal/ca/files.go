@@ -99,7 +99,7 @@ func savePair(certificateFile string, certificate []byte, keyFile string, key []
 	return WriteFile(certificateFile, certificate, 0o644)
 }
 
-// AddRoot makes a certificate one of those in a file of trusted ones, which it makes where there is none: old and new roots are trusted
+// AddRoot makes a certificate one of those in a file of trusted ones, which it makes if there is none: old and new roots are trusted
 // side by side.
 func AddRoot(path string, root *x509.Certificate) error {
 	text, err := os.ReadFile(path)

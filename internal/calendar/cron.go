@@ -108,7 +108,7 @@ func wrongField(written, parsed []string) string {
 	return form
 }
 
-// Next is the first time after another one. It is false where there is none for years.
+// Next is the first time after another one. It is false if there is none for years.
 func (c *Cron) Next(after time.Time) (time.Time, bool) {
 	local := after.In(c.zone)
 	// The day before, too: a time of it that does not exist may come after its end.
@@ -125,7 +125,7 @@ func (c *Cron) Next(after time.Time) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// matchesDay reports whether a day is one of the month and one of the week. Where both fields restrict the days, one of them is enough. Unlike in
+// matchesDay reports whether a day is one of the month and one of the week. If both fields restrict the days, one of them is enough. Unlike in
 // Debian's cron, */2 restricts them.
 func (c *Cron) matchesDay(day time.Time) bool {
 	if c.spec.Month&(1<<uint(day.Month())) == 0 {
@@ -164,7 +164,7 @@ func (c *Cron) nextOn(day, after time.Time) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// nextMinute is nextOn where every hour that passes matches.
+// nextMinute is nextOn if every hour that passes matches.
 func (c *Cron) nextMinute(day, after time.Time) (time.Time, bool) {
 	t, end := instant(day, c.zone), instant(day.AddDate(0, 0, 1), c.zone)
 	if next := after.Truncate(time.Minute).Add(time.Minute); next.After(t) {
@@ -178,7 +178,7 @@ func (c *Cron) nextMinute(day, after time.Time) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// instant is when clocks of a zone show a time for the first time or, where they never do, when they have gone past it. Shown is that
+// instant is when clocks of a zone show a time for the first time or, if they never do, when they have gone past it. Shown is that
 // time, as if it were in UTC.
 func instant(shown time.Time, zone *time.Location) time.Time {
 	const most = 26 * time.Hour // no zone is that far from UTC

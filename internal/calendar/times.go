@@ -4,7 +4,7 @@ import "time"
 
 // Times are when something is due: those of a Cron, or Once.
 type Times interface {
-	// Next is the first time after another one. It is false where there is none.
+	// Next is the first time after another one. It is false if there is none.
 	Next(after time.Time) (time.Time, bool)
 }
 

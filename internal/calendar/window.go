@@ -34,7 +34,7 @@ func (ws Windows) Opens(after time.Time) (opens time.Time, found bool) {
 	return opens, found
 }
 
-// Closes is the end of the time for which windows are open without a gap, from a moment at which one is. Where that is too far
+// Closes is the end of the time for which windows are open without a gap, from a moment at which one is. If that is too far
 // away, it is a moment before.
 func (ws Windows) Closes(from time.Time) time.Time {
 	end := from
@@ -73,7 +73,7 @@ func (w Window) lastOpening(at time.Time) (opened time.Time, found bool) {
 	return opened, true
 }
 
-// Period is a time of the calendar: while Windows are open or, where there are none, from From until To. It has no beginning without From, and
+// Period is a time of the calendar: while Windows are open or, if there are none, from From until To. It has no beginning without From, and
 // no end without To.
 type Period struct {
 	From, To *time.Time

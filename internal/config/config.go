@@ -47,7 +47,7 @@ type API struct {
 // ListenNone is the api.listen of an agent that opens no port. It is reached through the connection that it holds to a replica.
 const ListenNone = "none"
 
-// TLS names the files with what a program proves itself with to others of its installation, and whom it trusts. Where one is set, all
+// TLS names the files with what a program proves itself with to others of its installation, and whom it trusts. If one is set, all
 // are.
 type TLS struct {
 	CertFile string `key:"cert_file" usage:"file with the program's certificate, followed by its intermediate certificates"`

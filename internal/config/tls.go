@@ -26,7 +26,7 @@ func (t TLS) Scheme() string {
 	return "http://"
 }
 
-// Credentials are those for other replicas and agents; nil where there are none. self checks who the certificate is for.
+// Credentials are those for other replicas and agents; nil if there are none. self checks who the certificate is for.
 func (t TLS) Credentials(self func(transport.Peer) error, log hclog.Logger) (*transport.Credentials, error) {
 	if !t.Used() {
 		return nil, nil
@@ -36,7 +36,7 @@ func (t TLS) Credentials(self func(transport.Peer) error, log hclog.Logger) (*tr
 	}, log)
 }
 
-// Credentials are those for a server of others; nil where there are none.
+// Credentials are those for a server of others; nil if there are none.
 func (f Files) Credentials(log hclog.Logger) (*transport.Credentials, error) {
 	if f == (Files{}) {
 		return nil, nil

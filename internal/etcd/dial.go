@@ -75,7 +75,7 @@ func Dial(c DialConfig) (*clientv3.Client, error) {
 }
 
 // logInWithoutToken has each login use a connection of its own. On that of the client it would carry the client's last token, which etcd 3.4
-// checks first; and where that is from an etcd that was set up again since, it waits until the new one has had as many changes as the old.
+// checks first; and if that is from an etcd that was set up again since, it waits until the new one has had as many changes as the old.
 func logInWithoutToken(config clientv3.Config) grpc.DialOption {
 	config.Username, config.Password = "", ""
 	config.DialOptions = slices.Clone(config.DialOptions)

@@ -35,8 +35,8 @@ const (
 // Margin(TTL), by the monotonic clock, whether or not etcd answers. In the latter two cases its cause is ErrLeaseLost.
 //
 // The lease is renewed until work has returned, even if the context ended before, and then revoked: the keys on it are
-// gone when Hold returns, or, where etcd cannot be reached or the cause of ctx is ErrLeaseLeft, a TTL later. Hold returns what work returned, or an error
-// without calling it. A lease is counted in whole seconds: ttl is rounded up, and where etcd grants another length,
+// gone when Hold returns, or, if etcd cannot be reached or the cause of ctx is ErrLeaseLeft, a TTL later. Hold returns what work returned, or an error
+// without calling it. A lease is counted in whole seconds: ttl is rounded up, and if etcd grants another length,
 // that one counts.
 func Hold(ctx context.Context, client *clientv3.Client, ttl time.Duration,
 	work func(ctx context.Context, id clientv3.LeaseID) error) error {

@@ -69,7 +69,7 @@ func Dial(peer string, dial func(context.Context, string, string) (net.Conn, err
 	}
 }
 
-// dialTimeout bounds connecting to a peer that is cut off, where nothing else does.
+// dialTimeout bounds connecting to a peer that is cut off, if nothing else does.
 const dialTimeout = 10 * time.Second
 
 type conn struct {

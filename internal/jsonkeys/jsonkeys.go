@@ -72,7 +72,7 @@ func Check(raw []byte) error {
 	return nil
 }
 
-// closing is where the text ends that begins at from; -1 where it does not.
+// closing is where the text ends that begins at from; -1 if it does not.
 func closing(raw []byte, from int) int {
 	for at := from; at < len(raw); at++ {
 		switch raw[at] {

@@ -24,7 +24,7 @@ type Key struct {
 	Name     string
 	Type     Type
 	About    string // for people, in a sentence or two
-	Required string // what to write where the key is missing; "": the key is optional
+	Required string // what to write if the key is missing; "": the key is optional
 	Default  any    // as the parser returns it; nil: there is none, or About describes it
 	Of       string // the key of which this is another name; "": none
 	Unset    string // the default in words, if Default does not say it all: "all nodes"

@@ -21,7 +21,7 @@ const (
 	discoverAgain   = 3 * time.Second
 )
 
-// ErrUnavailable is where an issuer cannot be asked: the caller may be who it says.
+// ErrUnavailable means that an issuer cannot be asked: the caller may be who it says.
 var ErrUnavailable = errors.New("the issuer of logins cannot be asked")
 
 // issuer signs tokens. What it says of itself is read when it is first needed, and kept.

@@ -44,7 +44,7 @@ const maxSigned = 16 << 10
 // IsSigned reports whether a token has the form of those that Identify takes.
 func IsSigned(token string) bool { return strings.Count(token, ".") == 2 && len(token) <= maxSigned }
 
-// Identify returns the name of the program that a signed token is for, and the token's subject. ErrUnavailable where its issuer does
+// Identify returns the name of the program that a signed token is for, and the token's subject. ErrUnavailable if its issuer does
 // not answer; other errors refuse the token.
 func (p *Programs) Identify(ctx context.Context, signed string) (name, subject string, _ error) {
 	claimed := issuerOf(signed)
@@ -86,7 +86,7 @@ func (p *Programs) Identify(ctx context.Context, signed string) (name, subject s
 	return "", "", fmt.Errorf("the token is of no known program: %s", strings.Join(reasons, "; "))
 }
 
-// issuerOf is who a token says has signed it; "" where it cannot be read.
+// issuerOf is who a token says has signed it; "" if it cannot be read.
 func issuerOf(signed string) string {
 	parts := strings.Split(signed, ".")
 	if !IsSigned(signed) {
@@ -108,7 +108,7 @@ func issuerOf(signed string) string {
 // claims are what a token says, as JSON values.
 type claims map[string]any
 
-// text is the text of a claim, "" where it has none.
+// text is the text of a claim, "" if it has none.
 func (c claims) text(name string) string {
 	text, _ := c[name].(string)
 	return text
@@ -134,7 +134,7 @@ func (c claims) texts(name string) []string {
 	return texts
 }
 
-// lacking says which of the claims that are wanted are missing or others; "" where all are there.
+// lacking says which of the claims that are wanted are missing or others; "" if all are there.
 func (c claims) lacking(wanted map[string]string) string {
 	var others []string
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {

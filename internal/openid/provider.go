@@ -38,7 +38,7 @@ type Provider struct {
 type User struct {
 	Name   string
 	Groups []string
-	// NoGroups is why no groups are known; "" where there are some, or the provider says that there are none.
+	// NoGroups is why no groups are known; "" if there are some, or the provider says that there are none.
 	NoGroups string
 	// Found says which claims the provider has sent, and where; not their values.
 	Found string
@@ -66,7 +66,7 @@ func (p *Provider) client(provider *oidc.Provider) *oauth2.Config {
 		Endpoint: provider.Endpoint(), Scopes: append([]string{oidc.ScopeOpenID}, p.config.Scopes...)}
 }
 
-// Begin returns the URL at the provider where a browser logs in, and the attempt that it has to keep. ErrUnavailable where the
+// Begin returns the URL at the provider where a browser logs in, and the attempt that it has to keep. ErrUnavailable if the
 // provider does not answer.
 func (p *Provider) Begin(ctx context.Context, next string) (string, Attempt, error) {
 	provider, err := p.issuer.discover(ctx)
@@ -89,8 +89,8 @@ func (e *RefusedError) Error() string {
 	return text
 }
 
-// End returns who has logged in, from the query that the provider sent the browser back with. ErrUnavailable where the provider does not
-// answer; other errors refuse the login, *RefusedError where the provider itself does.
+// End returns who has logged in, from the query that the provider sent the browser back with. ErrUnavailable if the provider does not
+// answer; other errors refuse the login, *RefusedError if the provider itself does.
 func (p *Provider) End(ctx context.Context, attempt Attempt, query url.Values) (User, error) {
 	if attempt.State == "" || subtle.ConstantTimeCompare([]byte(attempt.State), []byte(query.Get("state"))) != 1 {
 		return User{}, errors.New("this browser has not begun this login")

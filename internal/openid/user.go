@@ -33,7 +33,7 @@ func (p *Provider) lacks(token claims) bool {
 
 var errOtherSubject = errors.New("the userinfo endpoint of the provider answers about somebody else than its token")
 
-// userInfo reads the claims of subject from the provider's userinfo endpoint. errOtherSubject where they are another's.
+// userInfo reads the claims of subject from the provider's userinfo endpoint. errOtherSubject if they are another's.
 func userInfo(ctx context.Context, provider *oidc.Provider, login *oauth2.Token, subject string) (claims, error) {
 	info, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(login))
 	if err != nil {

@@ -17,7 +17,7 @@ type runSpans struct {
 	attempts map[string]bool      // that were sent
 }
 
-// Committed sends spans of what a commit ended. It does not block; where the collector is too slow, spans are dropped.
+// Committed sends spans of what a commit ended. It does not block; if the collector is too slow, spans are dropped.
 func (t *Tracer) Committed(commit *record.Commit) {
 	if t == nil {
 		return

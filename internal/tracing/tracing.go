@@ -38,7 +38,7 @@ type Tracer struct {
 	runs map[string]*runSpans
 }
 
-// FromEnvironment returns nil where neither OTEL_EXPORTER_OTLP_ENDPOINT nor OTEL_EXPORTER_OTLP_TRACES_ENDPOINT is set, or if traces are switched off.
+// FromEnvironment returns nil if neither OTEL_EXPORTER_OTLP_ENDPOINT nor OTEL_EXPORTER_OTLP_TRACES_ENDPOINT is set, or if traces are switched off.
 // The SDK reads its other settings from the environment itself.
 func FromEnvironment(ctx context.Context, name, version string, log hclog.Logger) (*Tracer, error) {
 	if os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT") == "" && os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") == "" {
@@ -69,7 +69,7 @@ func (t *Tracer) Close(ctx context.Context) error {
 	return t.provider.Shutdown(ctx)
 }
 
-// Parent is the traceparent (W3C Trace Context) for what an action starts; "" where there are no traces. It says whether the attempt's span is sampled.
+// Parent is the traceparent (W3C Trace Context) for what an action starts; "" if there are no traces. It says whether the attempt's span is sampled.
 func (t *Tracer) Parent(actionID string) string {
 	if t == nil {
 		return ""

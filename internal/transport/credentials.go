@@ -25,7 +25,7 @@ type TLSFiles struct {
 	// Optional is for an installation that changes to TLS: its servers also accept connections without TLS, and its clients use
 	// TLS wherever the other side does.
 	Optional bool
-	// Self checks who the certificate is for. It is needed where peers prove each other, and nil elsewhere.
+	// Self checks who the certificate is for. It is needed if peers prove each other, and nil elsewhere.
 	Self func(Peer) error
 }
 
@@ -36,7 +36,7 @@ const (
 	maxPEM = 1 << 20
 )
 
-// Credentials are what a program proves itself with and trusts: what is in its files now. Where these change, each new request is
+// Credentials are what a program proves itself with and trusts: what is in its files now. If these change, each new request is
 // sent over a new connection. Nil is for a program without such files.
 type Credentials struct {
 	files   TLSFiles
@@ -93,7 +93,7 @@ func (c *Credentials) Watch(ctx context.Context) {
 	}
 }
 
-// Reload reads the files now. Where they cannot be used, what they had before is kept, with a warning.
+// Reload reads the files now. If they cannot be used, what they had before is kept, with a warning.
 func (c *Credentials) Reload() {
 	if c == nil {
 		return
@@ -115,10 +115,10 @@ func (c *Credentials) Reload() {
 	}
 }
 
-// Self is who the certificate is for; the zero Peer where that does not matter.
+// Self is who the certificate is for; the zero Peer if that does not matter.
 func (c *Credentials) Self() Peer { return c.current.Load().self }
 
-// Proves reports whether all connections are proven. Without credentials, or where these are optional, none has to be.
+// Proves reports whether all connections are proven. Without credentials, or if these are optional, none has to be.
 func (c *Credentials) Proves() bool { return c != nil && !c.files.Optional }
 
 // Certificate is one of those in the files.
@@ -154,7 +154,7 @@ func (m *material) expires() time.Time {
 	return first
 }
 
-// read returns what the files have now: the same material as before where they did not change.
+// read returns what the files have now: the same material as before if they did not change.
 func (c *Credentials) read() (*material, error) {
 	fresh := newMaterial()
 	for i, name := range []string{c.files.CertFile, c.files.KeyFile, c.files.CAFile} {

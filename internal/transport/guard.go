@@ -15,7 +15,7 @@ import (
 // may send without asking.
 type Guard struct {
 	// Names are host names and addresses under which the server is reached; a URL or an address with a port stands for its
-	// host. Names of loopback are always allowed. So is every IP address where the connection does not come through loopback:
+	// host. Names of loopback are always allowed. So is every IP address if the connection does not come through loopback:
 	// only names can be rebound.
 	Names []string
 	// MediaTypes are the types that a request's body may have; nil: application/json only. A request whose body is empty needs

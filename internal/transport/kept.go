@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// keptServers are those to which a connection is kept after an answer. Where more servers are asked in turn than connections may be kept, as for
+// keptServers are those to which a connection is kept after an answer. If more servers are asked in turn than connections may be kept, as for
 // the facts of a large cluster, those that have one keep it: each would find its own closed if the one that was used longest ago had to go.
 type keptServers struct {
 	most int

@@ -40,7 +40,7 @@ func (l *boundedListener) Accept() (net.Conn, error) {
 	return admitted, nil
 }
 
-// admit waits for room, and makes it by closing an idle connection. It returns false where the listener is closed. A new connection is idle
+// admit waits for room, and makes it by closing an idle connection. It returns false if the listener is closed. A new connection is idle
 // until its first request has come: else strangers who send none would keep everybody out.
 func (l *boundedListener) admit(admitted *boundedConn) bool {
 	l.mu.Lock()

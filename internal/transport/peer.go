@@ -36,7 +36,7 @@ func (p Peer) URI() *url.URL {
 	return &url.URL{Scheme: "spiffe", Host: p.Installation, Path: path}
 }
 
-// DNSName is the peer's other name; "" where it has none.
+// DNSName is the peer's other name; "" if it has none.
 func (p Peer) DNSName() string {
 	labels := []string{p.Node, p.Cluster, "node", p.Installation}
 	if p.IsController() {
@@ -138,7 +138,7 @@ func CertificatesOf(ctx context.Context) []*x509.Certificate {
 
 type peerKey struct{}
 
-// PeerOf is who made the request of this context, which a Server serves, proven by the certificate of its connection. It is false where
+// PeerOf is who made the request of this context, which a Server serves, proven by the certificate of its connection. It is false if
 // the client showed none.
 func PeerOf(ctx context.Context) (Peer, bool) {
 	peer, ok := ctx.Value(peerKey{}).(Peer)

@@ -17,7 +17,7 @@ import (
 const maxProofs = 1 << 16
 
 // proofs are the latest successes of prove: peers connect again and again, and to verify a signature takes as long as all else that a
-// connection needs where it resumes a session.
+// connection needs if it resumes a session.
 type proofs struct{ byChain *lru.Cache[proven, proof] }
 
 // proven is what was verified.

@@ -25,7 +25,7 @@ type ServerConfig struct {
 	// take is used for all that are being received: the others wait.
 	MaxBody int64
 	// MaxConnections is how many connections may be open at a time. At this bound the connection that has been idle the
-	// longest is closed for a new one; where none is idle, the new one waits.
+	// longest is closed for a new one; if none is idle, the new one waits.
 	MaxConnections int
 	// HeaderTimeout is how long a client may take to send a request's header; BodyTimeout, its body.
 	HeaderTimeout, BodyTimeout time.Duration

@@ -90,7 +90,7 @@ type target struct {
 	address  string
 	expected Peer
 	material *material
-	plain    bool // where there is no TLS
+	plain    bool // if there is no TLS
 }
 
 func (t *target) String() string {
@@ -161,7 +161,7 @@ func (t *peerTransport) dialPeer(ctx context.Context, network, _ string) (net.Co
 // errNotResumed means that a server did not resume the last session, or refused the cheapest key exchange.
 var errNotResumed = errors.New("the server does not resume the session")
 
-// secure makes a connection one with TLS, or closes it. Where it only resumes a session, both sides exchange keys by the cheapest method that
+// secure makes a connection one with TLS, or closes it. If it only resumes a session, both sides exchange keys by the cheapest method that
 // nearly all servers allow: the session's secret, which is part of the new one, comes from an exchange that quantum computers cannot break.
 func (t *peerTransport) secure(ctx context.Context, conn net.Conn, to *target, resume bool) (*tls.Conn, error) {
 	config := to.config()

@@ -21,7 +21,7 @@ type TLSError struct {
 func (e *TLSError) Error() string { return e.text }
 func (e *TLSError) Unwrap() error { return e.cause }
 
-// explaining answers with a TLSError where the cause is one.
+// explaining answers with a TLSError if the cause is one.
 type explaining struct{ http.RoundTripper }
 
 func (e explaining) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -63,7 +63,7 @@ func explain(err error) error {
 	return &TLSError{text: text, cause: err}
 }
 
-// refusal is what the other side reported when it ended the connection with TLS; nil where it did not.
+// refusal is what the other side reported when it ended the connection with TLS; nil if it did not.
 func refusal(err error) error {
 	var remote *net.OpError
 	if errors.As(err, &remote) && remote.Op == "remote error" {

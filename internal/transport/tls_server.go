@@ -122,7 +122,7 @@ func withClientConn(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, clientConnKey{}, &clientConn{Conn: conn})
 }
 
-// withPeer adds the peer of a request's connection, if it is still one by what the files have now. Where it no longer is, the
+// withPeer adds the peer of a request's connection, if it is still one by what the files have now. If it no longer is, the
 // connection is closed after the answer: the client has to prove itself again.
 func (c *Credentials) withPeer(ctx context.Context, w http.ResponseWriter) context.Context {
 	conn, ok := ctx.Value(clientConnKey{}).(*clientConn)

@@ -71,7 +71,7 @@ func (r *Reader) CheckTexts(v Value) {
 	}
 }
 
-// notVisible is the first character of a string that is not what it looks like, and its index in characters; -1 where there is none.
+// notVisible is the first character of a string that is not what it looks like, and its index in characters; -1 if there is none.
 func (r *Reader) notVisible(v Value) (at int, found rune) {
 	text := v.Text()
 	if at, _ := Invisible(text); at < 0 {
@@ -101,7 +101,7 @@ func (r *Reader) notVisible(v Value) (at int, found rune) {
 }
 
 // Invisible finds the first character of a text that looks like a space or like nothing: its index, in characters, and what is wrong. The index is -1
-// where there is none.
+// if there is none.
 func Invisible(text string) (at int, problem string) {
 	before := rune(0)
 	for i, c := range text {

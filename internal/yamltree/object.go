@@ -73,7 +73,7 @@ func (o *Object) Key(name string) Value {
 	return Value{place, join(o.mapping.path, name)}
 }
 
-// Expect has End accept these keys, also where they are not read. Its message names them in the order in which they are expected.
+// Expect has End accept these keys, even if they are not read. Its message names them in the order in which they are expected.
 func (o *Object) Expect(keys ...string) {
 	for _, key := range keys {
 		if !slices.Contains(o.asked, key) {
@@ -104,7 +104,7 @@ func (o *Object) TrueAsText() {
 // Ignore has End accept keys that begin with the prefix.
 func (o *Object) Ignore(prefix string) { o.ignored = prefix }
 
-// End reports the keys that were neither expected nor read. The hint of a key, where it is not "", ends the message instead of the names that
+// End reports the keys that were neither expected nor read. The hint of a key, if it is not "", ends the message instead of the names that
 // are known; hint may be nil.
 func (o *Object) End(hint func(key string) string) {
 	for _, key := range o.names {

@@ -70,7 +70,7 @@ func (t *text) place(offset int) (line, column int) {
 	return low + 1, utf8.RuneCountInString(t.content[t.starts[low]:offset]) + 1
 }
 
-// reader reads the text of a scalar from its first character on. It is nil where that cannot be found.
+// reader reads the text of a scalar from its first character on. It is nil if that cannot be found.
 func (t *text) reader(n *yaml.Node) *scalarReader {
 	if n.Line < 1 || n.Line > len(t.starts) {
 		return nil
@@ -88,7 +88,7 @@ func (t *text) reader(n *yaml.Node) *scalarReader {
 }
 
 // inside is the place of a character of a scalar's value. It is found by reading the text of the scalar beside the value;
-// where the two differ, it is the place of the scalar.
+// if the two differ, it is the place of the scalar.
 func (t *text) inside(n *yaml.Node, character int) (line, column int) {
 	reader := t.reader(n)
 	if reader == nil {

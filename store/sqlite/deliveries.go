@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// delivery reads what a hook still has to be told about a run; nil where that is nothing.
+// delivery reads what a hook still has to be told about a run; nil if that is nothing.
 func (w *writer) delivery(runID, hook string) (*record.Delivery, error) {
 	var doc string
 	err := w.row("SELECT doc FROM deliveries_data WHERE run_id = ? AND hook = ?", []any{runID, hook}, &doc)

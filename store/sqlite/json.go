@@ -58,7 +58,7 @@ func decode[T any](docs []string) ([]T, error) {
 	return items, err
 }
 
-// parallel divides n items among the processors, where there are many of them, and waits for all.
+// parallel divides n items among the processors, if there are many of them, and waits for all.
 func parallel(n int, work func(from, to int) error) error {
 	parts := min(runtime.GOMAXPROCS(0), 1+n/128)
 	if parts == 1 {

@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// insertRequests stores the records of requests, or fails where one is recorded already.
+// insertRequests stores the records of requests, or fails if one is recorded already.
 func (w *writer) insertRequests(requests []record.RequestRecord) error {
 	if err := w.insertKeys(store.KeysOf(requests)); err != nil {
 		return err

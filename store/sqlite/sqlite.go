@@ -108,7 +108,7 @@ func (s *Store) Close() error {
 	return f.close()
 }
 
-// connect returns the open file, and opens it where it is not.
+// connect returns the open file, and opens it if it is not.
 func (s *Store) connect(ctx context.Context) (*file, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

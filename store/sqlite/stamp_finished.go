@@ -31,7 +31,7 @@ func (s *Store) StampFinished(ctx context.Context, term int64, runID string) err
 	}
 }
 
-// once stamps what the run has. It is not done where a commit came in between: what that wrote must be stamped too.
+// once stamps what the run has. It is not done if a commit came in between: what that wrote must be stamped too.
 func (st *stamping) once(ctx context.Context) (done bool, err error) {
 	var rev int64
 	var finish string

@@ -52,7 +52,7 @@ func (q *queue) next() []*write {
 	return taken
 }
 
-// remove is false where the write was taken already.
+// remove is false if the write was taken already.
 func (q *queue) remove(w *write) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -102,7 +102,7 @@ func (w *write) isOver() bool {
 	}
 }
 
-// writeTogether makes writes in one transaction, or each in its own where that fails. The caller holds writeLock.
+// writeTogether makes writes in one transaction, or each in its own if that fails. The caller holds writeLock.
 func (f *file) writeTogether(writes []*write) {
 	if len(writes) < 2 || !f.share(writes) {
 		for _, w := range writes {
@@ -114,7 +114,7 @@ func (f *file) writeTogether(writes []*write) {
 	}
 }
 
-// share makes writes in one transaction. It is false where nothing was written.
+// share makes writes in one transaction. It is false if nothing was written.
 func (f *file) share(writes []*write) bool {
 	err := f.execAll("BEGIN IMMEDIATE")
 	for _, w := range writes {

@@ -43,7 +43,7 @@ func (f *file) begin(ctx context.Context, do func(w *writer) error) error {
 		_, err = f.writer.exec("COMMIT")
 	}
 	if err != nil {
-		// The rollback fails where SQLite has rolled back already. If it fails for another reason, the next BEGIN fails
+		// The rollback fails if SQLite has rolled back already. If it fails for another reason, the next BEGIN fails
 		// too, and the rollback is tried again.
 		_, _ = f.conn.ExecContext(context.Background(), "ROLLBACK")
 	}
@@ -81,7 +81,7 @@ func (w *writer) exec(query string, args ...any) (int64, error) {
 	return result.RowsAffected()
 }
 
-// deleteOne returns store.ErrNotFound where there is nothing to delete.
+// deleteOne returns store.ErrNotFound if there is nothing to delete.
 func (w *writer) deleteOne(query string, args ...any) error {
 	deleted, err := w.exec(query, args...)
 	if err == nil && deleted == 0 {
@@ -90,7 +90,7 @@ func (w *writer) deleteOne(query string, args ...any) error {
 	return err
 }
 
-// row reads the first row; sql.ErrNoRows where there is none.
+// row reads the first row; sql.ErrNoRows if there is none.
 func (w *writer) row(query string, args []any, into ...any) error {
 	prepared, err := w.prepare(query)
 	if err != nil {
