@@ -128,7 +128,8 @@ generated: ## write again what is generated and committed: the reference, Grafan
 	UPDATE=1 go test -vet=off -count=1 -run '^TestGenerated' ./cmd/... ./docs
 	cd tools && go run ./dashboards ../deploy/grafana
 
-web: web/node_modules/.package-lock.json ## build the web page into web/dist, which is committed (needs Node.js)
+web: web/node_modules/.package-lock.json ## generate the page's types from the API, and build the page into web/dist; both are committed (needs Node.js)
+	set -o pipefail; go run ./tests/openapi | (cd web && node types.mjs)
 	cd web && npx tsc && npm test --silent && node build.mjs
 
 web/node_modules/.package-lock.json: web/package-lock.json

@@ -80,6 +80,7 @@ var allowed = map[string][]string{
 
 	"tests/storetest":           {"record", "store", "tests/wait"},
 	"tests/apitest":             {"api", "election", "internal/transport", "playbook", "record", "store", "tests/storetest"}, // for tests of its clients
+	"tests/openapi":             {"api", "tests/apitest"},
 	"tests/testenv":             {"api/client", "internal/transport", "record", "tests/robustness/cluster", "tests/wait"},
 	"tests/example":             {"api/client", "record", "tests/testenv", "tests/wait"},
 	"tests/wait":                {},

@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import type {Binding} from '../api/access'
+import type {Binding} from '../api/types'
 import {write} from '../api/client'
 import {provider} from '../data/status'
 import {useAsked} from '../jump/asked'

@@ -1,5 +1,5 @@
 import type {JSX} from 'preact'
-import type {Binding, Who} from '../api/access'
+import type {Binding, Who} from '../api/types'
 import {askRight} from '../data/rights'
 import {Mark} from '../ui/mark'
 import {Table} from '../ui/table'

@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {useMemo, useState} from 'preact/hooks'
-import type {Binding, Token} from '../api/access'
+import type {Binding, CreateTokenInputBody, Token} from '../api/types'
 import {write} from '../api/client'
 import {useAll} from '../data/all'
 import {now} from '../data/clock'
@@ -193,7 +193,7 @@ function Create({owner, made, close}: {owner: string; made: (made: Made) => void
       send={async ({key, waits}) => {
         const {text, hash} = await secret
         const expire = expiry(opened, 24 * days)
-        await write('POST', '/tokens', {name, user: user || undefined, hash, expire_ts: expire}, key, waits)
+        await write('POST', '/tokens', {name, user: user || undefined, hash, expire_ts: expire} satisfies CreateTokenInputBody, key, waits)
         made({text, name, user, expire})
       }}
       close={close}

@@ -1,29 +1,5 @@
 import {loggedOut, problemFrom, problemOf} from './client'
-import type {Fault} from './types'
-
-export interface OutputAttempt {
-  stage: string
-  pass: string
-  step: string
-  attempt: number
-  state: string
-  error?: Fault
-  stdout_tail?: string
-  stderr_tail?: string
-}
-
-/** OutputMessage is one of the stream of what the actions of nodes print. */
-export interface OutputMessage {
-  type: string
-  node: string
-  action: string
-  /** Continues the output of the node after this message. */
-  cursor: string
-  attempt?: OutputAttempt
-  stream?: 'stdout' | 'stderr'
-  text?: string
-  note?: Fault
-}
+import type {Output} from './types'
 
 export interface OutputQuery {
   run: string
@@ -38,7 +14,7 @@ export interface OutputQuery {
 const silence = 15_000
 
 /** readOutput hands over the messages of one stream as they arrive. It throws a Problem unless the stream was complete. */
-export async function readOutput(query: OutputQuery, cursors: string[], follow: boolean, stop: AbortSignal, take: (messages: OutputMessage[]) => void): Promise<void> {
+export async function readOutput(query: OutputQuery, cursors: string[], follow: boolean, stop: AbortSignal, take: (messages: Output[]) => void): Promise<void> {
   const given = new URLSearchParams([...query.nodes.map((node) => ['node', node]), ...cursors.map((cursor) => ['cursor', cursor])])
   for (const [name, value] of Object.entries({follow, action: query.action, last_stage: query.lastStage, tail: query.tail})) if (value) given.set(name, String(value))
   const broken = new AbortController()

@@ -1,10 +1,12 @@
+import type {Failure, Finding} from './types'
+
 /** Problem is an answer of the API that is not a success, or none at all (status 0). */
 export class Problem extends Error {
   constructor(
     readonly status: number,
     readonly code: string,
     message: string,
-    readonly details: {path?: string; line?: number; message: string}[] = [],
+    readonly details: Finding[] = [],
   ) {
     super(message)
   }
@@ -17,7 +19,7 @@ export class Problem extends Error {
 
 export async function problemOf(answer: Response): Promise<Problem> {
   try {
-    const body = await answer.json()
+    const body: Partial<Failure> = await answer.json()
     return new Problem(answer.status, body.code ?? '', body.detail ?? answer.statusText, body.problems ?? [])
   } catch {
     return new Problem(answer.status, '', `the server answered ${answer.status} ${answer.statusText}`)

@@ -3,6 +3,7 @@ import {useMemo, useState} from 'preact/hooks'
 import {expiry, Lifetime} from '../access/lifetime'
 import {canMakeSecrets, newSecret, ShownOnce} from '../access/secret'
 import {write} from '../api/client'
+import type {EnrollToken, EnrollTokenInputBody} from '../api/types'
 import {useMay} from '../data/rights'
 import {Confirm} from '../ui/confirm'
 import {Foreseen} from '../ui/foreseen'
@@ -55,10 +56,10 @@ function Ask({cluster, made, close}: {cluster: string; made: (made: Made) => voi
       send={async ({key, waits}) => {
         const {text, hash} = await secret
         const expire = expiry(opened, hours)
-        const {pin} = await write<{pin: string}>(
+        const {pin} = await write<EnrollToken>(
           'POST',
           path,
-          {node: node || undefined, hash, expire_ts: expire},
+          {node: node || undefined, hash, expire_ts: expire} satisfies EnrollTokenInputBody,
           key,
           waits,
         )

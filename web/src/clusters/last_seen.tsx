@@ -1,5 +1,5 @@
 import type {JSX} from 'preact'
-import type {Node} from '../api/nodes'
+import type {Node} from '../api/types'
 import {Ago} from '../ui/time'
 
 /** LastSeen is when the agent of a node was last known to be there. While its key has a lease, it is, even if it has nothing new to say. */

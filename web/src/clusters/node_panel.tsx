@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import {write} from '../api/client'
-import type {Node} from '../api/nodes'
+import type {Node} from '../api/types'
 import {useMay} from '../data/rights'
 import {NodeHistory} from '../history/node'
 import {CommandLine} from '../ui/command_line'

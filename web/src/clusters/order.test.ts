@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import {test} from 'node:test'
-import type {Node} from '../api/nodes'
+import type {Node} from '../api/types'
 import {byName, byStatus} from './order'
 
 const node = (node_id: string, status = 'HEALTHY', disabled = false): Node => ({node_id, status, disabled, cluster_id: 'c', agent_url: '', present: true})

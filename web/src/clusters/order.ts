@@ -1,4 +1,4 @@
-import type {Node} from '../api/nodes'
+import type {Node} from '../api/types'
 import {nodeStates} from '../data/runs'
 import {statusOf} from './statuses'
 

@@ -1,5 +1,5 @@
 import type {JSX} from 'preact'
-import type {ClusterSpec} from '../api/documents'
+import type {ClusterSpec} from '../api/types'
 import {Cron} from '../schedules/schedule_panel'
 import {Facts} from '../ui/facts'
 

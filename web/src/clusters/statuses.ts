@@ -1,4 +1,4 @@
-import type {Node, Shard} from '../api/nodes'
+import type {Node, Shard} from '../api/types'
 
 /** statusOf is DISABLED for a node that an operator keeps out, whatever its agent says. */
 export function statusOf(node: Node): string {

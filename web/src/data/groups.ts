@@ -1,20 +1,5 @@
-import type {Stage} from '../api/types'
+import type {Batch, Column, Stage} from '../api/types'
 import type {RunNodes} from './nodes'
-
-/** Column is one value for each node: of has its place in values, or -1. */
-export interface Column<T = string> {
-  values: T[]
-  of: number[]
-}
-
-/** Batch is the last one that a node was in. */
-export interface Batch {
-  stage: string
-  pass: string
-  pass_number: number
-  group?: string
-  batch: number
-}
 
 /** NodeGroup is nodes that belong together, by their places. */
 export interface NodeGroup {

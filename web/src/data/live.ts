@@ -1,6 +1,6 @@
 import {signal} from '@preact/signals'
 import {loggedOut, problemFrom, read, type Problem} from '../api/client'
-import type {Run} from '../api/types'
+import type {Grid, Run} from '../api/types'
 import {onZoneChange, utc} from './clock'
 import {current, gone} from './freshness'
 import {bytesOf, RunNodes, type Legend} from './nodes'
@@ -23,11 +23,6 @@ interface Snapshot {
   states: string
 }
 
-interface Names {
-  revision: string
-  nodes: string[]
-}
-
 interface Beat {
   /** Both are absent while nobody leads. */
   term?: number
@@ -45,7 +40,7 @@ export class Live {
   readonly changes = signal(0)
   readonly problem = signal<Problem | undefined>()
 
-  private names: Promise<Names> | undefined
+  private names: Promise<Grid> | undefined
   private source: EventSource | undefined
   private leavePlace: (() => void) | undefined
   private timer = 0
@@ -138,8 +133,8 @@ export class Live {
     }
   }
 
-  private readNames(): Promise<Names> {
-    const names = read<Names>(`/runs/${encodeURIComponent(this.id)}/grid`)
+  private readNames(): Promise<Grid> {
+    const names = read<Grid>(`/runs/${encodeURIComponent(this.id)}/grid`)
     names.catch(() => {}) // whoever waits for them is told
     return names
   }

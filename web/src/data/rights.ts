@@ -1,4 +1,4 @@
-import type {Binding, Who} from '../api/access'
+import type {Binding, CanAnswer, Who} from '../api/types'
 import {pathWith, read} from '../api/client'
 import {matches} from '../clusters/selector'
 import {useLoaded} from './load'
@@ -9,14 +9,8 @@ export interface Right {
   playbook?: string | undefined
 }
 
-interface Answer {
-  allowed: boolean
-  /** Those that have the permission. */
-  roles: string[]
-}
-
-export function askRight({permission, cluster, playbook}: Right): Promise<Answer> {
-  return read<Answer>('/can-i', {permission, cluster, playbook})
+export function askRight({permission, cluster, playbook}: Right): Promise<CanAnswer> {
+  return read<CanAnswer>('/can-i', {permission, cluster, playbook})
 }
 
 /** useMay tells whether the caller has all of these rights, as the server says; undefined until it has said so. */

@@ -1,7 +1,7 @@
 import {computed, signal} from '@preact/signals'
 import {loggedOut, logIn, loginState, problemFrom, read} from '../api/client'
-import {nameOf, type Who} from '../api/access'
-import type {Run, Status} from '../api/types'
+import {nameOf} from '../api/access'
+import type {Run, Status, Who} from '../api/types'
 import {keep, kept} from './clock'
 
 // Who leads, and whether this page reaches its replica at all.

@@ -1,6 +1,6 @@
 import {useEffect, useState} from 'preact/hooks'
 import {ask, problemFrom, type Problem} from '../api/client'
-import type {CheckedDraft} from '../api/drafts'
+import type {CheckedDraft, Draft} from '../api/types'
 
 /** How long nobody must have typed before a text is checked, and how long to wait after the server could not answer. */
 const restTime = 350
@@ -23,7 +23,7 @@ export function useCheck(text: string): Check {
     let isWanted = true
     const check = async (): Promise<void> => {
       try {
-        const checked = await ask<CheckedDraft>('/drafts/check', {text})
+        const checked = await ask<CheckedDraft>('/drafts/check', {text} satisfies Draft)
         if (isWanted) setAnswer({text, round, checked})
       } catch (error) {
         if (!isWanted) return

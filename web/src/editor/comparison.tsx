@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {problemFrom} from '../api/client'
-import type {CheckedDraft} from '../api/drafts'
+import type {CheckedDraft} from '../api/types'
 import {useLoaded} from '../data/load'
 import {Difference, linesOf} from '../playbooks/text'
 import {Problems} from '../ui/problems'

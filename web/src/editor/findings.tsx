@@ -1,5 +1,5 @@
 import type {JSX} from 'preact'
-import type {CheckedDraft, Finding} from '../api/drafts'
+import type {CheckedDraft, Finding} from '../api/types'
 import {count} from '../data/runs'
 import {CommandLine} from '../ui/command_line'
 import {Mark} from '../ui/mark'

@@ -1,6 +1,5 @@
 import {read} from '../api/client'
-import type {KnownAction} from '../api/drafts'
-import type {Cluster, List, Playbook} from '../api/types'
+import type {Cluster, KnownAction, List, Playbook} from '../api/types'
 import {count} from '../data/runs'
 import type {Knowledge, Schema, Suggestion} from './suggestions'
 

@@ -1,5 +1,5 @@
 import {problemFrom, problemOf} from '../api/client'
-import type {Revision} from '../api/documents'
+import type {Playbook} from '../api/types'
 import {textOf} from '../playbooks/text'
 import {exactly, lines} from '../playbooks/yaml'
 
@@ -33,7 +33,7 @@ export function manifest(kind: string, metadata: object, spec: object): string {
 
 /** readStored reads a document as a text that can be applied. */
 export async function readStored(kind: Kind, name: string): Promise<Stored> {
-  const stored = (await readExactly(pathOf(kind, name))) as Revision
+  const stored = (await readExactly(pathOf(kind, name))) as Playbook
   const {revision, labels} = stored
   if (kind === 'playbook') return {text: textOf(stored).join('\n') + '\n', revision, isMade: !stored.text}
   const {cron, suspended: _, ...spec} = stored.spec as {cron?: string; suspended?: boolean} // without suspended, a schedule keeps its state

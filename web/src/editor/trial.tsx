@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import {useEffect, useRef, useState} from 'preact/hooks'
 import {ask, problemFrom, read} from '../api/client'
-import type {Cluster, List, Plan} from '../api/types'
+import type {Cluster, DraftPlanRequest, List, Plan} from '../api/types'
 import {CampaignPlanView} from '../campaigns/plan'
 import {useLast, useLoaded} from '../data/load'
 import {count} from '../data/runs'
@@ -52,7 +52,7 @@ export function Trial({text, check, input, setInput, asked}: Props): JSX.Element
   const makePlan = async (): Promise<void> => {
     setPlanning(true)
     try {
-      setPlanned({of: what, plan: await ask<Plan>('/drafts/plan', request)})
+      setPlanned({of: what, plan: await ask<Plan>('/drafts/plan', request satisfies DraftPlanRequest)})
       setRefusal(undefined)
     } catch (error) {
       setPlanned(undefined)

@@ -1,7 +1,7 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useMemo, useRef, useState} from 'preact/hooks'
 import {pathWith, write} from '../api/client'
-import type {Applied} from '../api/drafts'
+import type {Applied, AppliedOutputBody} from '../api/types'
 import {linesOf} from '../playbooks/text'
 import {go} from '../router'
 import {Confirm} from '../ui/confirm'
@@ -164,7 +164,7 @@ export function Workbench({heading, what, stored, readAgain, hasPlan}: Props): J
           reason="none"
           line={() => ['apply', '-f', 'FILE']}
           send={async ({key, waits}) => {
-            const {items} = await write<{items: Applied[]}>('POST', '/apply', text, key, waits)
+            const {items} = await write<AppliedOutputBody>('POST', '/apply', text, key, waits)
             setDraft(undefined)
             go(screenOf(items[0]!, items.length))
           }}
@@ -183,5 +183,5 @@ function screenOf({kind, name, revision, created}: Applied, applied: number): st
   if (kind === 'Cluster') return '/clusters/' + encodeURIComponent(name)
   if (kind === 'Schedule' || kind === 'Freeze') return pathWith('/schedules', {[kind.toLowerCase()]: name})
   if (applied > 1) return '/playbooks'
-  return pathWith(pathOf('playbook', name), created && revision > 1 ? {revision, against: revision - 1} : {})
+  return pathWith(pathOf('playbook', name), created && revision && revision > 1 ? {revision, against: revision - 1} : {})
 }

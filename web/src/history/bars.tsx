@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import type {RunSummary} from '../api/history'
+import type {RunSummary} from '../api/types'
 import {lookOf, Sign, State, wordsOf} from '../ui/state'
 import {Time} from '../ui/time'
 import {durationOf, roughly, scaleOf} from './figures'

@@ -2,8 +2,7 @@ import {computed} from '@preact/signals'
 import type {JSX} from 'preact'
 import {useEffect, useRef, useState} from 'preact/hooks'
 import {read} from '../api/client'
-import type {RunSuggestions} from '../api/history'
-import type {List} from '../api/types'
+import type {Cluster, List, Playbook, RunSuggestions} from '../api/types'
 import {now, utc} from '../data/clock'
 import {useLast, useLoaded} from '../data/load'
 import {runStates} from '../data/runs'
@@ -40,8 +39,8 @@ const periods = [
 
 /** RunFilter is the form that finds runs. What it holds is in the address. */
 export function RunFilter({filter}: {filter: Filter}): JSX.Element {
-  const clusters = useLoaded('names of clusters', () => read<List<{cluster_id: string}>>('/clusters'), 0).value.value?.items.map((one) => one.cluster_id) ?? []
-  const playbooks = useLoaded('names of playbooks', () => read<List<{name: string}>>('/playbooks', {limit: 1000}), 0).value.value?.items.map((one) => one.name) ?? []
+  const clusters = useLoaded('names of clusters', () => read<List<Cluster>>('/clusters'), 0).value.value?.items.map((one) => one.cluster_id) ?? []
+  const playbooks = useLoaded('names of playbooks', () => read<List<Playbook>>('/playbooks', {limit: 1000}), 0).value.value?.items.map((one) => one.name) ?? []
   const {cluster, playbook} = filter
   const suggested = useLast(useLoaded(`suggestions ${cluster} ${playbook}`, () => read<RunSuggestions>('/run-suggestions', {cluster, playbook}), 0).value.value)
   const [opened, setOpened] = useState(false)

@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {pathWith} from '../api/client'
-import type {NodeRun} from '../api/history'
+import type {NodeRun} from '../api/types'
 import {placeAt} from '../data/history'
 import {usePages} from '../data/pages'
 import {count} from '../data/runs'

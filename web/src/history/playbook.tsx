@@ -1,7 +1,7 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import {pathWith, read} from '../api/client'
-import type {LastFailure, PlaybookStats} from '../api/history'
+import type {LastFailure, PlaybookStats} from '../api/types'
 import {useLoaded} from '../data/load'
 import {count} from '../data/runs'
 import {query, setQuery} from '../router'

@@ -1,7 +1,6 @@
 import type {JSX} from 'preact'
 import {pathWith, read} from '../api/client'
-import type {PlaybookStats} from '../api/history'
-import type {Run} from '../api/types'
+import type {PlaybookStats, Run} from '../api/types'
 import {now} from '../data/clock'
 import {useLoaded} from '../data/load'
 import {count, isFinal} from '../data/runs'

@@ -1,8 +1,7 @@
 import type {ComponentChildren} from 'preact'
 import {useEffect, useMemo, useState} from 'preact/hooks'
 import {pathWith, read} from '../api/client'
-import type {Revision} from '../api/documents'
-import type {Cluster, List, Offer, Run} from '../api/types'
+import type {Cluster, FoundNodes, List, Offer, Playbook, Run} from '../api/types'
 import {Health} from '../clusters/health'
 import {pathOf} from '../clusters/links'
 import {selectorText} from '../clusters/selector'
@@ -37,13 +36,6 @@ export interface Group {
   more?: boolean
 }
 
-interface NodeHead {
-  cluster_id: string
-  node_id: string
-  status: string
-  disabled?: boolean
-}
-
 /** most is how many targets a group shows. */
 const most = 6
 /** pause is how long typing has to stop before the server is asked. */
@@ -68,10 +60,10 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
   }, [typed])
 
   const clusters = useLoaded('clusters', () => read<List<Cluster>>('/clusters'), 0)
-  const playbooks = useAll<Revision>('/playbooks', {}, 60_000)
+  const playbooks = useAll<Playbook>('/playbooks', {}, 60_000)
   const open = useLoaded('open', () => read<List<Run>>('/runs', {state: openStates.join(), children: 'true', limit: 500}), 0)
   const recent = useLoaded('recent', () => read<List<Run>>('/runs', {limit: 100}), 0)
-  const nodes = useLoaded('nodes ' + settled, async () => (settled ? read<{items: NodeHead[]; more?: boolean}>('/nodes', {find: settled, limit: most}) : {items: [], more: false}), 0)
+  const nodes = useLoaded('nodes ' + settled, async () => (settled ? read<FoundNodes>('/nodes', {find: settled, limit: most}) : {items: [], more: false}), 0)
   const [first = '', ...others] = settled.split(' ')
   const hasVerb = first.length >= 3 && verbs.some((verb) => verb.startsWith(first))
   const older = useLoaded('runs ' + settled, () => findRuns(settled), 0)

@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {pathWith} from '../api/client'
-import type {Freeze, Schedule} from '../api/documents'
+import type {Freeze, Schedule} from '../api/types'
 import {scopeOf} from '../clusters/selector'
 import {Said} from '../ui/said'
 import {Ago, Time} from '../ui/time'

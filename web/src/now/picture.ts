@@ -1,5 +1,4 @@
-import type {Freeze, Schedule} from '../api/documents'
-import type {Cluster, Run} from '../api/types'
+import type {Cluster, Freeze, Run, Schedule} from '../api/types'
 import {matches} from '../clusters/selector'
 import {needsApproval} from '../data/runs'
 

@@ -2,8 +2,7 @@ import type {JSX} from 'preact'
 import {useEffect, useMemo, useRef, useState} from 'preact/hooks'
 import {read} from '../api/client'
 import {downloadPath} from '../api/output'
-import type {Run} from '../api/types'
-import type {Batch, Column} from '../data/groups'
+import type {Grid, Run} from '../api/types'
 import type {Live} from '../data/live'
 import {useLoaded} from '../data/load'
 import type {RunNodes} from '../data/nodes'
@@ -62,7 +61,7 @@ function Running(props: Props): JSX.Element {
 function OneBatch({node, ...props}: Props & {node: string}): JSX.Element {
   const settings = useSettings()
   const place = useRef<HTMLParagraphElement>(null)
-  const grid = useLoaded(`batch of ${props.run.id} ${node}`, () => read<{nodes: string[]; batches: Column<Batch>}>(`/runs/${props.run.id}/grid`, {batches: 'true'}), 0)
+  const grid = useLoaded(`batch of ${props.run.id} ${node}`, () => read<Grid>(`/runs/${props.run.id}/grid`, {batches: 'true'}), 0)
   const {nodes = [], batches} = grid.value.value ?? {}
   const index = batches?.of[nodes.indexOf(node)] ?? -1
   const batch = batches?.values[index]

@@ -1,6 +1,7 @@
 import {signal} from '@preact/signals'
 import {problemFrom, type Problem} from '../api/client'
-import {readOutput, type OutputMessage, type OutputQuery} from '../api/output'
+import {readOutput, type OutputQuery} from '../api/output'
+import type {Output} from '../api/types'
 import {streamPlace} from '../data/stream_place'
 import {Log} from './log'
 
@@ -24,7 +25,7 @@ export class NodeOutput {
   /** named: each attempt has a heading, and a line about its failure. */
   constructor(private named: boolean) {}
 
-  take({type, cursor, attempt, stream, text, note}: OutputMessage): void {
+  take({type, cursor, attempt, stream, text, note}: Output): void {
     const {log, named} = this
     this.cursor = cursor
     this.ended = type === 'end'

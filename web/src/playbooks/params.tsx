@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import type {Problem} from '../api/client'
-import type {RuledParam} from '../api/drafts'
+import type {Param} from '../api/types'
 import {Field} from './field'
 
 /** Refusal is why the server has refused a request. */
@@ -17,7 +17,7 @@ type Values = Record<string, string>
 const own = (values: Values, name: string): string => (Object.hasOwn(values, name) ? values[name]! : '')
 
 /** givenParams are the values that are not empty. They stay texts: the server reads them by their types. */
-export function givenParams(params: RuledParam[], values: Values): Values {
+export function givenParams(params: Param[], values: Values): Values {
   return Object.fromEntries(params.map(({name}) => [name, own(values, name)]).filter(([, value]) => value))
 }
 
@@ -36,7 +36,7 @@ export function atField(message: string): string {
 const isAbout = (name: string, {message}: {message: string}): boolean => message.startsWith(`param ${name}: `)
 
 interface Props {
-  of: RuledParam[]
+  of: Param[]
   values: Values
   set: (name: string, value: string) => void
   /** Each of its problems stays at its field until the value changes. */
@@ -81,7 +81,7 @@ const types: Record<string, string> = {
 }
 
 /** rulesOf says which values a param takes. It is empty if that is any text. */
-function rulesOf({type, min, max, pattern}: RuledParam): string {
+function rulesOf({type, min, max, pattern}: Param): string {
   const range = min !== undefined && max !== undefined ? `${min} to ${max}` : min !== undefined ? `at least ${min}` : max !== undefined ? `at most ${max}` : ''
   const unit = (type === 'string' ? ' character' : type === 'list' ? ' item' : '').replace(/.$/, (max ?? min) === 1 ? '$&' : '$&s')
   if (type === 'string' && !range && !pattern) return ''
@@ -89,7 +89,7 @@ function rulesOf({type, min, max, pattern}: RuledParam): string {
 }
 
 /** Refused is what a refusal says that is not shown at the field of a param. */
-export function Refused({by, params}: {by: Problem; params: RuledParam[]}): JSX.Element | null {
+export function Refused({by, params}: {by: Problem; params: Param[]}): JSX.Element | null {
   const others = by.details.filter((detail) => !params.some(({name}) => isAbout(name, detail)))
   if (by.details.length > 0 && others.length === 0) return null
   const unsaid = others.filter(({message}) => !by.message.includes(message))

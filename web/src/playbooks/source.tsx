@@ -1,5 +1,5 @@
 import type {JSX} from 'preact'
-import type {Source} from '../api/documents'
+import type {Source} from '../api/types'
 
 /** Where hosts show a file of a commit. */
 const files: [RegExp, string][] = [

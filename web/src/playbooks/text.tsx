@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {useMemo, useState} from 'preact/hooks'
-import type {Revision} from '../api/documents'
+import type {Playbook} from '../api/types'
 import {difference, type Line} from './difference'
 import {lines} from './yaml'
 
@@ -13,11 +13,11 @@ export function linesOf(text: string): string[] {
 }
 
 /** textOf is a revision as it was applied, or else its values. */
-export function textOf(revision: Revision): string[] {
+export function textOf(revision: Playbook): string[] {
   return revision.text ? linesOf(revision.text) : valuesOf(revision)
 }
 
-function valuesOf({name, version, source, labels, spec: {kind = 'Playbook', ...spec}}: Revision): string[] {
+function valuesOf({name, version, source, labels, spec: {kind = 'Playbook', ...spec}}: Playbook): string[] {
   return lines({
     apiVersion: 'replicante.io/v1',
     kind,
@@ -27,7 +27,7 @@ function valuesOf({name, version, source, labels, spec: {kind = 'Playbook', ...s
 }
 
 /** RevisionText is a revision, or what differs from another one. If one has no text, their values are compared. */
-export function RevisionText({of, before}: {of: Revision; before: Revision | undefined}): JSX.Element {
+export function RevisionText({of, before}: {of: Playbook; before: Playbook | undefined}): JSX.Element {
   const without = [before, of].find((one) => one && !one.text)
   const write = without ? valuesOf : textOf
   return (

@@ -1,6 +1,6 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {read} from '../api/client'
-import type {List, Run} from '../api/types'
+import type {Event, List, Run} from '../api/types'
 import {useLoaded} from '../data/load'
 import {isFinal} from '../data/runs'
 import {StartLink} from '../playbooks/start_link'
@@ -72,8 +72,8 @@ export function About({run}: {run: Run}): JSX.Element {
 /** LeftOut are the nodes that were disabled when the run was created, as the event of that says. */
 function LeftOut({run}: {run: Run}): JSX.Element | null {
   const isAny = Boolean(run.counts.SKIPPED)
-  const created = useLoaded(`created ${run.id} ${isAny}`, async () => (isAny ? read<List<{data?: {disabled?: string[]; disabled_total?: number}}>>(`/runs/${run.id}/events`, {after: 0, limit: 1}) : undefined), 0)
-  const {disabled = [], disabled_total: total = 0} = created.value.value?.items[0]?.data ?? {}
+  const created = useLoaded(`created ${run.id} ${isAny}`, async () => (isAny ? read<List<Event>>(`/runs/${run.id}/events`, {after: 0, limit: 1}) : undefined), 0)
+  const {disabled = [], disabled_total: total = 0}: {disabled?: string[]; disabled_total?: number} = created.value.value?.items[0]?.data ?? {}
   if (disabled.length === 0) return null
   return (
     <Fact name="disabled">

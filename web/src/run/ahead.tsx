@@ -1,6 +1,5 @@
 import type {JSX} from 'preact'
-import type {Changes, RunPlan} from '../api/run'
-import type {Run} from '../api/types'
+import type {Changes, Plan, Run} from '../api/types'
 import {PlannedClusters} from '../campaigns/plan'
 import {needsApproval, openStage} from '../data/runs'
 import {PlanWarnings} from '../start/plan'
@@ -37,10 +36,10 @@ export function WhatWillHappen({run, ahead: {plan, problem, request}}: {run: Run
   )
 }
 
-const isEmpty = (plan: RunPlan): boolean => plan.stages.length + (plan.campaign?.stages.length ?? 0) === 0
+const isEmpty = (plan: Plan): boolean => plan.stages.length + (plan.campaign?.stages.length ?? 0) === 0
 
 /** RestOfRun has the stages of a run's plan, and what may hold them. */
-export function RestOfRun({run, plan}: {run: Run; plan: RunPlan}): JSX.Element {
+export function RestOfRun({run, plan}: {run: Run; plan: Plan}): JSX.Element {
   const open = openStage(run)
   return (
     <>

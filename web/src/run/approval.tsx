@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {read} from '../api/client'
-import type {Action, Run, RunNode, Stage} from '../api/types'
+import type {Action, Grid, Run, RunNode, Stage} from '../api/types'
 import type {Live} from '../data/live'
 import {useLoaded} from '../data/load'
 import type {RunNodes} from '../data/nodes'
@@ -55,7 +55,7 @@ const shownNodes = 3
 function Result({run, stage, nodes}: {run: Run; stage: Stage; nodes: RunNodes}): JSX.Element {
   const records = useLoaded(`result ${run.id} ${nodes.revision}`, async () => {
     const {revision, states, batches} = await readStageGrid(run, stage)
-    const names = revision === nodes.revision ? nodes.names : (await read<{nodes: string[]}>(`/runs/${run.id}/grid`)).nodes
+    const names = revision === nodes.revision ? nodes.names : (await read<Grid>(`/runs/${run.id}/grid`)).nodes
     const failed = (place: number): boolean => unwellStates.includes(states.values[states.of[place]!]!)
     const taken = [...names.keys()].filter((place) => batches.of[place]! >= 0 || failed(place))
     const first = [...taken.filter(failed), ...taken.filter((place) => !failed(place))].slice(0, shownNodes)

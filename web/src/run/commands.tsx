@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import {write} from '../api/client'
-import type {Offer, Run} from '../api/types'
+import type {Cancel, Offer, Resume, Retry, Run} from '../api/types'
 import {flagsOf, isVariant, Variant} from '../campaigns/variant'
 import type {Live} from '../data/live'
 import {useLast} from '../data/load'
@@ -150,7 +150,7 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
       send={async ({reason, key, waits}) => {
         const {stage, kill, override_limit, all, latest} = given
         try {
-          await write('POST', `/runs/${run.id}/${offer.verb}`, {stage, kill, override_limit, all, latest, failed: offer.failed, nodes, reason: reason || undefined}, key, waits)
+          await write('POST', `/runs/${run.id}/${offer.verb}`, {stage, kill, override_limit, all, latest, failed: offer.failed, nodes, reason: reason || undefined} satisfies Cancel & Resume & Retry, key, waits)
           sent()
         } finally {
           void live.look()

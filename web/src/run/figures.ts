@@ -1,7 +1,6 @@
 // How far a stage is, as figures and words.
 
-import type {StageSpec} from '../api/run'
-import type {Counts, Run, Stage} from '../api/types'
+import type {Counts, Run, Stage, StageSpec} from '../api/types'
 
 type Named = Pick<Stage, 'name' | 'pass'> & {pass_number?: number}
 

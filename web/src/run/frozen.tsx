@@ -1,7 +1,6 @@
 import type {JSX} from 'preact'
 import {read} from '../api/client'
-import type {Freeze} from '../api/documents'
-import type {Cluster, List, Run} from '../api/types'
+import type {Cluster, Freeze, List, Run} from '../api/types'
 import {useAll} from '../data/all'
 import {useLoaded} from '../data/load'
 import {isFor} from '../now/picture'

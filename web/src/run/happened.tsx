@@ -1,19 +1,10 @@
 import type {JSX} from 'preact'
 import {read} from '../api/client'
-import type {List, Run} from '../api/types'
+import type {Event, List, Run} from '../api/types'
 import {useLoaded} from '../data/load'
 import {Said} from '../ui/said'
 import {Table} from '../ui/table'
 import {Time} from '../ui/time'
-
-interface Event {
-  seq: number
-  ts: string
-  type: string
-  text?: string
-  actor?: string
-  data?: Record<string, unknown>
-}
 
 const shown = 30
 

@@ -1,7 +1,7 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useLayoutEffect, useState} from 'preact/hooks'
 import {read, write} from '../api/client'
-import type {Action, List, Offer, Run, RunNode} from '../api/types'
+import type {Action, List, Offer, Resolve, Retry, Run, RunNode} from '../api/types'
 import {Children} from '../campaigns/children'
 import {flagsOf, Variant} from '../campaigns/variant'
 import {LabelLinks} from '../clusters/links'
@@ -165,7 +165,7 @@ function Retry({run, live, node, offer, latest: offered, again, close}: CommandP
       line={(reason) => ['run', 'retry', run.id, '--node', node, ...flagsOf(given), ...(reason ? ['--reason', reason] : [])]}
       send={async ({reason, key, waits}) => {
         try {
-          await write('POST', `/runs/${run.id}/retry`, {nodes: [node], latest: given.latest, reason: reason || undefined}, key, waits)
+          await write('POST', `/runs/${run.id}/retry`, {nodes: [node], latest: given.latest, reason: reason || undefined} satisfies Retry, key, waits)
         } finally {
           void live.look()
           again()
@@ -191,7 +191,7 @@ function Resolve({run, live, node, offer, again, close}: CommandProps): JSX.Elem
       line={(reason) => ['run', 'resolve', run.id, node, state || 'DONE|FAILED', '--reason', reason || 'WHY']}
       send={async ({reason, key, waits}) => {
         try {
-          await write('POST', `/runs/${run.id}/nodes/${encodeURIComponent(node)}/resolve`, {state, reason}, key, waits)
+          await write('POST', `/runs/${run.id}/nodes/${encodeURIComponent(node)}/resolve`, {state: state as Resolve['state'], reason} satisfies Resolve, key, waits)
         } finally {
           void live.look()
           again()

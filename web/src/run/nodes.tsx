@@ -1,9 +1,8 @@
 import type {JSX} from 'preact'
 import {useEffect, useMemo, useState} from 'preact/hooks'
 import {read} from '../api/client'
-import type {RunPlan} from '../api/run'
-import type {Run, Stage} from '../api/types'
-import {byAttribute, byBatch, byState, type Batch, type Column, type NodeGroup} from '../data/groups'
+import type {Column, Grid as NodeGrid, Plan, Run, Stage} from '../api/types'
+import {byAttribute, byBatch, byState, type NodeGroup} from '../data/groups'
 import type {Live} from '../data/live'
 import {useLast, useLoaded} from '../data/load'
 import type {RunNodes} from '../data/nodes'
@@ -22,7 +21,7 @@ interface Props {
   run: Run
   /** Undefined for the whole run. */
   stage: Stage | undefined
-  plan: RunPlan | undefined
+  plan: Plan | undefined
   choice: Choice
   states: string[]
   selected: string | undefined
@@ -146,7 +145,7 @@ const none: Attributes = {}
 
 /** useAttributes are those of the nodes, by name. They are read once the nodes are shown, which does not depend on them. */
 function useAttributes(run: Run, nodes: RunNodes): Attributes {
-  const grid = useLoaded(`attributes ${run.id} ${nodes.revision}`, () => read<{attributes: Attributes}>(`/runs/${run.id}/grid`, {attributes: 'true'}), 0)
+  const grid = useLoaded(`attributes ${run.id} ${nodes.revision}`, () => read<NodeGrid>(`/runs/${run.id}/grid`, {attributes: 'true'}), 0)
   return grid.value.value?.attributes ?? none
 }
 
@@ -155,7 +154,7 @@ function useGroups({run, stage, plan}: Props, {nodes, batches: ofStage}: View, m
   const ofRun = order === 'batch' && !stage
   const opened = ofRun ? run.stages.reduce((sum, stage) => sum + stage.batch, 0) : 0
   const grid = useLoaded(`${run.id} ${nodes.revision} ${ofRun} ${opened}`, async () => {
-    return ofRun ? read<{revision: string; batches: Column<Batch>}>(`/runs/${run.id}/grid`, {batches: 'true'}) : undefined
+    return ofRun ? read<NodeGrid>(`/runs/${run.id}/grid`, {batches: 'true'}) : undefined
   }, 0)
   const last = useLast(grid.value.value?.batches)
   const batches = stage ? ofStage : last

@@ -1,7 +1,6 @@
 import {useEffect, useMemo, useState} from 'preact/hooks'
 import {ask, read, type Problem} from '../api/client'
-import type {RunPlan, StageSpec} from '../api/run'
-import type {Run, Stage} from '../api/types'
+import type {Plan, PlaybookSpec, Run, RunPlanRequest, Stage, StageSpec} from '../api/types'
 import {useLast, useLoaded} from '../data/load'
 import {isFinal, needsApproval, openStage, total} from '../data/runs'
 import {keyOf} from './figures'
@@ -12,7 +11,7 @@ const readEvery = 5000
 
 export interface Ahead {
   /** Without what has begun since it was read. */
-  plan: RunPlan | undefined
+  plan: Plan | undefined
   problem: Problem | undefined
   /** Set while the plan is read only on request. */
   request: (() => void) | undefined
@@ -24,7 +23,7 @@ export function useAhead(run: Run, {fresh = false, needed = true} = {}): Ahead {
   const large = total(run.counts) > manyNodes
   const wanted = needed && !isFinal(run) && (!large || requested || fresh || needsApproval(run))
   const position = [run.id, run.state, run.stages.map((stage) => stage.state), run.last_command?.ts, run.counts.SKIPPED]
-  const loaded = useLoaded(`plan ${wanted} ${position.join()}`, async () => (wanted ? ask<RunPlan>(`/runs/${run.id}/plan`, {fresh, brief: true}) : undefined), 0)
+  const loaded = useLoaded(`plan ${wanted} ${position.join()}`, async () => (wanted ? ask<Plan>(`/runs/${run.id}/plan`, {fresh, brief: true} satisfies RunPlanRequest) : undefined), 0)
   useEffect(() => {
     if (!wanted || (large && loaded.value.value)) return
     let timer = 0
@@ -39,7 +38,7 @@ export function useAhead(run: Run, {fresh = false, needed = true} = {}): Ahead {
 }
 
 /** notBegun returns a plan without the stages that have ended, and the batches that have opened. */
-function notBegun(plan: RunPlan, run: Run): RunPlan {
+function notBegun(plan: Plan, run: Run): Plan {
   const records = new Map(run.stages.map((stage) => [keyOf(stage), stage]))
   const stages = plan.stages.flatMap((stage) => {
     const record = records.get(keyOf(stage))
@@ -52,17 +51,17 @@ function notBegun(plan: RunPlan, run: Run): RunPlan {
 }
 
 /** plannedBatches are the names in each batch that a stage will still open. A campaign has all its clusters in one. */
-export function plannedBatches(plan: RunPlan | undefined, stage: Stage): {label: string; names: string[]}[] {
+export function plannedBatches(plan: Plan | undefined, stage: Stage): {label: string; names: string[]}[] {
   const clusters = plan?.campaign?.stages.find(({name}) => name === stage.name)?.clusters
   if (clusters?.length) return [{label: 'planned', names: clusters.map(({cluster}) => cluster)}]
   const batches = plan?.stages.find((one) => keyOf(one) === keyOf(stage))?.batches ?? []
   return batches.map(({group, batch, nodes}) => ({label: `${group ? group + ', ' : ''}batch ${batch}, planned`, names: nodes.map(({node}) => node)}))
 }
 
-export const plannedNodes = (plan: RunPlan | undefined, stage: Stage): number => plannedBatches(plan, stage).reduce((sum, {names}) => sum + names.length, 0)
+export const plannedNodes = (plan: Plan | undefined, stage: Stage): number => plannedBatches(plan, stage).reduce((sum, {names}) => sum + names.length, 0)
 
 /** followedStage is the stage that runs or, between two stages, the next one. There is none before the run begins and after it has ended. */
-export function followedStage(run: Run, plan: RunPlan | undefined): Stage | undefined {
+export function followedStage(run: Run, plan: Plan | undefined): Stage | undefined {
   if (isFinal(run) || run.state.startsWith('PENDING')) return undefined
   const next = run.stages.find((stage) => stage.state === 'PENDING')
   return openStage(run) ?? (next && plannedBatches(plan, next).length > 0 ? next : undefined)
@@ -70,6 +69,6 @@ export function followedStage(run: Run, plan: RunPlan | undefined): Stage | unde
 
 /** useSpecs returns the stages of the run's playbook, which the live stream leaves out. */
 export function useSpecs(id: string): (name: string) => StageSpec | undefined {
-  const whole = useLoaded('spec ' + id, () => read<{playbook: {spec?: {stages?: StageSpec[]}}}>('/runs/' + id), 0)
-  return (name) => whole.value.value?.playbook.spec?.stages?.find((stage) => stage.name === name)
+  const whole = useLoaded('spec ' + id, () => read<Run>('/runs/' + id), 0)
+  return (name) => (whole.value.value?.playbook.spec as PlaybookSpec | undefined)?.stages?.find((stage) => stage.name === name)
 }

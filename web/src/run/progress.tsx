@@ -1,6 +1,5 @@
 import type {JSX} from 'preact'
-import type {RunPlan, StageSpec} from '../api/run'
-import type {Run, Stage} from '../api/types'
+import type {Plan, Run, Stage, StageSpec} from '../api/types'
 import {isFinal} from '../data/runs'
 import {setQuery} from '../router'
 import {Bar, Numbers} from '../ui/progress'
@@ -15,7 +14,7 @@ interface Props {
   /** Undefined for the whole run. */
   stage: Stage | undefined
   spec: StageSpec | undefined
-  plan: RunPlan | undefined
+  plan: Plan | undefined
   /** The reader has chosen what is shown, so it does not follow the run. */
   pinned: boolean
   states: string[]

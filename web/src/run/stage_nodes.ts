@@ -1,9 +1,7 @@
 import {signal} from '@preact/signals'
 import {useEffect, useMemo} from 'preact/hooks'
 import {read} from '../api/client'
-import type {RunPlan, StageGrid} from '../api/run'
-import type {Run, Stage} from '../api/types'
-import type {Batch, Column} from '../data/groups'
+import type {Batch, Column, Plan, Run, Stage, StageGrid} from '../api/types'
 import {useLast} from '../data/load'
 import {RunNodes} from '../data/nodes'
 import {hasBegun, keyOf, standsStill} from './figures'
@@ -97,7 +95,7 @@ function byteOf({legend}: RunNodes, state: string): number {
 }
 
 /** useView returns the nodes as a stage has them, or as the run has them if there is no stage. While another view is read, the last one stays. */
-export function useView(run: Run, all: RunNodes, stage: Stage | undefined, plan: RunPlan | undefined, wantsBatches: boolean): View | undefined {
+export function useView(run: Run, all: RunNodes, stage: Stage | undefined, plan: Plan | undefined, wantsBatches: boolean): View | undefined {
   const key = stage && keyOf(stage)
   const begun = stage && hasBegun(stage)
   const tracker = useMemo(() => new Tracker(), [key, all.revision])
@@ -114,7 +112,7 @@ export function useView(run: Run, all: RunNodes, stage: Stage | undefined, plan:
   return useLast(view)
 }
 
-function plannedStates(all: RunNodes, plan: RunPlan | undefined, stage: Stage): Uint8Array {
+function plannedStates(all: RunNodes, plan: Plan | undefined, stage: Stage): Uint8Array {
   const planned = new Set(plannedBatches(plan, stage).flatMap(({names}) => names))
   const pending = byteOf(all, 'PENDING')
   return Uint8Array.from(all.names, (name) => (planned.has(name) ? pending : outside))

@@ -1,6 +1,5 @@
 import type {JSX} from 'preact'
-import type {RunPlan, StageSpec} from '../api/run'
-import type {Run, Stage} from '../api/types'
+import type {Plan, Run, Stage, StageSpec} from '../api/types'
 import {batches, capital, count, total, unitOf} from '../data/runs'
 import {setQuery} from '../router'
 import {batchesText} from '../start/stage'
@@ -19,7 +18,7 @@ interface Props {
   /** What is said of the whole run is not repeated. */
   said: string
   shown: Stage | undefined
-  plan: RunPlan | undefined
+  plan: Plan | undefined
   specOf: (name: string) => StageSpec | undefined
 }
 
@@ -97,7 +96,7 @@ function Doing({run, stage, said, plan, spec}: Pick<Props, 'run' | 'said' | 'pla
 }
 
 /** toCome says what a stage that has not begun will take. */
-function toCome(run: Run, stage: Stage, plan: RunPlan | undefined, spec: StageSpec | undefined): string {
+function toCome(run: Run, stage: Stage, plan: Plan | undefined, spec: StageSpec | undefined): string {
   const nodes = plannedNodes(plan, stage)
   const planned = nodes ? `will take ${count(nodes, unitOf(run))}${run.campaign ? '' : ' in ' + batchesText(plannedBatches(plan, stage).length)}` : ''
   return ['not begun', planned, spec?.approval && !stage.approved && !awaitsApproval(stage) && 'needs an approval first'].filter(Boolean).join('; ')

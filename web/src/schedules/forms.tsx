@@ -1,8 +1,7 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import {Problem, read, write} from '../api/client'
-import type {Finding, RuledParam} from '../api/drafts'
-import type {Cluster, List, Playbook} from '../api/types'
+import type {Cluster, Finding, List, Param, Playbook} from '../api/types'
 import {matches} from '../clusters/selector'
 import {utc} from '../data/clock'
 import {useLoaded} from '../data/load'
@@ -100,7 +99,7 @@ export function ScheduleForm({taken, applied, close}: Props): JSX.Element {
   const known = useClusters()
   const playbooks = useLoaded('playbooks', () => read<List<Playbook>>('/playbooks', {limit: 1000}), 0).value.value?.items ?? []
   const {playbook = '', cron = usualTimes[0]![0], zone = utc.value ? 'UTC' : localZone(), cluster = known.length === 1 ? known[0]!.cluster_id : ''} = input
-  const declared: RuledParam[] = playbooks.find((one) => one.name === playbook)?.spec.params ?? []
+  const declared: Param[] = playbooks.find((one) => one.name === playbook)?.spec.params ?? []
   const params = givenParams(declared, input.params ?? {})
   const initial = freeName(playbook ? `${playbook} ${cluster}` : 'schedule', taken)
   const name = input.name?.trim() || initial
@@ -147,7 +146,7 @@ export function ScheduleForm({taken, applied, close}: Props): JSX.Element {
 }
 
 /** typedValue is a number or a bool if YAML writes that as it was typed. The server reads any other text by the type of its param. */
-function typedValue({type}: RuledParam, text: string): unknown {
+function typedValue({type}: Param, text: string): unknown {
   if (type === 'bool') return text === 'true'
   return (type === 'int' || type === 'float') && /^-?[\d.]+$/.test(text) && String(Number(text)) === text ? Number(text) : text
 }

@@ -1,7 +1,7 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import {write} from '../api/client'
-import type {Freeze} from '../api/documents'
+import type {Freeze} from '../api/types'
 import {Scope} from '../clusters/links'
 import {scopeOf} from '../clusters/selector'
 import {useMay} from '../data/rights'

@@ -1,5 +1,5 @@
 import type {JSX} from 'preact'
-import type {Schedule, ScheduleResult} from '../api/documents'
+import type {Schedule, ScheduleResult} from '../api/types'
 import {Mark} from '../ui/mark'
 import {State} from '../ui/state'
 

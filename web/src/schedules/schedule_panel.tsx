@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import {read, write} from '../api/client'
-import type {Schedule} from '../api/documents'
+import type {Schedule} from '../api/types'
 import {Scope} from '../clusters/links'
 import {scopeOf} from '../clusters/selector'
 import {useLoaded} from '../data/load'

@@ -1,6 +1,7 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import {nameOf, type AuditEntry} from '../api/access'
+import {nameOf} from '../api/access'
+import type {AuditEntry} from '../api/types'
 import {placeAt} from '../data/history'
 import {usePages} from '../data/pages'
 import {query, setQuery} from '../router'

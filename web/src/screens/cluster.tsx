@@ -1,9 +1,7 @@
 import type {JSX} from 'preact'
 import {useMemo} from 'preact/hooks'
 import {problemFrom, read} from '../api/client'
-import type {ClusterDocument} from '../api/documents'
-import type {Node} from '../api/nodes'
-import type {Counts} from '../api/types'
+import type {ClusterDocument, Counts, Node} from '../api/types'
 import {EnrolButton} from '../clusters/enrol'
 import {LastSeen} from '../clusters/last_seen'
 import {LabelLinks, pathOf} from '../clusters/links'
@@ -119,7 +117,7 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
 }
 
 /** readDocument returns an empty document for a cluster that has none. */
-async function readDocument(cluster: string): Promise<ClusterDocument> {
+async function readDocument(cluster: string): Promise<Pick<ClusterDocument, 'labels' | 'spec'>> {
   try {
     return await read<ClusterDocument>(pathOf(cluster))
   } catch (error) {

@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {read} from '../api/client'
-import type {Revision} from '../api/documents'
+import type {Playbook} from '../api/types'
 import {CampaignMark} from '../campaigns/mark'
 import {useLoaded, type Loaded} from '../data/load'
 import {usePages} from '../data/pages'
@@ -20,7 +20,7 @@ import type {Screen} from './screen'
 
 function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
   const name = named.playbook!
-  const revisions = usePages<Revision>(`/playbooks/${encodeURIComponent(name)}/revisions`, {limit: 20}, (one) => String(one.revision), 10_000)
+  const revisions = usePages<Playbook>(`/playbooks/${encodeURIComponent(name)}/revisions`, {limit: 20}, (one) => String(one.revision), 10_000)
   const newest = revisions.rows?.[0]
   const number = Number(query.value.get('revision')) || newest?.revision || 0
   const against = Number(query.value.get('against'))
@@ -98,8 +98,8 @@ function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
 }
 
 /** useRevision reads a revision once; 0 is none. */
-function useRevision(name: string, revision: number): Loaded<Revision | undefined> {
-  return useLoaded(`playbook ${name} ${revision}`, async () => (revision ? read<Revision>('/playbooks/' + encodeURIComponent(name), {revision}) : undefined), 0)
+function useRevision(name: string, revision: number): Loaded<Playbook | undefined> {
+  return useLoaded(`playbook ${name} ${revision}`, async () => (revision ? read<Playbook>('/playbooks/' + encodeURIComponent(name), {revision}) : undefined), 0)
 }
 
 export const playbook: Screen = {path: '/playbooks/:playbook', title: 'Playbook', view: PlaybookScreen}

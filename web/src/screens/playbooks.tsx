@@ -1,5 +1,5 @@
 import type {JSX} from 'preact'
-import type {Revision} from '../api/documents'
+import type {Playbook} from '../api/types'
 import {CampaignMark} from '../campaigns/mark'
 import {useAll} from '../data/all'
 import {useMay} from '../data/rights'
@@ -12,10 +12,10 @@ import {Table} from '../ui/table'
 import {Ago} from '../ui/time'
 import type {Screen} from './screen'
 
-const pathOf = (playbook: Revision): string => '/playbooks/' + encodeURIComponent(playbook.name)
+const pathOf = (playbook: Playbook): string => '/playbooks/' + encodeURIComponent(playbook.name)
 
 function Playbooks(): JSX.Element {
-  const all = useAll<Revision>('/playbooks')
+  const all = useAll<Playbook>('/playbooks')
   const mayEditAll = useMay({permission: 'write'})
   const text = query.value.get('find') ?? ''
   const wanted = text.toLowerCase()
@@ -55,7 +55,7 @@ function Playbooks(): JSX.Element {
             {name: 'Version', cell: (playbook) => playbook.version, wide: true},
             {name: 'Source', cell: (playbook) => <SourceLink of={playbook.source} />, wide: true},
             {name: 'Applied', cell: (playbook) => <Ago ts={playbook.created_ts} />, when: true, number: true, width: 110},
-            ...(mayEditAll ? [{name: 'Change', cell: (playbook: Revision) => <EditLink kind="playbook" name={playbook.name} />, wide: true, number: true}] : []),
+            ...(mayEditAll ? [{name: 'Change', cell: (playbook: Playbook) => <EditLink kind="playbook" name={playbook.name} />, wide: true, number: true}] : []),
           ]}
         />
       )}

@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import type {Freeze, Schedule} from '../api/documents'
+import type {Freeze, Schedule} from '../api/types'
 import {scopeOf} from '../clusters/selector'
 import {useAll} from '../data/all'
 import {useMaySomewhere} from '../data/rights'

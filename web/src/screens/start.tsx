@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import {ask, problemFrom, read, write} from '../api/client'
-import type {CampaignPlan, Cluster, List, Plan, Playbook, Run} from '../api/types'
+import type {CampaignPlan, Cluster, List, Plan, Playbook, Run, RunRequest} from '../api/types'
 import {CampaignPlanView, taken} from '../campaigns/plan'
 import {isPattern, scopeOf} from '../clusters/selector'
 import {useLoaded} from '../data/load'
@@ -17,13 +17,11 @@ import {Said} from '../ui/said'
 import {Time} from '../ui/time'
 import type {Screen} from './screen'
 
-interface Request {
-  playbook: string
-  revision: number
+/** The form has the values of params as texts. */
+interface Request extends RunRequest {
   cluster: string
+  revision: number
   params: Record<string, string>
-  where?: string
-  nodes?: string[]
 }
 
 function Start(): JSX.Element {

@@ -1,5 +1,6 @@
 import type {JSX} from 'preact'
 import {ask} from '../api/client'
+import type {Consequence} from '../api/types'
 import {useLast, useLoaded} from '../data/load'
 
 interface Props {
@@ -10,7 +11,7 @@ interface Props {
 
 /** Foreseen is what a command would do if it were given now, as the server says. While the next answer is awaited, the last one stays. */
 export function Foreseen({path, body}: Props): JSX.Element {
-  const asked = useLoaded(path + JSON.stringify(body ?? null), () => ask<{consequence: string}>(path + '/consequence', body), 0)
+  const asked = useLoaded(path + JSON.stringify(body ?? null), () => ask<Consequence>(path + '/consequence', body), 0)
   const shown = useLast(asked.value.value?.consequence) ?? '…'
   const problem = asked.problem.value
   if (!problem) return <span key={shown}>{shown}</span> // a new one: Chromium does not capitalize a text that changes

@@ -1,0 +1,1546 @@
+// Generated from /openapi.json by make web. Do not edit.
+
+export interface Action {
+  agent_url: string
+  args: {
+    [k: string]: unknown
+  }
+  attempt: number
+  cancel_code?: string
+  cancel_until?: string
+  cannot_stop?: boolean
+  deadline_ts: string
+  error?: Error
+  exit_code?: number
+  finish_ts?: string
+  id: string
+  journal_id?: string
+  kind: string
+  pass: string
+  pass_number: number
+  payload?: {
+    [k: string]: unknown
+  }
+  replayed?: boolean
+  secrets?: SecretRef[]
+  stage: string
+  start_ts: string
+  state: string
+  stderr_tail?: string
+  stdout_tail?: string
+  step: string
+  term: number
+  timeout: string
+  unsettled?: boolean
+}
+
+export interface Error {
+  code: string
+  data?: {
+    [k: string]: unknown
+  }
+  message?: string
+}
+
+export interface SecretRef {
+  at: number
+  name: string
+  path: string
+}
+
+export interface Applied {
+  created: boolean
+  gained?: Error[]
+  kind: string
+  name: string
+  revision?: number
+  text_changed?: boolean
+  version?: string
+  warnings?: Problem[]
+}
+
+export interface Problem {
+  code: string
+  column: number
+  file?: string
+  line: number
+  message: string
+  path?: string
+}
+
+export interface AppliedOutputBody {
+  items: Applied[]
+}
+
+export interface Approval {
+  by: Caller
+  stage?: string
+}
+
+export interface Caller {
+  address?: string
+  groups?: string[]
+  how?: string
+  kind: string
+  name: string
+  on_behalf_of?: string
+  token_id?: string
+}
+
+export interface Attention {
+  cluster: string
+  needs: string
+  run_id: string
+}
+
+export interface AuditEntry {
+  call?: string
+  caller: Caller
+  code?: string
+  id: string
+  operation: string
+  request_id?: string
+  result: string
+  status?: number
+  target: AuditTarget
+  ts: string
+}
+
+export interface AuditTarget {
+  cluster?: string
+  node?: string
+  objects?: string[]
+  playbook?: string
+  run_id?: string
+  stage?: string
+}
+
+export interface Batch {
+  batch: number
+  group?: string
+  pass: string
+  pass_number: number
+  stage: string
+}
+
+export interface BindInputBody {
+  /**
+   * Patterns: * stands for any characters, ? for one. Default: all.
+   *
+   * @minItems 1
+   * @maxItems 100
+   */
+  clusters?: string[]
+  group?: string
+  /**
+   * Patterns, as for clusters. Default: all.
+   *
+   * @minItems 1
+   * @maxItems 100
+   */
+  playbooks?: string[]
+  role: 'viewer' | 'operator' | 'approver' | 'author' | 'admin' | 'delegate'
+  /** The name of tokens. */
+  token?: string
+  user?: string
+}
+
+export interface Binding {
+  clusters: string[]
+  created_by?: string
+  created_ts: string
+  group?: string
+  id: string
+  playbooks: string[]
+  role: string
+  token?: string
+  user?: string
+}
+
+export interface Campaign {
+  attention?: Attention[]
+  attention_total?: number
+  implicit?: boolean
+  revisions: {
+    [k: string]: number
+  }
+  selector?: {
+    [k: string]: string
+  }
+  start_by?: string
+  waves?: {
+    [k: string]: number
+  }
+}
+
+export interface CanAnswer {
+  allowed: boolean
+  roles: string[]
+}
+
+export interface Cancel {
+  /** Stop what is in flight instead of waiting for it. */
+  kill?: boolean
+  reason?: string
+}
+
+export interface Change {
+  before?: string
+  kind: string
+  message?: string
+  node?: string
+  now?: string
+  reason?: string
+}
+
+export interface Changes {
+  items: Change[]
+  nodes_compared: boolean
+  total: number
+}
+
+export interface CheckedDraft {
+  /** Empty if there are problems. */
+  documents: DraftDocument[]
+  /** Why apply would refuse the text. */
+  problems: Problem[]
+}
+
+export interface DraftDocument {
+  kind: string
+  name: string
+  /** Of a schedule: its next due times. */
+  next_ts?: string[]
+  /** Of a playbook or campaign: the spec that apply would store. */
+  spec?: {
+    [k: string]: unknown
+  }
+  /** Of a playbook or campaign: the text that apply would store. */
+  text?: string
+  warnings?: Problem[]
+}
+
+export interface Child {
+  begun?: boolean
+  canary?: boolean
+  down?: string[]
+  from?: string
+  needs?: string
+  order?: string
+  orders?: number
+  params?: {
+    [k: string]: unknown
+  }
+  paused_with?: boolean
+  playbook: string
+  replaced?: boolean
+  revision: number
+  run_id: string
+  stage: string
+  state?: string
+  then?: string
+}
+
+export interface Cluster {
+  cluster_id: string
+  description?: string
+  disabled?: number
+  first_unhealthy?: string
+  labels?: {
+    [k: string]: string
+  }
+  nodes: number
+  present: number
+  /** Of its document; absent if it has none. */
+  revision?: number
+  unhealthy?: number
+}
+
+export interface ClusterDocument {
+  created_ts: string
+  labels?: {
+    [k: string]: string
+  }
+  name: string
+  revision: number
+  spec: {
+    [k: string]: unknown
+  }
+  update_ts: string
+}
+
+export interface ColumnBatch {
+  /** Of each node, in the order of the grid, the place of its value in values; -1: it has none. */
+  of: number[]
+  values: Batch[]
+}
+
+export interface ColumnString {
+  /** Of each node, in the order of the grid, the place of its value in values; -1: it has none. */
+  of: number[]
+  values: string[]
+}
+
+export interface Command {
+  reason?: string
+  stage?: string
+}
+
+export interface Consequence {
+  consequence: string
+}
+
+export interface CreateTokenInputBody {
+  /** In at most 366 days. */
+  expire_ts: string
+  /** The SHA-256 of the token, in hex. */
+  hash: string
+  /** The name that bindings refer to; several tokens may have one name. */
+  name: string
+  /** The user who owns the token; absent for a program's token. */
+  user?: string
+}
+
+export interface Delivery {
+  attempts?: number
+  cluster: string
+  hook: string
+  playbook: string
+  reason?: string
+  rev: number
+  run_id: string
+  seq: number
+  since_ts: string
+  undelivered?: Undelivered
+  until: number
+}
+
+export interface Undelivered {
+  attempts: number
+  from: number
+  give_up_ts: string
+  reason: string
+  since_ts: string
+  to: number
+}
+
+export interface Disable {
+  reason?: string
+}
+
+export interface DisabledNode {
+  cluster_id: string
+  disabled_by?: string
+  disabled_ts: string
+  node_id: string
+  reason?: string
+}
+
+export interface Draft {
+  /** The name of its file, for the problems that are found in it. */
+  file?: string
+  /** One or several documents, as for apply. */
+  text: string
+}
+
+export interface DraftPlanRequest {
+  /** For a campaign a pattern, by default *. */
+  cluster?: string
+  /** The name of its file, for the problems that are found in it. */
+  file?: string
+  /** @minItems 1 */
+  nodes?: string[]
+  params?: {
+    [k: string]: unknown
+  }
+  /** Which playbook or campaign of the text. */
+  playbook: string
+  /** One or several documents, as for apply. */
+  text: string
+  where?: string
+}
+
+export interface EnrollInputBody {
+  cluster: string
+  node: string
+  /** A certificate request (PKCS #10, DER) for an ECDSA key on P-256; only its key counts. */
+  request: string
+  token: string
+}
+
+export interface EnrollToken {
+  cluster?: string
+  created_by?: string
+  created_ts: string
+  expire_ts: string
+  groups?: string[]
+  hash?: string
+  id: string
+  kind: string
+  last_use_ts?: string
+  name?: string
+  node?: string
+  pin: string
+  revoked_ts?: string
+  user?: string
+}
+
+export interface EnrollTokenInputBody {
+  /** In at most 7 days. */
+  expire_ts: string
+  /** The SHA-256 of the token, in hex. */
+  hash: string
+  /** Default: any node of the cluster. */
+  node?: string
+}
+
+export interface Event {
+  actor?: string
+  data?: {
+    [k: string]: unknown
+  }
+  finish_ts?: string
+  node?: string
+  run_id: string
+  seq: number
+  stage?: string
+  step?: string
+  text?: string
+  ts: string
+  type: string
+}
+
+export interface FailingNode {
+  cluster: string
+  last: LastFailure
+  node: string
+  /** The number of runs in which it failed. */
+  runs: number
+}
+
+export interface LastFailure {
+  error?: Error
+  node: string
+  run_id: string
+}
+
+export interface FailingStep {
+  /** The code of the error, if the nodes failed outside a step. */
+  code?: string
+  last: LastFailure
+  /** The number of nodes that failed here, summed over those runs. */
+  nodes: number
+  /** The number of runs in which a node failed here. */
+  runs: number
+  stage?: string
+  step?: string
+}
+
+export interface Failure {
+  /** Stable, for programs. */
+  code: string
+  detail: string
+  /** Where in the request the problems are. */
+  problems?: Problem[]
+  status: number
+  title: string
+  type?: string
+}
+
+export interface FoundNodes {
+  items: NodeHead[]
+  /** More nodes fit than the limit allows. */
+  more: boolean
+}
+
+export interface NodeHead {
+  cluster_id: string
+  disabled?: boolean
+  node_id: string
+  role?: string
+  status: string
+}
+
+export interface Freeze {
+  created_ts: string
+  labels?: {
+    [k: string]: string
+  }
+  name: string
+  now?: FreezeNow
+  revision: number
+  spec: FreezeSpec
+  update_ts: string
+}
+
+export interface FreezeNow {
+  holds: boolean
+  next_ts?: string
+  until_ts?: string
+}
+
+export interface FreezeSpec {
+  clusters: string[]
+  from?: string
+  reason?: string
+  selector?: {
+    [k: string]: string
+  }
+  to?: string
+  windows?: Window[]
+}
+
+export interface Window {
+  cron: string
+  for: string
+  time_zone: string
+}
+
+export interface Grid {
+  /** At most 32, those that most nodes have. */
+  attributes?: {
+    [k: string]: ColumnString
+  }
+  batches?: ColumnBatch
+  nodes: string[]
+  revision: string
+}
+
+export interface Health {
+  alive: boolean
+  instance?: string
+  leading: boolean
+  name: string
+  ready?: boolean
+  version?: string
+}
+
+export interface IfEnrolsInputBody {
+  node?: string
+}
+
+export interface IfTokenInputBody {
+  name?: string
+  user?: string
+}
+
+export interface Interruption {
+  done?: boolean
+  error?: Error
+  state?: string
+  step: number
+}
+
+export interface Issued {
+  /** PEM, with those of the authorities above it, the root last. */
+  certificate: string
+}
+
+export interface KnownAction {
+  action: string
+  /** In how many clusters they are. */
+  clusters: number
+  /** How many nodes know it. */
+  nodes: number
+}
+
+export interface Lag {
+  unit: string
+  value: number
+}
+
+export interface LastCommand {
+  actor?: string
+  reason?: string
+  ts: string
+  verb: string
+}
+
+export interface LaterRun {
+  /** When it starts. */
+  at: string
+  /** Required for a playbook. For a campaign it is a pattern, by default *. */
+  cluster?: string
+  if_busy?: string
+  /** @minItems 1 */
+  nodes?: string[]
+  override?: string[]
+  override_freeze?: boolean
+  override_limit?: boolean
+  params?: {
+    [k: string]: unknown
+  }
+  playbook: string
+  reason?: string
+  revision?: number
+  where?: string
+}
+
+export interface Leader {
+  advertise: string
+  instance: string
+  name: string
+  schema?: number
+  term: number
+  tunnels?: boolean
+  version?: string
+}
+
+export interface ListAuditEntry {
+  items: AuditEntry[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface ListBinding {
+  items: Binding[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface ListCluster {
+  items: Cluster[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface ListDelivery {
+  items: Delivery[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface ListEvent {
+  items: Event[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface ListFreeze {
+  items: Freeze[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface ListKnownAction {
+  items: KnownAction[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface ListLeader {
+  items: Leader[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface ListNode {
+  items: Node[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface Node {
+  agent_url: string
+  agent_version?: string
+  attributes?: {
+    [k: string]: unknown
+  }
+  boot_id?: string
+  cluster_id: string
+  disabled?: boolean
+  effects?: {
+    [k: string]: string
+  }
+  gone_ts?: string
+  hangs?: boolean
+  journal_id?: string
+  kinds?: string[]
+  last_role?: string
+  last_shards?: Shard[]
+  machine?: string
+  machine_id?: string
+  min_healthy_copies?: number
+  never_healthy?: boolean
+  no_lease?: boolean
+  no_probe?: boolean
+  node_id: string
+  observed_ts?: string
+  present: boolean
+  probe_timeout?: string
+  refused?: RefusedAgent[]
+  replica?: string
+  role?: string
+  shards?: Shard[]
+  start_id?: string
+  start_ts?: string
+  status: string
+  status_reason?: string
+  store_id?: string
+  store_version?: string
+  unsafe_to_stop?: string
+}
+
+export interface Shard {
+  id: string
+  lag?: Lag
+  min_healthy_copies?: number
+  role?: string
+}
+
+export interface RefusedAgent {
+  agent_url?: string
+  id: string
+  journal_id?: string
+  machine?: string
+  machine_id?: string
+}
+
+export interface ListNodeRun {
+  items: NodeRun[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface NodeRun {
+  /** When the run was created. */
+  created_ts: string
+  end_ts?: string
+  error?: Error
+  playbook: string
+  reason?: string
+  requested_by?: string
+  revision: number
+  run_id: string
+  run_state: string
+  start_ts?: string
+  /** The state of the node in the run. */
+  state: string
+  steps: NodeStep[]
+  steps_total: number
+}
+
+export interface NodeStep {
+  attempts: number
+  kind: string
+  rollback?: boolean
+  stage: string
+  state: string
+  step: string
+}
+
+export interface ListOffer {
+  items: Offer[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface Offer {
+  /** The command with all: it is for the children of the campaign too. */
+  all?: boolean
+  consequence: string
+  /** The command with failed: it retries only the nodes that have failed. */
+  failed?: boolean
+  /** The command with kill: actions in flight are stopped. */
+  kill?: boolean
+  /** The command with latest: the campaign continues with the latest revisions. */
+  latest?: boolean
+  /** How many nodes it concerns; in a campaign, how many clusters. */
+  nodes: number
+  /** The command with override: these rules no longer hold the run. */
+  override?: string[]
+  /** The command with override_limit: the run goes on however many nodes are down. */
+  override_limit?: boolean
+  /** Which the command has to name. */
+  stage?: string
+  /** The only state that a resolve may name; absent if it may name either. */
+  state?: string
+  verb: string
+}
+
+export interface ListPlaybook {
+  items: Playbook[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface Playbook {
+  created_ts: string
+  digest: string
+  /** Playbook or Campaign. */
+  kind: string
+  labels?: {
+    [k: string]: string
+  }
+  name: string
+  revision: number
+  source?: Source
+  spec: {
+    [k: string]: unknown
+  }
+  text?: string
+  version?: string
+}
+
+export interface Source {
+  commit?: string
+  path?: string
+  repository?: string
+}
+
+export interface ListRun {
+  items: Run[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface Run {
+  after_together?: boolean
+  also_requested_by?: string[]
+  approval_until?: string
+  campaign?: Campaign
+  cluster: string
+  commit_id?: string
+  concurrency?: string
+  counts: {
+    [k: string]: number
+  }
+  created_ts: string
+  end_ts?: string
+  error?: Error
+  finish_ts?: string
+  has_primaries?: boolean
+  id: string
+  idempotency_key?: string
+  kept?: boolean
+  kill?: boolean
+  last_command?: LastCommand
+  maintenance?: Maintenance
+  nodes?: string[]
+  outcome?: string
+  override?: string[]
+  override_freeze?: boolean
+  override_limit?: boolean
+  params: {
+    [k: string]: unknown
+  }
+  parent?: Parent
+  pass?: string
+  pass_number?: number
+  playbook: PlaybookCopy
+  put_back?: string[]
+  queued_ts?: string
+  reason?: string
+  requested_by?: string
+  restored_ts?: string
+  rev: number
+  rollback?: RunRollback
+  seq: number
+  stage_index: number
+  stages: RunStage[]
+  stamped?: boolean
+  start_ts?: string
+  state: string
+  term: number
+  timeout_since?: string
+  timeout_spent_ms?: number
+  unsettled?: number
+  update_ts: string
+  waiting?: Wait
+  warnings?: Error[]
+  where?: string
+}
+
+export interface Maintenance {
+  already_on?: boolean
+  error?: Error
+  failed_on?: string
+  failure?: Error
+  lost?: string[]
+  lost_ts?: string
+  next_ts?: string
+  released?: string[]
+  rounds?: number
+  since: string
+  state: string
+}
+
+export interface Parent {
+  campaign: string
+  run_id: string
+  stage: string
+}
+
+export interface PlaybookCopy {
+  name: string
+  revision: number
+  source?: Source
+  spec?: {
+    [k: string]: unknown
+  }
+  version?: string
+}
+
+export interface RunRollback {
+  failed: number
+  number: number
+  rolled_back: number
+  stage: string
+  stages: string[]
+  state: string
+}
+
+export interface RunStage {
+  accepted_failures?: number
+  approved?: boolean
+  batch: number
+  batches: number
+  counts?: {
+    [k: string]: number
+  }
+  delay_ms?: number
+  end_ts?: string
+  error?: Error
+  groups?: StageGroup[]
+  held_ms?: number
+  held_since?: string
+  name: string
+  pass: string
+  pass_number: number
+  resolved?: number
+  start_ts?: string
+  state: string
+  total: number
+  unseen?: number
+  waiting?: Wait
+}
+
+export interface StageGroup {
+  acted?: number
+  batch: number
+  key?: string
+  ladder_from?: number
+  size?: number
+  state: string
+  waiting?: Wait
+}
+
+export interface Wait {
+  data?: {
+    [k: string]: unknown
+  }
+  for: string
+  message?: string
+  node?: string
+  since: string
+  stage?: string
+  until?: string
+}
+
+export interface ListRunNode {
+  items: RunNode[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface RunNode {
+  absent?: boolean
+  actions?: Action[]
+  baseline?: NodeBaseline
+  before?: NodeChange
+  children?: Child[]
+  cluster: string
+  disabled_dead?: boolean
+  error?: Error
+  failover_until?: string
+  finish_ts?: string
+  gone_ts?: string
+  history?: NodeChange[]
+  labels?: {
+    [k: string]: string
+  }
+  lost_ts?: string
+  maintenance?: NodeMaintenance
+  meant_for?: string
+  membership: string
+  newcomer?: boolean
+  node: string
+  run_id: string
+  stages?: NodeStage[]
+  state: string
+  watch?: Watch
+}
+
+export interface NodeBaseline {
+  role?: string
+  status?: string
+  store_version?: string
+}
+
+export interface NodeChange {
+  cause?: Error
+  reason?: string
+  state: string
+  ts: string
+}
+
+export interface NodeMaintenance {
+  entered?: boolean
+  failed_attempts?: number
+  on?: boolean
+  step?: number
+  task?: string
+  until?: string
+  was_down?: boolean
+}
+
+export interface NodeStage {
+  batch: number
+  before?: {
+    [k: string]: unknown
+  }
+  cause?: Error
+  failed_attempts?: number
+  group?: string
+  healthy_ts?: string
+  held?: boolean
+  interrupted?: Interruption
+  name: string
+  never_started?: number
+  opened?: Node
+  pass: string
+  pass_number: number
+  reason?: string
+  restarted?: boolean
+  resumed?: boolean
+  role?: string
+  rung?: number
+  start?: string
+  start_id?: string
+  state: string
+  step: number
+  waiting?: Wait
+  was_healthy?: boolean
+  well?: boolean
+}
+
+export interface Watch {
+  down?: string[]
+  lost?: string[]
+  settle_ms?: number
+  since_ts?: string
+  stage: string
+  stopped?: string[]
+  timeout_ms: number
+  well_ts?: string
+}
+
+export interface ListToken {
+  items: Token[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface Token {
+  cluster?: string
+  created_by?: string
+  created_ts: string
+  expire_ts: string
+  groups?: string[]
+  hash?: string
+  id: string
+  kind: string
+  last_use_ts?: string
+  name?: string
+  node?: string
+  revoked_ts?: string
+  user?: string
+}
+
+export interface ListWarnedSchedule {
+  items: WarnedSchedule[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
+export interface WarnedSchedule {
+  applied_by?: string
+  applied_through?: string
+  created_ts: string
+  labels?: {
+    [k: string]: string
+  }
+  last_due_ts?: string
+  last_run_id?: string
+  last_run_state?: string
+  name: string
+  next_ts?: string
+  results?: ScheduleResult[]
+  resumed_by?: string
+  resumed_through?: string
+  rev: number
+  revision: number
+  since_ts: string
+  spec: ScheduleSpec
+  update_ts: string
+  waiting?: ScheduleWait
+  warnings?: Error[]
+}
+
+export interface ScheduleResult {
+  due_ts: string
+  reason?: Error
+  run_id?: string
+  run_state?: string
+  state: string
+  ts: string
+  untold?: string[]
+}
+
+export interface ScheduleSpec {
+  at?: string
+  cluster: string
+  cron: string
+  if_running: string
+  params?: {
+    [k: string]: unknown
+  }
+  playbook: string
+  reason?: string
+  revision?: number
+  selector?: {
+    [k: string]: string
+  }
+  start_within: string
+  suspended: boolean
+  time_zone: string
+  where?: string
+}
+
+export interface ScheduleWait {
+  due_ts: string
+  message?: string
+  run_id: string
+  until_ts?: string
+}
+
+export interface LoginCodeAnswer {
+  /** It works once, as /#code=… of this replica. */
+  code: string
+  expire_ts: string
+}
+
+export interface Output {
+  action: string
+  attempt?: OutputAttempt
+  cursor: string
+  missing?: number
+  node: string
+  note?: Error
+  stream?: string
+  text?: string
+  type: string
+}
+
+export interface OutputAttempt {
+  attempt: number
+  error?: Error
+  exit_code?: number
+  pass: string
+  stage: string
+  state: string
+  stderr_tail?: string
+  stdout_tail?: string
+  step: string
+}
+
+export interface OwnTokenInputBody {
+  /** The SHA-256 of the token, in hex. */
+  hash: string
+  kind: 'api' | 'session'
+}
+
+export interface Pause {
+  /** For a campaign: pause its open children too. */
+  all?: boolean
+  reason?: string
+  stage?: string
+}
+
+export interface Plan {
+  approval?: PlanApproval
+  behind?: string
+  campaign?: PlanCampaign
+  changes?: Changes
+  cluster: string
+  cluster_rules?: PlanRules
+  disabled?: DisabledNode[]
+  error?: Error
+  freeze?: PlanFreeze
+  left_out?: string[]
+  maintenance?: PlanMaintenance
+  no_probe?: string[]
+  nodes?: string[]
+  observed_ts: string
+  params: {
+    [k: string]: unknown
+  }
+  playbook: PlanPlaybook
+  run_id?: string
+  stages: PlanStage[]
+  together?: string[][]
+  undecided?: PlanUndecided[]
+  untouched?: string[]
+  warnings?: Error[]
+  where?: string
+  windows?: PlanWindows
+  would_wait?: Wait
+}
+
+export interface PlanApproval {
+  message?: string
+  on_timeout?: string
+  timeout?: string
+}
+
+export interface PlanCampaign {
+  stages: PlanCampaignStage[]
+  unselected?: string[]
+  without_nodes?: string[]
+}
+
+export interface PlanCampaignStage {
+  approval?: PlanApproval
+  at_once: number[]
+  clusters: PlanCluster[]
+  max_failures: number
+  name: string
+  on_failure: string
+  playbook: string
+  revision: number
+  wait_after?: string
+}
+
+export interface PlanCluster {
+  cluster: string
+  error?: Error
+  last?: boolean
+  params?: {
+    [k: string]: unknown
+  }
+  waiting?: Wait
+}
+
+export interface PlanRules {
+  guard?: PlanGuard
+  max_unavailable?: number
+  overridden?: boolean
+  windows?: PlanWindows
+}
+
+export interface PlanGuard {
+  checks: PlanCheck[]
+  error?: Error
+  holds?: boolean
+  on_timeout: string
+  timeout: string
+}
+
+export interface PlanCheck {
+  check: string
+  name?: string
+}
+
+export interface PlanWindows {
+  closes_ts?: string
+  opens_ts?: string
+  windows: Window[]
+}
+
+export interface PlanFreeze {
+  name: string
+  reason?: string
+  until?: string
+}
+
+export interface PlanMaintenance {
+  enter: PlanSwitch
+  exit: PlanSwitch
+}
+
+export interface PlanSwitch {
+  pick?: number
+  steps: PlanStep[]
+}
+
+export interface PlanStep {
+  action: string
+  always?: boolean
+  at_run_time?: string[]
+  effect?: string
+  guessed?: boolean
+  lost_after?: string
+  name: string
+  timeout: string
+  wait_for?: string
+  when?: string
+}
+
+export interface PlanPlaybook {
+  name: string
+  revision: number
+  version?: string
+}
+
+export interface PlanStage {
+  approval?: PlanApproval
+  at_once?: number
+  at_run_time?: string[]
+  batch_pause?: string
+  batches: PlanBatch[]
+  default_limit?: number
+  error?: Error
+  groups?: string[]
+  guard?: PlanGuard
+  health?: PlanHealth
+  keeps_copies?: boolean
+  max_failures: number
+  max_unavailable?: number
+  name: string
+  on_failure: string
+  pass: string
+  pass_number?: number
+  pick?: PlanPick
+  rollback?: PlanStep[]
+  steps: PlanStep[]
+  stops?: boolean
+  total: number
+  undecided?: number
+}
+
+export interface PlanBatch {
+  batch: number
+  group?: string
+  nodes: PlanNode[]
+}
+
+export interface PlanNode {
+  node: string
+  role?: string
+  steps: PlanNodeStep[]
+}
+
+export interface PlanNodeStep {
+  args?: {
+    [k: string]: unknown
+  }
+  args_left_out?: boolean
+  skipped?: boolean
+  step: string
+}
+
+export interface PlanHealth {
+  checks?: PlanCheck[]
+  error?: Error
+  holds?: boolean
+  later_settles?: string[]
+  settle?: string
+  timeout: string
+}
+
+export interface PlanPick {
+  at_least: number
+  count: number
+}
+
+export interface PlanUndecided {
+  error: Error
+  node: string
+  stage?: string
+}
+
+export interface PlaybookStats {
+  cancelled: number
+  /** Only runs on this cluster count. */
+  cluster?: string
+  done: number
+  failed: number
+  /** The share of the runs that failed, from 0 to 1. */
+  failed_share: number
+  /** The nodes that failed in most runs. Those of a campaign are clusters. */
+  nodes: FailingNode[]
+  playbook: string
+  /** The runs that the figures are made of, newest first. */
+  runs: RunSummary[]
+  /** The steps that failed in most runs. */
+  steps: FailingStep[]
+  /** A run had more failed nodes than steps and nodes count. */
+  truncated?: boolean
+  usual?: UsualDuration
+}
+
+export interface RunSummary {
+  cluster: string
+  counts?: {
+    [k: string]: number
+  }
+  created_ts: string
+  end_ts?: string
+  id: string
+  playbook: string
+  reason?: string
+  requested_by?: string
+  retried?: boolean
+  revision: number
+  start_ts?: string
+  state: string
+  subset?: boolean
+}
+
+export interface UsualDuration {
+  longest_ms: number
+  median_ms: number
+  /** The number of runs that count. */
+  runs: number
+  shortest_ms: number
+}
+
+export interface RenewInputBody {
+  /** A certificate request (PKCS #10, DER) for an ECDSA key on P-256; only its key counts. */
+  request: string
+}
+
+export interface Resolve {
+  reason: string
+  state: 'DONE' | 'FAILED'
+}
+
+export interface Resume {
+  /** For a campaign: resume the children that were paused with it too. */
+  all?: boolean
+  /** Lift these rules, and no others. It needs a reason. */
+  override?: string[]
+  /** Do not wait for nodes that are down or for missing copies. It needs a reason. */
+  override_limit?: boolean
+  reason?: string
+  stage?: string
+}
+
+export interface Retry {
+  /** Only those that have failed: FAILED, UNKNOWN or ROLLBACK_FAILED. It excludes nodes. */
+  failed?: boolean
+  /** A new run of the latest revision does the nodes that are not done, and is the answer. For a campaign: new children do. */
+  latest?: boolean
+  /**
+   * Only these; without it all that are not done.
+   *
+   * @minItems 1
+   * @maxItems 10000
+   */
+  nodes?: string[]
+  /** Lift these rules, and no others. It needs a reason. */
+  override?: string[]
+  /** Do not wait for nodes that are down or for missing copies. It needs a reason. */
+  override_limit?: boolean
+  reason?: string
+  /** As latest, with this revision. Not for a campaign. */
+  revision?: number
+}
+
+export interface RunPlanRequest {
+  /** Only the first 1,000 nodes of each stage have their steps. */
+  brief?: boolean
+  /** Ask all agents first. It needs the right to approve or to start the run. */
+  fresh?: boolean
+}
+
+export interface RunRequest {
+  /** Required for a playbook. For a campaign it is a pattern, by default *. */
+  cluster?: string
+  if_busy?: string
+  /** @minItems 1 */
+  nodes?: string[]
+  override?: string[]
+  override_freeze?: boolean
+  override_limit?: boolean
+  params?: {
+    [k: string]: unknown
+  }
+  playbook: string
+  reason?: string
+  revision?: number
+  where?: string
+}
+
+export interface RunSuggestions {
+  reasons: string[]
+  requested_by: string[]
+}
+
+export interface StageGrid {
+  batches: ColumnBatch
+  /** Of the run's grid. */
+  revision: string
+  /** The states are at least as new as this event of the run. */
+  seq: number
+  states: ColumnString
+}
+
+export interface Status {
+  leader?: Leader
+  replica: string
+  store_unavailable?: StoreUnavailable
+  ts: string
+  version: string
+}
+
+export interface StoreUnavailable {
+  reason?: string
+  since: string
+}
+
+export interface WarnedPlaybook {
+  created_ts: string
+  digest: string
+  /** Playbook or Campaign. */
+  kind: string
+  labels?: {
+    [k: string]: string
+  }
+  name: string
+  revision: number
+  source?: Source
+  spec: {
+    [k: string]: unknown
+  }
+  text?: string
+  version?: string
+  warnings?: Error[]
+}
+
+export interface WhoAmI {
+  address?: string
+  bindings: Binding[]
+  groups?: string[]
+  how?: string
+  kind: string
+  name: string
+  on_behalf_of?: string
+  token_id?: string
+}
