@@ -19,9 +19,7 @@ type WhoAmI struct {
 
 // WhoAmI reads who the client is.
 func (c *Client) WhoAmI(ctx context.Context) (WhoAmI, error) {
-	var answer WhoAmI
-	err := c.call(ctx, request{method: http.MethodGet, path: "/whoami", want: []string{"name", "kind", "bindings"}}, &answer)
-	return answer, err
+	return get[WhoAmI](ctx, c, "/whoami", nil, "name", "kind", "bindings")
 }
 
 // Permitted is whether the client may do something, and which roles may.
@@ -32,10 +30,8 @@ type Permitted struct {
 
 // CanI asks whether the client may do something. "" is any cluster or playbook.
 func (c *Client) CanI(ctx context.Context, permission, cluster, playbook string) (Permitted, error) {
-	var answer Permitted
 	query := queryOf(map[string]string{"permission": permission, "cluster": cluster, "playbook": playbook})
-	err := c.call(ctx, request{method: http.MethodGet, path: "/can-i", query: query, want: []string{"allowed", "roles"}}, &answer)
-	return answer, err
+	return get[Permitted](ctx, c, "/can-i", query, "allowed", "roles")
 }
 
 // Tokens lists the tokens by id.
@@ -45,18 +41,12 @@ func (c *Client) Tokens(ctx context.Context) ([]record.Token, error) {
 
 // CreateToken has a token accepted: only its hash is sent. user is "" for that of a program.
 func (c *Client) CreateToken(ctx context.Context, text, name, user string, expires time.Time) (record.Token, error) {
-	var answer record.Token
-	r, err := newWrite(http.MethodPost, "/tokens", struct {
+	return post[record.Token](ctx, c, request{want: []string{"id", "expire_ts"}}, "/tokens", struct {
 		Name     string    `json:"name"`
 		User     string    `json:"user,omitempty"`
 		Hash     string    `json:"hash"`
 		ExpireTS time.Time `json:"expire_ts"`
 	}{name, user, access.HashToken(text), expires.UTC()})
-	if err == nil {
-		r.want = []string{"id", "expire_ts"}
-		err = c.call(ctx, r, &answer)
-	}
-	return answer, err
 }
 
 // RevokeToken revokes a token by its id.
@@ -108,8 +98,7 @@ func (c *Client) Bindings(ctx context.Context) ([]record.Binding, error) {
 
 // Bind gives a role to one of a user, a group and the tokens of a name. No patterns are all clusters or playbooks.
 func (c *Client) Bind(ctx context.Context, binding record.Binding) (record.Binding, error) {
-	var answer record.Binding
-	r, err := newWrite(http.MethodPost, "/bindings", struct {
+	return post[record.Binding](ctx, c, request{want: []string{"id", "role"}}, "/bindings", struct {
 		User      string      `json:"user,omitempty"`
 		Group     string      `json:"group,omitempty"`
 		Token     string      `json:"token,omitempty"`
@@ -117,11 +106,6 @@ func (c *Client) Bind(ctx context.Context, binding record.Binding) (record.Bindi
 		Clusters  []string    `json:"clusters,omitempty"`
 		Playbooks []string    `json:"playbooks,omitempty"`
 	}{binding.User, binding.Group, binding.Token, binding.Role, binding.Clusters, binding.Playbooks})
-	if err == nil {
-		r.want = []string{"id", "role"}
-		err = c.call(ctx, r, &answer)
-	}
-	return answer, err
 }
 
 // Unbind takes a role away, by the id of its binding.
@@ -138,12 +122,8 @@ type AuditFilter struct {
 
 // Audit lists who asked for what, newest first.
 func (c *Client) Audit(ctx context.Context, filter AuditFilter) ([]record.AuditEntry, error) {
-	since := ""
-	if !filter.Since.IsZero() {
-		since = filter.Since.UTC().Format(time.RFC3339Nano)
-	}
 	query := queryOf(map[string]string{"caller": filter.Caller, "operation": filter.Operation, "cluster": filter.Cluster, "run": filter.RunID,
-		"result": strings.ToLower(filter.Result), "since": since})
+		"result": strings.ToLower(filter.Result), "since": timeText(filter.Since)})
 	return all[record.AuditEntry](ctx, c, "/audit", query, filter.Limit)
 }
 
@@ -156,4 +136,49 @@ func queryOf(filters map[string]string) url.Values {
 		}
 	}
 	return query
+}
+
+// EnrollToken is a token with which a node gets its certificate, and the pin of the root that the node has to trust.
+type EnrollToken struct {
+	record.Token
+	Pin string `json:"pin"`
+}
+
+// CreateEnrollToken has a token accepted for a node, or any node of the cluster: only its hash is sent.
+func (c *Client) CreateEnrollToken(ctx context.Context, text, cluster, node string, expires time.Time) (EnrollToken, error) {
+	return post[EnrollToken](ctx, c, request{want: []string{"id", "pin", "expire_ts"}}, join("clusters", cluster, "enroll-tokens"), struct {
+		Node     string    `json:"node,omitempty"`
+		Hash     string    `json:"hash"`
+		ExpireTS time.Time `json:"expire_ts"`
+	}{node, access.HashToken(text), expires.UTC()})
+}
+
+// Enroll gets the certificate of a node for a request (DER), with a token for it. It is PEM, with those of the authorities above it.
+func (c *Client) Enroll(ctx context.Context, token, cluster, node string, request []byte) (certificate []byte, err error) {
+	return c.issue(ctx, "/enroll", struct {
+		Token   string `json:"token"`
+		Cluster string `json:"cluster"`
+		Node    string `json:"node"`
+		Request []byte `json:"request"`
+	}{token, cluster, node, request})
+}
+
+// Renew gets a certificate for the peer whose certificate the client shows.
+func (c *Client) Renew(ctx context.Context, request []byte) (certificate []byte, err error) {
+	return c.issue(ctx, "/renew", struct {
+		Request []byte `json:"request"`
+	}{request})
+}
+
+func (c *Client) issue(ctx context.Context, path string, body any) ([]byte, error) {
+	answer, err := post[struct{ Certificate string }](ctx, c, request{want: []string{"certificate"}}, path, body)
+	return []byte(answer.Certificate), err
+}
+
+// timeText returns a time for a query, or "" for the zero time.
+func timeText(at time.Time) string {
+	if at.IsZero() {
+		return ""
+	}
+	return at.UTC().Format(time.RFC3339Nano)
 }

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"mime/multipart"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/google/uuid"
 
@@ -144,9 +146,7 @@ func (c *Client) WarnedPlaybook(ctx context.Context, name string, revision int64
 	if revision != 0 {
 		query.Set("revision", strconv.FormatInt(revision, 10))
 	}
-	var answer WarnedPlaybook
-	err := c.call(ctx, request{method: http.MethodGet, path: join("playbooks", name), query: query, want: []string{"name", "revision", "spec"}}, &answer)
-	return answer, err
+	return get[WarnedPlaybook](ctx, c, join("playbooks", name), query, "name", "revision", "spec")
 }
 
 // Revisions lists the revisions of a playbook, newest first.
@@ -167,15 +167,13 @@ func (c *Client) StartPlaced(ctx context.Context, start record.RunRequest) (reco
 // planPatience bounds one call for a plan: a leader may look at many agents for it.
 const planPatience = 40 * time.Second
 
+func (c *Client) plan(ctx context.Context, path string, body any) (record.Plan, error) {
+	return ask[record.Plan](ctx, c, request{want: []string{"cluster", "playbook", "stages"}, timeout: planPatience}, path, body)
+}
+
 // Plan asks what Start would begin.
 func (c *Client) Plan(ctx context.Context, start record.RunRequest) (record.Plan, error) {
-	var plan record.Plan
-	r, err := newWrite(http.MethodPost, "/plan", start)
-	if err == nil {
-		r.key, r.want, r.timeout = "", []string{"cluster", "playbook", "stages"}, planPatience
-		err = c.call(ctx, r, &plan)
-	}
-	return plan, err
+	return c.plan(ctx, "/plan", start)
 }
 
 // Command gives a run a command.
@@ -193,31 +191,18 @@ func (c *Client) Command(ctx context.Context, runID string, command record.Comma
 }
 
 func (c *Client) write(ctx context.Context, path string, body any, prefer string) (record.Run, error) {
-	var run record.Run
-	r, err := newWrite(http.MethodPost, path, body)
-	if err == nil {
-		r.want, r.prefer = wantRun, prefer
-		err = c.call(ctx, r, &run)
-	}
-	return run, err
+	return post[record.Run](ctx, c, request{want: wantRun, prefer: prefer}, path, body)
 }
 
 // Run reads a run.
 func (c *Client) Run(ctx context.Context, runID string) (record.Run, error) {
-	var run record.Run
-	err := c.call(ctx, request{method: http.MethodGet, path: join("runs", runID), want: wantRun}, &run)
-	return run, err
+	return get[record.Run](ctx, c, join("runs", runID), nil, wantRun...)
 }
 
 // Runs lists runs, newest first.
 func (c *Client) Runs(ctx context.Context, filter RunFilter) ([]record.Run, error) {
 	query := queryOf(map[string]string{"cluster": filter.Cluster, "playbook": filter.Playbook, "state": strings.Join(filter.States, ","), "campaign": filter.Campaign,
-		"requested_by": filter.RequestedBy, "reason": filter.Reason, "search": filter.Search})
-	for name, at := range map[string]time.Time{"since": filter.Since, "until": filter.Until} {
-		if !at.IsZero() {
-			query.Set(name, at.UTC().Format(time.RFC3339Nano))
-		}
-	}
+		"requested_by": filter.RequestedBy, "reason": filter.Reason, "search": filter.Search, "since": timeText(filter.Since), "until": timeText(filter.Until)})
 	if filter.Children {
 		query.Set("children", "true")
 	}
@@ -226,18 +211,13 @@ func (c *Client) Runs(ctx context.Context, filter RunFilter) ([]record.Run, erro
 
 // RunNodes lists a run's node records by name: those in one of states, or all; at most limit, if it is not 0.
 func (c *Client) RunNodes(ctx context.Context, runID string, states []string, limit int) ([]record.RunNode, error) {
-	query := url.Values{}
-	if len(states) > 0 {
-		query.Set("state", strings.Join(states, ","))
-	}
+	query := queryOf(map[string]string{"state": strings.Join(states, ",")})
 	return all[record.RunNode](ctx, c, join("runs", runID, "nodes"), query, limit)
 }
 
 // RunNode reads the record of one node of a run.
 func (c *Client) RunNode(ctx context.Context, runID, node string) (record.RunNode, error) {
-	var answer record.RunNode
-	err := c.call(ctx, request{method: http.MethodGet, path: join("runs", runID, "nodes", node), want: []string{"node", "state"}}, &answer)
-	return answer, err
+	return get[record.RunNode](ctx, c, join("runs", runID, "nodes", node), nil, "node", "state")
 }
 
 // Events lists the events of a run after the one with seq after.
@@ -265,9 +245,7 @@ func (c *Client) SelectClusters(ctx context.Context, selector string) ([]Cluster
 
 // ClusterDocument reads the document of a cluster.
 func (c *Client) ClusterDocument(ctx context.Context, cluster string) (record.Cluster, error) {
-	var answer record.Cluster
-	err := c.call(ctx, request{method: http.MethodGet, path: join("clusters", cluster), want: wantDocument}, &answer)
-	return answer, err
+	return get[record.Cluster](ctx, c, join("clusters", cluster), nil, wantDocument...)
 }
 
 // DeleteCluster deletes the document of a cluster. Its nodes stay.
@@ -282,9 +260,7 @@ func (c *Client) Nodes(ctx context.Context, cluster string) ([]record.Node, erro
 
 // Node reads a known node.
 func (c *Client) Node(ctx context.Context, cluster, node string) (record.Node, error) {
-	var answer record.Node
-	err := c.call(ctx, request{method: http.MethodGet, path: join("clusters", cluster, "nodes", node), want: []string{"node_id"}}, &answer)
-	return answer, err
+	return get[record.Node](ctx, c, join("clusters", cluster, "nodes", node), nil, "node_id")
 }
 
 // Disable has the certificate of a node refused, and runs leave it out.
@@ -298,10 +274,7 @@ func (c *Client) Enable(ctx context.Context, cluster, node string) error {
 }
 
 func (c *Client) post(ctx context.Context, path string, body any) error {
-	r, err := newWrite(http.MethodPost, path, body)
-	if err == nil {
-		err = c.call(ctx, r, nil)
-	}
+	_, err := post[any](ctx, c, request{}, path, body)
 	return err
 }
 
@@ -311,11 +284,7 @@ func (c *Client) Forget(ctx context.Context, cluster, node string) error {
 }
 
 func (c *Client) remove(ctx context.Context, path string) error {
-	r, err := newWrite(http.MethodDelete, path, nil)
-	if err == nil {
-		err = c.call(ctx, r, nil)
-	}
-	return err
+	return c.call(ctx, request{method: http.MethodDelete, path: path, key: uuid.NewString()}, nil)
 }
 
 // Schedules lists the schedules.
@@ -333,30 +302,20 @@ var wantDocument = []string{"name", "revision", "spec"}
 
 // Schedule reads a schedule.
 func (c *Client) Schedule(ctx context.Context, name string) (record.Schedule, error) {
-	var answer record.Schedule
-	err := c.call(ctx, request{method: http.MethodGet, path: join("schedules", name), want: wantDocument}, &answer)
-	return answer, err
+	return get[record.Schedule](ctx, c, join("schedules", name), nil, wantDocument...)
 }
 
 // StartLater makes a schedule that starts a run once, at a time. Its offset is that of the name which the schedule gets.
 func (c *Client) StartLater(ctx context.Context, start record.RunRequest, at time.Time) (WarnedSchedule, error) {
-	var answer WarnedSchedule
-	r, err := newWrite(http.MethodPost, "/schedules", struct {
+	return post[WarnedSchedule](ctx, c, request{want: wantDocument, timeout: planPatience}, "/schedules", struct {
 		record.RunRequest
 		At time.Time `json:"at"`
 	}{start, at})
-	if err == nil {
-		r.want, r.timeout = wantDocument, planPatience
-		err = c.call(ctx, r, &answer)
-	}
-	return answer, err
 }
 
 // WarnedSchedule reads a schedule with its warnings.
 func (c *Client) WarnedSchedule(ctx context.Context, name string) (WarnedSchedule, error) {
-	var answer WarnedSchedule
-	err := c.call(ctx, request{method: http.MethodGet, path: join("schedules", name), want: wantDocument}, &answer)
-	return answer, err
+	return get[WarnedSchedule](ctx, c, join("schedules", name), nil, wantDocument...)
 }
 
 // Suspend suspends or resumes a schedule.
@@ -365,13 +324,7 @@ func (c *Client) Suspend(ctx context.Context, name string, suspended bool) (reco
 	if suspended {
 		verb = "suspend"
 	}
-	var answer record.Schedule
-	r, err := newWrite(http.MethodPost, join("schedules", name, verb), nil)
-	if err == nil {
-		r.want = wantDocument
-		err = c.call(ctx, r, &answer)
-	}
-	return answer, err
+	return post[record.Schedule](ctx, c, request{want: wantDocument}, join("schedules", name, verb), nil)
 }
 
 // DeleteSchedule deletes a schedule.
@@ -386,9 +339,7 @@ func (c *Client) Freezes(ctx context.Context) ([]record.Freeze, error) {
 
 // Freeze reads a freeze.
 func (c *Client) Freeze(ctx context.Context, name string) (record.Freeze, error) {
-	var answer record.Freeze
-	err := c.call(ctx, request{method: http.MethodGet, path: join("freezes", name), want: wantDocument}, &answer)
-	return answer, err
+	return get[record.Freeze](ctx, c, join("freezes", name), nil, wantDocument...)
 }
 
 // DeleteFreeze deletes a freeze.
@@ -398,15 +349,12 @@ func (c *Client) DeleteFreeze(ctx context.Context, name string) error {
 
 // Leader reads which replica leads.
 func (c *Client) Leader(ctx context.Context) (Leader, error) {
-	var answer Leader
-	err := c.call(ctx, request{method: http.MethodGet, path: "/leader", want: []string{"name"}}, &answer)
-	return answer, err
+	return get[Leader](ctx, c, "/leader", nil, "name")
 }
 
 // Replicas reads which replicas there are, the leader first.
 func (c *Client) Replicas(ctx context.Context) ([]Leader, error) {
-	var answer struct{ Items []Leader }
-	err := c.call(ctx, request{method: http.MethodGet, path: "/replicas", want: []string{"items"}}, &answer)
+	answer, err := get[struct{ Items []Leader }](ctx, c, "/replicas", nil, wantList...)
 	return answer.Items, err
 }
 
@@ -420,9 +368,7 @@ const maxItems = 100_000
 func all[T any](ctx context.Context, c *Client, path string, query url.Values, limit int) ([]T, error) {
 	items := []T{}
 	full := url.Values{}
-	for name, values := range query {
-		full[name] = values
-	}
+	maps.Copy(full, query)
 	for {
 		size := maxPage
 		if limit > 0 {
@@ -458,4 +404,68 @@ func join(names ...string) string {
 		path.WriteString("/" + url.PathEscape(name))
 	}
 	return path.String()
+}
+
+// PlanDraft is Plan for a playbook or campaign in a file that has not been applied. It uses only Playbook, Cluster, Params, Where and Nodes of start.
+// The plan has revision 0.
+func (c *Client) PlanDraft(ctx context.Context, file File, start record.RunRequest) (record.Plan, error) {
+	if !utf8.Valid(file.Data) { // JSON would replace the bytes
+		return record.Plan{}, fmt.Errorf("%s is not valid UTF-8; save the text as UTF-8", file.Name)
+	}
+	return c.plan(ctx, "/drafts/plan", struct {
+		Text     string          `json:"text"`
+		File     string          `json:"file,omitempty"`
+		Playbook string          `json:"playbook"`
+		Cluster  string          `json:"cluster,omitempty"`
+		Params   record.Document `json:"params,omitempty"`
+		Where    string          `json:"where,omitempty"`
+		Nodes    []string        `json:"nodes,omitempty"`
+	}{string(file.Data), file.Name, start.Playbook, start.Cluster, start.Params, start.Where, start.Nodes})
+}
+
+// PlanRun returns what a run will still do, and what has changed since its request. With fresh, the leader asks all agents first.
+func (c *Client) PlanRun(ctx context.Context, runID string, fresh bool) (record.Plan, error) {
+	return c.plan(ctx, join("runs", runID, "plan"), map[string]bool{"fresh": fresh})
+}
+
+// Notifications lists what a hook, or every one where that is "", still has to be told of runs.
+func (c *Client) Notifications(ctx context.Context, hook string) ([]record.Delivery, error) {
+	query := queryOf(map[string]string{"hook": hook})
+	return all[record.Delivery](ctx, c, join("notifications"), query, 0)
+}
+
+// RetryNotification has what a hook was not told of a run sent again.
+func (c *Client) RetryNotification(ctx context.Context, runID, hook string) error {
+	return c.post(ctx, join("runs", runID, "notifications", hook, "retry"), nil)
+}
+
+// StatsOptions select the runs that the statistics of a playbook cover. The zero value means the last 50 runs on all clusters.
+type StatsOptions struct {
+	Cluster string
+	Limit   int
+	// Brief leaves out the steps and nodes that fail.
+	Brief bool
+}
+
+// PlaybookStats reads how long the last runs of a playbook took, and what failed.
+func (c *Client) PlaybookStats(ctx context.Context, name string, options StatsOptions) (record.PlaybookStats, error) {
+	query := queryOf(map[string]string{"cluster": options.Cluster})
+	if options.Limit != 0 {
+		query.Set("limit", strconv.Itoa(options.Limit))
+	}
+	if options.Brief {
+		query.Set("brief", "true")
+	}
+	return get[record.PlaybookStats](ctx, c, join("playbooks", name, "stats"), query, "playbook", "runs")
+}
+
+// NodeRuns lists what runs did to a node, the newest run first. Limit 0 is no limit.
+func (c *Client) NodeRuns(ctx context.Context, cluster, node string, limit int) ([]record.NodeRun, error) {
+	return all[record.NodeRun](ctx, c, join("clusters", cluster, "nodes", node, "runs"), nil, limit)
+}
+
+// RunSuggestions reads who requested the newest runs, and why. An empty cluster or playbook means all.
+func (c *Client) RunSuggestions(ctx context.Context, cluster, playbook string) (record.RunSuggestions, error) {
+	query := queryOf(map[string]string{"cluster": cluster, "playbook": playbook})
+	return get[record.RunSuggestions](ctx, c, "/run-suggestions", query, "requested_by", "reasons")
 }

@@ -143,18 +143,29 @@ type request struct {
 	outside bool // the path is not one of /api/v1, and needs no token
 }
 
-// newWrite is a call that is carried out once, however often it is repeated.
-func newWrite(method, path string, body any) (request, error) {
-	r := request{method: method, path: path, key: uuid.NewString()}
-	if body == nil {
-		return r, nil
+// get reads one thing. want are the keys that the answer must have.
+func get[T any](ctx context.Context, c *Client, path string, query url.Values, want ...string) (answer T, err error) {
+	err = c.call(ctx, request{method: http.MethodGet, path: path, query: query, want: want}, &answer)
+	return answer, err
+}
+
+// post is ask for a write: it takes effect once, however often it is repeated.
+func post[T any](ctx context.Context, c *Client, r request, path string, body any) (T, error) {
+	r.key = uuid.NewString()
+	return ask[T](ctx, c, r, path, body)
+}
+
+// ask posts a body as JSON, or nothing if it is nil. r has the other properties of the request.
+func ask[T any](ctx context.Context, c *Client, r request, path string, body any) (answer T, err error) {
+	r.method, r.path = http.MethodPost, path
+	if body != nil {
+		r.contentType = transport.MediaTypeJSON
+		if r.body, err = json.Marshal(body); err != nil {
+			return answer, fmt.Errorf("encode the request: %w", err)
+		}
 	}
-	text, err := json.Marshal(body)
-	if err != nil {
-		return r, fmt.Errorf("encode the request: %w", err)
-	}
-	r.body, r.contentType = text, "application/json"
-	return r, nil
+	err = c.call(ctx, r, &answer)
+	return answer, err
 }
 
 func (c *Client) open(ctx context.Context, server string, r request, headers http.Header) (*http.Response, error) {
