@@ -33,7 +33,7 @@ func (a absence) giveBack() {
 	}
 	for _, s := range a.Stopwatches() {
 		if *s.since != nil {
-			*s.since, a.next.run = a.began(*s.since), true
+			*s.since, a.runChanged = a.began(*s.since), true
 		}
 	}
 	if until := a.Run.ApprovalUntil; until != nil {

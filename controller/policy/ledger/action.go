@@ -123,7 +123,7 @@ func (l *Ledger) SaveAction(n *Node, action record.Action) {
 	l.SetEntry(n, n.LastEntry(), record.NodeStageActing, nil)
 }
 
-func (l *Ledger) addAction(n *Node, action record.Action) {
+func (l *nodeWriter) addAction(n *Node, action record.Action) {
 	for i := range n.Actions {
 		if a := &n.Actions[i]; sameStep(a, &action) {
 			trim(a)
@@ -131,7 +131,7 @@ func (l *Ledger) addAction(n *Node, action record.Action) {
 		}
 	}
 	if n.dirty {
-		l.next.bytes += record.Size(action.Args)
+		l.markedBytes += record.Size(action.Args)
 	}
 	n.Actions = append(n.Actions, action)
 	l.ActionsInFlight++
@@ -143,7 +143,7 @@ func trim(a *record.Action) {
 }
 
 // AcceptAction records that the agent has taken the node's action. Its timeout begins again.
-func (l *Ledger) AcceptAction(n *Node) {
+func (l *nodeWriter) AcceptAction(n *Node) {
 	a := n.LastAction()
 	a.State = record.ActionRunning
 	if timeout, err := time.ParseDuration(a.Timeout); err == nil {
@@ -153,14 +153,14 @@ func (l *Ledger) AcceptAction(n *Node) {
 }
 
 // StopAction records that the node's action is being stopped, and why.
-func (l *Ledger) StopAction(n *Node, code string) {
+func (l *nodeWriter) StopAction(n *Node, code string) {
 	a := n.LastAction()
 	a.State, a.CancelCode, a.CancelUntil = record.ActionCancelling, code, l.After(StopPatience)
 	l.mark(n)
 }
 
 // AwaitStop changes when the run gives up on an action that is being stopped.
-func (l *Ledger) AwaitStop(n *Node, until *time.Time) {
+func (l *nodeWriter) AwaitStop(n *Node, until *time.Time) {
 	n.LastAction().CancelUntil = until
 	l.mark(n)
 }
@@ -235,13 +235,13 @@ func (l *Ledger) SettleAction(n *Node) {
 }
 
 // SetActionError replaces the error of the node's latest action.
-func (l *Ledger) SetActionError(n *Node, err *record.Error) {
+func (l *nodeWriter) SetActionError(n *Node, err *record.Error) {
 	n.LastAction().Error = err
 	l.mark(n)
 }
 
 // RecountUnsettled corrects the run's count. If a node's record is gone from the store, nothing else would ever settle its action.
-func (l *Ledger) RecountUnsettled() {
+func (l *runWriter) RecountUnsettled() {
 	if unsettled := len(l.Filter((*Node).Unsettled)); unsettled != l.Run.Unsettled {
 		l.change().Unsettled = unsettled
 	}

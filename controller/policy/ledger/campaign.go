@@ -35,14 +35,14 @@ func (n *Node) EntryIn(stage string) *record.NodeStage {
 }
 
 // SetCampaign replaces what only a campaign has, if it differs.
-func (l *Ledger) SetCampaign(campaign record.Campaign) {
+func (l *runWriter) SetCampaign(campaign record.Campaign) {
 	if !reflect.DeepEqual(*l.Run.Campaign, campaign) {
 		l.change().Campaign = &campaign
 	}
 }
 
 // Keep withholds finish_ts, or stops doing so.
-func (l *Ledger) Keep(kept bool) {
+func (l *runWriter) Keep(kept bool) {
 	if l.Run.Kept != kept {
 		l.change().Kept = kept
 	}
@@ -62,7 +62,7 @@ func (l *Ledger) SelectCluster(n *Node, labels map[string]string) {
 }
 
 // OpenClusterStage opens the current stage, for the first time or after a retry. Its clusters must be selected.
-func (l *Ledger) OpenClusterStage() {
+func (l *runWriter) OpenClusterStage() {
 	st := l.changeStage()
 	if st.State, st.Waiting, st.EndTS, st.Error = record.StageRunning, nil, nil, nil; st.StartTS == nil {
 		st.StartTS = new(l.Now)
@@ -71,7 +71,7 @@ func (l *Ledger) OpenClusterStage() {
 }
 
 // CloseClusterStage gives the current stage its end, and moves on to the next.
-func (l *Ledger) CloseClusterStage(state record.StageState) {
+func (l *runWriter) CloseClusterStage(state record.StageState) {
 	if st := l.changeStage(); st.StartTS != nil && st.EndTS == nil {
 		l.endStage(st, state)
 	} else {
@@ -81,7 +81,7 @@ func (l *Ledger) CloseClusterStage(state record.StageState) {
 }
 
 // SetStageState corrects the state of a stage that has ended.
-func (l *Ledger) SetStageState(stage int, state record.StageState) {
+func (l *runWriter) SetStageState(stage int, state record.StageState) {
 	l.change().Stages[stage].State = state
 }
 
@@ -89,29 +89,29 @@ func (l *Ledger) SetStageState(stage int, state record.StageState) {
 func (l *Ledger) SetWave(n *Node, entry *record.NodeStage, wave int) {
 	st := l.StageRecord(entry.Name, entry.Pass, entry.PassNumber)
 	entry.Batch, st.Batch, n.entered = wave, max(st.Batch, wave), wave > 0
-	st.Batches, l.next.run = st.Batch, true
+	st.Batches, l.runChanged = st.Batch, true
 	l.mark(n)
 }
 
 // AcceptFailedClusters records how many failures of a stage do not count against its budget.
-func (l *Ledger) AcceptFailedClusters(stage, accepted int) {
+func (l *runWriter) AcceptFailedClusters(stage, accepted int) {
 	l.change().Stages[stage].AcceptedFailures = accepted
 }
 
 // AddChild records a child before it is created.
-func (l *Ledger) AddChild(n *Node, child record.Child) {
+func (l *nodeWriter) AddChild(n *Node, child record.Child) {
 	n.Children = append(n.Children, child)
 	l.mark(n)
 }
 
 // DropChild removes the record of the latest child, which was never created.
-func (l *Ledger) DropChild(n *Node) {
+func (l *nodeWriter) DropChild(n *Node) {
 	n.Children = n.Children[:len(n.Children)-1]
 	l.mark(n)
 }
 
 // SetChild replaces the record of the latest child, if it differs.
-func (l *Ledger) SetChild(n *Node, child record.Child) {
+func (l *nodeWriter) SetChild(n *Node, child record.Child) {
 	if !reflect.DeepEqual(*n.Child(), child) {
 		*n.Child() = child
 		l.mark(n)
@@ -119,7 +119,7 @@ func (l *Ledger) SetChild(n *Node, child record.Child) {
 }
 
 // SetWatch replaces what the campaign expects of a cluster, if it differs. Watch may be nil.
-func (l *Ledger) SetWatch(n *Node, watch *record.Watch) {
+func (l *nodeWriter) SetWatch(n *Node, watch *record.Watch) {
 	if !reflect.DeepEqual(n.Watch, watch) {
 		n.Watch = watch
 		l.mark(n)
@@ -127,14 +127,14 @@ func (l *Ledger) SetWatch(n *Node, watch *record.Watch) {
 }
 
 // CommitEvery causes a commit if the last one is as old as d.
-func (l *Ledger) CommitEvery(d time.Duration) {
-	l.next.run = l.next.run || l.Due(new(l.Run.UpdateTS.Add(d)))
+func (l *runWriter) CommitEvery(d time.Duration) {
+	l.runChanged = l.runChanged || l.Due(new(l.Run.UpdateTS.Add(d)))
 }
 
 // Rewind makes a campaign run again from its first stage. With unapprove, its stages need their approvals again.
-func (l *Ledger) Rewind(unapprove bool) {
+func (l *runWriter) Rewind(unapprove bool) {
 	run := l.change()
-	l.next.fence = l.next.fence || l.Ended()
+	l.fence = l.fence || l.Ended()
 	run.State, run.EndTS, run.Outcome, run.Error, run.Kill, run.Kept, run.StageIndex = record.RunRunning, nil, "", nil, false, true, 0
 	for i := range run.Stages {
 		st := &run.Stages[i]
@@ -143,4 +143,4 @@ func (l *Ledger) Rewind(unapprove bool) {
 }
 
 // Preapprove records the approval of a stage of a new child.
-func (l *Ledger) Preapprove(stage int) { l.change().Stages[stage].Approved = true }
+func (l *runWriter) Preapprove(stage int) { l.change().Stages[stage].Approved = true }

@@ -11,10 +11,12 @@ import (
 const heartbeat = time.Minute
 
 // AlignClock keeps the times in the records in order. If this leader's clock is behind the last commit, it counts on from that commit.
-func (l *Ledger) AlignClock(now time.Time) { l.Offset = max(0, l.Run.UpdateTS.Sub(record.Time(now))) }
+func (l *runWriter) AlignClock(now time.Time) {
+	l.Offset = max(0, l.Run.UpdateTS.Sub(record.Time(now)))
+}
 
 // SetNow sets the time of the next changes from the leader's clock.
-func (l *Ledger) SetNow(now time.Time) { l.Now = record.Time(now.Add(l.Offset)) }
+func (l *runWriter) SetNow(now time.Time) { l.Now = record.Time(now.Add(l.Offset)) }
 
 // WallClock returns the time by the leader's own clock, which decides about windows and freezes.
 func (r *Records) WallClock() time.Time { return r.Now.Add(-r.Offset) }
@@ -66,7 +68,7 @@ func (r *Records) Deadline(s Stopwatch) *time.Time {
 }
 
 // KeepTime starts and stops the stopwatches, and causes a commit if a heartbeat is due. Call it after SetRunWait.
-func (l *Ledger) KeepTime() {
+func (l *runWriter) KeepTime() {
 	for _, s := range l.Stopwatches() {
 		since, spent := *s.since, *s.spentMS
 		switch counts := s.limit > 0 && l.working(); {
@@ -79,16 +81,16 @@ func (l *Ledger) KeepTime() {
 			spent = 0
 		}
 		if since != *s.since || spent != *s.spentMS {
-			*s.since, *s.spentMS, l.next.run = since, spent, true
+			*s.since, *s.spentMS, l.runChanged = since, spent, true
 		}
 	}
 	if l.timeHolds(); l.Due(l.NextHeartbeat()) {
-		l.next.run = true
+		l.runChanged = true
 	}
 }
 
 // timeHolds measures how long the open stage stands still. The rest of its time tells people how long its further batches will take.
-func (l *Ledger) timeHolds() {
+func (l *runWriter) timeHolds() {
 	if l.Ended() || !l.StageOpen() {
 		return
 	}
@@ -104,7 +106,7 @@ func (l *Ledger) timeHolds() {
 }
 
 // resetStopwatches gives each stopwatch its whole limit again at a resume. The run still has the error that paused it.
-func (l *Ledger) resetStopwatches() {
+func (l *runWriter) resetStopwatches() {
 	for _, s := range l.Stopwatches() {
 		*s.spentMS = 0
 	}

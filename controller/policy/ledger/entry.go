@@ -154,7 +154,7 @@ func (r *Records) ResumesAt(n *Node) int {
 }
 
 // EnsureEntry returns the node's entry in the current stage. It makes a PENDING one if there is none.
-func (l *Ledger) EnsureEntry(n *Node) *record.NodeStage {
+func (l *nodeWriter) EnsureEntry(n *Node) *record.NodeStage {
 	if entry := l.Entry(n); entry != nil {
 		return entry
 	}
@@ -164,7 +164,7 @@ func (l *Ledger) EnsureEntry(n *Node) *record.NodeStage {
 }
 
 // continueEntry makes a node's entry in a retry. It continues at the step that the node was at, or at the first after a rollback.
-func (l *Ledger) continueEntry(n *Node) {
+func (l *nodeWriter) continueEntry(n *Node) {
 	step, wasHealthy, role := 0, (*bool)(nil), ""
 	switch before := n.LastWork(); {
 	case before == nil || before.Name != l.StageSpec().Name:
@@ -205,7 +205,7 @@ func countedAs(state record.NodeStageState) record.NodeState {
 }
 
 // DropEntry removes the node's last entry, which is PENDING, as if the stage had not been for it.
-func (l *Ledger) DropEntry(n *Node) {
+func (l *nodeWriter) DropEntry(n *Node) {
 	l.SetNodeWait(n, nil)
 	n.Stages = n.Stages[:len(n.Stages)-1]
 	l.mark(n)
@@ -234,7 +234,7 @@ func (l *Ledger) Dismiss(n *Node, cause *record.Error) {
 }
 
 // SetHeld records whether the step that takes a member of a batch out of service is held.
-func (l *Ledger) SetHeld(n *Node, held bool) {
+func (l *nodeWriter) SetHeld(n *Node, held bool) {
 	if entry := n.LastEntry(); entry.Held != held {
 		entry.Held = held
 		l.mark(n)
@@ -242,7 +242,7 @@ func (l *Ledger) SetHeld(n *Node, held bool) {
 }
 
 // SetResumed records that the batch of a node has been paused.
-func (l *Ledger) SetResumed(n *Node) {
+func (l *nodeWriter) SetResumed(n *Node) {
 	n.LastEntry().Resumed = true
 	l.mark(n)
 }
@@ -265,10 +265,10 @@ func (r *Records) Waiting(reason record.WaitReason, inBatch bool) map[*Node]stru
 }
 
 // SetNodeWait records what a node waits for in its last entry.
-func (l *Ledger) SetNodeWait(n *Node, wait *record.Wait) { l.setWait(n, n.LastEntry(), wait) }
+func (l *nodeWriter) SetNodeWait(n *Node, wait *record.Wait) { l.setWait(n, n.LastEntry(), wait) }
 
 // ExplainNodeWait replaces the data of a node's wait.
-func (l *Ledger) ExplainNodeWait(n *Node, data record.Document) {
+func (l *nodeWriter) ExplainNodeWait(n *Node, data record.Document) {
 	if wait := *n.LastEntry().Waiting; !sameData(wait.Data, data) {
 		wait.Data = data
 		l.SetNodeWait(n, &wait)
@@ -297,7 +297,7 @@ func (l *Ledger) ForgetTurns(groups ...*Group) {
 	}
 }
 
-func (l *Ledger) setWait(n *Node, entry *record.NodeStage, wait *record.Wait) {
+func (l *nodeWriter) setWait(n *Node, entry *record.NodeStage, wait *record.Wait) {
 	if entry.Waiting == wait {
 		return
 	}
@@ -310,7 +310,7 @@ func (l *Ledger) setWait(n *Node, entry *record.NodeStage, wait *record.Wait) {
 	l.mark(n)
 }
 
-func (l *Ledger) indexWait(n *Node, entry *record.NodeStage) {
+func (l *nodeWriter) indexWait(n *Node, entry *record.NodeStage) {
 	key := waitKey{entry.Waiting.For, entry.State.InBatch()}
 	if l.waits[key] == nil {
 		l.waits[key] = map[*Node]struct{}{}

@@ -130,7 +130,7 @@ func (r *Records) climbed(g *Group, count func(*record.StageGroup) int) (sum int
 }
 
 // CountActed moves a group on to the next entry of settle.
-func (l *Ledger) CountActed(g *Group) { l.changeStage().Groups[g.Index].Acted++ }
+func (l *runWriter) CountActed(g *Group) { l.changeStage().Groups[g.Index].Acted++ }
 
 // Acted reports whether the open batch of a group has started any action.
 func (r *Records) Acted(g *Group) bool {
@@ -155,7 +155,7 @@ func (l *Ledger) makeGroups(members map[string][]*Node) {
 	}
 }
 
-func (l *Ledger) indexGroups() {
+func (l *runWriter) indexGroups() {
 	l.Groups, l.byKey = nil, map[string]*Group{}
 	for i, rec := range l.Stage().Groups {
 		l.byKey[rec.Key] = &Group{Key: rec.Key, Index: i}
@@ -188,7 +188,7 @@ func (l *Ledger) restoreGroups() {
 }
 
 // AddPending lets batches take a node again. It does nothing if g is nil.
-func (l *Ledger) AddPending(g *Group, n *Node) {
+func (l *nodeWriter) AddPending(g *Group, n *Node) {
 	if g == nil {
 		return
 	}
@@ -198,12 +198,12 @@ func (l *Ledger) AddPending(g *Group, n *Node) {
 }
 
 // SetGroupWait records what a group waits for.
-func (l *Ledger) SetGroupWait(g *Group, wait *record.Wait) {
+func (l *runWriter) SetGroupWait(g *Group, wait *record.Wait) {
 	l.replaceWait(&l.GroupRecord(g).Waiting, wait)
 }
 
 // OpenBatch opens a group's next batch. Its nodes then enter it one by one: see NextChosen and EnterBatch.
-func (l *Ledger) OpenBatch(g *Group, nodes []string) {
+func (l *runWriter) OpenBatch(g *Group, nodes []string) {
 	st, rec := l.changeStage(), l.GroupRecord(g)
 	rec.State, rec.Size, rec.Waiting = record.GroupOpen, len(nodes), nil
 	rec.Batch++
@@ -214,14 +214,14 @@ func (l *Ledger) OpenBatch(g *Group, nodes []string) {
 }
 
 // NextChosen removes the first node from g.Chosen, and returns it.
-func (l *Ledger) NextChosen(g *Group) *Node {
+func (l *nodeWriter) NextChosen(g *Group) *Node {
 	n := l.byID[g.Chosen[0]]
 	g.Chosen = g.Chosen[1:]
 	return n
 }
 
 // DropChosen shrinks the open batches to the nodes that have entered them. It returns the others, which stay pending.
-func (l *Ledger) DropChosen() (dropped []string) {
+func (l *runWriter) DropChosen() (dropped []string) {
 	for _, g := range l.Groups {
 		if len(g.Chosen) > 0 {
 			l.changeStage().Groups[g.Index].Size -= len(g.Chosen)
@@ -232,7 +232,7 @@ func (l *Ledger) DropChosen() (dropped []string) {
 }
 
 // SetOpened keeps the facts of a node that has just entered a batch.
-func (l *Ledger) SetOpened(n *Node, facts *record.Node) {
+func (l *nodeWriter) SetOpened(n *Node, facts *record.Node) {
 	n.LastEntry().Opened = facts
 	l.mark(n)
 }
@@ -262,12 +262,12 @@ func (l *Ledger) OpenGate(g *Group, members []*Node) {
 }
 
 // ReportUnhealthy adds the event that the health check of a batch held, and is false again. Why is the data of its wait.
-func (l *Ledger) ReportUnhealthy(g *Group, why record.Document) {
+func (l *runWriter) ReportUnhealthy(g *Group, why record.Document) {
 	l.batchEvent(record.EventBatchUnhealthy, l.StageSpec().Name, l.GroupRecord(g), record.Document{"about": map[string]any(why)})
 }
 
 // CloseBatch ends a batch whose nodes have all ended their part.
-func (l *Ledger) CloseBatch(g *Group) {
+func (l *runWriter) CloseBatch(g *Group) {
 	rec, state := l.GroupRecord(g), record.StageDone
 	for _, n := range g.entered {
 		if entry := l.Entry(n); entry != nil && entry.Batch == rec.Batch && failedIn(entry) {
@@ -279,14 +279,14 @@ func (l *Ledger) CloseBatch(g *Group) {
 }
 
 // endBatch makes a group idle. Every batch that opened gets this event, whatever becomes of its run.
-func (l *Ledger) endBatch(stage string, rec *record.StageGroup, state record.StageState) {
+func (l *runWriter) endBatch(stage string, rec *record.StageGroup, state record.StageState) {
 	if rec.State != record.GroupIdle {
 		l.batchEvent(record.EventBatchFinished, stage, rec, record.Document{"state": string(state)})
 	}
 	rec.State, rec.Size, rec.Waiting = record.GroupIdle, 0, nil
 }
 
-func (l *Ledger) batchEvent(kind record.EventType, stage string, rec *record.StageGroup, data record.Document) {
+func (l *runWriter) batchEvent(kind record.EventType, stage string, rec *record.StageGroup, data record.Document) {
 	data["batch"] = int64(rec.Batch)
 	if rec.Key != "" {
 		data["group"] = rec.Key

@@ -6,7 +6,7 @@ import (
 )
 
 // NoteHealth keeps since when a member of a batch has been healthy, and reports whether that changed. It causes no commit.
-func (l *Ledger) NoteHealth(n *Node, healthy bool) bool {
+func (l *nodeWriter) NoteHealth(n *Node, healthy bool) bool {
 	entry := n.LastEntry()
 	if healthy == (entry.HealthyTS != nil) {
 		return false
@@ -20,14 +20,14 @@ func (l *Ledger) NoteHealth(n *Node, healthy bool) bool {
 }
 
 // StoreHealth is NoteHealth with a commit.
-func (l *Ledger) StoreHealth(n *Node, healthy bool) {
+func (l *nodeWriter) StoreHealth(n *Node, healthy bool) {
 	if l.NoteHealth(n, healthy) {
 		l.mark(n)
 	}
 }
 
 // NoteStart replaces the start that the health check waits to see end. It is stored with the node's next action.
-func (l *Ledger) NoteStart(n *Node, start string) { n.LastEntry().Start = start }
+func (l *nodeWriter) NoteStart(n *Node, start string) { n.LastEntry().Start = start }
 
 // Lost returns the nodes that passed their last stage HEALTHY and are no longer so, or have not settled after another start, by ID.
 func (r *Records) Lost() []*Node {
@@ -46,7 +46,7 @@ func (r *Records) Watched() []*Node {
 func (r *Records) IsLost(n *Node) bool { return r.lost[n] && n.PassedWell() != nil }
 
 // noteStart begins settle again if the datastore has started since the health check began to hold.
-func (l *Ledger) noteStart(n *Node) {
+func (l *nodeWriter) noteStart(n *Node) {
 	entry := n.LastBatch()
 	if entry == nil || entry.StartID == "" || n.Fact.StartID == "" || entry.StartID == n.Fact.StartID {
 		return
@@ -60,7 +60,7 @@ func (l *Ledger) noteStart(n *Node) {
 }
 
 // Resettle takes in a look at a watched node. One that has started again has recovered once it has been HEALTHY for its settle time.
-func (l *Ledger) Resettle(n *Node) {
+func (l *nodeWriter) Resettle(n *Node) {
 	entry := n.checked()
 	if !entry.Restarted || !n.Healthy() {
 		return
@@ -77,7 +77,7 @@ func (l *Ledger) Resettle(n *Node) {
 }
 
 // TrackHealth updates Lost after a node's status, its start or its last batch has changed.
-func (l *Ledger) TrackHealth(n *Node) {
+func (l *nodeWriter) TrackHealth(n *Node) {
 	l.noteStart(n)
 	if watched := n.Restarted() || n.PassedWell() != nil && !n.Healthy(); watched && !n.Fact.Disabled && !n.Removed() {
 		l.lost[n] = true
@@ -94,7 +94,7 @@ func (l *Ledger) TrackHealth(n *Node) {
 }
 
 // EndRecovery ends the time that a node has to recover. If it is still lost, BeginRecovery gives it the whole time again.
-func (l *Ledger) EndRecovery(n *Node) {
+func (l *nodeWriter) EndRecovery(n *Node) {
 	if n.LostTS != nil {
 		n.LostTS = nil
 		l.mark(n)
@@ -102,7 +102,7 @@ func (l *Ledger) EndRecovery(n *Node) {
 }
 
 // BeginRecovery begins the time that a lost node has to recover, unless it has begun.
-func (l *Ledger) BeginRecovery(n *Node) {
+func (l *nodeWriter) BeginRecovery(n *Node) {
 	if n.LostTS == nil {
 		n.LostTS = new(l.Now)
 		l.mark(n)

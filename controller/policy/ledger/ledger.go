@@ -37,20 +37,28 @@ type Records struct {
 	version      int            // grows with each change of a node record
 }
 
-// Ledger changes the records, and collects the changes into commits. It is not safe for concurrent use.
+// Ledger changes the records, and collects the changes into commits. Its own methods are those that concern both halves of a commit.
+// Only New and Load return a usable one. It must not be copied, and is not safe for concurrent use.
 type Ledger struct {
 	Records
-	next changes
+	runWriter
+	nodeWriter
 }
 
-// changes are what the next commit holds.
-type changes struct {
-	run      bool
-	nodes    []*Node
-	bytes    int // of nodes, roughly
-	events   []record.Event
-	requests []record.RequestRecord
-	fence    bool
+// runWriter changes the run's record, with its stages and groups, and adds events. It puts no node into the next commit.
+type runWriter struct {
+	*Records
+	runChanged bool
+	events     []record.Event
+	requests   []record.RequestRecord
+	fence      bool
+}
+
+// nodeWriter changes the records of nodes. It puts neither the run nor an event into the next commit.
+type nodeWriter struct {
+	*Records
+	marked      []*Node
+	markedBytes int // roughly
 }
 
 // New returns the ledger of a run without its nodes. That is enough to evaluate expressions before the run is stored.
@@ -58,10 +66,17 @@ func New(run record.Run, spec *playbook.Spec) *Ledger {
 	if run.Counts == nil {
 		run.Counts = map[record.NodeState]int{}
 	}
-	return &Ledger{Records: Records{
+	l := &Ledger{Records: Records{
 		Run: run, Spec: spec, Pass: currentPass(spec, &run), Now: run.CreatedTS,
 		byID: map[string]*Node{}, waits: map[waitKey]map[*Node]struct{}{}, lost: map[*Node]bool{},
 	}}
+	l.startCommit(nil)
+	return l
+}
+
+// startCommit begins an empty commit. It reuses the memory of marked.
+func (l *Ledger) startCommit(marked []*Node) {
+	l.runWriter, l.nodeWriter = runWriter{Records: &l.Records}, nodeWriter{Records: &l.Records, marked: marked[:0]}
 }
 
 // Load returns the ledger of stored records, which it then owns. Known are the latest facts of the cluster's nodes.
@@ -94,37 +109,37 @@ func Load(run record.Run, spec *playbook.Spec, nodes []record.RunNode, known []r
 }
 
 // mark puts a node's record into the next commit.
-func (l *Ledger) mark(n *Node) {
+func (l *nodeWriter) mark(n *Node) {
 	l.version++
 	if !n.dirty {
 		n.dirty = true
-		l.next.bytes += n.Size()
-		l.next.nodes = append(l.next.nodes, n)
+		l.markedBytes += n.Size()
+		l.marked = append(l.marked, n)
 	}
 }
 
 // AddEvent gives an event its run, number and time, and puts it into the next commit.
-func (l *Ledger) AddEvent(event record.Event) {
+func (l *runWriter) AddEvent(event record.Event) {
 	l.Run.Seq++
 	event.RunID, event.Seq, event.TS = l.Run.ID, l.Run.Seq, l.Now
-	l.next.events = append(l.next.events, event)
+	l.events = append(l.events, event)
 }
 
 // AddRequest puts the audit record of a command into the next commit.
-func (l *Ledger) AddRequest(request record.RequestRecord) {
-	l.next.requests = append(l.next.requests, request)
+func (l *runWriter) AddRequest(request record.RequestRecord) {
+	l.requests = append(l.requests, request)
 }
 
 // Changed reports whether there is anything to commit.
 func (l *Ledger) Changed() bool {
-	return l.next.run || len(l.next.nodes) > 0 || len(l.next.events) > 0 || len(l.next.requests) > 0
+	return l.runChanged || len(l.marked) > 0 || len(l.events) > 0 || len(l.requests) > 0
 }
 
 // ChangedNodes returns the nodes that the next commit holds.
-func (l *Ledger) ChangedNodes() []*Node { return l.next.nodes }
+func (l *nodeWriter) ChangedNodes() []*Node { return l.marked }
 
 // ChangedBytes returns roughly how many bytes of node records the next commit holds.
-func (l *Ledger) ChangedBytes() int { return l.next.bytes }
+func (l *nodeWriter) ChangedBytes() int { return l.markedBytes }
 
 // Commit returns all changes since the last commit. It is empty if there are none.
 func (l *Ledger) Commit() record.Commit {
@@ -135,25 +150,25 @@ func (l *Ledger) Commit() record.Commit {
 	l.Run.Rev++
 	l.Run.CommitID, l.Run.UpdateTS = fmt.Sprintf("%d.%d", l.Run.Term, l.Run.Rev), l.Now
 	commit := record.Commit{
-		ID: l.Run.CommitID, After: after, Run: l.Run, Nodes: make([]record.RunNode, len(l.next.nodes)),
-		Events: l.next.events, Requests: l.next.requests, Fence: l.next.fence,
+		ID: l.Run.CommitID, After: after, Run: l.Run, Nodes: make([]record.RunNode, len(l.marked)),
+		Events: l.events, Requests: l.requests, Fence: l.fence,
 	}
-	for i, n := range l.next.nodes {
+	for i, n := range l.marked {
 		n.FinishTS, n.dirty = l.Run.FinishTS, false
 		commit.Nodes[i] = n.RunNode
 	}
 	for i := range commit.Events {
 		commit.Events[i].FinishTS = l.Run.FinishTS
 	}
-	l.next = changes{nodes: l.next.nodes[:0]}
+	l.startCommit(l.marked)
 	return commit
 }
 
 // Amend adds the changes of the run to a commit that is not stored yet.
 func (l *Ledger) Amend(commit *record.Commit) {
 	l.Run.UpdateTS = l.Now
-	commit.Run, commit.Events = l.Run, append(commit.Events, l.next.events...)
-	l.next = changes{}
+	commit.Run, commit.Events = l.Run, append(commit.Events, l.events...)
+	l.startCommit(nil)
 }
 
 // WithCause adds a cause, which may be nil, to the data of a new event.

@@ -59,10 +59,10 @@ func (n *Node) Worked() bool {
 }
 
 // SetMaintenance replaces the state of spec.maintenance.
-func (l *Ledger) SetMaintenance(m record.Maintenance) { l.change().Maintenance = &m }
+func (l *runWriter) SetMaintenance(m record.Maintenance) { l.change().Maintenance = &m }
 
 // SetPart replaces a node's part in maintenance.
-func (l *Ledger) SetPart(n *Node, part record.NodeMaintenance) {
+func (l *nodeWriter) SetPart(n *Node, part record.NodeMaintenance) {
 	if part == n.Part() {
 		return
 	}
@@ -73,7 +73,7 @@ func (l *Ledger) SetPart(n *Node, part record.NodeMaintenance) {
 }
 
 // SetTask changes how far a node is with its step of enter or exit.
-func (l *Ledger) SetTask(n *Node, state record.TaskState, until *time.Time) {
+func (l *nodeWriter) SetTask(n *Node, state record.TaskState, until *time.Time) {
 	part := n.Part()
 	part.Task, part.Until = state, until
 	l.SetPart(n, part)
@@ -86,7 +86,7 @@ func (r *Records) NextTaskAction(n *Node, args record.Document, secrets []record
 }
 
 // SaveTaskAction is SaveAction for a step of enter or exit. The same commit records that the node has entered, so no crash can lose that.
-func (l *Ledger) SaveTaskAction(n *Node, action record.Action) {
+func (l *nodeWriter) SaveTaskAction(n *Node, action record.Action) {
 	l.addAction(n, action)
 	part := n.Part()
 	part.Task, part.Until, part.Entered = record.TaskActing, nil, part.Entered || action.Stage == record.StageEnter
@@ -94,7 +94,7 @@ func (l *Ledger) SaveTaskAction(n *Node, action record.Action) {
 }
 
 // allowMaintenance lets the run enter again after a resume or a retry. Maintenance that it had left on is its task again.
-func (l *Ledger) allowMaintenance() {
+func (l *runWriter) allowMaintenance() {
 	if m := l.Maintenance(); l.Run.Maintenance != nil {
 		if m.Error, m.Lost, m.LostTS = nil, nil, nil; m.State == record.MaintenanceLeftOn {
 			m.State = record.MaintenanceUnsure

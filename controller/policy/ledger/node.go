@@ -172,7 +172,7 @@ func (l *Ledger) AddHistory(n *Node, state record.NodeState, cause *record.Error
 	l.mark(n)
 }
 
-func (l *Ledger) count(counts map[record.NodeState]int, from, to record.NodeState) {
+func (l *runWriter) count(counts map[record.NodeState]int, from, to record.NodeState) {
 	if from == to {
 		return
 	}
@@ -180,17 +180,17 @@ func (l *Ledger) count(counts map[record.NodeState]int, from, to record.NodeStat
 		delete(counts, from)
 	}
 	counts[to]++
-	l.next.run = true
+	l.runChanged = true
 }
 
 // SetNodeError records why a node has failed.
-func (l *Ledger) SetNodeError(n *Node, err *record.Error) {
+func (l *nodeWriter) SetNodeError(n *Node, err *record.Error) {
 	n.Error = err
 	l.mark(n)
 }
 
 // SetMeantFor records the stage that takes the node if no other stage does. The first such stage stands.
-func (l *Ledger) SetMeantFor(n *Node, stage string) {
+func (l *nodeWriter) SetMeantFor(n *Node, stage string) {
 	if n.MeantFor == "" {
 		n.MeantFor = stage
 		l.mark(n)
@@ -224,7 +224,7 @@ func (l *Ledger) ReplaceEnd(n *Node, state record.NodeState, err *record.Error) 
 }
 
 // AddNode makes the record of a node that has appeared. The caller gives it its first state.
-func (l *Ledger) AddNode(fact *record.Node) *Node {
+func (l *nodeWriter) AddNode(fact *record.Node) *Node {
 	n := &Node{Fact: *fact, index: len(l.Nodes), RunNode: record.RunNode{RunID: l.Run.ID, Cluster: l.Run.Cluster, Node: fact.NodeID}}
 	at, _ := slices.BinarySearchFunc(l.Nodes, n, CompareNodes)
 	l.Nodes, l.byID[n.ID()] = slices.Insert(l.Nodes, at, n), n
@@ -233,13 +233,13 @@ func (l *Ledger) AddNode(fact *record.Node) *Node {
 }
 
 // SetFact replaces the latest facts of a node.
-func (l *Ledger) SetFact(n *Node, fact *record.Node) { n.Fact = *fact }
+func (l *nodeWriter) SetFact(n *Node, fact *record.Node) { n.Fact = *fact }
 
 // NoteAsked keeps that the node's agent has just been asked.
-func (l *Ledger) NoteAsked(n *Node) { n.AskedTS = l.Now }
+func (l *nodeWriter) NoteAsked(n *Node) { n.AskedTS = l.Now }
 
 // SetDisabledDead records whether a node that is being disabled is a primary that awaits its failover.
-func (l *Ledger) SetDisabledDead(n *Node, dead bool) {
+func (l *nodeWriter) SetDisabledDead(n *Node, dead bool) {
 	if n.DisabledDead != dead {
 		n.DisabledDead = dead
 		l.mark(n)
@@ -247,13 +247,13 @@ func (l *Ledger) SetDisabledDead(n *Node, dead bool) {
 }
 
 // EndFailoverWait forgets that a person was warned of a primary that was down. If it goes down again, nobody has been.
-func (l *Ledger) EndFailoverWait(n *Node) {
+func (l *nodeWriter) EndFailoverWait(n *Node) {
 	n.FailoverUntil = nil
 	l.mark(n)
 }
 
 // SetMember records that a node belongs to the run, as a newcomer or from its start.
-func (l *Ledger) SetMember(n *Node, newcomer bool) {
+func (l *nodeWriter) SetMember(n *Node, newcomer bool) {
 	n.Newcomer, n.Membership = newcomer, record.MemberKnown
 	if newcomer {
 		n.Membership = record.MemberAdded
@@ -262,13 +262,13 @@ func (l *Ledger) SetMember(n *Node, newcomer bool) {
 }
 
 // SetGone begins the grace of a node whose key is gone.
-func (l *Ledger) SetGone(n *Node) {
+func (l *nodeWriter) SetGone(n *Node) {
 	n.GoneTS = new(l.Now)
 	l.mark(n)
 }
 
 // ClearGone ends the grace of a node that stays in the run. Absent is true if it still has no key.
-func (l *Ledger) ClearGone(n *Node, absent bool) {
+func (l *nodeWriter) ClearGone(n *Node, absent bool) {
 	n.GoneTS, n.Absent = nil, absent
 	l.mark(n)
 }
@@ -294,7 +294,7 @@ type report struct {
 // Whoever follows the events thus knows the state of each node without reading its record.
 func (l *Ledger) ReportStates() {
 	nodes := map[report][]string{}
-	for _, n := range l.next.nodes {
+	for _, n := range l.marked {
 		if n.State == n.reported && !n.entered {
 			continue
 		}

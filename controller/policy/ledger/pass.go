@@ -152,7 +152,7 @@ func (r *Records) SinceRetry() []record.RunStage {
 }
 
 // BeginPass begins the next pass of a kind. Stages name those of a retry, a rollback, or a pass for remaining nodes.
-func (l *Ledger) BeginPass(kind record.PassKind, stages []string) {
+func (l *runWriter) BeginPass(kind record.PassKind, stages []string) {
 	l.Pass = newPass(l.Spec, kind, l.Passes(kind)+1, stages)
 	l.foldEnded(kind)
 	run := l.change()
@@ -161,7 +161,7 @@ func (l *Ledger) BeginPass(kind record.PassKind, stages []string) {
 }
 
 // EndPass ends the stages that are still open or pending.
-func (l *Ledger) EndPass(outcome record.RunState) {
+func (l *runWriter) EndPass(outcome record.RunState) {
 	for i := range l.change().Stages {
 		st := &l.Run.Stages[i]
 		if left := st.Counts[record.NodePending]; left > 0 {
@@ -183,7 +183,7 @@ func (l *Ledger) EndPass(outcome record.RunState) {
 
 // foldEnded merges the ended passes of a kind into one record for each stage, under the last number. This bounds the run's record,
 // however often it is retried and however many nodes join. A retry folds all passes. Other passes fold only those of newcomers.
-func (l *Ledger) foldEnded(next record.PassKind) {
+func (l *runWriter) foldEnded(next record.PassKind) {
 	type stageInPass struct {
 		name string
 		pass record.PassKind

@@ -50,25 +50,25 @@ func (r *Records) AwaitsRetry() bool {
 func (r *Records) SafeDefaults() bool { return r.Spec.Defaults >= 2 }
 
 // change returns the run's record to be changed, and puts it into the next commit.
-func (l *Ledger) change() *record.Run {
-	l.next.run = true
+func (l *runWriter) change() *record.Run {
+	l.runChanged = true
 	return &l.Run
 }
 
 // SetState changes the state of the run, and nothing else.
-func (l *Ledger) SetState(state record.RunState) { l.change().State = state }
+func (l *runWriter) SetState(state record.RunState) { l.change().State = state }
 
 // SetError records why the run stops.
-func (l *Ledger) SetError(err *record.Error) { l.change().Error = err }
+func (l *runWriter) SetError(err *record.Error) { l.change().Error = err }
 
 // SetOutcome records how the run will end, and why.
-func (l *Ledger) SetOutcome(outcome record.RunState, err *record.Error) {
+func (l *runWriter) SetOutcome(outcome record.RunState, err *record.Error) {
 	run := l.change()
 	run.Outcome, run.Error = outcome, err
 }
 
 // RequireApproval makes a new run wait for its approval. A timeout of 0 never ends.
-func (l *Ledger) RequireApproval(timeout time.Duration) {
+func (l *runWriter) RequireApproval(timeout time.Duration) {
 	l.SetState(record.RunPendingApprove)
 	if timeout > 0 {
 		l.Run.ApprovalUntil = l.After(timeout)
@@ -76,10 +76,10 @@ func (l *Ledger) RequireApproval(timeout time.Duration) {
 }
 
 // DropApprovalTimeout makes the run wait for its approval without end.
-func (l *Ledger) DropApprovalTimeout() { l.change().ApprovalUntil = nil }
+func (l *runWriter) DropApprovalTimeout() { l.change().ApprovalUntil = nil }
 
 // Enqueue gives an approved run a place in the queue of its cluster.
-func (l *Ledger) Enqueue(place time.Time) {
+func (l *runWriter) Enqueue(place time.Time) {
 	run := l.change()
 	run.State, run.QueuedTS, run.ApprovalUntil = record.RunPending, &place, nil
 }
@@ -91,7 +91,7 @@ func (l *Ledger) Start() {
 	if run.StartTS == nil {
 		run.StartTS = new(l.Now)
 	}
-	l.next.fence = true
+	l.fence = true
 	l.allowMaintenance()
 	for _, n := range l.Nodes {
 		if n.GoneTS != nil {
@@ -102,7 +102,7 @@ func (l *Ledger) Start() {
 }
 
 // Fail sets the outcome FAILED. It overrides a pause, and a stop that waits for stages that run together.
-func (l *Ledger) Fail(err *record.Error) {
+func (l *runWriter) Fail(err *record.Error) {
 	if l.Run.State == record.RunPausing || l.Run.State == record.RunPaused || l.Run.AfterTogether {
 		l.Run.State = record.RunRunning
 	}
@@ -111,7 +111,7 @@ func (l *Ledger) Fail(err *record.Error) {
 }
 
 // Stop makes the run PAUSING or CANCELLING, with immediate effect.
-func (l *Ledger) Stop(state record.RunState) {
+func (l *runWriter) Stop(state record.RunState) {
 	run := l.change()
 	run.State, run.AfterTogether = state, false
 	if state == record.RunCancelling {
@@ -120,16 +120,16 @@ func (l *Ledger) Stop(state record.RunState) {
 }
 
 // StopAfterTogether makes the run PAUSING or CANCELLING, but lets it finish the stages that run together.
-func (l *Ledger) StopAfterTogether(state record.RunState) {
+func (l *runWriter) StopAfterTogether(state record.RunState) {
 	run := l.change()
 	run.State, run.AfterTogether = state, true
 }
 
 // SetKill records whether actions in flight are stopped instead of awaited.
-func (l *Ledger) SetKill(kill bool) { l.change().Kill = kill }
+func (l *runWriter) SetKill(kill bool) { l.change().Kill = kill }
 
 // Resume takes back a pause, and resets the stopwatches.
-func (l *Ledger) Resume() {
+func (l *runWriter) Resume() {
 	l.resetStopwatches()
 	run := l.change()
 	run.State, run.AfterTogether, run.Error = record.RunRunning, false, nil
@@ -146,7 +146,7 @@ func (l *Ledger) End(state record.RunState, err *record.Error) {
 }
 
 // StampFinish sets finish_ts once the run has ended and none of its actions is unsettled, unless it is kept. It clears it after a retry.
-func (l *Ledger) StampFinish() {
+func (l *runWriter) StampFinish() {
 	switch finished := l.Ended() && l.Run.Unsettled == 0 && !l.Run.Kept; {
 	case finished && l.Run.FinishTS == nil:
 		l.change().FinishTS = new(l.Now)
@@ -156,42 +156,42 @@ func (l *Ledger) StampFinish() {
 }
 
 // Reopen takes back the end of the run, and queues it for a retry of some stages.
-func (l *Ledger) Reopen(place time.Time, stages []string) {
+func (l *runWriter) Reopen(place time.Time, stages []string) {
 	run := l.change()
 	run.EndTS, run.Outcome, run.Error, run.Rollback = nil, "", nil, nil
 	l.SetRunWait(nil)
 	run.State, run.QueuedTS = record.RunPending, &place
 	l.BeginPass(record.PassRetry, stages)
-	l.next.fence = true
+	l.fence = true
 }
 
 // SetPutBack records the nodes that a retry still has to take out of their final states.
-func (l *Ledger) SetPutBack(nodes []string) { l.change().PutBack = nodes }
+func (l *runWriter) SetPutBack(nodes []string) { l.change().PutBack = nodes }
 
 // SetRollback replaces the record of the run's rollback.
-func (l *Ledger) SetRollback(rollback record.RunRollback) { l.change().Rollback = &rollback }
+func (l *runWriter) SetRollback(rollback record.RunRollback) { l.change().Rollback = &rollback }
 
 // OverrideLimit records that the default limit, missing copies and the rules of the cluster do not hold the run.
-func (l *Ledger) OverrideLimit() { l.change().OverrideLimit = true }
+func (l *runWriter) OverrideLimit() { l.change().OverrideLimit = true }
 
 // Override records that rules do not hold the run.
-func (l *Ledger) Override(rules []record.Rule) {
+func (l *runWriter) Override(rules []record.Rule) {
 	all := slices.Concat(l.Run.Override, rules)
 	slices.Sort(all)
 	l.change().Override = slices.Compact(all)
 }
 
 // SetRestored records that the store has been restored from a backup.
-func (l *Ledger) SetRestored() {
+func (l *runWriter) SetRestored() {
 	l.change().RestoredTS = new(l.Now)
 	l.AddEvent(record.Event{Type: record.EventRunRestored})
 }
 
 // SetHasPrimaries records that the run has seen a primary in its cluster.
-func (l *Ledger) SetHasPrimaries() { l.change().HasPrimaries = true }
+func (l *runWriter) SetHasPrimaries() { l.change().HasPrimaries = true }
 
 // SetLastCommand records an operator's command for the whole run.
-func (l *Ledger) SetLastCommand(c record.Command, actor string) {
+func (l *runWriter) SetLastCommand(c record.Command, actor string) {
 	l.change().LastCommand = &record.LastCommand{Verb: c.Verb, Actor: actor, Reason: c.Reason, TS: l.Now}
 }
 
@@ -201,7 +201,7 @@ func (r *Records) RequestedBy(name string) bool {
 }
 
 // AddRequesters records that others, too, have asked for what the run does.
-func (l *Ledger) AddRequesters(names ...string) {
+func (l *runWriter) AddRequesters(names ...string) {
 	for _, name := range names {
 		if !l.RequestedBy(name) {
 			l.change().AlsoRequestedBy = append(slices.Clone(l.Run.AlsoRequestedBy), name)
@@ -210,7 +210,7 @@ func (l *Ledger) AddRequesters(names ...string) {
 }
 
 // SetRunWait records what the run waits for. A new wait is an event; more detail about the same wait is not.
-func (l *Ledger) SetRunWait(next *record.Wait) {
+func (l *runWriter) SetRunWait(next *record.Wait) {
 	old := l.Run.Waiting
 	if !l.replaceWait(&l.Run.Waiting, next) {
 		return
@@ -246,11 +246,11 @@ func (r *Records) worthAnEvent(w *record.Wait) *record.Wait {
 }
 
 // replaceWait replaces a wait in the run's record if the next one differs, and reports whether it did.
-func (l *Ledger) replaceWait(wait **record.Wait, next *record.Wait) bool {
+func (l *runWriter) replaceWait(wait **record.Wait, next *record.Wait) bool {
 	if (*wait).Same(next) && (next == nil || sameData((*wait).Data, next.Data)) {
 		return false
 	}
-	*wait, l.next.run = next, true
+	*wait, l.runChanged = next, true
 	return true
 }
 

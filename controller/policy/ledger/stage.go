@@ -112,7 +112,7 @@ func (r *Records) Budget(stage *playbook.Stage) Budget {
 func (r *Records) Picked() int { return r.pickedBefore + r.Stage().Counts[record.NodeDone] }
 
 // RecountPicked counts the nodes that were done with the current stage before this pass.
-func (l *Ledger) RecountPicked() {
+func (l *nodeWriter) RecountPicked() {
 	l.pickedBefore = 0
 	if l.Pass.Kind != record.PassRetry || l.StageSpec().Pick == nil {
 		return
@@ -125,8 +125,8 @@ func (l *Ledger) RecountPicked() {
 }
 
 // changeStage returns the record of the current stage to be changed, and puts it into the next commit.
-func (l *Ledger) changeStage() *record.RunStage {
-	l.next.run = true
+func (l *runWriter) changeStage() *record.RunStage {
+	l.runChanged = true
 	return l.Stage()
 }
 
@@ -166,32 +166,34 @@ func (r *Records) listsTargets() bool {
 }
 
 // SetBatchesAhead records how many more batches the current stage expects.
-func (l *Ledger) SetBatchesAhead(batches int) { l.changeStage().Batches = l.Stage().Batch + batches }
+func (l *runWriter) SetBatchesAhead(batches int) { l.changeStage().Batches = l.Stage().Batch + batches }
 
 // SetStageWait records what the current stage waits for.
-func (l *Ledger) SetStageWait(wait *record.Wait) { l.replaceWait(&l.Stage().Waiting, wait) }
+func (l *runWriter) SetStageWait(wait *record.Wait) { l.replaceWait(&l.Stage().Waiting, wait) }
 
 // DropStageWait ends the wait of the current stage if it has this reason. The next such wait has its full time.
-func (l *Ledger) DropStageWait(reason record.WaitReason) {
+func (l *runWriter) DropStageWait(reason record.WaitReason) {
 	if l.StageWait(reason) != nil {
 		l.SetStageWait(nil)
 	}
 }
 
 // SetStageError records why the current stage cannot continue.
-func (l *Ledger) SetStageError(err *record.Error) { l.changeStage().Error = err }
+func (l *runWriter) SetStageError(err *record.Error) { l.changeStage().Error = err }
 
 // ApproveStage records the approval of the current stage.
-func (l *Ledger) ApproveStage() {
+func (l *runWriter) ApproveStage() {
 	st := l.changeStage()
 	st.Approved, st.Waiting = true, nil
 }
 
 // AcceptFailures records that an operator has accepted the failures of the current stage so far.
-func (l *Ledger) AcceptFailures() { l.changeStage().AcceptedFailures = l.Budget(l.StageSpec()).Failed }
+func (l *runWriter) AcceptFailures() {
+	l.changeStage().AcceptedFailures = l.Budget(l.StageSpec()).Failed
+}
 
 // RestartLadder begins the batch sizes and settle times of the open stage again, and accepts exactly the failures that are left.
-func (l *Ledger) RestartLadder() {
+func (l *runWriter) RestartLadder() {
 	for st := range l.sharing(l.StageSpec().Name) {
 		st.AcceptedFailures = 0
 		for i := range st.Groups {
@@ -205,24 +207,24 @@ func (l *Ledger) RestartLadder() {
 }
 
 // CountUnseenRestart records that a batch has passed without the restart that its action is named after.
-func (l *Ledger) CountUnseenRestart() { l.changeStage().Unseen++ }
+func (l *runWriter) CountUnseenRestart() { l.changeStage().Unseen++ }
 
 // RaiseDelay records how long after its action a node went down, if that is the longest delay so far.
-func (l *Ledger) RaiseDelay(delay time.Duration) {
+func (l *runWriter) RaiseDelay(delay time.Duration) {
 	if delay.Milliseconds() > l.Stage().DelayMS {
 		l.changeStage().DelayMS = delay.Milliseconds()
 	}
 }
 
 // UncountPending takes the nodes that were not picked out of the counts of the open stage.
-func (l *Ledger) UncountPending() {
+func (l *runWriter) UncountPending() {
 	st := l.changeStage()
 	st.Total -= st.Counts[record.NodePending]
 	delete(st.Counts, record.NodePending)
 }
 
 // CloseStage ends the current stage and moves on to the next. It ends FAILED if it has an error, or more failures than max_failures.
-func (l *Ledger) CloseStage() {
+func (l *runWriter) CloseStage() {
 	st, state := l.changeStage(), record.StageDone
 	if b := l.Budget(l.StageSpec()); b.Failed > b.Allowed || st.Error != nil {
 		state = record.StageFailed
@@ -236,7 +238,7 @@ func (l *Ledger) CloseStage() {
 }
 
 // endStage ends a stage together with its open batches.
-func (l *Ledger) endStage(st *record.RunStage, state record.StageState) {
+func (l *runWriter) endStage(st *record.RunStage, state record.StageState) {
 	for i := range st.Groups {
 		l.endBatch(st.Name, &st.Groups[i], state)
 	}

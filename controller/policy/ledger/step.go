@@ -33,7 +33,7 @@ func (r *Records) StepToRetry(n *Node, entry *record.NodeStage) int {
 }
 
 // CountAttempt counts a failed attempt of the node's step. Attempts that its agent never started have a count of their own.
-func (l *Ledger) CountAttempt(n *Node, neverStarted bool) {
+func (l *nodeWriter) CountAttempt(n *Node, neverStarted bool) {
 	entry := n.LastEntry()
 	if entry.HealthyTS = nil; neverStarted {
 		entry.NeverStarted++
@@ -44,7 +44,7 @@ func (l *Ledger) CountAttempt(n *Node, neverStarted bool) {
 }
 
 // NoteBefore keeps what wait_for compares with. It is stored with the node's next change, at the latest with its action.
-func (l *Ledger) NoteBefore(n *Node, before record.Document) { n.LastEntry().Before = before }
+func (l *nodeWriter) NoteBefore(n *Node, before record.Document) { n.LastEntry().Before = before }
 
 // PassStep moves a member of a batch to its next step.
 func (l *Ledger) PassStep(n *Node) { l.SkipTo(n, n.LastEntry().Step+1) }
@@ -104,7 +104,7 @@ func (n *Node) Unwinding() bool {
 func (r *Records) AnyUnwinding() bool { return slices.ContainsFunc(r.Members(), (*Node).Unwinding) }
 
 // Interrupt begins to unwind a node at its step. The first step and the first error stand.
-func (l *Ledger) Interrupt(n *Node, state record.NodeState, err *record.Error) {
+func (l *nodeWriter) Interrupt(n *Node, state record.NodeState, err *record.Error) {
 	entry := n.LastEntry()
 	stop := *cmp.Or(entry.Interrupted, &record.Interruption{Step: entry.Step})
 	if stop.Error == nil {
