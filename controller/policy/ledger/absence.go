@@ -82,7 +82,8 @@ func (a absence) giveBackTo(n *Node) {
 		a.mark(n)
 	}
 	if entry := n.LastBatch(); entry != nil && entry.HealthyTS != nil && (entry.State.InBatch() || entry.Restarted) {
-		if entry.HealthyTS = a.began(entry.HealthyTS); a.takeover {
+		entry.HealthyTS = a.began(entry.HealthyTS)
+		if a.takeover {
 			entry.HealthyTS = nil
 			a.mark(n)
 		}
@@ -107,7 +108,8 @@ func (a absence) wait(wait *record.Wait, shared bool) *record.Wait {
 	if until.Equal(*wait.Until) {
 		return wait
 	}
-	if next.Until = &until; wait.For != record.WaitGuard {
+	next.Until = &until
+	if wait.For != record.WaitGuard {
 		next.Since = wait.Since.Add(until.Sub(*wait.Until))
 	}
 	return &next

@@ -111,7 +111,8 @@ func (r *Records) nextAction(n *Node, entry *record.NodeStage, step *playbook.St
 		}
 	}
 	next.ID = record.ActionID(r.Run.ID, n.ID(), entry.Name, entry.Pass, step.Name, next.Attempt)
-	if then.Actions = append(then.Actions, next); larger(&then, record.MaxRecord-startReserve) {
+	then.Actions = append(then.Actions, next)
+	if larger(&then, record.MaxRecord-startReserve) {
 		return record.Action{}, tooLarge("the arguments", step.Name)
 	}
 	return next, nil

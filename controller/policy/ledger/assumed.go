@@ -24,7 +24,8 @@ func Unhindered(run record.Run) record.Run {
 		st := &run.Stages[i]
 		st.Waiting, st.Counts, st.Groups = nil, maps.Clone(st.Counts), slices.Clone(st.Groups)
 		for j := range st.Groups {
-			if st.Groups[j].Waiting = nil; st.Groups[j].State == record.GroupChecking {
+			st.Groups[j].Waiting = nil
+			if st.Groups[j].State == record.GroupChecking {
 				st.Groups[j].State = record.GroupOpen
 			}
 		}
@@ -37,7 +38,8 @@ func PastItsSteps(n record.RunNode, pass Pass) record.RunNode {
 	n.Stages, n.Actions, n.History = slices.Clone(n.Stages), slices.Clone(n.Actions), slices.Clip(n.History)
 	n.Maintenance, n.LostTS, n.GoneTS = nil, nil, nil
 	for i := range n.Actions {
-		if n.Actions[i].Unsettled = false; n.Actions[i].State.InFlight() {
+		n.Actions[i].Unsettled = false
+		if n.Actions[i].State.InFlight() {
 			n.Actions[i].State = record.ActionDone
 		}
 	}

@@ -64,7 +64,8 @@ func (l *Ledger) SelectCluster(n *Node, labels map[string]string) {
 // OpenClusterStage opens the current stage, for the first time or after a retry. Its clusters must be selected.
 func (l *runWriter) OpenClusterStage() {
 	st := l.changeStage()
-	if st.State, st.Waiting, st.EndTS, st.Error = record.StageRunning, nil, nil, nil; st.StartTS == nil {
+	st.State, st.Waiting, st.EndTS, st.Error = record.StageRunning, nil, nil, nil
+	if st.StartTS == nil {
 		st.StartTS = new(l.Now)
 	}
 	l.AddEvent(record.Event{Type: record.EventStageStarted, Stage: st.Name, Data: record.Document{"nodes": int64(st.Total)}})

@@ -84,7 +84,8 @@ func (l *runWriter) KeepTime() {
 			*s.since, *s.spentMS, l.runChanged = since, spent, true
 		}
 	}
-	if l.timeHolds(); l.Due(l.NextHeartbeat()) {
+	l.timeHolds()
+	if l.Due(l.NextHeartbeat()) {
 		l.runChanged = true
 	}
 }

@@ -190,7 +190,8 @@ func (l *Ledger) SetEntry(n *Node, entry *record.NodeStage, state record.NodeSta
 	if st := l.StageRecord(entry.Name, entry.Pass, entry.PassNumber); st != nil {
 		l.count(st.Counts, countedAs(entry.State), countedAs(state))
 	}
-	if entry.State, entry.Cause, entry.Held = state, cause, false; !state.InBatch() {
+	entry.State, entry.Cause, entry.Held = state, cause, false
+	if !state.InBatch() {
 		entry.Resumed, entry.Opened = false, nil
 	}
 	l.mark(n)
@@ -304,7 +305,8 @@ func (l *nodeWriter) setWait(n *Node, entry *record.NodeStage, wait *record.Wait
 	if entry.Waiting != nil {
 		delete(l.Waiting(entry.Waiting.For, entry.State.InBatch()), n)
 	}
-	if entry.Waiting = wait; wait != nil {
+	entry.Waiting = wait
+	if wait != nil {
 		l.indexWait(n, entry)
 	}
 	l.mark(n)

@@ -21,7 +21,8 @@ func (l *nodeWriter) NoteHealth(n *Node, healthy bool) bool {
 
 // StoreHealth is NoteHealth with a commit.
 func (l *nodeWriter) StoreHealth(n *Node, healthy bool) {
-	if l.NoteHealth(n, healthy) {
+	changed := l.NoteHealth(n, healthy)
+	if changed {
 		l.mark(n)
 	}
 }

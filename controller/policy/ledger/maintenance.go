@@ -66,7 +66,8 @@ func (l *nodeWriter) SetPart(n *Node, part record.NodeMaintenance) {
 	if part == n.Part() {
 		return
 	}
-	if n.Maintenance = nil; part != (record.NodeMaintenance{}) {
+	n.Maintenance = nil
+	if part != (record.NodeMaintenance{}) {
 		n.Maintenance = &part
 	}
 	l.mark(n)
@@ -95,8 +96,10 @@ func (l *nodeWriter) SaveTaskAction(n *Node, action record.Action) {
 
 // allowMaintenance lets the run enter again after a resume or a retry. Maintenance that it had left on is its task again.
 func (l *runWriter) allowMaintenance() {
-	if m := l.Maintenance(); l.Run.Maintenance != nil {
-		if m.Error, m.Lost, m.LostTS = nil, nil, nil; m.State == record.MaintenanceLeftOn {
+	if l.Run.Maintenance != nil {
+		m := l.Maintenance()
+		m.Error, m.Lost, m.LostTS = nil, nil, nil
+		if m.State == record.MaintenanceLeftOn {
 			m.State = record.MaintenanceUnsure
 		}
 		l.SetMaintenance(m)

@@ -176,7 +176,8 @@ func (l *runWriter) count(counts map[record.NodeState]int, from, to record.NodeS
 	if from == to {
 		return
 	}
-	if counts[from]--; counts[from] <= 0 {
+	counts[from]--
+	if counts[from] <= 0 {
 		delete(counts, from)
 	}
 	counts[to]++

@@ -212,12 +212,11 @@ func (l *runWriter) AddRequesters(names ...string) {
 // SetRunWait records what the run waits for. A new wait is an event; more detail about the same wait is not.
 func (l *runWriter) SetRunWait(next *record.Wait) {
 	old := l.Run.Waiting
-	if !l.replaceWait(&l.Run.Waiting, next) {
+	l.replaceWait(&l.Run.Waiting, next)
+	if l.Run.Waiting == old {
 		return
 	}
-	if old, next = l.worthAnEvent(old), l.worthAnEvent(next); old == nil && next == nil {
-		return
-	}
+	old, next = l.worthAnEvent(old), l.worthAnEvent(next)
 	if old.Same(next) || next == nil && l.Ended() && old.For != record.WaitUnsettled {
 		return
 	}
@@ -245,13 +244,11 @@ func (r *Records) worthAnEvent(w *record.Wait) *record.Wait {
 	return w
 }
 
-// replaceWait replaces a wait in the run's record if the next one differs, and reports whether it did.
-func (l *runWriter) replaceWait(wait **record.Wait, next *record.Wait) bool {
-	if (*wait).Same(next) && (next == nil || sameData((*wait).Data, next.Data)) {
-		return false
+// replaceWait replaces a wait in the run's record if the next one differs.
+func (l *runWriter) replaceWait(wait **record.Wait, next *record.Wait) {
+	if !(*wait).Same(next) || next != nil && !sameData((*wait).Data, next.Data) {
+		*wait, l.runChanged = next, true
 	}
-	*wait, l.runChanged = next, true
-	return true
 }
 
 func sameData(a, b record.Document) bool {

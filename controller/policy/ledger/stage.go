@@ -150,7 +150,8 @@ func (l *Ledger) OpenStage(total int, targets []*Node, keys map[*Node]string) {
 		}
 		if l.listsTargets() {
 			entry := l.EnsureEntry(n)
-			if entry.Group = keys[n]; entry.Role == "" && l.StageSpec().Targets.MentionsRole() {
+			entry.Group = keys[n]
+			if entry.Role == "" && l.StageSpec().Targets.MentionsRole() {
 				entry.Role = n.Fact.Role
 			}
 		}

@@ -35,7 +35,8 @@ func (r *Records) StepToRetry(n *Node, entry *record.NodeStage) int {
 // CountAttempt counts a failed attempt of the node's step. Attempts that its agent never started have a count of their own.
 func (l *nodeWriter) CountAttempt(n *Node, neverStarted bool) {
 	entry := n.LastEntry()
-	if entry.HealthyTS = nil; neverStarted {
+	entry.HealthyTS = nil
+	if neverStarted {
 		entry.NeverStarted++
 	} else {
 		entry.FailedAttempts++
@@ -118,7 +119,8 @@ func (l *nodeWriter) Interrupt(n *Node, state record.NodeState, err *record.Erro
 func (l *Ledger) EndUnwinding(n *Node, passed bool) {
 	entry := n.LastEntry()
 	stop := *entry.Interrupted
-	if stop.Done, entry.Interrupted = true, &stop; passed {
+	stop.Done, entry.Interrupted = true, &stop
+	if passed {
 		stop.Step, entry.Interrupted = len(l.StageSpec().Steps), nil
 	}
 	l.SkipTo(n, stop.Step)
