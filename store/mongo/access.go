@@ -13,7 +13,7 @@ import (
 )
 
 // AccessRevision implements store.Store.
-func (s *Store) AccessRevision(ctx context.Context) (int64, error) {
+func (s *database) AccessRevision(ctx context.Context) (int64, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	doc, err := s.readTerms(ctx)
@@ -24,7 +24,7 @@ func (s *Store) AccessRevision(ctx context.Context) (int64, error) {
 }
 
 // TouchTokens implements store.Store. It is no transaction: followers call it, and nobody could end one that a dead follower left open.
-func (s *Store) TouchTokens(ctx context.Context, used map[string]time.Time) error {
+func (s *database) TouchTokens(ctx context.Context, used map[string]time.Time) error {
 	if len(used) == 0 {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-func (s *Store) encodeAudit(entries []record.AuditEntry) ([]any, error) {
+func (s *database) encodeAudit(entries []record.AuditEntry) ([]any, error) {
 	var docs []any
 	for _, entry := range entries {
 		raw, err := encode("audit entry "+entry.ID, auditDocument{ID: entry.ID, AuditEntry: entry, ExpireTS: s.config.AuditExpireTS()})
@@ -26,7 +26,7 @@ func (s *Store) encodeAudit(entries []record.AuditEntry) ([]any, error) {
 	return docs, nil
 }
 
-func (s *Store) isAudited(ctx context.Context, id string) (bool, error) {
+func (s *database) isAudited(ctx context.Context, id string) (bool, error) {
 	count, err := s.audit.CountDocuments(ctx, byID(id))
 	if err != nil {
 		return false, fmt.Errorf("audit entry %s: %w", id, translate(err))
@@ -35,7 +35,7 @@ func (s *Store) isAudited(ctx context.Context, id string) (bool, error) {
 }
 
 // SaveAudit implements store.Store.
-func (s *Store) SaveAudit(ctx context.Context, entries []record.AuditEntry) error {
+func (s *database) SaveAudit(ctx context.Context, entries []record.AuditEntry) error {
 	docs, err := s.encodeAudit(entries)
 	if err != nil || len(docs) == 0 {
 		return err
@@ -64,7 +64,7 @@ func onlyDuplicates(err error) bool {
 }
 
 // AuditEntries implements store.Store.
-func (s *Store) AuditEntries(ctx context.Context, filter store.AuditFilter, page store.Page) ([]record.AuditEntry, string, error) {
+func (s *database) AuditEntries(ctx context.Context, filter store.AuditFilter, page store.Page) ([]record.AuditEntry, string, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	const list = "audit"

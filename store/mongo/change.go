@@ -59,7 +59,7 @@ func (s *Store) transactChanges(ctx context.Context, changes []*change, again fu
 	}, again)
 }
 
-func (s *Store) writeChanges(ctx context.Context, changes []*change) error {
+func (s *database) writeChanges(ctx context.Context, changes []*change) error {
 	// The rules of tables must not judge the write of a stale term, so their fence comes first. A run may be large: its fence comes
 	// last, and blocks the next term only briefly.
 	first := changes[0]
@@ -91,7 +91,7 @@ func (s *Store) writeChanges(ctx context.Context, changes []*change) error {
 }
 
 // writeRuns refuses the transaction if a new run exists, or another run is not as its writer expects.
-func (s *Store) writeRuns(ctx context.Context, d *documents) error {
+func (s *database) writeRuns(ctx context.Context, d *documents) error {
 	if err := insert(ctx, s.runs, d.newRuns); err != nil || len(d.runs) == 0 {
 		return refuseDuplicate(err)
 	}
@@ -106,7 +106,7 @@ func (s *Store) writeRuns(ctx context.Context, d *documents) error {
 }
 
 // writeRecords writes everything but the runs.
-func (s *Store) writeRecords(ctx context.Context, d *documents) error {
+func (s *database) writeRecords(ctx context.Context, d *documents) error {
 	if err := s.insertRequests(ctx, d.requests); err != nil {
 		return err
 	}

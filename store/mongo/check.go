@@ -28,7 +28,7 @@ const (
 var requiredActions = []string{"find", "insert", "update", "remove", "createCollection", "createIndex", "listIndexes", "changeStream"}
 
 // Check implements store.Store. It returns an error, with what to do where that is known, where it cannot find out.
-func (s *Store) Check(ctx context.Context) ([]string, error) {
+func (s *database) Check(ctx context.Context) ([]string, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	wrong, err := s.checkServer(ctx)
@@ -45,7 +45,7 @@ func (s *Store) Check(ctx context.Context) ([]string, error) {
 }
 
 // checkServer lists what prevents any use of the server.
-func (s *Store) checkServer(ctx context.Context) ([]string, error) {
+func (s *database) checkServer(ctx context.Context) ([]string, error) {
 	admin := s.client.Database("admin")
 	var hello struct {
 		Set     string `bson:"setName"`
@@ -92,7 +92,7 @@ func (s *Store) checkServer(ctx context.Context) ([]string, error) {
 }
 
 // missingPrivileges lists what the user may not do, by what the server reports to every user about itself.
-func (s *Store) missingPrivileges(ctx context.Context, admin *mongo.Database) ([]string, error) {
+func (s *database) missingPrivileges(ctx context.Context, admin *mongo.Database) ([]string, error) {
 	var status struct {
 		Info struct {
 			Users []struct {
@@ -140,7 +140,7 @@ func (s *Store) missingPrivileges(ctx context.Context, admin *mongo.Database) ([
 }
 
 // checkSchema lists what Init would create or change.
-func (s *Store) checkSchema(ctx context.Context) ([]string, error) {
+func (s *database) checkSchema(ctx context.Context) ([]string, error) {
 	doc, err := s.readTerms(ctx)
 	if errors.Is(err, store.ErrNotFound) {
 		return []string{fmt.Sprintf("database %s is not set up: run `replicore store init`", s.config.Database)}, nil
@@ -173,7 +173,7 @@ func (s *Store) checkSchema(ctx context.Context) ([]string, error) {
 }
 
 // unreachable explains a failure to find a primary by what each member reports about itself.
-func (s *Store) unreachable(ctx context.Context, err error) error {
+func (s *database) unreachable(ctx context.Context, err error) error {
 	var selection topology.ServerSelectionError
 	if known := translate(err); !errors.As(err, &selection) && !errors.Is(known, store.ErrUnavailable) || errors.Is(known, store.ErrUnusable) {
 		return known
@@ -206,7 +206,7 @@ func (s *Store) unreachable(ctx context.Context, err error) error {
 }
 
 // probe asks one host, with the certificates and the user of the store, which replica set it belongs to.
-func (s *Store) probe(ctx context.Context, host string) (set string, err error) {
+func (s *database) probe(ctx context.Context, host string) (set string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	connection, err := new(net.Dialer).DialContext(ctx, "tcp", host)

@@ -16,7 +16,7 @@ import (
 const killEvery = 4
 
 // Claim implements store.Store.
-func (s *Store) Claim(ctx context.Context, term int64, runID string) (record.Run, []record.RunNode, error) {
+func (s *transactor) Claim(ctx context.Context, term int64, runID string) (record.Run, []record.RunNode, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	var run record.Run
@@ -37,7 +37,7 @@ func upTo(term int64, runID string) bson.D {
 }
 
 // explainTerm is why upTo does not select the run; nil if it does.
-func (s *Store) explainTerm(term int64, runID string) func(ctx context.Context) error {
+func (s *database) explainTerm(term int64, runID string) func(ctx context.Context) error {
 	return func(ctx context.Context) error {
 		stored, err := s.runVersion(ctx, runID)
 		if err == nil && stored.Term > term {
@@ -48,7 +48,7 @@ func (s *Store) explainTerm(term int64, runID string) func(ctx context.Context) 
 }
 
 // SetWaiting implements store.Store.
-func (s *Store) SetWaiting(ctx context.Context, term int64, runID string, wait record.Wait) error {
+func (s *transactor) SetWaiting(ctx context.Context, term int64, runID string, wait record.Wait) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	err := s.setWaiting(ctx, term, runID, wait)
@@ -58,7 +58,7 @@ func (s *Store) SetWaiting(ctx context.Context, term int64, runID string, wait r
 	return nil
 }
 
-func (s *Store) setWaiting(ctx context.Context, term int64, runID string, wait record.Wait) error {
+func (s *transactor) setWaiting(ctx context.Context, term int64, runID string, wait record.Wait) error {
 	raw, err := encode("what run "+runID+" waits for", wait)
 	if err != nil {
 		return err
@@ -74,7 +74,7 @@ func (s *Store) setWaiting(ctx context.Context, term int64, runID string, wait r
 	}, s.explainTerm(term, runID))
 }
 
-func (s *Store) claim(ctx context.Context, term int64, runID string) (record.Run, []record.RunNode, error) {
+func (s *transactor) claim(ctx context.Context, term int64, runID string) (record.Run, []record.RunNode, error) {
 	var run record.Run
 	var nodes []record.RunNode
 	err := s.transactWhile(ctx, func(ctx context.Context) error {
@@ -104,7 +104,7 @@ func (s *Store) claim(ctx context.Context, term int64, runID string) (record.Run
 }
 
 // allRunNodes reads all node records of a run, by node.
-func (s *Store) allRunNodes(ctx context.Context, runID string) ([]record.RunNode, error) {
+func (s *database) allRunNodes(ctx context.Context, runID string) ([]record.RunNode, error) {
 	cursor, err := s.agents.Find(ctx, bson.D{belongsTo(runID, "")}, options.Find().SetSort(byID(1)))
 	if err != nil {
 		return nil, err

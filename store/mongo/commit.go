@@ -16,7 +16,7 @@ import (
 )
 
 // encodeCommit returns the change of a commit without its run, which takes size bytes.
-func (s *Store) encodeCommit(term int64, commit *record.Commit, size int) (*change, error) {
+func (s *database) encodeCommit(term int64, commit *record.Commit, size int) (*change, error) {
 	encoded := &change{runID: commit.Run.ID, term: term, fenced: commit.Fence}
 	encoded.deliveries = slices.Clone(commit.Deliveries)
 	for i := range commit.Nodes {
@@ -156,7 +156,7 @@ func updateOne(filter, update any) []mongo.WriteModel {
 }
 
 // explainVersion is why the run does not take the commit; nil if it does. It returns the version of the run too.
-func (s *Store) explainVersion(ctx context.Context, term int64, commit record.Commit) (runVersion, error) {
+func (s *database) explainVersion(ctx context.Context, term int64, commit record.Commit) (runVersion, error) {
 	stored, err := s.runVersion(ctx, commit.Run.ID)
 	switch {
 	case err != nil:
@@ -198,7 +198,7 @@ func (v *runVersion) records() int {
 }
 
 // runVersion reads the version of a run as a majority has it.
-func (s *Store) runVersion(ctx context.Context, runID string) (runVersion, error) {
+func (s *database) runVersion(ctx context.Context, runID string) (runVersion, error) {
 	var version runVersion
 	err := s.runs.FindOne(ctx, byID(runID), options.FindOne().SetProjection(bson.D{
 		{Key: "term", Value: 1}, {Key: "rev", Value: 1}, {Key: "commit_id", Value: 1}, {Key: "finish_ts", Value: 1},

@@ -23,7 +23,7 @@ type deliveryDocument struct {
 func deliveryID(run, hook string) string { return run + "/" + hook }
 
 // storedDeliveries reads the stored versions of deliveries, by id.
-func (s *Store) storedDeliveries(ctx context.Context, deliveries ...record.Delivery) (map[string]deliveryDocument, error) {
+func (s *database) storedDeliveries(ctx context.Context, deliveries ...record.Delivery) (map[string]deliveryDocument, error) {
 	var ids []string
 	for _, delivery := range deliveries {
 		ids = append(ids, deliveryID(delivery.RunID, delivery.Hook))
@@ -37,7 +37,7 @@ func (s *Store) storedDeliveries(ctx context.Context, deliveries ...record.Deliv
 }
 
 // commitDeliveries writes the deliveries of commits, in their transaction.
-func (s *Store) commitDeliveries(ctx context.Context, committed []record.Delivery) error {
+func (s *database) commitDeliveries(ctx context.Context, committed []record.Delivery) error {
 	if len(committed) == 0 {
 		return nil
 	}
@@ -61,7 +61,7 @@ func (s *Store) commitDeliveries(ctx context.Context, committed []record.Deliver
 }
 
 // saveDelivery replaces or deletes a delivery, in a transaction.
-func (s *Store) saveDelivery(ctx context.Context, delivery record.Delivery) (record.Delivery, error) {
+func (s *database) saveDelivery(ctx context.Context, delivery record.Delivery) (record.Delivery, error) {
 	where := byID(deliveryID(delivery.RunID, delivery.Hook))
 	var doc deliveryDocument
 	if err := s.deliveries.FindOne(ctx, where).Decode(&doc); err != nil {
@@ -101,7 +101,7 @@ func (s *Store) SaveDelivery(ctx context.Context, term int64, delivery record.De
 }
 
 // Delivery implements store.Store.
-func (s *Store) Delivery(ctx context.Context, runID, hook string) (record.Delivery, error) {
+func (s *database) Delivery(ctx context.Context, runID, hook string) (record.Delivery, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	var doc deliveryDocument
@@ -112,7 +112,7 @@ func (s *Store) Delivery(ctx context.Context, runID, hook string) (record.Delive
 }
 
 // Deliveries implements store.Store.
-func (s *Store) Deliveries(ctx context.Context, hook string, page store.Page) ([]record.Delivery, string, error) {
+func (s *database) Deliveries(ctx context.Context, hook string, page store.Page) ([]record.Delivery, string, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	list := "deliveries of " + hook

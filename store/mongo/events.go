@@ -14,7 +14,7 @@ import (
 const followLimit = 1000
 
 // Events implements store.Store.
-func (s *Store) Events(ctx context.Context, runID string, after int64, limit int) ([]record.Event, error) {
+func (s *database) Events(ctx context.Context, runID string, after int64, limit int) ([]record.Event, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	events, err := s.eventsAfter(ctx, runID, after, limit)
@@ -27,7 +27,7 @@ func (s *Store) Events(ctx context.Context, runID string, after int64, limit int
 	return events, nil
 }
 
-func (s *Store) eventsAfter(ctx context.Context, runID string, after int64, limit int) ([]record.Event, error) {
+func (s *database) eventsAfter(ctx context.Context, runID string, after int64, limit int) ([]record.Event, error) {
 	id := eventID(runID, max(0, after))
 	find := options.Find().SetSort(byID(1)).SetLimit(int64(max(0, limit)))
 	cursor, err := s.events.Find(ctx, bson.D{belongsTo(runID, id[len(runID)+1:])}, find)

@@ -24,7 +24,7 @@ var (
 // writeOrExplain runs write until it is not refused (errRefused), or explain knows why it is. What explain reads is not older
 // than what write was refused for, even where another server has become primary since. explain returns nil where it finds no
 // reason any more; write is then repeated.
-func (s *Store) writeOrExplain(ctx context.Context, write func() error, explain func(ctx context.Context) error) error {
+func (s *database) writeOrExplain(ctx context.Context, write func() error, explain func(ctx context.Context) error) error {
 	tries := backoff()
 	for {
 		err := write()
@@ -45,7 +45,7 @@ func (s *Store) writeOrExplain(ctx context.Context, write func() error, explain 
 // linearized makes read see everything that was acknowledged before. A write that a majority has journaled proves that its
 // server is the primary, and a causally consistent session then reads nothing older. (Read concern linearizable does the same
 // for one document, but waits for the next periodic flush of the journal, up to 100 ms.)
-func (s *Store) linearized(ctx context.Context, read func(ctx context.Context) error) error {
+func (s *database) linearized(ctx context.Context, read func(ctx context.Context) error) error {
 	return s.client.UseSession(ctx, func(ctx context.Context) error {
 		_, err := s.terms.UpdateOne(ctx, byID(barrierID), bson.D{{Key: "$inc", Value: bson.D{{Key: "reads", Value: 1}}}})
 		if err != nil {
@@ -76,7 +76,7 @@ func (s *Store) lockFence(ctx context.Context) (unlock func(), err error) {
 
 // writeUnderTerm runs write in a transaction that is refused unless term is the latest. Such writes do not wait for each other: one may
 // still be applied just after the next term has begun.
-func (s *Store) writeUnderTerm(ctx context.Context, term int64, write func(ctx context.Context) error) error {
+func (s *transactor) writeUnderTerm(ctx context.Context, term int64, write func(ctx context.Context) error) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	return s.writeOrExplain(ctx, func() error {
@@ -90,7 +90,7 @@ func (s *Store) writeUnderTerm(ctx context.Context, term int64, write func(ctx c
 }
 
 // explainRequest returns why the record of a request was refused, or nil if it is new. See change for inDoubt.
-func (s *Store) explainRequest(ctx context.Context, request *record.RequestRecord, inDoubt bool) error {
+func (s *database) explainRequest(ctx context.Context, request *record.RequestRecord, inDoubt bool) error {
 	if inDoubt && request != nil && request.Audit != nil {
 		switch recorded, err := s.isAudited(ctx, request.Audit.ID); {
 		case err != nil:
@@ -103,7 +103,7 @@ func (s *Store) explainRequest(ctx context.Context, request *record.RequestRecor
 }
 
 // fence refuses the transaction unless term is the latest, and makes it conflict with whatever begins another one.
-func (s *Store) fence(ctx context.Context, term int64) error {
+func (s *database) fence(ctx context.Context, term int64) error {
 	result, err := s.terms.UpdateOne(ctx, bson.D{{Key: "_id", Value: termsID}, {Key: "term", Value: term}},
 		bson.D{{Key: "$inc", Value: bson.D{{Key: "fences", Value: 1}}}})
 	if err == nil && result.MatchedCount == 0 {
@@ -113,7 +113,7 @@ func (s *Store) fence(ctx context.Context, term int64) error {
 }
 
 // requireLatest refuses the transaction unless term is the latest.
-func (s *Store) requireLatest(ctx context.Context, term int64) error {
+func (s *database) requireLatest(ctx context.Context, term int64) error {
 	err := s.terms.FindOne(ctx, bson.D{{Key: "_id", Value: termsID}, {Key: "term", Value: term}}, options.FindOne().SetProjection(byID(1))).Err()
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		return errRefused
@@ -122,7 +122,7 @@ func (s *Store) requireLatest(ctx context.Context, term int64) error {
 }
 
 // explainFence is why the terms record refused term; nil if it does not refuse it.
-func (s *Store) explainFence(ctx context.Context, term int64) error {
+func (s *database) explainFence(ctx context.Context, term int64) error {
 	doc, err := s.readTerms(ctx)
 	switch {
 	case err != nil:

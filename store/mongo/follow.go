@@ -70,7 +70,7 @@ func (s *Store) eventsSince(ctx context.Context, runID string, after int64) (eve
 	return events, translate(err)
 }
 
-func (s *Store) existsWithTimeout(ctx context.Context, runID string) error {
+func (s *database) existsWithTimeout(ctx context.Context, runID string) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	return s.exists(ctx, runID)

@@ -29,7 +29,7 @@ func hasRecords(ctx context.Context, collection *mongo.Collection) (bool, error)
 }
 
 // buildLateIndexes builds the late indexes that are missing. It returns when they exist, or ctx ends.
-func (s *Store) buildLateIndexes(ctx context.Context) {
+func (s *database) buildLateIndexes(ctx context.Context) {
 	for {
 		err := translate(s.tryLateIndexes(ctx))
 		if err == nil || ctx.Err() != nil || errors.Is(err, store.ErrNotFound) { // before Init, which then builds them
@@ -47,7 +47,7 @@ func (s *Store) buildLateIndexes(ctx context.Context) {
 	}
 }
 
-func (s *Store) tryLateIndexes(ctx context.Context) error {
+func (s *database) tryLateIndexes(ctx context.Context) error {
 	doc, err := s.readTerms(ctx)
 	if err != nil {
 		return err

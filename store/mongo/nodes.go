@@ -15,7 +15,7 @@ import (
 )
 
 // SaveNodes implements store.Store.
-func (s *Store) SaveNodes(ctx context.Context, term int64, nodes []record.Node) error {
+func (s *transactor) SaveNodes(ctx context.Context, term int64, nodes []record.Node) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	var docs []encodedDocument
@@ -35,7 +35,7 @@ func (s *Store) SaveNodes(ctx context.Context, term int64, nodes []record.Node) 
 }
 
 // Node implements store.Store.
-func (s *Store) Node(ctx context.Context, key record.NodeKey) (record.Node, error) {
+func (s *database) Node(ctx context.Context, key record.NodeKey) (record.Node, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	var doc clusterNodeDocument
@@ -46,7 +46,7 @@ func (s *Store) Node(ctx context.Context, key record.NodeKey) (record.Node, erro
 }
 
 // Nodes implements store.Store.
-func (s *Store) Nodes(ctx context.Context, cluster string, page store.Page) ([]record.Node, string, error) {
+func (s *database) Nodes(ctx context.Context, cluster string, page store.Page) ([]record.Node, string, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	list := "nodes of cluster " + cluster
@@ -75,7 +75,7 @@ func (s *Store) Nodes(ctx context.Context, cluster string, page store.Page) ([]r
 }
 
 // Clusters implements store.Store.
-func (s *Store) Clusters(ctx context.Context) ([]store.Cluster, error) {
+func (s *database) Clusters(ctx context.Context) ([]store.Cluster, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	count := func(condition any) bson.D {
@@ -106,7 +106,7 @@ func (s *Store) Clusters(ctx context.Context) ([]store.Cluster, error) {
 }
 
 // FindNodes implements store.Store.
-func (s *Store) FindNodes(ctx context.Context, search store.NodeSearch, limit int) ([]store.NodeHead, error) {
+func (s *database) FindNodes(ctx context.Context, search store.NodeSearch, limit int) ([]store.NodeHead, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	var all, words, clusters bson.A

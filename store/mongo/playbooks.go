@@ -16,7 +16,7 @@ import (
 var newestFirst = bson.D{{Key: "name", Value: 1}, {Key: "revision", Value: -1}}
 
 // Playbook implements store.Store.
-func (s *Store) Playbook(ctx context.Context, name string, revision int64) (record.Playbook, error) {
+func (s *database) Playbook(ctx context.Context, name string, revision int64) (record.Playbook, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	where := bson.D{{Key: "name", Value: name}}
@@ -31,7 +31,7 @@ func (s *Store) Playbook(ctx context.Context, name string, revision int64) (reco
 }
 
 // Playbooks implements store.Store.
-func (s *Store) Playbooks(ctx context.Context, page store.Page) ([]record.Playbook, string, error) {
+func (s *database) Playbooks(ctx context.Context, page store.Page) ([]record.Playbook, string, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	const list = "playbooks"
@@ -74,7 +74,7 @@ func (s *Store) Playbooks(ctx context.Context, page store.Page) ([]record.Playbo
 }
 
 // Revisions implements store.Store.
-func (s *Store) Revisions(ctx context.Context, name string, page store.Page) ([]record.Playbook, string, error) {
+func (s *database) Revisions(ctx context.Context, name string, page store.Page) ([]record.Playbook, string, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	list := "revisions of " + name

@@ -17,7 +17,7 @@ import (
 var withoutSpec = bson.D{{Key: "playbook.spec", Value: 0}}
 
 // OpenRuns implements store.Store.
-func (s *Store) OpenRuns(ctx context.Context) ([]record.Run, error) {
+func (s *database) OpenRuns(ctx context.Context) ([]record.Run, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	var runs []record.Run
@@ -36,7 +36,7 @@ func (s *Store) OpenRuns(ctx context.Context) ([]record.Run, error) {
 }
 
 // Run implements store.Store.
-func (s *Store) Run(ctx context.Context, runID string) (record.Run, error) {
+func (s *database) Run(ctx context.Context, runID string) (record.Run, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	var run record.Run
@@ -47,7 +47,7 @@ func (s *Store) Run(ctx context.Context, runID string) (record.Run, error) {
 }
 
 // RunNode implements store.Store.
-func (s *Store) RunNode(ctx context.Context, runID, node string) (record.RunNode, error) {
+func (s *database) RunNode(ctx context.Context, runID, node string) (record.RunNode, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	var found record.RunNode
@@ -58,7 +58,7 @@ func (s *Store) RunNode(ctx context.Context, runID, node string) (record.RunNode
 }
 
 // RunNodes implements store.Store.
-func (s *Store) RunNodes(ctx context.Context, runID string, states []record.NodeState, page store.Page) ([]record.RunNode, string, error) {
+func (s *database) RunNodes(ctx context.Context, runID string, states []record.NodeState, page store.Page) ([]record.RunNode, string, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	list := "nodes of " + runID
@@ -88,7 +88,7 @@ var headOfNode = bson.D{{Key: "_id", Value: 0}, {Key: "node", Value: 1}, {Key: "
 	{Key: "stages.state", Value: 1}}
 
 // RunNodeHeads implements store.Store.
-func (s *Store) RunNodeHeads(ctx context.Context, runID string) ([]record.RunNode, error) {
+func (s *database) RunNodeHeads(ctx context.Context, runID string) ([]record.RunNode, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	nodes, err := s.readHeads(ctx, runID)
@@ -102,7 +102,7 @@ func (s *Store) RunNodeHeads(ctx context.Context, runID string) ([]record.RunNod
 }
 
 // readHeads decodes by hand: for 10,000 nodes, what this program does takes an eighth of the time.
-func (s *Store) readHeads(ctx context.Context, runID string) ([]record.RunNode, error) {
+func (s *database) readHeads(ctx context.Context, runID string) ([]record.RunNode, error) {
 	cursor, err := s.agents.Find(ctx, bson.D{belongsTo(runID, "")}, options.Find().SetSort(byID(1)).SetProjection(headOfNode))
 	if err != nil {
 		return nil, err
@@ -148,7 +148,7 @@ func headOf(raw bson.Raw) record.RunNode {
 }
 
 // exists is ErrNotFound where there is no such run.
-func (s *Store) exists(ctx context.Context, runID string) error {
+func (s *database) exists(ctx context.Context, runID string) error {
 	return translate(s.runs.FindOne(ctx, byID(runID), options.FindOne().SetProjection(byID(1))).Err())
 }
 

@@ -12,7 +12,7 @@ import (
 // encodedRequests has the documents of the records of requests.
 type encodedRequests struct{ keys, audit []any }
 
-func (s *Store) encodeRequests(requests []record.RequestRecord) (encoded encodedRequests, err error) {
+func (s *database) encodeRequests(requests []record.RequestRecord) (encoded encodedRequests, err error) {
 	for _, key := range store.KeysOf(requests) {
 		raw, err := encode("idempotency key "+key.Key, keyDocument{ID: key.Key, IdempotencyRecord: key, FinishTS: store.KeyFinishTS(key)})
 		if err != nil {
@@ -25,7 +25,7 @@ func (s *Store) encodeRequests(requests []record.RequestRecord) (encoded encoded
 }
 
 // insertRequests inserts the records of requests, in a transaction. It refuses one that exists.
-func (s *Store) insertRequests(ctx context.Context, encoded encodedRequests) error {
+func (s *database) insertRequests(ctx context.Context, encoded encodedRequests) error {
 	if err := insert(ctx, s.keys, encoded.keys); err != nil {
 		return refuseDuplicate(err)
 	}
@@ -33,7 +33,7 @@ func (s *Store) insertRequests(ctx context.Context, encoded encodedRequests) err
 }
 
 // explainRequests is why insertRequests refused one of the requests; nil if all are new.
-func (s *Store) explainRequests(ctx context.Context, requests []record.RequestRecord) error {
+func (s *database) explainRequests(ctx context.Context, requests []record.RequestRecord) error {
 	for _, key := range store.KeysOf(requests) {
 		switch recorded, err := s.recordOf(ctx, key.Key); {
 		case err == nil:
@@ -54,7 +54,7 @@ func (s *Store) explainRequests(ctx context.Context, requests []record.RequestRe
 }
 
 // IdempotencyRecord implements store.Store.
-func (s *Store) IdempotencyRecord(ctx context.Context, key, digest string) (record.IdempotencyRecord, error) {
+func (s *database) IdempotencyRecord(ctx context.Context, key, digest string) (record.IdempotencyRecord, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	recorded, err := s.recordOf(ctx, key)
@@ -67,7 +67,7 @@ func (s *Store) IdempotencyRecord(ctx context.Context, key, digest string) (reco
 	return recorded, nil
 }
 
-func (s *Store) recordOf(ctx context.Context, key string) (record.IdempotencyRecord, error) {
+func (s *database) recordOf(ctx context.Context, key string) (record.IdempotencyRecord, error) {
 	var doc keyDocument
 	err := s.keys.FindOne(ctx, byID(key)).Decode(&doc)
 	return doc.IdempotencyRecord, translate(err)

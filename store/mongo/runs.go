@@ -22,7 +22,7 @@ var (
 )
 
 // Runs implements store.Store.
-func (s *Store) Runs(ctx context.Context, filter store.RunFilter, page store.Page) ([]record.Run, string, error) {
+func (s *database) Runs(ctx context.Context, filter store.RunFilter, page store.Page) ([]record.Run, string, error) {
 	runs, next, err := s.readRuns(ctx, "runs", withoutSpec, filter, page)
 	if err != nil {
 		return nil, "", fmt.Errorf("list runs: %w", err)
@@ -44,7 +44,7 @@ func fields(names ...string) bson.D {
 }
 
 // RunSummaries implements store.Store.
-func (s *Store) RunSummaries(ctx context.Context, filter store.RunFilter, page store.Page) ([]record.RunSummary, string, error) {
+func (s *database) RunSummaries(ctx context.Context, filter store.RunFilter, page store.Page) ([]record.RunSummary, string, error) {
 	filter.Scan = 0
 	runs, next, err := s.readRuns(ctx, store.SummariesList, summaryOfRun, filter, page)
 	if err != nil {
@@ -58,7 +58,7 @@ func (s *Store) RunSummaries(ctx context.Context, filter store.RunFilter, page s
 }
 
 // readRuns reads a page of runs, for the cursors of list.
-func (s *Store) readRuns(ctx context.Context, list string, projection bson.D, filter store.RunFilter, page store.Page) ([]record.Run, string, error) {
+func (s *database) readRuns(ctx context.Context, list string, projection bson.D, filter store.RunFilter, page store.Page) ([]record.Run, string, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	after, ok, err := store.ParseCursor(list, page.Cursor)
@@ -188,7 +188,7 @@ func anyOf(bindings []record.Binding) bson.D {
 var failureOfNode = fields("node", "history", "stages.name", "stages.state", "actions.stage", "actions.step", "actions.start_ts")
 
 // NodeFailures implements store.Store.
-func (s *Store) NodeFailures(ctx context.Context, runID string, limit int) ([]record.NodeFailure, error) {
+func (s *database) NodeFailures(ctx context.Context, runID string, limit int) ([]record.NodeFailure, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	find := func() *options.FindOptionsBuilder {
@@ -213,7 +213,7 @@ func (s *Store) NodeFailures(ctx context.Context, runID string, limit int) ([]re
 }
 
 // NodeInRuns implements store.Store.
-func (s *Store) NodeInRuns(ctx context.Context, node string, runIDs []string) ([]record.RunNode, error) {
+func (s *database) NodeInRuns(ctx context.Context, node string, runIDs []string) ([]record.RunNode, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	ids := make([]string, len(runIDs))

@@ -37,7 +37,7 @@ type collectionSchema struct {
 }
 
 // schema is what the database of an installation with this terms record must have.
-func (s *Store) schema(term record.Term) []collectionSchema {
+func (s *database) schema(term record.Term) []collectionSchema {
 	finished := bson.E{Key: "finish_ts", Value: bson.D{{Key: "$exists", Value: true}}} // open runs need no entries
 	expiry := index{
 		name: "expiry", keys: bson.D{{Key: "finish_ts", Value: 1}}, expires: expireAfter(term.FinishedTTLSeconds), partial: bson.D{finished},
@@ -84,7 +84,7 @@ func expireAfter(seconds int64) int32 {
 }
 
 // Init implements store.Store.
-func (s *Store) Init(ctx context.Context) error {
+func (s *database) Init(ctx context.Context) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	if wrong, err := s.checkServer(ctx); err != nil {
@@ -98,7 +98,7 @@ func (s *Store) Init(ctx context.Context) error {
 	return nil
 }
 
-func (s *Store) init(ctx context.Context) error {
+func (s *database) init(ctx context.Context) error {
 	doc, err := s.readTerms(ctx)
 	switch {
 	case errors.Is(err, store.ErrNotFound):
@@ -135,7 +135,7 @@ func (s *Store) init(ctx context.Context) error {
 }
 
 // setTTL records the TTL of the installation. The indexes follow: where this is interrupted, by the next Init.
-func (s *Store) setTTL(ctx context.Context, seconds int64) error {
+func (s *database) setTTL(ctx context.Context, seconds int64) error {
 	_, err := s.terms.UpdateOne(ctx, byID(termsID), bson.D{{Key: "$set", Value: bson.D{{Key: "finished_ttl_seconds", Value: seconds}}}})
 	if err != nil {
 		return fmt.Errorf("record how long finished runs are kept: %w", err)
@@ -145,7 +145,7 @@ func (s *Store) setTTL(ctx context.Context, seconds int64) error {
 
 // createCollection creates a collection and its indexes, or changes them to what they must be. An index that is not ours is
 // not changed, and is an error.
-func (s *Store) createCollection(ctx context.Context, want collectionSchema) error {
+func (s *database) createCollection(ctx context.Context, want collectionSchema) error {
 	name := want.collection.Name()
 	differences, err := s.compare(ctx, want)
 	if err != nil {
@@ -222,7 +222,7 @@ type existingIndex struct {
 }
 
 // compare lists how the indexes of a collection differ from what is wanted. A large collection may lack its late indexes.
-func (s *Store) compare(ctx context.Context, want collectionSchema) ([]difference, error) {
+func (s *database) compare(ctx context.Context, want collectionSchema) ([]difference, error) {
 	all, err := listIndexes(ctx, want.collection)
 	if err != nil {
 		return nil, err
@@ -295,7 +295,7 @@ func formatExpiry(seconds *float64) string {
 }
 
 // changeExpiry changes a TTL index to the time that is wanted: by collMod, or by creating it again where only readWrite is granted.
-func (s *Store) changeExpiry(ctx context.Context, collection *mongo.Collection, want index, have existingIndex) error {
+func (s *database) changeExpiry(ctx context.Context, collection *mongo.Collection, want index, have existingIndex) error {
 	err := s.db.RunCommand(ctx, bson.D{{Key: "collMod", Value: collection.Name()}, {Key: "index", Value: bson.D{
 		{Key: "name", Value: have.Name}, {Key: "expireAfterSeconds", Value: want.expires},
 	}}}).Err()

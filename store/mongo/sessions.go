@@ -46,7 +46,7 @@ func (s *sessions) end(ctx context.Context) {
 }
 
 // killSessions ends server sessions and what they have open. A user may always kill sessions that the same user began.
-func (s *Store) killSessions(ctx context.Context, ids []sessionID) error {
+func (s *database) killSessions(ctx context.Context, ids []sessionID) error {
 	if len(ids) == 0 {
 		return nil
 	}

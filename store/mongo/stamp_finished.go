@@ -64,7 +64,7 @@ type runStamp struct {
 }
 
 // stampRecords stamps all records of small runs, in a transaction.
-func (s *Store) stampRecords(ctx context.Context, stamps []runStamp) error {
+func (s *database) stampRecords(ctx context.Context, stamps []runStamp) error {
 	updates := map[*mongo.Collection][]mongo.WriteModel{}
 	for _, stamp := range stamps {
 		for _, records := range s.recordsOf(stamp.runID) {
@@ -81,7 +81,7 @@ func (s *Store) stampRecords(ctx context.Context, stamps []runStamp) error {
 }
 
 // stampInSteps stamps a large run, as long as the filter unchanged selects it.
-func (s *Store) stampInSteps(ctx context.Context, runID string, unchanged bson.D, finish time.Time) error {
+func (s *transactor) stampInSteps(ctx context.Context, runID string, unchanged bson.D, finish time.Time) error {
 	updateRun := func(ctx context.Context, update any) error {
 		result, err := s.runs.UpdateOne(ctx, unchanged, update)
 		if err == nil && result.MatchedCount == 0 {
@@ -146,7 +146,7 @@ func stamp(ctx context.Context, collection *mongo.Collection, ids []string, fini
 }
 
 // removeStamps removes, in the transaction that reopens a run, what StampFinished has stamped.
-func (s *Store) removeStamps(ctx context.Context, runID string) error {
+func (s *database) removeStamps(ctx context.Context, runID string) error {
 	for _, records := range s.recordsOf(runID) {
 		_, err := records.collection.UpdateMany(ctx, bson.D{records.ofRun, {Key: "finish_ts", Value: bson.D{{Key: "$ne", Value: nil}}}},
 			bson.D{{Key: "$unset", Value: bson.D{{Key: "finish_ts", Value: ""}}}})
@@ -167,7 +167,7 @@ type runRecords struct {
 }
 
 // recordsOf is where a run has records.
-func (s *Store) recordsOf(runID string) []runRecords {
+func (s *database) recordsOf(runID string) []runRecords {
 	return []runRecords{
 		{s.agents, belongsTo(runID, "")},
 		{s.events, belongsTo(runID, "")},

@@ -45,25 +45,23 @@ type Config struct {
 	monitor *event.CommandMonitor // for tests
 }
 
-// Store is a primary store in MongoDB.
+// Store is a primary store in MongoDB. Its own methods are the writes that are fenced or share a transaction, and following events.
+//
+// Locks are taken in this order: fencing, then a session of sessions.free. mu and the notifier's lock are taken last and
+// held only for moments.
 type Store struct {
-	config Config
-	log    hclog.Logger
-	client *mongo.Client
-	// options are those of client, with the members that a mongodb+srv URL stands for.
-	options *options.ClientOptions
-	db      *mongo.Database
-
-	playbooks, schedules, freezes, runs, agents, events, nodes, terms, keys, audit, tokens, bindings, disabled, deliveries *mongo.Collection
-
-	// Locks are taken in this order: fencing, then a session of sessions.free. mu and the notifier's lock are taken last and
-	// held only for moments.
+	transactor
 
 	// fencing holds a token while a transaction that changes the terms record runs: two of them would only conflict.
 	fencing  chan struct{}
 	notifier *notifier
 	// Fenced changes have a queue of their own, so that the others never wait for fencing.
 	fencedQueue, plainQueue queue
+}
+
+// transactor runs transactions on the sessions of the latest term.
+type transactor struct {
+	database
 
 	mu       sync.Mutex  // guards the following three, and closes closing
 	sessions *sessions   // of the latest term
@@ -73,6 +71,19 @@ type Store struct {
 	// transactions are those in progress, with the goroutines that wait for the end of one whose caller has gone: Close
 	// waits for them.
 	transactions sync.WaitGroup
+}
+
+// database is the connection and its collections. It never changes after Open. Its methods read, set up the schema, or run single
+// statements, which belong to a transaction only if their context does.
+type database struct {
+	config Config
+	log    hclog.Logger
+	client *mongo.Client
+	// options are those of client, with the members that a mongodb+srv URL stands for.
+	options *options.ClientOptions
+	db      *mongo.Database
+
+	playbooks, schedules, freezes, runs, agents, events, nodes, terms, keys, audit, tokens, bindings, disabled, deliveries *mongo.Collection
 }
 
 var _ store.Store = (*Store)(nil)
@@ -102,14 +113,15 @@ func Open(config Config) (*Store, error) {
 		return nil, fmt.Errorf("%w: store.url: %w", store.ErrUnusable, err)
 	}
 	db := client.Database(config.Database)
-	s := &Store{
+	s := &Store{fencing: make(chan struct{}, 1), notifier: newNotifier()}
+	s.closing = make(chan struct{})
+	s.database = database{
 		config: config, log: config.Log, client: client, options: opts, db: db,
 		playbooks: db.Collection("playbooks"), schedules: db.Collection("schedules"), freezes: db.Collection("freezes"), runs: db.Collection("playbook_runs"),
 		agents: db.Collection("playbook_run_agents"), events: db.Collection("playbook_run_events"),
 		nodes: db.Collection("nodes"), terms: db.Collection("terms"), keys: db.Collection("idempotency_keys"),
 		audit: db.Collection("audit"), tokens: db.Collection("tokens"), bindings: db.Collection("bindings"), disabled: db.Collection("disabled_nodes"),
 		deliveries: db.Collection("deliveries"),
-		fencing:    make(chan struct{}, 1), notifier: newNotifier(), closing: make(chan struct{}),
 	}
 	if s.sessions, err = newSessions(client); err != nil {
 		return nil, errors.Join(err, client.Disconnect(context.Background()))
@@ -119,7 +131,7 @@ func Open(config Config) (*Store, error) {
 
 // Close ends the sessions and connections. Calls in progress return ErrUnavailable. It takes a little more than twice
 // closeTimeout where the database does not answer.
-func (s *Store) Close() error {
+func (s *transactor) Close() error {
 	s.mu.Lock()
 	select {
 	case <-s.closing:

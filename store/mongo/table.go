@@ -14,7 +14,7 @@ import (
 )
 
 // List implements store.Store.
-func (s *Store) List(ctx context.Context, query store.Query, each func(store.Decode) error) error {
+func (s *database) List(ctx context.Context, query store.Query, each func(store.Decode) error) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	where := bson.D{}
@@ -39,7 +39,7 @@ func (s *Store) List(ctx context.Context, query store.Query, each func(store.Dec
 	return translate(cursor.Err())
 }
 
-func (s *Store) table(table store.Table) *mongo.Collection { return s.db.Collection(string(table)) }
+func (s *database) table(table store.Table) *mongo.Collection { return s.db.Collection(string(table)) }
 
 // Write implements store.Store. It changes the terms record too: a leader keeps schedules and freezes in memory, and must not miss
 // what an earlier one writes.
@@ -53,7 +53,7 @@ func (s *Store) writeFenced(ctx context.Context, term int64, shared bool, do fun
 	defer running.Lock()
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	t := &tx{s: s}
+	t := &tx{s: &s.database}
 	c := &change{term: term, fenced: true, shared: shared, more: func(inside context.Context) error {
 		if !running.TryLock() {
 			return errRefused
@@ -75,7 +75,7 @@ func (s *Store) writeFenced(ctx context.Context, term int64, shared bool, do fun
 
 // tx implements store.Tx.
 type tx struct {
-	s       *Store
+	s       *database
 	ctx     context.Context
 	request *record.RequestRecord
 }

@@ -24,7 +24,7 @@ const (
 )
 
 // Term implements store.Store.
-func (s *Store) Term(ctx context.Context) (record.Term, error) {
+func (s *database) Term(ctx context.Context) (record.Term, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	var doc termDocument
@@ -40,7 +40,7 @@ func (s *Store) Term(ctx context.Context) (record.Term, error) {
 
 // Ping implements store.Store. Unlike Term, which writes so that it cannot read from a primary that has been replaced, it only
 // reads.
-func (s *Store) Ping(ctx context.Context) error {
+func (s *database) Ping(ctx context.Context) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	if _, err := s.readTerms(ctx); err != nil {
@@ -50,7 +50,7 @@ func (s *Store) Ping(ctx context.Context) error {
 }
 
 // readTerms reads the terms record as a majority has it. It refuses one of a newer schema.
-func (s *Store) readTerms(ctx context.Context) (termDocument, error) {
+func (s *database) readTerms(ctx context.Context) (termDocument, error) {
 	var doc termDocument
 	err := s.terms.FindOne(ctx, byID(termsID)).Decode(&doc)
 	if known := s.config.Schema(); err == nil && doc.Schema > known {
@@ -61,7 +61,7 @@ func (s *Store) readTerms(ctx context.Context) (termDocument, error) {
 
 // BeginTerm implements store.Store. It kills the server sessions of earlier leaders, which ends their transactions, and
 // publishes its own before any transaction runs on them.
-func (s *Store) BeginTerm(ctx context.Context, floor int64) (record.Term, error) {
+func (s *transactor) BeginTerm(ctx context.Context, floor int64) (record.Term, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	own, err := newSessions(s.client)
@@ -84,7 +84,7 @@ func (s *Store) BeginTerm(ctx context.Context, floor int64) (record.Term, error)
 }
 
 // beginTerm tries once. It returns the sessions of earlier leaders too.
-func (s *Store) beginTerm(ctx context.Context, floor int64, own []sessionID) (record.Term, []sessionID, error) {
+func (s *database) beginTerm(ctx context.Context, floor int64, own []sessionID) (record.Term, []sessionID, error) {
 	doc, err := s.readTerms(ctx)
 	if err != nil {
 		return record.Term{}, nil, err
@@ -121,7 +121,7 @@ func (s *Store) beginTerm(ctx context.Context, floor int64, own []sessionID) (re
 
 // killEarlier kills the sessions of earlier leaders. Where that is refused, their transactions end by themselves after
 // MongoDB's transactionLifetimeLimitSeconds (60).
-func (s *Store) killEarlier(ctx context.Context, sessions []sessionID) {
+func (s *database) killEarlier(ctx context.Context, sessions []sessionID) {
 	step, cancel := context.WithTimeout(ctx, beginTermTimeout)
 	defer cancel()
 	if err := s.killSessions(step, sessions); err != nil {

@@ -30,14 +30,14 @@ func backoff() *retry.Backoff { return retry.New(2*time.Millisecond, 100*time.Mi
 //
 // Where ctx ends during a commit, the caller gets ErrUnavailable and the commit may be applied: a goroutine waits for its
 // end, keeps the session until then, and is waited for by Close.
-func (s *Store) transact(ctx context.Context, body func(ctx context.Context) error) error {
+func (s *transactor) transact(ctx context.Context, body func(ctx context.Context) error) error {
 	return s.transactWhile(ctx, body, always)
 }
 
 func always(int) bool { return true }
 
 // transactWhile is transact, but asks again before each further attempt, with the number of attempts that failed.
-func (s *Store) transactWhile(ctx context.Context, body func(ctx context.Context) error, again func(attempts int) bool) error {
+func (s *transactor) transactWhile(ctx context.Context, body func(ctx context.Context) error, again func(attempts int) bool) error {
 	session, release, err := s.takeSession(ctx)
 	if err != nil {
 		return err
@@ -88,7 +88,7 @@ func (s *Store) transactWhile(ctx context.Context, body func(ctx context.Context
 }
 
 // takeSession waits for a session of the latest term. Close waits until release is called.
-func (s *Store) takeSession(ctx context.Context) (session *mongo.Session, release func(), err error) {
+func (s *transactor) takeSession(ctx context.Context) (session *mongo.Session, release func(), err error) {
 	s.mu.Lock()
 	if s.closed() {
 		s.mu.Unlock()
@@ -123,7 +123,7 @@ func abortLocally(ctx context.Context, session *mongo.Session) {
 }
 
 // finishCommit commits, and repeats that until the result is known or the store closes.
-func (s *Store) finishCommit(ctx context.Context, session *mongo.Session, ended chan<- error) {
+func (s *transactor) finishCommit(ctx context.Context, session *mongo.Session, ended chan<- error) {
 	tries := backoff()
 	for {
 		commit, cancel := context.WithTimeout(ctx, commitTimeout)
@@ -140,7 +140,7 @@ func (s *Store) finishCommit(ctx context.Context, session *mongo.Session, ended 
 // endTransaction makes sure that no transaction stays open on the session of one that was abandoned during a statement. An
 // abort alone could overtake the statement, which would then begin the transaction again. A later transaction of the same
 // session ends the earlier one, and its late statements are then refused.
-func (s *Store) endTransaction(ctx context.Context, session *mongo.Session, release func()) {
+func (s *transactor) endTransaction(ctx context.Context, session *mongo.Session, release func()) {
 	defer release()
 	abortLocally(ctx, session)
 	tries := backoff()
@@ -162,7 +162,7 @@ func (s *Store) endTransaction(ctx context.Context, session *mongo.Session, rele
 	}
 }
 
-func (s *Store) closed() bool {
+func (s *transactor) closed() bool {
 	select {
 	case <-s.closing:
 		return true

@@ -25,7 +25,7 @@ type encodedDocument struct {
 //
 // One statement replaces many documents: an update of all their ids by a pipeline that picks the new document out of a
 // constant. That takes the server less than half the time of a statement for each.
-func (s *Store) upsert(ctx context.Context, collection *mongo.Collection, docs []encodedDocument) error {
+func (s *database) upsert(ctx context.Context, collection *mongo.Collection, docs []encodedDocument) error {
 	var alone []mongo.WriteModel
 	var statements bson.A
 	var missing []encodedDocument
@@ -87,7 +87,7 @@ func (s *Store) upsert(ctx context.Context, collection *mongo.Collection, docs [
 }
 
 // update runs an update command whose statements have constants, which the driver's own updates cannot have.
-func (s *Store) update(ctx context.Context, collection *mongo.Collection, statements bson.A) (matched int, err error) {
+func (s *database) update(ctx context.Context, collection *mongo.Collection, statements bson.A) (matched int, err error) {
 	var answer struct {
 		N      int `bson:"n"`
 		Errors []struct {
@@ -104,7 +104,7 @@ func (s *Store) update(ctx context.Context, collection *mongo.Collection, statem
 }
 
 // insertMissing inserts those of docs, count in all, that do not exist.
-func (s *Store) insertMissing(ctx context.Context, collection *mongo.Collection, docs []encodedDocument, count int) error {
+func (s *database) insertMissing(ctx context.Context, collection *mongo.Collection, docs []encodedDocument, count int) error {
 	existing := map[string]bool{}
 	if count < len(docs) {
 		ids := make(bson.A, len(docs))
