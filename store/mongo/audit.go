@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -52,15 +53,8 @@ func (s *database) SaveAudit(ctx context.Context, entries []record.AuditEntry) e
 // onlyDuplicates reports whether all that a write of many documents failed for is that some exist.
 func onlyDuplicates(err error) bool {
 	var bulk mongo.BulkWriteException
-	if !errors.As(err, &bulk) || bulk.WriteConcernError != nil {
-		return false
-	}
-	for _, failure := range bulk.WriteErrors {
-		if !duplicate(failure) {
-			return false
-		}
-	}
-	return true
+	return errors.As(err, &bulk) && bulk.WriteConcernError == nil &&
+		!slices.ContainsFunc(bulk.WriteErrors, func(failure mongo.BulkWriteError) bool { return !mongo.IsDuplicateKeyError(failure) })
 }
 
 // AuditEntries implements store.Store.

@@ -32,14 +32,12 @@ func (s *database) Check(ctx context.Context) ([]string, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	wrong, err := s.checkServer(ctx)
+	if err == nil && len(wrong) == 0 { // otherwise nothing else can be checked
+		wrong, err = s.checkSchema(ctx)
+		err = translate(err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("check the store: %w", err)
-	}
-	if len(wrong) > 0 {
-		return wrong, nil // nothing else can be checked
-	}
-	if wrong, err = s.checkSchema(ctx); err != nil {
-		return nil, fmt.Errorf("check the store: %w", translate(err))
 	}
 	return wrong, nil
 }

@@ -51,8 +51,7 @@ func (s *database) explainTerm(term int64, runID string) func(ctx context.Contex
 func (s *transactor) SetWaiting(ctx context.Context, term int64, runID string, wait record.Wait) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	err := s.setWaiting(ctx, term, runID, wait)
-	if err != nil {
+	if err := s.setWaiting(ctx, term, runID, wait); err != nil {
 		return fmt.Errorf("record what run %s waits for: %w", runID, err)
 	}
 	return nil
@@ -65,11 +64,7 @@ func (s *transactor) setWaiting(ctx context.Context, term int64, runID string, w
 	}
 	return s.writeOrExplain(ctx, func() error {
 		return s.transact(ctx, func(ctx context.Context) error {
-			result, err := s.runs.UpdateOne(ctx, upTo(term, runID), bson.D{{Key: "$set", Value: bson.D{{Key: "waiting", Value: raw}}}})
-			if err == nil && result.MatchedCount == 0 {
-				err = errRefused
-			}
-			return err
+			return refuseUnmatched(s.runs.UpdateOne(ctx, upTo(term, runID), bson.D{{Key: "$set", Value: bson.D{{Key: "waiting", Value: raw}}}}))
 		})
 	}, s.explainTerm(term, runID))
 }
@@ -89,7 +84,7 @@ func (s *transactor) claim(ctx context.Context, term int64, runID string) (recor
 			return err
 		}
 		run = doc.Run
-		nodes, err = s.allRunNodes(ctx, runID)
+		nodes, err = findAll[record.RunNode](ctx, s.agents, bson.D{belongsTo(runID, "")}, options.Find().SetSort(byID(1)))
 		return err
 	}, func(attempts int) bool {
 		if attempts%killEvery == 0 { // something of an earlier leader may block it
@@ -101,15 +96,4 @@ func (s *transactor) claim(ctx context.Context, term int64, runID string) (recor
 		return true
 	})
 	return run, nodes, err
-}
-
-// allRunNodes reads all node records of a run, by node.
-func (s *database) allRunNodes(ctx context.Context, runID string) ([]record.RunNode, error) {
-	cursor, err := s.agents.Find(ctx, bson.D{belongsTo(runID, "")}, options.Find().SetSort(byID(1)))
-	if err != nil {
-		return nil, err
-	}
-	var nodes []record.RunNode
-	err = cursor.All(ctx, &nodes)
-	return nodes, err
 }

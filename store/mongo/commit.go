@@ -200,10 +200,7 @@ func (v *runVersion) records() int {
 // runVersion reads the version of a run as a majority has it.
 func (s *database) runVersion(ctx context.Context, runID string) (runVersion, error) {
 	var version runVersion
-	err := s.runs.FindOne(ctx, byID(runID), options.FindOne().SetProjection(bson.D{
-		{Key: "term", Value: 1}, {Key: "rev", Value: 1}, {Key: "commit_id", Value: 1}, {Key: "finish_ts", Value: 1},
-		{Key: "seq", Value: 1}, {Key: "counts", Value: 1},
-	})).Decode(&version)
+	err := s.runs.FindOne(ctx, byID(runID), options.FindOne().SetProjection(fields("term", "rev", "commit_id", "finish_ts", "seq", "counts"))).Decode(&version)
 	return version, translate(err)
 }
 

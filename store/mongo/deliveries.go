@@ -68,7 +68,8 @@ func (s *database) saveDelivery(ctx context.Context, delivery record.Delivery) (
 		return record.Delivery{}, err
 	}
 	next, keep, err := store.SavedDelivery(doc.Delivery, delivery)
-	if doc.Delivery = next; err == nil && keep {
+	doc.Delivery = next
+	if err == nil && keep {
 		_, err = s.deliveries.ReplaceOne(ctx, where, doc)
 	} else if err == nil {
 		_, err = s.deliveries.DeleteOne(ctx, where)

@@ -47,10 +47,7 @@ var unavailableLabels = []string{labelTransient, labelUnknown, driver.RetryableW
 
 func hasCode(err error, codes ...int) bool {
 	var server mongo.ServerError
-	if !errors.As(err, &server) {
-		return false
-	}
-	return slices.ContainsFunc(codes, server.HasErrorCode)
+	return errors.As(err, &server) && slices.ContainsFunc(codes, server.HasErrorCode)
 }
 
 func hasLabel(err error, label string) bool {

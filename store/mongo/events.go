@@ -30,11 +30,6 @@ func (s *database) Events(ctx context.Context, runID string, after int64, limit 
 func (s *database) eventsAfter(ctx context.Context, runID string, after int64, limit int) ([]record.Event, error) {
 	id := eventID(runID, max(0, after))
 	find := options.Find().SetSort(byID(1)).SetLimit(int64(max(0, limit)))
-	cursor, err := s.events.Find(ctx, bson.D{belongsTo(runID, id[len(runID)+1:])}, find)
-	if err != nil {
-		return nil, translate(err)
-	}
-	var events []record.Event
-	err = cursor.All(ctx, &events)
+	events, err := findAll[record.Event](ctx, s.events, bson.D{belongsTo(runID, id[len(runID)+1:])}, find)
 	return events, translate(err)
 }

@@ -104,12 +104,8 @@ func (s *database) explainRequest(ctx context.Context, request *record.RequestRe
 
 // fence refuses the transaction unless term is the latest, and makes it conflict with whatever begins another one.
 func (s *database) fence(ctx context.Context, term int64) error {
-	result, err := s.terms.UpdateOne(ctx, bson.D{{Key: "_id", Value: termsID}, {Key: "term", Value: term}},
-		bson.D{{Key: "$inc", Value: bson.D{{Key: "fences", Value: 1}}}})
-	if err == nil && result.MatchedCount == 0 {
-		err = errRefused
-	}
-	return err
+	return refuseUnmatched(s.terms.UpdateOne(ctx, bson.D{{Key: "_id", Value: termsID}, {Key: "term", Value: term}},
+		bson.D{{Key: "$inc", Value: bson.D{{Key: "fences", Value: 1}}}}))
 }
 
 // requireLatest refuses the transaction unless term is the latest.
@@ -135,12 +131,17 @@ func (s *database) explainFence(ctx context.Context, term int64) error {
 	return nil
 }
 
-// duplicate reports whether something with the same key existed.
-func duplicate(err error) bool { return mongo.IsDuplicateKeyError(err) }
-
 // refuseDuplicate turns the error of a key that exists into a refusal.
 func refuseDuplicate(err error) error {
-	if duplicate(err) {
+	if mongo.IsDuplicateKeyError(err) {
+		return errRefused
+	}
+	return err
+}
+
+// refuseUnmatched turns an update that matched no document into a refusal.
+func refuseUnmatched(result *mongo.UpdateResult, err error) error {
+	if err == nil && result.MatchedCount == 0 {
 		return errRefused
 	}
 	return err

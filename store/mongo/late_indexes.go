@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/store"
 )
 
@@ -39,9 +40,7 @@ func (s *database) buildLateIndexes(ctx context.Context) {
 			s.log.Warn("cannot build the indexes for the history of runs; its statistics are slower without them", "error", err)
 			return
 		}
-		select {
-		case <-time.After(lateIndexRetry):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, lateIndexRetry) {
 			return
 		}
 	}

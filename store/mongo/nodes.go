@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"regexp"
-	"strings"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -83,7 +82,7 @@ func (s *database) Clusters(ctx context.Context) ([]store.Cluster, error) {
 	}
 	unhealthy := bson.D{{Key: "$and", Value: bson.A{
 		bson.D{{Key: "$ne", Value: bson.A{"$status", string(record.StatusHealthy)}}}, bson.D{{Key: "$not", Value: bson.A{"$disabled"}}}}}}
-	cursor, err := s.nodes.Aggregate(ctx, mongo.Pipeline{
+	clusters, err := aggregate[store.Cluster](ctx, s.nodes, mongo.Pipeline{
 		{{Key: "$group", Value: bson.D{
 			{Key: "_id", Value: "$cluster_id"},
 			{Key: "nodes", Value: bson.D{{Key: "$sum", Value: 1}}},
@@ -96,11 +95,7 @@ func (s *database) Clusters(ctx context.Context) ([]store.Cluster, error) {
 		{{Key: "$set", Value: bson.D{{Key: "cluster_id", Value: "$_id"}}}},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("count clusters: %w", translate(err))
-	}
-	var clusters []store.Cluster
-	if err := cursor.All(ctx, &clusters); err != nil {
-		return nil, fmt.Errorf("count clusters: %w", translate(err))
+		return nil, fmt.Errorf("count clusters: %w", err)
 	}
 	return clusters, nil
 }
@@ -109,20 +104,17 @@ func (s *database) Clusters(ctx context.Context) ([]store.Cluster, error) {
 func (s *database) FindNodes(ctx context.Context, search store.NodeSearch, limit int) ([]store.NodeHead, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	var all, words, clusters bson.A
+	var all, words bson.A
 	for _, word := range search.Words {
 		part := bson.Regex{Pattern: regexp.QuoteMeta(word), Options: "i"}
 		words = append(words, part)
 		all = append(all, bson.D{{Key: "$or", Value: bson.A{bson.D{{Key: "node_id", Value: part}}, bson.D{{Key: "cluster_id", Value: part}}}}})
 	}
 	where := bson.D{{Key: "node_id", Value: bson.D{{Key: "$in", Value: words}}}, {Key: "$and", Value: all}}
-	for _, pattern := range search.Clusters {
-		clusters = append(clusters, bson.Regex{Pattern: "^" + strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(pattern)) + "$"})
+	if len(search.Clusters) > 0 {
+		where = append(where, bson.E{Key: "cluster_id", Value: matchesAny(search.Clusters)})
 	}
-	if len(clusters) > 0 {
-		where = append(where, bson.E{Key: "cluster_id", Value: bson.D{{Key: "$in", Value: clusters}}})
-	}
-	cursor, err := s.nodes.Aggregate(ctx, mongo.Pipeline{
+	heads, err := aggregate[store.NodeHead](ctx, s.nodes, mongo.Pipeline{
 		{{Key: "$match", Value: where}},
 		{{Key: "$project", Value: bson.D{{Key: "_id", Value: 0}, {Key: "cluster_id", Value: 1}, {Key: "node_id", Value: 1}, {Key: "status", Value: 1},
 			{Key: "role", Value: 1}, {Key: "disabled", Value: 1}, {Key: "length", Value: bson.D{{Key: "$strLenCP", Value: "$node_id"}}}}}},
@@ -130,11 +122,7 @@ func (s *database) FindNodes(ctx context.Context, search store.NodeSearch, limit
 		{{Key: "$limit", Value: limit}},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("find nodes: %w", translate(err))
-	}
-	var heads []store.NodeHead
-	if err := cursor.All(ctx, &heads); err != nil {
-		return nil, fmt.Errorf("find nodes: %w", translate(err))
+		return nil, fmt.Errorf("find nodes: %w", err)
 	}
 	return heads, nil
 }

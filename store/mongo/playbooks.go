@@ -48,15 +48,11 @@ func (s *database) Playbooks(ctx context.Context, page store.Page) ([]record.Pla
 	if page.Limit > 0 {
 		pipeline = append(pipeline, bson.D{{Key: "$limit", Value: page.Limit + 1}})
 	}
-	cursor, err := s.playbooks.Aggregate(ctx, pipeline)
-	if err != nil {
-		return nil, "", fmt.Errorf("list playbooks: %w", translate(err))
-	}
-	var latest []struct {
+	latest, err := aggregate[struct {
 		ID string `json:"latest"`
-	}
-	if err := cursor.All(ctx, &latest); err != nil {
-		return nil, "", fmt.Errorf("list playbooks: %w", translate(err))
+	}](ctx, s.playbooks, pipeline)
+	if err != nil {
+		return nil, "", fmt.Errorf("list playbooks: %w", err)
 	}
 	ids := make([]string, len(latest))
 	for i, l := range latest {

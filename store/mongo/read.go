@@ -21,12 +21,9 @@ func (s *database) OpenRuns(ctx context.Context) ([]record.Run, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	var runs []record.Run
-	err := s.linearized(ctx, func(ctx context.Context) error {
-		cursor, err := s.runs.Find(ctx, bson.D{{Key: "open", Value: true}}, options.Find().SetProjection(withoutSpec))
-		if err != nil {
-			return err
-		}
-		return cursor.All(ctx, &runs)
+	err := s.linearized(ctx, func(ctx context.Context) (err error) {
+		runs, err = findAll[record.Run](ctx, s.runs, equal("open", true), options.Find().SetProjection(withoutSpec))
+		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list open runs: %w", translate(err))
@@ -92,7 +89,8 @@ func (s *database) RunNodeHeads(ctx context.Context, runID string) ([]record.Run
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	nodes, err := s.readHeads(ctx, runID)
-	if err = translate(err); err == nil && len(nodes) == 0 {
+	err = translate(err)
+	if err == nil && len(nodes) == 0 {
 		err = s.exists(ctx, runID)
 	}
 	if err != nil {
@@ -157,14 +155,28 @@ func readPage[T any](ctx context.Context, collection *mongo.Collection, filter b
 	if limit > 0 {
 		find = find.SetLimit(int64(limit) + 1)
 	}
-	cursor, err := collection.Find(ctx, filter, find)
+	items, err := findAll[T](ctx, collection, filter, find)
 	if err != nil {
-		return nil, "", translate(err)
-	}
-	var items []T
-	if err := cursor.All(ctx, &items); err != nil {
 		return nil, "", translate(err)
 	}
 	items, next := store.Trim(items, limit, positionOf)
 	return items, next, nil
+}
+
+// findAll reads all documents that match a filter. It does not translate errors, so a transaction may use it.
+func findAll[T any](ctx context.Context, collection *mongo.Collection, filter bson.D, find *options.FindOptionsBuilder) (items []T, err error) {
+	cursor, err := collection.Find(ctx, filter, find)
+	if err == nil {
+		err = cursor.All(ctx, &items)
+	}
+	return items, err
+}
+
+// aggregate reads all results of a pipeline.
+func aggregate[T any](ctx context.Context, collection *mongo.Collection, pipeline mongo.Pipeline) (items []T, err error) {
+	cursor, err := collection.Aggregate(ctx, pipeline)
+	if err == nil {
+		err = cursor.All(ctx, &items)
+	}
+	return items, translate(err)
 }

@@ -1,6 +1,7 @@
 package mongo
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -80,7 +81,8 @@ func (s *database) readRuns(ctx context.Context, list string, projection bson.D,
 		if err != nil {
 			return nil, "", err
 		}
-		if rest = more; rest != "" {
+		rest = more
+		if rest != "" {
 			all = append(all, compared("created_ts", "$gte", last[0].CreatedTS))
 		}
 	}
@@ -89,10 +91,7 @@ func (s *database) readRuns(ctx context.Context, list string, projection bson.D,
 	runs, next, err := readPage(ctx, s.runs, allOf(all), find, page.Limit, func(run *record.Run) store.Position {
 		return store.Position{List: list, Time: run.CreatedTS.UnixMilli(), Key: run.ID}
 	})
-	if next == "" {
-		next = rest
-	}
-	return runs, next, err
+	return runs, cmp.Or(next, rest), err
 }
 
 func equal(field string, value any) bson.D { return bson.D{{Key: field, Value: value}} }
@@ -169,19 +168,21 @@ func containing(part string, names ...string) (each bson.A) {
 
 // anyOf selects runs whose cluster and playbook the patterns of one of the bindings match.
 func anyOf(bindings []record.Binding) bson.D {
-	matches := func(patterns []string) bson.D {
-		expressions := make(bson.A, len(patterns))
-		for i, pattern := range patterns {
-			text := strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(pattern))
-			expressions[i] = bson.Regex{Pattern: "^" + text + "$"}
-		}
-		return bson.D{{Key: "$in", Value: expressions}}
-	}
 	alternatives := make(bson.A, len(bindings))
 	for i := range bindings {
-		alternatives[i] = bson.D{{Key: "cluster", Value: matches(bindings[i].Clusters)}, {Key: "playbook.name", Value: matches(bindings[i].Playbooks)}}
+		alternatives[i] = bson.D{{Key: "cluster", Value: matchesAny(bindings[i].Clusters)}, {Key: "playbook.name", Value: matchesAny(bindings[i].Playbooks)}}
 	}
 	return bson.D{{Key: "$or", Value: alternatives}}
+}
+
+// matchesAny is the condition that a name matches one of the patterns, which may contain * and ?.
+func matchesAny(patterns []string) bson.D {
+	expressions := make(bson.A, len(patterns))
+	for i, pattern := range patterns {
+		text := strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(pattern))
+		expressions[i] = bson.Regex{Pattern: "^" + text + "$"}
+	}
+	return equal("$in", expressions)
 }
 
 // failureOfNode is the projection for record.RunNode.FirstFailure.
@@ -194,13 +195,9 @@ func (s *database) NodeFailures(ctx context.Context, runID string, limit int) ([
 	find := func() *options.FindOptionsBuilder {
 		return options.Find().SetProjection(failureOfNode).SetLimit(int64(limit))
 	}
-	cursor, err := s.agents.Find(ctx, bson.D{{Key: "run_id", Value: runID}, everFailed}, find().SetSort(failedKeys).SetHint(failedKeys))
+	nodes, err := findAll[record.RunNode](ctx, s.agents, bson.D{{Key: "run_id", Value: runID}, everFailed}, find().SetSort(failedKeys).SetHint(failedKeys))
 	if hasCode(err, codeBadValue) { // the index is not built yet
-		cursor, err = s.agents.Find(ctx, bson.D{belongsTo(runID, ""), everFailed}, find().SetSort(byID(1)))
-	}
-	var nodes []record.RunNode
-	if err == nil {
-		err = cursor.All(ctx, &nodes)
+		nodes, err = findAll[record.RunNode](ctx, s.agents, bson.D{belongsTo(runID, ""), everFailed}, find().SetSort(byID(1)))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list the failed nodes of run %s: %w", runID, translate(err))

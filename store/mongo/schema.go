@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -127,7 +128,7 @@ func (s *database) init(ctx context.Context) error {
 		}{doc.Term, store.Format}},
 	} {
 		_, err := s.terms.UpdateOne(ctx, byID(created.id), bson.D{{Key: "$setOnInsert", Value: created.fields}}, options.UpdateOne().SetUpsert(true))
-		if err != nil && !duplicate(err) {
+		if err != nil && !mongo.IsDuplicateKeyError(err) {
 			return fmt.Errorf("create the terms record: %w", err)
 		}
 	}
@@ -311,12 +312,9 @@ func (s *database) changeExpiry(ctx context.Context, collection *mongo.Collectio
 
 // formatKeys writes an index's keys as the shell does.
 func formatKeys(of bson.D) string {
-	text := "{"
+	texts := make([]string, len(of))
 	for i, e := range of {
-		if i > 0 {
-			text += ", "
-		}
-		text += fmt.Sprintf("%s: %v", e.Key, e.Value)
+		texts[i] = fmt.Sprintf("%s: %v", e.Key, e.Value)
 	}
-	return text + "}"
+	return "{" + strings.Join(texts, ", ") + "}"
 }

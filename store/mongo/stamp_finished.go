@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -82,22 +83,14 @@ func (s *database) stampRecords(ctx context.Context, stamps []runStamp) error {
 
 // stampInSteps stamps a large run, as long as the filter unchanged selects it.
 func (s *transactor) stampInSteps(ctx context.Context, runID string, unchanged bson.D, finish time.Time) error {
-	updateRun := func(ctx context.Context, update any) error {
-		result, err := s.runs.UpdateOne(ctx, unchanged, update)
-		if err == nil && result.MatchedCount == 0 {
-			err = errRefused
-		}
-		return err
-	}
 	for _, records := range s.recordsOf(runID) {
 		ids, err := unstamped(ctx, records.collection, records.ofRun)
 		if err != nil {
 			return translate(err)
 		}
-		for len(ids) > 0 {
-			step := ids[:min(stampLimit, len(ids))]
+		for step := range slices.Chunk(ids, stampLimit) {
 			err := s.transact(ctx, func(ctx context.Context) error {
-				if err := updateRun(ctx, bson.D{{Key: "$inc", Value: bson.D{{Key: "stamps", Value: 1}}}}); err != nil {
+				if err := refuseUnmatched(s.runs.UpdateOne(ctx, unchanged, bson.D{{Key: "$inc", Value: bson.D{{Key: "stamps", Value: 1}}}})); err != nil {
 					return err
 				}
 				return stamp(ctx, records.collection, step, finish)
@@ -105,7 +98,6 @@ func (s *transactor) stampInSteps(ctx context.Context, runID string, unchanged b
 			if err != nil {
 				return err
 			}
-			ids = ids[len(step):]
 		}
 	}
 	return s.transact(ctx, func(ctx context.Context) error {
@@ -116,27 +108,20 @@ func (s *transactor) stampInSteps(ctx context.Context, runID string, unchanged b
 				return err
 			}
 		}
-		return updateRun(ctx, markStamped)
+		return refuseUnmatched(s.runs.UpdateOne(ctx, unchanged, markStamped))
 	})
 }
 
 // unstamped lists the ids of documents without a finish_ts.
 func unstamped(ctx context.Context, collection *mongo.Collection, ofRun bson.E) ([]string, error) {
-	cursor, err := collection.Find(ctx, bson.D{ofRun, withoutFinishTS}, options.Find().SetProjection(byID(1)).SetSort(byID(1)))
-	if err != nil {
-		return nil, err
-	}
-	var docs []struct {
+	docs, err := findAll[struct {
 		ID string `bson:"_id"`
-	}
-	if err := cursor.All(ctx, &docs); err != nil {
-		return nil, err
-	}
+	}](ctx, collection, bson.D{ofRun, withoutFinishTS}, options.Find().SetProjection(byID(1)).SetSort(byID(1)))
 	ids := make([]string, len(docs))
 	for i, doc := range docs {
 		ids[i] = doc.ID
 	}
-	return ids, nil
+	return ids, err
 }
 
 func stamp(ctx context.Context, collection *mongo.Collection, ids []string, finish time.Time) error {

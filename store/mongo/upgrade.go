@@ -61,8 +61,7 @@ func (s *Store) convertFirstFormat(ctx context.Context, term int64) error {
 		}
 	}
 	return s.writeFenced(ctx, term, false, func(t *tx) error {
-		ctx := t.ctx
-		_, err := s.terms.UpdateOne(ctx, byID(termsID), bson.D{{Key: "$set", Value: bson.D{{Key: "format", Value: store.Format}}}})
+		_, err := s.terms.UpdateOne(t.ctx, byID(termsID), bson.D{{Key: "$set", Value: bson.D{{Key: "format", Value: store.Format}}}})
 		return err
 	})
 }
@@ -80,8 +79,7 @@ func (s *Store) takeStep(ctx context.Context, term int64, schema int, step store
 
 func (s *Store) setSchema(ctx context.Context, term int64, schema int, upgrading bool) error {
 	return s.writeFenced(ctx, term, false, func(t *tx) error {
-		ctx := t.ctx
-		_, err := s.terms.UpdateOne(ctx, byID(termsID), bson.D{{Key: "$set", Value: bson.D{{Key: "schema", Value: schema}, {Key: "upgrading", Value: upgrading}}}})
+		_, err := s.terms.UpdateOne(t.ctx, byID(termsID), bson.D{{Key: "$set", Value: bson.D{{Key: "schema", Value: schema}, {Key: "upgrading", Value: upgrading}}}})
 		return err
 	})
 }
@@ -94,12 +92,9 @@ func (s *Store) changeAll(ctx context.Context, term int64, collection *mongo.Col
 		err := s.writeFenced(ctx, term, false, func(t *tx) error {
 			ctx := t.ctx
 			last = nil
-			cursor, err := collection.Find(ctx, filter, options.Find().SetSort(byID(1)).SetLimit(upgradedTogether))
+			// The documents hold values as a record.Document does, except for times.
+			documents, err := findAll[map[string]any](ctx, collection, filter, options.Find().SetSort(byID(1)).SetLimit(upgradedTogether))
 			if err != nil {
-				return err
-			}
-			var documents []map[string]any // of any content, as a record.Document has it but for times
-			if err := cursor.All(ctx, &documents); err != nil {
 				return err
 			}
 			var updates []mongo.WriteModel

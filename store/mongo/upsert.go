@@ -35,12 +35,9 @@ func (s *database) upsert(ctx context.Context, collection *mongo.Collection, doc
 			return nil
 		}
 		matched, err := s.update(ctx, collection, statements)
-		if err != nil {
-			return err
-		}
 		expected -= matched
 		statements, size = nil, 0
-		return nil
+		return err
 	}
 	for len(docs) > 0 {
 		var ids, raws bson.A
@@ -66,7 +63,8 @@ func (s *database) upsert(ctx context.Context, collection *mongo.Collection, doc
 			{Key: "c", Value: bson.D{{Key: "ids", Value: ids}, {Key: "docs", Value: raws}}},
 		})
 		expected += len(ids)
-		if size += bytes; size > commandBytes {
+		size += bytes
+		if size > commandBytes {
 			if err := flush(); err != nil {
 				return err
 			}

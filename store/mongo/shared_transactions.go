@@ -49,7 +49,10 @@ func (s *Store) share(ctx context.Context, c *change) <-chan bool {
 	defer s.mu.Unlock()
 	if s.closed() {
 		stored <- false
-	} else if idle := q.add(waiter{c, ctx, stored}); idle {
+		return stored
+	}
+	idle := q.add(waiter{c, ctx, stored})
+	if idle {
 		s.transactions.Go(func() { s.drain(q) })
 	}
 	return stored
