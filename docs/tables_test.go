@@ -61,7 +61,7 @@ func TestGeneratedTablesOfConstants(t *testing.T) {
 		{"runs", "rules", "rule", declared(t, "../record/rule.go", "Rule")},
 		{"events", "events", "type", byValue(declared(t, "../record/event.go", "EventType"))},
 		{"metrics", "reasons", "reason", declared(t, "../cmd/internal/replica/leadership_log.go", "reason")},
-		{"commands", "exit codes", "code", declared(t, "../cmd/replictl/exit.go", "exit")},
+		{"commands", "exit codes", "code", declared(t, "../cmd/replictl/internal/exit/exit.go", "")},
 	} {
 		generated.Part(t, "reference/"+p.page+".md", p.part, constantTable(t, p.title, p.list))
 	}

@@ -1,14 +1,28 @@
 package main
 
 import (
+	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/files"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/internal/schema"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
 )
 
 func (t *tool) apply() *cobra.Command {
-	var from sources
+	var from files.Sources
 	var prune bool
 	var labels map[string]string
 	cmd := &cobra.Command{Use: "apply -f FILE…", Short: "Store playbooks, campaigns, schedules, freezes and clusters: all of them, or none", Args: cobra.ArbitraryArgs,
@@ -23,18 +37,18 @@ are in none of the files. Subfolders are then always read. Playbooks and campaig
 themselves, and runs refer to them.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if prune != (len(labels) > 0) {
-				return usagef("--prune and --label belong together: --prune --label repo=dba deletes what has the label and is in none of the files")
+				return exit.Usagef("--prune and --label belong together: --prune --label repo=dba deletes what has the label and is in none of the files")
 			}
-			from.recursive = from.recursive || prune // a file that has moved into a subfolder is still there
-			found, err := t.read(from, args)
+			from.Recursive = from.Recursive || prune // a file that has moved into a subfolder is still there
+			found, err := files.Read(t.Console, from, args)
 			if err != nil {
 				return err
 			}
-			c, err := t.client()
+			c, err := t.conn.Client()
 			if err != nil {
 				return err
 			}
-			stored, err := c.Apply(cmd.Context(), found.files)
+			stored, err := c.Apply(cmd.Context(), found.Files)
 			if err != nil {
 				return err
 			}
@@ -44,18 +58,146 @@ themselves, and runs refer to them.`,
 				items[i].Applied = stored[i]
 			}
 			if prune {
-				items, err = t.prune(cmd.Context(), c, labels, items, inHidden(found.hidden))
+				items, err = t.prune(cmd.Context(), c, labels, items, found.InHidden())
 			}
-			return errors.Join(t.list(items, table{columns: "KIND\tNAME\tREVISION\tVERSION\tRESULT"}, len(items), func(i int) []string {
+			return errors.Join(t.List(items, layout.List(layout.Table{Columns: "KIND\tNAME\tREVISION\tVERSION\tRESULT"}, items, func(a *applied) []string {
 				revision := "-"
-				if !items[i].Deleted {
-					revision = strconv.FormatInt(items[i].Revision, 10)
+				if !a.Deleted {
+					revision = strconv.FormatInt(a.Revision, 10)
 				}
-				return []string{items[i].Kind, items[i].Name, revision, dash(items[i].Version), items[i].result()}
-			}), err)
+				return []string{a.Kind, a.Name, revision, layout.Dash(a.Version), a.result()}
+			})), err)
 		}}
-	from.addFlags(cmd)
+	fileFlags(cmd, &from)
 	cmd.Flags().BoolVar(&prune, "prune", false, "delete schedules, freezes and clusters with the labels of --label that are in none of the files")
 	cmd.Flags().StringToStringVarP(&labels, "label", "l", nil, "a `label` as key=value, for --prune; repeatable")
 	return cmd
+}
+
+// fileFlags adds the flags that name files.
+func fileFlags(cmd *cobra.Command, s *files.Sources) {
+	cmd.Flags().StringArrayVarP(&s.Values, "file", "f", nil, "a `file` or folder, or - for the standard input; repeatable")
+	cmd.Flags().BoolVarP(&s.Recursive, "recursive", "R", false, "read the subfolders of folders too")
+}
+
+// applied is the result for one document of apply.
+type applied struct {
+	client.Applied
+	Deleted bool `json:"deleted,omitempty"`
+}
+
+func (a *applied) result() string {
+	switch {
+	case a.Deleted:
+		return "deleted"
+	case a.Created:
+		return "created"
+	}
+	return "unchanged"
+}
+
+// warnOf prints beside the output what is probably wrong with documents that are accepted, and what follows from today's defaults where a playbook
+// had earlier ones. Other formats than the table have it in them.
+func (t *tool) warnOf(items []client.Applied) {
+	if !t.ForPeople() {
+		return
+	}
+	for _, item := range items {
+		for _, w := range item.Warnings {
+			w.Message = "warning: " + w.Message
+			t.NoteWrapped(record.Problem(w).String())
+		}
+		if item.TextChanged {
+			t.NoteWrapped(fmt.Sprintf("%s %s: only comments or layout differ; revision %d has the new text", strings.ToLower(item.Kind), item.Name, item.Revision))
+		}
+		if len(item.Gained) > 0 {
+			t.NoteWrapped(fmt.Sprintf("playbook %s revision %d has the current defaults, so this no longer applies:", item.Name, item.Revision))
+		}
+		for _, was := range item.Gained {
+			t.NoteWrapped("  " + was.Message)
+		}
+	}
+}
+
+func (t *tool) validate() *cobra.Command {
+	var from files.Sources
+	var offline bool
+	cmd := &cobra.Command{Use: "validate -f FILE…", Short: "Check documents without storing them", Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			found, err := files.Read(t.Console, from, args)
+			if err != nil {
+				return err
+			}
+			items, err := t.validateFiles(cmd.Context(), found.Files, offline)
+			if !t.ForPeople() {
+				return t.printValidation(items, err)
+			}
+			if err != nil {
+				return err
+			}
+			t.warnOf(items)
+			return t.List(items, layout.List(layout.Table{Columns: "KIND\tNAME\tVERSION\tRESULT"}, items, func(a *client.Applied) []string {
+				return []string{a.Kind, a.Name, layout.Dash(a.Version), "valid"}
+			}))
+		}}
+	fileFlags(cmd, &from)
+	cmd.Flags().BoolVar(&offline, "offline", false, "check locally, without a server")
+	return cmd
+}
+
+func (t *tool) validateFiles(ctx context.Context, found []client.File, offline bool) ([]client.Applied, error) {
+	if offline {
+		items, unchecked, err := files.Validate(found)
+		for _, name := range unchecked {
+			t.NoteWrapped("replictl: the params and where of schedule " + name + " are not checked: that needs its playbook, which is not among the files")
+		}
+		return items, err
+	}
+	c, err := t.conn.Client()
+	if err != nil {
+		return nil, err
+	}
+	items, err := c.Validate(ctx, found)
+	var answer *client.Error
+	if errors.As(err, &answer) { // the API answers both calls alike
+		answer.Message = strings.TrimSuffix(answer.Message, "; nothing was stored")
+	}
+	return items, err
+}
+
+// validation is the result of validate for programs.
+type validation struct {
+	Valid     bool             `json:"valid"`
+	Documents []client.Applied `json:"documents"`
+	Problems  []client.Problem `json:"problems"`
+}
+
+// printValidation prints a result, also where err is that there are problems; the exit code is 1 then.
+func (t *tool) printValidation(items []client.Applied, err error) error {
+	var answer *client.Error
+	if err != nil && (!errors.As(err, &answer) || len(answer.Problems) == 0) {
+		return err
+	}
+	result := validation{Valid: err == nil, Documents: items, Problems: []client.Problem{}}
+	if err != nil {
+		result.Documents, result.Problems = []client.Applied{}, answer.Problems
+	}
+	if failed := t.Print(result); failed != nil || err == nil {
+		return failed
+	}
+	return &exit.Status{Code: exit.Error}
+}
+
+func (t *tool) schema() *cobra.Command {
+	cmd := &cobra.Command{Use: "schema KIND", Short: "Print the JSON Schema of a kind of file, for editors and validators", Args: usage.Needs("KIND"),
+		Long: "Print the JSON Schema (draft-07) of a kind of file: " + strings.Join(schema.Kinds, ", ") + ". It needs no server.\n" +
+			"A server has the same schemas at /schemas/KIND.json.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !slices.Contains(schema.Kinds, args[0]) {
+				return exit.Usagef("%q is not a kind of file; use one of %s", args[0], strings.Join(schema.Kinds, ", "))
+			}
+			_, err := fmt.Fprint(t.Out, string(schema.JSON(args[0], playbook.Keys)))
+			return err
+		}}
+	return t.complete.Args(cmd, lookup.Fixed(schema.Kinds...))
 }

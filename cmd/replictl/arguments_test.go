@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 )
 
 func TestAWrongCommandLineSaysWhatToType(t *testing.T) {
@@ -22,7 +24,7 @@ func TestAWrongCommandLineSaysWhatToType(t *testing.T) {
 		"playbook delete x":                   "use get, list, revisions or stats",
 		"run rolling-restart":                 "replictl run start rolling-restart",
 	} {
-		if s := d.run(strings.Fields(typed)...); s.code != exitUsage || !strings.Contains(s.err, want) {
+		if s := d.run(strings.Fields(typed)...); s.code != exit.Usage || !strings.Contains(s.err, want) {
 			t.Errorf("%s: wanted %q: %+v", typed, want, s)
 		}
 	}
@@ -33,10 +35,10 @@ func TestArgumentsAndFlagsAreReadWithoutWhatIsAroundThem(t *testing.T) {
 	d.ok("apply", "-f", d.file+"\r")
 	d.ok("playbook", "get", "\ufeffrestart\r\n", "--revision", "1\r")
 	d.ok("node", "get", " node-1")
-	d.fails(exitUsage, "argument 1: character 3 is a zero-width space", "node", "get", "no\u200bde-1")
-	d.fails(exitUsage, "--node: begins and ends with \"", "plan", "restart", "--node", `"node-1"`)
-	d.fails(exitUsage, "--node has an empty value", "plan", "restart", "--node", " ")
-	d.fails(exitUsage, "--playbook has an empty value", "run", "list", "--playbook", " ")
+	d.fails(exit.Usage, "argument 1: character 3 is a zero-width space", "node", "get", "no\u200bde-1")
+	d.fails(exit.Usage, "--node: begins and ends with \"", "plan", "restart", "--node", `"node-1"`)
+	d.fails(exit.Usage, "--node has an empty value", "plan", "restart", "--node", " ")
+	d.fails(exit.Usage, "--playbook has an empty value", "run", "list", "--playbook", " ")
 	if out := d.ok("auth", "bind", "viewer", "--user", "\ufeffbob\n", "--clusters", "a, b"); !strings.HasPrefix(out, "user bob has the role viewer for clusters a, b ") {
 		t.Error(out)
 	}

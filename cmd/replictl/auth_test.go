@@ -10,6 +10,7 @@ import (
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
@@ -37,13 +38,13 @@ func TestTokensAndRolesAreGivenAndTakenAway(t *testing.T) {
 	go directory.Run(ctx)
 	t.Setenv("RCTL_SERVER", d.Serve("core-1", func(c *api.Config) { c.Directory, c.Login = directory, api.LoginRequired }).URL)
 
-	d.fails(exitError, "RCTL_TOKEN", "run", "list")
+	d.fails(exit.Error, "RCTL_TOKEN", "run", "list")
 	t.Setenv("RCTL_TOKEN", text)
 	if out := d.ok("auth", "whoami"); !strings.Contains(out, "first (token)") || !strings.Contains(out, "admin for all clusters and all playbooks") {
 		t.Error(out)
 	}
 	d.ok("auth", "token", "create", "by-name")
-	d.fails(exitError, "revoke takes its id; nothing was revoked\n  to revoke the one created at", "auth", "token", "revoke", "by-name")
+	d.fails(exit.Error, "revoke takes its id; nothing was revoked\n  to revoke the one created at", "auth", "token", "revoke", "by-name")
 	d.ok("apply", "-f", d.file)
 	made := strings.TrimSpace(d.ok("auth", "token", "create", "ci", "--ttl", "1h"))
 	if !strings.HasPrefix(made, access.TokenPrefix) || strings.ContainsAny(made, " \n") {
@@ -59,10 +60,10 @@ func TestTokensAndRolesAreGivenAndTakenAway(t *testing.T) {
 	if out := d.ok("auth", "can-i", "start", "--cluster", "demo"); out != "yes\n" {
 		t.Error(out)
 	}
-	if no := d.run("auth", "can-i", "approve"); no.code != exitError || no.out != "no: it needs the role approver or admin\n" {
+	if no := d.run("auth", "can-i", "approve"); no.code != exit.Error || no.out != "no: it needs the role approver or admin\n" {
 		t.Errorf("want no, with the roles that it needs; got %+v", no)
 	}
-	d.fails(exitError, "replictl auth whoami", "audit")
+	d.fails(exit.Error, "replictl auth whoami", "audit")
 	t.Setenv("RCTL_TOKEN", text)
 	id := strings.Fields(strings.Split(d.ok("auth", "token", "list"), "\n")[1])[0]
 	if id == "first" {
@@ -78,7 +79,7 @@ func TestTokensAndRolesAreGivenAndTakenAway(t *testing.T) {
 
 	d.ok("auth", "bind", "admin", "--token", "team", "--clusters", "demo")
 	t.Setenv("RCTL_TOKEN", d.ok("auth", "token", "create", "team"))
-	d.fails(exitError, "--cluster", "auth", "can-i", "start") // run start would take the only cluster
+	d.fails(exit.Error, "--cluster", "auth", "can-i", "start") // run start would take the only cluster
 	t.Setenv("RCTL_CLUSTER", "demo")
 	if can, does := d.run("auth", "can-i", "audit"), d.run("audit"); can.code != does.code {
 		t.Errorf("can-i audit: %+v; audit: %+v", can, does)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
@@ -77,7 +78,7 @@ func TestACampaignShowsItsChildrenAndTakesTheCommandsOfRuns(t *testing.T) {
 	d.shows(d.ok("run", "nodes", id), "REASON other RUNNING restart ACTING "+paused+" its run is paused demo RUNNING restart ACTING "+running)
 	d.shows(d.ok("run", "events", id), "cluster other: RUNNING")
 	d.shows(d.ok("run", "get", paused[:13]), "of campaign everywhere, run "+id)
-	d.fails(exitError, `has no cluster "x"`, "run", "logs", id, "x")
+	d.fails(exit.Error, `has no cluster "x"`, "run", "logs", id, "x")
 	if out := d.ok("run", "list"); strings.Contains(out, paused) || !strings.Contains(out, "a person is needed in 1 cluster") {
 		t.Error(out)
 	}
@@ -92,13 +93,13 @@ func TestACampaignShowsItsChildrenAndTakesTheCommandsOfRuns(t *testing.T) {
 	d.ok("run", "pause", "last", "--all")
 	d.ok("run", "resume", id, "--all")
 	d.shows(d.ok("run", "retry", id, "--revision", "latest"), id)
-	d.fails(exitUsage, "only --revision latest", "run", "retry", id, "--revision", "1")
+	d.fails(exit.Usage, "only --revision latest", "run", "retry", id, "--revision", "1")
 	if _, starts, got := d.Received(); len(starts) != 1 || !got[0].All || !got[1].All || !got[2].Latest {
 		t.Errorf("want one start, two commands with all, and one with latest; got %+v %+v", starts, got)
 	}
 	d.Move(id, apitest.Change{State: record.RunRunning, Event: record.EventRunWaiting,
 		Waiting: &record.Wait{For: record.WaitChild, Node: "other", Data: record.Document{"run": paused, "needs": "pause"}}})
-	d.fails(exitNotFinished, "run get "+paused, "run", "watch", id)
+	d.fails(exit.NotFinished, "run get "+paused, "run", "watch", id)
 	d.Memory.Delete(id) // as for somebody who may not read the campaign
 	d.shows(d.ok("run", "get", "last"), "run "+running)
 }
@@ -111,11 +112,8 @@ func TestSmallMistakesGetAHint(t *testing.T) {
 	}
 	d.write(filepath.Join(folder, "more", "demo.yaml"), demoDocument)
 	d.shows(d.run("apply", "-f", folder).err, "not read without -R")
-	d.fails(exitError, "did you mean "+d.file+"?", "apply", "-f", filepath.Join(folder, "restart.yml"))
-	d.fails(exitError, "the newest is 1", "run", "start", "restart", "--revision", "9")
+	d.fails(exit.Error, "did you mean "+d.file+"?", "apply", "-f", filepath.Join(folder, "restart.yml"))
+	d.fails(exit.Error, "the newest is 1", "run", "start", "restart", "--revision", "9")
 	d.Fail(&record.RejectedError{Code: record.CodePlaybookNotFound, Data: record.Document{"playbook": "restart", "revision": int64(9)}})
-	d.fails(exitError, "the newest is 1", "plan", "restart", "--revision", "9")
-	if line := pickLine(&record.PlanStage{Pick: &record.PlanPick{Count: 1}, OnFailure: "abort"}); strings.Contains(line, "takes its place") {
-		t.Error(line)
-	}
+	d.fails(exit.Error, "the newest is 1", "plan", "restart", "--revision", "9")
 }

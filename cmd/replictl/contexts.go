@@ -13,40 +13,21 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/cmd/internal/contexts"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/settings"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
-
-// keysOf are the settings that a context has.
-func keysOf(c contexts.Context) map[string]any {
-	keys := map[string]any{}
-	for key, value := range map[string]string{"server": c.Server, "cluster": c.Cluster, "output": c.Output, "ca_file": c.CAFile, "token": c.Token} {
-		if value != "" {
-			keys[key] = value
-		}
-	}
-	return keys
-}
-
-// setContext makes or changes a context. The first one becomes the current one.
-func setContext(file *contexts.File, name string, context contexts.Context, path string) error {
-	if contexts.IsDev(name) {
-		return fmt.Errorf("the context %s belongs to replicore dev: give yours another name", name)
-	}
-	file.Set(name, context)
-	if len(file.Contexts) == 1 {
-		file.Current = name
-	}
-	return file.Write(path)
-}
 
 func (t *tool) contexts() *cobra.Command {
 	return group("context", "Manage named sets of settings", t.contextList(), t.contextUse(), t.contextSet(), t.contextDelete())
 }
 
 func (t *tool) contextList() *cobra.Command {
-	return &cobra.Command{Use: "list", Short: "List the contexts", Args: needs(),
+	return &cobra.Command{Use: "list", Short: "List the contexts", Args: usage.Needs(),
 		RunE: func(*cobra.Command, []string) error {
-			file, err := contexts.ReadAll(t.contextsFile)
+			file, err := contexts.ReadAll(t.settings.ContextsFile)
 			if err != nil {
 				return err
 			}
@@ -57,57 +38,57 @@ func (t *tool) contextList() *cobra.Command {
 			}
 			items := []item{}
 			for _, name := range slices.Sorted(maps.Keys(file.Contexts)) {
-				items = append(items, item{Name: name, Current: name == t.contextName, Context: file.Contexts[name]})
+				items = append(items, item{Name: name, Current: name == t.settings.ContextName, Context: file.Contexts[name]})
 			}
-			return t.list(items, table{columns: "CURRENT\tNAME\tSERVER\tCLUSTER"}, len(items), func(i int) []string {
+			return t.List(items, layout.List(layout.Table{Columns: "CURRENT\tNAME\tSERVER\tCLUSTER"}, items, func(c *item) []string {
 				mark := ""
-				if items[i].Current {
+				if c.Current {
 					mark = "*"
 				}
-				return []string{mark, items[i].Name, items[i].Server, dash(items[i].Cluster)}
-			})
+				return []string{mark, c.Name, c.Server, layout.Dash(c.Cluster)}
+			}))
 		}}
 }
 
 func (t *tool) contextUse() *cobra.Command {
-	cmd := &cobra.Command{Use: "use NAME", Short: "Use a context from now on", Args: needs("NAME"),
+	cmd := &cobra.Command{Use: "use NAME", Short: "Use a context from now on", Args: usage.Needs("NAME"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			file, err := contexts.Read(t.contextsFile)
+			file, err := contexts.Read(t.settings.ContextsFile)
 			if err != nil {
 				return err
 			}
 			if _, ok := file.Contexts[args[0]]; !ok && !contexts.IsDev(args[0]) {
-				return fmt.Errorf("there is no context %q%s", args[0], cmp.Or(contextHint(args[0], file), "; to make it: replictl context set "+args[0]+" --server URL"))
+				return fmt.Errorf("there is no context %q%s", args[0], cmp.Or(settings.ContextHint(args[0], file), "; to make it: replictl context set "+args[0]+" --server URL"))
 			}
 			file.Current = args[0]
-			return file.Write(t.contextsFile)
+			return file.Write(t.settings.ContextsFile)
 		}}
-	cmd.ValidArgsFunction = t.contextNames
+	cmd.ValidArgsFunction = t.complete.Contexts
 	return cmd
 }
 
 func (t *tool) contextSet() *cobra.Command {
 	var tokenFile string
-	cmd := &cobra.Command{Use: "set NAME --server URL [--cluster C]", Short: "Create or change a context", Args: needs("NAME"),
+	cmd := &cobra.Command{Use: "set NAME --server URL [--cluster C]", Short: "Create or change a context", Args: usage.Needs("NAME"),
 		Long: `Create or change a context from --server, --ca-file, --cluster, --output and --token-file. The first context becomes the
 current one.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			file, err := contexts.Read(t.contextsFile)
+			file, err := contexts.Read(t.settings.ContextsFile)
 			if err != nil {
 				return err
 			}
 			set := file.Contexts[args[0]]
 			if cmd.Flags().Changed("server") {
-				set.Server = strings.Join(t.servers, ",")
+				set.Server = strings.Join(t.settings.Servers, ",")
 			}
 			if cmd.Flags().Changed("cluster") {
-				set.Cluster = t.settings.cluster
+				set.Cluster = t.settings.Cluster
 			}
 			if cmd.Flags().Changed("output") {
-				set.Output = t.format
+				set.Output = t.Format
 			}
 			if cmd.Flags().Changed("ca-file") {
-				if set.CAFile, err = filepath.Abs(t.caFile); err != nil {
+				if set.CAFile, err = filepath.Abs(t.settings.CAFile); err != nil {
 					return fmt.Errorf("find the file of --ca-file: %w", err)
 				}
 			}
@@ -127,9 +108,9 @@ current one.`,
 				}
 			}
 			if set.Server == "" {
-				return usagef("the server is missing: a context needs --server")
+				return exit.Usagef("the server is missing: a context needs --server")
 			}
-			return setContext(&file, args[0], set, t.contextsFile)
+			return settings.SetContext(&file, args[0], set, t.settings.ContextsFile)
 		}}
 	cmd.Flags().String("cluster", "", "the `cluster` that commands use with this context")
 	cmd.Flags().StringVar(&tokenFile, "token-file", "", "the `file` to read the token from")
@@ -137,47 +118,28 @@ current one.`,
 }
 
 func (t *tool) contextDelete() *cobra.Command {
-	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete a context", Args: needs("NAME"),
+	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete a context", Args: usage.Needs("NAME"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			all, err := contexts.ReadAll(t.contextsFile)
+			all, err := contexts.ReadAll(t.settings.ContextsFile)
 			if dev, ok := all.Contexts[args[0]]; ok && contexts.IsDev(args[0]) { // it was killed
-				return contexts.DeleteDev(t.contextsFile, dev)
+				return contexts.DeleteDev(t.settings.ContextsFile, dev)
 			}
 			if err != nil {
 				return err
 			}
-			file, err := contexts.Read(t.contextsFile)
+			file, err := contexts.Read(t.settings.ContextsFile)
 			if err != nil {
 				return err
 			}
 			if _, ok := file.Contexts[args[0]]; !ok {
-				return fmt.Errorf("there is no context %q%s", args[0], cmp.Or(contextHint(args[0], file), seeContexts))
+				return fmt.Errorf("there is no context %q%s", args[0], cmp.Or(settings.ContextHint(args[0], file), settings.SeeContexts))
 			}
 			delete(file.Contexts, args[0])
 			if file.Current == args[0] {
 				file.Current = ""
 			}
-			return file.Write(t.contextsFile)
+			return file.Write(t.settings.ContextsFile)
 		}}
-	cmd.ValidArgsFunction = t.contextNames
+	cmd.ValidArgsFunction = t.complete.Contexts
 	return cmd
-}
-
-// contextNames completes the name of a context.
-func (t *tool) contextNames(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	if len(args) > 0 || t.settings.load(cmd.Flags()) != nil {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	file, err := contexts.ReadAll(t.contextsFile)
-	if err != nil {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	return slices.Sorted(maps.Keys(file.Contexts)), cobra.ShellCompDirectiveNoFileComp
-}
-
-const seeContexts = "; to see the contexts: replictl context list"
-
-// contextHint offers the context that name misspells.
-func contextHint(name string, file contexts.File) string {
-	return nameHint(name, append(slices.Sorted(maps.Keys(file.Contexts)), contexts.Dev))
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
@@ -50,18 +52,18 @@ func TestOnlyDocumentsOfPeopleAreReadInAFolder(t *testing.T) {
 	if got := names("-f", root); got != "b a c" {
 		t.Errorf("the folder has %q", got)
 	}
-	d.fails(exitError, "gone: no such file", "validate", "--offline", "-R", "-f", root)
+	d.fails(exit.Error, "gone: no such file", "validate", "--offline", "-R", "-f", root)
 	if err := os.Remove(filepath.Join(root, "gone")); err != nil {
 		t.Fatal(err)
 	}
 	if got := names("-R", "-f", root); got != "b a d c" {
 		t.Errorf("the folder and its subfolders have %q", got)
 	}
-	d.fails(exitError, "contains no playbook", "validate", "--offline", "-f", filepath.Join(root, "later.yaml"))
-	d.fails(exitError, "extends", "validate", "--offline", "-f", filepath.Join(root, ".yamllint.yaml"))
-	d.fails(exitError, "only comments", "validate", "--offline", "-f", d.tree(map[string]string{"later.yaml": "# not yet\n"}))
-	d.fails(exitError, "empty.yaml:1:1: the text contains no playbook", "validate", "--offline", "-f", d.tree(map[string]string{"a.yaml": named("a"), "empty.yaml": "\n"}))
-	d.fails(exitError, "-R reads its subfolders too", "validate", "--offline", "-f", d.tree(map[string]string{"below/d.yaml": named("d")}))
+	d.fails(exit.Error, "contains no playbook", "validate", "--offline", "-f", filepath.Join(root, "later.yaml"))
+	d.fails(exit.Error, "extends", "validate", "--offline", "-f", filepath.Join(root, ".yamllint.yaml"))
+	d.fails(exit.Error, "only comments", "validate", "--offline", "-f", d.tree(map[string]string{"later.yaml": "# not yet\n"}))
+	d.fails(exit.Error, "empty.yaml:1:1: the text contains no playbook", "validate", "--offline", "-f", d.tree(map[string]string{"a.yaml": named("a"), "empty.yaml": "\n"}))
+	d.fails(exit.Error, "-R reads its subfolders too", "validate", "--offline", "-f", d.tree(map[string]string{"below/d.yaml": named("d")}))
 }
 
 func TestAFileIsReadWhateverItsName(t *testing.T) {
@@ -75,12 +77,12 @@ func TestAFileIsReadWhateverItsName(t *testing.T) {
 	root := d.tree(map[string]string{"a.yaml": named("a"), "b,c.yaml": named("b")})
 	t.Chdir(root)
 	for _, several := range []string{"a.yaml,-", `a.yaml,"b,c.yaml"`} {
-		if s := d.runAt(t.Context(), terminal{in: strings.NewReader(named("b"))}, "validate", "-f", several); s.code != exitDone || strings.Count(s.out, "valid") != 2 {
+		if s := d.runAt(t.Context(), console.Terminal{In: strings.NewReader(named("b"))}, "validate", "-f", several); s.code != exit.Done || strings.Count(s.out, "valid") != 2 {
 			t.Errorf("%s: %+v", several, s)
 		}
 	}
-	d.fails(exitError, "read a.yaml,d.yaml: there is no such file, and none called d.yaml", "validate", "-f", "a.yaml,d.yaml")
-	d.fails(exitUsage, "has an empty value", "validate", "-f", "a.yaml,")
+	d.fails(exit.Error, "read a.yaml,d.yaml: there is no such file, and none called d.yaml", "validate", "-f", "a.yaml,d.yaml")
+	d.fails(exit.Usage, "has an empty value", "validate", "-f", "a.yaml,")
 }
 
 func TestLinksBetweenFoldersAreFollowedOnce(t *testing.T) {
@@ -94,21 +96,22 @@ func TestLinksBetweenFoldersAreFollowedOnce(t *testing.T) {
 		t.Error(out)
 	}
 	d.link("self", filepath.Join(root, "top/self"))
-	d.fails(exitError, "top/self: too many levels of symbolic links", "validate", "--offline", "-R", "-f", filepath.Join(root, "top"))
+	d.fails(exit.Error, "top/self: too many levels of symbolic links", "validate", "--offline", "-R", "-f", filepath.Join(root, "top"))
 }
 
 func TestAFolderThatIsTooDeepIsNamed(t *testing.T) {
+	const maxFolderDepth = 32
 	d := offline(t)
 	root := d.tree(map[string]string{strings.Repeat("d/", maxFolderDepth) + "a.yaml": named("a")})
 	d.ok("validate", "--offline", "-R", "-f", root)
 	root = d.tree(map[string]string{strings.Repeat("d/", maxFolderDepth+1) + "a.yaml": named("a")})
-	d.fails(exitError, "folders are nested more than 32 deep", "validate", "--offline", "-R", "-f", root)
+	d.fails(exit.Error, "folders are nested more than 32 deep", "validate", "--offline", "-R", "-f", root)
 }
 
 func TestTheStandardInputIsBounded(t *testing.T) {
 	d := offline(t)
-	s := d.runAt(t.Context(), terminal{in: strings.NewReader(strings.Repeat("#", 2<<20))}, "validate", "--offline", "-f", "-")
-	if s.code != exitError || !strings.Contains(s.err, "stdin:1:1: the text has more than 1048576 bytes") {
+	s := d.runAt(t.Context(), console.Terminal{In: strings.NewReader(strings.Repeat("#", 2<<20))}, "validate", "--offline", "-f", "-")
+	if s.code != exit.Error || !strings.Contains(s.err, "stdin:1:1: the text has more than 1048576 bytes") {
 		t.Errorf("want an error that names the bound; got %+v", s)
 	}
 }

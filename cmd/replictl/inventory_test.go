@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -80,6 +81,6 @@ func TestPrometheusGetsTargets(t *testing.T) {
 	if got := d.ok("inventory", "--for", "prometheus", "--port", "9121", "--cluster", "orders"); got != want {
 		t.Error(got)
 	}
-	d.fails(exitUsage, "--port", "inventory", "--for", "prometheus")
-	d.fails(exitUsage, "ansible or prometheus", "inventory", "--for", "puppet")
+	d.fails(exit.Usage, "--port", "inventory", "--for", "prometheus")
+	d.fails(exit.Usage, "ansible or prometheus", "inventory", "--for", "puppet")
 }

@@ -14,6 +14,9 @@ import (
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/internal/contexts"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/settings"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -25,7 +28,7 @@ const (
 )
 
 func (t *tool) login() *cobra.Command {
-	return &cobra.Command{Use: "login", Short: "Log in with a browser, on this machine or another one", Args: needs(),
+	return &cobra.Command{Use: "login", Short: "Log in with a browser, on this machine or another one", Args: usage.Needs(),
 		Long: `Log in with a browser, on this machine or another one: open the printed address, log in, and compare the code. The login
 lasts 12 hours and is kept in the context. If there is no context, one named "default" is created for --server.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -33,8 +36,8 @@ lasts 12 hours and is kept in the context. If there is no context, one named "de
 			if err != nil {
 				return err
 			}
-			t.token = access.NewTokenText() // of which the control plane only gets the hash
-			c, err := t.client()
+			t.settings.Token = access.NewTokenText() // of which the control plane only gets the hash
+			c, err := t.conn.Client()
 			if err != nil {
 				return err
 			}
@@ -42,42 +45,42 @@ lasts 12 hours and is kept in the context. If there is no context, one named "de
 				return err
 			}
 			kept := file.Contexts[name]
-			kept.Token = t.token
-			if err := setContext(&file, name, kept, t.contextsFile); err != nil {
+			kept.Token = t.settings.Token
+			if err := settings.SetContext(&file, name, kept, t.settings.ContextsFile); err != nil {
 				return err
 			}
 			who, err := c.WhoAmI(cmd.Context())
 			if err != nil {
 				return err
 			}
-			t.printf("logged in as %s", who.Name)
+			t.Printf("logged in as %s", who.Name)
 			return nil
 		}}
 }
 
 // ownContext is the context that a login is kept in, with the servers that are in use.
 func (t *tool) ownContext() (contexts.File, string, error) {
-	file, err := contexts.Read(t.contextsFile)
+	file, err := contexts.Read(t.settings.ContextsFile)
 	if err != nil {
 		return file, "", err
 	}
-	servers, name := strings.Join(t.servers, ","), t.contextName
+	servers, name := strings.Join(t.settings.Servers, ","), t.settings.ContextName
 	if name == "" {
 		name = "default"
 	}
 	kept, exists := file.Contexts[name]
 	switch {
 	case exists && kept.Server != servers:
-		return file, "", usagef("the context %s is for %s, not for %s; make another one: replictl context set NAME --server %s, then: replictl login --context NAME",
+		return file, "", exit.Usagef("the context %s is for %s, not for %s; make another one: replictl context set NAME --server %s, then: replictl login --context NAME",
 			name, kept.Server, servers, servers)
 	case !exists:
 		made := contexts.Context{Server: servers}
-		if t.caFile != "" {
-			if made.CAFile, err = filepath.Abs(t.caFile); err != nil {
+		if t.settings.CAFile != "" {
+			if made.CAFile, err = filepath.Abs(t.settings.CAFile); err != nil {
 				return file, "", fmt.Errorf("find the file of --ca-file: %w", err)
 			}
 		}
-		err = setContext(&file, name, made, t.contextsFile)
+		err = settings.SetContext(&file, name, made, t.settings.ContextsFile)
 	}
 	return file, name, err
 }
@@ -89,7 +92,7 @@ func (t *tool) awaitLogin(ctx context.Context, c *client.Client) error {
 	every := time.NewTicker(loginEvery)
 	defer every.Stop()
 	for asked := false; ; {
-		accepted, err := c.LoggedIn(ctx, t.token)
+		accepted, err := c.LoggedIn(ctx, t.settings.Token)
 		switch {
 		case ctx.Err() != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded):
 			return ctx.Err()
@@ -99,8 +102,8 @@ func (t *tool) awaitLogin(ctx context.Context, c *client.Client) error {
 			return err
 		case !asked:
 			asked = true
-			t.note("Open this address in a browser, on any machine:\n\n  %s\n\nand let replictl log in if it shows this code: %s\n",
-				c.LoginURL(t.token), access.ConfirmCode(access.HashToken(t.token)))
+			t.Note("Open this address in a browser, on any machine:\n\n  %s\n\nand let replictl log in if it shows this code: %s\n",
+				c.LoginURL(t.settings.Token), access.ConfirmCode(access.HashToken(t.settings.Token)))
 		}
 		select {
 		case <-every.C:
@@ -110,31 +113,31 @@ func (t *tool) awaitLogin(ctx context.Context, c *client.Client) error {
 }
 
 func (t *tool) logout() *cobra.Command {
-	return &cobra.Command{Use: "logout", Short: "Forget the token of the context, and end the login", Args: needs(),
+	return &cobra.Command{Use: "logout", Short: "Forget the token of the context, and end the login", Args: usage.Needs(),
 		Long: "Forget the token of the context. A token from replictl login is revoked; any other token stays valid.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			file, err := contexts.Read(t.contextsFile)
+			file, err := contexts.Read(t.settings.ContextsFile)
 			if err != nil {
 				return err
 			}
-			kept := file.Contexts[t.contextName]
+			kept := file.Contexts[t.settings.ContextName]
 			if kept.Token == "" {
 				return fmt.Errorf("nobody is logged in: the context has no token")
 			}
-			t.token = kept.Token // not that of RCTL_TOKEN
-			c, err := t.client()
+			t.settings.Token = kept.Token // not that of RCTL_TOKEN
+			c, err := t.conn.Client()
 			if err != nil {
 				return err
 			}
 			failed := endLogin(cmd.Context(), c)
 			kept.Token = ""
-			if err := setContext(&file, t.contextName, kept, t.contextsFile); err != nil {
+			if err := settings.SetContext(&file, t.settings.ContextName, kept, t.settings.ContextsFile); err != nil {
 				return err
 			}
 			if failed != nil {
 				return fmt.Errorf("the token is forgotten here, but could not be revoked, and expires within 12 hours: %w", failed)
 			}
-			t.printf("logged out")
+			t.Printf("logged out")
 			return nil
 		}}
 }
@@ -149,4 +152,18 @@ func endLogin(ctx context.Context, c *client.Client) error {
 		return nil // it has expired, or was revoked
 	}
 	return err
+}
+
+func (t *tool) page() *cobra.Command {
+	return &cobra.Command{Use: "page", Short: "Print a link that logs a browser in to the web page", Args: usage.Needs(),
+		Long: `Print a link to the web page. The link logs one browser in with the token that replictl uses. It works once, within
+10 minutes. The browser stays logged in for 12 hours, or until the token expires if that is earlier.`,
+		RunE: t.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+			url, err := c.PageURL(ctx)
+			if err != nil {
+				return err
+			}
+			t.Printf("%s", url)
+			return nil
+		})}
 }

@@ -8,16 +8,18 @@ import (
 	"syscall"
 
 	"golang.org/x/term"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
 )
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := execute(ctx, os.Args[1:], terminal{
-		in: os.Stdin, out: os.Stdout, err: os.Stderr,
-		asks:     term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stderr.Fd())),
-		draws:    term.IsTerminal(int(os.Stdout.Fd())) && os.Getenv("TERM") != "dumb",
-		drawsErr: term.IsTerminal(int(os.Stderr.Fd())) && os.Getenv("TERM") != "dumb",
-		size:     func() (int, int) { return sizeOf(os.Stdout, os.Stderr) },
+	code := execute(ctx, os.Args[1:], console.Terminal{
+		In: os.Stdin, Out: os.Stdout, Err: os.Stderr,
+		Asks:     term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stderr.Fd())),
+		Draws:    term.IsTerminal(int(os.Stdout.Fd())) && os.Getenv("TERM") != "dumb",
+		DrawsErr: term.IsTerminal(int(os.Stderr.Fd())) && os.Getenv("TERM") != "dumb",
+		Size:     func() (int, int) { return sizeOf(os.Stdout, os.Stderr) },
 	})
 	stop()
 	os.Exit(code)

@@ -2,6 +2,9 @@
 
 package main
 
-import "github.com/replicante-io/playbooks/internal/manpages"
+import (
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
+	"github.com/replicante-io/playbooks/internal/manpages"
+)
 
-func init() { manpages.Main((&tool{}).root()) }
+func init() { manpages.Main(newTool(console.Terminal{}, nil).root()) }

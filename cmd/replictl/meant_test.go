@@ -1,12 +1,18 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 )
 
 func TestAnUnknownCommandIsFollowedByTheOneThatWasMeant(t *testing.T) {
-	root := (&tool{}).root()
+	root := newTool(console.Terminal{}, nil).root()
 	for typed, want := range map[string]string{
 		"logs last":         "run logs",
 		"show last":         "run get, node get, playbook get, schedule get or freeze get",
@@ -29,17 +35,22 @@ func TestAnUnknownCommandIsFollowedByTheOneThatWasMeant(t *testing.T) {
 		"zzzzzz":            "",
 	} {
 		cmd, args, _ := root.Find(strings.Fields(typed))
-		if got := either(meant(cmd, args)); got != want {
+		_, got, _ := strings.Cut(usage.NeedsCommand(cmd, args).Error(), "; did you mean ")
+		if strings.TrimSuffix(got, "?") != want {
 			t.Errorf("%s: %q, wanted %q", typed, got, want)
 		}
 	}
-	for word, names := range synonyms {
+	exists := map[string]bool{}
+	for commands := root.Commands(); len(commands) > 0; commands = slices.Concat(commands[1:], commands[0].Commands()) {
+		exists[commands[0].Name()], exists[strings.TrimPrefix(commands[0].CommandPath(), "replictl ")] = true, true
+	}
+	for word, names := range usage.Synonyms {
 		for _, name := range names {
-			if len(commandsNamed(root, []string{name})) == 0 {
+			if !exists[name] {
 				t.Errorf("%s stands for %s, which does not exist", word, name)
 			}
 		}
-		if subcommand(root, word) != "" {
+		if slices.ContainsFunc(root.Commands(), func(c *cobra.Command) bool { return c.Name() == word || c.Name()+"s" == word }) {
 			t.Errorf("%s is a command", word)
 		}
 	}

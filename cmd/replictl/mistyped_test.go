@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
@@ -40,7 +41,7 @@ func TestAMistypedNameIsFollowedByTheOneThatWasMeant(t *testing.T) {
 			t.Errorf("%s: wanted %q:\n%s", typed, want, s.err)
 		}
 	}
-	d.fails(exitError, "replictl apply -f FILE", "run", "start", "backup")
+	d.fails(exit.Error, "replictl apply -f FILE", "run", "start", "backup")
 	d.ok("run", "list", "--playbook", "restrat")
 }
 
@@ -52,7 +53,7 @@ func TestLastIsTheNewestRunOfTheClusterThatIsNamed(t *testing.T) {
 	if got := read[record.Run](t, d.ok("run", "get", "last", "--cluster", "demo", "-o", "json")); got.ID != run.ID {
 		t.Errorf("the last run is %s, not %s", got.ID, run.ID)
 	}
-	d.fails(exitError, "there is no run of cluster orders", "run", "cancel", "last", "-c", "orders")
-	d.fails(exitUsage, "leave it out", "run", "cancel", run.ID, "-c", "orders")
-	d.fails(exitError, "did you mean demo?", "run", "get", "last", "-c", "dmeo")
+	d.fails(exit.Error, "there is no run of cluster orders", "run", "cancel", "last", "-c", "orders")
+	d.fails(exit.Usage, "leave it out", "run", "cancel", run.ID, "-c", "orders")
+	d.fails(exit.Error, "did you mean demo?", "run", "get", "last", "-c", "dmeo")
 }

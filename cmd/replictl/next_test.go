@@ -4,117 +4,17 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
-
-func commandsOf(suggestions []suggestion) string {
-	commands := []string{}
-	for _, s := range suggestions {
-		commands = append(commands, s.command)
-	}
-	return strings.Join(commands, "; ")
-}
-
-func TestAnErrorIsFollowedByCommandsThatHelp(t *testing.T) {
-	for _, c := range []struct{ code, path, arg, want string }{
-		{record.CodePlaybookNotFound, "run start", "restart", "apply -f FILE; playbook list"},
-		{notFound, "run start", "restart", "apply -f FILE; playbook list"},
-		{notFound, "playbook get", "restart", "apply -f FILE; playbook list"},
-		{record.CodeNoNodes, "run start", "restart", "cluster list"},
-		{notFound, "node list", "", "cluster list"},
-		{notFound, "node get", "a", "node list --cluster orders"},
-		{notFound, "run get", "0195", "run list"},
-		{notFound, "run resolve", "0195", "run list; run nodes 0195"},
-		{record.CodeWrongState, "run resume", "0195", "run get 0195"},
-		{record.CodeClusterBusy, "run start", "restart", "run list --cluster orders"},
-		{record.CodeBadParams, "run start", "restart", "playbook get restart"},
-		{"internal", "run start", "restart", ""},
-	} {
-		args := []string{c.arg}
-		if c.arg == "" {
-			args = nil
-		}
-		if got := commandsOf(afterError(c.code, "replictl "+c.path, args, "orders")); got != c.want {
-			t.Errorf("%s after %s: %q, wanted %q", c.code, c.path, got, c.want)
-		}
-	}
-}
-
-func TestARunThatNeedsAnOperatorIsFollowedByCommands(t *testing.T) {
-	unknown := func(name string) record.RunNode { return record.RunNode{Node: name, State: record.NodeUnknown} }
-	locked := record.RunNode{Node: "c", State: record.NodeFailed, Error: &record.Error{Code: record.CodeUnsettled,
-		Data: record.Document{"run": "r0", "node": "c"}}}
-	limit := record.Document{"code": record.CauseMaxUnavailable, "default": true, "named": []any{
-		map[string]any{"node": "b", "run": "r0"}, map[string]any{"node": "a", "status": "UNREACHABLE"}}}
-	for name, c := range map[string]struct {
-		run    record.Run
-		unwell []record.RunNode
-		want   string
-	}{
-		"running": {record.Run{State: record.RunRunning}, nil, ""},
-		"failed":  {record.Run{State: record.RunFailed}, []record.RunNode{{Node: "a", State: record.NodeFailed}}, ""},
-		"paused":  {record.Run{State: record.RunPaused}, nil, "run resume r1; run cancel r1"},
-		"failed with an unknown node": {record.Run{State: record.RunFailed, StartTS: new(time.Time), Counts: map[record.NodeState]int{record.NodeUnknown: 1}},
-			[]record.RunNode{unknown("a")}, "run retry r1; run resolve r1 a DONE|FAILED --reason WHY"},
-		"paused by a failure": {record.Run{State: record.RunPaused, StartTS: new(time.Time), Counts: map[record.NodeState]int{record.NodeFailed: 1}, Stages: []record.RunStage{{State: record.StageRunning,
-			Counts: map[record.NodeState]int{record.NodeFailed: 1}}}}, nil, "run retry r1; run resume r1; run cancel r1"},
-		"queued": {record.Run{State: record.RunPending, Waiting: &record.Wait{For: record.WaitQueue, Data: record.Document{"run": "r0"}}}, nil,
-			"run get r0"},
-		"queued behind a paused run": {record.Run{State: record.RunPending, Waiting: &record.Wait{For: record.WaitQueue,
-			Data: record.Document{"run": "r0", "needs": "pause"}}}, nil, "run get r0; run resume r0; run cancel r0"},
-		"one unknown":   {record.Run{State: record.RunFailed}, []record.RunNode{unknown("a")}, "run resolve r1 a DONE|FAILED --reason WHY"},
-		"two unknown":   {record.Run{State: record.RunFailed}, []record.RunNode{unknown("a"), unknown("b")}, "run resolve r1 NODE DONE|FAILED --reason WHY"},
-		"other run's":   {record.Run{State: record.RunFailed}, []record.RunNode{locked}, "run resolve r0 c DONE|FAILED --reason WHY"},
-		"waits for one": {record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitUnsettled, Node: "a"}}, nil, "run resolve r1 a DONE|FAILED --reason WHY"},
-		"waits for another run's": {record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitUnsettled, Node: "c",
-			Data: record.Document{"run": "r0"}}}, nil, "run resolve r0 c DONE|FAILED --reason WHY"},
-		"held by the default limit": {record.Run{State: record.RunRunning, Cluster: "c", Waiting: &record.Wait{For: record.WaitNode, Until: new(time.Time), Data: limit}}, nil,
-			"node disable a --cluster c --reason WHY; run resume r1 --override limit --reason WHY"},
-		"held by the playbook's limit": {record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitNode, Until: new(time.Time),
-			Data: record.Document{"code": record.CauseMaxUnavailable}}}, nil, ""},
-		"held by copies": {record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitNode, Until: new(time.Time), Data: record.Document{"code": record.CauseCopies}}}, nil,
-			"run resume r1 --override copies --reason WHY"},
-		"failed at the default limit": {record.Run{State: record.RunFailed, Cluster: "c", StartTS: new(time.Time), Counts: map[record.NodeState]int{record.NodeNotReached: 1},
-			Error: &record.Error{Code: record.CodeLimitTimeout, Data: record.Document{"why": map[string]any{"code": record.CauseMaxUnavailable, "data": map[string]any(limit)}}}}, nil,
-			"run retry r1; node disable a --cluster c --reason WHY; run retry r1 --override limit --reason WHY"},
-	} {
-		c.run.ID = "r1"
-		if got := commandsOf(afterRun(view{run: c.run, unwell: c.unwell})); got != c.want {
-			t.Errorf("%s: %q, wanted %q", name, got, c.want)
-		}
-	}
-}
-
-func TestAStartSaysWhyTheRunHasEndedAtOnce(t *testing.T) {
-	var printed strings.Builder
-	writeStarted(&printed, &record.Run{ID: "r1", State: record.RunFailed, Error: &record.Error{Message: "a must be at least 1"}}, plainWidth)
-	if !strings.Contains(printed.String(), "FAILED\n  a must be at least 1\n") {
-		t.Errorf("printed %q", printed.String())
-	}
-}
-
-func TestASuggestionThatIsWiderThanTheTerminalCanStillBeCopied(t *testing.T) {
-	s := suggestion{"start it all the same", "run start restart-everything --cluster orders --override-freeze --reason WHY"}
-	for width, want := range map[int]string{
-		0:   "  to start it all the same: replictl run start restart-everything --cluster orders --override-freeze --reason WHY",
-		200: "  to start it all the same: replictl run start restart-everything --cluster orders --override-freeze --reason WHY",
-		100: "  to start it all the same:\n    replictl run start restart-everything --cluster orders --override-freeze --reason WHY",
-		60:  "  to start it all the same:\n    replictl run start restart-everything --cluster orders \\\n      --override-freeze --reason WHY",
-	} {
-		if got := strings.Join(s.lines(width), "\n"); got != want {
-			t.Errorf("in %d columns:\n%s", width, got)
-		}
-	}
-}
 
 func TestMessagesBreakBetweenWords(t *testing.T) {
 	d := newOperator(t)
 	for _, args := range [][]string{{"run", "resolve", "last"}, {"show"}, {"run", "start", "none", "--cluster", "demo"}} {
 		whole := strings.Fields(d.run(args...).err)
-		s := d.runAt(t.Context(), terminal{drawsErr: true, size: func() (int, int) { return 60, 30 }}, args...)
+		s := d.runAt(t.Context(), console.Terminal{DrawsErr: true, Size: func() (int, int) { return 60, 30 }}, args...)
 		if got := strings.Fields(strings.ReplaceAll(s.err, "\\\n", "\n")); !slices.Equal(got, whole) {
 			t.Errorf("%v:\n%s", args, s.err)
 		}
@@ -129,19 +29,8 @@ func TestMessagesBreakBetweenWords(t *testing.T) {
 func TestValidateDoesNotSpeakOfStoring(t *testing.T) {
 	d := newOperator(t)
 	d.write(d.file, strings.Replace(apitest.Playbook, "      steps:", "      stepz:", 1))
-	if s := d.fails(exitError, "found", "validate", "-f", d.file); strings.Contains(s.err, "stored") {
+	if s := d.fails(exit.Error, "found", "validate", "-f", d.file); strings.Contains(s.err, "stored") {
 		t.Error(s.err)
 	}
-	d.fails(exitError, "nothing was stored", "apply", "-f", d.file)
-}
-
-func TestTheHintsOfARunThatWaitsForAnApprovalFitTheTerminal(t *testing.T) {
-	run := record.Run{ID: "0195f3a0-0000-7000-8000-000000000001", State: record.RunPendingApprove}
-	var started strings.Builder
-	writeStarted(&started, &run, 100)
-	for _, shown := range []string{started.String(), strings.Join(suggestionLines(afterRun(view{run: run}), 100), "\n")} {
-		if !strings.Contains(shown, "\n    replictl run reject "+run.ID+" --reason WHY") {
-			t.Errorf("it shows:\n%s", shown)
-		}
-	}
+	d.fails(exit.Error, "nothing was stored", "apply", "-f", d.file)
 }

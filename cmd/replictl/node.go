@@ -1,38 +1,39 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
-	"io"
-	"maps"
 	"slices"
-	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/record"
 )
 
 func (t *tool) node() *cobra.Command {
 	cmd := group("node", "Show, enrol, disable and forget nodes", t.nodeList(), t.nodeGet(), t.nodeHistory(), t.nodeDisable(), t.nodeEnable(), t.nodeForget(), t.nodeEnrollToken())
 	cmd.PersistentFlags().StringP("cluster", "c", "", "the `cluster` of the nodes")
-	t.completeCluster(cmd)
+	t.complete.Cluster(cmd)
 	return cmd
 }
 
 // clientOfCluster is for commands about the nodes of one cluster.
 func (t *tool) clientOfCluster(ctx context.Context) (c *client.Client, cluster string, err error) {
-	if cluster, err = t.chosenCluster(ctx); err == nil {
-		c, err = t.client()
+	if cluster, err = t.find.ClusterFor(ctx, ""); err == nil {
+		c, err = t.conn.Client()
 	}
 	return c, cluster, err
 }
 
 func (t *tool) nodeList() *cobra.Command {
-	return &cobra.Command{Use: "list [--cluster C]", Short: "List the nodes of a cluster", Args: needs(),
+	return &cobra.Command{Use: "list [--cluster C]", Short: "List the nodes of a cluster", Args: usage.Needs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, cluster, err := t.clientOfCluster(cmd.Context())
 			if err != nil {
@@ -43,50 +44,12 @@ func (t *tool) nodeList() *cobra.Command {
 				return err
 			}
 			slices.SortFunc(items, func(a, b record.Node) int { return record.CompareIDs(a.NodeID, b.NodeID) })
-			return t.list(items, table{columns: "NODE\tSTATUS\tROLE\tPRESENT\tVERSION\tOBSERVED\tAGENT\tREASON", text: "REASON", spare: []string{"OBSERVED", "AGENT", "VERSION"}}, len(items), func(i int) []string {
-				n := items[i]
-				return []string{n.NodeID, string(n.Status), dash(n.Role), presence(n), dash(n.StoreVersion), when(n.ObservedTS), agentPlace(n.AgentURL),
-					dash(oneLine(n.StatusReason))}
-			})
+			return t.List(items, render.Nodes(items))
 		}}
 }
 
-// agentPlace says where an agent is reached.
-func agentPlace(url string) string {
-	if url != "" && record.AgentAddress(url) == "" {
-		return "dials out"
-	}
-	return dash(url)
-}
-
-// agentLine is agentPlace with the agent's version.
-func agentLine(n record.Node) string {
-	if record.AgentAddress(n.AgentURL) == "" && n.AgentVersion != "" {
-		return agentPlace(n.AgentURL) + ", version " + n.AgentVersion
-	}
-	return agentPlace(n.AgentURL) + " " + n.AgentVersion
-}
-
-func presence(n record.Node) string {
-	switch {
-	case n.Present:
-		return "yes"
-	case n.Disabled:
-		return "disabled since " + when(n.GoneTS)
-	}
-	return "gone since " + when(n.GoneTS)
-}
-
-// status is the status of a node with the reason for it.
-func status(n record.Node) string {
-	if n.StatusReason == "" {
-		return string(n.Status)
-	}
-	return string(n.Status) + ": " + oneLine(n.StatusReason)
-}
-
 func (t *tool) nodeGet() *cobra.Command {
-	cmd := &cobra.Command{Use: "get NODE [--cluster C]", Short: "Show a node", Args: needs("NODE"),
+	cmd := &cobra.Command{Use: "get NODE [--cluster C]", Short: "Show a node", Args: usage.Needs("NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, cluster, err := t.clientOfCluster(cmd.Context())
 			if err != nil {
@@ -96,73 +59,13 @@ func (t *tool) nodeGet() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.one(n, func(w io.Writer) {
-				_, _ = io.WriteString(w, rows(nodeLines(n)))
-			})
+			return t.Show(n, render.Node(n))
 		}}
-	return t.completing(cmd, nodeNames)
-}
-
-func nodeLines(n record.Node) [][]string {
-	attributes := []byte("-")
-	if len(n.Attributes) > 0 {
-		attributes, _ = json.Marshal(n.Attributes) // a Document holds JSON values only
-	}
-	lines := [][]string{{"Node:", n.NodeID}, {"Cluster:", n.ClusterID}, {"Status:", status(n)},
-		{"Role:", dash(n.Role)}, {"Present:", presence(n)}, {"Agent:", agentLine(n)},
-		{"Store:", dash(strings.TrimSpace(n.StoreID + " " + n.StoreVersion))}, {"Attributes:", string(attributes)}, {"Observed:", when(n.ObservedTS)}}
-	if n.LastRole != "" {
-		lines = append(lines, []string{"Last role:", n.LastRole})
-	}
-	if n.Hangs {
-		lines = append(lines, []string{"Hangs:", "its last two probes have timed out, so it counts as down"})
-	}
-	if n.UnsafeToStop != "" {
-		lines = append(lines, []string{"Unsafe to stop:", oneLine(n.UnsafeToStop)})
-	}
-	if n.MinHealthyCopies > 0 {
-		lines = append(lines, []string{"Copies:", fmt.Sprintf("the cluster needs %d healthy", n.MinHealthyCopies)})
-	}
-	if !n.Present && n.HoldsCopy() {
-		lines = append(lines, []string{"Kept:", fmt.Sprintf("its copies count as missing until it is back; if it is gone for good: replictl node forget %s --cluster %s",
-			n.NodeID, n.ClusterID)})
-	}
-	if n.Replica != "" {
-		lines = append(lines, []string{"Connected to:", "replica " + n.Replica})
-	}
-	if n.NoLease && n.Present {
-		lines = append(lines, []string{"Key:", "has no lease in etcd: the node stays present when its agent ends, until somebody deletes the key"})
-	}
-	if n.Machine+n.MachineID != "" {
-		lines = append(lines, []string{"Machine:", strings.TrimSpace(n.Machine + " " + n.MachineID)})
-	}
-	for _, other := range n.Refused {
-		lines = append(lines, []string{"Refused:", fmt.Sprintf("another agent wants to be this node: %s on machine %s; stop it, or give it another node id",
-			cmp.Or(record.AgentAddress(other.AgentURL), "it runs"), dash(strings.TrimSpace(other.Machine+" "+other.MachineID)))})
-	}
-	if n.NoProbe {
-		lines = append(lines, []string{"Probe:", "none: nothing says whether the datastore is healthy"})
-	}
-	if n.Kinds != nil {
-		lines = append(lines, []string{"Actions:", strings.Join(n.Kinds, " ")})
-	}
-	for _, kind := range slices.Sorted(maps.Keys(n.Effects)) {
-		if effect := n.Effects[kind]; effect != record.EffectNone {
-			lines = append(lines, []string{"Effect:", string(effect) + " by " + kind})
-		}
-	}
-	for _, shard := range n.Shards {
-		lag := ""
-		if shard.Lag != nil {
-			lag = fmt.Sprintf("%v %s behind", shard.Lag.Value, shard.Lag.Unit)
-		}
-		lines = append(lines, []string{"Shard:", strings.TrimSpace(shard.ID + " " + shard.Role + " " + lag)})
-	}
-	return lines
+	return t.complete.Args(cmd, lookup.Nodes)
 }
 
 func (t *tool) nodeForget() *cobra.Command {
-	cmd := &cobra.Command{Use: "forget NODE [--cluster C]", Short: "Forget a node that is gone for good", Args: needs("NODE"),
+	cmd := &cobra.Command{Use: "forget NODE [--cluster C]", Short: "Forget a node that is gone for good", Args: usage.Needs("NODE"),
 		Long: `Forget a node that is gone for good. Its actions no longer count as running, in open and in finished runs: make sure that
 its machine is off. Its copies no longer count as missing. A node with a live key cannot be forgotten.
 
@@ -172,5 +75,108 @@ A forgotten node is disabled. It comes back when it enrols again, or after repli
 				return c.Forget(cmd.Context(), cluster, args[0])
 			})
 		}}
-	return t.completing(cmd, nodeNames)
+	return t.complete.Args(cmd, lookup.Nodes)
+}
+
+func (t *tool) nodeHistory() *cobra.Command {
+	var limit int
+	cmd := &cobra.Command{Use: "history NODE [--cluster C]", Short: "List what runs did to a node, newest first", Args: usage.Needs("NODE"),
+		Long: "List the runs that acted on a node or failed it, with the steps that ran there. To see their output: replictl run logs.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if limit < 0 {
+				return errNegativeLimit
+			}
+			c, cluster, err := t.clientOfCluster(cmd.Context())
+			if err != nil {
+				return err
+			}
+			limit = t.limitOf(cmd, limit)
+			items, err := c.NodeRuns(cmd.Context(), cluster, args[0], oneMore(limit))
+			if err != nil {
+				return err
+			}
+			items = cutList(t, items, limit, "runs")
+			return t.List(items, render.NodeHistory(items))
+		}}
+	cmd.Flags().IntVar(&limit, "limit", 100, "the maximum `number` of runs to list; 0 lists all, as -o json and -o yaml do")
+	return t.complete.Args(cmd, lookup.Nodes)
+}
+
+func (t *tool) nodeDisable() *cobra.Command {
+	var reason string
+	cmd := &cobra.Command{Use: "disable NODE [--cluster C]", Short: "Refuse the certificate of a node, and run nothing on it", Args: usage.Needs("NODE"),
+		Long: `Refuse the certificate of a node, and run nothing on it. Every replica refuses the certificate within 5 seconds, and it
+is not renewed. Runs leave the node out: no guard, health check or limit counts it.
+
+A running action on the node is not stopped, and the control plane does not learn how it ends.
+
+The node comes back after replictl node enable, or when it enrols with a token that was created later.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return t.changeNode(cmd.Context(), args[0], "disabled", func(c *client.Client, cluster string) error {
+				return c.Disable(cmd.Context(), cluster, args[0], reason)
+			})
+		}}
+	cmd.Flags().StringVar(&reason, "reason", "", "the reason, shown with the node")
+	return t.complete.Args(cmd, lookup.Nodes)
+}
+
+func (t *tool) nodeEnable() *cobra.Command {
+	cmd := &cobra.Command{Use: "enable NODE [--cluster C]", Short: "Enable a node that was disabled or forgotten", Args: usage.Needs("NODE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return t.changeNode(cmd.Context(), args[0], "enabled", func(c *client.Client, cluster string) error {
+				return c.Enable(cmd.Context(), cluster, args[0])
+			})
+		}}
+	return t.complete.Args(cmd, lookup.Nodes)
+}
+
+// changeNode changes a node, and prints what it is then.
+func (t *tool) changeNode(ctx context.Context, node, state string, change func(c *client.Client, cluster string) error) error {
+	c, cluster, err := t.clientOfCluster(ctx)
+	if err != nil {
+		return err
+	}
+	if err := change(c, cluster); err != nil {
+		return err
+	}
+	return t.Show(map[string]any{"cluster_id": cluster, "node_id": node, state: true}, "node "+node+" of cluster "+cluster+" is "+state+"\n")
+}
+
+func (t *tool) nodeEnrollToken() *cobra.Command {
+	var node string
+	var ttl time.Duration
+	cmd := &cobra.Command{Use: "enroll-token [--cluster C]", Short: "Create a token that enrols a node, and print it once", Args: usage.Needs(),
+		Long: `Create a token that enrols one node, and print it once. On the node, give it to repliagent enroll to get a certificate.
+The token works once. Without --node, it can enrol any node of the cluster, even an existing one.`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cluster, err := t.find.ClusterFor(cmd.Context(), "")
+			if err != nil {
+				return err
+			}
+			if ttl <= 0 {
+				return exit.Usagef("--ttl must be more than 0")
+			}
+			c, err := t.conn.Client()
+			if err != nil {
+				return err
+			}
+			text := access.NewTokenText()
+			token, err := c.CreateEnrollToken(cmd.Context(), text, cluster, node, time.Now().Add(ttl))
+			if err != nil {
+				return err
+			}
+			text = access.JoinPin(text, token.Pin)
+			if !t.ForPeople() {
+				return t.Print(struct {
+					client.EnrollToken
+					Text string `json:"token"`
+				}{token, text})
+			}
+			t.Note("token %s for %s expires at %s; it is shown only now", token.ID, render.TokenFor(&token.Token), layout.When(&token.ExpireTS))
+			t.Printf("%s", text)
+			return nil
+		}}
+	cmd.Flags().StringVar(&node, "node", "", "the `node` that may use the token (default: any of the cluster)")
+	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "the `duration` after which it expires, at most 168h")
+	return t.complete.Args(cmd)
 }

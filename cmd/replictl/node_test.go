@@ -30,21 +30,6 @@ func TestANodeWithoutAProbeSaysSo(t *testing.T) {
 	}
 }
 
-func TestANodeShowsWhatHoldsRunsBack(t *testing.T) {
-	for want, n := range map[string]record.Node{
-		"Unsafe to stop: a backup runs":         {UnsafeToStop: "a backup runs"},
-		"Hangs: its last two probes":            {Hangs: true},
-		"Last role: PRIMARY":                    {LastRole: "PRIMARY"},
-		"Copies: the cluster needs 2":           {MinHealthyCopies: 2},
-		"Effect: stop by x/halt":                {Effects: map[string]record.Effect{"x/halt": record.EffectStop}},
-		"replictl node forget n --cluster demo": {NodeID: "n", ClusterID: "demo", LastShards: []record.Shard{{ID: "a"}}},
-	} {
-		if got := strings.Join(strings.Fields(rows(nodeLines(n))), " "); !strings.Contains(got, want) {
-			t.Errorf("want %q; got %s", want, got)
-		}
-	}
-}
-
 func TestANodeWhoseKeyOutlivesItsAgentSaysSo(t *testing.T) {
 	d := newOperator(t)
 	if err := d.SaveNodes(t.Context(), 1, []record.Node{{ClusterID: "demo", NodeID: "by-hand", Status: record.StatusUnreachable, Present: true, NoLease: true}}); err != nil {

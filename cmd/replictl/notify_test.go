@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -29,8 +30,8 @@ func TestWhatHooksWereNotToldIsShownAndRetried(t *testing.T) {
 	if out := d.ok("notify", "list"); strings.Contains(out, "UNDELIVERED") {
 		t.Errorf("after all retries:\n%s", out)
 	}
-	d.fails(exitError, "hook pager has no pending events", "notify", "retry", "pager")
-	d.fails(exitUsage, "HOOK is missing: the name of a hook", "notify", "retry")
+	d.fails(exit.Error, "hook pager has no pending events", "notify", "retry", "pager")
+	d.fails(exit.Usage, "HOOK is missing: the name of a hook", "notify", "retry")
 	if out := d.ok("__complete", "notify", "retry", ""); !strings.Contains(out, "chat") {
 		t.Errorf("completed: %s", out)
 	}

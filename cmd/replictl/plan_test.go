@@ -1,11 +1,18 @@
 package main
 
 import (
+	"flag"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -61,7 +68,7 @@ func somePlan() record.Plan {
 func TestAPlanIsATableThatFitsTheTerminal(t *testing.T) {
 	d := newOperator(t)
 	d.Planned(somePlan())
-	s := d.runAt(t.Context(), terminal{draws: true, size: func() (int, int) { return 100, 30 }},
+	s := d.runAt(t.Context(), console.Terminal{Draws: true, Size: func() (int, int) { return 100, 30 }},
 		"plan", "restart", "--cluster", "orders", "-p", "grace=30s", "--where", `node.role != "PRIMARY"`, "--node", "node-1")
 	if s.code != 0 {
 		t.Fatalf("exit %d: %s", s.code, s.err)
@@ -93,7 +100,26 @@ func TestAPlanOfManyBatchesIsCutInATableAndWholeAsJSON(t *testing.T) {
 
 func TestAPlanNeedsAPlaybook(t *testing.T) {
 	d := newOperator(t)
-	d.fails(exitUsage, "PLAYBOOK is missing", "plan")
+	d.fails(exit.Usage, "PLAYBOOK is missing", "plan")
 	d.Fail(&record.RejectedError{Code: record.CodePlaybookNotFound, Data: record.Document{"playbook": "restart"}})
-	d.fails(exitError, "there is no playbook restart", "plan", "restart", "--cluster", "demo")
+	d.fails(exit.Error, "there is no playbook restart", "plan", "restart", "--cluster", "demo")
+}
+
+var update = flag.Bool("update", false, "write the golden files")
+
+func golden(t *testing.T, name, got string) {
+	t.Helper()
+	path := filepath.Join("testdata", name)
+	if *update {
+		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(string(want), got); diff != "" {
+		t.Errorf("%s (-update writes it):\n%s", path, diff)
+	}
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
@@ -26,7 +28,7 @@ func TestAPlaybookIsPrintedWithItsComments(t *testing.T) {
 	if out := d.ok("playbook", "get", "restart"); out != hiding {
 		t.Errorf("into a file: %q", out)
 	}
-	if s := d.runAt(t.Context(), terminal{draws: true}, "playbook", "get", "restart"); strings.ContainsAny(s.out, "\r\u202e") || !strings.Contains(s.out, "name: restart") || s.err == "" {
+	if s := d.runAt(t.Context(), console.Terminal{Draws: true}, "playbook", "get", "restart"); strings.ContainsAny(s.out, "\r\u202e") || !strings.Contains(s.out, "name: restart") || s.err == "" {
 		t.Errorf("on a terminal: %+v", s)
 	}
 }
@@ -40,10 +42,10 @@ func TestAFileIsPlannedWithoutBeingApplied(t *testing.T) {
 	if requests, starts, _ := d.Received(); requests[0].Draft.Text != apitest.Playbook || starts[0].Params["count"] != "2" {
 		t.Errorf("want the draft and its param sent; got %+v, %+v", requests, starts)
 	}
-	d.fails(exitError, "there is no playbook", "playbook", "get", "restart")
-	d.fails(exitUsage, "cannot be given together", "plan", "restart", "-f", d.file, "--revision", "1")
+	d.fails(exit.Error, "there is no playbook", "playbook", "get", "restart")
+	d.fails(exit.Usage, "cannot be given together", "plan", "restart", "-f", d.file, "--revision", "1")
 	d.write(d.file, strings.Replace(apitest.Playbook, "stages", "stagse", 1))
-	d.fails(exitError, "restart.yaml:8:3: stagse: unknown key", "plan", "restart", "-f", d.file)
+	d.fails(exit.Error, "restart.yaml:8:3: stagse: unknown key", "plan", "restart", "-f", d.file)
 }
 
 func TestTheChoicesOfAParamAreCompleted(t *testing.T) {

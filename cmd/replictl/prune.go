@@ -7,55 +7,15 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/playbook"
 )
-
-// applied is the result for one document of apply.
-type applied struct {
-	client.Applied
-	Deleted bool `json:"deleted,omitempty"`
-}
-
-func (a *applied) result() string {
-	switch {
-	case a.Deleted:
-		return "deleted"
-	case a.Created:
-		return "created"
-	}
-	return "unchanged"
-}
 
 // labelled is a stored document that prune may delete.
 type labelled struct {
 	kind, name string
 	labels     map[string]string
 	remove     func(context.Context, string) error
-}
-
-// inHidden returns the paths of hidden files by the documents in them. Hidden files that cannot be read are not the user's documents.
-func inHidden(paths []string) map[playbook.DocumentName]string {
-	found := map[playbook.DocumentName]string{}
-	for _, path := range paths {
-		var one fileSet
-		if one.addFile(path) != nil {
-			continue
-		}
-		parsed, err := playbook.ParseDocuments(path, one.files[0].Data)
-		if err != nil {
-			continue
-		}
-		for _, s := range parsed.Schedules {
-			found[playbook.DocumentName{Kind: "Schedule", Name: s.Name}] = path
-		}
-		for _, f := range parsed.Freezes {
-			found[playbook.DocumentName{Kind: "Freeze", Name: f.Name}] = path
-		}
-		for _, c := range parsed.Clusters {
-			found[playbook.DocumentName{Kind: "Cluster", Name: c.Name}] = path
-		}
-	}
-	return found
 }
 
 // prune deletes the documents with these labels that are not among those that were applied. It keeps those in hidden files, which
@@ -69,8 +29,8 @@ func (t *tool) prune(ctx context.Context, c *client.Client, labels map[string]st
 		matches := has(one.labels, labels)
 		if slices.ContainsFunc(items, func(a applied) bool { return a.Kind == one.kind && a.Name == one.name }) {
 			if !matches {
-				t.noteWrapped(fmt.Sprintf("%s %s is in the files, but does not have the labels %s: once it is in none, --prune will not delete it",
-					strings.ToLower(one.kind), one.name, labelsText(labels)))
+				t.NoteWrapped(fmt.Sprintf("%s %s is in the files, but does not have the labels %s: once it is in none, --prune will not delete it",
+					strings.ToLower(one.kind), one.name, render.Labels(labels)))
 			}
 			continue
 		}
@@ -79,8 +39,8 @@ func (t *tool) prune(ctx context.Context, c *client.Client, labels map[string]st
 		}
 		if path, found := hidden[playbook.DocumentName{Kind: one.kind, Name: one.name}]; found {
 			kind := strings.ToLower(one.kind)
-			t.noteWrapped(fmt.Sprintf("%s %s is not deleted, because the hidden file %s has it; rename the file to apply it", kind, one.name, path))
-			t.suggest([]suggestion{{"delete it", kind + " delete " + one.name}})
+			t.NoteWrapped(fmt.Sprintf("%s %s is not deleted, because the hidden file %s has it; rename the file to apply it", kind, one.name, path))
+			t.Suggest(render.Suggest("delete it", kind+" delete "+one.name))
 			continue
 		}
 		if err := one.remove(ctx, one.name); err != nil {
@@ -127,13 +87,4 @@ func has(labels, wanted map[string]string) bool {
 		}
 	}
 	return true
-}
-
-func labelsText(labels map[string]string) string {
-	var all []string
-	for key, value := range labels {
-		all = append(all, key+"="+value)
-	}
-	slices.Sort(all)
-	return strings.Join(all, ",")
 }

@@ -1,9 +1,15 @@
 package main
 
 import (
+	"context"
+	"fmt"
 	"strconv"
 
 	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 )
 
 func (t *tool) replica() *cobra.Command {
@@ -11,21 +17,16 @@ func (t *tool) replica() *cobra.Command {
 }
 
 func (t *tool) replicaList() *cobra.Command {
-	return &cobra.Command{Use: "list", Short: "List the running replicas, the leader first", Args: needs(),
+	return &cobra.Command{Use: "list", Short: "List the running replicas, the leader first", Args: usage.Needs(),
 		Long: `List the running replicas, the leader first. During an upgrade, the list shows which replicas still have the old version.
 
 TERM is the leader's term. SCHEMA is the latest schema of the primary store that the replica knows.`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := t.client()
+		RunE: t.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+			replicas, err := c.Replicas(ctx)
 			if err != nil {
 				return err
 			}
-			replicas, err := c.Replicas(cmd.Context())
-			if err != nil {
-				return err
-			}
-			return t.list(replicas, table{columns: "REPLICA\tVERSION\tSCHEMA\tTERM\tURL"}, len(replicas), func(i int) []string {
-				r := replicas[i]
+			return t.List(replicas, layout.List(layout.Table{Columns: "REPLICA\tVERSION\tSCHEMA\tTERM\tURL"}, replicas, func(r *client.Leader) []string {
 				schema, term := "-", "-"
 				if r.Schema > 0 {
 					schema = strconv.Itoa(r.Schema)
@@ -33,7 +34,18 @@ TERM is the leader's term. SCHEMA is the latest schema of the primary store that
 				if r.Term > 0 {
 					term = strconv.FormatInt(r.Term, 10)
 				}
-				return []string{r.Name, dash(r.Version), schema, term, r.Advertise}
-			})
-		}}
+				return []string{r.Name, layout.Dash(r.Version), schema, term, r.Advertise}
+			}))
+		})}
+}
+
+func (t *tool) leader() *cobra.Command {
+	return &cobra.Command{Use: "leader", Short: "Show which replica leads", Args: usage.Needs(),
+		RunE: t.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+			leader, err := c.Leader(ctx)
+			if err != nil {
+				return err
+			}
+			return t.Show(leader, fmt.Sprintf("%s leads in term %d, at %s\n", leader.Name, leader.Term, leader.Advertise))
+		})}
 }

@@ -21,6 +21,8 @@ import (
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/internal/contexts"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -82,21 +84,23 @@ type result struct {
 }
 
 // run runs a command line without a terminal.
-func (d *operator) run(args ...string) result { return d.runAt(d.t.Context(), terminal{}, args...) }
+func (d *operator) run(args ...string) result {
+	return d.runAt(d.t.Context(), console.Terminal{}, args...)
+}
 
-func (d *operator) runAt(ctx context.Context, at terminal, args ...string) result {
+func (d *operator) runAt(ctx context.Context, at console.Terminal, args ...string) result {
 	var out, err screen
-	if at.in == nil {
-		at.in = strings.NewReader("")
+	if at.In == nil {
+		at.In = strings.NewReader("")
 	}
-	if at.out == nil {
-		at.out = &out
+	if at.Out == nil {
+		at.Out = &out
 	}
-	if at.err == nil {
-		at.err = &err
+	if at.Err == nil {
+		at.Err = &err
 	}
-	if at.size == nil {
-		at.size = func() (int, int) { return 100, 30 }
+	if at.Size == nil {
+		at.Size = func() (int, int) { return 100, 30 }
 	}
 	code := execute(ctx, args, at)
 	return result{code: code, out: out.String(), err: err.String()}
@@ -140,7 +144,7 @@ func TestApplyStoresPlaybooksThatCanBeRead(t *testing.T) {
 	if out := d.ok("apply", "-f", filepath.Dir(d.file)); !strings.Contains(out, "unchanged") {
 		t.Fatal(out)
 	}
-	if s := d.runAt(t.Context(), terminal{in: strings.NewReader(apitest.Playbook)}, "apply", "-f", "-", "-o", "json"); s.code != 0 ||
+	if s := d.runAt(t.Context(), console.Terminal{In: strings.NewReader(apitest.Playbook)}, "apply", "-f", "-", "-o", "json"); s.code != 0 ||
 		read[[]struct{ Revision int64 }](t, s.out)[0].Revision != 1 {
 		t.Fatalf("want revision 1; got %+v", s)
 	}
@@ -156,7 +160,7 @@ func TestApplyStoresPlaybooksThatCanBeRead(t *testing.T) {
 	if text := d.ok("playbook", "get", "restart"); text != apitest.Playbook {
 		t.Fatal(text)
 	}
-	d.fails(exitError, "there is no playbook", "playbook", "get", "other")
+	d.fails(exit.Error, "there is no playbook", "playbook", "get", "other")
 }
 
 func TestProblemsOfAPlaybookArePrintedWithFileLineAndColumn(t *testing.T) {
@@ -164,7 +168,7 @@ func TestProblemsOfAPlaybookArePrintedWithFileLineAndColumn(t *testing.T) {
 	bad := filepath.Join(t.TempDir(), "bad.yaml")
 	d.write(bad, strings.Replace(apitest.Playbook, "      steps:", "      stepz:", 1))
 	for _, verb := range []string{"validate", "apply"} {
-		s := d.fails(exitError, bad+":", verb, "-f", d.file, "-f", bad)
+		s := d.fails(exit.Error, bad+":", verb, "-f", d.file, "-f", bad)
 		line, _, _ := strings.Cut(s.err, "\n")
 		if !strings.HasPrefix(line, bad+":") || !strings.Contains(s.err, "stepz") || s.out != "" {
 			t.Fatalf("want problems with their file, on stderr only; got %q", s.err)
@@ -173,8 +177,8 @@ func TestProblemsOfAPlaybookArePrintedWithFileLineAndColumn(t *testing.T) {
 	if _, err := d.Playbook(t.Context(), "restart", 0); !errors.Is(err, store.ErrNotFound) {
 		t.Fatalf("the valid playbook was stored: %v", err)
 	}
-	d.fails(exitError, "no such file", "apply", "-f", "none.yaml")
-	d.fails(exitUsage, "-f", "apply")
+	d.fails(exit.Error, "no such file", "apply", "-f", "none.yaml")
+	d.fails(exit.Usage, "-f", "apply")
 }
 
 func (d *operator) start(args ...string) record.Run {
@@ -187,7 +191,7 @@ func TestAFileThatIsTooLargeIsNamed(t *testing.T) {
 	d := newOperator(t)
 	huge := filepath.Join(t.TempDir(), "huge.yaml")
 	d.write(huge, strings.Repeat("#", 5<<20))
-	d.fails(exitError, huge+":1:1: the text has 5242880 bytes", "apply", "-f", huge)
+	d.fails(exit.Error, huge+":1:1: the text has 5242880 bytes", "apply", "-f", huge)
 }
 
 func TestParamsAreSentAsWritten(t *testing.T) {
@@ -200,14 +204,14 @@ func TestParamsAreSentAsWritten(t *testing.T) {
 	if starts[0].Revision != 1 || starts[0].IfBusy != "fail" {
 		t.Fatalf("want revision 1 and if_busy fail; got %+v", starts)
 	}
-	d.fails(exitUsage, "name=value", "run", "start", "restart", "--cluster", "demo", "-p", "grace")
-	d.fails(exitUsage, "PLAYBOOK is missing: the name of a playbook", "run", "start", "--cluster", "demo")
-	d.fails(exitUsage, "queue or fail", "run", "start", "restart", "--cluster", "demo", "--if-busy", "wait")
-	d.fails(exitError, "there is no playbook", "run", "start", "other", "--cluster", "demo")
+	d.fails(exit.Usage, "name=value", "run", "start", "restart", "--cluster", "demo", "-p", "grace")
+	d.fails(exit.Usage, "PLAYBOOK is missing: the name of a playbook", "run", "start", "--cluster", "demo")
+	d.fails(exit.Usage, "queue or fail", "run", "start", "restart", "--cluster", "demo", "--if-busy", "wait")
+	d.fails(exit.Error, "there is no playbook", "run", "start", "other", "--cluster", "demo")
 }
 
 // during runs a command line while do changes the run that it has started.
-func (d *operator) during(at terminal, do func(run record.Run), args ...string) result {
+func (d *operator) during(at console.Terminal, do func(run record.Run), args ...string) result {
 	d.t.Helper()
 	done := make(chan result, 1)
 	go func() { done <- d.runAt(d.t.Context(), at, args...) }()
@@ -243,11 +247,11 @@ func (d *operator) finish(state record.RunState) func(record.Run) {
 var startAndWait = []string{"run", "start", "restart", "--cluster", "demo", "--wait"}
 
 func TestTheExitCodeDependsOnHowTheRunEnded(t *testing.T) {
-	for state, code := range map[record.RunState]int{record.RunDone: exitDone, record.RunFailed: exitFailed, record.RunCancelled: exitCancelled} {
+	for state, code := range map[record.RunState]int{record.RunDone: exit.Done, record.RunFailed: exit.Failed, record.RunCancelled: exit.Cancelled} {
 		t.Run(string(state), func(t *testing.T) {
 			d := newOperator(t)
 			d.ok("apply", "-f", d.file)
-			s := d.during(terminal{}, d.finish(state), append(startAndWait, "-o", "json")...)
+			s := d.during(console.Terminal{}, d.finish(state), append(startAndWait, "-o", "json")...)
 			run := read[record.Run](t, s.out)
 			if s.code != code || run.State != state || run.EndTS == nil || strings.Contains(s.err, "run retry "+run.ID) != (state == record.RunFailed) {
 				t.Fatalf("want the exit code and state of the case, and advice only after a failure; got %+v", s)
@@ -262,7 +266,7 @@ func TestTheExitCodeDependsOnHowTheRunEnded(t *testing.T) {
 func TestWithoutATerminalEachEventIsPrintedAsOneLine(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)
-	s := d.during(terminal{}, func(run record.Run) {
+	s := d.during(console.Terminal{}, func(run record.Run) {
 		d.Move(run.ID, apitest.Change{State: record.RunRunning, Event: record.EventRunStarted})
 		d.finish(record.RunFailed)(run)
 	}, startAndWait...)
@@ -271,7 +275,7 @@ func TestWithoutATerminalEachEventIsPrintedAsOneLine(t *testing.T) {
 			t.Errorf("no %q in:\n%s", want, s.out)
 		}
 	}
-	if strings.Contains(s.out, "\x1b") || s.code != exitFailed {
+	if strings.Contains(s.out, "\x1b") || s.code != exit.Failed {
 		t.Fatalf("want plain lines and the exit code of a failed run; got %+v", s)
 	}
 }
@@ -280,7 +284,7 @@ func TestOnATerminalTheRunIsDrawnLive(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)
 	out := &screen{}
-	s := d.during(terminal{out: out, draws: true}, func(run record.Run) {
+	s := d.during(console.Terminal{Out: out, Draws: true}, func(run record.Run) {
 		wait.ForText(d.t, "RUNNING, started", out.String)
 		d.Move(run.ID, apitest.Change{State: record.RunRunning, Event: record.EventBatchStarted,
 			Stages: []record.RunStage{{Name: "restart", State: record.StageRunning, Batch: 1, Batches: 3}}})
@@ -293,7 +297,7 @@ func TestOnATerminalTheRunIsDrawnLive(t *testing.T) {
 			t.Errorf("no %q in %q", want, last)
 		}
 	}
-	if s.code != exitFailed || !strings.HasPrefix(s.err, "  to retry the nodes that are not done: ") {
+	if s.code != exit.Failed || !strings.HasPrefix(s.err, "  to retry the nodes that are not done: ") {
 		t.Fatalf("want the exit code of a failed run, and how to retry; got %+v", s)
 	}
 }
@@ -307,7 +311,7 @@ func TestAWatchReportsThatTheStoreDoesNotAnswerAndContinues(t *testing.T) {
 		if draws {
 			reported = out
 		}
-		s := d.during(terminal{out: out, err: notes, draws: draws}, func(run record.Run) {
+		s := d.during(console.Terminal{Out: out, Err: notes, Draws: draws}, func(run record.Run) {
 			wait.Until(d.t, "the watch has shown the run", func() bool {
 				return strings.Contains(out.String(), run.ID) || strings.Contains(out.String(), "run created")
 			})
@@ -319,7 +323,7 @@ func TestAWatchReportsThatTheStoreDoesNotAnswerAndContinues(t *testing.T) {
 			}
 			d.finish(record.RunDone)(run)
 		}, startAndWait...)
-		if s.code != exitDone {
+		if s.code != exit.Done {
 			t.Errorf("it ended with %d", s.code)
 		}
 		if n := strings.Count(notes.String(), "\n"); !draws && n != 2 || draws && n != 0 {
@@ -331,10 +335,10 @@ func TestAWatchReportsThatTheStoreDoesNotAnswerAndContinues(t *testing.T) {
 func TestWaitReturnsWhenTheRunIsPaused(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)
-	s := d.during(terminal{}, func(run record.Run) {
+	s := d.during(console.Terminal{}, func(run record.Run) {
 		d.Move(run.ID, apitest.Change{State: record.RunPaused, Event: record.EventRunPaused})
 	}, append(startAndWait, "-o", "json")...)
-	if s.code != exitNotFinished || read[record.Run](t, s.out).State != record.RunPaused || !strings.Contains(s.err, "run resume") {
+	if s.code != exit.NotFinished || read[record.Run](t, s.out).State != record.RunPaused || !strings.Contains(s.err, "run resume") {
 		t.Fatalf("want an unfinished PAUSED run, and how to resume it; got %+v", s)
 	}
 }
@@ -342,11 +346,11 @@ func TestWaitReturnsWhenTheRunIsPaused(t *testing.T) {
 func TestWaitReturnsWhenTheRunWaitsForAnApproval(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)
-	s := d.during(terminal{}, func(run record.Run) {
+	s := d.during(console.Terminal{}, func(run record.Run) {
 		d.Move(run.ID, apitest.Change{State: record.RunPendingApprove, Event: record.EventRunCreated})
 	}, append(startAndWait, "-o", "json")...)
 	id := read[record.Run](t, s.out).ID
-	if s.code != exitNotFinished || !strings.Contains(s.err, "replictl run approve "+id) || !strings.Contains(s.err, "replictl run reject "+id+" --reason WHY") {
+	if s.code != exit.NotFinished || !strings.Contains(s.err, "replictl run approve "+id) || !strings.Contains(s.err, "replictl run reject "+id+" --reason WHY") {
 		t.Fatalf("want an unfinished run, and how to approve or reject it; got %+v", s)
 	}
 	d.ok("run", "approve", "last", "--stage", "canary", "--reason", "looks well")
@@ -366,9 +370,11 @@ func TestAnApprovalWithoutAStageNamesTheOneThatWaits(t *testing.T) {
 			Data: record.Document{"message": "wipe all of them?"}}})
 	}
 	wait()
-	at := func(answer string) terminal { return terminal{in: strings.NewReader(answer), asks: true} }
+	at := func(answer string) console.Terminal {
+		return console.Terminal{In: strings.NewReader(answer), Asks: true}
+	}
 	s := d.runAt(t.Context(), at("\n"), "run", "approve", run.ID)
-	if _, _, commands := d.Received(); s.code != exitError || len(commands) > 0 || !strings.Contains(s.err, "stage wipe") || !strings.Contains(s.err, "wipe all of them?") {
+	if _, _, commands := d.Received(); s.code != exit.Error || len(commands) > 0 || !strings.Contains(s.err, "stage wipe") || !strings.Contains(s.err, "wipe all of them?") {
 		t.Fatalf("%+v, sent %+v", s, commands)
 	}
 	d.runAt(t.Context(), at("y\n"), "run", "approve", run.ID)
@@ -381,18 +387,11 @@ func TestAnApprovalWithoutAStageNamesTheOneThatWaits(t *testing.T) {
 	}
 }
 
-func TestARunWhoseStageWaitsForItsApprovalSaysHowToApproveIt(t *testing.T) {
-	run := record.Run{ID: "r", State: record.RunRunning, Stages: []record.RunStage{{Name: "wipe", Waiting: &record.Wait{For: record.WaitApproval}}}}
-	if got := fmt.Sprint(afterRun(view{run: run})); !strings.Contains(got, "run approve r --stage wipe") || !blocked(run) {
-		t.Error(got)
-	}
-}
-
 func TestWaitReturnsAfterWaitTimeout(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)
 	s := d.run(append(startAndWait, "-o", "json", "--wait-timeout", "300ms")...)
-	if s.code != exitNotFinished || read[record.Run](t, s.out).State != record.RunRunning || !strings.Contains(s.err, "continues") {
+	if s.code != exit.NotFinished || read[record.Run](t, s.out).State != record.RunRunning || !strings.Contains(s.err, "continues") {
 		t.Fatalf("want an unfinished RUNNING run that continues; got %+v", s)
 	}
 }
@@ -403,10 +402,10 @@ func TestAnInterruptDoesNotChangeTheRun(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	out := &screen{}
 	done := make(chan result, 1)
-	go func() { done <- d.runAt(ctx, terminal{out: out}, "run", "watch", run.ID) }()
+	go func() { done <- d.runAt(ctx, console.Terminal{Out: out}, "run", "watch", run.ID) }()
 	wait.ForText(d.t, "run created", out.String)
 	interrupt()
-	if s := <-done; s.code != exitInterrupted || !strings.Contains(s.err, "continues") {
+	if s := <-done; s.code != exit.Interrupted || !strings.Contains(s.err, "continues") {
 		t.Fatalf("want an interrupt, and that the run continues; got %+v", s)
 	}
 	if now, err := d.Run(t.Context(), run.ID); err != nil || now.State != record.RunRunning {
@@ -418,7 +417,7 @@ func TestOnATerminalAStartHasToBeConfirmed(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)
 	ask := func(answer string, args ...string) result {
-		at := terminal{in: strings.NewReader(answer), asks: true}
+		at := console.Terminal{In: strings.NewReader(answer), Asks: true}
 		return d.runAt(t.Context(), at, append([]string{"run", "start", "restart", "--cluster", "demo"}, args...)...)
 	}
 	started := func() []record.Request {
@@ -432,7 +431,7 @@ func TestOnATerminalAStartHasToBeConfirmed(t *testing.T) {
 			t.Errorf("no %q in %q", want, s.err)
 		}
 	}
-	if starts := started(); s.code != exitError || len(starts) != 0 {
+	if starts := started(); s.code != exit.Error || len(starts) != 0 {
 		t.Fatalf("want an error and no start; got %+v %+v", s, starts)
 	}
 	if s := ask("y\n"); s.code != 0 {
@@ -457,7 +456,7 @@ func TestRunsAreReadAndGetCommands(t *testing.T) {
 		t.Fatalf("want only this run; got %+v", list)
 	}
 	for _, kind := range []string{"run", "node"} {
-		d.fails(exitError, `there is no known node of cluster "none"`, kind, "list", "--cluster", "none")
+		d.fails(exit.Error, `there is no known node of cluster "none"`, kind, "list", "--cluster", "none")
 	}
 	if out := d.ok("run", "get", run.ID); !strings.Contains(out, "node-3 UNKNOWN: its agent was restarted\n  node-10 UNKNOWN") {
 		t.Fatal(out)
@@ -486,17 +485,17 @@ func TestRunsAreReadAndGetCommands(t *testing.T) {
 	if fmt.Sprint(commands) != fmt.Sprint(want) {
 		t.Fatalf("want each command as it was given; got %+v", commands)
 	}
-	d.fails(exitUsage, "DONE or FAILED", "run", "resolve", run.ID, "node-3", "MAYBE", "--reason", "x")
-	d.fails(exitUsage, "--reason", "run", "resolve", run.ID, "node-3", "DONE")
-	d.fails(exitError, "there is no run", "run", "get", "none")
-	d.fails(exitError, "there is no run", "run", "watch", "none")
+	d.fails(exit.Usage, "DONE or FAILED", "run", "resolve", run.ID, "node-3", "MAYBE", "--reason", "x")
+	d.fails(exit.Usage, "--reason", "run", "resolve", run.ID, "node-3", "DONE")
+	d.fails(exit.Error, "there is no run", "run", "get", "none")
+	d.fails(exit.Error, "there is no run", "run", "watch", "none")
 }
 
 func TestAnswersNameFlagsAsTheyAreTyped(t *testing.T) {
 	d := newOperator(t)
 	d.start()
-	d.fails(exitError, `--state: there is no state "FAIL"; the states are`, "run", "list", "--state", "FAIL")
-	d.fails(exitError, `--state: there is no state "FAIL"; the states are`, "run", "nodes", "last", "--state", "fail")
+	d.fails(exit.Error, `--state: there is no state "FAIL"; the states are`, "run", "list", "--state", "FAIL")
+	d.fails(exit.Error, `--state: there is no state "FAIL"; the states are`, "run", "nodes", "last", "--state", "fail")
 	if runs := read[[]record.Run](t, d.ok("run", "list", "--state", "running", "-o", "json")); len(runs) != 1 {
 		t.Errorf("%d runs", len(runs))
 	}
@@ -509,7 +508,7 @@ func TestAServerThatIsNoControlPlaneIsCalledThat(t *testing.T) {
 	d := newOperator(t)
 	agent := httptest.NewServer(http.NotFoundHandler())
 	defer agent.Close()
-	s := d.fails(exitError, "404 Not Found, which is no answer of a control plane", "run", "get", "last", "--server", agent.URL)
+	s := d.fails(exit.Error, "404 Not Found, which is no answer of a control plane", "run", "get", "last", "--server", agent.URL)
 	if !strings.Contains(s.err, "--server") || strings.Contains(s.err, "to see the runs") {
 		t.Error(s.err)
 	}
@@ -552,7 +551,7 @@ func TestNodesClustersAndTheLeaderAreShown(t *testing.T) {
 	if gone := read[struct{ Forgotten bool }](t, d.ok("node", "forget", "node-1", "-o", "json")); !gone.Forgotten {
 		t.Fatal("the node was not forgotten")
 	}
-	d.fails(exitError, "no known node", "node", "get", "node-1")
+	d.fails(exit.Error, "no known node", "node", "get", "node-1")
 	if out := d.ok("leader"); !strings.HasPrefix(out, "core-1 leads in term 1") {
 		t.Fatal(out)
 	}
@@ -569,7 +568,7 @@ func TestAMistakeInTheCommandLineIsAUsageError(t *testing.T) {
 	for _, args := range [][]string{{"jump"}, {"run", "jump"}, {"leader", "--jump"}, {"leader", "more"}, {"leader", "-o", "xml"},
 		{"leader", "--log-level", "loud"}, {"leader", "--log-format", "xml"}, {"leader", "--server", "ftp://x"}, {"leader", "--context", "none"},
 		{"run", "list", "--limit", "-1"}, {"run", "nodes", "last", "--limit", "-1"}} {
-		if s := d.run(args...); s.code != exitUsage || s.err == "" || s.out != "" {
+		if s := d.run(args...); s.code != exit.Usage || s.err == "" || s.out != "" {
 			t.Errorf("%v: %+v", args, s)
 		}
 	}
@@ -585,7 +584,7 @@ func TestAMistakeInTheCommandLineIsAUsageError(t *testing.T) {
 		"--node has an empty value":                                {"plan", "restart", "--cluster", "c", "--node", ""},
 		"--clusters has an empty value":                            {"auth", "bind", "operator", "--user", "alice", "--clusters", ""},
 	} {
-		d.fails(exitUsage, want, args...)
+		d.fails(exit.Usage, want, args...)
 	}
 	for _, args := range [][]string{{}, {"--help"}, {"run"}, {"--version"}, {"version"}, {"completion", "bash"}, {"run", "start", "--help"}} {
 		if s := d.run(args...); s.code != 0 || s.out == "" {
@@ -602,16 +601,17 @@ func TestNoServerHasItsOwnExitCode(t *testing.T) {
 	}
 	_ = listener.Close()
 	closed := "http://" + listener.Addr().String()
-	d.fails(exitNoServer, closed, "leader", "--server", closed)
+	d.fails(exit.NoServer, closed, "leader", "--server", closed)
 	// With several servers the next one answers.
 	d.ok("leader", "--server", closed+","+d.url)
 }
 
 func TestAServerThatAnswersThatItIsNotReadyIsNotCalledMissing(t *testing.T) {
 	var printed bytes.Buffer
-	tool := &tool{terminal: terminal{err: &printed}, settings: settings{servers: []string{"core-1"}}}
+	tool := newTool(console.Terminal{Err: &printed}, nil)
+	tool.settings.Servers = []string{"core-1"}
 	unable := fmt.Errorf("%w: core-1: %w", client.ErrNoServer, &client.Error{Status: 503, Message: "the primary store cannot be reached"})
-	if code := tool.conclude(t.Context(), &cobra.Command{}, unable); code != exitNoServer {
+	if code := tool.conclude(t.Context(), &cobra.Command{}, unable); code != exit.NoServer {
 		t.Errorf("exit code %d", code)
 	}
 	if text := printed.String(); !strings.Contains(text, "/readyz") || strings.Contains(text, "running at") {
@@ -635,12 +635,12 @@ func TestTheContextOfReplicoreDevIsUsedWhereNothingElseIsChosen(t *testing.T) {
 		t.Setenv("RCTL_SERVER", server)
 		d.ok("node", "list")
 	}
-	d.fails(exitUsage, "the cluster is missing", "node", "list", "--server", "http://core-1.invalid")
+	d.fails(exit.Usage, "the cluster is missing", "node", "list", "--server", "http://core-1.invalid")
 	t.Setenv("RCTL_SERVER", "")
 	if out := d.ok("context", "list"); !strings.Contains(out, "*        replicore-dev") {
 		t.Error(out)
 	}
-	d.fails(exitError, "belongs to replicore dev", "context", "set", "replicore-dev", "--server", "http://core-1.invalid")
+	d.fails(exit.Error, "belongs to replicore dev", "context", "set", "replicore-dev", "--server", "http://core-1.invalid")
 
 	d.ok("context", "set", "prod", "--server", "http://core-1.invalid") // the first one
 	if out := d.ok("context", "list"); !strings.Contains(out, "*        prod") {
@@ -654,8 +654,8 @@ func TestTheContextOfReplicoreDevIsUsedWhereNothingElseIsChosen(t *testing.T) {
 		t.Errorf("the context of dev was copied: %s, %v", text, err)
 	}
 	d.ok("context", "delete", "replicore-dev")
-	d.fails(exitError, "there is no context", "context", "delete", "replicore-dev")
-	d.fails(exitUsage, "the cluster is missing", "node", "list")
+	d.fails(exit.Error, "there is no context", "context", "delete", "replicore-dev")
+	d.fails(exit.Usage, "the cluster is missing", "node", "list")
 }
 
 func TestWhereSeveralReplicoreDevsRunTheOneThatIsUsedIsNamed(t *testing.T) {
@@ -726,9 +726,9 @@ func TestAFlagWinsOverTheEnvironmentAndThatOverTheContext(t *testing.T) {
 		t.Fatal(out)
 	}
 	d.ok("context", "delete", "Two.B")
-	d.fails(exitError, "there is no context", "context", "use", "Two.B")
+	d.fails(exit.Error, "there is no context", "context", "use", "Two.B")
 	d.write(os.Getenv("RCTL_CONFIG"), "contexts: {one: {servr: x}}\n")
-	s := d.fails(exitUsage, "servr", "context", "list")
+	s := d.fails(exit.Usage, "servr", "context", "list")
 	if !strings.Contains(s.err, os.Getenv("RCTL_CONFIG")) {
 		t.Fatal(s.err)
 	}

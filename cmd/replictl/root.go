@@ -2,74 +2,62 @@ package main
 
 import (
 	"context"
-	"io"
-	"slices"
+	"errors"
 	"strings"
-	"time"
+	"syscall"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/replicante-io/playbooks/api/client"
-	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/complete"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/connection"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/settings"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/internal/version"
-	"github.com/replicante-io/playbooks/internal/yamltree"
-	"github.com/replicante-io/playbooks/record"
 )
 
-// terminal is what the tool reads from and writes to.
-type terminal struct {
-	in       io.Reader
-	out, err io.Writer
-	asks     bool              // there is a person who can answer questions
-	draws    bool              // out can be drawn on
-	drawsErr bool              // err can be drawn on
-	size     func() (int, int) // columns and lines
-	now      func() time.Time  // nil: the clock
+// tool is one invocation of replictl. Its methods make the commands, and carry them out.
+type tool struct {
+	*console.Console
+	settings *settings.Settings
+	conn     *connection.Connection
+	find     *lookup.Finder
+	complete *complete.Completer
+	parsed   bool // arguments and flags were valid: errors are no longer about usage
 }
 
-// tool is one invocation.
-type tool struct {
-	warned []string // the warnings that were shown: each is shown once
-
-	terminal
-	settings
-	connected *client.Client
-	stream    stream        // called by the client about the stream of events that it follows; set before it does
-	typed     []string      // the arguments of the command line
-	patience  time.Duration // how long calls are repeated; 0: as long as clients do
-	parsed    bool          // arguments and flags were valid: errors are no longer about usage
+func newTool(terminal console.Terminal, args []string) *tool {
+	conn := &connection.Connection{Settings: &settings.Settings{}, Console: console.New(terminal)}
+	find := &lookup.Finder{Connection: conn, Typed: args}
+	return &tool{Console: conn.Console, settings: conn.Settings, conn: conn, find: find, complete: complete.New(find)}
 }
 
 // execute runs one command line and returns its exit code.
-func execute(ctx context.Context, args []string, t terminal) int {
-	if t.now == nil {
-		t.now = record.Now
-	}
-	args = withoutCarriageReturns(args)
-	results := &output{Writer: t.out}
-	t.out = results
-	tool := &tool{terminal: t, typed: args}
-	root := tool.root()
+func execute(ctx context.Context, args []string, terminal console.Terminal) int {
+	args = usage.WithoutCarriageReturns(args)
+	t := newTool(terminal, args)
+	root := t.root()
 	if len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) {
-		withoutQuotes(root)
+		complete.WithoutQuotes(root)
 	}
 	root.SetArgs(args)
-	root.SetIn(t.in)
-	root.SetOut(t.out)
-	root.SetErr(t.err)
+	root.SetIn(t.In)
+	root.SetOut(t.Out)
+	root.SetErr(t.Err)
 	cmd, err := root.ExecuteContextC(ctx)
-	if err != nil && !tool.parsed {
-		err = usagef("%w\nUsage: %s (see %s --help)", err, cmd.UseLine(), cmd.CommandPath())
+	if err != nil && !t.parsed {
+		err = exit.Usagef("%w\nUsage: %s (see %s --help)", err, cmd.UseLine(), cmd.CommandPath())
 	}
-	if results.isClosed() {
-		return exitError
+	if errors.Is(t.OutputError(), syscall.EPIPE) { // the reader has gone, so replictl ends silently
+		return exit.Error
 	}
-	code := tool.conclude(ctx, cmd, err)
-	if code == exitDone && results.err != nil {
-		tool.note("replictl: write the output: %v", results.err)
-		return exitError
+	code := t.conclude(ctx, cmd, err)
+	if code == exit.Done && t.OutputError() != nil {
+		t.Note("replictl: write the output: %v", t.OutputError())
+		return exit.Error
 	}
 	return code
 }
@@ -95,28 +83,22 @@ Exit codes:
 		Version:                    version.Text(),
 		SilenceErrors:              true,
 		SilenceUsage:               true,
-		Args:                       needsCommand,
+		Args:                       usage.NeedsCommand,
 		RunE:                       help,
 		SuggestionsMinimumDistance: 2,
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
-			if err := cleanNames(cmd, args); err != nil {
+			if err := usage.Check(cmd, args); err != nil {
 				return err
 			}
-			if err := checkFilled(cmd); err != nil {
+			if err := t.settings.Load(cmd.Flags()); err != nil {
 				return err
 			}
-			if err := checkVisible(cmd); err != nil {
-				return err
-			}
-			if err := t.settings.load(cmd.Flags()); err != nil {
-				return err
-			}
-			t.parsed = true
+			t.Format, t.parsed = t.settings.Format, true
 			return nil
 		},
 	}
 	root.SetVersionTemplate("replictl {{.Version}}\n")
-	root.SetFlagErrorFunc(wrongFlag)
+	root.SetFlagErrorFunc(usage.WrongFlag)
 	flags := root.PersistentFlags()
 	flags.StringSliceP("server", "s", []string{"http://127.0.0.1:16016"}, "`URL`s of the control plane's replicas, separated by commas")
 	flags.String("ca-file", "", "the `file` with the root certificates that verify the servers (default: those of the system)")
@@ -126,102 +108,34 @@ Exit codes:
 	flags.String("log-level", "warn", "trace, debug, info, warn, error or off")
 	flags.String("log-format", "text", "text or json")
 	root.AddCommand(t.apply(), t.validate(), t.schema(), t.playbook(), t.schedule(), t.freeze(), t.plan(), t.run(), t.cluster(), t.node(), t.inventory(), t.leader(), t.replica(), t.page(), t.login(), t.logout(), t.auth(), t.audit(), t.notify(), t.contexts(), t.versionCommand())
-	t.completeFlags(root)
+	t.complete.Flags(root)
 	return root
-}
-
-// checkFilled rejects a flag that is given without a value, such as --where "$WHERE" where the variable is not set: it would select
-// everything. A reason selects nothing, and context set empties settings.
-func checkFilled(cmd *cobra.Command) error {
-	var err error
-	cmd.Flags().Visit(func(f *pflag.Flag) {
-		empty := f.Value.String() == ""
-		if list, ok := f.Value.(pflag.SliceValue); ok {
-			empty = len(list.GetSlice()) == 0 || slices.Contains(list.GetSlice(), "")
-		}
-		if empty && err == nil && f.Name != "reason" && cmd.Name() != "set" {
-			err = usagef("--%s has an empty value; leave it out, or give it one", f.Name)
-		}
-	})
-	return err
-}
-
-// checkVisible rejects params and expressions with characters that were pasted with them and are not what they look like: a node would not be
-// selected, or a command get another value.
-func checkVisible(cmd *cobra.Command) error {
-	if where := cmd.Flags().Lookup("where"); where != nil {
-		if err := yamltree.CheckVisible(where.Value.String()); err != nil {
-			return usagef("--where: %w", err)
-		}
-	}
-	params, _ := cmd.Flags().GetStringArray("param") // none where the command has no such flag
-	for _, param := range params {
-		name, value, _ := strings.Cut(param, "=")
-		if err := yamltree.CheckVisible(name); err != nil {
-			return usagef("--param: the name: %w", err)
-		}
-		if err := yamltree.CheckVisible(value); err != nil {
-			return usagef("--param %s: the value: %w", name, err)
-		}
-	}
-	return nil
 }
 
 // group is a command that only has subcommands.
 func group(use, short string, commands ...*cobra.Command) *cobra.Command {
-	cmd := &cobra.Command{Use: use, Short: short, Args: needsCommand, RunE: help, SuggestionsMinimumDistance: 2}
+	cmd := &cobra.Command{Use: use, Short: short, Args: usage.NeedsCommand, RunE: help, SuggestionsMinimumDistance: 2}
 	cmd.AddCommand(commands...)
 	return cmd
 }
 
 func help(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 
-// client makes the client of the servers in the settings.
-func (t *tool) client() (*client.Client, error) {
-	if t.connected != nil {
-		return t.connected, nil
-	}
-	var tls *transport.Credentials
-	if t.caFile != "" {
-		var err error
-		if tls, err = transport.NewCredentials(transport.TLSFiles{CAFile: t.caFile}, nil); err != nil {
-			return nil, usagef("read the roots of the servers: %w", err)
-		}
-	}
-	c, err := client.New(client.Config{
-		Servers: t.servers, TLS: tls, Token: t.token, Version: version.Text(), Patience: t.patience,
-		Interrupted: func(err error) {
-			if t.stream.interrupted != nil {
-				t.stream.interrupted(err)
-			}
-		},
-		Waiting: func(message string) {
-			if t.stream.waiting != nil {
-				t.stream.waiting(message)
-			}
-		},
-		Delayed: func(reason error, left time.Duration) {
-			if t.stream.interrupted == nil { // what shows a stream says so itself
-				t.note("%v; trying again for up to %s", reason, left.Round(time.Second))
-			}
-		},
-		Log: hclog.New(&hclog.LoggerOptions{Name: "replictl", Output: t.err,
-			Level: hclog.LevelFromString(t.logLevel), JSONFormat: t.logFormat == "json"}),
-	})
-	if err != nil {
-		return nil, &exit{code: exitUsage, err: err}
-	}
-	t.connected = c
-	if t.choice != "" {
-		t.note("%s", t.choice)
-	}
-	return c, nil
-}
-
 func (t *tool) versionCommand() *cobra.Command {
-	return &cobra.Command{Use: "version", Short: "Print the version", Args: needs(),
+	return &cobra.Command{Use: "version", Short: "Print the version", Args: usage.Needs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cmd.Println("replictl " + version.Text())
 			return nil
 		}}
+}
+
+// calling returns the RunE of a command that first needs a client.
+func (t *tool) calling(run func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		c, err := t.conn.Client()
+		if err != nil {
+			return err
+		}
+		return run(cmd.Context(), c, args)
+	}
 }

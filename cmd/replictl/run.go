@@ -1,9 +1,22 @@
 package main
 
 import (
+	"context"
 	"errors"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/watch"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func (t *tool) run() *cobra.Command {
@@ -18,10 +31,10 @@ unless you give --cluster or may not read the campaign.
 
 The run of a campaign takes the same commands. Its nodes are clusters, and each gets a run of its own: a child.`
 	for _, sub := range cmd.Commands() {
-		if firstArgument(sub) == "RUN" {
+		if usage.FirstArgument(sub) == "RUN" {
 			sub.Flags().StringP("cluster", "c", "", "the `cluster` whose newest run is meant by last")
 			sub.Args = cobra.MatchAll(sub.Args, clusterOnlyWithLast)
-			t.completeCluster(sub)
+			t.complete.Cluster(sub)
 		}
 	}
 	return cmd
@@ -29,8 +42,118 @@ The run of a campaign takes the same commands. Its nodes are clusters, and each 
 
 // clusterOnlyWithLast rejects --cluster beside the id of a run, which it would seem to confine to that cluster.
 func clusterOnlyWithLast(cmd *cobra.Command, args []string) error {
-	if cmd.Flags().Changed("cluster") && args[0] != lastRun {
+	if cmd.Flags().Changed("cluster") && args[0] != lookup.LastRun {
 		return errors.New("--cluster only chooses which run is last; leave it out with the id of a run")
 	}
 	return nil
+}
+
+// withRun calls do with a client and the id of the run that a person names.
+func (t *tool) withRun(ctx context.Context, name string, do func(c *client.Client, runID string) error) error {
+	c, err := t.conn.Client()
+	if err != nil {
+		return err
+	}
+	id, err := t.find.RunID(ctx, c, name)
+	if err != nil {
+		return err
+	}
+	return do(c, id)
+}
+
+func (t *tool) runGet() *cobra.Command {
+	cmd := &cobra.Command{Use: "get RUN", Short: "Show a run", Args: usage.Needs("RUN"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return t.withRun(cmd.Context(), args[0], func(c *client.Client, runID string) error {
+				return t.showRun(cmd.Context(), c, runID)
+			})
+		}}
+	return t.complete.Args(cmd, lookup.Runs)
+}
+
+func (t *tool) showRun(ctx context.Context, c *client.Client, runID string) error {
+	run, err := c.Run(ctx, runID)
+	if err != nil {
+		return err
+	}
+	shown := render.View{Run: run}
+	if err := watch.ReadNodes(ctx, c, &shown); err != nil {
+		return err
+	}
+	if t.ForPeople() {
+		created, err := c.Created(ctx, runID)
+		if err != nil {
+			return err
+		}
+		shown.Disabled, shown.NoProbe = text.CreatedWithout(&created)
+	}
+	picture := render.Picture(shown, t.Width(render.PlainWidth), layout.Unbounded, t.Now())
+	return t.Show(run, layout.Lines(append(picture, render.SuggestionLines(render.AfterRun(shown), t.Width(render.MaxSuggestion))...)...))
+}
+
+func (t *tool) runNodes() *cobra.Command {
+	var states []string
+	var limit int
+	cmd := &cobra.Command{Use: "nodes RUN", Short: "List the nodes of a run, or the clusters of a campaign", Args: usage.Needs("RUN"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if limit < 0 {
+				return errNegativeLimit
+			}
+			return t.withRun(cmd.Context(), args[0], func(c *client.Client, runID string) error {
+				items, err := c.RunNodes(cmd.Context(), runID, upper(states), oneMore(limit))
+				if err != nil {
+					return err
+				}
+				run, err := c.Run(cmd.Context(), runID)
+				if err != nil {
+					return err
+				}
+				items = cutList(t, items, limit, render.Noun(&run)+"s")
+				if run.Campaign != nil {
+					render.SortClusters(items)
+					return t.List(items, render.RunClusters(items))
+				}
+				slices.SortFunc(items, func(a, b record.RunNode) int { return record.CompareIDs(a.Node, b.Node) })
+				return t.List(items, render.RunNodes(items, &run))
+			})
+		}}
+	cmd.Flags().StringSliceVar(&states, "state", nil, "only nodes in these `states`, separated by commas")
+	cmd.Flags().IntVar(&limit, "limit", 0, "the maximum `number` of nodes to list; 0 lists all")
+	return t.complete.Args(cmd, lookup.Runs)
+}
+
+func (t *tool) runEvents() *cobra.Command {
+	var after int64
+	cmd := &cobra.Command{Use: "events RUN", Short: "List the events of a run", Args: usage.Needs("RUN"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return t.withRun(cmd.Context(), args[0], func(c *client.Client, runID string) error {
+				items, err := c.Events(cmd.Context(), runID, after)
+				if err != nil {
+					return err
+				}
+				run, err := c.Run(cmd.Context(), runID)
+				if err != nil {
+					return err
+				}
+				var lines strings.Builder
+				(&render.EventPrinter{To: &lines, Campaign: run.Campaign != nil}).PrintAll(items)
+				return t.Show(items, lines.String())
+			})
+		}}
+	cmd.Flags().Int64Var(&after, "after", 0, "only the events after this `number`")
+	return t.complete.Args(cmd, lookup.Runs)
+}
+
+func (t *tool) runWatch() *cobra.Command {
+	var timeout time.Duration
+	cmd := &cobra.Command{Use: "watch RUN", Short: "Show a run until it ends", Args: usage.Needs("RUN"),
+		Long: "Show a run until it ends: live on a terminal, else one line per event. The exit code says how it ended.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return t.withRun(cmd.Context(), args[0], func(c *client.Client, runID string) error {
+				// A person sees that a run is paused, and may wait until somebody resumes it.
+				return watch.Run(cmd.Context(), t.conn, watch.Request{RunID: runID, Timeout: timeout, UntilBlocked: !t.Draws})
+			})
+		}}
+	cmd.Flags().DurationVar(&timeout, "wait-timeout", 0, "how long to watch, such as 10m (then exit code 6)")
+	return t.complete.Args(cmd, lookup.Runs)
 }

@@ -3,19 +3,22 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/record"
 )
 
 func (t *tool) runPause() *cobra.Command {
 	command := record.Command{Verb: record.VerbPause}
-	cmd := &cobra.Command{Use: "pause RUN", Short: "Start no further action until the run is resumed", Args: needs("RUN"),
+	cmd := &cobra.Command{Use: "pause RUN", Short: "Start no further action until the run is resumed", Args: usage.Needs("RUN"),
 		Long: `Start no further action until the run is resumed. Stages that run together end first. A run that is in maintenance finishes
 its open batch and exits maintenance first; it enters again when it is resumed.
 
@@ -23,12 +26,12 @@ A campaign begins no further cluster. Its open runs go on, unless --all pauses t
 		RunE: func(cmd *cobra.Command, args []string) error { return t.command(cmd.Context(), args[0], command) }}
 	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
 	cmd.Flags().BoolVar(&command.All, "all", false, "pause the open runs of a campaign too")
-	return t.completing(cmd, runNames)
+	return t.complete.Args(cmd, lookup.Runs)
 }
 
 func (t *tool) runResume() *cobra.Command {
 	command := record.Command{Verb: record.VerbResume}
-	cmd := &cobra.Command{Use: "resume RUN", Short: "Continue a paused run, or one that waits because nodes are down", Args: needs("RUN"),
+	cmd := &cobra.Command{Use: "resume RUN", Short: "Continue a paused run, or one that waits because nodes are down", Args: usage.Needs("RUN"),
 		Long: `Continue a paused run.
 
 With --override, the rules that it names no longer hold the run. --override-limit lifts limit, copies, guard and window
@@ -42,7 +45,7 @@ together. Both also work on a run that such a rule holds, and that is not paused
 	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
 	cmd.Flags().BoolVar(&command.All, "all", false, "also resume the runs of a campaign that pause --all has paused")
 	overrideFlags(cmd, &command.OverrideLimit, &command.Override)
-	return t.completing(cmd, runNames)
+	return t.complete.Args(cmd, lookup.Runs)
 }
 
 // overrideFlags adds the flags that lift rules.
@@ -74,9 +77,9 @@ func (l *ruleList) Set(given string) error {
 func checkOverride(limit bool, rules []record.Rule, reason string) error {
 	switch {
 	case limit && reason == "":
-		return usagef("--override-limit requires --reason: why the cluster can spare more nodes")
+		return exit.Usagef("--override-limit requires --reason: why the cluster can spare more nodes")
 	case len(rules) > 0 && reason == "":
-		return usagef("--override requires --reason: why that is safe")
+		return exit.Usagef("--override requires --reason: why that is safe")
 	}
 	return nil
 }
@@ -94,12 +97,12 @@ func (t *tool) runReject() *cobra.Command {
 // approvalCommand sends a command about a run, or a stage of it, that waits for its approval.
 func (t *tool) approvalCommand(verb record.Verb, short, long string) *cobra.Command {
 	command, yes := record.Command{Verb: verb}, false
-	cmd := &cobra.Command{Use: string(verb) + " RUN", Short: short, Long: long, Args: needs("RUN"),
+	cmd := &cobra.Command{Use: string(verb) + " RUN", Short: short, Long: long, Args: usage.Needs("RUN"),
 		RunE: func(cmd *cobra.Command, args []string) error { return t.decide(cmd.Context(), args[0], command, yes) }}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask, even without --stage")
 	cmd.Flags().StringVar(&command.Stage, "stage", "", "the `stage` that waits for its approval")
 	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
-	return t.completing(cmd, runNames)
+	return t.complete.Args(cmd, lookup.Runs)
 }
 
 // decide approves or rejects what waits for that. Where no stage was given and one waits, the command names it: it is refused if the run has moved on,
@@ -116,16 +119,16 @@ func (t *tool) decide(ctx context.Context, name string, command record.Command, 
 		if w := run.Waiting; w != nil && w.For == record.WaitApproval && w.Stage != "" {
 			command.Stage = w.Stage
 			about := "stage " + w.Stage + " of run " + runID + " waits for its approval"
-			if message := field(w.Data, "message"); message != "" {
+			if message := render.Field(w.Data, "message"); message != "" {
 				about += ": " + message
 			}
-			t.noteWrapped(about)
-			if t.asks && !yes {
+			t.NoteWrapped(about)
+			if t.Asks && !yes {
 				question := "Approve it? [y/N] "
 				if command.Verb == record.VerbReject {
 					question = "Reject it, which ends the run? [y/N] "
 				}
-				if err := t.ask(ctx, question, "nothing was changed"); err != nil {
+				if err := t.Ask(ctx, question, "nothing was changed"); err != nil {
 					return err
 				}
 			}
@@ -136,13 +139,13 @@ func (t *tool) decide(ctx context.Context, name string, command record.Command, 
 
 func (t *tool) runCancel() *cobra.Command {
 	command := record.Command{Verb: record.VerbCancel}
-	cmd := &cobra.Command{Use: "cancel RUN", Short: "Cancel a run", Args: needs("RUN"),
+	cmd := &cobra.Command{Use: "cancel RUN", Short: "Cancel a run", Args: usage.Needs("RUN"),
 		Long: `Cancel a run: no further action starts. The run waits for its running actions, and for stages that run together to end.
 With --kill, it stops them instead. Finished work is not undone, but the run exits its maintenance.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return t.command(cmd.Context(), args[0], command) }}
 	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
 	cmd.Flags().BoolVar(&command.Kill, "kill", false, "stop the actions in flight instead of waiting for them")
-	return t.completing(cmd, runNames)
+	return t.complete.Args(cmd, lookup.Runs)
 }
 
 // command sends a command to a run and shows the run after it.
@@ -155,37 +158,54 @@ func (t *tool) send(ctx context.Context, c *client.Client, runID string, command
 	if err != nil {
 		return err
 	}
-	return t.one(run, func(w io.Writer) {
-		writeRun(w, &run)
-		if command.Verb == record.VerbCancel || command.Verb == record.VerbReject {
-			writeNotUndone(w, &run)
+	shown := render.Commanded(&run)
+	if command.Verb == record.VerbCancel || command.Verb == record.VerbReject {
+		shown += render.NotUndone(&run)
+	}
+	return t.Show(run, shown)
+}
+
+func (t *tool) runResolve() *cobra.Command {
+	var reason string
+	cmd := &cobra.Command{Use: "resolve RUN NODE DONE|FAILED --reason WHY", Short: "Decide how an UNKNOWN node ended, or accept a FAILED one", Args: usage.Needs("RUN", "NODE", "DONE|FAILED"),
+		Long: `Decide how an UNKNOWN node ended, or accept a FAILED one. Look at the node first: the run relies on your answer.
+
+If the result of the node's action is not known:
+
+  DONE    The step counts as done. If its stage is still open, the node continues with its next step. Otherwise the node
+          ends DONE.
+  FAILED  If the run still waits for the attempt, the attempt fails, and is repeated if the step has attempts left (retry).
+          An UNKNOWN node becomes FAILED, and still counts against max_failures.
+
+In both cases the action no longer counts as running, so other runs may use the node. A run that has ended keeps its state.
+
+DONE also accepts a FAILED node that is in fact healthy. The step or health check that failed counts as done, and is not
+repeated. If the node has work left, it continues in its open stage, or becomes INCOMPLETE; run retry then does the rest.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			state := record.NodeState(strings.ToUpper(args[2]))
+			if state != record.NodeDone && state != record.NodeFailed {
+				return exit.Usagef("%q is not a valid result: resolve a node as DONE or FAILED", args[2])
+			}
+			if reason == "" {
+				return exit.Usagef("the reason is missing: give it with --reason, for example what you saw on the node")
+			}
+			return t.resolve(cmd.Context(), args[0], record.Command{Verb: record.VerbResolve, Node: args[1], State: state, Reason: reason})
+		}}
+	cmd.Flags().StringVar(&reason, "reason", "", "how you know, recorded with the event")
+	return t.complete.Args(cmd, lookup.Runs, lookup.ResolvableNodes, lookup.Fixed(string(record.NodeDone), string(record.NodeFailed)))
+}
+
+// resolve sends an operator's decision about a node, and shows what it did.
+func (t *tool) resolve(ctx context.Context, name string, command record.Command) error {
+	return t.withRun(ctx, name, func(c *client.Client, runID string) error {
+		run, err := c.Command(ctx, runID, command)
+		if err != nil {
+			return err
 		}
+		node, err := c.RunNode(ctx, runID, command.Node)
+		if err != nil {
+			return fmt.Errorf("node %s of run %s is resolved as %s, but cannot be shown: %w", command.Node, runID, command.State, err)
+		}
+		return t.Show(run, render.Resolved(&node, &run))
 	})
-}
-
-// writeNotUndone says on how many nodes the run has done something that its end does not undo.
-func writeNotUndone(w io.Writer, run *record.Run) {
-	touched, all := 0, 0
-	for state, n := range run.Counts {
-		all += n
-		switch state {
-		case record.NodePending, record.NodeAdded, record.NodeNotReached, record.NodeSkipped, record.NodeRemoved:
-		default:
-			touched += n
-		}
-	}
-	if touched > 0 {
-		_, _ = fmt.Fprintf(w, "what was done on %d of %d %ss is not undone: replictl run nodes %s\n", touched, all, noun(run), run.ID)
-	}
-}
-
-// writeRun writes a run after a command.
-func writeRun(w io.Writer, run *record.Run) {
-	_, _ = fmt.Fprintf(w, "run %s of %s on %s: %s\n", run.ID, run.Playbook.Name, placeText(run.Cluster), run.State)
-	for _, line := range maintenanceLines(run) {
-		_, _ = fmt.Fprintln(w, line)
-	}
-	if run.Waiting != nil {
-		_, _ = fmt.Fprintln(w, waitingText(run.Waiting.Message))
-	}
 }

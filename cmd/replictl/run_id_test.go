@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
@@ -20,11 +22,11 @@ func TestARunIsNamedByABeginningOfItsIDOrAsTheLast(t *testing.T) {
 		}
 	}
 	if common := commonBeginning(first.ID, second.ID); common != "" {
-		d.fails(exitUsage, "ids of 2 runs", "run", "get", common)
+		d.fails(exit.Usage, "ids of 2 runs", "run", "get", common)
 	}
-	d.fails(exitError, "there is no run", "run", "cancel", "zz")
+	d.fails(exit.Error, "there is no run", "run", "cancel", "zz")
 	d.ok("run", "cancel", "last")
-	d.fails(exitCancelled, "", "run", "watch", "last")
+	d.fails(exit.Cancelled, "", "run", "watch", "last")
 	if _, _, commands := d.Received(); len(commands) != 1 {
 		t.Fatalf("want one command; got %+v", commands)
 	}
@@ -112,7 +114,7 @@ func TestTheProblemsOfAPlaybookAreJSON(t *testing.T) {
 	}
 	d.write(d.file, strings.Replace(apitest.Playbook, "name: grace", "nam: grace", 1))
 	s = d.run("validate", "-f", d.file, "-o", "json")
-	if result := read[validation](t, s.out); s.code != exitError || result.Valid || result.Problems[0].Line == 0 || s.err != "" {
+	if result := read[validation](t, s.out); s.code != exit.Error || result.Valid || result.Problems[0].Line == 0 || s.err != "" {
 		t.Errorf("want invalid, with the problems in the JSON only; got %+v", s)
 	}
 }
@@ -160,7 +162,7 @@ func TestTheStartPromptNamesWhatIsInTheWay(t *testing.T) {
 		{ClusterID: "demo", NodeID: "node-3", Status: record.StatusHealthy, GoneTS: &now}}); err != nil {
 		t.Fatal(err)
 	}
-	s := d.runAt(t.Context(), terminal{in: strings.NewReader("n\n"), asks: true}, "run", "start", "restart", "--cluster", "demo")
+	s := d.runAt(t.Context(), console.Terminal{In: strings.NewReader("n\n"), Asks: true}, "run", "start", "restart", "--cluster", "demo")
 	for _, want := range []string{"2 of them unreachable: node-2 (connection refused), node-3",
 		"1 of them with a warning: node-1 (api.advertise is wrong)", run.ID + " of restart is RUNNING", "waits in the queue"} {
 		if !strings.Contains(s.err, want) {
@@ -178,5 +180,5 @@ func TestAContextFlagWinsOverTheEnvironment(t *testing.T) {
 	if err := json.Unmarshal([]byte(d.ok("node", "list", "--context", "one", "-o", "json")), &nodes); err != nil || len(nodes) != 3 {
 		t.Fatalf("want three nodes; got %v %+v", err, nodes)
 	}
-	d.fails(exitError, "other", "node", "list", "--context", "one", "--cluster", "other")
+	d.fails(exit.Error, "other", "node", "list", "--context", "one", "--cluster", "other")
 }

@@ -1,15 +1,16 @@
 package main
 
 import (
-	"context"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/internal/calendar"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -17,7 +18,7 @@ import (
 func (t *tool) runList() *cobra.Command {
 	filter := client.RunFilter{}
 	var since, until string
-	cmd := &cobra.Command{Use: "list", Short: "List runs, newest first", Args: needs(),
+	cmd := &cobra.Command{Use: "list", Short: "List runs, newest first", Args: usage.Needs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if filter.Limit < 0 {
 				return errNegativeLimit
@@ -25,24 +26,21 @@ func (t *tool) runList() *cobra.Command {
 			if err := setPeriod(&filter, since, until, time.Now()); err != nil {
 				return err
 			}
-			c, err := t.client()
+			c, err := t.conn.Client()
 			if err != nil {
 				return err
 			}
-			if filter.Campaign == "" || t.settings.clusterGiven {
-				filter.Cluster = t.settings.cluster
+			if filter.Campaign == "" || t.settings.ClusterGiven {
+				filter.Cluster = t.settings.Cluster
 			}
 			if filter.Campaign != "" {
-				if filter.Campaign, err = t.campaignID(cmd.Context(), c, filter.Campaign); err != nil {
+				if filter.Campaign, err = t.find.CampaignID(cmd.Context(), c, filter.Campaign); err != nil {
 					return err
 				}
 			}
-			limit := filter.Limit
-			if t.format != "table" && !cmd.Flags().Changed("limit") {
-				limit = 0 // a program would take what was cut for all
-			}
+			limit := t.limitOf(cmd, filter.Limit)
 			filter.States, filter.Limit = upper(filter.States), oneMore(limit)
-			items, err := t.runsInSettings(cmd.Context(), c, filter)
+			items, err := t.find.RunsInSettings(cmd.Context(), c, filter)
 			if err == nil && len(items) == 0 && filter.Cluster != "" && !record.IsPattern(filter.Cluster) {
 				_, err = c.Nodes(cmd.Context(), filter.Cluster) // a cluster that is not known is an error, as for node list
 			}
@@ -50,32 +48,13 @@ func (t *tool) runList() *cobra.Command {
 				return err
 			}
 			if len(items) == 0 && filter.Playbook != "" {
-				if hint := nameHint(filter.Playbook, t.existing(cmd.Context(), playbookNames)); hint != "" {
-					t.note("there is no playbook %q%s", filter.Playbook, hint)
+				if hint := usage.NameHint(filter.Playbook, t.find.Existing(cmd.Context(), lookup.Playbooks)); hint != "" {
+					t.Note("there is no playbook %q%s", filter.Playbook, hint)
 				}
-			}
-			items = cutList(t, items, limit, "runs")
-			as := table{columns: "RUN\tPLAYBOOK\tREV\tCLUSTER\tSTATE\tNODES\tCREATED\tENDED", runs: true, spare: []string{"ENDED", "REV", "CREATED"}}
-			family := slices.ContainsFunc(items, func(r record.Run) bool { return r.Campaign != nil || r.Parent != nil })
-			if family {
-				as.columns, as.text = as.columns+"\tCAMPAIGN", "CAMPAIGN"
 			}
 			searched := filter.RequestedBy+filter.Reason+filter.Search != ""
-			if searched { // show what has matched
-				as.columns, as.text = as.columns+"\tBY\tREASON", "REASON"
-			}
-			return t.list(items, as, len(items), func(i int) []string {
-				r := items[i]
-				row := []string{r.ID, r.Playbook.Name, strconv.FormatInt(r.Playbook.Revision, 10), r.Cluster, string(r.State),
-					counts(r.Counts), when(&r.CreatedTS), when(r.EndTS)}
-				if family {
-					row = append(row, familyText(&r))
-				}
-				if searched {
-					row = append(row, dash(r.RequestedBy), dash(oneLine(r.Reason)))
-				}
-				return row
-			})
+			items = cutList(t, items, limit, "runs")
+			return t.List(items, render.Runs(items, searched))
 		}}
 	cmd.Flags().StringP("cluster", "c", "", "only runs on this `cluster`")
 	cmd.Flags().StringVar(&filter.Playbook, "playbook", "", "only runs of this `playbook`")
@@ -88,62 +67,31 @@ func (t *tool) runList() *cobra.Command {
 	cmd.Flags().StringVar(&filter.RequestedBy, "requested-by", "", "only runs requested by somebody whose name contains this `text`")
 	cmd.Flags().StringVar(&filter.Reason, "reason", "", "only runs whose reason contains this `text`")
 	cmd.Flags().StringVar(&filter.Search, "search", "", "only runs with each of these `words` in their playbook, cluster, reason or requester")
-	periods := fixed("today", "yesterday", "7d", "30d")
-	for flag, source := range map[string]names{"since": periods, "until": periods,
-		"requested-by": suggested(func(s record.RunSuggestions) []string { return s.RequestedBy }),
-		"reason":       suggested(func(s record.RunSuggestions) []string { return s.Reasons }),
-	} {
-		err := cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-			return t.complete(cmd, args, source)
-		})
-		if err != nil {
-			panic(err) // a mistake in this package
-		}
-	}
-	return t.completing(cmd)
+	periods := lookup.Fixed("today", "yesterday", "7d", "30d")
+	t.complete.Flag(cmd, "since", periods)
+	t.complete.Flag(cmd, "until", periods)
+	t.complete.Flag(cmd, "requested-by", lookup.Suggested(func(s record.RunSuggestions) []string { return s.RequestedBy }))
+	t.complete.Flag(cmd, "reason", lookup.Suggested(func(s record.RunSuggestions) []string { return s.Reasons }))
+	return t.complete.Args(cmd)
 }
 
 // setPeriod reads --since and --until, in the time zone of now.
 func setPeriod(filter *client.RunFilter, since, until string, now time.Time) (err error) {
 	if since != "" {
 		if filter.Since, err = calendar.ParsePast(since, now); err != nil {
-			return usagef("--since: %q %w", since, err)
+			return exit.Usagef("--since: %q %w", since, err)
 		}
 	}
 	if until != "" {
 		if filter.Until, err = calendar.ParsePast(until, now); err != nil {
-			return usagef("--until: %q %w", until, err)
+			return exit.Usagef("--until: %q %w", until, err)
 		}
 		if !filter.Since.Before(filter.Until) {
-			return usagef("--since must be before --until")
+			return exit.Usagef("--since must be before --until")
 		}
 	}
 	return nil
 }
-
-// suggested completes values that the newest runs have.
-func suggested(values func(record.RunSuggestions) []string) names {
-	return func(ctx context.Context, t *tool, c *client.Client, _ []string) ([]string, error) {
-		suggestions, err := c.RunSuggestions(ctx, t.settings.cluster, "")
-		return slices.DeleteFunc(values(suggestions), func(value string) bool { return escaped(value) != value }), err
-	}
-}
-
-// familyText says whose child a run is, or that it is a campaign.
-func familyText(run *record.Run) string {
-	switch {
-	case run.Parent != nil:
-		return "child of " + run.Parent.Campaign + ", stage " + run.Parent.Stage
-	case run.Campaign == nil:
-		return "-"
-	case run.Campaign.AttentionTotal > 0:
-		return "a person is needed in " + number(run.Campaign.AttentionTotal, "cluster", "s")
-	}
-	return "yes; it counts clusters"
-}
-
-// errNegativeLimit rejects a --limit that is no number of items.
-var errNegativeLimit = usagef("--limit cannot be negative; 0 lists all")
 
 // upper is the names of states as they are written, however they were typed.
 func upper(states []string) []string {
@@ -152,21 +100,4 @@ func upper(states []string) []string {
 		all[i] = strings.ToUpper(state)
 	}
 	return all
-}
-
-// oneMore is the limit that finds out whether there are more items than limit; 0 is no limit.
-func oneMore(limit int) int {
-	if limit == 0 {
-		return 0
-	}
-	return limit + 1
-}
-
-// cutList is items without those above limit. It says that there are more.
-func cutList[T any](t *tool, items []T, limit int, what string) []T {
-	if limit == 0 || len(items) <= limit {
-		return items
-	}
-	t.note("replictl: there are more %s than the %d that are listed; --limit 0 lists all", what, limit)
-	return items[:limit]
 }

@@ -11,6 +11,8 @@ import (
 	agentclient "github.com/replicante-io/playbooks/agent/client"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/api"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/apitest"
 	"github.com/replicante-io/playbooks/tests/wait"
@@ -50,7 +52,7 @@ func TestLogsFollowANodeThroughAttemptsAndBrokenConnections(t *testing.T) {
 	var out, beside screen
 	done := make(chan result)
 	go func() {
-		done <- d.runAt(t.Context(), terminal{out: &out, err: &beside}, "run", "logs", run, "node-1", "-f", "--server", first.URL+","+second.URL)
+		done <- d.runAt(t.Context(), console.Terminal{Out: &out, Err: &beside}, "run", "logs", run, "node-1", "-f", "--server", first.URL+","+second.URL)
 	}()
 	wait.ForText(t, "waiting for the first", beside.String)
 	act("first")
@@ -99,6 +101,6 @@ func TestLogsSayWhenOnlyTheStoredEndIsThere(t *testing.T) {
 		!strings.Contains(got.err, "of an earlier version") || !strings.Contains(got.err, "the last 4 KiB") {
 		t.Errorf("want the stored end of the output, and why there is no more; got %+v", got)
 	}
-	d.fails(exitUsage, "for one node", "run", "logs", run, "--follow")
-	d.fails(exitError, "node-9", "run", "logs", run, "node-9", "--follow")
+	d.fails(exit.Usage, "for one node", "run", "logs", run, "--follow")
+	d.fails(exit.Error, "node-9", "run", "logs", run, "node-9", "--follow")
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -26,7 +27,7 @@ func TestARetryCanTakeOnlyTheNodesThatFailed(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)
 	id := d.ended()
-	if s := d.run("run", "retry", id, "--failed", "--node", "node-3"); s.code != exitUsage {
+	if s := d.run("run", "retry", id, "--failed", "--node", "node-3"); s.code != exit.Usage {
 		t.Errorf("want a usage error; got %+v", s)
 	}
 	d.ok("run", "retry", id, "--failed")

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"time"
@@ -11,6 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/watch"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -19,7 +23,7 @@ func (t *tool) runRetry() *cobra.Command {
 	var wait bool
 	var timeout time.Duration
 	var revision string
-	cmd := &cobra.Command{Use: "retry RUN", Short: "Retry the nodes that are not done, from where they stopped", Args: needs("RUN"),
+	cmd := &cobra.Command{Use: "retry RUN", Short: "Retry the nodes that are not done, from where they stopped", Args: usage.Needs("RUN"),
 		Long: `Retry a run that has ended or is paused. Each node that is not done begins again at the step that failed.
 
 A run that has ended is queued again, and takes these nodes through their remaining stages. A paused run puts back the
@@ -33,13 +37,13 @@ A campaign can be retried while it runs, and --node names its clusters. Their ru
 --revision latest, the same campaign starts new runs for their unfinished nodes, and uses the latest playbooks from then on.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if timeout < 0 {
-				return usagef("--wait-timeout cannot be negative")
+				return exit.Usagef("--wait-timeout cannot be negative")
 			}
 			if err := checkOverride(command.OverrideLimit, command.Override, command.Reason); err != nil {
 				return err
 			}
 			if command.Failed && len(command.Nodes) > 0 {
-				return usagef("--failed and --node exclude each other")
+				return exit.Usagef("--failed and --node exclude each other")
 			}
 			if err := readRevision(revision, &command); err != nil {
 				return err
@@ -54,7 +58,7 @@ A campaign can be retried while it runs, and --node names its clusters. Their ru
 	overrideFlags(cmd, &command.OverrideLimit, &command.Override)
 	f.BoolVarP(&wait, "wait", "w", false, "wait until the run ends")
 	f.DurationVar(&timeout, "wait-timeout", 0, "how long to wait, such as 10m; then the run continues (exit code 6)")
-	return t.completing(cmd, runNames)
+	return t.complete.Args(cmd, lookup.Runs)
 }
 
 // readRevision puts --revision into a retry.
@@ -64,7 +68,7 @@ func readRevision(text string, command *record.Command) (err error) {
 		return nil
 	}
 	if command.Revision, err = strconv.ParseInt(text, 10, 64); err != nil || command.Revision < 1 {
-		return usagef("%q is not a valid --revision: use a number from 1, or latest", text)
+		return exit.Usagef("%q is not a valid --revision: use a number from 1, or latest", text)
 	}
 	return nil
 }
@@ -73,7 +77,7 @@ func (t *tool) retry(ctx context.Context, name string, command record.Command, w
 	return t.withRun(ctx, name, func(c *client.Client, runID string) error {
 		if command.Revision > 0 {
 			if run, err := c.Run(ctx, runID); err == nil && run.Campaign != nil {
-				return usagef("a campaign takes only --revision latest: it may start several playbooks")
+				return exit.Usagef("a campaign takes only --revision latest: it may start several playbooks")
 			}
 		}
 		run, err := c.Command(ctx, runID, command)
@@ -85,23 +89,20 @@ func (t *tool) retry(ctx context.Context, name string, command record.Command, w
 		}
 		t.noteNewerRevisions(ctx, c, &run)
 		if !wait {
-			return t.one(run, func(w io.Writer) { writeRun(w, &run) })
+			return t.Show(run, render.Commanded(&run))
 		}
-		return t.waitAfter(ctx, c, runID, run.Seq, timeout, true)
+		return watch.Run(ctx, t.conn, watch.Request{RunID: runID, After: run.Seq, Timeout: timeout, UntilBlocked: true})
 	})
 }
 
 // showRetried shows the new run that a retry with another revision has started.
 func (t *tool) showRetried(ctx context.Context, c *client.Client, old string, run *record.Run, wait bool, timeout time.Duration) error {
 	applied, _ := c.WarnedPlaybook(ctx, run.Playbook.Name, run.Playbook.Revision) // the retry has succeeded, whatever can be read
-	t.warn(slices.Concat(applied.Warnings, run.Warnings))
+	t.Warn(slices.Concat(applied.Warnings, run.Warnings))
 	if wait {
-		return t.wait(ctx, c, run.ID, timeout, true)
+		return watch.Run(ctx, t.conn, watch.Request{RunID: run.ID, Timeout: timeout, UntilBlocked: true})
 	}
-	return t.one(run, func(w io.Writer) {
-		_, _ = fmt.Fprintf(w, "run %s stays as it ended; a new run does the nodes that it left, from their first step\n", old)
-		writeStarted(w, run, maxSuggestion)
-	})
+	return t.Show(run, "run "+old+" stays as it ended; a new run does the nodes that it left, from their first step\n"+render.Started(run, render.MaxSuggestion))
 }
 
 // noteNewerRevisions names the playbooks that have been corrected since the run or campaign took its revisions.
@@ -113,7 +114,7 @@ func (t *tool) noteNewerRevisions(ctx context.Context, c *client.Client, run *re
 	}
 	for name, kept := range revisions {
 		if latest, err := c.Playbook(ctx, name, 0); err == nil && latest.Revision > kept { // the retry has succeeded, whatever can be read
-			t.noteWrapped(fmt.Sprintf(note, kept, name, latest.Revision, run.ID))
+			t.NoteWrapped(fmt.Sprintf(note, kept, name, latest.Revision, run.ID))
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
@@ -29,17 +31,17 @@ func TestARetrySendsItsRevisionAndItsNodes(t *testing.T) {
 		t.Errorf("want %+v; got %+v", want, got)
 	}
 	for _, wrong := range []string{"0", "-1", "newest"} {
-		d.fails(exitUsage, "use a number from 1, or latest", "run", "retry", id, "--revision="+wrong)
+		d.fails(exit.Usage, "use a number from 1, or latest", "run", "retry", id, "--revision="+wrong)
 	}
 	d.Fail(&record.RejectedError{Code: record.CodeKeepsRevision, Data: record.Document{"run": id, "state": "RUNNING", "revision": 1}})
-	d.fails(exitError, "replictl run cancel "+id, "run", "retry", id, "--revision", "2")
+	d.fails(exit.Error, "replictl run cancel "+id, "run", "retry", id, "--revision", "2")
 }
 
 func TestAMistypedClusterIsNotAnsweredAsAPlaybookThatIsMissing(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)
-	s := d.runAt(t.Context(), terminal{in: strings.NewReader("y\n"), asks: true}, "run", "start", "restart", "--cluster", "dmeo")
-	if s.code != exitError || !strings.Contains(s.err, "did you mean demo?") || !strings.Contains(s.err, "replictl cluster list") || strings.Contains(s.err, "apply") {
+	s := d.runAt(t.Context(), console.Terminal{In: strings.NewReader("y\n"), Asks: true}, "run", "start", "restart", "--cluster", "dmeo")
+	if s.code != exit.Error || !strings.Contains(s.err, "did you mean demo?") || !strings.Contains(s.err, "replictl cluster list") || strings.Contains(s.err, "apply") {
 		t.Errorf("want the cluster that was meant, and no advice to apply; got %+v", s)
 	}
 }

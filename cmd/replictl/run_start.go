@@ -1,17 +1,19 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/watch"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -33,7 +35,7 @@ type startFlags struct {
 
 func (t *tool) runStart() *cobra.Command {
 	var flags startFlags
-	cmd := &cobra.Command{Use: "start PLAYBOOK [--cluster C]", Short: "Run a playbook on a cluster, or a campaign on many", Args: needs("PLAYBOOK"),
+	cmd := &cobra.Command{Use: "start PLAYBOOK [--cluster C]", Short: "Run a playbook on a cluster, or a campaign on many", Args: usage.Needs("PLAYBOOK"),
 		Long: `Run a playbook on a cluster. With --wait, show the run until it ends; the exit code says how it ended.
 
 With --at, the run starts once, at that time. This creates a schedule; replictl schedule delete revokes it. Write the time
@@ -57,17 +59,17 @@ a context or of RCTL_CLUSTER does not narrow it.`,
 	f.BoolVarP(&flags.yes, "yes", "y", false, "do not ask")
 	f.BoolVarP(&flags.wait, "wait", "w", false, "wait until the run ends")
 	f.DurationVar(&flags.waitTimeout, "wait-timeout", 0, "how long to wait, such as 10m; then the run continues (exit code 6)")
-	return t.completing(cmd, playbookNames)
+	return t.complete.Args(cmd, lookup.Playbooks)
 }
 
 func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	switch {
 	case flags.ifBusy != "" && flags.ifBusy != "queue" && flags.ifBusy != "fail":
-		return usagef("%q is not a valid --if-busy: use queue or fail", flags.ifBusy)
+		return exit.Usagef("%q is not a valid --if-busy: use queue or fail", flags.ifBusy)
 	case flags.override && flags.reason == "":
-		return usagef("--override-freeze requires --reason: why this run cannot wait")
+		return exit.Usagef("--override-freeze requires --reason: why this run cannot wait")
 	case flags.waitTimeout < 0 || flags.revision < 0:
-		return usagef("--wait-timeout and --revision cannot be negative")
+		return exit.Usagef("--wait-timeout and --revision cannot be negative")
 	}
 	if err := checkOverride(flags.pastLimit, flags.pastRules, flags.reason); err != nil {
 		return err
@@ -76,11 +78,11 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	if err != nil {
 		return err
 	}
-	cluster, err := t.clusterFor(ctx, name)
+	cluster, err := t.find.ClusterFor(ctx, name)
 	if err != nil {
 		return err
 	}
-	c, err := t.client()
+	c, err := t.conn.Client()
 	if err != nil {
 		return err
 	}
@@ -94,167 +96,31 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	if err != nil {
 		return err
 	}
-	t.warn(found.Warnings)
+	t.Warn(found.Warnings)
 	start := record.RunRequest{Playbook: name, Revision: applied.Revision, Cluster: cluster, Params: params,
 		Where: flags.where, Nodes: flags.nodes,
 		Reason: flags.reason, IfBusy: flags.ifBusy, OverrideFreeze: flags.override, OverrideLimit: flags.pastLimit, Override: flags.pastRules}
-	switch {
-	case !t.asks || flags.yes:
-	case record.IsCampaign(applied.Spec):
-		err = t.confirmCampaign(ctx, c, start, at)
-	default:
-		t.warnOfPlan(ctx, c, start)
-		err = t.confirm(ctx, c, applied, cluster, flags, at)
-	}
-	if err != nil {
-		return err
+	if t.Asks && !flags.yes {
+		if err := t.confirm(ctx, c, &applied, &render.Start{RunRequest: start, Servers: t.settings.Servers, TypedParams: flags.params, At: at}); err != nil {
+			return err
+		}
 	}
 	if !at.IsZero() {
 		return t.startLater(ctx, c, start, at)
 	}
 	send, waits := c.Start, flags.wait || flags.waitTimeout > 0
-	if t.format == "table" && !waits {
+	if t.ForPeople() && !waits {
 		send = c.StartPlaced
 	}
 	run, err := send(ctx, start)
 	if err != nil {
 		return err
 	}
-	t.warn(run.Warnings)
+	t.Warn(run.Warnings)
 	if !waits {
-		width := maxSuggestion
-		if t.draws {
-			width, _ = t.size()
-		}
-		return t.one(run, func(w io.Writer) { writeStarted(w, &run, width) })
+		return t.Show(run, render.Started(&run, t.Width(render.MaxSuggestion)))
 	}
-	return t.wait(ctx, c, run.ID, flags.waitTimeout, true)
-}
-
-// writeStarted writes a run that was started, and what it waits for. Its hints take at most width columns.
-func writeStarted(w io.Writer, run *record.Run, width int) {
-	_, _ = fmt.Fprintf(w, "run %s of %s revision %d on %s: %s\n", run.ID, run.Playbook.Name, run.Playbook.Revision, placeText(run.Cluster), run.State)
-	if run.Error != nil { // it ended at once
-		_, _ = fmt.Fprintln(w, "  "+run.Error.Message)
-	}
-	if !hasBegun(run) && run.Waiting != nil {
-		_, _ = fmt.Fprintln(w, "  "+waitingLine(run))
-	}
-	var hints []suggestion
-	if waitsForApproval(run) {
-		hints = afterRun(view{run: *run})
-	}
-	for _, s := range append(hints, suggestion{"watch it", "run watch " + run.ID}) {
-		_, _ = fmt.Fprintln(w, strings.Join(s.lines(width), "\n"))
-	}
-}
-
-func hasBegun(run *record.Run) bool {
-	return run.State != record.RunPending && run.State != record.RunPendingApprove
-}
-
-// warnOfPlan shows the warnings of a plan before a person confirms its start. If there is no plan, the start itself says why, or warns.
-func (t *tool) warnOfPlan(ctx context.Context, c *client.Client, start record.RunRequest) {
-	if plan, err := c.Plan(ctx, start); err == nil {
-		t.warn(plan.Warnings)
-	}
-}
-
-// confirm shows what would start, where, and what is in the way, and asks.
-func (t *tool) confirm(ctx context.Context, c *client.Client, applied record.Playbook, cluster string, flags startFlags, at time.Time) error {
-	nodes, err := c.Nodes(ctx, cluster)
-	if err != nil {
-		return noNodes(err)
-	}
-	open, err := c.Runs(ctx, client.RunFilter{Cluster: cluster, States: openStates()})
-	if err != nil {
-		return err
-	}
-	names, disabled, unreachable, noted := []string{}, []string{}, []string{}, []string{}
-	for _, node := range nodes {
-		if node.Disabled {
-			disabled = append(disabled, nodeAndReason(node))
-			continue
-		}
-		names = append(names, node.NodeID)
-		if !node.Present || node.Status == record.StatusUnreachable {
-			unreachable = append(unreachable, nodeAndReason(node))
-		} else if node.StatusReason != "" {
-			noted = append(noted, nodeAndReason(node))
-		}
-	}
-	t.note("server:    %s", list(t.servers))
-	t.note("playbook:  %s revision %d %s", applied.Name, applied.Revision, applied.Version)
-	if len(flags.params) > 0 {
-		t.note("params:    %s", strings.Join(flags.params, " "))
-	}
-	t.note("cluster:   %s", cluster)
-	t.note("nodes:     %d: %s", len(names), list(names))
-	if len(disabled) > 0 {
-		t.note("left out:  %s", list(disabled))
-	}
-	if flags.where != "" {
-		t.note("where:     %s", flags.where)
-	}
-	if len(flags.nodes) > 0 {
-		t.note("only:      %s", list(flags.nodes))
-	}
-	if len(unreachable) > 0 {
-		t.note("           %d of them unreachable: %s", len(unreachable), list(unreachable))
-	}
-	if len(noted) > 0 {
-		t.note("           %d of them with a warning: %s", len(noted), list(noted))
-	}
-	if flags.override {
-		t.note("freezes:   are overridden")
-	}
-	if flags.pastLimit {
-		t.note("limit:     it goes on however many nodes are down")
-	}
-	if len(flags.pastRules) > 0 {
-		t.note("overrides: %s", list(record.RuleNames(flags.pastRules)))
-	}
-	if !at.IsZero() { // what runs now says nothing
-		t.note("starts:    %s", atText(at, time.Now()))
-		return t.ask(ctx, "Start it then? [y/N] ", "not scheduled")
-	}
-	for _, run := range open {
-		t.note("other run: %s of %s is %s", run.ID, run.Playbook.Name, run.State)
-	}
-	if len(open) > 0 && flags.ifBusy == "fail" {
-		t.note("           with --if-busy fail the start is refused if one of them is in the way")
-	} else if len(open) > 0 {
-		t.note("           the new run waits in the queue while one of them is in the way")
-	}
-	return t.ask(ctx, "Start it? [y/N] ", "not started")
-}
-
-// nodeAndReason is a node with the reason for its status.
-func nodeAndReason(node record.Node) string {
-	if node.StatusReason == "" {
-		return node.NodeID
-	}
-	return node.NodeID + " (" + cut(node.StatusReason, 160) + ")"
-}
-
-// ask asks a person. The error says otherwise where the answer is not yes.
-func (t *tool) ask(ctx context.Context, question, otherwise string) error {
-	_, _ = fmt.Fprint(t.err, question)
-	lines := make(chan string, 1)
-	go func() { // nobody can wait for it: a read of a terminal cannot be interrupted and ends with the process
-		line, _ := bufio.NewReader(t.in).ReadString('\n')
-		lines <- line
-	}()
-	select {
-	case line := <-lines:
-		if answer := strings.ToLower(strings.TrimSpace(line)); answer == "y" || answer == "yes" {
-			return nil
-		}
-		return &exit{code: exitError, err: errors.New(otherwise)}
-	case <-ctx.Done():
-		t.note("")
-		return ctx.Err()
-	}
+	return watch.Run(ctx, t.conn, watch.Request{RunID: run.ID, Timeout: flags.waitTimeout, UntilBlocked: true})
 }
 
 // readParams reads name=value. The values are sent as they are written: the server reads them by the types that the playbook
@@ -264,12 +130,100 @@ func readParams(given []string) (map[string]any, error) {
 	for _, text := range given {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok || name == "" {
-			return nil, usagef("%q is not a valid param: write it as name=value", text)
+			return nil, exit.Usagef("%q is not a valid param: write it as name=value", text)
 		}
 		if _, twice := params[name]; twice {
-			return nil, usagef("param %s is given twice", name)
+			return nil, exit.Usagef("param %s is given twice", name)
 		}
 		params[name] = value
 	}
 	return params, nil
+}
+
+// confirm shows a person what would start, and asks.
+func (t *tool) confirm(ctx context.Context, c *client.Client, applied *record.Playbook, start *render.Start) error {
+	plan, err := c.Plan(ctx, start.RunRequest)
+	if record.IsCampaign(applied.Spec) {
+		if err != nil || plan.Campaign == nil || plan.Error != nil { // the start is refused with the plan's error
+			return err
+		}
+		t.NoteLines(start.OfCampaign(&plan))
+	} else {
+		if err == nil { // otherwise the start itself gives the reason, or the warnings
+			t.Warn(plan.Warnings)
+		}
+		nodes, err := c.Nodes(ctx, start.Cluster)
+		if err != nil {
+			return noNodes(err)
+		}
+		open, err := c.Runs(ctx, client.RunFilter{Cluster: start.Cluster, States: openStates()})
+		if err != nil {
+			return err
+		}
+		t.NoteLines(start.OfPlaybook(applied, nodes, open))
+	}
+	if start.At.IsZero() {
+		return t.Ask(ctx, "Start it? [y/N] ", "not started")
+	}
+	return t.Ask(ctx, "Start it then? [y/N] ", "not scheduled")
+}
+
+// noNodes is an error of the API about the nodes of a cluster, for a command that is about more than these: that there are none has its own code then.
+func noNodes(err error) error {
+	var answer *client.Error
+	if !errors.As(err, &answer) || answer.Code != render.NotFound {
+		return err
+	}
+	none := *answer
+	none.Code = record.CodeNoNodes
+	return &none
+}
+
+// openStates are the states of runs that have not ended.
+func openStates() []string {
+	states := []string{}
+	for _, state := range record.RunStates {
+		if !state.Final() {
+			states = append(states, string(state))
+		}
+	}
+	return states
+}
+
+// readAt is the time of --at; the zero time: it is not given.
+func readAt(flags startFlags, now time.Time) (time.Time, error) {
+	if flags.at == "" {
+		return time.Time{}, nil
+	}
+	for _, other := range []struct {
+		given     bool
+		name, why string
+	}{
+		{flags.wait || flags.waitTimeout != 0, "--wait", "replictl schedule get shows what has become of it"},
+		{flags.override, "--override-freeze", "choose a time at which the cluster is not frozen"},
+		{flags.pastLimit, "--override-limit", "it is for what is down now"},
+		{len(flags.pastRules) > 0, "--override", "it is for what holds a run now"},
+		{flags.ifBusy == "fail", "--if-busy fail", "without it, the run starts within an hour or not at all"},
+	} {
+		if other.given {
+			return time.Time{}, exit.Usagef("--at cannot be given together with %s: %s", other.name, other.why)
+		}
+	}
+	at, err := usage.ParseAt(flags.at, now)
+	if err != nil {
+		return at, err
+	}
+	if !at.After(now) {
+		return at, exit.Usagef("--at %s has passed: it is %s now; write a later time", render.Clock(at), render.Clock(now))
+	}
+	return at, nil
+}
+
+// startLater has a run started at a time, and says how that can be revoked.
+func (t *tool) startLater(ctx context.Context, c *client.Client, start record.RunRequest, at time.Time) error {
+	s, err := c.StartLater(ctx, start, at)
+	if err != nil {
+		return err
+	}
+	return t.Show(s, render.Scheduled(&s.Schedule, at, t.Width(render.MaxSuggestion)))
 }

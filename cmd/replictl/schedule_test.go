@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/apitest"
 	"github.com/replicante-io/playbooks/text"
@@ -54,7 +55,7 @@ func TestSchedulesAndFreezesAreShownSuspendedAndDeleted(t *testing.T) {
 		contains(d.ok(kind, "delete", name), kind+" "+name+" is deleted")
 		contains(d.ok("apply", "-f", d.file), "created")
 		d.ok(kind, "delete", name)
-		d.fails(exitError, "replictl "+kind+" list", kind, "get", name)
+		d.fails(exit.Error, "replictl "+kind+" list", kind, "get", name)
 	}
 }
 
@@ -62,9 +63,9 @@ func TestAStartOverridesAFreezeOnlyWithAReason(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)
 	d.Fail(&record.RejectedError{Code: record.CodeFrozen, Data: record.Document{"cluster": "demo", "freeze": "sales"}})
-	d.fails(exitError, "replictl run start restart --cluster demo --override-freeze --reason WHY", "run", "start", "restart", "--cluster", "demo")
+	d.fails(exit.Error, "replictl run start restart --cluster demo --override-freeze --reason WHY", "run", "start", "restart", "--cluster", "demo")
 	d.Fail(nil)
-	d.fails(exitUsage, "--override-freeze requires --reason", "run", "start", "restart", "--cluster", "demo", "--override-freeze")
+	d.fails(exit.Usage, "--override-freeze requires --reason", "run", "start", "restart", "--cluster", "demo", "--override-freeze")
 	d.ok("run", "start", "restart", "--cluster", "demo", "--override-freeze", "--reason", "disk full")
 	if _, starts, _ := d.Received(); !starts[len(starts)-1].OverrideFreeze || starts[len(starts)-1].Reason != "disk full" {
 		t.Errorf("want the override and its reason sent; got %+v", starts)
@@ -81,8 +82,8 @@ func TestRulesAreOverriddenByNameAndWithAReason(t *testing.T) {
 	d := newOperator(t)
 	id := d.start("--override", "failover", "--reason", "it has none").ID
 	for _, args := range [][]string{{"run", "start", "restart", "--cluster", "demo"}, {"run", "resume", id}, {"run", "retry", id}} {
-		d.fails(exitUsage, "--override requires --reason", append(args, "--override", "copies")...)
-		d.fails(exitUsage, "the rules are limit, copies", append(args, "--override", "all")...)
+		d.fails(exit.Usage, "--override requires --reason", append(args, "--override", "copies")...)
+		d.fails(exit.Usage, "the rules are limit, copies", append(args, "--override", "all")...)
 	}
 	d.ok("run", "resume", id, "--override", "limit,copies", "--override", "guard", "--reason", "spare nodes")
 	_, starts, commands := d.Received()
@@ -95,7 +96,7 @@ func TestTheLimitIsOverriddenOnlyWithAReason(t *testing.T) {
 	d := newOperator(t)
 	id := d.start("--override-limit", "--reason", "spare nodes").ID
 	for _, args := range [][]string{{"run", "start", "restart", "--cluster", "demo"}, {"run", "resume", id}, {"run", "retry", id}} {
-		d.fails(exitUsage, "--override-limit requires --reason", append(args, "--override-limit")...)
+		d.fails(exit.Usage, "--override-limit requires --reason", append(args, "--override-limit")...)
 	}
 	d.ok("run", "resume", id, "--override-limit", "--reason", "spare nodes")
 	_, starts, commands := d.Received()

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/internal/schema"
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
@@ -33,8 +34,8 @@ func TestASchemaIsPrintedForEachKind(t *testing.T) {
 			}
 		}
 	}
-	d.fails(exitUsage, "playbook, schedule, freeze", "schema", "nothing")
-	d.fails(exitUsage, "KIND is missing", "schema")
+	d.fails(exit.Usage, "playbook, schedule, freeze", "schema", "nothing")
+	d.fails(exit.Usage, "KIND is missing", "schema")
 }
 
 func TestPlaybooksAreValidatedWithoutAServer(t *testing.T) {
@@ -44,10 +45,10 @@ func TestPlaybooksAreValidatedWithoutAServer(t *testing.T) {
 	}
 	bad := filepath.Join(t.TempDir(), "bad.yaml")
 	d.write(bad, strings.Replace(apitest.Playbook, "      steps:", "      targets: node.rol == 1\n      steps:", 1))
-	d.fails(exitError, bad+":", "validate", "--offline", "-f", bad)
-	d.fails(exitError, "rol", "validate", "--offline", "-f", bad)
-	d.fails(exitError, "is also in", "validate", "--offline", "-f", d.file, "-f", d.tree(map[string]string{"copy.yaml": named("restart")}))
-	s := d.fails(exitError, "", "validate", "--offline", "-f", bad, "-o", "json")
+	d.fails(exit.Error, bad+":", "validate", "--offline", "-f", bad)
+	d.fails(exit.Error, "rol", "validate", "--offline", "-f", bad)
+	d.fails(exit.Error, "is also in", "validate", "--offline", "-f", d.file, "-f", d.tree(map[string]string{"copy.yaml": named("restart")}))
+	s := d.fails(exit.Error, "", "validate", "--offline", "-f", bad, "-o", "json")
 	if result := read[validation](t, s.out); result.Valid || len(result.Problems) != 1 || result.Problems[0].File != bad || result.Problems[0].Line == 0 {
 		t.Errorf("want one problem with its file and line; got %+v", result)
 	}
@@ -59,8 +60,8 @@ func TestASchedulesParamsAreValidatedWithItsPlaybookOnly(t *testing.T) {
 	d.write(file, "apiVersion: replicante.io/v1\nkind: Schedule\nmetadata: {name: nightly}\n"+
 		"spec: {playbook: restart, cluster: demo, cron: '0 2 * * *', params: {nothing: 1}}\n")
 	s := d.run("validate", "--offline", "-f", file)
-	if s.code != exitDone || !strings.Contains(s.err, "schedule nightly are not checked") {
+	if s.code != exit.Done || !strings.Contains(s.err, "schedule nightly are not checked") {
 		t.Errorf("want success, with a note about the unchecked params; got %+v", s)
 	}
-	d.fails(exitError, `unknown param "nothing"`, "validate", "--offline", "-f", file, "-f", d.file)
+	d.fails(exit.Error, `unknown param "nothing"`, "validate", "--offline", "-f", file, "-f", d.file)
 }

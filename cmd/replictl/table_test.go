@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"github.com/mattn/go-runewidth"
-	"pgregory.net/rapid"
 
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 // at is a terminal of so many columns.
-func at(columns int) terminal {
-	return terminal{draws: true, size: func() (int, int) { return columns, 40 }}
+func at(columns int) console.Terminal {
+	return console.Terminal{Draws: true, Size: func() (int, int) { return columns, 40 }}
 }
 
 // busyCluster has nodes that are gone and do not answer, and a run in which two of them failed.
@@ -69,72 +69,4 @@ func TestTablesFitATerminalOf100Columns(t *testing.T) {
 	if shown := d.ok("run", "get", id); !strings.Contains(shown, "run "+id) {
 		t.Errorf("%q of the table is not the run: %s", id, shown)
 	}
-}
-
-func TestATableGivesWayWhereItMattersLeast(t *testing.T) {
-	nodes := table{columns: "NODE\tSTATUS\tAGENT\tREASON", text: "REASON", spare: []string{"AGENT"}}
-	cells := func() [][]string {
-		return [][]string{{"node-1", "HEALTHY", "https://node-1", "-"}, {"node-2", "UNREACHABLE", "https://node-2", "connection refused, again and again"}}
-	}
-	for _, test := range []struct {
-		width int
-		want  string
-	}{
-		{0, `
-NODE    STATUS       AGENT           REASON
-node-1  HEALTHY      https://node-1  -
-node-2  UNREACHABLE  https://node-2  connection refused, again and again
-`},
-		{40, `
-NODE    STATUS       AGENT
-node-1  HEALTHY      https://node-1
-node-2  UNREACHABLE  https://node-2
-  reason: connection refused, again and
-    again
-`},
-		{20, `
-NODE    STATUS
-node-1  HEALTHY
-node-2  UNREACHABLE
-  reason: connection
-    refused, again
-    and again
-`},
-		{16, `
-NODE    STATUS
-node-1  HEALTHY
-node-2  UNREACH…
-  reason:
-    connection
-    refused,
-    again and
-    again
-`},
-	} {
-		if got := "\n" + nodes.fitted(cells(), test.width); got != test.want {
-			t.Errorf("in %d columns:\n%s", test.width, got)
-		}
-	}
-	runs := table{columns: "RUN\tSTATE", runs: true}
-	if got := runs.fitted([][]string{{"01a298c5-56ab-7cdc-9b1d-0c4782afe789", "DONE"}, {"01a298c5-56ab-7cdf-9b1d-0c4782afe789", "DONE"}}, 40); got != `RUN                 STATE
-01a298c5-56ab-7cdc  DONE
-01a298c5-56ab-7cdf  DONE
-` {
-		t.Errorf("ids of runs are not told from each other:\n%s", got)
-	}
-}
-
-func TestNoTableIsWiderThanItsTerminal(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		cells := rapid.SliceOfN(rapid.SliceOfN(rapid.StringN(0, 40, -1), 5, 5), 0, 5).Draw(t, "cells")
-		for i := range cells {
-			cells[i][0] = fmt.Sprint("n", i)
-		}
-		width := rapid.IntRange(2+3*(minColumn+2), 200).Draw(t, "width")
-		for line := range strings.Lines(table{columns: "A\tB\tC\tD\tE", text: "C", spare: []string{"E"}}.fitted(cells, width)) {
-			if got := runewidth.StringWidth(strings.TrimSuffix(line, "\n")); got > width {
-				t.Fatalf("%d columns instead of %d: %q", got, width, line)
-			}
-		}
-	})
 }

@@ -12,6 +12,9 @@ import (
 
 const module = "github.com/replicante-io/playbooks/"
 
+// ctl is the folder of the packages of replictl.
+const ctl = "cmd/replictl/internal/"
+
 // allowed lists, for each package of ours, the packages of ours that it may import. A package that is not listed follows its
 // nearest parent that is.
 var allowed = map[string][]string{
@@ -76,6 +79,19 @@ var allowed = map[string][]string{
 	"examples":              everything,
 	"docs":                  everything,
 
+	ctl + "complete":   {"api/client", "cmd/internal/contexts", ctl + "layout", ctl + "lookup", ctl + "render", "record"},
+	ctl + "connection": {"api/client", ctl + "console", ctl + "exit", ctl + "settings", "internal/transport", "internal/version"},
+	ctl + "console":    {ctl + "exit", ctl + "layout", ctl + "render", "record"},
+	ctl + "exit":       {ctl + "render", "record"},
+	ctl + "files":      {"api/client", ctl + "console", ctl + "exit", ctl + "layout", "internal/spelling", "internal/yamltree", "playbook", "record", "text"},
+	ctl + "inventory":  {"record"},
+	ctl + "layout":     {"internal/yamltree"},
+	ctl + "lookup":     {"api/client", ctl + "connection", ctl + "exit", ctl + "layout", ctl + "render", ctl + "usage", "record", "text"},
+	ctl + "render":     {ctl + "layout", "internal/command", "internal/yamltree", "record", "text"},
+	ctl + "settings":   {"cmd/internal/contexts", ctl + "usage"},
+	ctl + "usage":      {ctl + "exit", ctl + "layout", ctl + "render", "internal/calendar", "internal/schema", "internal/spelling", "internal/yamltree", "record"},
+	ctl + "watch":      {"api/client", ctl + "connection", ctl + "console", ctl + "exit", ctl + "layout", ctl + "render", "record"},
+
 	"web": {},
 
 	"tests/storetest":           {"record", "store", "tests/wait"},
@@ -113,12 +129,12 @@ var only = map[string][]string{
 	"github.com/robfig/cron":                {"internal/calendar"},
 	"github.com/coreos/go-oidc":             {"internal/openid"},
 	"github.com/santhosh-tekuri/jsonschema": {"internal/schema"},
-	"github.com/spf13/viper":                {"internal/config", "cmd/replictl"},
+	"github.com/spf13/viper":                {"internal/config", ctl + "settings"},
 	"go.etcd.io/bbolt":                      {"agent"},
 	"github.com/danielgtaylor/huma":         {"api"},
 	"github.com/klauspost/compress":         {"api"},
 	"github.com/coreos/go-systemd/":         {"internal/systemd"},
-	"gopkg.in/yaml.v3":                      {"cmd/internal/contexts", "internal/yamltree", "cmd/replictl"},
+	"gopkg.in/yaml.v3":                      {"cmd/internal/contexts", "internal/yamltree", ctl + "layout"},
 	"github.com/spf13/cobra":                {"cmd", "internal/manpages", "tests/generated"},
 	"github.com/yuin/goldmark":              {"internal/manual"},
 }
@@ -268,6 +284,14 @@ func TestReplictlLinksNoPartOfAServer(t *testing.T) {
 			if strings.Contains(path, part) {
 				t.Errorf("cmd/replictl links %s", path)
 			}
+		}
+	}
+}
+
+func TestWhatRendersForATerminalKnowsNeitherFlagsNorAClient(t *testing.T) {
+	for _, p := range list(t, "-deps", "./"+ctl+"render") {
+		if under(p.ImportPath, []string{"github.com/spf13", module + "api"}) {
+			t.Errorf("%srender links %s", ctl, p.ImportPath)
 		}
 	}
 }

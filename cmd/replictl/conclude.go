@@ -1,0 +1,86 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// flagWords is a message of the API in the words of the command line.
+func flagWords(message string) string {
+	return strings.NewReplacer("query.state: ", "--state: ", "query.selector: ", "--selector: ", "if_busy: fail", "--if-busy fail",
+		"query.permission: expected value to be", "PERMISSION must be", "body.role: expected value to be", "ROLE must be").Replace(message)
+}
+
+// conclude prints the error that cmd ended with, with what can be typed next, and returns the exit code.
+func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int {
+	if err == nil {
+		return exit.Done
+	}
+	var chosen *exit.Status
+	if errors.As(err, &chosen) {
+		if chosen.Err != nil {
+			t.NoteWrapped("replictl: " + chosen.Err.Error())
+		}
+		t.Suggest(chosen.Next...)
+		return chosen.Code
+	}
+	if ctx.Err() != nil {
+		return exit.Interrupted
+	}
+	var answer *client.Error
+	answered := errors.As(err, &answer)
+	switch {
+	case errors.Is(err, client.ErrNoServer) && answered:
+		t.NoteWrapped("replictl: " + err.Error())
+		t.NoteWrapped("Tried " + text.List(t.settings.Servers) + ". A control plane answers but cannot do this now: its /readyz lists what is missing.")
+		if answer.Code == "" {
+			t.conn.NoteProxy()
+		}
+		return exit.NoServer
+	case errors.Is(err, client.ErrNoServer):
+		t.NoteWrapped("replictl: " + err.Error())
+		t.NoteWrapped("Tried " + text.List(t.settings.Servers) + ". Is a control plane running at this address? Give another one with --server, RCTL_SERVER or a context.")
+		t.conn.NoteProxy()
+		return exit.NoServer
+	case answered:
+		for _, p := range answer.Problems {
+			if p.Line > 0 { // the message names the others
+				t.NoteWrapped(fmt.Sprintf("%s:%d:%d: %s", cmp.Or(p.File, "playbook"), p.Line, p.Column, p.Message))
+			}
+		}
+	}
+	if !answered {
+		t.NoteWrapped("replictl: " + flagWords(err.Error()))
+		return exit.Error
+	}
+	corrected := t.find.Correct(ctx, cmd, answer.Code)
+	t.NoteWrapped("replictl: " + corrected.Apply(flagWords(err.Error())))
+	if answer.Code == "" { // it is not in the form of the API's errors
+		t.conn.NoteProxy()
+	}
+	if corrected.Next == nil {
+		corrected.Next = render.AfterError(answer.Code, cmd.CommandPath(), t.subjects(cmd), t.settings.Cluster)
+	}
+	t.Suggest(corrected.Next...)
+	return exit.Error
+}
+
+// subjects returns the arguments of cmd as another command has to name the same things.
+func (t *tool) subjects(cmd *cobra.Command) []string {
+	if usage.FirstArgument(cmd) == "RUN" && cmd.Flags().Arg(0) == lookup.LastRun && cmd.Flags().Changed("cluster") {
+		return []string{lookup.LastRun + " --cluster " + t.settings.Cluster}
+	}
+	return cmd.Flags().Args()
+}

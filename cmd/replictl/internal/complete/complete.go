@@ -1,0 +1,175 @@
+// Package complete completes the arguments and flags of replictl in a shell.
+package complete
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/replicante-io/playbooks/cmd/internal/contexts"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// timeout is how long a shell waits for names.
+const timeout = 2 * time.Second
+
+// Completer gives commands their functions for completion.
+type Completer struct{ find *lookup.Finder }
+
+// New returns a completer that reads names with find.
+func New(find *lookup.Finder) *Completer { return &Completer{find} }
+
+// Args makes cmd complete its arguments: the first by the first of sources, and so on. One that is nil completes nothing.
+func (c *Completer) Args(cmd *cobra.Command, sources ...lookup.Source) *cobra.Command {
+	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+		if len(args) >= len(sources) || sources[len(args)] == nil {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return c.read(cmd, args, sources[len(args)])
+	}
+	if cmd.Flags().Lookup("cluster") != nil {
+		c.Cluster(cmd)
+	}
+	return cmd
+}
+
+// fileFlags are the flags whose values are files, which the shell completes.
+var fileFlags = []string{"ca-file", "config", "file", "token-file"}
+
+// Flags makes the flags of cmd and of all commands below it complete the values that they can have, and no files where they
+// have none.
+func (c *Completer) Flags(cmd *cobra.Command) {
+	values := map[string][]string{"output": {"table", "json", "yaml"}, "log-format": {"text", "json"}, "if-busy": {"queue", "fail"},
+		"log-level": {"trace", "debug", "info", "warn", "error", "off"}, "state": stateNames(cmd),
+		"for":    {"ansible", "prometheus"},
+		"result": {string(record.AuditDone), string(record.AuditRejected), string(record.AuditDenied)}}
+	visit := func(flag *pflag.Flag) {
+		if _, known := cmd.GetFlagCompletionFunc(flag.Name); known || slices.Contains(fileFlags, flag.Name) {
+			return
+		}
+		complete := inList(values[flag.Name])
+		switch flag.Name {
+		case "context":
+			complete = func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
+				return c.Contexts(cmd, nil, word)
+			}
+		case "node":
+			complete = c.nodesOfFlag
+		case "param":
+			complete = c.params
+		}
+		register(cmd, flag.Name, complete)
+	}
+	cmd.PersistentFlags().VisitAll(visit)
+	cmd.Flags().VisitAll(visit)
+	for _, below := range cmd.Commands() {
+		c.Flags(below)
+	}
+}
+
+// stateNames are the states that the flag of cmd for states knows.
+func stateNames(cmd *cobra.Command) []string {
+	states := []string{}
+	if cmd.Name() == "nodes" {
+		for _, state := range record.NodeStates {
+			states = append(states, string(state))
+		}
+		return states
+	}
+	for _, state := range record.RunStates {
+		states = append(states, string(state))
+	}
+	return states
+}
+
+// inList completes one of words, after a comma too.
+func inList(words []string) cobra.CompletionFunc {
+	return func(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+		before := typed[:strings.LastIndex(typed, ",")+1]
+		found := make([]string, len(words))
+		for i, word := range words {
+			found[i] = before + word
+		}
+		return found, cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+// WithoutQuotes takes the quotes from the descriptions of flags, which name a value in the text of --help: completion shows them as
+// they are.
+func WithoutQuotes(cmd *cobra.Command) {
+	plain := func(flag *pflag.Flag) { flag.Usage = strings.ReplaceAll(flag.Usage, "`", "") }
+	cmd.PersistentFlags().VisitAll(plain)
+	cmd.Flags().VisitAll(plain)
+	for _, below := range cmd.Commands() {
+		WithoutQuotes(below)
+	}
+}
+
+// Cluster makes cmd complete --cluster.
+func (c *Completer) Cluster(cmd *cobra.Command) { c.Flag(cmd, "cluster", lookup.Clusters) }
+
+// Flag makes cmd complete one of its flags from source.
+func (c *Completer) Flag(cmd *cobra.Command, name string, source lookup.Source) {
+	register(cmd, name, func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+		return c.read(cmd, args, source)
+	})
+}
+
+func register(cmd *cobra.Command, flag string, complete cobra.CompletionFunc) {
+	if err := cmd.RegisterFlagCompletionFunc(flag, complete); err != nil {
+		panic(err) // a mistake in replictl: the flag does not exist, or is completed already
+	}
+}
+
+// nodesOfFlag completes --node: with nodes of the run that is the argument, else of the cluster.
+func (c *Completer) nodesOfFlag(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	if cmd.Name() != "retry" {
+		return c.read(cmd, args, lookup.Nodes)
+	}
+	if len(args) == 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	return c.read(cmd, args, lookup.RunNodes)
+}
+
+// read reads names. Where none can be had, the shell completes nothing.
+func (c *Completer) read(cmd *cobra.Command, args []string, source lookup.Source) ([]string, cobra.ShellCompDirective) {
+	nothing := cobra.ShellCompDirectiveNoFileComp
+	if err := c.find.Settings.Load(cmd.Flags()); err != nil {
+		return nil, nothing
+	}
+	c.find.Settings.Choice, c.find.Patience = "", time.Nanosecond // nothing is printed beside what is completed, and each server is asked once
+	api, err := c.find.Client()
+	if err != nil {
+		return nil, nothing
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+	defer cancel()
+	found, err := source(ctx, c.find, api, args)
+	if err != nil {
+		return nil, nothing
+	}
+	for i := range found {
+		found[i] = layout.EscapedColumns(found[i])
+	}
+	return found, nothing
+}
+
+// Contexts completes the name of a context.
+func (c *Completer) Contexts(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 || c.find.Settings.Load(cmd.Flags()) != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	file, err := contexts.ReadAll(c.find.Settings.ContextsFile)
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	return slices.Sorted(maps.Keys(file.Contexts)), cobra.ShellCompDirectiveNoFileComp
+}

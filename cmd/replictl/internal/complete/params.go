@@ -1,0 +1,98 @@
+package complete
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// params completes --param for the playbook that is the first argument: a name with =, and after that a value.
+func (c *Completer) params(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+	if len(args) == 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	revision, _ := cmd.Flags().GetInt64("revision")
+	given, _ := cmd.Flags().GetStringArray("param")
+	name, _, named := strings.Cut(word, "=")
+	found, directive := c.read(cmd, args, func(ctx context.Context, _ *lookup.Finder, api *client.Client, args []string) ([]string, error) {
+		p, err := api.Playbook(ctx, args[0], revision)
+		if err != nil {
+			return nil, err
+		}
+		if named {
+			return paramValues(p.Spec, name), nil
+		}
+		return paramNames(p.Spec, given), nil
+	})
+	if len(found) > 0 && !named {
+		directive |= cobra.ShellCompDirectiveNoSpace
+	}
+	return found, directive
+}
+
+// paramNames are the params of a playbook that are not given yet, each with = and, as its description, its type.
+func paramNames(spec record.Document, given []string) []string {
+	var found []string
+	for _, p := range paramsOf(spec) {
+		name, about := render.Field(p, "name"), render.Field(p, "type")
+		if slices.ContainsFunc(given, func(param string) bool { return strings.HasPrefix(param, name+"=") }) {
+			continue
+		}
+		if p["required"] == true {
+			about += ", required"
+		} else if value, ok := p["default"]; ok {
+			about += fmt.Sprintf(", default %v", value)
+		}
+		if description := render.Field(p, "description"); description != "" {
+			about += ": " + layout.Cut(description, render.MaxSuggestion)
+		}
+		found = append(found, name+"=\t"+about)
+	}
+	return found
+}
+
+// paramValues are the values of a param that are known: both of a bool, and of others the choices or the default that are one word.
+func paramValues(spec record.Document, name string) []string {
+	for _, p := range paramsOf(spec) {
+		if choices, has := p["choices"].([]any); has && render.Field(p, "name") == name {
+			var found []string
+			for _, choice := range choices {
+				if word := fmt.Sprint(choice); layout.ShellWord(word) == word {
+					found = append(found, name+"="+word)
+				}
+			}
+			return found
+		}
+		switch value := p["default"].(type) {
+		case map[string]any, []any:
+		case any:
+			if word := fmt.Sprint(value); render.Field(p, "name") == name && render.Field(p, "type") != "bool" && layout.ShellWord(word) == word {
+				return []string{name + "=" + word + "\tdefault"}
+			}
+		}
+		if render.Field(p, "name") == name && render.Field(p, "type") == "bool" {
+			return []string{name + "=true", name + "=false"}
+		}
+	}
+	return nil
+}
+
+func paramsOf(spec record.Document) []record.Document {
+	items, _ := spec["params"].([]any)
+	params := make([]record.Document, 0, len(items))
+	for _, item := range items {
+		if p, ok := item.(map[string]any); ok {
+			params = append(params, p)
+		}
+	}
+	return params
+}

@@ -1,0 +1,189 @@
+// Package console holds the state of the terminal: where results and notes go, in which format and width, and whether a person can answer.
+package console
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Terminal is what the tool reads from and writes to.
+type Terminal struct {
+	In       io.Reader
+	Out, Err io.Writer
+	Asks     bool              // there is a person who can answer questions
+	Draws    bool              // out can be drawn on
+	DrawsErr bool              // err can be drawn on
+	Size     func() (int, int) // columns and lines
+	Now      func() time.Time  // nil: the clock
+}
+
+// Console is the terminal of one invocation. Results go to Out, in the chosen format. Notes go to Err.
+type Console struct {
+	Terminal
+	Format  string // table, json or yaml
+	results *output
+	warned  []string // the warnings that have been shown
+}
+
+// New returns a console on a terminal. The caller sets its Format before it prints a result.
+func New(t Terminal) *Console {
+	if t.Now == nil {
+		t.Now = record.Now
+	}
+	results := &output{Writer: t.Out}
+	t.Out = results
+	return &Console{Terminal: t, results: results}
+}
+
+// output is where the tool writes its results. It keeps the first error.
+type output struct {
+	io.Writer
+	err error
+}
+
+func (o *output) Write(data []byte) (int, error) {
+	n, err := o.Writer.Write(data)
+	if err != nil && o.err == nil {
+		o.err = err
+	}
+	return n, err
+}
+
+// OutputError returns the first error of a write to Out.
+func (c *Console) OutputError() error { return c.results.err }
+
+// ForPeople reports whether results are printed as text, and not as JSON or YAML.
+func (c *Console) ForPeople() bool { return c.Format == "table" }
+
+// Width returns the columns of Out, or otherwise if Out is not a terminal.
+func (c *Console) Width(otherwise int) int {
+	if !c.Draws {
+		return otherwise
+	}
+	width, _ := c.Size()
+	return width
+}
+
+// noteWidth returns the columns of Err, or 0 if Err is not a terminal.
+func (c *Console) noteWidth() (width int) {
+	if c.DrawsErr {
+		width, _ = c.Size()
+	}
+	return width
+}
+
+// List prints items: as their listing for people, and as an array otherwise.
+func (c *Console) List(items any, listing layout.Listing) error {
+	if !c.ForPeople() {
+		return c.Print(items)
+	}
+	_, err := io.WriteString(c.Out, listing(c.Width(0)))
+	return err
+}
+
+// Show prints one item: as text for people, and as an object otherwise. It escapes text, which must end with a line break.
+func (c *Console) Show(item any, text string) error {
+	if !c.ForPeople() {
+		return c.Print(item)
+	}
+	_, err := io.WriteString(c.Out, layout.EscapedLines(text))
+	return err
+}
+
+// Print writes value as YAML if that is the format, and as JSON otherwise.
+func (c *Console) Print(value any) error {
+	if c.Format == "yaml" {
+		return layout.WriteYAML(c.Out, value)
+	}
+	return layout.WriteJSON(c.Out, value)
+}
+
+// PrintDocument writes a document so that it can be applied again. It writes source, the text that was applied, if there is one and the
+// terminal can show all of it. Otherwise it writes the manifest as YAML.
+func (c *Console) PrintDocument(manifest record.Manifest, source string) error {
+	if c.Draws && strings.ContainsFunc(strings.ReplaceAll(source, "\r\n", "\n"), layout.NotPrintedInYAML) {
+		c.NoteWrapped("the text has characters that cannot be seen, so it is shown without its comments; to get it as it was applied, write it to a file")
+		source = ""
+	}
+	if source == "" {
+		return layout.WriteYAML(c.Out, manifest)
+	}
+	if c.Draws && !strings.HasSuffix(source, "\n") { // in a file, a line break could change the last value
+		source += "\n"
+	}
+	_, err := io.WriteString(c.Out, source)
+	return err
+}
+
+func (c *Console) Printf(format string, args ...any) {
+	_, _ = io.WriteString(c.Out, layout.EscapedLines(fmt.Sprintf(format+"\n", args...)))
+}
+
+// Note prints a line beside the output.
+func (c *Console) Note(format string, args ...any) {
+	_, _ = io.WriteString(c.Err, layout.EscapedLines(fmt.Sprintf(format+"\n", args...)))
+}
+
+// NoteWrapped prints text beside the output, in lines that fit a terminal.
+func (c *Console) NoteWrapped(text string) {
+	for line := range strings.SplitSeq(text, "\n") {
+		if width := c.noteWidth(); width > 0 {
+			line = strings.Join(layout.Wrap(line, width, layout.Unbounded), "\n")
+		}
+		c.Note("%s", line)
+	}
+}
+
+// NoteLines prints lines beside the output. A line break inside a line starts a new line.
+func (c *Console) NoteLines(lines []string) {
+	for _, line := range lines {
+		c.Note("%s", line)
+	}
+}
+
+// Suggest prints suggestions beside the output.
+func (c *Console) Suggest(suggestions ...render.Suggestion) {
+	for _, s := range suggestions {
+		c.NoteLines(s.Lines(c.noteWidth()))
+	}
+}
+
+// Warn prints warnings beside the output.
+func (c *Console) Warn(warnings []record.Error) {
+	for _, w := range warnings {
+		if !slices.Contains(c.warned, w.Message) {
+			c.warned = append(c.warned, w.Message)
+			c.NoteWrapped("warning: " + w.Message)
+		}
+	}
+}
+
+// Ask asks a person. The error says otherwise where the answer is not yes.
+func (c *Console) Ask(ctx context.Context, question, otherwise string) error {
+	_, _ = fmt.Fprint(c.Err, question)
+	lines := make(chan string, 1)
+	go func() { // nobody can wait for it: a read of a terminal cannot be interrupted and ends with the process
+		line, _ := bufio.NewReader(c.In).ReadString('\n')
+		lines <- line
+	}()
+	select {
+	case line := <-lines:
+		if answer := strings.ToLower(strings.TrimSpace(line)); answer == "y" || answer == "yes" {
+			return nil
+		}
+		return exit.Failure(otherwise)
+	case <-ctx.Done():
+		c.Note("")
+		return ctx.Err()
+	}
+}

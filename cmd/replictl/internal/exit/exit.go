@@ -1,0 +1,60 @@
+// Package exit has the exit codes of replictl, and the error that chooses one.
+package exit
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Exit codes.
+const (
+	Done        = 0   // Done. With `--wait`, the run ended `DONE`.
+	Error       = 1   // An error.
+	Usage       = 2   // Wrong usage.
+	Failed      = 3   // The run ended `FAILED`.
+	Cancelled   = 4   // The run ended `CANCELLED`.
+	NoServer    = 5   // No server could answer.
+	NotFinished = 6   // The run has not ended. It is paused, waits for an approval, or `--wait-timeout` has passed.
+	Interrupted = 130 // Interrupted with Ctrl-C. The run continues.
+)
+
+// Status is an error that decides the exit code. One without err is not printed. Next is what can be typed next.
+type Status struct {
+	Code int
+	Err  error
+	Next []render.Suggestion
+}
+
+func (e *Status) Error() string {
+	if e.Err == nil {
+		return ""
+	}
+	return e.Err.Error()
+}
+
+func (e *Status) Unwrap() error { return e.Err }
+
+func Usagef(format string, args ...any) error {
+	return &Status{Code: Usage, Err: fmt.Errorf(format, args...)}
+}
+
+// Of is the exit of a command that waited for run.
+func Of(run record.Run) error {
+	switch run.State {
+	case record.RunDone:
+		return nil
+	case record.RunFailed:
+		return &Status{Code: Failed}
+	case record.RunCancelled:
+		return &Status{Code: Cancelled}
+	}
+	return &Status{Code: NotFinished}
+}
+
+// Failure returns a Status with the code Error. It prints message, and then suggests next.
+func Failure(message string, next ...render.Suggestion) error {
+	return &Status{Code: Error, Err: errors.New(message), Next: next}
+}

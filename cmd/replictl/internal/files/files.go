@@ -1,0 +1,249 @@
+// Package files reads documents from files and folders, and checks them without a server.
+package files
+
+import (
+	"bytes"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/spelling"
+	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// Limits of what is read, so that a wrong folder, such as /, ends in an error.
+const (
+	maxFiles       = 10_000
+	maxFolders     = 10_000
+	maxFolderDepth = 32
+	maxTotalText   = 64 << 20
+	maxFileName    = 255 // bytes that the API accepts
+)
+
+// Sources are the files and folders that a command reads, as they were typed.
+type Sources struct {
+	Values    []string // of -f
+	Recursive bool
+}
+
+// Set is files with documents, and what was left out of their folders.
+type Set struct {
+	console *console.Console
+	Files   []client.File
+	hidden  []string // paths of hidden files that could have documents
+	size    int
+	seen    map[string]bool // files by their real paths
+}
+
+// firstVisit reports whether a file is found for the first time. Links, and folders that are named beside their files, lead to it again.
+func (s *Set) firstVisit(path string) bool {
+	resolved, err := filepath.EvalSymlinks(path)
+	if err == nil {
+		resolved, err = filepath.Abs(resolved)
+	}
+	if err != nil { // a pipe, or reading it fails with the reason
+		return true
+	}
+	first := !s.seen[resolved]
+	s.seen[resolved] = true
+	return first
+}
+
+// Read reads the files of -f and those that args name. In folders it reads .yaml, .yml and .json files that are not hidden.
+func Read(c *console.Console, s Sources, args []string) (*Set, error) {
+	var names []string
+	for _, value := range s.Values {
+		several, err := splitNames(value)
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, several...)
+	}
+	if names = append(names, args...); len(names) == 0 {
+		return nil, exit.Usagef("no file is given: name files with -f")
+	}
+	all := &Set{console: c, seen: map[string]bool{}}
+	for _, name := range names {
+		if err := all.readNamed(name, s.Recursive); err != nil {
+			return nil, err
+		}
+	}
+	if len(all.Files) == 0 {
+		return nil, fmt.Errorf("%s: the files contain no playbook or other document, only comments", text.List(names))
+	}
+	return all, nil
+}
+
+// splitNames returns the names in a value of -f. A value that is the name of a file is that file, whatever it contains; others may be
+// several names, separated by commas and quoted as in CSV.
+func splitNames(value string) ([]string, error) {
+	if _, err := os.Lstat(value); err == nil || !strings.ContainsAny(value, `,"`) {
+		return []string{value}, nil
+	}
+	names, err := csv.NewReader(strings.NewReader(value)).Read()
+	if err != nil {
+		return []string{value}, nil // reading it fails with the reason
+	}
+	if slices.Contains(names, "") {
+		return nil, exit.Usagef("--file has an empty value in %q; leave it out, or give it one", value)
+	}
+	for _, name := range names {
+		if _, err := os.Stat(name); name != "-" && errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("read %s: there is no such file, and none called %s", value, name)
+		}
+	}
+	return names, nil
+}
+
+func (s *Set) readNamed(name string, recursive bool) error {
+	if name == "-" {
+		return s.add("stdin", s.console.In)
+	}
+	info, err := os.Stat(name)
+	if err != nil {
+		return fmt.Errorf("%w%s", unreadable(name, err), fileHint(name))
+	}
+	if !info.IsDir() {
+		if !s.firstVisit(name) {
+			return nil
+		}
+		return s.addFile(name)
+	}
+	found, err := findFiles(name, recursive)
+	if err != nil {
+		return err
+	}
+	skipped := slices.DeleteFunc(found.below, func(path string) bool {
+		entries, _ := os.ReadDir(path) // only for a hint
+		return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.IsDir() || isDocument(e.Name()) })
+	})
+	if len(skipped) > 0 && s.console.ForPeople() {
+		s.console.NoteWrapped("subfolders are not read without -R: " + text.List(skipped))
+	}
+	s.hidden = append(s.hidden, found.hidden...)
+	for _, path := range found.paths {
+		if !s.firstVisit(path) {
+			continue
+		}
+		if err := s.addFile(path); err != nil {
+			return err
+		}
+		if last := len(s.Files) - 1; hasOnlyComments(s.Files[last].Data) {
+			s.Files = s.Files[:last]
+		}
+	}
+	return nil
+}
+
+// fileHint offers the file that was probably meant by a path that does not exist.
+func fileHint(path string) string {
+	folder, name := filepath.Split(path)
+	entries, _ := os.ReadDir(filepath.Clean(folder)) // only for a hint
+	var names []string
+	for _, entry := range entries {
+		if isDocument(entry.Name()) {
+			names = append(names, entry.Name())
+		}
+	}
+	if near := spelling.Nearest(name, names); near != "" && near != name {
+		return "; did you mean " + folder + near + "?"
+	}
+	return ""
+}
+
+// hasOnlyComments reports whether a text has comments and no document. An empty file is an error, even in a folder: what should have written it has
+// probably failed, and --prune would delete what it had.
+func hasOnlyComments(text []byte) bool {
+	if len(bytes.TrimSpace(text)) == 0 {
+		return false
+	}
+	reader, roots := yamltree.Parse("", text, record.MaxPlaybookText)
+	return len(roots) == 0 && len(reader.Problems()) == 0
+}
+
+func (s *Set) addFile(path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return unreadable(path, err)
+	}
+	defer func() { _ = file.Close() }()
+	if info, err := file.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > record.MaxPlaybookText {
+		return fmt.Errorf("%s:1:1: the text has %d bytes; a file of documents can have at most %d", path, info.Size(), record.MaxPlaybookText)
+	}
+	return s.add(path, file)
+}
+
+// add reads a file. The server might refuse one that is too large without having read its name.
+func (s *Set) add(name string, from io.Reader) error {
+	data, err := io.ReadAll(io.LimitReader(from, record.MaxPlaybookText+1))
+	if err != nil {
+		return unreadable(name, err)
+	}
+	if len(data) > record.MaxPlaybookText {
+		return fmt.Errorf("%s:1:1: the text has more than %d bytes, which is the most that a file of documents can have", name, record.MaxPlaybookText)
+	}
+	if s.size += len(data); s.size > maxTotalText {
+		return fmt.Errorf("read %s: the files have more than %d MiB together: name fewer", name, maxTotalText>>20)
+	}
+	s.Files = append(s.Files, client.File{Name: sentName(name), Data: data})
+	return nil
+}
+
+// sentName is a path as the API accepts it in messages: printable, and without its beginning if it is too long.
+func sentName(path string) string {
+	path = layout.Escaped(path)
+	if len(path) <= maxFileName {
+		return path
+	}
+	path = path[len(path)-maxFileName+len("…"):]
+	for !utf8.RuneStart(path[0]) {
+		path = path[1:]
+	}
+	return "…" + path
+}
+
+func unreadable(name string, err error) error {
+	if cause, ok := err.(*fs.PathError); ok {
+		err = cause.Err
+	}
+	return fmt.Errorf("read %s: %w", name, err)
+}
+
+// InHidden returns the paths of hidden files by the documents in them. Hidden files that cannot be read are not the user's documents.
+func (s *Set) InHidden() map[playbook.DocumentName]string {
+	found := map[playbook.DocumentName]string{}
+	for _, path := range s.hidden {
+		var one Set
+		if one.addFile(path) != nil {
+			continue
+		}
+		parsed, err := playbook.ParseDocuments(path, one.Files[0].Data)
+		if err != nil {
+			continue
+		}
+		for _, s := range parsed.Schedules {
+			found[playbook.DocumentName{Kind: "Schedule", Name: s.Name}] = path
+		}
+		for _, f := range parsed.Freezes {
+			found[playbook.DocumentName{Kind: "Freeze", Name: f.Name}] = path
+		}
+		for _, c := range parsed.Clusters {
+			found[playbook.DocumentName{Kind: "Cluster", Name: c.Name}] = path
+		}
+	}
+	return found
+}

@@ -1,0 +1,117 @@
+package files
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// folder is what a search finds in a folder.
+type folder struct {
+	paths  []string // of files to read, in the order of their names
+	hidden []string // of hidden files with the same extensions
+	root   string
+	below  []string        // subfolders that were not searched
+	seen   map[string]bool // folders by their real paths
+}
+
+// findFiles finds the .yaml, .yml and .json files in a folder, with recursive also those in its subfolders. Hidden files and folders, whose
+// names begin with a dot or with ~$, belong to editors, linters and version control. Links are followed, each folder is searched once.
+func findFiles(root string, recursive bool) (*folder, error) {
+	f := &folder{root: root, seen: map[string]bool{}}
+	absolute, err := filepath.Abs(root)
+	if err == nil {
+		absolute, err = filepath.EvalSymlinks(absolute)
+	}
+	if err != nil {
+		return nil, unreadable(root, err)
+	}
+	if err := f.search(root, absolute, recursive, 0); err != nil {
+		return nil, err
+	}
+	if len(f.paths) == 0 {
+		hint := ""
+		if len(f.below) > 0 {
+			hint = "; -R reads its subfolders too"
+		}
+		return nil, fmt.Errorf("%s contains no .yaml, .yml or .json file%s", root, hint)
+	}
+	return f, nil
+}
+
+// search searches the folder at path, whose real path is real.
+func (f *folder) search(path, real string, recursive bool, depth int) error {
+	if f.seen[real] {
+		return nil
+	}
+	f.seen[real] = true
+	if depth > maxFolderDepth {
+		return fmt.Errorf("read %s: folders are nested more than %d deep", path, maxFolderDepth)
+	}
+	if len(f.seen) > maxFolders {
+		return fmt.Errorf("read %s: it contains more than %d folders: name those with documents", f.root, maxFolders)
+	}
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		return unreadable(path, err)
+	}
+	for _, entry := range entries {
+		below := filepath.Join(path, entry.Name())
+		hidden, document := strings.HasPrefix(entry.Name(), ".") || strings.HasPrefix(entry.Name(), "~$"), isDocument(entry.Name())
+		if hidden {
+			if document && entry.Type().IsRegular() {
+				f.hidden = append(f.hidden, below)
+			}
+			continue
+		}
+		info, err := os.Stat(below)
+		switch {
+		case err != nil && !document && !recursive: // a link to nothing; with recursive, it could be to a folder that is not there now
+		case err != nil:
+			return unreadable(below, err)
+		case info.IsDir() && !recursive:
+			f.below = append(f.below, below)
+		case info.IsDir():
+			if err := f.searchBelow(below, filepath.Join(real, entry.Name()), entry, depth); err != nil {
+				return err
+			}
+		case !document:
+		case !info.Mode().IsRegular():
+			return fmt.Errorf("read %s: it is not a regular file; name it with -f to read it all the same", below)
+		case len(f.paths) == maxFiles:
+			return fmt.Errorf("read %s: it contains more than %d .yaml, .yml and .json files: name those with documents", f.root, maxFiles)
+		default:
+			f.paths = append(f.paths, below)
+		}
+	}
+	return nil
+}
+
+// searchBelow searches a subfolder, or the folder that a link leads to. A link to a folder that contains the link leads to nothing new.
+func (f *folder) searchBelow(path, real string, entry fs.DirEntry, depth int) error {
+	if entry.Type()&fs.ModeSymlink != 0 {
+		target, err := filepath.EvalSymlinks(real)
+		if err != nil {
+			return unreadable(path, err)
+		}
+		if within(filepath.Dir(real), target) {
+			return nil
+		}
+		real = target
+	}
+	return f.search(path, real, true, depth+1)
+}
+
+// within reports whether path is parent, or is below it.
+func within(path, parent string) bool {
+	relative, err := filepath.Rel(parent, path)
+	return err == nil && relative != ".." && !strings.HasPrefix(relative, ".."+string(filepath.Separator))
+}
+
+// isDocument reports whether files with this name are read in folders.
+func isDocument(name string) bool {
+	return slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name)))
+}

@@ -1,0 +1,62 @@
+package layout
+
+import (
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Escaped is text without what could move a terminal's cursor or hide or turn its text: such characters are written as in Go, \x1b
+// for example.
+func Escaped(text string) string {
+	if !strings.ContainsFunc(text, notPrinted) && utf8.ValidString(text) {
+		return text
+	}
+	var out strings.Builder
+	for text != "" {
+		r, size := utf8.DecodeRuneInString(text)
+		switch {
+		case r == utf8.RuneError && size == 1:
+			out.WriteString(`\x` + strconv.FormatUint(uint64(text[0]), 16))
+		case notPrinted(r):
+			quoted := strconv.QuoteRuneToASCII(r)
+			out.WriteString(quoted[1 : len(quoted)-1])
+		default:
+			out.WriteRune(r)
+		}
+		text = text[size:]
+	}
+	return out.String()
+}
+
+func notPrinted(r rune) bool { return !unicode.IsPrint(r) }
+
+// EscapedLines is text whose lines are escaped.
+func EscapedLines(text string) string {
+	lines := strings.Split(text, "\n")
+	for i := range lines {
+		lines[i] = Escaped(lines[i])
+	}
+	return strings.Join(lines, "\n")
+}
+
+// EscapedColumns is text whose columns, between tabs, are escaped.
+func EscapedColumns(text string) string {
+	columns := strings.Split(text, "\t")
+	for i := range columns {
+		columns[i] = Escaped(columns[i])
+	}
+	return strings.Join(columns, "\t")
+}
+
+// ShellWord is a word as a shell has to read it.
+func ShellWord(word string) string {
+	plain := func(r rune) bool {
+		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:=,@%+", r)
+	}
+	if word != "" && !strings.ContainsFunc(word, func(r rune) bool { return !plain(r) }) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}

@@ -1,0 +1,98 @@
+package lookup
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+const (
+	// clustersTimeout is how long a command that needs a cluster waits for the names of those that exist.
+	clustersTimeout = 5 * time.Second
+	// maxOffered is how many clusters a refusal offers with a command line for each.
+	maxOffered = 5
+)
+
+// ClusterFor is chosenCluster for the start of a playbook or a campaign. Only --cluster narrows a campaign.
+func (f *Finder) ClusterFor(ctx context.Context, name string) (string, error) {
+	if f.Settings.Cluster != "" && (name == "" || f.Settings.ClusterGiven) {
+		return f.Settings.Cluster, nil
+	}
+	missing := errors.New("the cluster is missing: give it with --cluster, RCTL_CLUSTER or a context; to see the clusters: replictl cluster list")
+	c, err := f.Client()
+	if err != nil {
+		return "", err
+	}
+	if f.Settings.Cluster != "" {
+		if campaign, err := f.isCampaign(ctx, c, name); err != nil || campaign {
+			return record.AllClusters, err
+		}
+		return f.Settings.Cluster, nil
+	}
+	asking, cancel := context.WithTimeout(ctx, clustersTimeout)
+	defer cancel()
+	campaign := false
+	found, err := c.Clusters(asking)
+	if err == nil {
+		campaign, err = f.isCampaign(asking, c, name)
+	}
+	found = slices.DeleteFunc(found, func(c client.Cluster) bool { return c.Nodes == 0 })
+	var refused *client.Error
+	switch {
+	case ctx.Err() != nil:
+		return "", ctx.Err()
+	case errors.As(err, &refused) && !errors.Is(err, client.ErrNoServer):
+		return "", err
+	case err != nil:
+		return "", exit.Usagef("the clusters could not be read from %s: %w\n%w", text.List(f.Settings.Servers), err, missing)
+	case campaign:
+		return record.AllClusters, nil
+	case len(found) == 0:
+		return "", &exit.Status{Code: exit.Usage, Err: missing}
+	case len(found) > 1:
+		names := namesOf(found, func(c *client.Cluster) string { return c.ClusterID })
+		slices.Sort(names)
+		return "", &exit.Status{Code: exit.Usage, Err: errors.New("the cluster is missing; there are " + text.List(names)), Next: f.withCluster(names)}
+	}
+	f.Settings.Cluster = found[0].ClusterID
+	f.Console.Note("using cluster %s, the only one", f.Settings.Cluster)
+	return f.Settings.Cluster, nil
+}
+
+// isCampaign reports whether a name, which may be empty, is that of a campaign. If the server refuses to say, it refuses the start too.
+func (f *Finder) isCampaign(ctx context.Context, c *client.Client, name string) (bool, error) {
+	if name == "" {
+		return false, nil
+	}
+	found, err := c.Playbook(ctx, name, 0)
+	if refused := new(client.Error); errors.As(err, &refused) && (refused.Code == render.NotFound || refused.Code == "forbidden") {
+		return false, nil
+	}
+	return record.IsCampaign(found.Spec), err
+}
+
+// withCluster are the command line that was typed with each of some clusters, or with a place for one of many.
+func (f *Finder) withCluster(names []string) []render.Suggestion {
+	words := make([]string, len(f.Typed))
+	for i, word := range f.Typed {
+		words[i] = layout.ShellWord(word)
+	}
+	typed := strings.Join(words, " ")
+	if len(names) > maxOffered {
+		return []render.Suggestion{render.Suggest("choose one", typed+" --cluster CLUSTER")}
+	}
+	next := make([]render.Suggestion, len(names))
+	for i, name := range names {
+		next[i] = render.Suggest("choose "+name, typed+" --cluster "+layout.ShellWord(name))
+	}
+	return next
+}

@@ -1,0 +1,130 @@
+package lookup
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Correction is what a refusal gains when the names of its command line are compared with those that exist.
+type Correction struct {
+	hint string              // ends the message
+	Next []render.Suggestion // if there are any, they replace those for the code of the error
+}
+
+// Correct finds the name that a refused command has mistyped. It reads the lists that completion reads, so it tells nothing that the caller may
+// not see. If they cannot be read, the correction is empty.
+func (f *Finder) Correct(ctx context.Context, cmd *cobra.Command, code string) Correction {
+	if !slices.Contains([]string{render.NotFound, record.CodePlaybookNotFound, record.CodeUnknownNodes, record.CodeNoSuchNode}, code) || f.Connected == nil {
+		return Correction{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, clustersTimeout)
+	defer cancel()
+	args := cmd.Flags().Args()
+	nodes, _ := cmd.Flags().GetStringArray("node") // none if the command has no such flag
+	if code == record.CodeUnknownNodes {
+		return f.correctNodes(ctx, nodes)
+	}
+	if len(args) == 0 {
+		return Correction{}
+	}
+	switch usage.FirstArgument(cmd) {
+	case "PLAYBOOK":
+		return f.correctPlaybook(ctx, args[0])
+	case "SCHEDULE":
+		return Correction{hint: usage.NameHint(args[0], f.Existing(ctx, Schedules))}
+	case "FREEZE":
+		return Correction{hint: usage.NameHint(args[0], f.Existing(ctx, Freezes))}
+	case "NODE":
+		return f.correctNodes(ctx, args)
+	case "RUN":
+		return f.correctRun(ctx, args[0], append(nodes, args[1:min(len(args), 2)]...))
+	}
+	return Correction{}
+}
+
+func (f *Finder) correctPlaybook(ctx context.Context, name string) Correction {
+	known := f.Existing(ctx, Playbooks)
+	if slices.Contains(known, name) {
+		return Correction{Next: []render.Suggestion{render.Suggest("see its revisions", "playbook revisions "+name)}}
+	}
+	if hint := usage.NameHint(name, known); hint != "" {
+		return Correction{hint: hint, Next: []render.Suggestion{render.Suggest("see what is stored", "playbook list")}}
+	}
+	return Correction{}
+}
+
+func (f *Finder) correctCluster(ctx context.Context) Correction {
+	known := f.Existing(ctx, Clusters)
+	if f.Settings.Cluster == "" || len(known) == 0 || slices.Contains(known, f.Settings.Cluster) {
+		return Correction{}
+	}
+	return Correction{hint: usage.NameHint(f.Settings.Cluster, known), Next: []render.Suggestion{render.Suggest("see the clusters with known nodes", "cluster list")}}
+}
+
+func (f *Finder) correctNodes(ctx context.Context, nodes []string) Correction {
+	known := f.Existing(ctx, Nodes)
+	if len(known) == 0 {
+		return f.correctCluster(ctx)
+	}
+	return Correction{hint: nodesHint(nodes, known)}
+}
+
+func (f *Finder) correctRun(ctx context.Context, run string, nodes []string) Correction {
+	id, err := f.RunID(ctx, f.Connected, run)
+	var answer *client.Error
+	switch missing := errors.As(err, &answer) && answer.Code == render.NotFound; {
+	case missing && run == LastRun:
+		return f.correctCluster(ctx)
+	case missing && slices.Contains(f.Existing(ctx, Playbooks), run):
+		return Correction{Next: []render.Suggestion{render.Suggest("see the runs of that playbook", "run list --playbook "+run)}}
+	case err != nil || len(nodes) == 0:
+		return Correction{}
+	}
+	known := f.Existing(ctx, RunNodes, id)
+	if len(known) == 0 {
+		return Correction{}
+	}
+	return Correction{hint: nodesHint(nodes, known), Next: []render.Suggestion{render.Suggest("see the nodes of the run", "run nodes "+id)}}
+}
+
+// Existing returns the names of a source without their descriptions, or none if they cannot be read. The tool must be connected.
+func (f *Finder) Existing(ctx context.Context, source Source, args ...string) []string {
+	found, err := source(ctx, f, f.Connected, args)
+	if err != nil {
+		return nil
+	}
+	for i := range found {
+		found[i], _, _ = strings.Cut(found[i], "\t")
+	}
+	return found
+}
+
+// nodesHint is the nameHint of the first node that has one.
+func nodesHint(nodes, known []string) string {
+	for _, node := range nodes {
+		if strings.ContainsAny(node, ", ") {
+			return "; name one node at a time"
+		}
+		if hint := usage.NameHint(node, known); hint != "" {
+			return hint
+		}
+	}
+	return ""
+}
+
+// Apply returns a message of the API with the hint, unless it has one of its own.
+func (c Correction) Apply(message string) string {
+	if c.hint == "" || strings.Contains(message, "did you mean") {
+		return message
+	}
+	return strings.TrimSuffix(message, "; apply it first") + c.hint
+}

@@ -1,0 +1,155 @@
+// Package lookup asks the server what a person means: the run behind "last" or a prefix, the only cluster, the name that was mistyped.
+package lookup
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/connection"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Finder looks up names for one invocation.
+type Finder struct {
+	*connection.Connection
+	Typed []string // the words of the command line
+}
+
+// Source reads the names that may be typed, each with a description after a tab, or without.
+type Source func(ctx context.Context, f *Finder, c *client.Client, args []string) ([]string, error)
+
+// Fixed completes words that never change.
+func Fixed(words ...string) Source {
+	return func(context.Context, *Finder, *client.Client, []string) ([]string, error) {
+		return slices.Clone(words), nil
+	}
+}
+
+// namesOf returns the name of each item. It leaves out empty names.
+func namesOf[T any](items []T, name func(*T) string) (names []string) {
+	for i := range items {
+		if name := name(&items[i]); name != "" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// listedRuns is how many runs Runs lists.
+const listedRuns = 50
+
+// Clusters lists the clusters.
+func Clusters(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]string, error) {
+	items, err := c.Clusters(ctx)
+	return namesOf(items, func(c *client.Cluster) string { return c.ClusterID }), err
+}
+
+// Playbooks lists the playbooks and campaigns.
+func Playbooks(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]string, error) {
+	items, err := c.Playbooks(ctx)
+	return namesOf(items, func(p *record.Playbook) string { return p.Name }), err
+}
+
+// Schedules lists the schedules.
+func Schedules(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]string, error) {
+	items, err := c.Schedules(ctx)
+	return namesOf(items, func(s *record.Schedule) string { return s.Name }), err
+}
+
+// Freezes lists the freezes.
+func Freezes(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]string, error) {
+	items, err := c.Freezes(ctx)
+	return namesOf(items, func(f *record.Freeze) string { return f.Name }), err
+}
+
+// Nodes are the nodes of the cluster that is named, or of the only one.
+func Nodes(ctx context.Context, f *Finder, c *client.Client, _ []string) ([]string, error) {
+	cluster := f.Settings.Cluster
+	if cluster == "" {
+		clusters, err := c.Clusters(ctx)
+		if err != nil || len(clusters) != 1 {
+			return nil, err
+		}
+		cluster = clusters[0].ClusterID
+	}
+	items, err := c.Nodes(ctx, cluster)
+	return namesOf(items, func(n *record.Node) string { return n.NodeID + "\t" + string(n.Status) }), err
+}
+
+func Runs(ctx context.Context, f *Finder, c *client.Client, _ []string) ([]string, error) {
+	items, err := c.Runs(ctx, client.RunFilter{Cluster: f.Settings.Cluster, Limit: listedRuns})
+	found := []string{LastRun}
+	for i := range items {
+		found = append(found, items[i].ID+"\t"+items[i].Playbook.Name+" on "+items[i].Cluster+", "+string(items[i].State))
+	}
+	return found, err
+}
+
+// RunNodes are the nodes of the run that is the first argument.
+func RunNodes(ctx context.Context, f *Finder, c *client.Client, args []string) ([]string, error) {
+	return namesInRun(ctx, f, c, args, func(*record.RunNode) bool { return true })
+}
+
+// ResolvableNodes are those of them that can be resolved.
+func ResolvableNodes(ctx context.Context, f *Finder, c *client.Client, args []string) ([]string, error) {
+	return namesInRun(ctx, f, c, args, func(n *record.RunNode) bool {
+		return n.State == record.NodeUnknown || n.State == record.NodeFailed || n.Unsettled()
+	})
+}
+
+func namesInRun(ctx context.Context, f *Finder, c *client.Client, args []string, wanted func(*record.RunNode) bool) ([]string, error) {
+	id, err := f.RunID(ctx, c, args[0])
+	if err != nil {
+		return nil, err
+	}
+	items, err := c.RunNodes(ctx, id, nil, 0)
+	found := []string{}
+	for i := range items {
+		if wanted(&items[i]) {
+			found = append(found, items[i].Node+"\t"+string(items[i].State))
+		}
+	}
+	return found, err
+}
+
+// Suggested completes values that the newest runs have.
+func Suggested(values func(record.RunSuggestions) []string) Source {
+	return func(ctx context.Context, f *Finder, c *client.Client, _ []string) ([]string, error) {
+		suggestions, err := c.RunSuggestions(ctx, f.Settings.Cluster, "")
+		return slices.DeleteFunc(values(suggestions), func(value string) bool { return layout.Escaped(value) != value }), err
+	}
+}
+
+func Tokens(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]string, error) {
+	items, err := c.Tokens(ctx)
+	found := []string{}
+	for i := range items {
+		if items[i].Usable(time.Now()) {
+			found = append(found, items[i].ID+"\t"+items[i].Name)
+		}
+	}
+	return found, err
+}
+
+func Bindings(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]string, error) {
+	items, err := c.Bindings(ctx)
+	found := []string{}
+	for i := range items {
+		if items[i].ID != "" {
+			found = append(found, items[i].ID+"\t"+render.Who(&items[i])+", "+string(items[i].Role))
+		}
+	}
+	return found, err
+}
+
+// Hooks are the hooks that have pending events.
+func Hooks(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]string, error) {
+	items, err := c.Notifications(ctx, "")
+	found := namesOf(items, func(d *record.Delivery) string { return d.Hook })
+	slices.Sort(found)
+	return slices.Compact(found), err
+}

@@ -1,0 +1,112 @@
+package lookup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// recentRuns is how many runs are read to find the last one.
+const recentRuns = 100
+
+// LastRun names the newest run, of the cluster in the settings if there is one.
+const LastRun = "last"
+
+// RunID is the id of the run that a person names: by its id, a unique beginning of one, or last.
+func (f *Finder) RunID(ctx context.Context, c *client.Client, name string) (string, error) {
+	if uuid.Validate(name) == nil {
+		return name, nil
+	}
+	if name == LastRun {
+		return f.lastRunID(ctx, c)
+	}
+	runs, err := c.Runs(ctx, client.RunFilter{Children: true})
+	if refused := new(client.Error); errors.As(err, &refused) && refused.Status == http.StatusBadRequest { // a version without campaigns
+		runs, err = c.Runs(ctx, client.RunFilter{})
+	}
+	if err != nil {
+		return "", err
+	}
+	found := []string{}
+	for i := range runs {
+		if runs[i].ID == name {
+			return name, nil
+		}
+		if name != "" && strings.HasPrefix(runs[i].ID, strings.ToLower(name)) {
+			found = append(found, runs[i].ID)
+		}
+	}
+	switch len(found) {
+	case 0:
+		return "", NoRun(fmt.Sprintf("there is no run whose id is or begins with %q", name))
+	case 1:
+		return found[0], nil
+	}
+	return "", exit.Usagef("%q is the beginning of the ids of %d runs: %s; write more of the one that you mean", name, len(found), text.List(found))
+}
+
+// CampaignID is runID where a campaign is meant: last is never a child.
+func (f *Finder) CampaignID(ctx context.Context, c *client.Client, name string) (string, error) {
+	id, err := f.RunID(ctx, c, name)
+	if err != nil || name != LastRun {
+		return id, err
+	}
+	run, err := c.Run(ctx, id)
+	if run.Parent != nil {
+		id = run.Parent.RunID
+	}
+	return id, err
+}
+
+// lastRunID returns the newest run. Without --cluster, a child stands for its campaign if the caller may read that: otherwise
+// last would change its meaning a moment after the start of a campaign.
+func (f *Finder) lastRunID(ctx context.Context, c *client.Client) (string, error) {
+	runs, err := f.RunsInSettings(ctx, c, client.RunFilter{Cluster: f.Settings.Cluster, Limit: recentRuns})
+	switch {
+	case err != nil:
+		return "", err
+	case len(runs) == 0:
+		return "", NoRun("there is no run" + render.OfCluster(f.Settings.Cluster))
+	case runs[0].Parent == nil || f.Settings.ClusterGiven:
+		return runs[0].ID, nil
+	}
+	campaign, err := c.Run(ctx, runs[0].Parent.RunID)
+	if refused := new(client.Error); errors.As(err, &refused) && (refused.Status == http.StatusNotFound || refused.Status == http.StatusForbidden) {
+		return runs[0].ID, nil
+	}
+	return campaign.ID, err
+}
+
+// RunsInSettings lists runs. If their cluster comes from a context or the environment, it adds the campaigns that cover it.
+func (f *Finder) RunsInSettings(ctx context.Context, c *client.Client, filter client.RunFilter) ([]record.Run, error) {
+	runs, err := c.Runs(ctx, filter)
+	if err != nil || filter.Cluster == "" || f.Settings.ClusterGiven {
+		return runs, err
+	}
+	cluster := filter.Cluster
+	filter.Cluster, filter.Children = "", false
+	others, err := c.Runs(ctx, filter)
+	runs = append(runs, slices.DeleteFunc(others, func(r record.Run) bool {
+		return r.Cluster == cluster || !record.MatchesCluster([]string{r.Cluster}, cluster)
+	})...)
+	slices.SortStableFunc(runs, func(a, b record.Run) int { return b.CreatedTS.Compare(a.CreatedTS) })
+	if filter.Limit > 0 {
+		runs = runs[:min(len(runs), filter.Limit)]
+	}
+	return runs, err
+}
+
+func NoRun(message string) error {
+	return &client.Error{Status: http.StatusNotFound, Code: render.NotFound, Message: message}
+}

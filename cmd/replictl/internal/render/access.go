@@ -1,0 +1,133 @@
+package render
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// Audit lists entries of the audit.
+func Audit(items []record.AuditEntry) layout.Listing {
+	as := layout.Table{Columns: "TIME\tCALLER\tADDRESS\tOPERATION\tTARGET\tRESULT", Text: "TARGET", Spare: []string{"ADDRESS"}}
+	return layout.List(as, items, func(e *record.AuditEntry) []string {
+		return []string{layout.When(&e.TS), Caller(&e.Caller), layout.Dash(e.Caller.Address), e.Operation, layout.Dash(targetText(&e.Target)),
+			strings.TrimSpace(string(e.Result) + " " + e.Code)}
+	})
+}
+
+// Tokens lists tokens.
+func Tokens(items []record.Token) layout.Listing {
+	as := layout.Table{Columns: "TOKEN\tNAME\tUSER\tFOR\tSTATE\tEXPIRES\tLAST USE", Spare: []string{"LAST USE", "EXPIRES"}}
+	return layout.List(as, items, func(one *record.Token) []string {
+		return []string{one.ID, layout.Dash(one.Name), layout.Dash(one.User), TokenFor(one), tokenState(one), layout.When(&one.ExpireTS), layout.When(one.LastUseTS)}
+	})
+}
+
+// Bindings lists who has which role for what.
+func Bindings(items []record.Binding) layout.Listing {
+	as := layout.Table{Columns: "BINDING\tWHO\tROLE\tCLUSTERS\tPLAYBOOKS"}
+	return layout.List(as, items, func(b *record.Binding) []string {
+		return []string{layout.Dash(b.ID), Who(b), string(b.Role), text.List(b.Clusters), text.List(b.Playbooks)}
+	})
+}
+
+// Identity shows who a caller is, and its roles.
+func Identity(who *record.Caller, bindings []record.Binding) string {
+	lines := [][]string{{"Name:", Caller(who)}, {"Kind:", string(who.Kind)}, {"Proven by:", layout.Dash(who.How)}}
+	if len(who.Groups) > 0 {
+		lines = append(lines, []string{"Groups:", text.List(who.Groups)})
+	}
+	for i := range bindings {
+		lines = append(lines, []string{"Role:", string(bindings[i].Role) + " " + Scope(&bindings[i])})
+	}
+	if who.Kind == record.CallerAnonymous {
+		lines = append(lines, []string{"Role:", "none is needed: this control plane has no login, and everybody may do everything"})
+	}
+	return layout.Rows(lines)
+}
+
+// Caller is the caller, with who asked on behalf of a user.
+func Caller(caller *record.Caller) string {
+	if caller.OnBehalfOf != "" {
+		return caller.OnBehalfOf + " (by " + caller.Name + ")"
+	}
+	if name, _, _ := strings.Cut(caller.Name, "/"); caller.Kind == record.CallerCampaign { // the id of its run follows
+		return name + " (campaign)"
+	}
+	return caller.Actor()
+}
+
+// targetText is what was asked for: "run 0197… node redis-1".
+func targetText(target *record.AuditTarget) string {
+	var parts []string
+	for _, part := range [][2]string{{"run", target.RunID}, {"stage", target.Stage}, {"node", target.Node}} {
+		if part[1] != "" {
+			parts = append(parts, part[0]+" "+part[1])
+		}
+	}
+	if len(target.Objects) > 0 {
+		parts = append(parts, text.List(target.Objects))
+	}
+	if target.RunID == "" && target.Cluster != "" && !slices.Contains(target.Objects, "cluster/"+target.Cluster) {
+		parts = append(parts, "of cluster "+target.Cluster)
+	}
+	return strings.Join(parts, " ")
+}
+
+// Scope is what a binding is for: "for clusters orders-* and all playbooks".
+func Scope(b *record.Binding) string {
+	of := func(kind string, patterns []string) string {
+		for _, pattern := range patterns {
+			if pattern == "*" {
+				return "all " + kind
+			}
+		}
+		return kind + " " + text.List(patterns)
+	}
+	return "for " + of("clusters", b.Clusters) + " and " + of("playbooks", b.Playbooks)
+}
+
+func Roles(roles []record.Role) string {
+	names := make([]string, len(roles))
+	for i, role := range roles {
+		names[i] = string(role)
+	}
+	return strings.Join(names, " or ")
+}
+
+func TokenFor(token *record.Token) string {
+	if token.Kind != record.TokenEnroll {
+		return string(token.Kind)
+	}
+	if token.Node == "" {
+		return "nodes of " + token.Cluster
+	}
+	return "node " + token.Node + " of " + token.Cluster
+}
+
+func tokenState(token *record.Token) string {
+	switch {
+	case token.RevokedTS != nil:
+		return "revoked"
+	case token.Usable(time.Now()):
+		return "valid"
+	case token.Kind == record.TokenEnroll && token.LastUseTS != nil:
+		return "used"
+	}
+	return "expired"
+}
+
+// Who is whom a binding gives its role to.
+func Who(b *record.Binding) string {
+	switch {
+	case b.User != "":
+		return "user " + b.User
+	case b.Group != "":
+		return "group " + b.Group
+	}
+	return "token " + b.Token
+}

@@ -1,0 +1,91 @@
+package render
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// Started shows a run that was just started, and what it waits for. Its suggestions take at most width columns.
+func Started(run *record.Run, width int) string {
+	out := fmt.Sprintf("run %s of %s revision %d on %s: %s\n", run.ID, run.Playbook.Name, run.Playbook.Revision, Place(run.Cluster), run.State)
+	if run.Error != nil { // it ended at once
+		out += "  " + run.Error.Message + "\n"
+	}
+	if !hasBegun(run) && run.Waiting != nil {
+		out += "  " + waitingLine(run) + "\n"
+	}
+	if waitsForApproval(run) {
+		out += Suggestions(width, AfterRun(View{Run: *run})...)
+	}
+	return out + Suggestions(width, Suggest("watch it", "run watch "+run.ID))
+}
+
+func hasBegun(run *record.Run) bool {
+	return run.State != record.RunPending && run.State != record.RunPendingApprove
+}
+
+// Scheduled shows the schedule that starts a run at a later time, and how to revoke it.
+func Scheduled(s *record.Schedule, at time.Time, width int) string {
+	return fmt.Sprintf("schedule %s starts %s revision %d on %s at %s\n", s.Name, s.Spec.Playbook, s.Spec.Revision, Place(s.Spec.Cluster), Ahead(at, time.Now())) +
+		Suggestions(width, Suggest("see what becomes of it", "schedule get "+s.Name), Suggest("revoke it", "schedule delete "+s.Name))
+}
+
+// Commanded shows a run after a command.
+func Commanded(run *record.Run) string {
+	out := fmt.Sprintf("run %s of %s on %s: %s\n", run.ID, run.Playbook.Name, Place(run.Cluster), run.State) + layout.Lines(maintenanceLines(run)...)
+	if run.Waiting != nil {
+		out += WaitingText(run.Waiting.Message) + "\n"
+	}
+	return out
+}
+
+// NotUndone says on how many nodes a run has done work that its end does not undo. It returns "" if there are none.
+func NotUndone(run *record.Run) string {
+	touched, all := 0, 0
+	for state, n := range run.Counts {
+		all += n
+		if !slices.Contains([]record.NodeState{record.NodePending, record.NodeAdded, record.NodeNotReached, record.NodeSkipped, record.NodeRemoved}, state) {
+			touched += n
+		}
+	}
+	if touched == 0 {
+		return ""
+	}
+	return fmt.Sprintf("what was done on %d of %d %ss is not undone: replictl run nodes %s\n", touched, all, Noun(run), run.ID)
+}
+
+// Resolved shows a run after an operator has resolved one of its nodes or clusters.
+func Resolved(node *record.RunNode, run *record.Run) string {
+	if run.Campaign != nil {
+		return Commanded(run) + fmt.Sprintf("cluster %s: %s; it counts as done with its stage\n", node.Node, node.State)
+	}
+	return Commanded(run) + resolvedLine(node, run) + "\n"
+}
+
+// resolvedLine is what a decision about a node leads to.
+func resolvedLine(node *record.RunNode, run *record.Run) string {
+	line := "node " + node.Node + ": " + string(node.State)
+	switch {
+	case node.State == record.NodeIncomplete:
+		line += "; a retry of the ended run does what is left on it: replictl run retry " + run.ID
+	case node.Error != nil && node.Error.Data["always_left"] != nil:
+		line += "; steps with always are outstanding on it (" + text.List(namesIn(node.Error.Data["always_left"])) + "), and a retry runs them: replictl run retry " + run.ID
+	case node.State.Final() && run.State.Final():
+		line += "; the run had ended and stays " + string(run.State) + "; other runs may use the node"
+	case node.State.Final():
+		line += "; nothing more is done on it in this run; other runs may use it"
+	case node.State == record.NodeWaiting:
+		line += "; it continues with its next step, in the next batch of its stage"
+	default:
+		line += "; it continues"
+		if why := nodeReason(node); why != "" {
+			line += ": " + why
+		}
+	}
+	return layout.OneLine(line)
+}

@@ -1,0 +1,105 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+func needsText(needs record.WaitReason) string {
+	if needs == record.WaitApproval {
+		return "waits for an approval"
+	}
+	return "is paused"
+}
+
+// waitsForChild reports whether a campaign cannot go on until a person decides about one of its runs.
+func waitsForChild(run *record.Run) bool {
+	return run.Waiting != nil && run.Waiting.For == record.WaitChild && Field(run.Waiting.Data, "needs") != ""
+}
+
+// familyLines say whose child a run is, or what limits a campaign.
+func familyLines(run *record.Run) []string {
+	switch {
+	case run.Parent != nil:
+		return []string{"started by stage " + run.Parent.Stage + " of campaign " + run.Parent.Campaign + ", run " + run.Parent.RunID}
+	case run.Campaign != nil && len(run.Campaign.Selector) > 0:
+		return []string{"selector: " + Labels(run.Campaign.Selector)}
+	}
+	return nil
+}
+
+// familyText says whose child a run is, or that it is a campaign.
+func familyText(run *record.Run) string {
+	switch {
+	case run.Parent != nil:
+		return "child of " + run.Parent.Campaign + ", stage " + run.Parent.Stage
+	case run.Campaign == nil:
+		return "-"
+	case run.Campaign.AttentionTotal > 0:
+		return "a person is needed in " + text.Plural(run.Campaign.AttentionTotal, "cluster")
+	}
+	return "yes; it counts clusters"
+}
+
+// attentionLines name the children that wait for a person.
+func attentionLines(run *record.Run) []string {
+	if run.Campaign == nil || run.Campaign.AttentionTotal == 0 {
+		return nil
+	}
+	lines, named := []string{""}, run.Campaign.Attention[:min(len(run.Campaign.Attention), MaxUnwell)]
+	for _, child := range named {
+		lines = append(lines, fmt.Sprintf("  %s needs a person: run %s %s", child.Cluster, child.RunID, needsText(child.Needs)))
+	}
+	if more := run.Campaign.AttentionTotal - len(named); more > 0 {
+		lines = append(lines, fmt.Sprintf("  and %d more: replictl run nodes %s --state RUNNING", more, run.ID))
+	}
+	return lines
+}
+
+// openLines name the other open children.
+func openLines(v View) []string {
+	var lines []string
+	for i := range v.Open {
+		named := func(a record.Attention) bool { return a.Cluster == v.Open[i].Node }
+		if child := v.Open[i].Child(); child != nil && !slices.ContainsFunc(v.Run.Campaign.Attention, named) {
+			lines = append(lines, fmt.Sprintf("  %s: run %s is %s", v.Open[i].Node, child.RunID, cmp.Or(string(child.State), "being started")))
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return append([]string{""}, lines...)
+}
+
+// needsPerson reports whether the run of a campaign in a cluster waits for a person.
+func needsPerson(n *record.RunNode) bool {
+	return n.State == record.NodeRunning && n.Child() != nil && n.Child().Needs != ""
+}
+
+// SortClusters puts the clusters of a campaign that need a person first, and then those that have failed.
+func SortClusters(clusters []record.RunNode) {
+	rank := func(n *record.RunNode) int {
+		return slices.Index([]bool{needsPerson(n), slices.Contains(record.UnwellStates[:], n.State), true}, true)
+	}
+	slices.SortFunc(clusters, func(a, b record.RunNode) int { return cmp.Or(rank(&a)-rank(&b), record.CompareIDs(a.Node, b.Node)) })
+}
+
+// RunClusters lists the clusters of a campaign.
+func RunClusters(items []record.RunNode) layout.Listing {
+	as := layout.Table{Columns: "CLUSTER\tSTATE\tSTAGE\tRUN\tREASON", Text: "REASON", Spare: []string{"STAGE"}}
+	return layout.List(as, items, func(n *record.RunNode) []string {
+		id, reason := "", nodeReason(n)
+		if child := n.Child(); child != nil && child.State != "" {
+			id = child.RunID
+		}
+		if needsPerson(n) {
+			reason = "its run " + needsText(n.Child().Needs)
+		}
+		return []string{n.Node, string(n.State), layout.Dash(lastStage(n)), layout.Dash(id), layout.Dash(layout.OneLine(reason))}
+	})
+}

@@ -1,0 +1,206 @@
+package render
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// Playbooks lists revisions of playbooks and campaigns.
+func Playbooks(items []record.Playbook) layout.Listing {
+	as := layout.Table{Columns: "PLAYBOOK\tREVISION\tVERSION\tAPPLIED\tSOURCE", Text: "SOURCE"}
+	kinds := slices.ContainsFunc(items, func(p record.Playbook) bool { return record.IsCampaign(p.Spec) })
+	if kinds {
+		as.Columns += "\tKIND" // last: scripts count columns
+	}
+	return layout.List(as, items, func(p *record.Playbook) []string {
+		row := []string{p.Name, strconv.FormatInt(p.Revision, 10), layout.Dash(p.Version), layout.When(&p.CreatedTS), layout.Dash(sourceText(p.Source))}
+		if kinds {
+			row = append(row, p.Manifest().Kind)
+		}
+		return row
+	})
+}
+
+func sourceText(s *record.Source) string {
+	if s == nil {
+		return ""
+	}
+	text := s.Repository
+	if s.Path != "" {
+		text += " " + s.Path
+	}
+	if s.Commit != "" {
+		text += " @" + s.Commit
+	}
+	return strings.TrimSpace(text)
+}
+
+// Schedules lists schedules, with their next due times and last results.
+func Schedules(items []record.Schedule) layout.Listing {
+	as := layout.Table{Columns: "SCHEDULE\tPLAYBOOK\tCLUSTER\tCRON\tTIME ZONE\tNEXT\tLAST\tRESULT", Text: "RESULT", Spare: []string{"LAST", "TIME ZONE"}}
+	return layout.List(as, items, func(s *record.Schedule) []string {
+		return []string{s.Name, s.Spec.Playbook, selectedText(s.Spec.Cluster, s.Spec.Selector), cronText(&s.Spec), s.Spec.TimeZone, nextText(s), layout.When(lastDue(s)), lastResult(s)}
+	})
+}
+
+// Schedule shows a schedule, its next due time and its last results.
+func Schedule(s *record.Schedule) string {
+	playbook := s.Spec.Playbook
+	if s.Spec.Revision != 0 {
+		playbook += " revision " + strconv.FormatInt(s.Spec.Revision, 10)
+	}
+	params := "-"
+	if len(s.Spec.Params) > 0 {
+		params = layout.JSON(s.Spec.Params)
+	}
+	times := []string{"Cron:", s.Spec.Cron + " (" + s.Spec.TimeZone + ")"}
+	if at := s.Spec.At; at != nil {
+		times = []string{"Once, at:", layout.When(at)}
+		if now := time.Now(); at.After(now) {
+			times[1] += " (" + Ahead(*at, now) + ")"
+		}
+	}
+	lines := [][]string{{"Schedule:", s.Name + " revision " + strconv.FormatInt(s.Revision, 10)}, {"Playbook:", playbook}, {"Cluster:", selectedText(s.Spec.Cluster, s.Spec.Selector)},
+		{"Params:", params}, {"Where:", layout.Dash(s.Spec.Where)}, times, {"Start within:", s.Spec.StartWithin},
+		{"If running:", string(s.Spec.IfRunning)}, {"Next:", nextText(s)}}
+	if s.Spec.Reason != "" {
+		lines = append(lines, []string{"Reason:", layout.OneLine(s.Spec.Reason)})
+	}
+	if s.AppliedBy != "" {
+		applied := s.AppliedBy + " at " + layout.When(&s.UpdateTS)
+		if s.ResumedBy != "" {
+			applied += ", resumed by " + s.ResumedBy
+		}
+		lines = append(lines, []string{"Applied by:", applied})
+	}
+	if s.Waiting != nil {
+		lines = append(lines, []string{"Due " + layout.When(&s.Waiting.DueTS) + ":", lastResult(s)})
+	}
+	for _, r := range s.Results {
+		lines = append(lines, []string{"Due " + layout.When(&r.DueTS) + ":", resultText(r)})
+	}
+	return layout.Rows(lines)
+}
+
+// cronText is when a schedule starts something: its cron expression, or that it does so once.
+func cronText(spec *record.ScheduleSpec) string {
+	if spec.At != nil {
+		return "once"
+	}
+	return spec.Cron
+}
+
+func nextText(s *record.Schedule) string {
+	if s.Spec.Suspended {
+		return "suspended"
+	}
+	if s.Spec.At != nil && s.NextTS == nil && s.Waiting == nil {
+		return "over"
+	}
+	return layout.When(s.NextTS)
+}
+
+// lastDue is the last due time that has come, decided or not.
+func lastDue(s *record.Schedule) *time.Time {
+	if s.Waiting != nil {
+		return &s.Waiting.DueTS
+	}
+	return s.LastDueTS
+}
+
+func lastResult(s *record.Schedule) string {
+	if s.Waiting != nil {
+		return "WAITING: " + layout.OneLine(s.Waiting.Message)
+	}
+	if len(s.Results) == 0 {
+		return "-"
+	}
+	text := resultText(s.Results[0])
+	if s.Results[0].RunID == "" && s.LastRunState != "" {
+		text += "; the run before is " + string(s.LastRunState)
+	}
+	return text
+}
+
+// resultText is what became of a due time: the run, or why there is none.
+func resultText(r record.ScheduleResult) string {
+	text := string(r.State)
+	if r.RunID != "" {
+		text += " run " + r.RunID
+	}
+	if r.RunState != "" {
+		text += ", which is " + string(r.RunState)
+	}
+	if r.Reason != nil {
+		text += ": " + layout.OneLine(r.Reason.Message)
+	}
+	return text
+}
+
+// Freezes lists freezes.
+func Freezes(items []record.Freeze) layout.Listing {
+	as := layout.Table{Columns: "FREEZE\tNOW\tCLUSTERS\tWHEN\tREASON", Text: "REASON"}
+	return layout.List(as, items, func(f *record.Freeze) []string {
+		return []string{f.Name, nowText(f.Now), selectedText(text.List(f.Spec.Clusters), f.Spec.Selector), periodText(&f.Spec), layout.Dash(layout.OneLine(f.Spec.Reason))}
+	})
+}
+
+// Freeze shows a freeze.
+func Freeze(f *record.Freeze) string {
+	return layout.Rows([][]string{{"Freeze:", f.Name + " revision " + strconv.FormatInt(f.Revision, 10)}, {"Clusters:", selectedText(strings.Join(f.Spec.Clusters, ", "), f.Spec.Selector)},
+		{"Now:", nowText(f.Now)}, {"When:", periodText(&f.Spec)}, {"Reason:", layout.Dash(layout.OneLine(f.Spec.Reason))}})
+}
+
+// nowText is whether a freeze holds now, and when that changes.
+func nowText(now *record.FreezeNow) string {
+	switch {
+	case now == nil: // of an older replica
+		return "-"
+	case now.Holds && now.UntilTS != nil:
+		return "frozen until " + layout.When(now.UntilTS)
+	case now.Holds:
+		return "frozen"
+	case now.NextTS != nil:
+		return "free until " + layout.When(now.NextTS)
+	}
+	return "over"
+}
+
+// periodText is when a freeze holds.
+func periodText(spec *record.FreezeSpec) string {
+	var parts []string
+	for _, w := range spec.Windows {
+		parts = append(parts, w.Cron+" ("+w.TimeZone+") for "+w.For)
+	}
+	if spec.From != nil {
+		parts = append(parts, "from "+spec.From.UTC().Format(time.RFC3339))
+	}
+	if spec.To != nil {
+		parts = append(parts, "until "+spec.To.UTC().Format(time.RFC3339))
+	} else if len(spec.Windows) == 0 {
+		parts = append(parts, "until it is deleted")
+	}
+	if len(spec.Windows) > 0 {
+		return strings.Join(parts, ", ")
+	}
+	return strings.Join(parts, " ")
+}
+
+// Cluster shows the document of a cluster.
+func Cluster(c *record.Cluster) string {
+	lines := [][]string{{"Cluster:", c.Name + " revision " + strconv.FormatInt(c.Revision, 10)}, {"Labels:", layout.Dash(Labels(c.Labels))}}
+	for _, key := range [][2]string{{"Description:", "description"}, {"Windows:", "windows"}, {"Max unavailable:", "max_unavailable"}, {"Guard:", "guard"}} {
+		value, isText := c.Spec[key[1]].(string)
+		if !isText && c.Spec[key[1]] != nil {
+			value = layout.JSON(c.Spec[key[1]])
+		}
+		lines = append(lines, []string{key[0], layout.Dash(layout.OneLine(value))})
+	}
+	return layout.Rows(lines)
+}

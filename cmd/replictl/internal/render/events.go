@@ -1,0 +1,85 @@
+package render
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// EventPrinter prints events, one per line. Nodes on which nothing was done, and that end together, share a line.
+type EventPrinter struct {
+	To       io.Writer
+	Campaign bool           // its nodes are clusters
+	kept     []record.Event // that share a line, which is not printed yet
+}
+
+func (p *EventPrinter) Print(event record.Event) {
+	if len(p.kept) > 0 && untouchedText(p.kept[0]) != untouchedText(event) {
+		p.Flush()
+	}
+	if untouchedText(event) != "" {
+		p.kept = append(p.kept, event)
+		return
+	}
+	p.write(event)
+}
+
+func (p *EventPrinter) write(event record.Event) {
+	line := text.Time(event.TS) + "  " + text.EventLine(&event, p.Campaign)
+	if event.Actor != "" {
+		line += " (by " + event.Actor + ")"
+	}
+	_, _ = fmt.Fprintln(p.To, layout.Cut(line, maxEventLine))
+}
+
+// maxEventLine is the greatest width of an event's line.
+const maxEventLine = 1000
+
+// PrintAll prints events, one per line. A run that at once waits for something else has not continued.
+func (p *EventPrinter) PrintAll(items []record.Event) {
+	for i, event := range items {
+		if !EndsWait(event) || i == len(items)-1 || items[i+1].Type != record.EventRunWaiting {
+			p.Print(event)
+		}
+	}
+	p.Flush()
+}
+
+// Flush prints what is kept.
+func (p *EventPrinter) Flush() {
+	switch kept := p.kept; len(kept) {
+	case 0:
+	case 1:
+		p.write(kept[0])
+	default:
+		names := make([]any, len(kept))
+		for i, event := range kept {
+			names[i] = event.Node
+		}
+		p.write(record.Event{TS: kept[0].TS, Type: record.EventNodesState, Data: record.Document{"state": untouchedText(kept[0]), "nodes": names}})
+	}
+	p.kept = nil
+}
+
+// untouchedText is how a node has ended on which nothing was done; "" for any other event.
+func untouchedText(event record.Event) string {
+	state := record.NodeState(Field(event.Data, "state"))
+	if event.Type != record.EventNodeState || state != record.NodeNotReached && state != record.NodeSkipped {
+		return ""
+	}
+	return strings.TrimPrefix(text.EventLine(&event, false), "node "+event.Node+": ")
+}
+
+// EndsWait reports whether an event says only that the run no longer waits for what it waited for.
+func EndsWait(e record.Event) bool {
+	return e.Type == record.EventRunWaiting && Field(e.Data, "message")+Field(e.Data, "state") == ""
+}
+
+// WaitsForSwitch reports whether an event says only that the run waits for enter or exit, which have events of their own.
+func WaitsForSwitch(e record.Event) bool {
+	return e.Type == record.EventRunWaiting && Field(e.Data, "for") == string(record.WaitMaintenance) && e.Node == ""
+}

@@ -1,0 +1,117 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// Runs lists runs. If they were searched, it adds the columns that may have matched.
+func Runs(items []record.Run, searched bool) layout.Listing {
+	as := layout.Table{Columns: "RUN\tPLAYBOOK\tREV\tCLUSTER\tSTATE\tNODES\tCREATED\tENDED", Runs: true, Spare: []string{"ENDED", "REV", "CREATED"}}
+	family := slices.ContainsFunc(items, func(r record.Run) bool { return r.Campaign != nil || r.Parent != nil })
+	if family {
+		as.Columns, as.Text = as.Columns+"\tCAMPAIGN", "CAMPAIGN"
+	}
+	if searched { // show what has matched
+		as.Columns, as.Text = as.Columns+"\tBY\tREASON", "REASON"
+	}
+	return layout.List(as, items, func(r *record.Run) []string {
+		row := []string{r.ID, r.Playbook.Name, strconv.FormatInt(r.Playbook.Revision, 10), r.Cluster, string(r.State),
+			counts(r.Counts), layout.When(&r.CreatedTS), layout.When(r.EndTS)}
+		if family {
+			row = append(row, familyText(r))
+		}
+		if searched {
+			row = append(row, layout.Dash(r.RequestedBy), layout.Dash(layout.OneLine(r.Reason)))
+		}
+		return row
+	})
+}
+
+// RunNodes lists the nodes of a run.
+func RunNodes(items []record.RunNode, run *record.Run) layout.Listing {
+	as := layout.Table{Columns: "NODE\tSTATE\tMEMBERSHIP\tSTAGE\tACTIONS\tREASON", Text: "REASON", Spare: []string{"ACTIONS", "MEMBERSHIP"}}
+	return layout.List(as, items, func(n *record.RunNode) []string {
+		reasons := slices.DeleteFunc([]string{cmp.Or(nodeReason(n), keptReason(n, run)), maintenanceReason(n)}, func(s string) bool { return s == "" })
+		return []string{n.Node, string(n.State), string(n.Membership), layout.Dash(lastStage(n)), strconv.Itoa(len(n.Actions)),
+			layout.Dash(strings.Join(strings.Fields(strings.Join(reasons, "; ")), " "))}
+	})
+}
+
+// lastStage is the latest stage that a node was in, and the state that it has there.
+func lastStage(n *record.RunNode) string {
+	if len(n.Stages) == 0 {
+		return ""
+	}
+	stage := &n.Stages[len(n.Stages)-1]
+	return PassName(stage.Name, stage.Pass, stage.PassNumber) + " " + string(stage.State)
+}
+
+// NodeHistory lists what runs did to a node.
+func NodeHistory(items []record.NodeRun) layout.Listing {
+	as := layout.Table{Columns: "RUN\tPLAYBOOK\tSTATE\tSTARTED\tTOOK\tBY\tSTEPS", Runs: true, Text: "STEPS", Spare: []string{"TOOK", "BY"}}
+	return layout.List(as, items, func(r *record.NodeRun) []string {
+		took := "-"
+		if r.StartTS != nil && r.EndTS != nil {
+			took = tookText(r.EndTS.Sub(*r.StartTS).Milliseconds())
+		}
+		return []string{r.RunID, r.Playbook, string(r.State), layout.When(cmp.Or(r.StartTS, &r.CreatedTS)), took, layout.Dash(r.RequestedBy), nodeStepsText(r)}
+	})
+}
+
+// nodeStepsText names the steps that ran on a node, and then its error: "drain, restart (FAILED, 3 attempts); step restart failed: …".
+func nodeStepsText(r *record.NodeRun) string {
+	var steps []string
+	if earlier := r.StepsTotal - len(r.Steps); earlier > 0 {
+		steps = append(steps, text.Plural(earlier, "earlier step"))
+	}
+	for _, step := range r.Steps {
+		var notes []string
+		if step.Rollback {
+			notes = append(notes, "rollback")
+		}
+		if step.State != record.ActionDone {
+			notes = append(notes, string(step.State))
+		}
+		if step.Attempts > 1 {
+			notes = append(notes, text.Plural(step.Attempts, "attempt"))
+		}
+		if len(notes) > 0 {
+			step.Step = fmt.Sprintf("%s (%s)", step.Step, strings.Join(notes, ", "))
+		}
+		steps = append(steps, step.Step)
+	}
+	text := cmp.Or(strings.Join(steps, ", "), "none")
+	if r.Error != nil {
+		text += "; " + failureText(r.Error)
+	}
+	return text
+}
+
+// Deliveries lists the runs whose events have not reached a hook.
+func Deliveries(items []record.Delivery) layout.Listing {
+	as := layout.Table{Columns: "HOOK\tRUN\tCLUSTER\tPLAYBOOK\tEVENTS\tSTATE\tSINCE\tTRIES\tREASON", Text: "REASON",
+		Spare: []string{"EVENTS", "TRIES", "PLAYBOOK"}}
+	return layout.List(as, items, func(d *record.Delivery) []string {
+		row := []string{d.Hook, d.RunID, d.Cluster, d.Playbook}
+		if u := d.Undelivered; u != nil {
+			return append(row, seqs(u.From, u.To), "UNDELIVERED", layout.When(&u.SinceTS), strconv.Itoa(u.Attempts), layout.Dash(u.Reason))
+		}
+		return append(row, seqs(d.Seq+1, d.Until), "TRYING", layout.When(&d.SinceTS), strconv.Itoa(d.Attempts), layout.Dash(d.Reason))
+	})
+}
+
+// seqs are the numbers of events, from one to another.
+func seqs(from, to int64) string {
+	if from == to {
+		return strconv.FormatInt(from, 10)
+	}
+	return fmt.Sprintf("%d-%d", from, to)
+}

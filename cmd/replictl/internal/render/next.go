@@ -1,0 +1,251 @@
+package render
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/internal/command"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// NotFound is the code of the API for a thing that does not exist, whatever it is.
+const NotFound = "not_found"
+
+// AfterError is what may be typed after an answer with an error code to the command at path (as "replictl run get") with args.
+func AfterError(code, path string, args []string, cluster string) []Suggestion {
+	path = strings.TrimPrefix(path, "replictl ")
+	subject := "NAME"
+	if len(args) > 0 {
+		subject = args[0]
+	}
+	group, _, _ := strings.Cut(path, " ")
+	switch {
+	case code == "unauthenticated":
+		return []Suggestion{Suggest("log in with a browser", "login"), Suggest("log in with a token, or set RCTL_TOKEN", "context set NAME --server URL --token-file FILE")}
+	case code == "forbidden":
+		return []Suggestion{Suggest("see your roles", "auth whoami")}
+	case code == record.CodePlaybookNotFound, code == NotFound && (group == "playbook" || path == "run start" || path == "plan"):
+		return []Suggestion{Suggest("store it", "apply -f FILE"), Suggest("see what is stored", "playbook list")}
+	case code == record.CodeNoNodes, code == NotFound && (path == "node list" || path == "run list" || path == "inventory"):
+		return []Suggestion{Suggest("see the clusters with known nodes", "cluster list")}
+	case code == record.CodeUnknownAction:
+		return []Suggestion{Suggest("see the actions that a node has", "node get NODE --cluster "+cluster)}
+	case code == record.CodeNoClusters:
+		return []Suggestion{Suggest("see the labels", "cluster list")}
+	case code == NotFound && (group == "schedule" || group == "freeze" || group == "cluster"):
+		return []Suggestion{Suggest("see the "+group+"s", group+" list")}
+	case code == record.CodeUnknownNodes, code == NotFound && group == "node":
+		return []Suggestion{Suggest("see the known nodes", "node list --cluster "+cluster)}
+	case code == NotFound && path == "run resolve":
+		return []Suggestion{Suggest("see the runs", "run list"), Suggest("see the nodes of the run", "run nodes "+subject)}
+	case code == NotFound && group == "run":
+		return []Suggestion{Suggest("see the runs", "run list")}
+	case code == record.CodeFrozen:
+		return []Suggestion{Suggest("see the freezes", "freeze list"), Suggest("start it all the same", "run start "+subject+" --cluster "+cluster+" --override-freeze --reason WHY")}
+	case code == record.CodeNodesDisabled:
+		return []Suggestion{Suggest("let a node in again", "node enable NODE --cluster "+cluster)}
+	case code == record.CodeClusterBusy:
+		return []Suggestion{Suggest("see the runs of the cluster", "run list --cluster "+cluster)}
+	case code == record.CodeKeepsRevision:
+		return []Suggestion{Suggest("end it", "run cancel "+subject)}
+	case code == record.CodeWrongState && path == "run resolve":
+		return []Suggestion{Suggest("see the nodes of the run", "run nodes "+subject)}
+	case code == record.CodeWrongState:
+		return []Suggestion{Suggest("see its state", "run get "+subject)}
+	case code == record.CodeBadParams && path != "run retry":
+		return []Suggestion{Suggest("see the params of the playbook", "playbook get "+subject)}
+	}
+	return nil
+}
+
+// waitsForApproval reports whether the run, or a stage of it, waits for an approval.
+func waitsForApproval(run *record.Run) bool {
+	return command.With(run).Takes(record.Command{Verb: record.VerbApprove})
+}
+
+// known returns the run with those of its nodes that the view has.
+func (v *View) known() command.Run { return command.With(&v.Run, slices.Concat(v.Unwell, v.Open)...) }
+
+func (v *View) takes(c record.Command) bool { return v.known().Takes(c) }
+
+// nodeDown is a node that uses up the limit on nodes that are down, and that no run has locked.
+func nodeDown(held record.Document) string {
+	named, _ := held["named"].([]any)
+	for _, item := range named {
+		if one, _ := item.(map[string]any); held["default"] == true && Field(one, "status") != "" && Field(one, "run") == "" {
+			return Field(one, "node")
+		}
+	}
+	return ""
+}
+
+// nodeToAccept returns the node that failed after an action in a run that has stopped, "NODE" if there are several, or "".
+func nodeToAccept(v View) string {
+	if !v.Run.State.Final() && v.Run.State != record.RunPaused {
+		return ""
+	}
+	name := ""
+	for i := range v.Unwell {
+		if n := &v.Unwell[i]; n.State == record.NodeFailed && len(n.Actions) > 0 && !n.Unsettled() {
+			if name != "" {
+				return "NODE"
+			}
+			name = n.Node
+		}
+	}
+	return name
+}
+
+// afterApproval is what may be typed if a run waits for an approval.
+func afterApproval(run *record.Run) []Suggestion {
+	stage, waits := command.With(run).Approval()
+	if !waits {
+		return nil
+	}
+	if stage != "" {
+		stage = " --stage " + stage
+	}
+	return []Suggestion{Suggest("approve it", "run approve "+run.ID+stage), Suggest("reject it, which ends the run", "run reject "+run.ID+stage+" --reason WHY")}
+}
+
+// AfterRun is what may be typed about a run in the state that v shows.
+func AfterRun(v View) []Suggestion {
+	run := &v.Run
+	var all []Suggestion
+	add := func(purpose, line string) {
+		s := Suggest(purpose, line)
+		if !slices.ContainsFunc(all, func(other Suggestion) bool { return other.command == line }) {
+			all = append(all, s)
+		}
+	}
+	if run.Campaign != nil {
+		return append(afterApproval(run), afterCampaign(v)...)
+	}
+	resolve := func(runID, node, purpose string) {
+		add(purpose, "run resolve "+runID+" "+node+" DONE|FAILED --reason WHY")
+	}
+	if m := run.Maintenance; m != nil && (m.State == record.MaintenanceLeftOn || m.Rounds > 0) {
+		add("see the steps that end maintenance", fmt.Sprintf("playbook get %s --revision %d", run.Playbook.Name, run.Playbook.Revision))
+		add("see where they failed", "run nodes "+run.ID)
+	}
+	if w := run.Waiting; w != nil && w.For == record.WaitMaintenance && w.Node != "" {
+		add("leave out node "+w.Node+" while it is repaired", "node disable "+w.Node+" --cluster "+run.Cluster+" --reason WHY")
+	}
+	retries := v.takes(record.Command{Verb: record.VerbRetry})
+	switch _, nodes := v.known().Retries(record.Command{}); {
+	case run.State == record.RunPaused && retries && nodes > 0:
+		add("retry the nodes that failed, and resume it", "run retry "+run.ID)
+		add("resume it without them", "run resume "+run.ID)
+	case retries && nodes > 0:
+		add("retry the nodes that are not done", "run retry "+run.ID)
+	case retries:
+		add("try again to exit maintenance", "run retry "+run.ID)
+	}
+	if run.State == record.RunPaused {
+		add("resume it", "run resume "+run.ID)
+		add("end it", "run cancel "+run.ID)
+	}
+	if rule, held := run.HeldBy(); held != nil {
+		if node := nodeDown(held.Data); node != "" {
+			add("leave out node "+node+" while it is repaired", "node disable "+node+" --cluster "+run.Cluster+" --reason WHY")
+		}
+		for _, verb := range []record.Verb{record.VerbResume, record.VerbRetry} {
+			if v.takes(record.Command{Verb: verb, Override: []record.Rule{rule}}) {
+				add(pastRule[rule], "run "+string(verb)+" "+run.ID+" --override "+string(rule)+" --reason WHY")
+				break
+			}
+		}
+	}
+	all = append(all, afterApproval(run)...)
+	if w := run.Waiting; w != nil && w.For == record.WaitQueue && Field(w.Data, "run") != "" {
+		add("see what that run waits for", "run get "+Field(w.Data, "run"))
+		if record.WaitReason(Field(w.Data, "needs")) == record.WaitPause {
+			add("resume that run", "run resume "+Field(w.Data, "run"))
+			add("end that run", "run cancel "+Field(w.Data, "run"))
+		}
+	}
+	if w := run.Waiting; w != nil && w.For == record.WaitFreeze {
+		add("see what is frozen, and until when", "freeze get "+Field(w.Data, "freeze"))
+	}
+	const afterALook = ", after a look at it"
+	unknown := []string{}
+	for _, node := range v.Unwell {
+		if node.State == record.NodeUnknown {
+			unknown = append(unknown, node.Node)
+		}
+		if e := node.Error; e != nil && e.Code == record.CodeUnsettled && Field(e.Data, "run") != "" {
+			resolve(Field(e.Data, "run"), node.Node, "release node "+node.Node+afterALook)
+		}
+	}
+	if node := nodeToAccept(v); node != "" {
+		add("accept a FAILED node that is in fact healthy"+afterALook, "run resolve "+run.ID+" "+node+" DONE --reason WHY")
+	}
+	switch {
+	case len(unknown) == 1:
+		resolve(run.ID, unknown[0], "decide how node "+unknown[0]+" ended"+afterALook)
+	case len(unknown) > 1:
+		resolve(run.ID, "NODE", "decide how an UNKNOWN node ended"+afterALook)
+	}
+	if w := run.Waiting; w != nil && w.For == record.WaitUnsettled && w.Node != "" {
+		runID := Field(w.Data, "run")
+		if runID == "" {
+			runID = run.ID
+		}
+		resolve(runID, w.Node, "stop waiting for node "+w.Node+afterALook)
+	}
+	if run.Parent != nil {
+		add("see its campaign", "run get "+run.Parent.RunID)
+	}
+	return all
+}
+
+// pastRule says what it means to override a rule.
+var pastRule = map[record.Rule]string{
+	record.RuleLimit:        "go on although nodes are down",
+	record.RuleCopies:       "go on although copies are missing",
+	record.RuleFailover:     "go on without a failover, which can lose writes",
+	record.RuleUnsafeToStop: "go on although probes object",
+	record.RuleGuard:        "go on past the guard of the cluster",
+	record.RuleWindow:       "go on outside the windows of the cluster",
+}
+
+// afterCampaign is afterRun for a campaign, without its approvals.
+func afterCampaign(v View) (all []Suggestion) {
+	run := &v.Run
+	add := func(purpose, command string) { all = append(all, Suggest(purpose, command)) }
+	if w := run.Waiting; w != nil && w.For == record.WaitHealth {
+		add("see the nodes of cluster "+w.Node, "node list --cluster "+w.Node)
+		add("accept that cluster as it is", "run resolve "+run.ID+" "+w.Node+" DONE --reason WHY")
+	}
+	if len(run.Campaign.Attention) > 0 {
+		add("see what cluster "+run.Campaign.Attention[0].Cluster+" needs", "run get "+run.Campaign.Attention[0].RunID)
+	}
+	if at := slices.IndexFunc(v.Unwell, func(n record.RunNode) bool { return n.Child() != nil && n.Child().State != "" }); at >= 0 {
+		add("see what happened in cluster "+v.Unwell[at].Node, "run get "+v.Unwell[at].Child().RunID)
+	}
+	if v.takes(record.Command{Verb: record.VerbRetry}) {
+		add("retry the clusters that are not done", "run retry "+run.ID)
+		add("retry them with corrected playbooks", "run retry "+run.ID+" --revision latest")
+	}
+	if v.known().Children().PausedWith > 0 && v.takes(record.Command{Verb: record.VerbResume, All: true}) {
+		add("resume it and the runs that were paused with it", "run resume "+run.ID+" --all")
+	}
+	if run.State == record.RunPaused {
+		resume := "resume it"
+		if st := run.OpenStage(); st != nil && st.Counts[record.NodeFailed] > 0 {
+			resume += " without the clusters that failed"
+		}
+		add(resume, "run resume "+run.ID)
+		add("end it", "run cancel "+run.ID)
+	}
+	if run.State != record.RunDone {
+		add("see each cluster and its run", "run nodes "+run.ID)
+	}
+	return all
+}
+
+// Blocked reports whether only an operator can move the run.
+func Blocked(run *record.Run) bool {
+	return run.State == record.RunPaused || waitsForApproval(run) || waitsForChild(run)
+}

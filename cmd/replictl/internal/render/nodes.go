@@ -1,0 +1,114 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Nodes lists the nodes of a cluster.
+func Nodes(items []record.Node) layout.Listing {
+	as := layout.Table{Columns: "NODE\tSTATUS\tROLE\tPRESENT\tVERSION\tOBSERVED\tAGENT\tREASON", Text: "REASON", Spare: []string{"OBSERVED", "AGENT", "VERSION"}}
+	return layout.List(as, items, func(n *record.Node) []string {
+		return []string{n.NodeID, string(n.Status), layout.Dash(n.Role), presence(*n), layout.Dash(n.StoreVersion), layout.When(n.ObservedTS), agentPlace(n.AgentURL),
+			layout.Dash(layout.OneLine(n.StatusReason))}
+	})
+}
+
+// Node shows all that is known of a node.
+func Node(n record.Node) string {
+	attributes := "-"
+	if len(n.Attributes) > 0 {
+		attributes = layout.JSON(n.Attributes)
+	}
+	lines := [][]string{{"Node:", n.NodeID}, {"Cluster:", n.ClusterID}, {"Status:", status(n)},
+		{"Role:", layout.Dash(n.Role)}, {"Present:", presence(n)}, {"Agent:", agentLine(n)},
+		{"Store:", layout.Dash(strings.TrimSpace(n.StoreID + " " + n.StoreVersion))}, {"Attributes:", attributes}, {"Observed:", layout.When(n.ObservedTS)}}
+	if n.LastRole != "" {
+		lines = append(lines, []string{"Last role:", n.LastRole})
+	}
+	if n.Hangs {
+		lines = append(lines, []string{"Hangs:", "its last two probes have timed out, so it counts as down"})
+	}
+	if n.UnsafeToStop != "" {
+		lines = append(lines, []string{"Unsafe to stop:", layout.OneLine(n.UnsafeToStop)})
+	}
+	if n.MinHealthyCopies > 0 {
+		lines = append(lines, []string{"Copies:", fmt.Sprintf("the cluster needs %d healthy", n.MinHealthyCopies)})
+	}
+	if !n.Present && n.HoldsCopy() {
+		lines = append(lines, []string{"Kept:", fmt.Sprintf("its copies count as missing until it is back; if it is gone for good: replictl node forget %s --cluster %s",
+			n.NodeID, n.ClusterID)})
+	}
+	if n.Replica != "" {
+		lines = append(lines, []string{"Connected to:", "replica " + n.Replica})
+	}
+	if n.NoLease && n.Present {
+		lines = append(lines, []string{"Key:", "has no lease in etcd: the node stays present when its agent ends, until somebody deletes the key"})
+	}
+	if n.Machine+n.MachineID != "" {
+		lines = append(lines, []string{"Machine:", strings.TrimSpace(n.Machine + " " + n.MachineID)})
+	}
+	for _, other := range n.Refused {
+		lines = append(lines, []string{"Refused:", fmt.Sprintf("another agent wants to be this node: %s on machine %s; stop it, or give it another node id",
+			cmp.Or(record.AgentAddress(other.AgentURL), "it runs"), layout.Dash(strings.TrimSpace(other.Machine+" "+other.MachineID)))})
+	}
+	if n.NoProbe {
+		lines = append(lines, []string{"Probe:", "none: nothing says whether the datastore is healthy"})
+	}
+	if n.Kinds != nil {
+		lines = append(lines, []string{"Actions:", strings.Join(n.Kinds, " ")})
+	}
+	for _, kind := range slices.Sorted(maps.Keys(n.Effects)) {
+		if effect := n.Effects[kind]; effect != record.EffectNone {
+			lines = append(lines, []string{"Effect:", string(effect) + " by " + kind})
+		}
+	}
+	for _, shard := range n.Shards {
+		lag := ""
+		if shard.Lag != nil {
+			lag = fmt.Sprintf("%v %s behind", shard.Lag.Value, shard.Lag.Unit)
+		}
+		lines = append(lines, []string{"Shard:", strings.TrimSpace(shard.ID + " " + shard.Role + " " + lag)})
+	}
+	return layout.Rows(lines)
+}
+
+// agentPlace says where an agent is reached.
+func agentPlace(url string) string {
+	if url != "" && record.AgentAddress(url) == "" {
+		return "dials out"
+	}
+	return layout.Dash(url)
+}
+
+// agentLine is agentPlace with the agent's version.
+func agentLine(n record.Node) string {
+	if record.AgentAddress(n.AgentURL) == "" && n.AgentVersion != "" {
+		return agentPlace(n.AgentURL) + ", version " + n.AgentVersion
+	}
+	return agentPlace(n.AgentURL) + " " + n.AgentVersion
+}
+
+func presence(n record.Node) string {
+	switch {
+	case n.Present:
+		return "yes"
+	case n.Disabled:
+		return "disabled since " + layout.When(n.GoneTS)
+	}
+	return "gone since " + layout.When(n.GoneTS)
+}
+
+// status is the status of a node with the reason for it.
+func status(n record.Node) string {
+	if n.StatusReason == "" {
+		return string(n.Status)
+	}
+	return string(n.Status) + ": " + layout.OneLine(n.StatusReason)
+}

@@ -1,0 +1,244 @@
+package render
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// maxPlanRows, maxPlanNodes and maxPlanRoles are how many batches of a stage, how many nodes that cannot be decided about, and how many roles
+// of a batch a table shows.
+const (
+	maxPlanRows  = 50
+	maxPlanNodes = 20
+	maxPlanRoles = 3
+)
+
+// Plan shows a plan in at most width columns.
+func Plan(plan *record.Plan, width int) string {
+	var lines []string
+	for _, line := range planLines(plan, width) {
+		lines = append(lines, layout.Wrap(line, width, layout.Unbounded)...)
+	}
+	return layout.Lines(lines...)
+}
+
+// planLines are a plan as lines, of which those of tables take at most width columns.
+func planLines(plan *record.Plan, width int) []string {
+	version := ""
+	if plan.Playbook.Version != "" {
+		version = " (" + plan.Playbook.Version + ")"
+	}
+	revision := fmt.Sprintf("revision %d", plan.Playbook.Revision)
+	if plan.Playbook.Revision == 0 {
+		revision = "as a draft"
+	}
+	lines := []string{fmt.Sprintf("%s %s%s on %s", plan.Playbook.Name, revision, version, Place(plan.Cluster))}
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	same := "nodes"
+	if plan.Campaign != nil {
+		same = "clusters"
+	}
+	add("as of %s, where nothing fails and the %s stay as they are", layout.When(&plan.ObservedTS), same)
+	lines = append(lines, runPlanLines(plan)...)
+	if len(plan.Params) > 0 {
+		add("params: %s", layout.JSON(plan.Params))
+	}
+	if plan.Where != "" {
+		add("where: %s", plan.Where)
+	}
+	if len(plan.Only) > 0 {
+		add("only: %s", text.List(plan.Only))
+	}
+	if plan.Behind != "" {
+		add("queue: it would wait for run %s, which is in the way now", plan.Behind)
+	}
+	if plan.WouldWait != nil {
+		add("would wait now: %s", plan.WouldWait.Message)
+	}
+	if f := plan.Freeze; f != nil {
+		line := "freeze: the start would be refused now: " + f.Name
+		if plan.RunID != "" {
+			line = "freeze: no batch opens now: " + f.Name
+		}
+		if f.Until != nil {
+			line += " holds until " + layout.When(f.Until)
+		}
+		if f.Reason != "" {
+			line += ": " + f.Reason
+		}
+		add("%s", line)
+	}
+	if plan.Windows != nil {
+		add("windows: %s", windowLine(plan.Windows))
+	}
+	lines = append(lines, ruleLines(plan.Rules)...)
+	if plan.Approval != nil {
+		add("approval: before the run begins%s", approvalLine(plan.Approval))
+	}
+	for _, stages := range plan.Together {
+		add("together: nothing stops between the stages %s", strings.Join(stages, ", "))
+	}
+	for i := range plan.Warnings {
+		add("warning: %s", errorLine(&plan.Warnings[i]))
+	}
+	lines = append(lines, planMaintenanceLines(plan.Maintenance)...)
+	for i := range plan.Stages {
+		lines = append(append(lines, ""), planStageLines(&plan.Stages[i], width)...)
+	}
+	if plan.Campaign != nil {
+		lines = append(lines, campaignPlanLines(plan.Campaign, width)...)
+	}
+	lines = append(lines, planNodeLines(plan)...)
+	if plan.Error != nil {
+		add("")
+		add("error: %s", errorLine(plan.Error))
+	}
+	return lines
+}
+
+// runPlanLines are what only the plan of an existing run has.
+func runPlanLines(plan *record.Plan) []string {
+	if plan.RunID == "" {
+		return nil
+	}
+	if len(plan.Stages) == 0 && (plan.Campaign == nil || len(plan.Campaign.Stages) == 0) {
+		return []string{"run " + plan.RunID + " has no further stage"}
+	}
+	lines, changes := []string{"what run " + plan.RunID + " will still do"}, plan.Changes
+	if changes == nil {
+		return lines
+	}
+	if changes.Total == 0 && changes.NodesCompared {
+		return append(lines, "changed since the request: nothing")
+	}
+	shown := changes.Items[:min(len(changes.Items), maxPlanNodes)]
+	for i := range shown {
+		lines = append(lines, "changed since the request: "+shown[i].Message)
+	}
+	if more := changes.Total - len(shown); more > 0 {
+		lines = append(lines, fmt.Sprintf("  … and %d more", more))
+	}
+	return lines
+}
+
+// planNodeLines are the nodes of a plan that no batch has.
+func planNodeLines(plan *record.Plan) []string {
+	var lines []string
+	if len(plan.Undecided) > 0 {
+		lines = append(lines, "", fmt.Sprintf("cannot be decided about now: %s; the run would wait for them before they fail", text.Plural(len(plan.Undecided), "node")))
+		for i, u := range plan.Undecided {
+			if i == maxPlanNodes {
+				lines = append(lines, fmt.Sprintf("  … and %d more; -o json has all", len(plan.Undecided)-i))
+				break
+			}
+			lines = append(lines, fmt.Sprintf("  %s (stage %s): %s", u.Node, u.Stage, errorLine(u.Error)))
+		}
+	}
+	if len(plan.Disabled) > 0 {
+		lines = append(lines, "", fmt.Sprintf("disabled, so left out: %s", text.Plural(len(plan.Disabled), "node")))
+		for i := range plan.Disabled {
+			if i == maxPlanNodes {
+				lines = append(lines, fmt.Sprintf("  … and %d more; -o json has all", len(plan.Disabled)-i))
+				break
+			}
+			lines = append(lines, disabledLine(&plan.Disabled[i]))
+		}
+	}
+	if len(plan.NoProbe) > 0 {
+		lines = append(lines, "", fmt.Sprintf("without a probe, so nothing says whether they are healthy: %s: %s", text.Plural(len(plan.NoProbe), "node"), text.List(plan.NoProbe)))
+	}
+	if len(plan.LeftOut) > 0 {
+		lines = append(lines, "", fmt.Sprintf("left out: %s: %s", text.Plural(len(plan.LeftOut), "node"), text.List(plan.LeftOut)))
+	}
+	if len(plan.Untouched) > 0 {
+		why := "no stage is for"
+		if slices.ContainsFunc(plan.Stages, func(st record.PlanStage) bool { return st.Pick != nil }) {
+			why = "no stage is for them, or it picks others"
+		}
+		lines = append(lines, "", fmt.Sprintf("%s: %s: %s", why, text.Plural(len(plan.Untouched), "node"), text.List(plan.Untouched)))
+	}
+	return lines
+}
+
+// disabledLine is a disabled node, by whom and why.
+func disabledLine(node *record.DisabledNode) string {
+	line := "  " + node.NodeID
+	if node.DisabledBy != "" {
+		line += " by " + node.DisabledBy
+	}
+	if node.Reason != "" {
+		line += ": " + node.Reason
+	}
+	return line
+}
+
+// windowLine is when batches may open, and whether they may now.
+func windowLine(w *record.PlanWindows) string {
+	windows := make([]string, len(w.Windows))
+	for i, one := range w.Windows {
+		windows[i] = fmt.Sprintf("%s for %s (%s)", one.Cron, one.For, one.TimeZone)
+	}
+	line := "batches open only at " + strings.Join(windows, ", ")
+	switch {
+	case w.ClosesTS != nil:
+		line += "; one is open now, until " + layout.When(w.ClosesTS)
+	case w.OpensTS != nil:
+		line += "; the next opens at " + layout.When(w.OpensTS)
+	}
+	return line
+}
+
+// ruleLines are the rules of the cluster in the plan of a playbook. Rules may be nil.
+func ruleLines(rules *record.PlanRules) []string {
+	if rules == nil {
+		return nil
+	}
+	lines := []string{"rules of the cluster, which hold too in stages with a health check:"}
+	if rules.Overridden {
+		lines[0] = "rules of the cluster, which are overridden:"
+	}
+	if rules.Windows != nil {
+		lines = append(lines, "  windows: "+windowLine(rules.Windows))
+	}
+	if rules.MaxUnavailable > 0 {
+		lines = append(lines, "  unavailable: at most "+text.Plural(rules.MaxUnavailable, "node"))
+	}
+	if rules.Guard != nil {
+		lines = append(lines, "  guard before each batch: "+guardLine(rules.Guard))
+	}
+	return lines
+}
+
+func planMaintenanceLines(m *record.PlanMaintenance) []string {
+	if m == nil {
+		return nil
+	}
+	lines := []string{"", "maintenance: on while the run works, off whenever it stops working"}
+	add := func(name, nodes string, s *record.PlanSwitch) {
+		if s.Pick > 0 {
+			nodes = text.Plural(s.Pick, "node")
+		}
+		for i := range s.Steps {
+			lines = append(lines, fmt.Sprintf("  %s on %s: step %s", name, nodes, planStepLine(&record.PlanStage{}, &s.Steps[i])))
+		}
+	}
+	add("enter", "each node", &m.Enter)
+	add("exit", "each node that entered", &m.Exit)
+	return lines
+}
+
+func approvalLine(a *record.PlanApproval) string {
+	line := ""
+	if a.Timeout != "" {
+		line += ", within " + a.Timeout + " (else " + a.OnTimeout + ")"
+	}
+	if a.Message != "" {
+		line += ": " + a.Message
+	}
+	return line
+}

@@ -1,0 +1,65 @@
+package render
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// campaignPlanLines are the stages of a campaign with their clusters, and the clusters that it leaves out.
+func campaignPlanLines(plan *record.PlanCampaign, width int) (lines []string) {
+	for i := range plan.Stages {
+		lines = append(append(lines, ""), campaignStageLines(&plan.Stages[i], width)...)
+	}
+	for _, out := range []struct {
+		why   string
+		names []string
+	}{{"no stage is for", plan.Unselected}, {"without nodes, so skipped", plan.WithoutNodes}} {
+		if len(out.names) > 0 {
+			lines = append(lines, "", fmt.Sprintf("%s: %s: %s", out.why, text.Plural(len(out.names), "cluster"), strings.Join(out.names, ", ")))
+		}
+	}
+	return lines
+}
+
+func campaignStageLines(st *record.PlanCampaignStage, width int) []string {
+	lines := []string{fmt.Sprintf("stage %s: %s", st.Name, text.Plural(len(st.Clusters), "cluster"))}
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf("  "+format, args...)) }
+	if st.Approval != nil {
+		add("approval: before the stage starts%s", approvalLine(st.Approval))
+	}
+	add("run: %s revision %d", st.Playbook, st.Revision)
+	add("at once: %s", strings.ReplaceAll(strings.Trim(fmt.Sprint(st.AtOnce), "[]"), " ", ", then "))
+	add("failures: at most %d, then %s", st.MaxFailures, st.OnFailure)
+	if st.WaitAfter != "" {
+		add("wait after it: %s", st.WaitAfter)
+	}
+	if len(st.Clusters) == 0 {
+		return lines
+	}
+	var cells [][]string
+	for i, cluster := range st.Clusters {
+		params, now := "-", "can begin"
+		switch {
+		case cluster.Error != nil:
+			now = errorLine(cluster.Error)
+		case cluster.Waiting != nil:
+			now = cluster.Waiting.Message
+		case i >= maxPlanRows: // beyond the first, only those that are held
+			continue
+		}
+		if len(cluster.Params) > 0 {
+			params = layout.JSON(cluster.Params)
+		}
+		cells = append(cells, []string{"  " + cluster.Cluster, params, now})
+	}
+	more := len(st.Clusters) - len(cells)
+	shown := layout.Table{Columns: "  CLUSTER\tPARAMS\tNOW", Text: "NOW"}.Fitted(cells, width)
+	if lines = append(lines, strings.Split(strings.TrimSuffix(shown, "\n"), "\n")...); more > 0 {
+		add("… and %s that can begin; -o json has all", text.Plural(more, "more cluster"))
+	}
+	return lines
+}

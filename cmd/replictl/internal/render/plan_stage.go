@@ -1,0 +1,270 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/mattn/go-runewidth"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+func planStageLines(st *record.PlanStage, width int) []string {
+	size := text.Plural(st.Total, "node")
+	if slices.Contains(st.AtRunTime, "targets") {
+		size = "its nodes are known at run time"
+	}
+	if st.Pass == record.PassCleanup {
+		size += "; always, after whatever happened before"
+	}
+	if st.PassNumber > 0 && st.Pass != record.PassMain && st.Pass != record.PassCleanup {
+		size += fmt.Sprintf("; %s %d", st.Pass, st.PassNumber)
+	}
+	lines := []string{fmt.Sprintf("stage %s: %s", st.Name, size)}
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf("  "+format, args...)) }
+	if st.Approval != nil {
+		add("approval: before the stage starts%s", approvalLine(st.Approval))
+	}
+	for _, what := range st.AtRunTime {
+		if what == "targets" {
+			continue
+		}
+		add("%s: known at run time", what)
+	}
+	if len(st.Groups) > 0 {
+		names := slices.Clone(st.Groups)
+		if i := slices.Index(names, ""); i >= 0 {
+			names[i] = "-" // nodes that have no such value
+		}
+		add("groups: %s, %d at a time", text.List(names), st.AtOnce)
+	}
+	if st.Pick != nil {
+		add("pick: %s", pickLine(st))
+	}
+	if st.Guard != nil {
+		add("guard before each batch: %s", guardLine(st.Guard))
+	}
+	if st.MaxUnavailable > 0 {
+		add("unavailable: a batch opens only where it leaves at most %s of the cluster out", text.Plural(st.MaxUnavailable, "node"))
+	}
+	if st.DefaultLimit > 0 {
+		of := ""
+		if len(st.Groups) > 0 {
+			of = " of its group"
+		}
+		add("down: a batch opens only where it leaves at most %s%s down", text.Plural(st.DefaultLimit, "node"), of)
+	}
+	if st.KeepsCopies {
+		add("copies: a batch leaves each shard the healthy copies that it needs")
+	}
+	for i := range st.Steps {
+		add("step %s", planStepLine(st, &st.Steps[i]))
+	}
+	if st.Health != nil {
+		add("gate after each batch: %s", gateLine(st.Health))
+	}
+	if st.BatchPause != "" {
+		add("pause between batches: %s", st.BatchPause)
+	}
+	if st.Total > 0 {
+		add("failures: at most %d, then %s", st.MaxFailures, st.OnFailure)
+	}
+	for i := range st.Rollback {
+		add("rollback step %s", planStepLine(&record.PlanStage{}, &st.Rollback[i]))
+	}
+	if st.Stops {
+		add("%s cannot be decided about now: if that stays so, the run stops here (%s)", text.Plural(st.Undecided, "node"), st.OnFailure)
+	}
+	if st.Error != nil {
+		add("error: %s", errorLine(st.Error))
+	}
+	return append(lines, planBatchLines(st, width)...)
+}
+
+func pickLine(st *record.PlanStage) string {
+	pick := st.Pick
+	line := text.Plural(pick.Count, "node") + ", the first in order"
+	if pick.AtLeast < pick.Count {
+		line += fmt.Sprintf(", and at least %d", pick.AtLeast)
+	}
+	if st.MaxFailures > 0 || st.OnFailure == "continue" {
+		line += "; where one fails, the next takes its place"
+	}
+	if st.AtOnce > 1 {
+		line += "; which group gives the last ones depends on which is faster"
+	}
+	return line
+}
+
+// planBatchLines are a table of the batches of a stage.
+func planBatchLines(st *record.PlanStage, width int) []string {
+	if len(st.Batches) == 0 {
+		return nil
+	}
+	table := [][]string{{"  BATCH", "SIZE", "ROLE", "NODES"}}
+	if len(st.Groups) > 0 {
+		table = [][]string{{"  BATCH", "GROUP", "SIZE", "ROLE", "NODES"}}
+	}
+	var nodes [][]string
+	for i := range st.Batches[:min(len(st.Batches), maxPlanRows)] {
+		b := &st.Batches[i]
+		names := make([]string, len(b.Nodes))
+		for j := range b.Nodes {
+			names[j] = b.Nodes[j].Node
+		}
+		row := []string{fmt.Sprintf("  %d", i+1)}
+		if len(st.Groups) > 0 {
+			row = append(row, b.Group)
+		}
+		table = append(table, append(row, fmt.Sprint(len(b.Nodes)), rolesOf(b), ""))
+		nodes = append(nodes, names)
+	}
+	left := width - runewidth.StringWidth(strings.Split(layout.Rows(table), "\n")[0]) + len("NODES")
+	for i, names := range nodes {
+		table[i+1][len(table[i+1])-1] = fitting(names, left)
+	}
+	lines := strings.Split(strings.TrimSuffix(layout.Rows(table), "\n"), "\n")
+	if more := len(st.Batches) - maxPlanRows; more > 0 {
+		batches := fmt.Sprintf("%d more batches", more)
+		if more == 1 {
+			batches = "1 more batch"
+		}
+		lines = append(lines, fmt.Sprintf("  … and %s; -o json has all", batches))
+	}
+	return lines
+}
+
+// rolesOf are the roles that the nodes of a batch have now.
+func rolesOf(b *record.PlanBatch) string {
+	var roles []string
+	for i := range b.Nodes {
+		if role := b.Nodes[i].Role; role != "" && !slices.Contains(roles, role) {
+			roles = append(roles, role)
+		}
+	}
+	if len(roles) == 0 {
+		return "-"
+	}
+	slices.Sort(roles)
+	if len(roles) > maxPlanRoles {
+		return strings.Join(roles[:maxPlanRoles], ", ") + ", …"
+	}
+	return strings.Join(roles, ", ")
+}
+
+// fitting is names as text, as many of them as width columns hold; one at least.
+func fitting(names []string, width int) string {
+	text := ""
+	for i, name := range names {
+		next := name
+		if i > 0 {
+			next = text + ", " + name
+		}
+		more := ""
+		if i < len(names)-1 {
+			more = fmt.Sprintf(" and %d more", len(names)-i-1)
+		}
+		if i > 0 && runewidth.StringWidth(next+more) > width {
+			return text + fmt.Sprintf(" and %d more", len(names)-i)
+		}
+		text = next
+	}
+	return text
+}
+
+// planStepLine is a step with its arguments: those of the first node that gets it.
+func planStepLine(st *record.PlanStage, step *record.PlanStep) string {
+	line := step.Name + ": " + cmp.Or(step.Action, "waits for "+step.WaitFor)
+	var args record.Document
+	first, of, skipped, differ := "", "", 0, false
+	for i := range st.Batches {
+		for j := range st.Batches[i].Nodes {
+			n := &st.Batches[i].Nodes[j]
+			for _, s := range n.Steps {
+				switch {
+				case s.Step != step.Name:
+				case s.Skipped:
+					skipped++
+				case of == "":
+					args, first, of = s.Args, layout.JSON(s.Args), n.Node
+				default:
+					differ = differ || layout.JSON(s.Args) != first
+				}
+			}
+		}
+	}
+	if len(args) > 0 {
+		line += " " + first
+		if differ {
+			line += " for " + of + ", others for other nodes"
+		}
+	}
+	if step.When != "" {
+		line += ", when " + step.When
+	}
+	if step.WaitFor != "" && step.Action != "" {
+		line += ", then waits for " + step.WaitFor
+	}
+	if step.Guessed {
+		line += "; effect: " + string(step.Effect) + ", guessed from its name (declare effect in the agent's file)"
+	} else if step.Effect != "" && string(step.Effect) != step.WaitFor {
+		line += "; effect: " + string(step.Effect)
+	}
+	if step.Always {
+		line += "; always, also after a failure"
+	}
+	if step.LostAfter != "" {
+		line += "; its agent may be silent for " + step.LostAfter
+	}
+	if len(step.AtRunTime) > 0 {
+		line += "; known at run time: " + strings.Join(step.AtRunTime, ", ")
+	}
+	if skipped > 0 {
+		line += fmt.Sprintf("; now skipped on %s", text.Plural(skipped, "node"))
+	}
+	return line
+}
+
+// guardLine is a guard, and whether it holds now.
+func guardLine(g *record.PlanGuard) string {
+	line := checksLine(g.Checks) + " within " + g.Timeout + " (else " + g.OnTimeout + ")"
+	switch {
+	case g.Holds == nil:
+		return line + "; known at run time"
+	case *g.Holds:
+		return line + "; it holds now"
+	}
+	return line + "; it does not hold now, so the run would wait: " + errorLine(g.Error)
+}
+
+func checksLine(list []record.PlanCheck) string {
+	checks := make([]string, len(list))
+	for i, c := range list {
+		if checks[i] = c.Check; c.Name != "" {
+			checks[i] = c.Name + ": " + c.Check
+		}
+	}
+	return strings.Join(checks, "; ")
+}
+
+func gateLine(health *record.PlanHealth) string {
+	line := "the nodes are HEALTHY"
+	if len(health.Checks) > 0 {
+		line = checksLine(health.Checks)
+	}
+	line += " within " + health.Timeout
+	if health.Settle != "" || len(health.LaterSettles) > 0 {
+		line += ", and stay so for " + strings.Join(append([]string{cmp.Or(health.Settle, "0s")}, health.LaterSettles...), ", then ")
+	}
+	switch {
+	case health.Holds == nil:
+		return line
+	case *health.Holds:
+		return line + "; it holds now"
+	}
+	return line + "; it does not hold now: " + errorLine(health.Error)
+}

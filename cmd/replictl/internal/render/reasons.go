@@ -1,0 +1,139 @@
+package render
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+func unwellLines(v View) []string {
+	if len(v.Unwell)+len(v.Resolved) == 0 {
+		return nil
+	}
+	lines := []string{""}
+	for _, nodes := range [][]record.RunNode{v.Unwell, v.Resolved} {
+		for i := range nodes {
+			lines = append(lines, fmt.Sprintf("  %s %s: %s", nodes[i].Node, nodes[i].State, nodeReason(&nodes[i])))
+		}
+	}
+	total, states := 0, []string{}
+	for _, state := range record.UnwellStates {
+		if n := v.Run.Counts[state]; n > 0 {
+			total += n
+			states = append(states, string(state))
+		}
+	}
+	if more := total - len(v.Unwell); more > 0 {
+		lines = append(lines, fmt.Sprintf("  and %d more: replictl run nodes %s --state %s", more, v.Run.ID, strings.Join(states, ",")))
+	}
+	return lines
+}
+
+// gateReasons is what the health gates of a run wait for, by node, where the run's record names the node.
+func gateReasons(run *record.Run) map[string]string {
+	reasons := map[string]string{}
+	for i := range run.Stages {
+		for _, group := range run.Stages[i].Groups {
+			if group.Waiting == nil || group.Waiting.For != record.WaitGate {
+				continue
+			}
+			named, _ := group.Waiting.Data["named"].([]any)
+			for _, item := range named {
+				one, _ := item.(map[string]any)
+				if node := Field(one, "node"); node != "" {
+					reasons[node] = "not healthy yet: " + Field(one, "message")
+				}
+			}
+		}
+	}
+	return reasons
+}
+
+// keptReason is what keeps a node that is at work, where its own record does not say it: that of its run does.
+func keptReason(node *record.RunNode, run *record.Run) string {
+	if node.State != record.NodeRunning || len(node.Stages) == 0 {
+		return ""
+	}
+	if w := run.Waiting; w != nil && w.Node == node.Node {
+		return w.Message
+	}
+	switch node.Stages[len(node.Stages)-1].State {
+	case record.NodeStagePassed:
+		return "it has passed its steps and waits for the other nodes of its batch"
+	case record.NodeStageChecking:
+		if why := gateReasons(run)[node.Node]; why != "" {
+			return why
+		}
+		return "the health check of its batch is open"
+	}
+	return ""
+}
+
+// nodeReason is why a node is in its state, in one line: what it waits for, how the attempt before failed, or why it ended. One that is
+// DONE needs no reason, whatever its earlier attempts reported, but who said so where an operator did.
+func nodeReason(node *record.RunNode) string {
+	switch {
+	case node.State == record.NodeDone:
+		return ResolvedReason(node)
+	case !node.State.Final():
+		return workReason(node)
+	case node.Error != nil:
+		return node.Error.Message
+	case len(node.History) > 0:
+		return node.History[len(node.History)-1].Reason
+	}
+	return ""
+}
+
+// ResolvedReason is an operator's decision that gave the node its state.
+func ResolvedReason(node *record.RunNode) string {
+	if len(node.History) == 0 {
+		return ""
+	}
+	if last := &node.History[len(node.History)-1]; last.Cause != nil && last.Cause.Code == record.CauseResolved {
+		return last.Reason
+	}
+	return ""
+}
+
+func workReason(node *record.RunNode) string {
+	if len(node.Stages) > 0 {
+		if stopped := node.Stages[len(node.Stages)-1].Interrupted; stopped != nil && !stopped.Done && stopped.Error != nil {
+			return "it runs its steps with always, after: " + stopped.Error.Message
+		}
+		if w := node.Stages[len(node.Stages)-1].Waiting; w != nil {
+			return w.Message
+		}
+	}
+	if node.State == record.NodeWaiting && len(node.History) > 0 {
+		return node.History[len(node.History)-1].Reason
+	}
+	last := len(node.Actions) - 1
+	if last < 1 || node.Actions[last].FinishTS != nil || node.Actions[last].Pass == record.PassMaintenance {
+		return ""
+	}
+	if before := &node.Actions[last-1]; before.Error != nil && before.Step == node.Actions[last].Step && before.Stage == node.Actions[last].Stage {
+		return fmt.Sprintf("attempt %d of step %s runs; attempt %d failed: %s", node.Actions[last].Attempt, before.Step, before.Attempt,
+			before.Error.Message)
+	}
+	return ""
+}
+
+// maintenanceReason returns a node's part in maintenance if that is unfinished, or "". Its stages say nothing about that.
+func maintenanceReason(node *record.RunNode) string {
+	if len(node.Actions) == 0 {
+		return ""
+	}
+	a := &node.Actions[len(node.Actions)-1]
+	switch step := a.Stage + "/" + a.Step; {
+	case a.Pass != record.PassMaintenance:
+	case a.State.InFlight():
+		return step + " runs"
+	case a.Error != nil:
+		return step + " " + string(a.State) + ": " + a.Error.Message
+	case node.Maintenance != nil && node.Maintenance.Task == record.TaskAwaiting:
+		return step + " has not taken effect yet"
+	}
+	return ""
+}

@@ -1,0 +1,261 @@
+// Package render turns records into the lines that replictl prints. It makes no calls, and knows nothing of flags or of the terminal's state.
+package render
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+const (
+	// PlainWidth is the width of a picture that does not go to a terminal.
+	PlainWidth = 160
+	// MaxSuggestion is the width of its suggestions, which people copy.
+	MaxSuggestion = 1000
+)
+
+// View is all that the picture of a run shows.
+type View struct {
+	Run         record.Run
+	Unwell      []record.RunNode // some of the nodes that are in one of record.UnwellStates
+	Resolved    []record.RunNode // those that the run's error names and that an operator has resolved as DONE since
+	Open        []record.RunNode // some clusters of a campaign whose runs are open
+	Disabled    string           // the nodes that the run leaves out because they are disabled
+	NoProbe     string           // those that have no probe
+	Lost        error            // why the stream of events was interrupted; nil while it is open
+	StreamWaits string           // what the stream waits for, such as the primary store
+}
+
+// MaxUnwell is how many nodes that are not well are shown.
+const MaxUnwell = 8
+
+// MaxReasonLines is how many lines a reason may take in a picture that is drawn again and again.
+const MaxReasonLines = 6
+
+// Picture is the picture of a run: lines of at most width characters. Reasons continue on further lines, at most so many.
+func Picture(v View, width, most int, now time.Time) []string {
+	var lines []string
+	for _, line := range headLines(v, now) {
+		lines = append(lines, layout.Wrap(line, width, most)...)
+	}
+	if w := v.Run.Waiting; w != nil && v.StreamWaits == "" { // what is cut is not when the waiting ends
+		lines = withEnd(lines, w.Until, width)
+	}
+	lines = append(lines, "")
+	for _, line := range stageLines(&v.Run, width) {
+		lines = append(lines, layout.Cut(line, width))
+	}
+	for _, line := range slices.Concat(stageErrorLines(&v.Run), attentionLines(&v.Run), unwellLines(v), openLines(v)) {
+		lines = append(lines, layout.Wrap(line, width, most)...)
+	}
+	return lines
+}
+
+// withEnd is lines with the time when the waiting ends, if it is on none of them.
+func withEnd(lines []string, until *time.Time, width int) []string {
+	if until == nil {
+		return lines
+	}
+	clock := until.UTC().Format(time.RFC3339)
+	if slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, clock) }) {
+		return lines
+	}
+	return append(lines, layout.Cut("  until "+clock, width))
+}
+
+func headLines(v View, now time.Time) []string {
+	run := &v.Run
+	lines := []string{
+		fmt.Sprintf("run %s  %s revision %d on %s", run.ID, run.Playbook.Name, run.Playbook.Revision, Place(run.Cluster)),
+		string(run.State) + age(run, now),
+		timesLine(run),
+	}
+	lines = append(lines, familyLines(run)...)
+	if run.Where != "" {
+		lines = append(lines, "where: "+run.Where)
+	}
+	if len(run.Nodes) > 0 {
+		lines = append(lines, "only: "+text.List(run.Nodes))
+	}
+	if v.Disabled != "" {
+		lines = append(lines, "disabled, so left out: "+v.Disabled)
+	}
+	if v.NoProbe != "" {
+		lines = append(lines, "without a probe, so nothing says whether they are healthy: "+v.NoProbe)
+	}
+	if run.OverrideLimit && !run.State.Final() {
+		lines = append(lines, "limit: overridden; the run goes on however many nodes are down")
+	}
+	if len(run.Override) > 0 && !run.State.Final() {
+		lines = append(lines, "overridden: "+text.List(record.RuleNames(run.Override)))
+	}
+	if run.Reason != "" {
+		lines = append(lines, "reason: "+run.Reason)
+	}
+	if run.Error != nil {
+		lines = append(lines, "error: "+headError(v))
+	}
+	lines = append(lines, maintenanceLines(run)...)
+	if line := rollbackLine(run.Rollback); line != "" {
+		lines = append(lines, line)
+	}
+	if line := commandLine(run.LastCommand); line != "" && run.State != record.RunCancelled && run.State != record.RunCancelling {
+		lines = append(lines, line)
+	}
+	if v.StreamWaits != "" {
+		lines = append(lines, WaitingText(v.StreamWaits))
+	} else if run.Waiting != nil {
+		lines = append(lines, waitingLine(run))
+	}
+	if v.Lost != nil {
+		lines = append(lines, "connection lost, connecting again: "+v.Lost.Error())
+	}
+	return lines
+}
+
+// headError is the error of a run without the reasons of the nodes that are shown with theirs below.
+func headError(v View) string {
+	message := v.Run.Error.Message
+	for i := range v.Unwell {
+		message = withoutReason(message, v.Unwell[i].Node, nodeReason(&v.Unwell[i]))
+	}
+	return message
+}
+
+// withoutReason is message without the reason of a node, which may have grown since: "node (reason)" becomes "node".
+func withoutReason(message, node, reason string) string {
+	before, rest, found := strings.Cut(message, node+" (")
+	if !found {
+		return message
+	}
+	same := 0
+	for same < min(len(rest), len(reason)) && rest[same] == reason[same] {
+		same++
+	}
+	if same == 0 || same == len(rest) || rest[same] != ')' || same < len(reason) && reason[same] != ';' {
+		return message
+	}
+	return before + node + rest[same+1:]
+}
+
+// rollbackLine is how far the rollback of a run is, or how it ended.
+func rollbackLine(r *record.RunRollback) string {
+	if r == nil {
+		return ""
+	}
+	switch r.State {
+	case record.RollbackPending:
+		return "rollback: it begins once the actions in flight have ended"
+	case record.RollbackDone:
+		return fmt.Sprintf("rollback: DONE, %d ROLLED_BACK", r.RolledBack)
+	}
+	return fmt.Sprintf("rollback: %s, %d ROLLED_BACK, %d ROLLBACK_FAILED", r.State, r.RolledBack, r.Failed)
+}
+
+// commandLine is the last command that an operator gave a run. That of a cancelled run is its error.
+func commandLine(c *record.LastCommand) string {
+	if c == nil {
+		return ""
+	}
+	line := map[record.Verb]string{record.VerbPause: "paused", record.VerbResume: "resumed", record.VerbCancel: "cancelled", record.VerbRetry: "retried",
+		record.VerbApprove: "approved", record.VerbReject: "rejected"}[c.Verb]
+	if c.Actor != "" {
+		line += " by " + c.Actor
+	}
+	if line += " at " + c.TS.UTC().Format(time.RFC3339); c.Reason != "" {
+		line += ": " + c.Reason
+	}
+	return line
+}
+
+// waitingLine says what a run waits for. It leaves out the run's error, which has a line of its own.
+func waitingLine(run *record.Run) string {
+	message := run.Waiting.Message
+	if run.Error != nil {
+		message = strings.TrimSuffix(message, ": "+run.Error.Message)
+	}
+	return layout.OneLine(text.Waiting(message, run.Waiting.Until))
+}
+
+// WaitingText is the line for the message of a wait. An empty message means that the run continues.
+func WaitingText(message string) string { return layout.OneLine(text.Waiting(message, nil)) }
+
+// timesLine is who requested a run, and when it was requested, started and ended, and when nothing of it was unsettled any more where that
+// was later.
+func timesLine(run *record.Run) string {
+	line := "requested"
+	if run.RequestedBy != "" {
+		line += " by " + run.RequestedBy
+	}
+	if len(run.AlsoRequestedBy) > 0 {
+		line += ", also by " + strings.Join(run.AlsoRequestedBy, ", ") + ","
+	}
+	line += " at " + layout.When(&run.CreatedTS)
+	if run.StartTS != nil {
+		line += ", started at " + layout.When(run.StartTS)
+	}
+	if run.EndTS != nil {
+		line += ", ended at " + layout.When(run.EndTS)
+	}
+	if run.EndTS != nil && run.FinishTS != nil && run.Parent == nil && run.Campaign == nil && run.FinishTS.Sub(*run.EndTS) >= time.Second {
+		line += ", nothing unsettled since " + layout.When(run.FinishTS)
+	}
+	return line
+}
+
+func age(run *record.Run, now time.Time) string {
+	start, format := run.CreatedTS, ", requested %s ago"
+	if run.StartTS != nil {
+		start, format = *run.StartTS, ", started %s ago"
+	}
+	if run.EndTS != nil {
+		now, format = *run.EndTS, " after %s"
+	}
+	return fmt.Sprintf(format, max(now.Sub(start), 0).Truncate(time.Second))
+}
+
+// Summary is a run in one line.
+func Summary(run record.Run) string {
+	line := fmt.Sprintf("run %s %s%s: %s", run.ID, run.State, age(&run, run.UpdateTS), counts(run.Counts))
+	if run.Error != nil {
+		line += ": " + run.Error.Message
+	}
+	return layout.OneLine(line)
+}
+
+// maintenanceNotes explain the states of maintenance whose names do not say enough.
+var maintenanceNotes = map[record.MaintenanceState]string{
+	record.MaintenanceAlreadyOn: "; the run did not begin it, and will not end it",
+	record.MaintenanceUnsure:    "; it may be on or off, so the run enters or exits again",
+	record.MaintenanceLeftOn:    "; look at the cluster, and run the commands of maintenance.exit by hand",
+}
+
+// maintenanceLines returns the state of a run's maintenance, and what that means for a pause. It returns nothing for a run without maintenance.
+func maintenanceLines(run *record.Run) []string {
+	m := run.Maintenance
+	if m == nil {
+		return nil
+	}
+	line := "maintenance: " + string(m.State) + " since " + layout.When(&m.Since) + maintenanceNotes[m.State]
+	if m.State == record.MaintenanceOff && m.AlreadyOn {
+		line = "maintenance: it was on before the run, and the run has left it as it was"
+	}
+	if m.NextTS != nil {
+		line += "; the next round begins at " + layout.When(m.NextTS)
+	}
+	if len(m.Lost) > 0 {
+		line += "; went down while it was on: " + text.List(m.Lost)
+	}
+	if len(m.Released) > 0 {
+		line += "; not ended on disabled or forgotten nodes: " + text.List(m.Released)
+	}
+	if run.AfterTogether && m.State == record.MaintenanceOn && (run.Waiting == nil || run.Waiting.For != record.WaitTogether) {
+		line += "; the run finishes its open batch and exits maintenance before it stops"
+	}
+	return []string{line}
+}

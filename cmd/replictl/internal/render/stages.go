@@ -1,0 +1,228 @@
+package render
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// stageColumns is the width of a stage's line without its name, its bar and its counts.
+const stageColumns = 33
+
+// stageLines are one line per stage and pass, and one for all nodes. The counts come first; the bar gets the width that they leave.
+func stageLines(run *record.Run, width int) []string {
+	if run.Campaign != nil { // it has no batches
+		plain := *run
+		plain.Stages, run = slices.Clone(run.Stages), &plain
+		for i := range plain.Stages {
+			plain.Stages[i].Batch = 0
+		}
+	}
+	longest, counted := len(Noun(run)+"s"), len(counts(run.Counts))
+	for i := range run.Stages {
+		longest, counted = max(longest, len(stageName(&run.Stages[i]))), max(counted, len(counts(run.Stages[i].Counts)))
+	}
+	lines := []string{}
+	if width < longest+stageColumns+20 { // too narrow for columns
+		for i := range run.Stages {
+			stage := &run.Stages[i]
+			lines = append(lines, fmt.Sprintf("%s %s %s %s", mark(stage.State), stageName(stage), stage.State, batchText(stage)))
+		}
+		return append(lines, "  "+counts(run.Counts))
+	}
+	bar := min(width-longest-counted-stageColumns, 40)
+	for i := range run.Stages {
+		stage := &run.Stages[i]
+		lines = append(lines, stageLine(stage, longest, bar))
+	}
+	lines = append(lines, fmt.Sprintf("  %-*s  %-11s  %-11s %s%s", longest, Noun(run)+"s", "", "", meter(run.Counts, 0, bar), counts(run.Counts)))
+	if marks := legend(run); bar >= minMeter && marks != "" {
+		lines = append(lines, fmt.Sprintf("  %-*s  %s", longest, "bars", marks))
+	}
+	return lines
+}
+
+// stageName is the name of a stage, with its pass where that is not the main one.
+func stageName(stage *record.RunStage) string {
+	return PassName(stage.Name, stage.Pass, stage.PassNumber)
+}
+
+func PassName(stage string, pass record.PassKind, number int) string {
+	switch {
+	case pass == record.PassMain || pass == record.PassMaintenance || pass == "":
+		return stage
+	case number > 1:
+		return fmt.Sprintf("%s (%s %d)", stage, pass, number)
+	}
+	return fmt.Sprintf("%s (%s)", stage, pass)
+}
+
+func mark(state record.StageState) string {
+	switch state {
+	case record.StageRunning:
+		return ">"
+	case record.StageFailed:
+		return "!"
+	case record.StageDone:
+		return "+"
+	case record.StageCancelled:
+		return "x"
+	}
+	return " "
+}
+
+func batchText(stage *record.RunStage) string {
+	if stage.Batch == 0 {
+		return ""
+	}
+	return fmt.Sprintf("batch %d/%d", stage.Batch, max(stage.Batches, stage.Batch))
+}
+
+func stageLine(stage *record.RunStage, longest, bar int) string {
+	line := fmt.Sprintf("%s %-*s  %-11s", mark(stage.State), longest, stageName(stage), stage.State)
+	if stage.State == record.StagePending || stage.State == record.StageNotReached {
+		return line
+	}
+	return fmt.Sprintf("%s  %-11s %s%s", line, batchText(stage), meter(stage.Counts, stage.Total, bar), counts(stage.Counts))
+}
+
+// stageErrorLines are the errors of stages that are not that of the run. Those from before the last retry say so.
+func stageErrorLines(run *record.Run) []string {
+	var lines []string
+	retried := lastRetry(run)
+	for i := range run.Stages {
+		stage := &run.Stages[i]
+		if stage.Error != nil && (run.Error == nil || run.Error.Message != stage.Error.Message) {
+			when := ""
+			if i < retried {
+				when = "before the retry, "
+			}
+			message := strings.TrimPrefix(stage.Error.Message, "stage "+stage.Name+": ")
+			lines = append(lines, "  "+when+"stage "+stageName(stage)+": "+message)
+		}
+	}
+	return lines
+}
+
+// lastRetry is the place of the first stage of the last retry; 0 where there was none.
+func lastRetry(run *record.Run) int {
+	first, number := 0, 0
+	for i := range run.Stages {
+		if st := &run.Stages[i]; st.Pass == record.PassRetry && st.PassNumber > number {
+			first, number = i, st.PassNumber
+		}
+	}
+	return first
+}
+
+// shownStates is the order in which states are counted, and the mark of each in a meter.
+var shownStates = []struct {
+	state record.NodeState
+	mark  byte
+}{
+	{record.NodeDone, '#'}, {record.NodeSkipped, '-'}, {record.NodeRolledBack, '<'},
+	{record.NodeFailed, '!'}, {record.NodeUnknown, '?'}, {record.NodeRollbackFailed, '!'},
+	{record.NodeIncomplete, '/'}, {record.NodeCancelled, 'x'}, {record.NodeNotReached, 'x'}, {record.NodeRemoved, 'x'},
+	{record.NodeRunning, '>'}, {record.NodeWaiting, '='}, {record.NodeAdded, '.'}, {record.NodePending, '.'},
+}
+
+// otherMark is the mark of states that this tool does not know.
+const otherMark = '~'
+
+// counted is how many nodes are in a state.
+type counted struct {
+	state record.NodeState
+	mark  byte
+	count int
+}
+
+// inOrder are the counts that are not 0, in the order of shownStates, and after them by name those of states that this tool does not
+// know.
+func inOrder(counts map[record.NodeState]int) []counted {
+	entries := []counted{}
+	others := maps.Clone(counts)
+	for _, shown := range shownStates {
+		if count := counts[shown.state]; count > 0 {
+			entries = append(entries, counted{shown.state, shown.mark, count})
+		}
+		delete(others, shown.state)
+	}
+	for _, state := range slices.Sorted(maps.Keys(others)) {
+		if others[state] > 0 {
+			entries = append(entries, counted{state, otherMark, others[state]})
+		}
+	}
+	return entries
+}
+
+// counts is counts as text.
+func counts(counts map[record.NodeState]int) string {
+	parts := []string{}
+	for _, entry := range inOrder(counts) {
+		parts = append(parts, fmt.Sprintf("%d %s", entry.count, entry.state))
+	}
+	if len(parts) == 0 {
+		return "none"
+	}
+	return strings.Join(parts, ", ")
+}
+
+// minMeter is the smallest width at which a meter shows anything useful; a narrower one is left out.
+const minMeter = 8
+
+// meter draws counts as a bar; total also counts the nodes that have no state yet. Every count that is not 0 has a mark.
+func meter(counts map[record.NodeState]int, total, width int) string {
+	if width < minMeter {
+		return ""
+	}
+	entries := inOrder(counts)
+	sum := 0
+	for _, entry := range entries {
+		sum += entry.count
+	}
+	if total = max(total, sum); total == 0 {
+		return "[" + strings.Repeat(" ", width) + "] "
+	}
+	var bar strings.Builder
+	passed := 0
+	for _, entry := range entries {
+		passed += entry.count
+		size := passed*width/total - bar.Len()
+		if size < 1 && bar.Len() < width {
+			size = 1
+		}
+		bar.WriteString(strings.Repeat(string(entry.mark), max(size, 0)))
+	}
+	text := bar.String()
+	if len(text) < width {
+		text += strings.Repeat(".", width-len(text))
+	}
+	return "[" + text[:width] + "] "
+}
+
+// legend says which marks the meters of a run have, and what they stand for.
+func legend(run *record.Run) string {
+	all := maps.Clone(run.Counts)
+	if all == nil {
+		all = map[record.NodeState]int{}
+	}
+	for i := range run.Stages {
+		for state, count := range run.Stages[i].Counts {
+			all[state] += count
+		}
+	}
+	parts := []string{}
+	at := map[byte]int{}
+	for _, entry := range inOrder(all) {
+		if i, known := at[entry.mark]; known {
+			parts[i] += " or " + string(entry.state)
+			continue
+		}
+		at[entry.mark] = len(parts)
+		parts = append(parts, string(entry.mark)+" "+string(entry.state))
+	}
+	return strings.Join(parts, "  ")
+}

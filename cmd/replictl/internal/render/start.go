@@ -1,0 +1,125 @@
+package render
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// Start is a start that a person is asked to confirm.
+type Start struct {
+	record.RunRequest
+	Servers     []string
+	TypedParams []string  // as name=value
+	At          time.Time // zero if the run starts at once
+}
+
+// OfPlaybook shows what would start on which of the cluster's nodes, and which open runs may be in the way.
+func (s *Start) OfPlaybook(applied *record.Playbook, nodes []record.Node, open []record.Run) (lines []string) {
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	names, disabled, unreachable, noted := []string{}, []string{}, []string{}, []string{}
+	for _, node := range nodes {
+		if node.Disabled {
+			disabled = append(disabled, nodeAndReason(node))
+			continue
+		}
+		names = append(names, node.NodeID)
+		if !node.Present || node.Status == record.StatusUnreachable {
+			unreachable = append(unreachable, nodeAndReason(node))
+		} else if node.StatusReason != "" {
+			noted = append(noted, nodeAndReason(node))
+		}
+	}
+	add("server:    %s", text.List(s.Servers))
+	add("playbook:  %s revision %d %s", applied.Name, applied.Revision, applied.Version)
+	if len(s.TypedParams) > 0 {
+		add("params:    %s", strings.Join(s.TypedParams, " "))
+	}
+	add("cluster:   %s", s.Cluster)
+	add("nodes:     %d: %s", len(names), text.List(names))
+	if len(disabled) > 0 {
+		add("left out:  %s", text.List(disabled))
+	}
+	if s.Where != "" {
+		add("where:     %s", s.Where)
+	}
+	if len(s.Nodes) > 0 {
+		add("only:      %s", text.List(s.Nodes))
+	}
+	if len(unreachable) > 0 {
+		add("           %d of them unreachable: %s", len(unreachable), text.List(unreachable))
+	}
+	if len(noted) > 0 {
+		add("           %d of them with a warning: %s", len(noted), text.List(noted))
+	}
+	if s.OverrideFreeze {
+		add("freezes:   are overridden")
+	}
+	if s.OverrideLimit {
+		add("limit:     it goes on however many nodes are down")
+	}
+	if len(s.Override) > 0 {
+		add("overrides: %s", text.List(record.RuleNames(s.Override)))
+	}
+	if !s.At.IsZero() { // what runs now says nothing about then
+		return append(lines, "starts:    "+Ahead(s.At, time.Now()))
+	}
+	for _, run := range open {
+		add("other run: %s of %s is %s", run.ID, run.Playbook.Name, run.State)
+	}
+	if len(open) > 0 && s.IfBusy == "fail" {
+		add("           with --if-busy fail the start is refused if one of them is in the way")
+	} else if len(open) > 0 {
+		add("           the new run waits in the queue while one of them is in the way")
+	}
+	return lines
+}
+
+// OfCampaign shows which clusters a campaign would take.
+func (s *Start) OfCampaign(plan *record.Plan) (lines []string) {
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	add("server:    %s", text.List(s.Servers))
+	add("campaign:  %s revision %d on %s", s.Playbook, s.Revision, Place(s.Cluster))
+	if len(plan.Params) > 0 {
+		add("params:    %s", layout.JSON(plan.Params))
+	}
+	for _, stage := range plan.Campaign.Stages {
+		names := make([]string, len(stage.Clusters))
+		for i := range names {
+			names[i] = stage.Clusters[i].Cluster
+		}
+		add("stage:     %s runs %s in %s: %s", stage.Name, stage.Playbook, text.Plural(len(names), "cluster"), layout.Dash(text.List(names)))
+	}
+	if out := slices.Concat(plan.Campaign.Unselected, plan.Campaign.WithoutNodes); len(out) > 0 {
+		add("left out:  %s", text.List(out))
+	}
+	for i := range plan.Warnings {
+		add("warning:   %s", plan.Warnings[i].Message)
+	}
+	if s.OverrideFreeze {
+		add("freezes:   are overridden in all these clusters")
+	}
+	if s.OverrideLimit {
+		add("limit:     it goes on however many nodes are down, and whatever the rules of the clusters say")
+	}
+	if len(s.Override) > 0 {
+		add("overrides: %s, in all these clusters", text.List(record.RuleNames(s.Override)))
+	}
+	if !s.At.IsZero() {
+		add("starts:    %s", Ahead(s.At, time.Now()))
+	}
+	return lines
+}
+
+// nodeAndReason is a node with the reason for its status.
+func nodeAndReason(node record.Node) string {
+	if node.StatusReason == "" {
+		return node.NodeID
+	}
+	return node.NodeID + " (" + layout.Cut(node.StatusReason, 160) + ")"
+}

@@ -1,0 +1,57 @@
+package render
+
+import (
+	"strings"
+
+	"github.com/mattn/go-runewidth"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+)
+
+// Suggestion is a command line that may be typed next.
+type Suggestion struct{ purpose, command string }
+
+// Suggest returns the suggestion to type "replictl COMMAND" for a purpose, such as "watch it".
+func Suggest(purpose, command string) Suggestion { return Suggestion{purpose, command} }
+
+func (s Suggestion) String() string { return "to " + s.purpose + ": replictl " + s.command }
+
+// Lines returns a suggestion in lines of at most width columns, 0 for one line. Its command can still be copied as a whole: it gets a line of its
+// own, and continues after a backslash.
+func (s Suggestion) Lines(width int) []string {
+	if whole := "  " + s.String(); width == 0 || runewidth.StringWidth(whole) <= width {
+		return []string{whole}
+	}
+	lines := layout.Wrap("  to "+s.purpose+":", width, layout.Unbounded)
+	line := "    replictl"
+	for _, word := range strings.Fields(s.command) {
+		if runewidth.StringWidth(line+" "+word+` \`) > width {
+			lines = append(lines, line+` \`)
+			line = "     "
+		}
+		line += " " + word
+	}
+	return append(lines, line)
+}
+
+// SuggestionLines are suggestions as the last lines of a picture, of at most width characters.
+func SuggestionLines(suggestions []Suggestion, width int) []string {
+	lines := []string{}
+	for i, s := range suggestions {
+		if i == 0 {
+			lines = append(lines, "")
+		}
+		for _, line := range s.Lines(width) {
+			lines = append(lines, layout.Cut(line, width))
+		}
+	}
+	return lines
+}
+
+// Suggestions returns suggestions as text of at most width columns. Unlike SuggestionLines, it cuts nothing.
+func Suggestions(width int, suggestions ...Suggestion) (text string) {
+	for _, s := range suggestions {
+		text += layout.Lines(s.Lines(width)...)
+	}
+	return text
+}

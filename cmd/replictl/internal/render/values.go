@@ -1,0 +1,120 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Field returns a value of data as text, or "" if there is none.
+func Field(data record.Document, key string) string {
+	value, ok := data[key]
+	if !ok || value == nil {
+		return ""
+	}
+	return fmt.Sprint(value)
+}
+
+// namesIn are the names in a list of data.
+func namesIn(value any) []string {
+	items, _ := value.([]any)
+	names := make([]string, len(items))
+	for i, item := range items {
+		names[i] = fmt.Sprint(item)
+	}
+	return names
+}
+
+// Noun returns what a run takes.
+func Noun(run *record.Run) string {
+	if run.Campaign != nil {
+		return "cluster"
+	}
+	return "node"
+}
+
+// Place says where a run works.
+func Place(cluster string) string {
+	if cluster == record.AllClusters {
+		return "all clusters"
+	}
+	return cluster
+}
+
+func OfCluster(cluster string) string {
+	if cluster == "" {
+		return ""
+	}
+	return " of cluster " + cluster
+}
+
+func Labels(labels map[string]string) string {
+	var all []string
+	for key, value := range labels {
+		all = append(all, key+"="+value)
+	}
+	slices.Sort(all)
+	return strings.Join(all, ",")
+}
+
+// selectedText is the clusters of a schedule or a freeze with its selector, which may be empty.
+func selectedText(clusters string, selector record.Selector) string {
+	if len(selector) == 0 {
+		return clusters
+	}
+	return clusters + " with " + Labels(selector)
+}
+
+// Clock is a time as the clocks of the caller show it.
+func Clock(at time.Time) string {
+	layout := "2006-01-02 15:04 MST"
+	if at.Second() != 0 {
+		layout = "2006-01-02 15:04:05 MST"
+	}
+	return at.Local().Format(layout)
+}
+
+// Ahead is a time that is to come, and how far away it is.
+func Ahead(at, now time.Time) string {
+	away, unit := at.Sub(now), time.Second
+	for _, larger := range []time.Duration{time.Minute, time.Hour, 24 * time.Hour} {
+		if away.Round(unit) >= 2*larger {
+			unit = larger
+		}
+	}
+	n := int64(away.Round(unit) / unit)
+	name := map[time.Duration]string{time.Second: "second", time.Minute: "minute", time.Hour: "hour", 24 * time.Hour: "day"}[unit]
+	if n != 1 {
+		name += "s"
+	}
+	return fmt.Sprintf("%s, in %d %s", Clock(at), n, name)
+}
+
+// tookText is a duration in whole seconds, or in milliseconds if it is less than a second.
+func tookText(ms int64) string {
+	took := time.Duration(ms) * time.Millisecond
+	if took >= time.Second {
+		took = took.Round(time.Second)
+	}
+	return yamltree.FormatDuration(took)
+}
+
+func failureText(err *record.Error) string {
+	if err == nil {
+		return "-"
+	}
+	return layout.OneLine(cmp.Or(err.Message, err.Code))
+}
+
+func errorLine(e *record.Error) string {
+	if e.Message != "" {
+		return e.Message
+	}
+	return e.Code
+}

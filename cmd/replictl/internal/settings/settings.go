@@ -1,0 +1,155 @@
+// Package settings reads the settings of replictl from flags, the environment and the file of contexts.
+package settings
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/pflag"
+	"github.com/spf13/viper"
+
+	"github.com/replicante-io/playbooks/cmd/internal/contexts"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+)
+
+// Settings come from flags, the environment and the context; the first that sets a key wins.
+type Settings struct {
+	Servers                   []string
+	Token, Cluster, CAFile    string
+	ClusterGiven              bool // by --cluster
+	Format                    string
+	LogLevel, LogFormat       string
+	ContextName, ContextsFile string
+	Choice                    string // says which server was chosen, where that is not clear
+}
+
+// layers are the sources of settings. The first value that is wrong is in problem.
+type layers struct {
+	*viper.Viper
+	flags   *pflag.FlagSet
+	problem error
+}
+
+// text is the value of a key, without what editors and shells leave around it.
+func (l *layers) text(key string) string { return l.clean(key, l.GetString(key)) }
+
+// servers are the URLs of the key server.
+func (l *layers) servers() (servers []string) {
+	for _, entry := range l.GetStringSlice("server") {
+		for _, url := range strings.FieldsFunc(l.clean("server", entry), func(r rune) bool { return r == ',' || r == ' ' }) {
+			servers = append(servers, l.clean("server", url))
+		}
+	}
+	return servers
+}
+
+func (l *layers) clean(key, value string) string {
+	line, err := usage.VisibleLine(value)
+	if err == nil && line == "" && value != "" {
+		err = errors.New("has only spaces; leave it out, or give it a value")
+	}
+	if err != nil && l.problem == nil {
+		l.problem = fmt.Errorf("%s: %w", l.origin(key), err)
+	}
+	return line
+}
+
+// origin names the source of the value of a key.
+func (l *layers) origin(key string) string {
+	name, variable := strings.ReplaceAll(key, "_", "-"), "RCTL_"+strings.ToUpper(key)
+	if flag := l.flags.Lookup(name); flag != nil && flag.Changed {
+		return "--" + name
+	}
+	if os.Getenv(variable) != "" {
+		return variable
+	}
+	return key + " of the context"
+}
+
+func (s *Settings) Load(flags *pflag.FlagSet) error {
+	v := &layers{Viper: viper.New(), flags: flags}
+	v.SetEnvPrefix("RCTL")
+	for _, key := range []string{"server", "cluster", "token", "ca_file", "output", "context", "config"} {
+		if err := v.BindEnv(key); err != nil {
+			return err
+		}
+	}
+	for _, key := range []string{"server", "cluster", "output", "context", "config", "log-level", "log-format"} {
+		if flag := flags.Lookup(key); flag != nil {
+			if err := v.BindPFlag(key, flag); err != nil {
+				return err
+			}
+		}
+	}
+	if flag := flags.Lookup("ca-file"); flag != nil {
+		if err := v.BindPFlag("ca_file", flag); err != nil {
+			return err
+		}
+	}
+	s.ContextsFile = v.text("config")
+	if s.ContextsFile == "" {
+		s.ContextsFile, _ = contexts.Path() // without one, there are no contexts
+	}
+	file, err := contexts.ReadAll(s.ContextsFile)
+	if err != nil {
+		return err
+	}
+	if err := s.readContext(v, flags, file); err != nil {
+		return err
+	}
+	s.Servers, s.ClusterGiven = v.servers(), flags.Changed("cluster")
+	s.Cluster, s.Token, s.Format, s.CAFile = v.text("cluster"), v.text("token"), v.text("output"), v.text("ca_file")
+	s.LogLevel, s.LogFormat = v.text("log-level"), v.text("log-format")
+	switch {
+	case v.problem != nil:
+		return v.problem
+	case !slices.Contains([]string{"table", "json", "yaml"}, s.Format):
+		return fmt.Errorf("%q is not a valid output: use table, json or yaml", s.Format)
+	case hclog.LevelFromString(s.LogLevel) == hclog.NoLevel:
+		return fmt.Errorf("%q is not a valid log level: use trace, debug, info, warn, error or off", s.LogLevel)
+	case s.LogFormat != "text" && s.LogFormat != "json":
+		return fmt.Errorf("%q is not a valid log format: use text or json", s.LogFormat)
+	}
+	return nil
+}
+
+// readContext lays the settings of the chosen context under those of the environment, or over them where a flag chooses it.
+func (s *Settings) readContext(v *layers, flags *pflag.FlagSet, file contexts.File) error {
+	s.ContextName = v.text("context")
+	if s.ContextName == "" {
+		var servers []string
+		if v.IsSet("server") { // more than the default of the flag
+			servers = v.servers()
+		}
+		s.ContextName = usual(file, servers)
+		if len(servers) > 0 && contexts.IsDev(s.ContextName) {
+			v.Set("server", file.Contexts[s.ContextName].Server) // the same one, as its certificate names it
+		} else if s.ContextName == contexts.Dev {
+			s.Choice = severalDevs(file)
+		}
+	}
+	if s.ContextName == "" {
+		return nil
+	}
+	chosen, ok := file.Contexts[s.ContextName]
+	if !ok {
+		return fmt.Errorf("there is no context %q in %s%s", s.ContextName, s.ContextsFile, cmp.Or(ContextHint(s.ContextName, file), SeeContexts))
+	}
+	if err := v.MergeConfigMap(keysOf(chosen)); err != nil {
+		return err
+	}
+	if flag := flags.Lookup("context"); flag == nil || !flag.Changed {
+		return nil
+	}
+	for key, value := range keysOf(chosen) {
+		if flag := flags.Lookup(strings.ReplaceAll(key, "_", "-")); flag == nil || !flag.Changed {
+			v.Set(key, value)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,128 @@
+// Package usage checks a command line without a server, and says what was probably meant by a wrong one.
+package usage
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/internal/schema"
+	"github.com/replicante-io/playbooks/internal/spelling"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Permissions are what replictl auth can-i can ask about.
+var Permissions = []string{"read", "start", "control", "approve", "reject", "write", "forget", "enroll", "grant", "audit", "describe"}
+
+// arguments are what the arguments of commands are, by the names that their usage gives them.
+var arguments = map[string]string{
+	"RUN":         "an id, the beginning of one, or last; to see the runs: replictl run list",
+	"PLAYBOOK":    "the name of a playbook; to see the playbooks: replictl playbook list",
+	"SCHEDULE":    "the name of a schedule; to see the schedules: replictl schedule list",
+	"FREEZE":      "the name of a freeze; to see the freezes: replictl freeze list",
+	"CLUSTER":     "the name of a cluster; to see the clusters: replictl cluster list",
+	"NODE":        "the name of a node; to see the nodes of a cluster: replictl node list --cluster C",
+	"NAME":        "the name of a context; to see the contexts: replictl context list",
+	"HOOK":        "the name of a hook, as notify in replicore.yaml has it; to see those with something to send: replictl notify list",
+	"KIND":        "a kind of file: " + strings.Join(schema.Kinds, ", "),
+	"TOKEN":       "the id of a token; to see the tokens: replictl auth token list",
+	"BINDING":     "the id of a binding; to see the bindings: replictl auth bindings",
+	"CALLER":      "the name of the program that the token is for, which bindings name",
+	"ROLE":        "a role: " + render.Roles(record.Roles),
+	"PERMISSION":  "what you want to do: " + strings.Join(Permissions, ", "),
+	"DONE|FAILED": "how the node ended, DONE or FAILED",
+}
+
+// Needs checks the number of arguments; names in brackets may be missing.
+func Needs(names ...string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) > len(names) {
+			return fmt.Errorf("%q is one argument too many: %s takes %s%s", args[len(names)], cmd.CommandPath(), takes(names), flagMeant(cmd, args))
+		}
+		for _, name := range names[len(args):] {
+			if !strings.HasPrefix(name, "[") {
+				return fmt.Errorf("%s is missing: %s", name, arguments[name])
+			}
+		}
+		return nil
+	}
+}
+
+// FirstArgument returns what the usage of cmd calls its first argument, such as RUN.
+func FirstArgument(cmd *cobra.Command) string {
+	_, rest, _ := strings.Cut(cmd.Use, " ")
+	first, _, _ := strings.Cut(rest, " ")
+	return first
+}
+
+// flagMeant says how to write the first argument that was probably meant as a flag, or returns "".
+func flagMeant(cmd *cobra.Command, args []string) string {
+	for _, arg := range args {
+		switch name := strings.TrimLeft(arg, "-‐‑–—−"); {
+		case name != arg && name != "" && arg[0] != '-':
+			return "; its dash is a typographic one: write " + strings.Repeat("-", min(len(name), 2)) + name
+		case strings.Contains(arg, "=") && cmd.Flags().Lookup("param") != nil:
+			return "; for a param, write -p " + layout.ShellWord(arg)
+		}
+	}
+	return ""
+}
+
+func takes(names []string) string {
+	if len(names) == 0 {
+		return "none"
+	}
+	return strings.Join(names, " ")
+}
+
+// NeedsCommand rejects what is not the name of a subcommand, and names the commands that were probably meant.
+func NeedsCommand(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s has no command %q%s", cmd.CommandPath(), args[0], commandHint(cmd, args))
+}
+
+// WrongFlag is the error for a flag that cmd does not have. Where a subcommand was misspelled, as in replictl nodes list --cluster C,
+// that is the mistake, and not its flags.
+func WrongFlag(cmd *cobra.Command, err error) error {
+	if cmd.HasSubCommands() {
+		if misspelled := NeedsCommand(cmd, cmd.Flags().Args()); misspelled != nil {
+			return misspelled
+		}
+	}
+	var unknown *pflag.NotExistError
+	var invalid *pflag.InvalidValueError
+	switch {
+	case errors.As(err, &unknown):
+		return fmt.Errorf("%w%s", err, flagHint(cmd, unknown.GetSpecifiedName()))
+	case errors.As(err, &invalid):
+		flag := invalid.GetFlag()
+		if form, known := valueForms[flag.Value.Type()]; known {
+			_, usage := pflag.UnquoteUsage(flag)
+			return fmt.Errorf("--%s must be %s, not %q: %s", flag.Name, form, invalid.GetValue(), usage)
+		}
+	}
+	return err
+}
+
+// valueForms say how the values of flags are written, by their type.
+var valueForms = map[string]string{"int": "a whole number", "int64": "a whole number", "bool": "true or false", "duration": "a duration in s, m or h, such as 90m"}
+
+// dryRuns are the commands that show what others would do.
+var dryRuns = map[string]string{"apply": "validate", "start": "plan"}
+
+// flagHint offers what was probably meant by a flag that cmd does not have.
+func flagHint(cmd *cobra.Command, name string) string {
+	if other := dryRuns[cmd.Name()]; other != "" && (name == "dry-run" || name == "check") {
+		return "; did you mean replictl " + other + "?"
+	}
+	var known []string
+	cmd.Flags().VisitAll(func(flag *pflag.Flag) { known = append(known, "--"+flag.Name) })
+	return spelling.Hint(name, known)
+}

@@ -1,0 +1,176 @@
+package usage
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/spelling"
+)
+
+// maxMeant is how many commands an error names.
+const maxMeant = 5
+
+// Synonyms are the commands that do what words of other tools stand for: their last words, or all of them.
+var Synonyms = map[string][]string{
+	"backup":   {"run start"},
+	"campaign": {"run start", "run list", "playbook list"},
+	"check":    {"validate"},
+	"config":   {"context"},
+	"create":   {"apply", "create"},
+	"describe": {"get"},
+	"diff":     {"plan"},
+	"edit":     {"apply"},
+	"exec":     {"run start"},
+	"follow":   {"watch"},
+	"get":      {"get", "list"},
+	"info":     {"get"},
+	"inspect":  {"get"},
+	"kill":     {"cancel"},
+	"lint":     {"validate"},
+	"ls":       {"list"},
+	"output":   {"logs"},
+	"ps":       {"list"},
+	"remove":   {"delete", "forget"},
+	"restart":  {"run start"},
+	"rm":       {"delete", "forget"},
+	"show":     {"get"},
+	"status":   {"run get", "node get", "node list", "schedule get", "replica list"},
+	"stop":     {"cancel", "pause", "suspend"},
+	"tail":     {"watch", "logs"},
+	"upgrade":  {"run start"},
+}
+
+// elsewhere are the commands for words that people expect in a group that does not have them.
+var elsewhere = map[string]string{
+	"add": "apply", "apply": "apply", "create": "apply", "edit": "apply", "update": "apply", "check": "validate", "validate": "validate",
+	"plan": "plan", "run": "run start", "start": "run start",
+}
+
+// commandHint ends the message about args, of which the first is none of the commands of cmd.
+func commandHint(cmd *cobra.Command, args []string) string {
+	word, alike := strings.ToLower(args[0]), meant(cmd, args)
+	switch {
+	case len(alike) > 0:
+		return "; did you mean " + either(alike) + "?"
+	case !cmd.HasParent():
+		return ""
+	case elsewhere[word] != "" && slices.Contains([]string{"playbook", "schedule", "freeze", "cluster"}, cmd.Name()):
+		return "; did you mean replictl " + elsewhere[word] + "?"
+	case word == "logs":
+		return "; did you mean replictl run logs?"
+	case cmd.Name() == "run":
+		return "; to run a playbook of that name: replictl run start " + layout.ShellWord(args[0])
+	}
+	var own []string
+	for _, sub := range cmd.Commands() {
+		own = append(own, sub.Name())
+	}
+	return "; use " + either(own)
+}
+
+// meant returns the commands below cmd that were probably meant by args, of which the first is none of its commands.
+func meant(cmd *cobra.Command, args []string) []string {
+	word := strings.ToLower(args[0])
+	if group := subcommand(cmd, word); group != "" { // nodes for node
+		return []string{group}
+	}
+	names, known := Synonyms[word]
+	if !known {
+		names = []string{word}
+	}
+	found := commandsNamed(cmd, names)
+	if len(found) > 0 && len(args) > 1 { // delete schedule NAME, get runs
+		if group := subcommand(cmd, strings.ToLower(args[1])); group != "" {
+			found = slices.DeleteFunc(found, func(path string) bool { return !strings.HasPrefix(path, group+" ") })
+			if len(found) == 0 {
+				return []string{group}
+			}
+		}
+	}
+	if len(found) == 0 {
+		found = cmd.SuggestionsFor(args[0])
+	}
+	if len(found) == 0 {
+		found = commandsNamed(cmd, []string{spelling.Nearest(word, commandNames(cmd))})
+	}
+	return found[:min(len(found), maxMeant)]
+}
+
+// subcommand returns the name of a command directly below cmd that word is, or is the plural of.
+func subcommand(cmd *cobra.Command, word string) string {
+	for _, sub := range cmd.Commands() {
+		if sub.IsAvailableCommand() && (sub.Name() == word || sub.Name()+"s" == word) {
+			return sub.Name()
+		}
+	}
+	return ""
+}
+
+// commandsNamed returns the paths, from cmd on, of commands below cmd, in the order of names; those for runs first.
+func commandsNamed(cmd *cobra.Command, names []string) []string {
+	var found []string
+	for _, name := range names {
+		var same []string
+		eachBelow(cmd, func(sub *cobra.Command) {
+			full := strings.TrimPrefix(sub.CommandPath(), sub.Root().Name()+" ")
+			if sub.Name() == name || full == name || sub.Name()+"s" == name {
+				same = append(same, strings.TrimPrefix(sub.CommandPath(), cmd.CommandPath()+" "))
+			}
+		})
+		slices.SortStableFunc(same, func(a, b string) int { return cmp.Compare(commandRank(a), commandRank(b)) })
+		found = append(found, same...)
+	}
+	return found
+}
+
+// commandRank orders commands by how often they are needed.
+func commandRank(path string) int {
+	group, _, _ := strings.Cut(path, " ")
+	if i := slices.Index([]string{"run", "node", "playbook", "schedule", "freeze", "cluster"}, group); i >= 0 {
+		return i
+	}
+	return maxMeant + 1
+}
+
+func commandNames(cmd *cobra.Command) []string {
+	var names []string
+	eachBelow(cmd, func(sub *cobra.Command) { names = append(names, sub.Name()) })
+	return names
+}
+
+func eachBelow(cmd *cobra.Command, do func(*cobra.Command)) {
+	for _, sub := range cmd.Commands() {
+		if sub.IsAvailableCommand() && sub.Name() != "completion" {
+			do(sub)
+			eachBelow(sub, do)
+		}
+	}
+}
+
+// either joins words as alternatives.
+func either(words []string) string {
+	if len(words) < 2 {
+		return strings.Join(words, "")
+	}
+	last := len(words) - 1
+	return strings.Join(words[:last], ", ") + " or " + words[last]
+}
+
+// numberInName is a number without its leading zeros.
+var numberInName = regexp.MustCompile(`[1-9][0-9]*`)
+
+// NameHint offers the known name that an unknown one misspells. It offers none with other numbers: db-4 is another node than db-1.
+func NameHint(name string, known []string) string {
+	if slices.Contains(known, name) {
+		return ""
+	}
+	numbers := numberInName.FindAllString(name, -1)
+	return spelling.Hint(name, slices.DeleteFunc(slices.Clone(known), func(other string) bool {
+		return !slices.Equal(numbers, numberInName.FindAllString(other, -1))
+	}))
+}

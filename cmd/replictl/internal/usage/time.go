@@ -1,0 +1,59 @@
+package usage
+
+import (
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/internal/calendar"
+	"github.com/replicante-io/playbooks/internal/yamltree"
+)
+
+// ParseAt is parseAt in the time zone that TZ names. Go silently takes UTC for one that it cannot load, as in a container without tzdata.
+func ParseAt(text string, now time.Time) (time.Time, error) {
+	name := strings.TrimPrefix(yamltree.Trim(os.Getenv("TZ")), ":")
+	if name == "" || name == "UTC0" || now.Location().String() != "UTC" {
+		return parseAt(text, now)
+	}
+	if zone, err := calendar.ParseZone(name); err == nil {
+		return parseAt(text, now.In(zone))
+	}
+	at, err := parseAt(text, now)
+	if other, _ := parseAt(text, now.In(time.FixedZone("", 60*60))); err == nil && !other.Equal(at) { // the zone matters
+		return at, exit.Usagef("TZ=%s %w, or give --at an offset, as in 2026-12-29T03:00+01:00", name, calendar.ErrZone)
+	}
+	return at, err
+}
+
+var (
+	timeOfDay = regexp.MustCompile(`^\d{1,2}:\d{2}$`)
+	distance  = regexp.MustCompile(`^\+\s*(?:(\d{1,4})d)?(.*)$`)
+)
+
+// parseAt reads a time as people type it, in the time zone of now.
+func parseAt(text string, now time.Time) (time.Time, error) {
+	text = strings.TrimSpace(text)
+	if timeOfDay.MatchString(text) {
+		for day := range 3 { // today's may be over
+			at, err := calendar.ParseMoment(now.AddDate(0, 0, day).Format(time.DateOnly)+" "+text, now.Location())
+			if err == nil && at.After(now) {
+				return at, nil
+			}
+		}
+	} else if part := distance.FindStringSubmatch(text); part != nil {
+		days, _ := strconv.Atoi(part[1])
+		rest, err := time.ParseDuration(part[2])
+		if part[1] != "" && part[2] == "" {
+			err = nil
+		}
+		if err == nil && rest >= 0 {
+			return now.AddDate(0, 0, days).Add(rest).Truncate(time.Second), nil
+		}
+	} else if at, err := calendar.ParseMoment(text, now.Location()); err == nil {
+		return at, nil
+	}
+	return time.Time{}, exit.Usagef("%q is not a valid --at: write 03:00 (the next one), '2026-12-29 03:00', 2026-12-29T03:00:00+01:00, or +2h", text)
+}

@@ -1,0 +1,241 @@
+// Package watch follows a run, or the output of its actions, and shows it as it changes.
+package watch
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/connection"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	// readInterval is how often a run of which there are new events is read again at most.
+	readInterval = 200 * time.Millisecond
+	// drawInterval is how often a run without new events is drawn again: its age changes.
+	drawInterval = time.Second
+	readTimeout  = 3 * time.Second
+)
+
+// Request says which run to show, and for how long.
+type Request struct {
+	RunID        string
+	After        int64         // the seq of the last event to leave out
+	Timeout      time.Duration // 0 is none
+	UntilBlocked bool          // also stop when only an operator can move the run
+}
+
+// watcher shows one run. Only the goroutine that calls watch uses its fields.
+type watcher struct {
+	Request
+	*console.Console
+	client *client.Client
+	live   *console.Live        // draws the run, if not nil
+	lines  *render.EventPrinter // prints the events, if not nil
+
+	shown   render.View
+	lastSeq int64     // of the events that were received
+	stale   bool      // there are events since the run was read
+	drawn   time.Time // zero: draw again at once
+}
+
+// Run shows a run until it ends, and then prints it. It returns the exit status for the run's state.
+func Run(ctx context.Context, conn *connection.Connection, r Request) error {
+	c, err := conn.Client()
+	if err != nil {
+		return err
+	}
+	w := &watcher{Request: r, Console: conn.Console, client: c, lastSeq: r.After}
+	switch {
+	case w.ForPeople() && w.Draws:
+		w.live = &console.Live{Out: w.Out, Size: w.Size}
+	case w.ForPeople():
+		w.lines = &render.EventPrinter{To: w.Out}
+	case w.DrawsErr:
+		w.live = &console.Live{Out: w.Err, Size: w.Size}
+	}
+	return w.wait(ctx, &conn.Stream)
+}
+
+// wait watches the run, and says how the watch has ended.
+func (w *watcher) wait(ctx context.Context, stream *connection.Stream) error {
+	waiting := ctx
+	if w.Timeout > 0 {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(ctx, w.Timeout)
+		defer cancel()
+	}
+	run, err := w.watch(waiting, stream)
+	switch {
+	case ctx.Err() != nil:
+		w.Note("run %s continues", w.RunID)
+		w.Suggest(render.Suggest("watch it again", "run watch "+w.RunID), render.Suggest("end it", "run cancel "+w.RunID))
+		return &exit.Status{Code: exit.Interrupted}
+	case errors.Is(err, context.DeadlineExceeded) && waiting.Err() != nil:
+		return w.timedOut(ctx)
+	case err != nil:
+		return err
+	}
+	if !w.ForPeople() {
+		if err := w.Print(run); err != nil {
+			return err
+		}
+	} else if w.live == nil {
+		w.Printf("%s", render.Summary(run))
+	}
+	if !run.State.Final() {
+		w.Note("run %s is %s", w.RunID, run.State)
+	}
+	w.Suggest(render.AfterRun(w.shown)...)
+	return exit.Of(run)
+}
+
+func (w *watcher) timedOut(ctx context.Context) error {
+	w.Note("run %s has not finished within %s; it continues", w.RunID, w.Timeout)
+	w.Suggest(render.Suggest("watch it again", "run watch "+w.RunID))
+	run, err := w.client.Run(ctx, w.RunID)
+	if err != nil {
+		return &exit.Status{Code: exit.NotFinished, Err: err}
+	}
+	if !w.ForPeople() {
+		if err := w.Print(run); err != nil {
+			return err
+		}
+	}
+	return exit.Of(run)
+}
+
+// watch shows the run until it ends, or until it is blocked where that ends the watch, and returns the run as it is then. connect
+// gives the client what it calls about its stream.
+func (w *watcher) watch(ctx context.Context, stream *connection.Stream) (record.Run, error) {
+	run, err := w.client.Run(ctx, w.RunID)
+	if err != nil {
+		return run, err
+	}
+	w.shown, w.stale = render.View{Run: run}, true
+	if w.lines != nil {
+		w.lines.Campaign = run.Campaign != nil
+		defer w.lines.Flush()
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	var follower sync.WaitGroup
+	defer follower.Wait()
+	defer cancel()
+	updates, ended := make(chan func()), make(chan error, 1)
+	send := func(update func()) error {
+		select {
+		case updates <- update:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	*stream = connection.Stream{
+		Interrupted: func(err error) { _ = send(func() { w.streamInterrupted(err) }) }, // an error: the watch ends anyway
+		Waiting:     func(message string) { _ = send(func() { w.streamWaits(message) }) },
+	}
+	after := w.lastSeq
+	follower.Go(func() {
+		ended <- w.client.Follow(ctx, w.RunID, after, func(event record.Event) error {
+			return send(func() { w.event(event) })
+		})
+	})
+	return w.show(ctx, updates, ended)
+}
+
+// show carries out updates, in the order of the stream, until the stream has ended or the run is blocked.
+func (w *watcher) show(ctx context.Context, updates <-chan func(), ended <-chan error) (record.Run, error) {
+	tick := time.NewTicker(readInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case update := <-updates:
+			update()
+		case <-tick.C:
+			w.refresh(ctx)
+			if w.UntilBlocked && render.Blocked(&w.shown.Run) && w.lastSeq >= w.shown.Run.Seq {
+				return w.shown.Run, nil
+			}
+		case err := <-ended:
+			if err != nil {
+				return w.shown.Run, err
+			}
+			return w.finish(ctx)
+		}
+	}
+}
+
+func (w *watcher) event(event record.Event) {
+	w.lastSeq, w.stale = event.Seq, true
+	if w.lines != nil {
+		// What happens next says that the run continues, and the events about batches say which nodes start.
+		if !render.EndsWait(event) && !render.WaitsForSwitch(event) && event.Type != record.EventNodesState {
+			w.lines.Print(event)
+		}
+	}
+}
+
+func (w *watcher) streamInterrupted(err error) {
+	w.shown.Lost, w.drawn = err, time.Time{}
+	var answer *client.Error
+	if w.live == nil && errors.As(err, &answer) {
+		w.streamWaits(answer.Message)
+	}
+}
+
+func (w *watcher) streamWaits(message string) {
+	if w.live == nil && (message == "") != (w.shown.StreamWaits == "") {
+		w.Note("%s", render.WaitingText(message))
+	}
+	w.shown.StreamWaits, w.drawn = message, time.Time{}
+}
+
+// refresh reads the run again if there are events since, and draws it when that is due.
+func (w *watcher) refresh(ctx context.Context) {
+	if w.lines != nil {
+		w.lines.Flush()
+	}
+	if w.stale {
+		w.read(ctx)
+		w.stale, w.drawn = false, time.Time{}
+	}
+	if w.live != nil && w.Now().Sub(w.drawn) >= drawInterval {
+		w.live.Draw(func(width int) []string {
+			return append(render.Picture(w.shown, width, render.MaxReasonLines, w.Now()), render.SuggestionLines(render.AfterRun(w.shown), width)...)
+		})
+		w.drawn = w.Now()
+	}
+}
+
+// read reads the run. Where no server answers in time, what is known stays.
+func (w *watcher) read(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	run, err := w.client.Run(ctx, w.RunID)
+	if err != nil {
+		return
+	}
+	w.shown.Run = run
+	_ = ReadNodes(ctx, w.client, &w.shown) // the next read finds them
+}
+
+// finish shows the run as it ended.
+func (w *watcher) finish(ctx context.Context) (record.Run, error) {
+	run, err := w.client.Run(ctx, w.RunID)
+	if err != nil {
+		return run, err
+	}
+	w.shown = render.View{Run: run}
+	_ = ReadNodes(ctx, w.client, &w.shown) // they only add to what is shown
+	if w.live != nil {
+		w.live.Draw(func(width int) []string { return render.Picture(w.shown, width, render.MaxReasonLines, w.Now()) })
+	}
+	return run, nil
+}
