@@ -62,10 +62,6 @@ func (r *accessRoutes) registerAccess(s *server) {
 		Summary: "List the audit, newest first: who requested what, and the result"}, onKnown(access.Audit, func(in *auditInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.audit)
 }
 
-type idInput struct {
-	ID string `path:"id"`
-}
-
 // whoAmI is who a caller is.
 type whoAmI struct {
 	record.Caller
@@ -200,13 +196,17 @@ func bindingID(b *record.Binding) string {
 	return access.TokenID(access.HashToken(string(text)))
 }
 
-func (r *accessRoutes) unbind(ctx context.Context, in *idInput) (*struct{}, error) {
+// mayUnbind refuses a caller who may not remove a binding. It returns all bindings, and the index of that one or -1.
+func (r *accessRoutes) mayUnbind(ctx context.Context, id string) ([]record.Binding, int, error) {
 	bindings := r.rights.Bindings(ctx)
-	if i := slices.IndexFunc(bindings, func(b record.Binding) bool { return b.ID == in.ID }); i >= 0 {
-		if err := r.rights.MayGrant(ctx, &bindings[i]); err != nil {
-			return nil, err
-		}
-	} else if err := r.rights.Allow(ctx, access.Grant, access.Target{}); err != nil {
+	if i := slices.IndexFunc(bindings, func(b record.Binding) bool { return b.ID == id }); i >= 0 {
+		return bindings, i, r.rights.MayGrant(ctx, &bindings[i])
+	}
+	return bindings, -1, r.rights.Allow(ctx, access.Grant, access.Target{})
+}
+
+func (r *accessRoutes) unbind(ctx context.Context, in *idInput) (*struct{}, error) {
+	if _, _, err := r.mayUnbind(ctx, in.ID); err != nil {
 		return nil, err
 	}
 	return nil, r.leader.save(ctx, object("binding/"+in.ID), func(ctx context.Context, term int64, written *record.RequestRecord) error {

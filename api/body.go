@@ -31,8 +31,12 @@ func checkBody(r *http.Request, body []byte) *Failure {
 	if isUpload(r) {
 		return nil
 	}
-	if !utf8.Valid(body) {
-		return problem.BadRequest(fmt.Sprintf("the request's body is not UTF-8: see byte %d", len(validStart(body))))
+	for at := 0; at < len(body); {
+		r, size := utf8.DecodeRune(body[at:])
+		if r == utf8.RuneError && size == 1 {
+			return problem.BadRequest(fmt.Sprintf("the request's body is not UTF-8: see byte %d", at))
+		}
+		at += size
 	}
 	w := &bodyWalk{body: body, decoder: json.NewDecoder(bytes.NewReader(body))}
 	w.decoder.UseNumber()
@@ -43,18 +47,6 @@ func checkBody(r *http.Request, body []byte) *Failure {
 		return problem.BadRequest("the request's body is not valid: " + err.Error())
 	}
 	return nil
-}
-
-// validStart is the beginning of a text up to the first byte that is not UTF-8.
-func validStart(text []byte) []byte {
-	for at := 0; at < len(text); {
-		r, size := utf8.DecodeRune(text[at:])
-		if r == utf8.RuneError && size == 1 {
-			return text[:at]
-		}
-		at += size
-	}
-	return text
 }
 
 // bodyWalk reads a body token by token.
@@ -125,7 +117,8 @@ func halfSurrogate(raw []byte) bool {
 	for i := 0; i < len(raw); i++ {
 		unit := rune(0)
 		if raw[i] == '\\' {
-			if i++; i < len(raw) && raw[i] == 'u' && i+4 < len(raw) {
+			i++
+			if i < len(raw) && raw[i] == 'u' && i+4 < len(raw) {
 				var code [2]byte
 				if _, err := hex.Decode(code[:], raw[i+1:i+5]); err == nil {
 					unit = rune(code[0])<<8 | rune(code[1])

@@ -55,7 +55,8 @@ func parseSelector(selector string) (terms []labelTerm, err error) {
 	for term := range strings.SplitSeq(selector, ",") {
 		name, value, found := strings.Cut(term, "=")
 		name, negated := strings.CutSuffix(name, "!")
-		if name = strings.TrimSpace(name); !found || name == "" {
+		name = strings.TrimSpace(name)
+		if !found || name == "" {
 			return nil, problem.BadRequest(
 				fmt.Sprintf("query.selector: %q must be name=value or name!=value, as in engine=redis,env=production", text.Shorten(term)))
 		}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api/internal/auth"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -107,19 +106,12 @@ func (r *accessRoutes) ifBound(ctx context.Context, in *bindInput) (string, erro
 }
 
 func (r *accessRoutes) ifUnbound(ctx context.Context, in *idInput) (string, error) {
-	bindings := slices.Clone(r.rights.Bindings(ctx))
-	i := slices.IndexFunc(bindings, func(b record.Binding) bool { return b.ID == in.ID })
-	if i < 0 {
-		if err := r.rights.Allow(ctx, access.Grant, access.Target{}); err != nil {
-			return "", err
-		}
-		return "nothing changes: there is no such role", nil
+	bindings, i, err := r.mayUnbind(ctx, in.ID)
+	if err != nil || i < 0 {
+		return "nothing changes: there is no such role", err
 	}
 	binding := bindings[i]
-	if err := r.rights.MayGrant(ctx, &binding); err != nil {
-		return "", err
-	}
-	left := rolesOf(slices.Delete(bindings, i, i+1), &binding)
+	left := rolesOf(slices.Concat(bindings[:i], bindings[i+1:]), &binding)
 	message := "every replica applies the change within 5 seconds, and runs that were started with the role continue; "
 	if len(left) == 0 {
 		return message + bearers(&binding) + " has no role left", nil

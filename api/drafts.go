@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/api/internal/upload"
+	"github.com/replicante-io/playbooks/api/internal/view"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -202,19 +203,11 @@ func (x *actionIndex) get(ctx context.Context, from store.Store) (actionCounts, 
 		return x.counts, nil
 	}
 	counts := actionCounts{}
-	for page := (store.Page{Limit: actionsPage}); ; {
-		nodes, next, err := from.Nodes(ctx, "", page)
-		if err != nil {
-			return nil, fmt.Errorf("list the nodes: %w", err)
-		}
-		for i := range nodes {
-			counts.add(&nodes[i])
-		}
-		if page.Cursor = next; next == "" {
-			x.counts, x.read = counts, time.Now()
-			return counts, nil
-		}
+	if err := view.EachNode(ctx, from, "", actionsPage, counts.add); err != nil {
+		return nil, fmt.Errorf("list the nodes: %w", err)
 	}
+	x.counts, x.read = counts, time.Now()
+	return counts, nil
 }
 
 func (c actionCounts) add(node *record.Node) {
@@ -235,7 +228,7 @@ func (r *documentRoutes) listActions(ctx context.Context, _ *struct{}) (*listOut
 	}
 	sees, known := r.rights.Sees(ctx), map[string]KnownAction{}
 	for cluster, actions := range counts {
-		if sees != nil && !sees(cluster, "") {
+		if !sees(cluster, "") {
 			continue
 		}
 		for action, nodes := range actions {

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/api/internal/auth"
-	"github.com/replicante-io/playbooks/api/internal/limit"
 	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/api/internal/upload"
 	"github.com/replicante-io/playbooks/election"
@@ -129,17 +128,11 @@ var errNotLeader = problem.New(http.StatusServiceUnavailable, problem.CodeNotLea
 
 // noLeader is the answer where no replica leads. It says why this one is not ready, such as that etcd does not answer: the reason is probably the same.
 func (l *leadership) noLeader(ctx context.Context) *Failure {
-	message := "no replica leads at the moment"
-	if l.NotReady == nil {
-		return problem.New(http.StatusServiceUnavailable, record.CodeNotLeading, message+": try again in a moment")
+	more := ": try again in a moment"
+	if reasons := slices.DeleteFunc(l.notReady(ctx), func(reason string) bool { return reason == NoLeaderKnown }); len(reasons) > 0 {
+		more = ", and replica " + l.Name + " is not ready: " + strings.Join(reasons, "; ")
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit.ReadTimeout)
-	defer cancel()
-	reasons := slices.DeleteFunc(l.NotReady(ctx), func(reason string) bool { return reason == NoLeaderKnown })
-	if len(reasons) == 0 {
-		return problem.New(http.StatusServiceUnavailable, record.CodeNotLeading, message+": try again in a moment")
-	}
-	return problem.New(http.StatusServiceUnavailable, record.CodeNotLeading, message+", and replica "+l.Name+" is not ready: "+strings.Join(reasons, "; "))
+	return problem.New(http.StatusServiceUnavailable, record.CodeNotLeading, "no replica leads at the moment"+more)
 }
 
 // olderLeader is the answer where the leader refuses an upload only because it is of another version: this replica knows all of it.

@@ -22,7 +22,6 @@ import (
 	"github.com/replicante-io/playbooks/api/internal/view"
 	"github.com/replicante-io/playbooks/api/live"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/store"
 )
 
 // gridRoutes answer with a value for each node of a run, in columns.
@@ -150,40 +149,29 @@ func (r *gridRoutes) attributes(ctx context.Context, id string, grid *live.Grid)
 
 func (r *gridRoutes) readAttributes(ctx context.Context, cluster string, names []string) (map[string]Column[string], error) {
 	of, count := make([]record.Document, len(names)), map[string]int{}
-	for page := (store.Page{Limit: nodesAtOnce}); ; {
-		nodes, next, err := r.Store.Nodes(ctx, cluster, page)
-		if err != nil {
-			return nil, fmt.Errorf("read the nodes of cluster %s: %w", cluster, err)
-		}
-		for i := range nodes {
-			if at, found := slices.BinarySearchFunc(names, nodes[i].NodeID, record.CompareIDs); found {
-				of[at] = nodes[i].Attributes
-				for name, value := range nodes[i].Attributes {
-					if attributeText(value) != "" {
-						count[name]++
-					}
+	err := view.EachNode(ctx, r.Store, cluster, nodesAtOnce, func(node *record.Node) {
+		if at, found := slices.BinarySearchFunc(names, node.NodeID, record.CompareIDs); found {
+			of[at] = node.Attributes
+			for name, value := range node.Attributes {
+				if attributeText(value) != "" {
+					count[name]++
 				}
 			}
 		}
-		if page.Cursor = next; next == "" {
-			break
-		}
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the nodes of cluster %s: %w", cluster, err)
 	}
 	keys := slices.SortedFunc(maps.Keys(count), func(a, b string) int { return cmp.Or(cmp.Compare(count[b], count[a]), cmp.Compare(a, b)) })
 	columns := map[string]Column[string]{}
 	for _, key := range keys[:min(len(keys), maxAttributes)] {
-		columns[key] = columnOf(of, key)
+		var column columnMaker[string]
+		for _, attributes := range of {
+			column.add(attributeText(attributes[key]))
+		}
+		columns[key] = column.column()
 	}
 	return columns, nil
-}
-
-// columnOf is one attribute of all nodes.
-func columnOf(nodes []record.Document, key string) Column[string] {
-	var column columnMaker[string]
-	for _, attributes := range nodes {
-		column.add(attributeText(attributes[key]))
-	}
-	return column.column()
 }
 
 // attributeText is a text, a number or a boolean as text, and "" for anything else.
@@ -255,7 +243,8 @@ func gridOfStage(run *record.Run, at int, nodes []record.RunNode, seq int64) *St
 	for i, e := range entries {
 		state, batch := "", live.Batch{}
 		if e != nil {
-			if state = string(e.State); e.State.InBatch() {
+			state = string(e.State)
+			if e.State.InBatch() {
 				state = string(record.NodeRunning)
 			}
 			if e.Batch > 0 {

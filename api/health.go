@@ -64,12 +64,8 @@ func (s *server) healthz(context.Context, *struct{}) (*oneOutput[Health], error)
 }
 
 func (s *server) readyz(ctx context.Context, _ *struct{}) (*oneOutput[Health], error) {
-	ctx, cancel := context.WithTimeout(ctx, limit.ReadTimeout)
-	defer cancel()
-	if s.NotReady != nil {
-		if reasons := s.NotReady(ctx); len(reasons) > 0 {
-			return nil, problem.New(http.StatusServiceUnavailable, problem.CodeNotReady, "this replica is not ready: "+strings.Join(reasons, "; "))
-		}
+	if reasons := s.notReady(ctx); len(reasons) > 0 {
+		return nil, problem.New(http.StatusServiceUnavailable, problem.CodeNotReady, "this replica is not ready: "+strings.Join(reasons, "; "))
 	}
 	health := s.health()
 	health.Ready = true
@@ -103,4 +99,14 @@ func (s *server) status(context.Context, *struct{}) (*oneOutput[status], error) 
 		now.StoreUnavailable = &storeUnavailable{Since: wait.Since, Reason: text.Shorten(reason)}
 	}
 	return &oneOutput[status]{Body: now}, nil
+}
+
+// notReady returns the reasons why this replica is not ready.
+func (c *Config) notReady(ctx context.Context) []string {
+	if c.NotReady == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit.ReadTimeout)
+	defer cancel()
+	return c.NotReady(ctx)
 }

@@ -174,12 +174,12 @@ func (r *fleetRoutes) findNodes(ctx context.Context, in *findNodesInput) (*oneOu
 		return nil, problem.BadRequest("query.find must be UTF-8 without control characters")
 	}
 	sees := r.rights.Sees(ctx)
-	if sees != nil {
-		for _, binding := range access.Reading(auth.CallerOf(ctx), r.rights.KnownBindings()) {
+	if caller := auth.CallerOf(ctx); caller.Kind != record.CallerAnonymous {
+		for _, binding := range access.Reading(caller, r.rights.KnownBindings()) {
 			search.Clusters = append(search.Clusters, binding.Clusters...)
 		}
 	}
-	hidden := func(node store.NodeHead) bool { return sees != nil && !sees(node.ClusterID, "") }
+	hidden := func(node store.NodeHead) bool { return !sees(node.ClusterID, "") }
 	found, err := r.Store.FindNodes(ctx, search, in.Limit+1)
 	if err == nil && slices.ContainsFunc(found, hidden) {
 		found, err = r.Store.FindNodes(ctx, search, maxNodesRead)

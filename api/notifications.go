@@ -31,7 +31,8 @@ type notificationsInput struct {
 }
 
 func (s *server) notifications(ctx context.Context, in *notificationsInput) (*listOutput[record.Delivery], error) {
-	items, next, err := view.ReadPage(in.page(), visible(s.rights.Sees(ctx), func(of *record.Delivery) (string, string) { return of.Cluster, of.Playbook }),
+	sees := s.rights.Sees(ctx)
+	items, next, err := view.ReadPage(in.page(), func(of *record.Delivery) bool { return sees(of.Cluster, of.Playbook) },
 		func(page store.Page) ([]record.Delivery, string, error) {
 			return s.Store.Deliveries(ctx, in.Hook, page)
 		})

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -101,14 +102,6 @@ func onKnown[I any](permission access.Permission, target func(*I) access.Target)
 	return on(permission, func(_ context.Context, in *I) (access.Target, error) { return target(in), nil })
 }
 
-// visible keeps of items those that the caller may read about.
-func visible[T any](sees func(cluster, playbook string) bool, of func(*T) (cluster, playbook string)) func(*T) bool {
-	if sees == nil {
-		return nil
-	}
-	return func(item *T) bool { return sees(of(item)) }
-}
-
 // onRun is a right on the run that the input names. A run that the caller may not read about is one that does not exist.
 func onRun[I any](s *server, permission access.Permission, id func(*I) string) right[I] {
 	needs := on(permission, func(ctx context.Context, in *I) (access.Target, error) {
@@ -116,7 +109,7 @@ func onRun[I any](s *server, permission access.Permission, id func(*I) string) r
 		if err != nil {
 			return target, err
 		}
-		if !s.rights.CanRead(ctx, target.Cluster, target.Playbook) {
+		if !s.rights.Sees(ctx)(target.Cluster, target.Playbook) {
 			return target, problem.NoRun(id(in), store.ErrNotFound)
 		}
 		return target, nil
@@ -149,3 +142,54 @@ func onLeader(op huma.Operation) huma.Operation {
 
 // all is the target of what is about every cluster and playbook.
 func all[I any](*I) access.Target { return access.Target{} }
+
+type idInput struct {
+	ID string `path:"id"`
+}
+
+// PageInput selects a page. It is exported for huma, which ignores embedded structs that are not.
+type PageInput struct {
+	Limit  int    `query:"limit" default:"100" minimum:"1" maximum:"1000"`
+	Cursor string `query:"cursor" doc:"The next_cursor of the page before."`
+}
+
+func (p *PageInput) page() store.Page { return store.Page{Limit: p.Limit, Cursor: p.Cursor} }
+
+// List is a page of a list; NextCursor is "" on the last one.
+type List[T any] struct {
+	Items      []T    `json:"items"`
+	NextCursor string `json:"next_cursor"`
+	// Partial is true where the leader answers from memory, with its unfinished runs only.
+	Partial bool `json:"partial,omitempty" doc:"The primary store does not answer: only unfinished runs are listed."`
+}
+
+type listOutput[T any] struct {
+	Body List[T]
+}
+
+// list is the answer for a page that the store has read.
+func list[T any](items []T, next string, err error) (*listOutput[T], error) {
+	if errors.Is(err, store.ErrConflict) {
+		return nil, problem.New(http.StatusBadRequest, problem.CodeBadCursor, "query.cursor is not the next_cursor of an earlier page")
+	}
+	if err != nil {
+		return nil, err
+	}
+	if items == nil {
+		items = []T{}
+	}
+	return &listOutput[T]{Body: List[T]{Items: items, NextCursor: next}}, nil
+}
+
+// withTexts returns the items, each as fill returns it.
+func withTexts[T any](items []T, fill func(T) T) []T {
+	out := make([]T, len(items))
+	for i := range items {
+		out[i] = fill(items[i])
+	}
+	return out
+}
+
+type oneOutput[T any] struct {
+	Body T
+}

@@ -111,8 +111,7 @@ func (r *documentRoutes) validate(ctx context.Context, in *upload.Input) (*appli
 	out := &appliedOutput{}
 	out.Body.Items = []Applied{}
 	for _, name := range up.Order {
-		item := Applied{Kind: up.Kind(name), Name: name.Name}
-		item.Warnings = up.Warnings[name]
+		item := Applied{Kind: up.Kind(name), Name: name.Name, Warnings: up.Warnings[name]}
 		if p := up.Parsed[name.Name]; p != nil && name.Kind == upload.KindPlaybook {
 			item.Version = p.Version
 		}
@@ -138,7 +137,8 @@ func withKinds(revisions []record.Playbook) []Playbook {
 }
 
 func (r *documentRoutes) playbooks(ctx context.Context, in *PageInput) (*listOutput[Playbook], error) {
-	items, next, err := view.ReadPage(in.page(), visible(r.rights.Sees(ctx), func(p *record.Playbook) (string, string) { return "", p.Name }), func(page store.Page) ([]record.Playbook, string, error) {
+	sees := r.rights.Sees(ctx)
+	items, next, err := view.ReadPage(in.page(), func(p *record.Playbook) bool { return sees("", p.Name) }, func(page store.Page) ([]record.Playbook, string, error) {
 		return r.Store.Playbooks(ctx, page)
 	})
 	return list(withKinds(items), next, err)

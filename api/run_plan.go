@@ -79,7 +79,8 @@ func briefStages(stages []record.PlanStage) []record.PlanStage {
 		for j := range batches {
 			nodes := slices.Clone(batches[j].Nodes)
 			for k := range nodes {
-				if seen++; seen > briefNodes {
+				seen++
+				if seen > briefNodes {
 					nodes[k].Steps = []record.PlanNodeStep{}
 				}
 			}
@@ -111,9 +112,10 @@ func (p *runPlans) get(ctx context.Context, c controller, run *record.Run, fresh
 		p.mu.Lock()
 		plan, found := p.kept[position]
 		p.mu.Unlock()
-		if room = p.known; found {
+		if found {
 			return plan, nil
 		}
+		room = p.known
 	}
 	plan, err, _ := p.flights.Do(fmt.Sprint(position, fresh), func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout) // the first one may leave

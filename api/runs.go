@@ -24,7 +24,7 @@ func (s *server) registerRuns() {
 	register(s, huma.Operation{OperationID: "list-runs", Method: http.MethodGet, Path: "/runs",
 		Summary: "List runs, newest first, without their playbooks' specs"}, somewhere[runsInput](access.Read), s.listRuns)
 	register(s, huma.Operation{OperationID: "get-run", Method: http.MethodGet, Path: "/runs/{id}",
-		Summary: "Get a run"}, onRun(s, access.Read, func(in *runInput) string { return in.ID }), s.run)
+		Summary: "Get a run"}, onRun(s, access.Read, func(in *idInput) string { return in.ID }), s.run)
 	register(s, huma.Operation{OperationID: "list-run-nodes", Method: http.MethodGet, Path: "/runs/{id}/nodes",
 		Summary: "List the records of a run's nodes by name"}, onRun(s, access.Read, func(in *runNodesInput) string { return in.ID }), s.runNodes)
 	register(s, huma.Operation{OperationID: "get-run-node", Method: http.MethodGet, Path: "/runs/{id}/nodes/{node}",
@@ -106,7 +106,8 @@ func (s *server) listRuns(ctx context.Context, in *runsInput) (*listOutput[recor
 	}
 	filter.NoChildren = s.rights.SeesAll(ctx) && !in.Children && in.Campaign == "" && in.Cluster == "" // others would see neither a campaign nor its children
 	filter.For = s.rights.Reader(ctx).For
-	keep := visible(s.rights.Sees(ctx), func(run *record.Run) (string, string) { return run.Cluster, run.Playbook.Name })
+	sees := s.rights.Sees(ctx)
+	keep := func(run *record.Run) bool { return sees(run.Cluster, run.Playbook.Name) }
 	items, next, partial, err := s.runs.List(ctx, filter, keep, in.page())
 	output, err := list(withTexts(items, shownRun), next, err)
 	if err == nil {
@@ -115,11 +116,7 @@ func (s *server) listRuns(ctx context.Context, in *runsInput) (*listOutput[recor
 	return output, err
 }
 
-type runInput struct {
-	ID string `path:"id"`
-}
-
-func (s *server) run(ctx context.Context, in *runInput) (*runOutput, error) {
+func (s *server) run(ctx context.Context, in *idInput) (*runOutput, error) {
 	run, err := s.runs.Run(ctx, in.ID)
 	return &runOutput{Body: shownRun(run)}, problem.NoRun(in.ID, err)
 }

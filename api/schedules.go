@@ -59,7 +59,8 @@ func (r *documentRoutes) onFreeze(permission access.Permission) right[nameInput]
 }
 
 func (r *documentRoutes) schedules(ctx context.Context, in *PageInput) (*listOutput[upload.WarnedSchedule], error) {
-	items, next, err := view.ReadPage(in.page(), visible(r.rights.Sees(ctx), func(of *record.Schedule) (string, string) { return of.Spec.Cluster, of.Spec.Playbook }), func(page store.Page) ([]record.Schedule, string, error) {
+	sees := r.rights.Sees(ctx)
+	items, next, err := view.ReadPage(in.page(), func(of *record.Schedule) bool { return sees(of.Spec.Cluster, of.Spec.Playbook) }, func(page store.Page) ([]record.Schedule, string, error) {
 		return store.Schedules(ctx, r.Store, page)
 	})
 	if err == nil {

@@ -67,7 +67,8 @@ func (s *server) nodeRuns(ctx context.Context, in *nodeRunsInput) (*listOutput[r
 	node := nodeInput{in.Cluster, in.Node}
 	items, next, err := store.NodeRuns(ctx, s.Store, s.rights.Reader(ctx), node.key(), store.Page{Limit: min(in.Limit, maxNodeRuns), Cursor: in.Cursor})
 	if err == nil && len(items) == 0 && in.Cursor == "" { // a forgotten node keeps its history
-		if _, err = s.Store.Node(ctx, node.key()); errors.Is(err, store.ErrNotFound) {
+		_, err = s.Store.Node(ctx, node.key())
+		if errors.Is(err, store.ErrNotFound) {
 			return nil, node.otherCase(ctx, s.Store)
 		}
 	}

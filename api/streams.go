@@ -30,7 +30,8 @@ const (
 // acceptsStream reports whether a header Accept asks for a stream.
 func acceptsStream(accept string) bool { return strings.Contains(accept, "text/event-stream") }
 
-func (s *server) registerEvents() {
+// registerStreams adds the operations that answer with streams.
+func (s *server) registerStreams() {
 	page := s.api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[List[record.Event]](), true, "")
 	register(s, huma.Operation{OperationID: listEvents, Method: http.MethodGet, Path: "/runs/{id}/events",
 		Summary: "List the events of a run in order, or, with Accept: text/event-stream, stream them until the run ends",
@@ -42,6 +43,36 @@ func (s *server) registerEvents() {
 		Responses: map[string]*huma.Response{"200": {Description: "OK", Content: map[string]*huma.MediaType{
 			"application/json": {Schema: page}, "text/event-stream": {Schema: &huma.Schema{Type: huma.TypeString}}}}},
 	}, onRun(s, access.Read, func(in *eventsInput) string { return in.ID }), s.events)
+	register(s, huma.Operation{OperationID: showRun, Method: http.MethodGet, Path: "/runs/{id}/live",
+		Summary: "Stream the states of all nodes of a run, as they change, until the run ends",
+		Description: "Server-sent events. snapshot has in run the run as in GET /runs/{id}, without the playbook's spec; in grid the revision of " +
+			"the grid; in states one byte per node, in base64, in the order of the grid; and in legend what the bytes mean: 0 is the first item, and " +
+			"255 a state that this replica does not know. delta has in changes pairs of a node's place in the grid and its byte, and run where that " +
+			"has changed. There are at most four of both in a second; a snapshot comes again when much has changed, when the grid is another one, or when the client " +
+			"is slow. beat comes every 5 seconds, and when one of its fields changes: term and leader (absent while nobody leads), ts (the time of the " +
+			"replica), complete_ts (up to then nothing is missing in what was sent), and waiting while the primary store does not answer. end " +
+			"means that the run has ended and everything was sent. A stream that stops without it is opened again, at any replica.",
+		Responses: textResponse("text/event-stream"),
+	}, onRun(s, access.Read, func(in *idInput) string { return in.ID }), func(ctx context.Context, in *idInput) (*huma.StreamResponse, error) {
+		return streamed(s.streams.Live(ctx, in.ID))
+	})
+	s.api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[record.Output](), true, "")
+	register(s, huma.Operation{OperationID: streamOutput, Method: http.MethodGet, Path: "/runs/{id}/output",
+		Summary: "Stream what the actions of some nodes of a run print",
+		Description: "Server-sent events. The data of each message is an Output; those of one node are in order. The replica that is asked reads them " +
+			"from the agents. A message of type end means that everything was sent. A stream that stops without it is continued at any " +
+			"replica, with the last cursor of each node.",
+		Responses: textResponse("text/event-stream"),
+	}, onRun(s, access.Read, func(in *stream.OutputRequest) string { return in.ID }), func(ctx context.Context, in *stream.OutputRequest) (*huma.StreamResponse, error) {
+		return streamed(s.streams.Output(ctx, in))
+	})
+	register(s, huma.Operation{OperationID: downloadOutput, Method: http.MethodGet, Path: "/runs/{id}/nodes/{node}/output",
+		Summary:     "Get what the actions of a node of a run have printed so far, as text",
+		Description: "Lines that begin with ==> are not of a command: they name attempts, and say what is missing.",
+		Responses:   textResponse("text/plain"),
+	}, onRun(s, access.Read, func(in *downloadInput) string { return in.ID }), func(ctx context.Context, in *downloadInput) (*huma.StreamResponse, error) {
+		return streamed(s.streams.Download(ctx, in.ID, in.Node, in.Action))
+	})
 }
 
 type eventsInput struct {
@@ -102,48 +133,11 @@ func (s *server) eventsAfter(ctx context.Context, id string, page store.Page) (e
 	return events, next, err
 }
 
-// registerLive adds what pages over large runs need: the names of all nodes once, and one byte for the state of each.
-func (s *server) registerLive() {
-	register(s, huma.Operation{OperationID: showRun, Method: http.MethodGet, Path: "/runs/{id}/live",
-		Summary: "Stream the states of all nodes of a run, as they change, until the run ends",
-		Description: "Server-sent events. snapshot has in run the run as in GET /runs/{id}, without the playbook's spec; in grid the revision of " +
-			"the grid; in states one byte per node, in base64, in the order of the grid; and in legend what the bytes mean: 0 is the first item, and " +
-			"255 a state that this replica does not know. delta has in changes pairs of a node's place in the grid and its byte, and run where that " +
-			"has changed. There are at most four of both in a second; a snapshot comes again when much has changed, when the grid is another one, or when the client " +
-			"is slow. beat comes every 5 seconds, and when one of its fields changes: term and leader (absent while nobody leads), ts (the time of the " +
-			"replica), complete_ts (up to then nothing is missing in what was sent), and waiting while the primary store does not answer. end " +
-			"means that the run has ended and everything was sent. A stream that stops without it is opened again, at any replica.",
-		Responses: textResponse("text/event-stream"),
-	}, onRun(s, access.Read, func(in *runInput) string { return in.ID }), func(ctx context.Context, in *runInput) (*huma.StreamResponse, error) {
-		return streamed(s.streams.Live(ctx, in.ID))
-	})
-}
-
 // headOfRun is a run without what is large and of no use beside its nodes.
 func headOfRun(run record.Run) any {
 	run = shownRun(run)
 	run.Playbook.Spec, run.PutBack = nil, nil
 	return run
-}
-
-func (s *server) registerOutput() {
-	s.api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[record.Output](), true, "")
-	register(s, huma.Operation{OperationID: streamOutput, Method: http.MethodGet, Path: "/runs/{id}/output",
-		Summary: "Stream what the actions of some nodes of a run print",
-		Description: "Server-sent events. The data of each message is an Output; those of one node are in order. The replica that is asked reads them " +
-			"from the agents. A message of type end means that everything was sent. A stream that stops without it is continued at any " +
-			"replica, with the last cursor of each node.",
-		Responses: textResponse("text/event-stream"),
-	}, onRun(s, access.Read, func(in *stream.OutputRequest) string { return in.ID }), func(ctx context.Context, in *stream.OutputRequest) (*huma.StreamResponse, error) {
-		return streamed(s.streams.Output(ctx, in))
-	})
-	register(s, huma.Operation{OperationID: downloadOutput, Method: http.MethodGet, Path: "/runs/{id}/nodes/{node}/output",
-		Summary:     "Get what the actions of a node of a run have printed so far, as text",
-		Description: "Lines that begin with ==> are not of a command: they name attempts, and say what is missing.",
-		Responses:   textResponse("text/plain"),
-	}, onRun(s, access.Read, func(in *downloadInput) string { return in.ID }), func(ctx context.Context, in *downloadInput) (*huma.StreamResponse, error) {
-		return streamed(s.streams.Download(ctx, in.ID, in.Node, in.Action))
-	})
 }
 
 type downloadInput struct {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -50,37 +51,36 @@ func requestOf(ctx context.Context) record.Request {
 // toLeader is the middleware of writes. It has the write carried out here while this replica leads, and forwards it to the
 // leader otherwise. It reads the body, of which both need a copy.
 func (l *leadership) toLeader(ctx huma.Context, next func(huma.Context)) {
+	if failure := l.carryOut(ctx, next); failure != nil {
+		_, w := humago.Unwrap(ctx)
+		failure.Write(w)
+	}
+}
+
+// carryOut does the work of toLeader. If it returns a failure, nothing has been answered yet.
+func (l *leadership) carryOut(ctx huma.Context, next func(huma.Context)) *Failure {
 	r, w := humago.Unwrap(ctx)
 	request, failure := requestFor(r, ctx.Operation().OperationID)
 	if failure == nil && l.controller() == nil {
 		_, failure = l.leaderFor(r)
 	}
 	if failure != nil { // before the body is read
-		failure.Write(w)
-		return
+		return failure
 	}
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
-		failure := problem.BadRequest("the request's body ended early")
-		if known := problem.OfBody(err); known != nil {
-			failure = known
-		}
-		failure.Write(w)
-		return
+		return cmp.Or(problem.OfBody(err), problem.BadRequest("the request's body ended early"))
 	}
 	if failure := checkBody(r, body); failure != nil {
-		failure.Write(w)
-		return
+		return failure
 	}
 	request.Digest = digestOf(r, body)
 	if l.controller() == nil {
-		if failure := l.forward(w, r, body, request); failure != nil {
-			failure.Write(w)
-		}
-		return
+		return l.forward(w, r, body, request)
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	next(huma.WithValue(huma.WithValue(ctx, requestKey{}, request), bodyKey{}, body))
+	return nil
 }
 
 // leading is the controller, for a write that toLeader has let through. The error means that this replica has stopped leading

@@ -77,8 +77,8 @@ func (b *Browser) Register(mux *http.ServeMux) {
 	mux.HandleFunc("POST "+ConfirmPath, b.page(b.confirm))
 	mux.HandleFunc("GET "+acceptedPath, b.accepted)
 	mux.HandleFunc("GET "+loginStatePath, b.loginState)
-	mux.HandleFunc("POST "+loginTokenPath, b.loginWithToken)
-	mux.HandleFunc("DELETE "+loginTokenPath, b.logoutOfPage)
+	mux.HandleFunc("POST "+loginTokenPath, forScript(b.loginWithToken))
+	mux.HandleFunc("DELETE "+loginTokenPath, forScript(b.endSession))
 }
 
 // InBrowser reports whether a caller has logged in at the provider, with the browser that makes the request.

@@ -46,7 +46,8 @@ func unquoted(err *record.Error) *record.Error {
 		return nil
 	}
 	shown := *err
-	if shown.Data = unquotedData(err.Data); err.Code == record.CodeChildFailed {
+	shown.Data = unquotedData(err.Data)
+	if err.Code == record.CodeChildFailed {
 		delete(shown.Data, "error")
 	}
 	return &shown
@@ -54,7 +55,8 @@ func unquoted(err *record.Error) *record.Error {
 
 // UnquotedRun is for every caller: all who watch a run live share its head, whose texts never show the errors of children.
 func UnquotedRun(run record.Run) record.Run {
-	if run.Error = unquoted(run.Error); run.Waiting != nil {
+	run.Error = unquoted(run.Error)
+	if run.Waiting != nil {
 		wait := *run.Waiting
 		wait.Data, run.Waiting = unquotedData(wait.Data), &wait
 	}
@@ -66,7 +68,7 @@ func (r *Rights) VisibleNode(ctx context.Context, n record.RunNode) record.RunNo
 	if len(n.Children) == 0 {
 		return n
 	}
-	if sees := r.Sees(ctx); sees == nil || !slices.ContainsFunc(n.Children, func(c record.Child) bool { return !sees(n.Node, c.Playbook) }) {
+	if sees := r.Sees(ctx); !slices.ContainsFunc(n.Children, func(c record.Child) bool { return !sees(n.Node, c.Playbook) }) {
 		return n
 	}
 	n.Error, n.Stages, n.History = unquoted(n.Error), slices.Clone(n.Stages), slices.Clone(n.History)
@@ -98,7 +100,7 @@ func (r *Rights) VisibleError(ctx context.Context, err *record.Error) *record.Er
 // VisiblePlan returns a plan as the caller may see it. Why a cluster goes last quotes the guard of its child's playbook.
 func (r *Rights) VisiblePlan(ctx context.Context, plan record.Plan) record.Plan {
 	sees := r.Sees(ctx)
-	if plan.Campaign == nil || sees == nil {
+	if plan.Campaign == nil {
 		return plan
 	}
 	campaign := *plan.Campaign

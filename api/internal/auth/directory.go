@@ -73,13 +73,13 @@ func (d *Directory) Run(ctx context.Context) {
 	look, touch := time.NewTicker(accessEvery), time.NewTicker(touchEvery)
 	defer look.Stop()
 	defer touch.Stop()
-	d.readSince(ctx, time.Now())
+	d.Read(ctx)
 	for {
 		select {
 		case <-look.C:
-			d.readSince(ctx, time.Now())
+			d.Read(ctx)
 		case <-d.changed:
-			d.readSince(ctx, time.Now())
+			d.Read(ctx)
 		case <-touch.C:
 			d.touch(ctx)
 		case first := <-d.refusals:
@@ -164,9 +164,6 @@ func (d *Directory) disconnect(disabled map[record.NodeKey]*record.DisabledNode)
 	}
 }
 
-// Read reads the directory as it is now. It is false where the store does not answer.
-func (d *Directory) Read(ctx context.Context) bool { return d.readSince(ctx, time.Now()) }
-
 // reread has tokens and bindings read again soon, after this replica has changed some.
 func (d *Directory) reread() {
 	if d == nil {
@@ -181,17 +178,16 @@ func (d *Directory) reread() {
 // find is the token of one of these kinds that can be used now, nil where there is none. One that is not known may have been stored by another
 // replica just now: the directory is read again first. The failure is for one that may exist, where the store does not answer.
 func (d *Directory) find(ctx context.Context, text string, kinds ...record.TokenKind) (*record.Token, *problem.Failure) {
-	if !strings.HasPrefix(text, access.TokenPrefix) {
+	if d == nil || !strings.HasPrefix(text, access.TokenPrefix) {
 		return nil, nil
 	}
 	hash := access.HashToken(text)
-	known := d.known(hash, kinds...)
-	if known == nil {
-		if !d.readSince(ctx, time.Now()) {
+	if d.known(hash, kinds...) == nil {
+		if read := d.Read(ctx); !read {
 			return nil, errTokensAway
 		}
-		known = d.known(hash, kinds...)
 	}
+	known := d.known(hash, kinds...)
 	if known == nil {
 		return nil, nil
 	}
@@ -213,12 +209,13 @@ func (d *Directory) known(hash string, kinds ...record.TokenKind) *record.Token 
 // does not count as a use, after which such a token is spent.
 func (d *Directory) mayEnrol(ctx context.Context, text string) bool {
 	hash := access.HashToken(text)
-	return d.known(hash, record.TokenEnroll) != nil || !d.readSince(ctx, time.Now()) || d.known(hash, record.TokenEnroll) != nil
+	return d.known(hash, record.TokenEnroll) != nil || !d.Read(ctx) || d.known(hash, record.TokenEnroll) != nil
 }
 
-// readSince reads the directory, unless another read of it has begun after that time. It is false where the store does not answer.
-// However many requests have unknown tokens, there is one short read at a time.
-func (d *Directory) readSince(ctx context.Context, asked time.Time) bool {
+// Read brings the directory up to date. It returns false if the store does not answer.
+// Callers share reads: however many requests have unknown tokens, there is one short read at a time.
+func (d *Directory) Read(ctx context.Context) bool {
+	asked := time.Now()
 	d.reading.Lock()
 	defer d.reading.Unlock()
 	if d.readAt.After(asked) {
@@ -287,13 +284,8 @@ func (d *Directory) refused(entry record.AuditEntry) {
 // storeRefusals stores first and all others that wait.
 func (d *Directory) storeRefusals(ctx context.Context, first record.AuditEntry) {
 	entries := []record.AuditEntry{first}
-	for more := true; more; {
-		select {
-		case entry := <-d.refusals:
-			entries = append(entries, entry)
-		default:
-			more = false
-		}
+	for range len(d.refusals) { // nobody else receives
+		entries = append(entries, <-d.refusals)
 	}
 	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
 	defer cancel()

@@ -103,50 +103,39 @@ func (b *Browser) loginState(w http.ResponseWriter, r *http.Request) {
 
 // loginWithToken keeps a token in a cookie of the browser, which scripts cannot read. It is the token itself, not one that is made for it:
 // so the browser is logged in for no longer than the token is valid.
-func (b *Browser) loginWithToken(w http.ResponseWriter, r *http.Request) {
+func (b *Browser) loginWithToken(w http.ResponseWriter, r *http.Request) *problem.Failure {
 	var by struct{ Token, Code string }
 	if err := json.NewDecoder(r.Body).Decode(&by); err != nil {
-		problem.BadRequest("the body must be JSON with a token or a code").Write(w)
-		return
+		return problem.BadRequest("the body must be JSON with a token or a code")
 	}
 	token, failure := by.Token, errBadToken
 	if by.Code != "" {
 		token, _ = b.codes.take(by.Code, time.Now())
 		failure = errBadCode
 	}
-	if b.Directory == nil {
-		b.refuseLogin(w, r, failure)
-		return
-	}
 	known, unread := b.Directory.find(r.Context(), token, record.TokenAPI)
-	switch {
-	case unread != nil:
-		unread.Write(w)
-		return
-	case known == nil:
-		b.refuseLogin(w, r, failure)
-		return
+	if unread != nil {
+		return unread
 	}
-	setCookie(w, sessionCookie, token, LoginLife)
-	w.WriteHeader(http.StatusNoContent)
-}
-
-// refuseLogin answers a login that failed. It counts as any request without a valid login.
-func (b *Browser) refuseLogin(w http.ResponseWriter, r *http.Request, failure *problem.Failure) {
+	if known != nil {
+		setCookie(w, sessionCookie, token, LoginLife)
+		return nil
+	}
 	tooMany := b.CountRefusal(r.Context())
 	if tooMany {
-		ErrManyLogins.Write(w)
-		return
+		return ErrManyLogins
 	}
 	b.RecordRefusal(r.Context(), "login", record.AuditTarget{}, record.AuditDenied, failure)
-	failure.Write(w)
+	return failure
 }
 
-// logoutOfPage is logout for the script of the page.
-func (b *Browser) logoutOfPage(w http.ResponseWriter, r *http.Request) {
-	if failure := b.endSession(w, r); failure != nil {
-		failure.Write(w)
-		return
+// forScript makes a handler for the script of the page. It answers with a problem, or without content.
+func forScript(do func(http.ResponseWriter, *http.Request) *problem.Failure) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if failure := do(w, r); failure != nil {
+			failure.Write(w)
+			return
+		}
+		w.WriteHeader(http.StatusNoContent)
 	}
-	w.WriteHeader(http.StatusNoContent)
 }

@@ -99,7 +99,10 @@ type streamPlace struct {
 func (s *streamPlaces) take(caller string) *streamPlace {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.taken >= maxStreams && !s.takeFrom(len(s.of[caller])+1) {
+	if s.taken >= maxStreams {
+		s.takeFrom(len(s.of[caller]) + 1)
+	}
+	if s.taken >= maxStreams {
 		return nil
 	}
 	if s.of == nil {
@@ -112,20 +115,18 @@ func (s *streamPlaces) take(caller string) *streamPlace {
 }
 
 // takeFrom has whoever has the most places lose one, if that is more than so many. The lock is held.
-func (s *streamPlaces) takeFrom(more int) bool {
+func (s *streamPlaces) takeFrom(more int) {
 	most := ""
 	for caller, places := range s.of {
 		if len(places) > len(s.of[most]) {
 			most = caller
 		}
 	}
-	if len(s.of[most]) <= more {
-		return false
+	if len(s.of[most]) > more {
+		oldest := s.of[most][0]
+		oldest.lost.Store(true)
+		s.remove(oldest)
 	}
-	oldest := s.of[most][0]
-	oldest.lost.Store(true)
-	s.remove(oldest)
-	return true
 }
 
 func (s *streamPlaces) leave(place *streamPlace) {

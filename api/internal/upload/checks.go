@@ -24,7 +24,7 @@ func KindOf(spec record.Document) string {
 
 // StoredKind returns the kind of the latest revision of a name. It returns "" if there is none, or the caller may not see it.
 func (c *Checker) StoredKind(ctx context.Context, name string) (string, error) {
-	if !c.rights.CanRead(ctx, "", name) {
+	if !c.rights.Sees(ctx)("", name) {
 		return "", nil
 	}
 	latest, err := c.Store.Playbook(ctx, name, 0)
@@ -115,7 +115,7 @@ func (c *Checker) playbookNames(ctx context.Context, up *Upload) ([]string, erro
 	}
 	names, sees := slices.Sorted(maps.Keys(up.Parsed)), c.rights.Sees(ctx)
 	for i := range stored {
-		if sees == nil || sees("", stored[i].Name) {
+		if sees("", stored[i].Name) {
 			names = append(names, stored[i].Name)
 		}
 	}
@@ -129,7 +129,7 @@ func (c *Checker) specOf(ctx context.Context, up *Upload, schedule *playbook.Sch
 	if own != nil && number == 0 {
 		return own.Spec, nil
 	}
-	if !c.rights.CanRead(ctx, "", name) {
+	if !c.rights.Sees(ctx)("", name) {
 		return nil, store.ErrNotFound
 	}
 	stored, err := c.Store.Playbook(ctx, name, number)

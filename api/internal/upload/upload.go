@@ -214,10 +214,10 @@ func filesOf(in *Input) ([]file, *problem.Failure) {
 		if errors.Is(err, io.EOF) {
 			return files, nil
 		}
-		if err != nil {
-			return nil, problem.BadRequest("the form cannot be read: " + err.Error())
+		var data []byte
+		if err == nil {
+			data, err = io.ReadAll(part)
 		}
-		data, err := io.ReadAll(part)
 		if err != nil {
 			return nil, problem.BadRequest("the form cannot be read: " + err.Error())
 		}

@@ -34,10 +34,8 @@ func (c *Checker) warningsOfUpload(ctx context.Context, up *Upload) (map[playboo
 	if err != nil {
 		return nil, fmt.Errorf("list the clusters: %w", err)
 	}
-	clusters := playbook.Clusters{Labels: map[string]map[string]string{}}
-	if sees := c.rights.Sees(ctx); sees != nil {
-		clusters.Hidden = func(cluster string) bool { return !sees(cluster, "") }
-	}
+	sees := c.rights.Sees(ctx)
+	clusters := playbook.Clusters{Labels: map[string]map[string]string{}, Hidden: func(cluster string) bool { return !sees(cluster, "") }}
 	for i := range known {
 		if known[i].Nodes > 0 {
 			clusters.Known = append(clusters.Known, known[i].ClusterID)
@@ -76,7 +74,7 @@ func (c *Checker) brokenSchedules(ctx context.Context, up *Upload, warnings map[
 	for i := range stored {
 		spec := &stored[i].Spec
 		switch {
-		case spec.Revision != 0, up.Parsed[spec.Playbook] == nil, sees != nil && !sees(spec.Cluster, spec.Playbook):
+		case spec.Revision != 0, up.Parsed[spec.Playbook] == nil, !sees(spec.Cluster, spec.Playbook):
 		case slices.ContainsFunc(up.ParsedSchedules, func(p *playbook.Schedule) bool { return p.Name == stored[i].Name }): // it was checked as it will be
 		default:
 			starts[spec.Playbook] = append(starts[spec.Playbook], stored[i])

@@ -47,10 +47,8 @@ func (c *Clusters) List(ctx context.Context) ([]Cluster, error) {
 		clusters[at].Description = documents[i].Spec.Description
 	}
 	slices.SortFunc(clusters, func(a, b Cluster) int { return cmp.Compare(a.ClusterID, b.ClusterID) })
-	if sees := c.Rights.Sees(ctx); sees != nil {
-		clusters = slices.DeleteFunc(clusters, func(c Cluster) bool { return !sees(c.ClusterID, "") })
-	}
-	return clusters, nil
+	sees := c.Rights.Sees(ctx)
+	return slices.DeleteFunc(clusters, func(c Cluster) bool { return !sees(c.ClusterID, "") }), nil
 }
 
 // Near returns the cluster that was probably meant by an unknown name, of those that the caller may see, or "".

@@ -1,9 +1,11 @@
 package view
 
 import (
+	"context"
 	"encoding/json"
 	"slices"
 
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
 
@@ -54,4 +56,18 @@ type byteCount int
 func (c *byteCount) Write(data []byte) (int, error) {
 	*c += byteCount(len(data))
 	return len(data), nil
+}
+
+// EachNode visits the known nodes of a cluster, or of all clusters if cluster is "". It reads pageSize of them at a time.
+func EachNode(ctx context.Context, from store.Store, cluster string, pageSize int, visit func(*record.Node)) error {
+	for page := (store.Page{Limit: pageSize}); ; {
+		nodes, next, err := from.Nodes(ctx, cluster, page)
+		for i := range nodes {
+			visit(&nodes[i])
+		}
+		if err != nil || next == "" {
+			return err
+		}
+		page.Cursor = next
+	}
 }

@@ -87,7 +87,8 @@ func (r *Runs) committedRun(id string) *committed {
 		return nil
 	}
 	if !delayed && !run.State.Final() {
-		if run.Waiting = r.StoreWait(); run.Waiting == nil {
+		run.Waiting = r.StoreWait()
+		if run.Waiting == nil {
 			run.Waiting = &record.Wait{For: record.WaitStore, Since: record.Now()}
 		}
 	}
@@ -105,7 +106,8 @@ func (r *Runs) read(ctx context.Context, inMemory, unavailable bool, fromStore f
 	}
 	asking, cancel := context.WithTimeout(ctx, DegradedAfter)
 	defer cancel()
-	if err = fromStore(asking); StoreFailed(err) && ctx.Err() == nil {
+	err = fromStore(asking)
+	if StoreFailed(err) && ctx.Err() == nil {
 		return true, nil
 	}
 	return false, err
@@ -191,7 +193,8 @@ func (r *Runs) List(ctx context.Context, filter store.RunFilter, keep func(*reco
 	c := r.Memory()
 	degraded, err := r.read(ctx, c != nil && page.Cursor == "", r.StoreWait() != nil, func(ctx context.Context) (err error) {
 		items, next, err = ReadPage(page, keep, func(page store.Page) ([]record.Run, string, error) {
-			if reads++; filter.Scan > 0 && reads > searchReads {
+			reads++
+			if filter.Scan > 0 && reads > searchReads {
 				return nil, page.Cursor, nil // ends the page
 			}
 			return r.Store.Runs(ctx, filter, page)
@@ -202,7 +205,7 @@ func (r *Runs) List(ctx context.Context, filter store.RunFilter, keep func(*reco
 		return items, next, false, err
 	}
 	items = slices.DeleteFunc(c.CommittedRuns(), func(run record.Run) bool {
-		return keep != nil && !keep(&run) || !filter.Matches(&run)
+		return !keep(&run) || !filter.Matches(&run)
 	})
 	return items[:min(len(items), page.Limit)], "", true, nil
 }
@@ -233,7 +236,8 @@ func (r *Runs) Heads(ctx context.Context, id string) (run record.Run, nodes []re
 		return run, nil, 0, err
 	}
 	after = run.Seq
-	if nodes, err = r.Store.RunNodeHeads(ctx, id); err == nil {
+	nodes, err = r.Store.RunNodeHeads(ctx, id)
+	if err == nil {
 		run, err = r.Store.Run(ctx, id)
 	}
 	return run, nodes, after, err
@@ -248,13 +252,6 @@ type runTargets struct {
 
 // maxRunTargets bounds what is remembered.
 const maxRunTargets = 10000
-
-func (t *runTargets) get(id string) (access.Target, bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	target, known := t.known[id]
-	return target, known
-}
 
 func (t *runTargets) put(id string, target access.Target) {
 	t.mu.Lock()
@@ -274,14 +271,17 @@ func (t *runTargets) put(id string, target access.Target) {
 
 // Target is what a run is about.
 func (r *Runs) Target(ctx context.Context, id string) (access.Target, error) {
-	if target, known := r.targets.get(id); known {
+	r.targets.mu.Lock()
+	target, known := r.targets.known[id]
+	r.targets.mu.Unlock()
+	if known {
 		return target, nil
 	}
 	run, err := r.Run(ctx, id)
 	if err != nil {
 		return access.Target{}, err
 	}
-	target := TargetOf(&run)
+	target = TargetOf(&run)
 	r.targets.put(id, target)
 	return target, nil
 }
