@@ -21,7 +21,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// MaxTokenLife is how long after it was made a token expires at the latest.
+// MaxTokenLife is the longest life of a token.
 const MaxTokenLife = 366 * 24 * time.Hour
 
 // accessRoutes manage tokens, bindings and the certificates of nodes.
@@ -62,10 +62,10 @@ func (r *accessRoutes) registerAccess(s *server) {
 		Summary: "List the audit, newest first: who requested what, and the result"}, onKnown(access.Audit, func(in *auditInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.audit)
 }
 
-// whoAmI is who a caller is.
+// whoAmI describes the caller.
 type whoAmI struct {
 	record.Caller
-	// Bindings are those that are for the caller.
+	// Bindings are the bindings that apply to the caller.
 	Bindings []record.Binding `json:"bindings"`
 }
 
@@ -82,7 +82,7 @@ type canInput struct {
 
 type canAnswer struct {
 	Allowed bool `json:"allowed"`
-	// Roles are those that have the permission.
+	// Roles are the roles that have the permission.
 	Roles []record.Role `json:"roles"`
 }
 
@@ -163,7 +163,7 @@ type bindInput struct {
 	}
 }
 
-// binding is the one that is asked for.
+// binding returns the requested binding, with its defaults.
 func (in *bindInput) binding() record.Binding {
 	binding := record.Binding{User: in.Body.User, Group: in.Body.Group, Token: in.Body.Token, Role: in.Body.Role,
 		Clusters: in.Body.Clusters, Playbooks: in.Body.Playbooks}
@@ -190,7 +190,7 @@ func (r *accessRoutes) bind(ctx context.Context, in *bindInput) (*oneOutput[reco
 	})
 }
 
-// bindingID is the same for the same role of the same caller for the same things: who binds twice gets one binding.
+// bindingID depends only on the subject, the role and the patterns, so binding twice gives one binding.
 func bindingID(b *record.Binding) string {
 	text, _ := json.Marshal([]any{b.User, b.Group, b.Token, b.Role, b.Clusters, b.Playbooks}) // texts only
 	return access.TokenID(access.HashToken(string(text)))
@@ -214,7 +214,7 @@ func (r *accessRoutes) unbind(ctx context.Context, in *idInput) (*struct{}, erro
 	})
 }
 
-// checkNames refuses names that a person could not tell from others.
+// checkNames refuses names that a person could mistake for other names.
 func checkNames(names ...string) error {
 	for _, name := range names {
 		if err := access.CheckName(name); name != "" && err != nil {
@@ -233,7 +233,7 @@ type ownTokenInput struct {
 
 func (r *accessRoutes) createOwnToken(ctx context.Context, in *ownTokenInput) (*oneOutput[record.Token], error) {
 	caller := auth.CallerOf(ctx)
-	if !auth.InBrowser(caller) { // else a token could be used to outlive itself
+	if !auth.InBrowser(caller) { // or a token could create another that outlives it
 		return nil, auth.ErrNoPerson
 	}
 	return r.saveToken(ctx, record.Token{Name: record.LoginName, User: caller.Name, Groups: caller.Groups, Hash: in.Body.Hash, Kind: in.Body.Kind,

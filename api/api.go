@@ -1,8 +1,11 @@
-// Package api is the control plane's HTTP interface.
+// Package api is the control plane's HTTP interface: its routes, and the forwarding of writes.
 //
-// Any replica answers reads, from the store; while that does not answer, the leader answers from memory about its unfinished
-// runs. Only the leader answers writes: another replica forwards them to it, once. The API decides nothing about runs and
-// never writes one: the controller does. Every answer that is not a success is application/problem+json with a stable code.
+// Any replica answers reads from the store. While the store does not answer, the leader answers from memory about its unfinished runs. Only
+// the leader carries out writes; other replicas forward them to it, once. The API decides nothing about runs and never writes one: the
+// controller does. Every answer that is not a success is application/problem+json with a stable code.
+//
+// The packages under internal keep the state: auth has logins and rights, stream the open streams, view the reads of runs, and upload the
+// checks of documents.
 package api
 
 import (
@@ -36,28 +39,28 @@ import (
 	"github.com/replicante-io/playbooks/web"
 )
 
-// controller is what the API uses of a leader's controller. It carries out a request once under its key. A request that it
-// rejects is a *record.RejectedError; other errors are the store's.
+// controller is what the API uses of a leader's controller. It carries out a request once under its key. It returns a *record.RejectedError if
+// it rejects a request; other errors come from the store.
 type controller interface {
 	Start(ctx context.Context, request record.Request, start record.RunRequest) (record.Run, error)
 	Command(ctx context.Context, request record.Request, runID string, command record.Command) (record.Run, error)
 	Forget(ctx context.Context, request record.Request, node record.NodeKey) error
-	// Plan is what Start would begin; it changes nothing.
+	// Plan returns what Start would do. It changes nothing.
 	Plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error)
-	// PlanRun is what a run will still do; with fresh, all agents are asked first. It changes nothing.
+	// PlanRun returns what a run will still do. With fresh, it asks all agents first. It changes nothing.
 	PlanRun(ctx context.Context, runID string, fresh bool) (record.Plan, error)
-	// Apply stores documents as store.Apply does; they are in force when it returns. It does not look the key up first.
+	// Apply stores documents as store.Apply does. They are in force when it returns. The caller must look up the idempotency key first.
 	Apply(ctx context.Context, documents record.Documents, written *record.RequestRecord,
 		answer func(record.Documents) string) (record.Documents, error)
 	Suspend(ctx context.Context, request record.Request, schedule string, suspended bool) error
 	DeleteSchedule(ctx context.Context, request record.Request, name string) error
 	DeleteFreeze(ctx context.Context, request record.Request, name string) error
 	DeleteCluster(ctx context.Context, request record.Request, name string) error
-	// Save has something stored that no run depends on: save is called with the term and with what has to be stored with it.
+	// Save stores something that no run depends on. It calls save with the term, and with the record to store in the same write.
 	Save(ctx context.Context, request record.Request, about record.AuditTarget,
 		save func(ctx context.Context, term int64, written *record.RequestRecord) error) error
 
-	// RetryDelivery has what a hook was not told of a run sent to it again.
+	// RetryDelivery sends the pending events of a run to a hook again.
 	RetryDelivery(ctx context.Context, request record.Request, runID, hook string) error
 
 	view.Memory
@@ -66,40 +69,40 @@ type controller interface {
 // Config is what the API works with.
 type Config struct {
 	Store store.Store
-	// Leader is the replica that leads, as last seen.
+	// Leader returns the replica that was last seen to lead.
 	Leader func() (election.Leader, bool)
-	// Replicas are all that take part in the election, as last seen, the leader first; it may be nil.
+	// Replicas returns the replicas that were last seen in the election, the leader first. It may be nil.
 	Replicas func() []election.Leader
-	// LeaderChanged returns a channel that is closed when Leader may return another; it may be nil.
+	// LeaderChanged returns a channel that is closed when the leader may have changed. It may be nil.
 	LeaderChanged func() <-chan struct{}
-	// NotReady returns why this replica is not ready, nothing when it is; it may be nil.
+	// NotReady returns the reasons why this replica is not ready, or none. It may be nil.
 	NotReady func(ctx context.Context) []string
-	// StoreUnavailable is since when the store has not answered, zero where it does, and its last error; it may be nil.
+	// StoreUnavailable returns when the store stopped answering, and its last error. The time is zero while the store answers. It may be nil.
 	StoreUnavailable func() (since time.Time, reason error)
-	// Directory knows who may do what, and stores which requests were refused. It may be nil for LoginNone.
+	// Directory knows who may do what, and stores the refused requests. It may be nil for LoginNone.
 	Directory *Directory
 	Login     Login
-	// Provider is where people log in, and Programs are known by signed tokens; nil for none.
+	// Provider is where people log in. Programs identifies programs by their signed tokens. Each may be nil.
 	Provider *openid.Provider
 	Programs *openid.Programs
-	// Proxies are those whose header X-Forwarded-For says from which address a request comes.
+	// Proxies are the addresses whose X-Forwarded-For header is trusted.
 	Proxies []netip.Prefix
-	// Authority is the certificate authority that nodes enrol with, as it is now; nil: there is none.
+	// Authority returns the current certificate authority that nodes enrol with. It is nil if there is none.
 	Authority func() (*ca.Authority, error)
-	// Name and Instance are this replica's; Version is the program's.
+	// Name and Instance identify this replica. Version is the version of the program.
 	Name, Instance, Version string
 	// Metrics serves /metrics, if it is not nil.
 	Metrics http.Handler
-	// Hub takes the lasting connections of agents and of other replicas; nil: none are taken.
+	// Hub takes the lasting connections of agents and of other replicas. If it is nil, they are refused.
 	Hub hub
-	// Agents are asked for the output of actions; nil: only what runs have stored is served.
+	// Agents reads the output of actions from agents. If it is nil, only stored output is served.
 	Agents outputAgents
-	// TLS is for calls of the leader; nil: none.
+	// TLS has the credentials for calling the leader. It may be nil.
 	TLS *transport.Credentials
 	Log hclog.Logger
 }
 
-// Types that packages below internal define.
+// These types are defined in the packages under internal.
 type (
 	// Failure is the body of every answer that is not a success.
 	Failure = problem.Failure
@@ -132,7 +135,7 @@ func NewDirectory(s store.Store, own record.Access, log hclog.Logger) *Directory
 
 const writeTimeout = 30 * time.Second
 
-// MaxBody bounds a request's body: it is for the server.
+// MaxBody is the limit that the HTTP server must put on the body of a request.
 const MaxBody = 4 << 20
 
 // server has what every request passes through, and the routes that read and command runs. Other routes have types of their own.
@@ -162,8 +165,8 @@ type backend struct {
 	uploads  *upload.Checker
 }
 
-// New returns the handler of all paths. leading returns the controller while this replica leads. A stream ends with its
-// request's context, which therefore has to end when the replica stops.
+// New returns the handler of all paths. leading returns the controller while this replica leads. A stream lasts until its request's context
+// ends, so the server must end that context when the replica stops.
 func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 	mux := http.NewServeMux()
 	s := newServer(config, func() controller {
@@ -186,10 +189,10 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 	s.registerRoutes()
 	s.browser.Register(mux)
 	complete(s.api.OpenAPI())
-	// The description is encoded here: huma would do it in the first request, with a race.
+	// Encode the description now. huma would do it during the first request, which is a data race.
 	description, err := json.Marshal(s.api.OpenAPI())
 	if err != nil {
-		panic(err) // of our own types: a mistake in this package
+		panic(err) // the types are ours, so this is a bug
 	}
 	mux.Handle("GET /openapi.json", constant("application/openapi+json", description))
 	for _, kind := range schema.Kinds {

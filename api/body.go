@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	// maxReason bounds what an operator says, in bytes; maxParams the values of a run's params.
+	// maxReason bounds an operator's reason, and maxParams the values of a run's params. Both are bytes.
 	maxReason = 4 << 10
 	maxParams = 1 << 20
-	// maxBodyDepth leaves the values in a body as many levels as values have anywhere.
+	// maxBodyDepth adds one level for the body itself to the depth that any value may have.
 	maxBodyDepth = record.MaxDepth + 1
 )
 
-// checkBody reports what in a JSON body could not be stored, or would be stored as something else, by its place. Playbooks
-// are left to their reader, and a mistake of the syntax to the decoder.
+// checkBody finds the place in a JSON body that could not be stored, or would change when stored. It leaves uploads to their parser, and
+// syntax errors to the decoder.
 func checkBody(r *http.Request, body []byte) *Failure {
 	if isUpload(r) {
 		return nil
@@ -55,7 +55,7 @@ type bodyWalk struct {
 	decoder *json.Decoder
 }
 
-// token is the next token and its text; nil at a mistake of the syntax, which the decoder of the body reports.
+// token returns the next token and its text. It returns nil at a syntax error, which the decoder of the body reports later.
 func (w *bodyWalk) token() (json.Token, []byte) {
 	start := w.decoder.InputOffset()
 	token, err := w.decoder.Token()
@@ -100,7 +100,7 @@ func (w *bodyWalk) value(place string, depth int) string {
 	return ""
 }
 
-// badText is what is wrong with a text, which raw is as JSON.
+// badText returns what is wrong with a string, or "". raw is the string as it was sent.
 func badText(place, value string, raw []byte) string {
 	if err := record.CheckText(value); err != nil {
 		return text.Shorten(place) + " " + err.Error()
@@ -111,7 +111,7 @@ func badText(place, value string, raw []byte) string {
 	return ""
 }
 
-// halfSurrogate reports whether a text in JSON has an escaped half of a surrogate pair: the decoder would put another character there.
+// halfSurrogate reports whether a JSON string escapes only one half of a surrogate pair. The decoder would replace it with another character.
 func halfSurrogate(raw []byte) bool {
 	var high bool
 	for i := 0; i < len(raw); i++ {

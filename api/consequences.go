@@ -44,7 +44,8 @@ type consequence struct {
 	Consequence string `json:"consequence"`
 }
 
-// foresee registers the question what a command would do, for those who may give it: a POST to the command's path with /consequence.
+// foresee registers a POST to a command's path plus /consequence, which says what the command would do. It needs the same right as the
+// command.
 func foresee[I any](s *server, command, path string, needs right[I], say func(context.Context, *I) (string, error), as ...func(huma.Operation) huma.Operation) {
 	op := huma.Operation{OperationID: "foresee-" + command, Method: http.MethodPost, Path: path + "/consequence",
 		Summary: "Say what " + command + " would do now, without doing it"}
@@ -250,7 +251,7 @@ func (r *fleetRoutes) ifEnabled(ctx context.Context, in *nodeInput) (string, err
 	return message, nil
 }
 
-// runsOn are the open runs that a node has a part in: those with an action on it that may be running, and those that are not done with it.
+// runsOn returns the open runs that involve a node. acting may have an action running on it; others have not finished with it.
 func (r *fleetRoutes) runsOn(ctx context.Context, key record.NodeKey) (acting, others []string, err error) {
 	runs, err := r.Store.OpenRuns(ctx)
 	if err != nil {
@@ -284,7 +285,7 @@ func runsText(ids []string) string {
 	return "runs " + firstOf(ids)
 }
 
-// firstOf are the first items of a list, and how many more there are.
+// firstOf joins the first items of a list, and says how many more there are.
 func firstOf(items []string) string {
 	const named = 5
 	message := strings.Join(items[:min(len(items), named)], ", ")

@@ -72,7 +72,7 @@ func (r *accessRoutes) ifTokenRevoked(ctx context.Context, in *idInput) (string,
 	return "every replica refuses it within 5 seconds; give its users another token", nil
 }
 
-// doing is what those do who have a role.
+// doing says what each role allows.
 var doing = map[record.Role]string{
 	record.RoleViewer:   "sees everything",
 	record.RoleOperator: "starts and controls runs",
@@ -119,7 +119,7 @@ func (r *accessRoutes) ifUnbound(ctx context.Context, in *idInput) (string, erro
 	return message + bearers(&binding) + " is left with: " + strings.Join(left, ", "), nil
 }
 
-// bearers are those to whom a binding gives its role.
+// bearers names the subject of a binding.
 func bearers(b *record.Binding) string {
 	switch {
 	case b.User != "":
@@ -132,7 +132,7 @@ func bearers(b *record.Binding) string {
 	return "the recipient"
 }
 
-// rolesOf are the roles that bindings give to those of another one, each once, in the order of their power.
+// rolesOf returns the roles that bindings give to the subject of the binding of. Each appears once, in the order of record.Roles.
 func rolesOf(bindings []record.Binding, of *record.Binding) (roles []string) {
 	for _, role := range record.Roles {
 		if slices.ContainsFunc(bindings, func(b record.Binding) bool {

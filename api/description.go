@@ -9,11 +9,11 @@ import (
 	"github.com/replicante-io/playbooks/api/internal/auth"
 )
 
-// bearer is the name of the way to log in that the description has.
+// bearer is the name of the description's security scheme.
 const bearer = "bearer"
 
-// complete adds to the description of the API what the generators of clients need, once all operations are registered: huma checks requests by
-// the same schemas, and has made up its mind how by then.
+// complete adds to the description what client generators need. Call it after all operations are registered. huma validates requests by the
+// same schemas, and by then it has chosen how to read each body.
 func complete(description *huma.OpenAPI) {
 	description.Servers = []*huma.Server{{URL: "/", Description: "The replica that this description is from"}}
 	description.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
@@ -48,23 +48,23 @@ func complete(description *huma.OpenAPI) {
 	}
 	delete(schemas["Campaign"].Properties, "started_by") // see shownRun
 	delete(schemas["Campaign"].Properties, "approvals")
-	// ogen names both the field params of a plan, and the parameters of the operation plan, PlanParams.
+	// ogen would name two things PlanParams: the field params of a plan, and the parameters of the operation plan.
 	schemas["Plan"].Extensions = map[string]any{"x-ogen-name": "RunPlan"}
 	for name, schema := range schemas {
 		if !sent[name] && schema.AdditionalProperties == false {
-			schema.AdditionalProperties = nil // an answer gains fields; only what is sent must not have a misspelt one
+			schema.AdditionalProperties = nil // answers gain fields over time; only requests must reject unknown ones
 		}
 	}
 }
 
-// formSchema is that of documents that are sent as the files of a form. It names no type, as it never did: programs compare descriptions.
+// formSchema describes documents that are sent as the files of a form. It must not gain a type, because programs compare descriptions.
 func formSchema() *huma.Schema {
 	file := &huma.Schema{Type: huma.TypeString, Format: "binary"}
 	return &huma.Schema{Properties: map[string]*huma.Schema{
 		"file": {Type: huma.TypeArray, Items: file, Description: "Files with documents, each with its name."}}}
 }
 
-// collect adds the names of all schemas that a schema consists of.
+// collect adds the names of all schemas that a schema refers to, directly or not.
 func collect(schema *huma.Schema, all map[string]*huma.Schema, names map[string]bool) {
 	if schema == nil {
 		return

@@ -23,13 +23,13 @@ import (
 
 // A draft is a text of documents that has not been applied. Nothing here stores anything.
 
-// foreseenTimes is how many due times of a schedule a check tells.
+// foreseenTimes is how many due times of a schedule a check returns.
 const foreseenTimes = 3
 
 func (r *documentRoutes) registerDrafts(s *server) {
 	register(s, huma.Operation{OperationID: "check-draft", Method: http.MethodPost, Path: "/drafts/check",
 		Summary: "Check a text for an editor: its problems, or its documents"}, somewhere[checkDraftInput](access.Read), r.checkDraft)
-	// The right to write a playbook is for all clusters, and includes reading them: the plan tells nothing that the caller may not see.
+	// The right to write a playbook covers all clusters, and includes reading them. So the plan reveals nothing that the caller may not see.
 	register(s, onLeader(huma.Operation{OperationID: "plan-draft", Method: http.MethodPost, Path: "/drafts/plan",
 		Summary: "Plan a run of a playbook or campaign in a text that has not been applied"}),
 		onKnown(access.Write, func(in *planDraftInput) access.Target { return access.Target{Playbook: in.Body.Playbook} }), r.planDraft)
@@ -148,7 +148,7 @@ func (r *documentRoutes) planDraft(ctx context.Context, in *planDraftInput) (*on
 	return &oneOutput[record.Plan]{Body: plan}, nil
 }
 
-// checkDraftChildren refuses to plan a campaign whose text also changes a playbook that it starts: the plan would be of the stored one.
+// checkDraftChildren refuses to plan a campaign if the text also changes a playbook that it starts. The plan would use the stored revision.
 func (r *documentRoutes) checkDraftChildren(ctx context.Context, up *upload.Upload, p *playbook.Playbook) error {
 	if !p.Spec.IsCampaign() {
 		return nil
@@ -174,7 +174,7 @@ const (
 	actionsLife = 15 * time.Second
 	// actionsPage is how many nodes it reads at a time.
 	actionsPage = 2000
-	// maxActions bounds the actions of a cluster, and those of an answer. Agents choose their names.
+	// maxActions bounds the actions of a cluster and of an answer, because agents choose the names.
 	maxActions = 1000
 )
 
@@ -185,7 +185,7 @@ type KnownAction struct {
 	Clusters int    `json:"clusters" doc:"In how many clusters they are."`
 }
 
-// actionCounts says by cluster and action how many nodes know it.
+// actionCounts counts the nodes that know an action, by cluster and action.
 type actionCounts map[string]map[string]int
 
 // actionIndex remembers the latest counts.

@@ -36,7 +36,7 @@ func (r *accessRoutes) registerEnrolment(s *server) {
 		Summary: "Renew the caller's certificate"}, somewhere[renewInput](access.Known), r.renew)
 }
 
-// authority is the present one. It is read at each use: its files may be replaced at any time.
+// authority returns the current certificate authority. It reads it on each use, because its files may be replaced at any time.
 func (r *accessRoutes) authority() (*ca.Authority, error) {
 	if r.Authority == nil {
 		return nil, errNoAuthority
@@ -58,12 +58,12 @@ type enrollTokenInput struct {
 	}
 }
 
-// maxEnrollLife is how long after it was made a token that enrols expires at the latest.
+// maxEnrollLife is the longest life of a token that enrols a node.
 const maxEnrollLife = 7 * 24 * time.Hour
 
 type enrollToken struct {
 	record.Token
-	// Pin is that of the root that the node has to trust.
+	// Pin identifies the root certificate that the node has to trust.
 	Pin string `json:"pin"`
 }
 
@@ -167,7 +167,7 @@ type renewInput struct {
 	}
 }
 
-// renew issues a certificate for whom the present one is for, as long as that node is known and not disabled.
+// renew issues a new certificate to the holder of the current one, if that node is known and not disabled.
 func (r *accessRoutes) renew(ctx context.Context, in *renewInput) (*oneOutput[issued], error) {
 	authority, err := r.authority()
 	if err != nil {

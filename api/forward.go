@@ -23,7 +23,7 @@ import (
 // maxAnswer bounds the answer to a write.
 const maxAnswer = 64 << 20
 
-// newLeaderClient makes the client for forwarded writes. A leader that cannot be connected to at once is not waited for.
+// newLeaderClient makes the client for forwarded writes. It gives up quickly if it cannot connect.
 func newLeaderClient(tls *transport.Credentials) *http.Client {
 	return transport.NewClient(transport.ClientConfig{
 		Peer: failpoint.Replica, DialTimeout: 2 * time.Second, HeaderTimeout: writeTimeout + 5*time.Second,
@@ -31,20 +31,19 @@ func newLeaderClient(tls *transport.Credentials) *http.Client {
 	})
 }
 
-// leaderFor is the leader that a write is sent to, or why it cannot be.
+// leaderFor returns the leader to forward a write to, or why the write cannot be forwarded.
 func (l *leadership) leaderFor(r *http.Request) (election.Leader, *Failure) {
 	if r.Header.Get(auth.HeaderForwarded) != "" {
 		return election.Leader{}, errNotLeader
 	}
 	leader, known := l.Leader()
 	if !known || leader.Advertise == "" || leader.Instance == l.Instance && l.Instance != "" {
-		return leader, l.noLeader(r.Context()) // also where this replica has been elected and does not lead yet
+		return leader, l.noLeader(r.Context()) // also if this replica has been elected but does not lead yet
 	}
 	return leader, nil
 }
 
-// forward sends a write to the leader, once, and answers with its answer. A failure says whether the write may have been
-// carried out.
+// forward sends a write to the leader, once, and copies its answer. A failure says whether the write may have been carried out.
 func (l *leadership) forward(w http.ResponseWriter, r *http.Request, body []byte, request record.Request) *Failure {
 	leader, failure := l.leaderFor(r)
 	if failure != nil {
@@ -95,7 +94,8 @@ func (l *leadership) forward(w http.ResponseWriter, r *http.Request, body []byte
 	return nil
 }
 
-// whileLeads is a context that ends when leader no longer leads: one that hangs may never answer. stop ends it, and waits.
+// whileLeads returns a context that ends when leader stops leading, because a leader that hangs may never answer. stop ends the context, and
+// waits for its goroutine.
 func (l *leadership) whileLeads(ctx context.Context, leader election.Leader) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	if l.LeaderChanged == nil {
@@ -126,7 +126,8 @@ func (l *leadership) whileLeads(ctx context.Context, leader election.Leader) (_ 
 var errNotLeader = problem.New(http.StatusServiceUnavailable, problem.CodeNotLeader,
 	"this replica does not lead, and the request has been forwarded once already: try again in a moment")
 
-// noLeader is the answer where no replica leads. It says why this one is not ready, such as that etcd does not answer: the reason is probably the same.
+// noLeader returns the answer for when no replica leads. It adds why this replica is not ready, for example that etcd does not answer. The
+// cause is probably the same.
 func (l *leadership) noLeader(ctx context.Context) *Failure {
 	more := ": try again in a moment"
 	if reasons := slices.DeleteFunc(l.notReady(ctx), func(reason string) bool { return reason == NoLeaderKnown }); len(reasons) > 0 {
@@ -135,7 +136,8 @@ func (l *leadership) noLeader(ctx context.Context) *Failure {
 	return problem.New(http.StatusServiceUnavailable, record.CodeNotLeading, "no replica leads at the moment"+more)
 }
 
-// olderLeader is the answer where the leader refuses an upload only because it is of another version: this replica knows all of it.
+// olderLeader explains why a leader of another version has refused an upload that this replica finds valid. It returns nil for any other
+// answer.
 func (l *leadership) olderLeader(r *http.Request, body []byte, leader election.Leader, status int, answer []byte) *Failure {
 	if status != http.StatusUnprocessableEntity || !isUpload(r) || leader.Version == l.Version {
 		return nil

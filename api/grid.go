@@ -57,7 +57,7 @@ type gridOutput struct {
 	Body         *Grid
 }
 
-// Grid is the nodes of a run, and by what a page may order them.
+// Grid has the nodes of a run, and the columns that a page can order them by.
 type Grid struct {
 	Revision   string                    `json:"revision"`
 	Nodes      []string                  `json:"nodes"`
@@ -98,7 +98,7 @@ func (r *gridRoutes) grid(ctx context.Context, in *gridInput) (*gridOutput, erro
 	return output, nil
 }
 
-// tagOf is the revision of the nodes and, where there are columns, a digest of them.
+// tagOf returns the ETag of a grid: its revision, plus a digest of its columns if it has any.
 func tagOf(grid *Grid) (string, error) {
 	if grid.Batches == nil && grid.Attributes == nil {
 		return grid.Revision, nil
@@ -110,7 +110,7 @@ func tagOf(grid *Grid) (string, error) {
 	return grid.Revision + "." + base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:12]), nil
 }
 
-// hasTag reports whether a header If-None-Match has the tag, of a compressed answer or not.
+// hasTag reports whether an If-None-Match header has the tag, with or without the suffix of compressed answers.
 func hasTag(header, tag string) bool {
 	for item := range strings.SplitSeq(header, ",") {
 		item = strings.Trim(strings.TrimPrefix(strings.TrimSpace(item), "W/"), `"`)
@@ -122,12 +122,12 @@ func hasTag(header, tag string) bool {
 }
 
 const (
-	maxAttributes = 32   // of a grid: agents report what they like
-	nodesAtOnce   = 5000 // read of a cluster
+	maxAttributes = 32   // per grid; agents may report any number
+	nodesAtOnce   = 5000 // per read of the store
 )
 
-// attributes are those of the nodes of a run that are texts, numbers or booleans, by name. They take much memory while they are read: who asks
-// at the same time gets the same.
+// attributes returns a column for each attribute of a run's nodes that is a string, a number or a boolean. Reading them takes much memory, so
+// concurrent requests share one read.
 func (r *gridRoutes) attributes(ctx context.Context, id string, grid *live.Grid) (map[string]Column[string], error) {
 	run, err := r.runs.Target(ctx, id)
 	if err != nil {
@@ -137,7 +137,7 @@ func (r *gridRoutes) attributes(ctx context.Context, id string, grid *live.Grid)
 		return nil, err
 	}
 	columns, err, _ := r.columns.Do(run.Cluster+"/"+grid.Revision, func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit.ReadTimeout) // the first one may leave
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit.ReadTimeout) // the first caller may leave
 		defer cancel()
 		return r.readAttributes(ctx, run.Cluster, grid.Nodes)
 	})
@@ -174,7 +174,7 @@ func (r *gridRoutes) readAttributes(ctx context.Context, cluster string, names [
 	return columns, nil
 }
 
-// attributeText is a text, a number or a boolean as text, and "" for anything else.
+// attributeText formats a string, a number or a boolean. It returns "" for anything else.
 func attributeText(value any) string {
 	switch value.(type) {
 	case string, bool, int64, float64:
@@ -190,7 +190,7 @@ type stageGridInput struct {
 	PassNumber int    `query:"pass_number" default:"1" minimum:"1"`
 }
 
-// StageGrid is the part of each node in one stage. A node that the stage is not for has no state. Before the stage opens, none has.
+// StageGrid has each node's part in one stage. A node has no state if the stage is not for it, or has not opened yet.
 type StageGrid struct {
 	Revision string             `json:"revision" doc:"Of the run's grid."`
 	Seq      int64              `json:"seq" doc:"The states are at least as new as this event of the run."`
@@ -199,7 +199,7 @@ type StageGrid struct {
 }
 
 func (r *gridRoutes) stageGrid(ctx context.Context, in *stageGridInput) (*oneOutput[*StageGrid], error) {
-	// Reading the nodes takes much memory: who asks at the same time gets the same.
+	// Reading the nodes takes much memory, so concurrent requests share one read.
 	grid, err, _ := r.columns.Do(fmt.Sprintf("%#v", *in), func() (any, error) {
 		run, nodes, after, err := r.runs.Heads(context.WithoutCancel(ctx), in.ID)
 		if err != nil {
@@ -217,12 +217,12 @@ func (r *gridRoutes) stageGrid(ctx context.Context, in *stageGridInput) (*oneOut
 	return &oneOutput[*StageGrid]{Body: grid.(*StageGrid)}, nil
 }
 
-// recordIndex returns the place of a stage's record in the run, or -1. Ended passes of one kind share the record of the last.
+// recordIndex returns the index of a stage's record in the run, or -1. Ended passes of one kind share the record of the last one.
 func recordIndex(run *record.Run, name string, pass record.PassKind, number int) int {
 	return slices.IndexFunc(run.Stages, func(st record.RunStage) bool { return st.Name == name && st.Pass == pass && st.PassNumber >= number })
 }
 
-// gridOfStage sorts nodes, and returns their parts in the stage whose record is at an index.
+// gridOfStage sorts nodes, and returns their parts in the stage run.Stages[at].
 func gridOfStage(run *record.Run, at int, nodes []record.RunNode, seq int64) *StageGrid {
 	slices.SortFunc(nodes, func(a, b record.RunNode) int { return record.CompareIDs(a.Node, b.Node) })
 	stage, names := &run.Stages[at], make([]string, len(nodes))
@@ -259,8 +259,8 @@ func gridOfStage(run *record.Run, at int, nodes []record.RunNode, seq int64) *St
 	return &StageGrid{Revision: live.Revision(names), Seq: seq, States: states.column(), Batches: batches.column()}
 }
 
-// unlistedState returns the state of a node that has no entry in a stage, or "" if the stage is not for it.
-// A stage that is simply for all nodes of its pass makes a node's entry only at its turn.
+// unlistedState returns the state of a node that has no entry in a stage, or "" if the stage is not for it. A stage that takes all nodes of
+// its pass creates a node's entry only when it is the node's turn.
 func unlistedState(stage *record.RunStage, n *record.RunNode) record.NodeState {
 	open := n.State == record.NodePending || n.State == record.NodeWaiting
 	if stage.State == record.StageRunning {

@@ -31,7 +31,7 @@ func (s *server) registerHealth() {
 
 func (s *server) getLeader(ctx context.Context, _ *struct{}) (*oneOutput[election.Leader], error) {
 	leader, known := s.Leader()
-	if !known || s.Instance != "" && leader.Instance == s.Instance && s.leader.controller() == nil { // without etcd, it never sees its own key go
+	if !known || s.Instance != "" && leader.Instance == s.Instance && s.leader.controller() == nil { // a leader that has lost etcd never sees its own key expire
 		return nil, s.leader.noLeader(ctx)
 	}
 	return &oneOutput[election.Leader]{Body: leader}, nil
@@ -72,7 +72,7 @@ func (s *server) readyz(ctx context.Context, _ *struct{}) (*oneOutput[Health], e
 	return &oneOutput[Health]{Body: health}, nil
 }
 
-// NoLeaderKnown is the reason for which a replica is not ready that only repeats that none leads.
+// NoLeaderKnown is the reason that Config.NotReady gives if no leader is known. The answer "no replica leads" does not repeat it.
 const NoLeaderKnown = "the leader: none is known"
 
 type status struct {

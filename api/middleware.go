@@ -20,15 +20,15 @@ import (
 	"github.com/replicante-io/playbooks/web"
 )
 
-// maxSmallBody bounds the bodies of nodes, and of those who have not logged in. It is less than what the server reads of a body without
-// waiting for others, so that they cannot take the room that the bodies of callers need.
+// maxSmallBody bounds the bodies of nodes and of callers without a login. The server reads a body of this size without taking from its shared
+// budget, so these requests cannot crowd out others.
 const maxSmallBody = 12 << 10
 
-// uploadTypes are the types that playbooks are sent as.
+// uploadTypes are the media types of an upload.
 var uploadTypes = []string{transport.MediaTypeJSON, "application/yaml", "application/x-yaml", "text/yaml", "text/x-yaml", "multipart/form-data"}
 
-// Guard is for the server of a handler of New: it refuses what the API does not take from browsers and strangers. names are
-// those under which the server is reached.
+// Guard returns the guard for the server around New's handler. It refuses what the API does not take from browsers and strangers. names are
+// the host names of the server.
 func Guard(names []string) *transport.Guard {
 	return &transport.Guard{
 		Names: names,
@@ -47,13 +47,13 @@ func Guard(names []string) *transport.Guard {
 	}
 }
 
-// isUpload reports whether a request sends playbooks.
+// isUpload reports whether a request sends documents.
 func isUpload(r *http.Request) bool {
 	path := strings.TrimSuffix(r.URL.Path, "/consequence")
 	return path == "/api/v1/apply" || path == "/api/v1/validate"
 }
 
-// middleware is around every request: a panic, and a path or method that is not served, are answered with a problem.
+// middleware wraps every request. It identifies the caller, and answers a panic, an unknown path or a wrong method with a problem.
 func (s *server) middleware(mux *http.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		out := &startedWriter{ResponseWriter: w}
@@ -73,8 +73,7 @@ func (s *server) middleware(mux *http.ServeMux) http.Handler {
 			problem.New(http.StatusInternalServerError, problem.CodeInternal, "internal error: see the log of this replica").Write(w)
 		}()
 		s.Log.Trace("request", "method", r.Method, "path", r.URL.Path)
-		// Unless a handler says otherwise, an answer is for its caller alone and, opened in a browser, no page: nobody frames it, and nothing
-		// in it is run.
+		// By default an answer is not cached. A browser must not frame it, or run anything in it. Handlers may override this.
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
@@ -99,7 +98,7 @@ func (s *server) middleware(mux *http.ServeMux) http.Handler {
 	})
 }
 
-// notServed answers a request that the mux has no pattern for. handler is the mux's own, which answers in plain text.
+// notServed answers a request that matches no pattern. handler is the mux's fallback, which would answer in plain text.
 func notServed(handler http.Handler, w http.ResponseWriter, r *http.Request) {
 	answer := &problem.Recorder{Headers: http.Header{}}
 	handler.ServeHTTP(answer, r)
@@ -140,8 +139,8 @@ func (w *startedWriter) Write(body []byte) (int, error) {
 // Unwrap is for http.ResponseController.
 func (w *startedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// isPage reports whether a request is for the page, which has the same text for everybody, or for a file of it. Which paths have a screen
-// is known by the page.
+// isPage reports whether a request is for the web page or one of its files, which are the same for everybody. Only the page knows which paths
+// have a screen.
 func isPage(r *http.Request, served bool) bool {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return false
@@ -150,7 +149,7 @@ func isPage(r *http.Request, served bool) bool {
 		!served && !strings.HasPrefix(r.URL.Path, "/api/") && strings.Contains(r.Header.Get("Accept"), "text/html")
 }
 
-// boundReads is the middleware of reads: an answer has its place until it is sent, or, of a stream, until that begins.
+// boundReads is the middleware of reads. A read keeps its place until its answer is sent; a stream keeps it until it begins.
 func (s *server) boundReads(ctx huma.Context, next func(huma.Context)) {
 	_, w := humago.Unwrap(ctx)
 	if isStream(ctx) {
@@ -174,31 +173,30 @@ func (s *server) boundReads(ctx huma.Context, next func(huma.Context)) {
 	next(huma.WithValue(ctx, leaveKey{}, leave))
 }
 
-// leaveKey is of a func() in the context of a read, with which that leaves its place early.
+// leaveKey holds a func() in the context of a read. Calling it gives up the read's place early.
 type leaveKey struct{}
 
-// minCompressed is the size from which an answer is compressed: a smaller one fits into one packet anyway.
+// minCompressed is the smallest answer that is compressed. A smaller one fits into one packet anyway.
 const minCompressed = 1024
 
 // compressed compresses the JSON of a handler for clients that accept it.
 //
-// The length of a compressed answer can betray a secret in it to who sees the connection and can make the victim's browser repeat the
-// request with a guess in it (BREACH). Here, neither is there: answers in JSON have no secrets (of tokens and sessions not even the hashes),
-// and what another site makes a browser request comes without its session, whose cookie is SameSite. Pages, which may have secrets of the
-// login, are not compressed.
+// The length of a compressed answer can leak a secret (BREACH). That needs a secret in the answer, and a browser that another site can make
+// repeat the request. Neither applies here. JSON answers have no secrets, not even the hashes of tokens. Requests from other sites carry no
+// session, because its cookie is SameSite. HTML pages may have secrets of the login, and are not compressed.
 var compressed = func() func(http.Handler) http.HandlerFunc {
 	wrap, err := gzhttp.NewWrapper(gzhttp.MinSize(minCompressed), gzhttp.CompressionLevel(gzip.BestSpeed), gzhttp.EnableZstd(false),
 		gzhttp.ContentTypes([]string{transport.MediaTypeJSON, "application/openapi+json", "application/schema+json"}), gzhttp.SuffixETag(compressedTag))
 	if err != nil {
-		panic(err) // of constants: a mistake in this package
+		panic(err) // the options are constants, so this is a bug
 	}
 	return wrap
 }()
 
-// compressedTag is at the end of the ETag of a compressed answer, whose bytes are others.
+// compressedTag ends the ETag of a compressed answer, because its bytes differ.
 const compressedTag = "-gzip"
 
-// compressAnswers is the middleware of all operations. Streams are left alone: each of their messages has to leave at once.
+// compressAnswers is the middleware of all operations. It skips streams, whose messages must be sent at once.
 func compressAnswers(ctx huma.Context, next func(huma.Context)) {
 	if isStream(ctx) {
 		next(ctx)

@@ -72,7 +72,7 @@ func (in *nodeInput) target() access.Target { return access.Target{Cluster: in.C
 
 func (in *nodeInput) key() record.NodeKey { return record.NodeKey{Cluster: in.Cluster, Node: in.Node} }
 
-// notFound names the node where err is that it does not exist.
+// notFound names the node if err is store.ErrNotFound.
 func (in *nodeInput) notFound(err error) error {
 	if errors.Is(err, store.ErrNotFound) {
 		return problem.NotFound(in.unknown())
@@ -84,7 +84,8 @@ func (in *nodeInput) unknown() string {
 	return fmt.Sprintf("there is no known node %q of cluster %q", in.Node, in.Cluster)
 }
 
-// otherCase names the node whose id differs only in its letters' case, among the first of the cluster.
+// otherCase returns the failure for an unknown node. It suggests a node whose id differs only in case, if one of the cluster's first nodes
+// does.
 func (in *nodeInput) otherCase(ctx context.Context, from store.Store) error {
 	known, _, err := from.Nodes(ctx, in.Cluster, store.Page{Limit: 1000})
 	if at := slices.IndexFunc(known, func(n record.Node) bool { return strings.EqualFold(n.NodeID, in.Node) }); err == nil && at >= 0 {

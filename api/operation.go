@@ -16,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// register adds an operation of /api/v1, which its caller needs a right for. Its errors become problems, and its context has a deadline.
+// register adds an operation under /api/v1. It checks the caller's right, sets a deadline, turns errors into problems, and audits refusals.
 func register[I, O any](s *server, op huma.Operation, needs right[I], answer func(context.Context, *I) (*O, error)) {
 	op.Path = "/api/v1" + op.Path
 	op.MaxBodyBytes = MaxBody + 1 // the server's limit is reached first
@@ -48,10 +48,10 @@ func register[I, O any](s *server, op huma.Operation, needs right[I], answer fun
 		}
 		failure := problem.Of(ctx, err, s.Log)
 		switch {
-		case failure == auth.ErrManyLogins: // there are entries enough
+		case failure == auth.ErrManyLogins: // the audit has enough of these
 		case failure.Status == http.StatusForbidden:
 			s.gate.RecordRefusal(ctx, op.OperationID, needs.about(ctx, input), record.AuditDenied, failure)
-		case audited && failure.Status < http.StatusInternalServerError: // else it may have been carried out
+		case audited && failure.Status < http.StatusInternalServerError: // a write that fails with 5xx may have been carried out
 			s.gate.RecordRefusal(ctx, op.OperationID, needs.about(ctx, input), record.AuditRejected, failure)
 		}
 		return nil, failure
@@ -61,10 +61,9 @@ func register[I, O any](s *server, op huma.Operation, needs right[I], answer fun
 // right is what an operation with inputs of type I needs: a permission on something.
 type right[I any] struct {
 	permission access.Permission
-	// target is on what; nil: the handler asks for it by allow, and the permission is needed on anything at least. ErrNotFound leaves
-	// it to the handler to say that there is no such thing.
+	// target returns what the permission is needed on; see Rights.Check. If it is nil, the handler must check the exact target itself.
 	target func(context.Context, *I) (access.Target, error)
-	// run is the run that the input names; nil: none.
+	// run returns the id of the run that the input names. It may be nil.
 	run func(*I) string
 }
 
@@ -76,7 +75,7 @@ func (r right[I]) check(ctx context.Context, rights *auth.Rights, in *I) error {
 	return rights.Check(ctx, r.permission, func() (access.Target, error) { return r.target(ctx, in) })
 }
 
-// about is what a request was about that was refused, as far as that is known.
+// about returns the audit target of a refused request, as far as it is known.
 func (r right[I]) about(ctx context.Context, in *I) (about record.AuditTarget) {
 	if r.run != nil {
 		about.RunID = r.run(in)
@@ -90,19 +89,20 @@ func (r right[I]) about(ctx context.Context, in *I) (about record.AuditTarget) {
 	return about
 }
 
-// somewhere is a right on anything; what is asked for exactly is checked, or left out of the answer, by the handler.
+// somewhere needs the permission on anything. The handler checks the exact target, or filters its answer.
 func somewhere[I any](permission access.Permission) right[I] { return right[I]{permission: permission} }
 
+// on needs the permission on a target that must be looked up.
 func on[I any](permission access.Permission, target func(context.Context, *I) (access.Target, error)) right[I] {
 	return right[I]{permission: permission, target: target}
 }
 
-// onKnown is a right on something that the input names.
+// onKnown needs the permission on a target that the input names.
 func onKnown[I any](permission access.Permission, target func(*I) access.Target) right[I] {
 	return on(permission, func(_ context.Context, in *I) (access.Target, error) { return target(in), nil })
 }
 
-// onRun is a right on the run that the input names. A run that the caller may not read about is one that does not exist.
+// onRun needs the permission on the run that the input names. If the caller may not read the run, the answer says that it does not exist.
 func onRun[I any](s *server, permission access.Permission, id func(*I) string) right[I] {
 	needs := on(permission, func(ctx context.Context, in *I) (access.Target, error) {
 		target, err := s.runs.Target(ctx, id(in))
@@ -124,6 +124,7 @@ const (
 	audited = "audited" // it stores something
 )
 
+// write marks an operation that stores something. The leader carries it out once under its key, and it is audited.
 func write(op huma.Operation) huma.Operation {
 	op = onLeader(op)
 	op.Metadata[audited] = true
@@ -132,7 +133,7 @@ func write(op huma.Operation) huma.Operation {
 	return op
 }
 
-// onLeader is an operation that only the leader can carry out; what it does may be repeated.
+// onLeader marks an operation that only the leader can carry out, and that is safe to repeat.
 func onLeader(op huma.Operation) huma.Operation {
 	op.Metadata = map[string]any{writes: true}
 	op.Parameters = []*huma.Param{{Name: auth.HeaderOnBehalf, In: "header", Schema: &huma.Schema{Type: huma.TypeString},
@@ -140,14 +141,14 @@ func onLeader(op huma.Operation) huma.Operation {
 	return op
 }
 
-// all is the target of what is about every cluster and playbook.
+// all returns the target that stands for every cluster and playbook.
 func all[I any](*I) access.Target { return access.Target{} }
 
 type idInput struct {
 	ID string `path:"id"`
 }
 
-// PageInput selects a page. It is exported for huma, which ignores embedded structs that are not.
+// PageInput selects a page. It is exported because huma ignores unexported embedded structs.
 type PageInput struct {
 	Limit  int    `query:"limit" default:"100" minimum:"1" maximum:"1000"`
 	Cursor string `query:"cursor" doc:"The next_cursor of the page before."`
@@ -159,7 +160,7 @@ func (p *PageInput) page() store.Page { return store.Page{Limit: p.Limit, Cursor
 type List[T any] struct {
 	Items      []T    `json:"items"`
 	NextCursor string `json:"next_cursor"`
-	// Partial is true where the leader answers from memory, with its unfinished runs only.
+	// Partial is true if the leader answers from memory, with only its unfinished runs.
 	Partial bool `json:"partial,omitempty" doc:"The primary store does not answer: only unfinished runs are listed."`
 }
 
@@ -167,7 +168,7 @@ type listOutput[T any] struct {
 	Body List[T]
 }
 
-// list is the answer for a page that the store has read.
+// list returns the answer for a page from the store.
 func list[T any](items []T, next string, err error) (*listOutput[T], error) {
 	if errors.Is(err, store.ErrConflict) {
 		return nil, problem.New(http.StatusBadRequest, problem.CodeBadCursor, "query.cursor is not the next_cursor of an earlier page")
@@ -181,7 +182,7 @@ func list[T any](items []T, next string, err error) (*listOutput[T], error) {
 	return &listOutput[T]{Body: List[T]{Items: items, NextCursor: next}}, nil
 }
 
-// withTexts returns the items, each as fill returns it.
+// withTexts returns a new slice with fill applied to each item.
 func withTexts[T any](items []T, fill func(T) T) []T {
 	out := make([]T, len(items))
 	for i := range items {

@@ -25,11 +25,11 @@ import (
 // othersTimeout is how long another replica may take to say whether it knows a document.
 const othersTimeout = 3 * time.Second
 
-// Others are the other replicas of an installation. While it is upgraded, they do not all know the same playbooks: any of them may lead
-// next, so that the leader accepts only what all know.
+// Others asks the other replicas of an installation which documents they understand. During an upgrade their versions differ, and any of them
+// may lead next. So the leader accepts only what all of them understand.
 type Others struct {
 	Replicas func() []election.Leader
-	// Name and Version are this replica's.
+	// Name and Version describe this replica.
 	Name, Version string
 	client        *http.Client
 	log           hclog.Logger
@@ -42,8 +42,8 @@ func NewOthers(replicas func() []election.Leader, name, version string, tls *tra
 	})}
 }
 
-// Know rejects documents that a replica of another version does not know, by asking each. One that does not answer is no reason: should it
-// lead before it is upgraded, it leaves the runs alone that it does not know.
+// Know asks each replica of another version, and rejects documents that one of them does not understand. It ignores a replica that does not
+// answer. If that replica leads before it is upgraded, it leaves alone the runs that it does not understand.
 func (o *Others) Know(ctx context.Context, documents record.Documents) error {
 	others := slices.DeleteFunc(o.Replicas(), func(r election.Leader) bool { return r.Version == o.Version })
 	if len(others) == 0 {
@@ -92,7 +92,7 @@ func (o *Others) Know(ctx context.Context, documents record.Documents) error {
 	return &record.RejectedError{Code: record.CodeUnknownFeature, Data: about, Problems: first}
 }
 
-// ask returns what another replica finds wrong with documents. Their text is ours, so that places in it mean nothing to others.
+// ask returns the problems that another replica finds in documents. It drops lines and columns, because the user never sees this text.
 func (o *Others) ask(ctx context.Context, other election.Leader, text []byte) (record.Problems, error) {
 	request, err := http.NewRequestWithContext(transport.ExpectController(ctx), http.MethodPost,
 		strings.TrimSuffix(other.Advertise, "/")+"/api/v1/validate", bytes.NewReader(text))

@@ -29,7 +29,7 @@ type documentRoutes struct {
 	actions actionIndex
 }
 
-// once calls do once under the request's key. A repeated request gets the answer that do has stored as JSON.
+// once calls do once under the request's key. do must store its answer as JSON; a repeated request gets that answer.
 func once[T any](ctx context.Context, r *documentRoutes, do func(context.Context, *record.RequestRecord) (T, error)) (T, error) {
 	replay := func(_ context.Context, done record.IdempotencyRecord) (answer T, err error) {
 		return answer, json.Unmarshal([]byte(done.Answer), &answer)
@@ -126,7 +126,7 @@ type Playbook struct {
 	Kind string `json:"kind" doc:"Playbook or Campaign."`
 }
 
-// withKinds returns revisions as lists have them: with their kinds, and without their texts.
+// withKinds prepares revisions for a list: it adds their kinds, and drops their texts.
 func withKinds(revisions []record.Playbook) []Playbook {
 	items := make([]Playbook, len(revisions))
 	for i := range revisions {
@@ -190,13 +190,13 @@ func withDocuments(op huma.Operation) huma.Operation {
 	return op
 }
 
-// warnedPlaybook is a revision with what whoever starts it should know; upload.WarnedSchedule is a schedule with what the revision lacks that it starts.
+// warnedPlaybook is a revision with the warnings to show before it is started.
 type warnedPlaybook struct {
 	Playbook
 	Warnings []record.Error `json:"warnings,omitempty"`
 }
 
-// addWarnings adds warnings to those that a plan has.
+// addWarnings adds the warnings that a plan does not have yet.
 func addWarnings(plan *record.Plan, warnings []record.Error) {
 	for _, w := range warnings {
 		if !slices.ContainsFunc(plan.Warnings, func(had record.Error) bool { return had.Code == w.Code && text.Error(&had) == w.Message }) {

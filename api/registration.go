@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// hub holds the lasting connections of a replica. An error of its Accept methods says why it takes none now.
+// hub holds the lasting connections of a replica. An error from an Accept method says why it cannot take one now.
 type hub interface {
 	AcceptRegistration(allowed func(cluster, node string) error) (transport.ServeUpgraded, error)
 	AcceptAgent(header http.Header, allowed func(cluster, node string) error) (transport.ServeUpgraded, error)
@@ -46,11 +46,11 @@ func (s *server) relay(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// acceptUpgrade returns what serves the connection of a request once it has changed to protocol.
+// acceptUpgrade returns the function that serves a request's connection after its upgrade to protocol.
 func (s *server) acceptUpgrade(r *http.Request, protocol string) (transport.ServeUpgraded, *Failure) {
 	caller := auth.CallerOf(r.Context())
 	peer, proven := transport.PeerOf(r.Context())
-	unproven := caller.Kind == record.CallerAnonymous // where nobody has to log in
+	unproven := caller.Kind == record.CallerAnonymous // no login is required
 	var serve transport.ServeUpgraded
 	var err error
 	switch {
@@ -79,7 +79,7 @@ func (s *server) acceptUpgrade(r *http.Request, protocol string) (transport.Serv
 	return serve, nil
 }
 
-// mayRegister returns why a caller may not register a node: only its own agent may, where callers have certificates.
+// mayRegister returns a check of whether the caller may register a node. If callers log in, only the node's own agent may.
 func mayRegister(caller record.Caller) func(cluster, node string) error {
 	return func(cluster, node string) error {
 		if caller.Kind == record.CallerAnonymous || caller.Kind == record.CallerNode && caller.Name == cluster+"/"+node {

@@ -23,8 +23,8 @@ import (
 const (
 	// briefNodes is how many nodes of each stage keep their steps in a brief plan.
 	briefNodes = 1000
-	// A plan that took longer than cheapPlan is given to further readers for planReuse times as long as it took.
-	// Those who watch a large run thus get a small share of a processor, however many they are.
+	// If a plan took longer than cheapPlan, it is reused for planReuse times as long as it took. So the watchers of a large run take only a small
+	// share of a processor, however many they are.
 	cheapPlan = 100 * time.Millisecond
 	planReuse = 10
 	// maxKeptPlans bounds how many plans are kept for that.
@@ -91,7 +91,7 @@ func briefStages(stages []record.PlanStage) []record.PlanStage {
 	return stages
 }
 
-// runPlans makes the plans of runs. They have places of their own, so that open pages never hold up the plan of a start or of an approval.
+// runPlans makes the plans of existing runs. It has its own places, so that open pages never delay the plan of a start or of an approval.
 type runPlans struct {
 	known, fresh limit.Places
 	flights      singleflight.Group
@@ -100,12 +100,12 @@ type runPlans struct {
 	kept map[string]record.Plan // by position
 }
 
-// positionOf changes when an earlier plan of a run would mislead. Further batches of the open stage do not change it.
+// positionOf returns a key that changes when an earlier plan of the run would mislead. Further batches of the open stage do not change it.
 func positionOf(run *record.Run) string {
 	return fmt.Sprint(run.ID, run.State, run.Pass, run.PassNumber, run.StageIndex, run.Outcome, run.OpenStage() != nil, run.LastCommand)
 }
 
-// get returns the plan of a run. Those who ask at the same time share it, and must not change it.
+// get returns the plan of a run. Concurrent callers share it, and must not change it.
 func (p *runPlans) get(ctx context.Context, c controller, run *record.Run, fresh bool) (record.Plan, error) {
 	position, room := positionOf(run), p.fresh
 	if !fresh {
@@ -118,7 +118,7 @@ func (p *runPlans) get(ctx context.Context, c controller, run *record.Run, fresh
 		room = p.known
 	}
 	plan, err, _ := p.flights.Do(fmt.Sprint(position, fresh), func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout) // the first one may leave
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout) // the first caller may leave
 		defer cancel()
 		waiting, stop := context.WithTimeout(ctx, limit.ReadTimeout)
 		defer stop()

@@ -49,7 +49,7 @@ type runsInput struct {
 	PageInput
 }
 
-// Bounds of a search for a part of a text. A page that reaches one may be short or empty, and has a cursor.
+// Bounds of a text search. A page that reaches a bound may be short or empty, but has a cursor.
 const (
 	maxSearchWords = 8
 	searchScan     = 5000 // runs that one read of the store looks at
@@ -104,7 +104,7 @@ func (s *server) listRuns(ctx context.Context, in *runsInput) (*listOutput[recor
 	if err != nil {
 		return nil, err
 	}
-	filter.NoChildren = s.rights.SeesAll(ctx) && !in.Children && in.Campaign == "" && in.Cluster == "" // others would see neither a campaign nor its children
+	filter.NoChildren = s.rights.SeesAll(ctx) && !in.Children && in.Campaign == "" && in.Cluster == "" // a caller who cannot see a campaign still gets its children
 	filter.For = s.rights.Reader(ctx).For
 	sees := s.rights.Sees(ctx)
 	keep := func(run *record.Run) bool { return sees(run.Cluster, run.Playbook.Name) }
@@ -145,7 +145,7 @@ func (s *server) runNode(ctx context.Context, in *runNodeInput) (*oneOutput[reco
 	return &oneOutput[record.RunNode]{Body: text.ForNode(s.rights.VisibleNode(ctx, node))}, problem.NoRunNode(in.ID, in.Node, err)
 }
 
-// shownRun returns a run as callers get it: with its texts, and without the logins whose rights a campaign remembers.
+// shownRun returns a run as callers get it. It adds the texts, and drops the logins that a campaign keeps for checking rights.
 func shownRun(run record.Run) record.Run {
 	if run.Campaign != nil {
 		campaign := *run.Campaign

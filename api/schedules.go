@@ -73,7 +73,7 @@ func (r *documentRoutes) schedules(ctx context.Context, in *PageInput) (*listOut
 	return list(warned, next, err)
 }
 
-// addRunStates says what the last run of each schedule is now and, with results, every run that its results name.
+// addRunStates fills in the state of each schedule's last run. With results, it also fills in the states of the runs in its results.
 func (r *documentRoutes) addRunStates(ctx context.Context, schedules []record.Schedule, results bool) error {
 	var ids []string
 	for i := range schedules {
@@ -146,7 +146,7 @@ func (r *documentRoutes) suspend(suspended bool) func(context.Context, *nameInpu
 	}
 }
 
-// scheduleWithTexts is a schedule with its next due time and the texts for people.
+// scheduleWithTexts adds the next due time and the texts for people.
 func scheduleWithTexts(schedule record.Schedule) record.Schedule {
 	schedule = text.ForSchedule(schedule)
 	if !schedule.Spec.Suspended {
@@ -155,7 +155,8 @@ func scheduleWithTexts(schedule record.Schedule) record.Schedule {
 	return schedule
 }
 
-// nextDue is the next due time of a schedule; one that has come is about to be decided.
+// nextDue returns the first due time of a schedule after now, or nil. It skips a time that has already come: the leader is about to decide on
+// it.
 func nextDue(schedule *record.Schedule, now time.Time) *time.Time {
 	times, err := playbook.TimesOf(&schedule.Spec)
 	if err != nil {
@@ -178,15 +179,15 @@ func (r *documentRoutes) freezes(ctx context.Context, in *PageInput) (*listOutpu
 	return list(withTexts(items, freezeNow), next, err)
 }
 
-// isFrozenBy reports whether a freeze is for a cluster with these labels.
+// isFrozenBy reports whether a freeze applies to a cluster with these labels.
 func isFrozenBy(freeze *record.Freeze, cluster string, labels map[string]string) bool {
 	return record.MatchesCluster(freeze.Spec.Clusters, cluster) && freeze.Spec.Selector.Selects(labels)
 }
 
-// freezeNow is a freeze with whether it holds.
+// freezeNow adds whether a freeze holds now, and when that changes.
 func freezeNow(freeze record.Freeze) record.Freeze {
 	period, err := playbook.PeriodOf(&freeze.Spec)
-	if err != nil { // of a later version
+	if err != nil { // a later version has stored it
 		return freeze
 	}
 	now := record.Now()

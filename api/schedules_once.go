@@ -28,11 +28,11 @@ type laterInput struct {
 
 func (in *laterInput) request() *record.RunRequest { return &in.Body.RunRequest }
 
-// startWithin is how late a run starts at most that was requested for a time.
+// startWithin is how late a run may start after its requested time.
 const startWithin = "1h"
 
-// startLater makes the schedule that starts a run once. Whoever may start the run may do so: nothing is replaced, and the request is checked as one
-// for a run that starts now.
+// startLater makes a schedule that starts a run once. The right to start the run is enough, because nothing is replaced. It checks the request
+// like an immediate start.
 func (r *documentRoutes) startLater(ctx context.Context, in *laterInput) (*oneOutput[upload.WarnedSchedule], error) {
 	name, err := once(ctx, r, func(ctx context.Context, written *record.RequestRecord) (string, error) {
 		return r.storeLater(ctx, &in.Body, written)
@@ -43,7 +43,7 @@ func (r *documentRoutes) startLater(ctx context.Context, in *laterInput) (*oneOu
 	return r.schedule(ctx, &nameInput{Name: name})
 }
 
-// storeLater checks the request and stores the schedule. It returns the name that it has given it.
+// storeLater checks the request, stores the schedule, and returns its name.
 func (r *documentRoutes) storeLater(ctx context.Context, later *LaterRun, written *record.RequestRecord) (string, error) {
 	if err := r.checkLater(ctx, later); err != nil {
 		return "", err
@@ -70,7 +70,7 @@ func (r *documentRoutes) storeLater(ctx context.Context, later *LaterRun, writte
 	if later.IfBusy == "queue" {
 		schedule.Spec.IfRunning = record.IfRunningQueue
 	}
-	r.naming.Lock() // two requests do not get the same name
+	r.naming.Lock() // so that two requests never get the same name
 	defer r.naming.Unlock()
 	if schedule.Name, err = r.freeName(ctx, later); err != nil {
 		return "", err
@@ -83,7 +83,7 @@ func (r *documentRoutes) storeLater(ctx context.Context, later *LaterRun, writte
 	return schedule.Name, nil
 }
 
-// checkLater rejects what cannot be started later, or not at that time.
+// checkLater rejects a request that cannot be scheduled, or not for that time.
 func (r *documentRoutes) checkLater(ctx context.Context, later *LaterRun) error {
 	if err := r.starts.checkStart(ctx, &later.RunRequest); err != nil {
 		return err
@@ -105,7 +105,7 @@ func (r *documentRoutes) checkLater(ctx context.Context, later *LaterRun) error 
 	case len(later.Nodes) > 0:
 		return problem.BadRequest("body.at cannot be given together with the clusters of a campaign in nodes; give a pattern as cluster")
 	}
-	return nil // a campaign passes over frozen clusters
+	return nil // a campaign skips frozen clusters
 }
 
 // checkFrozenLater rejects a start at a time when its cluster is frozen.
@@ -132,12 +132,12 @@ func (r *documentRoutes) checkFrozenLater(ctx context.Context, later *LaterRun) 
 	return nil
 }
 
-// whereOf is the expression that selects the nodes of a request.
+// whereOf returns the expression that selects the nodes of a request.
 func whereOf(start *record.RunRequest) string {
 	if len(start.Nodes) == 0 {
 		return start.Where
 	}
-	nodes, _ := json.Marshal(start.Nodes) // strings, which CEL writes as JSON does
+	nodes, _ := json.Marshal(start.Nodes) // a JSON list of strings is valid CEL
 	where := "node.id in " + string(nodes)
 	if start.Where != "" {
 		where += " && (" + start.Where + ")"
@@ -145,9 +145,9 @@ func whereOf(start *record.RunRequest) string {
 	return where
 }
 
-// freeName is a name for the schedule of a request that no schedule has, such as restart-20261229-0300.
+// freeName returns an unused name for the schedule of a request, such as restart-20261229-0300.
 func (r *documentRoutes) freeName(ctx context.Context, later *LaterRun) (string, error) {
-	const most = 63 // of a DNS label
+	const most = 63 // the length of a DNS label
 	at := later.At.Format("-20060102-1504")
 	for n := 1; ; n++ {
 		end := at

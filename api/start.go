@@ -47,10 +47,10 @@ func (in *startInput) request() *record.RunRequest { return &in.Body }
 
 const (
 	maxWhere      = 16 << 10 // bytes
-	maxStartNodes = 1000     // that a request names
+	maxStartNodes = 1000     // nodes that a request may name
 )
 
-// checkStart rejects a request for a run, or for the plan of one, that is not complete or too large.
+// checkStart rejects a request for a run or a plan that is incomplete or too large.
 func (r *startRoutes) checkStart(ctx context.Context, start *record.RunRequest) error {
 	if err := r.defaultCluster(ctx, start); err != nil {
 		return err
@@ -84,12 +84,12 @@ func (r *startRoutes) checkStart(ctx context.Context, start *record.RunRequest) 
 	return checkParamsVisible(ctx)
 }
 
-// checkParamsVisible refuses params with characters that look like a space or like nothing, as apply refuses them in a document: who means one writes an
-// escape, such as \u00a0.
+// checkParamsVisible refuses params with characters that are invisible or look like a space, as apply does in documents. A caller who means
+// such a character writes an escape, such as \u00a0.
 func checkParamsVisible(ctx context.Context) error {
 	body, _ := ctx.Value(bodyKey{}).([]byte)
 	var sent struct{ Params map[string]json.RawMessage }
-	if json.Unmarshal(body, &sent) != nil { // there is none
+	if json.Unmarshal(body, &sent) != nil { // the request has no body
 		return nil
 	}
 	problems := playbook.CheckWritten(sent.Params)
@@ -121,13 +121,13 @@ func (r *startRoutes) plan(ctx context.Context, in *startInput) (*oneOutput[reco
 	if err != nil {
 		return nil, err
 	}
-	if of, err := r.Store.Playbook(ctx, plan.Playbook.Name, plan.Playbook.Revision); err == nil { // the plan is worth more than its warnings
+	if of, err := r.Store.Playbook(ctx, plan.Playbook.Name, plan.Playbook.Revision); err == nil { // on an error, answer without the warnings
 		addWarnings(&plan, r.uploads.WarningsOf(&of))
 	}
 	return &oneOutput[record.Plan]{Body: plan}, nil
 }
 
-// planStart asks the leader what a start would do. A draft, unless it is nil, stands in for the stored playbook.
+// planStart asks the leader what a start would do. If draft is not nil, it replaces the stored playbook.
 func (r *startRoutes) planStart(ctx context.Context, start record.RunRequest, draft *record.Playbook) (record.Plan, error) {
 	if err := r.checkStart(ctx, &start); err != nil {
 		return record.Plan{}, err
@@ -149,7 +149,7 @@ func (r *startRoutes) planStart(ctx context.Context, start record.RunRequest, dr
 	return text.ForPlan(r.rights.VisiblePlan(ctx, plan)), nil
 }
 
-// withHints adds to the rejection of a start what was probably meant: the newest revision, or a similar cluster.
+// withHints adds a hint to the rejection of a start: the newest revision, or a similar cluster.
 func (r *startRoutes) withHints(ctx context.Context, err error) error {
 	var rejected *record.RejectedError
 	if !errors.As(err, &rejected) || rejected.Code != record.CodePlaybookNotFound {
@@ -163,7 +163,7 @@ func (r *startRoutes) withHints(ctx context.Context, err error) error {
 	return &record.RejectedError{Code: rejected.Code, Data: record.Document{"playbook": name, "revision": rejected.Data["revision"], "newest": newest.Revision}}
 }
 
-// defaultCluster completes a request that names no cluster: a campaign is for all, and a playbook is refused.
+// defaultCluster handles a request without a cluster. A campaign gets all clusters; a playbook is refused.
 func (r *startRoutes) defaultCluster(ctx context.Context, start *record.RunRequest) error {
 	if start.Cluster != "" || start.Playbook == "" {
 		return nil
@@ -189,7 +189,7 @@ func mayStart[I any](s *startRoutes, request func(*I) *record.RunRequest) right[
 	})
 }
 
-// withNearCluster adds to the rejection of a start in an unknown cluster which one was probably meant.
+// withNearCluster adds a similar name to the rejection of a start in an unknown cluster.
 func (r *startRoutes) withNearCluster(ctx context.Context, err error) error {
 	var rejected *record.RejectedError
 	if !errors.As(err, &rejected) || rejected.Code != record.CodeNoNodes {

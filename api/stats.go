@@ -91,7 +91,7 @@ func (s *server) runSuggestions(ctx context.Context, in *suggestionsInput) (*one
 	return &oneOutput[record.RunSuggestions]{Body: suggestions}, err
 }
 
-// checkTexts refuses a text that a store cannot look for. Its arguments are pairs of a place in the request and the text there.
+// checkTexts refuses a text that a store cannot search for. Its arguments are pairs: a place in the request, and the text there.
 func checkTexts(pairs ...string) error {
 	for pair := range slices.Chunk(pairs, 2) {
 		if err := record.CheckText(pair[1]); err != nil {

@@ -27,7 +27,7 @@ const (
 	downloadOutput = "download-output"
 )
 
-// acceptsStream reports whether a header Accept asks for a stream.
+// acceptsStream reports whether an Accept header asks for a stream.
 func acceptsStream(accept string) bool { return strings.Contains(accept, "text/event-stream") }
 
 // registerStreams adds the operations that answer with streams.
@@ -133,7 +133,7 @@ func (s *server) eventsAfter(ctx context.Context, id string, page store.Page) (e
 	return events, next, err
 }
 
-// headOfRun is a run without what is large and of no use beside its nodes.
+// headOfRun returns a run as live streams send it: without its spec and other large fields.
 func headOfRun(run record.Run) any {
 	run = shownRun(run)
 	run.Playbook.Spec, run.PutBack = nil, nil

@@ -27,7 +27,7 @@ const headerKey = "Idempotency-Key"
 
 const maxKey = 200
 
-// leadership has writes carried out: by the controller while this replica leads, else by the leader.
+// leadership carries out writes. It calls the controller while this replica leads, and forwards to the leader otherwise.
 type leadership struct {
 	*Config
 	controller func() controller // returns nil while this replica does not lead
@@ -36,20 +36,20 @@ type leadership struct {
 	uploads    *upload.Checker
 }
 
-// requestKey is of the record.Request in the context of a write.
+// requestKey holds the record.Request in the context of a write.
 type requestKey struct{}
 
-// bodyKey is of the body of a write in its context, as it was sent.
+// bodyKey holds the raw body in the context of a write.
 type bodyKey struct{}
 
-// requestOf is the write that ctx is of.
+// requestOf returns the request of a write.
 func requestOf(ctx context.Context) record.Request {
 	request, _ := ctx.Value(requestKey{}).(record.Request)
 	return request
 }
 
-// toLeader is the middleware of writes. It has the write carried out here while this replica leads, and forwards it to the
-// leader otherwise. It reads the body, of which both need a copy.
+// toLeader is the middleware of writes. It lets a write through while this replica leads, and forwards it to the leader otherwise. It reads
+// the whole body first, because both ways need a copy.
 func (l *leadership) toLeader(ctx huma.Context, next func(huma.Context)) {
 	if failure := l.carryOut(ctx, next); failure != nil {
 		_, w := humago.Unwrap(ctx)
@@ -83,8 +83,7 @@ func (l *leadership) carryOut(ctx huma.Context, next func(huma.Context)) *Failur
 	return nil
 }
 
-// leading is the controller, for a write that toLeader has let through. The error means that this replica has stopped leading
-// since.
+// leading returns the controller for a write that toLeader has let through. It fails if this replica has stopped leading since.
 func (l *leadership) leading() (controller, error) {
 	if c := l.controller(); c != nil {
 		return c, nil
@@ -92,7 +91,7 @@ func (l *leadership) leading() (controller, error) {
 	return nil, &record.RejectedError{Code: record.CodeNotLeading}
 }
 
-// requestFor is who makes the request, and under which key.
+// requestFor returns who makes a write, and under which key.
 func requestFor(r *http.Request, operation string) (record.Request, *Failure) {
 	request := auth.RequestOf(r.Context(), operation)
 	request.Actor, request.Key = request.Caller.Actor(), r.Header.Get(headerKey)
@@ -106,7 +105,7 @@ func requestFor(r *http.Request, operation string) (record.Request, *Failure) {
 	return request, nil
 }
 
-// digestOf is what repetitions of a request have in common.
+// digestOf returns a digest that is the same for all repetitions of a request.
 func digestOf(r *http.Request, body []byte) string {
 	digest := sha256.New()
 	_, _ = io.WriteString(digest, r.Method+"\n"+r.URL.EscapedPath()+"\n")
@@ -114,8 +113,8 @@ func digestOf(r *http.Request, body []byte) string {
 	return hex.EncodeToString(digest.Sum(nil))
 }
 
-// problemOfWrite replaces the error of a write by problem.ErrInDoubt where the write may have been carried out: this replica has
-// stopped leading, or the time ran out.
+// problemOfWrite returns problem.ErrInDoubt if a write may have been carried out: this replica has stopped leading, or the time ran out.
+// Otherwise it returns err.
 func (l *leadership) problemOfWrite(ctx context.Context, err error) error {
 	if errors.As(err, new(*record.RejectedError)) || errors.As(err, new(*Failure)) {
 		return err

@@ -28,19 +28,19 @@ const (
 	logoutPath = "/logout"
 	// CallbackPath is where the provider sends browsers back to.
 	CallbackPath = "/login/callback"
-	// ConfirmPath is where somebody lets a replictl log in; it waits at acceptedPath.
+	// ConfirmPath is where a person confirms the login of replictl. Meanwhile replictl polls acceptedPath.
 	ConfirmPath  = "/login/replictl"
 	acceptedPath = "/login/accepted"
 )
 
-// The cookies of a browser. One whose name begins with __Host- can only be set by this very host, over TLS.
+// The cookies of a browser. The prefix __Host- means that only this host can set them, and only over TLS.
 const (
 	sessionCookie = "__Host-replicante-session"
 	attemptCookie = "__Host-replicante-login"
 )
 
 const (
-	// LoginLife is how long a login lasts, of a browser and of replictl.
+	// LoginLife is how long the login of a browser or of replictl lasts.
 	LoginLife = 12 * time.Hour
 	// attemptLife is how long somebody may take to log in at the provider.
 	attemptLife = 10 * time.Minute
@@ -81,7 +81,7 @@ func (b *Browser) Register(mux *http.ServeMux) {
 	mux.HandleFunc("DELETE "+loginTokenPath, forScript(b.endSession))
 }
 
-// InBrowser reports whether a caller has logged in at the provider, with the browser that makes the request.
+// InBrowser reports whether a caller is a browser that has logged in at the provider.
 func InBrowser(caller record.Caller) bool {
 	return caller.How == howProvider || caller.How == howSession
 }
@@ -115,7 +115,7 @@ func (b *Browser) beginLogin(w http.ResponseWriter, r *http.Request) *problem.Fa
 	return nil
 }
 
-// ownPath is a path of this server that a browser asks to go to: never one elsewhere.
+// ownPath returns text if it is a path on this server, else "/". So a login never redirects to another site.
 func ownPath(text string) string {
 	to, err := url.Parse(text)
 	if err != nil || to.Scheme != "" || to.Host != "" || !strings.HasPrefix(to.Path, "/") || strings.HasPrefix(to.Path, "//") || strings.Contains(text, "\\") {
@@ -124,7 +124,7 @@ func ownPath(text string) string {
 	return to.RequestURI()
 }
 
-// endLogin is where the provider sends a browser back to: it gets a session.
+// endLogin gives a session to a browser that comes back from the provider.
 func (b *Browser) endLogin(w http.ResponseWriter, r *http.Request) *problem.Failure {
 	if b.Provider == nil {
 		return errNoProvider
@@ -132,7 +132,7 @@ func (b *Browser) endLogin(w http.ResponseWriter, r *http.Request) *problem.Fail
 	attempt := openid.Attempt{}
 	if cookie, err := r.Cookie(attemptCookie); err == nil {
 		if kept, err := base64.RawURLEncoding.DecodeString(cookie.Value); err == nil {
-			_ = json.Unmarshal(kept, &attempt) // what is not complete is refused
+			_ = json.Unmarshal(kept, &attempt) // End refuses an incomplete attempt
 		}
 	}
 	setCookie(w, attemptCookie, "", 0)
@@ -161,7 +161,7 @@ func (b *Browser) endLogin(w http.ResponseWriter, r *http.Request) *problem.Fail
 	return nil
 }
 
-// checkUser refuses a name that cannot be shown, and leaves such groups out.
+// checkUser refuses a user whose name cannot be shown. It drops groups with such names.
 func checkUser(user *openid.User) error {
 	if err := access.CheckName(user.Name); err != nil {
 		return err
@@ -173,7 +173,7 @@ func checkUser(user *openid.User) error {
 	return nil
 }
 
-// loginFailed logs why somebody cannot log in; the stranger learns less.
+// loginFailed logs why a login has failed. The answer says less, because the caller is unknown.
 func (b *Browser) loginFailed(ctx context.Context, err error) *problem.Failure {
 	if errors.Is(err, openid.ErrUnavailable) {
 		b.Log.Warn("people cannot log in", "error", err)
@@ -181,7 +181,7 @@ func (b *Browser) loginFailed(ctx context.Context, err error) *problem.Failure {
 	}
 	b.Log.Info("login refused", "address", CallerOf(ctx).Address, "error", err)
 	b.RecordRefusal(ctx, "login", record.AuditTarget{}, record.AuditDenied, errLoginRefused)
-	if refused := new(openid.RefusedError); errors.As(err, &refused) { // it has told this browser already
+	if refused := new(openid.RefusedError); errors.As(err, &refused) { // the provider has already told this browser
 		return problem.New(errLoginRefused.Status, errLoginRefused.Code, refused.Error())
 	}
 	return errLoginRefused
@@ -208,8 +208,7 @@ func (b *Browser) endSession(w http.ResponseWriter, r *http.Request) *problem.Fa
 
 var validHash = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
-// askToConfirm asks whoever has logged in whether a replictl may act for them. replictl has made the token, and keeps it: this path
-// has its hash.
+// askToConfirm asks a person whether replictl may act for them. replictl has made the token and keeps it; the URL has only its hash.
 func (b *Browser) askToConfirm(w http.ResponseWriter, r *http.Request) *problem.Failure {
 	hash := r.URL.Query().Get("token")
 	if !validHash.MatchString(hash) {
@@ -239,7 +238,8 @@ func (b *Browser) confirm(w http.ResponseWriter, r *http.Request) *problem.Failu
 	return nil
 }
 
-// accepted says whether a token of this hash can be used: replictl waits for it. Who knows the hash of a token made it, or confirms it.
+// accepted says whether the token with a hash can be used; replictl polls it. Only the maker of a token and the person who confirms it know
+// the hash.
 func (b *Browser) accepted(w http.ResponseWriter, r *http.Request) {
 	if b.Provider == nil {
 		errNoProvider.Write(w)
@@ -248,7 +248,7 @@ func (b *Browser) accepted(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, map[string]bool{"accepted": b.Directory.known(r.URL.Query().Get("token"), record.TokenAPI) != nil})
 }
 
-// askLeader makes a call about the caller's own token to the API, as if it had come from outside: the leader carries it out.
+// askLeader creates or revokes the caller's own token. It calls the API like an outside client, so that the request reaches the leader.
 func (b *Browser) askLeader(ctx context.Context, method, hash string, kind record.TokenKind) *problem.Failure {
 	body := []byte{}
 	if method == http.MethodPost {
@@ -256,7 +256,7 @@ func (b *Browser) askLeader(ctx context.Context, method, hash string, kind recor
 	}
 	r, err := http.NewRequestWithContext(ctx, method, "/api/v1/own-token", bytes.NewReader(body))
 	if err != nil {
-		panic(err) // of our own: a mistake in this package
+		panic(err) // the method and the path are ours, so this is a bug
 	}
 	r.Header.Set("Content-Type", transport.MediaTypeJSON)
 	answer := &problem.Recorder{Headers: http.Header{}}
@@ -271,8 +271,7 @@ func (b *Browser) askLeader(ctx context.Context, method, hash string, kind recor
 	return failure
 }
 
-// setCookie sets a cookie that scripts cannot read, and that requests from other sites do not carry, but for links to here. A life of 0
-// deletes it.
+// setCookie sets a cookie that scripts cannot read. Other sites cannot send it, except by a link. A life of 0 deletes it.
 func setCookie(w http.ResponseWriter, name, value string, life time.Duration) {
 	cookie := &http.Cookie{Name: name, Value: value, Path: "/", MaxAge: int(life.Seconds()), Secure: true, HttpOnly: true, SameSite: http.SameSiteLaxMode}
 	if life == 0 {
@@ -281,7 +280,7 @@ func setCookie(w http.ResponseWriter, name, value string, life time.Duration) {
 	http.SetCookie(w, cookie)
 }
 
-// notice is a page with a text, or with the question whether a replictl may log in.
+// notice is a page that shows a text, or asks whether replictl may log in.
 type notice struct{ Title, Text, Next, User, Code, Hash string }
 
 var noticePage = template.Must(template.New("notice").Parse(`<!doctype html>
@@ -304,7 +303,7 @@ func show(w http.ResponseWriter, status int, content notice) {
 	_ = noticePage.Execute(w, content) // the client has gone if this fails
 }
 
-// page is a handler for people, who get a failure as a page.
+// page makes a handler for people. It shows a failure as an HTML page.
 func (b *Browser) page(answer func(http.ResponseWriter, *http.Request) *problem.Failure) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Referrer-Policy", "no-referrer")

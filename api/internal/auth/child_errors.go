@@ -8,10 +8,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The records of a campaign quote the errors of its children, and those quote what commands have printed. The right to read a campaign
-// does not cover that. This file takes the quotes out for callers who may not read the child; its id and its state stay.
+// The records of a campaign quote the errors of its children, and those errors quote the output of commands. The right to read a campaign does
+// not cover that output. This file removes the quotes for callers who may not read the child. Its id and its state stay.
 
-// withoutChildErrors returns a copy of a value of a record.Document in which no child_failed has its error.
+// withoutChildErrors copies a value of a record.Document, and removes the quoted error from every child_failed in it.
 func withoutChildErrors(value any) any {
 	switch value := value.(type) {
 	case record.Document:
@@ -53,7 +53,8 @@ func unquoted(err *record.Error) *record.Error {
 	return &shown
 }
 
-// UnquotedRun is for every caller: all who watch a run live share its head, whose texts never show the errors of children.
+// UnquotedRun removes the quotes for every caller, because all live streams of a run share one copy of it. Its texts never show the errors of
+// children anyway.
 func UnquotedRun(run record.Run) record.Run {
 	run.Error = unquoted(run.Error)
 	if run.Waiting != nil {
@@ -81,7 +82,8 @@ func (r *Rights) VisibleNode(ctx context.Context, n record.RunNode) record.RunNo
 	return n
 }
 
-// VisibleEvent returns an event as the caller may see it. An event does not say which playbook a child had, so only seesAll is enough.
+// VisibleEvent returns an event as the caller may see it. An event does not name the child's playbook, so the caller must be able to read
+// every run.
 func (r *Rights) VisibleEvent(ctx context.Context, e record.Event) record.Event {
 	if e.Data["about"] != nil && !r.SeesAll(ctx) {
 		e.Data = unquotedData(e.Data)
@@ -89,7 +91,7 @@ func (r *Rights) VisibleEvent(ctx context.Context, e record.Event) record.Event 
 	return e
 }
 
-// VisibleError is visibleEvent for an error, which may be nil.
+// VisibleError is VisibleEvent for an error, which may be nil.
 func (r *Rights) VisibleError(ctx context.Context, err *record.Error) *record.Error {
 	if err == nil || err.Code != record.CodeChildFailed || r.SeesAll(ctx) {
 		return err
@@ -97,7 +99,7 @@ func (r *Rights) VisibleError(ctx context.Context, err *record.Error) *record.Er
 	return unquoted(err)
 }
 
-// VisiblePlan returns a plan as the caller may see it. Why a cluster goes last quotes the guard of its child's playbook.
+// VisiblePlan returns a plan as the caller may see it. The reason why a cluster goes last quotes the guard of the child's playbook.
 func (r *Rights) VisiblePlan(ctx context.Context, plan record.Plan) record.Plan {
 	sees := r.Sees(ctx)
 	if plan.Campaign == nil {

@@ -19,34 +19,34 @@ import (
 )
 
 const (
-	// accessEvery is how often it is looked whether tokens or bindings have changed, so that what is revoked is refused by every
-	// replica within seconds; accessTimeout bounds one look.
+	// accessEvery is how often to check for changed tokens and bindings, so that every replica refuses a revoked one within seconds. accessTimeout
+	// bounds one check.
 	accessEvery   = 2 * time.Second
 	accessTimeout = 5 * time.Second
-	// accessAgain is how long after a look that failed no other is begun.
+	// accessAgain is the pause after a failed check.
 	accessAgain = time.Second
-	// touchEvery is how often it is stored when tokens were last used.
+	// touchEvery is how often to store the last use of tokens.
 	touchEvery = time.Minute
-	// maxWaitingAudit is how many entries about refusals wait to be stored; further ones are counted in the log.
+	// maxWaitingAudit bounds the refusals that wait to be stored. Further ones are only counted in the log.
 	maxWaitingAudit = 1000
 )
 
-// Directory knows the tokens, bindings and disabled nodes of an installation, from memory: it answers while the store is away. It stores when tokens
-// were last used, and what was refused.
+// Directory keeps the tokens, bindings and disabled nodes of an installation in memory, so it answers while the store is away. It also stores
+// the last use of tokens, and the refused requests.
 type Directory struct {
 	store    store.Store
 	log      hclog.Logger
-	own      record.Access // beside what the store has
+	own      record.Access // in addition to what the store has
 	current  atomic.Pointer[accessList]
-	changed  chan struct{} // something was stored by this replica
+	changed  chan struct{} // this replica has stored a change
 	refusals chan record.AuditEntry
 	lost     atomic.Int64 // refusals that were not stored
 
-	reading          sync.Mutex // held while the store is read; before mu
-	readAt, failedAt time.Time  // when the last look that succeeded began, and when the last one failed
+	reading          sync.Mutex // held while the store is read; taken before mu
+	readAt, failedAt time.Time  // when the last successful read began, and when the last read failed
 
 	mu        sync.Mutex
-	used      map[string]time.Time         // when tokens were last used, by id, as far as that is not stored
+	used      map[string]time.Time         // last uses that are not stored yet, by token id
 	connected map[io.Closer]record.NodeKey // the lasting connections of agents
 }
 
@@ -56,7 +56,7 @@ type accessList struct {
 	byID     map[string]*record.Token
 	bindings []record.Binding
 	disabled map[record.NodeKey]*record.DisabledNode
-	// others is closed once other nodes are disabled.
+	// others is closed when the set of disabled nodes changes.
 	others chan struct{}
 }
 
@@ -90,7 +90,7 @@ func (d *Directory) Run(ctx context.Context) {
 	}
 }
 
-// refresh reads the tokens and bindings again if they have changed. What was read before counts while the store does not answer.
+// refresh reads the tokens and bindings again if they have changed. While the store does not answer, the last read stays in force.
 func (d *Directory) refresh(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
 	defer cancel()
@@ -130,7 +130,7 @@ func (d *Directory) list(read record.Access) *accessList {
 	return list
 }
 
-// Disabled are the nodes that are disabled, as they were last read. The channel is closed once they are others.
+// Disabled returns the disabled nodes as of the last read. The channel is closed when they change.
 func (d *Directory) Disabled() (nodes map[record.NodeKey]*record.DisabledNode, others <-chan struct{}) {
 	list := d.current.Load()
 	return list.disabled, list.others
@@ -164,7 +164,7 @@ func (d *Directory) disconnect(disabled map[record.NodeKey]*record.DisabledNode)
 	}
 }
 
-// reread has tokens and bindings read again soon, after this replica has changed some.
+// reread makes Run read the store again soon.
 func (d *Directory) reread() {
 	if d == nil {
 		return
@@ -175,8 +175,8 @@ func (d *Directory) reread() {
 	}
 }
 
-// find is the token of one of these kinds that can be used now, nil where there is none. One that is not known may have been stored by another
-// replica just now: the directory is read again first. The failure is for one that may exist, where the store does not answer.
+// find returns the usable token with this text and one of these kinds, or nil. If it does not know the token, it reads the store first:
+// another replica may have just stored it. It returns a failure if that read fails.
 func (d *Directory) find(ctx context.Context, text string, kinds ...record.TokenKind) (*record.Token, *problem.Failure) {
 	if d == nil || !strings.HasPrefix(text, access.TokenPrefix) {
 		return nil, nil
@@ -197,7 +197,7 @@ func (d *Directory) find(ctx context.Context, text string, kinds ...record.Token
 	return known, nil
 }
 
-// known is the token with this hash as it was last read, if it can be used now.
+// known returns the token with this hash as of the last read, or nil if it cannot be used now.
 func (d *Directory) known(hash string, kinds ...record.TokenKind) *record.Token {
 	if token := d.current.Load().tokens[hash]; token != nil && slices.Contains(kinds, token.Kind) && token.Usable(time.Now()) {
 		return token
@@ -205,8 +205,8 @@ func (d *Directory) known(hash string, kinds ...record.TokenKind) *record.Token 
 	return nil
 }
 
-// mayEnrol reports whether a token can enrol a node now, as far as that can be known: it may, while the store does not answer. Unlike find it
-// does not count as a use, after which such a token is spent.
+// mayEnrol reports whether a token can enrol a node now. It returns true if the store does not answer. Unlike find, it records no use, which
+// would spend such a token.
 func (d *Directory) mayEnrol(ctx context.Context, text string) bool {
 	hash := access.HashToken(text)
 	return d.known(hash, record.TokenEnroll) != nil || !d.Read(ctx) || d.known(hash, record.TokenEnroll) != nil
@@ -226,7 +226,7 @@ func (d *Directory) Read(ctx context.Context) bool {
 	}
 	begun := time.Now()
 	if err := d.refresh(ctx); err != nil {
-		if ctx.Err() == nil { // else a stranger who leaves would keep what was revoked valid
+		if ctx.Err() == nil { // or callers who hang up could block all reads, and keep revoked tokens valid
 			d.failedAt = time.Now()
 		}
 		return false
@@ -241,7 +241,7 @@ func (d *Directory) usable(id string) bool {
 	return known != nil && known.Usable(time.Now())
 }
 
-// bindings are all bindings; none where d is nil.
+// bindings returns the bindings as of the last read. d may be nil.
 func (d *Directory) bindings() []record.Binding {
 	if d == nil {
 		return nil
@@ -249,7 +249,7 @@ func (d *Directory) bindings() []record.Binding {
 	return d.current.Load().bindings
 }
 
-// readBindings are all bindings as they are now, or as they were last read where the store does not answer.
+// readBindings reads the store and returns the bindings. If the store does not answer, it returns those of the last read.
 func (d *Directory) readBindings(ctx context.Context) []record.Binding {
 	if d != nil {
 		d.Read(ctx)
@@ -272,7 +272,7 @@ func (d *Directory) touch(ctx context.Context) {
 	}
 }
 
-// refused has the entry of a request stored that was refused.
+// refused queues the audit entry of a refused request.
 func (d *Directory) refused(entry record.AuditEntry) {
 	select {
 	case d.refusals <- entry:
@@ -281,7 +281,7 @@ func (d *Directory) refused(entry record.AuditEntry) {
 	}
 }
 
-// storeRefusals stores first and all others that wait.
+// storeRefusals stores first, and all entries in the queue.
 func (d *Directory) storeRefusals(ctx context.Context, first record.AuditEntry) {
 	entries := []record.AuditEntry{first}
 	for range len(d.refusals) { // nobody else receives

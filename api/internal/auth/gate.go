@@ -27,7 +27,7 @@ import (
 
 // Headers about who makes a request.
 const (
-	// headerCaller is who made a request that a replica forwards, as base64 of JSON. It is believed only from replicas.
+	// headerCaller has the caller of a forwarded request, as JSON in base64. Only replicas are trusted with it.
 	headerCaller = "Replicante-Caller"
 	// HeaderOnBehalf names the user for whom a program asks. It needs the role delegate.
 	HeaderOnBehalf  = "Replicante-On-Behalf-Of"
@@ -37,7 +37,7 @@ const (
 )
 
 const (
-	// maxRefused is how many requests without a valid login are answered and recorded one by one, per address and minute.
+	// maxRefused is how many invalid logins are answered and audited individually, per address and minute.
 	maxRefused = 30
 	// maxAddresses bounds the addresses that are counted.
 	maxAddresses = 10000
@@ -62,11 +62,11 @@ var (
 var OpenPaths = map[string]bool{"/healthz": true, "/readyz": true, "/metrics": true,
 	loginPath: true, loginStatePath: true, loginTokenPath: true, CallbackPath: true, logoutPath: true, ConfirmPath: true, acceptedPath: true}
 
-// Login is whether callers have to log in.
+// Login says whether callers have to log in.
 type Login int
 
-// The zero Login is LoginNone: nobody can log in, and everybody may do everything. LoginOptional is for while an installation changes to
-// LoginRequired: who does not log in may do everything, too.
+// With LoginNone, the zero value, nobody can log in and everybody may do everything. LoginOptional is a step on the way to LoginRequired: a
+// caller without a login may still do everything.
 const (
 	LoginNone Login = iota
 	LoginOptional
@@ -86,7 +86,7 @@ type Gate struct {
 
 type callerKey struct{}
 
-// CallerOf is who made the request of ctx.
+// CallerOf returns the caller of a request.
 func CallerOf(ctx context.Context) record.Caller {
 	caller, _ := ctx.Value(callerKey{}).(record.Caller)
 	return caller
@@ -102,7 +102,7 @@ func RequestOf(ctx context.Context, operation string) record.Request {
 	return request
 }
 
-// Admit finds out who makes a request. The failure answers one that needs a login and has none.
+// Admit returns the request with its caller in the context. It returns a failure if the login is invalid, or missing but required.
 func (g *Gate) Admit(r *http.Request) (*http.Request, *problem.Failure) {
 	id := r.Header.Get(HeaderRequestID)
 	if id == "" || !transport.Printable(id, maxName) {
@@ -117,12 +117,12 @@ func (g *Gate) Admit(r *http.Request) (*http.Request, *problem.Failure) {
 		failure = errNoLogin
 	}
 	r = r.WithContext(context.WithValue(ctx, callerKey{}, caller))
-	if failure == nil || failure == errTokensAway { // which is nobody's fault
+	if failure == nil || failure == errTokensAway { // the caller is not to blame for errTokensAway
 		return r, failure
 	}
 	tooMany := g.CountRefusal(r.Context())
 	if tooMany {
-		if r.Header.Get("Authorization") == "" { // a browser beside a bad program still has to find the login
+		if r.Header.Get("Authorization") == "" { // a browser that shares its address with a faulty program must still reach the login
 			return r, failure
 		}
 		return r, ErrManyLogins
@@ -131,14 +131,14 @@ func (g *Gate) Admit(r *http.Request) (*http.Request, *problem.Failure) {
 	return r, failure
 }
 
-// identify returns the caller of a request: the zero Kind where nothing proves one.
+// identify returns the caller of a request. Its Kind is empty if the request has no credentials.
 func (g *Gate) identify(r *http.Request) (record.Caller, *problem.Failure) {
 	address := transport.ClientAddress(r, g.Proxies)
 	caller := record.Caller{Address: address}
 	if g.Login == LoginNone {
 		if text := r.Header.Get(headerCaller); text != "" && r.Header.Get(HeaderForwarded) != "" {
 			if passedOn, failure := decodeCaller(text); failure == nil {
-				address = passedOn.Address // nothing is proven here, and nobody gains anything by another address
+				address = passedOn.Address // without logins nothing is proven, and a false address gains nothing
 			}
 		}
 		return record.Caller{Name: address, Kind: record.CallerAnonymous, Address: address}, nil
@@ -189,7 +189,7 @@ func (g *Gate) identify(r *http.Request) (record.Caller, *problem.Failure) {
 		caller.Name, caller.Kind = address, record.CallerAnonymous
 	}
 	if users, given := r.Header[HeaderOnBehalf]; given {
-		if len(users) != 1 || access.CheckName(users[0]) != nil { // an empty name would have the program act with its own roles
+		if len(users) != 1 || access.CheckName(users[0]) != nil { // with an empty name, the program would act with its own roles
 			return caller, errBadCaller
 		}
 		caller.OnBehalfOf = users[0]
@@ -197,7 +197,7 @@ func (g *Gate) identify(r *http.Request) (record.Caller, *problem.Failure) {
 	return caller, nil
 }
 
-// withToken is a caller who has proven a token.
+// withToken completes a caller who has presented a token.
 func withToken(caller record.Caller, token *record.Token) record.Caller {
 	caller.Name, caller.Kind, caller.How, caller.TokenID = token.Name, record.CallerToken, howToken, token.ID
 	if token.User != "" {
@@ -218,7 +218,7 @@ func (g *Gate) Disabled(peer transport.Peer) bool {
 	return nodes[record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}] != nil
 }
 
-// WhenDisabled closes conn once the node that peer is gets disabled, unless stop was called before.
+// WhenDisabled closes conn when the peer's node is disabled, unless stop was called before. It ignores a peer that is no node.
 func (g *Gate) WhenDisabled(peer transport.Peer, conn io.Closer) (stop func()) {
 	if peer.Node == "" || g.Directory == nil {
 		return func() {}
@@ -226,7 +226,8 @@ func (g *Gate) WhenDisabled(peer transport.Peer, conn io.Closer) (stop func()) {
 	return g.Directory.whenDisabled(record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}, conn)
 }
 
-// TurnsAway reports whether an enrolment is refused unseen: its address has had too many requests refused, and its token cannot be used.
+// TurnsAway reports whether to refuse an enrolment at once: its address has had too many refusals, and its token cannot be used. A valid token
+// always passes, because others may share the address.
 func (g *Gate) TurnsAway(ctx context.Context, token string) bool {
 	return g.refusals.many(CallerOf(ctx).Address) && (g.Directory == nil || !g.Directory.mayEnrol(ctx, token))
 }
@@ -238,13 +239,12 @@ func (g *Gate) CountRefusal(ctx context.Context) bool {
 
 // How callers are authenticated.
 const (
-	howToken    = "token"    // record.HowLogin for one that replictl login made
+	howToken    = "token"    // but record.HowLogin if replictl login made it
 	howSession  = "session"  // of a browser
-	howProvider = "provider" // the browser has just come back from it
+	howProvider = "provider" // the browser has just come back from the provider
 )
 
-// session is the session of the browser that makes a request, or the token that it is logged in with; nil where there is none. The failure is
-// that of Directory.find.
+// session returns the session or the token in a browser's cookie, or nil. It fails as Directory.find does.
 func (g *Gate) session(r *http.Request) (*record.Token, *problem.Failure) {
 	cookie, err := r.Cookie(sessionCookie)
 	if err != nil {
@@ -284,14 +284,14 @@ func (g *Gate) RecordRefusal(ctx context.Context, operation string, about record
 	}
 }
 
-// refusalCount counts refused requests by address, from 0 each minute.
+// refusalCount counts refused requests by address. It starts again every minute.
 type refusalCount struct {
 	mu        sync.Mutex
 	since     time.Time
 	byAddress map[string]int
 }
 
-// many reports whether no more are answered one by one.
+// many reports whether an address is over maxRefused.
 func (c *refusalCount) many(address string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -305,14 +305,14 @@ func (c *refusalCount) count(address string) int {
 		c.since, c.byAddress = now, map[string]int{}
 	}
 	if _, known := c.byAddress[address]; !known && len(c.byAddress) >= maxAddresses {
-		address = "" // all others together
+		address = "" // all further addresses share one count
 	}
 	c.byAddress[address]++
 	return c.byAddress[address]
 }
 
-// EnrollPath is called by nodes that have no certificate yet: the token in the body says for which node they get one.
+// EnrollPath is called by nodes that have no certificate yet. The token in the body says which node they may enrol as.
 const EnrollPath = "/api/v1/enroll"
 
-// enrolling is the caller of EnrollPath, who has proven nothing.
+// enrolling names the caller of EnrollPath, who has proven nothing yet.
 const enrolling = "a node that enrols"

@@ -63,7 +63,7 @@ func (r *Rights) somewhere(ctx context.Context, permissions ...access.Permission
 	})
 }
 
-// Allow refuses what the caller may not do. What a caller may not even see is as if it did not exist.
+// Allow refuses a caller who lacks a permission on a target.
 func (r *Rights) Allow(ctx context.Context, permission access.Permission, target access.Target) error {
 	caller := CallerOf(ctx)
 	if caller.Kind == record.CallerAnonymous ||
@@ -73,12 +73,12 @@ func (r *Rights) Allow(ctx context.Context, permission access.Permission, target
 	return r.forbidden(ctx, permission, &target)
 }
 
-// granted reports whether the bindings allow something. Those that this replica knows may be old: nobody is refused before they were read again.
+// granted reports whether the bindings allow something. The known bindings may be old, so it reads them again before it says no.
 func (r *Rights) granted(ctx context.Context, by func([]record.Binding) bool) bool {
 	return by(r.Directory.bindings()) || by(r.Directory.readBindings(ctx))
 }
 
-// forbidden says which role is missing, and for what: nil where it is enough for anything.
+// forbidden returns a failure that names the missing role and its target. A nil target means that the role on anything would do.
 func (r *Rights) forbidden(ctx context.Context, permission access.Permission, target *access.Target) error {
 	caller, hint, who := CallerOf(ctx), "", CallerOf(ctx).Actor()
 	if caller.Kind == record.CallerUser && (caller.How == howSession || caller.How == record.HowLogin) && len(caller.Groups) == 0 {
@@ -124,7 +124,7 @@ func (r *Rights) Sees(ctx context.Context) func(cluster, playbook string) bool {
 	}
 }
 
-// StillReads reports whether a caller who was admitted earlier may read about a target now: its token may have been revoked since.
+// StillReads reports whether a caller who was admitted earlier may still read about a target. Its token may have been revoked since.
 func (r *Rights) StillReads(ctx context.Context, target access.Target) bool {
 	caller := CallerOf(ctx)
 	valid := caller.Kind == record.CallerAnonymous || caller.TokenID == "" || r.Directory.usable(caller.TokenID)
@@ -143,7 +143,7 @@ func (r *Rights) Reader(ctx context.Context) store.Reader {
 	return reader
 }
 
-// MayGrant refuses a binding that is for more than what the caller may grant roles for.
+// MayGrant refuses a binding that covers more than the caller may grant roles for.
 func (r *Rights) MayGrant(ctx context.Context, binding *record.Binding) error {
 	for _, cluster := range binding.Clusters {
 		for _, playbook := range binding.Playbooks {
@@ -160,7 +160,7 @@ func (r *Rights) SeesAll(ctx context.Context) bool {
 	return r.Sees(ctx)(record.AllClusters, "*")
 }
 
-// schedule reads a schedule, and returns what it is about. A schedule that the caller may not read does not exist.
+// schedule returns a schedule and its target. If the caller may not read it, the error says that it does not exist.
 func (r *Rights) schedule(ctx context.Context, name string) (record.Schedule, access.Target, error) {
 	schedule, err := store.Schedule(ctx, r.Store, name)
 	target := access.Target{Cluster: schedule.Spec.Cluster, Playbook: schedule.Spec.Playbook}
@@ -195,8 +195,8 @@ func (r *Rights) ToDeleteSchedule(ctx context.Context, name string) (access.Targ
 	return target, err
 }
 
-// OnFreeze refuses a caller who lacks a permission on one of the clusters of a freeze. To read it, one of them is enough.
-// A freeze that the caller may not read does not exist.
+// OnFreeze requires a permission on every cluster of a freeze. To read it, one cluster is enough. If the caller may not read it, the error
+// says that it does not exist.
 func (r *Rights) OnFreeze(ctx context.Context, name string, permission access.Permission) (target access.Target, err error) {
 	freeze, err := store.Freeze(ctx, r.Store, name)
 	if err != nil {
@@ -216,7 +216,7 @@ func (r *Rights) OnFreeze(ctx context.Context, name string, permission access.Pe
 	return target, nil
 }
 
-// SeesFreeze returns whether the caller may read about a cluster that a freeze is for; nil: everything.
+// SeesFreeze returns a function that reports whether the caller may read about any cluster of a freeze.
 func (r *Rights) SeesFreeze(ctx context.Context) func(*record.Freeze) bool {
 	sees := r.Sees(ctx)
 	return func(freeze *record.Freeze) bool {
@@ -224,13 +224,13 @@ func (r *Rights) SeesFreeze(ctx context.Context) func(*record.Freeze) bool {
 	}
 }
 
-// errTaken refuses to replace what the caller may not see: only that there is such a thing can be told.
+// errTaken refuses to replace a document that the caller may not see. It reveals only that the name is taken.
 func errTaken(kind, name string) error {
 	return problem.Forbidden(fmt.Sprintf("a %s that you may not see has the name %q: choose another name", kind, name))
 }
 
-// MayStore refuses documents that the caller may not store, each for its playbook and its clusters. A schedule starts runs: it needs the
-// right to start them, and where it replaces another one, the right to that.
+// MayStore refuses documents unless the caller may write each for its playbook and its clusters. A schedule also needs the right to start its
+// runs. Replacing a schedule or a freeze needs the same rights on the old one.
 func (r *Rights) MayStore(ctx context.Context, documents record.Documents) error {
 	if CallerOf(ctx).Kind == record.CallerAnonymous {
 		return nil

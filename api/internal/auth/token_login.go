@@ -15,16 +15,16 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Paths with which the page finds out whether the browser is logged in, and logs it in with a token.
+// Paths that the page uses to ask whether the browser is logged in, and to log it in with a token.
 const (
 	loginStatePath = "/login/state"
 	loginTokenPath = "/login/token"
 )
 
 const (
-	// codeLife is how long a link can be used that logs a browser in.
+	// codeLife is how long a login link works.
 	codeLife = 10 * time.Minute
-	// maxCodes bounds the codes of all tokens, and maxCodesOf those of one: nobody pushes out the codes of others.
+	// maxCodes bounds all codes. maxCodesOf bounds the codes of one token, so that nobody pushes out the codes of others.
 	maxCodes   = 1000
 	maxCodesOf = 10
 )
@@ -37,7 +37,7 @@ var (
 	errNoToken = problem.Forbidden("only a caller with a token can log a browser in")
 )
 
-// loginCodes are the codes of links that log browsers in, with the tokens that they stand for. They are in the memory of the replica that made them.
+// loginCodes maps the codes in login links to their tokens. Only the replica that made a code knows it.
 type loginCodes struct {
 	mu    sync.Mutex
 	codes []loginCode // the oldest first
@@ -86,7 +86,7 @@ func (c *loginCodes) take(code string, now time.Time) (token string, ok bool) {
 	return known.token, now.Before(known.expire)
 }
 
-// NewCode makes a code that logs one browser in with the token in a header Authorization.
+// NewCode makes a code that logs one browser in with the token in an Authorization header. It also returns when the code expires.
 func (b *Browser) NewCode(ctx context.Context, authorization string) (string, time.Time, error) {
 	token, given := strings.CutPrefix(authorization, "Bearer ")
 	if caller := CallerOf(ctx); !given || caller.TokenID == "" || caller.OnBehalfOf != "" {
@@ -96,13 +96,12 @@ func (b *Browser) NewCode(ctx context.Context, authorization string) (string, ti
 	return code.hash, code.expire.UTC().Truncate(time.Second), nil
 }
 
-// loginState says whether a browser is logged in, and how it can be. It is for who is not, too.
+// loginState says whether a browser is logged in, and how it can log in. It needs no login.
 func (b *Browser) loginState(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, map[string]bool{"logged_in": CallerOf(r.Context()).Kind != "", "provider": b.Provider != nil})
 }
 
-// loginWithToken keeps a token in a cookie of the browser, which scripts cannot read. It is the token itself, not one that is made for it:
-// so the browser is logged in for no longer than the token is valid.
+// loginWithToken puts a token into the browser's cookie. It uses the token itself, so the login ends when the token does.
 func (b *Browser) loginWithToken(w http.ResponseWriter, r *http.Request) *problem.Failure {
 	var by struct{ Token, Code string }
 	if err := json.NewDecoder(r.Body).Decode(&by); err != nil {

@@ -12,16 +12,16 @@ import (
 const (
 	// ReadTimeout bounds a read, and the wait for a place for it.
 	ReadTimeout = 5 * time.Second
-	// maxReads bounds the answers to reads that are made and sent. For a stream, each read of the store counts.
+	// maxReads bounds the reads that are answered at a time. For a stream, each read of the store counts.
 	maxReads = 32
 	// unreadTimeout is how long a client may take to accept an answer while another one waits for its place.
 	unreadTimeout = time.Second
 )
 
-// Places is a bound on what is done at a time.
+// Places bounds how many things are done at a time.
 type Places chan struct{}
 
-// Take waits for a place. It returns false where ctx ends before there is one.
+// Take waits for a place. It returns false if ctx ends first.
 func (p Places) Take(ctx context.Context) bool {
 	select {
 	case p <- struct{}{}:
@@ -31,7 +31,7 @@ func (p Places) Take(ctx context.Context) bool {
 	}
 }
 
-// TryTake takes a place where there is one.
+// TryTake takes a place if one is free.
 func (p Places) TryTake() bool {
 	select {
 	case p <- struct{}{}:
@@ -41,6 +41,7 @@ func (p Places) TryTake() bool {
 	}
 }
 
+// Leave frees a place.
 func (p Places) Leave() { <-p }
 
 // Reads bounds the answers to reads. A client that does not accept its answer loses its place to one that waits.
@@ -48,20 +49,20 @@ type Reads struct {
 	places Places
 
 	mu      sync.Mutex
-	answers []*Answer // that have a place, the oldest first
+	answers []*Answer // those with a place, oldest first
 }
 
 // NewReads returns the bound of one replica.
 func NewReads() *Reads { return &Reads{places: make(Places, maxReads)} }
 
-// Answer is an answer to a read.
+// Answer is a read that has a place.
 type Answer struct {
 	since   time.Time
 	control *http.ResponseController
 }
 
-// Take waits for a place for the answer that control writes; nil: nothing is written while it has the place. It returns nil
-// where ctx ends before there is one.
+// Take waits for a place, and returns nil if ctx ends first. control belongs to the answer's writer. It is nil if nothing is written while the
+// place is held.
 func (b *Reads) Take(ctx context.Context, control *http.ResponseController) *Answer {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, unreadTimeout)
@@ -83,8 +84,8 @@ func (b *Reads) Take(ctx context.Context, control *http.ResponseController) *Ans
 	}
 }
 
-// cutOldest ends the write that the oldest answer is blocked in. An answer that is still being made is not harmed: each of its
-// writes gets a time of its own.
+// cutOldest aborts the write that the oldest answer is blocked in. It does not harm an answer that is still being made, because each later
+// write sets a new deadline.
 func (b *Reads) cutOldest() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -93,9 +94,10 @@ func (b *Reads) cutOldest() {
 	}
 	oldest := b.answers[0]
 	_ = oldest.control.SetWriteDeadline(time.Unix(1, 0))
-	b.answers = append(b.answers[1:], oldest) // the next one that waits cuts the next one
+	b.answers = append(b.answers[1:], oldest) // so that the next waiter cuts another answer
 }
 
+// Leave frees the place of an answer.
 func (b *Reads) Leave(answer *Answer) {
 	b.mu.Lock()
 	b.answers = slices.DeleteFunc(b.answers, func(a *Answer) bool { return a == answer })

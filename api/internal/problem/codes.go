@@ -1,7 +1,7 @@
 package problem
 
-// The codes of the answers that the API makes itself. They are stable. make generated writes their comments into
-// docs/reference/codes.md, as it does those of record/code.go.
+// The codes of the answers that the API makes itself. They are stable. make generated copies their comments into
+// docs/reference/codes.md, like those in record/code.go.
 
 // Errors of HTTP requests.
 const (

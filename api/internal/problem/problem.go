@@ -59,7 +59,7 @@ func Busy(detail string) *Failure { return New(http.StatusServiceUnavailable, Co
 // NotFound says that something does not exist.
 func NotFound(detail string) *Failure { return New(http.StatusNotFound, "not_found", detail) }
 
-// Missing names what does not exist if err is store.ErrNotFound. It returns any other err unchanged, also nil.
+// Missing names what does not exist if err is store.ErrNotFound. Otherwise it returns err, which may be nil.
 func Missing(kind, name string, err error) error {
 	if errors.Is(err, store.ErrNotFound) {
 		return NotFound(fmt.Sprintf("there is no %s %q", kind, name))
@@ -77,10 +77,10 @@ func NoRunNode(id, node string, err error) error {
 
 func (f *Failure) Error() string { return f.Detail }
 
-// GetStatus is the answer's status.
+// GetStatus returns the status of the answer.
 func (f *Failure) GetStatus() int { return f.Status }
 
-// GetHeaders are the answer's further headers.
+// GetHeaders returns the additional headers of the answer.
 func (f *Failure) GetHeaders() http.Header {
 	if f.retryAfter == 0 {
 		return nil
@@ -88,10 +88,10 @@ func (f *Failure) GetHeaders() http.Header {
 	return http.Header{"Retry-After": {strconv.Itoa(f.retryAfter)}}
 }
 
-// ContentType is the answer's content type.
+// ContentType returns the content type of the answer.
 func (f *Failure) ContentType(string) string { return "application/problem+json" }
 
-// Write answers a request that huma does not.
+// Write sends the failure, for handlers outside huma.
 func (f *Failure) Write(w http.ResponseWriter) {
 	for name, values := range f.GetHeaders() {
 		w.Header()[name] = values
@@ -109,7 +109,7 @@ var (
 		"it is not known whether the request was carried out: repeat it with the same Idempotency-Key; it is carried out only once")
 )
 
-// OfBody is the answer where reading a request's body failed with err because of a bound of the server, else nil.
+// OfBody returns the failure for a body that has hit a limit of the server. It returns nil for any other err.
 func OfBody(err error) *Failure {
 	switch {
 	case errors.As(err, new(*http.MaxBytesError)):
@@ -122,7 +122,7 @@ func OfBody(err error) *Failure {
 	return nil
 }
 
-// huma makes its errors, of bodies and parameters that it rejects, with this function.
+// huma calls NewError when it rejects a body or a parameter.
 func init() {
 	huma.NewError = func(status int, message string, errs ...error) huma.StatusError {
 		details := []string{}
@@ -159,7 +159,7 @@ var codesByStatus = map[int]string{
 	http.StatusInternalServerError:   CodeInternal,
 }
 
-// rejection is the answer to a rejected request.
+// Rejection returns the answer to a rejected request.
 func Rejection(e *record.RejectedError) *Failure {
 	f := New(rejectionStatus(e.Code), e.Code, text.Rejection(e))
 	f.Problems = e.Problems
@@ -183,7 +183,7 @@ func rejectionStatus(code string) int {
 	return http.StatusConflict
 }
 
-// Of is the answer to err. An error that is not expected is logged here.
+// Of returns the answer to err. It logs unexpected errors.
 func Of(ctx context.Context, err error, log hclog.Logger) *Failure {
 	var failure *Failure
 	var rejected *record.RejectedError

@@ -22,14 +22,14 @@ import (
 
 const (
 	heartbeatInterval = 15 * time.Second
-	// staleInterval is how long after the event run.finished a stream reads the run again that has not finished as far as it
-	// could see: what was read may be older than the event.
+	// staleInterval is the pause before a stream reads its run again, if it has sent run.finished but read an unfinished run. That read may be
+	// older than the event.
 	staleInterval = 500 * time.Millisecond
-	// storeInterval is how often a stream looks whether the store is available, and calls one again that failed.
+	// storeInterval is how often a stream checks whether the store is available, and retries a failed call.
 	storeInterval = time.Second
 )
 
-// eventStream sends the events of a run as server-sent events (WHATWG HTML, section 9.2).
+// eventStream sends the events of a run to one client.
 type eventStream struct {
 	streams  *Streams
 	id       string // of the run
@@ -39,9 +39,9 @@ type eventStream struct {
 
 	seq      int64            // of the last event that was sent
 	last     record.EventType // its type
-	finished bool             // the run may have finished: to be read when events up to end were sent
+	finished bool             // the run may have finished; read it once the events up to end are sent
 	end      int64            // the seq of the run's last event when it was read
-	waiting  *record.Wait     // that the client was sent last
+	waiting  *record.Wait     // what the client was last told
 }
 
 // Events opens the stream of a run's events after the one with seq after. The run must have been read just now.
@@ -119,8 +119,8 @@ func (e *eventStream) run(ctx context.Context, events <-chan []record.Event, bro
 	}
 }
 
-// checkFinished ends the stream where the run has finished and all its events were sent. Otherwise it returns when to check
-// again, 0 for when events arrive.
+// checkFinished ends the stream if the run has finished and all its events were sent. Otherwise it returns when to check again. 0 means when
+// more events arrive.
 func (e *eventStream) checkFinished(ctx context.Context) (again time.Duration, err error) {
 	run, err := e.streams.readAgain(ctx, e.id)
 	switch {
@@ -139,7 +139,7 @@ func (e *eventStream) checkFinished(ctx context.Context) (again time.Duration, e
 	case err != nil:
 		return 0, fmt.Errorf("read run %s: %w", e.id, err)
 	case run.State.Final():
-		e.finished, e.end = true, run.Seq // and more events are about to arrive
+		e.finished, e.end = true, run.Seq // more events are about to arrive
 	case e.last == record.EventRunFinished:
 		return staleInterval, nil
 	default:
@@ -148,7 +148,7 @@ func (e *eventStream) checkFinished(ctx context.Context) (again time.Duration, e
 	return 0, nil
 }
 
-// readAgain reads the run of a stream while it has a place among the reads; problem.ErrBusy where there is none in time.
+// readAgain takes a place among the reads, and reads the run of a stream. It returns problem.ErrBusy if it gets no place in time.
 func (s *Streams) readAgain(ctx context.Context, id string) (record.Run, error) {
 	waiting, cancel := context.WithTimeout(ctx, limit.ReadTimeout)
 	defer cancel()
@@ -177,7 +177,7 @@ func (e *eventStream) sendEvents(ctx context.Context, events []record.Event) err
 	return e.send(messages.String())
 }
 
-// sendWaiting sends what the stream waits for, nil for nothing, where it did not wait before, or did.
+// sendWaiting tells the client when the stream begins or stops waiting. wait is nil if it does not wait.
 func (e *eventStream) sendWaiting(wait *record.Wait) error {
 	if (wait == nil) == (e.waiting == nil) {
 		return nil
@@ -186,8 +186,8 @@ func (e *eventStream) sendWaiting(wait *record.Wait) error {
 	return e.sendJSON("event: waiting\n", map[string]*record.Wait{"waiting": text.ForWait(wait)})
 }
 
-// follow hands over a run's events after the one with seq after, as they are stored, until ctx ends (nil). It reads those that
-// are stored already page by page, while it has a place, and leaves that while the client receives a page.
+// follow hands over a run's events after the one with seq after, as they are stored. It returns nil when ctx ends. It reads older events page
+// by page, and holds no place while the client receives a page.
 func (s *Streams) follow(ctx context.Context, id string, after int64, events chan<- []record.Event) error {
 	after, err := s.replay(ctx, id, after, events)
 	if err != nil || ctx.Err() != nil {
@@ -210,7 +210,7 @@ func (s *Streams) follow(ctx context.Context, id string, after int64, events cha
 			if after, err = s.replay(ctx, id, after, events); err != nil {
 				return err
 			}
-			if after == before { // what was read is older than what the follower has
+			if after == before { // the store's answer is older than what the follower has
 				retry.Sleep(ctx, storeInterval)
 			}
 		default:
@@ -223,8 +223,8 @@ func (s *Streams) follow(ctx context.Context, id string, after int64, events cha
 	return nil
 }
 
-// replay hands over the events that are stored after the one with seq after, and returns the seq of the last one. A store that
-// does not answer is called again until ctx ends.
+// replay hands over the stored events after the one with seq after, and returns the seq of the last one. If the store does not answer, it
+// retries until ctx ends.
 func (s *Streams) replay(ctx context.Context, id string, after int64, events chan<- []record.Event) (last int64, err error) {
 	for ctx.Err() == nil {
 		page, err := s.readReplay(ctx, id, after)
@@ -250,7 +250,7 @@ func (s *Streams) replay(ctx context.Context, id string, after int64, events cha
 	return after, nil
 }
 
-// readReplay reads a page of events. It has a place among the replays and among all reads meanwhile.
+// readReplay reads a page of events. Meanwhile it holds a place among the replays, and one among the reads.
 func (s *Streams) readReplay(ctx context.Context, id string, after int64) (events []record.Event, err error) {
 	if !s.replays.Take(ctx) {
 		return nil, ctx.Err()
@@ -263,7 +263,7 @@ func (s *Streams) readReplay(ctx context.Context, id string, after int64) (event
 	return events, err
 }
 
-// handOver returns false where ctx ends first.
+// handOver returns false if ctx ends first.
 func handOver(ctx context.Context, events chan<- []record.Event, arrived []record.Event) bool {
 	select {
 	case events <- arrived:
@@ -273,27 +273,26 @@ func handOver(ctx context.Context, events chan<- []record.Event, arrived []recor
 	}
 }
 
-// followers are of the runs that streams follow: one each, however many streams follow it.
+// followers has one follower per run, however many streams follow that run.
 type followers struct {
-	mu   sync.Mutex // taken before that of a follower
+	mu   sync.Mutex // taken before a follower's mu
 	runs map[string]*follower
 }
 
 // follower keeps the latest events of a run, as they are stored.
 type follower struct {
-	streams int // that use it; guarded by followers
+	streams int // how many use it; guarded by followers.mu
 	stop    context.CancelFunc
 	ended   chan struct{}
 
 	mu      sync.Mutex
-	from    int64          // the seq that recent begins after
+	from    int64          // recent begins after this seq
 	recent  []record.Event // in order, without a gap; its items are never changed
 	changed chan struct{}  // closed, and replaced, when recent or err changes
-	err     error          // nothing more arrives
+	err     error          // if set, nothing more arrives
 }
 
-// join returns the follower of a run. Where there is none yet, it follows from the event with seq after. ctx is of a stream.
-// It is followed by one leave.
+// join returns the follower of a run. A new follower begins after the event with seq after, and outlives ctx. Call leave once afterwards.
 func (f *followers) join(ctx context.Context, s store.Store, id string, after int64) *follower {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -314,7 +313,7 @@ func (f *followers) join(ctx context.Context, s store.Store, id string, after in
 	return shared
 }
 
-// leave ends the follower where no other stream uses it.
+// leave stops the follower if no other stream uses it.
 func (f *followers) leave(id string, shared *follower) {
 	f.mu.Lock()
 	shared.streams--
@@ -329,7 +328,7 @@ func (f *followers) leave(id string, shared *follower) {
 	}
 }
 
-// followStored hands over a run's events as they are stored, until ctx ends. A store that does not answer is called again.
+// followStored hands over a run's events as they are stored, until ctx ends. It retries if the store does not answer.
 func followStored(ctx context.Context, s store.Store, id string, after int64, add func([]record.Event)) error {
 	for {
 		err := s.Follow(ctx, id, after, func(arrived []record.Event) error {
@@ -373,8 +372,7 @@ func (f *follower) signal() {
 	f.changed = make(chan struct{})
 }
 
-// after returns the events after the one with that seq, and a channel that is closed when there are more. kept is false where
-// they have to be read of the store.
+// after returns the events after seq, and a channel that is closed when there are more. If kept is false, they must be read from the store.
 func (f *follower) after(seq int64) (events []record.Event, kept bool, changed <-chan struct{}, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 // beatInterval is how often a live stream says that it is alive, who leads, and how old its data is.
 const beatInterval = 5 * time.Second
 
-// beat is what it says.
+// beat is the data of that message.
 type beat struct {
 	Term       int64        `json:"term,omitempty"`
 	Leader     string       `json:"leader,omitempty"` // its name
@@ -24,7 +24,7 @@ type beat struct {
 	Waiting    *record.Wait `json:"waiting,omitempty"`
 }
 
-// liveStream sends a run that is shown live to one client.
+// liveStream sends the states of a run's nodes to one client.
 type liveStream struct {
 	streams *Streams
 	id      string // of the run
@@ -33,7 +33,7 @@ type liveStream struct {
 	sender
 	number int64 // of the last update that was sent
 	last   beat
-	beaten time.Time // when it was sent: the times in it change with the clock of the machine
+	beaten time.Time // when last was sent; unlike the times in it, this survives a step of the clock
 }
 
 // Live opens the stream of the states of a run's nodes.
@@ -88,14 +88,14 @@ func (l *liveStream) run(ctx context.Context) error {
 	}
 }
 
-// sendBeat sends a beat where it is time for one, or where there is something new in it.
+// sendBeat sends a beat if one is due, or if it has something new.
 func (l *liveStream) sendBeat() error {
 	now := beat{TS: record.Now(), CompleteTS: record.Time(l.shown.Complete()), Waiting: l.streams.Runs.Wait(l.id)}
 	if leader, known := l.streams.Leader(); known {
 		now.Term, now.Leader = leader.Term, leader.Name
 	}
 	if now.Waiting != nil && now.Waiting.Since.Before(now.CompleteTS) {
-		now.CompleteTS = now.Waiting.Since // the leader has it from memory
+		now.CompleteTS = now.Waiting.Since // the leader answers from memory
 	}
 	if now.Term == l.last.Term && now.Leader == l.last.Leader && (now.Waiting == nil) == (l.last.Waiting == nil) && time.Since(l.beaten) < beatInterval {
 		return nil
@@ -105,7 +105,7 @@ func (l *liveStream) sendBeat() error {
 	return l.sendJSON("event: beat\n", now)
 }
 
-// Join is followed by one Leave, unless it fails.
+// Join returns the live state of a run. If it succeeds, call Leave once afterwards.
 func (s *Streams) Join(ctx context.Context, id string) (*live.Run, error) {
 	shown, err := s.live.Join(ctx, id)
 	if errors.Is(err, live.ErrTooMany) {
@@ -114,5 +114,5 @@ func (s *Streams) Join(ctx context.Context, id string) (*live.Run, error) {
 	return shown, problem.NoRun(id, err)
 }
 
-// Leave ends what Join has begun.
+// Leave releases a run that Join has returned.
 func (s *Streams) Leave(shown *live.Run) { s.live.Leave(shown) }

@@ -18,7 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// How many nodes a replica reads output of at a time: for all callers, and for one. Each has a connection to an agent.
+// How many nodes a replica reads output from at a time: in total, and for one caller. Each needs a connection to an agent.
 const (
 	maxOutputNodes    = 256
 	maxOutputNodesFor = 64
@@ -28,7 +28,7 @@ var errManyOutputs = problem.Busy(fmt.Sprintf(
 	"this replica reads the output of as many nodes as it may (%d, and %d for one caller): try again in a moment, or at another replica",
 	maxOutputNodes, maxOutputNodesFor))
 
-// Agents is what is asked of agents about output; agent/client does it. Its errors are those of agent/wire.
+// Agents reads output from agents; agent/client implements it. It returns the errors of agent/wire.
 type Agents interface {
 	Output(ctx context.Context, agent wire.Agent, id string, request wire.OutputRequest, deliver func(wire.OutputLine) error) error
 }
@@ -51,7 +51,7 @@ type outputStream struct {
 	nodes   []*nodeOutput
 }
 
-// newOutputStream checks a request. ctx is of the operation.
+// newOutputStream checks a request, and reads its nodes. ctx must come from Enter.
 func (s *Streams) newOutputStream(ctx context.Context, in *OutputRequest) (*outputStream, error) {
 	names := slices.Compact(slices.Sorted(slices.Values(in.Nodes)))
 	if len(names) == 0 {
@@ -115,7 +115,7 @@ func (s *Streams) Output(ctx context.Context, in *OutputRequest) (Serve, error) 
 	}), nil
 }
 
-// Download opens what a node has printed so far, as plain text. If action is not "", it is the id of the only attempt.
+// Download opens what a node has printed so far, as plain text. If action is not "", it selects one attempt by its id.
 func (s *Streams) Download(ctx context.Context, id, node, action string) (Serve, error) {
 	stream, err := s.newOutputStream(ctx, &OutputRequest{ID: id, Nodes: []string{node}, Action: action})
 	if err != nil {
@@ -139,7 +139,7 @@ func (s *Streams) Download(ctx context.Context, id, node, action string) (Serve,
 	}), nil
 }
 
-// response answers with serve, if the replica has room for the nodes.
+// response wraps serve, so that it runs only if the replica has room for the nodes.
 func (o *outputStream) response(serve Serve) Serve {
 	return func(ctx context.Context, w http.ResponseWriter) {
 		if !o.streams.outputs.take(o.reader.place.caller, len(o.nodes)) {
@@ -232,7 +232,7 @@ type outputPlaces struct {
 	byCaller map[string]int
 }
 
-// take is followed by one leave, unless it returns false.
+// take takes places for nodes. If it returns true, call leave once afterwards.
 func (p *outputPlaces) take(caller string, nodes int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

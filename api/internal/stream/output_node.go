@@ -14,18 +14,18 @@ import (
 )
 
 const (
-	// A node's record is read again, and its agent is called again, first after outputFirstPause and then every outputLongestPause.
+	// The pause before a node's record is read again, or its agent is called again, grows from outputFirstPause to outputLongestPause.
 	outputFirstPause   = 100 * time.Millisecond
 	outputLongestPause = time.Second
-	// The agent of an attempt that is not followed is called outputCalls times, and not again after outputPatience.
+	// If an attempt is not followed, its agent is called at most outputCalls times, and not after outputPatience.
 	outputCalls    = 4
 	outputPatience = 4 * time.Second
 	// maxOutputError bounds the error of an agent in a note.
 	maxOutputError = 500
 )
 
-// nodeOutput reads the output of the actions of one node, one after the other. It asks the agent for what they print, and the node's record
-// for which actions there are and how they end.
+// nodeOutput reads the output of one node's actions, in order. The agent has what they print. The node's record says which actions exist, and
+// how they end.
 type nodeOutput struct {
 	streams  *Streams
 	request  *OutputRequest
@@ -33,9 +33,9 @@ type nodeOutput struct {
 	messages chan<- record.Output
 
 	node   record.RunNode      // as it was read last
-	index  int                 // of the action that is being read, or is next. A record only gains actions, at its end
+	index  int                 // the current or next action; a record only gains actions, at its end
 	cursor record.OutputCursor // of the last message
-	// unreachable is why the agent did not answer about the last attempt. It is not asked about further ones that have ended.
+	// unreachable is why the agent did not answer about the last attempt. If it is set, the agent is not asked about further ended attempts.
 	unreachable *record.Error
 }
 
@@ -43,7 +43,7 @@ func indexOfAction(actions []record.Action, id string) int {
 	return slices.IndexFunc(actions, func(a record.Action) bool { return a.ID == id })
 }
 
-// begin finds the first action to read. cursors are by the ids of their actions.
+// begin finds the first action to read. The keys of cursors are the ids of actions.
 func (n *nodeOutput) begin(cursors map[string]record.OutputCursor) {
 	actions := n.node.Actions
 	switch {
@@ -60,7 +60,7 @@ func (n *nodeOutput) begin(cursors map[string]record.OutputCursor) {
 	}
 }
 
-// run sends messages until there are no more (nil), or ctx ends.
+// run sends messages until ctx ends. It returns nil when there are no more.
 func (n *nodeOutput) run(ctx context.Context) error {
 	for pause := retry.New(outputFirstPause, outputLongestPause); ; {
 		for ; n.index < len(n.node.Actions); n.index++ {
@@ -84,7 +84,7 @@ func (n *nodeOutput) run(ctx context.Context) error {
 	}
 }
 
-// isOver reports whether the node, all of whose known actions were sent, gets no further one. A node that has failed may be retried until
+// isOver reports whether the node will get no further action. Call it after all known actions were sent. A failed node may be retried until
 // its run ends.
 func (n *nodeOutput) isOver(ctx context.Context) (bool, error) {
 	if !n.node.State.Final() {
@@ -116,14 +116,14 @@ func (n *nodeOutput) refresh(ctx context.Context, pause *retry.Backoff) error {
 func (n *nodeOutput) readRecord(ctx context.Context) error {
 	return n.read(ctx, func(ctx context.Context) error {
 		node, err := n.streams.Runs.Node(ctx, n.request.ID, n.node.Node)
-		if err == nil && len(node.Actions) >= len(n.node.Actions) { // else it is older than what was read before
+		if err == nil && len(node.Actions) >= len(n.node.Actions) { // a record with fewer actions is stale
 			n.node = node
 		}
 		return err
 	})
 }
 
-// read calls the store while it has a place among the reads, and again until the store answers.
+// read calls the store with a place among the reads. It retries until the store answers.
 func (n *nodeOutput) read(ctx context.Context, call func(context.Context) error) error {
 	for {
 		err := n.streams.Reads.Do(ctx, call)
@@ -142,7 +142,7 @@ func (n *nodeOutput) read(ctx context.Context, call func(context.Context) error)
 
 func (n *nodeOutput) action() *record.Action { return &n.node.Actions[n.index] }
 
-// sendAction sends the rest of the present action: up to its end if that has come or it is followed, else what it has printed so far.
+// sendAction sends the rest of the current action. If the action still runs and is not followed, it sends only what was printed so far.
 func (n *nodeOutput) sendAction(ctx context.Context) error {
 	if id := n.action().ID; n.cursor.Action != id {
 		n.cursor = record.OutputCursor{Action: id}
@@ -181,7 +181,7 @@ func attemptOf(a *record.Action) *record.OutputAttempt {
 	return &record.OutputAttempt{Stage: a.Stage, Pass: a.Pass, Step: a.Step, Attempt: a.Attempt, State: a.State, ExitCode: a.ExitCode, Error: a.Error}
 }
 
-// sendPrinted sends what the agent has of the present action. note says why that is not all; nil if it is.
+// sendPrinted sends the agent's output of the current action. If that is incomplete, note says why.
 func (n *nodeOutput) sendPrinted(ctx context.Context) (note *record.Error, err error) {
 	if n.unreachable != nil && !n.action().State.InFlight() {
 		return n.unreachable, nil
@@ -225,14 +225,14 @@ func (n *nodeOutput) sendPrinted(ctx context.Context) (note *record.Error, err e
 	}
 }
 
-// explainNotFound returns the note for an action that its agent answers 404 about. known is false while the action may be on its way.
+// explainNotFound returns the note for an action that the agent does not know. known is false while the action may still be on its way.
 func (n *nodeOutput) explainNotFound() (note *record.Error, known bool) {
 	switch action := n.action(); {
 	case action.State == record.ActionSaved:
 		return nil, !n.request.Follow
 	case action.Error != nil && (action.Error.Code == record.CodeRejected || action.Error.Code == record.CodeUnreachable):
 		return nil, true // it never ran
-	case action.JournalID == "": // agents of others answer so to every path that they do not know
+	case action.JournalID == "": // third-party agents answer 404 to every path that they do not know
 		return &record.Error{Code: record.OutputUnsupported}, true
 	}
 	return &record.Error{Code: record.OutputNotKept}, true
@@ -242,8 +242,8 @@ func unreachableNote(err error) *record.Error {
 	return &record.Error{Code: record.OutputUnreachable, Data: record.Document{"error": record.CleanText(err.Error(), maxOutputError)}}
 }
 
-// callAgent sends the output of the present action from the cursor on. complete is false if the output ends with a gap. If the client is
-// waiting, it is told when the agent answers.
+// callAgent sends the output of the current action from the cursor on. complete is false if the output ends with a gap. If the client is
+// waiting, callAgent tells it when the agent answers.
 func (n *nodeOutput) callAgent(ctx context.Context, follow bool, waiting *bool) (complete bool, err error) {
 	if n.streams.Agents == nil {
 		return false, wire.ErrNoOutput
@@ -258,7 +258,7 @@ func (n *nodeOutput) callAgent(ctx context.Context, follow bool, waiting *bool) 
 				return err
 			}
 		}
-		// A gap is sent once it is known where it ends.
+		// Send a gap once its end is known.
 		if missing := line.Offset - n.cursor.Offset; missing > 0 && (line.Text != "" || line.Ended) {
 			complete, n.cursor.Offset = false, line.Offset
 			if err := n.send(ctx, record.Output{Type: record.OutputGap, Missing: missing}); err != nil {

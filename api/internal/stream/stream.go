@@ -27,8 +27,8 @@ import (
 
 const (
 	maxStreams = 512 // streams that are open
-	maxReplays = 8   // streams that read stored events; they leave most places of reads to others
-	streamPage = 100 // events that a stream reads, and a follower keeps; each stream has as many in memory
+	maxReplays = 8   // streams that read stored events at a time; most places for reads stay free for others
+	streamPage = 100 // events that a stream reads at a time, and that a follower keeps
 )
 
 var (
@@ -48,7 +48,7 @@ type Config struct {
 	Log    hclog.Logger
 }
 
-// Streams are those of one replica.
+// Streams opens and bounds the streams of one replica.
 type Streams struct {
 	Config
 	places    streamPlaces
@@ -81,21 +81,21 @@ func (s *Streams) Enter(ctx context.Context) (_ context.Context, leave func(), _
 	return context.WithValue(ctx, placeKey{}, place), func() { s.places.leave(place) }, nil
 }
 
-// streamPlaces are those of the streams that are open: maxStreams. When all are taken, who has the most loses the oldest one to a caller who
-// has fewer, so that nobody takes all of them.
+// streamPlaces bounds the open streams to maxStreams. When all places are taken, the caller with the most loses its oldest to a caller with
+// fewer. So nobody can take them all.
 type streamPlaces struct {
 	mu    sync.Mutex
 	taken int
 	of    map[string][]*streamPlace // by caller, the oldest first
 }
 
-// streamPlace is the place of a stream, which ends soon after it is lost.
+// streamPlace is the place of one stream. The stream ends soon after it loses its place.
 type streamPlace struct {
 	caller string
 	lost   atomic.Bool
 }
 
-// take is followed by one leave, unless it returns nil: the caller has as many places as anybody.
+// take returns nil if all places are taken and no other caller has enough to lose one. Otherwise call leave once afterwards.
 func (s *streamPlaces) take(caller string) *streamPlace {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -114,7 +114,7 @@ func (s *streamPlaces) take(caller string) *streamPlace {
 	return place
 }
 
-// takeFrom has whoever has the most places lose one, if that is more than so many. The lock is held.
+// takeFrom takes a place from the caller who has the most, if that caller has more than the given number. The lock must be held.
 func (s *streamPlaces) takeFrom(more int) {
 	most := ""
 	for caller, places := range s.of {
@@ -137,7 +137,7 @@ func (s *streamPlaces) leave(place *streamPlace) {
 	}
 }
 
-// remove removes a place that is taken. The lock is held.
+// remove frees a place. The lock must be held.
 func (s *streamPlaces) remove(place *streamPlace) {
 	s.taken--
 	s.of[place.caller] = slices.DeleteFunc(s.of[place.caller], func(p *streamPlace) bool { return p == place })
@@ -146,13 +146,13 @@ func (s *streamPlaces) remove(place *streamPlace) {
 	}
 }
 
-// reader is whom a stream about a run is for.
+// reader identifies the caller of a stream.
 type reader struct {
 	place  *streamPlace
 	target access.Target // what the run is about
 }
 
-// placeKey is of the place of a stream in the context of its operation.
+// placeKey holds the place of a stream in the context of its operation.
 type placeKey struct{}
 
 func readerOf(ctx context.Context, target access.Target) reader {
@@ -160,7 +160,7 @@ func readerOf(ctx context.Context, target access.Target) reader {
 	return reader{place, target}
 }
 
-// mayStay reports whether a stream goes on: its place is not lost, and its caller may still read about the run.
+// mayStay reports whether a stream may go on: it still has its place, and its caller may still read about the run.
 func (s *Streams) mayStay(ctx context.Context, r reader) bool {
 	return !r.place.lost.Load() && s.Rights.StillReads(ctx, r.target)
 }
@@ -194,7 +194,7 @@ func (s sender) sendJSON(fields string, value any) error {
 	return s.send(fields + "data: " + string(data) + "\n\n")
 }
 
-// write sends messages at once. Where it fails, the client has gone.
+// write sends messages at once. An error means that the client has gone.
 func (s sender) write(text []byte) error {
 	_, err := s.w.Write(text)
 	if err == nil {

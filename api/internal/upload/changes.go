@@ -19,22 +19,22 @@ type Applied struct {
 	Name     string `json:"name"`
 	Revision int64  `json:"revision,omitempty"`
 	Version  string `json:"version,omitempty"`
-	// Created is false where the latest revision was this already.
+	// Created is false if the latest revision was already the same.
 	Created bool `json:"created"`
 	// TextChanged is true if only the comments or the layout of a playbook differed. Its latest revision has the new text now.
 	TextChanged bool `json:"text_changed,omitempty"`
-	// Warnings are what is probably wrong with a document, or with what is stored because of it, although it is accepted.
+	// Warnings name probable mistakes in an accepted document, or in stored documents that it affects.
 	Warnings []record.Problem `json:"warnings,omitempty"`
-	// Gained is what the revision before lacked of today's defaults, and this one has.
+	// Gained lists the current defaults that this revision has, and the one before lacked.
 	Gained []record.Error `json:"gained,omitempty"`
 }
 
-// Stored is what was stored before under the name of a document: its latest revision, 0 for none, and whether that is the same.
+// Stored compares a document of an upload with the stored one of its name. Revision is 0 if there is none.
 type Stored struct {
 	Revision int64
 	Same     bool
-	Lacks    []record.Error // of a playbook
-	NewText  bool           // a playbook has other comments or another layout
+	Lacks    []record.Error // the current defaults that a stored playbook lacks
+	NewText  bool           // a playbook's comments or layout differ
 }
 
 // Before finds what is stored under the names of an upload's documents.
@@ -80,7 +80,7 @@ func (c *Checker) Before(ctx context.Context, up *Upload) (map[playbook.Document
 	return before, nil
 }
 
-// Applied are the results of an upload, in its order, where stored is what it became.
+// Applied returns a result for each document, in the order of the upload. stored is what the controller has stored.
 func (up *Upload) Applied(stored record.Documents, before map[playbook.DocumentName]Stored) []Applied {
 	of := map[playbook.DocumentName]Applied{}
 	for _, p := range stored.Playbooks {

@@ -36,7 +36,7 @@ func (c *Checker) StoredKind(ctx context.Context, name string) (string, error) {
 	return KindOf(latest.Spec), nil
 }
 
-// checkCampaigns finds the names of an upload that would change their kind, and the stages of its campaigns that start no playbook.
+// checkCampaigns finds documents that would turn a playbook into a campaign or the reverse, and stages of campaigns that name no playbook.
 func (c *Checker) checkCampaigns(ctx context.Context, up *Upload) (problems record.Problems, err error) {
 	names := sync.OnceValues(func() ([]string, error) { return c.playbookNames(ctx, up) })
 	for i := range up.Playbooks {
@@ -83,7 +83,7 @@ func (c *Checker) checkChild(ctx context.Context, up *Upload, name string, names
 	return fmt.Sprintf("there is no playbook %q; apply it first, or together with the campaign", name), err
 }
 
-// checkSchedules finds what is wrong with the schedules of an upload where they start playbooks, of the upload or stored before.
+// checkSchedules checks each schedule of an upload against the playbook that it starts, which is in the upload or stored.
 func (c *Checker) checkSchedules(ctx context.Context, up *Upload) (problems record.Problems, err error) {
 	playbooks := sync.OnceValues(func() ([]string, error) { return c.playbookNames(ctx, up) })
 	for _, schedule := range up.ParsedSchedules {
@@ -122,7 +122,7 @@ func (c *Checker) playbookNames(ctx context.Context, up *Upload) ([]string, erro
 	return names, nil
 }
 
-// specOf is the spec of the playbook that a schedule starts. The upload's is its next revision.
+// specOf returns the spec of the playbook that a schedule starts. A playbook in the upload counts as its next revision.
 func (c *Checker) specOf(ctx context.Context, up *Upload, schedule *playbook.Schedule) (*playbook.Spec, error) {
 	name, number := schedule.Spec.Playbook, schedule.Spec.Revision
 	own := up.Parsed[name]

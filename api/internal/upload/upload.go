@@ -52,12 +52,13 @@ type file struct {
 	data []byte
 }
 
-// uploaded is what an upload contains: of each file in its order, playbooks and campaigns first, then schedules, freezes and clusters.
+// Upload has the documents of a request, file by file. Within a file, playbooks and campaigns come first, then schedules, freezes and
+// clusters.
 type Upload struct {
 	record.Documents
-	Order           []playbook.DocumentName // a campaign has the kind Playbook here, because they share their names
+	Order           []playbook.DocumentName // campaigns have the kind Playbook here, because both share one set of names
 	files           playbook.Names
-	Parsed          map[string]*playbook.Playbook // by name
+	Parsed          map[string]*playbook.Playbook // playbooks and campaigns, by name
 	ParsedSchedules []*playbook.Schedule
 	freezes         []*playbook.Freeze
 	clusters        []*playbook.Cluster
@@ -235,7 +236,7 @@ func PrintableName(name string) bool {
 	return len(name) <= 255 && !strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f || r == 0xfffd })
 }
 
-// RevisionOf is p as it is stored, without number and time.
+// RevisionOf returns p as it is stored, without its number and time.
 func RevisionOf(p *playbook.Playbook) record.Playbook {
 	r := record.Playbook{Name: p.Name, Version: p.Version, Labels: p.Labels, Spec: p.Document, Text: p.Text}
 	if p.Source != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// warningsOfUpload are what is probably wrong with the documents of an upload, and with what is stored because of them. It reads the schedules and
-// the clusters once, however many there are, and tells nothing of what the caller may not see.
+// warningsOfUpload finds probable mistakes in the documents of an upload, and in stored documents that they affect. It reads the schedules and
+// the clusters once each. It reveals nothing that the caller may not see.
 func (c *Checker) warningsOfUpload(ctx context.Context, up *Upload) (map[playbook.DocumentName]record.Problems, error) {
 	warnings := map[playbook.DocumentName]record.Problems{}
 	if err := c.brokenSchedules(ctx, up, warnings); err != nil {
@@ -61,7 +61,7 @@ func (c *Checker) warningsOfUpload(ctx context.Context, up *Upload) (map[playboo
 	return warnings, nil
 }
 
-// brokenSchedules adds the warnings of the playbooks: what is wrong with their text, and which stored schedules do not fit them.
+// brokenSchedules adds the warnings about playbooks: those about their text, and the stored schedules that no longer fit them.
 func (c *Checker) brokenSchedules(ctx context.Context, up *Upload, warnings map[playbook.DocumentName]record.Problems) error {
 	if len(up.Parsed) == 0 {
 		return nil
@@ -75,7 +75,7 @@ func (c *Checker) brokenSchedules(ctx context.Context, up *Upload, warnings map[
 		spec := &stored[i].Spec
 		switch {
 		case spec.Revision != 0, up.Parsed[spec.Playbook] == nil, !sees(spec.Cluster, spec.Playbook):
-		case slices.ContainsFunc(up.ParsedSchedules, func(p *playbook.Schedule) bool { return p.Name == stored[i].Name }): // it was checked as it will be
+		case slices.ContainsFunc(up.ParsedSchedules, func(p *playbook.Schedule) bool { return p.Name == stored[i].Name }): // the upload replaces it, and was checked
 		default:
 			starts[spec.Playbook] = append(starts[spec.Playbook], stored[i])
 		}
@@ -83,7 +83,7 @@ func (c *Checker) brokenSchedules(ctx context.Context, up *Upload, warnings map[
 	for name, p := range up.Parsed {
 		broken := p.BrokenSchedules(starts[name], func() (*playbook.Spec, int64) {
 			latest, err := c.Store.Playbook(ctx, name, 0)
-			if err != nil || latest.Digest == RevisionOf(p).Digest { // the warning is worth more than its second cure
+			if err != nil || latest.Digest == RevisionOf(p).Digest { // warn without suggesting the stored revision
 				return nil, 0
 			}
 			spec, _ := playbook.Load(latest.Spec)
@@ -100,7 +100,7 @@ type WarnedSchedule struct {
 	Warnings []record.Error `json:"warnings,omitempty"`
 }
 
-// advice is what is known of a revision, which never changes.
+// advice has the findings about a revision. They never change.
 type advice struct {
 	lacks    []record.Error
 	warnings record.Problems
@@ -109,7 +109,7 @@ type advice struct {
 // maxAdvice bounds how many revisions an adviser remembers.
 const maxAdvice = 1000
 
-// adviser finds out what is to be said about revisions. It remembers that: to compile a playbook takes milliseconds.
+// adviser finds the advice for revisions. It caches it, because compiling a playbook takes milliseconds.
 type adviser struct {
 	mu    sync.Mutex
 	known map[string]advice
@@ -123,7 +123,7 @@ func (a *adviser) about(p *record.Playbook) advice {
 		return known
 	}
 	var found advice
-	if spec, err := playbook.Load(p.Spec); err == nil { // else it is of a later version
+	if spec, err := playbook.Load(p.Spec); err == nil { // on an error, a later version has stored it
 		found.warnings = spec.Warnings()
 		if _, chosen := p.Spec["defaults"]; !chosen && !spec.IsCampaign() {
 			found.lacks = spec.Lacks()
@@ -136,7 +136,7 @@ func (a *adviser) about(p *record.Playbook) advice {
 	return found
 }
 
-// WarningsOf are those about a revision that is to be started.
+// WarningsOf returns the warnings to show before a revision is started.
 func (c *Checker) WarningsOf(p *record.Playbook) []record.Error {
 	about := c.advice.about(p)
 	return append(oldDefaults(p, about.lacks, false), AsWarnings(about.warnings)...)
@@ -150,7 +150,7 @@ func AsWarnings(problems record.Problems) (warnings []record.Error) {
 	return warnings
 }
 
-// oldDefaults is the warning of what a revision lacks, which a schedule names if it is pinned; none where it lacks nothing.
+// oldDefaults returns a warning about the defaults that a revision lacks, if any. pinned means that a schedule names this revision.
 func oldDefaults(p *record.Playbook, lacks []record.Error, pinned bool) []record.Error {
 	if len(lacks) == 0 {
 		return nil
@@ -166,7 +166,7 @@ func oldDefaults(p *record.Playbook, lacks []record.Error, pinned bool) []record
 	return []record.Error{*text.ForError(&record.Error{Code: record.CodeOldDefaults, Data: data})}
 }
 
-// WarnedSchedules are schedules with what the revisions that they start lack.
+// WarnedSchedules adds to each schedule the warnings about its cron expression, and about the revision that it starts.
 func (c *Checker) WarnedSchedules(ctx context.Context, schedules []record.Schedule) ([]WarnedSchedule, error) {
 	type start struct {
 		playbook string
@@ -193,7 +193,7 @@ func (c *Checker) WarnedSchedules(ctx context.Context, schedules []record.Schedu
 	return warned, nil
 }
 
-// eitherDay is the warning about a schedule that comes on other days than it looks.
+// eitherDay warns about a cron expression that names both a day of the month and a day of the week: either one is enough.
 func eitherDay(spec *record.ScheduleSpec) []record.Error {
 	if cron, err := playbook.CronOf(spec.Cron, spec.TimeZone); err == nil && cron.EitherDay() != "" {
 		return []record.Error{{Code: "either_day", Message: fmt.Sprintf("%q %s", spec.Cron, cron.EitherDay())}}
@@ -201,10 +201,10 @@ func eitherDay(spec *record.ScheduleSpec) []record.Error {
 	return nil
 }
 
-// WithPath is the message of a problem with its path, for whoever does not see the text that it is in.
+// WithPath puts the path of a problem before its message, for readers who do not see the text.
 func WithPath(path, message string) string {
 	where := path + ": "
-	if last := strings.LastIndexByte(path, '.') + 1; strings.HasPrefix(message, path[last:]+":") { // it names the key
+	if last := strings.LastIndexByte(path, '.') + 1; strings.HasPrefix(message, path[last:]+":") { // the message already names the key
 		where = path[:last]
 	}
 	return strings.TrimPrefix(where+message, ": ")

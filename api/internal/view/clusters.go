@@ -24,7 +24,7 @@ type Clusters struct {
 	Rights *auth.Rights
 }
 
-// List returns those that the caller may see, by name.
+// List returns the clusters that the caller may see, sorted by name.
 func (c *Clusters) List(ctx context.Context) ([]Cluster, error) {
 	known, err := c.Store.Clusters(ctx)
 	if err != nil {
@@ -51,10 +51,10 @@ func (c *Clusters) List(ctx context.Context) ([]Cluster, error) {
 	return slices.DeleteFunc(clusters, func(c Cluster) bool { return !sees(c.ClusterID, "") }), nil
 }
 
-// Near returns the cluster that was probably meant by an unknown name, of those that the caller may see, or "".
+// Near returns the cluster that an unknown name probably meant, or "". It considers only clusters that the caller may see.
 func (c *Clusters) Near(ctx context.Context, name string) string {
 	known, err := c.List(ctx)
-	if err != nil { // the answer is worth more than its hint
+	if err != nil { // answer without a hint
 		return ""
 	}
 	var clusters playbook.Clusters

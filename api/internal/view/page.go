@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	maxPage     = 1 << 20 // bytes of a page, after which it ends; a page has one item at least
-	firstItems  = 4       // read of the store at first, until it is known how large they are
-	hiddenItems = 50      // read at a time while the caller may see none of them
+	maxPage     = 1 << 20 // a page ends after this many bytes, but has at least one item
+	firstItems  = 4       // items in the first read, which shows how large they are
+	hiddenItems = 50      // items per read while the caller may see none of them
 )
 
-// ReadPage reads a page of the store that ends after about maxPage bytes.
+// ReadPage reads a page from the store, and ends it after about maxPage bytes. keep filters the items; it may be nil.
 func ReadPage[T any](page store.Page, keep func(*T) bool, read func(store.Page) (items []T, next string, err error)) ([]T, string, error) {
 	all, leftOut := []T{}, 0
 	var size byteCount

@@ -19,21 +19,20 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// While the primary store does not answer, the leader answers reads about its unfinished runs from memory: as the last commit
-// left them.
+// While the primary store does not answer, the leader answers reads about its unfinished runs from memory, as of their last commit.
 
-// DegradedAfter is how long the leader waits for the store before it answers a read from memory. Where the store is known to
-// be unavailable, the leader does not ask it.
+// DegradedAfter is how long the leader waits for the store before it answers from memory. It does not ask a store that is known to be
+// unavailable.
 const DegradedAfter = 3 * time.Second
 
 // Memory is what the leader knows of its unfinished runs.
 type Memory interface {
-	// CommittedRun is an unfinished run as its last commit left it, from memory. delayed is true while its next commit waits
-	// for the store, which its Waiting then says.
+	// CommittedRun returns an unfinished run as of its last commit. delayed is true while its next commit waits for the store; its Waiting then
+	// says so.
 	CommittedRun(runID string) (run record.Run, delayed, ok bool)
-	// CommittedNodes are the records of its nodes, by name.
+	// CommittedNodes returns the records of a run's nodes, sorted by name.
 	CommittedNodes(runID string) ([]record.RunNode, bool)
-	// CommittedRuns are all unfinished runs, newest first, without their playbooks' specs.
+	// CommittedRuns returns all unfinished runs, newest first, without their playbooks' specs.
 	CommittedRuns() []record.Run
 }
 
@@ -53,7 +52,7 @@ func StoreFailed(err error) bool {
 	return errors.Is(err, store.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// StoreWait is a wait for the store while that is known to be unavailable; else nil.
+// StoreWait returns a wait for the store while it is known to be unavailable, else nil.
 func (r *Runs) StoreWait() *record.Wait {
 	if r.StoreUnavailable == nil {
 		return nil
@@ -73,10 +72,10 @@ func (r *Runs) StoreWait() *record.Wait {
 type committed struct {
 	Memory
 	run     record.Run
-	delayed bool // it is known that the store does not accept its commits
+	delayed bool // the store is known not to accept its commits
 }
 
-// committedRun is nil where this replica has no such run.
+// committedRun returns nil if this replica does not have the run in memory.
 func (r *Runs) committedRun(id string) *committed {
 	c := r.Memory()
 	if c == nil {
@@ -95,8 +94,8 @@ func (r *Runs) committedRun(id string) *committed {
 	return &committed{Memory: c, run: run, delayed: delayed}
 }
 
-// read calls fromStore. It returns true where the answer has to come from memory instead, which inMemory says is possible:
-// when the store does not answer soon, or, without asking it, when it is known to be unavailable.
+// read calls fromStore, and reports whether the answer must come from memory instead. That needs inMemory. It happens if the store does not
+// answer in time. If unavailable is true, read does not ask the store at all.
 func (r *Runs) read(ctx context.Context, inMemory, unavailable bool, fromStore func(ctx context.Context) error) (degraded bool, err error) {
 	if !inMemory {
 		return false, fromStore(ctx)
@@ -113,6 +112,7 @@ func (r *Runs) read(ctx context.Context, inMemory, unavailable bool, fromStore f
 	return false, err
 }
 
+// Run reads a run.
 func (r *Runs) Run(ctx context.Context, id string) (run record.Run, err error) {
 	memory := r.committedRun(id)
 	degraded, err := r.read(ctx, memory != nil, memory != nil && memory.delayed, func(ctx context.Context) (err error) {
@@ -125,11 +125,10 @@ func (r *Runs) Run(ctx context.Context, id string) (run record.Run, err error) {
 	return run, err
 }
 
-// memoryCursor begins the cursors of pages from memory: no store's cursor has a colon.
+// memoryCursor is the prefix of cursors of pages from memory. No cursor of a store has a colon.
 const memoryCursor = "memory:"
 
-// Nodes reads a page of a run's node records. A list that was begun from memory is continued from memory, and one that
-// was begun from the store, from the store.
+// Nodes reads a page of a run's node records. A list continues from the source that it began with: memory or the store.
 func (r *Runs) Nodes(ctx context.Context, id string, states []record.NodeState, page store.Page) (items []record.RunNode, next string, err error) {
 	memory := r.committedRun(id)
 	after, continued := strings.CutPrefix(page.Cursor, memoryCursor)
@@ -164,6 +163,7 @@ func (r *Runs) Nodes(ctx context.Context, id string, states []record.NodeState, 
 	return items, "", nil
 }
 
+// Node reads the record of one node of a run.
 func (r *Runs) Node(ctx context.Context, id, name string) (node record.RunNode, err error) {
 	memory := r.committedRun(id)
 	degraded, err := r.read(ctx, memory != nil, memory != nil && memory.delayed, func(ctx context.Context) (err error) {
@@ -187,7 +187,7 @@ func (r *Runs) Node(ctx context.Context, id, name string) (node record.RunNode, 
 // searchReads bounds the reads for one page of a search for a text.
 const searchReads = 3
 
-// List reads a page of runs. From memory it is of unfinished runs only, and says so in Partial.
+// List reads a page of the runs that keep accepts. If partial is true, the page comes from memory and has only unfinished runs.
 func (r *Runs) List(ctx context.Context, filter store.RunFilter, keep func(*record.Run) bool, page store.Page) (items []record.Run, next string, partial bool, err error) {
 	reads := 0
 	c := r.Memory()
@@ -210,7 +210,7 @@ func (r *Runs) List(ctx context.Context, filter store.RunFilter, keep func(*reco
 	return items[:min(len(items), page.Limit)], "", true, nil
 }
 
-// Wait is why nothing new of a run arrives where that is the store; else nil.
+// Wait returns a wait for the store if the store holds up a run's news, else nil.
 func (r *Runs) Wait(id string) *record.Wait {
 	if memory := r.committedRun(id); memory != nil && memory.delayed && !memory.run.State.Final() {
 		return memory.run.Waiting
@@ -218,12 +218,12 @@ func (r *Runs) Wait(id string) *record.Wait {
 	return r.StoreWait()
 }
 
-// Heads reads a run and the heads of its nodes; the leader has those of an open run in memory. It takes no place among the reads: its
-// first reader has one.
+// Heads reads a run and the heads of its nodes. The leader has those of an open run in memory. Heads takes no place among the reads, because
+// the request that calls it has one.
 func (r *Runs) Heads(ctx context.Context, id string) (run record.Run, nodes []record.RunNode, after int64, err error) {
 	if c := r.Memory(); c != nil {
 		run, delayed, known := c.CommittedRun(id)
-		if nodes, found := c.CommittedNodes(id); known && found { // as of that commit or a later one, whose events come again
+		if nodes, found := c.CommittedNodes(id); known && found { // the nodes may be of a later commit, whose events are then applied again
 			if wait := r.StoreWait(); wait != nil && !delayed && !run.State.Final() {
 				run.Waiting = wait
 			}
@@ -243,7 +243,7 @@ func (r *Runs) Heads(ctx context.Context, id string) (run record.Run, nodes []re
 	return run, nodes, after, err
 }
 
-// runTargets remembers what runs are about, which never changes.
+// runTargets caches the cluster and the playbook of runs, which never change.
 type runTargets struct {
 	mu     sync.Mutex
 	known  map[string]access.Target
@@ -269,7 +269,7 @@ func (t *runTargets) put(id string, target access.Target) {
 	t.known[id], t.oldest = target, append(t.oldest, id)
 }
 
-// Target is what a run is about.
+// Target returns the cluster and the playbook of a run.
 func (r *Runs) Target(ctx context.Context, id string) (access.Target, error) {
 	r.targets.mu.Lock()
 	target, known := r.targets.known[id]
@@ -286,6 +286,7 @@ func (r *Runs) Target(ctx context.Context, id string) (access.Target, error) {
 	return target, nil
 }
 
+// TargetOf returns what rights on a run refer to.
 func TargetOf(run *record.Run) access.Target {
 	return access.Target{Cluster: run.Cluster, Playbook: run.Playbook.Name}
 }
