@@ -97,6 +97,8 @@ func forPause(run command.Run, working int) string {
 
 func forNode(run command.Run, n command.Node, c record.Command) string {
 	switch {
+	case c.Verb == record.VerbRetry && n.State == record.NodeUnknown:
+		return "the node will begin again where it stopped. That step has ended in an unknown way, and may run a second time: look there first"
 	case c.Verb == record.VerbRetry:
 		return "the node will begin again where it stopped; the others are left alone"
 	case c.State == record.NodeDone:

@@ -108,6 +108,20 @@ func retryWhatFailed(in *installation, tab *tab) {
 	tab.lookAtRun("retry-chosen")
 	tab.click("Retry")
 	tab.await("the chosen nodes are done", found("button", "Retry all 36")+" && !document.querySelector('.run-chosen')")
+
+	corrected := filepath.Join(tab.t.TempDir(), "patch.yaml")
+	if err := os.WriteFile(corrected, []byte(`{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: patch},
+  spec: {stages: [{name: corrected, batch: "100%", health: none, steps: [{name: s, action: agent.replicante.io/test.success}]}]}}`), 0o600); err != nil {
+		tab.t.Fatal(err)
+	}
+	in.Do("apply", "-f", corrected)
+	tab.visitRun(in.url("/runs/" + id))
+	tab.click("Retry all 36")
+	tab.clickOn("the latest revision", "document.querySelector('dialog input[type=checkbox]')")
+	tab.awaitIn("dialog", "--revision latest")
+	tab.click("Retry")
+	tab.awaitIn(".run-stages", "corrected")
+	tab.await("the new run is done", state("done"))
 }
 
 func pauseLookResume(in *installation, tab *tab) {

@@ -7,6 +7,7 @@ import type {Live} from '../data/live'
 import {useLast} from '../data/load'
 import {count, isFinal, placeOf, unitOf, unwellStates} from '../data/runs'
 import {useAsked} from '../jump/asked'
+import {go} from '../router'
 import {Confirm} from '../ui/confirm'
 import {PastLimit} from '../ui/past_limit'
 import {State} from '../ui/state'
@@ -25,9 +26,12 @@ const titles: Record<string, string> = {
   cancel: 'Cancel',
 }
 
+/** overrides: it lifts a rule, and needs a reason. */
+const overrides = (offer: Offer): boolean => Boolean(offer.override_limit || offer.override)
+
 function nameOf(offer: Offer): string {
   if (offer.all) return `${titles[offer.verb]} the open runs`
-  if (offer.override_limit) return offer.verb === 'retry' ? 'Retry' : 'Go on'
+  if (overrides(offer)) return offer.verb === 'retry' ? 'Retry' : 'Go on'
   return offer.kill ? 'Stop and cancel' : (titles[offer.verb] ?? offer.verb)
 }
 
@@ -35,7 +39,7 @@ function nameOf(offer: Offer): string {
 const endsSomething = (offer: Offer): boolean => offer.verb === 'cancel' || offer.verb === 'reject'
 
 /** goesOn: it is what the run waits for. */
-const goesOn = (offer: Offer): boolean => ['approve', 'resume', 'retry'].includes(offer.verb)
+const goesOn = (offer: Offer): boolean => ['approve', 'resume', 'retry'].includes(offer.verb) && !offer.override
 
 /** plain is the same command without an override or a variant, if the run takes it. */
 const plain = (offers: Offer[], override: Offer): Offer | undefined => offers.find((offer) => offer.verb === override.verb && !offer.override_limit && !offer.failed && !isVariant(offer))
@@ -131,10 +135,10 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
         ...(given.stage ? ([['stage', given.stage]] as [string, string][]) : []),
         ['concerns', nodes ? `${concerned}: ${nodes.slice(0, shownNames).join(', ')}${nodes.length > shownNames ? ' …' : ''}` : plannedFor(given, run, fresh.plan ? fresh : ahead) ?? concerned],
       ]}
-      consequence={some && given.latest ? `the campaign continues with the latest revisions, and new runs do the nodes that are not done in ${concerned}` : given.consequence}
+      consequence={some && given.latest ? withLatest(run, concerned) : given.consequence}
       action={given.kill || given.verb !== 'cancel' ? nameOf(given) : `Cancel the ${run.campaign ? 'campaign' : 'run'}`}
-      danger={endsSomething(offer) || given.override_limit}
-      reason={given.override_limit ? 'required' : 'optional'}
+      danger={endsSomething(offer) || overrides(given)}
+      reason={overrides(given) ? 'required' : 'optional'}
       line={(reason) => [
         'run',
         offer.verb,
@@ -144,14 +148,16 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
         ...(nodes ?? []).flatMap((node) => ['--node', node]),
         ...(given.kill ? ['--kill'] : []),
         ...(given.override_limit ? ['--override-limit'] : []),
+        ...(given.override ?? []).flatMap((rule) => ['--override', rule]),
         ...flagsOf(given),
         ...(reason ? ['--reason', reason] : []),
       ]}
       send={async ({reason, key, waits}) => {
-        const {stage, kill, override_limit, all, latest} = given
+        const {stage, kill, override_limit, override, all, latest} = given
         try {
-          await write('POST', `/runs/${run.id}/${offer.verb}`, {stage, kill, override_limit, all, latest, failed: offer.failed, nodes, reason: reason || undefined} satisfies Cancel & Resume & Retry, key, waits)
+          const answer = await write<Run>('POST', `/runs/${run.id}/${offer.verb}`, {stage, kill, override_limit, override, all, latest, failed: offer.failed, nodes, reason: reason || undefined} satisfies Cancel & Resume & Retry, key, waits)
           sent()
+          if (answer.id !== run.id) go('/runs/' + answer.id)
         } finally {
           void live.look()
         }
@@ -171,6 +177,9 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
     </Confirm>
   )
 }
+
+const withLatest = (run: Run, concerned: string): string =>
+  run.campaign ? `the campaign continues with the latest revisions, and new runs do the nodes that are not done in ${concerned}` : `a new run of the latest revision takes ${concerned}, each from its first step`
 
 /** plannedFor says how many nodes the approval of a stage concerns, if the plan knows. The server's offer counts all that are left. */
 function plannedFor(offer: Offer, run: Run, {plan}: Ahead): string | undefined {
