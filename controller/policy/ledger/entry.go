@@ -6,14 +6,6 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// LastEntry returns the node's last entry, or nil. An entry is a node's part in one stage of one pass. Only the last one can be open.
-func (n *Node) LastEntry() *record.NodeStage {
-	if len(n.Stages) == 0 {
-		return nil
-	}
-	return &n.Stages[len(n.Stages)-1]
-}
-
 // BatchEntry returns the node's entry in an open batch, or nil if it is in none.
 func (n *Node) BatchEntry() *record.NodeStage {
 	if entry := n.LastEntry(); entry != nil && entry.State.InBatch() {

@@ -196,9 +196,7 @@ func (l *runWriter) SetLastCommand(c record.Command, actor string) {
 }
 
 // RequestedBy reports whether somebody has asked for what the run does.
-func (r *Records) RequestedBy(name string) bool {
-	return name == r.Run.RequestedBy || slices.Contains(r.Run.AlsoRequestedBy, name)
-}
+func (r *Records) RequestedBy(name string) bool { return r.Run.AskedFor(name) }
 
 // AddRequesters records that others, too, have asked for what the run does.
 func (l *runWriter) AddRequesters(names ...string) {
