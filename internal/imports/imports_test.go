@@ -63,6 +63,7 @@ var allowed = map[string][]string{
 	"internal/etcd":         {"internal/failpoint", "internal/retry"},
 	"internal/failpoint":    {},
 	"internal/imports":      {},
+	"internal/installation": {"internal/retry", "internal/transport"},
 	"internal/jsonkeys":     {},
 	"internal/manpages":     {},
 	"internal/openid":       {},
@@ -106,7 +107,7 @@ var allowed = map[string][]string{
 	"tests/keystest":            {"internal/keys"},
 	"tests/generated":           {},
 	"tests/robustness":          everything,
-	"tests/robustness/cluster":  {"internal/retry"},
+	"tests/robustness/cluster":  {"internal/installation"},
 	"tests/robustness/traffic":  {"access", "api/client", "internal/retry", "internal/transport", "record", "tests/robustness/cluster", "tests/robustness/harm", "tests/robustness/validate"},
 	"tests/robustness/faults":   {"internal/failpoint", "internal/retry", "tests/robustness/cluster", "tests/robustness/harm"},
 	"tests/robustness/harm":     {},                        // it knows a datastore, and nothing of ours
@@ -262,9 +263,6 @@ func TestWhatOnlyTestsUseStandsUnderTests(t *testing.T) {
 	for _, p := range list(t, "./...") {
 		path := strings.TrimPrefix(p.ImportPath, module)
 		for _, imported := range p.Imports {
-			if path == "cmd/internal/bench" && imported == module+"tests/robustness/cluster" {
-				continue // replibench failover starts and kills replicas as the tests do
-			}
 			if (imported == "testing" || imported == module+"cmd/cmdtest" || strings.HasPrefix(imported, module+"tests/")) && !under(path, []string{"tests"}) {
 				t.Errorf("%s imports %s outside its tests", path, imported)
 			}

@@ -15,8 +15,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
-// installation is the one that the certificates of a fleet are for.
-const installation = "bench"
+// installationName is the one that the certificates of a fleet are for.
+const installationName = "bench"
 
 // certificateLife is longer than anything that is measured.
 const certificateLife = 24 * time.Hour
@@ -33,7 +33,7 @@ type Certificates struct {
 func newCertificates(dir string, fleet Fleet) (Certificates, *tls.Config, error) {
 	files := Certificates{CertFile: filepath.Join(dir, "core.crt"), KeyFile: filepath.Join(dir, "core.key"), CAFile: filepath.Join(dir, "ca.crt")}
 	now := time.Now()
-	_, authority, err := ca.New(installation, now)
+	_, authority, err := ca.New(installationName, now)
 	if err != nil {
 		return files, nil, err
 	}
@@ -48,7 +48,7 @@ func newCertificates(dir string, fleet Fleet) (Certificates, *tls.Config, error)
 	issue := func(peer transport.Peer) ([]byte, error) {
 		return authority.Issue(request, ca.Subject{Path: peer.URI().Path}, certificateLife, now)
 	}
-	core, err := issue(transport.Peer{Installation: installation, Controller: installation})
+	core, err := issue(transport.Peer{Installation: installationName, Controller: installationName})
 	if err != nil {
 		return files, nil, err
 	}
@@ -61,7 +61,7 @@ func newCertificates(dir string, fleet Fleet) (Certificates, *tls.Config, error)
 	issuing.SetLimit(runtime.GOMAXPROCS(0))
 	byName := make(map[string]*tls.Certificate, fleet.Nodes)
 	for i := range fleet.Nodes {
-		peer := transport.Peer{Installation: installation, Cluster: fleet.agent(i).Cluster, Node: nodeID(i)}
+		peer := transport.Peer{Installation: installationName, Cluster: fleet.agent(i).Cluster, Node: nodeID(i)}
 		byName[peer.DNSName()] = &pairs[i]
 		issuing.Go(func() error {
 			certificate, err := issue(peer)

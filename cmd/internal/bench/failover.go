@@ -3,15 +3,12 @@ package bench
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/internal/installation"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 )
 
 // FailoverConfig is which failovers are measured.
@@ -56,19 +53,11 @@ spec:
 // Failover starts replicas on the fleet's etcd, each in a process of its own, and repeatedly kills the leader in the middle of
 // runs.
 func Failover(ctx context.Context, c FailoverConfig) (FailoverResult, error) {
-	dir, err := os.MkdirTemp("", "replibench-")
-	if err != nil {
-		return FailoverResult{}, fmt.Errorf("make a directory: %w", err)
-	}
-	defer func() { _ = os.RemoveAll(dir) }()
-	in, err := cluster.Start(ctx, cluster.Config{
-		Dir: dir, Programs: c.Programs, Endpoints: c.Fleet.Endpoints, Store: c.Store,
-		Database: "replibench_" + uuid.NewString()[:8], Replicas: c.Replicas, LeaseTTL: c.LeaseTTL,
-	})
+	in, end, err := startReplicas(ctx, installation.Config{Programs: c.Programs, Endpoints: c.Fleet.Endpoints, Store: c.Store, Replicas: c.Replicas, LeaseTTL: c.LeaseTTL})
 	if err != nil {
 		return FailoverResult{}, err
 	}
-	defer in.Stop()
+	defer func() { _ = end() }()
 	api, err := client.New(client.Config{Servers: in.Servers(), Version: c.Version})
 	if err != nil {
 		return FailoverResult{}, err
@@ -127,7 +116,7 @@ func Failover(ctx context.Context, c FailoverConfig) (FailoverResult, error) {
 
 // kill kills the leader, and starts it again once an agent has started an action of the next term. It returns how long that
 // took.
-func (c FailoverConfig) kill(ctx context.Context, in *cluster.Installation) (time.Duration, error) {
+func (c FailoverConfig) kill(ctx context.Context, in *installation.Installation) (time.Duration, error) {
 	leader, err := in.Leader(ctx)
 	if err != nil {
 		return 0, err

@@ -4,20 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/hashicorp/go-hclog"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/etcd"
-	"github.com/replicante-io/playbooks/internal/etcd/embedded"
+	"github.com/replicante-io/playbooks/internal/installation"
 	"github.com/replicante-io/playbooks/internal/retry"
-	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 )
 
 // IdleConfig is which idle installation is measured.
@@ -60,27 +56,11 @@ const calmAfter = 5 * time.Second
 // Idle starts replicas, each in a process of its own, and in this one etcd and agents, whose nodes the replicas register. It measures what
 // the replicas do while there is no run.
 func Idle(ctx context.Context, c IdleConfig) (result IdleResult, err error) {
-	dir, err := os.MkdirTemp("", "replibench-")
-	if err != nil {
-		return result, fmt.Errorf("make a directory: %w", err)
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	if c.Store == "" {
-		c.Store = "sqlite://" + filepath.Join(dir, "core.db")
-	}
-	own, err := embedded.Start(ctx, filepath.Join(dir, "etcd"), "127.0.0.1:0")
+	in, end, err := startReplicas(ctx, installation.Config{Programs: c.Programs, Store: c.Store, Replicas: c.Replicas, LeaseTTL: 5 * time.Second})
 	if err != nil {
 		return result, err
 	}
-	defer own.Close()
-	in, err := cluster.Start(ctx, cluster.Config{
-		Dir: filepath.Join(dir, "replicas"), Programs: c.Programs, Endpoints: []string{own.Endpoint}, Store: c.Store,
-		Database: "replibench_" + uuid.NewString()[:8], Replicas: c.Replicas, LeaseTTL: 5 * time.Second,
-	})
-	if err != nil {
-		return result, err
-	}
-	defer in.Stop()
+	defer func() { err = errors.Join(err, end()) }()
 
 	ctx, stop := context.WithCancel(ctx)
 	work, ctx := errgroup.WithContext(ctx)
@@ -112,7 +92,7 @@ func Idle(ctx context.Context, c IdleConfig) (result IdleResult, err error) {
 }
 
 // measure waits until the installation is idle, and measures it.
-func (c IdleConfig) measure(ctx context.Context, in *cluster.Installation) (result IdleResult, err error) {
+func (c IdleConfig) measure(ctx context.Context, in *installation.Installation) (result IdleResult, err error) {
 	client, err := etcd.Dial(etcd.DialConfig{Endpoints: in.Endpoints})
 	if err != nil {
 		return result, err

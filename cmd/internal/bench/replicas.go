@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,9 +18,9 @@ import (
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/etcd/embedded"
+	"github.com/replicante-io/playbooks/internal/installation"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/membership"
-	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 )
 
 // ReplicasConfig is an installation of several processes whose agents have no port.
@@ -47,38 +48,52 @@ type Replicas struct {
 	MovedS float64 `json:"moved_s,omitempty"`
 }
 
-// prefix is that of the keys of a cluster.Installation.
+// prefix is that of the keys of a installation.Installation.
 const prefix = "/replicante"
+
+// startReplicas starts replicas with a temporary directory and a new database. Without a Store they use SQLite, and without Endpoints an
+// etcd in this process. End stops everything, and removes the directory.
+func startReplicas(ctx context.Context, config installation.Config) (in *installation.Installation, end func() error, err error) {
+	dir, err := os.MkdirTemp("", "replibench-")
+	if err != nil {
+		return nil, nil, fmt.Errorf("make a directory: %w", err)
+	}
+	config.Dir, config.Database = filepath.Join(dir, "replicas"), "replibench_"+uuid.NewString()[:8]
+	config.Store = cmp.Or(config.Store, "sqlite://"+filepath.Join(dir, "core.db"))
+	stopEtcd := func() {}
+	if len(config.Endpoints) == 0 {
+		own, err := embedded.Start(ctx, filepath.Join(dir, "etcd"), "127.0.0.1:0")
+		if err != nil {
+			return nil, nil, errors.Join(err, os.RemoveAll(dir))
+		}
+		config.Endpoints, stopEtcd = []string{own.Endpoint}, own.Close
+	}
+	if in, err = installation.Start(ctx, config); err != nil {
+		stopEtcd()
+		return nil, nil, errors.Join(err, os.RemoveAll(dir))
+	}
+	return in, func() error {
+		in.Stop()
+		stopEtcd()
+		return os.RemoveAll(dir)
+	}, nil
+}
 
 // RunReplicas is Run with replicas in processes of their own, and with agents that dial them. Of c.Fleet it takes the numbers and the command.
 func RunReplicas(ctx context.Context, c Config, r ReplicasConfig) (result Result, err error) {
-	dir, err := os.MkdirTemp("", "replibench-")
-	if err != nil {
-		return result, fmt.Errorf("make a directory: %w", err)
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	if c.Store == "" {
-		c.Store = "sqlite://" + filepath.Join(dir, "core.db")
-	}
-	own, err := embedded.Start(ctx, filepath.Join(dir, "etcd"), "127.0.0.1:0")
-	if err != nil {
-		return result, err
-	}
-	defer own.Close()
-	in, err := cluster.Start(ctx, cluster.Config{
-		Dir: filepath.Join(dir, "replicas"), Programs: r.Programs, Endpoints: []string{own.Endpoint}, Store: c.Store, TLS: r.TLS,
-		Database: "replibench_" + uuid.NewString()[:8], Replicas: r.Replicas, LeaseTTL: 15 * time.Second, Env: []string{"REPLICORE_LOG_LEVEL=warn"},
+	in, end, err := startReplicas(ctx, installation.Config{
+		Programs: r.Programs, Store: c.Store, TLS: r.TLS, Replicas: r.Replicas, LeaseTTL: 15 * time.Second, Env: []string{"REPLICORE_LOG_LEVEL=warn"},
 	})
 	if err != nil {
 		return result, err
 	}
-	defer in.Stop()
+	defer func() { err = errors.Join(err, end()) }()
 	leader, err := in.Leader(ctx)
 	if err != nil {
 		return result, err
 	}
 	c.plane = processes{leader.Pid()}
-	var followers []*cluster.Member
+	var followers []*installation.Member
 	for _, m := range in.Replicas {
 		if m != leader {
 			c.plane, followers = append(c.plane, m.Pid()), append(followers, m)
@@ -133,7 +148,7 @@ func RunReplicas(ctx context.Context, c Config, r ReplicasConfig) (result Result
 }
 
 // startParts starts the processes of the fleet, and enters them in c.Fleet.
-func (r ReplicasConfig) startParts(ctx context.Context, c *Config, in *cluster.Installation, running *sync.WaitGroup) (processes, error) {
+func (r ReplicasConfig) startParts(ctx context.Context, c *Config, in *installation.Installation, running *sync.WaitGroup) (processes, error) {
 	most := min(transport.MaxDescriptors()*3/4, 20_000)
 	parts := (c.Fleet.Nodes + most - 1) / most
 	part := Part{Clusters: c.Fleet.Clusters, Command: c.Fleet.Command, Replicas: in.Servers(), Version: c.Version}
@@ -155,11 +170,11 @@ func (r ReplicasConfig) startParts(ctx context.Context, c *Config, in *cluster.I
 }
 
 // clientOf returns a client of the leader, and the credentials of a replica; these are nil without TLS.
-func clientOf(in *cluster.Installation, leader *cluster.Member, version string) (_ *client.Client, credentials *transport.Credentials, err error) {
+func clientOf(in *installation.Installation, leader *installation.Member, version string) (_ *client.Client, credentials *transport.Credentials, err error) {
 	config := client.Config{Servers: []string{leader.URL}, Version: version, Token: in.Token}
 	if in.TLS {
 		files := transport.TLSFiles{CAFile: in.Peers.Roots(), Self: func(transport.Peer) error { return nil }}
-		files.CertFile, files.KeyFile = in.Peers.Pair(cluster.Tester)
+		files.CertFile, files.KeyFile = in.Peers.Pair(installation.Tester)
 		if credentials, err = transport.NewCredentials(files, nil); err != nil {
 			return nil, nil, err
 		}
@@ -179,7 +194,7 @@ type holders struct {
 }
 
 // reachAgents gives c the client of the bare fan-out. It reaches agents as a leader does, through links to the replicas.
-func (c *Config) reachAgents(ctx context.Context, in *cluster.Installation, tls *transport.Credentials, running *sync.WaitGroup) (*holders, error) {
+func (c *Config) reachAgents(ctx context.Context, in *installation.Installation, tls *transport.Credentials, running *sync.WaitGroup) (*holders, error) {
 	keys, err := etcd.Dial(etcd.DialConfig{Endpoints: in.Endpoints})
 	if err != nil {
 		return nil, err
@@ -209,7 +224,8 @@ func (c *Config) reachAgents(ctx context.Context, in *cluster.Installation, tls 
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			for _, change := range update.Changes {
-				if delete(h.byNode, change.Node.NodeID); change.Node.Connection != nil {
+				delete(h.byNode, change.Node.NodeID)
+				if change.Node.Connection != nil {
 					h.byNode[change.Node.NodeID] = *change.Node.Connection
 				}
 			}
@@ -240,7 +256,7 @@ func (h *holders) elsewhere(replica string) (count int) {
 }
 
 // kill kills a replica, and measures when the others hold all nodes.
-func (h *holders) kill(ctx context.Context, m *cluster.Member, nodes int, result *Replicas) error {
+func (h *holders) kill(ctx context.Context, m *installation.Member, nodes int, result *Replicas) error {
 	result.Moved = nodes - h.elsewhere(m.Name)
 	begin := time.Now()
 	m.Kill()

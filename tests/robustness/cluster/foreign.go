@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/replicante-io/playbooks/internal/installation"
 )
 
 // ForeignAgent is an agent that somebody else wrote, served by this process: it knows the published API only, its node's key has no
@@ -44,7 +46,7 @@ func (in *Installation) StartForeignAgent(ctx context.Context, cluster, node, re
 		return nil, err
 	}
 	a := &ForeignAgent{
-		Node: node, Cluster: cluster, URL: in.url(port), record: record, etcd: in.Endpoints, client: http.DefaultClient, listener: listener,
+		Node: node, Cluster: cluster, URL: in.base().URL(port), record: record, etcd: in.Endpoints, client: http.DefaultClient, listener: listener,
 		served: make(chan struct{}), actions: map[string]bool{},
 	}
 	mux := http.NewServeMux()
@@ -134,7 +136,7 @@ func (a *ForeignAgent) post(ctx context.Context, url string, text []byte) error 
 		return err
 	}
 	request.Header.Set("Content-Type", "application/json")
-	_, err = body(a.client.Do(request))
+	_, err = installation.Body(a.client.Do(request))
 	return err
 }
 

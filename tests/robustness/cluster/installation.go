@@ -4,7 +4,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -15,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/internal/installation"
 )
 
 // Config describes an installation.
@@ -66,7 +65,7 @@ type Installation struct {
 }
 
 // Tester is what the certificate of an installation's tests is issued for: it is one of a replica.
-const Tester = "tester"
+const Tester = installation.Tester
 
 // Start starts an installation and waits until every program of it serves. After an error nothing of it runs.
 func Start(ctx context.Context, config Config) (*Installation, error) {
@@ -161,26 +160,30 @@ func urls(members []*Member) []string {
 	return all
 }
 
-// member describes a program of the installation, whose output goes to <dir>/<name>.log.
-func (in *Installation) member(name, program, probe string, port int, args ...string) *Member {
-	socket := filepath.Join(os.TempDir(), fmt.Sprintf("failpoints-%d-%d", os.Getpid(), port)) // paths of sockets must be short
-	client := http.DefaultClient
+// base returns the replicas as they are now, for package installation. Tests may have changed any field since the start.
+func (in *Installation) base() *installation.Installation {
+	base := &installation.Installation{Client: http.DefaultClient, Config: installation.Config{
+		Dir: in.Dir, Programs: in.Programs, Replicas: in.Config.Replicas, Store: in.Store, Database: in.Database, Endpoints: in.Endpoints,
+		LeaseTTL: in.LeaseTTL, EtcdYAML: in.etcdFiles(), ReplicaYAML: in.ReplicaYAML, Env: in.Env, TLS: in.TLS,
+	}}
 	if in.TLS {
-		authority := in.Peers
-		if program == "etcd" {
-			authority = in.ForEtcd
-		}
-		client = authority.Client(Tester)
+		base.Peers, base.Client = in.Peers.Authority, in.Peers.Client(Tester)
 	}
-	programs := in.Programs
-	if in.Previous != "" && program != "etcd" {
-		programs = in.Previous
+	for _, m := range in.Replicas {
+		base.Replicas = append(base.Replicas, m.Member)
 	}
-	return &Member{
-		Name: name, URL: in.url(port), Client: client, program: filepath.Join(programs, program), args: args,
-		env: append([]string{"REPLICANTE_FAILPOINTS=" + socket}, in.Env...), socket: socket,
-		log: filepath.Join(in.Dir, name+".log"), probe: probe,
+	return base
+}
+
+// adopt gives a program its failpoints, and its first version.
+func (in *Installation) adopt(m *installation.Member) *Member {
+	socket := filepath.Join(os.TempDir(), fmt.Sprintf("failpoints-%d-%d", os.Getpid(), m.Port)) // paths of sockets must be short
+	m.Env = append([]string{"REPLICANTE_FAILPOINTS=" + socket}, m.Env...)
+	member := &Member{m, control{func() *installation.Process { return m.Process }}, socket}
+	if in.Previous != "" && filepath.Base(m.Program) != "etcd" {
+		member.Use(in.Previous)
 	}
+	return member
 }
 
 func (in *Installation) startEtcd(ctx context.Context) error {
@@ -201,16 +204,19 @@ func (in *Installation) startEtcd(ctx context.Context) error {
 	}
 	for i, port := range ports {
 		name := fmt.Sprintf("etcd-%d", i+1)
-		url := in.url(port)
+		url := in.base().URL(port)
 		secure, err := in.secureEtcd(ctx, name)
 		if err != nil {
 			return err
 		}
-		m := in.member(name, "etcd", "/health", port, append(secure, "--name", name, "--data-dir", filepath.Join(in.Dir, name),
+		m := in.adopt(in.base().NewMember(name, "etcd", "/health", port, append(secure, "--name", name, "--data-dir", filepath.Join(in.Dir, name),
 			"--listen-client-urls", url, "--advertise-client-urls", url,
 			"--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i],
 			"--initial-cluster", strings.Join(initial, ","), "--heartbeat-interval", "100", "--election-timeout", "1000",
-			"--log-level", "warn")...)
+			"--log-level", "warn")...))
+		if in.TLS {
+			m.Client = in.ForEtcd.Client(Tester)
+		}
 		in.Etcds = append(in.Etcds, m)
 		if err := m.Launch(); err != nil {
 			return err
@@ -229,34 +235,7 @@ func waitServing(ctx context.Context, members []*Member) error {
 }
 
 func (in *Installation) startReplicas(ctx context.Context) error {
-	for i := range in.Config.Replicas {
-		port, err := FreePort()
-		if err != nil {
-			return err
-		}
-		name := fmt.Sprintf("core-%d", i+1)
-		secure, err := in.secure(ctx, name)
-		if err != nil {
-			return err
-		}
-		m, err := in.configured(name, "replicore", "/readyz", port, secure+fmt.Sprintf(`
-name: %s
-api: {listen: 127.0.0.1:%d}
-etcd: {endpoints: [%s], lease_ttl: %s%s}
-store: {url: "%s", database: %s}
-membership: {grace: 15s}
-log: {level: debug, format: json}
-%s
-`, name, port, strings.Join(in.Endpoints, ", "), in.LeaseTTL, in.etcdFiles(), in.Store, in.Database, in.ReplicaYAML), "server")
-		if err != nil {
-			return err
-		}
-		in.Replicas = append(in.Replicas, m)
-		if err := m.Launch(); err != nil {
-			return err
-		}
-	}
-	return waitServing(ctx, in.Replicas)
+	return in.base().StartReplicas(ctx, func(m *installation.Member) { in.Replicas = append(in.Replicas, in.adopt(m)) })
 }
 
 // NodeID is the id of the node of an agent, by its number from 0.
@@ -296,7 +275,7 @@ func (in *Installation) launchAgent(ctx context.Context, name, cluster, id, zone
 	if err != nil {
 		return nil, err
 	}
-	secure, err := in.secure(ctx, cluster+"/"+id, "--node")
+	secure, err := in.secureAgent(ctx, cluster+"/"+id)
 	if err != nil {
 		return nil, err
 	}
@@ -308,7 +287,7 @@ func (in *Installation) launchAgent(ctx context.Context, name, cluster, id, zone
 	if noPort || slices.Contains(in.Relayed, cluster) {
 		register = fmt.Sprintf("replicas: [%s]", strings.Join(in.Servers(), ", "))
 	}
-	m, err := in.configured(name, "repliagent", "/api/unstable/info/node", port, secure+fmt.Sprintf(`
+	configured, err := in.base().Configured(name, "repliagent", "/api/unstable/info/node", port, secure+fmt.Sprintf(`
 node: {id: %s, cluster: %s, attributes: {zone: %s}}
 api: {listen: %s}
 %s
@@ -318,37 +297,20 @@ data_dir: %s
 	if err != nil {
 		return nil, err
 	}
+	m := in.adopt(configured)
 	if noPort {
-		m.URL = ""
+		m.URL, m.Serves = "", func(context.Context) error { return m.Printed("node registered") }
 		m.Use(in.Programs) // earlier versions need a port
 	}
 	return m, m.Launch()
 }
 
-func (in *Installation) configured(name, program, probe string, port int, yaml string, args ...string) (*Member, error) {
-	file := filepath.Join(in.Dir, name+".yaml")
-	if err := os.WriteFile(file, []byte(yaml), 0o600); err != nil {
-		return nil, err
-	}
-	return in.member(name, program, probe, port, append(args, "--config", file)...), nil
-}
-
 // Leader waits until a replica reports that it leads, and returns it.
 func (in *Installation) Leader(ctx context.Context) (*Member, error) {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	for {
-		for _, m := range in.Replicas {
-			var health struct{ Leading bool }
-			getCtx, stop := context.WithTimeout(ctx, 500*time.Millisecond) // a frozen replica does not answer
-			text, err := m.get(getCtx, "/healthz")
-			stop()
-			if err == nil && json.Unmarshal(text, &health) == nil && health.Leading {
-				return m, nil
-			}
-		}
-		if !retry.Sleep(ctx, 20*time.Millisecond) {
-			return nil, fmt.Errorf("no replica leads: %w", ctx.Err())
-		}
+	base := in.base()
+	leader, err := base.Leader(ctx)
+	if err != nil {
+		return nil, err
 	}
+	return in.Replicas[slices.Index(base.Replicas, leader)], nil
 }

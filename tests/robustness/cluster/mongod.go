@@ -14,10 +14,12 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/replicante-io/playbooks/internal/installation"
 )
 
 // startTimeout bounds the start of a server on a busy machine.
-const startTimeout = 90 * time.Second
+const startTimeout = installation.StartTimeout
 
 // NoMongod says where FindMongod has looked in vain.
 const NoMongod = "mongod is neither in $MONGOD nor on PATH"
@@ -68,7 +70,7 @@ func (m *Mongod) Start() error {
 	}
 	m.Process = process
 	err = m.withClient(time.Second, func(ctx context.Context, client *mongo.Client) error {
-		return until(ctx, process, func() error { return client.Ping(ctx, nil) })
+		return process.Until(ctx, 50*time.Millisecond, func() error { return client.Ping(ctx, nil) })
 	})
 	if err != nil {
 		process.Kill()

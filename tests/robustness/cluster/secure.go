@@ -3,13 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"net/http"
-	"os/exec"
 	"path/filepath"
-	"strings"
-	"time"
-
-	"github.com/replicante-io/playbooks/internal/retry"
 )
 
 func (in *Installation) makeAuthorities(ctx context.Context) (err error) {
@@ -27,23 +21,12 @@ func (in *Installation) makeAuthorities(ctx context.Context) (err error) {
 	return nil
 }
 
-func (in *Installation) url(port int) string {
-	if in.TLS {
-		return fmt.Sprintf("https://127.0.0.1:%d", port)
-	}
-	return fmt.Sprintf("http://127.0.0.1:%d", port)
-}
-
-// secure is the configuration of TLS for a replica or, with --node, an agent.
-func (in *Installation) secure(ctx context.Context, name string, args ...string) (yaml string, err error) {
+// secureAgent returns the configuration of TLS for the agent of the node CLUSTER/NODE.
+func (in *Installation) secureAgent(ctx context.Context, name string) (yaml string, err error) {
 	if !in.TLS {
 		return "", nil
 	}
-	yaml, err = in.Peers.Issue(ctx, name, args...)
-	if len(args) == 0 {
-		yaml += fmt.Sprintf("ca: {cert_file: %s/issuing.crt, key_file: %s/issuing.key}\n", in.Peers.Dir, in.Peers.Dir)
-	}
-	return yaml, err
+	return in.Peers.Issue(ctx, name, "--node")
 }
 
 // secureEtcd are the flags of TLS for a member of etcd. It accepts only clients with a certificate.
@@ -69,30 +52,9 @@ func (in *Installation) etcdFiles() string {
 
 // LogIn makes an administrator's token as the first one is made, and waits until every replica accepts it.
 func (in *Installation) LogIn(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	printed, err := exec.CommandContext(ctx, filepath.Join(in.Programs, "replicore"), "auth", "bootstrap", "--ttl", "24h",
-		"--config", filepath.Join(in.Dir, in.Replicas[0].Name+".yaml")).Output()
-	if err != nil {
-		return fmt.Errorf("make the first token: %w", err)
-	}
-	in.Token = strings.TrimSpace(string(printed))
-	client := in.Peers.Client("")
-	for _, m := range in.Replicas {
-		for {
-			request, err := http.NewRequestWithContext(ctx, http.MethodGet, m.URL+"/api/v1/whoami", nil)
-			if err != nil {
-				return err
-			}
-			request.Header.Set("Authorization", "Bearer "+in.Token)
-			answer, err := body(client.Do(request))
-			if err == nil {
-				break
-			}
-			if !retry.Sleep(ctx, time.Second/2) { // replicas count refused logins
-				return fmt.Errorf("%s does not accept the first token: %w: %s", m.Name, err, answer)
-			}
-		}
-	}
-	return nil
+	base := in.base()
+	base.Client = in.Peers.Client("")
+	err := base.LogIn(ctx)
+	in.Token = base.Token
+	return err
 }

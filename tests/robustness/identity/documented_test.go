@@ -249,7 +249,7 @@ func (s *site) restartedOnce(nodes ...string) {
 // refusesStrangers checks that a caller without a token gets nothing but the health of a replica.
 func (s *site) refusesStrangers() {
 	s.t.Helper()
-	stranger := cluster.Authority{Dir: s.path("core-1", "/var/lib/replicante/tls")}
+	stranger := cluster.AuthorityIn(s.path("core-1", "/var/lib/replicante/tls"))
 	for path, want := range map[string]int{"/healthz": http.StatusOK, "/api/v1/runs": http.StatusUnauthorized, "/api/v1/whoami": http.StatusUnauthorized} {
 		if got, err := status(stranger.Client(""), s.translate("core-1", "https://core-1.example:16016")+path); got != want {
 			s.t.Errorf("without a token %s answers %d, %v", path, got, err)

@@ -1,4 +1,4 @@
-package cluster
+package installation
 
 import (
 	"path/filepath"

@@ -1,0 +1,86 @@
+package installation
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+)
+
+// StartTimeout bounds the start of a server on a busy machine.
+const StartTimeout = 90 * time.Second
+
+// Member is one program of an installation, which can be started again after it has ended. Its methods are for one
+// goroutine at a time.
+type Member struct {
+	*Process // the latest
+	Name     string
+	Port     int
+	URL      string // of its HTTP interface
+	Client   *http.Client
+	// Serves returns nil once the program serves.
+	Serves func(context.Context) error
+
+	Program   string
+	Args, Env []string
+	Log       string // the file for its output
+}
+
+// Launch starts the program without waiting until it serves. It must not be running.
+func (m *Member) Launch() error {
+	if m.Running() {
+		return fmt.Errorf("%s is running already", m.Name)
+	}
+	process, err := StartProcess(m.Log, m.Env, m.Program, m.Args...)
+	if err != nil {
+		return fmt.Errorf("%s: %w", m.Name, err)
+	}
+	m.Process = process
+	return nil
+}
+
+// Start starts the program and waits until it serves.
+func (m *Member) Start(ctx context.Context) error {
+	if err := m.Launch(); err != nil {
+		return err
+	}
+	return m.WaitServing(ctx)
+}
+
+// WaitServing waits until the program serves.
+func (m *Member) WaitServing(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
+	defer cancel()
+	if err := m.Until(ctx, 50*time.Millisecond, func() error { return m.Serves(ctx) }); err != nil {
+		return fmt.Errorf("%s does not serve: %w\n%s", m.Name, err, m.LogTail())
+	}
+	return nil
+}
+
+// get returns the body of a 200. The token may be "".
+func get(ctx context.Context, client *http.Client, url, token string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	if token != "" {
+		request.Header.Set("Authorization", "Bearer "+token)
+	}
+	return Body(client.Do(request))
+}
+
+// Body reads and closes a response. Any status but 200 is an error.
+func Body(response *http.Response, err error) ([]byte, error) {
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = response.Body.Close() }()
+	text, err := io.ReadAll(io.LimitReader(response.Body, 1<<20))
+	if err == nil && response.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s: %s", response.Status, text)
+	}
+	return text, err
+}
