@@ -18,11 +18,11 @@ type change struct {
 	term   int64
 	fenced bool // it is refused unless term is the latest
 	shared bool // it may share a transaction
-	// inDoubt says that a transaction with it came as far as its commit. If it is refused later, that may be because it is stored.
+	// inDoubt is true once an attempt has reached its commit. A later attempt may then be refused because the change is already stored.
 	inDoubt bool
 }
 
-// documents are the parts of changes that one command for each collection can write.
+// documents are the parts of changes that can be written with one command for each collection.
 type documents struct {
 	newRuns, newNodes, events []any
 	runs                      []mongo.WriteModel // each must match its run

@@ -27,7 +27,7 @@ const (
 // requiredActions are the privileges on the database that this program uses; readWrite grants them.
 var requiredActions = []string{"find", "insert", "update", "remove", "createCollection", "createIndex", "listIndexes", "changeStream"}
 
-// Check implements store.Store. It returns an error, with what to do where that is known, where it cannot find out.
+// Check implements store.Store. It returns an error if it cannot check. The error says what to do, if that is known.
 func (s *database) Check(ctx context.Context) ([]string, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -89,7 +89,7 @@ func (s *database) checkServer(ctx context.Context) ([]string, error) {
 	return append(wrong, missing...), nil
 }
 
-// missingPrivileges lists what the user may not do, by what the server reports to every user about itself.
+// missingPrivileges lists the privileges that the user lacks. The server tells every user its own privileges.
 func (s *database) missingPrivileges(ctx context.Context, admin *mongo.Database) ([]string, error) {
 	var status struct {
 		Info struct {
@@ -212,7 +212,7 @@ func (s *database) probe(ctx context.Context, host string) (set string, err erro
 		return "", err
 	}
 	connection.Close()
-	// The URL is not applied again: the driver takes no direct connection for one with mongodb+srv.
+	// Do not apply the URL again: the driver refuses a direct connection with mongodb+srv.
 	opts := options.Client().SetHosts([]string{host}).SetDirect(true).SetServerSelectionTimeout(probeTimeout)
 	opts.Auth, opts.TLSConfig, opts.Dialer = s.options.Auth, s.options.TLSConfig, s.options.Dialer
 	client, err := mongo.Connect(opts)

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// encodeCommit returns the change of a commit without its run, which takes size bytes.
+// encodeCommit encodes everything of a commit but its run. Size is the bytes of the run, which count towards sharedBytes.
 func (s *database) encodeCommit(term int64, commit *record.Commit, size int) (*change, error) {
 	encoded := &change{runID: commit.Run.ID, term: term, fenced: commit.Fence}
 	encoded.deliveries = slices.Clone(commit.Deliveries)
@@ -47,7 +47,7 @@ func (s *database) encodeCommit(term int64, commit *record.Commit, size int) (*c
 	return encoded, err
 }
 
-// attribute names the node whose record the server does not take, where that can be told.
+// attribute adds to an error the node whose record the server has refused, if it can tell.
 func attribute(err error, commit *record.Commit, encoded *change) error {
 	if !errors.Is(err, store.ErrNotStorable) || errors.As(err, new(*store.RecordError)) {
 		return err
@@ -81,7 +81,7 @@ func (s *Store) create(ctx context.Context, term int64, create record.Commit) er
 	if err != nil {
 		return err
 	}
-	for _, node := range c.nodes { // none exists yet, so a plain insert does
+	for _, node := range c.nodes { // none exists yet, so a plain insert is enough
 		c.newNodes = append(c.newNodes, node.raw)
 	}
 	c.newRuns, c.nodes, c.fenced = []any{raw}, nil, true
@@ -155,7 +155,7 @@ func updateOne(filter, update any) []mongo.WriteModel {
 	return []mongo.WriteModel{mongo.NewUpdateOneModel().SetFilter(filter).SetUpdate(update)}
 }
 
-// explainVersion is why the run does not take the commit; nil if it does. It returns the version of the run too.
+// explainVersion returns the version of the run, and why the run refuses the commit. The error is nil if it does not.
 func (s *database) explainVersion(ctx context.Context, term int64, commit record.Commit) (runVersion, error) {
 	stored, err := s.runVersion(ctx, commit.Run.ID)
 	switch {
@@ -178,7 +178,7 @@ func (s *database) explainVersion(ctx context.Context, term int64, commit record
 	return stored, nil
 }
 
-// runVersion is what the writers of a run must agree on, and how large it is.
+// runVersion has the fields of a run that its writers must agree on, and the counts that give its size.
 type runVersion struct {
 	Term     int64          `json:"term"`
 	Rev      int64          `json:"rev"`
@@ -197,14 +197,14 @@ func (v *runVersion) records() int {
 	return total
 }
 
-// runVersion reads the version of a run as a majority has it.
+// runVersion reads the version of a run with majority read concern.
 func (s *database) runVersion(ctx context.Context, runID string) (runVersion, error) {
 	var version runVersion
 	err := s.runs.FindOne(ctx, byID(runID), options.FindOne().SetProjection(fields("term", "rev", "commit_id", "finish_ts", "seq", "counts"))).Decode(&version)
 	return version, translate(err)
 }
 
-// staleTerm is the error of a write of an earlier term than the one that has claimed the run.
+// staleTerm returns the error for a write to a run that a later term has claimed.
 func staleTerm(stored runVersion, term int64) error {
 	return fmt.Errorf("%w: term %d has claimed the run, this is term %d", store.ErrStaleTerm, stored.Term, term)
 }

@@ -17,11 +17,11 @@ import (
 const (
 	// maxDocument is the size limit of a document in MongoDB.
 	maxDocument = 16 << 20
-	// maxNesting is how deep a document may be nested, less than the 200 levels of MongoDB by what a command adds.
+	// maxNesting is how deep a document may be nested: MongoDB's 200 levels, minus those that a command adds.
 	maxNesting = 180
 )
 
-// registry reads whole numbers as int64, lists as []any and objects as map[string]any wherever the type leaves it open.
+// registry decodes into any: whole numbers as int64, lists as []any, and objects as map[string]any.
 var registry = func() *bson.Registry {
 	r := bson.NewRegistry()
 	r.RegisterTypeMapEntry(bson.TypeInt32, reflect.TypeFor[int64]())
@@ -106,7 +106,7 @@ func belongsTo(run, after string) bson.E {
 
 func byID(id any) bson.D { return bson.D{{Key: "_id", Value: id}} }
 
-// encode makes the document that is stored. what names it in an error, which is ErrNotStorable.
+// encode returns the document to store. An error is ErrNotStorable, and calls the document what.
 func encode(what string, value any) (bson.Raw, error) {
 	buffer := new(bytes.Buffer)
 	encoder := bson.NewEncoder(bson.NewDocumentWriter(buffer))
@@ -121,7 +121,7 @@ func encode(what string, value any) (bson.Raw, error) {
 	return buffer.Bytes(), nil
 }
 
-// nesting is how deep a document is nested.
+// nesting returns how deep a document is nested.
 func nesting(raw bson.Raw) int {
 	deepest := 0
 	elements, _ := raw.Elements()

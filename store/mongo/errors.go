@@ -28,21 +28,21 @@ const (
 	codeNamespaceExists      = 48
 	codeDollarPrefixed       = 52 // of a field's name
 	codeInterrupted          = 11601
-	codeNoSuchTransaction    = 251 // it was aborted, by a new leader that ended the sessions of the one before
+	codeNoSuchTransaction    = 251 // a new leader has aborted it by killing the sessions of the previous one
 	codeOutOfDiskSpace       = 14031
 	codeDocumentTooLarge     = 10334
 	codeUpdateTooLarge       = 17419
 	codeReplaceTooLarge      = 17420
 )
 
-// unavailableCodes are those of a server that is no longer primary, shuts down, is overloaded, ran out of time, or has dropped a cursor or snapshot
-// that was being read: what was asked may be asked again.
+// unavailableCodes mean that a request may be tried again. The server is no longer primary, is shutting down, is overloaded, ran out of time,
+// or dropped a cursor or snapshot that was being read.
 var unavailableCodes = []int{
 	6, 7, 24, 43, 50, 64, 89, 91, 112, 133, 134, 175, 189, 202, 237, 239, 246, codeNoSuchTransaction, 262, 290, 365,
 	9001, 10058, 10107, 11600, codeInterrupted, 11602, 13435, 13436,
 }
 
-// unavailableLabels are those of errors after which drivers try again.
+// unavailableLabels mark errors after which drivers try again.
 var unavailableLabels = []string{labelTransient, labelUnknown, driver.RetryableWriteError, driver.ErrSystemOverloadedError, driver.ErrRetryableError}
 
 func hasCode(err error, codes ...int) bool {
@@ -55,7 +55,7 @@ func hasLabel(err error, label string) bool {
 	return errors.As(err, &labeled) && labeled.HasErrorLabel(label)
 }
 
-// translate wraps an error of the driver in the error of a store that fits, with what to do.
+// translate wraps an error of the driver in the matching error of package store, and adds what to do.
 func translate(err error) error {
 	if err == nil {
 		return nil

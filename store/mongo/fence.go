@@ -17,13 +17,12 @@ import (
 var (
 	// errRefused ends a transaction that found a record in another state than its writer expected.
 	errRefused = errors.New("refused")
-	// errAlreadyApplied explains a refusal: the very same write has been applied before.
+	// errAlreadyApplied explains a refusal: the same write has already been applied.
 	errAlreadyApplied = errors.New("already applied")
 )
 
-// writeOrExplain runs write until it is not refused (errRefused), or explain knows why it is. What explain reads is not older
-// than what write was refused for, even where another server has become primary since. explain returns nil where it finds no
-// reason any more; write is then repeated.
+// writeOrExplain runs write. If that returns errRefused, it asks explain for the reason. If explain finds none any more and returns nil, write
+// is repeated. Explain sees data at least as new as write did, even if another server has become primary since.
 func (s *database) writeOrExplain(ctx context.Context, write func() error, explain func(ctx context.Context) error) error {
 	tries := backoff()
 	for {
@@ -55,7 +54,7 @@ func (s *database) linearized(ctx context.Context, read func(ctx context.Context
 	})
 }
 
-// fencedTime is what a fenced write that had to wait must have left to begin.
+// fencedTime is the least time that a fenced write must have left after a long wait, or it does not begin.
 const fencedTime = time.Second
 
 // lockFence waits until no other fenced transaction of this process is under way. It fails if the wait has left too little time.
@@ -117,7 +116,7 @@ func (s *database) requireLatest(ctx context.Context, term int64) error {
 	return err
 }
 
-// explainFence is why the terms record refused term; nil if it does not refuse it.
+// explainFence returns why the terms record refuses term, or nil if it does not.
 func (s *database) explainFence(ctx context.Context, term int64) error {
 	doc, err := s.readTerms(ctx)
 	switch {
@@ -131,7 +130,7 @@ func (s *database) explainFence(ctx context.Context, term int64) error {
 	return nil
 }
 
-// refuseDuplicate turns the error of a key that exists into a refusal.
+// refuseDuplicate turns a duplicate key error into a refusal.
 func refuseDuplicate(err error) error {
 	if mongo.IsDuplicateKeyError(err) {
 		return errRefused

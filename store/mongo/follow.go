@@ -102,8 +102,8 @@ func (s *Store) Maintain(ctx context.Context) error {
 	}
 }
 
-// watch reads a change stream until it is lost. The stream begins at a time up to which a majority has everything; all
-// followers are woken to read what came before that time. So a new stream need not continue where the last one ended.
+// watch reads a change stream until it is lost. The stream begins at the latest time that a majority has committed, and all followers are
+// woken to read what came before. So a new stream need not continue where the last one ended.
 func (s *Store) watch(ctx context.Context) (opened bool, err error) {
 	session, err := s.client.StartSession()
 	if err != nil {

@@ -6,8 +6,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 )
 
-// notifier wakes the followers of runs when there are new events. One change stream of the process feeds it, from the time
-// that somebody follows.
+// notifier wakes the followers of runs when there are new events. One change stream feeds it, which opens when the first follower comes.
 type notifier struct {
 	needed chan struct{} // closed when the first follower comes
 
@@ -51,7 +50,7 @@ func (n *notifier) last() bson.Timestamp {
 	return n.announced
 }
 
-// announce wakes those who follow the runs: there are events up to this time. nil means all runs.
+// announce tells the followers of some runs that there are events up to this time. If runs is nil, it wakes all followers.
 func (n *notifier) announce(runs map[string]bool, at bson.Timestamp) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -99,7 +99,7 @@ func (s *database) RunNodeHeads(ctx context.Context, runID string) ([]record.Run
 	return nodes, nil
 }
 
-// readHeads decodes by hand: for 10,000 nodes, what this program does takes an eighth of the time.
+// readHeads decodes by hand. For 10,000 nodes, that cuts this program's share of the time to an eighth.
 func (s *database) readHeads(ctx context.Context, runID string) ([]record.RunNode, error) {
 	cursor, err := s.agents.Find(ctx, bson.D{belongsTo(runID, "")}, options.Find().SetSort(byID(1)).SetProjection(headOfNode))
 	if err != nil {
@@ -145,7 +145,7 @@ func headOf(raw bson.Raw) record.RunNode {
 	return node
 }
 
-// exists is ErrNotFound where there is no such run.
+// exists returns ErrNotFound if there is no such run.
 func (s *database) exists(ctx context.Context, runID string) error {
 	return translate(s.runs.FindOne(ctx, byID(runID), options.FindOne().SetProjection(byID(1))).Err())
 }

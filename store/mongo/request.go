@@ -32,7 +32,7 @@ func (s *database) insertRequests(ctx context.Context, encoded encodedRequests) 
 	return refuseDuplicate(insert(ctx, s.audit, encoded.audit))
 }
 
-// explainRequests is why insertRequests refused one of the requests; nil if all are new.
+// explainRequests returns why insertRequests refused one of the requests, or nil if all are new.
 func (s *database) explainRequests(ctx context.Context, requests []record.RequestRecord) error {
 	for _, key := range store.KeysOf(requests) {
 		switch recorded, err := s.recordOf(ctx, key.Key); {

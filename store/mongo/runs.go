@@ -35,7 +35,7 @@ func (s *database) Runs(ctx context.Context, filter store.RunFilter, page store.
 var summaryOfRun = append(fields("id", "cluster", "playbook.name", "playbook.revision", "state", "requested_by", "reason", "counts", "where",
 	"stages.pass", "created_ts", "start_ts", "end_ts"), bson.E{Key: "nodes", Value: bson.D{{Key: "$slice", Value: 1}}})
 
-// fields is a projection of these fields.
+// fields returns a projection of these fields.
 func fields(names ...string) bson.D {
 	projection := make(bson.D, len(names))
 	for i, name := range names {
@@ -58,7 +58,7 @@ func (s *database) RunSummaries(ctx context.Context, filter store.RunFilter, pag
 	return summaries, next, nil
 }
 
-// readRuns reads a page of runs, for the cursors of list.
+// readRuns reads a page of runs. List is the name of the list in its cursors.
 func (s *database) readRuns(ctx context.Context, list string, projection bson.D, filter store.RunFilter, page store.Page) ([]record.Run, string, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -105,7 +105,7 @@ func allOf(conditions bson.A) bson.D {
 	return equal("$and", conditions)
 }
 
-// indexedConditions are those that an index answers without reading a run.
+// indexedConditions returns the conditions of a filter that an index answers without reading a run.
 func indexedConditions(filter store.RunFilter) (all bson.A) {
 	if filter.Cluster != "" {
 		all = append(all, equal("cluster", filter.Cluster))
@@ -122,7 +122,7 @@ func indexedConditions(filter store.RunFilter) (all bson.A) {
 	return all
 }
 
-// otherConditions are the rest of a filter.
+// otherConditions returns the remaining conditions of a filter.
 func otherConditions(filter store.RunFilter) (all bson.A) {
 	if len(filter.IDs) > 0 {
 		all = append(all, compared("_id", "$in", filter.IDs))
@@ -158,7 +158,7 @@ func otherConditions(filter store.RunFilter) (all bson.A) {
 	return all
 }
 
-// containing returns for each field the condition that it contains part, in any case.
+// containing returns one condition for each field: that it contains part, ignoring case.
 func containing(part string, names ...string) (each bson.A) {
 	for _, name := range names {
 		each = append(each, equal(name, bson.Regex{Pattern: regexp.QuoteMeta(part), Options: "i"}))
@@ -166,7 +166,7 @@ func containing(part string, names ...string) (each bson.A) {
 	return each
 }
 
-// anyOf selects runs whose cluster and playbook the patterns of one of the bindings match.
+// anyOf selects the runs whose cluster and playbook match one of the bindings.
 func anyOf(bindings []record.Binding) bson.D {
 	alternatives := make(bson.A, len(bindings))
 	for i := range bindings {

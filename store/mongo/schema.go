@@ -25,7 +25,7 @@ type index struct {
 	unique  bool
 	partial bson.D
 	expires int32 // seconds; 0: records do not expire by it
-	// earlier is the index of this name that the first released version has made, where that was another; Init replaces it.
+	// earlier is the different index that the first released version made under this name, or nil. Init replaces it.
 	earlier *index
 	// late is true if Maintain may build the index in place of Init: see late_indexes.go.
 	late bool
@@ -37,13 +37,13 @@ type collectionSchema struct {
 	indexes    []index
 }
 
-// schema is what the database of an installation with this terms record must have.
+// schema returns the collections and indexes that an installation with this terms record needs.
 func (s *database) schema(term record.Term) []collectionSchema {
 	finished := bson.E{Key: "finish_ts", Value: bson.D{{Key: "$exists", Value: true}}} // open runs need no entries
 	expiry := index{
 		name: "expiry", keys: bson.D{{Key: "finish_ts", Value: 1}}, expires: expireAfter(term.FinishedTTLSeconds), partial: bson.D{finished},
 	}
-	runExpiry := expiry // a run must not expire before its records are stamped: without it nobody would stamp them
+	runExpiry := expiry // a run must outlive the stamping of its records, or they would never expire
 	runExpiry.partial, runExpiry.earlier = bson.D{finished, {Key: "open", Value: false}}, &expiry
 	open := bson.D{{Key: "open", Value: true}}
 	return []collectionSchema{
@@ -76,7 +76,7 @@ func (s *database) schema(term record.Term) []collectionSchema {
 	}
 }
 
-// expireAfter is a TTL as TTL indexes hold it; forever is the most that they can hold.
+// expireAfter converts a TTL for a TTL index. Forever becomes the largest value that an index can hold.
 func expireAfter(seconds int64) int32 {
 	if seconds <= 0 {
 		return math.MaxInt32
@@ -135,7 +135,7 @@ func (s *database) init(ctx context.Context) error {
 	return nil
 }
 
-// setTTL records the TTL of the installation. The indexes follow: where this is interrupted, by the next Init.
+// setTTL records the TTL of the installation. The indexes are changed afterwards; if that is interrupted, the next Init finishes it.
 func (s *database) setTTL(ctx context.Context, seconds int64) error {
 	_, err := s.terms.UpdateOne(ctx, byID(termsID), bson.D{{Key: "$set", Value: bson.D{{Key: "finished_ttl_seconds", Value: seconds}}}})
 	if err != nil {
@@ -144,8 +144,7 @@ func (s *database) setTTL(ctx context.Context, seconds int64) error {
 	return nil
 }
 
-// createCollection creates a collection and its indexes, or changes them to what they must be. An index that is not ours is
-// not changed, and is an error.
+// createCollection creates a collection and its indexes, or corrects them. It does not change an index that is not ours, but fails.
 func (s *database) createCollection(ctx context.Context, want collectionSchema) error {
 	name := want.collection.Name()
 	differences, err := s.compare(ctx, want)
@@ -156,7 +155,7 @@ func (s *database) createCollection(ctx context.Context, want collectionSchema) 
 	for _, d := range differences {
 		switch {
 		case d.missing != nil:
-			if d.replaces { // where this is interrupted, the next Init finds it missing
+			if d.replaces { // if this is interrupted, the next Init finds the index missing
 				if err := want.collection.Indexes().DropOne(ctx, d.missing.name); err != nil {
 					return fmt.Errorf("drop the earlier index %s of collection %s: %w", d.missing.name, name, err)
 				}
@@ -183,7 +182,7 @@ func (s *database) createCollection(ctx context.Context, want collectionSchema) 
 	return nil
 }
 
-// createIndexes waits for a majority of the members. By default MongoDB waits for all of them, also for one that is down.
+// createIndexes waits for a majority of the members. By default MongoDB waits for all, even for one that is down.
 func createIndexes(ctx context.Context, collection *mongo.Collection, indexes ...mongo.IndexModel) error {
 	_, err := collection.Indexes().CreateMany(ctx, indexes, options.CreateIndexes().SetCommitQuorumMajority())
 	return err
@@ -204,11 +203,11 @@ func indexModel(want index) mongo.IndexModel {
 	return mongo.IndexModel{Keys: want.keys, Options: opts}
 }
 
-// difference is how an index is not as it must be. It is missing, has another expiry, or is not ours.
+// difference describes a wrong index: it is missing, has another expiry, or is not ours.
 type difference struct {
 	text     string // with what to do
 	missing  *index
-	replaces bool // in place of the missing one there is that of an earlier version
+	replaces bool // an index of an earlier version stands in place of the missing one
 	expiry   *existingIndex
 	want     index
 }
@@ -257,7 +256,7 @@ func listIndexes(ctx context.Context, collection *mongo.Collection) ([]existingI
 	return all, nil
 }
 
-// compareIndex is how the index of a collection differs from what is wanted, if it does.
+// compareIndex reports whether and how an index of a collection differs from the wanted one.
 func compareIndex(collection *mongo.Collection, want index, all []existingIndex) (difference, bool) {
 	name := collection.Name()
 	for _, have := range all {
@@ -295,7 +294,7 @@ func formatExpiry(seconds *float64) string {
 	return fmt.Sprintf("%.0f s", *seconds)
 }
 
-// changeExpiry changes a TTL index to the time that is wanted: by collMod, or by creating it again where only readWrite is granted.
+// changeExpiry gives a TTL index the wanted time. It uses collMod or, if the user has only readWrite, creates the index again.
 func (s *database) changeExpiry(ctx context.Context, collection *mongo.Collection, want index, have existingIndex) error {
 	err := s.db.RunCommand(ctx, bson.D{{Key: "collMod", Value: collection.Name()}, {Key: "index", Value: bson.D{
 		{Key: "name", Value: have.Name}, {Key: "expireAfterSeconds", Value: want.expires},

@@ -15,7 +15,7 @@ const maxTransactions = 32
 // sessionID is the id of a server session (a UUID).
 type sessionID = bson.Binary
 
-// sessions are those that transactions run on. Their ids are known before the server knows them.
+// sessions is the pool that transactions run on. The ids of its sessions are known before the server sees them.
 type sessions struct {
 	ids  []sessionID
 	free chan *mongo.Session
@@ -38,14 +38,14 @@ func newSessions(client *mongo.Client) (*sessions, error) {
 	return s, nil
 }
 
-// end ends the sessions, and with them what they have open. None may be in use.
+// end ends the sessions and their open transactions. None may be in use.
 func (s *sessions) end(ctx context.Context) {
 	for range maxTransactions {
 		(<-s.free).EndSession(ctx)
 	}
 }
 
-// killSessions ends server sessions and what they have open. A user may always kill sessions that the same user began.
+// killSessions ends server sessions and their open transactions. A user may always kill its own sessions.
 func (s *database) killSessions(ctx context.Context, ids []sessionID) error {
 	if len(ids) == 0 {
 		return nil

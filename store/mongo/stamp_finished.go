@@ -17,7 +17,7 @@ import (
 // stampLimit is how many documents one transaction of StampFinished stamps.
 const stampLimit = 1000
 
-// sharedStamps is how many nodes and events a run may have to be stamped in one shared transaction.
+// sharedStamps is the most nodes and events of a run that is stamped in one shared transaction.
 const sharedStamps = 256
 
 // markStamped is the update of a run whose records are all stamped.
@@ -31,7 +31,7 @@ var markStamped = bson.D{
 func (s *Store) StampFinished(ctx context.Context, term int64, runID string) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	// Where it is refused the run has changed: it is read again.
+	// A refusal means that the run has changed, so read it again.
 	err := s.writeOrExplain(ctx, func() error { return s.stamp(ctx, term, runID) }, func(context.Context) error { return nil })
 	if err != nil {
 		return fmt.Errorf("stamp run %s: %w", runID, err)
@@ -101,7 +101,7 @@ func (s *transactor) stampInSteps(ctx context.Context, runID string, unchanged b
 		}
 	}
 	return s.transact(ctx, func(ctx context.Context) error {
-		for _, records := range s.recordsOf(runID) { // of which the reads above may have missed some
+		for _, records := range s.recordsOf(runID) { // the reads above may have missed some records
 			if err := records.collection.FindOne(ctx, bson.D{records.ofRun, withoutFinishTS}).Err(); err == nil {
 				return errRefused
 			} else if !errors.Is(err, mongo.ErrNoDocuments) {
@@ -130,7 +130,7 @@ func stamp(ctx context.Context, collection *mongo.Collection, ids []string, fini
 	return err
 }
 
-// removeStamps removes, in the transaction that reopens a run, what StampFinished has stamped.
+// removeStamps undoes StampFinished, in the transaction that reopens a run.
 func (s *database) removeStamps(ctx context.Context, runID string) error {
 	for _, records := range s.recordsOf(runID) {
 		_, err := records.collection.UpdateMany(ctx, bson.D{records.ofRun, {Key: "finish_ts", Value: bson.D{{Key: "$ne", Value: nil}}}},
@@ -151,7 +151,7 @@ type runRecords struct {
 	ofRun      bson.E // selects them
 }
 
-// recordsOf is where a run has records.
+// recordsOf lists where a run has records.
 func (s *database) recordsOf(runID string) []runRecords {
 	return []runRecords{
 		{s.agents, belongsTo(runID, "")},

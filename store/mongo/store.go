@@ -1,9 +1,10 @@
 // Package mongo keeps the primary store in a MongoDB replica set, 6.0 or later.
 //
-// Everything that changes together is one transaction with majority and journaled writes; what a leader writes about a
-// run is filtered on the run's term, revision and last commit. Transactions run on sessions whose ids a leader publishes
-// in the terms record before it uses them, so that its successor can kill what it left open. Documents are records: fields
-// have the names of their JSON tags, times are BSON dates.
+// Everything that changes together is one transaction, with majority and journaled writes. A leader's write to a run is filtered on the run's
+// term, revision and last commit. A leader publishes the ids of its sessions in the terms record before it uses them, so that its successor
+// can kill what it left open.
+//
+// Documents are records: fields have the names of their JSON tags, and times are BSON dates.
 package mongo
 
 import (
@@ -31,7 +32,7 @@ const (
 	defaultTimeout = 30 * time.Second
 	// selectionTimeout is how long one attempt waits for a primary, unless the URL says otherwise.
 	selectionTimeout = 10 * time.Second
-	// closeTimeout is how long a database may take to answer when the store or a change stream closes.
+	// closeTimeout is how long to wait for the database when the store or a change stream closes.
 	closeTimeout = time.Second
 )
 
@@ -39,7 +40,7 @@ const (
 type Config struct {
 	store.Config
 	Log hclog.Logger
-	// TLS is for one connection; nil: as the URL says.
+	// TLS returns the configuration for each new connection. If it is nil, the URL decides.
 	TLS func() *tls.Config
 
 	monitor *event.CommandMonitor // for tests
@@ -68,8 +69,7 @@ type transactor struct {
 	retired  []*sessions // of this process's earlier terms
 	earlier  []sessionID // of the leaders before
 	closing  chan struct{}
-	// transactions are those in progress, with the goroutines that wait for the end of one whose caller has gone: Close
-	// waits for them.
+	// transactions counts the transactions in progress, including those whose caller has gone. Close waits for them.
 	transactions sync.WaitGroup
 }
 
@@ -79,7 +79,7 @@ type database struct {
 	config Config
 	log    hclog.Logger
 	client *mongo.Client
-	// options are those of client, with the members that a mongodb+srv URL stands for.
+	// options are the options of client. A mongodb+srv URL is already resolved to its members.
 	options *options.ClientOptions
 	db      *mongo.Database
 
@@ -129,8 +129,8 @@ func Open(config Config) (*Store, error) {
 	return s, nil
 }
 
-// Close ends the sessions and connections. Calls in progress return ErrUnavailable. It takes a little more than twice
-// closeTimeout where the database does not answer.
+// Close ends the sessions and connections. Calls in progress return ErrUnavailable. If the database does not answer, Close takes a little more
+// than twice closeTimeout.
 func (s *transactor) Close() error {
 	s.mu.Lock()
 	select {
@@ -166,7 +166,7 @@ func (s *transactor) Close() error {
 	return err
 }
 
-// withTimeout gives a context that has a deadline.
+// withTimeout adds defaultTimeout to a context that has no deadline.
 func withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return context.WithCancel(ctx)

@@ -15,11 +15,11 @@ import (
 const (
 	// termsID is the _id of the terms record.
 	termsID = "terms"
-	// barrierID is the _id of a document beside it that no transaction changes: see linearized.
+	// barrierID is the _id of a second document in that collection, which no transaction changes: see linearized.
 	barrierID = "barrier"
 	// leadersKept is how many leaders' sessions the terms record lists.
 	leadersKept = 4
-	// beginTermTimeout bounds one attempt to begin a term: what blocks it is killed before the next.
+	// beginTermTimeout bounds one attempt to begin a term. The next attempt first kills what may have blocked it.
 	beginTermTimeout = time.Second
 )
 
@@ -38,8 +38,7 @@ func (s *database) Term(ctx context.Context) (record.Term, error) {
 	return doc.Term, nil
 }
 
-// Ping implements store.Store. Unlike Term, which writes so that it cannot read from a primary that has been replaced, it only
-// reads.
+// Ping implements store.Store. It only reads. Term also writes, to be sure that its server is still the primary.
 func (s *database) Ping(ctx context.Context) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -49,7 +48,7 @@ func (s *database) Ping(ctx context.Context) error {
 	return nil
 }
 
-// readTerms reads the terms record as a majority has it. It refuses one of a newer schema.
+// readTerms reads the terms record with majority read concern. It fails if the store has a newer schema.
 func (s *database) readTerms(ctx context.Context) (termDocument, error) {
 	var doc termDocument
 	err := s.terms.FindOne(ctx, byID(termsID)).Decode(&doc)
@@ -119,8 +118,8 @@ func (s *database) beginTerm(ctx context.Context, floor int64, own []sessionID) 
 	return term, earlier, nil
 }
 
-// killEarlier kills the sessions of earlier leaders. Where that is refused, their transactions end by themselves after
-// MongoDB's transactionLifetimeLimitSeconds (60).
+// killEarlier kills the sessions of earlier leaders. If MongoDB refuses, their transactions end by themselves after
+// transactionLifetimeLimitSeconds (60).
 func (s *database) killEarlier(ctx context.Context, sessions []sessionID) {
 	step, cancel := context.WithTimeout(ctx, beginTermTimeout)
 	defer cancel()

@@ -8,7 +8,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 )
 
-// dialWithTLS has connections made with what current returns at the time. The driver's own TLS has the same for all connections.
+// dialWithTLS makes each new connection use the configuration that current returns. The driver's own TLS would fix one for all connections.
 func dialWithTLS(opts *options.ClientOptions, current func() *tls.Config) {
 	next := opts.Dialer
 	if next == nil {

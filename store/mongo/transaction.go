@@ -16,27 +16,27 @@ import (
 const (
 	// commitTimeout is how long the driver may take for one attempt to commit.
 	commitTimeout = 5 * time.Second
-	// abortTimeout is how long it may take for an abort.
+	// abortTimeout is how long the driver may take to abort.
 	abortTimeout = 2 * time.Second
 )
 
 var errNotRepeated = errors.New("the transaction was not repeated")
 
-// backoff spaces the tries of what another transaction or the loss of a server prevented.
+// backoff returns the pauses between tries after a conflict or the loss of a server.
 func backoff() *retry.Backoff { return retry.New(2*time.Millisecond, 100*time.Millisecond) }
 
-// transact runs body in a transaction until that is committed, body fails for good, or ctx ends. body may run several
-// times, each time on what is stored then; it must return every error of the database, and must use its context.
+// transact runs body in a transaction until it is committed, body fails for good, or ctx ends. Body may run several times, each time on the
+// current data. It must use its context, and return every error of the database.
 //
-// Where ctx ends during a commit, the caller gets ErrUnavailable and the commit may be applied: a goroutine waits for its
-// end, keeps the session until then, and is waited for by Close.
+// If ctx ends during a commit, the caller gets ErrUnavailable, and the commit may still be applied. A goroutine keeps the session until the
+// commit ends, and Close waits for that goroutine.
 func (s *transactor) transact(ctx context.Context, body func(ctx context.Context) error) error {
 	return s.transactWhile(ctx, body, always)
 }
 
 func always(int) bool { return true }
 
-// transactWhile is transact, but asks again before each further attempt, with the number of attempts that failed.
+// transactWhile is like transact, but repeats only while again returns true. Again gets the number of failed attempts.
 func (s *transactor) transactWhile(ctx context.Context, body func(ctx context.Context) error, again func(attempts int) bool) error {
 	session, release, err := s.takeSession(ctx)
 	if err != nil {
@@ -109,8 +109,8 @@ func (s *transactor) takeSession(ctx context.Context) (session *mongo.Session, r
 	}, nil
 }
 
-// retryable reports whether a transaction that failed with err may be run again, from its start. Each finds by the ID of its commit
-// whether an earlier try was stored.
+// retryable reports whether a transaction that failed with err may be run again from its start. A repeated transaction finds out by the ID of
+// its commit whether an earlier try was stored.
 func retryable(err error) bool {
 	return hasLabel(err, labelTransient) || hasCode(err, codeInterrupted) || hasCode(err, codeNoSuchTransaction)
 }
@@ -137,9 +137,9 @@ func (s *transactor) finishCommit(ctx context.Context, session *mongo.Session, e
 	}
 }
 
-// endTransaction makes sure that no transaction stays open on the session of one that was abandoned during a statement. An
-// abort alone could overtake the statement, which would then begin the transaction again. A later transaction of the same
-// session ends the earlier one, and its late statements are then refused.
+// endTransaction makes sure that a transaction that was abandoned during a statement does not stay open. An abort alone could overtake the
+// statement, which would then begin the transaction again. So it starts another transaction on the same session. That ends the earlier one,
+// and the server refuses its late statements.
 func (s *transactor) endTransaction(ctx context.Context, session *mongo.Session, release func()) {
 	defer release()
 	abortLocally(ctx, session)

@@ -42,7 +42,7 @@ func (s *Store) Upgrade(ctx context.Context, term int64, schema int) (record.Ter
 	}
 }
 
-// convertFirstFormat converts the records of the first released version, where there are some. Runs are converted last: without one, all is done.
+// convertFirstFormat converts any records of the first released version. It converts runs last, so if no old run is left, all is done.
 func (s *Store) convertFirstFormat(ctx context.Context, term int64) error {
 	doc, err := s.readTerms(ctx)
 	if err != nil || doc.Format >= store.Format {
@@ -84,7 +84,7 @@ func (s *Store) setSchema(ctx context.Context, term int64, schema int, upgrading
 	})
 }
 
-// changeAll makes a change to each document of a collection, some of them in each transaction, in the order of their ids.
+// changeAll applies a change to each document of a collection. It goes in the order of their ids, with one transaction for each batch.
 func (s *Store) changeAll(ctx context.Context, term int64, collection *mongo.Collection, change store.Change) error {
 	filter := bson.D{}
 	for {
@@ -116,7 +116,7 @@ func (s *Store) changeAll(ctx context.Context, term int64, collection *mongo.Col
 	}
 }
 
-// updateOf sets and removes fields; it is empty where there are none.
+// updateOf returns an update that sets fields, and removes those that are nil. It is empty if there are no fields.
 func updateOf(fields record.Document) bson.D {
 	var set, unset, update bson.D
 	for name, value := range fields {

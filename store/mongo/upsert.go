@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	statementDocuments = 64      // at most, of one statement
-	statementBytes     = 1 << 20 // about at most, of one statement; a larger document has a write of its own
-	commandBytes       = 8 << 20 // about at most, of one command
+	statementDocuments = 64      // the most in one statement
+	statementBytes     = 1 << 20 // roughly the most in one statement; a larger document is written alone
+	commandBytes       = 8 << 20 // roughly the most in one command
 )
 
 // encodedDocument is a document as it will be stored.
@@ -23,8 +23,8 @@ type encodedDocument struct {
 
 // upsert replaces the documents that exist and inserts the others, in a transaction.
 //
-// One statement replaces many documents: an update of all their ids by a pipeline that picks the new document out of a
-// constant. That takes the server less than half the time of a statement for each.
+// One statement replaces many documents. It updates all their ids with a pipeline that picks each new document from a constant. The server
+// needs less than half the time that it would for one statement each.
 func (s *database) upsert(ctx context.Context, collection *mongo.Collection, docs []encodedDocument) error {
 	var alone []mongo.WriteModel
 	var statements bson.A
@@ -101,7 +101,7 @@ func (s *database) update(ctx context.Context, collection *mongo.Collection, sta
 	return answer.N, err
 }
 
-// insertMissing inserts those of docs, count in all, that do not exist.
+// insertMissing inserts the docs that do not exist. Count is how many these are.
 func (s *database) insertMissing(ctx context.Context, collection *mongo.Collection, docs []encodedDocument, count int) error {
 	existing := map[string]bool{}
 	if count < len(docs) {
