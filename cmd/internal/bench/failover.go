@@ -78,7 +78,8 @@ func Failover(ctx context.Context, c FailoverConfig) (FailoverResult, error) {
 		}
 		runs++
 		err = await(ctx, pollInterval, "the run to end", func(ctx context.Context) (bool, error) {
-			if run, err = api.Run(ctx, run.ID); err != nil || run.State.Final() {
+			run, err = api.Run(ctx, run.ID)
+			if err != nil || run.State.Final() {
 				return true, err
 			}
 			// Only while the next leader still has actions to send.

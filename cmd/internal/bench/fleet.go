@@ -197,7 +197,8 @@ func newFleet(ctx context.Context, c FleetConfig) (*fleet, error) {
 		i := c.first + n
 		cluster := clusterOf(i, c.Cluster, c.Clusters)
 		start := func(action wire.Action) {
-			if f.start(action); c.Starting != nil {
+			f.start(action)
+			if c.Starting != nil {
 				c.Starting(cluster, nodeID(i), action)
 			}
 		}

@@ -286,7 +286,8 @@ func (c Config) run(ctx context.Context, api *client.Client, name, keys string) 
 		}
 		polled = time.Now()
 		for ; ended < len(runs); ended++ {
-			if runs[ended], err = api.Run(ctx, runs[ended].ID); err != nil || !runs[ended].State.Final() {
+			runs[ended], err = api.Run(ctx, runs[ended].ID)
+			if err != nil || !runs[ended].State.Final() {
 				return false, err
 			}
 			if run := runs[ended]; run.State != record.RunDone {

@@ -164,7 +164,8 @@ func (m *playbookMetrics) list(ctx context.Context, s store.Store) error {
 		for i := range playbooks {
 			m.add(playbooks[i].Name)
 		}
-		if page.Cursor = next; next == "" || len(m.known) >= maxKnownPlaybooks {
+		page.Cursor = next
+		if next == "" || len(m.known) >= maxKnownPlaybooks {
 			m.listed = time.Now()
 			return nil
 		}
