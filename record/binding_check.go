@@ -16,7 +16,7 @@ const (
 
 var nameForm = regexp.MustCompile(`^[^\s\p{C}]([^\p{C}]*[^\s\p{C}])?$`)
 
-// CheckCallerName refuses a name of a user, a group or tokens that a person could not tell from another one.
+// CheckCallerName checks the name of a user, a group or a token. It refuses a name that a person could mistake for another.
 func CheckCallerName(name string) error {
 	if len(name) > maxName || !utf8.ValidString(name) || !nameForm.MatchString(name) {
 		return fmt.Errorf("%q is not a valid name; use 1 to %d bytes of text, without control characters and spaces around it", CleanText(name, maxName), maxName)
@@ -26,7 +26,7 @@ func CheckCallerName(name string) error {
 
 var patternForm = regexp.MustCompile(`^[A-Za-z0-9._*?-]{1,253}$`)
 
-// Check says what is wrong with a binding that somebody asks for.
+// Check returns what is wrong with a requested binding.
 func (b *Binding) Check() error {
 	subjects := slices.DeleteFunc([]string{b.User, b.Group, b.Token}, func(name string) bool { return name == "" })
 	switch {

@@ -9,22 +9,22 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Once is a request that writes, and takes effect once under its Idempotency-Key however often it is sent.
+// Once is a write that takes effect once under its Idempotency-Key, however often it is sent.
 //
-// The write stores its key and its audit entry in the same commit as its effect. A request whose key is recorded gets the answer of the
-// first one. If two leaders carry out the same request, the store refuses the second, which then gets that answer too.
+// The write stores its key and its audit entry in the same commit as its effect. A request whose key is already recorded gets the first
+// answer. If two leaders carry out the same request, the store refuses the second, which then gets the first answer too.
 type Once[T any] struct {
 	Request record.Request
-	// Find reads what was recorded under a key: Store's IdempotencyRecord.
+	// Find reads the record of a key, as Store.IdempotencyRecord does.
 	Find func(ctx context.Context, key, digest string) (record.IdempotencyRecord, error)
-	// Replay makes the answer of a request that was carried out before from its record.
+	// Replay builds the answer from the record of an earlier request.
 	Replay func(ctx context.Context, done record.IdempotencyRecord) (T, error)
-	// Do carries the request out. It must store the record of the request in the same commit as its effect.
-	// An error that is ErrExists means that the key may have been recorded meanwhile.
+	// Do carries the request out. It must store the record of the request in the same commit as its effect. ErrExists means that the key may
+	// have been recorded meanwhile.
 	Do func(ctx context.Context, request *record.RequestRecord) (T, error)
 }
 
-// OpenKeys are the idempotency keys of the requests that this process carries out now. The zero value is ready for use.
+// OpenKeys are the idempotency keys of the requests in progress in this process. The zero value is ready for use.
 type OpenKeys struct {
 	mu   sync.Mutex
 	held map[string]chan struct{} // each closed on release
@@ -73,7 +73,7 @@ func (k *OpenKeys) hold(ctx context.Context, key string) (release func(), err er
 	}
 }
 
-// once replays w if its key is recorded, before or by somebody else meanwhile, and otherwise carries it out.
+// once carries w out, unless its key is recorded. If it is, before or by somebody else meanwhile, once replays the answer.
 func (w Once[T]) once(ctx context.Context) (T, error) {
 	if w.Request.Key == "" {
 		return w.Do(ctx, w.Request.Record())

@@ -20,7 +20,7 @@ type Ansible struct {
 	RawS     float64 `json:"raw_s"`
 }
 
-// ansibleForks is on how many hosts Ansible works at a time. Its default is 5.
+// ansibleForks is how many hosts Ansible works on at a time. Its default is 5.
 const ansibleForks = 50
 
 func measureAnsible(ctx context.Context, fleet Fleet) (_ *Ansible, err error) {

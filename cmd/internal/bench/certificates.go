@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
-// installationName is the one that the certificates of a fleet are for.
+// installationName is the installation in the certificates of a fleet.
 const installationName = "bench"
 
 // certificateLife is longer than anything that is measured.
@@ -28,8 +28,8 @@ type Certificates struct {
 	CAFile   string `json:"ca_file"`
 }
 
-// newCertificates makes an authority, which is then forgotten, the files of a control plane, and the configuration of one server that has the
-// certificates of all agents: clients name the one that they expect.
+// newCertificates issues certificates from a temporary authority. It returns the files for a control plane, and the configuration of one
+// server for all agents. The server picks an agent's certificate by the name that the client asks for.
 func newCertificates(dir string, fleet Fleet) (Certificates, *tls.Config, error) {
 	files := Certificates{CertFile: filepath.Join(dir, "core.crt"), KeyFile: filepath.Join(dir, "core.key"), CAFile: filepath.Join(dir, "ca.crt")}
 	now := time.Now()
@@ -37,7 +37,7 @@ func newCertificates(dir string, fleet Fleet) (Certificates, *tls.Config, error)
 	if err != nil {
 		return files, nil, err
 	}
-	key, requested, err := ca.NewRequest() // everybody has it: what is measured does not depend on that
+	key, requested, err := ca.NewRequest() // all share one key, which does not affect the measurement
 	if err != nil {
 		return files, nil, err
 	}

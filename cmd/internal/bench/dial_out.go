@@ -26,7 +26,8 @@ import (
 	"github.com/replicante-io/playbooks/membership"
 )
 
-// dialingAtOnce bounds the agents of a process that open their first tunnel. Real ones do not share the processors of their replicas.
+// dialingAtOnce bounds how many agents of a process open their first tunnel at a time. Unlike real agents, they share processors with the
+// replicas.
 const dialingAtOnce = 8
 
 // Part is a share of a fleet whose agents have no port. It runs in a process of its own, because each agent takes a file descriptor.
@@ -40,7 +41,7 @@ type Part struct {
 	Version      string
 }
 
-// RunPart keeps the agents of a part connected until ctx ends (nil). It calls ready with the URL under which it counts their starts.
+// RunPart keeps the agents of a part connected until ctx ends, and then returns nil. It calls ready with the URL that reports their starts.
 func RunPart(ctx context.Context, p Part, log hclog.Logger, ready func(url string)) error {
 	f, err := newFleet(ctx, FleetConfig{first: p.First, Nodes: p.Nodes, Cluster: "bench", Clusters: p.Clusters, Command: p.Command,
 		Replicas: p.Replicas, Version: p.Version, Log: log})
@@ -64,13 +65,13 @@ func RunPart(ctx context.Context, p Part, log hclog.Logger, ready func(url strin
 	return work.Wait()
 }
 
-// issuer returns what makes the credentials of a node, one after the other.
+// issuer returns a function that makes the credentials of a node. Call it for one node at a time.
 func (p Part) issuer() (func(i int) (*transport.Credentials, error), error) {
 	authority, err := ca.Load(filepath.Join(p.Authority, "issuing.crt"), filepath.Join(p.Authority, "issuing.key"))
 	if err != nil {
 		return nil, err
 	}
-	key, requested, err := ca.NewRequest() // everybody has it: what is measured does not depend on that
+	key, requested, err := ca.NewRequest() // all share one key, which does not affect the measurement
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// FailoverConfig is which failovers are measured.
+// FailoverConfig says which failovers to measure.
 type FailoverConfig struct {
 	Fleet    Fleet
 	Store    string // URL of a primary store that several replicas can use
@@ -82,7 +82,7 @@ func Failover(ctx context.Context, c FailoverConfig) (FailoverResult, error) {
 			if err != nil || run.State.Final() {
 				return true, err
 			}
-			// Only while the next leader still has actions to send.
+			// Kill only while the next leader would still have actions to send.
 			if len(took) < c.Kills && run.State == record.RunRunning && run.Counts[record.NodePending] > c.Fleet.Nodes/2 {
 				dispatch, err := c.kill(ctx, in)
 				if err != nil {
@@ -115,8 +115,8 @@ func Failover(ctx context.Context, c FailoverConfig) (FailoverResult, error) {
 	return result, nil
 }
 
-// kill kills the leader, and starts it again once an agent has started an action of the next term. It returns how long that
-// took.
+// kill kills the leader, and starts it again once an agent has started an action of the next term. It returns the time from the kill to that
+// action.
 func (c FailoverConfig) kill(ctx context.Context, in *installation.Installation) (time.Duration, error) {
 	leader, err := in.Leader(ctx)
 	if err != nil {
@@ -139,8 +139,7 @@ func (c FailoverConfig) kill(ctx context.Context, in *installation.Installation)
 	return took, leader.Start(ctx)
 }
 
-// awaitDispatch waits until the fleet has started an action of a later term, and returns the latest term and when its first
-// action was started.
+// awaitDispatch waits until the fleet has started an action of a later term. It returns the latest term, and when its first action started.
 func (c FailoverConfig) awaitDispatch(ctx context.Context, after int64) (term int64, at time.Time, err error) {
 	err = await(ctx, 2*time.Millisecond, "the next dispatch", func(ctx context.Context) (bool, error) {
 		starts, err := c.Fleet.count(ctx)

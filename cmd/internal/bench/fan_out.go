@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// fanOut makes a call to every agent without a control plane, to width of them at a time.
+// fanOut calls every agent without a control plane, width of them at a time.
 func fanOut(ctx context.Context, fleet Fleet, width int, call func(ctx context.Context, agent wire.Agent) error) (time.Duration, error) {
 	work, ctx := errgroup.WithContext(ctx)
 	var next atomic.Int64
@@ -33,8 +33,8 @@ func fanOut(ctx context.Context, fleet Fleet, width int, call func(ctx context.C
 	return time.Since(begin), err
 }
 
-// act sends a node one action and waits for its end: by one POST and one GET, or with a wait by one POST that is answered when the action
-// has ended.
+// act sends a node one action and waits for its end. Without a wait it uses one POST and one GET. With a wait it uses one POST, which is
+// answered when the action has ended.
 func act(ctx context.Context, agents *agentclient.Client, kind string, agent wire.Agent, wait time.Duration) error {
 	id := uuid.NewString()
 	action, err := agents.Post(ctx, agent, wire.ActionRequest{

@@ -33,8 +33,8 @@ import (
 // FleetConfig describes a fleet, and where it is registered.
 type FleetConfig struct {
 	Nodes     int
-	Clusters  int      // that the nodes are in; 0 is 1
-	Cluster   string   // its name, or what the names of several begin with
+	Clusters  int      // how many clusters the nodes are in; 0 means 1
+	Cluster   string   // the name of the cluster, or the prefix of the names of several
 	Listen    string   // address; port 0 takes any
 	Endpoints []string // of etcd; without any the fleet starts an etcd of its own, in Dir
 	Prefix    string   // of the installation in etcd
@@ -43,15 +43,15 @@ type FleetConfig struct {
 	TLS       bool // agents and control plane prove themselves
 	// Command is a program that the action external.agent.replicante.io/command runs; "" for none.
 	Command string
-	// Replicas are URLs of the control plane through which each node is registered, as agents do without a connection to etcd; without any
-	// the fleet writes the keys of all nodes itself.
+	// Replicas are the URLs of replicas through which each node registers, as agents without access to etcd do. Without any, the fleet writes
+	// all keys itself.
 	Replicas []string
-	// NoPort has the agents reached through these connections too.
+	// NoPort makes the replicas also reach the agents through these connections.
 	NoPort bool
 	Log    hclog.Logger
 	// Ready is called once all agents answer and, without Replicas, are registered.
 	Ready func(Fleet)
-	// Starting is called before an agent runs an action, by several goroutines. The action waits for it to return. It may be nil.
+	// Starting, which may be nil, is called before an agent runs an action. The action waits for it. Several goroutines may call it at once.
 	Starting func(cluster, node string, action wire.Action)
 
 	first int // the number of the first node
@@ -66,10 +66,10 @@ type Fleet struct {
 	Clusters  int      `json:"clusters"`
 	Nodes     int      `json:"nodes"`
 	Command   string   `json:"command,omitempty"`
-	// Certificates are for its control plane; nil: connections have no TLS.
+	// Certificates are for the control plane that uses the fleet. They are nil without TLS.
 	Certificates *Certificates `json:"certificates,omitempty"`
 
-	parts []string // the URLs of its processes, in the place of URL, if its agents have no port
+	parts []string // if its agents have no port, the URLs of its processes replace URL
 }
 
 // Starts counts the actions that a fleet's agents have started.
@@ -81,10 +81,10 @@ type Starts struct {
 	FirstTS map[int64]time.Time `json:"first_ts"`
 }
 
-// nodeID is the ID of a node: in the order of their numbers.
+// nodeID returns the ID of a node. IDs sort like their numbers.
 func nodeID(i int) string { return fmt.Sprintf("node-%06d", i+1) }
 
-// clusterOf is the cluster of a node, where there are so many: all have as many nodes, or one more.
+// clusterOf returns the cluster of a node. The sizes of the clusters differ by at most one node.
 func clusterOf(i int, cluster string, clusters int) string {
 	if clusters <= 1 {
 		return cluster
@@ -92,7 +92,7 @@ func clusterOf(i int, cluster string, clusters int) string {
 	return fmt.Sprintf("%s-%05d", cluster, i%clusters+1)
 }
 
-// action is what runs and fan-outs have each node do.
+// action returns the kind of action that runs and fan-outs send to each node.
 func (f Fleet) action() string {
 	if f.Command != "" {
 		return wire.KindExternalPrefix + "command"
@@ -100,7 +100,7 @@ func (f Fleet) action() string {
 	return wire.KindSuccess
 }
 
-// agent is that of a node.
+// agent returns the agent of a node.
 func (f Fleet) agent(i int) wire.Agent {
 	a := wire.Agent{URL: agentURL(f.URL, i), Cluster: clusterOf(i, f.Cluster, f.Clusters), Node: nodeID(i)}
 	if f.parts != nil {
@@ -109,28 +109,28 @@ func (f Fleet) agent(i int) wire.Agent {
 	return a
 }
 
-// attributes are those of a node.
+// attributes returns the attributes of a node.
 func attributes(i int) map[string]any { return map[string]any{"zone": string("abc"[i%3])} }
 
-// role is that of every node.
+// role is the role of every node.
 const role = "SECONDARY"
 
 func probe(context.Context) (agent.Info, error) {
 	return agent.Info{Status: wire.StatusHealthy, Role: role}, nil
 }
 
-// agentURL is the URL of the agent of a node, in a fleet at url.
+// agentURL returns the URL of a node's agent in the fleet at url.
 func agentURL(url string, i int) string { return url + "/agents/" + nodeID(i) }
 
 const (
 	leaseTTL = 30 * time.Second
-	// relayTTL is etcd.lease_ttl of an agent where its configuration does not say otherwise.
+	// relayTTL is the default of an agent's etcd.lease_ttl.
 	relayTTL = 10 * time.Second
 	// maxPuts bounds the keys that one transaction writes: etcd accepts at most 128.
 	maxPuts = 100
 )
 
-// RunFleet serves the fleet until ctx ends (nil).
+// RunFleet serves the fleet until ctx ends, and then returns nil.
 func RunFleet(ctx context.Context, c FleetConfig) error {
 	f, err := newFleet(ctx, c)
 	if err != nil {
@@ -174,7 +174,7 @@ func RunFleet(ctx context.Context, c FleetConfig) error {
 	return work.Wait()
 }
 
-// fleet are the agents, by node.
+// fleet holds the agents, by node.
 type fleet struct {
 	config FleetConfig
 	agents map[string]*agent.Agent
@@ -269,7 +269,7 @@ func (f *fleet) register(ctx context.Context, client *clientv3.Client, at Fleet)
 	return nil
 }
 
-// node is what the key of a node says.
+// node returns the content of a node's key.
 func (f *fleet) node(i int, url string) membership.Node {
 	id := nodeID(i)
 	return membership.Node{
@@ -279,7 +279,7 @@ func (f *fleet) node(i int, url string) membership.Node {
 	}
 }
 
-// registerThrough has the replicas keep the key of each node, over a connection for each.
+// registerThrough registers each node through the replicas, over a connection of its own.
 func (f *fleet) registerThrough(ctx context.Context, at Fleet) error {
 	if f.config.Ready != nil {
 		f.config.Ready(at)

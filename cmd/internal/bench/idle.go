@@ -16,16 +16,16 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
-// IdleConfig is which idle installation is measured.
+// IdleConfig describes the idle installation to measure.
 type IdleConfig struct {
 	Nodes    int
 	Replicas int
 	Time     time.Duration // for how long it is measured
 	Store    string        // URL of a primary store; "" takes SQLite, for one replica
 	Programs string        // directory of replicore
-	// Direct has the nodes registered in etcd without the replicas, as agents that use etcd themselves do.
+	// Direct registers the nodes in etcd without the replicas, as agents with access to etcd do.
 	Direct bool
-	// NoPort has the agents reached through their connections to the replicas.
+	// NoPort makes the replicas reach the agents through the agents' own connections.
 	NoPort  bool
 	Version string
 	Log     hclog.Logger
@@ -35,7 +35,7 @@ type IdleConfig struct {
 type IdleResult struct {
 	Nodes int     `json:"nodes"`
 	TimeS float64 `json:"time_s"`
-	// Writes is by how much the revision of etcd has grown.
+	// Writes is how much the revision of etcd has grown.
 	Writes int64 `json:"etcd_writes"`
 	// Replicas are the leader and then the others.
 	Replicas []IdleReplica `json:"replicas"`
@@ -50,11 +50,10 @@ type IdleReplica struct {
 	RSSMB   int     `json:"rss_mb"`
 }
 
-// calmAfter is for how long etcd has had no write when an installation is taken to be idle.
+// calmAfter is how long etcd must have had no write before the installation counts as idle.
 const calmAfter = 5 * time.Second
 
-// Idle starts replicas, each in a process of its own, and in this one etcd and agents, whose nodes the replicas register. It measures what
-// the replicas do while there is no run.
+// Idle measures what replicas do while there is no run. Each replica has a process of its own. Etcd and the agents run in this process.
 func Idle(ctx context.Context, c IdleConfig) (result IdleResult, err error) {
 	in, end, err := startReplicas(ctx, installation.Config{Programs: c.Programs, Store: c.Store, Replicas: c.Replicas, LeaseTTL: 5 * time.Second})
 	if err != nil {
@@ -143,7 +142,7 @@ func (c IdleConfig) measure(ctx context.Context, in *installation.Installation) 
 	return result, err
 }
 
-// revision is that of etcd; each write is one more.
+// revision returns the revision of etcd. Each write adds one.
 func revision(ctx context.Context, client *clientv3.Client) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()

@@ -10,19 +10,19 @@ import (
 	"github.com/replicante-io/playbooks/controller"
 )
 
-// Limits is what a run costs in about 100 batches, each restricted by everything that restricts batches, beside one plain batch. Times are
-// of the control plane's processor, per node.
+// Limits compares a run in about 100 batches, under every kind of limit, with a run in one plain batch. Times are processor time of the
+// control plane, per node.
 type Limits struct {
-	// PlainMS is of the run with one plain batch, LimitsMS of the run with limits.
+	// PlainMS is the time of the run with one plain batch, and LimitsMS that of the run with limits.
 	PlainMS  float64 `json:"plain_ms"`
 	LimitsMS float64 `json:"limits_ms"`
 	// Asked is how often each agent was asked for the facts of its node.
 	Asked float64 `json:"asked"`
-	// AskingMS is what so many questions take without a control plane, with its HTTP client.
+	// AskingMS is the time of as many requests with the control plane's HTTP client alone.
 	AskingMS float64 `json:"asking_ms"`
-	// Ratio is of LimitsMS to PlainMS.
+	// Ratio is LimitsMS divided by PlainMS.
 	Ratio float64 `json:"ratio"`
-	// CheckedMS is of a run in about 100 batches with a health check and no other limit than the default one, which took CheckedS.
+	// CheckedMS is the time of a run in about 100 batches with a health check and only the default limit. CheckedS is how long that run took.
 	CheckedMS float64 `json:"checked_ms"`
 	CheckedS  float64 `json:"checked_s"`
 }
@@ -41,7 +41,7 @@ const checkedBatches = `      batch: "1%"
       health: {settle: 0s}
 `
 
-// measureLimits runs the same step on all nodes again, with limits. Plain is what it took without.
+// measureLimits runs the same step on all nodes again, with limits. Plain is what the run without limits took.
 func (c Config) measureLimits(ctx context.Context, api *client.Client, plain spent) (*Limits, error) {
 	before, err := c.Fleet.count(ctx)
 	if err != nil {
@@ -84,5 +84,5 @@ func (c Config) measureLimits(ctx context.Context, api *client.Client, plain spe
 	return result, nil
 }
 
-// perNode is a time per node, in milliseconds.
+// perNode returns a time per node, in milliseconds.
 func (f Fleet) perNode(d time.Duration) float64 { return d.Seconds() * 1000 / float64(f.Nodes) }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// processorTime is the processor time that this process has used so far.
+// processorTime returns the processor time that this process has used so far.
 func processorTime() time.Duration {
 	var usage syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
@@ -18,7 +18,7 @@ func processorTime() time.Duration {
 // tick is the unit of proc(5), USER_HZ.
 const tick = 10 * time.Millisecond
 
-// processorTimeOf is the processor time that a process has used so far.
+// processorTimeOf returns the processor time that a process has used so far.
 func processorTimeOf(pid int) (time.Duration, error) {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -34,10 +34,10 @@ func processorTimeOf(pid int) (time.Duration, error) {
 	return time.Duration(user+system) * tick, nil
 }
 
-// processes are those that are measured together, by their IDs.
+// processes are the IDs of processes that are measured together.
 type processes []int
 
-// processorTime is what they have used so far. One that has ended counts nothing.
+// processorTime returns their processor time so far. A process that has ended counts as 0.
 func (p processes) processorTime() (sum time.Duration) {
 	for _, pid := range p {
 		used := processorTime() // more exact
@@ -49,7 +49,7 @@ func (p processes) processorTime() (sum time.Duration) {
 	return sum
 }
 
-// memory is the sum of their memoryOf.
+// memory returns the sum of their memoryOf.
 func (p processes) memory(name string) (sum int, err error) {
 	for _, pid := range p {
 		kib, err := memoryOf(pid, name)
@@ -61,7 +61,7 @@ func (p processes) memory(name string) (sum int, err error) {
 	return sum, nil
 }
 
-// memoryOf is a line of a process's status (proc(5)), in KiB.
+// memoryOf reads a line of a process's status (proc(5)), in KiB.
 func memoryOf(pid int, name string) (int, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {

@@ -28,27 +28,27 @@ type ReplicasConfig struct {
 	Replicas int
 	Programs string // directory of replicore
 	TLS      bool
-	// Kill has a follower killed at the end.
+	// Kill kills a follower at the end.
 	Kill bool
 	// StartPart starts a process that calls RunPart, and returns its URL. The process ends with ctx; wait waits for that.
 	StartPart func(ctx context.Context, part Part) (url string, pid int, wait func(), err error)
 }
 
-// Replicas is what is measured only of several processes.
+// Replicas has the figures that exist only with several processes.
 type Replicas struct {
 	Replicas int `json:"replicas"`
-	// AgentKiB is by how much the memory of all replicas together has grown once the agents are connected, per agent.
+	// AgentKiB is the memory that each connected agent adds to all replicas together.
 	AgentKiB float64 `json:"agent_kib"`
 	// LeaderS, FollowersS and AgentsS are the processor time that these used during the run.
 	LeaderS    float64 `json:"leader_s"`
 	FollowersS float64 `json:"followers_s"`
 	AgentsS    float64 `json:"agents_s"`
-	// Moved is how many agents a follower held when it was killed, MovedS after how long the others had registered all of them.
+	// Moved is how many agents a follower held when it was killed. MovedS is how long the others took to register all of them.
 	Moved  int     `json:"moved,omitempty"`
 	MovedS float64 `json:"moved_s,omitempty"`
 }
 
-// prefix is that of the keys of a installation.Installation.
+// prefix is the default prefix of an installation's keys in etcd.
 const prefix = "/replicante"
 
 // startReplicas starts replicas with a temporary directory and a new database. Without a Store they use SQLite, and without Endpoints an
@@ -79,7 +79,8 @@ func startReplicas(ctx context.Context, config installation.Config) (in *install
 	}, nil
 }
 
-// RunReplicas is Run with replicas in processes of their own, and with agents that dial them. Of c.Fleet it takes the numbers and the command.
+// RunReplicas is like Run, but the replicas have processes of their own, and the agents dial them. It uses only the numbers and the command of
+// c.Fleet.
 func RunReplicas(ctx context.Context, c Config, r ReplicasConfig) (result Result, err error) {
 	in, end, err := startReplicas(ctx, installation.Config{
 		Programs: r.Programs, Store: c.Store, TLS: r.TLS, Replicas: r.Replicas, LeaseTTL: 15 * time.Second, Env: []string{"REPLICORE_LOG_LEVEL=warn"},
@@ -169,7 +170,7 @@ func (r ReplicasConfig) startParts(ctx context.Context, c *Config, in *installat
 	return pids, nil
 }
 
-// clientOf returns a client of the leader, and the credentials of a replica; these are nil without TLS.
+// clientOf returns a client of the leader, and the credentials of a replica. The credentials are nil without TLS.
 func clientOf(in *installation.Installation, leader *installation.Member, version string) (_ *client.Client, credentials *transport.Credentials, err error) {
 	config := client.Config{Servers: []string{leader.URL}, Version: version, Token: in.Token}
 	if in.TLS {

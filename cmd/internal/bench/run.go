@@ -26,7 +26,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Config is what is measured.
+// Config says what to measure.
 type Config struct {
 	Fleet   Fleet
 	Store   string // URL of the primary store; "" takes SQLite in a temporary directory
@@ -34,14 +34,15 @@ type Config struct {
 	Log     hclog.Logger
 	// FanOuts is how many bare fan-outs of each kind are measured, half of them after the run; at least 1.
 	FanOuts int
-	// Ansible has Ansible run the same command on as many hosts.
+	// Ansible makes Ansible run the same command on as many hosts.
 	Ansible bool
-	// Limits has a second run measured, with everything that restricts batches.
+	// Limits adds a second run, under every kind of limit.
 	Limits bool
-	// Measuring is called before the run that is measured, with Limits the second one, and what it returns after it. It may be nil.
+	// Measuring, which may be nil, is called before the measured run. The function that it returns is called after the run. With Limits, that
+	// run is the second one.
 	Measuring func() (measured func())
 
-	agents *agentclient.Client // of the control plane and of the bare fan-out, so that both find the same connections
+	agents *agentclient.Client // shared by the control plane and the bare fan-out, so that both use the same connections
 	plane  processes           // of the control plane, the leader first
 }
 
@@ -56,19 +57,19 @@ type Result struct {
 	FloorPostS float64 `json:"floor_post_s"`
 	// RunS is how long the runs take, from the first request to the answer that the last one is DONE, both by HTTP.
 	RunS float64 `json:"run_s"`
-	// Ratio is of RunS to FloorS.
+	// Ratio is RunS divided by FloorS.
 	Ratio float64 `json:"ratio"`
 	// ProcessorS is the processor time that the process of the control plane used meanwhile.
 	ProcessorS float64 `json:"processor_s"`
 	// Starts is how many actions the agents started for the run.
 	Starts int `json:"starts"`
-	// RSSMB is the largest memory of the control plane's process until the run was DONE, in MiB.
+	// RSSMB is the peak memory of the control plane's process until the run was DONE, in MiB.
 	RSSMB int `json:"rss_mb"`
-	// NodeKiB is by how much that memory is larger than at the start of the process, per node, in KiB.
+	// NodeKiB is how much that memory has grown since the process started, per node, in KiB.
 	NodeKiB float64 `json:"node_kib"`
-	// Ansible is what Ansible takes, where it was asked for.
+	// Ansible has the times of Ansible, if they were asked for.
 	Ansible *Ansible `json:"ansible,omitempty"`
-	// Limits is the second run, where it was asked for.
+	// Limits has the figures of the second run, if it was asked for.
 	Limits *Limits `json:"limits,omitempty"`
 	// Replicas is set if the control plane had processes of its own.
 	Replicas *Replicas `json:"replicas,omitempty"`
@@ -79,7 +80,8 @@ const (
 	awaitTimeout = 20 * time.Minute
 	// actionTimeout bounds one action of the bare fan-out.
 	actionTimeout = time.Minute
-	// pollInterval is how exactly the end of a run is measured, and pollShare which part of its time: to ask for a run costs processor time.
+	// pollInterval is the least time between two checks for the end of a run. A long run is checked less often, by pollShare, because each
+	// check costs processor time.
 	pollInterval = 10 * time.Millisecond
 	pollShare    = 100
 	// postWait is how long an agent may hold its answer to a POST in the second kind of fan-out: as long as the controller lets it.
@@ -90,7 +92,7 @@ const (
 	warmUpNodes = 512
 )
 
-// playbookText is a playbook of one stage; its name, the action and further keys of the stage are to be filled in.
+// playbookText is the format of a playbook with one stage. It takes the name, the action and further keys of the stage.
 const playbookText = `apiVersion: replicante.io/v1
 kind: Playbook
 metadata: {name: %s}
@@ -162,7 +164,7 @@ func Run(ctx context.Context, c Config) (result Result, err error) {
 	}
 }
 
-// measure measures against a control plane that had initial KiB of memory at its start.
+// measure measures a control plane. Initial is its memory at its start, in KiB.
 func (c Config) measure(ctx context.Context, api *client.Client, initial int) (Result, error) {
 	if err := c.Fleet.awaitKnown(ctx, api); err != nil {
 		return Result{}, err
@@ -252,7 +254,7 @@ func (f Fleet) awaitKnown(ctx context.Context, api *client.Client) error {
 // spent is what something took.
 type spent struct{ time, processor time.Duration }
 
-// profiled does what is measured, within Measuring where it is that.
+// profiled calls do. If measured is true, it calls Measuring around it.
 func (c Config) profiled(measured bool, do func() (spent, error)) (spent, error) {
 	if measured && c.Measuring != nil {
 		defer c.Measuring()()
@@ -260,7 +262,7 @@ func (c Config) profiled(measured bool, do func() (spent, error)) (spent, error)
 	return do()
 }
 
-// run runs a playbook, of whose stage keys are given, in all clusters at the same time, and returns what that takes.
+// run runs a playbook in all clusters at the same time, and returns what that took. Keys are added to its stage.
 func (c Config) run(ctx context.Context, api *client.Client, name, keys string) (spent, error) {
 	text := fmt.Sprintf(playbookText, name, c.Fleet.action(), keys)
 	if _, err := api.Apply(ctx, []client.File{{Name: name, Data: []byte(text)}}); err != nil {

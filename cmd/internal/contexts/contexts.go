@@ -1,5 +1,5 @@
-// Package contexts is the file in which replictl keeps named sets of settings, one of them current. There may be tokens in it: only its
-// owner can read it. The context of a replicore dev is in a file beside it, so that dev never changes a file of the user.
+// Package contexts reads and writes the file in which replictl keeps named sets of settings. One of them is current. Only its owner can read
+// the file, because it may hold tokens. The context of a replicore dev is in a second file, so that dev never changes the user's.
 package contexts
 
 import (
@@ -17,7 +17,7 @@ import (
 // Dev is the context of the replicore dev that was ready last.
 const Dev = "replicore-dev"
 
-// variable names another file than the usual one.
+// variable is the environment variable that overrides the path of the file.
 const variable = "RCTL_CONFIG"
 
 // File is the content of the file.
@@ -35,7 +35,7 @@ type Context struct {
 	Token   string `yaml:"token,omitempty" json:"-"`
 }
 
-// Path is where the file of this user is.
+// Path returns the path of this user's file.
 func Path() (string, error) {
 	if path := os.Getenv(variable); path != "" {
 		return path, nil
@@ -47,7 +47,7 @@ func Path() (string, error) {
 	return filepath.Join(folder, "replictl", "config.yaml"), nil
 }
 
-// Read reads the file. One that does not exist, or whose path is "", has no contexts.
+// Read reads the file. It returns no contexts if the file does not exist, or path is "".
 func Read(path string) (File, error) {
 	file := File{}
 	text, err := os.ReadFile(path)
@@ -65,7 +65,7 @@ func Read(path string) (File, error) {
 	return file, nil
 }
 
-// Write replaces the file in one step, or the one that a link leads to.
+// Write replaces the file atomically. If path is a link, it replaces the link's target.
 func (f File) Write(path string) (err error) {
 	defer func() {
 		if err != nil {

@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// devPath is the file with the contexts of replicore dev, for the user whose contexts are in path. The one that was ready last has the name Dev,
-// others that run have names made by devName.
+// devPath returns the file with the contexts of replicore dev, next to the user's file at path. The dev that was ready last has the name Dev.
+// Other running ones get their names from devName.
 func devPath(path string) string { return path + "." + Dev }
 
-// IsDev reports whether a context of this name is one of replicore dev.
+// IsDev reports whether a context of this name belongs to replicore dev.
 func IsDev(name string) bool { return name == Dev || strings.HasPrefix(name, Dev+"-") }
 
 func devName(context Context) string {
@@ -26,7 +26,7 @@ func devName(context Context) string {
 	return Dev + "-" + parsed.Port()
 }
 
-// ReadAll is Read, with the contexts of replicore dev. Do not write what it returns. The context of a dev that was killed counts as long as
+// ReadAll is like Read, but adds the contexts of replicore dev. Do not write what it returns. The context of a killed dev counts as long as
 // its certificates exist.
 func ReadAll(path string) (File, error) {
 	file, err := Read(path)
@@ -44,7 +44,7 @@ func ReadAll(path string) (File, error) {
 
 // WriteDev makes the context of a replicore dev that is ready now. Others that still run get other names.
 func WriteDev(path string, context Context) error {
-	before, _ := Read(devPath(path)) // what cannot be read is replaced
+	before, _ := Read(devPath(path)) // an unreadable file is replaced
 	now := File{}
 	for _, other := range before.Contexts {
 		if other.Server != context.Server && answers(other) {
@@ -58,7 +58,7 @@ func WriteDev(path string, context Context) error {
 	return nil
 }
 
-// answers reports whether something listens where a replicore dev of this machine did.
+// answers reports whether something still listens at the address of a replicore dev on this machine.
 func answers(context Context) bool {
 	parsed, err := url.Parse(context.Server)
 	if err != nil {

@@ -23,7 +23,7 @@ const (
 	tokenFile = "token"
 )
 
-// life is how long certificates and the token are valid. Each start makes new certificates, and has the token live longer.
+// life is how long certificates and the token are valid. Each start makes new certificates, and extends the token.
 const life = 365 * 24 * time.Hour
 
 // Access is how callers reach the installation. It stays the same as long as the data directory does.
@@ -51,11 +51,11 @@ func (a Access) Client() (*client.Client, error) {
 	return client.New(client.Config{Servers: []string{a.URL}, TLS: roots, Token: a.Token})
 }
 
-// tokenIn is what the replica knows of the token in a data directory, which is made at the first start.
+// tokenIn returns the record of the token in a data directory. It makes the token at the first start.
 func tokenIn(data string) (record.Token, error) {
 	file := filepath.Join(data, tokenFile)
 	text, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 { // written halfway: nobody has used it
+	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 { // an empty file was written halfway, so nobody has used it
 		text = []byte(access.NewTokenText() + "\n")
 		err = os.WriteFile(file, text, 0o600)
 	}
@@ -73,7 +73,7 @@ type authority struct {
 	rootFile string
 }
 
-// issuingIn is the authority in a data directory. Agents of other processes can enrol with it.
+// issuingIn returns the files of the authority in a data directory. Agents of other processes can enrol with it.
 func issuingIn(data string) config.CA {
 	dir := filepath.Join(data, "ca")
 	return config.CA{CertFile: filepath.Join(dir, ca.IssuingCertificate), KeyFile: filepath.Join(dir, ca.IssuingKey)}
@@ -94,7 +94,7 @@ func openAuthority(data string) (authority, error) {
 	return authority{issuing, root}, nil
 }
 
-// issue makes a certificate for one of this process, in a directory. hosts are where it listens beside the usual ones.
+// issue writes a certificate for the replica or an agent of this process into dir. Hosts are added to the usual host names.
 func (a authority) issue(peer transport.Peer, dir string, hosts ...string) (config.TLS, error) {
 	files := config.TLS{CertFile: filepath.Join(dir, "tls.crt"), KeyFile: filepath.Join(dir, "tls.key"), CAFile: a.rootFile, Mode: config.TLSRequired}
 	certificate, key, err := a.IssuePair(ca.Subject{Path: peer.URI().Path, Hosts: append(hosts, "127.0.0.1", "::1", "localhost")}, life, time.Now())

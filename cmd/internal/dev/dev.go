@@ -1,10 +1,8 @@
-// Package dev is a whole installation in one process, for a laptop: an embedded etcd, one replica of the control plane
-// on an embedded store or one that is named, and agents of made-up nodes. All of them have certificates, of an authority of its own, and
-// callers need its token.
+// Package dev is a whole installation in one process, for a laptop. It has an embedded etcd, one replica on an embedded or a given store, and
+// agents of made-up nodes. All have certificates from its own authority, and callers need its token.
 //
-// With a data directory it continues after any end, a kill -9 included: runs are in the store, and what the agents have
-// done is in their journals. What etcd holds is made again at every start, so that nothing of an earlier life has to
-// expire first.
+// With a data directory it continues after any end, even a kill -9: runs are in the store, and actions in the agents' journals. The content of
+// etcd is made again at every start, so that nothing from an earlier start has to expire first.
 package dev
 
 import (
@@ -45,18 +43,18 @@ const (
 // Config says what the installation consists of.
 type Config struct {
 	Agents int
-	Data   string // directory; "" for one that is gone at the end
+	Data   string // the data directory; "": a temporary one
 	Listen string // loopback
 	Store  string // URL of a primary store; "" for an embedded one
-	// Etcd is where on loopback the embedded etcd serves agents of other processes, which need no certificates then; "" for none.
+	// Etcd is the loopback address at which the embedded etcd serves agents of other processes, or "". Such agents need no certificates.
 	Etcd    string
 	Version string
 	Log     hclog.Logger
-	// Ready is called once, when the control plane leads and knows all agents. An error ends it all.
+	// Ready is called once, when the control plane leads and knows all agents. If it fails, Run ends.
 	Ready func(Access) error
 }
 
-// Run works until ctx ends (nil).
+// Run works until ctx ends, and then returns nil.
 func Run(ctx context.Context, c Config) (err error) {
 	if !config.Loopback(c.Listen) {
 		return fmt.Errorf("listen on %s: this is for one machine alone: use an address such as 127.0.0.1:16016", c.Listen)
@@ -114,7 +112,7 @@ func Run(ctx context.Context, c Config) (err error) {
 		defer agents.Close()
 	}
 
-	// The replica ends first, with everything it needs still there.
+	// The replica ends first, while everything that it needs is still there.
 	work, working := errgroup.WithContext(context.WithoutCancel(ctx))
 	working, stop := context.WithCancel(working)
 	defer stop()
@@ -153,7 +151,7 @@ func (c Config) startEtcd(ctx context.Context, tls config.TLS) (*embedded.Etcd, 
 	return embedded.StartTLS(ctx, dir, "127.0.0.1:0", tls.CertFile, tls.KeyFile, tls.CAFile)
 }
 
-// agentClient calls agents. Those of other processes that register in etcd may have no certificates.
+// agentClient returns the client for agents. Agents of other processes that register in etcd may lack certificates.
 func (c Config) agentClient(core config.Core) (*agentclient.Client, error) {
 	core.TLS.Mode = config.TLSOptional
 	credentials, err := replica.NewCredentials(core, c.Log)
@@ -163,7 +161,7 @@ func (c Config) agentClient(core config.Core) (*agentclient.Client, error) {
 	return agentclient.New(agentclient.Config{TLS: credentials.Peers}), nil
 }
 
-// core is what the replica would have in its configuration file.
+// core returns the configuration of the replica.
 func (c Config) core(etcd string, tls config.TLS) config.Core {
 	url := c.Store
 	if url == "" {
@@ -184,7 +182,7 @@ func (c Config) core(etcd string, tls config.TLS) config.Core {
 	}
 }
 
-// await calls Ready when the control plane is.
+// await waits until the control plane is ready, and calls Ready.
 func (c Config) await(ctx context.Context, serving <-chan string) error {
 	var url string
 	select {
@@ -247,7 +245,7 @@ func lock(dir string) (unlock func(), err error) {
 	return unlock, nil
 }
 
-// lockFile keeps a file for this process.
+// lockFile locks a file for this process.
 func lockFile(path string) (unlock func(), err error) {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {

@@ -11,11 +11,11 @@ import (
 	"github.com/replicante-io/playbooks/api/client"
 )
 
-// examplesFile, in the data directory, says that the examples are the user's.
+// examplesFile in the data directory marks that the examples now belong to the user.
 const examplesFile = "examples-stored"
 
-// storeExamples stores the example playbooks for the demo nodes at the first start. It stores nothing where anybody has written anything: what the user
-// changed or deleted stays so.
+// storeExamples stores the example playbooks for the demo nodes at the first start. It stores nothing if anybody has written anything, so the
+// user's changes and deletions stay.
 func storeExamples(ctx context.Context, plane *client.Client, data string) error {
 	done := filepath.Join(data, examplesFile)
 	if _, err := os.Stat(done); err == nil {
@@ -44,7 +44,7 @@ func storeExamples(ctx context.Context, plane *client.Client, data string) error
 	return nil
 }
 
-// exampleFiles are the playbooks that need no datastore.
+// exampleFiles returns the playbooks that need no datastore.
 func exampleFiles() ([]client.File, error) {
 	names, err := fs.Glob(playbooks.Documents, "examples/*.yaml")
 	if err != nil {

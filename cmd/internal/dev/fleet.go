@@ -10,10 +10,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hashicorp/go-hclog"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
-
-	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -36,7 +35,7 @@ type served struct {
 	tls      *transport.Credentials
 }
 
-// newFleet makes the agents node-1, node-2 …: zones a, b and c in turn, the first one the primary.
+// newFleet makes the agents node-1, node-2 and so on. They are in the zones a, b and c in turn, and the first is the primary.
 func newFleet(c Config, issuing authority, where config.Etcd, toEtcd *transport.Credentials) (*fleet, error) {
 	client, err := replica.Connect(where, toEtcd, nil)
 	if err != nil {
@@ -106,11 +105,11 @@ func (f *fleet) Close() {
 	_ = f.client.Close()
 }
 
-// The agents' ports: below those that systems give to whoever connects somewhere, so that none is gone by accident.
+// The agents' ports lie below the range for outgoing connections, so that none is taken by accident.
 const firstPort, lastPort = 16100, 16999
 
-// listenAsBefore listens on the port that the file names, and otherwise on a free one that it then names: an action
-// that was saved with its agent's URL in an earlier life still reaches its agent.
+// listenAsBefore listens on the port that the file names. If there is no file yet, it takes a free port and writes it there. An action that
+// was saved with its agent's URL before a restart thus still reaches its agent.
 func listenAsBefore(file string) (net.Listener, error) {
 	text, err := os.ReadFile(file)
 	if err == nil {

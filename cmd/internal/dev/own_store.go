@@ -11,10 +11,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// ownStore takes a primary store for this process: one that replicore dev has created, and that no other one on this machine
-// uses. Where two on different machines use one store, the one that began to lead first ends.
+// ownStore reserves a primary store for this process. The store must have been created by replicore dev, and no other dev on this machine may
+// use it. If two on different machines use one store, the one that began to lead first ends.
 type ownStore struct {
-	// unmarked is true where the store is the file in a data directory that the first released version has made: that did not mark its stores.
+	// unmarked is true if the store is the file in a data directory of the first released version, which did not mark its stores.
 	unmarked     bool
 	installation string
 	unlock       func()
@@ -44,7 +44,7 @@ func (o *ownStore) accept(term record.Term) error {
 	return nil
 }
 
-// madeByFirstVersion reports whether replicore dev of the first released version has made the data directory: only there all agents had one port.
+// madeByFirstVersion reports whether the first released version made the data directory. Only that version gave all agents one port.
 func madeByFirstVersion(data string) bool {
 	_, err := os.Stat(filepath.Join(data, "agents", "port"))
 	return err == nil

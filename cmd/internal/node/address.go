@@ -11,11 +11,11 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
-// addressTimeout bounds one check of the agent's URL, beside what the probe may take, for whose end the answer may have to wait twice.
+// addressTimeout bounds one check of the agent's URL. The probe's time comes on top, twice, because the answer may wait for two probes.
 const addressTimeout = 2 * time.Second
 
-// checkAddress calls the agent under its own URL until it answers there or ctx ends. While it does not, the log and the node's
-// status_reason say so. That is no more than a warning: in some networks only the machine itself cannot use its URL.
+// checkAddress calls the agent at its own URL until it answers or ctx ends. Meanwhile the log and the node's status_reason carry a warning. It
+// is only a warning, because in some networks a machine cannot reach its own URL while others can.
 func (n *Node) checkAddress(ctx context.Context) {
 	agents := client.New(client.Config{DialTimeout: addressTimeout, TLS: n.config.TLS})
 	defer agents.Close()
@@ -41,7 +41,7 @@ func (n *Node) checkAddress(ctx context.Context) {
 	}
 }
 
-// callSelf calls the agent's URL. The error says why what answers is not this agent.
+// callSelf calls the agent's URL. It fails unless this agent answers.
 func (n *Node) callSelf(ctx context.Context, agents *client.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, addressTimeout+2*n.config.Agent.ProbeTimeout)
 	defer cancel()
@@ -52,14 +52,14 @@ func (n *Node) callSelf(ctx context.Context, agents *client.Client) error {
 	return err
 }
 
-// warning is what is wrong with the URL of the agent, "" for nothing that is known.
+// warning returns the known problem with the agent's URL, or "".
 func (n *Node) warning() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.warned
 }
 
-// setWarning has the node's key say the warning at once. It returns whether it is another than before.
+// setWarning puts a warning into the node's key at once. It reports whether the warning has changed.
 func (n *Node) setWarning(warning string) (changed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -6,10 +6,11 @@ import (
 	"strings"
 )
 
-// maxAddresses is how many addresses name a machine: the first ones are enough to find it.
+// maxAddresses is how many addresses of a machine are listed. The first few are enough to find it.
 const maxAddresses = 3
 
-// machine returns the name and the addresses of this machine, for people who look for it: a clone has the name of its original.
+// machine returns the name and the addresses of this machine, so that people can find it. The name alone is not enough: a clone has the name
+// of its original.
 func machine() string {
 	name, _ := os.Hostname()
 	names := []string{name}

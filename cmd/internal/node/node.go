@@ -1,5 +1,4 @@
-// Package node is one agent as a library: the agent itself, and its node's key in etcd, which says where the agent is
-// and how the node was when it last changed.
+// Package node runs one agent, and keeps its node's key in etcd. The key says where the agent is, and holds the node's latest state.
 package node
 
 import (
@@ -26,17 +25,17 @@ import (
 // Config says what the node is, and where it is registered.
 type Config struct {
 	Agent agent.Config // OnInfo, Warning and Version are set here
-	URL   string       // of the agent, as others reach it; with wire.NoPort they reach it through its connection to a replica
-	// CheckURL has the agent call itself under its URL, and warn while that fails.
+	URL   string       // where others reach the agent; with wire.NoPort they use its connection to a replica
+	// CheckURL makes the agent call itself at its URL, and warn while that fails.
 	CheckURL bool
-	// TLS is the node's own; nil: none.
+	// TLS has the node's certificate. It may be nil.
 	TLS *transport.Credentials
-	// Etcd is where the node's key is kept; nil: Replicas, by their URLs, keep it.
+	// Etcd keeps the node's key. If it is nil, the replicas at the URLs in Replicas keep the key.
 	Etcd     *clientv3.Client
 	Prefix   string
 	Replicas []string
 	TTL      time.Duration
-	// Version is the agent program's.
+	// Version is the version of the agent program.
 	Version string
 	Log     hclog.Logger
 }
@@ -53,7 +52,7 @@ type Node struct {
 	registrar registrar
 }
 
-// registrar keeps the node's key, itself or through replicas.
+// registrar keeps the node's key, directly or through replicas.
 type registrar interface {
 	Update(membership.Node)
 	UpdateAtOnce(membership.Node)
@@ -81,10 +80,11 @@ func New(config Config) *Node {
 	return n
 }
 
-// maxShards is how many bytes of shards a node's key may have: a relay takes no line that is much longer. An agent with more is asked for them.
+// maxShards bounds the bytes of shards in a node's key, because a relay refuses much longer lines. If an agent has more, the leader asks it
+// for them.
 const maxShards = 200 << 10
 
-// shards returns the shards as the node's key has them; nil if they are not known, or too many for a key.
+// shards converts the shards for the node's key. It returns nil if they are unknown, or too many for a key.
 func shards(probed []agent.Shard) []membership.Shard {
 	if probed == nil {
 		return nil
@@ -99,16 +99,16 @@ func shards(probed []agent.Shard) []membership.Shard {
 	return shards
 }
 
-// maxKinds is how many bytes of kinds of actions a node's key may have. An agent with more is asked for them.
+// maxKinds bounds the bytes of the kinds of actions in a node's key. If an agent has more, the leader asks it for them.
 const maxKinds = 8 << 10
 
 // Handler serves the agent.
 func (n *Node) Handler() http.Handler { return n.agent.Handler() }
 
-// Agent is for agent.Mount, where many agents share a server.
+// Agent returns the agent, for agent.Mount if many agents share a server.
 func (n *Node) Agent() *agent.Agent { return n.agent }
 
-// Run opens the agent, keeps its key, and works until ctx ends. The key is not there before the agent answers.
+// Run opens the agent, keeps its key, and works until ctx ends. The key appears only once the agent answers.
 func (n *Node) Run(ctx context.Context) error {
 	work, ctx := errgroup.WithContext(ctx)
 	work.Go(func() error {

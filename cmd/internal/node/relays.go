@@ -9,19 +9,19 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
-// ConnectRelays returns what a membership.Remote connects with to the replicas at these URLs.
+// ConnectRelays returns the function with which a membership.Remote connects to the replicas at these URLs.
 func ConnectRelays(urls []string, tls *transport.Credentials) func(ctx context.Context) (io.ReadWriteCloser, error) {
 	return (&relays{urls: urls, tls: tls}).connect
 }
 
-// relays are the replicas that keep the node's key. It is used by one goroutine.
+// relays are the replicas that keep the node's key. Only one goroutine may use them.
 type relays struct {
 	urls []string
 	tls  *transport.Credentials
 	next int // 0: none was chosen yet
 }
 
-// connect connects to the replica after the last one, and first to any, so that nodes are spread over them.
+// connect connects to the next replica in turn. It starts at a random one, so that nodes spread over the replicas.
 func (r *relays) connect(ctx context.Context) (io.ReadWriteCloser, error) {
 	if r.next == 0 {
 		r.next = rand.IntN(len(r.urls)) + len(r.urls)

@@ -13,15 +13,15 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
-// connectionsPerAgent is for a control plane that holds several answers of an agent open, and for an earlier leader of it
-// whose connections are still there; minConnections for what monitors an agent beside it.
+// connectionsPerAgent leaves room for a leader that holds several requests open, and for the connections of an earlier leader. minConnections
+// leaves room for monitoring.
 const (
 	connectionsPerAgent = 8
 	minConnections      = 1024
 )
 
-// Serve answers for so many agents, which are reached under names (see transport.Guard), on listener until ctx ends (nil). Held
-// requests then end at once. With tls, only replicas of the installation are answered.
+// Serve serves a number of agents on listener, under the host names in names: see transport.Guard. When ctx ends, it ends held requests at
+// once, and returns nil. With tls, it answers only replicas of the installation.
 func Serve(ctx context.Context, listener net.Listener, handler http.Handler, agents int, names []string, tls *transport.Credentials, log hclog.Logger) error {
 	return transport.NewServer(transport.ServerConfig{
 		Handler: forReplicas(handler, tls), Guard: guard(names), MaxBody: agent.MaxBody,
@@ -29,8 +29,8 @@ func Serve(ctx context.Context, listener net.Listener, handler http.Handler, age
 	}).Serve(ctx, listener)
 }
 
-// forReplicas answers GET /healthz for everybody, and passes on to handler the requests of replicas, if clients have to prove
-// themselves. The agent itself may read: it checks its own address.
+// forReplicas answers GET /healthz for everybody. If clients must prove themselves, it passes only the requests of replicas on to handler. The
+// agent itself may also read, because it checks its own address.
 func forReplicas(handler http.Handler, tls *transport.Credentials) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		peer, proven := transport.PeerOf(r.Context())
@@ -53,8 +53,8 @@ func answer(w http.ResponseWriter, status int, body any) {
 	_ = json.NewEncoder(w).Encode(body) // the client has gone if this fails
 }
 
-// guard refuses what agents do not take from browsers and strangers. Every POST needs the type of a body: a page of another origin
-// can send one without a body, and none with this type.
+// guard protects an agent from browsers and strangers. Every POST must state the type of its body. A page of another origin can send a POST
+// without a body, but none with this type.
 func guard(names []string) *transport.Guard {
 	return &transport.Guard{
 		Names:     names,

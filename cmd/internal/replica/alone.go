@@ -12,14 +12,14 @@ import (
 
 var (
 	errNotAccepted = errors.New("the primary store cannot be taken")
-	// errNotAlone means that another process leads with the store of a replica that has to be alone.
+	// errNotAlone means that another process leads with the store, although this replica must be its only user.
 	errNotAlone = errors.New("another process has begun to lead with the primary store: end it, or give one of the two another store")
 )
 
-// laterTermEvery is how often a replica that has to be alone looks for a later term.
+// laterTermEvery is how often a replica with Config.Alone checks for a later term.
 const laterTermEvery = time.Second
 
-// accept fails for a store that a replica that is alone must not lead with.
+// accept fails if Config.Alone refuses the store.
 func (r *Replica) accept(term record.Term) error {
 	if r.config.Alone == nil {
 		return nil
@@ -50,7 +50,7 @@ func (r *Replica) stepDownForLaterTerm(ctx context.Context, own int64, stepDown 
 	}
 }
 
-// notAlone is err, or errNotAlone where err shows that another process leads with the store of a replica that has to be alone.
+// notAlone returns errNotAlone if Config.Alone is set and err shows that another process leads with the store. Otherwise it returns err.
 func (r *Replica) notAlone(err error) error {
 	if r.config.Alone != nil && errors.Is(err, store.ErrStaleTerm) {
 		return fmt.Errorf("%w: %w", errNotAlone, err)

@@ -19,7 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/store/sqlite"
 )
 
-// Credentials are for the connections of a replica. One that is nil has no files.
+// Credentials are the certificates for the connections of a replica. Each is nil if no files are configured for it.
 type Credentials struct{ Peers, Etcd, Store *transport.Credentials }
 
 // NewCredentials reads the files that a configuration names.
@@ -64,8 +64,8 @@ func (c Credentials) Reload() {
 	}
 }
 
-// OpenStore opens the primary store of a configuration. The store need not be reachable yet. options say what the configuration
-// does not.
+// OpenStore opens the primary store of a configuration. The store need not be reachable yet. Options adds settings that the configuration
+// lacks.
 func OpenStore(c config.Core, options store.Config, credentials *transport.Credentials, log hclog.Logger) (store.Store, error) {
 	settings := options
 	settings.URL, settings.Database, settings.FinishedTTL = c.Store.URL, c.Store.Database, c.Runs.FinishedTTL
@@ -84,7 +84,7 @@ func OpenStore(c config.Core, options store.Config, credentials *transport.Crede
 	return nil, fmt.Errorf("%w: store.url begins with %q: write mongodb://… or sqlite:///…", store.ErrUnusable, scheme)
 }
 
-// Connect returns a client of the etcd of a configuration. onError, if it is not nil, is called for every call that fails.
+// Connect returns a client of the configured etcd. It calls onError, which may be nil, for every call that fails.
 func Connect(c config.Etcd, credentials *transport.Credentials, onError func(method, code string)) (*clientv3.Client, error) {
 	password, err := c.Password()
 	if err != nil {

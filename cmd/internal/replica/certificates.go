@@ -12,7 +12,7 @@ import (
 var certExpiry = prometheus.NewDesc("replicante_cert_expiry_seconds",
 	"Time until a certificate expires that this replica uses or trusts, or that an etcd member shows.", []string{"certificate"}, nil)
 
-// certificates are collected with the time that each has left.
+// certificates collects how long each certificate is still valid.
 type certificates struct {
 	Credentials
 	members *etcd.MemberCertificates
@@ -23,7 +23,7 @@ func (c certificates) Describe(out chan<- *prometheus.Desc) { out <- certExpiry 
 
 // Collect implements prometheus.Collector.
 func (c certificates) Collect(out chan<- prometheus.Metric) {
-	seen := map[string]bool{} // the same file may be for several
+	seen := map[string]bool{} // several connections may use the same file
 	for _, credentials := range c.all() {
 		for _, certificate := range credentials.Certificates() {
 			if !seen[certificate.Name] {
@@ -32,7 +32,7 @@ func (c certificates) Collect(out chan<- prometheus.Metric) {
 			}
 		}
 	}
-	for endpoint, expires := range c.members.Expire(context.Background()) { // bounded by itself
+	for endpoint, expires := range c.members.Expire(context.Background()) { // it has its own timeout
 		out <- prometheus.MustNewConstMetric(certExpiry, prometheus.GaugeValue, time.Until(expires).Seconds(), endpoint)
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// watchNodes delivers the nodes that have a key, and those that are disabled, until ctx ends (nil) or deliver fails. Whenever other
-// nodes are disabled it delivers all again.
+// watchNodes delivers the nodes that have a key or are disabled. It delivers all of them again whenever the set of disabled nodes changes. It
+// returns nil when ctx ends, or the error of deliver.
 func (r *Replica) watchNodes(ctx context.Context, deliver func(membership.Update) error) error {
-	for !r.directory.Read(ctx) { // what an earlier leader has disabled must not be let in
+	for !r.directory.Read(ctx) { // never admit a node that an earlier leader has disabled
 		if !retry.Sleep(ctx, time.Second) {
 			return nil
 		}
@@ -28,7 +28,7 @@ func (r *Replica) watchNodes(ctx context.Context, deliver func(membership.Update
 	return nil
 }
 
-// watchOnce watches until other nodes are disabled.
+// watchOnce watches until the set of disabled nodes changes.
 func (r *Replica) watchOnce(ctx context.Context, deliver func(membership.Update) error) error {
 	disabled, others := r.directory.Disabled()
 	ctx, cancel := context.WithCancel(ctx)
@@ -50,7 +50,7 @@ func (r *Replica) watchOnce(ctx context.Context, deliver func(membership.Update)
 	})
 }
 
-// markDisabled notes in an update which of its nodes are disabled. A complete one gets those that have no key, too.
+// markDisabled marks the disabled nodes in an update. To a complete update it also adds the disabled nodes that have no key.
 func markDisabled(update *membership.Update, disabled map[record.NodeKey]*record.DisabledNode) {
 	if len(disabled) == 0 {
 		return

@@ -31,14 +31,14 @@ func init() {
 	})
 }
 
-// outlasting is a context that ends five seconds after ctx.
+// outlasting returns a context that ends five seconds after ctx.
 func outlasting(ctx context.Context) context.Context {
 	late, end := context.WithCancel(context.WithoutCancel(ctx))
 	context.AfterFunc(ctx, func() { time.AfterFunc(5*time.Second, end) })
 	return late
 }
 
-// unfenced writes a commit also where a later leader has moved the run: as that leader's next one.
+// unfenced stores a commit even if a later leader has changed the run, by passing it off as that leader's next commit.
 type unfenced struct{ store.Store }
 
 func (s unfenced) Commit(ctx context.Context, term int64, commit record.Commit) error {
@@ -61,11 +61,11 @@ func (s unfenced) Commit(ctx context.Context, term int64, commit record.Commit) 
 	return err
 }
 
-// lateStore reports each commit as stored at once, and stores it afterwards: the commits of a run in their order.
+// lateStore reports each commit as stored at once, and stores it afterwards. The commits of a run keep their order.
 type lateStore struct {
 	store.Store
 	background func(do func(context.Context)) // until Close
-	end        func()                         // and wait for what runs in the background
+	end        func()                         // stops the background work, and waits for it
 
 	mu   sync.Mutex
 	last map[string]chan struct{} // by run; closed when its latest commit is stored

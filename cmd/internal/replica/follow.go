@@ -13,8 +13,8 @@ func (r *Replica) leader() (election.Leader, bool) {
 	return leader, known && leader.Term > 0
 }
 
-// followLeaders logs when another replica leads, and remembers the latest leader, until ctx ends. It checks the store that
-// the other has prepared, so that this replica need not prepare it during a takeover.
+// followLeaders logs when another replica leads, and remembers the latest leader, until ctx ends. It also checks the store that the leader has
+// prepared, so that this replica need not prepare it during a takeover.
 func (r *Replica) followLeaders(ctx context.Context) error {
 	var last election.Leader
 	for {
@@ -25,7 +25,7 @@ func (r *Replica) followLeaders(ctx context.Context) error {
 			if leader.Instance != r.instance {
 				r.history.follows(leader)
 				r.storePrepared.Store(r.checkStore(ctx))
-				_ = r.checkInstallation(ctx) // logs what is wrong, and /readyz says it
+				_ = r.checkInstallation(ctx) // it logs the problem, and /readyz reports it
 			}
 		}
 		select {
@@ -44,7 +44,7 @@ func (r *Replica) checkStore(ctx context.Context) bool {
 	return err == nil && len(problems) == 0
 }
 
-// maintainStore does what the store needs done regularly, until ctx ends.
+// maintainStore runs the store's background work until ctx ends.
 func (r *Replica) maintainStore(ctx context.Context) error {
 	if err := r.store.Maintain(ctx); err != nil && ctx.Err() == nil {
 		return fmt.Errorf("maintain the primary store: %w", err)

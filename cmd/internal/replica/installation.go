@@ -14,8 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// ErrOtherInstallation means that, by what etcd has stored, etcd and the store belong to different installations. Their
-// terms cannot be compared: nobody may lead.
+// ErrOtherInstallation means that etcd is bound to another installation than the store's. Their terms cannot be compared, so nobody may lead.
 var ErrOtherInstallation = errors.New("etcd and the primary store do not belong together")
 
 // etcdTimeout bounds one call of etcd.
@@ -23,7 +22,7 @@ const etcdTimeout = 5 * time.Second
 
 func installationKey(prefix string) string { return prefix + "/installation" }
 
-// boundInstallation is the id of the store that etcd was bound to, or "".
+// boundInstallation returns the id of the store that etcd is bound to, or "".
 func boundInstallation(ctx context.Context, client *clientv3.Client, prefix string) (string, error) {
 	var answer *clientv3.GetResponse
 	if err := etcd.Ask(ctx, client, etcdTimeout, func(ctx context.Context) (err error) {
@@ -38,8 +37,8 @@ func boundInstallation(ctx context.Context, client *clientv3.Client, prefix stri
 	return string(answer.Kvs[0].Value), nil
 }
 
-// bindInstallation makes sure that etcd is bound to the store with this terms record. An etcd that is bound to none is
-// bound if bind is true, or if the store has never been led.
+// bindInstallation makes sure that etcd is bound to the store with this terms record. It binds an unbound etcd only if bind is true or the
+// store has never had a leader.
 func bindInstallation(ctx context.Context, client *clientv3.Client, prefix string, term record.Term, bind bool) error {
 	bound, err := boundInstallation(ctx, client, prefix)
 	if err != nil {
@@ -77,8 +76,8 @@ func otherInstallation(prefix, bound, id string) error {
 		ErrOtherInstallation, prefix, bound, cmp.Or(id, "new and has no id yet"))
 }
 
-// checkInstallation fails if etcd cannot be read, or is bound to another store than this replica's; that is logged once. What is wrong
-// with the store itself is no failure here.
+// checkInstallation fails if etcd cannot be read, or is bound to another store. It logs a wrong binding once. It ignores problems of the store
+// itself.
 func (r *Replica) checkInstallation(ctx context.Context) error {
 	bound, err := boundInstallation(ctx, r.etcd, r.config.Etcd.Prefix)
 	if err != nil || bound == "" {
@@ -104,7 +103,7 @@ func (r *Replica) checkInstallation(ctx context.Context) error {
 	return err
 }
 
-// AdoptEtcd binds etcd to the store with this terms record, whatever it was bound to. It returns what that was.
+// AdoptEtcd binds etcd to the store with this terms record. It replaces any earlier binding, and returns it.
 func AdoptEtcd(ctx context.Context, client *clientv3.Client, prefix string, term record.Term) (before string, err error) {
 	before, err = boundInstallation(ctx, client, prefix)
 	if err != nil || before == term.Installation {

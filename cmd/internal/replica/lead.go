@@ -33,7 +33,7 @@ func (r *Replica) controller() (_ *controller.Controller, leads bool) {
 	}
 }
 
-// lead is what an elected replica does until ctx ends. When it returns, nothing that it started is still running.
+// lead does the work of an elected replica until ctx ends. When it returns, nothing that it started is still running.
 func (r *Replica) lead(ctx context.Context, l *election.Leadership) (err error) {
 	entry := r.history.elected()
 	defer func() { entry.ended(context.Cause(ctx), err) }()
@@ -44,7 +44,7 @@ func (r *Replica) lead(ctx context.Context, l *election.Leadership) (err error) 
 		}
 		return err
 	}
-	if term.Upgrading { // an earlier leader was interrupted, or the records are those of an earlier format
+	if term.Upgrading { // an earlier leader's upgrade was interrupted, or the records have an earlier format
 		if term, err = r.upgradeStore(ctx, term.Term, term.Schema); err != nil {
 			r.cannotLead(err)
 			return err
@@ -66,7 +66,7 @@ func (r *Replica) lead(ctx context.Context, l *election.Leadership) (err error) 
 	return err
 }
 
-// control runs the controller, for the API to use, until ctx ends, the controller fails, or this replica steps down.
+// control runs the controller and offers it to the API. It returns when ctx ends, the controller fails, or this replica steps down.
 func (r *Replica) control(ctx context.Context, term record.Term, ready func(openRuns int)) error {
 	if r.config.Agents == nil {
 		defer r.agents.Close() // only a leader needs its idle connections

@@ -14,13 +14,13 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// leadershipLog logs who leads, and counts it: one line when this replica begins to lead, one when it stops, one when
+// leadershipLog logs and counts changes of leader. It writes one line when this replica begins to lead, one when it stops, and one when
 // another replica leads.
 type leadershipLog struct {
 	log      hclog.Logger
 	metrics  *metrics
 	previous atomic.Pointer[election.Leader] // the latest leader that was seen
-	declined string                          // why this replica last did not lead although it was elected; for entries only
+	declined string                          // why this replica last failed to lead after an election; only entries use it
 }
 
 // follows logs that another replica leads.
@@ -28,16 +28,16 @@ func (l *leadershipLog) follows(leader election.Leader) {
 	l.log.Info("leadership changed", "leadership", "followed", "leader", leader.Name, "url", leader.Advertise, "term", leader.Term)
 }
 
-// elected begins the entry of one time of being elected. There is one entry at a time.
+// elected begins the entry for an election that this replica has won. There is one entry at a time.
 func (l *leadershipLog) elected() *leadershipEntry {
 	return &leadershipEntry{leadershipLog: l, after: l.previous.Load(), electedAt: time.Now()}
 }
 
-// leadershipEntry is one time of being elected. Its methods are called in this order: termBegan, gained, ended. Only ended
-// always is.
+// leadershipEntry follows one election that this replica has won. Its methods are called in this order: termBegan, gained, ended. The first
+// two may be skipped.
 type leadershipEntry struct {
 	*leadershipLog
-	after       *election.Leader // nil: it is not known who led before
+	after       *election.Leader // the previous leader; nil: unknown
 	electedAt   time.Time
 	termBeganAt time.Time
 	term        int64     // 0 until it has begun
@@ -66,8 +66,7 @@ func (e *leadershipEntry) gained(openRuns int) {
 	e.log.Info("leadership gained", fields...)
 }
 
-// ended logs why this replica no longer leads, or has not led. cause is why it had to stop, nil if it did not have to; err
-// is why it could not continue.
+// ended logs why this replica stopped leading, or never began. Cause is what made it stop, or nil. Err is why it could not continue.
 func (e *leadershipEntry) ended(cause, err error) {
 	e.metrics.leading.Set(0)
 	reason, why := leadershipEnd(cause, err)
@@ -78,7 +77,7 @@ func (e *leadershipEntry) ended(cause, err error) {
 	if why != nil {
 		fields = append(fields, "error", why)
 	}
-	if e.gainedAt.IsZero() { // it is elected again and again: logged when the reason changes
+	if e.gainedAt.IsZero() { // it may be elected again and again, so log only a new reason
 		if declined := fmt.Sprint(reason, why); declined != e.declined {
 			e.declined = declined
 			e.log.Warn("leadership not taken", append([]any{"leadership", "declined"}, fields...)...)
@@ -110,8 +109,8 @@ const (
 	reasonFailed            = "failed"             // Another error. `error` says which.
 )
 
-// leadershipEnd returns why leading ended: a stable reason for programs, and an error for people. What ended the leadership from outside
-// comes before what failed under it.
+// leadershipEnd returns why leading ended: a stable reason for programs, and an error for people. A cause from outside takes precedence over
+// an error during the term.
 func leadershipEnd(cause, err error) (reason string, why error) {
 	switch {
 	case errors.Is(cause, etcd.ErrLeaseLost):

@@ -5,11 +5,11 @@ import (
 	"runtime/debug"
 )
 
-// gcPercent is how much garbage this process lets grow beside what it keeps, in percent. It keeps the records of open runs, several
-// KiB a node: as much garbage again, Go's default, is half of a leader's memory, and collecting more often costs it little.
+// gcPercent is the default for GOGC. A leader keeps the records of open runs, several KiB for each node. With Go's default of 100, half of its
+// memory would be garbage, and collecting more often costs little.
 const gcPercent = 50
 
-// collectOften has garbage collected as gcPercent says, where the environment does not say otherwise (GOGC).
+// collectOften applies gcPercent, unless the environment sets GOGC.
 func collectOften() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)

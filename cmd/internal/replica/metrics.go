@@ -17,8 +17,8 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// metrics are a replica's own; each replica has a registry, so that several fit into a process. No label has more values
-// than there are clusters, or than maxMeasuredPlaybooks.
+// metrics are the metrics of one replica. Each replica has its own registry, so that several can share a process. The values of a label are
+// bounded by the number of clusters, or by maxMeasuredPlaybooks.
 type metrics struct {
 	registry       *prometheus.Registry
 	leading, term  prometheus.Gauge
@@ -104,7 +104,7 @@ func newMetrics(storeUnavailable func() bool, stats func() (controller.Stats, bo
 	return m
 }
 
-// notified counts a try to tell a hook something.
+// notified counts an attempt to deliver to a hook.
 func (m *metrics) notified(hook string, delivered bool) {
 	if delivered {
 		m.told.WithLabelValues(hook).Inc()
@@ -113,7 +113,7 @@ func (m *metrics) notified(hook string, delivered bool) {
 	}
 }
 
-// scheduleResult counts what became of a due time of a schedule.
+// scheduleResult counts the outcome of a schedule's due time.
 func (m *metrics) scheduleResult(state record.FiringState, code string) {
 	m.schedules.WithLabelValues(string(state), code).Inc()
 }
@@ -122,7 +122,7 @@ func (m *metrics) handler() http.Handler {
 	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{})
 }
 
-// errorKind is the kind of failure of the store that err is; "" if it is none.
+// errorKind classifies a failure of the store. It returns "" if err is no such failure.
 func errorKind(err error) string {
 	switch {
 	case err == nil, errors.Is(err, store.ErrNotFound), errors.Is(err, store.ErrExists), errors.Is(err, store.ErrKeyReused):

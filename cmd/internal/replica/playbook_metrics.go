@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// maxMeasuredPlaybooks and maxMeasuredSteps bound the series: a playbook has at most 5 and one for each step.
+	// maxMeasuredPlaybooks and maxMeasuredSteps bound the series. A playbook has at most 5 series, plus one for each step.
 	maxMeasuredPlaybooks = 200
 	maxMeasuredSteps     = 5
 	// maxKnownPlaybooks bounds the playbooks whose statistics are read at all.
 	maxKnownPlaybooks = 2000
-	// statsMaxAge is when statistics are read again although no run has ended: runs expire.
+	// statsMaxAge is the age at which statistics are read again even if no run has ended, because runs expire.
 	statsMaxAge = 15 * time.Minute
 	// A scrape begins no read after statsBudget, and gives up after statsTimeout. The next scrape continues.
 	statsBudget  = 500 * time.Millisecond
@@ -41,7 +41,7 @@ var (
 		"Playbooks that have no metrics because 200 others ran more recently. Leader only.", nil, nil)
 )
 
-// playbookMetrics has the statistics of playbooks as metrics. They come from the store, so a new leader reports the same. A scrape reads
+// playbookMetrics exports the statistics of playbooks. They come from the store, so a new leader reports the same figures. A scrape reads
 // those that have changed.
 type playbookMetrics struct {
 	// source returns the store and the term. It returns false while the replica does not lead.
@@ -180,7 +180,7 @@ func (m *playbookMetrics) add(name string) *measuredPlaybook {
 	return m.known[name]
 }
 
-// set keeps what the metrics need of new statistics.
+// set keeps the parts of new statistics that the metrics need.
 func (p *measuredPlaybook) set(stats record.PlaybookStats) {
 	p.read, p.last = time.Now(), time.Time{}
 	if len(stats.Runs) > 0 {

@@ -16,18 +16,18 @@ import (
 // answerTimeout is how long the store, etcd or another replica may take to answer before it counts as unavailable.
 const answerTimeout = 3 * time.Second
 
-// readyFor is for how long what the store and etcd answered is not asked again.
+// readyFor is how long the answers of the store and etcd are cached.
 const readyFor = time.Second
 
-// readiness is what the store and etcd answered last. Whoever holds the token asks them, or reads the rest.
+// readiness caches the last answers of the store and etcd. Only the holder of the token may ask them, or read the other fields.
 type readiness struct {
 	token   chan struct{}
 	askedAt time.Time
 	reasons []string
 }
 
-// NotReady returns why this replica is not ready, each reason in a sentence; nothing when it is. However often it is called, the
-// store and etcd are asked once in readyFor, and nothing is written to them.
+// NotReady returns why this replica is not ready, one sentence for each reason. It is empty if the replica is ready. It asks the store and
+// etcd at most once in readyFor, and writes to neither.
 func (r *Replica) NotReady(ctx context.Context) []string {
 	select {
 	case r.readiness.token <- struct{}{}:

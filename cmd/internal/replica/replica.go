@@ -31,14 +31,13 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// Config is what a replica works with.
+// Config configures a replica.
 type Config struct {
 	config.Core
 	Credentials Credentials
 	// Agents is the client of the agents that have a port; nil: the replica makes one.
 	Agents *agentclient.Client
-	// Alone is set where the replica is the only one of its installation, with an etcd of its own that is empty at every start;
-	// nil: it is one of several.
+	// Alone is set if the replica is the only one of its installation, and has its own etcd that is empty at every start.
 	Alone   *Alone
 	Version string
 	Log     hclog.Logger
@@ -48,14 +47,14 @@ type Config struct {
 	Serving func(url string)
 }
 
-// Alone is an installation of one replica, which binds its etcd to a store that has been led before. Run ends when another
-// process leads with the store.
+// Alone configures an installation of one replica. The replica binds its etcd even to a store that has had a leader before. Run ends if
+// another process leads with the store.
 type Alone struct {
 	CreatedBy string // of a store that the replica creates
-	// Accept refuses a store, by its terms record, before the replica leads: Run ends with the error. It may be called again.
+	// Accept checks the store's terms record before the replica leads. If it fails, Run ends with its error. It may be called several times.
 	Accept func(term record.Term) error
 	Token  record.Token // accepted beside those of the store
-	// LastCommitFile is where the replica notes its latest commit, by which it notices a restore of the store; "": nowhere.
+	// LastCommitFile is where the replica notes its latest commit, so that it notices a restore of the store. It may be "".
 	LastCommitFile string
 }
 
@@ -69,7 +68,7 @@ type Replica struct {
 	history  *leadershipLog
 	// storeElsewhereAfter is how long the store must have been unavailable before a leader asks the other replicas.
 	storeElsewhereAfter time.Duration
-	// schema is the latest schema of the store that this replica knows, schemaSettled fires once the others have known it for long enough.
+	// schema is the latest schema of the store that this replica knows. schemaSettled fires once the others have known it for long enough.
 	schema        int
 	schemaSettled func() <-chan time.Time
 
@@ -95,9 +94,9 @@ type Replica struct {
 	raisedTerm    map[record.NodeKey]bool // nodes whose agents made a term of this replica end; only lead uses it
 	whyNotLeading atomic.Pointer[string]  // nil unless this replica was elected and cannot lead
 	readiness     readiness
-	reportedTTL   atomic.Int64           // of the store, where the configuration's differs and that was logged
+	reportedTTL   atomic.Int64           // the store's TTL, once it was logged that the configuration's differs
 	installation  atomic.Pointer[string] // the id of the store when it was read last; nil: not read yet
-	elsewhere     atomic.Bool            // it was logged that etcd is bound to another store
+	elsewhere     atomic.Bool            // true once it was logged that etcd is bound to another store
 	storePrepared atomic.Bool            // by the leader that this replica follows
 }
 
@@ -128,9 +127,8 @@ func (c Config) openStore() (store.Store, error) {
 	return OpenStore(c.Core, options, c.Credentials.Store, c.Log)
 }
 
-// Run serves and campaigns until ctx ends (nil). It fails where waiting cannot help; what may
-// pass (etcd or the store unavailable, no leader) is no error: the replica waits, and its /readyz reports for what.
-// It sets how often this process collects garbage.
+// Run serves and campaigns until ctx ends, and then returns nil. It fails only if waiting cannot help. While etcd or the store is unavailable,
+// or nobody leads, the replica waits, and /readyz says why. Run also sets how often this process collects garbage.
 func (r *Replica) Run(ctx context.Context) (err error) {
 	collectOften()
 	if err := r.start(ctx); err != nil {
@@ -139,8 +137,8 @@ func (r *Replica) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, r.close()) }()
 	defer r.sendTraces()
 
-	// There are three lifetimes, each within the next. A leader leads until ctx ends or any part of the replica fails.
-	// Requests are answered until no leader's work is left. The store is watched and maintained until no request is left.
+	// There are three lifetimes, each within the next. A leader leads until ctx ends or any part of the replica fails. Requests are answered
+	// until the leader's work has ended. The store is watched and maintained until the last request has ended.
 	parts, leading := errgroup.WithContext(ctx)
 	serving, drain := context.WithCancel(context.WithoutCancel(ctx))
 	defer drain()
@@ -188,8 +186,8 @@ func (r *Replica) Run(ctx context.Context) (err error) {
 	return parts.Wait()
 }
 
-// campaign leads whenever this replica is elected, until ctx ends. The leadership is given back when the function returns
-// that leads: by then the work has ended and, if this replica stops, its port is closed.
+// campaign leads whenever this replica is elected, until ctx ends. It gives the leadership back only after the work has ended and, if this
+// replica is stopping, after its port is closed.
 func (r *Replica) campaign(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()

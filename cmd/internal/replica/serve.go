@@ -15,8 +15,8 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// connections divides the files that a process may open. Callers are operators, programs, other replicas, and agents until they are
-// upgraded. Agents can never take their share, nor that of the store, etcd and files.
+// connections divides the file descriptors of the process. Callers are operators, programs, other replicas, and agents until their connection
+// is upgraded. Agents can never take the share of callers, or that of the store, etcd and files.
 func connections(files int) (callers, agents int) {
 	callers = min(max(files/8, 64), 12_000)
 	own := min(max(files/50, 64), 1024)
@@ -26,8 +26,8 @@ func connections(files int) (callers, agents int) {
 // drainTimeout is how long requests may take to end once the replica stops.
 const drainTimeout = 3 * time.Second
 
-// serve answers requests until ctx ends, and then lets those that are open end. Once the port is closed, before that, only
-// requests on connections that exist are answered. It fails where the port can no longer be used.
+// serve answers requests until ctx ends, and then lets open requests finish. If the port is closed earlier, it still answers on existing
+// connections. It fails if the port can no longer be used.
 func (r *Replica) serve(ctx context.Context) error {
 	callers, _ := connections(transport.MaxDescriptors())
 	config := transport.ServerConfig{
@@ -54,7 +54,7 @@ func (r *Replica) serve(ctx context.Context) error {
 	return serving.Wait()
 }
 
-// login is whether callers have to log in: where connections have to have TLS. Without it, everybody on the way would learn the tokens.
+// login returns whether callers must log in. They must if TLS is required. Without TLS, anybody on the way could read the tokens.
 func login(t config.TLS) api.Login {
 	switch {
 	case !t.Used():
@@ -65,7 +65,7 @@ func login(t config.TLS) api.Login {
 	return api.LoginRequired
 }
 
-// authority reads the one of a configuration; nil: there is none.
+// authority returns a function that reads the configured authority, or nil if there is none.
 func authority(c config.CA) func() (*ca.Authority, error) {
 	if !c.Used() {
 		return nil
@@ -73,7 +73,7 @@ func authority(c config.CA) func() (*ca.Authority, error) {
 	return func() (*ca.Authority, error) { return ca.Load(c.CertFile, c.KeyFile) }
 }
 
-// renew keeps the replica's own certificate valid, where it has the authority, until ctx ends.
+// renew keeps the replica's own certificate valid until ctx ends, if the replica has the authority.
 func (r *Replica) renew(ctx context.Context) {
 	load := authority(r.config.CA)
 	if load == nil {
@@ -102,7 +102,7 @@ func (r *Replica) reportNoToken(ctx context.Context) {
 	}
 }
 
-// forMonitoring lets only requests to handler that say how the replica is.
+// forMonitoring passes on only the requests for /metrics, /healthz and /readyz.
 func forMonitoring(handler http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	for _, path := range []string{"/metrics", "/healthz", "/readyz"} {

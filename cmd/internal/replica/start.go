@@ -105,7 +105,8 @@ func (r *Replica) close() error {
 	return err
 }
 
-// checkStoreUsable fails for a store that waiting does not help: another process has the file, a login is wrong, it is another's.
+// checkStoreUsable fails if waiting for the store cannot help: another process has its file, the login is wrong, or it belongs to another
+// installation.
 func (r *Replica) checkStoreUsable(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -120,7 +121,7 @@ func (r *Replica) checkStoreUsable(ctx context.Context) error {
 	return r.accept(term)
 }
 
-// reportTTL logs once that finished runs are kept for another time than this replica's configuration says: the store's counts.
+// reportTTL logs once if the store keeps finished runs for another time than this replica's configuration says. The store's time applies.
 func (r *Replica) reportTTL(term record.Term) {
 	kept, configured := term.FinishedTTL(), r.config.Runs.FinishedTTL
 	if kept == 0 || kept == configured || r.reportedTTL.Swap(int64(kept)) == int64(kept) {
@@ -131,7 +132,7 @@ func (r *Replica) reportTTL(term record.Term) {
 		"configured", yamltree.FormatDuration(configured))
 }
 
-// advertisedURL is where others reach the replica. Where any port will do, it has the one that the replica got.
+// advertisedURL returns the URL at which others reach the replica. If the configured port is 0, the URL has the port that the listener got.
 func advertisedURL(c config.Core, listener net.Listener) string {
 	if c.API.Advertise == "" || c.API.Advertise == c.TLS.Scheme()+c.API.Listen {
 		return c.TLS.Scheme() + listener.Addr().String()

@@ -80,7 +80,7 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(unsettledDesc, stats.Unsettled)
 	for cluster, counted := range stats.Clusters {
 		counts := counted.Status
-		other := 0 // agents may report any status: those that are not ours share a label
+		other := 0 // agents may report any status, so unknown ones share a label
 		for _, n := range counts {
 			other += n
 		}

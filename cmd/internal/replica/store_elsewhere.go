@@ -18,23 +18,22 @@ import (
 var errStoreElsewhere = errors.New("the primary store answers another replica and not this one")
 
 const (
-	// storeElsewhereAfter is how long the store must have been unavailable before a leader asks the other replicas;
-	// storeElsewhereEvery, how often it asks.
+	// storeElsewhereAfter is how long the store must have been unavailable before a leader asks the other replicas. storeElsewhereEvery is how
+	// often it asks.
 	storeElsewhereAfter = 5 * time.Second
 	storeElsewhereEvery = 2 * time.Second
 )
 
-// stepDownForStore calls stepDown, with errStoreElsewhere, once the store has been unavailable to this replica for a while
-// and another candidate is ready, and both has been so for longer than this replica needs to notice that the store is
-// back. As long as no other can use the store either, this replica keeps leading: it knows the runs from memory. It
-// returns when ctx ends.
+// stepDownForStore calls stepDown with errStoreElsewhere once this replica has lost the store for a while, and another candidate is ready.
+// Both must last longer than this replica would need to notice that the store is back. If no other replica can use the store either, this one
+// keeps leading, because it has the runs in memory. It returns when ctx ends.
 func (r *Replica) stepDownForStore(ctx context.Context, stepDown context.CancelCauseFunc) {
 	peers := transport.NewClient(transport.ClientConfig{
 		Peer: failpoint.Replica, DialTimeout: answerTimeout, Timeout: answerTimeout, NewConnections: true, TLS: r.config.Credentials.Peers,
 	})
 	ticker := time.NewTicker(storeElsewhereEvery)
 	defer ticker.Stop()
-	var readySince time.Time // of another replica while the store is unavailable to this one; zero: none is ready
+	var readySince time.Time // since when another replica has been ready while this one lacks the store; zero: none is
 	for {
 		select {
 		case <-ticker.C:
@@ -59,7 +58,7 @@ func (r *Replica) stepDownForStore(ctx context.Context, stepDown context.CancelC
 	}
 }
 
-// isReady asks the replica at url.
+// isReady reports whether the replica at url is ready.
 func isReady(ctx context.Context, peers *http.Client, url string) bool {
 	request, err := http.NewRequestWithContext(transport.ExpectController(ctx), http.MethodGet, strings.TrimRight(url, "/")+"/readyz", nil)
 	if err != nil {

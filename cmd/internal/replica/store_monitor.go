@@ -12,14 +12,14 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// observed returns the store with calls that the monitor and the metrics see.
+// observed wraps the store, so that the monitor and the metrics see its calls.
 func (r *Replica) observed(inner store.Store) store.Store {
 	r.monitor = newStoreMonitor(func(ctx context.Context) error {
 		_, err := inner.Term(ctx)
 		return err
 	}, r.log)
 	interceptor := &store.Interceptor{Store: inner, Call: func(ctx context.Context, method string, do func() error) error {
-		if method != "Follow" { // which lasts as long as somebody follows
+		if method != "Follow" { // Follow lasts as long as its caller wants
 			late := time.AfterFunc(answerTimeout, r.monitor.callIsLate)
 			defer late.Stop()
 		}
@@ -36,16 +36,16 @@ func (r *Replica) observed(inner store.Store) store.Store {
 	return tracedStore{countedStore{interceptor, r.metrics}, r.tracer}
 }
 
-// leastPatience is how long a call lasts at least whose caller's deadline reports anything about the store.
+// leastPatience is how long a call must have lasted before its missed deadline says anything about the store.
 const leastPatience = time.Second
 
-// gaveUp reports whether a call that began then failed because its caller has gone, or had hardly any time left for it.
+// gaveUp reports whether a call failed because its caller has gone, or gave it hardly any time.
 func gaveUp(ctx context.Context, begun time.Time) bool {
 	return errors.Is(ctx.Err(), context.Canceled) || ctx.Err() != nil && time.Since(begun) < leastPatience
 }
 
-// storeMonitor knows whether the primary store answers. A call that failed or takes long makes the store suspect; it
-// counts as unavailable once a call of the monitor has failed too, until one succeeds.
+// storeMonitor knows whether the primary store answers. A call that fails or is slow makes the store suspect. If the monitor's own call then
+// fails too, the store counts as unavailable until such a call succeeds.
 type storeMonitor struct {
 	call func(ctx context.Context) error
 	log  hclog.Logger
@@ -68,7 +68,7 @@ func (m *storeMonitor) callFailed(err error) {
 	}
 }
 
-// errLate is why a store is suspect while nothing has failed yet.
+// errLate is the reason to suspect a store that is only slow so far.
 var errLate = fmt.Errorf("%w: no answer within %s", store.ErrUnavailable, answerTimeout)
 
 // callIsLate is called for each call that has taken answerTimeout.
@@ -87,7 +87,7 @@ func (m *storeMonitor) suspectFor(cause error) {
 	}
 }
 
-// Unavailable returns since when the store has not answered, zero while it does, and why.
+// Unavailable returns since when the store has not answered, and why. The time is zero while it answers.
 func (m *storeMonitor) Unavailable() (since time.Time, cause error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -97,7 +97,7 @@ func (m *storeMonitor) Unavailable() (since time.Time, cause error) {
 	return m.since, m.cause
 }
 
-// Run calls the store whenever it is suspect, again and again until it answers, until ctx ends.
+// Run checks the store whenever it is suspect, and repeats that until it answers. It returns when ctx ends.
 func (m *storeMonitor) Run(ctx context.Context) error {
 	for {
 		select {
@@ -128,8 +128,8 @@ func (m *storeMonitor) check(ctx context.Context) bool {
 	return !after
 }
 
-// update records how a call of the monitor ended. It returns whether the store was and is unavailable, and since when it
-// was.
+// update records how a call of the monitor ended. It returns whether the store was unavailable before, whether it is now, and when that outage
+// began.
 func (m *storeMonitor) update(err error) (before, after bool, since time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -8,11 +8,11 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// storeUsableEvery is how often a leader that may have nothing to write finds out whether its store can be used.
+// storeUsableEvery is how often a leader checks that its store is usable. An idle leader would not notice otherwise.
 const storeUsableEvery = 2 * time.Second
 
-// stepDownForUnusableStore calls stepDown once the store answers that it can no longer be used: its file was removed, a right
-// was taken away. It returns when ctx ends.
+// stepDownForUnusableStore calls stepDown once the store reports that it can no longer be used, for example because its file or a right was
+// removed. It returns when ctx ends.
 func (r *Replica) stepDownForUnusableStore(ctx context.Context, stepDown context.CancelCauseFunc) {
 	ticker := time.NewTicker(storeUsableEvery)
 	defer ticker.Stop()

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// beginTimeout bounds the time from the election to the begin of a term. An elected replica that cannot reach the store
-	// for so long lets another one try.
+	// beginTimeout bounds the time from the election to the start of a term. If an elected replica cannot reach the store for that long, it
+	// lets another one try.
 	beginTimeout = 30 * time.Second
 	// beginAttempt bounds one attempt.
 	beginAttempt = 10 * time.Second
@@ -38,7 +38,7 @@ func (r *Replica) beginTerm(ctx context.Context, l *election.Leadership) (record
 	}
 }
 
-// tryBeginTerm begins a term. Only what comes after it may read what is unfinished.
+// tryBeginTerm makes one attempt to begin a term. Read unfinished work only after it has succeeded.
 func (r *Replica) tryBeginTerm(ctx context.Context, l *election.Leadership) (record.Term, error) {
 	ctx, cancel := context.WithTimeout(ctx, beginAttempt)
 	defer cancel()
@@ -61,7 +61,7 @@ func (r *Replica) tryBeginTerm(ctx context.Context, l *election.Leadership) (rec
 	}
 	term, err := r.store.BeginTerm(ctx, r.termFloor.Load())
 	if errors.Is(err, store.ErrTermOutOfRange) {
-		r.termFloor.Store(0) // the store's terms have gone back since: an agent that knows a later one reports it again
+		r.termFloor.Store(0) // the store's terms have gone back; an agent with a later term will report it again
 	}
 	if err != nil {
 		return record.Term{}, fmt.Errorf("begin a term: %w", err)
@@ -77,11 +77,11 @@ func (r *Replica) tryBeginTerm(ctx context.Context, l *election.Leadership) (rec
 	return term, nil
 }
 
-// raiseTerm makes the next term, whoever begins it, later than the one that an agent knows. Another replica would count on from
-// the store's term, and could begin that very term a second time.
+// raiseTerm makes the next term later than the one that an agent has seen, whichever replica begins it. Otherwise another replica would count
+// on from the store's term, and could begin the agent's term a second time.
 func (r *Replica) raiseTerm(ctx context.Context, higher *controller.HigherTermError) {
 	r.raisedTerm[higher.Node] = true
-	r.termFloor.Store(max(r.termFloor.Load(), higher.Term)) // if the store is unavailable now
+	r.termFloor.Store(max(r.termFloor.Load(), higher.Term)) // in case the store is unavailable now
 	ctx, cancel := context.WithTimeout(ctx, beginAttempt)
 	defer cancel()
 	if _, err := r.store.BeginTerm(ctx, higher.Term); err != nil && ctx.Err() == nil {

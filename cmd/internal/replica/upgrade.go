@@ -10,15 +10,14 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// errUpgrade ends a term in which all replicas have come to know a later schema than the store has: its records are changed while no run
-// continues.
+// errUpgrade ends a term once all replicas know a later schema than the store has. The records are then changed while no run continues.
 var errUpgrade = errors.New("all replicas know a later schema of the primary store: its records are changed before the next term")
 
-// schemaSettled is for how long the same replicas have to know a later schema before the store gets it. One that is restarted meanwhile is
-// waited for, and who has upgraded the last replica can still go back.
+// schemaSettled is how long the same replicas must have known a later schema before the store gets it. It leaves time for a replica to
+// restart, and for an upgrade to be undone.
 const schemaSettled = 10 * time.Minute
 
-// stepDownToUpgrade calls stepDown once a store with this schema can get a later one. It returns when ctx ends.
+// stepDownToUpgrade calls stepDown once the store can be upgraded from this schema. It returns when ctx ends.
 func (r *Replica) stepDownToUpgrade(ctx context.Context, schema int, stepDown context.CancelCauseFunc) {
 	if r.schema <= schema {
 		return
@@ -37,7 +36,7 @@ func (r *Replica) stepDownToUpgrade(ctx context.Context, schema int, stepDown co
 	}
 }
 
-// commonSchema is the latest schema that all replicas know which take part in the election.
+// commonSchema returns the latest schema that every replica in the election knows.
 func (r *Replica) commonSchema() int {
 	common := r.schema
 	for _, other := range r.candidate.Others() {

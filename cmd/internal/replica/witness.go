@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 )
 
-// witness returns where leaders note their latest commit: in etcd, unless that is empty at every start.
+// witness returns where leaders note their latest commit. That is etcd, unless etcd is empty at every start.
 func (r *Replica) witness() controller.Witness {
 	switch alone := r.config.Alone; {
 	case alone == nil:

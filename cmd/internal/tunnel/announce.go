@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// spreadPerAgent is the time between two agents that go to other replicas, on average.
+	// spreadPerAgent is the average time between two agents that move to other replicas.
 	spreadPerAgent = 2 * time.Millisecond
 	// minSpread keeps even a few agents from coming at the same moment.
 	minSpread = 100 * time.Millisecond
@@ -29,8 +29,8 @@ type audience struct {
 	left      time.Time // when they were asked to leave
 }
 
-// outdated reports whether the agents need a new announcement, and then assumes that they get it. A replica that is gone is no reason:
-// the others are busy with its agents.
+// outdated reports whether the agents need a new announcement, and then assumes that they get it. The loss of a replica needs none, because
+// the others are busy taking its agents.
 func (a *audience) outdated(h *Hub, replicas []election.Leader) bool {
 	outdated := false
 	instances := make([]string, len(replicas))
@@ -67,7 +67,7 @@ func (h *Hub) announcement() []byte {
 	return encoded
 }
 
-// announceAll tells all agents of this replica the news, once for each token in due. One that misses it loses only a hint.
+// announceAll sends the announcement to all agents of this replica, once for each token in due. An agent that misses it loses only a hint.
 func (h *Hub) announceAll(due <-chan struct{}) {
 	for {
 		select {

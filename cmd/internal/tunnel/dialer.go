@@ -61,7 +61,7 @@ type Dialer struct {
 	number  int64      // of the last tunnel
 	learned []string
 	spread  time.Duration
-	last    *session // that Connect returned; nil after a failure
+	last    *session // the one that Connect returned last; nil after a failure
 	moved   *session // open, and waiting for Connect
 	moves   *retry.Backoff
 }
@@ -69,13 +69,13 @@ type Dialer struct {
 // NewDialer returns a Dialer that has not dialled yet.
 func NewDialer(c DialerConfig) *Dialer {
 	c.Replicas = usable(c.Replicas)
-	// Numbers begin at the time, so that two processes of one agent do not use the same.
+	// Numbers start at the current time, so that two processes of one agent use different ones.
 	d := &Dialer{config: c, client: newClient(c.TLS), firstMove: firstMove, seconds: make(chan struct{}, maxSeconds), number: time.Now().UnixMicro()}
 	d.life, d.end = context.WithCancel(context.Background())
 	return d
 }
 
-// Close closes all connections. Connect must not run any more.
+// Close closes all connections. No call of Connect may be running.
 func (d *Dialer) Close() {
 	d.mu.Lock()
 	d.end()
@@ -83,7 +83,7 @@ func (d *Dialer) Close() {
 	d.running.Wait()
 }
 
-// start runs work until it returns, and has Close wait for it. It returns false after Close.
+// start runs work in a goroutine that Close waits for. It returns false after Close.
 func (d *Dialer) start(work func()) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -121,7 +121,7 @@ func (d *Dialer) Connect(ctx context.Context) (io.ReadWriteCloser, error) {
 func (d *Dialer) reconnect(ctx context.Context, last *session) (*session, error) {
 	urls := d.ranked()
 	if last != nil {
-		// Perhaps only the connection has failed. Then this agent is alone with its trouble, and must be back before its key is removed.
+		// Perhaps only this connection has failed. Then no other agent is affected, and this one must be back before its key is removed.
 		if !last.dismissed.Load() {
 			if s, err := d.open(ctx, last.url); err == nil {
 				return s, nil
@@ -183,7 +183,7 @@ func (d *Dialer) open(ctx context.Context, url string) (*session, error) {
 	return nil, fmt.Errorf("%s has taken the connection, but has not asked for the registration", url)
 }
 
-// explainRefusal words why the replica at url has not taken a tunnel.
+// explainRefusal explains why the replica at url has refused a tunnel.
 func explainRefusal(url string, err error) error {
 	var refusal *transport.UpgradeError
 	if !errors.As(err, &refusal) {
@@ -202,13 +202,13 @@ func explainRefusal(url string, err error) error {
 	return err
 }
 
-// tend moves the agent to the replica that it prefers, away from one that asks for it, and out of a tunnel with an expired certificate,
-// until the registration of s ends.
+// tend moves the agent when needed, until the registration of s ends. It moves it to the replica that it prefers, away from a replica that
+// asks it to leave, and out of a tunnel with an expired certificate.
 func (d *Dialer) tend(s *session) {
 	var latest announcement
 	var due, expired, stale <-chan time.Time
-	// A tunnel keeps the certificates that it began with, and so does a resumed session. Only after their expiry does a dial show the renewed
-	// ones. If one has expired already, the clocks disagree, and another dial would not help.
+	// A tunnel keeps the certificates that it began with, and so does a resumed TLS session. A dial uses the renewed ones only after the old
+	// ones have expired. If one has expired already, the clocks disagree, and another dial would not help.
 	if at, ok := s.trust.Expires(); ok && time.Until(at) > 0 {
 		expired = time.After(time.Until(at))
 	}
@@ -277,7 +277,7 @@ func (d *Dialer) replace(s *session) {
 	d.handOver(s, next)
 }
 
-// handOver ends the registration of s, and has Connect return next.
+// handOver ends the registration of s, and makes Connect return next.
 func (d *Dialer) handOver(s, next *session) {
 	d.mu.Lock()
 	wanted := d.last == s

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// Patience is how long the leader may fail to reach a replica before that sends its agents elsewhere.
+	// Patience is how long the leader may fail to reach a replica before that replica sends its agents elsewhere.
 	Patience = 10 * time.Second
 	// maxArriving bounds the agents that wait for their keys. Further ones are refused, and try again.
 	maxArriving = 2048
@@ -31,18 +31,19 @@ const (
 // HubConfig is what a Hub needs.
 type HubConfig struct {
 	Name, Instance, URL string // of this replica
-	// Replicas returns all that take part in the election, the leader first.
+	// Replicas returns the replicas in the election, the leader first.
 	Replicas func() []election.Leader
 	Relay    *membership.Relay
 	// MaxAgents bounds the connections of agents, with or without a port.
 	MaxAgents int
-	// Patience replaces the constant of this name, if it is not 0.
+	// Patience overrides the constant Patience, unless it is 0.
 	Patience time.Duration
 	TLS      *transport.Credentials // nil: none
 	Log      hclog.Logger
 }
 
-// Hub is a replica's side of all tunnels. It holds those of its own agents, and as an http.RoundTripper it reaches any agent without a port.
+// Hub is a replica's side of all tunnels. It holds the tunnels of its own agents. As an http.RoundTripper, it reaches any agent without a
+// port.
 type Hub struct {
 	config HubConfig
 	client *http.Client
@@ -72,14 +73,14 @@ func NewHub(c HubConfig) *Hub {
 	return h
 }
 
-// Agents returns how many connections of agents are open, and how many may be.
+// Agents returns how many connections of agents are open, and the limit.
 func (h *Hub) Agents() (open, most int) { return int(h.agents.Load()), h.config.MaxAgents }
 
 // CutOff reports whether this replica sends its agents elsewhere.
 func (h *Hub) CutOff() bool { return h.cutOff.Load() }
 
-// AcceptRegistration returns what serves an agent that has a port and only registers. allowed refuses a node that the agent is not. The
-// error, as that of the other Accept methods, says why this replica does not take the connection now.
+// AcceptRegistration returns the handler for an agent that has a port and only registers. Allowed must refuse any node but the agent's own. As
+// in the other Accept methods, an error says why this replica refuses the connection now.
 func (h *Hub) AcceptRegistration(allowed func(cluster, node string) error) (transport.ServeUpgraded, error) {
 	if err := h.checkRoom(); err != nil {
 		return nil, err
@@ -91,7 +92,7 @@ func (h *Hub) AcceptRegistration(allowed func(cluster, node string) error) (tran
 	}, nil
 }
 
-// AcceptAgent returns what serves a tunnel.
+// AcceptAgent returns the handler for a tunnel.
 func (h *Hub) AcceptAgent(header http.Header, allowed func(cluster, node string) error) (transport.ServeUpgraded, error) {
 	number, err := strconv.ParseInt(header.Get(headerNumber), 10, 64)
 	if err != nil || number <= 0 {
@@ -134,7 +135,7 @@ func (c *countedConn) Close() error {
 	return c.Upgraded.Close()
 }
 
-// Run keeps the leader's links, and tells this replica's agents of the others, until ctx ends. A Hub runs once.
+// Run keeps the leader's links, and tells this replica's agents about the other replicas, until ctx ends. A Hub runs only once.
 func (h *Hub) Run(ctx context.Context) {
 	announce := make(chan struct{}, 1)
 	h.start(func() { h.announceAll(announce) })
@@ -162,7 +163,7 @@ func (h *Hub) Run(ctx context.Context) {
 	h.running.Wait()
 }
 
-// start runs work, and has Run wait for it. It returns false once Run has ended.
+// start runs work in a goroutine that Run waits for. It returns false once Run has ended.
 func (h *Hub) start(work func()) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

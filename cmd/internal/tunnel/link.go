@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// awayFor is how long a replica that cannot be reached is blamed instead of its agents. By then they have gone elsewhere, and the
-	// lease of their keys has ended.
+	// awayFor is how long failures are blamed on an unreachable replica, and not on its agents. After that time they have moved elsewhere, and
+	// the lease of their keys has ended.
 	awayFor = 2 * time.Minute
-	// unusedFor is how long a link is kept that nobody needs.
+	// unusedFor is how long an unused link is kept.
 	unusedFor = time.Minute
 	// maxCalls bounds the requests in flight on one link: a few for each agent of a full replica.
 	maxCalls = 1 << 19
@@ -40,7 +40,7 @@ type link struct {
 	waiting map[uint64]chan *message
 }
 
-// link returns the link to a replica, which is dialled if there is none; nil once the hub has stopped.
+// link returns the link to a replica, and dials it if there is none. It returns nil once the hub has stopped.
 func (h *Hub) link(instance string) *link {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -59,7 +59,7 @@ func (h *Hub) link(instance string) *link {
 	return l
 }
 
-// keepLinks has the leader keep a link to each replica, by which these know that it reaches them. It closes links that nobody needs.
+// keepLinks makes the leader keep a link to each replica, which shows the replica that the leader reaches it. It closes unused links.
 func (h *Hub) keepLinks(replicas []election.Leader) {
 	if len(replicas) > 0 && replicas[0].Instance == h.config.Instance {
 		for _, r := range replicas[1:] {
@@ -116,7 +116,7 @@ func (l *link) use(ctx context.Context, conn *transport.Upgraded, up func()) err
 	defer pinging.Wait()
 	var answered atomic.Bool
 	pinging.Go(func() {
-		// A ping follows only an answer. So the other side misses them whichever direction hangs.
+		// Send a ping only after an answer. The other side then misses the pings, whichever direction hangs.
 		ticker := time.NewTicker(l.hub.config.Patience / 5)
 		defer ticker.Stop()
 		c.send(&message{Ping: true})
@@ -150,7 +150,7 @@ func (l *link) use(ctx context.Context, conn *transport.Upgraded, up func()) err
 	})
 }
 
-// take returns who waits for an answer, once; nil if nobody does.
+// take removes and returns the channel that waits for an answer, or nil.
 func (l *link) take(id uint64) chan *message {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -159,7 +159,7 @@ func (l *link) take(id uint64) chan *message {
 	return waiting
 }
 
-// fail takes the link down. What became of the requests in flight is unknown.
+// fail takes the link down. The outcome of the requests in flight is unknown.
 func (l *link) fail(reason error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -173,7 +173,7 @@ func (l *link) fail(reason error) {
 	clear(l.waiting)
 }
 
-// exchange has the other replica send a request to its agent.
+// exchange asks the other replica to send a request to its agent.
 func (l *link) exchange(ctx context.Context, call *message) *message {
 	select {
 	case <-l.tried:
@@ -210,7 +210,7 @@ func (l *link) exchange(ctx context.Context, call *message) *message {
 	}
 }
 
-// AcceptLink returns what serves the link of another replica. The caller has checked that it is one.
+// AcceptLink returns the handler for the link of another replica. The caller must have checked that the peer is a replica.
 func (h *Hub) AcceptLink(header http.Header) (transport.ServeUpgraded, error) {
 	if header.Get(headerInstance) != h.config.Instance {
 		return nil, fmt.Errorf("another process answers at this address: replica %s", h.config.Name)

@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	// maxBody bounds the body of a message; maxLine, the rest.
+	// maxBody bounds the body of a message, and maxLine the rest.
 	maxBody = wire.MaxAnswer
 	maxLine = 64 << 10
 	// maxBatch is how many bytes may wait to be written before senders wait too.
 	maxBatch = 1 << 20
 )
 
-// message is a request to an agent, its answer, or a word about the link. On a link it is a line of JSON, followed by Size bytes.
+// message is a request to an agent, its answer, or a control message of the link. It is sent as a line of JSON, followed by Size bytes.
 type message struct {
 	ID     uint64 `json:"id,omitempty"`     // of a request, and of its answer
-	Ping   bool   `json:"ping,omitempty"`   // answered in kind
+	Ping   bool   `json:"ping,omitempty"`   // answered with a ping
 	Cancel bool   `json:"cancel,omitempty"` // nobody waits for the answer any more
 
 	address
@@ -32,10 +32,10 @@ type message struct {
 	Path   string `json:"path,omitempty"` // with the query
 
 	Status int `json:"status,omitempty"`
-	// Error is why there is no answer. Whether the agent has acted is unknown then, unless NotSent is set.
+	// Error says why there is no answer. The agent may have acted anyway, unless NotSent is set.
 	Error   string `json:"error,omitempty"`
 	NotSent bool   `json:"not_sent,omitempty"`
-	// Away is set if the replica stops: the error says nothing about the agent.
+	// Away is set if the replica is stopping. The error then says nothing about the agent.
 	Away bool `json:"away,omitempty"`
 
 	Size int `json:"size,omitempty"`
@@ -62,7 +62,7 @@ func readMessage(from *bufio.Reader) (*message, error) {
 	return m, nil
 }
 
-// channel carries the messages of a link in both directions. What is sent during one write leaves together in the next.
+// channel carries the messages of a link in both directions. Messages that are sent during one write leave together in the next.
 type channel struct {
 	conn    net.Conn
 	silence time.Duration // after which a read or a write fails
@@ -80,7 +80,7 @@ func newChannel(conn net.Conn, silence time.Duration) *channel {
 	return c
 }
 
-// Read is for in.
+// Read reads from the connection with a deadline. It feeds the buffered reader in.
 func (c *channel) Read(p []byte) (int, error) {
 	_ = c.conn.SetReadDeadline(time.Now().Add(c.silence)) // the read fails too
 	return c.conn.Read(p)

@@ -25,7 +25,7 @@ const (
 	headerTicket   = "Replicante-Ticket"     // of a second connection
 )
 
-// What an agent serves in a tunnel beside its API. All are POST.
+// The paths that an agent serves in a tunnel in addition to its API. All take POST.
 const (
 	// pathRegistration takes an announcement. Its answer lasts as long as the registration, and has the agent's lines of package membership.
 	pathRegistration = "/tunnel/registration"
@@ -37,11 +37,11 @@ const (
 	pathSecond = "/tunnel/second"
 )
 
-// announcement tells an agent of the replicas.
+// announcement tells an agent about the replicas.
 type announcement struct {
 	Replicas []string `json:"replicas"` // their URLs
 	Self     string   `json:"self"`     // the URL of the one that holds the tunnel
-	// SpreadMS is over how many milliseconds the agents of this replica spread when all of them go to another.
+	// SpreadMS is the time over which the agents of this replica spread their moves if all of them leave.
 	SpreadMS int `json:"spread_ms"`
 	// Leave asks the agent to go to another replica.
 	Leave bool `json:"leave,omitempty"`
@@ -57,9 +57,9 @@ const (
 	dialTimeout = 3 * time.Second
 	// stepTimeout bounds each short exchange about a tunnel itself.
 	stepTimeout = 10 * time.Second
-	// drainTime is how long an agent that has moved still answers in its old tunnel. It is longer than a request is held.
+	// drainTime is how long an agent that has moved still answers in its old tunnel. No request is held that long.
 	drainTime = 15 * time.Second
-	// maxSpread bounds the time over which agents spread: all are to be registered again within a minute.
+	// maxSpread bounds the time over which agents spread their moves, so that all are registered again within a minute.
 	maxSpread = 30 * time.Second
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/membership"
 )
 
-// route is where the tunnel of a node is, by its key. The zero route is of a node without one.
+// route says where a node's tunnel is, according to its key. The zero route means that the node has no tunnel.
 type route struct {
 	instance, journal string
 	number            int64
@@ -72,7 +72,7 @@ func (h *Hub) route(ctx context.Context, cluster, node string) (route, error) {
 	return routeOf(&n), err
 }
 
-// Holder returns the name of the replica that holds the tunnel of a node; "" if there is none, or etcd does not say so at once.
+// Holder returns the name of the replica that holds the tunnel of a node. It returns "" if there is none, or if etcd does not answer at once.
 func (h *Hub) Holder(ctx context.Context, cluster, node string) string {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

@@ -73,7 +73,7 @@ func (h *Hub) invite(ctx context.Context, to address) (*transport.Upgraded, erro
 	}
 }
 
-// redeem returns who waits for the connection with a ticket, once; nil if nobody does.
+// redeem removes and returns the channel that waits for the connection with this ticket, or nil.
 func (h *Hub) redeem(ticket string) chan<- *transport.Upgraded {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -82,7 +82,7 @@ func (h *Hub) redeem(ticket string) chan<- *transport.Upgraded {
 	return arrived
 }
 
-// AcceptSecond returns what serves a second connection of an agent.
+// AcceptSecond returns the handler for a second connection of an agent.
 func (h *Hub) AcceptSecond(header http.Header) (transport.ServeUpgraded, error) {
 	if err := h.checkRoom(); err != nil {
 		return nil, err

@@ -45,7 +45,7 @@ func newSession(d *Dialer, url string, conn *transport.Upgraded) *session {
 	return s
 }
 
-// serve answers the replica until the registration has ended, and after a move for drainTime longer.
+// serve answers the replica until the registration has ended. After a move, it answers for another drainTime.
 func (s *session) serve() {
 	transport.ServeReversed(s.conn, s, s.dialer.config.MaxBody)
 	select {
@@ -157,7 +157,7 @@ func (s *session) Write(p []byte) (int, error) {
 	return n, errors.Join(err, http.NewResponseController(s.lines).Flush())
 }
 
-// Close ends the registration, and with it the tunnel. A membership.Remote closes one that has not ended if the replica is silent.
+// Close ends the registration, and with it the tunnel. A membership.Remote closes a live session if the replica is silent.
 func (s *session) Close() error {
 	if s.registered.Err() == nil {
 		s.dismissed.Store(true)
@@ -166,5 +166,5 @@ func (s *session) Close() error {
 	return nil
 }
 
-// NetConn is the connection of the tunnel, as of a tls.Conn.
+// NetConn returns the connection of the tunnel, like tls.Conn.NetConn.
 func (s *session) NetConn() net.Conn { return s.conn }

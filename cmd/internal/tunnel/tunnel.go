@@ -30,7 +30,7 @@ type tunnel struct {
 	trust  transport.Trust
 }
 
-// hold keeps the node of a tunnel registered, and its agent reachable, until the connection ends or ctx does.
+// hold keeps the node of a tunnel registered, and its agent reachable, until the connection or ctx ends.
 func (h *Hub) hold(ctx context.Context, conn *transport.Upgraded, number int64, allowed func(cluster, node string) error) (err error) {
 	h.agents.Add(1)
 	h.arriving.Add(1)
@@ -73,9 +73,10 @@ func (h *Hub) hold(ctx context.Context, conn *transport.Upgraded, number int64, 
 }
 
 const (
-	// checkPerAgent is the time between two checks of a replica by any of its agents. This bounds what they cost it.
+	// checkPerAgent is the average time between two checks that a replica gets from all its agents together. This bounds their cost.
 	checkPerAgent = 60 * time.Millisecond
-	// An agent checks at most every minCheck. Beyond maxCheck the pings of the tunnel notice as much, and it only asks again after recheck.
+	// An agent checks at most every minCheck. If the interval would exceed maxCheck, the tunnel's pings notice a failure just as soon. The
+	// agent then only asks again after recheck.
 	minCheck = 3 * time.Second
 	maxCheck = 40 * time.Second
 	recheck  = time.Hour
@@ -119,7 +120,7 @@ func newRequest(ctx context.Context, call *message) (*http.Request, error) {
 	return request, err
 }
 
-// exchange sends a request to the agent, and returns its answer or what is known instead.
+// exchange sends a request to the agent, and returns its answer, or a message that says why there is none.
 func (t *tunnel) exchange(ctx context.Context, call *message) *message {
 	request, err := newRequest(ctx, call)
 	if err != nil {
@@ -161,7 +162,7 @@ func (h *Hub) exchange(ctx context.Context, call *message) *message {
 // maxPending bounds the lines that wait for an agent, in bytes.
 const maxPending = 64 << 10
 
-// registration is the connection of a membership.Relay in a tunnel. Writes do not wait: the relay makes them between calls of etcd.
+// registration is the connection of a membership.Relay in a tunnel. Writes do not block, because the relay makes them between calls of etcd.
 type registration struct {
 	hub      *Hub
 	tunnel   *tunnel
@@ -224,5 +225,5 @@ func (r *registration) Close() error {
 	return r.lines.Close()
 }
 
-// NetConn is the connection of the tunnel, as of a tls.Conn.
+// NetConn returns the connection of the tunnel, like tls.Conn.NetConn.
 func (r *registration) NetConn() net.Conn { return r.tunnel.conn }
