@@ -29,7 +29,8 @@ func (n *Node) checkAddress(ctx context.Context) {
 			warning = fmt.Sprintf("the agent does not reach itself at api.advertise: %v; correct api.advertise, unless only this machine "+
 				"cannot reach it there", err)
 		}
-		if n.setWarning(warning) && err != nil {
+		changed := n.setWarning(warning)
+		if changed && err != nil {
 			n.config.Log.Warn("the agent does not reach itself at api.advertise: where the control plane does not either, no action reaches the "+
 				"node; correct api.advertise, unless only this machine cannot reach it there", "url", n.config.URL, "error", err)
 		} else if err == nil {

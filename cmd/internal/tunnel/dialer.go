@@ -166,7 +166,8 @@ func (d *Dialer) open(ctx context.Context, url string) (*session, error) {
 		return nil, explainRefusal(url, err)
 	}
 	s := newSession(d, url, conn)
-	if !d.start(s.serve) {
+	started := d.start(s.serve)
+	if !started {
 		_ = conn.Close()
 		return nil, context.Canceled
 	}
@@ -225,7 +226,8 @@ func (d *Dialer) tend(s *session) {
 		case latest = <-s.announced:
 			d.learn(latest)
 		case <-due:
-			if d.move(s, latest) {
+			moved := d.move(s, latest)
+			if moved {
 				return
 			}
 			latest.Leave = false // the replica asks again

@@ -146,7 +146,8 @@ func (h *Hub) Run(ctx context.Context) {
 		replicas := h.config.Replicas()
 		h.keepLinks(replicas)
 		h.judgeLeader(replicas)
-		if told.outdated(h, replicas) {
+		outdated := told.outdated(h, replicas)
+		if outdated {
 			select {
 			case announce <- struct{}{}:
 			default:

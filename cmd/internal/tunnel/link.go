@@ -191,7 +191,8 @@ func (l *link) exchange(ctx context.Context, call *message) *message {
 	waiting := make(chan *message, 1)
 	l.waiting[call.ID] = waiting
 	l.mu.Unlock()
-	if !c.send(call) {
+	sent := c.send(call)
+	if !sent {
 		l.take(call.ID)
 		return &message{Error: "the link to its replica has failed", NotSent: true, Away: true}
 	}

@@ -168,7 +168,8 @@ func (d *Dialer) dialSecond(w http.ResponseWriter, r *http.Request, url string) 
 		_ = conn.Close()
 		<-d.seconds
 	}
-	if !d.start(serve) {
+	started := d.start(serve)
+	if !started {
 		_ = conn.Close()
 	}
 }
