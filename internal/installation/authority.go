@@ -10,7 +10,7 @@ import (
 
 // Authority issues certificates with the program replicore, all of them for this machine.
 type Authority struct {
-	Dir      string // where its own files are, and those that it has made
+	Dir      string // holds its own files, and those that it has issued
 	programs string
 }
 
@@ -21,8 +21,8 @@ func NewAuthority(ctx context.Context, programs, dir, installation string) (*Aut
 	return a, err
 }
 
-// Issue makes the key and the certificate of a replica, and returns the setting that names them. Those that it had before are
-// replaced. With --node in args they are for the agent of the node CLUSTER/NODE.
+// Issue makes or replaces the key and the certificate of a replica, and returns the setting that names them. With --node in args, they are for
+// the agent of the node CLUSTER/NODE.
 func (a *Authority) Issue(ctx context.Context, name string, args ...string) (yaml string, err error) {
 	return a.run(ctx, append([]string{"issue", name, "--out", a.Dir, "--host", "127.0.0.1"}, args...)...)
 }
@@ -35,10 +35,10 @@ func (a *Authority) run(ctx context.Context, args ...string) (string, error) {
 	return string(out), nil
 }
 
-// Roots is the file with the certificates to trust.
+// Roots returns the file with the certificates to trust.
 func (a *Authority) Roots() string { return filepath.Join(a.Dir, "ca.crt") }
 
-// Pair are the files that were issued for a name.
+// Pair returns the files that were issued for a name.
 func (a *Authority) Pair(name string) (certificate, key string) {
 	base := filepath.Join(a.Dir, strings.ReplaceAll(name, "/", "-"))
 	return base + ".crt", base + ".key"

@@ -12,18 +12,17 @@ import (
 	"syscall"
 )
 
-// firstPort and lastPort are below the ports that Linux gives to outgoing connections (ip_local_port_range): a server that
-// is restarted finds its port free.
+// firstPort and lastPort lie below the ports that Linux gives to outgoing connections (ip_local_port_range), so a restarted server finds its
+// port free.
 const firstPort, lastPort = 17000, 31999
 
-// reserved are locked files, one for each port that this process has: others, which test at the same time, take another port.
+// reserved holds a locked file for each port of this process, so that other processes take other ports.
 var reserved struct {
 	sync.Mutex
 	files []*os.File
 }
 
-// FreePort returns a TCP port on loopback that nothing listens on, and that it returns nowhere on this machine again until this
-// process ends.
+// FreePort returns a TCP port on loopback that nothing listens on. No call on this machine returns it again until this process ends.
 func FreePort() (int, error) {
 	folder := filepath.Join(os.TempDir(), fmt.Sprintf("replicante-test-ports-%d", os.Getuid()))
 	if err := os.MkdirAll(folder, 0o700); err != nil {
@@ -44,7 +43,7 @@ func FreePort() (int, error) {
 	return 0, errors.New("1,000 random ports are all in use")
 }
 
-// reserve locks a file until this process ends; false where another has it, or this one.
+// reserve locks a file until this process ends. It returns false if any process holds the lock, including this one.
 func reserve(path string) bool {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_RDONLY, 0o600)
 	if err != nil {

@@ -63,7 +63,7 @@ func (p *Process) Kill() {
 	<-p.done
 }
 
-// Pid is the id of the process.
+// Pid returns the id of the process.
 func (p *Process) Pid() int { return p.Cmd.Process.Pid }
 
 // Done is closed when the program has ended.
