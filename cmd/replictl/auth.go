@@ -117,25 +117,11 @@ The token has the roles that are bound to the name CALLER. With --user, it has t
 }
 
 func (t *tool) tokenList() *cobra.Command {
-	return &cobra.Command{Use: "list", Short: "List the tokens", Args: usage.Needs(),
-		RunE: t.calling(func(ctx context.Context, c *client.Client, _ []string) error {
-			items, err := c.Tokens(ctx)
-			if err != nil {
-				return err
-			}
-			return t.List(items, render.Tokens(items))
-		})}
+	return &cobra.Command{Use: "list", Short: "List the tokens", Args: usage.Needs(), RunE: listing(t, (*client.Client).Tokens, render.Tokens)}
 }
 
 func (t *tool) bindings() *cobra.Command {
-	return &cobra.Command{Use: "bindings", Short: "List who has which role for what", Args: usage.Needs(),
-		RunE: t.calling(func(ctx context.Context, c *client.Client, _ []string) error {
-			items, err := c.Bindings(ctx)
-			if err != nil {
-				return err
-			}
-			return t.List(items, render.Bindings(items))
-		})}
+	return &cobra.Command{Use: "bindings", Short: "List who has which role for what", Args: usage.Needs(), RunE: listing(t, (*client.Client).Bindings, render.Bindings)}
 }
 
 func (t *tool) bind() *cobra.Command {
@@ -157,7 +143,7 @@ func (t *tool) bind() *cobra.Command {
 	flags.StringVar(&binding.Token, "token", "", "the `name` of the tokens that get the role")
 	flags.StringSliceVar(&binding.Clusters, "clusters", nil, "`patterns` of the clusters that the role covers, separated by commas (default: all)")
 	flags.StringSliceVar(&binding.Playbooks, "playbooks", nil, "`patterns` of the playbooks that the role covers, separated by commas (default: all)")
-	return t.complete.Args(cmd, lookup.Fixed(strings.Split(render.Roles(record.Roles), " or ")...))
+	return t.complete.Args(cmd, lookup.Fixed(render.Names(record.Roles)...))
 }
 
 // removeByID takes away what has an id.

@@ -54,16 +54,14 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 		t.NoteWrapped("Tried " + text.List(t.settings.Servers) + ". Is a control plane running at this address? Give another one with --server, RCTL_SERVER or a context.")
 		t.conn.NoteProxy()
 		return exit.NoServer
-	case answered:
-		for _, p := range answer.Problems {
-			if p.Line > 0 { // the message names the others
-				t.NoteWrapped(fmt.Sprintf("%s:%d:%d: %s", cmp.Or(p.File, "playbook"), p.Line, p.Column, p.Message))
-			}
-		}
-	}
-	if !answered {
+	case !answered:
 		t.NoteWrapped("replictl: " + flagWords(err.Error()))
 		return exit.Error
+	}
+	for _, p := range answer.Problems {
+		if p.Line > 0 { // the message names the others
+			t.NoteWrapped(fmt.Sprintf("%s:%d:%d: %s", cmp.Or(p.File, "playbook"), p.Line, p.Column, p.Message))
+		}
 	}
 	corrected := t.find.Correct(ctx, cmd, answer.Code)
 	t.NoteWrapped("replictl: " + corrected.Apply(flagWords(err.Error())))

@@ -17,7 +17,6 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/settings"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
-	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
 func (t *tool) contexts() *cobra.Command {
@@ -97,9 +96,7 @@ current one.`,
 				if err != nil {
 					return fmt.Errorf("read the token: %w", err)
 				}
-				if set.Token, err = yamltree.Line(string(token)); err == nil {
-					err = yamltree.CheckVisible(set.Token)
-				}
+				set.Token, err = usage.VisibleLine(string(token))
 				if err == nil && set.Token == "" && tokenFile != os.DevNull { // that is how a token is removed
 					err = errors.New("the file is empty")
 				}

@@ -39,14 +39,7 @@ type kind[Item, Document any] struct {
 }
 
 func (k *kind[Item, Document]) listCommand(t *tool) *cobra.Command {
-	return &cobra.Command{Use: "list", Short: k.listHelp, Args: usage.Needs(),
-		RunE: t.calling(func(ctx context.Context, c *client.Client, _ []string) error {
-			items, err := k.list(c, ctx)
-			if err != nil {
-				return err
-			}
-			return t.List(items, func(width int) string { return k.table(items)(width) })
-		})}
+	return &cobra.Command{Use: "list", Short: k.listHelp, Args: usage.Needs(), RunE: listing(t, k.list, k.table)}
 }
 
 func (k *kind[Item, Document]) getCommand(t *tool) *cobra.Command {

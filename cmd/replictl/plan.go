@@ -101,15 +101,13 @@ func (t *tool) runPlan() *cobra.Command {
 	cmd := &cobra.Command{Use: "plan RUN", Short: "Show what a run will still do, and what has changed since its request", Args: usage.Needs("RUN"),
 		Long: `Show the batches that a run has not opened yet, with their steps, and what has changed in the cluster since the run was
 requested. The plan assumes that the run goes on now, and that nothing fails. Whoever may read a run may see its plan.`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return t.withRun(cmd.Context(), args[0], func(c *client.Client, runID string) error {
-				plan, err := c.PlanRun(cmd.Context(), runID, fresh)
-				if err != nil {
-					return err
-				}
-				return t.Show(plan, render.Plan(&plan, t.Width(render.PlainWidth)))
-			})
-		}}
+		RunE: t.onRun(func(ctx context.Context, c *client.Client, runID string) error {
+			plan, err := c.PlanRun(ctx, runID, fresh)
+			if err != nil {
+				return err
+			}
+			return t.Show(plan, render.Plan(&plan, t.Width(render.PlainWidth)))
+		})}
 	cmd.Flags().BoolVar(&fresh, "fresh", false, "ask all agents first; it needs the right to approve or to start the run")
 	return t.complete.Args(cmd, lookup.Runs)
 }

@@ -21,22 +21,20 @@ func (t *tool) replicaList() *cobra.Command {
 		Long: `List the running replicas, the leader first. During an upgrade, the list shows which replicas still have the old version.
 
 TERM is the leader's term. SCHEMA is the latest schema of the primary store that the replica knows.`,
-		RunE: t.calling(func(ctx context.Context, c *client.Client, _ []string) error {
-			replicas, err := c.Replicas(ctx)
-			if err != nil {
-				return err
-			}
-			return t.List(replicas, layout.List(layout.Table{Columns: "REPLICA\tVERSION\tSCHEMA\tTERM\tURL"}, replicas, func(r *client.Leader) []string {
-				schema, term := "-", "-"
-				if r.Schema > 0 {
-					schema = strconv.Itoa(r.Schema)
-				}
-				if r.Term > 0 {
-					term = strconv.FormatInt(r.Term, 10)
-				}
-				return []string{r.Name, layout.Dash(r.Version), schema, term, r.Advertise}
-			}))
-		})}
+		RunE: listing(t, (*client.Client).Replicas, replicaTable)}
+}
+
+func replicaTable(replicas []client.Leader) layout.Listing {
+	return layout.List(layout.Table{Columns: "REPLICA\tVERSION\tSCHEMA\tTERM\tURL"}, replicas, func(r *client.Leader) []string {
+		schema, term := "-", "-"
+		if r.Schema > 0 {
+			schema = strconv.Itoa(r.Schema)
+		}
+		if r.Term > 0 {
+			term = strconv.FormatInt(r.Term, 10)
+		}
+		return []string{r.Name, layout.Dash(r.Version), schema, term, r.Advertise}
+	})
 }
 
 func (t *tool) leader() *cobra.Command {

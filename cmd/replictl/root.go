@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/connection"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/settings"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
@@ -138,4 +139,15 @@ func (t *tool) calling(run func(ctx context.Context, c *client.Client, args []st
 		}
 		return run(cmd.Context(), c, args)
 	}
+}
+
+// listing returns the RunE of a command that reads a list and prints it. It calls table only if the list is for people.
+func listing[T any](t *tool, read func(*client.Client, context.Context) ([]T, error), table func([]T) layout.Listing) func(*cobra.Command, []string) error {
+	return t.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+		items, err := read(c, ctx)
+		if err != nil {
+			return err
+		}
+		return t.List(items, func(width int) string { return table(items)(width) })
+	})
 }

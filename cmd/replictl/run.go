@@ -63,11 +63,7 @@ func (t *tool) withRun(ctx context.Context, name string, do func(c *client.Clien
 
 func (t *tool) runGet() *cobra.Command {
 	cmd := &cobra.Command{Use: "get RUN", Short: "Show a run", Args: usage.Needs("RUN"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return t.withRun(cmd.Context(), args[0], func(c *client.Client, runID string) error {
-				return t.showRun(cmd.Context(), c, runID)
-			})
-		}}
+		RunE: t.onRun(t.showRun)}
 	return t.complete.Args(cmd, lookup.Runs)
 }
 
@@ -125,21 +121,19 @@ func (t *tool) runNodes() *cobra.Command {
 func (t *tool) runEvents() *cobra.Command {
 	var after int64
 	cmd := &cobra.Command{Use: "events RUN", Short: "List the events of a run", Args: usage.Needs("RUN"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return t.withRun(cmd.Context(), args[0], func(c *client.Client, runID string) error {
-				items, err := c.Events(cmd.Context(), runID, after)
-				if err != nil {
-					return err
-				}
-				run, err := c.Run(cmd.Context(), runID)
-				if err != nil {
-					return err
-				}
-				var lines strings.Builder
-				(&render.EventPrinter{To: &lines, Campaign: run.Campaign != nil}).PrintAll(items)
-				return t.Show(items, lines.String())
-			})
-		}}
+		RunE: t.onRun(func(ctx context.Context, c *client.Client, runID string) error {
+			items, err := c.Events(ctx, runID, after)
+			if err != nil {
+				return err
+			}
+			run, err := c.Run(ctx, runID)
+			if err != nil {
+				return err
+			}
+			var lines strings.Builder
+			(&render.EventPrinter{To: &lines, Campaign: run.Campaign != nil}).PrintAll(items)
+			return t.Show(items, lines.String())
+		})}
 	cmd.Flags().Int64Var(&after, "after", 0, "only the events after this `number`")
 	return t.complete.Args(cmd, lookup.Runs)
 }
@@ -148,12 +142,17 @@ func (t *tool) runWatch() *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{Use: "watch RUN", Short: "Show a run until it ends", Args: usage.Needs("RUN"),
 		Long: "Show a run until it ends: live on a terminal, else one line per event. The exit code says how it ended.",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return t.withRun(cmd.Context(), args[0], func(c *client.Client, runID string) error {
-				// A person sees that a run is paused, and may wait until somebody resumes it.
-				return watch.Run(cmd.Context(), t.conn, watch.Request{RunID: runID, Timeout: timeout, UntilBlocked: !t.Draws})
-			})
-		}}
+		RunE: t.onRun(func(ctx context.Context, c *client.Client, runID string) error {
+			// A person sees that a run is paused, and may wait until somebody resumes it.
+			return watch.Run(ctx, t.conn, watch.Request{RunID: runID, Timeout: timeout, UntilBlocked: !t.Draws})
+		})}
 	cmd.Flags().DurationVar(&timeout, "wait-timeout", 0, "how long to watch, such as 10m (then exit code 6)")
 	return t.complete.Args(cmd, lookup.Runs)
+}
+
+// onRun returns the RunE of a command whose first argument names a run.
+func (t *tool) onRun(run func(ctx context.Context, c *client.Client, runID string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		return t.withRun(cmd.Context(), args[0], func(c *client.Client, runID string) error { return run(cmd.Context(), c, runID) })
+	}
 }

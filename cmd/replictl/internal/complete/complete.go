@@ -14,6 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/internal/contexts"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -74,19 +75,12 @@ func (c *Completer) Flags(cmd *cobra.Command) {
 	}
 }
 
-// stateNames are the states that the flag of cmd for states knows.
+// stateNames returns the values of --state for cmd.
 func stateNames(cmd *cobra.Command) []string {
-	states := []string{}
 	if cmd.Name() == "nodes" {
-		for _, state := range record.NodeStates {
-			states = append(states, string(state))
-		}
-		return states
+		return render.Names(record.NodeStates[:])
 	}
-	for _, state := range record.RunStates {
-		states = append(states, string(state))
-	}
-	return states
+	return render.Names(record.RunStates[:])
 }
 
 // inList completes one of words, after a comma too.

@@ -42,7 +42,7 @@ func (c *Completer) params(cmd *cobra.Command, args []string, word string) ([]st
 // paramNames are the params of a playbook that are not given yet, each with = and, as its description, its type.
 func paramNames(spec record.Document, given []string) []string {
 	var found []string
-	for _, p := range paramsOf(spec) {
+	for _, p := range render.Items(spec, "params") {
 		name, about := render.Field(p, "name"), render.Field(p, "type")
 		if slices.ContainsFunc(given, func(param string) bool { return strings.HasPrefix(param, name+"=") }) {
 			continue
@@ -62,7 +62,7 @@ func paramNames(spec record.Document, given []string) []string {
 
 // paramValues are the values of a param that are known: both of a bool, and of others the choices or the default that are one word.
 func paramValues(spec record.Document, name string) []string {
-	for _, p := range paramsOf(spec) {
+	for _, p := range render.Items(spec, "params") {
 		if choices, has := p["choices"].([]any); has && render.Field(p, "name") == name {
 			var found []string
 			for _, choice := range choices {
@@ -84,15 +84,4 @@ func paramValues(spec record.Document, name string) []string {
 		}
 	}
 	return nil
-}
-
-func paramsOf(spec record.Document) []record.Document {
-	items, _ := spec["params"].([]any)
-	params := make([]record.Document, 0, len(items))
-	for _, item := range items {
-		if p, ok := item.(map[string]any); ok {
-			params = append(params, p)
-		}
-	}
-	return params
 }

@@ -32,22 +32,18 @@ func Escaped(text string) string {
 
 func notPrinted(r rune) bool { return !unicode.IsPrint(r) }
 
-// EscapedLines is text whose lines are escaped.
-func EscapedLines(text string) string {
-	lines := strings.Split(text, "\n")
-	for i := range lines {
-		lines[i] = Escaped(lines[i])
-	}
-	return strings.Join(lines, "\n")
-}
+// EscapedLines is Escaped that keeps line breaks.
+func EscapedLines(text string) string { return escapedBetween(text, "\n") }
 
-// EscapedColumns is text whose columns, between tabs, are escaped.
-func EscapedColumns(text string) string {
-	columns := strings.Split(text, "\t")
-	for i := range columns {
-		columns[i] = Escaped(columns[i])
+// EscapedColumns is Escaped that keeps tabs.
+func EscapedColumns(text string) string { return escapedBetween(text, "\t") }
+
+func escapedBetween(text, separator string) string {
+	parts := strings.Split(text, separator)
+	for i := range parts {
+		parts[i] = Escaped(parts[i])
 	}
-	return strings.Join(columns, "\t")
+	return strings.Join(parts, separator)
 }
 
 // ShellWord is a word as a shell has to read it.

@@ -31,11 +31,7 @@ const (
 func (t Table) Fitted(cells [][]string, width int) string {
 	names := strings.Split(t.Columns, "\t")
 	lines := append([][]string{slices.Clone(names)}, cells...)
-	for _, line := range lines {
-		for i := range line {
-			line[i] = Escaped(line[i])
-		}
-	}
+	escapeCells(lines)
 	if width <= 0 || excess(lines, width) <= 0 {
 		return Rows(lines)
 	}
@@ -75,11 +71,22 @@ func (t Table) Fitted(cells [][]string, width int) string {
 	return out.String()
 }
 
-// widthsOf are the widths of the columns of a table.
-func widthsOf(lines [][]string) []int {
-	widths := make([]int, len(lines[0]))
+// escapeCells escapes each cell in place.
+func escapeCells(lines [][]string) {
+	for _, line := range lines {
+		for i := range line {
+			line[i] = Escaped(line[i])
+		}
+	}
+}
+
+// widthsOf returns the width of each column.
+func widthsOf(lines [][]string) (widths []int) {
 	for _, line := range lines {
 		for i, cell := range line {
+			if i == len(widths) {
+				widths = append(widths, 0)
+			}
 			widths[i] = max(widths[i], runewidth.StringWidth(cell))
 		}
 	}
@@ -154,16 +161,8 @@ func List[T any](t Table, items []T, row func(*T) []string) Listing {
 
 // Rows are lines of columns, which are aligned by what they take on a terminal. Cells may contain any text.
 func Rows(lines [][]string) string {
-	var widths []int
-	for _, cells := range lines {
-		for i := range cells {
-			cells[i] = Escaped(cells[i])
-			if i == len(widths) {
-				widths = append(widths, 0)
-			}
-			widths[i] = max(widths[i], runewidth.StringWidth(cells[i]))
-		}
-	}
+	escapeCells(lines)
+	widths := widthsOf(lines)
 	var out strings.Builder
 	for _, cells := range lines {
 		line := ""

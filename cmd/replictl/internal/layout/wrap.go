@@ -46,22 +46,16 @@ func Wrap(text string, width, most int) []string {
 			lines = append(lines, line)
 			line = indent + "  " + word
 		}
-		for most == 0 && runewidth.StringWidth(line) > width && len(indent)+3 < width { // a word that is longer than a line
+		for most == Unbounded && runewidth.StringWidth(line) > width && len(indent)+3 < width { // a word that is longer than a line
 			first := runewidth.Truncate(line, width, "")
 			lines = append(lines, first)
 			line = indent + "  " + line[len(first):]
 		}
-		line = bounded(line, width, most)
+		if most != Unbounded {
+			line = Cut(line, width)
+		}
 	}
 	return append(lines, line)
-}
-
-// bounded is a line that is cut where the number of lines is bounded.
-func bounded(line string, width, most int) string {
-	if most == 0 {
-		return line
-	}
-	return Cut(line, width)
 }
 
 // OneLine is text as one line of any width.

@@ -91,13 +91,8 @@ func Scope(b *record.Binding) string {
 	return "for " + of("clusters", b.Clusters) + " and " + of("playbooks", b.Playbooks)
 }
 
-func Roles(roles []record.Role) string {
-	names := make([]string, len(roles))
-	for i, role := range roles {
-		names[i] = string(role)
-	}
-	return strings.Join(names, " or ")
-}
+// Roles joins roles as alternatives.
+func Roles(roles []record.Role) string { return strings.Join(Names(roles), " or ") }
 
 func TokenFor(token *record.Token) string {
 	if token.Kind != record.TokenEnroll {

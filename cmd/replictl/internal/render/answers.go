@@ -74,7 +74,8 @@ func resolvedLine(node *record.RunNode, run *record.Run) string {
 	case node.State == record.NodeIncomplete:
 		line += "; a retry of the ended run does what is left on it: replictl run retry " + run.ID
 	case node.Error != nil && node.Error.Data["always_left"] != nil:
-		line += "; steps with always are outstanding on it (" + text.List(namesIn(node.Error.Data["always_left"])) + "), and a retry runs them: replictl run retry " + run.ID
+		left, _ := node.Error.Data["always_left"].([]any)
+		line += "; steps with always are outstanding on it (" + text.List(Names(left)) + "), and a retry runs them: replictl run retry " + run.ID
 	case node.State.Final() && run.State.Final():
 		line += "; the run had ended and stays " + string(run.State) + "; other runs may use the node"
 	case node.State.Final():

@@ -31,14 +31,7 @@ func sourceText(s *record.Source) string {
 	if s == nil {
 		return ""
 	}
-	text := s.Repository
-	if s.Path != "" {
-		text += " " + s.Path
-	}
-	if s.Commit != "" {
-		text += " @" + s.Commit
-	}
-	return strings.TrimSpace(text)
+	return strings.TrimSpace(s.Repository + optional(" ", s.Path) + optional(" @", s.Commit))
 }
 
 // Schedules lists schedules, with their next due times and last results.
@@ -73,10 +66,7 @@ func Schedule(s *record.Schedule) string {
 		lines = append(lines, []string{"Reason:", layout.OneLine(s.Spec.Reason)})
 	}
 	if s.AppliedBy != "" {
-		applied := s.AppliedBy + " at " + layout.When(&s.UpdateTS)
-		if s.ResumedBy != "" {
-			applied += ", resumed by " + s.ResumedBy
-		}
+		applied := s.AppliedBy + " at " + layout.When(&s.UpdateTS) + optional(", resumed by ", s.ResumedBy)
 		lines = append(lines, []string{"Applied by:", applied})
 	}
 	if s.Waiting != nil {
@@ -130,13 +120,8 @@ func lastResult(s *record.Schedule) string {
 
 // resultText is what became of a due time: the run, or why there is none.
 func resultText(r record.ScheduleResult) string {
-	text := string(r.State)
-	if r.RunID != "" {
-		text += " run " + r.RunID
-	}
-	if r.RunState != "" {
-		text += ", which is " + string(r.RunState)
-	}
+	text := string(r.State) + optional(" run ", r.RunID)
+	text += optional(", which is ", string(r.RunState))
 	if r.Reason != nil {
 		text += ": " + layout.OneLine(r.Reason.Message)
 	}
@@ -179,10 +164,10 @@ func periodText(spec *record.FreezeSpec) string {
 		parts = append(parts, w.Cron+" ("+w.TimeZone+") for "+w.For)
 	}
 	if spec.From != nil {
-		parts = append(parts, "from "+spec.From.UTC().Format(time.RFC3339))
+		parts = append(parts, "from "+text.Time(*spec.From))
 	}
 	if spec.To != nil {
-		parts = append(parts, "until "+spec.To.UTC().Format(time.RFC3339))
+		parts = append(parts, "until "+text.Time(*spec.To))
 	} else if len(spec.Windows) == 0 {
 		parts = append(parts, "until it is deleted")
 	}

@@ -71,9 +71,8 @@ func (v *View) takes(c record.Command) bool { return v.known().Takes(c) }
 
 // nodeDown is a node that uses up the limit on nodes that are down, and that no run has locked.
 func nodeDown(held record.Document) string {
-	named, _ := held["named"].([]any)
-	for _, item := range named {
-		if one, _ := item.(map[string]any); held["default"] == true && Field(one, "status") != "" && Field(one, "run") == "" {
+	for _, one := range Items(held, "named") {
+		if held["default"] == true && Field(one, "status") != "" && Field(one, "run") == "" {
 			return Field(one, "node")
 		}
 	}

@@ -105,10 +105,7 @@ func presence(n record.Node) string {
 	return "gone since " + layout.When(n.GoneTS)
 }
 
-// status is the status of a node with the reason for it.
+// status returns the status of a node with the reason for it.
 func status(n record.Node) string {
-	if n.StatusReason == "" {
-		return string(n.Status)
-	}
-	return string(n.Status) + ": " + layout.OneLine(n.StatusReason)
+	return string(n.Status) + layout.OneLine(optional(": ", n.StatusReason))
 }

@@ -68,9 +68,7 @@ func planLines(plan *record.Plan, width int) []string {
 		if f.Until != nil {
 			line += " holds until " + layout.When(f.Until)
 		}
-		if f.Reason != "" {
-			line += ": " + f.Reason
-		}
+		line += optional(": ", f.Reason)
 		add("%s", line)
 	}
 	if plan.Windows != nil {
@@ -129,26 +127,25 @@ func runPlanLines(plan *record.Plan) []string {
 // planNodeLines are the nodes of a plan that no batch has.
 func planNodeLines(plan *record.Plan) []string {
 	var lines []string
-	if len(plan.Undecided) > 0 {
-		lines = append(lines, "", fmt.Sprintf("cannot be decided about now: %s; the run would wait for them before they fail", text.Plural(len(plan.Undecided), "node")))
-		for i, u := range plan.Undecided {
-			if i == maxPlanNodes {
-				lines = append(lines, fmt.Sprintf("  … and %d more; -o json has all", len(plan.Undecided)-i))
-				break
-			}
-			lines = append(lines, fmt.Sprintf("  %s (stage %s): %s", u.Node, u.Stage, errorLine(u.Error)))
+	add := func(heading string, count int, line func(i int) string) {
+		if count > 0 {
+			lines = append(lines, "", fmt.Sprintf(heading, text.Plural(count, "node")))
+		}
+		for i := range min(count, maxPlanNodes) {
+			lines = append(lines, "  "+line(i))
+		}
+		if count > maxPlanNodes {
+			lines = append(lines, fmt.Sprintf("  … and %d more; -o json has all", count-maxPlanNodes))
 		}
 	}
-	if len(plan.Disabled) > 0 {
-		lines = append(lines, "", fmt.Sprintf("disabled, so left out: %s", text.Plural(len(plan.Disabled), "node")))
-		for i := range plan.Disabled {
-			if i == maxPlanNodes {
-				lines = append(lines, fmt.Sprintf("  … and %d more; -o json has all", len(plan.Disabled)-i))
-				break
-			}
-			lines = append(lines, disabledLine(&plan.Disabled[i]))
-		}
-	}
+	add("cannot be decided about now: %s; the run would wait for them before they fail", len(plan.Undecided), func(i int) string {
+		u := &plan.Undecided[i]
+		return fmt.Sprintf("%s (stage %s): %s", u.Node, u.Stage, errorLine(u.Error))
+	})
+	add("disabled, so left out: %s", len(plan.Disabled), func(i int) string {
+		node := &plan.Disabled[i]
+		return node.NodeID + optional(" by ", node.DisabledBy) + optional(": ", node.Reason)
+	})
 	if len(plan.NoProbe) > 0 {
 		lines = append(lines, "", fmt.Sprintf("without a probe, so nothing says whether they are healthy: %s: %s", text.Plural(len(plan.NoProbe), "node"), text.List(plan.NoProbe)))
 	}
@@ -163,18 +160,6 @@ func planNodeLines(plan *record.Plan) []string {
 		lines = append(lines, "", fmt.Sprintf("%s: %s: %s", why, text.Plural(len(plan.Untouched), "node"), text.List(plan.Untouched)))
 	}
 	return lines
-}
-
-// disabledLine is a disabled node, by whom and why.
-func disabledLine(node *record.DisabledNode) string {
-	line := "  " + node.NodeID
-	if node.DisabledBy != "" {
-		line += " by " + node.DisabledBy
-	}
-	if node.Reason != "" {
-		line += ": " + node.Reason
-	}
-	return line
 }
 
 // windowLine is when batches may open, and whether they may now.
@@ -237,8 +222,5 @@ func approvalLine(a *record.PlanApproval) string {
 	if a.Timeout != "" {
 		line += ", within " + a.Timeout + " (else " + a.OnTimeout + ")"
 	}
-	if a.Message != "" {
-		line += ": " + a.Message
-	}
-	return line
+	return line + optional(": ", a.Message)
 }

@@ -203,9 +203,7 @@ func planStepLine(st *record.PlanStage, step *record.PlanStep) string {
 			line += " for " + of + ", others for other nodes"
 		}
 	}
-	if step.When != "" {
-		line += ", when " + step.When
-	}
+	line += optional(", when ", step.When)
 	if step.WaitFor != "" && step.Action != "" {
 		line += ", then waits for " + step.WaitFor
 	}
@@ -217,9 +215,7 @@ func planStepLine(st *record.PlanStage, step *record.PlanStep) string {
 	if step.Always {
 		line += "; always, also after a failure"
 	}
-	if step.LostAfter != "" {
-		line += "; its agent may be silent for " + step.LostAfter
-	}
+	line += optional("; its agent may be silent for ", step.LostAfter)
 	if len(step.AtRunTime) > 0 {
 		line += "; known at run time: " + strings.Join(step.AtRunTime, ", ")
 	}

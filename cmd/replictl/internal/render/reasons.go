@@ -38,9 +38,7 @@ func gateReasons(run *record.Run) map[string]string {
 			if group.Waiting == nil || group.Waiting.For != record.WaitGate {
 				continue
 			}
-			named, _ := group.Waiting.Data["named"].([]any)
-			for _, item := range named {
-				one, _ := item.(map[string]any)
+			for _, one := range Items(group.Waiting.Data, "named") {
 				if node := Field(one, "node"); node != "" {
 					reasons[node] = "not healthy yet: " + Field(one, "message")
 				}

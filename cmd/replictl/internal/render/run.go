@@ -61,7 +61,7 @@ func withEnd(lines []string, until *time.Time, width int) []string {
 	if until == nil {
 		return lines
 	}
-	clock := until.UTC().Format(time.RFC3339)
+	clock := text.Time(*until)
 	if slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, clock) }) {
 		return lines
 	}
@@ -164,10 +164,8 @@ func commandLine(c *record.LastCommand) string {
 	}
 	line := map[record.Verb]string{record.VerbPause: "paused", record.VerbResume: "resumed", record.VerbCancel: "cancelled", record.VerbRetry: "retried",
 		record.VerbApprove: "approved", record.VerbReject: "rejected"}[c.Verb]
-	if c.Actor != "" {
-		line += " by " + c.Actor
-	}
-	if line += " at " + c.TS.UTC().Format(time.RFC3339); c.Reason != "" {
+	line += optional(" by ", c.Actor)
+	if line += " at " + text.Time(c.TS); c.Reason != "" {
 		line += ": " + c.Reason
 	}
 	return line
@@ -188,10 +186,7 @@ func WaitingText(message string) string { return layout.OneLine(text.Waiting(mes
 // timesLine is who requested a run, and when it was requested, started and ended, and when nothing of it was unsettled any more where that
 // was later.
 func timesLine(run *record.Run) string {
-	line := "requested"
-	if run.RequestedBy != "" {
-		line += " by " + run.RequestedBy
-	}
+	line := "requested" + optional(" by ", run.RequestedBy)
 	if len(run.AlsoRequestedBy) > 0 {
 		line += ", also by " + strings.Join(run.AlsoRequestedBy, ", ") + ","
 	}

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -60,19 +61,10 @@ func PassName(stage string, pass record.PassKind, number int) string {
 	return fmt.Sprintf("%s (%s)", stage, pass)
 }
 
-func mark(state record.StageState) string {
-	switch state {
-	case record.StageRunning:
-		return ">"
-	case record.StageFailed:
-		return "!"
-	case record.StageDone:
-		return "+"
-	case record.StageCancelled:
-		return "x"
-	}
-	return " "
-}
+// stageMarks begin the lines of stages.
+var stageMarks = map[record.StageState]string{record.StageRunning: ">", record.StageFailed: "!", record.StageDone: "+", record.StageCancelled: "x"}
+
+func mark(state record.StageState) string { return cmp.Or(stageMarks[state], " ") }
 
 func batchText(stage *record.RunStage) string {
 	if stage.Batch == 0 {

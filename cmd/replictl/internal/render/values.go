@@ -21,16 +21,6 @@ func Field(data record.Document, key string) string {
 	return fmt.Sprint(value)
 }
 
-// namesIn are the names in a list of data.
-func namesIn(value any) []string {
-	items, _ := value.([]any)
-	names := make([]string, len(items))
-	for i, item := range items {
-		names[i] = fmt.Sprint(item)
-	}
-	return names
-}
-
 // Noun returns what a run takes.
 func Noun(run *record.Run) string {
 	if run.Campaign != nil {
@@ -47,13 +37,6 @@ func Place(cluster string) string {
 	return cluster
 }
 
-func OfCluster(cluster string) string {
-	if cluster == "" {
-		return ""
-	}
-	return " of cluster " + cluster
-}
-
 func Labels(labels map[string]string) string {
 	var all []string
 	for key, value := range labels {
@@ -63,12 +46,9 @@ func Labels(labels map[string]string) string {
 	return strings.Join(all, ",")
 }
 
-// selectedText is the clusters of a schedule or a freeze with its selector, which may be empty.
+// selectedText returns the clusters of a schedule or a freeze, with its selector if it has one.
 func selectedText(clusters string, selector record.Selector) string {
-	if len(selector) == 0 {
-		return clusters
-	}
-	return clusters + " with " + Labels(selector)
+	return clusters + optional(" with ", Labels(selector))
 }
 
 // Clock is a time as the clocks of the caller show it.
@@ -109,12 +89,38 @@ func failureText(err *record.Error) string {
 	if err == nil {
 		return "-"
 	}
-	return layout.OneLine(cmp.Or(err.Message, err.Code))
+	return layout.OneLine(errorLine(err))
 }
 
-func errorLine(e *record.Error) string {
-	if e.Message != "" {
-		return e.Message
+func errorLine(e *record.Error) string { return cmp.Or(e.Message, e.Code) }
+
+// Items returns the objects in the list under key.
+func Items(data record.Document, key string) (objects []record.Document) {
+	list, _ := data[key].([]any)
+	for _, item := range list {
+		if object, ok := item.(map[string]any); ok {
+			objects = append(objects, object)
+		}
 	}
-	return e.Code
+	return objects
 }
+
+// Names returns each value as text.
+func Names[T any](values []T) []string {
+	names := make([]string, len(values))
+	for i, value := range values {
+		names[i] = fmt.Sprint(value)
+	}
+	return names
+}
+
+// optional returns prefix and value, or "" if value is empty.
+func optional(prefix, value string) string {
+	if value == "" {
+		return ""
+	}
+	return prefix + value
+}
+
+// OfCluster returns " of cluster NAME", or "" if there is no cluster.
+func OfCluster(cluster string) string { return optional(" of cluster ", cluster) }

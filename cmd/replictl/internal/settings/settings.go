@@ -61,7 +61,7 @@ func (l *layers) clean(key, value string) string {
 
 // origin names the source of the value of a key.
 func (l *layers) origin(key string) string {
-	name, variable := strings.ReplaceAll(key, "_", "-"), "RCTL_"+strings.ToUpper(key)
+	name, variable := flagOf(key), "RCTL_"+strings.ToUpper(key)
 	if flag := l.flags.Lookup(name); flag != nil && flag.Changed {
 		return "--" + name
 	}
@@ -79,16 +79,11 @@ func (s *Settings) Load(flags *pflag.FlagSet) error {
 			return err
 		}
 	}
-	for _, key := range []string{"server", "cluster", "output", "context", "config", "log-level", "log-format"} {
-		if flag := flags.Lookup(key); flag != nil {
+	for _, key := range []string{"server", "cluster", "output", "context", "config", "ca_file", "log_level", "log_format"} {
+		if flag := flags.Lookup(flagOf(key)); flag != nil {
 			if err := v.BindPFlag(key, flag); err != nil {
 				return err
 			}
-		}
-	}
-	if flag := flags.Lookup("ca-file"); flag != nil {
-		if err := v.BindPFlag("ca_file", flag); err != nil {
-			return err
 		}
 	}
 	s.ContextsFile = v.text("config")
@@ -104,7 +99,7 @@ func (s *Settings) Load(flags *pflag.FlagSet) error {
 	}
 	s.Servers, s.ClusterGiven = v.servers(), flags.Changed("cluster")
 	s.Cluster, s.Token, s.Format, s.CAFile = v.text("cluster"), v.text("token"), v.text("output"), v.text("ca_file")
-	s.LogLevel, s.LogFormat = v.text("log-level"), v.text("log-format")
+	s.LogLevel, s.LogFormat = v.text("log_level"), v.text("log_format")
 	switch {
 	case v.problem != nil:
 		return v.problem
@@ -147,9 +142,12 @@ func (s *Settings) readContext(v *layers, flags *pflag.FlagSet, file contexts.Fi
 		return nil
 	}
 	for key, value := range keysOf(chosen) {
-		if flag := flags.Lookup(strings.ReplaceAll(key, "_", "-")); flag == nil || !flag.Changed {
+		if flag := flags.Lookup(flagOf(key)); flag == nil || !flag.Changed {
 			v.Set(key, value)
 		}
 	}
 	return nil
 }
+
+// flagOf returns the name of the flag that sets key.
+func flagOf(key string) string { return strings.ReplaceAll(key, "_", "-") }

@@ -47,9 +47,8 @@ func readResolved(ctx context.Context, c *client.Client, v *render.View) error {
 	if v.Run.Error == nil || v.Run.Counts[record.NodeDone] == 0 {
 		return nil
 	}
-	named, _ := v.Run.Error.Data["named"].([]any)
-	for _, item := range named[:min(len(named), render.MaxUnwell)] {
-		one, _ := item.(map[string]any)
+	named := render.Items(v.Run.Error.Data, "named")
+	for _, one := range named[:min(len(named), render.MaxUnwell)] {
 		name := render.Field(one, "node")
 		if name == "" || slices.ContainsFunc(v.Unwell, func(n record.RunNode) bool { return n.Node == name }) {
 			continue
