@@ -135,10 +135,12 @@ func worseWaitText(w *record.Wait, v values) string {
 	if more := v.number("clusters") - 1; more > 0 {
 		text += " (and " + Plural(more, "more cluster") + ")"
 	}
-	if text += " got worse after stage " + w.Stage + ", which holds the campaign: "; v.text("node") == "" {
+	text += " got worse after stage " + w.Stage + ", which holds the campaign: "
+	if v.text("node") == "" {
 		return text + "its nodes are HEALTHY again, and have to settle"
 	}
-	if text += lostText(v); w.Until == nil {
+	text += lostText(v)
+	if w.Until == nil {
 		return text
 	}
 	return text + "; it has until " + Time(*w.Until) + " to recover"
@@ -173,9 +175,11 @@ func forCampaignPlan(plan *record.PlanCampaign) *record.PlanCampaign {
 		stage.Clusters = append([]record.PlanCluster{}, stage.Clusters...)
 		for j := range stage.Clusters {
 			cluster := &stage.Clusters[j]
-			if cluster.Error = ForError(cluster.Error); cluster.Waiting != nil {
+			cluster.Error = ForError(cluster.Error)
+			if cluster.Waiting != nil {
 				wait := *cluster.Waiting
-				if wait.Message = holdText(string(wait.For), values(wait.Data)) + until(&wait); cluster.Last {
+				wait.Message = holdText(string(wait.For), values(wait.Data)) + until(&wait)
+				if cluster.Last {
 					wait.Message = lastText(&wait)
 				}
 				cluster.Waiting = &wait

@@ -71,7 +71,8 @@ func healthWaitText(w *record.Wait, v values) string {
 	if more := v.number("nodes") - 1; more > 0 {
 		text += " (and " + Plural(more, "more node") + ")"
 	}
-	if text += " had passed stage " + w.Stage; restartedWell(v) {
+	text += " had passed stage " + w.Stage
+	if restartedWell(v) {
 		text += " and has started again, so it has to settle again"
 	} else {
 		text += " and is " + v.text("status") + " now" + optional(": ", Shorten(v.text("status_reason")))
@@ -150,7 +151,8 @@ func readingsText(v values) string {
 	texts := make([]string, len(readings))
 	for i, item := range readings {
 		one, _ := item.(map[string]any)
-		if texts[i] = values(one).text("name") + " is absent"; one["value"] != nil {
+		texts[i] = values(one).text("name") + " is absent"
+		if one["value"] != nil {
 			texts[i] = values(one).text("name") + " is " + strings.TrimRight(values(one).text("value"), "\r\n")
 		}
 	}

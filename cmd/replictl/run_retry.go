@@ -67,7 +67,8 @@ func readRevision(text string, command *record.Command) (err error) {
 	if text == "" || command.Latest {
 		return nil
 	}
-	if command.Revision, err = strconv.ParseInt(text, 10, 64); err != nil || command.Revision < 1 {
+	command.Revision, err = strconv.ParseInt(text, 10, 64)
+	if err != nil || command.Revision < 1 {
 		return exit.Usagef("%q is not a valid --revision: use a number from 1, or latest", text)
 	}
 	return nil

@@ -73,7 +73,8 @@ func Read(c *console.Console, s Sources, args []string) (*Set, error) {
 		}
 		names = append(names, several...)
 	}
-	if names = append(names, args...); len(names) == 0 {
+	names = append(names, args...)
+	if len(names) == 0 {
 		return nil, exit.Usagef("no file is given: name files with -f")
 	}
 	all := &Set{console: c, seen: map[string]bool{}}
@@ -196,7 +197,8 @@ func (s *Set) add(name string, from io.Reader) error {
 	if len(data) > record.MaxPlaybookText {
 		return fmt.Errorf("%s:1:1: the text has more than %d bytes, which is the most that a file of documents can have", name, record.MaxPlaybookText)
 	}
-	if s.size += len(data); s.size > maxTotalText {
+	s.size += len(data)
+	if s.size > maxTotalText {
 		return fmt.Errorf("read %s: the files have more than %d MiB together: name fewer", name, maxTotalText>>20)
 	}
 	s.Files = append(s.Files, client.File{Name: sentName(name), Data: data})

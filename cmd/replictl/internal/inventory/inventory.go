@@ -81,7 +81,8 @@ func reportedHost(machine string) string {
 			return word
 		}
 		if i == 0 && hostName.MatchString(word) && !strings.HasPrefix(word+".", "localhost.") {
-			if name = word; strings.Contains(name, ".") {
+			name = word
+			if strings.Contains(name, ".") {
 				break
 			}
 		}

@@ -120,8 +120,7 @@ func lastResult(s *record.Schedule) string {
 
 // resultText is what became of a due time: the run, or why there is none.
 func resultText(r record.ScheduleResult) string {
-	text := string(r.State) + optional(" run ", r.RunID)
-	text += optional(", which is ", string(r.RunState))
+	text := string(r.State) + optional(" run ", r.RunID) + optional(", which is ", string(r.RunState))
 	if r.Reason != nil {
 		text += ": " + layout.OneLine(r.Reason.Message)
 	}

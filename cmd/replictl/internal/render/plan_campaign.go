@@ -58,7 +58,8 @@ func campaignStageLines(st *record.PlanCampaignStage, width int) []string {
 	}
 	more := len(st.Clusters) - len(cells)
 	shown := layout.Table{Columns: "  CLUSTER\tPARAMS\tNOW", Text: "NOW"}.Fitted(cells, width)
-	if lines = append(lines, strings.Split(strings.TrimSuffix(shown, "\n"), "\n")...); more > 0 {
+	lines = append(lines, strings.Split(strings.TrimSuffix(shown, "\n"), "\n")...)
+	if more > 0 {
 		add("… and %s that can begin; -o json has all", text.Plural(more, "more cluster"))
 	}
 	return lines

@@ -240,7 +240,8 @@ func guardLine(g *record.PlanGuard) string {
 func checksLine(list []record.PlanCheck) string {
 	checks := make([]string, len(list))
 	for i, c := range list {
-		if checks[i] = c.Check; c.Name != "" {
+		checks[i] = c.Check
+		if c.Name != "" {
 			checks[i] = c.Name + ": " + c.Check
 		}
 	}

@@ -165,10 +165,7 @@ func commandLine(c *record.LastCommand) string {
 	line := map[record.Verb]string{record.VerbPause: "paused", record.VerbResume: "resumed", record.VerbCancel: "cancelled", record.VerbRetry: "retried",
 		record.VerbApprove: "approved", record.VerbReject: "rejected"}[c.Verb]
 	line += optional(" by ", c.Actor)
-	if line += " at " + text.Time(c.TS); c.Reason != "" {
-		line += ": " + c.Reason
-	}
-	return line
+	return line + " at " + text.Time(c.TS) + optional(": ", c.Reason)
 }
 
 // waitingLine says what a run waits for. It leaves out the run's error, which has a line of its own.

@@ -175,7 +175,8 @@ func meter(counts map[record.NodeState]int, total, width int) string {
 	for _, entry := range entries {
 		sum += entry.count
 	}
-	if total = max(total, sum); total == 0 {
+	total = max(total, sum)
+	if total == 0 {
 		return "[" + strings.Repeat(" ", width) + "] "
 	}
 	var bar strings.Builder
