@@ -4,9 +4,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// In the run of a campaign, nodes stand for clusters. Data that does not show this by its code has campaign: true.
+// In the run of a campaign, nodes stand for clusters. If a code is for both kinds of run, its data has campaign: true in a campaign.
 
-// noun returns what the run that the data is about takes.
+// noun returns "cluster" if the data is about a campaign, and "node" otherwise.
 func (v values) noun() string {
 	if v["campaign"] == true {
 		return "cluster"
@@ -70,7 +70,7 @@ func needsText(v values) string {
 	return "is paused"
 }
 
-// clustersFailedText names the clusters without their errors, which are those of whole runs.
+// clustersFailedText names the clusters that failed. It leaves out their errors, because each is that of a whole run.
 func clustersFailedText(v values) string {
 	named := v.first("named", v.number("failed"), ", ", func(cluster values) string { return cluster.text("node") })
 	text := Plural(v.number("failed"), "cluster") + " failed" + optional(": ", named)
@@ -199,7 +199,7 @@ func lastText(w *record.Wait) string {
 	return text + ": " + waitText(w)
 }
 
-// clusterRule is the key that marks a wait or an error which is due to the document of the cluster.
+// clusterRule is the key that marks a wait or an error caused by the cluster's document.
 const clusterRule = "cluster_rule"
 
 // ruleText ends a text if a rule of the cluster is its reason.

@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// values reads the data of an error for its text.
+// values reads the data of an error, a wait or an event for its text.
 type values map[string]any
 
 func (v values) text(key string) string {
@@ -18,7 +18,7 @@ func (v values) text(key string) string {
 	return ""
 }
 
-// nested is the text of an error within the data.
+// nested returns the text of the error under key.
 func (v values) nested(key string) string {
 	data, ok := v[key].(map[string]any)
 	if !ok {
@@ -27,19 +27,19 @@ func (v values) nested(key string) string {
 	return nodeErrorText(errorOf(data))
 }
 
-// agentAddress is the URL of an agent; "" if it has no port.
+// agentAddress returns the URL of an agent, or "" if it has no port.
 func (v values) agentAddress() string { return record.AgentAddress(v.text("agent_url")) }
 
-// agentAt is " at URL" for an agent with a port.
+// agentAt returns " at URL" for an agent with a port.
 func (v values) agentAt() string { return optional(" at ", v.agentAddress()) }
 
-// agentCause is why an agent does not answer, and then its URL.
+// agentCause says why an agent does not answer, and adds its URL.
 func (v values) agentCause() string {
 	why, at := v.or("error", v.text("status_reason")), v.agentAddress()
 	if at == "" {
 		return Shorten(why)
 	}
-	if i := strings.LastIndex(why, " ("+at); i >= 0 && strings.HasSuffix(why, ")") { // errors of the agents' client end with it
+	if i := strings.LastIndex(why, " ("+at); i >= 0 && strings.HasSuffix(why, ")") { // errors of the agents' client already end with the URL
 		why = why[:i]
 	}
 	return strings.TrimSpace(Shorten(why) + " (" + at + ")")
@@ -53,7 +53,7 @@ func (v values) or(key, otherwise string) string {
 	return otherwise
 }
 
-// list is a list of texts, as "a, b or c".
+// list joins the texts under key, as "a, b or c".
 func (v values) list(key, last string) string {
 	all := v.strings(key)
 	if len(all) < 2 {
@@ -99,7 +99,7 @@ func (v values) first(key string, total int64, separator string, text func(item 
 	return strings.Join(texts, separator)
 }
 
-// number is a count; 0 if there is none.
+// number returns the count under key, or 0.
 func (v values) number(key string) int64 {
 	switch n := v[key].(type) {
 	case int:
@@ -112,7 +112,7 @@ func (v values) number(key string) int64 {
 	return 0
 }
 
-// errorOf is an error as data holds it.
+// errorOf returns the error that data holds.
 func errorOf(data map[string]any) *record.Error {
 	v := values(data)
 	e := &record.Error{Code: v.text("code"), Message: v.text("message")}

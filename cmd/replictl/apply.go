@@ -39,7 +39,7 @@ themselves, and runs refer to them.`,
 			if prune != (len(labels) > 0) {
 				return exit.Usagef("--prune and --label belong together: --prune --label repo=dba deletes what has the label and is in none of the files")
 			}
-			from.Recursive = from.Recursive || prune // a file that has moved into a subfolder is still there
+			from.Recursive = from.Recursive || prune // otherwise a document whose file has moved into a subfolder would be pruned
 			found, err := files.Read(t.Console, from, args)
 			if err != nil {
 				return err
@@ -96,8 +96,8 @@ func (a *applied) result() string {
 	return "unchanged"
 }
 
-// warnOf prints beside the output what is probably wrong with documents that are accepted, and what follows from today's defaults where a playbook
-// had earlier ones. Other formats than the table have it in them.
+// warnOf prints the warnings about accepted documents, and says what a playbook gains from the current defaults. It prints nothing for JSON and YAML,
+// which contain both.
 func (t *tool) warnOf(items []client.Applied) {
 	if !t.ForPeople() {
 		return
@@ -159,7 +159,7 @@ func (t *tool) validateFiles(ctx context.Context, found []client.File, offline b
 	}
 	items, err := c.Validate(ctx, found)
 	var answer *client.Error
-	if errors.As(err, &answer) { // the API answers both calls alike
+	if errors.As(err, &answer) { // the API uses the same message for apply
 		answer.Message = strings.TrimSuffix(answer.Message, "; nothing was stored")
 	}
 	return items, err
@@ -172,7 +172,7 @@ type validation struct {
 	Problems  []client.Problem `json:"problems"`
 }
 
-// printValidation prints a result, also where err is that there are problems; the exit code is 1 then.
+// printValidation prints the result for programs. If err lists problems, it prints them as the result, and the exit code is 1.
 func (t *tool) printValidation(items []client.Applied, err error) error {
 	var answer *client.Error
 	if err != nil && (!errors.As(err, &answer) || len(answer.Problems) == 0) {

@@ -31,7 +31,7 @@ func (t *tool) audit() *cobra.Command {
 			if since > 0 {
 				filter.Since = time.Now().Add(-since)
 			}
-			if cmd.Flags().Changed("cluster") { // else also what was refused, most of which is about no cluster
+			if cmd.Flags().Changed("cluster") { // the cluster of a context would hide most refusals, which name no cluster
 				filter.Cluster = t.settings.Cluster
 			}
 			limit := t.limitOf(cmd, filter.Limit)

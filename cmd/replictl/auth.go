@@ -146,7 +146,7 @@ func (t *tool) bind() *cobra.Command {
 	return t.complete.Args(cmd, lookup.Fixed(render.Names(record.Roles)...))
 }
 
-// removeByID takes away what has an id.
+// removeByID returns a command that removes a token or a binding by its id.
 func (t *tool) removeByID(use, short, done string, source lookup.Source, remove func(*client.Client, context.Context, string) error) *cobra.Command {
 	_, what, _ := strings.Cut(use, " ")
 	cmd := &cobra.Command{Use: use, Short: short, Args: usage.Needs(what),
@@ -163,12 +163,12 @@ func (t *tool) removeByID(use, short, done string, source lookup.Source, remove 
 	return t.complete.Args(cmd, source)
 }
 
-// byTokenName replaces the error that no token has an id, if tokens have it as their name.
+// byTokenName improves the error for an unknown token id. If valid tokens have that name, it suggests their ids.
 func (t *tool) byTokenName(ctx context.Context, c *client.Client, name string, err error) error {
 	if refused := new(client.Error); !errors.As(err, &refused) || refused.Code != render.NotFound {
 		return err
 	}
-	tokens, _ := c.Tokens(ctx) // the error is worth more than its hint
+	tokens, _ := c.Tokens(ctx) // if this fails, err is returned without a hint
 	var next []render.Suggestion
 	for i := range tokens {
 		if tokens[i].Name == name && tokens[i].Usable(time.Now()) {

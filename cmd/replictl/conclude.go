@@ -17,13 +17,13 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// flagWords is a message of the API in the words of the command line.
+// flagWords replaces the names of API fields in a message with the names of flags and arguments.
 func flagWords(message string) string {
 	return strings.NewReplacer("query.state: ", "--state: ", "query.selector: ", "--selector: ", "if_busy: fail", "--if-busy fail",
 		"query.permission: expected value to be", "PERMISSION must be", "body.role: expected value to be", "ROLE must be").Replace(message)
 }
 
-// conclude prints the error that cmd ended with, with what can be typed next, and returns the exit code.
+// conclude prints the error that cmd ended with, suggests what to type next, and returns the exit code.
 func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int {
 	if err == nil {
 		return exit.Done
@@ -59,13 +59,13 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 		return exit.Error
 	}
 	for _, p := range answer.Problems {
-		if p.Line > 0 { // the message names the others
+		if p.Line > 0 { // problems without a line are part of the message
 			t.NoteWrapped(fmt.Sprintf("%s:%d:%d: %s", cmp.Or(p.File, "playbook"), p.Line, p.Column, p.Message))
 		}
 	}
 	corrected := t.find.Correct(ctx, cmd, answer.Code)
 	t.NoteWrapped("replictl: " + corrected.Apply(flagWords(err.Error())))
-	if answer.Code == "" { // it is not in the form of the API's errors
+	if answer.Code == "" { // errors of the API have a code, so a proxy may have answered
 		t.conn.NoteProxy()
 	}
 	if corrected.Next == nil {
@@ -75,7 +75,7 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 	return exit.Error
 }
 
-// subjects returns the arguments of cmd as another command has to name the same things.
+// subjects returns the arguments of cmd for use in a suggestion. "last" keeps its --cluster, so that it names the same run.
 func (t *tool) subjects(cmd *cobra.Command) []string {
 	if usage.FirstArgument(cmd) == "RUN" && cmd.Flags().Arg(0) == lookup.LastRun && cmd.Flags().Changed("cluster") {
 		return []string{lookup.LastRun + " --cluster " + t.settings.Cluster}

@@ -97,7 +97,7 @@ current one.`,
 					return fmt.Errorf("read the token: %w", err)
 				}
 				set.Token, err = usage.VisibleLine(string(token))
-				if err == nil && set.Token == "" && tokenFile != os.DevNull { // that is how a token is removed
+				if err == nil && set.Token == "" && tokenFile != os.DevNull { // /dev/null removes the token
 					err = errors.New("the file is empty")
 				}
 				if err != nil {
@@ -118,7 +118,7 @@ func (t *tool) contextDelete() *cobra.Command {
 	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete a context", Args: usage.Needs("NAME"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			all, err := contexts.ReadAll(t.settings.ContextsFile)
-			if dev, ok := all.Contexts[args[0]]; ok && contexts.IsDev(args[0]) { // it was killed
+			if dev, ok := all.Contexts[args[0]]; ok && contexts.IsDev(args[0]) { // a replicore dev that was killed has left it behind
 				return contexts.DeleteDev(t.settings.ContextsFile, dev)
 			}
 			if err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// kind describes one kind of document, for the commands that all kinds share. Item is what its list returns, Document what its get returns.
+// kind describes one kind of document, for the commands that all kinds share. Its list returns Items, and its get returns a Document.
 type kind[Item, Document any] struct {
 	name  string        // such as freeze
 	names lookup.Source // for completion
@@ -34,7 +34,7 @@ type kind[Item, Document any] struct {
 	source              func(*Document) string // the text that was applied; nil if the server does not keep it
 
 	deleteHelp string
-	deleted    string // what the answer calls the deleted thing, before its name
+	deleted    string // what the answer calls the deleted document, if not name
 	delete     func(*client.Client, context.Context, string) error
 }
 

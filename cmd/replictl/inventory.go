@@ -47,7 +47,7 @@ cluster and node; role, status and attributes are there for relabelling, as __me
 	return cmd
 }
 
-// knownNodes are the nodes of the cluster that is asked for, or of all, without those that are disabled.
+// knownNodes returns the nodes of a cluster, or of all clusters if it is empty. It leaves out disabled nodes.
 func (t *tool) knownNodes(ctx context.Context, cluster string) ([]record.Node, error) {
 	c, err := t.conn.Client()
 	if err != nil {

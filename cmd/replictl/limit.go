@@ -6,7 +6,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 )
 
-// errNegativeLimit rejects a --limit that is no number of items.
+// errNegativeLimit rejects a --limit below 0.
 var errNegativeLimit = exit.Usagef("--limit cannot be negative; 0 lists all")
 
 // limitOf returns how many items a list shows; 0 is all. JSON and YAML have no default limit: a program would take a part for the whole.
@@ -17,7 +17,7 @@ func (t *tool) limitOf(cmd *cobra.Command, limit int) int {
 	return limit
 }
 
-// oneMore is the limit that finds out whether there are more items than limit; 0 is no limit.
+// oneMore returns the limit to ask the server for: one extra item shows whether there are more. 0 stays 0, which is no limit.
 func oneMore(limit int) int {
 	if limit == 0 {
 		return 0
@@ -25,7 +25,7 @@ func oneMore(limit int) int {
 	return limit + 1
 }
 
-// cutList is items without those above limit. It says that there are more.
+// cutList returns the first limit items. If there are more, it prints a note.
 func cutList[T any](t *tool, items []T, limit int, what string) []T {
 	if limit == 0 || len(items) <= limit {
 		return items

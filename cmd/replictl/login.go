@@ -23,7 +23,7 @@ import (
 const (
 	// loginPatience is how long somebody may take to confirm a login in the browser.
 	loginPatience = 10 * time.Minute
-	// loginEvery is how often it is asked whether somebody has.
+	// loginEvery is how often to check whether the login has been confirmed.
 	loginEvery = 2 * time.Second
 )
 
@@ -36,7 +36,7 @@ lasts 12 hours and is kept in the context. If there is no context, one named "de
 			if err != nil {
 				return err
 			}
-			t.settings.Token = access.NewTokenText() // of which the control plane only gets the hash
+			t.settings.Token = access.NewTokenText() // the control plane gets only its hash
 			c, err := t.conn.Client()
 			if err != nil {
 				return err
@@ -58,7 +58,7 @@ lasts 12 hours and is kept in the context. If there is no context, one named "de
 		}}
 }
 
-// ownContext is the context that a login is kept in, with the servers that are in use.
+// ownContext returns the context in which to keep a login. It creates the context if needed, and refuses one that is for other servers.
 func (t *tool) ownContext() (contexts.File, string, error) {
 	file, err := contexts.Read(t.settings.ContextsFile)
 	if err != nil {
@@ -124,7 +124,7 @@ func (t *tool) logout() *cobra.Command {
 			if kept.Token == "" {
 				return fmt.Errorf("nobody is logged in: the context has no token")
 			}
-			t.settings.Token = kept.Token // not that of RCTL_TOKEN
+			t.settings.Token = kept.Token // not the token in RCTL_TOKEN
 			c, err := t.conn.Client()
 			if err != nil {
 				return err

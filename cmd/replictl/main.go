@@ -25,10 +25,10 @@ func main() {
 	os.Exit(code)
 }
 
-// sizeOf is the size of the first of these files that is a terminal and reports one.
+// sizeOf returns the size of the first file that is a terminal and reports one.
 func sizeOf(files ...*os.File) (width, height int) {
 	for _, file := range files {
-		if width, height, err := term.GetSize(int(file.Fd())); err == nil && width > 0 && height > 0 { // 0 is not known
+		if width, height, err := term.GetSize(int(file.Fd())); err == nil && width > 0 && height > 0 { // 0 means unknown
 			return width, height
 		}
 	}

@@ -24,7 +24,7 @@ func (t *tool) node() *cobra.Command {
 	return cmd
 }
 
-// clientOfCluster is for commands about the nodes of one cluster.
+// clientOfCluster returns the client and the cluster for a command about nodes.
 func (t *tool) clientOfCluster(ctx context.Context) (c *client.Client, cluster string, err error) {
 	if cluster, err = t.find.ClusterFor(ctx, ""); err == nil {
 		c, err = t.conn.Client()
@@ -130,7 +130,7 @@ func (t *tool) nodeEnable() *cobra.Command {
 	return t.complete.Args(cmd, lookup.Nodes)
 }
 
-// changeNode changes a node, and prints what it is then.
+// changeNode changes a node, and prints its new state.
 func (t *tool) changeNode(ctx context.Context, node, state string, change func(c *client.Client, cluster string) error) error {
 	c, cluster, err := t.clientOfCluster(ctx)
 	if err != nil {

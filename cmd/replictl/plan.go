@@ -86,7 +86,7 @@ func (t *tool) readDraft(ctx context.Context, name string, flags startFlags) (dr
 	draft = found.Files[0]
 	parsed, err := playbook.Parse(draft.Name, draft.Data)
 	isCampaign := slices.ContainsFunc(parsed, func(p *playbook.Playbook) bool { return p.Name == name && p.Spec.IsCampaign() })
-	if (isCampaign || err != nil) && !t.settings.ClusterGiven { // the server names the problems, and may know more keys
+	if (isCampaign || err != nil) && !t.settings.ClusterGiven { // the server reports any problems, and may know newer keys
 		if isCampaign {
 			return draft, record.AllClusters, nil
 		}

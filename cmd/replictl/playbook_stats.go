@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxStatsRuns is the most runs that the API makes statistics of.
+// maxStatsRuns is the most runs that the API includes in statistics.
 const maxStatsRuns = 200
 
 func (t *tool) playbookStats() *cobra.Command {
@@ -37,7 +37,7 @@ one line for each. Only runs that have ended count.`,
 			}
 			stats, err := c.PlaybookStats(cmd.Context(), args[0], options)
 			if err == nil && len(stats.Runs) == 0 && options.Cluster != "" && !record.IsPattern(options.Cluster) {
-				_, err = c.Nodes(cmd.Context(), options.Cluster) // a cluster that is not known is an error, as for run list
+				_, err = c.Nodes(cmd.Context(), options.Cluster) // an unknown cluster is an error, as for run list
 			}
 			if err != nil {
 				return err

@@ -18,8 +18,8 @@ type labelled struct {
 	remove     func(context.Context, string) error
 }
 
-// prune deletes the documents with these labels that are not among those that were applied. It keeps those in hidden files, which
-// earlier versions applied.
+// prune deletes the documents that have these labels and were not just applied. It keeps documents in hidden files, because earlier versions applied
+// those files.
 func (t *tool) prune(ctx context.Context, c *client.Client, labels map[string]string, items []applied, hidden map[playbook.DocumentName]string) ([]applied, error) {
 	stored, err := pruned(ctx, c)
 	if err != nil {
@@ -51,7 +51,7 @@ func (t *tool) prune(ctx context.Context, c *client.Client, labels map[string]st
 	return items, nil
 }
 
-// pruned are all documents that act by themselves.
+// pruned returns all stored documents of the kinds that can be pruned.
 func pruned(ctx context.Context, c *client.Client) ([]labelled, error) {
 	schedules, err := c.Schedules(ctx)
 	if err != nil {

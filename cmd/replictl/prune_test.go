@@ -14,7 +14,7 @@ func freezeOf(name, labels string) string {
 	return "apiVersion: replicante.io/v1\nkind: Freeze\nmetadata: {name: " + name + ", labels: {" + labels + "}}\nspec: {clusters: [demo], reason: test}\n"
 }
 
-// TestPruneDeletesWhatARepositoryNoLongerHas and nothing that others own.
+// TestPruneDeletesWhatARepositoryNoLongerHas also checks that it deletes nothing that others own.
 func TestPruneDeletesWhatARepositoryNoLongerHas(t *testing.T) {
 	d := newOperator(t)
 	file := filepath.Join(t.TempDir(), "freezes.yaml")
@@ -35,7 +35,7 @@ func TestPruneDeletesWhatARepositoryNoLongerHas(t *testing.T) {
 	d.fails(exit.Usage, "belong together", "apply", "-f", file, "--label", "repo=dba")
 }
 
-// TestTheCommandsOfTheWorkflowWork runs those of examples/repository on a folder.
+// TestTheCommandsOfTheWorkflowWork runs the commands of examples/repository on a folder.
 func TestTheCommandsOfTheWorkflowWork(t *testing.T) {
 	text, err := os.ReadFile("../../examples/repository/playbooks.yml")
 	if err != nil {

@@ -35,7 +35,7 @@ type operator struct {
 	*apitest.Plane
 	t    *testing.T
 	url  string
-	file string // with a playbook
+	file string // has a playbook
 }
 
 func newOperator(t *testing.T) *operator {
@@ -60,7 +60,7 @@ func (d *operator) write(path, text string) {
 	}
 }
 
-// screen is written by the tool and read by the test meanwhile.
+// screen is a buffer that the test can read while replictl writes to it.
 type screen struct {
 	mu   sync.Mutex
 	text bytes.Buffer

@@ -40,7 +40,7 @@ The run of a campaign takes the same commands. Its nodes are clusters, and each 
 	return cmd
 }
 
-// clusterOnlyWithLast rejects --cluster beside the id of a run, which it would seem to confine to that cluster.
+// clusterOnlyWithLast rejects --cluster with the id of a run. The flag would seem to limit the command to that cluster, but it does not.
 func clusterOnlyWithLast(cmd *cobra.Command, args []string) error {
 	if cmd.Flags().Changed("cluster") && args[0] != lookup.LastRun {
 		return errors.New("--cluster only chooses which run is last; leave it out with the id of a run")
@@ -48,7 +48,7 @@ func clusterOnlyWithLast(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// withRun calls do with a client and the id of the run that a person names.
+// withRun calls do with a client and the id of the run that name stands for.
 func (t *tool) withRun(ctx context.Context, name string, do func(c *client.Client, runID string) error) error {
 	c, err := t.conn.Client()
 	if err != nil {
@@ -143,7 +143,7 @@ func (t *tool) runWatch() *cobra.Command {
 	cmd := &cobra.Command{Use: "watch RUN", Short: "Show a run until it ends", Args: usage.Needs("RUN"),
 		Long: "Show a run until it ends: live on a terminal, else one line per event. The exit code says how it ended.",
 		RunE: t.onRun(func(ctx context.Context, c *client.Client, runID string) error {
-			// A person sees that a run is paused, and may wait until somebody resumes it.
+			// On a terminal, keep watching a paused run: the person sees the pause, and may wait for a resume.
 			return watch.Run(ctx, t.conn, watch.Request{RunID: runID, Timeout: timeout, UntilBlocked: !t.Draws})
 		})}
 	cmd.Flags().DurationVar(&timeout, "wait-timeout", 0, "how long to watch, such as 10m (then exit code 6)")

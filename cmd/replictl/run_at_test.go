@@ -35,7 +35,7 @@ func TestARunIsStartedAtATimeListedAndRevoked(t *testing.T) {
 }
 
 func TestATimeZoneThatTheMachineLacksIsNotTakenForUTC(t *testing.T) {
-	now := time.Date(2026, 12, 22, 18, 30, 0, 0, time.UTC) // the local time of Go, if it cannot load TZ
+	now := time.Date(2026, 12, 22, 18, 30, 0, 0, time.UTC) // Go's local time is UTC if it cannot load TZ
 	for _, c := range []struct{ tz, at, want string }{
 		{"Europe/Rome", "03:00", "02:00"}, {":Asia/Kolkata\r", "2026-12-29 03:00", "21:30"}, {"", "03:00", "03:00"}, {"UTC0", "03:00", "03:00"},
 		{"Europe/Roma", "03:00", ""}, {"CET-1", "2026-12-29 03:00", ""}, {"CET-1", "+2h", "20:30"}, {"CET-1", "2026-12-29T03:00+01:00", "02:00"},

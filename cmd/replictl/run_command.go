@@ -73,7 +73,7 @@ func (l *ruleList) Set(given string) error {
 	return nil
 }
 
-// checkOverride refuses these flags without a reason.
+// checkOverride refuses --override-limit and --override without a reason.
 func checkOverride(limit bool, rules []record.Rule, reason string) error {
 	switch {
 	case limit && reason == "":
@@ -94,7 +94,7 @@ func (t *tool) runReject() *cobra.Command {
 		"Reject a run or a stage that waits for approval: the run ends CANCELLED. The work of earlier stages is not undone.\nWithout --stage, this rejects whatever waits now.")
 }
 
-// approvalCommand sends a command about a run, or a stage of it, that waits for its approval.
+// approvalCommand returns the command that approves or rejects a run or a stage.
 func (t *tool) approvalCommand(verb record.Verb, short, long string) *cobra.Command {
 	command, yes := record.Command{Verb: verb}, false
 	cmd := &cobra.Command{Use: string(verb) + " RUN", Short: short, Long: long, Args: usage.Needs("RUN"),
@@ -105,8 +105,9 @@ func (t *tool) approvalCommand(verb record.Verb, short, long string) *cobra.Comm
 	return t.complete.Args(cmd, lookup.Runs)
 }
 
-// decide approves or rejects what waits for that. Where no stage was given and one waits, the command names it: it is refused if the run has moved on,
-// and who repeats the command by mistake sees that it is about another stage now.
+// decide approves or rejects what waits for an approval. If a stage waits and none was given, decide names that stage in the command. The server then
+// refuses the command if the run has moved on. It also prints the stage, so that an operator who repeats the command by mistake sees that it is about
+// another stage.
 func (t *tool) decide(ctx context.Context, name string, command record.Command, yes bool) error {
 	return t.withRun(ctx, name, func(c *client.Client, runID string) error {
 		if command.Stage != "" {

@@ -42,7 +42,7 @@ func (t *tool) runList() *cobra.Command {
 			filter.States, filter.Limit = upper(filter.States), oneMore(limit)
 			items, err := t.find.RunsInSettings(cmd.Context(), c, filter)
 			if err == nil && len(items) == 0 && filter.Cluster != "" && !record.IsPattern(filter.Cluster) {
-				_, err = c.Nodes(cmd.Context(), filter.Cluster) // a cluster that is not known is an error, as for node list
+				_, err = c.Nodes(cmd.Context(), filter.Cluster) // an unknown cluster is an error, as for node list
 			}
 			if err != nil {
 				return err
@@ -93,7 +93,7 @@ func setPeriod(filter *client.RunFilter, since, until string, now time.Time) (er
 	return nil
 }
 
-// upper is the names of states as they are written, however they were typed.
+// upper returns the names of states in upper case.
 func upper(states []string) []string {
 	all := make([]string, len(states))
 	for i, state := range states {

@@ -62,7 +62,7 @@ They print both streams to standard output, and lines that begin with ==> to sta
 	return t.complete.Args(cmd, lookup.Runs, lookup.RunNodes)
 }
 
-// childLogs returns what the actions of a campaign's runs have printed, in one cluster or, without a name, in all.
+// childLogs returns the logs of a campaign's runs in the cluster name, or in all clusters if name is empty.
 func childLogs(ctx context.Context, c *client.Client, clusters []record.RunNode, name string) ([]render.ActionLog, error) {
 	logs := []render.ActionLog{}
 	for i := range clusters {

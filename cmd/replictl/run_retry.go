@@ -98,7 +98,7 @@ func (t *tool) retry(ctx context.Context, name string, command record.Command, w
 
 // showRetried shows the new run that a retry with another revision has started.
 func (t *tool) showRetried(ctx context.Context, c *client.Client, old string, run *record.Run, wait bool, timeout time.Duration) error {
-	applied, _ := c.WarnedPlaybook(ctx, run.Playbook.Name, run.Playbook.Revision) // the retry has succeeded, whatever can be read
+	applied, _ := c.WarnedPlaybook(ctx, run.Playbook.Name, run.Playbook.Revision) // the retry has succeeded even if this read fails
 	t.Warn(slices.Concat(applied.Warnings, run.Warnings))
 	if wait {
 		return watch.Run(ctx, t.conn, watch.Request{RunID: run.ID, Timeout: timeout, UntilBlocked: true})
@@ -106,7 +106,7 @@ func (t *tool) showRetried(ctx context.Context, c *client.Client, old string, ru
 	return t.Show(run, "run "+old+" stays as it ended; a new run does the nodes that it left, from their first step\n"+render.Started(run, render.MaxSuggestion))
 }
 
-// noteNewerRevisions names the playbooks that have been corrected since the run or campaign took its revisions.
+// noteNewerRevisions names the playbooks that have a newer revision than the run or campaign uses.
 func (t *tool) noteNewerRevisions(ctx context.Context, c *client.Client, run *record.Run) {
 	revisions := map[string]int64{run.Playbook.Name: run.Playbook.Revision}
 	note := "the run keeps revision %d of playbook %s; to have revision %d do what it leaves, once it has ended: replictl run retry %s --revision latest"
@@ -114,7 +114,7 @@ func (t *tool) noteNewerRevisions(ctx context.Context, c *client.Client, run *re
 		revisions, note = run.Campaign.Revisions, "the campaign keeps revision %d of playbook %s; to use revision %d: replictl run retry %s --revision latest"
 	}
 	for name, kept := range revisions {
-		if latest, err := c.Playbook(ctx, name, 0); err == nil && latest.Revision > kept { // the retry has succeeded, whatever can be read
+		if latest, err := c.Playbook(ctx, name, 0); err == nil && latest.Revision > kept { // the retry has succeeded even if this read fails
 			t.NoteWrapped(fmt.Sprintf(note, kept, name, latest.Revision, run.ID))
 		}
 	}

@@ -24,11 +24,11 @@ type startFlags struct {
 	reason      string
 	ifBusy      string
 	revision    int64
-	override    bool // freezes
+	override    bool // --override-freeze
 	pastLimit   bool
 	pastRules   []record.Rule
 	at          string
-	file        string // of a plan
+	file        string // only for plan
 	yes, wait   bool
 	waitTimeout time.Duration
 }
@@ -86,7 +86,7 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	if err != nil {
 		return err
 	}
-	// The revision that is confirmed is the one that is started.
+	// Pin the revision, so that the confirmed one is the one that starts.
 	found, err := c.WarnedPlaybook(ctx, name, flags.revision)
 	if err != nil {
 		return err
@@ -123,8 +123,7 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	return watch.Run(ctx, t.conn, watch.Request{RunID: run.ID, Timeout: flags.waitTimeout, UntilBlocked: true})
 }
 
-// readParams reads name=value. The values are sent as they are written: the server reads them by the types that the playbook
-// declares.
+// readParams reads params written as name=value. It sends the values as text: the server converts them to the types that the playbook declares.
 func readParams(given []string) (map[string]any, error) {
 	params := map[string]any{}
 	for _, text := range given {
@@ -149,7 +148,7 @@ func (t *tool) confirm(ctx context.Context, c *client.Client, applied *record.Pl
 		}
 		t.NoteLines(start.OfCampaign(&plan))
 	} else {
-		if err == nil { // otherwise the start itself gives the reason, or the warnings
+		if err == nil { // otherwise the start reports the error or the warnings
 			t.Warn(plan.Warnings)
 		}
 		nodes, err := c.Nodes(ctx, start.Cluster)
@@ -168,7 +167,8 @@ func (t *tool) confirm(ctx context.Context, c *client.Client, applied *record.Pl
 	return t.Ask(ctx, "Start it then? [y/N] ", "not scheduled")
 }
 
-// noNodes is an error of the API about the nodes of a cluster, for a command that is about more than these: that there are none has its own code then.
+// noNodes changes the code of a "not found" for a cluster's nodes to CodeNoNodes. After run start, "not found" would suggest that the playbook is
+// missing.
 func noNodes(err error) error {
 	var answer *client.Error
 	if !errors.As(err, &answer) || answer.Code != render.NotFound {
@@ -179,7 +179,7 @@ func noNodes(err error) error {
 	return &none
 }
 
-// openStates are the states of runs that have not ended.
+// openStates returns the states of runs that have not ended.
 func openStates() []string {
 	states := []string{}
 	for _, state := range record.RunStates {
@@ -190,7 +190,7 @@ func openStates() []string {
 	return states
 }
 
-// readAt is the time of --at; the zero time: it is not given.
+// readAt returns the time of --at, or the zero time if the flag is not given.
 func readAt(flags startFlags, now time.Time) (time.Time, error) {
 	if flags.at == "" {
 		return time.Time{}, nil
@@ -219,7 +219,7 @@ func readAt(flags startFlags, now time.Time) (time.Time, error) {
 	return at, nil
 }
 
-// startLater has a run started at a time, and says how that can be revoked.
+// startLater schedules a run for a later time, and says how to revoke it.
 func (t *tool) startLater(ctx context.Context, c *client.Client, start record.RunRequest, at time.Time) error {
 	s, err := c.StartLater(ctx, start, at)
 	if err != nil {

@@ -45,7 +45,7 @@ func TestSchedulesAndFreezesAreShownSuspendedAndDeleted(t *testing.T) {
 	contains(d.ok("schedule", "resume", "nightly"), "schedule nightly starts runs again, the next at 2", "00Z")
 	contains(d.ok("freeze", "list"), "sales", "from 2026-11-27T00:00:00Z until 2026-11-30T00:00:00Z", "peak")
 	contains(d.ok("freeze", "get", "sales"), "orders*")
-	for _, kind := range []string{"schedule", "freeze"} { // what is printed can be applied again, and changes nothing
+	for _, kind := range []string{"schedule", "freeze"} { // applying the printed document again changes nothing
 		name := map[string]string{"schedule": "nightly", "freeze": "sales"}[kind]
 		d.write(d.file, d.ok(kind, "get", name, "-o", "yaml"))
 		contains(d.ok("apply", "-f", d.file), "unchanged")

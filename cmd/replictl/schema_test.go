@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-// offline is an operator whose server does not exist.
+// offline returns an operator whose server does not exist.
 func offline(t *testing.T) *operator {
 	d := newOperator(t)
 	t.Setenv("RCTL_SERVER", "http://127.0.0.1:1")

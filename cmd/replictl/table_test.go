@@ -13,12 +13,12 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-// at is a terminal of so many columns.
+// at returns a terminal with this many columns.
 func at(columns int) console.Terminal {
 	return console.Terminal{Draws: true, Size: func() (int, int) { return columns, 40 }}
 }
 
-// busyCluster has nodes that are gone and do not answer, and a run in which two of them failed.
+// busyCluster has a node that is gone, one that does not answer, and a run in which two nodes have failed.
 func busyCluster(t *testing.T) *operator {
 	d := newOperator(t)
 	seen := time.Date(2026, 12, 21, 13, 21, 26, 0, time.UTC)

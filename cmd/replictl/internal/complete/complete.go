@@ -27,7 +27,7 @@ type Completer struct{ find *lookup.Finder }
 // New returns a completer that reads names with find.
 func New(find *lookup.Finder) *Completer { return &Completer{find} }
 
-// Args makes cmd complete its arguments: the first by the first of sources, and so on. One that is nil completes nothing.
+// Args makes cmd complete its arguments, each from the source at the same position. A nil source completes nothing.
 func (c *Completer) Args(cmd *cobra.Command, sources ...lookup.Source) *cobra.Command {
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) >= len(sources) || sources[len(args)] == nil {
@@ -44,8 +44,7 @@ func (c *Completer) Args(cmd *cobra.Command, sources ...lookup.Source) *cobra.Co
 // fileFlags are the flags whose values are files, which the shell completes.
 var fileFlags = []string{"ca-file", "config", "file", "token-file"}
 
-// Flags makes the flags of cmd and of all commands below it complete the values that they can have, and no files where they
-// have none.
+// Flags sets up completion for the flags of cmd and of all commands below it. Only fileFlags complete the names of files.
 func (c *Completer) Flags(cmd *cobra.Command) {
 	values := map[string][]string{"output": {"table", "json", "yaml"}, "log-format": {"text", "json"}, "if-busy": {"queue", "fail"},
 		"log-level": {"trace", "debug", "info", "warn", "error", "off"}, "state": stateNames(cmd),
@@ -83,7 +82,7 @@ func stateNames(cmd *cobra.Command) []string {
 	return render.Names(record.RunStates[:])
 }
 
-// inList completes one of words, after a comma too.
+// inList completes one of words, also after a comma.
 func inList(words []string) cobra.CompletionFunc {
 	return func(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 		before := typed[:strings.LastIndex(typed, ",")+1]
@@ -95,8 +94,7 @@ func inList(words []string) cobra.CompletionFunc {
 	}
 }
 
-// WithoutQuotes takes the quotes from the descriptions of flags, which name a value in the text of --help: completion shows them as
-// they are.
+// WithoutQuotes removes the backquotes from the descriptions of flags. --help uses them to name a value, but a shell would show them.
 func WithoutQuotes(cmd *cobra.Command) {
 	plain := func(flag *pflag.Flag) { flag.Usage = strings.ReplaceAll(flag.Usage, "`", "") }
 	cmd.PersistentFlags().VisitAll(plain)
@@ -122,7 +120,7 @@ func register(cmd *cobra.Command, flag string, complete cobra.CompletionFunc) {
 	}
 }
 
-// nodesOfFlag completes --node: with nodes of the run that is the argument, else of the cluster.
+// nodesOfFlag completes --node: with the nodes of the run for run retry, and with those of the cluster otherwise.
 func (c *Completer) nodesOfFlag(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	if cmd.Name() != "retry" {
 		return c.read(cmd, args, lookup.Nodes)
@@ -133,13 +131,13 @@ func (c *Completer) nodesOfFlag(cmd *cobra.Command, args []string, _ string) ([]
 	return c.read(cmd, args, lookup.RunNodes)
 }
 
-// read reads names. Where none can be had, the shell completes nothing.
+// read returns the names of source. If they cannot be read, the shell completes nothing.
 func (c *Completer) read(cmd *cobra.Command, args []string, source lookup.Source) ([]string, cobra.ShellCompDirective) {
 	nothing := cobra.ShellCompDirectiveNoFileComp
 	if err := c.find.Settings.Load(cmd.Flags()); err != nil {
 		return nil, nothing
 	}
-	c.find.Settings.Choice, c.find.Patience = "", time.Nanosecond // nothing is printed beside what is completed, and each server is asked once
+	c.find.Settings.Choice, c.find.Patience = "", time.Nanosecond // print no note, and ask each server only once
 	api, err := c.find.Client()
 	if err != nil {
 		return nil, nothing

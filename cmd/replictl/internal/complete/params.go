@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// params completes --param for the playbook that is the first argument: a name with =, and after that a value.
+// params completes --param for the playbook in the first argument: first a name with =, and then a value.
 func (c *Completer) params(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 	if len(args) == 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
@@ -39,7 +39,7 @@ func (c *Completer) params(cmd *cobra.Command, args []string, word string) ([]st
 	return found, directive
 }
 
-// paramNames are the params of a playbook that are not given yet, each with = and, as its description, its type.
+// paramNames returns the params that have not been given yet, as "name=". The description of each begins with its type.
 func paramNames(spec record.Document, given []string) []string {
 	var found []string
 	for _, p := range render.Items(spec, "params") {
@@ -60,7 +60,7 @@ func paramNames(spec record.Document, given []string) []string {
 	return found
 }
 
-// paramValues are the values of a param that are known: both of a bool, and of others the choices or the default that are one word.
+// paramValues returns the known values of a param: its choices, true and false for a bool, or else its default. It leaves out values that need quotes.
 func paramValues(spec record.Document, name string) []string {
 	for _, p := range render.Items(spec, "params") {
 		if choices, has := p["choices"].([]any); has && render.Field(p, "name") == name {

@@ -27,14 +27,14 @@ type Connection struct {
 	Connected *client.Client // nil until Client has succeeded
 }
 
-// Stream is called by the goroutine that follows the stream of events: interrupted with nil when the stream is open again,
-// waiting with "" when the control plane's store answers again.
+// Stream holds callbacks about a stream that the client follows. They run on the goroutine that follows it. Interrupted gets nil when the stream is
+// open again. Waiting gets "" when the primary store answers again.
 type Stream struct {
 	Interrupted func(error)
 	Waiting     func(message string)
 }
 
-// Client makes the client of the servers in the settings.
+// Client returns the client for the servers in the settings. The first call makes it.
 func (c *Connection) Client() (*client.Client, error) {
 	if c.Connected != nil {
 		return c.Connected, nil
@@ -59,7 +59,7 @@ func (c *Connection) Client() (*client.Client, error) {
 			}
 		},
 		Delayed: func(reason error, left time.Duration) {
-			if c.Stream.Interrupted == nil { // what shows a stream says so itself
+			if c.Stream.Interrupted == nil { // whoever follows a stream reports delays itself
 				c.Console.Note("%v; trying again for up to %s", reason, left.Round(time.Second))
 			}
 		},
@@ -76,7 +76,7 @@ func (c *Connection) Client() (*client.Client, error) {
 	return made, nil
 }
 
-// proxyLine says which proxy calls of the servers go through, or "" if they go through none. An answer such as 403 Forbidden may be the proxy's.
+// proxyLine names the proxy that calls to the servers go through, or returns "". An answer such as 403 Forbidden may come from that proxy.
 func proxyLine(servers []string, proxyOf func(*http.Request) (*url.URL, error)) string {
 	for _, server := range servers {
 		if !strings.Contains(server, "://") {

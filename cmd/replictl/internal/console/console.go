@@ -16,15 +16,15 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Terminal is what the tool reads from and writes to.
+// Terminal is what replictl reads from and writes to.
 type Terminal struct {
 	In       io.Reader
 	Out, Err io.Writer
-	Asks     bool              // there is a person who can answer questions
-	Draws    bool              // out can be drawn on
-	DrawsErr bool              // err can be drawn on
+	Asks     bool              // a person can answer questions
+	Draws    bool              // Out is a terminal that can be drawn on
+	DrawsErr bool              // Err is a terminal that can be drawn on
 	Size     func() (int, int) // columns and lines
-	Now      func() time.Time  // nil: the clock
+	Now      func() time.Time  // nil means the real clock
 }
 
 // Console is the terminal of one invocation. Results go to Out, in the chosen format. Notes go to Err.
@@ -45,7 +45,7 @@ func New(t Terminal) *Console {
 	return &Console{Terminal: t, results: results}
 }
 
-// output is where the tool writes its results. It keeps the first error.
+// output is a writer that keeps its first error.
 type output struct {
 	io.Writer
 	err error
@@ -65,7 +65,7 @@ func (c *Console) OutputError() error { return c.results.err }
 // ForPeople reports whether results are printed as text, and not as JSON or YAML.
 func (c *Console) ForPeople() bool { return c.Format == "table" }
 
-// Width returns the columns of Out, or otherwise if Out is not a terminal.
+// Width returns the columns of Out. It returns otherwise if Out is not a terminal.
 func (c *Console) Width(otherwise int) int {
 	if !c.Draws {
 		return otherwise
@@ -125,6 +125,7 @@ func (c *Console) PrintDocument(manifest record.Manifest, source string) error {
 	return err
 }
 
+// Printf prints a line of output, escaped.
 func (c *Console) Printf(format string, args ...any) {
 	_, _ = io.WriteString(c.Out, layout.EscapedLines(fmt.Sprintf(format+"\n", args...)))
 }
@@ -144,7 +145,7 @@ func (c *Console) NoteWrapped(text string) {
 	}
 }
 
-// NoteLines prints lines beside the output. A line break inside a line starts a new line.
+// NoteLines prints lines beside the output.
 func (c *Console) NoteLines(lines []string) {
 	for _, line := range lines {
 		c.Note("%s", line)
@@ -158,7 +159,7 @@ func (c *Console) Suggest(suggestions ...render.Suggestion) {
 	}
 }
 
-// Warn prints warnings beside the output.
+// Warn prints each warning beside the output, unless it has been shown before.
 func (c *Console) Warn(warnings []record.Error) {
 	for _, w := range warnings {
 		if !slices.Contains(c.warned, w.Message) {
@@ -168,11 +169,11 @@ func (c *Console) Warn(warnings []record.Error) {
 	}
 }
 
-// Ask asks a person. The error says otherwise where the answer is not yes.
+// Ask asks a person a question. If the answer is not yes, it returns an error with the message otherwise.
 func (c *Console) Ask(ctx context.Context, question, otherwise string) error {
 	_, _ = fmt.Fprint(c.Err, question)
 	lines := make(chan string, 1)
-	go func() { // nobody can wait for it: a read of a terminal cannot be interrupted and ends with the process
+	go func() { // nobody waits for it: a read from a terminal cannot be interrupted, so it ends with the process
 		line, _ := bufio.NewReader(c.In).ReadString('\n')
 		lines <- line
 	}()

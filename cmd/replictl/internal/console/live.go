@@ -13,6 +13,7 @@ type Live struct {
 	drawn int // lines of the last picture
 }
 
+// Draw replaces the last picture. It cuts a picture that is higher than the terminal.
 func (l *Live) Draw(lines func(width int) []string) {
 	width, height := l.Size()
 	picture := lines(width)

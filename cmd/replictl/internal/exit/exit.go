@@ -21,7 +21,7 @@ const (
 	Interrupted = 130 // Interrupted with Ctrl-C. The run continues.
 )
 
-// Status is an error that decides the exit code. One without err is not printed. Next is what can be typed next.
+// Status is an error that decides the exit code. If Err is nil, no message is printed. Next suggests what to type next.
 type Status struct {
 	Code int
 	Err  error
@@ -37,11 +37,12 @@ func (e *Status) Error() string {
 
 func (e *Status) Unwrap() error { return e.Err }
 
+// Usagef returns a Status with the code Usage.
 func Usagef(format string, args ...any) error {
 	return &Status{Code: Usage, Err: fmt.Errorf(format, args...)}
 }
 
-// Of is the exit of a command that waited for run.
+// Of returns the status of a command that has waited for run. It is nil if the run is DONE.
 func Of(run record.Run) error {
 	switch run.State {
 	case record.RunDone:

@@ -25,22 +25,22 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// Limits of what is read, so that a wrong folder, such as /, ends in an error.
+// Limits on what is read. They make a wrong folder, such as /, end in an error.
 const (
 	maxFiles       = 10_000
 	maxFolders     = 10_000
 	maxFolderDepth = 32
 	maxTotalText   = 64 << 20
-	maxFileName    = 255 // bytes that the API accepts
+	maxFileName    = 255 // the most bytes that the API accepts
 )
 
 // Sources are the files and folders that a command reads, as they were typed.
 type Sources struct {
-	Values    []string // of -f
+	Values    []string // the values of -f
 	Recursive bool
 }
 
-// Set is files with documents, and what was left out of their folders.
+// Set holds the files that were read, and the names of the hidden files that were skipped.
 type Set struct {
 	console *console.Console
 	Files   []client.File
@@ -49,13 +49,13 @@ type Set struct {
 	seen    map[string]bool // files by their real paths
 }
 
-// firstVisit reports whether a file is found for the first time. Links, and folders that are named beside their files, lead to it again.
+// firstVisit records a file, and reports whether it is new. A link can lead to a file twice, and so can naming both a file and its folder.
 func (s *Set) firstVisit(path string) bool {
 	resolved, err := filepath.EvalSymlinks(path)
 	if err == nil {
 		resolved, err = filepath.Abs(resolved)
 	}
-	if err != nil { // a pipe, or reading it fails with the reason
+	if err != nil { // it is a pipe, or the read will report the error
 		return true
 	}
 	first := !s.seen[resolved]
@@ -89,15 +89,15 @@ func Read(c *console.Console, s Sources, args []string) (*Set, error) {
 	return all, nil
 }
 
-// splitNames returns the names in a value of -f. A value that is the name of a file is that file, whatever it contains; others may be
-// several names, separated by commas and quoted as in CSV.
+// splitNames returns the names in a value of -f. If a file has exactly that name, the value is that file. Otherwise it may be several names, separated
+// by commas and quoted as in CSV.
 func splitNames(value string) ([]string, error) {
 	if _, err := os.Lstat(value); err == nil || !strings.ContainsAny(value, `,"`) {
 		return []string{value}, nil
 	}
 	names, err := csv.NewReader(strings.NewReader(value)).Read()
 	if err != nil {
-		return []string{value}, nil // reading it fails with the reason
+		return []string{value}, nil // the read will report the error
 	}
 	if slices.Contains(names, "") {
 		return nil, exit.Usagef("--file has an empty value in %q; leave it out, or give it one", value)
@@ -166,8 +166,8 @@ func fileHint(path string) string {
 	return ""
 }
 
-// hasOnlyComments reports whether a text has comments and no document. An empty file is an error, even in a folder: what should have written it has
-// probably failed, and --prune would delete what it had.
+// hasOnlyComments reports whether a text has comments and no document. An empty file does not count: it is an error, even in a folder. The program
+// that should have written it has probably failed, and --prune would delete its documents.
 func hasOnlyComments(text []byte) bool {
 	if len(bytes.TrimSpace(text)) == 0 {
 		return false
@@ -188,7 +188,7 @@ func (s *Set) addFile(path string) error {
 	return s.add(path, file)
 }
 
-// add reads a file. The server might refuse one that is too large without having read its name.
+// add reads a file and checks its size. The server could refuse a large file before it has read the name, so its error would not name the file.
 func (s *Set) add(name string, from io.Reader) error {
 	data, err := io.ReadAll(io.LimitReader(from, record.MaxPlaybookText+1))
 	if err != nil {
@@ -205,7 +205,7 @@ func (s *Set) add(name string, from io.Reader) error {
 	return nil
 }
 
-// sentName is a path as the API accepts it in messages: printable, and without its beginning if it is too long.
+// sentName returns a path as the API accepts it. It escapes the path, and cuts off the beginning if it is too long.
 func sentName(path string) string {
 	path = layout.Escaped(path)
 	if len(path) <= maxFileName {
@@ -225,7 +225,7 @@ func unreadable(name string, err error) error {
 	return fmt.Errorf("read %s: %w", name, err)
 }
 
-// InHidden returns the paths of hidden files by the documents in them. Hidden files that cannot be read are not the user's documents.
+// InHidden maps each schedule, freeze and cluster in a hidden file to the path of that file. It ignores files that it cannot read or parse.
 func (s *Set) InHidden() map[playbook.DocumentName]string {
 	found := map[playbook.DocumentName]string{}
 	for _, path := range s.hidden {

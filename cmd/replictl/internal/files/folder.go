@@ -9,17 +9,17 @@ import (
 	"strings"
 )
 
-// folder is what a search finds in a folder.
+// folder holds the result of searching a folder.
 type folder struct {
-	paths  []string // of files to read, in the order of their names
-	hidden []string // of hidden files with the same extensions
+	paths  []string // the files to read, in the order of their names
+	hidden []string // hidden files with the same extensions
 	root   string
 	below  []string        // subfolders that were not searched
 	seen   map[string]bool // folders by their real paths
 }
 
-// findFiles finds the .yaml, .yml and .json files in a folder, with recursive also those in its subfolders. Hidden files and folders, whose
-// names begin with a dot or with ~$, belong to editors, linters and version control. Links are followed, each folder is searched once.
+// findFiles finds the .yaml, .yml and .json files in a folder, and in its subfolders if recursive is set. It skips names that begin with a dot or with
+// ~$: they belong to editors, linters and version control. It follows links, and searches each folder once.
 func findFiles(root string, recursive bool) (*folder, error) {
 	f := &folder{root: root, seen: map[string]bool{}}
 	absolute, err := filepath.Abs(root)
@@ -69,7 +69,7 @@ func (f *folder) search(path, real string, recursive bool, depth int) error {
 		}
 		info, err := os.Stat(below)
 		switch {
-		case err != nil && !document && !recursive: // a link to nothing; with recursive, it could be to a folder that is not there now
+		case err != nil && !document && !recursive: // a broken link; with recursive it is an error, because it may stand for a missing folder
 		case err != nil:
 			return unreadable(below, err)
 		case info.IsDir() && !recursive:
@@ -90,7 +90,7 @@ func (f *folder) search(path, real string, recursive bool, depth int) error {
 	return nil
 }
 
-// searchBelow searches a subfolder, or the folder that a link leads to. A link to a folder that contains the link leads to nothing new.
+// searchBelow searches a subfolder, or the folder that a link leads to. It skips a link to one of the link's own parents.
 func (f *folder) searchBelow(path, real string, entry fs.DirEntry, depth int) error {
 	if entry.Type()&fs.ModeSymlink != 0 {
 		target, err := filepath.EvalSymlinks(real)

@@ -10,8 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Validate checks documents as a server does, as far as that needs nothing that a server has stored. Unchecked are the
-// schedules whose playbook is not among the files: their params and where are not checked.
+// Validate checks documents as a server does, except for checks that need stored data. Unchecked names the schedules whose playbook is not among the
+// files: their params and where cannot be checked.
 func Validate(files []client.File) (items []client.Applied, unchecked []string, err error) {
 	var problems record.Problems
 	var schedules []*playbook.Schedule

@@ -17,7 +17,7 @@ type hostGroup struct {
 	Hosts []string `json:"hosts"`
 }
 
-// Ansible is what Ansible reads of a program that is an inventory.
+// Ansible returns the nodes as a dynamic inventory.
 func Ansible(nodes []record.Node) map[string]any {
 	clustersOf := map[string]int{}
 	for i := range nodes {
@@ -53,7 +53,7 @@ func Ansible(nodes []record.Node) map[string]any {
 
 var notInGroups = regexp.MustCompile(`[^a-z0-9]+`)
 
-// groupName is a name that Ansible accepts for a group, "" where there is no value.
+// groupName returns a group name that Ansible accepts, or "" if value is empty.
 func groupName(kind, value string) string {
 	if value == "" {
 		return ""
@@ -61,7 +61,7 @@ func groupName(kind, value string) string {
 	return kind + "_" + notInGroups.ReplaceAllString(strings.ToLower(value), "_")
 }
 
-// machineOf is the host of the URL at which the agent of a node is reached. If the agent has no port, it is what that reports of its machine.
+// machineOf returns the host in the URL of a node's agent. For an agent without a port, it returns the host that the agent reports.
 func machineOf(n *record.Node) string {
 	agent, err := url.Parse(record.AgentAddress(n.AgentURL))
 	if err != nil || agent.Hostname() == "" {
@@ -70,10 +70,10 @@ func machineOf(n *record.Node) string {
 	return agent.Hostname()
 }
 
-// hostName matches only what neither Ansible nor ssh could take for anything but a host: agents report the names.
+// hostName matches only names that Ansible and ssh always read as a host. Agents report these names, so they are not trusted.
 var hostName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9.-]*$`)
 
-// reportedHost picks from the name and the addresses of a machine: a name with a domain, else the first address, else a short name.
+// reportedHost picks a host from the name and the addresses of a machine. It prefers a name with a domain, then the first address, then a short name.
 func reportedHost(machine string) string {
 	var name string
 	for i, word := range strings.Fields(machine) {
@@ -90,7 +90,7 @@ func reportedHost(machine string) string {
 	return name
 }
 
-// untemplated marks texts that Ansible would take for templates: agents report them, and templates can run programs where Ansible runs.
+// untemplated marks texts that Ansible would run as templates. Agents report these texts, and a template can run programs on Ansible's machine.
 func untemplated(value any) any {
 	switch value := value.(type) {
 	case string:
@@ -121,6 +121,7 @@ type target struct {
 
 var notInLabels = regexp.MustCompile(`[^a-zA-Z0-9_]+`)
 
+// Prometheus returns the nodes as targets for file_sd_configs.
 func Prometheus(nodes []record.Node, port int) []target {
 	all := []target{}
 	for i := range nodes {

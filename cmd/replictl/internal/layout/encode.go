@@ -12,9 +12,9 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// JSON is a value on one line.
+// JSON returns a value as JSON on one line.
 func JSON(value any) string {
-	text, _ := json.Marshal(value) // of an answer, which was JSON
+	text, _ := json.Marshal(value) // the value comes from an answer, which was JSON
 	return string(text)
 }
 
@@ -31,7 +31,7 @@ func WriteJSON(w io.Writer, value any) error {
 	return err
 }
 
-// EscapedJSON is JSON whose strings are escaped: outside them only spaces and line breaks could be.
+// EscapedJSON escapes the unprintable characters in JSON text. It keeps line breaks, the only such characters outside strings.
 func EscapedJSON(text string) string {
 	if !strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && notPrinted(r) }) {
 		return text
@@ -51,7 +51,7 @@ func EscapedJSON(text string) string {
 	return out.String()
 }
 
-// WriteYAML writes JSON as YAML, in its order. What YAML readers disagree about is quoted.
+// WriteYAML writes value as YAML, with the names and the order of its JSON. It quotes values that YAML readers disagree about.
 func WriteYAML(w io.Writer, value any) error {
 	text, err := json.Marshal(value)
 	if err != nil {
@@ -76,7 +76,7 @@ func WriteYAML(w io.Writer, value any) error {
 	return err
 }
 
-// yamlNode is the next value of decoder.
+// yamlNode reads the next value from decoder.
 func yamlNode(decoder *json.Decoder) (*yaml.Node, error) {
 	token, err := decoder.Token()
 	if err != nil {
@@ -88,7 +88,7 @@ func yamlNode(decoder *json.Decoder) (*yaml.Node, error) {
 		if value == '{' {
 			node = &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}
 		}
-		for decoder.More() { // keys of objects are tokens, as their values are
+		for decoder.More() { // the keys of an object are tokens too
 			child, err := yamlNode(decoder)
 			if err != nil {
 				return nil, err
@@ -121,9 +121,10 @@ func yamlString(text string) *yaml.Node {
 	return node
 }
 
+// NotPrintedInYAML reports whether r is unprintable. Line breaks and tabs count as printable.
 func NotPrintedInYAML(r rune) bool { return r != '\n' && r != '\t' && notPrinted(r) }
 
-// escapedYAML is YAML of writeYAML without characters that are not printed: they are in strings between double quotes only.
+// escapedYAML escapes the unprintable characters in the output of WriteYAML. They occur only in double-quoted strings.
 func escapedYAML(text string) string {
 	if !strings.ContainsFunc(text, NotPrintedInYAML) {
 		return text

@@ -7,8 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// Escaped is text without what could move a terminal's cursor or hide or turn its text: such characters are written as in Go, \x1b
-// for example.
+// Escaped escapes the characters that could move a terminal's cursor, or hide or reverse its text. It writes them as Go does, such as \x1b.
 func Escaped(text string) string {
 	if !strings.ContainsFunc(text, notPrinted) && utf8.ValidString(text) {
 		return text
@@ -46,7 +45,7 @@ func escapedBetween(text, separator string) string {
 	return strings.Join(parts, separator)
 }
 
-// ShellWord is a word as a shell has to read it.
+// ShellWord quotes a word for a shell if it needs quotes.
 func ShellWord(word string) string {
 	plain := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:=,@%+", r)

@@ -8,26 +8,26 @@ import (
 	"github.com/mattn/go-runewidth"
 )
 
-// Table is how a list of things is shown: its columns, and how they give way on a terminal that is too narrow for them.
+// Table describes the columns of a list, and how they give way on a narrow terminal.
 type Table struct {
-	// columns are their names, separated by tabs. The first one names the things and is never cut.
+	// Columns are the names, separated by tabs. The first column names the items, and is never cut.
 	Columns string
-	// runs is true where the first column has ids of runs: a beginning that no other run has is enough for every command.
+	// Runs is true if the first column has ids of runs. They may be shortened, because every command accepts a unique prefix.
 	Runs bool
-	// text is the column of long texts, which move below their rows.
+	// Text names the column with long texts. They move below their rows.
 	Text string
-	// spare are the columns that are left out, the least important one first.
+	// Spare names the columns that may be left out, the least important first.
 	Spare []string
 }
 
 const (
-	// minRunID is how much of a run's id is left at least: the time of its creation in milliseconds.
+	// minRunID is the shortest prefix of a run's id that is shown. It holds the time of creation in milliseconds.
 	minRunID = len("01a298c5-56ab")
-	// minColumn is the width to which a column is cut at most.
+	// minColumn is the smallest width to which a column is cut.
 	minColumn = 8
 )
 
-// Fitted are the lines of a table with these rows, of at most width columns of a terminal where that is possible; 0 is any width.
+// Fitted returns the table with these rows, in at most width columns if that is possible. A width of 0 is unlimited.
 func (t Table) Fitted(cells [][]string, width int) string {
 	names := strings.Split(t.Columns, "\t")
 	lines := append([][]string{slices.Clone(names)}, cells...)
@@ -93,16 +93,16 @@ func widthsOf(lines [][]string) (widths []int) {
 	return widths
 }
 
-// excess is by how much a table is wider than a terminal.
+// excess returns by how many columns a table is wider than width.
 func excess(lines [][]string, width int) int {
-	all := -2 // after the last column
+	all := -2 // no gap follows the last column
 	for _, column := range widthsOf(lines) {
 		all += column + 2
 	}
 	return all - width
 }
 
-// shortenIDs leaves as much of the ids in the first column as tells them from each other.
+// shortenIDs cuts the ids in the first column to the shortest length that tells them apart.
 func shortenIDs(lines [][]string) {
 	beginning := func(id string, size int) string { return id[:min(size, len(id))] }
 	size := minRunID
@@ -123,7 +123,7 @@ func shortenIDs(lines [][]string) {
 	}
 }
 
-// cutWidest makes a table narrower by so much: it cuts its widest columns, but the first.
+// cutWidest makes a table narrower by excess columns. It cuts the widest columns, but never the first.
 func cutWidest(lines [][]string, excess int) {
 	widths := widthsOf(lines)
 	for ; excess > 0 && len(widths) > 1; excess-- {
@@ -159,7 +159,7 @@ func List[T any](t Table, items []T, row func(*T) []string) Listing {
 	}
 }
 
-// Rows are lines of columns, which are aligned by what they take on a terminal. Cells may contain any text.
+// Rows aligns cells in columns, by their width on a terminal. Cells may contain any text: it escapes them in place.
 func Rows(lines [][]string) string {
 	escapeCells(lines)
 	widths := widthsOf(lines)
@@ -177,6 +177,7 @@ func Rows(lines [][]string) string {
 	return out.String()
 }
 
+// Dash returns text, or "-" if it is empty.
 func Dash(text string) string {
 	if text == "" {
 		return "-"
@@ -184,6 +185,7 @@ func Dash(text string) string {
 	return text
 }
 
+// When returns a time in RFC 3339, or "-" if there is none.
 func When(ts *time.Time) string {
 	if ts == nil || ts.IsZero() {
 		return "-"

@@ -8,7 +8,7 @@ import (
 	"github.com/mattn/go-runewidth"
 )
 
-// Cut makes text one line that takes at most width columns of a terminal.
+// Cut returns text as one escaped line of at most width columns.
 func Cut(text string, width int) string {
 	text = Escaped(strings.Map(func(r rune) rune {
 		if unicode.IsSpace(r) {
@@ -22,8 +22,8 @@ func Cut(text string, width int) string {
 	return runewidth.Truncate(text, max(width, 0), "…")
 }
 
-// Wrap makes text lines that take at most width columns of a terminal, broken between words; at most so many, 0 for as many as there
-// are. Those after the first are indented more.
+// Wrap breaks text between words, into lines of at most width columns. It makes at most most lines, and cuts the last one. It indents the lines after
+// the first.
 func Wrap(text string, width, most int) []string {
 	text = OneLine(text)
 	if runewidth.StringWidth(text) <= width {
@@ -58,7 +58,7 @@ func Wrap(text string, width, most int) []string {
 	return append(lines, line)
 }
 
-// OneLine is text as one line of any width.
+// OneLine returns text as one escaped line of any width.
 func OneLine(text string) string { return Cut(text, 6*len(text)) }
 
 // Unbounded lets Wrap make as many lines as the text needs.

@@ -16,13 +16,14 @@ import (
 )
 
 const (
-	// clustersTimeout is how long a command that needs a cluster waits for the names of those that exist.
+	// clustersTimeout is how long a command waits for the list of clusters.
 	clustersTimeout = 5 * time.Second
-	// maxOffered is how many clusters a refusal offers with a command line for each.
+	// maxOffered is the most clusters for which an error suggests a command line each.
 	maxOffered = 5
 )
 
-// ClusterFor is chosenCluster for the start of a playbook or a campaign. Only --cluster narrows a campaign.
+// ClusterFor returns the cluster that a command works on: the one in the settings, or else the only one that the caller can see. Name is the playbook
+// or campaign to start, or "". A campaign is for all clusters unless --cluster is given.
 func (f *Finder) ClusterFor(ctx context.Context, name string) (string, error) {
 	if f.Settings.Cluster != "" && (name == "" || f.Settings.ClusterGiven) {
 		return f.Settings.Cluster, nil
@@ -68,7 +69,7 @@ func (f *Finder) ClusterFor(ctx context.Context, name string) (string, error) {
 	return f.Settings.Cluster, nil
 }
 
-// isCampaign reports whether a name, which may be empty, is that of a campaign. If the server refuses to say, it refuses the start too.
+// isCampaign reports whether name, which may be empty, is a campaign. It ignores "not found" and "forbidden": the start reports them.
 func (f *Finder) isCampaign(ctx context.Context, c *client.Client, name string) (bool, error) {
 	if name == "" {
 		return false, nil
@@ -80,7 +81,7 @@ func (f *Finder) isCampaign(ctx context.Context, c *client.Client, name string) 
 	return record.IsCampaign(found.Spec), err
 }
 
-// withCluster are the command line that was typed with each of some clusters, or with a place for one of many.
+// withCluster suggests the typed command line with each of the clusters. If there are many, it suggests one line with a placeholder.
 func (f *Finder) withCluster(names []string) []render.Suggestion {
 	words := make([]string, len(f.Typed))
 	for i, word := range f.Typed {

@@ -14,14 +14,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Correction is what a refusal gains when the names of its command line are compared with those that exist.
+// Correction improves the error of a command whose line has a mistyped name.
 type Correction struct {
 	hint string              // ends the message
-	Next []render.Suggestion // if there are any, they replace those for the code of the error
+	Next []render.Suggestion // if set, these replace the suggestions for the error's code
 }
 
-// Correct finds the name that a refused command has mistyped. It reads the lists that completion reads, so it tells nothing that the caller may
-// not see. If they cannot be read, the correction is empty.
+// Correct finds the mistyped name in a refused command. It reads the same lists as completion, so it reveals nothing that the caller may not see. If
+// it cannot read them, the correction is empty.
 func (f *Finder) Correct(ctx context.Context, cmd *cobra.Command, code string) Correction {
 	if !slices.Contains([]string{render.NotFound, record.CodePlaybookNotFound, record.CodeUnknownNodes, record.CodeNoSuchNode}, code) || f.Connected == nil {
 		return Correction{}
@@ -96,7 +96,7 @@ func (f *Finder) correctRun(ctx context.Context, run string, nodes []string) Cor
 	return Correction{hint: nodesHint(nodes, known), Next: []render.Suggestion{render.Suggest("see the nodes of the run", "run nodes "+id)}}
 }
 
-// Existing returns the names of a source without their descriptions, or none if they cannot be read. The tool must be connected.
+// Existing returns the names of a source without their descriptions, or none if they cannot be read. Client must have succeeded before.
 func (f *Finder) Existing(ctx context.Context, source Source, args ...string) []string {
 	found, err := source(ctx, f, f.Connected, args)
 	if err != nil {
@@ -108,7 +108,7 @@ func (f *Finder) Existing(ctx context.Context, source Source, args ...string) []
 	return found
 }
 
-// nodesHint is the nameHint of the first node that has one.
+// nodesHint returns a hint for the first node that is mistyped, or "".
 func nodesHint(nodes, known []string) string {
 	for _, node := range nodes {
 		if strings.ContainsAny(node, ", ") {
@@ -121,7 +121,7 @@ func nodesHint(nodes, known []string) string {
 	return ""
 }
 
-// Apply returns a message of the API with the hint, unless it has one of its own.
+// Apply adds the hint to a message of the API, unless the message has its own.
 func (c Correction) Apply(message string) string {
 	if c.hint == "" || strings.Contains(message, "did you mean") {
 		return message

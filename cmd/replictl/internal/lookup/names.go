@@ -19,10 +19,10 @@ type Finder struct {
 	Typed []string // the words of the command line
 }
 
-// Source reads the names that may be typed, each with a description after a tab, or without.
+// Source reads the names that may be typed. A tab and a description may follow each name.
 type Source func(ctx context.Context, f *Finder, c *client.Client, args []string) ([]string, error)
 
-// Fixed completes words that never change.
+// Fixed returns a source of words that never change.
 func Fixed(words ...string) Source {
 	return func(context.Context, *Finder, *client.Client, []string) ([]string, error) {
 		return slices.Clone(words), nil
@@ -66,7 +66,7 @@ func Freezes(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]st
 	return namesOf(items, func(f *record.Freeze) string { return f.Name }), err
 }
 
-// Nodes are the nodes of the cluster that is named, or of the only one.
+// Nodes lists the nodes of the cluster in the settings, or else of the only cluster.
 func Nodes(ctx context.Context, f *Finder, c *client.Client, _ []string) ([]string, error) {
 	cluster := f.Settings.Cluster
 	if cluster == "" {
@@ -80,6 +80,7 @@ func Nodes(ctx context.Context, f *Finder, c *client.Client, _ []string) ([]stri
 	return namesOf(items, func(n *record.Node) string { return n.NodeID + "\t" + string(n.Status) }), err
 }
 
+// Runs lists "last" and the newest runs.
 func Runs(ctx context.Context, f *Finder, c *client.Client, _ []string) ([]string, error) {
 	items, err := c.Runs(ctx, client.RunFilter{Cluster: f.Settings.Cluster, Limit: listedRuns})
 	found := []string{LastRun}
@@ -89,12 +90,12 @@ func Runs(ctx context.Context, f *Finder, c *client.Client, _ []string) ([]strin
 	return found, err
 }
 
-// RunNodes are the nodes of the run that is the first argument.
+// RunNodes lists the nodes of the run in the first argument.
 func RunNodes(ctx context.Context, f *Finder, c *client.Client, args []string) ([]string, error) {
 	return namesInRun(ctx, f, c, args, func(*record.RunNode) bool { return true })
 }
 
-// ResolvableNodes are those of them that can be resolved.
+// ResolvableNodes lists those of RunNodes that can be resolved.
 func ResolvableNodes(ctx context.Context, f *Finder, c *client.Client, args []string) ([]string, error) {
 	return namesInRun(ctx, f, c, args, func(n *record.RunNode) bool {
 		return n.State == record.NodeUnknown || n.State == record.NodeFailed || n.Unsettled()
@@ -116,7 +117,7 @@ func namesInRun(ctx context.Context, f *Finder, c *client.Client, args []string,
 	return found, err
 }
 
-// Suggested completes values that the newest runs have.
+// Suggested returns a source of values that the newest runs have.
 func Suggested(values func(record.RunSuggestions) []string) Source {
 	return func(ctx context.Context, f *Finder, c *client.Client, _ []string) ([]string, error) {
 		suggestions, err := c.RunSuggestions(ctx, f.Settings.Cluster, "")
@@ -124,6 +125,7 @@ func Suggested(values func(record.RunSuggestions) []string) Source {
 	}
 }
 
+// Tokens lists the ids of the valid tokens.
 func Tokens(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]string, error) {
 	items, err := c.Tokens(ctx)
 	found := []string{}
@@ -135,6 +137,7 @@ func Tokens(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]str
 	return found, err
 }
 
+// Bindings lists the ids of the bindings.
 func Bindings(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]string, error) {
 	items, err := c.Bindings(ctx)
 	found := []string{}
@@ -146,7 +149,7 @@ func Bindings(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]s
 	return found, err
 }
 
-// Hooks are the hooks that have pending events.
+// Hooks lists the hooks that have pending events.
 func Hooks(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]string, error) {
 	items, err := c.Notifications(ctx, "")
 	found := namesOf(items, func(d *record.Delivery) string { return d.Hook })

@@ -20,10 +20,10 @@ import (
 // recentRuns is how many runs are read to find the last one.
 const recentRuns = 100
 
-// LastRun names the newest run, of the cluster in the settings if there is one.
+// LastRun names the newest run. If the settings have a cluster, it is the newest run of that cluster.
 const LastRun = "last"
 
-// RunID is the id of the run that a person names: by its id, a unique beginning of one, or last.
+// RunID returns the id of the run that name stands for. Name is an id, a unique prefix of one, or "last".
 func (f *Finder) RunID(ctx context.Context, c *client.Client, name string) (string, error) {
 	if uuid.Validate(name) == nil {
 		return name, nil
@@ -32,7 +32,7 @@ func (f *Finder) RunID(ctx context.Context, c *client.Client, name string) (stri
 		return f.lastRunID(ctx, c)
 	}
 	runs, err := c.Runs(ctx, client.RunFilter{Children: true})
-	if refused := new(client.Error); errors.As(err, &refused) && refused.Status == http.StatusBadRequest { // a version without campaigns
+	if refused := new(client.Error); errors.As(err, &refused) && refused.Status == http.StatusBadRequest { // the server is too old to know campaigns
 		runs, err = c.Runs(ctx, client.RunFilter{})
 	}
 	if err != nil {
@@ -56,7 +56,7 @@ func (f *Finder) RunID(ctx context.Context, c *client.Client, name string) (stri
 	return "", exit.Usagef("%q is the beginning of the ids of %d runs: %s; write more of the one that you mean", name, len(found), text.List(found))
 }
 
-// CampaignID is runID where a campaign is meant: last is never a child.
+// CampaignID is RunID for a campaign. If the last run is a child, it returns that child's campaign.
 func (f *Finder) CampaignID(ctx context.Context, c *client.Client, name string) (string, error) {
 	id, err := f.RunID(ctx, c, name)
 	if err != nil || name != LastRun {
@@ -69,8 +69,8 @@ func (f *Finder) CampaignID(ctx context.Context, c *client.Client, name string) 
 	return id, err
 }
 
-// lastRunID returns the newest run. Without --cluster, a child stands for its campaign if the caller may read that: otherwise
-// last would change its meaning a moment after the start of a campaign.
+// lastRunID returns the newest run. Without --cluster, a child stands for its campaign, if the caller may read the campaign. Otherwise "last" would
+// change its meaning a moment after a campaign starts.
 func (f *Finder) lastRunID(ctx context.Context, c *client.Client) (string, error) {
 	runs, err := f.RunsInSettings(ctx, c, client.RunFilter{Cluster: f.Settings.Cluster, Limit: recentRuns})
 	switch {
@@ -107,6 +107,7 @@ func (f *Finder) RunsInSettings(ctx context.Context, c *client.Client, filter cl
 	return runs, err
 }
 
+// NoRun returns an error like the one that the API sends for an unknown run.
 func NoRun(message string) error {
 	return &client.Error{Status: http.StatusNotFound, Code: render.NotFound, Message: message}
 }

@@ -50,18 +50,18 @@ func Identity(who *record.Caller, bindings []record.Binding) string {
 	return layout.Rows(lines)
 }
 
-// Caller is the caller, with who asked on behalf of a user.
+// Caller names a caller. If it acts on behalf of a user, it names both.
 func Caller(caller *record.Caller) string {
 	if caller.OnBehalfOf != "" {
 		return caller.OnBehalfOf + " (by " + caller.Name + ")"
 	}
-	if name, _, _ := strings.Cut(caller.Name, "/"); caller.Kind == record.CallerCampaign { // the id of its run follows
+	if name, _, _ := strings.Cut(caller.Name, "/"); caller.Kind == record.CallerCampaign { // the id of its run follows the slash
 		return name + " (campaign)"
 	}
 	return caller.Actor()
 }
 
-// targetText is what was asked for: "run 0197… node redis-1".
+// targetText says what a request was about: "run 0197… node redis-1".
 func targetText(target *record.AuditTarget) string {
 	var parts []string
 	for _, part := range [][2]string{{"run", target.RunID}, {"stage", target.Stage}, {"node", target.Node}} {
@@ -78,7 +78,7 @@ func targetText(target *record.AuditTarget) string {
 	return strings.Join(parts, " ")
 }
 
-// Scope is what a binding is for: "for clusters orders-* and all playbooks".
+// Scope says what a binding covers: "for clusters orders-* and all playbooks".
 func Scope(b *record.Binding) string {
 	of := func(kind string, patterns []string) string {
 		for _, pattern := range patterns {
@@ -94,6 +94,7 @@ func Scope(b *record.Binding) string {
 // Roles joins roles as alternatives.
 func Roles(roles []record.Role) string { return strings.Join(Names(roles), " or ") }
 
+// TokenFor returns the kind of a token, or which nodes it can enrol.
 func TokenFor(token *record.Token) string {
 	if token.Kind != record.TokenEnroll {
 		return string(token.Kind)
@@ -116,7 +117,7 @@ func tokenState(token *record.Token) string {
 	return "expired"
 }
 
-// Who is whom a binding gives its role to.
+// Who names the user, group or token that a binding gives its role to.
 func Who(b *record.Binding) string {
 	switch {
 	case b.User != "":

@@ -67,7 +67,7 @@ func Resolved(node *record.RunNode, run *record.Run) string {
 	return Commanded(run) + resolvedLine(node, run) + "\n"
 }
 
-// resolvedLine is what a decision about a node leads to.
+// resolvedLine says what happens to a node after an operator has resolved it.
 func resolvedLine(node *record.RunNode, run *record.Run) string {
 	line := "node " + node.Node + ": " + string(node.State)
 	switch {

@@ -22,7 +22,7 @@ func waitsForChild(run *record.Run) bool {
 	return run.Waiting != nil && run.Waiting.For == record.WaitChild && Field(run.Waiting.Data, "needs") != ""
 }
 
-// familyLines say whose child a run is, or what limits a campaign.
+// familyLines names the campaign that has started a run, or the selector of a campaign.
 func familyLines(run *record.Run) []string {
 	switch {
 	case run.Parent != nil:
@@ -46,7 +46,7 @@ func familyText(run *record.Run) string {
 	return "yes; it counts clusters"
 }
 
-// attentionLines name the children that wait for a person.
+// attentionLines names the children that wait for a person.
 func attentionLines(run *record.Run) []string {
 	if run.Campaign == nil || run.Campaign.AttentionTotal == 0 {
 		return nil
@@ -61,7 +61,7 @@ func attentionLines(run *record.Run) []string {
 	return lines
 }
 
-// openLines name the other open children.
+// openLines names the open children that attentionLines leaves out.
 func openLines(v View) []string {
 	var lines []string
 	for i := range v.Open {

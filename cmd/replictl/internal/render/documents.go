@@ -16,7 +16,7 @@ func Playbooks(items []record.Playbook) layout.Listing {
 	as := layout.Table{Columns: "PLAYBOOK\tREVISION\tVERSION\tAPPLIED\tSOURCE", Text: "SOURCE"}
 	kinds := slices.ContainsFunc(items, func(p record.Playbook) bool { return record.IsCampaign(p.Spec) })
 	if kinds {
-		as.Columns += "\tKIND" // last: scripts count columns
+		as.Columns += "\tKIND" // it comes last, because scripts count columns
 	}
 	return layout.List(as, items, func(p *record.Playbook) []string {
 		row := []string{p.Name, strconv.FormatInt(p.Revision, 10), layout.Dash(p.Version), layout.When(&p.CreatedTS), layout.Dash(sourceText(p.Source))}
@@ -78,7 +78,7 @@ func Schedule(s *record.Schedule) string {
 	return layout.Rows(lines)
 }
 
-// cronText is when a schedule starts something: its cron expression, or that it does so once.
+// cronText returns the cron expression of a schedule, or "once".
 func cronText(spec *record.ScheduleSpec) string {
 	if spec.At != nil {
 		return "once"
@@ -96,7 +96,7 @@ func nextText(s *record.Schedule) string {
 	return layout.When(s.NextTS)
 }
 
-// lastDue is the last due time that has come, decided or not.
+// lastDue returns the last due time that has passed, even if its result is still open.
 func lastDue(s *record.Schedule) *time.Time {
 	if s.Waiting != nil {
 		return &s.Waiting.DueTS
@@ -118,7 +118,7 @@ func lastResult(s *record.Schedule) string {
 	return text
 }
 
-// resultText is what became of a due time: the run, or why there is none.
+// resultText names the run that a due time has started, or says why there is none.
 func resultText(r record.ScheduleResult) string {
 	text := string(r.State) + optional(" run ", r.RunID) + optional(", which is ", string(r.RunState))
 	if r.Reason != nil {
@@ -141,10 +141,10 @@ func Freeze(f *record.Freeze) string {
 		{"Now:", nowText(f.Now)}, {"When:", periodText(&f.Spec)}, {"Reason:", layout.Dash(layout.OneLine(f.Spec.Reason))}})
 }
 
-// nowText is whether a freeze holds now, and when that changes.
+// nowText says whether a freeze holds now, and when that changes.
 func nowText(now *record.FreezeNow) string {
 	switch {
-	case now == nil: // of an older replica
+	case now == nil: // an older replica does not send it
 		return "-"
 	case now.Holds && now.UntilTS != nil:
 		return "frozen until " + layout.When(now.UntilTS)
@@ -156,7 +156,7 @@ func nowText(now *record.FreezeNow) string {
 	return "over"
 }
 
-// periodText is when a freeze holds.
+// periodText says when a freeze holds.
 func periodText(spec *record.FreezeSpec) string {
 	var parts []string
 	for _, w := range spec.Windows {

@@ -10,13 +10,14 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// EventPrinter prints events, one per line. Nodes on which nothing was done, and that end together, share a line.
+// EventPrinter prints events, one per line. Untouched nodes that end in the same way share a line.
 type EventPrinter struct {
 	To       io.Writer
 	Campaign bool           // its nodes are clusters
-	kept     []record.Event // that share a line, which is not printed yet
+	kept     []record.Event // events that will share the next line
 }
 
+// Print prints an event, or keeps it back for a shared line. Call Flush after the last one.
 func (p *EventPrinter) Print(event record.Event) {
 	if len(p.kept) > 0 && untouchedText(p.kept[0]) != untouchedText(event) {
 		p.Flush()
@@ -39,7 +40,7 @@ func (p *EventPrinter) write(event record.Event) {
 // maxEventLine is the greatest width of an event's line.
 const maxEventLine = 1000
 
-// PrintAll prints events, one per line. A run that at once waits for something else has not continued.
+// PrintAll prints events, and flushes. It leaves out the end of a wait if the next wait follows at once.
 func (p *EventPrinter) PrintAll(items []record.Event) {
 	for i, event := range items {
 		if !EndsWait(event) || i == len(items)-1 || items[i+1].Type != record.EventRunWaiting {
@@ -49,7 +50,7 @@ func (p *EventPrinter) PrintAll(items []record.Event) {
 	p.Flush()
 }
 
-// Flush prints what is kept.
+// Flush prints the events that Print has kept back.
 func (p *EventPrinter) Flush() {
 	switch kept := p.kept; len(kept) {
 	case 0:
@@ -65,7 +66,7 @@ func (p *EventPrinter) Flush() {
 	p.kept = nil
 }
 
-// untouchedText is how a node has ended on which nothing was done; "" for any other event.
+// untouchedText returns the state and the reason of a node that has ended untouched. It returns "" for any other event.
 func untouchedText(event record.Event) string {
 	state := record.NodeState(Field(event.Data, "state"))
 	if event.Type != record.EventNodeState || state != record.NodeNotReached && state != record.NodeSkipped {
@@ -74,12 +75,12 @@ func untouchedText(event record.Event) string {
 	return strings.TrimPrefix(text.EventLine(&event, false), "node "+event.Node+": ")
 }
 
-// EndsWait reports whether an event says only that the run no longer waits for what it waited for.
+// EndsWait reports whether an event says only that a wait has ended.
 func EndsWait(e record.Event) bool {
 	return e.Type == record.EventRunWaiting && Field(e.Data, "message")+Field(e.Data, "state") == ""
 }
 
-// WaitsForSwitch reports whether an event says only that the run waits for enter or exit, which have events of their own.
+// WaitsForSwitch reports whether an event says only that the run waits to enter or exit maintenance. Both have events of their own.
 func WaitsForSwitch(e record.Event) bool {
 	return e.Type == record.EventRunWaiting && Field(e.Data, "for") == string(record.WaitMaintenance) && e.Node == ""
 }

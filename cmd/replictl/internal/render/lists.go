@@ -45,7 +45,7 @@ func RunNodes(items []record.RunNode, run *record.Run) layout.Listing {
 	})
 }
 
-// lastStage is the latest stage that a node was in, and the state that it has there.
+// lastStage returns the latest stage that a node was in, and its state there.
 func lastStage(n *record.RunNode) string {
 	if len(n.Stages) == 0 {
 		return ""
@@ -108,7 +108,7 @@ func Deliveries(items []record.Delivery) layout.Listing {
 	})
 }
 
-// seqs are the numbers of events, from one to another.
+// seqs returns a range of event numbers, such as "3-7".
 func seqs(from, to int64) string {
 	if from == to {
 		return strconv.FormatInt(from, 10)

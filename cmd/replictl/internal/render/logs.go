@@ -10,7 +10,7 @@ import (
 
 // ActionLog is what an action of a node printed and returned.
 type ActionLog struct {
-	Cluster  string             `json:"cluster,omitempty"` // with RunID, in the logs of a campaign
+	Cluster  string             `json:"cluster,omitempty"` // set with RunID in the logs of a campaign
 	RunID    string             `json:"run_id,omitempty"`
 	Node     string             `json:"node"`
 	Stage    string             `json:"stage"`
@@ -25,6 +25,7 @@ type ActionLog struct {
 	Payload  record.Document    `json:"payload,omitempty"`
 }
 
+// LogsOf returns a log for each action of a node.
 func LogsOf(node *record.RunNode) []ActionLog {
 	logs := []ActionLog{}
 	for _, a := range node.Actions {
@@ -46,7 +47,7 @@ func Logs(logs []ActionLog) string {
 			fmt.Fprintf(w, "cluster %s, run %s:\n", log.Cluster, log.RunID)
 		}
 		line := fmt.Sprintf("%s  %s/%s  attempt %d  %s", log.Node, PassName(log.Stage, log.Pass, 0), log.Step, log.Attempt, log.State)
-		if log.ExitCode != nil && (log.Error == nil || log.Error.Code != record.CodeExit || log.Error.Data["exit_code"] == nil) { // its error says it
+		if log.ExitCode != nil && (log.Error == nil || log.Error.Code != record.CodeExit || log.Error.Data["exit_code"] == nil) { // otherwise the error has the exit code
 			line += fmt.Sprintf("  exit code %d", *log.ExitCode)
 		}
 		if log.Error != nil {
@@ -73,7 +74,7 @@ func Logs(logs []ActionLog) string {
 	return w.String()
 }
 
-// followed reports whether an action is an earlier attempt of its step: the record of its node then keeps how it ended, but no output.
+// followed reports whether another attempt of the same step has followed an action. The record then keeps how the action ended, but not its output.
 func followed(logs []ActionLog, i int) bool {
 	if i+1 == len(logs) || logs[i].Stdout+logs[i].Stderr != "" || len(logs[i].Payload) > 0 {
 		return false

@@ -9,10 +9,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// NotFound is the code of the API for a thing that does not exist, whatever it is.
+// NotFound is the API's code for anything that does not exist.
 const NotFound = "not_found"
 
-// AfterError is what may be typed after an answer with an error code to the command at path (as "replictl run get") with args.
+// AfterError suggests what to type after the API has refused a command with code. Path is the command, such as "replictl run get".
 func AfterError(code, path string, args []string, cluster string) []Suggestion {
 	path = strings.TrimPrefix(path, "replictl ")
 	subject := "NAME"
@@ -69,7 +69,7 @@ func (v *View) known() command.Run { return command.With(&v.Run, slices.Concat(v
 
 func (v *View) takes(c record.Command) bool { return v.known().Takes(c) }
 
-// nodeDown is a node that uses up the limit on nodes that are down, and that no run has locked.
+// nodeDown returns a node that counts against the default limit and that no run has locked, or "".
 func nodeDown(held record.Document) string {
 	for _, one := range Items(held, "named") {
 		if held["default"] == true && Field(one, "status") != "" && Field(one, "run") == "" {
@@ -79,7 +79,8 @@ func nodeDown(held record.Document) string {
 	return ""
 }
 
-// nodeToAccept returns the node that failed after an action in a run that has stopped, "NODE" if there are several, or "".
+// nodeToAccept returns the node that has failed after an action, if the run is paused or has ended. It returns "NODE" if there are several, and "" if
+// there is none.
 func nodeToAccept(v View) string {
 	if !v.Run.State.Final() && v.Run.State != record.RunPaused {
 		return ""
@@ -96,7 +97,7 @@ func nodeToAccept(v View) string {
 	return name
 }
 
-// afterApproval is what may be typed if a run waits for an approval.
+// afterApproval suggests what to type if a run waits for an approval.
 func afterApproval(run *record.Run) []Suggestion {
 	stage, waits := command.With(run).Approval()
 	if !waits {
@@ -108,7 +109,7 @@ func afterApproval(run *record.Run) []Suggestion {
 	return []Suggestion{Suggest("approve it", "run approve "+run.ID+stage), Suggest("reject it, which ends the run", "run reject "+run.ID+stage+" --reason WHY")}
 }
 
-// AfterRun is what may be typed about a run in the state that v shows.
+// AfterRun suggests what to type for a run in its current state.
 func AfterRun(v View) []Suggestion {
 	run := &v.Run
 	var all []Suggestion
@@ -209,7 +210,7 @@ var pastRule = map[record.Rule]string{
 	record.RuleWindow:       "go on outside the windows of the cluster",
 }
 
-// afterCampaign is afterRun for a campaign, without its approvals.
+// afterCampaign is AfterRun for a campaign, without the approvals.
 func afterCampaign(v View) (all []Suggestion) {
 	run := &v.Run
 	add := func(purpose, command string) { all = append(all, Suggest(purpose, command)) }

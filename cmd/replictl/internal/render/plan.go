@@ -10,8 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// maxPlanRows, maxPlanNodes and maxPlanRoles are how many batches of a stage, how many nodes that cannot be decided about, and how many roles
-// of a batch a table shows.
+// How much of a plan is shown: the batches of a stage, the nodes of a list, and the roles of a batch.
 const (
 	maxPlanRows  = 50
 	maxPlanNodes = 20
@@ -27,7 +26,7 @@ func Plan(plan *record.Plan, width int) string {
 	return layout.Lines(lines...)
 }
 
-// planLines are a plan as lines, of which those of tables take at most width columns.
+// planLines returns the lines of a plan. It fits tables to width, and leaves other lines unwrapped.
 func planLines(plan *record.Plan, width int) []string {
 	version := ""
 	if plan.Playbook.Version != "" {
@@ -99,7 +98,7 @@ func planLines(plan *record.Plan, width int) []string {
 	return lines
 }
 
-// runPlanLines are what only the plan of an existing run has.
+// runPlanLines returns the lines that only the plan of an existing run has.
 func runPlanLines(plan *record.Plan) []string {
 	if plan.RunID == "" {
 		return nil
@@ -124,7 +123,7 @@ func runPlanLines(plan *record.Plan) []string {
 	return lines
 }
 
-// planNodeLines are the nodes of a plan that no batch has.
+// planNodeLines lists the nodes that are in no batch of the plan.
 func planNodeLines(plan *record.Plan) []string {
 	var lines []string
 	add := func(heading string, count int, line func(i int) string) {
@@ -162,7 +161,7 @@ func planNodeLines(plan *record.Plan) []string {
 	return lines
 }
 
-// windowLine is when batches may open, and whether they may now.
+// windowLine says when batches may open, and whether they may open now.
 func windowLine(w *record.PlanWindows) string {
 	windows := make([]string, len(w.Windows))
 	for i, one := range w.Windows {
@@ -178,7 +177,7 @@ func windowLine(w *record.PlanWindows) string {
 	return line
 }
 
-// ruleLines are the rules of the cluster in the plan of a playbook. Rules may be nil.
+// ruleLines lists the rules of the cluster in the plan of a playbook. Rules may be nil.
 func ruleLines(rules *record.PlanRules) []string {
 	if rules == nil {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// campaignPlanLines are the stages of a campaign with their clusters, and the clusters that it leaves out.
+// campaignPlanLines lists the stages of a campaign with their clusters, and then the clusters that it leaves out.
 func campaignPlanLines(plan *record.PlanCampaign, width int) (lines []string) {
 	for i := range plan.Stages {
 		lines = append(append(lines, ""), campaignStageLines(&plan.Stages[i], width)...)
@@ -48,7 +48,7 @@ func campaignStageLines(st *record.PlanCampaignStage, width int) []string {
 			now = errorLine(cluster.Error)
 		case cluster.Waiting != nil:
 			now = cluster.Waiting.Message
-		case i >= maxPlanRows: // beyond the first, only those that are held
+		case i >= maxPlanRows: // after the first rows, show only the clusters that cannot begin
 			continue
 		}
 		if len(cluster.Params) > 0 {

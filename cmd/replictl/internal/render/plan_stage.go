@@ -38,7 +38,7 @@ func planStageLines(st *record.PlanStage, width int) []string {
 	if len(st.Groups) > 0 {
 		names := slices.Clone(st.Groups)
 		if i := slices.Index(names, ""); i >= 0 {
-			names[i] = "-" // nodes that have no such value
+			names[i] = "-" // the group of the nodes that lack the value
 		}
 		add("groups: %s, %d at a time", text.List(names), st.AtOnce)
 	}
@@ -100,7 +100,7 @@ func pickLine(st *record.PlanStage) string {
 	return line
 }
 
-// planBatchLines are a table of the batches of a stage.
+// planBatchLines returns a table of the batches of a stage.
 func planBatchLines(st *record.PlanStage, width int) []string {
 	if len(st.Batches) == 0 {
 		return nil
@@ -138,7 +138,7 @@ func planBatchLines(st *record.PlanStage, width int) []string {
 	return lines
 }
 
-// rolesOf are the roles that the nodes of a batch have now.
+// rolesOf lists the current roles of the nodes in a batch.
 func rolesOf(b *record.PlanBatch) string {
 	var roles []string
 	for i := range b.Nodes {
@@ -156,7 +156,7 @@ func rolesOf(b *record.PlanBatch) string {
 	return strings.Join(roles, ", ")
 }
 
-// fitting is names as text, as many of them as width columns hold; one at least.
+// fitting joins as many names as fit in width columns, and at least one.
 func fitting(names []string, width int) string {
 	text := ""
 	for i, name := range names {
@@ -176,7 +176,7 @@ func fitting(names []string, width int) string {
 	return text
 }
 
-// planStepLine is a step with its arguments: those of the first node that gets it.
+// planStepLine describes a step. It shows the arguments for the first node that runs the step.
 func planStepLine(st *record.PlanStage, step *record.PlanStep) string {
 	line := step.Name + ": " + cmp.Or(step.Action, "waits for "+step.WaitFor)
 	var args record.Document
@@ -225,7 +225,7 @@ func planStepLine(st *record.PlanStage, step *record.PlanStep) string {
 	return line
 }
 
-// guardLine is a guard, and whether it holds now.
+// guardLine describes a guard, and says whether it holds now.
 func guardLine(g *record.PlanGuard) string {
 	line := checksLine(g.Checks) + " within " + g.Timeout + " (else " + g.OnTimeout + ")"
 	switch {

@@ -30,7 +30,7 @@ func unwellLines(v View) []string {
 	return lines
 }
 
-// gateReasons is what the health gates of a run wait for, by node, where the run's record names the node.
+// gateReasons says why each node is not healthy yet. It covers only the nodes that the run's open health gates name.
 func gateReasons(run *record.Run) map[string]string {
 	reasons := map[string]string{}
 	for i := range run.Stages {
@@ -48,7 +48,7 @@ func gateReasons(run *record.Run) map[string]string {
 	return reasons
 }
 
-// keptReason is what keeps a node that is at work, where its own record does not say it: that of its run does.
+// keptReason says what a running node waits for, if only the record of its run has that reason.
 func keptReason(node *record.RunNode, run *record.Run) string {
 	if node.State != record.NodeRunning || len(node.Stages) == 0 {
 		return ""
@@ -68,8 +68,8 @@ func keptReason(node *record.RunNode, run *record.Run) string {
 	return ""
 }
 
-// nodeReason is why a node is in its state, in one line: what it waits for, how the attempt before failed, or why it ended. One that is
-// DONE needs no reason, whatever its earlier attempts reported, but who said so where an operator did.
+// nodeReason says why a node is in its state: what it waits for, how its previous attempt failed, or why it ended. A DONE node has a reason only if an
+// operator resolved it.
 func nodeReason(node *record.RunNode) string {
 	switch {
 	case node.State == record.NodeDone:
@@ -84,7 +84,7 @@ func nodeReason(node *record.RunNode) string {
 	return ""
 }
 
-// ResolvedReason is an operator's decision that gave the node its state.
+// ResolvedReason returns the operator's decision that gave the node its state, or "".
 func ResolvedReason(node *record.RunNode) string {
 	if len(node.History) == 0 {
 		return ""
@@ -118,7 +118,7 @@ func workReason(node *record.RunNode) string {
 	return ""
 }
 
-// maintenanceReason returns a node's part in maintenance if that is unfinished, or "". Its stages say nothing about that.
+// maintenanceReason describes the node's unfinished step of maintenance, or returns "". The node's stages do not show such a step.
 func maintenanceReason(node *record.RunNode) string {
 	if len(node.Actions) == 0 {
 		return ""

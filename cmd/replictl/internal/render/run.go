@@ -15,35 +15,35 @@ import (
 const (
 	// PlainWidth is the width of a picture that does not go to a terminal.
 	PlainWidth = 160
-	// MaxSuggestion is the width of its suggestions, which people copy.
+	// MaxSuggestion is the width of suggestions that do not go to a terminal. It keeps each command on one line.
 	MaxSuggestion = 1000
 )
 
-// View is all that the picture of a run shows.
+// View holds everything that the picture of a run shows.
 type View struct {
 	Run         record.Run
 	Unwell      []record.RunNode // some of the nodes that are in one of record.UnwellStates
-	Resolved    []record.RunNode // those that the run's error names and that an operator has resolved as DONE since
+	Resolved    []record.RunNode // nodes that the run's error names, and that an operator has since resolved as DONE
 	Open        []record.RunNode // some clusters of a campaign whose runs are open
 	Disabled    string           // the nodes that the run leaves out because they are disabled
-	NoProbe     string           // those that have no probe
+	NoProbe     string           // the nodes that have no probe
 	Lost        error            // why the stream of events was interrupted; nil while it is open
 	StreamWaits string           // what the stream waits for, such as the primary store
 }
 
-// MaxUnwell is how many nodes that are not well are shown.
+// MaxUnwell is the most unwell nodes that a picture shows.
 const MaxUnwell = 8
 
 // MaxReasonLines is how many lines a reason may take in a picture that is drawn again and again.
 const MaxReasonLines = 6
 
-// Picture is the picture of a run: lines of at most width characters. Reasons continue on further lines, at most so many.
+// Picture draws a run in lines of at most width columns. A long reason is wrapped, into at most most lines.
 func Picture(v View, width, most int, now time.Time) []string {
 	var lines []string
 	for _, line := range headLines(v, now) {
 		lines = append(lines, layout.Wrap(line, width, most)...)
 	}
-	if w := v.Run.Waiting; w != nil && v.StreamWaits == "" { // what is cut is not when the waiting ends
+	if w := v.Run.Waiting; w != nil && v.StreamWaits == "" { // wrapping may have cut off the end of the wait
 		lines = withEnd(lines, w.Until, width)
 	}
 	lines = append(lines, "")
@@ -56,7 +56,7 @@ func Picture(v View, width, most int, now time.Time) []string {
 	return lines
 }
 
-// withEnd is lines with the time when the waiting ends, if it is on none of them.
+// withEnd adds a line with the end of the wait, unless one of the lines has it.
 func withEnd(lines []string, until *time.Time, width int) []string {
 	if until == nil {
 		return lines
@@ -118,7 +118,7 @@ func headLines(v View, now time.Time) []string {
 	return lines
 }
 
-// headError is the error of a run without the reasons of the nodes that are shown with theirs below.
+// headError returns the run's error, without the reasons that the lines of its nodes show below.
 func headError(v View) string {
 	message := v.Run.Error.Message
 	for i := range v.Unwell {
@@ -127,7 +127,7 @@ func headError(v View) string {
 	return message
 }
 
-// withoutReason is message without the reason of a node, which may have grown since: "node (reason)" becomes "node".
+// withoutReason removes a node's reason from message: "node (reason)" becomes "node". The reason may have grown since message was made.
 func withoutReason(message, node, reason string) string {
 	before, rest, found := strings.Cut(message, node+" (")
 	if !found {
@@ -143,7 +143,7 @@ func withoutReason(message, node, reason string) string {
 	return before + node + rest[same+1:]
 }
 
-// rollbackLine is how far the rollback of a run is, or how it ended.
+// rollbackLine says how far the rollback of a run has got, or how it ended.
 func rollbackLine(r *record.RunRollback) string {
 	if r == nil {
 		return ""
@@ -157,7 +157,7 @@ func rollbackLine(r *record.RunRollback) string {
 	return fmt.Sprintf("rollback: %s, %d ROLLED_BACK, %d ROLLBACK_FAILED", r.State, r.RolledBack, r.Failed)
 }
 
-// commandLine is the last command that an operator gave a run. That of a cancelled run is its error.
+// commandLine describes an operator's last command. The caller leaves it out for a cancelled run, whose error says the same.
 func commandLine(c *record.LastCommand) string {
 	if c == nil {
 		return ""
@@ -177,11 +177,10 @@ func waitingLine(run *record.Run) string {
 	return layout.OneLine(text.Waiting(message, run.Waiting.Until))
 }
 
-// WaitingText is the line for the message of a wait. An empty message means that the run continues.
+// WaitingText returns the line for the message of a wait. An empty message means that the run continues.
 func WaitingText(message string) string { return layout.OneLine(text.Waiting(message, nil)) }
 
-// timesLine is who requested a run, and when it was requested, started and ended, and when nothing of it was unsettled any more where that
-// was later.
+// timesLine says who requested a run, and when it was requested, started and ended. If its last action settled later, it adds that time.
 func timesLine(run *record.Run) string {
 	line := "requested" + optional(" by ", run.RequestedBy)
 	if len(run.AlsoRequestedBy) > 0 {
@@ -211,7 +210,7 @@ func age(run *record.Run, now time.Time) string {
 	return fmt.Sprintf(format, max(now.Sub(start), 0).Truncate(time.Second))
 }
 
-// Summary is a run in one line.
+// Summary describes a run in one line.
 func Summary(run record.Run) string {
 	line := fmt.Sprintf("run %s %s%s: %s", run.ID, run.State, age(&run, run.UpdateTS), counts(run.Counts))
 	if run.Error != nil {

@@ -13,9 +13,9 @@ import (
 // stageColumns is the width of a stage's line without its name, its bar and its counts.
 const stageColumns = 33
 
-// stageLines are one line per stage and pass, and one for all nodes. The counts come first; the bar gets the width that they leave.
+// stageLines returns a line for each stage and pass, and one for all nodes. The bars get the width that the counts leave.
 func stageLines(run *record.Run, width int) []string {
-	if run.Campaign != nil { // it has no batches
+	if run.Campaign != nil { // a campaign has no batches
 		plain := *run
 		plain.Stages, run = slices.Clone(run.Stages), &plain
 		for i := range plain.Stages {
@@ -46,11 +46,12 @@ func stageLines(run *record.Run, width int) []string {
 	return lines
 }
 
-// stageName is the name of a stage, with its pass where that is not the main one.
+// stageName returns the name of a stage, with its pass unless that is the main one.
 func stageName(stage *record.RunStage) string {
 	return PassName(stage.Name, stage.Pass, stage.PassNumber)
 }
 
+// PassName returns the name of a stage with its pass, such as "restart (retry 2)". The main pass and maintenance are not named.
 func PassName(stage string, pass record.PassKind, number int) string {
 	switch {
 	case pass == record.PassMain || pass == record.PassMaintenance || pass == "":
@@ -81,7 +82,7 @@ func stageLine(stage *record.RunStage, longest, bar int) string {
 	return fmt.Sprintf("%s  %-11s %s%s", line, batchText(stage), meter(stage.Counts, stage.Total, bar), counts(stage.Counts))
 }
 
-// stageErrorLines are the errors of stages that are not that of the run. Those from before the last retry say so.
+// stageErrorLines lists the errors of stages that differ from the run's error. It marks those from before the last retry.
 func stageErrorLines(run *record.Run) []string {
 	var lines []string
 	retried := lastRetry(run)
@@ -99,7 +100,7 @@ func stageErrorLines(run *record.Run) []string {
 	return lines
 }
 
-// lastRetry is the place of the first stage of the last retry; 0 where there was none.
+// lastRetry returns the index of the first stage of the last retry, or 0 if there was no retry.
 func lastRetry(run *record.Run) int {
 	first, number := 0, 0
 	for i := range run.Stages {
@@ -110,7 +111,7 @@ func lastRetry(run *record.Run) int {
 	return first
 }
 
-// shownStates is the order in which states are counted, and the mark of each in a meter.
+// shownStates lists the states in the order in which they are shown, each with its mark in a meter.
 var shownStates = []struct {
 	state record.NodeState
 	mark  byte
@@ -121,18 +122,17 @@ var shownStates = []struct {
 	{record.NodeRunning, '>'}, {record.NodeWaiting, '='}, {record.NodeAdded, '.'}, {record.NodePending, '.'},
 }
 
-// otherMark is the mark of states that this tool does not know.
+// otherMark marks the states that this version does not know.
 const otherMark = '~'
 
-// counted is how many nodes are in a state.
+// counted is the number of nodes in one state.
 type counted struct {
 	state record.NodeState
 	mark  byte
 	count int
 }
 
-// inOrder are the counts that are not 0, in the order of shownStates, and after them by name those of states that this tool does not
-// know.
+// inOrder returns the counts above 0 in the order of shownStates. Unknown states follow, sorted by name.
 func inOrder(counts map[record.NodeState]int) []counted {
 	entries := []counted{}
 	others := maps.Clone(counts)
@@ -150,7 +150,7 @@ func inOrder(counts map[record.NodeState]int) []counted {
 	return entries
 }
 
-// counts is counts as text.
+// counts returns counts as text: "2 DONE, 1 FAILED".
 func counts(counts map[record.NodeState]int) string {
 	parts := []string{}
 	for _, entry := range inOrder(counts) {
@@ -165,7 +165,7 @@ func counts(counts map[record.NodeState]int) string {
 // minMeter is the smallest width at which a meter shows anything useful; a narrower one is left out.
 const minMeter = 8
 
-// meter draws counts as a bar; total also counts the nodes that have no state yet. Every count that is not 0 has a mark.
+// meter draws counts as a bar. Total includes the nodes that have no state yet. Every count above 0 gets at least one mark.
 func meter(counts map[record.NodeState]int, total, width int) string {
 	if width < minMeter {
 		return ""
@@ -196,7 +196,7 @@ func meter(counts map[record.NodeState]int, total, width int) string {
 	return "[" + text[:width] + "] "
 }
 
-// legend says which marks the meters of a run have, and what they stand for.
+// legend explains the marks that the meters of a run use.
 func legend(run *record.Run) string {
 	all := maps.Clone(run.Counts)
 	if all == nil {

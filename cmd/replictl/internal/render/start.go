@@ -66,7 +66,7 @@ func (s *Start) OfPlaybook(applied *record.Playbook, nodes []record.Node, open [
 	if len(s.Override) > 0 {
 		add("overrides: %s", text.List(record.RuleNames(s.Override)))
 	}
-	if !s.At.IsZero() { // what runs now says nothing about then
+	if !s.At.IsZero() { // the runs that are open now say nothing about that time
 		return append(lines, "starts:    "+Ahead(s.At, time.Now()))
 	}
 	for _, run := range open {
@@ -116,7 +116,7 @@ func (s *Start) OfCampaign(plan *record.Plan) (lines []string) {
 	return lines
 }
 
-// nodeAndReason is a node with the reason for its status.
+// nodeAndReason returns the name of a node with the reason for its status.
 func nodeAndReason(node record.Node) string {
 	if node.StatusReason == "" {
 		return node.NodeID

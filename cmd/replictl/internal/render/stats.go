@@ -27,7 +27,7 @@ func AllStats(items []record.PlaybookStats) layout.Listing {
 	})
 }
 
-// Stats shows the statistics of a playbook. Its tables fit a terminal of this width; 0 is any width.
+// Stats shows the statistics of a playbook. It fits its tables to width; 0 is unlimited.
 func Stats(stats *record.PlaybookStats, width int) string {
 	if len(stats.Runs) == 0 {
 		return "no run of playbook " + stats.Playbook + OfCluster(stats.Cluster) + " has ended yet\n"
@@ -67,7 +67,7 @@ func failedText(stats *record.PlaybookStats) string {
 	return fmt.Sprintf("%d (%.0f%%)", stats.Failed, 100*stats.FailedShare)
 }
 
-// endsText has a mark for the end of each run, the oldest first.
+// endsText returns a mark for how each run ended, the oldest first.
 func endsText(runs []record.RunSummary) string {
 	marks := map[record.RunState]byte{record.RunDone: '#', record.RunFailed: '!', record.RunCancelled: 'x'}
 	var text strings.Builder

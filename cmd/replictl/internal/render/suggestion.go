@@ -16,8 +16,8 @@ func Suggest(purpose, command string) Suggestion { return Suggestion{purpose, co
 
 func (s Suggestion) String() string { return "to " + s.purpose + ": replictl " + s.command }
 
-// Lines returns a suggestion in lines of at most width columns, 0 for one line. Its command can still be copied as a whole: it gets a line of its
-// own, and continues after a backslash.
+// Lines returns a suggestion in lines of at most width columns, or in one line if width is 0. A long command gets its own line and continues after a
+// backslash, so that it can still be copied.
 func (s Suggestion) Lines(width int) []string {
 	if whole := "  " + s.String(); width == 0 || runewidth.StringWidth(whole) <= width {
 		return []string{whole}
@@ -34,7 +34,7 @@ func (s Suggestion) Lines(width int) []string {
 	return append(lines, line)
 }
 
-// SuggestionLines are suggestions as the last lines of a picture, of at most width characters.
+// SuggestionLines returns suggestions as the last lines of a picture, cut to width.
 func SuggestionLines(suggestions []Suggestion, width int) []string {
 	lines := []string{}
 	for i, s := range suggestions {

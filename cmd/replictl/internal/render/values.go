@@ -21,7 +21,7 @@ func Field(data record.Document, key string) string {
 	return fmt.Sprint(value)
 }
 
-// Noun returns what a run takes.
+// Noun returns "cluster" for the run of a campaign, and "node" for any other run.
 func Noun(run *record.Run) string {
 	if run.Campaign != nil {
 		return "cluster"
@@ -29,7 +29,7 @@ func Noun(run *record.Run) string {
 	return "node"
 }
 
-// Place says where a run works.
+// Place names the cluster of a run, or says "all clusters".
 func Place(cluster string) string {
 	if cluster == record.AllClusters {
 		return "all clusters"
@@ -37,6 +37,7 @@ func Place(cluster string) string {
 	return cluster
 }
 
+// Labels returns labels as "a=1,b=2", sorted.
 func Labels(labels map[string]string) string {
 	var all []string
 	for key, value := range labels {
@@ -51,7 +52,7 @@ func selectedText(clusters string, selector record.Selector) string {
 	return clusters + optional(" with ", Labels(selector))
 }
 
-// Clock is a time as the clocks of the caller show it.
+// Clock returns a time in the local time zone.
 func Clock(at time.Time) string {
 	layout := "2006-01-02 15:04 MST"
 	if at.Second() != 0 {
@@ -60,7 +61,7 @@ func Clock(at time.Time) string {
 	return at.Local().Format(layout)
 }
 
-// Ahead is a time that is to come, and how far away it is.
+// Ahead returns a future time, and how far away it is.
 func Ahead(at, now time.Time) string {
 	away, unit := at.Sub(now), time.Second
 	for _, larger := range []time.Duration{time.Minute, time.Hour, 24 * time.Hour} {
@@ -76,7 +77,7 @@ func Ahead(at, now time.Time) string {
 	return fmt.Sprintf("%s, in %d %s", Clock(at), n, name)
 }
 
-// tookText is a duration in whole seconds, or in milliseconds if it is less than a second.
+// tookText returns a duration in whole seconds, or in milliseconds if it is less than a second.
 func tookText(ms int64) string {
 	took := time.Duration(ms) * time.Millisecond
 	if took >= time.Second {

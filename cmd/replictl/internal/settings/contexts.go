@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 )
 
-// keysOf are the settings that a context has.
+// keysOf returns the settings that a context sets.
 func keysOf(c contexts.Context) map[string]any {
 	keys := map[string]any{}
 	for key, value := range map[string]string{"server": c.Server, "cluster": c.Cluster, "output": c.Output, "ca_file": c.CAFile, "token": c.Token} {
@@ -21,7 +21,7 @@ func keysOf(c contexts.Context) map[string]any {
 	return keys
 }
 
-// SetContext makes or changes a context. The first one becomes the current one.
+// SetContext creates or changes a context, and writes the file. The first context becomes the current one.
 func SetContext(file *contexts.File, name string, context contexts.Context, path string) error {
 	if contexts.IsDev(name) {
 		return fmt.Errorf("the context %s belongs to replicore dev: give yours another name", name)
@@ -33,15 +33,16 @@ func SetContext(file *contexts.File, name string, context contexts.Context, path
 	return file.Write(path)
 }
 
+// SeeContexts ends a message about an unknown context.
 const SeeContexts = "; to see the contexts: replictl context list"
 
-// ContextHint offers the context that name misspells.
+// ContextHint suggests the context that name misspells, or returns "".
 func ContextHint(name string, file contexts.File) string {
 	return usage.NameHint(name, append(slices.Sorted(maps.Keys(file.Contexts)), contexts.Dev))
 }
 
-// usual is the context that is used when none is named: that of replicore dev for its own server, else the current one, else that of
-// replicore dev where no server is named.
+// usual returns the context to use if none is named. If the named server is that of a replicore dev, it is that one's context. Otherwise it is the
+// current context. Without one, and without a named server, it is the context of replicore dev.
 func usual(file contexts.File, servers []string) string {
 	for name, context := range file.Contexts {
 		if contexts.IsDev(name) && len(servers) == 1 && address(servers[0]) == address(context.Server) {
@@ -57,7 +58,7 @@ func usual(file contexts.File, servers []string) string {
 	return ""
 }
 
-// severalDevs says which replicore dev is used where several run; "" where there is one.
+// severalDevs says which replicore dev is used if several are running. It returns "" if there is only one.
 func severalDevs(file contexts.File) string {
 	var others []string
 	for _, name := range slices.Sorted(maps.Keys(file.Contexts)) {
@@ -71,7 +72,7 @@ func severalDevs(file contexts.File) string {
 	return "using the replicore dev at " + file.Contexts[contexts.Dev].Server + ", which was ready last; for another one: " + strings.Join(others, ", ")
 }
 
-// address is the host and the port of a server, which may be a URL.
+// address returns the host and the port of a server, which may be a URL.
 func address(server string) string {
 	if _, after, ok := strings.Cut(server, "://"); ok {
 		server = after

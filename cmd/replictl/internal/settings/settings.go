@@ -17,28 +17,28 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 )
 
-// Settings come from flags, the environment and the context; the first that sets a key wins.
+// Settings come from flags, the environment and the context, in this order of precedence.
 type Settings struct {
 	Servers                   []string
 	Token, Cluster, CAFile    string
-	ClusterGiven              bool // by --cluster
+	ClusterGiven              bool // Cluster comes from --cluster
 	Format                    string
 	LogLevel, LogFormat       string
 	ContextName, ContextsFile string
-	Choice                    string // says which server was chosen, where that is not clear
+	Choice                    string // a note that says which server was chosen, if that is not obvious
 }
 
-// layers are the sources of settings. The first value that is wrong is in problem.
+// layers reads keys from the sources of settings. It keeps the first invalid value as problem.
 type layers struct {
 	*viper.Viper
 	flags   *pflag.FlagSet
 	problem error
 }
 
-// text is the value of a key, without what editors and shells leave around it.
+// text returns the value of a key, without the spaces that editors and shells leave around it.
 func (l *layers) text(key string) string { return l.clean(key, l.GetString(key)) }
 
-// servers are the URLs of the key server.
+// servers returns the URLs in the key server.
 func (l *layers) servers() (servers []string) {
 	for _, entry := range l.GetStringSlice("server") {
 		for _, url := range strings.FieldsFunc(l.clean("server", entry), func(r rune) bool { return r == ',' || r == ' ' }) {
@@ -71,6 +71,7 @@ func (l *layers) origin(key string) string {
 	return key + " of the context"
 }
 
+// Load reads and checks the settings for a command with these flags.
 func (s *Settings) Load(flags *pflag.FlagSet) error {
 	v := &layers{Viper: viper.New(), flags: flags}
 	v.SetEnvPrefix("RCTL")
@@ -88,7 +89,7 @@ func (s *Settings) Load(flags *pflag.FlagSet) error {
 	}
 	s.ContextsFile = v.text("config")
 	if s.ContextsFile == "" {
-		s.ContextsFile, _ = contexts.Path() // without one, there are no contexts
+		s.ContextsFile, _ = contexts.Path() // without a path, there are no contexts
 	}
 	file, err := contexts.ReadAll(s.ContextsFile)
 	if err != nil {
@@ -113,17 +114,17 @@ func (s *Settings) Load(flags *pflag.FlagSet) error {
 	return nil
 }
 
-// readContext lays the settings of the chosen context under those of the environment, or over them where a flag chooses it.
+// readContext adds the settings of the chosen context. The environment wins over them, unless --context has chosen it.
 func (s *Settings) readContext(v *layers, flags *pflag.FlagSet, file contexts.File) error {
 	s.ContextName = v.text("context")
 	if s.ContextName == "" {
 		var servers []string
-		if v.IsSet("server") { // more than the default of the flag
+		if v.IsSet("server") { // not just the flag's default
 			servers = v.servers()
 		}
 		s.ContextName = usual(file, servers)
 		if len(servers) > 0 && contexts.IsDev(s.ContextName) {
-			v.Set("server", file.Contexts[s.ContextName].Server) // the same one, as its certificate names it
+			v.Set("server", file.Contexts[s.ContextName].Server) // the same server, under the name in its certificate
 		} else if s.ContextName == contexts.Dev {
 			s.Choice = severalDevs(file)
 		}

@@ -19,7 +19,7 @@ import (
 // Permissions are what replictl auth can-i can ask about.
 var Permissions = []string{"read", "start", "control", "approve", "reject", "write", "forget", "enroll", "grant", "audit", "describe"}
 
-// arguments are what the arguments of commands are, by the names that their usage gives them.
+// arguments explains each argument, by its name in the usage of commands.
 var arguments = map[string]string{
 	"RUN":         "an id, the beginning of one, or last; to see the runs: replictl run list",
 	"PLAYBOOK":    "the name of a playbook; to see the playbooks: replictl playbook list",
@@ -38,7 +38,7 @@ var arguments = map[string]string{
 	"DONE|FAILED": "how the node ended, DONE or FAILED",
 }
 
-// Needs checks the number of arguments; names in brackets may be missing.
+// Needs checks the number of arguments. Names in brackets are optional.
 func Needs(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) > len(names) {
@@ -60,7 +60,7 @@ func FirstArgument(cmd *cobra.Command) string {
 	return first
 }
 
-// flagMeant says how to write the first argument that was probably meant as a flag, or returns "".
+// flagMeant finds the first argument that was probably meant as a flag, and says how to write it. It returns "" if there is none.
 func flagMeant(cmd *cobra.Command, args []string) string {
 	for _, arg := range args {
 		switch name := strings.TrimLeft(arg, "-‐‑–—−"); {
@@ -80,7 +80,7 @@ func takes(names []string) string {
 	return strings.Join(names, " ")
 }
 
-// NeedsCommand rejects what is not the name of a subcommand, and names the commands that were probably meant.
+// NeedsCommand rejects an argument that is not a subcommand, and names the commands that were probably meant.
 func NeedsCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -88,8 +88,8 @@ func NeedsCommand(cmd *cobra.Command, args []string) error {
 	return fmt.Errorf("%s has no command %q%s", cmd.CommandPath(), args[0], commandHint(cmd, args))
 }
 
-// WrongFlag is the error for a flag that cmd does not have. Where a subcommand was misspelled, as in replictl nodes list --cluster C,
-// that is the mistake, and not its flags.
+// WrongFlag improves the error for an unknown or invalid flag. If a subcommand is misspelled, as in "replictl nodes list --cluster C", it reports that
+// instead.
 func WrongFlag(cmd *cobra.Command, err error) error {
 	if cmd.HasSubCommands() {
 		if misspelled := NeedsCommand(cmd, cmd.Flags().Args()); misspelled != nil {
@@ -114,10 +114,10 @@ func WrongFlag(cmd *cobra.Command, err error) error {
 // valueForms say how the values of flags are written, by their type.
 var valueForms = map[string]string{"int": "a whole number", "int64": "a whole number", "bool": "true or false", "duration": "a duration in s, m or h, such as 90m"}
 
-// dryRuns are the commands that show what others would do.
+// dryRuns maps a command to the one that shows what it would do.
 var dryRuns = map[string]string{"apply": "validate", "start": "plan"}
 
-// flagHint offers what was probably meant by a flag that cmd does not have.
+// flagHint suggests what was probably meant by an unknown flag.
 func flagHint(cmd *cobra.Command, name string) string {
 	if other := dryRuns[cmd.Name()]; other != "" && (name == "dry-run" || name == "check") {
 		return "; did you mean replictl " + other + "?"

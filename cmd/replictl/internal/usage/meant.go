@@ -12,10 +12,10 @@ import (
 	"github.com/replicante-io/playbooks/internal/spelling"
 )
 
-// maxMeant is how many commands an error names.
+// maxMeant is the most commands that an error names.
 const maxMeant = 5
 
-// Synonyms are the commands that do what words of other tools stand for: their last words, or all of them.
+// Synonyms maps words from other tools to the commands that do the same. It names a command by its last word, or by its whole path.
 var Synonyms = map[string][]string{
 	"backup":   {"run start"},
 	"campaign": {"run start", "run list", "playbook list"},
@@ -45,13 +45,13 @@ var Synonyms = map[string][]string{
 	"upgrade":  {"run start"},
 }
 
-// elsewhere are the commands for words that people expect in a group that does not have them.
+// elsewhere maps a word that people try in a group, such as "playbook apply", to the command that does it.
 var elsewhere = map[string]string{
 	"add": "apply", "apply": "apply", "create": "apply", "edit": "apply", "update": "apply", "check": "validate", "validate": "validate",
 	"plan": "plan", "run": "run start", "start": "run start",
 }
 
-// commandHint ends the message about args, of which the first is none of the commands of cmd.
+// commandHint ends the message for args[0], which is not a subcommand of cmd.
 func commandHint(cmd *cobra.Command, args []string) string {
 	word, alike := strings.ToLower(args[0]), meant(cmd, args)
 	switch {
@@ -73,10 +73,10 @@ func commandHint(cmd *cobra.Command, args []string) string {
 	return "; use " + either(own)
 }
 
-// meant returns the commands below cmd that were probably meant by args, of which the first is none of its commands.
+// meant returns the commands below cmd that were probably meant. args[0] is not a subcommand of cmd.
 func meant(cmd *cobra.Command, args []string) []string {
 	word := strings.ToLower(args[0])
-	if group := subcommand(cmd, word); group != "" { // nodes for node
+	if group := subcommand(cmd, word); group != "" { // such as "nodes" for "node"
 		return []string{group}
 	}
 	names, known := Synonyms[word]
@@ -84,7 +84,7 @@ func meant(cmd *cobra.Command, args []string) []string {
 		names = []string{word}
 	}
 	found := commandsNamed(cmd, names)
-	if len(found) > 0 && len(args) > 1 { // delete schedule NAME, get runs
+	if len(found) > 0 && len(args) > 1 { // such as "delete schedule NAME" or "get runs"
 		if group := subcommand(cmd, strings.ToLower(args[1])); group != "" {
 			found = slices.DeleteFunc(found, func(path string) bool { return !strings.HasPrefix(path, group+" ") })
 			if len(found) == 0 {
@@ -101,7 +101,7 @@ func meant(cmd *cobra.Command, args []string) []string {
 	return found[:min(len(found), maxMeant)]
 }
 
-// subcommand returns the name of a command directly below cmd that word is, or is the plural of.
+// subcommand returns the subcommand of cmd that word names, in the singular or the plural, or "".
 func subcommand(cmd *cobra.Command, word string) string {
 	for _, sub := range cmd.Commands() {
 		if sub.IsAvailableCommand() && (sub.Name() == word || sub.Name()+"s" == word) {
@@ -111,7 +111,8 @@ func subcommand(cmd *cobra.Command, word string) string {
 	return ""
 }
 
-// commandsNamed returns the paths, from cmd on, of commands below cmd, in the order of names; those for runs first.
+// commandsNamed returns the commands below cmd that have these names, as paths relative to cmd. It sorts them by the order of names, and then by
+// commandRank.
 func commandsNamed(cmd *cobra.Command, names []string) []string {
 	var found []string
 	for _, name := range names {
@@ -161,10 +162,10 @@ func either(words []string) string {
 	return strings.Join(words[:last], ", ") + " or " + words[last]
 }
 
-// numberInName is a number without its leading zeros.
+// numberInName matches a number without its leading zeros.
 var numberInName = regexp.MustCompile(`[1-9][0-9]*`)
 
-// NameHint offers the known name that an unknown one misspells. It offers none with other numbers: db-4 is another node than db-1.
+// NameHint suggests the known name that name misspells. It suggests none with different numbers: db-4 is another node, not a typo for db-1.
 func NameHint(name string, known []string) string {
 	if slices.Contains(known, name) {
 		return ""

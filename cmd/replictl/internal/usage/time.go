@@ -12,7 +12,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// ParseAt is parseAt in the time zone that TZ names. Go silently takes UTC for one that it cannot load, as in a container without tzdata.
+// ParseAt reads the value of --at in the time zone that TZ names. Go silently uses UTC if it cannot load that zone, as in a container without tzdata.
+// ParseAt then loads the zone itself, or refuses a time that depends on it.
 func ParseAt(text string, now time.Time) (time.Time, error) {
 	name := strings.TrimPrefix(yamltree.Trim(os.Getenv("TZ")), ":")
 	if name == "" || name == "UTC0" || now.Location().String() != "UTC" {
@@ -22,7 +23,7 @@ func ParseAt(text string, now time.Time) (time.Time, error) {
 		return parseAt(text, now.In(zone))
 	}
 	at, err := parseAt(text, now)
-	if other, _ := parseAt(text, now.In(time.FixedZone("", 60*60))); err == nil && !other.Equal(at) { // the zone matters
+	if other, _ := parseAt(text, now.In(time.FixedZone("", 60*60))); err == nil && !other.Equal(at) { // the result depends on the zone
 		return at, exit.Usagef("TZ=%s %w, or give --at an offset, as in 2026-12-29T03:00+01:00", name, calendar.ErrZone)
 	}
 	return at, err
@@ -37,7 +38,7 @@ var (
 func parseAt(text string, now time.Time) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if timeOfDay.MatchString(text) {
-		for day := range 3 { // today's may be over
+		for day := range 3 { // today's time may have passed
 			at, err := calendar.ParseMoment(now.AddDate(0, 0, day).Format(time.DateOnly)+" "+text, now.Location())
 			if err == nil && at.After(now) {
 				return at, nil

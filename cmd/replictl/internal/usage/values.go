@@ -22,7 +22,7 @@ func Check(cmd *cobra.Command, args []string) error {
 	return checkVisible(cmd)
 }
 
-// WithoutCarriageReturns removes what a script or a list with the line ends of Windows leaves at the end of words of one line.
+// WithoutCarriageReturns removes the carriage return that a script with Windows line ends leaves on a word. It leaves words of several lines alone.
 func WithoutCarriageReturns(words []string) []string {
 	clean := make([]string, 0, len(words))
 	for _, word := range words {
@@ -34,10 +34,10 @@ func WithoutCarriageReturns(words []string) []string {
 	return clean
 }
 
-// nameFlags are the flags whose values are names, except those that settings read.
+// nameFlags are the flags whose values are names. The package settings cleans its own flags.
 var nameFlags = []string{"caller", "clusters", "group", "node", "operation", "playbook", "playbooks", "run", "stage", "state", "token", "user"}
 
-// cleanNames reads the names in args and in the flags of cmd as values of one line, in place. Names of files may contain anything.
+// cleanNames applies VisibleLine to args and to the nameFlags of cmd, in place. It skips commands that take files, whose names may contain anything.
 func cleanNames(cmd *cobra.Command, args []string) (err error) {
 	if strings.Contains(cmd.Use, "-f FILE") || cmd.DisableFlagParsing {
 		return nil
@@ -74,7 +74,7 @@ func cleanFlag(value pflag.Value) (err error) {
 	return value.Set(items[0])
 }
 
-// VisibleLine reads a value of one line, and refuses characters that are not what they look like.
+// VisibleLine trims a value of one line. It refuses invisible characters, and those that look like others.
 func VisibleLine(value string) (string, error) {
 	line, err := yamltree.Line(value)
 	if err != nil {
@@ -83,8 +83,8 @@ func VisibleLine(value string) (string, error) {
 	return line, yamltree.CheckVisible(line)
 }
 
-// checkFilled rejects a flag that is given without a value, such as --where "$WHERE" where the variable is not set: it would select
-// everything. A reason selects nothing, and context set empties settings.
+// checkFilled rejects a flag with an empty value. For example, --where "$WHERE" would select every node if the variable is not set. --reason may be
+// empty, and so may the flags of context set.
 func checkFilled(cmd *cobra.Command) error {
 	var err error
 	cmd.Flags().Visit(func(f *pflag.Flag) {
@@ -99,15 +99,15 @@ func checkFilled(cmd *cobra.Command) error {
 	return err
 }
 
-// checkVisible rejects params and expressions with characters that were pasted with them and are not what they look like: a node would not be
-// selected, or a command get another value.
+// checkVisible rejects params and expressions with pasted characters that are invisible or look like others. Such a character could leave a node out,
+// or change the value that a command gets.
 func checkVisible(cmd *cobra.Command) error {
 	if where := cmd.Flags().Lookup("where"); where != nil {
 		if err := yamltree.CheckVisible(where.Value.String()); err != nil {
 			return exit.Usagef("--where: %w", err)
 		}
 	}
-	params, _ := cmd.Flags().GetStringArray("param") // none where the command has no such flag
+	params, _ := cmd.Flags().GetStringArray("param") // none if the command has no such flag
 	for _, param := range params {
 		name, value, _ := strings.Cut(param, "=")
 		if err := yamltree.CheckVisible(name); err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// ReadNodes reads the nodes that are not well, if there are any.
+// ReadNodes reads the nodes that the picture of v.Run shows: open clusters, unwell nodes and resolved ones.
 func ReadNodes(ctx context.Context, c *client.Client, v *render.View) error {
 	v.Open = nil
 	if v.Run.Campaign != nil && v.Run.Counts[record.NodeRunning] > 0 {
@@ -41,7 +41,7 @@ func ReadNodes(ctx context.Context, c *client.Client, v *render.View) error {
 	return readResolved(ctx, c, v)
 }
 
-// readResolved reads the nodes that the error of a run names as failed and that are DONE by now.
+// readResolved reads the nodes that the run's error names, and that an operator has since resolved.
 func readResolved(ctx context.Context, c *client.Client, v *render.View) error {
 	v.Resolved = nil
 	if v.Run.Error == nil || v.Run.Counts[record.NodeDone] == 0 {

@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Output prints the output that the agent of a node has of a run, and with follow what is printed later.
+// Output prints a run's output from the agent of a node. With follow, it also prints what is written later.
 func Output(ctx context.Context, conn *connection.Connection, runID, node string, follow bool) error {
 	c, err := conn.Client()
 	if err != nil {
@@ -42,13 +42,13 @@ func Output(ctx context.Context, conn *connection.Connection, runID, node string
 	return err
 }
 
-// logPrinter prints what commands have printed to standard output, and everything else beside it.
+// logPrinter prints the output of commands to standard output, and its own remarks to standard error.
 type logPrinter struct {
 	*console.Console
-	printed  bool // a message
+	printed  bool // a message has arrived
 	openLine bool // the output does not end with a line break
-	returned bool // it ended with a carriage return
-	broken   bool // it was said that the stream is interrupted
+	returned bool // the output ends with a carriage return
+	broken   bool // the interruption of the stream has been reported
 }
 
 func (p *logPrinter) print(m record.Output) error {
@@ -121,7 +121,7 @@ func (p *logPrinter) write(output string) error {
 
 func (p *logPrinter) endLine() {
 	if p.openLine {
-		_, _ = io.WriteString(p.Out, "\n") // output keeps the error
+		_, _ = io.WriteString(p.Out, "\n") // the console keeps the error
 	}
 	p.openLine, p.returned = false, false
 }
@@ -131,7 +131,7 @@ func (p *logPrinter) remark(line string) {
 	p.Note("==> %s", line)
 }
 
-// interrupted says once that the stream is interrupted. Output that is not on a terminal stays as the command has printed it.
+// interrupted reports an interrupted stream once. It ends an open line only on a terminal, so that redirected output stays exact.
 func (p *logPrinter) interrupted(reason error) {
 	if reason != nil && !p.broken {
 		if p.Draws {

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// readInterval is how often a run of which there are new events is read again at most.
+	// readInterval is how often the run is read again while events arrive.
 	readInterval = 200 * time.Millisecond
-	// drawInterval is how often a run without new events is drawn again: its age changes.
+	// drawInterval is how often the run is drawn without new events, to update its age.
 	drawInterval = time.Second
 	readTimeout  = 3 * time.Second
 )
@@ -40,9 +40,9 @@ type watcher struct {
 	lines  *render.EventPrinter // prints the events, if not nil
 
 	shown   render.View
-	lastSeq int64     // of the events that were received
-	stale   bool      // there are events since the run was read
-	drawn   time.Time // zero: draw again at once
+	lastSeq int64     // the seq of the last event received
+	stale   bool      // events have arrived since the run was read
+	drawn   time.Time // when the run was last drawn; zero draws it again at once
 }
 
 // Run shows a run until it ends, and then prints it. It returns the exit status for the run's state.
@@ -111,8 +111,7 @@ func (w *watcher) timedOut(ctx context.Context) error {
 	return exit.Of(run)
 }
 
-// watch shows the run until it ends, or until it is blocked where that ends the watch, and returns the run as it is then. connect
-// gives the client what it calls about its stream.
+// watch shows the run until it ends, or until it is blocked if UntilBlocked is set. It returns the run as it is then. It sets the callbacks in stream.
 func (w *watcher) watch(ctx context.Context, stream *connection.Stream) (record.Run, error) {
 	run, err := w.client.Run(ctx, w.RunID)
 	if err != nil {
@@ -138,7 +137,7 @@ func (w *watcher) watch(ctx context.Context, stream *connection.Stream) (record.
 		}
 	}
 	*stream = connection.Stream{
-		Interrupted: func(err error) { _ = send(func() { w.streamInterrupted(err) }) }, // an error: the watch ends anyway
+		Interrupted: func(err error) { _ = send(func() { w.streamInterrupted(err) }) }, // it fails only if the watch is ending
 		Waiting:     func(message string) { _ = send(func() { w.streamWaits(message) }) },
 	}
 	after := w.lastSeq
@@ -175,7 +174,7 @@ func (w *watcher) show(ctx context.Context, updates <-chan func(), ended <-chan 
 func (w *watcher) event(event record.Event) {
 	w.lastSeq, w.stale = event.Seq, true
 	if w.lines != nil {
-		// What happens next says that the run continues, and the events about batches say which nodes start.
+		// The next event shows that the run continues, and the events of batches name the nodes that start.
 		if !render.EndsWait(event) && !render.WaitsForSwitch(event) && event.Type != record.EventNodesState {
 			w.lines.Print(event)
 		}
@@ -197,7 +196,7 @@ func (w *watcher) streamWaits(message string) {
 	w.shown.StreamWaits, w.drawn = message, time.Time{}
 }
 
-// refresh reads the run again if there are events since, and draws it when that is due.
+// refresh reads the run again if events have arrived, and draws it if that is due.
 func (w *watcher) refresh(ctx context.Context) {
 	if w.lines != nil {
 		w.lines.Flush()
@@ -214,7 +213,7 @@ func (w *watcher) refresh(ctx context.Context) {
 	}
 }
 
-// read reads the run. Where no server answers in time, what is known stays.
+// read reads the run. If no server answers in time, the view keeps the previous state.
 func (w *watcher) read(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -223,7 +222,7 @@ func (w *watcher) read(ctx context.Context) {
 		return
 	}
 	w.shown.Run = run
-	_ = ReadNodes(ctx, w.client, &w.shown) // the next read finds them
+	_ = ReadNodes(ctx, w.client, &w.shown) // the next read tries again
 }
 
 // finish shows the run as it ended.
@@ -233,7 +232,7 @@ func (w *watcher) finish(ctx context.Context) (record.Run, error) {
 		return run, err
 	}
 	w.shown = render.View{Run: run}
-	_ = ReadNodes(ctx, w.client, &w.shown) // they only add to what is shown
+	_ = ReadNodes(ctx, w.client, &w.shown) // the picture is useful without them
 	if w.live != nil {
 		w.live.Draw(func(width int) []string { return render.Picture(w.shown, width, render.MaxReasonLines, w.Now()) })
 	}
