@@ -22,7 +22,9 @@ func Error(e *record.Error) string {
 		text = of(v)
 	} else if of := outcomeTexts[e.Code]; of != nil {
 		text = of(v)
-	} else if text = v.text("message"); text == "" { // else it is an agent's own code
+	} else if v.text("message") != "" { // an agent's own code
+		text = v.text("message")
+	} else {
 		return e.Code + optional(": ", rawText(e.Data))
 	}
 	return text + stderrText(v) + laterText(v) + optional("; ", alwaysLeftText(v))

@@ -39,7 +39,7 @@ func (t *tool) notifyRetry() *cobra.Command {
 		Long: `Send undelivered events to a hook again, of one run or of all runs. Events that wait for their next try are sent now.
 The hook may receive some events twice, with the same ids.`,
 		RunE: t.calling(func(ctx context.Context, c *client.Client, args []string) error {
-			runs, err := t.untold(ctx, c, args)
+			runs, err := t.runsToResend(ctx, c, args)
 			if err != nil {
 				return err
 			}
@@ -53,8 +53,8 @@ The hook may receive some events twice, with the same ids.`,
 	return t.complete.Args(cmd, lookup.Hooks, lookup.Runs)
 }
 
-// untold returns the runs whose events to send again: the one in args, or all that have pending events for the hook.
-func (t *tool) untold(ctx context.Context, c *client.Client, args []string) ([]string, error) {
+// runsToResend returns the runs whose events to send again: the one in args, or all that have pending events for the hook.
+func (t *tool) runsToResend(ctx context.Context, c *client.Client, args []string) ([]string, error) {
 	if len(args) == 2 {
 		run, err := t.find.RunID(ctx, c, args[1])
 		return []string{run}, err

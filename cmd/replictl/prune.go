@@ -21,7 +21,7 @@ type labelled struct {
 // prune deletes the documents that have these labels and were not just applied. It keeps documents in hidden files, because earlier versions applied
 // those files.
 func (t *tool) prune(ctx context.Context, c *client.Client, labels map[string]string, items []applied, hidden map[playbook.DocumentName]string) ([]applied, error) {
-	stored, err := pruned(ctx, c)
+	stored, err := prunable(ctx, c)
 	if err != nil {
 		return items, fmt.Errorf("everything in the files is stored, but nothing was deleted: %w", err)
 	}
@@ -51,8 +51,8 @@ func (t *tool) prune(ctx context.Context, c *client.Client, labels map[string]st
 	return items, nil
 }
 
-// pruned returns all stored documents of the kinds that can be pruned.
-func pruned(ctx context.Context, c *client.Client) ([]labelled, error) {
+// prunable returns all stored documents of the kinds that can be pruned.
+func prunable(ctx context.Context, c *client.Client) ([]labelled, error) {
 	schedules, err := c.Schedules(ctx)
 	if err != nil {
 		return nil, err

@@ -156,7 +156,7 @@ func (c *Completer) read(cmd *cobra.Command, args []string, source lookup.Source
 
 // Contexts completes the name of a context.
 func (c *Completer) Contexts(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	if len(args) > 0 || c.find.Settings.Load(cmd.Flags()) != nil {
+	if err := c.find.Settings.Load(cmd.Flags()); err != nil || len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	file, err := contexts.ReadAll(c.find.Settings.ContextsFile)

@@ -49,8 +49,8 @@ type Set struct {
 	seen    map[string]bool // files by their real paths
 }
 
-// firstVisit records a file, and reports whether it is new. A link can lead to a file twice, and so can naming both a file and its folder.
-func (s *Set) firstVisit(path string) bool {
+// visit records a file, and reports whether it is new. A link can lead to a file twice, and so can naming both a file and its folder.
+func (s *Set) visit(path string) bool {
 	resolved, err := filepath.EvalSymlinks(path)
 	if err == nil {
 		resolved, err = filepath.Abs(resolved)
@@ -119,7 +119,8 @@ func (s *Set) readNamed(name string, recursive bool) error {
 		return fmt.Errorf("%w%s", unreadable(name, err), fileHint(name))
 	}
 	if !info.IsDir() {
-		if !s.firstVisit(name) {
+		first := s.visit(name)
+		if !first {
 			return nil
 		}
 		return s.addFile(name)
@@ -137,7 +138,8 @@ func (s *Set) readNamed(name string, recursive bool) error {
 	}
 	s.hidden = append(s.hidden, found.hidden...)
 	for _, path := range found.paths {
-		if !s.firstVisit(path) {
+		first := s.visit(path)
+		if !first {
 			continue
 		}
 		if err := s.addFile(path); err != nil {
@@ -230,7 +232,7 @@ func (s *Set) InHidden() map[playbook.DocumentName]string {
 	found := map[playbook.DocumentName]string{}
 	for _, path := range s.hidden {
 		var one Set
-		if one.addFile(path) != nil {
+		if err := one.addFile(path); err != nil {
 			continue
 		}
 		parsed, err := playbook.ParseDocuments(path, one.Files[0].Data)
