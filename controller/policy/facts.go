@@ -133,13 +133,13 @@ func (f *factRequests) awaits(key FactKey, id int64) bool {
 // spend drops an answer. The next decision with this key waits for the next one.
 func (f *factRequests) spend(key FactKey) { delete(f.answers, key) }
 
-// cancel closes a request and drops its answer.
+// cancel closes a request and drops its answer. An answer can outlast its request: the facts in it may be what closes that.
 func (f *factRequests) cancel(key FactKey) {
+	delete(f.answers, key)
 	if !f.isOpen(key) {
 		return
 	}
 	delete(f.open, key)
-	delete(f.answers, key)
 	if at := slices.IndexFunc(f.effects.RequestFacts, func(r FactRequest) bool { return r.Key == key }); at >= 0 {
 		f.effects.RequestFacts = slices.Delete(f.effects.RequestFacts, at, at+1)
 	} else {

@@ -208,3 +208,19 @@ func TestTheRestartsOfABatchShareOneLook(t *testing.T) {
 		t.Errorf("want 50 restarts after one look; got %d orders after %d", len(w.orders), looks)
 	}
 }
+
+// The answer that ends the refusal also closes its own request. The engine must still drop that answer, or it would read it for ever.
+func TestTheTurnPassesOnWhenAnAnswerShowsThatTheDeadPrimaryIsBack(t *testing.T) {
+	w := newWorld(t, 3, today+"  stages: [{name: s, health: {settle: 0s}, steps: [{name: restart, action: x/restart}]}]")
+	primary, replica := []record.Shard{{ID: "a", Role: "PRIMARY"}}, []record.Shard{{ID: "a", Role: "SECONDARY"}}
+	w.says("node-1", func(n *record.Node) { n.Shards = replica })
+	w.says("node-2", func(n *record.Node) { n.Shards = replica })
+	w.says("node-3", func(n *record.Node) { n.Status, n.LastShards = record.StatusUnavailable, primary })
+	w.members(true)
+	w.admit()
+	w.watch(10 * time.Second)
+	w.says("node-3", func(n *record.Node) { n.Status, n.Shards, n.LastShards = record.StatusHealthy, primary, nil })
+	if node := w.does("restart"); node != "node-1" {
+		t.Errorf("want node-1 restarted first; got %s", node)
+	}
+}
