@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api/internal/auth"
 	"github.com/replicante-io/playbooks/api/internal/problem"
-	"github.com/replicante-io/playbooks/internal/command"
+	rule "github.com/replicante-io/playbooks/internal/command"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
@@ -79,14 +79,14 @@ func (s *server) offers(ctx context.Context, in *offersInput) (*listOutput[offer
 }
 
 // commandsOf reads what decides about the commands for a run or, if one is named, for a node of it.
-func (s *server) commandsOf(ctx context.Context, stored *record.Run, name string) (run command.Run, commands []record.Command, err error) {
+func (s *server) commandsOf(ctx context.Context, stored *record.Run, name string) (run rule.Run, commands []record.Command, err error) {
 	if name != "" {
 		node, err := s.runs.Node(ctx, stored.ID, name)
-		run = s.withPresence(ctx, command.With(stored, node))
+		run = s.withPresence(ctx, rule.With(stored, node))
 		return run, run.OffersFor(name), problem.NoRunNode(stored.ID, name, err)
 	}
 	var nodes []record.RunNode
-	states := command.Doubtful(stored)
+	states := rule.Doubtful(stored)
 	for page, more := (store.Page{Limit: 1000}), len(states) > 0; more; more = page.Cursor != "" {
 		var items []record.RunNode
 		if items, page.Cursor, err = s.runs.Nodes(ctx, stored.ID, states, page); err != nil {
@@ -94,7 +94,7 @@ func (s *server) commandsOf(ctx context.Context, stored *record.Run, name string
 		}
 		nodes = append(nodes, items...)
 	}
-	run = s.withPresence(ctx, command.With(stored, nodes...))
+	run = s.withPresence(ctx, rule.With(stored, nodes...))
 	if run.Campaign == nil && run.State.Final() {
 		latest, err := s.Store.Playbook(ctx, run.Playbook.Name, 0)
 		run.Outdated = err == nil && latest.Revision > run.Playbook.Revision
@@ -103,7 +103,7 @@ func (s *server) commandsOf(ctx context.Context, stored *record.Run, name string
 }
 
 // withPresence finds out which of the removed nodes have returned. One that cannot be read has not.
-func (s *server) withPresence(ctx context.Context, run command.Run) command.Run {
+func (s *server) withPresence(ctx context.Context, run rule.Run) rule.Run {
 	for i, n := range run.Nodes {
 		if n.State == record.NodeRemoved {
 			known, err := s.Store.Node(ctx, record.NodeKey{Cluster: run.Cluster, Node: n.Node})
