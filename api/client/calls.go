@@ -428,7 +428,7 @@ func (c *Client) PlanRun(ctx context.Context, runID string, fresh bool) (record.
 	return c.plan(ctx, join("runs", runID, "plan"), map[string]bool{"fresh": fresh})
 }
 
-// Notifications lists what a hook, or every one where that is "", still has to be told of runs.
+// Notifications lists what a hook, or every one if that is "", still has to be told of runs.
 func (c *Client) Notifications(ctx context.Context, hook string) ([]record.Delivery, error) {
 	query := queryOf(map[string]string{"hook": hook})
 	return all[record.Delivery](ctx, c, join("notifications"), query, 0)

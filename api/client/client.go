@@ -1,6 +1,6 @@
 // Package client calls the API of a control plane.
 //
-// A call goes to one server (a replica), and to the next one where that refuses the connection, does not answer, or answers
+// A call goes to one server (a replica), and to the next one if that refuses the connection, does not answer, or answers
 // that it cannot serve, until the call's patience ends. Writes are repeated too: each has an Idempotency-Key, under which
 // it is carried out once.
 package client
@@ -60,7 +60,7 @@ type Config struct {
 	Version string // of the program, for the servers' logs
 	// Direct ignores the proxy that the environment names.
 	Direct bool
-	// Patience is how long a call is repeated until a server answers; default 45s. Where every server refuses the
+	// Patience is how long a call is repeated until a server answers; default 45s. If every server refuses the
 	// connection, it is a twentieth of that; for a stream that was interrupted, four times that.
 	Patience time.Duration
 	// Interrupted is called with the reason when a stream is interrupted, and with nil when it continues; it may be nil.
@@ -75,7 +75,7 @@ type Config struct {
 }
 
 // attemptTimeout bounds one call of one server, so that a server that hangs does not keep a call from the next one.
-// firstAttemptTimeout is for the first call of each, where there are several.
+// firstAttemptTimeout is for the first call of each, if there are several.
 const (
 	firstAttemptTimeout = 5 * time.Second
 	attemptTimeout      = 15 * time.Second
@@ -200,7 +200,8 @@ func (c *Client) call(ctx context.Context, r request, answer any) error {
 	tries := 0
 	return c.repeat(ctx, c.Patience, c.Patience/20, func(server string) error {
 		timeout := attemptTimeout
-		if tries++; tries <= len(c.Servers) && len(c.Servers) > 1 {
+		tries++
+		if tries <= len(c.Servers) && len(c.Servers) > 1 {
 			timeout = firstAttemptTimeout
 		}
 		if r.timeout > 0 {
@@ -255,7 +256,7 @@ type retryableError struct{ error }
 
 func (e retryableError) Unwrap() error { return e.error }
 
-// failedCall is the error of a call that was not answered. Where the server has redirected it, repeating it does not help.
+// failedCall is the error of a call that was not answered. If the server has redirected it, repeating it does not help.
 func failedCall(server string, err error) error {
 	var failed *url.Error
 	if errors.As(err, &failed) {
@@ -295,7 +296,7 @@ func errorOf(answer *http.Response, body []byte) error {
 	return e
 }
 
-// repeat tries servers in turn, from the one that answered last, until one answers or patience ends. Where no server accepts
+// repeat tries servers in turn, from the one that answered last, until one answers or patience ends. If no server accepts
 // a connection, it gives up after unreachablePatience.
 func (c *Client) repeat(ctx context.Context, patience, unreachablePatience time.Duration, try func(server string) error) error {
 	begun := time.Now()

@@ -44,7 +44,8 @@ func (c *Client) Follow(ctx context.Context, runID string, after int64, deliver 
 		err := c.repeat(ctx, 4*c.Patience, 4*c.Patience, func(server string) error {
 			err := c.stream(ctx, server, runID, &after, deliver)
 			if isBusy(err) {
-				if busy++; busy >= len(c.Servers) {
+				busy++
+				if busy >= len(c.Servers) {
 					return errBusy
 				}
 			}
@@ -78,7 +79,7 @@ func isBusy(err error) bool {
 	return errors.As(err, &answer) && answer.Code == "busy"
 }
 
-// poll delivers the events that are stored after the one with seq after: errFinished where the run has no more.
+// poll delivers the events that are stored after the one with seq after: errFinished if the run has no more.
 func (c *Client) poll(ctx context.Context, runID string, after *int64, deliver func(record.Event) error) error {
 	run, err := c.Run(ctx, runID)
 	if err != nil {
@@ -112,7 +113,7 @@ func (c *Client) waiting(message string) {
 	}
 }
 
-// stream reads the stream of one server until it ends: errFinished, or errInterrupted where it stops before the run has finished.
+// stream reads the stream of one server until it ends: errFinished, or errInterrupted if it stops before the run has finished.
 func (c *Client) stream(ctx context.Context, server, runID string, after *int64, deliver func(record.Event) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -50,7 +50,8 @@ func (c *Client) Output(ctx context.Context, runID string, asked OutputRequest, 
 				return deliver(m)
 			})
 			if answer := new(Error); errors.As(err, &answer) && answer.Code == "no_such_path" {
-				if old++; old < len(c.Servers) { // during an upgrade, another one may have the route
+				old++
+				if old < len(c.Servers) { // during an upgrade, another one may have the route
 					return retryableError{err}
 				}
 			}

@@ -98,7 +98,7 @@ func (r *Runs) join(ctx context.Context, id string) *Run {
 	return shared
 }
 
-// Leave ends what is done for a run where it has no other reader.
+// Leave ends what is done for a run if it has no other reader.
 func (r *Runs) Leave(shared *Run) {
 	r.mu.Lock()
 	shared.readers--

@@ -22,7 +22,7 @@ func snapshotMessage(head []byte, revision string, states []byte) []byte {
 		head, revision, legend, base64.StdEncoding.EncodeToString(states))
 }
 
-// deltaMessage is the server-sent event with the states at some places and, where head is not nil, the run.
+// deltaMessage is the server-sent event with the states at some places and, if head is not nil, the run.
 func deltaMessage(head []byte, changes []int, states []byte) []byte {
 	text := make([]byte, 0, 64+len(head)+len(changes)*12)
 	text = append(text, "event: delta\ndata: {"...)

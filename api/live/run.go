@@ -100,18 +100,20 @@ func (r *Run) signal() {
 	r.changed = make(chan struct{})
 }
 
-// update publishes what has changed of the nodes and, where head is not nil, of the run.
+// update publishes what has changed of the nodes and, if head is not nil, of the run.
 func (r *Run) update(n *nodes, head []byte, complete time.Time) {
 	changes, renewed := n.take()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.complete = complete; head != nil {
+	r.complete = complete
+	if head != nil {
 		r.head = head
 	}
 	if head == nil && len(changes) == 0 && !renewed {
 		return
 	}
-	if r.batches = n.batches; renewed {
+	r.batches = n.batches
+	if renewed {
 		r.grid, r.states, r.batch = n.grid, make([]byte, len(n.all)), make([]int, len(n.all))
 		for at, one := range n.all {
 			r.states[at], r.batch[at] = one.state, one.batch
@@ -128,7 +130,8 @@ func (r *Run) update(n *nodes, head []byte, complete time.Time) {
 	} else {
 		text = deltaMessage(head, changes, r.states)
 	}
-	if r.updates = append(r.updates, text); len(r.updates) > maxUpdates {
+	r.updates = append(r.updates, text)
+	if len(r.updates) > maxUpdates {
 		r.updates = slices.Clone(r.updates[1:])
 	}
 	r.signal()

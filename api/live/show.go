@@ -50,7 +50,8 @@ func (r *Runs) show(ctx context.Context, shared *Run) error {
 	if err := s.take(latest, started); err != nil {
 		return err
 	}
-	if s.publish(); s.finished() {
+	s.publish()
+	if s.finished() {
 		return nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -94,7 +95,8 @@ func (s *show) loop(ctx context.Context, events <-chan []record.Event, failed <-
 			if err := s.update(ctx); err != nil || s.finished() {
 				return err
 			}
-			if due.Reset(headInterval); s.behind {
+			due.Reset(headInterval)
+			if s.behind {
 				due.Reset(retryInterval)
 			}
 		case err := <-failed:
@@ -130,7 +132,8 @@ func (s *show) update(ctx context.Context) error {
 
 // take takes in the run as it was read.
 func (s *show) take(run record.Run, read time.Time) (err error) {
-	if s.latest = run; s.mark.IsZero() {
+	s.latest = run
+	if s.mark.IsZero() {
 		s.mark, s.markSeq = read, run.Seq
 	}
 	s.head, err = json.Marshal(s.Head(run))

@@ -82,7 +82,7 @@ func embeddedFile(store string) string {
 	return u.Path
 }
 
-// inTerm writes in the latest term of the store, again where another begins meanwhile.
+// inTerm writes in the latest term of the store, again if another begins meanwhile.
 func inTerm(ctx context.Context, s store.Store, write func(term int64) error) error {
 	for {
 		term, err := s.Term(ctx)

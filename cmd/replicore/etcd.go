@@ -161,7 +161,7 @@ func (u *etcdUsers) print(out io.Writer, user etcd.User) {
 	fmt.Fprintf(out, "%s, %s: %s\n", user.Name, proof, keys)
 }
 
-// password reads the password of a user from its file, which it creates where there is none: before etcd knows the password, so that it
+// password reads the password of a user from its file, which it creates if there is none: before etcd knows the password, so that it
 // cannot be lost.
 func password(dir, user string) (string, error) {
 	file := filepath.Join(dir, user)

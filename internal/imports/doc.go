@@ -1,3 +1,3 @@
 // Package imports has tests of the structure of the source: which package may import which, that the policy is pure, and how
-// long its files and functions are. `make check` runs them.
+// large files, functions and types are. `make check` runs them.
 package imports

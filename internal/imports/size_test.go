@@ -4,7 +4,9 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -43,4 +45,64 @@ func TestThePolicyHasSmallFilesAndFunctions(t *testing.T) {
 	if files == 0 {
 		t.Error("controller/policy has no files: nothing was checked")
 	}
+}
+
+// maxMethods bounds the methods that one type declares. Split a larger one by its state.
+const maxMethods = 100
+
+func TestNoTypeHasTooManyMethods(t *testing.T) {
+	methods := map[string]int{}
+	eachFile(t, func(path string, _ *token.FileSet, file *ast.File) {
+		for _, decl := range file.Decls {
+			if f, isFunc := decl.(*ast.FuncDecl); isFunc && f.Recv != nil {
+				methods[path+"."+strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*")]++
+			}
+		}
+	})
+	for name, count := range methods {
+		if count > maxMethods {
+			t.Errorf("%s has %d methods: at most %d are allowed", name, count, maxMethods)
+		}
+	}
+}
+
+// eachFile parses the source of all packages, without their tests.
+func eachFile(t *testing.T, visit func(path string, set *token.FileSet, file *ast.File)) {
+	t.Helper()
+	for _, p := range list(t, "./...") {
+		for _, name := range p.GoFiles {
+			set := token.NewFileSet()
+			file, err := parser.ParseFile(set, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
+			if err != nil {
+				t.Fatal(err)
+			}
+			visit(strings.TrimPrefix(p.ImportPath, module), set, file)
+		}
+	}
+}
+
+func TestNoEffectHidesInTheHeadOfAnIf(t *testing.T) {
+	eachFile(t, func(path string, set *token.FileSet, file *ast.File) {
+		ast.Inspect(file, func(n ast.Node) bool {
+			var head ast.Stmt
+			switch n := n.(type) {
+			case *ast.IfStmt:
+				head = n.Init
+			case *ast.SwitchStmt:
+				head = n.Init
+			}
+			if head != nil && !declaresOrChecks(head) && !under(path, []string{"tests"}) {
+				t.Errorf("%s: put this statement on a line of its own", set.Position(head.Pos()))
+			}
+			return true
+		})
+	})
+}
+
+var outcome = regexp.MustCompile(`^(ok|err|\w+Err)$`)
+
+// declaresOrChecks reports whether a statement declares variables, or assigns the outcome of a call for the condition to check.
+func declaresOrChecks(s ast.Stmt) bool {
+	assign, is := s.(*ast.AssignStmt)
+	return is && (assign.Tok == token.DEFINE || outcome.MatchString(types.ExprString(assign.Lhs[len(assign.Lhs)-1])))
 }

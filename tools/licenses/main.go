@@ -182,7 +182,8 @@ func stanza(name string, texts map[string]string, common bool) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Files: %s\nCopyright: %s\nLicense: %s\n", name, strings.Join(unique(owners), "\n "), strings.Join(unique(ids), " and "))
 	for _, line := range body[:len(body)-1] {
-		if line = strings.TrimRight(line, " \t\r\f"); line == "" {
+		line = strings.TrimRight(line, " \t\r\f")
+		if line == "" {
 			line = "."
 		}
 		fmt.Fprintf(&b, " %s\n", strings.ReplaceAll(line, "\f", ""))
