@@ -45,8 +45,10 @@ func forRun(run command.Run, c record.Command, left, working int) (int, string) 
 		return working, forPause(run, working)
 	case c.Kill:
 		return left + working, "the run ends for good" + ifAny(working, "node", "; actions on %s are stopped in the middle: look at those nodes afterwards")
+	case c.Verb == record.VerbCancel:
+		return left + working, "the run ends for good: nothing begins on " + Plural(left, "waiting node") + ifAny(working, "node", "; actions on %s end first")
 	}
-	return left + working, "the run ends for good: nothing begins on " + Plural(left, "waiting node") + ifAny(working, "node", "; actions on %s end first")
+	return 0, ""
 }
 
 func forRetry(run command.Run, c record.Command) (int, string) {
@@ -145,8 +147,10 @@ func forCampaign(run command.Run, c record.Command, left, open int) (int, string
 		return children.Moving, paused + ifAny(children.Moving, "run", "; it lets %s go on")
 	case c.Kill:
 		return left + open, "the campaign ends" + ifAny(open, "run", "; actions of %s are stopped in the middle: look at those clusters afterwards")
+	case c.Verb == record.VerbCancel:
+		return left + open, "the campaign ends: nothing begins in " + Plural(left, "waiting cluster") + ifAny(open, "run", "; it cancels %s, whose actions end first")
 	}
-	return left + open, "the campaign ends: nothing begins in " + Plural(left, "waiting cluster") + ifAny(open, "run", "; it cancels %s, whose actions end first")
+	return 0, ""
 }
 
 func forCluster(n command.Node, c record.Command) string {
