@@ -45,50 +45,51 @@ func (t *term) retryWith(ctx context.Context, request record.Request, runID stri
 	case !old.State.Final():
 		return old, command.With(&old).Rejection(record.CodeKeepsRevision, record.Document{"state": string(old.State), "revision": old.Playbook.Revision})
 	}
-	start := launch{RunRequest: record.RunRequest{Playbook: applied.Name, Revision: applied.Revision, Cluster: old.Cluster, Params: givenParams(&old),
-		Reason: cmp.Or(c.Reason, "retries run "+old.ID), OverrideLimit: c.OverrideLimit, Override: c.Override}}
-	if start.Nodes, start.warnings, err = t.nodesLeft(ctx, &old, c); err != nil {
-		return old, err
-	}
-	return t.startOnce(ctx, request, &old, start, written)
+	return t.startLeft(ctx, request, &old, applied.Revision, c, written)
 }
 
-// startOnce starts the run that retries an old one, unless another run of that revision has been started on these nodes since.
-// The store refuses the start of an earlier leader, so one lock in this process is enough.
-func (t *term) startOnce(ctx context.Context, request record.Request, old *record.Run, start launch, written *record.RequestRecord) (record.Run, error) {
+// startLeft starts the run that retries an old one. The store refuses the start of an earlier leader, so one lock in this process is enough
+// to keep two retries from taking the same node.
+func (t *term) startLeft(ctx context.Context, request record.Request, old *record.Run, revision int64, c record.Command, written *record.RequestRecord) (started record.Run, err error) {
 	select {
 	case t.retrying <- struct{}{}:
 		defer func() { <-t.retrying }()
 	case <-ctx.Done():
-		return record.Run{}, ctx.Err()
+		return started, ctx.Err()
 	}
-	recent, _, err := t.shared.Store.Runs(ctx, store.RunFilter{Cluster: old.Cluster, Playbook: old.Playbook.Name, Since: old.CreatedTS}, store.Page{Limit: recentRuns})
-	if err != nil {
-		return record.Run{}, fmt.Errorf("list the runs since run %s: %w", old.ID, err)
+	start := launch{RunRequest: record.RunRequest{Playbook: old.Playbook.Name, Revision: revision, Cluster: old.Cluster, Params: givenParams(old),
+		Reason: cmp.Or(c.Reason, "retries run "+old.ID), OverrideLimit: c.OverrideLimit, Override: c.Override}}
+	if start.Nodes, start.warnings, err = t.nodesLeft(ctx, old, revision, c); err != nil {
+		return started, err
 	}
-	for i := range recent {
-		if since := &recent[i]; since.Playbook.Revision == start.Revision && covers(since, start.Nodes) {
-			return record.Run{}, command.With(since).Rejection(record.CodeAlreadyRetried, record.Document{"state": string(since.State), "revision": start.Revision})
-		}
-	}
-	started, err := t.start(ctx, request, start, written)
+	started, err = t.start(ctx, request, start, written)
 	if rejected, ok := errors.AsType[*record.RejectedError](err); ok && rejected.Code == record.CodeBadParams { // a person has to start it, with other params
-		rejected.Data = record.Document{"playbook": start.Playbook, "revision": start.Revision, "cluster": start.Cluster, "nodes": strings.Join(start.Nodes, " ")}
+		rejected.Data = record.Document{"playbook": start.Playbook, "revision": revision, "cluster": start.Cluster, "nodes": strings.Join(start.Nodes, " ")}
 	}
 	return started, err
 }
 
-// covers reports whether a run was started for all of these nodes.
-func covers(run *record.Run, nodes []string) bool {
-	named := command.Chooses(record.Command{Nodes: run.Nodes})
-	return (len(run.Nodes) > 0 || run.Where == "") && !slices.ContainsFunc(nodes, func(id string) bool { return !named(&record.RunNode{Node: id}) })
+// takenSince returns the runs of a revision that were started after an old run, by the nodes that they name. "" stands for all nodes.
+func (t *term) takenSince(ctx context.Context, old *record.Run, revision int64) (map[string]*record.Run, error) {
+	recent, _, err := t.shared.Store.Runs(ctx, store.RunFilter{Cluster: old.Cluster, Playbook: old.Playbook.Name, Since: old.CreatedTS}, store.Page{Limit: recentRuns})
+	taken := map[string]*record.Run{}
+	for _, since := range slices.DeleteFunc(recent, func(r record.Run) bool { return r.Playbook.Revision != revision }) {
+		for _, id := range since.Nodes {
+			taken[id] = &since
+		}
+		if len(since.Nodes) == 0 && since.Where == "" {
+			taken[""] = &since
+		}
+	}
+	return taken, err
 }
 
 // nodesLeft returns the nodes of an ended run that a retry takes into a new run, and a warning for each of the first that it has to leave out.
-func (t *term) nodesLeft(ctx context.Context, old *record.Run, c record.Command) (left []string, warnings []record.Error, err error) {
+func (t *term) nodesLeft(ctx context.Context, old *record.Run, revision int64, c record.Command) (left []string, warnings []record.Error, err error) {
 	nodes, _, err := t.shared.Store.RunNodes(ctx, old.ID, nil, store.Page{})
-	if err != nil {
-		return nil, nil, fmt.Errorf("read the nodes of run %s: %w", old.ID, err)
+	taken, unlisted := t.takenSince(ctx, old, revision)
+	if err = cmp.Or(err, unlisted); err != nil {
+		return nil, nil, fmt.Errorf("find what run %s has left: %w", old.ID, err)
 	}
 	present := map[string]bool{} // of those that are enabled
 	for _, n := range t.enabledNodes(old.Cluster) {
@@ -103,15 +104,18 @@ func (t *term) nodesLeft(ctx context.Context, old *record.Run, c record.Command)
 	}
 	chosen := command.Chooses(c)
 	for _, n := range run.Nodes {
-		why := run.WhyNoRetry(n)
+		why, since := run.WhyNoRetry(n), cmp.Or(taken[n.Node], taken[""])
 		if _, enabled := present[n.Node]; !enabled && why == "" {
 			why = "disabled"
 		}
 		switch {
 		case !chosen(n.RunNode) || why == command.WhyState || why == command.WhyRemoved:
-		case why == "":
+		case why == "" && since == nil:
 			left = append(left, n.Node)
-		case len(warnings) < maxListed:
+		case len(warnings) >= maxListed:
+		case since != nil:
+			warnings = append(warnings, record.Error{Code: record.CodeAlreadyRetried, Data: record.Document{"run": since.ID, "node": n.Node, "state": string(since.State), "revision": revision}})
+		default:
 			warnings = append(warnings, record.Error{Code: record.CodeNotRetried, Data: record.Document{"run": old.ID, "node": n.Node, "state": string(n.State), "why": why}})
 		}
 	}

@@ -142,3 +142,24 @@ func TestARetryWhoseParamsDoNotFitTheRevisionNamesTheStartAndItsOwnRevisionStill
 		h.await(old.ID, record.RunDone)
 	})
 }
+
+func TestARetryWithAnotherRevisionLeavesOutWhatAnEarlierOneHasTaken(t *testing.T) {
+	withCampaigns(t, 1, func(t *testing.T, h *campaigns) {
+		h.document("Playbook", "test", `stages: [{name: s, health: none, steps: [{name: t, action: x/t}]}]`)
+		h.broken("k1.1")
+		old, err := h.current.Start(t.Context(), record.Request{}, record.RunRequest{Playbook: "test", Cluster: "k1"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		h.await(old.ID, record.RunFailed)
+		h.broken()
+		h.document("Playbook", "test", `stages: [{name: s, health: none, steps: [{name: corrected, action: x/t}]}]`)
+		h.tell(old.ID, record.Command{Verb: record.VerbRetry, Latest: true, Failed: true})
+		rest, err := h.current.Command(t.Context(), record.Request{}, old.ID, record.Command{Verb: record.VerbRetry, Latest: true})
+		if err != nil || !slices.Equal(rest.Nodes, []string{"k1.2"}) || len(rest.Warnings) != 1 || !strings.Contains(text.Error(&rest.Warnings[0]), "node k1.1 is not retried") {
+			t.Fatalf("want a run of k1.2 that warns of k1.1; got %v, %+v, %v", rest.Nodes, rest.Warnings, err)
+		}
+		h.await(rest.ID, record.RunDone)
+		h.wantStartedTwice("k1.1")
+	})
+}

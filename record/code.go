@@ -211,7 +211,8 @@ const (
 	CodeNotRetried = "not_retried"
 	// A run is retried with another revision only once it has ended. Data: run, state, revision.
 	CodeKeepsRevision = "keeps_revision"
-	// A run of that revision has been started since on the nodes that a retry would take. Data: run (that one), state, revision.
+	// A run of that revision has been started since on a node that a retry would take. Data: run (that one), node, state, revision.
+	// It is a warning if other nodes are left.
 	CodeAlreadyRetried = "already_retried"
 	// Nobody may approve a run that they asked for, even through a schedule or a retry. Data: run, requested_by, actor.
 	CodeOwnRequest = "own_request"

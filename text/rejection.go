@@ -41,16 +41,13 @@ func Rejection(e *record.RejectedError) string {
 		return "there is no playbook " + v.text("playbook") + "; apply it first"
 	case record.CodeKeepsRevision:
 		return "run " + v.text("run") + " is " + v.text("state") + ", and keeps revision " + v.text("revision") + " until it has ended; end it first, then repeat this"
-	case record.CodeAlreadyRetried:
-		return "run " + v.text("run") + " of revision " + v.text("revision") + " was already started on these nodes, and is " + v.text("state") +
-			"; retry that run, or start another to do them once more"
 	case record.CodeBadParams, record.CodeBadWhere:
 		if v.text("nodes") != "" { // of a retry
-			return fmt.Sprintf("%v; to start it on these nodes with other params: replictl run start %s --revision %s --cluster %s --node %s -p NAME=VALUE",
+			return fmt.Sprintf("%v; to start it on these nodes, give all its params again: replictl run start %s --revision %s --cluster %s --node %s -p NAME=VALUE",
 				record.Problems(e.Problems), v.text("playbook"), v.text("revision"), v.text("cluster"), strings.ReplaceAll(v.text("nodes"), " ", " --node "))
 		}
 		return record.Problems(e.Problems).Error()
-	case record.CodeNoClusters, record.CodeNoRight, record.CodeNotForCampaign, record.CodeExpression:
+	case record.CodeAlreadyRetried, record.CodeNoClusters, record.CodeNoRight, record.CodeNotForCampaign, record.CodeExpression:
 		return Error(&record.Error{Code: e.Code, Data: e.Data})
 	case record.CodeNoNodes:
 		if record.IsPattern(v.text("cluster")) {
