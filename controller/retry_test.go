@@ -73,7 +73,7 @@ func TestAFailedCanaryIsRetriedToItsEnd(t *testing.T) {
 
 // failedRun has a run of revision 1 do k1.1 and fail on k1.2. Then it applies revision 2, with these params.
 func (h *campaigns) failedRun(params string) record.Run {
-	const stages = `stages: [{name: s, health: none, steps: [{name: t, action: x/t}]}]`
+	const stages = `stages: [{name: s, health: none, batch_pause: 2s, steps: [{name: t, action: x/t}]}]`
 	h.document("Playbook", "test", `params: [{name: grace, type: string, default: none}, {name: size, type: string, default: s}], `+stages)
 	h.broken("k1.2")
 	run, err := h.current.Start(h.t.Context(), record.Request{}, record.RunRequest{Playbook: "test", Cluster: "k1", Params: record.Document{"size": "l"}})
