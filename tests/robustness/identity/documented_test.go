@@ -50,6 +50,8 @@ func TestTheDocumentedInstallationWithHighAvailability(t *testing.T) {
 func TestTheDocumentedInstallationWithManyNodes(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 10)
+	const probe = "/usr/share/doc/replicante/examples/probes/redis-probe" // the real one reports the shard of its lone Redis
+	s.write("redis-1", probe, strings.Replace(s.read(s.path("redis-1", probe)), `"role"`, `"shards": [{"id": "data", "role": "PRIMARY", "min_healthy_copies": 1}], "role"`, 1))
 	s.follow(s.steps("install/many-nodes.md")...)
 	s.restartedOnce("redis-1")
 	s.refusesStrangers()
