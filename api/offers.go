@@ -36,7 +36,7 @@ type offer struct {
 	OverrideLimit bool          `json:"override_limit,omitempty" doc:"The command with override_limit: the run goes on however many nodes are down."`
 	Override      []record.Rule `json:"override,omitempty" doc:"The command with override: these rules no longer hold the run."`
 	All           bool          `json:"all,omitempty" doc:"The command with all: it is for the children of the campaign too."`
-	Latest        bool          `json:"latest,omitempty" doc:"The command with latest: the campaign continues with the latest revisions."`
+	Latest        bool          `json:"latest,omitempty" doc:"The command with latest: a new run of the latest revision does what is left. A campaign continues with the latest revisions."`
 	Failed        bool          `json:"failed,omitempty" doc:"The command with failed: it retries only the nodes that have failed."`
 	Nodes         int           `json:"nodes" doc:"How many nodes it concerns; in a campaign, how many clusters."`
 	// Consequence is for people.

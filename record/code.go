@@ -207,12 +207,13 @@ const (
 	// Data: run, playbook, revision, replicas, feature and unknown (of agents).
 	CodeUnknownFeature = "unknown_feature"
 	// A named node cannot be retried. It is done, unsettled or removed, or did not fail in the open stage of the paused run.
-	// Data: run, node, state, why (`state`, `unsettled`, `removed`, `stage` or `disabled`). Also a warning of the run that a retry has started.
+	// A retry with another revision also refuses a disabled node, and warns with this code of a node that it leaves out.
+	// Data: run, node, state, why (`state`, `unsettled`, `removed`, `stage` or `disabled`).
 	CodeNotRetried = "not_retried"
 	// A run is retried with another revision only once it has ended. Data: run, state, revision.
 	CodeKeepsRevision = "keeps_revision"
-	// A run of that revision has been started since on a node that a retry would take. Data: run (that one), node, state, revision.
-	// It is a warning if other nodes are left.
+	// A run of that revision has been started since on a node that a retry would take. This is a warning if other nodes are left.
+	// Data: run (that one), node, state, revision.
 	CodeAlreadyRetried = "already_retried"
 	// Nobody may approve a run that they asked for, even through a schedule or a retry. Data: run, requested_by, actor.
 	CodeOwnRequest = "own_request"

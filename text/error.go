@@ -234,7 +234,8 @@ func init() {
 		record.CodeLimitTimeout: limitTimeoutText,
 		record.CodeNotRetried:   func(v values) string { return notRetriedText(record.CodeNotRetried, v) },
 		record.CodeAlreadyRetried: func(v values) string {
-			return "node " + v.text("node") + " is not retried: run " + v.text("run") + " of revision " + v.text("revision") + " was already started on it, and is " + v.text("state")
+			return "node " + v.text("node") + " is not retried: run " + v.text("run") + " of revision " + v.text("revision") + " was already started on it, and is " + v.text("state") +
+				"; to do the node once more, start a new run"
 		},
 		record.CodeNoCopies: func(v values) string {
 			return "stage " + v.text("stage") + " sets min_healthy_copies, but no node reports shards: add them to the probes, or remove the key"

@@ -754,7 +754,7 @@ export interface Offer {
   failed?: boolean
   /** The command with kill: actions in flight are stopped. */
   kill?: boolean
-  /** The command with latest: the campaign continues with the latest revisions. */
+  /** The command with latest: a new run of the latest revision does what is left. A campaign continues with the latest revisions. */
   latest?: boolean
   /** How many nodes it concerns; in a campaign, how many clusters. */
   nodes: number
