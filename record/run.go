@@ -257,3 +257,9 @@ func (r *Run) Touched() bool {
 func (e *Error) AboutTargets() bool {
 	return e != nil && (e.Data["what"] == "targets" || e.Data["what"] == "groups")
 }
+
+// AfterOutcome reports whether a pass of this kind begins only once the run has its outcome.
+func (k PassKind) AfterOutcome() bool { return k == PassRollback || k == PassCleanup }
+
+// Running reports whether the run is RUNNING and has no outcome yet.
+func (r *Run) Running() bool { return r.State == RunRunning && r.Outcome == "" }

@@ -1,15 +1,12 @@
 package main
 
 import (
-	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
+	"github.com/replicante-io/playbooks/tests/golden"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
@@ -73,7 +70,7 @@ func TestAPlanIsATableThatFitsTheTerminal(t *testing.T) {
 	if s.code != 0 {
 		t.Fatalf("exit %d: %s", s.code, s.err)
 	}
-	golden(t, "plan-100.txt", s.out)
+	golden.Compare(t, "plan-100.txt", s.out)
 	_, starts, _ := d.Received()
 	if start := starts[0]; start.Playbook != "restart" || start.Cluster != "orders" || start.Params["grace"] != "30s" || start.Where == "" || len(start.Nodes) != 1 {
 		t.Errorf("asked for %+v", start)
@@ -103,23 +100,4 @@ func TestAPlanNeedsAPlaybook(t *testing.T) {
 	d.fails(exit.Usage, "PLAYBOOK is missing", "plan")
 	d.Fail(&record.RejectedError{Code: record.CodePlaybookNotFound, Data: record.Document{"playbook": "restart"}})
 	d.fails(exit.Error, "there is no playbook restart", "plan", "restart", "--cluster", "demo")
-}
-
-var update = flag.Bool("update", false, "write the golden files")
-
-func golden(t *testing.T, name, got string) {
-	t.Helper()
-	path := filepath.Join("testdata", name)
-	if *update {
-		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(string(want), got); diff != "" {
-		t.Errorf("%s (-update writes it):\n%s", path, diff)
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/internal/command"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -207,7 +208,7 @@ func (e *Engine) grant(stage string) {
 }
 
 func (e *Engine) approve(c policy.Command) {
-	stage, _ := c.Answers(e.ledger)
+	stage, _ := command.With(&e.ledger.Run).Approval()
 	c.Report(e.ledger, answer(stage, true))
 	e.grant(stage)
 	e.changeCampaign(func(campaign *record.Campaign) {
@@ -216,7 +217,7 @@ func (e *Engine) approve(c policy.Command) {
 }
 
 func (e *Engine) reject(c policy.Command) {
-	stage, _ := c.Answers(e.ledger)
+	stage, _ := command.With(&e.ledger.Run).Approval()
 	c.Report(e.ledger, answer(stage, false))
 	e.stop(&record.Error{Code: record.CodeApprovalRejected, Data: withText(byWhom(c), "stage", stage)})
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/internal/command"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -63,11 +64,11 @@ func (e *Engine) deny(stage string, err *record.Error) record.Event {
 }
 
 func (e *Engine) approve(c Command) {
-	stage, _ := c.Answers(e.ledger)
+	stage, _ := command.With(&e.ledger.Run).Approval()
 	c.Report(e.ledger, e.grant(stage))
 }
 
 func (e *Engine) reject(c Command) {
-	stage, _ := c.Answers(e.ledger)
+	stage, _ := command.With(&e.ledger.Run).Approval()
 	c.Report(e.ledger, e.deny(stage, &record.Error{Code: record.CodeApprovalRejected, Data: withText(e.cancelData(c), "stage", stage)}))
 }

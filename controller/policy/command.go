@@ -74,7 +74,7 @@ func (c Command) Answers(l *ledger.Ledger) (stage string, rejected *record.Rejec
 	return stage, c.Refusal(l)
 }
 
-// Approves is Answers.
+// Approves is Answers for an approval. The engines call neither of them, nor Rejection and WrongState: a release has exported all four.
 func (c Command) Approves(l *ledger.Ledger) (stage string, rejected *record.RejectedError) {
 	return c.Answers(l)
 }

@@ -74,7 +74,7 @@ func (r Run) WrongState(verb record.Verb, allowed ...record.RunState) *record.Re
 	data := record.Document{"verb": string(verb), "state": string(r.State), "allowed": names}
 	if r.Outcome != "" && !r.State.Final() {
 		data["outcome"] = string(r.Outcome)
-		if r.afterOutcome() {
+		if r.Pass.AfterOutcome() {
 			data["pass"] = string(r.Pass)
 		}
 	}
@@ -84,13 +84,7 @@ func (r Run) WrongState(verb record.Verb, allowed ...record.RunState) *record.Re
 	return r.Rejection(record.CodeWrongState, data)
 }
 
-func (r Run) running() bool { return r.State == record.RunRunning && r.Outcome == "" }
-
 func (r Run) paused() bool { return r.State == record.RunPaused || r.State == record.RunPausing }
-
-func (r Run) afterOutcome() bool {
-	return r.Pass == record.PassRollback || r.Pass == record.PassCleanup
-}
 
 func (r Run) node(id string) *Node {
 	if at := slices.IndexFunc(r.Nodes, func(n Node) bool { return n.Node == id }); at >= 0 {
@@ -100,7 +94,7 @@ func (r Run) node(id string) *Node {
 }
 
 func (r Run) pause(c record.Command) *record.RejectedError {
-	if r.running() || c.All && r.paused() {
+	if r.Running() || c.All && r.paused() {
 		return nil
 	}
 	return r.WrongState(c.Verb, record.RunRunning)
@@ -110,7 +104,7 @@ func (r Run) pause(c record.Command) *record.RejectedError {
 func (r Run) resume(c record.Command) *record.RejectedError {
 	_, why := r.HeldBy()
 	overrides := r.State == record.RunRunning && (c.OverrideLimit && r.HeldByLimit() != nil || len(c.Override) > 0 && why != nil)
-	if r.paused() || overrides || c.All && r.running() && r.Children().PausedWith > 0 {
+	if r.paused() || overrides || c.All && r.Running() && r.Children().PausedWith > 0 {
 		return nil
 	}
 	return r.WrongState(c.Verb, record.RunPaused, record.RunPausing)
@@ -118,7 +112,7 @@ func (r Run) resume(c record.Command) *record.RejectedError {
 
 // cancel ends the run. Once it is cancelled, rolling back or cleaning up, only a first kill changes anything.
 func (r Run) cancel(c record.Command) *record.RejectedError {
-	switch ending := r.State == record.RunCancelling || r.afterOutcome(); {
+	switch ending := r.State == record.RunCancelling || r.Pass.AfterOutcome(); {
 	case !r.State.Final() && (!ending || c.Kill && !r.Kill):
 		return nil
 	case r.Campaign != nil:
@@ -130,7 +124,7 @@ func (r Run) cancel(c record.Command) *record.RejectedError {
 // Approval reports whether the run waits for an approval, and of which stage. An empty name stands for the run itself.
 func (r Run) Approval() (stage string, waits bool) {
 	for i := range r.Stages {
-		if st := &r.Stages[i]; r.running() && st.Waiting != nil && st.Waiting.For == record.WaitApproval {
+		if st := &r.Stages[i]; r.Running() && st.Waiting != nil && st.Waiting.For == record.WaitApproval {
 			return st.Name, true
 		}
 	}

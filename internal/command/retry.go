@@ -117,7 +117,7 @@ func (r Run) unread() map[record.NodeState]int {
 func (r Run) retry(c record.Command) *record.RejectedError {
 	data := record.Document{"state": string(r.State)}
 	switch campaign := r.Campaign != nil; {
-	case campaign && !r.State.Final() && !r.running() && r.State != record.RunPaused:
+	case campaign && !r.State.Final() && !r.Running() && r.State != record.RunPaused:
 		return r.WrongState(c.Verb, record.RunRunning, record.RunPaused, record.RunFailed, record.RunCancelled)
 	case !campaign && !r.State.Final() && (r.State != record.RunPaused || r.Outcome != ""):
 		return r.WrongState(c.Verb, record.RunPaused, record.RunFailed, record.RunCancelled, record.RunDone)

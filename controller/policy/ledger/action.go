@@ -75,7 +75,7 @@ func (n *Node) OnlyUnsettled() bool { return n.BatchEntry() == nil && n.Unsettle
 // Stands reports whether an action is forward work that has not been rolled back.
 func (n *Node) Stands(a *record.Action) bool {
 	at := slices.IndexFunc(n.Stages, func(entry record.NodeStage) bool { return BelongsTo(a, &entry) })
-	return !afterOutcome(a.Pass) && at > n.undoneAt(a.Stage)
+	return !a.Pass.AfterOutcome() && at > n.undoneAt(a.Stage)
 }
 
 // TouchedBy reports whether an action of a stage may have reached the node, and has not been rolled back.

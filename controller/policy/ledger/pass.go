@@ -79,11 +79,7 @@ func (p Pass) NewRecords() []record.RunStage {
 }
 
 // AfterOutcome reports whether the pass runs after the outcome of the run is decided: it is a rollback or a cleanup.
-func (p Pass) AfterOutcome() bool { return afterOutcome(p.Kind) }
-
-func afterOutcome(kind record.PassKind) bool {
-	return kind == record.PassRollback || kind == record.PassCleanup
-}
+func (p Pass) AfterOutcome() bool { return p.Kind.AfterOutcome() }
 
 // Covers reports whether the pass is for nodes like this one.
 func (p Pass) Covers(n *Node) bool {

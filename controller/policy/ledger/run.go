@@ -23,7 +23,7 @@ func (r *Records) Ended() bool { return r.Run.State.Final() }
 func (r *Records) Ending() bool { return r.Run.Outcome != "" && (!r.Pass.AfterOutcome() || r.Run.Kill) }
 
 // Running reports whether the run is RUNNING and has no outcome yet.
-func (r *Records) Running() bool { return r.Run.State == record.RunRunning && r.Run.Outcome == "" }
+func (r *Records) Running() bool { return r.Run.Running() }
 
 // Progresses reports whether the state of the run lets its stages move on.
 func (r *Records) Progresses() bool {

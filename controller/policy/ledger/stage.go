@@ -77,7 +77,7 @@ func (r *Records) sharing(stage string) iter.Seq[*record.RunStage] {
 		stages := r.SinceRetry()
 		for i := range stages {
 			st := &stages[i]
-			shares := !afterOutcome(st.Pass)
+			shares := !st.Pass.AfterOutcome()
 			if r.Pass.AfterOutcome() {
 				shares = st.Pass == r.Pass.Kind && st.PassNumber == r.Pass.Number
 			}

@@ -73,7 +73,7 @@ func (l *Ledger) AcceptEntry(n *Node, entry *record.NodeStage, step int, cause *
 // AlwaysLeft returns the names of the steps with always, from an index on, that are outstanding in an entry in which an action has run. After
 // unwinding these are the steps that did not succeed. Rollbacks and cleanups have none, because no retry continues them.
 func (r *Records) AlwaysLeft(n *Node, entry *record.NodeStage, from int) []string {
-	if afterOutcome(entry.Pass) || n.LastActionOf(entry) == nil {
+	if entry.Pass.AfterOutcome() || n.LastActionOf(entry) == nil {
 		return nil
 	}
 	var names []string

@@ -2,39 +2,17 @@ package render
 
 import (
 	"errors"
-	"flag"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 	"unicode/utf8"
 
-	"github.com/google/go-cmp/cmp"
+	"github.com/replicante-io/playbooks/tests/golden"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/record"
 )
-
-var update = flag.Bool("update", false, "write the golden files")
-
-func golden(t *testing.T, name, got string) {
-	t.Helper()
-	path := filepath.Join("testdata", name)
-	if *update {
-		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(string(want), got); diff != "" {
-		t.Errorf("%s (-update writes it):\n%s", path, diff)
-	}
-}
 
 var started = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
@@ -120,7 +98,7 @@ func TestARunIsDrawnToFitTheWidth(t *testing.T) {
 				t.Errorf("%s: a line of %d: %q", name, n, line)
 			}
 		}
-		golden(t, name, strings.Join(lines, "\n")+"\n")
+		golden.Compare(t, name, strings.Join(lines, "\n")+"\n")
 	}
 }
 
@@ -236,7 +214,7 @@ func TestEveryEventIsPrintedAsOneLine(t *testing.T) {
 		e.TS = started
 		(&EventPrinter{To: &text}).write(e)
 	}
-	golden(t, "events.txt", text.String())
+	golden.Compare(t, "events.txt", text.String())
 }
 
 func TestANodeThatIsDoneHasNoReason(t *testing.T) {
