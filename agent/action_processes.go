@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
@@ -34,7 +35,7 @@ type actionProcesses struct {
 func newActionProcesses(id string, leader *process, c *cgroup, reaper *Reaper) *actionProcesses {
 	p := &actionProcesses{mark: []byte(envActionID + "=" + id), cgroup: c, leader: leader, reaper: reaper,
 		found: map[int]uint64{}, sessions: map[int]bool{}}
-	if leader != nil && leader.Boot != bootID() {
+	if leader != nil && leader.Boot != machine.BootID() {
 		p.leader = nil
 	}
 	return p

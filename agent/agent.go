@@ -16,13 +16,13 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
@@ -41,6 +41,8 @@ type Config struct {
 	DataDir string
 	// Actions are the external commands by name. No other command is ever run.
 	Actions map[string]Command
+	// Builtins are the actions that are part of the program, by their full kinds.
+	Builtins map[string]Builtin
 	// Secrets read the values that actions name as ${secret('name')}, by name. They are called whenever a command starts, prints or ends, by
 	// several goroutines, and must be short. What they return is the value, to the last character.
 	Secrets map[string]func() (string, error)
@@ -138,13 +140,16 @@ func New(cfg Config) *Agent {
 		cfg.KillGrace = defaultKillGrace
 	}
 	if cfg.DataDir != "" && cfg.BootID == "" {
-		cfg.BootID = ownBootID()
+		cfg.BootID = machine.BootID()
 	}
 	if cfg.DataDir != "" && cfg.ShutdownFile == "" {
 		cfg.ShutdownFile = shutdownFile
 	}
 	a := &Agent{cfg: cfg, log: cfg.Log, closing: make(chan struct{}), ready: make(chan struct{})}
 	a.facts = &facts{agent: a}
+	if cfg.DataDir != "" {
+		a.facts.machine = &machine.Watch{}
+	}
 	return a
 }
 
@@ -311,7 +316,7 @@ func (a *Agent) recover(ctx context.Context) error {
 // stopRemaining stops what an earlier process of the agent left running of an action. It returns when nothing is left, or ctx
 // ends. It cannot know what was meant to stay.
 func (a *Agent) stopRemaining(ctx context.Context, e *entry) error {
-	if !strings.HasPrefix(e.Action.Kind, wire.KindExternalPrefix) {
+	if !startsProcesses(e.Action.Kind) {
 		return nil
 	}
 	group := cgroupOf(e.Action.ID)

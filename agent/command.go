@@ -17,7 +17,6 @@ import (
 
 // runningCommand is a command that has been started.
 type runningCommand struct {
-	*files
 	command   *exec.Cmd
 	exited    <-chan struct{}
 	processes *actionProcesses
@@ -25,9 +24,14 @@ type runningCommand struct {
 	left string
 }
 
-// runCommand runs a command until it and every process that it started has ended. When ctx ends, they are all stopped. Only the command
-// gets the values of the secrets that refs name: they are in nothing that is returned.
+// runCommand runs a configured command as an action.
 func (a *Agent) runCommand(ctx context.Context, t *task, configured Command, refs []wire.SecretRef) wire.State {
+	return a.withFiles(ctx, t, refs, func(action wire.Action, f *files) wire.State { return a.execute(ctx, t, action, f, configured) })
+}
+
+// withFiles gives run the files of an action, and adds to its result what it has printed and written. Only run gets the values of the secrets
+// that refs name: they are in nothing that is returned.
+func (a *Agent) withFiles(ctx context.Context, t *task, refs []wire.SecretRef, run func(wire.Action, *files) wire.State) wire.State {
 	a.mu.Lock()
 	action := t.entry.Action
 	a.mu.Unlock()
@@ -39,14 +43,32 @@ func (a *Agent) runCommand(ctx context.Context, t *task, configured Command, ref
 	if action.Args, err = fill(action.Args, refs, before.value); err != nil {
 		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeSecret, err.Error())}
 	}
-	e, err := a.startCommand(t, action, configured)
+	f, err := createFiles(a.cfg.DataDir, action)
+	if err != nil {
+		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeFailed, "the files of the command cannot be created: "+err.Error())}
+	}
+	defer f.close()
+	stopCapture := a.captureLogs(t.id, f, before)
+	state := run(action, f)
+	stopCapture()
+	hide := newMask(before, a.readSecrets()) // the command may have changed one
+	state.StdoutTail, state.StderrTail = f.stdout.tail(hide), f.stderr.tail(hide)
+	if hint := readOnlyHint(state.StdoutTail+state.StderrTail, isReadOnlyInUnit); hint != "" && state.Phase == wire.PhaseFailed {
+		state.Error = failure(errorOf(state).Code, errorOf(state).Message+"; "+hint)
+	}
+	if state.Payload, err = readOutput(f.output, hide); err != nil {
+		state = withoutPayload(state, err)
+	}
+	return state
+}
+
+// execute runs a command until it and every process that it started has ended. When ctx ends, they are all stopped.
+func (a *Agent) execute(ctx context.Context, t *task, action wire.Action, f *files, configured Command) wire.State {
+	e, err := a.startCommand(t, action, f, configured)
 	if err != nil {
 		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeFailed, err.Error())}
 	}
-	defer e.close()
-	stopCapture := a.captureLogs(t.id, e.files, before)
 	interrupted := a.waitForProcesses(ctx, t, e)
-	stopCapture()
 	ended := a.cfg.Reaper.wait(e.command)
 	e.processes.cgroup.remove()
 	state := conclusion(e.command.ProcessState, ended)
@@ -57,16 +79,7 @@ func (a *Agent) runCommand(ctx context.Context, t *task, configured Command, ref
 				"a daemon must be started by a service manager such as systemd", context.Cause(ctx), e.command.ProcessState, e.left))
 		}
 	}
-	code := exitCode(e.command.ProcessState)
-	state.ExitCode = &code
-	hide := newMask(before, a.readSecrets()) // the command may have changed one
-	state.StdoutTail, state.StderrTail = e.stdout.tail(hide), e.stderr.tail(hide)
-	if hint := readOnlyHint(state.StdoutTail+state.StderrTail, isReadOnlyInUnit); hint != "" && state.Phase == wire.PhaseFailed {
-		state.Error = failure(errorOf(state).Code, errorOf(state).Message+"; "+hint)
-	}
-	if state.Payload, err = readOutput(e.output, hide); err != nil {
-		state = withoutPayload(state, err)
-	}
+	state.ExitCode = new(exitCode(e.command.ProcessState))
 	return state
 }
 
@@ -82,7 +95,7 @@ func withoutPayload(state wire.State, reason error) wire.State {
 }
 
 // startCommand starts the command in a session and, if possible, a cgroup of its own.
-func (a *Agent) startCommand(t *task, action wire.Action, configured Command) (*runningCommand, error) {
+func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured Command) (*runningCommand, error) {
 	environment, err := argEnvironment(action.Args)
 	if err != nil {
 		return nil, err
@@ -91,11 +104,7 @@ func (a *Agent) startCommand(t *task, action wire.Action, configured Command) (*
 	if err != nil {
 		return nil, fmt.Errorf("the command cannot be started: %w", err)
 	}
-	f, err := createFiles(a.cfg.DataDir, action)
-	if err != nil {
-		return nil, fmt.Errorf("the files of the command cannot be created: %w", err)
-	}
-	e := &runningCommand{files: f}
+	e := &runningCommand{}
 	start := func(attributes *syscall.SysProcAttr) error {
 		attributes.Setsid, attributes.Credential = true, credential
 		e.command = exec.Command(configured.Command[0], configured.Command[1:]...)
@@ -110,7 +119,6 @@ func (a *Agent) startCommand(t *task, action wire.Action, configured Command) (*
 		err = start(&syscall.SysProcAttr{})
 	}
 	if err != nil {
-		f.close()
 		return nil, fmt.Errorf("the command cannot be started: %w", err)
 	}
 	e.exited = exited(e.command.Process.Pid)

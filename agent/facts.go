@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
@@ -17,7 +18,8 @@ const defaultProbeInterval = 5 * time.Second
 
 // facts runs the probe, one at a time, for all callers that need what it prints.
 type facts struct {
-	agent *Agent
+	agent   *Agent
+	machine *machine.Watch // nil for a simulated node
 	// published and timedOut are written by one probe after the other.
 	published *Info
 	timedOut  bool // the last probe has
@@ -47,6 +49,7 @@ func (f *facts) invalidate() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.validFrom = time.Now()
+	f.machine.Forget()
 }
 
 // look returns fresh facts for the first question of a look. The answers to its further questions, by sameLook, are of the same
@@ -75,7 +78,7 @@ func (f *facts) sameLook(ctx context.Context) (Info, error) {
 func (f *facts) fresh(ctx context.Context) (Info, time.Time, error) {
 	if f.agent.cfg.Probe == nil {
 		now := time.Now()
-		return Info{Status: wire.StatusHealthy}.normal(f.agent.cfg.Attributes).onMachine(f.agent.cfg.ShutdownFile), now, nil
+		return Info{Status: wire.StatusHealthy}.normal(f.agent.cfg.Attributes).onMachine(f.agent.cfg.ShutdownFile).withUpkeep(f.machine), now, nil
 	}
 	oldest := time.Now().Add(-wire.MaxAge(ctx))
 	for {
@@ -121,15 +124,16 @@ func (f *facts) startProbe() bool {
 			err = info.checkSize()
 		}
 		if err != nil {
-			info = Info{Status: wire.StatusUnknown, Reason: err.Error()}
+			info = Info{Status: wire.StatusUnknown, Reason: err.Error(), Upkeep: info.Upkeep}
 		}
 		timedOut := errors.Is(err, context.DeadlineExceeded)
 		info.Hangs, f.timedOut = timedOut && f.timedOut, timedOut
-		info = info.normal(a.cfg.Attributes).onMachine(a.cfg.ShutdownFile)
+		info = info.normal(a.cfg.Attributes).onMachine(a.cfg.ShutdownFile).withUpkeep(f.machine)
 		if ctx.Err() == nil { // else it was stopped, and what it printed means nothing
 			f.publish(info)
 		}
 		f.finish(run, info)
+		a.startOwed(info.Owed)
 	})
 	return true
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Info is the facts of a node, all of one run of its probe. A probe prints it as JSON; only status is required.
@@ -27,6 +28,12 @@ type Info struct {
 	MinHealthyCopies int
 	// UnsafeToStop is why the node must not be stopped now; "" if the probe does not object.
 	UnsafeToStop string
+	// PID is the process of the datastore; 0 if it is not known.
+	PID int
+	// Upkeep may be nil. The agent adds what the machine says about itself and that process.
+	Upkeep *record.Upkeep
+	// Owed is the kind of a built-in action that the agent starts by itself if it has nothing else to do; "" for none.
+	Owed string
 	// Hangs is true if the last two probes have timed out. The agent sets it.
 	Hangs bool
 	// Warnings are what is wrong with the output of the probe, although it was used.
@@ -100,12 +107,16 @@ func (a *Agent) nodeInfo(i Info) wire.NodeInfo {
 	if a.cfg.Warning != nil {
 		warning = a.cfg.Warning()
 	}
+	var upkeep json.RawMessage
+	if i.Upkeep != nil {
+		upkeep, _ = json.Marshal(i.Upkeep) // it has only texts and times
+	}
 	return wire.NodeInfo{
 		AgentVersion: a.cfg.Version, Attributes: i.Attributes, NodeID: a.cfg.NodeID,
 		NodeStatus: wire.FormatStatus(i.Status, i.Reason), StoreID: i.StoreID, StoreVersion: wire.StoreVersion{Number: i.StoreVersion},
 		ClusterID: a.cfg.ClusterID, JournalID: a.JournalID(), Role: i.Role, StatusReason: JoinReasons(warning, i.StatusReason()), OneProbe: true,
 		Shards: shards(i), StartID: i.StartID, BootID: a.cfg.BootID, NoProbe: a.cfg.Probe == nil,
-		UnsafeToStop: i.UnsafeToStop, MinHealthyCopies: i.MinHealthyCopies, Hangs: i.Hangs,
+		UnsafeToStop: i.UnsafeToStop, MinHealthyCopies: i.MinHealthyCopies, Hangs: i.Hangs, Upkeep: upkeep,
 	}
 }
 

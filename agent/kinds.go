@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -40,6 +41,9 @@ func (a *Agent) prepare(request wire.ActionRequest) (execution, error) {
 	case wire.KindLoop:
 		return a.prepareLoop(request, limit)
 	}
+	if builtin, known := a.cfg.Builtins[request.Kind]; known {
+		return a.prepareBuiltin(builtin, request, limit)
+	}
 	name, external := strings.CutPrefix(request.Kind, wire.KindExternalPrefix)
 	command, configured := a.cfg.Actions[name]
 	if !external || !configured {
@@ -68,22 +72,31 @@ func (a *Agent) Kinds() []string {
 	for name := range a.cfg.Actions {
 		kinds = append(kinds, wire.KindExternalPrefix+name)
 	}
+	kinds = slices.AppendSeq(kinds, maps.Keys(a.cfg.Builtins))
 	slices.Sort(kinds)
 	return kinds
 }
 
-// Effects are the declared effects of the configured commands, by name; nil if there are none.
-func (a *Agent) Effects() (effects map[string]string) {
+// Effects are the declared effects of the configured commands by name, and those of the built-in actions by kind; nil if there are none.
+func (a *Agent) Effects() map[string]string {
+	effects := map[string]string{}
 	for name, command := range a.cfg.Actions {
-		if command.Effect == "" {
-			continue
+		if command.Effect != "" {
+			effects[name] = command.Effect
 		}
-		if effects == nil {
-			effects = map[string]string{}
-		}
-		effects[name] = command.Effect
+	}
+	for kind, builtin := range a.cfg.Builtins {
+		effects[kind] = string(builtin.Effect)
+	}
+	if len(effects) == 0 {
+		return nil
 	}
 	return effects
+}
+
+// startsProcesses reports whether actions of a kind may start processes, and print something.
+func startsProcesses(kind string) bool {
+	return kind != "" && kind != wire.KindSuccess && kind != wire.KindFail && kind != wire.KindLoop
 }
 
 func readTimeout(metadata map[string]string) (time.Duration, error) {

@@ -4,26 +4,35 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 const (
-	// bootIDFile has another text after each boot of the machine.
-	bootIDFile = "/proc/sys/kernel/random/boot_id"
 	// shutdownFile exists while a shutdown is scheduled, as by "shutdown -r +1": systemd-logind writes and removes it.
 	shutdownFile = "/run/systemd/shutdown/scheduled"
 	// shutdownNear is how soon a shutdown must be due to count. unattended-upgrades schedules one for the next night.
 	shutdownNear = 15 * time.Minute
 )
 
-// ownBootID returns the boot ID of this machine, "" if the kernel does not report it.
-var ownBootID = sync.OnceValue(func() string {
-	text, _ := os.ReadFile(bootIDFile)
-	return strings.TrimSpace(string(text))
-})
+// withUpkeep returns the info with what the machine says about itself, and about the process of the datastore. Watch may be nil.
+func (i Info) withUpkeep(watch *machine.Watch) Info {
+	if watch == nil {
+		return i
+	}
+	var upkeep record.Upkeep
+	if i.Upkeep != nil {
+		upkeep = *i.Upkeep
+	}
+	seen := watch.Look(i.PID)
+	upkeep.BootTS, upkeep.StoreStartTS = seen.Booted, seen.Started
+	upkeep.NeedsReboot, upkeep.NeedsRestart = seen.NeedsReboot, JoinReasons(upkeep.NeedsRestart, seen.Outdated)
+	i.Upkeep = &upkeep
+	return i
+}
 
 // onMachine returns the info with the status UNHEALTHY if the machine is about to shut down and the node is HEALTHY.
 func (i Info) onMachine(shutdownFile string) Info {

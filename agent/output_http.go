@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -62,7 +61,7 @@ func readOutputRequest(query url.Values) (request wire.OutputRequest, err error)
 
 // hasLostOutput reports whether an action has, or will have, output of which nothing is kept.
 func (a *Agent) hasLostOutput(action wire.Action) bool {
-	if !strings.HasPrefix(action.Kind, wire.KindExternalPrefix) {
+	if !startsProcesses(action.Kind) {
 		return false
 	}
 	if a.outputs == nil {

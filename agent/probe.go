@@ -24,41 +24,72 @@ const (
 // the node is UNAVAILABLE; if it cannot be started, takes longer than timeout or prints anything else, the node is UNKNOWN.
 // reaper is that of the agent.
 func CommandProbe(argv []string, timeout time.Duration, reaper *Reaper) func(context.Context) (Info, error) {
-	return func(ctx context.Context) (Info, error) {
-		if len(argv) == 0 {
-			return Info{}, errors.New("the probe has no command")
-		}
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		var stdout limited
-		var stderr tail
-		command := exec.CommandContext(ctx, argv[0], argv[1:]...)
-		command.Stdout, command.Stderr = &stdout, &stderr
-		command.Env = append(inheritedEnvironment(), envProbe+"=1")
-		command.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-		command.Cancel = func() error { return killSession(command.Process.Pid) }
-		command.WaitDelay = drainDelay
-		err := reaper.start(command)
-		if err == nil {
-			err = reaper.wait(command)
-		}
-		var exit *exec.ExitError
-		switch {
-		case ctx.Err() != nil:
-			return Info{}, probeTimeoutError{timeout}
-		case errors.As(err, &exit):
-			reason := "the probe ended with " + exit.String()
-			if line := firstLine(stderr.String()); line != "" {
-				reason += ": " + line
-			}
-			return Info{Status: wire.StatusUnavailable, Reason: reason}, nil
-		case err != nil && !errors.Is(err, exec.ErrWaitDelay):
-			return Info{}, fmt.Errorf("run the probe: %w", err)
-		case stdout.over:
-			return Info{}, fmt.Errorf("the probe printed more than %d bytes", maxProbeOutput)
-		}
-		return parseInfo(stdout.buffer.Bytes())
+	return ProbeCommand{Command: argv, Timeout: timeout, Reaper: reaper}.Probe
+}
+
+// ProbeCommand is CommandProbe with variables for the command.
+type ProbeCommand struct {
+	Command []string
+	Timeout time.Duration
+	Env     map[string]string
+	// Secrets read the values of further variables. These are hidden in what the command prints.
+	Secrets map[string]func() (string, error)
+	Reaper  *Reaper
+}
+
+// environment returns the variables of the command, and what hides the secrets among them.
+func (p ProbeCommand) environment() ([]string, mask, error) {
+	environment := append(inheritedEnvironment(), envProbe+"=1")
+	for name, value := range p.Env {
+		environment = append(environment, name+"="+value)
 	}
+	values := readSecrets(p.Secrets)
+	for name, secret := range values {
+		if secret.err != nil {
+			return nil, nil, fmt.Errorf("the secret for the probe's variable %s cannot be used: %w", name, secret.err)
+		}
+		environment = append(environment, name+"="+secret.value)
+	}
+	return environment, newMask(values), nil
+}
+
+// Probe runs the command once.
+func (p ProbeCommand) Probe(ctx context.Context) (Info, error) {
+	argv, timeout := p.Command, p.Timeout
+	if len(argv) == 0 {
+		return Info{}, errors.New("the probe has no command")
+	}
+	environment, hide, err := p.environment()
+	if err != nil {
+		return Info{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var stdout limited
+	var stderr tail
+	command := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	command.Stdout, command.Stderr = &stdout, &stderr
+	command.Env = environment
+	command.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	command.Cancel = func() error { return killSession(command.Process.Pid) }
+	command.WaitDelay = drainDelay
+	err = p.Reaper.RunCommand(command)
+	var exit *exec.ExitError
+	switch {
+	case ctx.Err() != nil:
+		return Info{}, probeTimeoutError{timeout}
+	case errors.As(err, &exit):
+		reason := "the probe ended with " + exit.String()
+		if line := firstLine(hide.text(stderr.String())); line != "" {
+			reason += ": " + line
+		}
+		return Info{Status: wire.StatusUnavailable, Reason: reason}, nil
+	case err != nil && !errors.Is(err, exec.ErrWaitDelay):
+		return Info{}, fmt.Errorf("run the probe: %w", err)
+	case stdout.over:
+		return Info{}, fmt.Errorf("the probe printed more than %d bytes", maxProbeOutput)
+	}
+	return parseInfo([]byte(hide.text(stdout.buffer.String())))
 }
 
 type probeTimeoutError struct{ limit time.Duration }

@@ -109,6 +109,11 @@ func (p *infoParser) info(raw json.RawMessage) (info Info) {
 				p.fail(path, fmt.Sprintf("at most %d bytes long", maxStartID), raw)
 			}
 		},
+		"pid": func(path string, raw json.RawMessage) {
+			if json.Unmarshal(raw, &info.PID) != nil || info.PID < 0 {
+				p.fail(path, "the id of a process", raw)
+			}
+		},
 		"status": p.text(&info.Status),
 		"reason": p.text(&info.Reason),
 		"role":   p.role(&info.Role),

@@ -7,8 +7,9 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
+
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
 // process identifies the process of a command: no later one is mistaken for it.
@@ -71,15 +72,10 @@ func processes() ([]status, error) {
 	return all, nil
 }
 
-var bootID = sync.OnceValue(func() string {
-	raw, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	return strings.TrimSpace(string(raw))
-})
-
 // identify identifies an existing process.
 func identify(pid int) (process, error) {
 	s, err := readStatus(pid)
-	return process{PID: pid, Start: s.start, Boot: bootID()}, err
+	return process{PID: pid, Start: s.start, Boot: machine.BootID()}, err
 }
 
 // signal sends sig to the process that s describes, and to no later one with its PID.

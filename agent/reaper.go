@@ -65,6 +65,14 @@ func (r *Reaper) reap() {
 	}
 }
 
+// RunCommand is command.Run for a process that has a reaper, which would otherwise take the command's exit status. R may be nil.
+func (r *Reaper) RunCommand(command *exec.Cmd) error {
+	if err := r.start(command); err != nil {
+		return err
+	}
+	return r.wait(command)
+}
+
 // start starts a command, which the caller waits for with wait. A nil reaper only does that.
 func (r *Reaper) start(command *exec.Cmd) error {
 	if r == nil {

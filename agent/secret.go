@@ -32,9 +32,11 @@ type secret struct {
 	err   error
 }
 
-func (a *Agent) readSecrets() secrets {
+func (a *Agent) readSecrets() secrets { return readSecrets(a.cfg.Secrets) }
+
+func readSecrets(readers map[string]func() (string, error)) secrets {
 	all := secrets{}
-	for name, read := range a.cfg.Secrets {
+	for name, read := range readers {
 		value, err := read()
 		if err == nil {
 			err = checkSecret(value)

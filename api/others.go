@@ -52,6 +52,7 @@ func (o *Others) Know(ctx context.Context, documents record.Documents) error {
 	slices.SortFunc(others, func(a, b election.Leader) int { return cmp.Compare(a.Name, b.Name) })
 	var text bytes.Buffer // JSON documents are YAML
 	for _, manifest := range documents.Manifests() {
+		manifest.Metadata.Name = strings.TrimPrefix(manifest.Metadata.Name, record.BuiltinPrefix) // no replica accepts that in a text
 		text.WriteString("---\n")
 		encoder := json.NewEncoder(&text)
 		encoder.SetEscapeHTML(false)

@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/api/internal/upload"
 	"github.com/replicante-io/playbooks/api/internal/view"
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
@@ -49,7 +50,7 @@ func (r *documentRoutes) registerPlaybooks(s *server) {
 	register(s, withDocuments(huma.Operation{OperationID: "validate", Method: http.MethodPost, Path: "/validate",
 		Summary: "Validate documents: check them as apply does, and store nothing"}), somewhere[upload.Input](access.Read), r.validate)
 	register(s, huma.Operation{OperationID: "list-playbooks", Method: http.MethodGet, Path: "/playbooks",
-		Summary: "List the latest revision of every playbook and campaign"}, somewhere[PageInput](access.Read), r.playbooks)
+		Summary: "List the latest revision of every playbook and campaign"}, somewhere[playbooksInput](access.Read), r.playbooks)
 	register(s, huma.Operation{OperationID: "get-playbook", Method: http.MethodGet, Path: "/playbooks/{name}",
 		Summary: "Get a revision of a playbook"},
 		onKnown(access.Read, func(in *playbookInput) access.Target { return access.Target{Playbook: in.Name} }), r.playbook)
@@ -136,8 +137,17 @@ func withKinds(revisions []record.Playbook) []Playbook {
 	return items
 }
 
-func (r *documentRoutes) playbooks(ctx context.Context, in *PageInput) (*listOutput[Playbook], error) {
+type playbooksInput struct {
+	Builtin bool `query:"builtin" doc:"List the built-in playbooks instead of the stored ones."`
+	PageInput
+}
+
+func (r *documentRoutes) playbooks(ctx context.Context, in *playbooksInput) (*listOutput[Playbook], error) {
 	sees := r.rights.Sees(ctx)
+	if in.Builtin {
+		latest := slices.CompactFunc(slices.Clone(playbook.Builtins()), func(a, b record.Playbook) bool { return a.Name == b.Name })
+		return list(withKinds(slices.DeleteFunc(latest, func(p record.Playbook) bool { return !sees("", p.Name) })), "", nil)
+	}
 	items, next, err := view.ReadPage(in.page(), func(p *record.Playbook) bool { return sees("", p.Name) }, func(page store.Page) ([]record.Playbook, string, error) {
 		return r.Store.Playbooks(ctx, page)
 	})

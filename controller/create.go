@@ -217,7 +217,7 @@ func (t *term) prepareNodes(ctx context.Context, request record.Request, start l
 	if err := checkDisabled(start.RunRequest, disabled); err != nil {
 		return nil, err
 	}
-	selected, known, err := t.selectNodes(ctx, spec, params, start.RunRequest, known, looks)
+	selected, known, err := t.selectNodes(ctx, spec, params, start.RunRequest, known, looks || anyCaveat(known))
 	if err != nil {
 		return nil, err
 	}
@@ -231,6 +231,9 @@ func (t *term) prepareNodes(ctx context.Context, request record.Request, start l
 	addNodes(create, spec, known, selected, disabled)
 	nameWithoutProbe(create, selected, known)
 	t.forewarn(create, spec, !stored(&request))
+	if err := t.checkCaveats(create, spec, known); err != nil {
+		return nil, err
+	}
 	if start.approvedBy != "" {
 		policy.Preapprove(create, spec, start.approvedBy)
 	} else {

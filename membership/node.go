@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/replicante-io/playbooks/internal/jsonkeys"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Node is the value of a node's key.
@@ -48,6 +49,8 @@ type Node struct {
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
 	// Hangs is true if the last two probes have timed out.
 	Hangs bool `json:"hangs,omitempty"`
+	// Upkeep says what maintenance the node needs; nil: not known.
+	Upkeep *record.Upkeep `json:"upkeep,omitempty"`
 	// MachineID identifies the machine and the agent's journal on it: two machines never share one, not even a machine and its clone.
 	MachineID string `json:"machine_id,omitempty"`
 	Machine   string `json:"machine,omitempty"` // name and addresses of the machine, for people

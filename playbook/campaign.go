@@ -124,7 +124,7 @@ func (w *walk) childRun(v yamltree.Value, index int, run *ChildRun) {
 	}
 	defer o.End()
 	run.written = v.Decode()
-	playbook, name := w.dnsName(o.Get("playbook"))
+	playbook, name := w.startedName(o.Get("playbook"))
 	run.Playbook = playbook
 	if name.Given() {
 		run.place = w.Problem(name, "", "")

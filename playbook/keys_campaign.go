@@ -96,7 +96,7 @@ var campaignStageKeys = &keys.Mapping{Keys: []keys.Key{
 }}
 
 var childRunKeys = &keys.Mapping{Example: "{playbook: upgrade}", Keys: []keys.Key{
-	{Name: "playbook", Type: dnsValue, Required: "it is the name of the playbook to start",
+	{Name: "playbook", Type: startedValue, Required: "it is the name of the playbook to start",
 		About:   "The playbook. All children get the revision that was the latest when the campaign started.",
 		Example: "run: {playbook: upgrade}"},
 	{Name: "params", Type: keys.Map{Of: keys.Any{}},

@@ -21,6 +21,7 @@ var (
 
 var (
 	dnsValue      = keys.Text{Most: maxName, Pattern: dnsLabel, Called: "DNS label"}
+	startedValue  = keys.Text{Most: maxName, Pattern: playbookName, Called: "name of a playbook"}
 	selectorValue = keys.Map{Of: lineValue, Names: labelsValue.Names, Least: 1}
 	windowsValue  = keys.List{Of: windowKeys, Items: "windows", Most: maxWindows}
 )
@@ -46,7 +47,7 @@ var scheduleSpecKeys = &keys.Mapping{
 	Either: []string{"cron", "at"},
 	AnyOf:  []string{"cluster", "selector"},
 	Keys: []keys.Key{
-		{Name: "playbook", Type: dnsValue, Required: "it is the name of the playbook to start",
+		{Name: "playbook", Type: startedValue, Required: "it is the name of the playbook to start",
 			About:   "The playbook to start. It must exist, or be applied in the same request (`unknown_playbook`).",
 			Example: "playbook: backup"},
 		{Name: "revision", Type: keys.Int{Least: 1, Most: maxRevision}, Unset: "the latest at the due time",

@@ -13,7 +13,7 @@ func (w *walk) metadata(v yamltree.Value, p *Playbook) (valid yamltree.Value) {
 		return valid
 	}
 	defer o.End()
-	p.Name, valid = w.dnsName(o.Get("name"))
+	p.Name, valid = w.ownName(o.Get("name"))
 	p.Version, _ = o.Text("version")
 	if v := o.Get("source"); v.Given() {
 		p.Source = w.source(v)

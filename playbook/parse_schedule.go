@@ -57,7 +57,7 @@ func (w *walk) scheduleSpec(v yamltree.Value, s *Schedule) {
 	defer o.End()
 	spec := &s.Spec
 	playbook := o.Get("playbook")
-	spec.Playbook, _ = w.dnsName(playbook)
+	spec.Playbook, _ = w.startedName(playbook)
 	s.place(w, "playbook", playbook)
 	if v := o.Get("revision"); v.Given() {
 		spec.Revision = int64(o.Int("revision"))

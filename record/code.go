@@ -110,6 +110,12 @@ const (
 	// A shard has no copy to spare. It will be unavailable while each of its nodes is out of service, one at a time.
 	// Data: stage, shard (empty for the cluster), copies, needs, count (of such shards).
 	CodeNoSpareCopy = "no_spare_copy"
+	// Clients will notice when a node stops, and waiting does not change that. Data: node, why, others (some more nodes), count.
+	CodeDowntime = "downtime"
+	// A primary with replicas cannot hand its role over, so the built-in playbooks leave it out. Data: node, why, others (some more nodes), count.
+	CodeNoHandOver = "no_hand_over"
+	// A step reboots a machine that has another node. Data: node, why, others (some more nodes), count.
+	CodeSharedReboot = "shared_reboot"
 	// A primary is down, and no other node has its role. Data: nodes (some), count, wait (how long the run waits for a failover, if a person starts it).
 	CodePrimaryDown = "primary_down"
 	// A stage takes a primary out of service before the other nodes. Data: stage, node.
@@ -195,6 +201,15 @@ const (
 	// The params do not fit the playbook: see `problems`. Empty required params, keys without a value and unescaped invisible
 	// characters are refused too.
 	CodeBadParams = "bad_params"
+	// A node would lose data if it stopped. If that begins during a run, it holds the step. The rule `data_loss` makes it a warning.
+	// Data: node, why, others (some more nodes), count.
+	CodeDataLoss = "data_loss"
+	// A built-in upgrade, patch or reboot would affect another node or instance on the machine. The rule `shared_machine` makes it a warning.
+	// Data: node, why, others (some more nodes), count.
+	CodeSharedMachine = "shared_machine"
+	// A built-in action is not safe on a node: its driver does not know the topology, or its unit is wrong. No rule overrides that.
+	// Data: node, why, others (some more nodes), count.
+	CodeUnsupported = "unsupported"
 	// A start names disabled nodes. Data: cluster, disabled (some, with `node`, `reason`, `by`), count.
 	CodeNodesDisabled = "nodes_disabled"
 	// The `where` of a start needs facts that a node does not report. The answer names the node and the facts.

@@ -2,6 +2,7 @@ package record
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -83,6 +84,8 @@ type Node struct {
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
 	// Hangs is true while the last two probes have timed out. Status is UNKNOWN then, and the node counts as down.
 	Hangs bool `json:"hangs,omitempty"`
+	// Upkeep is nil if the agent does not report it.
+	Upkeep *Upkeep `json:"upkeep,omitempty"`
 	// LastRole is the role that the node had when that was last known, while Role is not known.
 	LastRole string `json:"last_role,omitempty"`
 	// LastShards is what the node held when that was last known, while Shards is not known.
@@ -133,6 +136,15 @@ type RefusedAgent struct {
 // Only a person may forget such a node: its copies count as missing until then.
 func (n *Node) HoldsCopy() bool {
 	return n.MinHealthyCopies > 0 || slices.ContainsFunc(n.Shards, Shard.IsCopy) || slices.ContainsFunc(n.LastShards, Shard.IsCopy)
+}
+
+// MachineKey is the same for all nodes on one machine, and "" if that is not known. Containers share the boot id of their host, but not its name.
+func (n *Node) MachineKey() string {
+	name, _, _ := strings.Cut(n.Machine, " ")
+	if n.BootID == "" || name == "" {
+		return ""
+	}
+	return n.BootID + " " + name
 }
 
 // Key names the node across clusters.

@@ -7,16 +7,18 @@ type Rule string
 
 // The rules. make generated writes the comments into docs/reference/runs.md.
 const (
-	RuleLimit        Rule = "limit"          // The default limit, and the `max_unavailable` of the cluster's document.
-	RuleCopies       Rule = "copies"         // The healthy copies that shards need.
-	RuleFailover     Rule = "failover"       // The wait for the failover of a primary that is down.
-	RuleUnsafeToStop Rule = "unsafe_to_stop" // The objections of probes.
-	RuleGuard        Rule = "guard"          // The guard of the cluster's document.
-	RuleWindow       Rule = "window"         // The windows of the cluster's document.
+	RuleLimit         Rule = "limit"          // The default limit, and the `max_unavailable` of the cluster's document.
+	RuleCopies        Rule = "copies"         // The healthy copies that shards need.
+	RuleFailover      Rule = "failover"       // The wait for the failover of a primary that is down.
+	RuleUnsafeToStop  Rule = "unsafe_to_stop" // The objections of probes.
+	RuleGuard         Rule = "guard"          // The guard of the cluster's document.
+	RuleWindow        Rule = "window"         // The windows of the cluster's document.
+	RuleDataLoss      Rule = "data_loss"      // The refusal to stop a node that would lose data.
+	RuleSharedMachine Rule = "shared_machine" // The refusal to upgrade, patch or reboot a machine with another node or instance.
 )
 
 // Rules are all rules.
-var Rules = []Rule{RuleLimit, RuleCopies, RuleFailover, RuleUnsafeToStop, RuleGuard, RuleWindow}
+var Rules = []Rule{RuleLimit, RuleCopies, RuleFailover, RuleUnsafeToStop, RuleGuard, RuleWindow, RuleDataLoss, RuleSharedMachine}
 
 // RuleNames returns the names of rules.
 func RuleNames(rules []Rule) []string {
@@ -28,7 +30,9 @@ func RuleNames(rules []Rule) []string {
 }
 
 // LiftedWithLimit reports whether override_limit lifts the rule.
-func (rule Rule) LiftedWithLimit() bool { return rule != RuleFailover && rule != RuleUnsafeToStop }
+func (rule Rule) LiftedWithLimit() bool {
+	return !slices.Contains([]Rule{RuleFailover, RuleUnsafeToStop, RuleDataLoss, RuleSharedMachine}, rule)
+}
 
 // Overrides reports whether a person has lifted a rule for the run.
 func (r *Run) Overrides(rule Rule) bool {
@@ -52,7 +56,7 @@ func (r *Run) HeldBy() (rule Rule, why *Error) {
 		why.Data, _ = cause["data"].(map[string]any)
 	}
 	switch ofCluster := why.Data["cluster_rule"] == true; {
-	case why.Code == CauseCopies, why.Code == CauseFailover, why.Code == CauseUnsafeToStop:
+	case why.Code == CauseCopies, why.Code == CauseFailover, why.Code == CauseUnsafeToStop, why.Code == CodeDataLoss, why.Code == CodeSharedMachine:
 		return Rule(why.Code), why
 	case why.Code == CauseMaxUnavailable && (ofCluster || why.Data["default"] == true):
 		return RuleLimit, why

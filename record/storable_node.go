@@ -55,7 +55,7 @@ func (s *Shard) check(size *int) error {
 func (n *Node) DropFacts(reason string) {
 	n.Status, n.StatusReason = StatusUnknown, CleanText(reason, MaxReason)
 	n.Role, n.Shards, n.StoreID, n.StoreVersion, n.AgentVersion, n.Attributes = "", nil, "", "", "", nil
-	n.UnsafeToStop, n.Hangs = "", false
+	n.UnsafeToStop, n.Hangs, n.Upkeep = "", false, nil
 }
 
 // Size is about how many bytes the node's facts take.

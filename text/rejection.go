@@ -32,6 +32,9 @@ func Rejection(e *record.RejectedError) string {
 	case record.CodeFrozen:
 		return frozenText(v)
 	case record.CodePlaybookNotFound:
+		if record.IsBuiltin(v.text("playbook")) && v.text("revision") == "" {
+			return "there is no built-in playbook " + v.text("playbook")
+		}
 		if v.text("newest") != "" {
 			return "there is no revision " + v.text("revision") + " of playbook " + v.text("playbook") + "; the newest is " + v.text("newest")
 		}
@@ -58,6 +61,8 @@ func Rejection(e *record.RejectedError) string {
 		return unknownNodesText(v)
 	case record.CodeNodesDisabled:
 		return disabledNodesText(v)
+	case record.CodeDataLoss, record.CodeSharedMachine, record.CodeUnsupported:
+		return caveatRejection(e)
 	case record.CodeNoCopies:
 		return Error(&record.Error{Code: e.Code, Data: e.Data}) + "; nothing was started"
 	case record.CodeNoneSelected:
@@ -226,6 +231,9 @@ func noneSelectedText(v values) string {
 
 // unknownActionText names the actions that agents do not know, grouped by the nodes that lack them, and says what to do.
 func unknownActionText(v values) string {
+	if text := notAllowedText(v); text != "" {
+		return text
+	}
 	var lacking []string             // who lacks actions
 	actions := map[string][]string{} // by who lacks them
 	everywhere := true

@@ -239,6 +239,8 @@ type NodeInfo struct {
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
 	// Hangs is true if the last two probes have timed out. It counts only with the status UNKNOWN.
 	Hangs bool `json:"hangs,omitempty"`
+	// Upkeep is a record.Upkeep: what maintenance the node needs, and what stands in its way.
+	Upkeep json.RawMessage `json:"upkeep,omitempty"`
 }
 
 // AgentVersion is the version of an agent.

@@ -8,6 +8,7 @@ import (
 	"mime/multipart"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -132,6 +133,12 @@ func (c *Client) send(ctx context.Context, path, key string, files []File) ([]Ap
 // Playbooks lists the latest revision of every playbook.
 func (c *Client) Playbooks(ctx context.Context) ([]record.Playbook, error) {
 	return all[record.Playbook](ctx, c, "/playbooks", nil, 0)
+}
+
+// BuiltinPlaybooks lists the latest revision of every built-in playbook. Servers without any list their stored ones instead, which it leaves out.
+func (c *Client) BuiltinPlaybooks(ctx context.Context) ([]record.Playbook, error) {
+	items, err := all[record.Playbook](ctx, c, "/playbooks", url.Values{"builtin": {"true"}}, 0)
+	return slices.DeleteFunc(items, func(p record.Playbook) bool { return !record.IsBuiltin(p.Name) }), err
 }
 
 // Playbook reads a revision; 0 is the latest.

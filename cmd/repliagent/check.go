@@ -19,9 +19,15 @@ import (
 )
 
 func checkCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "check --config FILE", Short: "Check a configuration without starting the agent", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "check --config FILE", Short: "Check a configuration without starting the agent",
+		Long: `Check a configuration without starting the agent.
+
+With a datastore, it also shows what the driver sees, tries its peers, and prints the least rights that its user needs.
+
+Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.NoArgs,
 		Example: "  repliagent check --config /etc/replicante/repliagent.yaml"}
 	file := cmd.Flags().String("config", "", "configuration `file` (repliagent.yaml)")
+	offline := cmd.Flags().Bool("offline", false, "check only the file, and do not ask the datastore")
 	config.AgentFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := config.CheckAgent(*file, cmd.Flags()); err != nil {
@@ -46,6 +52,16 @@ func checkCommand() *cobra.Command {
 		for _, name := range slices.Sorted(maps.Keys(agent.Actions)) {
 			if effect := agent.Actions[name].Effect; effect != "" {
 				fmt.Fprintf(cmd.OutOrStdout(), "action %s has the effect %s\n", name, effect)
+			}
+		}
+		_, store, err := agentConfig(agent, nil, hclog.NewNullLogger())
+		if err != nil {
+			return err
+		}
+		defer store.Close()
+		if store != nil && !*offline {
+			if err := store.Check(cmd.Context(), cmd.OutOrStdout()); err != nil {
+				return err
 			}
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), verdict)

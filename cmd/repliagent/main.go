@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/cmd/internal/node"
 	"github.com/replicante-io/playbooks/internal/config"
@@ -44,7 +46,7 @@ func command(hangups <-chan os.Signal) *cobra.Command {
 
 It runs only the commands in its configuration. Every configuration key with a single value is also a flag and an
 environment variable: node.id is --node-id and REPLIAGENT_NODE_ID. A flag overrides the environment, and the environment
-overrides the file. Only the file can set actions, secrets, probe and node.attributes.
+overrides the file. Only the file can set datastore, actions, secrets, probe and node.attributes.
 
 SIGTERM stops the agent and its running action. SIGHUP reloads the log level and the TLS files.
 
@@ -98,7 +100,7 @@ func credentialsOf(c config.Agent, log hclog.Logger) (read credentials, err erro
 
 // run serves the agent and keeps its node registered until ctx ends.
 func run(ctx context.Context, c config.Agent, own credentials, log hclog.Logger) error {
-	if len(c.Secrets) > 0 {
+	if len(c.Secrets) > 0 || c.Datastore != nil {
 		if err := forbidCoreDumps(); err != nil {
 			log.Warn("a core dump of the agent may contain secrets", "error", err)
 		}
@@ -107,6 +109,11 @@ func run(ctx context.Context, c config.Agent, own credentials, log hclog.Logger)
 	if err != nil {
 		return err
 	}
+	configured, store, err := agentConfig(c, reaper, log)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
 	var listener net.Listener // nil: the agent has no port
 	address, url := c.API.Listen, wire.NoPort
 	if address != config.ListenNone {
@@ -116,7 +123,7 @@ func run(ctx context.Context, c config.Agent, own credentials, log hclog.Logger)
 		address, url = listener.Addr().String(), advertised(c, listener)
 	}
 	config := node.Config{
-		Agent: agentConfig(c, reaper, log), URL: url, CheckURL: listener != nil, TLS: own.peers, Version: version.Text(),
+		Agent: configured, URL: url, CheckURL: listener != nil, TLS: own.peers, Version: version.Text(),
 		Prefix: c.Etcd.Prefix, Replicas: c.Replicas, TTL: c.Etcd.LeaseTTL, Log: log,
 	}
 	if len(c.Etcd.Endpoints) > 0 {
@@ -173,18 +180,33 @@ func advertised(c config.Agent, listener net.Listener) string {
 	return c.API.Advertise
 }
 
-func agentConfig(c config.Agent, reaper *agent.Reaper, log hclog.Logger) agent.Config {
+// agentConfig returns the agent of a configuration, and its datastore if it has one. The caller closes that.
+func agentConfig(c config.Agent, reaper *agent.Reaper, log hclog.Logger) (agent.Config, *datastore.Datastore, error) {
+	var secrets readers
+	defer secrets.hide()
 	a := agent.Config{
 		NodeID: c.Node.ID, ClusterID: c.Node.Cluster, Attributes: c.Node.Attributes, DataDir: c.DataDir,
-		Actions: map[string]agent.Command{}, Secrets: readers(c.Secrets), Reaper: reaper, Log: log.Named("agent"),
+		Actions: map[string]agent.Command{}, Secrets: secrets.all(c.Secrets), Reaper: reaper, Log: log.Named("agent"),
 		Output: agent.OutputConfig{Disabled: c.Output.MaxBytes() == 0, MaxSize: c.Output.MaxBytes(), TTL: c.Output.TTL},
 	}
 	for name, command := range c.Actions {
 		a.Actions[name] = agent.Command{Command: command.Command, Timeout: command.Timeout, User: command.User, Effect: command.Effect}
 	}
 	if c.Probe != nil {
-		a.ProbeInterval, a.ProbeTimeout = c.Probe.Interval, c.Probe.Timeout
-		a.Probe = agent.CommandProbe(c.Probe.Command, c.Probe.Timeout, reaper)
+		probe := agent.ProbeCommand{Command: c.Probe.Command, Timeout: c.Probe.Timeout, Env: c.Probe.Env, Secrets: map[string]func() (string, error){}, Reaper: reaper}
+		for variable, name := range c.Probe.Secrets {
+			probe.Secrets[variable] = a.Secrets[name]
+		}
+		a.Probe, a.ProbeInterval, a.ProbeTimeout = probe.Probe, c.Probe.Interval, c.Probe.Timeout
 	}
-	return a
+	if c.Datastore == nil {
+		return a, nil, nil
+	}
+	d, err := datastore.New(datastore.Config{File: *c.Datastore, Secret: secrets.of, Probe: a.Probe, DataDir: c.DataDir, Reaper: reaper, Log: log.Named("datastore")})
+	if err != nil {
+		return a, nil, err
+	}
+	a.Probe, a.Builtins = d.Probe, d.Builtins()
+	a.ProbeInterval, a.ProbeTimeout = cmp.Or(a.ProbeInterval, c.Datastore.Interval), a.ProbeTimeout+d.ProbeTimeout()
+	return a, d, nil
 }

@@ -15,41 +15,53 @@ import (
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// readers read the values of secrets. It takes those of variables out of the environment, so that no command inherits them.
-func readers(configured map[string]config.Secret) map[string]func() (string, error) {
-	all := map[string]func() (string, error){}
-	for name, secret := range configured {
-		switch {
-		case secret.Env != "":
-			value, set := os.LookupEnv(secret.Env)
-			all[name] = func() (string, error) {
-				if !set {
-					return "", fmt.Errorf("the agent was started without the environment variable %s", secret.Env)
-				}
-				value, err := yamltree.TrimVariable(value)
-				if err != nil {
-					return "", fmt.Errorf("the environment variable %s %w; if they are part of it, put it into a file", secret.Env, err)
-				}
-				return value, nil
+// readers reads the values of secrets.
+type readers struct{ variables []string }
+
+// of returns what reads a secret, which may be nil.
+func (r *readers) of(secret *config.Secret) func() (string, error) {
+	switch {
+	case secret == nil:
+		return nil
+	case secret.Env != "":
+		r.variables = append(r.variables, secret.Env)
+		value, set := os.LookupEnv(secret.Env)
+		return func() (string, error) {
+			if !set {
+				return "", fmt.Errorf("the agent was started without the environment variable %s", secret.Env)
 			}
-		case secret.Credential != "":
-			dir := os.Getenv("CREDENTIALS_DIRECTORY")
-			all[name] = func() (string, error) {
-				if dir == "" {
-					return "", fmt.Errorf("systemd started the agent without credentials; add LoadCredential=%s:PATH to its unit", secret.Credential)
-				}
-				return readSecret(filepath.Join(dir, secret.Credential))
+			value, err := yamltree.TrimVariable(value)
+			if err != nil {
+				return "", fmt.Errorf("the environment variable %s %w; if they are part of it, put it into a file", secret.Env, err)
 			}
-		default:
-			all[name] = func() (string, error) { return readSecret(secret.File) }
+			return value, nil
+		}
+	case secret.Credential != "":
+		dir := os.Getenv("CREDENTIALS_DIRECTORY")
+		return func() (string, error) {
+			if dir == "" {
+				return "", fmt.Errorf("systemd started the agent without credentials; add LoadCredential=%s:PATH to its unit", secret.Credential)
+			}
+			return readSecret(filepath.Join(dir, secret.Credential))
 		}
 	}
-	for _, secret := range configured {
-		if secret.Env != "" {
-			_ = os.Unsetenv(secret.Env)
-		}
+	return func() (string, error) { return readSecret(secret.File) }
+}
+
+// all returns the readers of secrets by name.
+func (r *readers) all(secrets map[string]config.Secret) map[string]func() (string, error) {
+	all := map[string]func() (string, error){}
+	for name, secret := range secrets {
+		all[name] = r.of(&secret)
 	}
 	return all
+}
+
+// hide takes the variables that have been read out of the environment, so that no command inherits them.
+func (r *readers) hide() {
+	for _, name := range r.variables {
+		_ = os.Unsetenv(name)
+	}
 }
 
 // readSecret reads a file, but little more than a secret may have. Quotes are part of the value: nothing adds them to a file.

@@ -13,7 +13,9 @@ func TestASecretIsReadWithoutWhatEditorsAndContainersAdd(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("CREDENTIALS_DIRECTORY", dir)
 	read := func(secret config.Secret) (string, error) {
-		return readers(map[string]config.Secret{"s": secret})["s"]()
+		var secrets readers
+		defer secrets.hide()
+		return secrets.of(&secret)()
 	}
 	for text, want := range map[string]string{
 		"\ufeffpass word\r\n": "pass word", " password \n\n": "password", "-----BEGIN\nx\n-----END\n": "-----BEGIN\nx\n-----END", `"quoted"`: `"quoted"`,

@@ -77,17 +77,25 @@ func (k *kind[Item, Document]) deleteCommand(t *tool) *cobra.Command {
 
 func (t *tool) playbook() *cobra.Command {
 	var revision int64
+	var builtin bool
 	k := kind[record.Playbook, record.Playbook]{name: "playbook", names: lookup.Playbooks,
-		listHelp: "List the playbooks and campaigns", list: (*client.Client).Playbooks, table: render.Playbooks,
+		listHelp: "List the playbooks and campaigns", table: render.Playbooks,
+		list: func(c *client.Client, ctx context.Context) ([]record.Playbook, error) {
+			if builtin {
+				return c.BuiltinPlaybooks(ctx)
+			}
+			return c.Playbooks(ctx)
+		},
 		getHelp: "Show a playbook as it was applied", getDetails: "The output can be applied again, except with -o json.",
 		get: func(c *client.Client, ctx context.Context, name string) (record.Playbook, error) {
 			return c.Playbook(ctx, name, revision)
 		},
 		manifest: (*record.Playbook).Manifest, source: func(p *record.Playbook) string { return p.Text },
 	}
-	get := k.getCommand(t)
+	list, get := k.listCommand(t), k.getCommand(t)
+	list.Flags().BoolVar(&builtin, "builtin", false, "list the built-in playbooks instead, such as builtin.restart")
 	get.Flags().Int64Var(&revision, "revision", 0, "the revision; 0 is the latest")
-	return group("playbook", "Show stored playbooks and campaigns", k.listCommand(t), get, t.playbookRevisions(), t.playbookStats())
+	return group("playbook", "Show stored playbooks and campaigns", list, get, t.playbookRevisions(), t.playbookStats())
 }
 
 func (t *tool) playbookRevisions() *cobra.Command {

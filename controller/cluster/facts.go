@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -54,7 +55,7 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 	n.Status, n.StatusReason = record.Status(status), record.CleanText(reason, record.MaxReason)
 	n.StoreID, n.StoreVersion = info.StoreID, info.StoreVersion.Number
 	n.StartID, n.BootID = record.CleanText(info.StartID, record.MaxName), record.CleanText(info.BootID, record.MaxName)
-	n.NoProbe = info.NoProbe
+	n.NoProbe, n.Upkeep = info.NoProbe, upkeepOf(info.Upkeep)
 	takeSafety(n, info.UnsafeToStop, info.MinHealthyCopies, info.Hangs)
 	if info.JournalID != "" { // others than the agent may have written the key
 		n.JournalID = record.CleanText(info.JournalID, record.MaxName)
@@ -72,6 +73,15 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 	if err := takeFacts(n, attributes); err != nil {
 		n.DropFacts("the answer of " + theAgent(n) + " cannot be used: " + err.Error())
 	}
+}
+
+// upkeepOf reads the upkeep of an agent's answer. It returns nil if there is none that this version can read.
+func upkeepOf(raw json.RawMessage) *record.Upkeep {
+	var upkeep *record.Upkeep
+	if len(raw) == 0 || json.Unmarshal(raw, &upkeep) != nil {
+		return nil
+	}
+	return upkeep.Storable()
 }
 
 // theAgent names the agent of a node in a reason.
@@ -191,7 +201,7 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 		fresh := *known
 		fresh.Status, fresh.StatusReason, fresh.Role, fresh.Shards = n.Status, n.StatusReason, n.Role, n.Shards
 		fresh.StoreID, fresh.StoreVersion, fresh.Attributes, fresh.JournalID = n.StoreID, n.StoreVersion, n.Attributes, n.JournalID
-		fresh.StartID, fresh.BootID, fresh.NoProbe = n.StartID, n.BootID, n.NoProbe
+		fresh.StartID, fresh.BootID, fresh.NoProbe, fresh.Upkeep = n.StartID, n.BootID, n.NoProbe, n.Upkeep
 		fresh.UnsafeToStop, fresh.MinHealthyCopies, fresh.Hangs = n.UnsafeToStop, n.MinHealthyCopies, n.Hangs
 		remember(&fresh, known)
 		old := known.ObservedTS == nil || n.ObservedTS.Sub(*known.ObservedTS) > keepEvery
@@ -216,5 +226,5 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 // isNews reports whether runs have to learn at once that a node is no longer as it was known.
 func isNews(now, known *record.Node) bool {
 	return now.Status != known.Status || now.Role != known.Role || now.StartID != known.StartID || now.BootID != known.BootID ||
-		now.UnsafeToStop != known.UnsafeToStop || now.Hangs != known.Hangs
+		now.UnsafeToStop != known.UnsafeToStop || now.Hangs != known.Hangs || now.Upkeep.Urgency() != known.Upkeep.Urgency()
 }

@@ -23,7 +23,7 @@ func nodeOf(n *membership.Node) record.Node {
 		StartID: record.CleanText(n.StartID, record.MaxName), BootID: record.CleanText(n.BootID, record.MaxName), NoProbe: n.NoProbe,
 		MachineID: record.CleanText(n.MachineID, record.MaxName), Machine: record.CleanText(n.Machine, record.MaxName),
 	}
-	node.Effects = effectsOf(n)
+	node.Effects, node.Upkeep = effectsOf(n), n.Upkeep.Storable()
 	takeSafety(&node, n.UnsafeToStop, n.MinHealthyCopies, n.Hangs)
 	if _, err := time.ParseDuration(n.ProbeTimeout); err == nil {
 		node.ProbeTimeout = n.ProbeTimeout
@@ -131,6 +131,21 @@ func (v *Inventory) appear(fresh record.Node, now time.Time) *record.Node {
 	delete(v.unreadable, known.Key())
 	v.dirty[known.Key()] = struct{}{}
 	return known
+}
+
+// ByMachine returns all known nodes by their record.Node.MachineKey, sorted.
+func (v *Inventory) ByMachine() map[string][]record.NodeKey {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	machines := map[string][]record.NodeKey{}
+	for _, cluster := range slices.Sorted(maps.Keys(v.nodes)) {
+		for _, id := range slices.Sorted(maps.Keys(v.nodes[cluster])) {
+			if n := v.nodes[cluster][id]; n.MachineKey() != "" {
+				machines[n.MachineKey()] = append(machines[n.MachineKey()], n.Key())
+			}
+		}
+	}
+	return machines
 }
 
 // sharedKinds is the same list of kinds, in the memory of the one before if both are equal. The caller holds mu.

@@ -1,6 +1,10 @@
 package notify
 
-import "github.com/replicante-io/playbooks/record"
+import (
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
 
 // needsPerson reports whether a run that waits for reason, until a time or without one, moves only if somebody does something. About says more.
 func needsPerson(reason record.WaitReason, ends bool, about map[string]any) bool {
@@ -14,7 +18,7 @@ func needsPerson(reason record.WaitReason, ends bool, about map[string]any) bool
 	case record.WaitMaintenance: // with an end, a node went down and has to be repaired
 		return ends
 	case record.WaitNode: // with an end, nodes are down that have to be repaired before
-		return ends && (about["code"] == record.CauseMaxUnavailable || about["code"] == record.CauseCopies)
+		return ends && slices.Contains([]any{record.CauseMaxUnavailable, record.CauseCopies, record.CodeDataLoss, record.CodeSharedMachine, record.CodeUnsupported}, about["code"])
 	}
 	return false
 }

@@ -42,3 +42,37 @@ func Warnings(create *record.Commit, spec *playbook.Spec, known []record.Node, b
 	return append(warnings, record.Error{Code: record.CodePrimaryDown, Data: record.Document{
 		"nodes": ledger.ListData(dead[:min(len(dead), choose.MaxNamed)]), "count": int64(len(dead)), "wait": choose.FailoverPatience.String()}}), dead
 }
+
+// Met is a caveat that a run would meet on some nodes. Its message is that of the first.
+type Met struct {
+	record.Caveat
+	Nodes []string
+}
+
+// Caveats returns the caveats that the steps of a new run would meet, one for each code. A node that is left out because it cannot hand its role
+// over is named all the same.
+func Caveats(create *record.Commit, spec *playbook.Spec, known []record.Node) (all []Met) {
+	l, err := ledger.Load(create.Run, spec, create.Nodes, known)
+	if err != nil {
+		return nil // its runner reports that
+	}
+	v, seen := choose.NewView(&l.Records), choose.NewFacts(0, known)
+	for _, n := range l.Filter(l.TakesPart) {
+		for _, caveat := range n.Fact.Upkeep.AllCaveats() {
+			if !slices.ContainsFunc(spec.Stages, func(stage playbook.Stage) bool {
+				matches, err := v.Matches(stage.Targets, n, seen)
+				return (matches || err != nil || caveat.Code == record.CodeNoHandOver) &&
+					slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool { return choose.Concerns(&caveat, &step, &n.Fact) })
+			}) {
+				continue
+			}
+			at := slices.IndexFunc(all, func(met Met) bool { return met.Code == caveat.Code })
+			if at < 0 {
+				all = append(all, Met{caveat, []string{n.ID()}})
+			} else if nodes := all[at].Nodes; nodes[len(nodes)-1] != n.ID() {
+				all[at].Nodes = append(nodes, n.ID())
+			}
+		}
+	}
+	return all
+}

@@ -101,7 +101,10 @@ func (a *Agent) check(s *source) {
 		s.invalid("actions", "%d actions declare an effect; at most %d may", effects, maxEffects)
 	}
 	for name, secret := range a.Secrets {
-		secret.check(s, name)
+		if !actionName.MatchString(name) {
+			s.invalid("secrets."+name, "%q is not a valid name of a secret; use letters, digits, '.', '_' and '-'", name)
+		}
+		secret.check(s, "secrets."+name, name)
 	}
 	a.Output.check(s)
 	if a.Probe != nil {
@@ -112,7 +115,9 @@ func (a *Agent) check(s *source) {
 		if a.Probe.Timeout <= 0 {
 			s.invalid("probe.timeout", "must be greater than 0s")
 		}
+		a.Probe.checkVariables(s, a.Secrets)
 	}
+	a.Datastore.check(s, a)
 	a.Log.check(s)
 }
 
@@ -139,11 +144,7 @@ func (a *Agent) checkNoPort(s *source) {
 	}
 }
 
-func (c Secret) check(s *source, name string) {
-	key := "secrets." + name
-	if !actionName.MatchString(name) {
-		s.invalid(key, "%q is not a valid name of a secret; use letters, digits, '.', '_' and '-'", name)
-	}
+func (c Secret) check(s *source, key, name string) {
 	given := 0
 	for _, value := range []string{c.File, c.Env, c.Credential} {
 		if value != "" {
@@ -340,6 +341,23 @@ func (l Log) check(s *source) {
 	for _, k := range scalarsOf(reflect.TypeOf(l)) {
 		if value := reflect.ValueOf(l).FieldByIndex(k.index).String(); !slices.Contains(k.choices, value) {
 			s.invalid("log."+k.path, "must be one of %s, not %q", strings.Join(k.choices, ", "), value)
+		}
+	}
+}
+
+var variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+
+func (p *Probe) checkVariables(s *source, secrets map[string]Secret) {
+	for key, variables := range map[string]map[string]string{"probe.env": p.Env, "probe.secrets": p.Secrets} {
+		for name := range variables {
+			if !variableName.MatchString(name) {
+				s.invalid(key, "%q is not a valid name of a variable; use letters, digits and '_'", name)
+			}
+		}
+	}
+	for variable, name := range p.Secrets {
+		if _, known := secrets[name]; !known { // the message leaves out what may be a password
+			s.invalid("probe.secrets", "%s must be the name of an entry of secrets, not a value", variable)
 		}
 	}
 }

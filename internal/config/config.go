@@ -121,14 +121,15 @@ type Agent struct {
 	API  API  `key:"api" usage:"where the program serves HTTP"`
 	TLS  TLS  `key:"tls" usage:"the certificate of the agent, and the roots that it trusts"`
 	// Replicas are where the agent gets its certificate, and the next ones.
-	Replicas []string           `key:"replicas" usage:"URLs of the replicas that issue the agent's certificate"`
-	Etcd     Etcd               `key:"etcd" usage:"the etcd to use"`
-	DataDir  string             `key:"data_dir" usage:"directory of the agent's journal; never copy or restore it"`
-	Actions  map[string]Command `key:"actions" only:"file" pattern:"action" usage:"the only commands that the agent runs; a step names one as its action"`
-	Secrets  map[string]Secret  `key:"secrets" only:"file" pattern:"action" usage:"the secrets that playbooks name as ${secret('NAME')}, by name; only this node's commands get their values"`
-	Output   Output             `key:"output" usage:"how much of the output of commands is kept in data_dir"`
-	Probe    *Probe             `key:"probe" only:"file" usage:"the command that prints the facts of the node"` // nil: none
-	Log      Log                `key:"log" usage:"what is logged"`
+	Replicas  []string           `key:"replicas" usage:"URLs of the replicas that issue the agent's certificate"`
+	Etcd      Etcd               `key:"etcd" usage:"the etcd to use"`
+	DataDir   string             `key:"data_dir" usage:"directory of the agent's journal; never copy or restore it"`
+	Actions   map[string]Command `key:"actions" only:"file" pattern:"action" usage:"the only commands that the agent runs; a step names one as its action"`
+	Secrets   map[string]Secret  `key:"secrets" only:"file" pattern:"action" usage:"the secrets that playbooks name as ${secret('NAME')}, by name; only this node's commands get their values"`
+	Output    Output             `key:"output" usage:"how much of the output of commands is kept in data_dir"`
+	Probe     *Probe             `key:"probe" only:"file" usage:"the command that prints the facts of the node"`                              // nil: none
+	Datastore *Datastore         `key:"datastore" only:"file" usage:"the datastore of the node: its driver, and what the agent may do to it"` // nil: none
+	Log       Log                `key:"log" usage:"what is logged"`
 }
 
 // Node is the node that an agent runs on.
@@ -155,9 +156,11 @@ type Secret struct {
 
 // Probe is the command that reports the state of the node.
 type Probe struct {
-	Command  []string      `key:"command" need:"write for example command: [/path/to/program, argument]" usage:"the program, with its arguments"`
-	Interval time.Duration `key:"interval" usage:"the longest time between two probes (default: 5s)"`
-	Timeout  time.Duration `key:"timeout" usage:"how long it may take (default: 10s)"`
+	Command  []string          `key:"command" need:"write for example command: [/path/to/program, argument]" usage:"the program, with its arguments"`
+	Interval time.Duration     `key:"interval" usage:"the longest time between two probes (default: 5s)"`
+	Timeout  time.Duration     `key:"timeout" usage:"how long it may take (default: 10s)"`
+	Env      map[string]string `key:"env" usage:"variables for the command"`
+	Secrets  map[string]string `key:"secrets" usage:"more variables, each with the name of the secret that is its value; the values are hidden in what the command prints"`
 }
 
 // LoadCore reads the configuration of a replica from a file, the environment (REPLICORE_…) and the flags of CoreFlags. The
@@ -229,6 +232,7 @@ func LoadAgent(file string, flags *pflag.FlagSet) (Agent, error) {
 	if agent.Probe != nil && !s.given("probe.timeout") {
 		agent.Probe.Timeout = 10 * time.Second
 	}
+	agent.Datastore.complete(s)
 	agent.check(s)
 	return agent, s.err()
 }

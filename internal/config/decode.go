@@ -120,6 +120,8 @@ func (d *decoder) field(v yamltree.Value, target reflect.Value, only bool) any {
 		if scalars := d.structure(v, target, only); len(scalars) > 0 {
 			return scalars
 		}
+	case target.Type() == reflect.TypeFor[*Secret]() && !v.IsMapping():
+		d.notAValue(v, "password")
 	case kind == reflect.Pointer:
 		target.Set(reflect.New(target.Type().Elem()))
 		d.structure(v, target.Elem(), true)
@@ -173,13 +175,18 @@ func (d *decoder) structures(v yamltree.Value, target reflect.Value) {
 		}
 		d.keys[value.Path()] = object.Key(name)
 		one := reflect.New(target.Type().Elem()).Elem()
-		if one.Type() == reflect.TypeFor[Secret]() && !value.IsMapping() { // the usual message would quote the value
-			d.Add(value, yamltree.CodeWrongType, "must say where the value is, not what it is; write for example {file: /etc/replicante/%s}", name)
+		if one.Type() == reflect.TypeFor[Secret]() && !value.IsMapping() {
+			d.notAValue(value, name)
 			continue
 		}
 		d.structure(value, one, true)
 		target.SetMapIndex(reflect.ValueOf(name), one)
 	}
+}
+
+// notAValue refuses a secret that is written out. The usual message would quote it.
+func (d *decoder) notAValue(v yamltree.Value, name string) {
+	d.Add(v, yamltree.CodeWrongType, "must say where the value is, not what it is; write for example {file: /etc/replicante/%s}", name)
 }
 
 // scalar reads a string, a duration, a boolean or a list of strings into target.

@@ -26,6 +26,9 @@ const (
 	Stamping  = "stamping"  // a run has ended; its records are about to be stamped
 )
 
+// HandingOver is a point of an agent: a driver has begun a hand-over, and has not seen its end. A driver may pass it several times.
+const HandingOver = "handing over"
+
 // Peers that a process can be cut off from.
 const (
 	Etcd    = "etcd"

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +15,9 @@ const module = "github.com/replicante-io/playbooks/"
 
 // ctl is the folder of the packages of replictl.
 const ctl = "cmd/replictl/internal/"
+
+// drivers is the folder of the drivers of datastores.
+const drivers = "agent/internal/driver/"
 
 // allowed lists, for each package of ours, the packages of ours that it may import. A package that is not listed follows its
 // nearest parent that is.
@@ -25,11 +29,16 @@ var allowed = map[string][]string{
 	"access":                        {"record"},
 	"text":                          {"internal/command", "playbook", "record"},
 	"election":                      {"internal/etcd", "internal/failpoint", "internal/transport"},
-	"membership":                    {"internal/etcd", "internal/jsonkeys"},
+	"membership":                    {"internal/etcd", "internal/jsonkeys", "record"},
 	"store":                         {"internal/retry", "record"},
 	"store/mongo":                   {"internal/failpoint", "internal/retry", "record", "store"},
 	"store/sqlite":                  {"record", "store"},
-	"agent":                         {"agent/wire", "internal/failpoint", "internal/jsonkeys", "internal/retry", "membership"},
+	"agent":                         {"agent/internal/machine", "agent/wire", "internal/failpoint", "internal/jsonkeys", "internal/retry", "membership", "record"},
+	"agent/datastore":               {"agent", "agent/internal/apt", drivers + "*", "agent/internal/driver", "agent/internal/machine", "agent/internal/units", "agent/wire", "internal/config", "internal/retry", "internal/spelling", "record"},
+	"agent/internal/apt":            {"agent/internal/units", "internal/retry"},
+	"agent/internal/driver":         {"agent", "agent/internal/units", "agent/wire", "internal/failpoint", "internal/retry", "record"}, // and so each driver
+	"agent/internal/machine":        {"record"},
+	"agent/internal/units":          {"internal/retry"},
 	"agent/wire":                    {},
 	"agent/client":                  {"agent/wire", "internal/failpoint", "internal/jsonkeys", "internal/transport"},
 	"controller/reservation":        {"record"},
@@ -100,6 +109,7 @@ var allowed = map[string][]string{
 	"tests/openapi":             {"api", "tests/apitest"},
 	"tests/testenv":             {"api/client", "internal/transport", "record", "tests/robustness/cluster", "tests/wait"},
 	"tests/example":             {"api/client", "record", "tests/testenv", "tests/wait"},
+	"tests/drivertest":          {"internal/failpoint", "internal/transport", "playbook", "record", "tests/robustness/cluster", "tests/testenv", "tests/transporttest", "tests/wait"},
 	"tests/wait":                {},
 	"tests/lanes":               {},
 	"tests/etcdtest":            {},
@@ -123,9 +133,9 @@ var everything = []string{"*"}
 
 // only lists packages of others, by prefix, with the packages of ours that may import them.
 var only = map[string][]string{
-	"go.etcd.io/etcd/client/":               {"election", "membership", "internal/etcd", "cmd/internal", "tests/etcdtest"},
+	"go.etcd.io/etcd/client/":               {"election", "membership", "internal/etcd", "cmd/internal", "tests/etcdtest", drivers + "etcd"},
 	"go.etcd.io/etcd/server/":               {"internal/etcd", "tests/robustness"},
-	"go.mongodb.org/mongo-driver/":          {"store/mongo", "tests/robustness"},
+	"go.mongodb.org/mongo-driver/":          {"store/mongo", "tests/robustness", drivers + "mongodb"},
 	"modernc.org/sqlite":                    {"store/sqlite"},
 	"cel.dev/":                              {"playbook/internal/expr"},
 	"github.com/robfig/cron":                {"internal/calendar"},
@@ -135,7 +145,11 @@ var only = map[string][]string{
 	"go.etcd.io/bbolt":                      {"agent"},
 	"github.com/danielgtaylor/huma":         {"api"},
 	"github.com/klauspost/compress":         {"api"},
-	"github.com/coreos/go-systemd/":         {"internal/systemd"},
+	"github.com/coreos/go-systemd/":         {"internal/systemd", "agent/internal/units"},
+	"github.com/redis/go-redis":             {drivers + "redis"},
+	"github.com/jackc/pgx":                  {drivers + "postgresql"},
+	"github.com/go-sql-driver/mysql":        {drivers + "mysql"},
+	"github.com/twmb/franz-go":              {drivers + "kafka"},
 	"gopkg.in/yaml.v3":                      {"cmd/internal/contexts", "internal/yamltree", ctl + "layout"},
 	"github.com/spf13/cobra":                {"cmd", "internal/manpages", "tests/generated"},
 	"github.com/yuin/goldmark":              {"internal/manual"},
@@ -208,7 +222,7 @@ func TestPackagesImportOnlyWhatTheirRuleAllows(t *testing.T) {
 		}
 		for _, imported := range p.Imports {
 			if ours, ok := strings.CutPrefix(imported, module); ok {
-				if !slices.Contains(may, ours) && !slices.Contains(may, "*") && !sameRule(path, ours) {
+				if !slices.Contains(may, ours) && !slices.Contains(may, "*") && !slices.Contains(may, filepath.Dir(ours)+"/*") && !sameRule(path, ours) {
 					t.Errorf("%s imports %s: only %v are allowed", path, ours, may)
 				}
 				continue

@@ -174,7 +174,7 @@ func (n *Node) publish(info agent.Info) {
 	n.reported.Role, n.reported.Attributes = info.Role, info.Attributes
 	n.reported.StoreID, n.reported.StoreVersion, n.reported.StartID = info.StoreID, info.StoreVersion, info.StartID
 	n.reported.Shards, n.reported.MinHealthyCopies = shards(info.Shards), info.MinHealthyCopies
-	n.reported.UnsafeToStop, n.reported.Hangs = info.UnsafeToStop, info.Hangs
+	n.reported.UnsafeToStop, n.reported.Hangs, n.reported.Upkeep = info.UnsafeToStop, info.Hangs, info.Upkeep
 	if n.registrar != nil {
 		n.registrar.Update(n.reported)
 	}

@@ -153,9 +153,12 @@ func (s *Stops) Hold(n *ledger.Node, since *record.Wait) *record.Wait {
 	healthy := n.Healthy() || !inert(n) && (was == nil || *was)
 	patience, onTimeout := Patience(v.Records)
 	var wait record.Wait
+	caveat := forbidding(&v.Run, v.Step(n), &n.Fact)
 	switch why := s.lacks(n, healthy); {
 	case why != nil && (why.rule == record.RuleFailover || s.downOutside):
 		wait = why.wait(v, g, s.locked)
+	case caveat != nil:
+		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.Document{"code": caveat.Code, "why": caveat.Message})
 	case inert(n):
 		return nil
 	case healthy && len(s.out) > 0 && s.downOutside:

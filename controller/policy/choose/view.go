@@ -226,6 +226,7 @@ func (v *View) NodeVar(id string, fact *record.Node) map[string]any {
 			node[text.key] = text.value
 		}
 	}
+	addUpkeep(node, fact.Upkeep)
 	if fact.Shards != nil {
 		shards := make([]any, len(fact.Shards))
 		for i, shard := range fact.Shards {

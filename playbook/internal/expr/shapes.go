@@ -104,6 +104,9 @@ var factShapes = sync.OnceValue(func() map[string]*shape {
 	for _, name := range []string{"id", "cluster", "status", "role", "store_id", "store_version"} {
 		node.fact("node", name, cel.StringType, nil)
 	}
+	node.fact("node", "needs_restart", cel.BoolType, nil)
+	node.fact("node", "needs_reboot", cel.BoolType, nil)
+	node.always("caveats", cel.ListType(cel.StringType), []any{}, nil)
 	node.always("attributes", object, noObject, plainObject)
 	node.fact("node", "shards", cel.ListType(cel.ObjectType(typeShard)), nil)
 	shard.fact("shard", "id", cel.StringType, nil)

@@ -51,6 +51,10 @@ func Clusters(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]s
 // Playbooks lists the playbooks and campaigns.
 func Playbooks(ctx context.Context, _ *Finder, c *client.Client, _ []string) ([]string, error) {
 	items, err := c.Playbooks(ctx)
+	if err == nil {
+		builtin, _ := c.BuiltinPlaybooks(ctx) // the stored ones are worth showing without them
+		items = append(items, builtin...)
+	}
 	return namesOf(items, func(p *record.Playbook) string { return p.Name }), err
 }
 

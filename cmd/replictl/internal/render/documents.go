@@ -20,6 +20,9 @@ func Playbooks(items []record.Playbook) layout.Listing {
 	}
 	return layout.List(as, items, func(p *record.Playbook) []string {
 		row := []string{p.Name, strconv.FormatInt(p.Revision, 10), layout.Dash(p.Version), layout.When(&p.CreatedTS), layout.Dash(sourceText(p.Source))}
+		if record.IsBuiltin(p.Name) {
+			row[3], row[4] = "-", "built in"
+		}
 		if kinds {
 			row = append(row, p.Manifest().Kind)
 		}

@@ -25,6 +25,8 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 		return []Suggestion{Suggest("log in with a browser", "login"), Suggest("log in with a token, or set RCTL_TOKEN", "context set NAME --server URL --token-file FILE")}
 	case code == "forbidden":
 		return []Suggestion{Suggest("see your roles", "auth whoami")}
+	case record.IsBuiltin(subject) && (code == record.CodePlaybookNotFound || code == NotFound):
+		return []Suggestion{Suggest("see the built-in playbooks", "playbook list --builtin")}
 	case code == record.CodePlaybookNotFound, code == NotFound && (group == "playbook" || path == "run start" || path == "plan"):
 		return []Suggestion{Suggest("store it", "apply -f FILE"), Suggest("see what is stored", "playbook list")}
 	case code == record.CodeNoNodes, code == NotFound && (path == "node list" || path == "run list" || path == "inventory"):
@@ -43,6 +45,8 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 		return []Suggestion{Suggest("see the runs", "run list")}
 	case code == record.CodeFrozen:
 		return []Suggestion{Suggest("see the freezes", "freeze list"), Suggest("start it all the same", "run start "+subject+" --cluster "+cluster+" --override-freeze --reason WHY")}
+	case code == record.CodeDataLoss, code == record.CodeSharedMachine:
+		return []Suggestion{Suggest(pastRule[record.Rule(code)], "run start "+subject+" --cluster "+cluster+" --override "+code+" --reason WHY")}
 	case code == record.CodeNodesDisabled:
 		return []Suggestion{Suggest("let a node in again", "node enable NODE --cluster "+cluster)}
 	case code == record.CodeClusterBusy:
@@ -202,12 +206,14 @@ func AfterRun(v View) []Suggestion {
 
 // pastRule says what it means to override a rule.
 var pastRule = map[record.Rule]string{
-	record.RuleLimit:        "go on although nodes are down",
-	record.RuleCopies:       "go on although copies are missing",
-	record.RuleFailover:     "go on without a failover, which can lose writes",
-	record.RuleUnsafeToStop: "go on although probes object",
-	record.RuleGuard:        "go on past the guard of the cluster",
-	record.RuleWindow:       "go on outside the windows of the cluster",
+	record.RuleLimit:         "go on although nodes are down",
+	record.RuleCopies:        "go on although copies are missing",
+	record.RuleFailover:      "go on without a failover, which can lose writes",
+	record.RuleUnsafeToStop:  "go on although probes object",
+	record.RuleGuard:         "go on past the guard of the cluster",
+	record.RuleWindow:        "go on outside the windows of the cluster",
+	record.RuleDataLoss:      "go on, and lose that data",
+	record.RuleSharedMachine: "go on although the machine is shared",
 }
 
 // afterCampaign is AfterRun for a campaign, without the approvals.

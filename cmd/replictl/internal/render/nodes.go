@@ -38,6 +38,7 @@ func Node(n record.Node) string {
 	if n.UnsafeToStop != "" {
 		lines = append(lines, []string{"Unsafe to stop:", layout.OneLine(n.UnsafeToStop)})
 	}
+	lines = append(lines, upkeepLines(n.Upkeep)...)
 	if n.MinHealthyCopies > 0 {
 		lines = append(lines, []string{"Copies:", fmt.Sprintf("the cluster needs %d healthy", n.MinHealthyCopies)})
 	}
@@ -108,4 +109,21 @@ func presence(n record.Node) string {
 // status returns the status of a node with the reason for it.
 func status(n record.Node) string {
 	return string(n.Status) + layout.OneLine(optional(": ", n.StatusReason))
+}
+
+// upkeepLines shows what maintenance a node needs. U may be nil.
+func upkeepLines(u *record.Upkeep) (lines [][]string) {
+	if u == nil {
+		return nil
+	}
+	for _, line := range [][]string{{"Driver:", u.Driver}, {"Started:", layout.When(u.StoreStartTS)}, {"Booted:", layout.When(u.BootTS)},
+		{"Needs restart:", layout.OneLine(u.NeedsRestart)}, {"Needs reboot:", layout.OneLine(u.NeedsReboot)}} {
+		if line[1] != "" && line[1] != "-" {
+			lines = append(lines, line)
+		}
+	}
+	for _, caveat := range u.Caveats {
+		lines = append(lines, []string{"Caveat:", layout.OneLine(caveat.Code + ": " + caveat.Message)})
+	}
+	return lines
 }

@@ -1,0 +1,109 @@
+package agent
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Builtin is an action that is part of the program. It has the same journal, output and cancellation as a command.
+type Builtin struct {
+	Effect record.Effect
+	// Run does the work. The action lasts until it returns, even if ctx has ended.
+	Run func(ctx context.Context, call *Call) error
+}
+
+// Call is one attempt of a built-in action. What is written to it is the action's standard output.
+type Call struct {
+	agent  *Agent
+	task   *task
+	action wire.Action
+	files  *files
+}
+
+// prepareBuiltin returns the execution of a built-in action.
+func (a *Agent) prepareBuiltin(builtin Builtin, request wire.ActionRequest, limit time.Duration) (execution, error) {
+	if _, err := argEnvironment(request.Args); err != nil {
+		return nil, err
+	}
+	run := func(ctx context.Context, t *task) wire.State {
+		return a.withFiles(ctx, t, nil, func(action wire.Action, f *files) wire.State {
+			err := builtin.Run(ctx, &Call{a, t, action, f})
+			switch {
+			case err == nil:
+				return wire.State{Phase: wire.PhaseDone}
+			case ctx.Err() != nil:
+				return wire.State{Phase: wire.PhaseFailed, Error: failure(errorOf(stopped(ctx)).Code, context.Cause(ctx).Error()+": "+validReason(err))}
+			}
+			return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeFailed, validReason(err))}
+		})
+	}
+	return func(ctx context.Context, t *task) wire.State {
+		return withTimeout(ctx, limit, func(ctx context.Context) wire.State { return run(ctx, t) })
+	}, nil
+}
+
+func validReason(err error) string { return record.CleanText(err.Error(), record.MaxReason) }
+
+// startOwed starts a built-in action that a probe has asked for, unless the agent has other work. A later probe asks again.
+func (a *Agent) startOwed(kind string) {
+	if kind == "" || a.queued() > 0 {
+		return
+	}
+	if _, err := a.accept(wire.ActionRequest{Kind: kind}); err != nil && !errors.Is(err, errNotReady) {
+		a.log.Error("an action that is owed cannot be started", "kind", kind, "error", err)
+	}
+}
+
+// Args returns the arguments: a JSON object, or nothing.
+func (c *Call) Args() json.RawMessage { return c.action.Args }
+
+// Step identifies the step of a run that the attempt belongs to, or is "".
+func (c *Call) Step() string {
+	if m := c.action.Metadata; m[wire.MetaRun] != "" {
+		return m[wire.MetaRun] + "/" + m[wire.MetaStage] + "/" + m[wire.MetaStep]
+	}
+	return ""
+}
+
+// Closing is closed when the agent stops.
+func (c *Call) Closing() <-chan struct{} { return c.agent.closing }
+
+// Write implements io.Writer.
+func (c *Call) Write(p []byte) (int, error) { return c.files.stdout.file.Write(p) }
+
+// Say prints a line.
+func (c *Call) Say(format string, args ...any) { fmt.Fprintf(c, format+"\n", args...) }
+
+// SetPayload sets the payload of the action.
+func (c *Call) SetPayload(payload map[string]any) error {
+	encoded, err := json.Marshal(payload)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(c.files.output, encoded, 0o600)
+}
+
+// Command runs a command of the agent's configuration as part of this action, with the same arguments.
+func (c *Call) Command(ctx context.Context, name string) error {
+	command, known := c.agent.cfg.Actions[name]
+	if !known {
+		return fmt.Errorf("this agent has no action %q", name)
+	}
+	if _, err := c.files.stdin.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	c.Say("running action %s", name)
+	state := withTimeout(ctx, command.Timeout, func(ctx context.Context) wire.State { return c.agent.execute(ctx, c.task, c.action, c.files, command) })
+	if state.Phase != wire.PhaseDone {
+		return fmt.Errorf("action %s: %s", name, errorOf(state).Message)
+	}
+	return nil
+}

@@ -1,0 +1,163 @@
+package datastore
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Builtins returns the built-in actions that the file allows. Whatever stops the datastore also allows the hand-over.
+func (d *Datastore) Builtins() map[string]agent.Builtin {
+	builtins := map[string]agent.Builtin{}
+	for kind, action := range map[string]struct {
+		effect record.Effect
+		run    func(*work, context.Context) error
+	}{
+		record.ActionHandOver:       {record.EffectNone, (*work).handOver},
+		record.ActionRestart:        {record.EffectRestart, (*work).restart},
+		record.ActionReboot:         {record.EffectReboot, (*work).reboot},
+		record.ActionPrepareUpgrade: {record.EffectNone, (*work).prepareUpgrade},
+		record.ActionUpgrade:        {record.EffectRestart, (*work).upgrade},
+		record.ActionPreparePatch:   {record.EffectNone, (*work).preparePatch},
+		record.ActionPatch:          {record.EffectNone, (*work).patch},
+	} {
+		if d.file.Allows(record.AllowedBy[kind]) || kind == record.ActionHandOver && d.file.Allows("restart", "upgrade", "reboot") {
+			builtins[kind] = agent.Builtin{Effect: action.effect, Run: d.working(kind, action.run)}
+		}
+	}
+	if d.file.AfterStart != "" {
+		builtins[record.ActionAfterStart] = agent.Builtin{Effect: record.EffectNone, Run: d.afterStart}
+	}
+	return builtins
+}
+
+// work is one attempt of a built-in action.
+type work struct {
+	*Datastore
+	call *agent.Call
+	kind string
+	args struct {
+		EvenUnknown bool              `json:"even_unknown"`
+		Version     string            `json:"version"`
+		Versions    map[string]string `json:"versions"`
+	}
+}
+
+func (d *Datastore) working(kind string, run func(*work, context.Context) error) func(context.Context, *agent.Call) error {
+	return func(ctx context.Context, call *agent.Call) error {
+		w := &work{Datastore: d, call: call, kind: kind}
+		if args := call.Args(); len(args) > 0 {
+			decoder := json.NewDecoder(bytes.NewReader(args))
+			decoder.DisallowUnknownFields()
+			if err := decoder.Decode(&w.args); err != nil {
+				return fmt.Errorf("the arguments can be even_unknown, version and versions: %w", err)
+			}
+		}
+		d.acting.Lock()
+		defer d.acting.Unlock()
+		return run(w, ctx)
+	}
+}
+
+// afterStart runs the action after_start if it is owed. Nobody can make it run before the datastore is well.
+func (d *Datastore) afterStart(ctx context.Context, call *agent.Call) error {
+	const patience = 10 * time.Minute
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	seen, _ := d.server.look(ctx) // the sight has the error
+	owes, err := d.debts.read()
+	if err != nil || !owes.AfterStart || owes.Finish || owes.Stop.pending(seen.StartID) || seen.Status != wire.StatusHealthy {
+		return err
+	}
+	if err = call.Command(ctx, d.file.AfterStart); err == nil {
+		err = d.debts.change(func(o *owed) { o.AfterStart = false })
+	}
+	if err != nil {
+		d.failure.Store(&failure{time.Now(), err})
+		return err
+	}
+	d.failure.Store(nil)
+	return nil
+}
+
+// handOver makes another member the primary, if this one is a primary that does not stop in place.
+func (w *work) handOver(ctx context.Context) error {
+	seen, err := w.recovered(ctx)
+	switch {
+	case err != nil:
+		return err
+	case seen.Unsupported != "":
+		return errors.New(seen.Unsupported)
+	case w.handsOver(&seen):
+		return w.moveRole(ctx)
+	case !w.stopsInPlace(&seen):
+		return errors.New(noHandOver)
+	}
+	w.call.Say("there is no role to hand over")
+	return nil
+}
+
+func (w *work) restart(ctx context.Context) error {
+	_, err := w.cycle(ctx, func(ctx context.Context, _ *sight) error { return w.restartServer(ctx) })
+	return err
+}
+
+// restartServer restarts the datastore in the way that the file or the driver names.
+func (w *work) restartServer(ctx context.Context) error {
+	if name := w.file.Replace.Restart; name != "" {
+		return w.call.Command(ctx, name)
+	}
+	seen, _ := w.server.look(ctx) // the sight has the error
+	return w.server.with(func(d driver.Driver) error {
+		if restarter, ok := d.(driver.Restarter); ok && (seen.answers() || w.file.Unit == "") {
+			w.call.Say("asking %s for a restart", w.file.Address)
+			return restarter.Restart(ctx)
+		}
+		w.call.Say("restarting unit %s", w.file.Unit)
+		return w.systemd.Restart(ctx, w.file.Unit)
+	})
+}
+
+// reboot ends when the reboot has been ordered. The next agent does what is owed.
+func (w *work) reboot(ctx context.Context) error {
+	if err := w.apt.AwaitIdle(ctx, w.call); err != nil {
+		return err
+	}
+	if _, err := w.leave(ctx); err != nil {
+		return err
+	}
+	order := &stop{Step: w.call.Step(), BootID: machine.BootID(), Until: time.Now().Add(rebootPatience)}
+	if err := w.debts.change(func(o *owed) { o.Stop = order }); err != nil {
+		return err
+	}
+	var err error
+	if name := w.file.Replace.Reboot; name != "" {
+		err = w.call.Command(ctx, name)
+	} else {
+		w.call.Say("rebooting")
+		err = w.systemd.Reboot(ctx)
+	}
+	if err != nil && !w.closesSoon() {
+		return errors.Join(err, w.forgetStop())
+	}
+	return nil
+}
+
+// closesSoon reports whether the agent stops within a few seconds. A reboot may break the call or the command that has ordered it.
+func (w *work) closesSoon() bool {
+	select {
+	case <-w.call.Closing():
+		return true
+	case <-time.After(3 * time.Second):
+		return false
+	}
+}

@@ -1,0 +1,102 @@
+package datastore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Check prints what the driver sees, whether it reaches its peers, and the rights that it needs. It changes nothing.
+// It returns an error if the built-in actions could not work.
+func (d *Datastore) Check(ctx context.Context, out io.Writer) error {
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	line := func(name, value string) {
+		if value != "" {
+			fmt.Fprintf(table, "%s:\t%s\n", name, value)
+		}
+	}
+	seen, err := d.server.look(ctx)
+	problems := []error{err}
+	line("Driver", d.kind.Name)
+	describe(&seen, line)
+	line("Allowed", cmp.Or(strings.Join(d.file.Allow, ", "), "nothing; datastore.allow turns the built-in actions on"))
+	for _, caveat := range d.caveats(ctx, &seen) {
+		if caveat.Code == record.CodeUnsupported {
+			problems = append(problems, errors.New(caveat.Message))
+		} else {
+			line("Caveat", caveat.Code+": "+caveat.Message)
+		}
+	}
+	if d.file.Replace.Restart == "" && !d.file.Allows("restart", "upgrade", "reboot") { // else it is among the caveats
+		if why := d.setting.wrongUnit(ctx, &seen); why != "" {
+			problems = append(problems, errors.New(why))
+		}
+	}
+	if seen.answers() {
+		problems = append(problems, d.checkPeers(ctx, line))
+	} else if err == nil && seen.Unsupported == "" {
+		problems = append(problems, errors.New("the datastore does not answer: "+seen.Reason))
+	}
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	if rights := d.kind.Rights(d.server.config); rights != "" {
+		fmt.Fprintf(out, "\nThe least rights that the driver needs:\n\n  %s\n\n", strings.ReplaceAll(strings.TrimSpace(rights), "\n", "\n  "))
+	}
+	return errors.Join(problems...)
+}
+
+func describe(seen *sight, line func(name, value string)) {
+	line("Server", strings.TrimSpace(seen.StoreID+" "+seen.StoreVersion))
+	line("Status", strings.TrimSuffix(seen.Status+": "+seen.Reason, ": "))
+	line("Role", seen.Role)
+	for _, shard := range seen.Shards[:min(len(seen.Shards), 5)] {
+		text := strings.TrimSpace(shard.ID + " " + shard.Role)
+		if shard.Lag != nil {
+			text += fmt.Sprintf(", %v %s behind", shard.Lag.Value, shard.Lag.Unit)
+		}
+		line("Shard", text)
+	}
+	for _, name := range slices.Sorted(maps.Keys(seen.Attributes)) {
+		line("Attribute", fmt.Sprintf("%s=%v", name, seen.Attributes[name]))
+	}
+	line("Unsafe to stop", seen.UnsafeToStop)
+	facts := new(machine.Watch).Look(seen.PID)
+	if seen.PID != 0 {
+		program, _ := machine.Program(seen.PID)
+		line("Process", strings.TrimSpace(fmt.Sprintf("%d %s %s", seen.PID, program, machine.Service(seen.PID))))
+	}
+	line("Needs restart", agent.JoinReasons(seen.PendingRestart, facts.Outdated))
+	line("Needs reboot", facts.NeedsReboot)
+}
+
+func (d *Datastore) checkPeers(ctx context.Context, line func(name, value string)) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*d.file.Timeout)
+	defer cancel()
+	return d.server.with(func(dr driver.Driver) error {
+		peers, err := dr.Peers(ctx)
+		if err != nil {
+			return fmt.Errorf("the peers cannot be listed: %w", err)
+		}
+		var problems []error
+		for _, address := range slices.Sorted(maps.Keys(peers)) {
+			if err := peers[address]; err != nil {
+				problems = append(problems, fmt.Errorf("peer %s cannot be asked: %w", address, err))
+			} else {
+				line("Peer", address+" answers")
+			}
+		}
+		return errors.Join(problems...)
+	})
+}

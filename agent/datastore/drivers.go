@@ -1,0 +1,13 @@
+package datastore
+
+import (
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/redis"
+	"github.com/replicante-io/playbooks/agent/internal/driver/service"
+)
+
+// kinds lists the drivers.
+var kinds = []driver.Kind{
+	redis.Kind,
+	service.Kind,
+}

@@ -1,0 +1,206 @@
+package apt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Plan is what apt would do.
+type Plan struct {
+	Changes []Change
+	// Versions are those that the datastore's packages have after an upgrade.
+	Versions map[string]string
+	args     []string
+}
+
+// Change is a package that gets another version.
+type Change struct{ Package, From, To string } // From is "" for a new package
+
+func (c Change) String() string {
+	if c.From == "" {
+		return c.Package + " " + c.To
+	}
+	return c.Package + " " + c.From + " -> " + c.To
+}
+
+// installed is a package that is installed.
+type installed struct {
+	version, source string
+	held            bool
+}
+
+// installedPackages returns them by name. It refuses a machine on which dpkg has been interrupted.
+func (a *Apt) installedPackages(ctx context.Context) (map[string]installed, error) {
+	lines, err := a.ask(ctx, "dpkg-query", "-W", "-f", "${db:Status-Abbrev}\t${Package}\t${Version}\t${source:Package}\n")
+	if err != nil {
+		return nil, fmt.Errorf("%w; without apt, name commands in datastore.replace", err)
+	}
+	all := map[string]installed{}
+	for _, line := range lines {
+		fields := strings.Split(line, "\t")
+		switch {
+		case len(fields) != 4 || len(fields[0]) < 2 || fields[0][1] == 'n' || fields[0][1] == 'c':
+		case strings.ContainsAny(fields[0][1:2], "HUF"):
+			return nil, fmt.Errorf("package %s is only half installed; run dpkg --configure -a, or wait until dpkg has ended", fields[1])
+		default:
+			all[fields[1]] = installed{fields[2], fields[3], fields[0][0] == 'h'}
+		}
+	}
+	return all, nil
+}
+
+// PlanUpgrade plans the upgrade of the datastore's packages. Each gets its version in chosen; else the newest that is version, if that is not "";
+// else the one that apt prefers. Only versions that apt's lists have are passed on to it.
+func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string, chosen map[string]string) (Plan, error) {
+	have, err := a.installedPackages(ctx)
+	if err != nil {
+		return Plan{}, err
+	}
+	plan := Plan{Versions: map[string]string{}, args: []string{"--only-upgrade", "install"}}
+	for _, name := range packages {
+		now, known := have[name]
+		if !known {
+			return Plan{}, fmt.Errorf("package %s is not installed; correct datastore.packages", name)
+		}
+		target, err := a.target(ctx, name, now.version, version, chosen[name])
+		switch plan.Versions[name] = target; {
+		case err != nil:
+			return Plan{}, err
+		case target == now.version:
+			continue
+		case now.held:
+			return Plan{}, fmt.Errorf("package %s is held at %s; to get %s, run apt-mark unhold %[1]s", name, now.version, target)
+		}
+		plan.args = append(plan.args, name+"="+target)
+	}
+	if version != "" && !slices.ContainsFunc(slices.Collect(maps.Values(plan.Versions)), func(v string) bool { return IsVersion(v, version) }) {
+		return Plan{}, fmt.Errorf("apt has no version %s of %s", version, strings.Join(packages, " or "))
+	}
+	if len(plan.args) == 2 {
+		return plan, nil
+	}
+	return plan, a.simulate(ctx, &plan, packages)
+}
+
+// target returns the version that a package gets: see PlanUpgrade.
+func (a *Apt) target(ctx context.Context, name, now, version, chosen string) (string, error) {
+	lines, err := a.ask(ctx, "apt-cache", "policy", name)
+	if err != nil {
+		return "", err
+	}
+	candidate, available := readPolicy(lines)
+	switch {
+	case chosen != "" && !slices.Contains(available, chosen):
+		return "", fmt.Errorf("this node's apt has no version %s of %s, which the others get; check its sources", chosen, name)
+	case chosen != "":
+		return chosen, nil
+	case version == "" && slices.Contains(available, candidate):
+		return candidate, nil
+	}
+	if at := slices.IndexFunc(available, func(v string) bool { return IsVersion(v, version) }); at >= 0 {
+		return available[at], nil
+	}
+	return now, nil
+}
+
+var policyVersion = regexp.MustCompile(`^ (?:\*\*\*|   ) (\S+) -?\d+`)
+
+// readPolicy reads the output of apt-cache policy. Available has the newest version first.
+func readPolicy(lines []string) (candidate string, available []string) {
+	for _, line := range lines {
+		if version, found := strings.CutPrefix(line, "  Candidate: "); found {
+			candidate = version
+		} else if match := policyVersion.FindStringSubmatch(line); match != nil {
+			available = append(available, match[1])
+		}
+	}
+	return candidate, available
+}
+
+// PlanPatch plans all updates except those of the datastore's packages, of what is built from the same sources, and of this project.
+func (a *Apt) PlanPatch(ctx context.Context, packages []string) (Plan, error) {
+	have, err := a.installedPackages(ctx)
+	if err != nil {
+		return Plan{}, err
+	}
+	var kept []string
+	for _, name := range packages {
+		if _, known := have[name]; !known {
+			return Plan{}, fmt.Errorf("package %s is not installed; correct datastore.packages", name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(have)) {
+		if strings.HasPrefix(name, "replicante-") || slices.ContainsFunc(packages, func(own string) bool { return have[own].source == have[name].source }) {
+			kept = append(kept, name)
+		}
+	}
+	pins, err := a.pin(kept, have)
+	if err != nil {
+		return Plan{}, fmt.Errorf("write the pins of apt: %w", err)
+	}
+	plan := Plan{args: []string{"-o", "Dir::Etc::Preferences=" + pins, "--with-new-pkgs", "upgrade"}}
+	if err := a.simulate(ctx, &plan, []string{"base-files"}); err != nil { // its series is the release of the system
+		return Plan{}, err
+	}
+	if at := slices.IndexFunc(plan.Changes, func(c Change) bool { return slices.Contains(kept, c.Package) }); at >= 0 {
+		return Plan{}, fmt.Errorf("apt would install %s, which a patch has to leave out", plan.Changes[at])
+	}
+	return plan, nil
+}
+
+// pin writes preferences that keep packages at their versions, and returns the file. Unlike a hold, nothing of it stays after a crash.
+// The machine's own preferences follow in it, because it takes the place of their main file.
+func (a *Apt) pin(packages []string, have map[string]installed) (string, error) {
+	own, err := os.ReadFile("/etc/apt/preferences")
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	var pins strings.Builder
+	for _, name := range packages {
+		fmt.Fprintf(&pins, "Package: %s\nPin: version %s\nPin-Priority: 1001\n\n", name, have[name].version)
+	}
+	file := filepath.Join(a.Dir, "apt.pins")
+	return file, os.WriteFile(file, append([]byte(pins.String()), own...), 0o600)
+}
+
+var simulated = regexp.MustCompile(`^(Inst|Remv|Purg) ([^ :]+)\S*(?: \[(\S+)\])?(?: \((\S+))?`)
+
+// simulate fills in the changes of a plan. It refuses removals, downgrades, and another release series of some packages.
+func (a *Apt) simulate(ctx context.Context, plan *Plan, keepSeries []string) error {
+	lines, err := a.ask(ctx, "apt-get", append([]string{"--simulate"}, plan.args...)...)
+	if err != nil {
+		return err
+	}
+	for _, line := range lines {
+		match := simulated.FindStringSubmatch(line)
+		if match == nil {
+			continue
+		}
+		change := Change{match[2], match[3], match[4]}
+		if match[1] != "Inst" {
+			return fmt.Errorf("apt would remove %s; nothing was installed", change.Package)
+		}
+		plan.Changes = append(plan.Changes, change)
+		if change.From == "" {
+			continue
+		}
+		if _, err := a.ask(ctx, "dpkg", "--compare-versions", change.To, "ge", change.From); errors.As(err, new(*exec.ExitError)) {
+			return fmt.Errorf("%s is a downgrade; nothing was installed", change)
+		} else if err != nil {
+			return err
+		}
+		if slices.Contains(keepSeries, change.Package) && !sameSeries(change) {
+			return fmt.Errorf("%s is another release series, which needs its own procedure; nothing was installed", change)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,215 @@
+// Package redis is the driver of Redis and Valkey: plain replication, Sentinel, and Cluster.
+package redis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
+	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Kind describes the driver.
+var Kind = driver.Kind{Name: "redis", Address: "127.0.0.1:6379", Options: []string{"shard"}, Rights: rights, Open: open}
+
+const (
+	serverRights = "+ping +info +config|get +config|rewrite +pubsub|numsub +cluster|info +cluster|nodes +cluster|failover " +
+		"+client|pause +client|unpause +replicaof"
+	sentinelRights = "+ping +sentinel|masters +sentinel|replicas +sentinel|sentinels +sentinel|ckquorum +sentinel|get-master-addr-by-name +sentinel|failover"
+)
+
+func rights(c driver.Config) string {
+	text := "# on each server\nACL SETUSER " + cmp.Or(c.User, "replicante") + " on >PASSWORD " + serverRights
+	if c.Sentinel.Address != "" {
+		text += "\n# on each Sentinel\nACL SETUSER " + cmp.Or(c.Sentinel.User, "replicante") + " on >PASSWORD " + sentinelRights
+	}
+	return text
+}
+
+const roleSecondary = "SECONDARY"
+
+type redis struct {
+	config   driver.Config
+	servers  driver.Pool[*goredis.Client]
+	sentinel *sentinel // nil: the file names none
+	trail    driver.Trail[int64]
+}
+
+func open(c driver.Config) (driver.Driver, error) {
+	logging.Disable() // it would print each refused connection
+	r := &redis{config: c}
+	r.servers.Open = func(address string) *goredis.Client {
+		return newClient(c, driver.Login{Address: address, User: c.User, Password: c.Password})
+	}
+	r.servers.Close = func(client *goredis.Client) { _ = client.Close() }
+	if c.Sentinel.Address != "" {
+		r.sentinel = &sentinel{client: newClient(c, c.Sentinel), address: c.Sentinel.Address, name: c.SentinelName}
+	}
+	return r, nil
+}
+
+// newClient returns a client that repeats a command if its connection has been closed. All commands of the driver are safe to repeat.
+func newClient(c driver.Config, login driver.Login) *goredis.Client {
+	return goredis.NewClient(&goredis.Options{
+		Addr: login.Address, Username: login.User, Password: login.Password, Protocol: 2, DisableIdentity: true,
+		Dialer:     func(ctx context.Context, _, address string) (net.Conn, error) { return c.Dial(ctx, address) },
+		MaxRetries: 2, MinRetryBackoff: -1, MaxRetryBackoff: -1, DialerRetries: 1, DialerRetryTimeout: time.Millisecond, ContextTimeoutEnabled: true, ReadTimeout: 30 * time.Second,
+		PoolSize:                 1000, // after this many failed dials in a row, it would dial only once a second
+		MaxIdleConns:             2,
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+	})
+}
+
+func (r *redis) own() *goredis.Client { return r.servers.Get(r.config.Address) }
+
+func (r *redis) Close() {
+	r.servers.CloseAll()
+	if r.sentinel != nil {
+		_ = r.sentinel.client.Close()
+	}
+}
+
+func (r *redis) Look(ctx context.Context) (f driver.Facts, err error) {
+	own, err := readServer(ctx, r.own())
+	if err != nil {
+		return f, err
+	}
+	if own.text("redis_mode") == "sentinel" || own.text("server_mode") == "sentinel" {
+		return driver.Facts{Unsupported: "this is a Sentinel; write its server into datastore.address, and it into datastore.sentinel"}, nil
+	}
+	f.Info = agent.Info{Status: wire.StatusHealthy, Role: roleSecondary, StartID: own.text("run_id"), StoreID: r.config.Address,
+		StoreVersion: cmp.Or(own.text("valkey_version"), own.text("redis_version")),
+		Shards:       []agent.Shard{{ID: cmp.Or(r.config.Options["shard"], "data")}},
+		Attributes:   map[string]any{"topology": "replication", "persistence": own.persistence()}}
+	if own.isPrimary() {
+		f.Role, f.Shards[0].Lag = record.RolePrimary, driver.Seconds(0)
+	}
+	f.Shards[0].Role = f.Role
+	if own.is("loading") {
+		f.Unwell(wire.StatusJoining, "it is loading its data")
+	}
+	own.judgePersistence(&f)
+
+	ctx, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	primary := own
+	if own.isPrimary() {
+		own.judgePrimary(&f)
+	} else {
+		primary = r.judgeReplica(ctx, own, &f)
+	}
+	missing := 0
+	switch {
+	case own.is("cluster_enabled"):
+		missing, err = r.judgeCluster(ctx, &f)
+	case r.sentinel != nil:
+		missing = r.sentinel.judge(ctx, own, primary, &f)
+	case own.watched:
+		f.Unsupported = "Sentinel watches this server, and the driver has to ask it; set datastore.sentinel"
+	}
+	if primary != nil && !own.isPrimary() && f.Status == wire.StatusHealthy {
+		primary.judgeSpare(&f, missing, r.config.MaxLag)
+	}
+	return f, err
+}
+
+func (r *redis) HandOver(ctx context.Context, notes driver.Notes) error {
+	own, err := readInfo(ctx, r.own())
+	switch {
+	case err != nil:
+		return err
+	case own.is("cluster_enabled"):
+		return r.handOverInCluster(ctx, own)
+	case r.sentinel != nil:
+		return r.handOverBySentinel(ctx, own, notes)
+	}
+	return errors.New("without Sentinel or Cluster, clients would not find the new primary")
+}
+
+// The notes about a stop. The role of a server may have been set by a command, and its file may not know of that.
+const (
+	noteFollows  = "follows"  // the address of its primary
+	noteReplicas = "replicas" // the addresses of its replicas
+)
+
+// Prepare notes the server's place in plain replication. It does not rewrite the server's file, which may have the change that the restart is for.
+func (r *redis) Prepare(ctx context.Context, notes driver.Notes) error {
+	own, err := readInfo(ctx, r.own())
+	switch {
+	case err != nil || own.is("cluster_enabled") || r.sentinel != nil:
+		return err
+	case own.isPrimary():
+		return notes.Set(noteReplicas, strings.Join(own.replicaAddresses(), " "))
+	}
+	return notes.Set(noteFollows, own.upstream())
+}
+
+func (r *redis) Finish(ctx context.Context, notes driver.Notes) error {
+	if notes.Get(notePaused) != "" {
+		if err := r.endPause(ctx, notes); err != nil {
+			return err
+		}
+	}
+	if notes.Get(noteFollows)+notes.Get(noteReplicas) == "" {
+		return nil
+	}
+	own, err := readInfo(ctx, r.own())
+	if err != nil || !own.isPrimary() {
+		return err
+	}
+	if primary := notes.Get(noteFollows); primary != "" && len(own.replicas()) == 0 { // with replicas, somebody has promoted it since
+		if theirs, err := readInfo(ctx, r.servers.Get(primary)); err != nil || theirs.is("loading") {
+			return fmt.Errorf("it has started as a primary, and %s, which it followed, cannot be followed now; add replicaof to its file", primary)
+		}
+		return follow(ctx, r.own(), primary)
+	}
+	ctx, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	return errors.Join(driver.Each(strings.Fields(notes.Get(noteReplicas)), func(address string) error {
+		if theirs, err := readInfo(ctx, r.servers.Get(address)); err == nil && theirs.isPrimary() {
+			return fmt.Errorf("its replica %s has become a primary too; make one of the two a replica of the other", address)
+		}
+		return nil
+	})...)
+}
+
+func follow(ctx context.Context, client *goredis.Client, primary string) error {
+	host, port, err := net.SplitHostPort(primary)
+	if err == nil {
+		err = client.Do(ctx, "REPLICAOF", host, port).Err()
+	}
+	if err != nil {
+		return fmt.Errorf("make it a replica of %s: %w", primary, err)
+	}
+	return nil
+}
+
+func (r *redis) Peers(ctx context.Context) (map[string]error, error) {
+	own, err := readInfo(ctx, r.own())
+	if err != nil {
+		return nil, err
+	}
+	addresses := own.replicaAddresses()
+	if !own.isPrimary() {
+		addresses = append(addresses, own.upstream())
+	}
+	peers := driver.Try(addresses, func(address string) error {
+		_, err := readInfo(ctx, r.servers.Get(address))
+		return err
+	})
+	if r.sentinel != nil {
+		_, peers[r.sentinel.address] = r.sentinel.group(ctx)
+	}
+	return peers, nil
+}

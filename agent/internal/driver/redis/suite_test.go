@@ -1,0 +1,36 @@
+//go:build integration
+
+package redis
+
+import (
+	"testing"
+
+	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/testenv"
+)
+
+func runSuite(t *testing.T, name, program string) {
+	const durable = "appendonly yes\nappendfsync always"
+	for _, topology := range []drivertest.Topology{
+		{Name: "replication", Start: func(l *drivertest.Lab) drivertest.Cluster {
+			return replicated(l, program, ", primary: in_place", durable, durable, durable)
+		}},
+		{Name: "Sentinel", Elections: 1, FailsOver: true, HandOverPoints: 2, Start: func(l *drivertest.Lab) drivertest.Cluster {
+			return replicated(l, program, "", `save ""`, `save ""`, `save ""`).watch()
+		}},
+		{Name: "Cluster", Elections: 3, FailsOver: true, HandOverPoints: 1, Start: func(l *drivertest.Lab) drivertest.Cluster {
+			return clustered(l, program, "", "", "")
+		}},
+	} {
+		t.Run(topology.Name, func(t *testing.T) {
+			t.Parallel()
+			topology.Name = name + " " + topology.Name
+			drivertest.Run(t, topology)
+		})
+	}
+}
+
+func TestRedisIsRestartedWithoutALoss(t *testing.T) {
+	t.Parallel()
+	runSuite(t, "Redis", testenv.Redis(t))
+}

@@ -1,0 +1,191 @@
+package machine
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/prometheus/procfs"
+)
+
+// deleted ends a path in /proc whose file has been removed or replaced.
+const deleted = " (deleted)"
+
+// kernelStart is read once: the kernel computes it from the clock, so it moves when that is set.
+var kernelStart = sync.OnceValue(func() time.Time {
+	fs, err := procfs.NewDefaultFS()
+	if err != nil {
+		return time.Time{}
+	}
+	stat, err := fs.Stat()
+	if err != nil {
+		return time.Time{}
+	}
+	return time.Unix(int64(stat.BootTime), 0).UTC()
+})
+
+func statOf(pid int) (procfs.ProcStat, error) {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return procfs.ProcStat{}, err
+	}
+	return p.Stat()
+}
+
+// Started returns when a process started, or nil if there is none.
+func Started(pid int) *time.Time {
+	const tick = 10 * time.Millisecond // of /proc, on all architectures that Go supports
+	stat, err := statOf(pid)
+	if err != nil || kernelStart().IsZero() {
+		return nil
+	}
+	return new(kernelStart().Add(time.Duration(stat.Starttime) * tick))
+}
+
+// Program returns the path of a process's program, and whether that file has been replaced since it started.
+func Program(pid int) (path string, replaced bool) {
+	link, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
+	path, replaced = strings.CutSuffix(link, deleted)
+	return strings.TrimSuffix(path, ".dpkg-new"), replaced
+}
+
+// Replaced returns the program and the libraries of a process that have been replaced since it loaded them.
+func Replaced(pid int) (files []string, err error) {
+	maps, err := os.Open(fmt.Sprintf("/proc/%d/maps", pid))
+	if err != nil {
+		return nil, err
+	}
+	defer maps.Close()
+	add := func(path string) {
+		path, gone := strings.CutSuffix(path, deleted)
+		path = strings.TrimSuffix(path, ".dpkg-new")
+		if gone && isInstalled(path) && !slices.Contains(files, path) {
+			files = append(files, path)
+		}
+	}
+	lines := bufio.NewScanner(maps)
+	for lines.Scan() {
+		line := lines.Text()
+		if at := strings.Index(line, " /"); at > 0 && strings.HasSuffix(line, deleted) && strings.Contains(strings.Fields(line)[1], "x") {
+			add(line[at+1:])
+		}
+	}
+	if program, _ := Program(pid); filepath.Base(program) == "java" { // it reads its libraries, and does not map them
+		for _, path := range openFiles(pid) {
+			if strings.HasSuffix(path, ".jar"+deleted) {
+				add(path)
+			}
+		}
+	}
+	return files, lines.Err()
+}
+
+// isInstalled reports whether a package may own a path. Programs also map shared memory, and code that they have just unpacked or generated.
+func isInstalled(path string) bool {
+	return !slices.ContainsFunc([]string{"/dev/", "/memfd:", "/SYSV", "/[", "/tmp/", "/var/tmp/", "/run/"}, func(prefix string) bool {
+		return strings.HasPrefix(path, prefix)
+	})
+}
+
+func openFiles(pid int) []string {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return nil
+	}
+	targets, _ := p.FileDescriptorTargets()
+	return targets
+}
+
+// InGroup reports whether a process is in a control group of systemd, or below it.
+func InGroup(pid int, group string) bool {
+	listed, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+	for line := range strings.Lines(string(listed)) {
+		if group != "" && strings.Contains(strings.TrimSpace(line)+"/", group+"/") {
+			return true
+		}
+	}
+	return false
+}
+
+// Service returns the systemd service that a process is in, or "".
+func Service(pid int) (unit string) {
+	listed, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+	for _, part := range strings.FieldsFunc(string(listed), func(r rune) bool { return r == '/' || r == '\n' }) {
+		if strings.HasSuffix(part, ".service") {
+			unit = part
+		}
+	}
+	return unit
+}
+
+// ErrNoListener means that nothing on this machine listens at an address.
+var ErrNoListener = errors.New("nothing on this machine listens there")
+
+// Listener returns the oldest process, except the first, that listens at an address: HOST:PORT, or the path of a socket. It returns 0 if it
+// may not see that process. It reads the open files of all processes, so callers keep the answer.
+func Listener(address string) (int, error) {
+	sockets, err := listening(address)
+	if err != nil {
+		return 0, err
+	}
+	if len(sockets) == 0 {
+		return 0, ErrNoListener
+	}
+	all, err := procfs.AllProcs()
+	if err != nil {
+		return 0, err
+	}
+	var oldest procfs.ProcStat
+	for _, p := range all {
+		if p.PID == 1 || !slices.ContainsFunc(openFiles(p.PID), func(target string) bool { return slices.Contains(sockets, target) }) {
+			continue
+		}
+		if stat, err := p.Stat(); err == nil && (oldest.PID == 0 || stat.Starttime < oldest.Starttime) {
+			oldest = stat
+		}
+	}
+	return oldest.PID, nil
+}
+
+// Instances returns the other processes that run the same program as one, without their children and without its own.
+func Instances(pid int) (others []int) {
+	own := identity(pid)
+	all, _ := procfs.AllProcs()
+	for _, p := range all {
+		if own == "" || p.PID == pid || identity(p.PID) != own {
+			continue
+		}
+		if stat, err := p.Stat(); err == nil && identity(stat.PPID) != own {
+			others = append(others, p.PID)
+		}
+	}
+	return others
+}
+
+// identity names what a process runs: its program, and for an interpreter also its script or class. Versions in other folders are the same.
+func identity(pid int) string {
+	path, _ := Program(pid)
+	if path == "" {
+		return ""
+	}
+	name := filepath.Base(path)
+	if !slices.Contains([]string{"java", "python", "node", "perl", "ruby", "sh", "bash", "dash"}, strings.TrimRight(name, "0123456789.")) {
+		return name
+	}
+	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	args := strings.Split(string(line), "\x00")
+	for i := 1; i < len(args); i++ {
+		if slices.Contains([]string{"-cp", "-classpath", "--class-path", "--add-opens", "--add-exports"}, args[i]) {
+			i++
+		} else if !strings.HasPrefix(args[i], "-") {
+			return name + " " + args[i]
+		}
+	}
+	return name
+}

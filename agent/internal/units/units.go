@@ -1,0 +1,192 @@
+// Package units talks to systemd. What it asks for goes on if the agent ends, because systemd does the work.
+package units
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/dbus"
+	godbus "github.com/godbus/dbus/v5"
+
+	"github.com/replicante-io/playbooks/internal/retry"
+)
+
+// callTimeout bounds one call. The work that a call begins is not bounded by it.
+const callTimeout = 25 * time.Second
+
+// Manager is the systemd of this machine. It connects when it is first used, and again when the connection is lost.
+type Manager struct {
+	mu   sync.Mutex // no other lock is taken under it
+	conn *dbus.Conn
+}
+
+// call runs do with a connection.
+func (m *Manager) call(ctx context.Context, do func(context.Context, *dbus.Conn) error) error {
+	conn, err := m.connection()
+	if err != nil {
+		return fmt.Errorf("connect to systemd: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return do(ctx, conn)
+}
+
+func (m *Manager) connection() (*dbus.Conn, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.conn != nil && m.conn.Connected() {
+		return m.conn, nil
+	}
+	if m.conn != nil {
+		m.conn.Close()
+	}
+	var err error
+	m.conn, err = dbus.NewWithContext(context.Background()) // the end of this context would close the connection
+	return m.conn, err
+}
+
+// Close closes the connection.
+func (m *Manager) Close() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.conn != nil {
+		m.conn.Close()
+	}
+}
+
+// Unit is the state of a service.
+type Unit struct {
+	Loaded       bool
+	Active, Sub  string // such as active and running
+	Busy         bool   // it has a job, such as a restart
+	InvocationID string // changes with each start
+	Group        string // its control group; "" while it has none
+	PID          int    // of its main process; 0 while it has none
+	Result       string // success, or how it has failed
+	ExitStatus   int    // of its main process
+}
+
+// Stopped reports whether the unit is down, and stays so.
+func (u Unit) Stopped() bool { return !u.Busy && (u.Active == "failed" || u.Active == "inactive") }
+
+// Unit reads the state of a service. A service that does not exist is not Loaded.
+func (m *Manager) Unit(ctx context.Context, name string) (u Unit, err error) {
+	err = m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
+		all, err := conn.GetAllPropertiesContext(ctx, name)
+		if err != nil {
+			return fmt.Errorf("read unit %s: %w", name, err)
+		}
+		job := property[[]any](all, "Job")
+		u = Unit{Loaded: property[string](all, "LoadState") == "loaded", Active: property[string](all, "ActiveState"), Sub: property[string](all, "SubState"),
+			Busy: len(job) > 0 && job[0] != uint32(0), InvocationID: fmt.Sprintf("%x", property[[]byte](all, "InvocationID")),
+			Group: property[string](all, "ControlGroup"), PID: int(property[uint32](all, "MainPID")),
+			Result: property[string](all, "Result"), ExitStatus: int(property[int32](all, "ExecMainStatus"))}
+		return nil
+	})
+	return u, err
+}
+
+func property[T any](all map[string]any, name string) T {
+	value, _ := all[name].(T)
+	return value
+}
+
+// StartsAtBoot reports whether the default target pulls a unit in, also through others: Debian starts postgresql@15-main by postgresql.service.
+func (m *Manager) StartsAtBoot(ctx context.Context, name string) (starts bool, err error) {
+	err = m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
+		target, err := conn.GetUnitPropertiesContext(ctx, "default.target")
+		if err != nil {
+			return fmt.Errorf("read the default target: %w", err)
+		}
+		seen := []string{name}
+		for i := 0; i < len(seen) && !starts; i++ {
+			all, err := conn.GetUnitPropertiesContext(ctx, seen[i])
+			if err != nil {
+				return fmt.Errorf("read unit %s: %w", seen[i], err)
+			}
+			if property[string](all, "LoadState") != "loaded" {
+				continue
+			}
+			starts = all["Id"] == target["Id"]
+			for _, by := range slices.Concat(property[[]string](all, "WantedBy"), property[[]string](all, "RequiredBy"), property[[]string](all, "BoundBy")) {
+				if untilBoot, _ := filepath.Glob("/run/systemd/system/" + by + ".*/" + seen[i]); len(untilBoot) == 0 && !slices.Contains(seen, by) {
+					seen = append(seen, by)
+				}
+			}
+		}
+		return nil
+	})
+	return starts, err
+}
+
+// Restart restarts a service, or starts it, and waits until systemd has done that.
+func (m *Manager) Restart(ctx context.Context, name string) error {
+	err := m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
+		_ = conn.ResetFailedUnitContext(ctx, name) // else its limit of starts may refuse this one
+		_, err := conn.RestartUnitContext(ctx, name, "replace", nil)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("restart unit %s: %w", name, err)
+	}
+	u, err := m.Await(ctx, name, func(u Unit) bool { return !u.Busy })
+	if err == nil && u.Active != "active" {
+		return fmt.Errorf("unit %s is %s after its restart (%s); see journalctl -u %s", name, u.Active, u.Result, name)
+	}
+	return err
+}
+
+// Await waits until something holds of a service. It asks again and again: a signal would be lost if systemd or D-Bus is upgraded meanwhile.
+func (m *Manager) Await(ctx context.Context, name string, holds func(Unit) bool) (Unit, error) {
+	for {
+		u, err := m.Unit(ctx, name)
+		if err == nil && holds(u) {
+			return u, nil
+		}
+		if !retry.Sleep(ctx, 200*time.Millisecond) {
+			return u, errors.Join(fmt.Errorf("unit %s is still %s", name, u.Active), err)
+		}
+	}
+}
+
+// Reboot begins a reboot of the machine, as systemctl reboot does.
+func (m *Manager) Reboot(ctx context.Context) error {
+	return m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
+		_, err := conn.StartUnitContext(ctx, "reboot.target", "replace-irreversibly", nil)
+		return err
+	})
+}
+
+// Launch starts a command as a new service, outside the agent's own unit and its restrictions. The command appends to the file log. The service
+// stays after its end, so that its result can be read, until Remove. A shutdown waits for the command, and only then kills it.
+func (m *Manager) Launch(ctx context.Context, name, description, log string, argv, environment []string) error {
+	const shutdownPatience = 30 * time.Minute
+	value := func(name string, v any) dbus.Property { return dbus.Property{Name: name, Value: godbus.MakeVariant(v)} }
+	return m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
+		_, err := conn.StartTransientUnitContext(ctx, name, "fail", []dbus.Property{
+			dbus.PropDescription(description), dbus.PropExecStart(argv, true), dbus.PropType("oneshot"), dbus.PropRemainAfterExit(true),
+			value("Environment", environment), value("StandardOutputFileToAppend", log), value("StandardErrorFileToAppend", log),
+			value("KillSignal", int32(syscall.SIGCONT)), value("TimeoutStopUSec", uint64(shutdownPatience.Microseconds())), value("KillMode", "process"),
+		}, nil)
+		return err
+	})
+}
+
+// Remove removes a service that Launch has started, after its end.
+func (m *Manager) Remove(ctx context.Context, name string) error {
+	err := m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
+		_ = conn.ResetFailedUnitContext(ctx, name) // either call finds no unit if the other has removed it
+		_, _ = conn.StopUnitContext(ctx, name, "replace", nil)
+		return nil
+	})
+	if err == nil {
+		_, err = m.Await(ctx, name, func(u Unit) bool { return !u.Loaded })
+	}
+	return err
+}

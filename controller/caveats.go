@@ -1,0 +1,87 @@
+package controller
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// checkCaveats refuses a new run that a caveat of one of its nodes forbids. It adds the other caveats to the run's warnings.
+func (t *term) checkCaveats(create *record.Commit, spec *playbook.Spec, known []record.Node) error {
+	known = t.withNeighbours(spec, known)
+	if !anyCaveat(known) {
+		return nil
+	}
+	for _, met := range policy.Caveats(create, spec, known) {
+		data := record.Document{"node": met.Nodes[0], "why": met.Message, "count": int64(len(met.Nodes))}
+		var others []any
+		for _, id := range met.Nodes[1:min(len(met.Nodes), maxListed)] {
+			others = append(others, id)
+		}
+		if others != nil {
+			data["others"] = others
+		}
+		if met.Forbids(&create.Run) {
+			return &record.RejectedError{Code: met.Code, Data: data}
+		}
+		create.Run.Warnings = append(create.Run.Warnings, record.Error{Code: met.Code, Data: data})
+	}
+	return nil
+}
+
+func anyCaveat(nodes []record.Node) bool {
+	return slices.ContainsFunc(nodes, func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) > 0 })
+}
+
+// withNeighbours returns the nodes with a caveat for each that shares its machine with another node, of any cluster. No agent can know that.
+func (t *term) withNeighbours(spec *playbook.Spec, known []record.Node) []record.Node {
+	var machines map[string][]record.NodeKey
+	for i := range known {
+		n := known[i]
+		if n.MachineKey() == "" {
+			continue
+		}
+		caveats := machineCaveats(spec, &n)
+		if len(caveats) == 0 {
+			continue
+		}
+		if machines == nil {
+			machines, known = t.shared.Inventory.ByMachine(), slices.Clone(known)
+		}
+		var names []string
+		for _, other := range machines[n.MachineKey()] {
+			if other != n.Key() && len(names) < maxNamed {
+				names = append(names, "node "+other.Node+" of cluster "+other.Cluster)
+			}
+		}
+		if len(names) == 0 {
+			continue
+		}
+		for c := range caveats {
+			caveats[c].Message = "the machine also has " + strings.Join(names, ", ")
+		}
+		upkeep := record.Upkeep{}
+		if n.Upkeep != nil {
+			upkeep = *n.Upkeep
+		}
+		upkeep.Caveats = append(caveats, upkeep.Caveats...)
+		known[i].Upkeep = &upkeep
+	}
+	return known
+}
+
+// machineCaveats returns the caveats, without their messages, that the steps of a playbook would have if a node shared its machine.
+func machineCaveats(spec *playbook.Spec, n *record.Node) (caveats []record.Caveat) {
+	for _, step := range spec.AllSteps {
+		if slices.Contains(record.MachineActions, step.Action) {
+			caveats = append(caveats, record.Caveat{Code: record.CodeSharedMachine, Actions: []string{step.Action}})
+		} else if effect, _ := choose.EffectOf(step, n); effect == record.EffectReboot {
+			caveats = append(caveats, record.Caveat{Code: record.CodeSharedReboot, Actions: []string{step.Action}})
+		}
+	}
+	return caveats
+}

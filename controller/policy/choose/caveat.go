@@ -1,0 +1,47 @@
+package choose
+
+import (
+	"slices"
+
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Concerns reports whether a caveat of a node is about a step.
+func Concerns(caveat *record.Caveat, step *playbook.Step, fact *record.Node) bool {
+	if len(caveat.Actions) > 0 {
+		return slices.Contains(caveat.Actions, step.Action)
+	}
+	effect, _ := EffectOf(step, fact)
+	return takesOut(effect)
+}
+
+// forbidding returns the first caveat of a node that forbids a step of a run, or nil.
+func forbidding(run *record.Run, step *playbook.Step, fact *record.Node) *record.Caveat {
+	for _, caveat := range fact.Upkeep.AllCaveats() {
+		if caveat.Forbids(run) && Concerns(&caveat, step, fact) {
+			return &caveat
+		}
+	}
+	return nil
+}
+
+// addUpkeep adds what is known of a node's upkeep, which may be nil, to the node of an expression.
+func addUpkeep(node map[string]any, u *record.Upkeep) {
+	if u == nil {
+		return
+	}
+	if u.StoreStartTS != nil || u.NeedsRestart != "" {
+		node["needs_restart"] = u.NeedsRestart != ""
+	}
+	if u.BootTS != nil {
+		node["needs_reboot"] = u.NeedsReboot != ""
+	}
+	var codes []any
+	for _, caveat := range u.Caveats {
+		codes = append(codes, caveat.Code)
+	}
+	if codes != nil {
+		node["caveats"] = codes
+	}
+}

@@ -1,0 +1,163 @@
+package config
+
+import (
+	"net"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/yamltree"
+)
+
+// Datastore is the datastore of an agent's node.
+type Datastore struct {
+	Driver   string            `key:"driver" need:"write for example driver: redis" usage:"the kind of datastore, such as redis or postgresql"`
+	Address  string            `key:"address" usage:"where the server on this machine listens: HOST:PORT, or the path of a socket"`
+	User     string            `key:"user" usage:"the driver's user in the datastore, also on the other members"`
+	Password *Secret           `key:"password" usage:"where that user's password is"`
+	TLS      *DatastoreTLS     `key:"tls" usage:"turns TLS on, also for the other members; {} trusts the system's roots"`
+	Sentinel *Sentinel         `key:"sentinel" usage:"a Sentinel that watches this Redis server"`
+	Options  map[string]string `key:"options" usage:"settings of one driver; its page lists them"`
+	MaxLag   time.Duration     `key:"max_lag" usage:"a HEALTHY replica has applied what its primary had this long ago (default: 10s)"`
+	Interval time.Duration     `key:"interval" usage:"the longest time between two looks (default: 5s)"`
+	Timeout  time.Duration     `key:"timeout" usage:"how long a look may take (default: 5s)"`
+
+	Unit       string   `key:"unit" usage:"the systemd unit that contains the server"`
+	Packages   []string `key:"packages" usage:"the datastore's packages: upgrade installs them, and patch leaves them out; [] if it has none"`
+	Allow      []string `key:"allow" usage:"the built-in actions that runs may use: restart, upgrade, patch, reboot, hand_over (default: none)"`
+	Primary    string   `key:"primary" choices:"in_place" usage:"in_place allows the stop of a primary that cannot hand its role over. Write it only if nothing fails over by itself"`
+	Replace    Replace  `key:"replace" usage:"entries of actions that do the work of built-in actions"`
+	BeforeStop string   `key:"before_stop" usage:"an entry of actions that runs before the datastore stops, for example to take it out of a load balancer"`
+	AfterStart string   `key:"after_start" usage:"an entry of actions that runs once the datastore is well again; the node is not HEALTHY until it has succeeded"`
+}
+
+// DatastoreTLS is how a driver uses TLS.
+type DatastoreTLS struct {
+	CAFile   string `key:"ca_file" usage:"the roots to trust (default: the system's)"`
+	CertFile string `key:"cert_file" usage:"the driver's certificate, if servers ask for one"`
+	KeyFile  string `key:"key_file" usage:"the key of that certificate"`
+	Verify   string `key:"verify" choices:"full ca" usage:"full: a server's certificate must have its address. ca: it must only come from ca_file (default: full)"`
+}
+
+// Sentinel is a Sentinel of Redis.
+type Sentinel struct {
+	Address  string  `key:"address" need:"write for example address: 127.0.0.1:26379" usage:"where it listens: HOST:PORT"`
+	Name     string  `key:"name" usage:"the name under which it watches this server's primary (default: its only one)"`
+	User     string  `key:"user" usage:"the driver's user in Sentinel"`
+	Password *Secret `key:"password" usage:"where that user's password is (default: Sentinel has none)"`
+}
+
+// Replace names the commands that do the work of built-in actions.
+type Replace struct {
+	HandOver string `key:"hand_over" usage:"makes another member the primary"`
+	Restart  string `key:"restart" usage:"restarts the datastore"`
+	Upgrade  string `key:"upgrade" usage:"installs the datastore's packages; the argument version may be empty"`
+	Patch    string `key:"patch" usage:"installs the system's updates"`
+	Reboot   string `key:"reboot" usage:"reboots the machine"`
+}
+
+// Allows reports whether the file allows any of these built-in actions.
+func (d *Datastore) Allows(words ...string) bool {
+	return slices.ContainsFunc(words, func(word string) bool { return slices.Contains(d.Allow, word) })
+}
+
+// complete sets the defaults. D may be nil.
+func (d *Datastore) complete(s *source) {
+	if d == nil {
+		return
+	}
+	for key, value := range map[string]struct {
+		field     *time.Duration
+		otherwise time.Duration
+	}{"max_lag": {&d.MaxLag, 10 * time.Second}, "interval": {&d.Interval, 5 * time.Second}, "timeout": {&d.Timeout, 5 * time.Second}} {
+		if !s.given("datastore." + key) {
+			*value.field = value.otherwise
+		} else if *value.field < 100*time.Millisecond {
+			s.invalid("datastore."+key, "must be at least 100ms, not %s", yamltree.FormatDuration(*value.field))
+		}
+	}
+	if d.Unit != "" && !strings.HasSuffix(d.Unit, ".service") {
+		d.Unit += ".service"
+	}
+}
+
+var (
+	allowable   = []string{"restart", "upgrade", "patch", "reboot", "hand_over"}
+	unitName    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9:_.@\\-]{0,250}$`)
+	packageName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]*[a-z0-9+]$`)
+)
+
+// check checks what is the same for all drivers. D may be nil.
+func (d *Datastore) check(s *source, a *Agent) {
+	if d == nil {
+		return
+	}
+	if d.Driver == "" {
+		s.invalid("datastore", "has no driver; write for example driver: redis")
+	}
+	if a.Probe != nil && d.Driver != "service" {
+		s.invalid("probe", "the driver %s reports the facts itself; remove probe, or write driver: service", d.Driver)
+	}
+	d.checkConnection(s)
+	for _, word := range d.Allow {
+		if !slices.Contains(allowable, word) {
+			s.invalid("datastore.allow", "must have only %s, not %q", strings.Join(allowable, ", "), word)
+		}
+	}
+	if d.Unit != "" && !unitName.MatchString(d.Unit) {
+		s.invalid("datastore.unit", "%q is not the name of a unit; write for example redis-server", d.Unit)
+	}
+	d.checkPackages(s)
+	if d.Primary != "" && d.Primary != "in_place" {
+		s.invalid("datastore.primary", "must be in_place, not %q", d.Primary)
+	} else if d.Primary != "" && d.Replace.HandOver != "" {
+		s.invalid("datastore.primary", "contradicts replace.hand_over; remove one of them")
+	}
+	for key, name := range map[string]string{"before_stop": d.BeforeStop, "after_start": d.AfterStart, "replace.hand_over": d.Replace.HandOver,
+		"replace.restart": d.Replace.Restart, "replace.upgrade": d.Replace.Upgrade, "replace.patch": d.Replace.Patch, "replace.reboot": d.Replace.Reboot} {
+		if _, known := a.Actions[name]; name != "" && !known {
+			s.invalid("datastore."+key, "there is no action %q; add it to actions", name)
+		}
+	}
+}
+
+func (d *Datastore) checkConnection(s *source) {
+	if _, _, err := net.SplitHostPort(d.Address); d.Address != "" && !filepath.IsAbs(d.Address) && (err != nil || strings.ContainsAny(d.Address, "/@")) {
+		s.invalid("datastore.address", "is not a valid address; write HOST:PORT such as 127.0.0.1:6379, or the path of a socket")
+	}
+	if d.Password != nil {
+		d.Password.check(s, "datastore.password", "password")
+	}
+	if t := d.TLS; t != nil {
+		Files{CertFile: t.CertFile, KeyFile: t.KeyFile}.check(s, "datastore.tls", "")
+		if t.Verify != "" && t.Verify != "full" && t.Verify != "ca" {
+			s.invalid("datastore.tls.verify", "must be full or ca, not %q", t.Verify)
+		} else if t.Verify == "ca" && t.CAFile == "" {
+			s.invalid("datastore.tls.verify", "ca would accept any public certificate; set ca_file")
+		}
+	}
+	if sentinel := d.Sentinel; sentinel != nil {
+		if _, _, ok := splitListen(sentinel.Address); !ok {
+			s.invalid("datastore.sentinel", "needs an address such as 127.0.0.1:26379")
+		}
+		if sentinel.Password != nil {
+			sentinel.Password.check(s, "datastore.sentinel.password", "password")
+		}
+	}
+}
+
+func (d *Datastore) checkPackages(s *source) {
+	for _, name := range d.Packages {
+		if !packageName.MatchString(name) {
+			s.invalid("datastore.packages", "%q is not the name of a package; write for example [redis-server, redis-tools]", name)
+		}
+	}
+	switch {
+	case d.Allows("upgrade") && d.Replace.Upgrade == "" && len(d.Packages) == 0:
+		s.invalid("datastore.allow", "upgrade needs to know what to install; set datastore.packages, or replace.upgrade")
+	case d.Allows("patch") && d.Replace.Patch == "" && d.Packages == nil:
+		s.invalid("datastore.allow", "patch needs to know what to leave out; set datastore.packages, to [] if the datastore is not from a package")
+	}
+}

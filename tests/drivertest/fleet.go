@@ -1,0 +1,199 @@
+package drivertest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+// Main is the TestMain of a driver's tests. The test's program is also the command by which agents ask the test for a restart.
+func Main(m *testing.M) {
+	if len(os.Args) != 3 || os.Args[1] != "restart" {
+		os.Exit(testenv.Main(m))
+	}
+	answer, err := http.Post(os.Args[2], "", nil)
+	if err != nil {
+		fmt.Println(err)
+		os.Exit(1)
+	}
+	_, _ = io.Copy(os.Stdout, answer.Body)
+	if answer.StatusCode != http.StatusOK {
+		os.Exit(1)
+	}
+}
+
+// Quick is builtin.restart as a user would copy it, with shorter times to settle.
+const Quick = "quick-restart"
+
+// ClusterID is the cluster of a fleet's nodes.
+const ClusterID = "test"
+
+// MaxLag is the max_lag of a fleet's agents.
+const MaxLag = 3 * time.Second
+
+// Fleet is a control plane with an agent for each server of a lab.
+type Fleet struct {
+	testenv.Installation
+	Lab    *Lab
+	Agents map[string]*cluster.Member // by the name of the server, which is the id of its node
+
+	manager *httptest.Server
+}
+
+// Attach starts a control plane, and an agent for each server that has a Datastore. It returns when their nodes are known.
+func (l *Lab) Attach() *Fleet {
+	l.Helper()
+	f := &Fleet{Lab: l, Agents: map[string]*cluster.Member{}, Installation: testenv.Start(l.T, cluster.Config{
+		Store: testenv.SQLite, Programs: testenv.Programs(l, "failpoints"), Cluster: ClusterID, LeaseTTL: 10 * time.Second})}
+	f.manager = httptest.NewServer(http.HandlerFunc(f.restart))
+	l.Cleanup(f.manager.Close)
+	for _, s := range l.Servers {
+		if s.Datastore != "" {
+			f.StartAgentOf(s)
+		}
+	}
+	f.AwaitNodes(ClusterID, len(f.Agents))
+	for _, p := range playbook.Builtins() {
+		if p.Name == "builtin.restart" {
+			f.Apply(strings.NewReplacer(p.Name, Quick, "settle: [30s, 5s]", "settle: 1s").Replace(p.Text))
+			break
+		}
+	}
+	return f
+}
+
+// StartAgentOf starts the agent of a server with its Datastore as that is now. It first kills the one that runs.
+func (f *Fleet) StartAgentOf(s *Server) {
+	f.T.Helper()
+	if running := f.Agents[s.Name]; running != nil {
+		running.Kill()
+	}
+	self, err := os.Executable()
+	f.Must(err)
+	replace := ", replace: {restart: restart}"
+	if s.OwnRestart {
+		replace = ""
+	}
+	agent, err := f.StartAgent(f.T.Context(), ClusterID, s.Name, "a", fmt.Sprintf(
+		"actions: {restart: {command: [%s, restart, '%s/%s']}}\ndatastore: {%s, max_lag: %s, interval: 1s, allow: [restart]%s}",
+		self, f.manager.URL, s.Name, s.Datastore, MaxLag, replace))
+	f.Must(err)
+	f.Agents[s.Name] = agent
+	f.Lab.Cleanup(func() {
+		agent.Kill()
+		if f.Lab.Failed() {
+			f.Lab.Logf("$ tail %s.log\n%s", agent.Name, agent.LogTail())
+		}
+	})
+}
+
+func (f *Fleet) restart(w http.ResponseWriter, r *http.Request) {
+	s := f.Server(strings.TrimPrefix(r.URL.Path, "/"))
+	err := s.Stop()
+	if err == nil {
+		err = s.Start()
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+	}
+}
+
+// Server returns the server of a node.
+func (f *Fleet) Server(node string) *Server {
+	return f.Lab.Servers[slices.IndexFunc(f.Lab.Servers, func(s *Server) bool { return s.Name == node })]
+}
+
+// Node returns what the control plane knows of a server's node.
+func (f *Fleet) Node(s *Server) (n record.Node) {
+	f.T.Helper()
+	f.Read(&n, "node", "get", s.Name)
+	return n
+}
+
+// Nodes returns what the control plane knows of all nodes.
+func (f *Fleet) Nodes() []record.Node {
+	f.T.Helper()
+	nodes, err := f.Client.Nodes(f.T.Context(), ClusterID)
+	f.Must(err)
+	return nodes
+}
+
+// AwaitNode waits until the control plane knows a node as check wants it, and returns the node.
+func (f *Fleet) AwaitNode(s *Server, what string, check func(record.Node) bool) (n record.Node) {
+	f.T.Helper()
+	f.Patience.For(f.T, s.Name+" "+what, func() error {
+		nodes := f.Nodes()
+		n = nodes[slices.IndexFunc(nodes, func(n record.Node) bool { return n.NodeID == s.Name })]
+		if check(n) {
+			return nil
+		}
+		encoded, _ := json.Marshal(n)
+		return fmt.Errorf("it is %s", encoded)
+	})
+	return n
+}
+
+// AwaitWell waits until all nodes are HEALTHY.
+func (f *Fleet) AwaitWell() {
+	f.T.Helper()
+	f.Patience.For(f.T, "all nodes are HEALTHY", func() error {
+		for _, n := range f.Nodes() {
+			if n.Status != record.StatusHealthy {
+				return fmt.Errorf("%s is %s: %s", n.NodeID, n.Status, n.StatusReason)
+			}
+		}
+		return nil
+	})
+}
+
+// Check runs repliagent check with the file of a server's agent, and returns what it printed, and whether it succeeded.
+func (f *Fleet) Check(s *Server) (printed string, ok bool) {
+	ctx, cancel := context.WithTimeout(f.T.Context(), wait.Patience)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, filepath.Join(f.Programs, "repliagent"), "check", "--config", filepath.Join(f.Dir, f.Agents[s.Name].Name+".yaml")).CombinedOutput()
+	return string(out), err == nil
+}
+
+// AwaitDone waits for the end of a run, which has to be DONE.
+func (f *Fleet) AwaitDone(id string) {
+	f.T.Helper()
+	patient := f.Plane
+	patient.Patience = 2 * f.Patience // for all nodes
+	patient.AwaitState(id, record.RunDone)
+}
+
+// ShowIfFailed logs the nodes and the last run if the test has failed. Defer it: a cleanup comes too late.
+func (f *Fleet) ShowIfFailed() {
+	if f.T.Failed() {
+		for _, args := range [][]string{{"node", "list"}, {"run", "get", "last"}, {"run", "events", "last"}} {
+			f.T.Logf("$ replictl %s\n%s", strings.Join(args, " "), f.Try("", nil, args...).Stdout)
+		}
+	}
+}
+
+// Refuses checks that a start of builtin.restart is refused with all of these texts.
+func (f *Fleet) Refuses(texts ...string) {
+	f.T.Helper()
+	printed := f.Try("", nil, "run", "start", "builtin.restart", "--yes")
+	for _, text := range texts {
+		if printed.Exit == 0 || !strings.Contains(printed.Stderr, text) {
+			f.T.Fatalf("want the start refused with %q; got %+v", text, printed)
+		}
+	}
+}

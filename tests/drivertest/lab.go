@@ -1,0 +1,154 @@
+// Package drivertest is the one suite for all drivers. A driver's tests describe topologies of real servers, and Run takes each through
+// builtin.restart, undisturbed and with faults, while a client counts acknowledged writes.
+//
+// The suite knows no driver, and a Cluster must not use the driver to answer: it asks its servers as a client would.
+package drivertest
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/transporttest"
+)
+
+// Topology is one way to run a datastore.
+type Topology struct {
+	Name string
+	// Start starts at least three servers by Lab.Server, with passwords and TLS. It returns when the cluster takes writes.
+	Start func(*Lab) Cluster
+	// Elections is at most how often an undisturbed restart may move the role of a primary.
+	Elections int
+	// FailsOver is true if another server takes the place of a primary that is killed.
+	FailsOver bool
+	// HandOverPoints is how often one hand-over passes failpoint.HandingOver. The agent is killed at each. With 0, it is killed at a restart.
+	HandOverPoints int
+}
+
+// Cluster is a running datastore, as its clients see it.
+type Cluster interface {
+	// Write writes one number, and returns nil only if the datastore has acknowledged it. Several goroutines call it. It finds the primary by itself.
+	Write(ctx context.Context, n int) error
+	// Written returns the numbers that the primaries have.
+	Written(ctx context.Context) (map[int]bool, error)
+	// Primaries returns the servers that are up and lead now. If all take writes, as in Galera, it returns one of them.
+	Primaries(ctx context.Context) []*Server
+	// Elections returns a number that grows by one whenever a primary's role moves.
+	Elections(ctx context.Context) (int, error)
+	// Lag makes a replica fall behind while it still answers, until lift is called.
+	Lag(replica *Server) (lift func())
+	// Paused returns an error if anything that a hand-over may pause or switch off still is.
+	Paused(ctx context.Context) error
+}
+
+// Password is that of the driver's user. It has characters that break careless quoting.
+const Password = `s3cr@t/p:w#%&?`
+
+// Lab is where the servers of one topology run. Every user may read its files.
+type Lab struct {
+	*testing.T
+	Dir string
+	// TLS has a certificate for 127.0.0.1 and localhost, for servers and clients alike.
+	TLS          transport.TLSFiles
+	PasswordFile string
+	Servers      []*Server
+}
+
+// NewLab returns an empty lab, until the test ends.
+func NewLab(t *testing.T) *Lab {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "lab-") // short, for the paths of sockets
+	l := &Lab{T: t, Dir: dir}
+	l.Must(err)
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	l.TLS = transporttest.NewAuthority(t, "datastore").Files(t, dir, transport.Peer{}, func(c *x509.Certificate) { c.Subject.CommonName = "localhost" })
+	l.PasswordFile = l.WriteFile("password", Password+"\n")
+	l.Must(os.Chmod(dir, 0o755))
+	l.Own(dir)
+	return l
+}
+
+// Must ends the test if there is an error.
+func (l *Lab) Must(err error) {
+	l.Helper()
+	if err != nil {
+		l.Fatal(err)
+	}
+}
+
+// WriteFile writes a file below Dir, with its folders, and returns its path.
+func (l *Lab) WriteFile(name, content string) string {
+	l.Helper()
+	path := filepath.Join(l.Dir, name)
+	l.Must(os.MkdirAll(filepath.Dir(path), 0o755))
+	l.Must(os.WriteFile(path, []byte(content), 0o644))
+	return path
+}
+
+// Port returns a free port on loopback.
+func (l *Lab) Port() int { return testenv.FreePort(l) }
+
+// ClientTLS returns the settings of a client of the lab's servers.
+func (l *Lab) ClientTLS() *tls.Config {
+	l.Helper()
+	credentials, err := transport.NewCredentials(l.TLS, nil)
+	l.Must(err)
+	config := credentials.ByName()
+	config.ServerName = "127.0.0.1"
+	return config
+}
+
+// Secured returns the keys password and tls of an agent's datastore, for a flow mapping.
+func (l *Lab) Secured() string {
+	return fmt.Sprintf("password: {file: %s}, tls: {ca_file: %s, cert_file: %s, key_file: %s}", l.PasswordFile, l.TLS.CAFile, l.TLS.CertFile, l.TLS.KeyFile)
+}
+
+// Unprivileged returns a command that runs as nobody if the test runs as root. Some servers refuse root.
+func (l *Lab) Unprivileged(command ...string) []string {
+	if os.Geteuid() != 0 {
+		return command
+	}
+	uid, gid := l.nobody()
+	return append([]string{"setpriv", "--reuid", strconv.Itoa(uid), "--regid", strconv.Itoa(gid), "--clear-groups", "--pdeathsig", "KILL"}, command...)
+}
+
+// Own gives all below a path to the user of Unprivileged.
+func (l *Lab) Own(path string) {
+	l.Helper()
+	if os.Geteuid() != 0 {
+		return
+	}
+	uid, gid := l.nobody()
+	l.Must(filepath.Walk(path, func(file string, _ os.FileInfo, err error) error { return cmp.Or(err, os.Lchown(file, uid, gid)) }))
+}
+
+func (l *Lab) nobody() (uid, gid int) {
+	nobody, err := user.Lookup("nobody")
+	l.Must(err)
+	uid, _ = strconv.Atoi(nobody.Uid)
+	gid, _ = strconv.Atoi(nobody.Gid)
+	return uid, gid
+}
+
+// Command runs a command in Dir, which has to succeed, and returns what it printed.
+func (l *Lab) Command(command ...string) string {
+	l.Helper()
+	run := exec.Command(command[0], command[1:]...)
+	run.Dir = l.Dir
+	printed, err := run.CombinedOutput()
+	if err != nil {
+		l.Fatalf("%s: %v\n%s", strings.Join(command, " "), err, printed)
+	}
+	return string(printed)
+}

@@ -1,0 +1,333 @@
+package drivertest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/failpoint"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// The pauses between the writes of a client.
+const (
+	load    = 2 * time.Millisecond
+	trickle = 25 * time.Millisecond
+)
+
+// Run starts a topology, and takes it through all trials, one after the other. It stops at the first that fails. With -v it prints the figures of
+// docs/datastores.md.
+func Run(t *testing.T, topology Topology) {
+	lab := NewLab(t)
+	cluster := topology.Start(lab)
+	fleet := lab.Attach()
+	fleet.AwaitWell()
+	type named struct {
+		name string
+		try  func(*trial)
+	}
+	trials := []named{
+		{"check", (*trial).check}, {"look", (*trial).look}, {"idle", (*trial).idle}, {"load", (*trial).load},
+		{"primary killed", (*trial).killPrimary}, {"replica hangs", (*trial).hang}, {"replica lags", (*trial).lag},
+	}
+	for point := range max(1, topology.HandOverPoints) {
+		trials = append(trials, named{"agent killed " + strconv.Itoa(point+1), func(tr *trial) { tr.killAgent(point + 1) }})
+	}
+	for _, one := range append(trials, named{"wrong password", (*trial).wrongPassword}) {
+		if !t.Run(one.name, func(t *testing.T) {
+			own := *fleet
+			own.Installation = fleet.With(t)
+			own.AwaitWell()
+			defer own.ShowIfFailed()
+			one.try(&trial{Fleet: &own, topology: topology, cluster: cluster})
+		}) {
+			return
+		}
+	}
+}
+
+// trial is one way in which a topology is tried.
+type trial struct {
+	*Fleet
+	topology Topology
+	cluster  Cluster
+
+	writer    *Writer
+	run       string
+	starts    map[string]string // the start ids before the run
+	primaries []*Server         // before the run
+	elections int
+}
+
+func (tr *trial) ctx() context.Context {
+	ctx, cancel := context.WithTimeout(tr.T.Context(), 30*time.Second)
+	tr.T.Cleanup(cancel)
+	return ctx
+}
+
+func (tr *trial) check() {
+	for name := range tr.Agents {
+		printed, ok := tr.Check(tr.Server(name))
+		if !ok || !strings.Contains(printed, "HEALTHY") || !strings.Contains(printed, " answers") || !strings.Contains(printed, "least rights") ||
+			strings.Contains(printed, Password) {
+			tr.T.Fatalf("want repliagent check to show the server, its peers and the rights, and no password; got:\n%s", printed)
+		}
+		if n := tr.Node(tr.Server(name)); n.StartID == "" || n.Upkeep == nil || n.Upkeep.StoreStartTS == nil || n.Upkeep.NeedsRestart != "" {
+			tr.T.Errorf("want a start id, the start of its process, and no need of a restart; got %+v, %+v", n, n.Upkeep)
+		}
+	}
+}
+
+// look measures the processor time of a fresh look in the agent, with its HTTP.
+func (tr *trial) look() {
+	const looks, most = 200, 10 * time.Millisecond
+	var worst time.Duration
+	for name, agent := range tr.Agents {
+		before := processorTime(agent.Pid())
+		for range looks {
+			answer, err := http.Get(agent.URL + "/api/unstable/info/node?max_age=0s")
+			tr.Must(err)
+			tr.Must(answer.Body.Close())
+		}
+		cost := (processorTime(agent.Pid()) - before) / looks
+		worst = max(worst, cost)
+		if cost > most {
+			tr.T.Errorf("want a look at %s to cost at most %s; got %s", name, most, cost)
+		}
+	}
+	tr.T.Logf("figure: %s, version %s: a look costs %s", tr.topology.Name, tr.Nodes()[0].StoreVersion, worst.Round(100*time.Microsecond))
+}
+
+func processorTime(pid int) time.Duration {
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	fields := strings.Fields(string(stat))
+	user, _ := strconv.Atoi(fields[13])
+	system, _ := strconv.Atoi(fields[14])
+	return time.Duration(user+system) * 10 * time.Millisecond
+}
+
+// write starts the writer, and waits until it has written something.
+func (tr *trial) write(pause time.Duration) {
+	tr.writer = StartWriter(tr.cluster, pause)
+	tr.T.Cleanup(tr.writer.Stop)
+	tr.awaitWrites()
+}
+
+func (tr *trial) awaitWrites() {
+	before := tr.writer.Count()
+	tr.Patience.Until(tr.T, "writes are acknowledged", func() bool { return tr.writer.Count() >= before+20 })
+}
+
+func (tr *trial) start(playbook string) {
+	tr.starts, tr.primaries = map[string]string{}, tr.cluster.Primaries(tr.ctx())
+	for _, n := range tr.Nodes() {
+		tr.starts[n.NodeID] = n.StartID
+	}
+	tr.elections = tr.countElections()
+	tr.run = tr.StartRun(record.RunRequest{Playbook: playbook, Cluster: ClusterID}).ID
+}
+
+func (tr *trial) countElections() (count int) {
+	tr.Patience.For(tr.T, "the elections can be counted", func() (err error) {
+		count, err = tr.cluster.Elections(tr.ctx())
+		return err
+	})
+	return count
+}
+
+// restarts returns how often the run has begun to restart each node.
+func (tr *trial) restarts() (byNode map[string]int) {
+	byNode = map[string]int{}
+	for _, n := range tr.RunNodes(tr.run) {
+		for _, action := range n.Actions {
+			if action.Kind == record.ActionRestart {
+				byNode[n.Node]++
+			}
+		}
+	}
+	return byNode
+}
+
+// finish waits for the end of the run, and judges it. Writes that were acknowledged at an excused time may be lost.
+func (tr *trial) finish(excused func(time.Time) bool) {
+	tr.AwaitDone(tr.run)
+	if err := tr.cluster.Paused(tr.ctx()); err != nil {
+		tr.T.Errorf("want nothing left paused; got %v", err)
+	}
+	if now := tr.cluster.Primaries(tr.ctx()); len(now) != len(tr.primaries) {
+		tr.T.Errorf("want %d primaries; got %d", len(tr.primaries), len(now))
+	}
+	for name := range tr.Agents {
+		tr.AwaitNode(tr.Server(name), "has restarted", func(n record.Node) bool { return n.StartID != tr.starts[name] })
+	}
+	if tr.writer == nil {
+		return
+	}
+	tr.awaitWrites()
+	tr.writer.Stop()
+	var stored map[int]bool
+	tr.Patience.For(tr.T, "the writes can be read", func() (err error) {
+		stored, err = tr.cluster.Written(tr.ctx())
+		return err
+	})
+	if lost := tr.writer.Lost(stored, excused); len(lost) > 0 {
+		tr.T.Errorf("want no write lost; got %d of %d lost, from %d to %d", len(lost), tr.writer.Count(), lost[0], lost[len(lost)-1])
+	}
+}
+
+func never(time.Time) bool { return false }
+
+// undisturbed runs a playbook, and checks that it has done no more than it had to.
+func (tr *trial) undisturbed(playbook string) {
+	tr.start(playbook)
+	seen := map[string][]string{} // the start ids of each node
+	patient := 2 * tr.Patience
+	patient.Until(tr.T, "the run ends", func() bool {
+		for _, n := range tr.Nodes() {
+			if n.StartID != "" && n.StartID != tr.starts[n.NodeID] && !slices.Contains(seen[n.NodeID], n.StartID) {
+				seen[n.NodeID] = append(seen[n.NodeID], n.StartID)
+			}
+		}
+		time.Sleep(200 * time.Millisecond) // it only spares the processors
+		return tr.Run(tr.run).State.Final()
+	})
+	tr.finish(never)
+	restarts := tr.restarts()
+	for name := range tr.Agents {
+		if restarts[name] != 1 || len(seen[name]) != 1 {
+			tr.T.Errorf("want %s restarted once; got %d actions and %d starts", name, restarts[name], len(seen[name]))
+		}
+	}
+	if elections := tr.countElections() - tr.elections; elections > tr.topology.Elections {
+		tr.T.Errorf("want at most %d elections; got %d", tr.topology.Elections, elections)
+	}
+}
+
+func (tr *trial) idle() { tr.undisturbed(Quick) }
+
+func (tr *trial) load() {
+	tr.write(load)
+	tr.undisturbed("builtin.restart")
+	tr.T.Logf("figure: %s: the longest pause of %d writes was %s", tr.topology.Name, tr.writer.Count(), tr.writer.LongestPause().Round(100*time.Millisecond))
+}
+
+// afterFirst starts a run, and calls fault between its first and its second node. It passes the first.
+func (tr *trial) afterFirst(fault func(first *Server)) {
+	tr.write(trickle)
+	tr.start(Quick)
+	var first string
+	tr.Patience.Until(tr.T, "the first node is restarted", func() bool {
+		for first = range tr.restarts() {
+		}
+		return first != ""
+	})
+	tr.Do("run", "pause", tr.run)
+	tr.AwaitState(tr.run, record.RunPaused)
+	tr.AwaitNode(tr.Server(first), "has restarted", func(n record.Node) bool { return n.StartID != tr.starts[first] })
+	tr.AwaitWell()
+	if len(tr.restarts()) != 1 {
+		tr.T.Fatalf("want the run paused after one node; got %v", tr.restarts())
+	}
+	fault(tr.Server(first))
+}
+
+// killPrimary kills a primary while the run is about to take its next node.
+func (tr *trial) killPrimary() {
+	var killed time.Time
+	var victim *Server
+	tr.afterFirst(func(first *Server) {
+		primaries := tr.cluster.Primaries(tr.ctx())
+		victim = primaries[max(0, slices.IndexFunc(primaries, func(s *Server) bool { return s != first }))]
+		time.Sleep(2 * time.Second) // so that there are writes which must survive
+		tr.Do("run", "resume", tr.run)
+		killed = time.Now()
+		victim.Kill()
+	})
+	if tr.topology.FailsOver {
+		tr.Patience.Until(tr.T, "another server has taken over", func() bool { return len(tr.cluster.Primaries(tr.ctx())) == len(tr.primaries) })
+	} else {
+		tr.awaitWaiting(victim)
+	}
+	dead := time.Now()
+	tr.Must(victim.Start())
+	if victim.Revive != nil {
+		victim.Revive()
+	}
+	tr.finish(func(at time.Time) bool {
+		return at.After(killed.Add(-2*time.Second)) && at.Before(killed.Add(min(time.Second, dead.Sub(killed))))
+	})
+}
+
+// awaitWaiting waits until the run says that it waits because of a server.
+func (tr *trial) awaitWaiting(s *Server) {
+	tr.Patience.For(tr.T, "the run waits, and names "+s.Name, func() error {
+		run := tr.Run(tr.run)
+		if run.State.Final() {
+			tr.T.Fatalf("want the run to wait for %s; got %s", s.Name, run.State)
+		}
+		if said, _ := json.Marshal(run.Waiting); !strings.Contains(string(said), s.Name) {
+			return fmt.Errorf("it waits for %s", said)
+		}
+		return nil
+	})
+}
+
+// hold checks that the run takes no node while a replica has a fault.
+func (tr *trial) hold(fault func(*Server) (lift func())) {
+	tr.afterFirst(func(first *Server) {
+		lift := sync.OnceFunc(fault(first))
+		defer lift()
+		n := tr.AwaitNode(first, "is not HEALTHY", func(n record.Node) bool { return n.Status != record.StatusHealthy })
+		if len(n.Shards) > 0 && n.Shards[0].Lag != nil && n.Shards[0].Lag.Value == 0 {
+			tr.T.Errorf("want no lag of 0; got %+v", n)
+		}
+		tr.Do("run", "resume", tr.run)
+		tr.awaitWaiting(first)
+		time.Sleep(3 * time.Second) // nothing may happen
+		if restarts := tr.restarts(); len(restarts) != 1 {
+			tr.T.Errorf("want no further restart while %s is not well; got %v", first.Name, restarts)
+		}
+	})
+	tr.finish(never)
+}
+
+func (tr *trial) hang() { tr.hold((*Server).Freeze) }
+
+func (tr *trial) lag() { tr.hold(tr.cluster.Lag) }
+
+// killAgent kills the agent of a primary at a point of its hand-over. Without a hand-over, it kills it as soon as its server has stopped.
+func (tr *trial) killAgent(point int) {
+	tr.write(trickle)
+	victim := tr.cluster.Primaries(tr.ctx())[0]
+	agent := tr.Agents[victim.Name]
+	if tr.topology.HandOverPoints > 0 {
+		tr.Must(agent.Arm(tr.ctx(), failpoint.HandingOver, point, "kill"))
+	} else {
+		victim.onStop(agent.Kill)
+	}
+	tr.start(Quick)
+	(2 * tr.Patience).Until(tr.T, "the agent is killed", func() bool { return !agent.Running() })
+	time.Sleep(2 * time.Second) // as RestartSec of its unit
+	tr.Must(agent.Start(tr.ctx()))
+	tr.finish(never)
+}
+
+// wrongPassword checks that a server which refuses the driver is not taken for one that is down, and that a new password needs no restart.
+func (tr *trial) wrongPassword() {
+	s := tr.Server(tr.Nodes()[0].NodeID)
+	tr.Must(os.WriteFile(tr.Lab.PasswordFile, []byte("a-wrong-one"), 0o644))
+	n := tr.AwaitNode(s, "is not HEALTHY", func(n record.Node) bool { return n.Status != record.StatusHealthy })
+	if printed, ok := tr.Check(s); ok || n.Status == record.StatusUnavailable || n.Hangs || strings.Contains(n.StatusReason+printed, "a-wrong-one") {
+		tr.T.Errorf("want the node neither down nor hanging, a check that fails, and no password shown; got %+v and:\n%s", n, printed)
+	}
+	tr.Must(os.WriteFile(tr.Lab.PasswordFile, []byte(Password), 0o644))
+	tr.AwaitWell()
+}

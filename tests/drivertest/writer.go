@@ -1,0 +1,89 @@
+package drivertest
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Writer writes numbers to a cluster, and remembers which were acknowledged when.
+type Writer struct {
+	cluster Cluster
+	stop    context.CancelFunc
+	work    sync.WaitGroup
+
+	mu    sync.Mutex // no other lock is taken under it
+	acked []ack      // in the order of time
+}
+
+type ack struct {
+	n  int
+	at time.Time
+}
+
+// written counts the writes of all writers, so that no number is written twice.
+var written atomic.Int64
+
+// StartWriter writes with two clients, each with a pause between its writes. A client gives a write up after 2 s.
+func StartWriter(cluster Cluster, pause time.Duration) *Writer {
+	ctx, stop := context.WithCancel(context.Background())
+	w := &Writer{cluster: cluster, stop: stop}
+	for range 2 {
+		w.work.Go(func() {
+			for ctx.Err() == nil {
+				if w.write() != nil {
+					time.Sleep(20 * time.Millisecond)
+				}
+				time.Sleep(pause)
+			}
+		})
+	}
+	return w
+}
+
+func (w *Writer) write() error {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	n := int(written.Add(1))
+	if err := w.cluster.Write(ctx, n); err != nil {
+		return err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.acked = append(w.acked, ack{n, time.Now()})
+	return nil
+}
+
+// Stop ends the writing. It may be called again.
+func (w *Writer) Stop() {
+	w.stop()
+	w.work.Wait()
+}
+
+// Count returns how many writes were acknowledged.
+func (w *Writer) Count() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.acked)
+}
+
+// Lost returns the acknowledged numbers that are not stored, except those whose time is excused. The writer must have stopped.
+func (w *Writer) Lost(stored map[int]bool, excused func(time.Time) bool) (lost []int) {
+	for _, a := range w.acked {
+		if !stored[a.n] && !excused(a.at) {
+			lost = append(lost, a.n)
+		}
+	}
+	slices.Sort(lost)
+	return lost
+}
+
+// LongestPause returns the longest time between two acknowledged writes. The writer must have stopped.
+func (w *Writer) LongestPause() (longest time.Duration) {
+	for i := 1; i < len(w.acked); i++ {
+		longest = max(longest, w.acked[i].at.Sub(w.acked[i-1].at))
+	}
+	return longest
+}
