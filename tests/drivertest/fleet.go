@@ -86,13 +86,13 @@ func (f *Fleet) StartAgentOf(s *Server) {
 	}
 	self, err := os.Executable()
 	f.Must(err)
-	replace := ", replace: {restart: restart}"
+	replace := ", replace: {restart: restart" + s.Replace + "}"
 	if s.OwnRestart {
 		replace = ""
 	}
 	agent, err := f.StartAgent(f.T.Context(), ClusterID, s.Name, "a", fmt.Sprintf(
-		"actions: {restart: {command: [%s, restart, '%s/%s']}}\ndatastore: {%s, max_lag: %s, interval: 1s, allow: [restart]%s}",
-		self, f.manager.URL, s.Name, s.Datastore, MaxLag, replace))
+		"actions: {restart: {command: [%s, restart, '%s/%s']}%s}\ndatastore: {%s, max_lag: %s, interval: 1s, allow: [restart]%s}",
+		self, f.manager.URL, s.Name, s.Actions, s.Datastore, MaxLag, replace))
 	f.Must(err)
 	f.Agents[s.Name] = agent
 	f.Lab.Cleanup(func() {

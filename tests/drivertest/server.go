@@ -22,6 +22,8 @@ type Server struct {
 	// Datastore has the keys of its agent's datastore, for a flow mapping. The suite adds max_lag, interval, allow and replace.
 	// With "" it gets no agent.
 	Datastore string
+	// Actions and Replace have more entries for its agent's actions and datastore.replace, each after a comma.
+	Actions, Replace string
 	// StopSignal stops it cleanly. By default it is SIGTERM.
 	StopSignal syscall.Signal
 	// OwnRestart is true if the driver restarts it without a service manager.
@@ -85,7 +87,8 @@ func (s *Server) Stop() error {
 	}
 }
 
-func (s *Server) onStop(stopped func()) {
+// OnStop makes the next Stop call stopped when the server has ended.
+func (s *Server) OnStop(stopped func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stopped = stopped

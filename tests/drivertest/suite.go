@@ -65,6 +65,7 @@ type trial struct {
 	starts    map[string]string // the start ids before the run
 	primaries []*Server         // before the run
 	elections int
+	begun     int // how many nodes the run had restarted before a fault
 }
 
 func (tr *trial) ctx() context.Context {
@@ -219,7 +220,7 @@ func (tr *trial) load() {
 	tr.T.Logf("figure: %s: the longest pause of %d writes was %s", tr.topology.Name, tr.writer.Count(), tr.writer.LongestPause().Round(100*time.Millisecond))
 }
 
-// afterFirst starts a run, and calls fault between its first and its second node. It passes the first.
+// afterFirst starts a run, and holds it by a freeze between its first and its second node. It then calls fault with the first, which calls goOn.
 func (tr *trial) afterFirst(fault func(first *Server)) {
 	tr.write(trickle)
 	tr.start(Quick)
@@ -229,15 +230,14 @@ func (tr *trial) afterFirst(fault func(first *Server)) {
 		}
 		return first != ""
 	})
-	tr.Do("run", "pause", tr.run)
-	tr.AwaitState(tr.run, record.RunPaused)
-	tr.AwaitNode(tr.Server(first), "has restarted", func(n record.Node) bool { return n.StartID != tr.starts[first] })
+	tr.Apply(`{apiVersion: replicante.io/v1, kind: Freeze, metadata: {name: hold}, spec: {clusters: ["*"], reason: test, from: "2020-01-01T00:00:00Z", to: "2999-01-01T00:00:00Z"}}`)
+	tr.AwaitRun(tr.run, "waits for the freeze", func(r record.Run) bool { return r.Waiting != nil && r.Waiting.For == record.WaitFreeze })
 	tr.AwaitWell()
-	if len(tr.restarts()) != 1 {
-		tr.T.Fatalf("want the run paused after one node; got %v", tr.restarts())
-	}
+	tr.begun = len(tr.restarts())
 	fault(tr.Server(first))
 }
+
+func (tr *trial) goOn() { tr.Do("freeze", "delete", "hold") }
 
 // killPrimary kills a primary while the run is about to take its next node.
 func (tr *trial) killPrimary() {
@@ -247,12 +247,13 @@ func (tr *trial) killPrimary() {
 		primaries := tr.cluster.Primaries(tr.ctx())
 		victim = primaries[max(0, slices.IndexFunc(primaries, func(s *Server) bool { return s != first }))]
 		time.Sleep(2 * time.Second) // so that there are writes which must survive
-		tr.Do("run", "resume", tr.run)
 		killed = time.Now()
 		victim.Kill()
+		tr.goOn()
 	})
 	if tr.topology.FailsOver {
 		tr.Patience.Until(tr.T, "another server has taken over", func() bool { return len(tr.cluster.Primaries(tr.ctx())) == len(tr.primaries) })
+		tr.awaitWrites()
 	} else {
 		tr.awaitWaiting(victim)
 	}
@@ -289,10 +290,10 @@ func (tr *trial) hold(fault func(*Server) (lift func())) {
 		if len(n.Shards) > 0 && n.Shards[0].Lag != nil && n.Shards[0].Lag.Value == 0 {
 			tr.T.Errorf("want no lag of 0; got %+v", n)
 		}
-		tr.Do("run", "resume", tr.run)
+		tr.goOn()
 		tr.awaitWaiting(first)
 		time.Sleep(3 * time.Second) // nothing may happen
-		if restarts := tr.restarts(); len(restarts) != 1 {
+		if restarts := tr.restarts(); len(restarts) != tr.begun {
 			tr.T.Errorf("want no further restart while %s is not well; got %v", first.Name, restarts)
 		}
 	})
@@ -311,7 +312,7 @@ func (tr *trial) killAgent(point int) {
 	if tr.topology.HandOverPoints > 0 {
 		tr.Must(agent.Arm(tr.ctx(), failpoint.HandingOver, point, "kill"))
 	} else {
-		victim.onStop(agent.Kill)
+		victim.OnStop(agent.Kill)
 	}
 	tr.start(Quick)
 	(2 * tr.Patience).Until(tr.T, "the agent is killed", func() bool { return !agent.Running() })

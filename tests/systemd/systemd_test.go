@@ -55,6 +55,42 @@ func TestAKernelThatTheAgentInstallsCanBoot(t *testing.T) {
 	}
 }
 
+// TestBuiltInPlaybooksUpgradePatchAndRebootAMachine uses Debian's Redis. Its later versions are that package with another number.
+func TestBuiltInPlaybooksUpgradePatchAndRebootAMachine(t *testing.T) {
+	root := testenv.Machine(t, "../../tools/machine")
+	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
+	run(t, "cp", "-a", "testdata/.", root)
+	run(t, "mv", root+"/root/builtin.sh", root+"/root/inside.sh")
+	want := strings.TrimSpace(`
+check=yes
+empty_unit_refused=yes
+service_driver=HEALTHY
+empty_service_refused=yes
+not_allowed=yes
+stays_down_refused=yes
+other_instance_refused=yes
+other_node_refused=yes
+nothing_to_upgrade=DONE starts=0
+series_refused=FAILED yes
+hold_respected=FAILED yes
+removal_refused=FAILED yes
+unknown_version_refused=FAILED yes
+refusals_stopped_nothing=0
+library_patched=DONE starts=1 rebooted=no
+patch_kept=redis agent held configuration
+upgraded=DONE starts=1 runs_next=yes key=kept
+downgrade_refused=FAILED yes
+apt_outside_the_sandbox=replicante-apt.service
+apt_survived_the_agent=yes
+patched_and_rebooted=DONE tool=3 key=kept
+balancer=out in out in out in
+nothing_due=DONE rebooted=no
+complete=yes`)
+	if got, all := testenv.Boot(t, root); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s\nall:\n%s", got, want, all)
+	}
+}
+
 func run(t *testing.T, name string, args ...string) {
 	t.Helper()
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {

@@ -42,7 +42,7 @@ func MachineRoot(t testing.TB, script string, args ...string) string {
 }
 
 // Boot boots the machine in root, without a network. There systemd runs /root/inside.sh, which writes lines NAME=VALUE to /root/result,
-// at last complete=yes, and powers the machine off. Boot returns these lines, and all lines: those with # are for people.
+// at last complete=yes, and powers the machine off. It runs again after each reboot. Boot returns these lines, and all lines: those with # are for people.
 func Boot(t testing.TB, root string) (result, all string) {
 	t.Helper()
 	unit := "[Unit]\nAfter=network.target redis-server.service\n[Service]\nExecStart=/bin/bash /root/inside.sh\n"
@@ -67,10 +67,14 @@ func Boot(t testing.TB, root string) (result, all string) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	boot := exec.CommandContext(ctx, "systemd-nspawn", "-q", "-D", root, "-b", "--register=no", "--keep-unit", "--private-network")
-	boot.Env = append(os.Environ(), "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1")
-	boot.Cancel = func() error { return boot.Process.Signal(os.Interrupt) }
-	output, _ := boot.CombinedOutput()
+	var output []byte
+	for rebooted := true; rebooted; {
+		boot := exec.CommandContext(ctx, "systemd-nspawn", "-q", "-D", root, "-b", "--register=no", "--keep-unit", "--private-network")
+		boot.Env = append(os.Environ(), "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1")
+		boot.Cancel = func() error { return boot.Process.Signal(os.Interrupt) }
+		output, _ = boot.CombinedOutput()
+		rebooted = boot.ProcessState.ExitCode() == 133 // systemd-nspawn(1)
+	}
 
 	text, err := os.ReadFile(filepath.Join(root, "root/result"))
 	if err != nil || !strings.HasSuffix(string(text), "complete=yes\n") {

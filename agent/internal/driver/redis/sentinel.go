@@ -105,9 +105,10 @@ func (s *sentinel) judge(ctx context.Context, own, primary *server, f *driver.Fa
 	}
 	listed := slices.IndexFunc(g.replicas, func(replica fields) bool { return replica["runid"] == own.text("run_id") })
 	switch {
-	case own.isPrimary() && listed >= 0 && !flagged(g.replicas[listed], "promoted"): // it has come back after its failover
+	case own.isPrimary() && listed >= 0: // it has come back after its failover, or is being promoted: clients do not know it as the primary
 		f.Role, f.Shards[0].Role, f.Shards[0].Lag, f.Duty, f.Loss = "RECOVERING", "RECOVERING", nil, driver.None, ""
 		f.Unwell(wire.StatusUnhealthy, "it takes itself for the primary, but Sentinel names %s", g.address())
+		f.Object("its role is not settled")
 	case primary != nil && primary.text("run_id") != g.text("runid"):
 		f.Unwell(wire.StatusUnhealthy, "Sentinel does not yet agree on the primary: it names %s", g.address())
 	case !own.isPrimary() && (listed < 0 || isDown(g.replicas[listed])):

@@ -1,0 +1,172 @@
+# Runs on the machine at each boot, and writes what it found to /root/result; lines with # are for people.
+exec >>/root/result 2>>/root/errors
+export RCTL_SERVER=http://127.0.0.1:16016 RCTL_CLUSTER=redis
+file=/etc/replicante/repliagent.yaml
+
+wait_for() { for _ in $(seq 600); do "$@" >/dev/null 2>&1 && return; sleep 0.2; done; echo "# not in time: $*"; }
+state() { replictl run get last -o json | sed -n 's/^  "state": "\(.*\)",$/\1/p'; }
+ended() { case $(state) in DONE | FAILED | CANCELLED) ;; *) false ;; esac; }
+note() { sed 's/^/# /'; }
+# has says yes if a command prints a text.
+has() { if "${@:2}" 2>&1 | tee /root/printed | tr -s ' \n' ' ' | grep -qF -- "$1"; then echo yes; else echo no; note </root/printed; fi; }
+node_has() { replictl node get r1 | grep -q "$1"; }
+# outcome starts a run, and prints how it has ended.
+outcome() { replictl run start "$@" --yes >/root/printed 2>&1 || note </root/printed; wait_for ended; state; }
+refused() { echo "$(outcome "${@:2}") $(has "$1" replictl run get last)"; }
+starts() { echo $(($(grep -c 'Ready to accept' /var/log/redis/redis-server.log) - ${1:-0})); }
+version() { dpkg-query -W -f '${Version}' "$1"; }
+boot() { cat /proc/sys/kernel/random/boot_id; }
+rebooted() { if [ "$(boot)" = "$(cat /root/boot)" ]; then echo no; else echo yes; fi; }
+end() {
+  { cat /root/errors; replictl run get last; journalctl -u repliagent -n 30; } 2>&1 | note
+  echo complete=yes
+  exec systemctl poweroff
+}
+
+if [ -e /root/boot ]; then
+  wait_for ended
+  echo "patched_and_rebooted=$(state) tool=$(version tool) key=$(redis-cli get key)"
+  [ "$(rebooted)" = yes ] || echo rebooted=no
+  echo "balancer=$(xargs </srv/balancer)"
+  boot >/root/boot
+  echo "nothing_due=$(outcome builtin.reboot -p only_needed=true) rebooted=$(rebooted)"
+  end
+fi
+
+# build makes a package of the folder /root/package, and publishes it.
+build() {
+  dpkg-deb -Znone --build /root/package /srv/repository >/dev/null
+  rm -r /root/package
+  (cd /srv/repository && for deb in *.deb; do
+    dpkg-deb -f "$deb"
+    printf 'Filename: ./%s\nSize: %s\nSHA256: %s\n\n' "$deb" "$(stat -c %s "$deb")" "$(sha256sum <"$deb" | cut -d' ' -f1)"
+  done >Packages)
+}
+# own NAME VERSION POSTINST [FIELD] publishes a small package with a configuration file.
+own() {
+  mkdir -p /root/package/{DEBIAN,etc}
+  printf 'Package: %s\nVersion: %s\nArchitecture: all\nMaintainer: nobody <nobody@example.org>\nDescription: a tool\n%s' "$1" "$2" "${4:+$4$'\n'}" >/root/package/DEBIAN/control
+  echo "/etc/$1.conf" >/root/package/DEBIAN/conffiles
+  echo "of version $2" >"/root/package/etc/$1.conf"
+  printf '#!/bin/sh\n%s\n' "$3" >/root/package/DEBIAN/postinst
+  chmod +x /root/package/DEBIAN/postinst
+  build
+}
+# again NAME OLD NEW [FIELD] publishes an installed package with another number in its version, and in its programs.
+again() {
+  mkdir -p /root/package/DEBIAN
+  dpkg -L "$1" | while read -r path; do [ ! -e "$path" ] || [ -d "$path" ] && continue; echo "$path"; done | tar -c --no-recursion -T - 2>/dev/null | tar -x -C /root/package
+  for script in preinst postinst prerm postrm conffiles; do cp "/var/lib/dpkg/info/$1.$script" "/root/package/DEBIAN/$script" 2>/dev/null; done
+  { dpkg -s "$1" | sed "/^Status:/d; /^Conffiles:/d; /^ \/etc/d; /^Source:/s/ (.*//; s/${2//./\\.}/$3/g"; echo "${4:-}"; } >/root/package/DEBIAN/control
+  [ ${#2} != ${#3} ] || find /root/package/usr/bin -type f -exec sed -i "s/${2//./\\.}/$3/g" {} + 2>/dev/null
+  build
+}
+redis_again() { again redis-server "$@" && again redis-tools "${@:1:2}"; }
+withdraw() { rm /srv/repository/redis-*"$1"*; own unused 1 true; }
+
+mkdir -p /srv/repository
+echo 'deb [trusted=yes] file:/srv/repository ./' >/etc/apt/sources.list
+systemd-sysusers
+systemd-tmpfiles --create >/dev/null
+cat >$file <<'YAML'
+node: {id: r1, cluster: redis}
+api: {listen: none}
+replicas: ["http://127.0.0.1:16016"]
+actions:
+  out: {command: [sh, -c, 'echo out >>/srv/balancer']}
+  in: {command: [sh, -c, 'redis-cli ping && echo in >>/srv/balancer']}
+datastore:
+  driver: redis
+  address: 127.0.0.1:6379
+  interval: 1s
+  unit: redis-server
+  packages: [redis-server, redis-tools]
+  allow: [restart, upgrade, patch, reboot]
+  before_stop: out
+  after_start: in
+YAML
+wait_for systemctl is-active etcd
+replicore store init --config /etc/replicante/replicore.yaml >/dev/null
+systemctl enable -q --now redis-server replicore repliagent
+wait_for node_has HEALTHY
+redis-cli set key kept >/dev/null
+for name in upgrade patch; do # as a user would copy them, to wait less
+  replictl playbook get builtin.$name | sed 's/name: builtin\./name: /; s/settle: \[.*\]/settle: 1s/' >/root/$name.yaml
+  replictl apply -f /root/$name.yaml >/dev/null
+done
+
+# The unit has to contain the server.
+echo "check=$(has 'redis-server.service' repliagent check --config $file)"
+printf '[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true\n' >/etc/systemd/system/empty.service
+systemctl start empty
+sed 's/unit: redis-server/unit: empty/' $file >/root/other.yaml
+echo "empty_unit_refused=$(has 'unit empty.service does not contain the server, which runs in redis-server.service' repliagent check --config /root/other.yaml)"
+printf 'node: {id: e1, cluster: etcd}\napi: {listen: none}\nreplicas: ["%s"]\ndata_dir: /var/lib/other\ndatastore: {driver: service, unit: etcd}\n' $RCTL_SERVER >/root/other.yaml
+echo "service_driver=$(repliagent check --config /root/other.yaml | sed -n 's/^Status: *//p')"
+sed "s/unit: etcd/unit: empty/" /root/other.yaml >/root/empty.yaml
+echo "empty_service_refused=$(has 'has no process' repliagent check --config /root/empty.yaml)"
+
+# What refuses a start.
+systemd-run -q --unit other-agent repliagent --config /root/other.yaml
+wait_for replictl node get e1 --cluster etcd
+echo "not_allowed=$(has 'do not allow restart' replictl run start builtin.restart --cluster etcd --yes)"
+other_node=$(has 'node e1 of cluster etcd' replictl run start builtin.reboot --yes)
+systemctl stop other-agent
+wait_for replictl node forget e1 --cluster etcd --yes
+systemctl disable -q redis-server
+wait_for node_has 'would not start at boot'
+echo "stays_down_refused=$(has 'systemctl enable redis-server.service' replictl run start builtin.reboot --yes)"
+systemctl enable -q redis-server
+systemd-run -q --unit second-redis redis-server --port 6380 --save ''
+wait_for node_has 'another instance'
+echo "other_instance_refused=$(has 'second-redis.service' replictl run start builtin.upgrade --yes)"
+echo "other_node_refused=$other_node"
+systemctl stop second-redis
+sleep 3
+
+# What fails before anything stops.
+now=$(redis-cli info server | sed -n 's/^redis_version:\([0-9.]*\).*/\1/p')
+next=${now%.*}.$((${now##*.} + 1))
+own tool 1 true && own held 1 true && own replicante-agent 1 true
+apt-get -qq update && apt-get -qq -y install tool held replicante-agent >/dev/null
+before=$(starts)
+echo "nothing_to_upgrade=$(outcome builtin.upgrade) starts=$(starts "$before")"
+redis_again "$now" 9.9.10
+echo "series_refused=$(refused 'another release series' upgrade)"
+withdraw 9.9.10
+redis_again "$now" "$next" 'Conflicts: held'
+apt-mark hold redis-tools >/dev/null
+echo "hold_respected=$(refused 'apt-mark unhold redis-tools' upgrade)"
+apt-mark unhold redis-tools >/dev/null
+echo "removal_refused=$(refused 'would remove held' upgrade)"
+withdraw "$next"
+redis_again "$now" "$now"
+redis_again "$now" "$next"
+echo "unknown_version_refused=$(refused 'no version 7.0.99' upgrade -p version=7.0.99)"
+echo "refusals_stopped_nothing=$(starts "$before")"
+
+# A patch restarts the datastore if it has loaded a library that was replaced, and touches nothing that it should not.
+boot >/root/boot
+library=$(version liblzf1)
+again liblzf1 "$library" "$library+1"
+echo mine >/etc/tool.conf
+apt-mark hold held >/dev/null
+own tool 2 'sed "s|.*/||" /proc/self/cgroup | tail -1 >/srv/apt-unit' && own held 2 true && own replicante-agent 2 true
+redis=$(version redis-server)
+echo "library_patched=$(outcome patch) starts=$(starts "$before") rebooted=$(rebooted)"
+echo "patch_kept=$([ "$(version redis-server)" = "$redis" ] && echo redis) $([ "$(version replicante-agent)" = 1 ] && echo agent)" \
+  "$([ "$(version held)" = 1 ] && echo held) $([ "$(version tool) $(cat /etc/tool.conf)" = "2 mine" ] && echo configuration)"
+
+before=$(starts)
+echo "upgraded=$(outcome builtin.upgrade) starts=$(starts "$before") runs_next=$(has "redis_version:$next" redis-cli info server) key=$(redis-cli get key)"
+echo "downgrade_refused=$(refused 'is a downgrade' upgrade -p "version=$now")"
+echo "apt_outside_the_sandbox=$(cat /srv/apt-unit)"
+
+# The agent is killed while apt installs a package that asks for a reboot.
+own tool 3 'touch /srv/installing; sleep 6; echo tool >/run/reboot-required.pkgs; touch /run/reboot-required; echo apt_survived_the_agent=yes >>/root/result'
+replictl run start builtin.patch --yes >/dev/null
+wait_for test -e /srv/installing
+systemctl kill -s KILL repliagent
+sleep 120
+echo rebooted=no
+end
