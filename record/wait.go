@@ -22,8 +22,8 @@ const (
 	WaitGuard WaitReason = "guard"
 	// A freeze holds back the run or its next batch. It ends at `until`, or else when it is deleted. Data: freeze, why (its reason).
 	WaitFreeze WaitReason = "freeze"
-	// A node is gone or locked, or the cluster cannot spare it. Data: code (`key_gone`, `locked`, `max_unavailable`, `copies`, `failover`
-	// or `unsafe_to_stop`, with the data of that code), step (if a step of an open batch is held).
+	// A node is gone or locked, or the cluster cannot spare it. Data: code (`key_gone`, `locked`, `max_unavailable`, `copies`, `failover`,
+	// `unsafe_to_stop`, `data_loss`, `shared_machine` or `unsupported`, with the data of that code), step (if a step of an open batch is held).
 	WaitNode WaitReason = "node"
 	// An action has ended, and its step's `wait_for` has not happened yet. Data: step, wait_for, error (why not).
 	WaitEffect WaitReason = "effect"

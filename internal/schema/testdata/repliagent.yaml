@@ -12,5 +12,22 @@ secrets:
   ca: {credential: ca}
   root: {env: ROOT_PASSWORD}
 output: {max_size: 1GiB, ttl: 12h}
-probe: {command: [/usr/local/sbin/redis-info], interval: 5s, timeout: 10s}
+probe: {command: [/usr/local/sbin/redis-info], interval: 5s, timeout: 10s, env: {A: b}, secrets: {PASSWORD: admin}}
+datastore:
+  driver: service
+  address: 127.0.0.1:6379
+  user: agent
+  password: {file: /a.pw}
+  tls: {ca_file: /ca.crt, cert_file: /a.crt, key_file: /a.key, verify: ca}
+  sentinel: {address: 127.0.0.1:26379, name: orders, user: agent, password: {file: /b.pw}}
+  options: {shard: a}
+  max_lag: 10s
+  interval: 5s
+  timeout: 5s
+  unit: redis-server
+  packages: [redis-server]
+  allow: [restart]
+  replace: {hand_over: other, restart: other, upgrade: other, patch: other, reboot: other}
+  before_stop: other
+  after_start: other
 log: {level: info, format: text}

@@ -86,14 +86,15 @@ func TestALossOfDataRefusesTheStartUntilItIsOverridden(t *testing.T) {
 	says(f, 0, quickly+" --node redis-2")
 
 	l.Must(l.clients[0].ConfigSet(t.Context(), "save", "3600 1").Err())
+	f.AwaitNode(l.servers[0], "would lose nothing", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) == 1 })
 	says(f, 0, "plan builtin.restart", "clients will notice the stop of node redis-1")
 	l.appendToFile(0, "appendonly yes")
 	f.AwaitNode(l.servers[0], "would lose data", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) == 2 })
 	f.Refuses("CONFIG SET appendonly yes")
 	l.appendToFile(0, "appendonly no\ninclude "+l.WriteFile("more.conf", "replicaof 127.0.0.1 "+strconv.Itoa(l.ports[1])))
-	f.AwaitNode(l.servers[0], "would lose data", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) == 2 })
-	f.Refuses("its file makes it a replica")
+	f.Patience.Until(t, "its file counts", func() bool { return strings.Contains(f.Try("", nil, "plan", "builtin.restart").Stderr, "its file makes it a replica") })
 	l.WriteFile("more.conf", "")
+	f.AwaitNode(l.servers[0], "would lose nothing", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) == 1 })
 
 	// A loss that comes after the start holds the step.
 	before := l.runID(0)

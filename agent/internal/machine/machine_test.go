@@ -1,0 +1,92 @@
+package machine
+
+import (
+	"errors"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestARebootIsDueForANewKernelOrIfAPackageAsks(t *testing.T) {
+	before, after := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
+	for _, c := range []struct {
+		file   string
+		booted time.Time
+		want   string
+	}{
+		{"boot/vmlinuz-6.1.0-10-amd64", before, "kernel 6.1.0-10-amd64"},
+		{"boot/vmlinuz-6.1.0-9-amd64", before, "kernel 6.1.0-9-amd64"}, // the running one, replaced
+		{"boot/vmlinuz-6.1.0-9-amd64", after, ""},
+		{"boot/vmlinuz-6.1.0-10-amd64", after, ""}, // the last boot has passed it over
+		{"boot/vmlinuz-5.10.0-30-amd64", before, ""},
+		{"boot/vmlinuz-0-rescue-1f", before, ""},
+		{"run/reboot-required", after, "reboot-required"},
+	} {
+		root := t.TempDir()
+		must(t, os.MkdirAll(filepath.Dir(filepath.Join(root, c.file)), 0o755))
+		must(t, os.WriteFile(filepath.Join(root, c.file), nil, 0o644))
+		if got := needsReboot(root, "6.1.0-9-amd64", c.booted); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func TestAProcessIsFoundBesideItsTwinAndOutdatedOnceItsProgramIsReplaced(t *testing.T) {
+	sleep, err := exec.LookPath("sleep")
+	must(t, err)
+	content, err := os.ReadFile(sleep)
+	must(t, err)
+	dir, err := os.MkdirTemp(".", "installed-") // what is in /tmp belongs to no package
+	must(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	program, err := filepath.Abs(filepath.Join(dir, filepath.Base(dir)))
+	must(t, err)
+	must(t, os.WriteFile(program, content, 0o755))
+	var pids []int
+	for range 2 {
+		command := exec.Command(program, "600")
+		command.Args[0] = "sleep"
+		must(t, command.Start())
+		t.Cleanup(func() { _, _ = command.Process.Kill(), command.Wait() })
+		pids = append(pids, command.Process.Pid)
+	}
+	if got := Instances(pids[0]); !slices.Equal(got, pids[1:]) {
+		t.Errorf("want the other instance %v; got %v", pids[1:], got)
+	}
+	if facts := new(Watch).Look(pids[0]); facts.Outdated != "" || facts.Started == nil || facts.Started.Before(*facts.Booted) {
+		t.Errorf("want a current process that started after the boot; got %+v", facts)
+	}
+	must(t, os.Remove(program))
+	if _, replaced := Program(pids[0]); !replaced {
+		t.Error("want its program replaced")
+	}
+	if facts := new(Watch).Look(pids[0]); strings.Contains(facts.Outdated, program) != isInstalled(program) {
+		t.Errorf("want it older than %s; got %+v", program, facts)
+	}
+}
+
+func TestTheProcessThatListensAtAnAddressIsFound(t *testing.T) {
+	for network, address := range map[string]string{"tcp": "127.0.0.1:0", "unix": filepath.Join(t.TempDir(), "s")} {
+		listener, err := net.Listen(network, address)
+		must(t, err)
+		if pid, err := Listener(listener.Addr().String()); err != nil || pid != os.Getpid() {
+			t.Errorf("%s: want this process; got %d, %v", network, pid, err)
+		}
+		must(t, listener.Close())
+		if _, err := Listener(listener.Addr().String()); network == "unix" && !errors.Is(err, ErrNoListener) {
+			t.Errorf("want no listener after its end; got %v", err)
+		}
+	}
+}

@@ -1,0 +1,26 @@
+package playbook_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/replicante-io/playbooks/playbook"
+)
+
+func TestACopyOfABuiltInPlaybookNeedsOnlyAnotherName(t *testing.T) {
+	if len(playbook.Builtins()) < 4 {
+		t.Fatalf("want restart, upgrade, patch and reboot; got %d", len(playbook.Builtins()))
+	}
+	for _, p := range playbook.Builtins() {
+		if _, err := playbook.Parse("copy.yaml", []byte(p.Text)); err == nil || !strings.Contains(err.Error(), "are reserved") {
+			t.Errorf("%s: want its name refused; got %v", p.Name, err)
+		}
+		copies, err := playbook.Parse("copy.yaml", []byte(strings.Replace(p.Text, p.Name, "mine", 1)))
+		if err != nil || len(copies[0].Spec.Warnings()) > 0 {
+			t.Errorf("%s: want a copy without problems; got %v, %v", p.Name, err, copies[0].Spec.Warnings())
+		}
+		if _, err := playbook.Load(p.Spec); err != nil {
+			t.Errorf("%s: want a run's copy to load; got %v", p.Name, err)
+		}
+	}
+}
