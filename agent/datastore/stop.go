@@ -25,6 +25,8 @@ const (
 	// justNow is how long before an action the run may have seen a primary up, and failoverTime how long that primary then stays down.
 	justNow      = 5 * time.Second
 	failoverTime = time.Minute
+	// unrestPatience is how long a stop waits for a primary that is not well, before it tries the hand-over all the same.
+	unrestPatience = 30 * time.Second
 	// pollInterval is the time between the looks of an action that waits.
 	pollInterval = 200 * time.Millisecond
 )
@@ -116,6 +118,16 @@ func (w *work) leave(ctx context.Context) (seen sight, err error) {
 		if seen, err = w.beforeStop(ctx, name, seen.UnsafeToStop != ""); err != nil {
 			return seen, err
 		}
+	}
+	_ = driver.Await(ctx, unrestPatience, func(ctx context.Context) error { // a role that it has only just got or lost may not be settled
+		if !w.handsOver(&seen) || seen.Status == wire.StatusHealthy && seen.UnsafeToStop == "" {
+			return nil
+		}
+		seen, _ = w.server.look(ctx)
+		return errors.New("it is not well")
+	})
+	if err := cmp.Or(ctx.Err(), w.refusal(ctx, &seen)); err != nil {
+		return seen, err
 	}
 	if w.handsOver(&seen) {
 		if err := w.moveRole(ctx); err != nil {

@@ -96,11 +96,17 @@ func (e *stepper) advanceStops() (moved bool) {
 	return e.setHolds(holds) || moved
 }
 
-// decideStop returns why a node is held on a look. If it returns nil, it has cleared the node, or put it off to a later batch.
+// decideStop returns why a node is held on a look. If it returns nil, it has cleared the node, put it off to a later batch, or sent
+// it back to a step that it had skipped.
 func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choose.Facts) *record.Wait {
 	if verdicts.Recovered(n) {
 		e.release(n)
 		e.putOff(n)
+		return nil
+	}
+	if step, due := e.skippedAndDue(n, seen); due {
+		e.release(n)
+		e.ledger.SkipTo(n, step)
 		return nil
 	}
 	s := &e.stops
@@ -115,6 +121,21 @@ func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choos
 	s.cleared[n] = seen
 	e.release(n)
 	return nil
+}
+
+// skippedAndDue returns the first of the steps that a node has skipped just before its stop, and whose when is true by now. A replica skips the
+// hand-over, and may become the primary while its restart is held.
+func (e *stepper) skippedAndDue(n *ledger.Node, seen *choose.Facts) (step int, due bool) {
+	steps := e.ledger.StageSpec().Steps
+	for i := choose.FirstSkipped(e.view, n); i < n.LastEntry().Step; i++ {
+		if steps[i].IsWait() || !choose.ReadsFacts(steps[i].When) {
+			continue
+		}
+		if runs, err := e.cycle.steps.Bool(steps[i].When, e.view.Vars(n, seen)); err == nil && runs {
+			return i, true
+		}
+	}
+	return 0, false
 }
 
 // release ends a node's wait for a clearance.

@@ -114,6 +114,28 @@ func TestAProbesObjectionHoldsOnlyTheStepThatTakesItsNodeOut(t *testing.T) {
 	}
 }
 
+func TestAReplicaThatBecomesThePrimaryWhileItsRestartIsHeldHandsOverFirst(t *testing.T) {
+	w := maintained(t, 2, today+strings.Replace(upgrade(""), "x/get", `x/get, when: 'has(node.role) && node.role == "PRIMARY"'`, 1))
+	w.says("node-1", func(n *record.Node) { n.UnsafeToStop = "a backup is running" })
+	w.does("-")
+	w.says("node-1", func(n *record.Node) { n.Role, n.UnsafeToStop = record.RolePrimary, "" })
+	w.does("get restart")
+}
+
+func TestACaveatHoldsTheStepThatItIsAboutUntilItsOwnRuleIsOverridden(t *testing.T) {
+	w := maintained(t, 2, today+upgrade(""))
+	w.says("node-1", func(n *record.Node) {
+		n.Upkeep = &record.Upkeep{Caveats: []record.Caveat{{Code: record.CodeDowntime}, {Code: record.CodeUnsupported, Actions: []string{"x/other"}}, {Code: record.CodeDataLoss}}}
+	})
+	w.does("get -")
+	w.heldBy(record.CodeDataLoss)
+	w.apply(override(record.RuleUnsafeToStop, record.RuleSharedMachine))
+	w.apply(policy.Command{Command: record.Command{Verb: record.VerbResume, OverrideLimit: true}})
+	w.does("-")
+	w.apply(override(record.RuleDataLoss))
+	w.does("restart")
+}
+
 func TestADeclaredEffectComesBeforeTheNameOfAnAction(t *testing.T) {
 	w := maintained(t, 1, today+upgrade(""))
 	w.says("node-1", func(n *record.Node) {

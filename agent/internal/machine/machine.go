@@ -17,8 +17,14 @@ import (
 )
 
 // BootID changes with each boot of the machine. It is "" if the kernel does not report it.
+//
+// It is that of the first process, if that may be read. A container that boots has its own, but the sandbox of a unit in it shows the host's.
 var BootID = sync.OnceValue(func() string {
-	text, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	const file = "/proc/sys/kernel/random/boot_id"
+	text, err := os.ReadFile("/proc/1/root" + file)
+	if err != nil {
+		text, _ = os.ReadFile(file)
+	}
 	return strings.TrimSpace(string(text))
 })
 

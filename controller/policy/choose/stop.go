@@ -31,6 +31,16 @@ func AtStop(v *View, n *ledger.Node) bool {
 	})
 }
 
+// FirstSkipped returns where the row of steps begins that a member of a batch has skipped just before its current one.
+func FirstSkipped(v *View, n *ledger.Node) int {
+	entry, steps := n.LastEntry(), v.StageSpec().Steps
+	first := entry.Step
+	for first > 0 && steps[first-1].When != nil && len(stepsRun(n, entry, steps[first-1:first])) == 0 {
+		first--
+	}
+	return first
+}
+
 // StopAsksAll reports whether all agents are asked before such a step. Otherwise the node keys speak for those outside the batch.
 func StopAsksAll(v *View) bool {
 	return len(v.Nodes) <= fewNodes || AsksAll(v) || v.Spec.Maintenance != nil && v.Spec.Maintenance.IsOn().NeedsAllNodes()

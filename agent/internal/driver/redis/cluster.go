@@ -115,7 +115,10 @@ func (r *redis) judgeCluster(ctx context.Context, f *driver.Facts) (missing int,
 	if c.self.firstSlot >= 0 {
 		r.judgeOwner(ctx, c, f)
 	}
-	return len(c.where(func(m *member) bool { return m.primary == owners[0].id && m.down() })), nil
+	shard := c.where(func(m *member) bool { return m.id == owners[0].id || m.primary == owners[0].id })
+	return len(c.where(func(m *member) bool { // one that went down before a failover still follows the old primary
+		return m.down() && slices.ContainsFunc(shard, func(in member) bool { return in.id == m.primary })
+	})), nil
 }
 
 // judgeOwner judges a primary with slots.

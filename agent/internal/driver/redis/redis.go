@@ -114,7 +114,7 @@ func (r *redis) Look(ctx context.Context) (f driver.Facts, err error) {
 	case own.is("cluster_enabled"):
 		missing, err = r.judgeCluster(ctx, &f)
 	case r.sentinel != nil:
-		missing = r.sentinel.judge(ctx, own, primary, &f)
+		missing = r.judgeSentinel(ctx, own, primary, &f)
 	case own.watched:
 		f.Unsupported = "Sentinel watches this server, and the driver has to ask it; set datastore.sentinel"
 	}

@@ -102,6 +102,7 @@ func TestALossOfDataRefusesTheStartUntilItIsOverridden(t *testing.T) {
 	run := f.StartRun(record.RunRequest{Playbook: "later", Cluster: drivertest.ClusterID, Nodes: []string{"redis-1"}})
 	f.AwaitRun(run.ID, "waits for its approval", func(r record.Run) bool { return r.Waiting != nil && r.Waiting.For == record.WaitApproval })
 	l.Must(l.clients[0].ConfigSet(t.Context(), "save", "").Err())
+	f.AwaitNode(l.servers[0], "would lose data", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) == 2 })
 	says(f, 0, "run approve last --stage s --yes")
 	f.AwaitRun(run.ID, "is held", func(r record.Run) bool { return r.Waiting != nil && r.Waiting.Data["code"] == record.CodeDataLoss })
 	says(f, 0, "run get last", "would lose data", "--override data_loss")

@@ -87,8 +87,9 @@ func (g *group) obstacle() error {
 	return nil
 }
 
-// judge adds what Sentinel says about a server. Primary may be nil. It returns how many other replicas are down.
-func (s *sentinel) judge(ctx context.Context, own, primary *server, f *driver.Facts) (missing int) {
+// judgeSentinel adds what Sentinel says about a server. Primary may be nil. It returns how many other replicas are down.
+func (r *redis) judgeSentinel(ctx context.Context, own, primary *server, f *driver.Facts) (missing int) {
+	s := r.sentinel
 	f.Attributes["topology"], f.Companions = "sentinel", []string{s.address}
 	if own.isPrimary() {
 		f.Duty = driver.CanHandOver
@@ -105,7 +106,7 @@ func (s *sentinel) judge(ctx context.Context, own, primary *server, f *driver.Fa
 	}
 	listed := slices.IndexFunc(g.replicas, func(replica fields) bool { return replica["runid"] == own.text("run_id") })
 	switch {
-	case own.isPrimary() && listed >= 0: // it has come back after its failover, or is being promoted: clients do not know it as the primary
+	case own.isPrimary() && (listed >= 0 || r.namesAnother(ctx, g, own)): // it has come back after its failover, or is being promoted: clients do not know it as the primary
 		f.Role, f.Shards[0].Role, f.Shards[0].Lag, f.Duty, f.Loss = "RECOVERING", "RECOVERING", nil, driver.None, ""
 		f.Unwell(wire.StatusUnhealthy, "it takes itself for the primary, but Sentinel names %s", g.address())
 		f.Object("its role is not settled")
@@ -119,6 +120,15 @@ func (s *sentinel) judge(ctx context.Context, own, primary *server, f *driver.Fa
 		f.Duty = driver.CannotHandOver
 	}
 	return len(slices.DeleteFunc(slices.Clone(g.replicas), func(replica fields) bool { return !isDown(replica) }))
+}
+
+// namesAnother reports whether the primary of a group is known to be another process. Sentinel may not have seen this one's start yet.
+func (r *redis) namesAnother(ctx context.Context, g *group, own *server) bool {
+	if g.text("runid") == own.text("run_id") {
+		return false
+	}
+	named, err := readInfo(ctx, r.servers.Get(g.address()))
+	return err == nil && named.text("run_id") != own.text("run_id")
 }
 
 // The notes about a pause of writes.

@@ -112,7 +112,7 @@ wait_for replictl node get e1 --cluster etcd
 echo "not_allowed=$(has 'do not allow restart' replictl run start builtin.restart --cluster etcd --yes)"
 other_node=$(has 'node e1 of cluster etcd' replictl run start builtin.reboot --yes)
 systemctl stop other-agent
-wait_for replictl node forget e1 --cluster etcd --yes
+wait_for replictl node forget e1 --cluster etcd
 systemctl disable -q redis-server
 wait_for node_has 'would not start at boot'
 echo "stays_down_refused=$(has 'systemctl enable redis-server.service' replictl run start builtin.reboot --yes)"
