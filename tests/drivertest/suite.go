@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -267,14 +268,17 @@ func (tr *trial) killPrimary() {
 	})
 }
 
-// awaitWaiting waits until the run says that it waits because of a server.
+var addressKey = regexp.MustCompile(`address: '?([^',]+)`)
+
+// awaitWaiting waits until the run says that it waits because of a server. If it waits for a replica of that server, the reason has only its address.
 func (tr *trial) awaitWaiting(s *Server) {
+	address := addressKey.FindStringSubmatch(s.Datastore)[1]
 	tr.Patience.For(tr.T, "the run waits, and names "+s.Name, func() error {
 		run := tr.Run(tr.run)
 		if run.State.Final() {
 			tr.T.Fatalf("want the run to wait for %s; got %s", s.Name, run.State)
 		}
-		if said, _ := json.Marshal(run.Waiting); !strings.Contains(string(said), s.Name) {
+		if said, _ := json.Marshal(run.Waiting); !strings.Contains(string(said), s.Name) && !strings.Contains(string(said), address) {
 			return fmt.Errorf("it waits for %s", said)
 		}
 		return nil
