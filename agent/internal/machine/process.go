@@ -48,6 +48,15 @@ func Started(pid int) *time.Time {
 	return new(kernelStart().Add(time.Duration(stat.Starttime) * tick))
 }
 
+// StartID returns a text that no other process has had, or "" if there is no such process. Unlike Started, it does not depend on the clock.
+func StartID(pid int) string {
+	stat, err := statOf(pid)
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprintf("%.8s-%d-%d", BootID(), pid, stat.Starttime)
+}
+
 // Program returns the path of a process's program, and whether that file has been replaced since it started.
 func Program(pid int) (path string, replaced bool) {
 	link, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
