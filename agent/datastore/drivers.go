@@ -2,12 +2,14 @@ package datastore
 
 import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/etcd"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis"
 	"github.com/replicante-io/playbooks/agent/internal/driver/service"
 )
 
 // kinds lists the drivers.
 var kinds = []driver.Kind{
+	etcd.Kind,
 	redis.Kind,
 	service.Kind,
 }

@@ -18,6 +18,7 @@ var withoutLimits = []string{"DefaultClient", "DefaultTransport", "Get", "Head",
 
 // ownHTTP may do so, with the reason.
 var ownHTTP = map[string]string{
+	drivers + "etcd":     "it reads /metrics with the TLS settings of the datastore, within the deadline of a look",
 	"internal/transport": "it is the place for it",
 	"internal/failpoint": "internal/transport imports it; it serves tests",
 }

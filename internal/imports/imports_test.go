@@ -37,6 +37,7 @@ var allowed = map[string][]string{
 	"agent/datastore":               {"agent", "agent/internal/apt", drivers + "*", "agent/internal/driver", "agent/internal/machine", "agent/internal/units", "agent/wire", "internal/config", "internal/retry", "internal/spelling", "record"},
 	"agent/internal/apt":            {"agent/internal/units", "internal/retry"},
 	"agent/internal/driver":         {"agent", "agent/internal/units", "agent/wire", "internal/failpoint", "internal/retry", "record"}, // and so each driver
+	drivers + "etcd":                {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
 	"agent/internal/machine":        {"record"},
 	"agent/internal/units":          {"internal/retry"},
 	"agent/wire":                    {},

@@ -1,0 +1,227 @@
+package etcd
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+)
+
+// client asks one member. It uses the gRPC stubs of etcd's client, without the layer above them. That layer logs in before anything else, which
+// needs a quorum, and it waits and tries again if the member is down.
+type client struct {
+	config  driver.Config
+	address string
+	// voters returns the members at which a learner's client can log in. It is nil for a peer.
+	voters  func() []*client
+	session atomic.Pointer[session]
+}
+
+// session is one connection, and so one process of the member.
+type session struct {
+	conn    *grpc.ClientConn
+	token   atomic.Pointer[string] // nil before a login; "" if authentication is off
+	startID string                 // only for Look
+}
+
+// loginError says that the member answers, but wants a login that is not possible now.
+type loginError struct{ cause error }
+
+func (e loginError) Error() string {
+	return fmt.Sprintf("the driver cannot log in, which needs a quorum and a member that has caught up: %s", e.cause)
+}
+
+func (e loginError) Unwrap() error { return e.cause }
+
+func (c *client) connect() (*session, error) {
+	if s := c.session.Load(); s != nil {
+		return s, nil
+	}
+	security := insecure.NewCredentials()
+	if config := c.config.TLSFor(c.address); config != nil {
+		security = credentials.NewTLS(config)
+	}
+	var dialed atomic.Bool
+	conn, err := grpc.NewClient("passthrough:///"+c.address, grpc.WithTransportCredentials(security), grpc.WithIdleTimeout(0),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			if dialed.Swap(true) {
+				return nil, errors.New("the connection has been closed")
+			}
+			return (&net.Dialer{}).DialContext(ctx, driver.Network(c.address), c.address)
+		}))
+	if err != nil {
+		return nil, err
+	}
+	s := &session{conn: conn}
+	if !c.session.CompareAndSwap(nil, s) {
+		_ = conn.Close()
+		return c.connect()
+	}
+	return s, nil
+}
+
+func (c *client) drop(s *session) {
+	if s != nil && c.session.CompareAndSwap(s, nil) {
+		_ = s.conn.Close()
+	}
+}
+
+func (c *client) close() { c.drop(c.session.Load()) }
+
+// send makes a request with the session's token. If the connection is broken, it tries a new one once. All requests are safe to repeat.
+func (c *client) send(ctx context.Context, method string, request, answer any) (s *session, err error) {
+	for range 2 {
+		if s, err = c.connect(); err != nil {
+			return nil, err
+		}
+		asking := ctx
+		if token := s.token.Load(); token != nil && *token != "" {
+			asking = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, *token)
+		}
+		err = s.conn.Invoke(asking, method, request, answer)
+		if own := rpctypes.Error(err); err == nil || errors.As(own, new(rpctypes.EtcdError)) {
+			return s, own
+		}
+		code := status.Code(err)
+		err = errors.New(status.Convert(err).Message())
+		if code != codes.Unavailable && code != codes.Canceled && code != codes.DeadlineExceeded {
+			break
+		}
+		c.drop(s)
+		if ctx.Err() != nil || code == codes.DeadlineExceeded {
+			break
+		}
+	}
+	return s, err
+}
+
+// wantsLogin has the errors that a new token may cure. A member forgets its tokens when it restarts, and after five minutes without use.
+var wantsLogin = []error{rpctypes.ErrUserEmpty, rpctypes.ErrInvalidAuthToken, rpctypes.ErrAuthOldRevision, rpctypes.ErrPermissionDenied}
+
+// call makes a request, and logs in only if the member asks for that. A login hashes the password, and is a write to the cluster.
+func (c *client) call(ctx context.Context, method string, request, answer any) (*session, error) {
+	s, err := c.send(ctx, method, request, answer)
+	if c.config.User == "" || !slices.ContainsFunc(wantsLogin, func(want error) bool { return errors.Is(err, want) }) {
+		return s, err
+	}
+	ctx, cancel := driver.PeerContext(ctx) // a member that is behind holds a request until it has applied the login
+	defer cancel()
+	if err := c.logIn(ctx, s); err != nil {
+		return s, err
+	}
+	s, err = c.send(ctx, method, request, answer)
+	if err != nil && expired(ctx) {
+		err = loginError{err}
+	}
+	return s, err
+}
+
+// logIn gives a session a token. A learner refuses logins, but accepts the token of a voter.
+func (c *client) logIn(ctx context.Context, s *session) error {
+	s.token.Store(nil)
+	ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader) // or it waits for one
+	answer := new(pb.AuthenticateResponse)
+	try := func(ctx context.Context, at *client) error {
+		_, err := at.send(ctx, pb.Auth_Authenticate_FullMethodName, &pb.AuthenticateRequest{Name: c.config.User, Password: c.config.Password}, answer)
+		return err
+	}
+	err := try(ctx, c)
+	if isLearners(err) && c.voters != nil {
+		err = anyVoter(ctx, c.voters(), try)
+	}
+	switch {
+	case errors.Is(err, rpctypes.ErrAuthFailed):
+		return err
+	case err != nil && !errors.Is(err, rpctypes.ErrAuthNotEnabled):
+		return loginError{err}
+	}
+	s.token.Store(&answer.Token)
+	return nil
+}
+
+// isLearners reports whether an error is a learner's refusal. The client's table of errors lacks it.
+func isLearners(err error) bool {
+	return err != nil && strings.Contains(err.Error(), rpctypes.ErrorDesc(rpctypes.ErrGRPCNotSupportedForLearner))
+}
+
+// anyVoter tries one voter after the other, until one succeeds or refuses the password. One that hangs leaves time for the next.
+func anyVoter(ctx context.Context, voters []*client, try func(context.Context, *client) error) error {
+	err := errors.New("a learner does not name the other members; write some of them into datastore.options.voters")
+	for _, voter := range voters {
+		asking, cancel := driver.PeerContext(ctx)
+		err = try(asking, voter)
+		cancel()
+		if err == nil || errors.Is(err, rpctypes.ErrAuthFailed) {
+			break
+		}
+	}
+	return err
+}
+
+// expired reports whether the deadline has passed. gRPC may notice that before the context does.
+func expired(ctx context.Context) bool {
+	deadline, bounded := ctx.Deadline()
+	return bounded && !time.Now().Before(deadline)
+}
+
+func (c *client) status(ctx context.Context) (*pb.StatusResponse, *session, error) {
+	answer := new(pb.StatusResponse)
+	s, err := c.call(ctx, pb.Maintenance_Status_FullMethodName, &pb.StatusRequest{}, answer)
+	return answer, s, err
+}
+
+// members returns the list as the member has it, which needs no quorum.
+func (c *client) members(ctx context.Context) ([]*pb.Member, error) {
+	answer := new(pb.MemberListResponse)
+	_, err := c.call(ctx, pb.Cluster_MemberList_FullMethodName, &pb.MemberListRequest{}, answer)
+	return answer.Members, err
+}
+
+// readStartID identifies the member's process, which etcd's API does not. It prefers the kernel's answer: the start time among the metrics
+// moves when the clock is set, and a member may serve them at another address.
+func (c *client) readStartID(ctx context.Context) (string, error) {
+	pid, _ := machine.Listener(c.address) // 0 has no id
+	if id := machine.StartID(pid); id != "" {
+		return id, nil
+	}
+	id, err := c.readStartTime(ctx)
+	if err != nil {
+		return "", fmt.Errorf("the agent sees neither its process nor its metrics: %w", err)
+	}
+	return id, nil
+}
+
+func (c *client) readStartTime(ctx context.Context) (string, error) {
+	transport := &http.Transport{DisableKeepAlives: true, // Dial begins with TLS if that is on
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return c.config.Dial(ctx, c.address) }}
+	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/metrics", nil) // all of it is constant
+	answer, err := transport.RoundTrip(request)
+	if err != nil {
+		return "", err
+	}
+	defer answer.Body.Close()
+	for lines := bufio.NewScanner(answer.Body); lines.Scan(); {
+		if started, found := strings.CutPrefix(lines.Text(), "process_start_time_seconds "); found {
+			return started, nil
+		}
+	}
+	return "", fmt.Errorf("/metrics has no start time (%s)", answer.Status)
+}
