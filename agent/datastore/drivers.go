@@ -3,6 +3,7 @@ package datastore
 import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/etcd"
+	"github.com/replicante-io/playbooks/agent/internal/driver/postgresql"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis"
 	"github.com/replicante-io/playbooks/agent/internal/driver/service"
 )
@@ -10,6 +11,7 @@ import (
 // kinds lists the drivers.
 var kinds = []driver.Kind{
 	etcd.Kind,
+	postgresql.Kind,
 	redis.Kind,
 	service.Kind,
 }

@@ -1,0 +1,87 @@
+// Package looktest lets a test ask a driver directly, without an agent or a control plane.
+package looktest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+// Watcher is a driver that is open until the test ends.
+type Watcher struct {
+	driver.Driver
+	t       *testing.T
+	address string
+}
+
+// Open opens a driver.
+func Open(t *testing.T, kind driver.Kind, c driver.Config) Watcher {
+	t.Helper()
+	opened, err := kind.Open(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(opened.Close)
+	return Watcher{opened, t, c.Address}
+}
+
+// Await looks until the facts are as check wants them, and returns them.
+func (w Watcher) Await(what string, check func(driver.Facts) bool) (f driver.Facts) {
+	w.t.Helper()
+	wait.For(w.t, w.address+" "+what, func() (err error) {
+		ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
+		defer cancel()
+		if f, err = w.Look(ctx); err != nil || check(f) {
+			return err
+		}
+		time.Sleep(100 * time.Millisecond) // it only spares the processors
+		return fmt.Errorf("it is %+v", f)
+	})
+	return f
+}
+
+// AwaitStatus waits for a status whose reason has all of these texts.
+func (w Watcher) AwaitStatus(status string, texts ...string) driver.Facts {
+	w.t.Helper()
+	return w.Await(fmt.Sprintf("is %s with %q", status, texts), func(f driver.Facts) bool { return f.Status == status && hasAll(f.Reason, texts) })
+}
+
+// AwaitObjection waits for an objection that has all of these texts.
+func (w Watcher) AwaitObjection(texts ...string) driver.Facts {
+	w.t.Helper()
+	return w.Await(fmt.Sprintf("objects with %q", texts), func(f driver.Facts) bool { return hasAll(f.UnsafeToStop, texts) })
+}
+
+// AwaitRefusal waits until the server is unsupported, for a reason that has all of these texts.
+func (w Watcher) AwaitRefusal(texts ...string) {
+	w.t.Helper()
+	w.Await(fmt.Sprintf("is refused with %q", texts), func(f driver.Facts) bool { return hasAll(f.Unsupported, texts) })
+}
+
+func hasAll(text string, parts []string) bool {
+	return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(text, part) })
+}
+
+// Free reports whether a server is HEALTHY, and nothing speaks against its stop.
+func Free(f driver.Facts) bool {
+	return f.Status == wire.StatusHealthy && f.UnsafeToStop == "" && f.Downtime == ""
+}
+
+// Notes keeps a driver's notes in memory.
+type Notes map[string]string
+
+// Get implements driver.Notes.
+func (n Notes) Get(key string) string { return n[key] }
+
+// Set implements driver.Notes.
+func (n Notes) Set(key, value string) error {
+	n[key] = value
+	return nil
+}

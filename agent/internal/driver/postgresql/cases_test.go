@@ -1,0 +1,314 @@
+//go:build outside
+
+package postgresql
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+const maxLag = time.Second
+
+// inVersions runs a test with a new primary of the oldest version, of Debian's, and of the newest.
+func inVersions(t *testing.T, test func(t *testing.T, l *lab, primary *member)) {
+	for _, version := range []string{"12", "debian", "18"} {
+		t.Run(version, func(t *testing.T) {
+			programs := debian(t)
+			if version != "debian" {
+				programs = conda(t, version)
+			}
+			l := newLab(drivertest.NewLab(t), programs, "")
+			test(t, l, l.members[0])
+		})
+	}
+}
+
+func (m *member) driver() looktest.Watcher {
+	return looktest.Open(m.lab.T, Kind, m.lab.config(m.address, "replicante", drivertest.Password))
+}
+
+func (m *member) write() { m.sql("SET synchronous_commit = local; INSERT INTO public.written VALUES (0)") }
+
+func TestASynchronousStandbyIsKeptWhileAnotherIsAwaited(t *testing.T) {
+	inVersions(t, func(t *testing.T, l *lab, primary *member) {
+		one, two := l.standby(primary.address, false, ""), l.standby(primary.address, true, "")
+		first, top := one.driver(), primary.driver()
+		for _, names := range []string{`"PG-2", "pg-3"`, `FIRST 1 ("pg-3", "pg-2")`, "ANY 1 (*)"} {
+			primary.set("synchronous_standby_names", names)
+			first.Await("may stop", func(f driver.Facts) bool { return looktest.Free(f) && f.Attributes["synchronous"] == true })
+			two.stop()
+			first.AwaitObjection("commits would wait", "3")
+			two.startAgain()
+		}
+
+		first.Await("may stop", looktest.Free)
+		thaw := two.Freeze()
+		primary.write()
+		first.AwaitObjection("commits would wait", "pg-3")
+		top.AwaitObjection("pg-3", "a shutdown would wait")
+		thaw()
+		top.Await("may stop", looktest.Free)
+
+		primary.set("synchronous_standby_names", `2 ("pg-2", "pg-3")`)
+		first.Await("announces downtime", func(f driver.Facts) bool { return f.Downtime != "" && f.UnsafeToStop == "" })
+		one.stop()
+		top.AwaitStatus(wire.StatusUnhealthy, "commits wait")
+	})
+}
+
+func TestASlotShowsAMemberThatIsAway(t *testing.T) {
+	inVersions(t, func(t *testing.T, l *lab, primary *member) {
+		primary.driver().Await("is alone", func(f driver.Facts) bool { return looktest.Free(f) && f.Duty == driver.Alone })
+		one, two := l.standby(primary.address, false, ""), l.standby(primary.address, true, "")
+		two.stop()
+		one.driver().AwaitObjection("last standby", "pg_3")
+		one.stop()
+		primary.driver().Await("has replicas", func(f driver.Facts) bool { return f.Duty == driver.CannotHandOver && f.Attributes["replicas"] == 0 })
+	})
+}
+
+// line passes connections on to an address. Those with a number up to dead pass nothing, and stay open.
+type line struct {
+	address      string
+	opened, dead atomic.Int64
+}
+
+type writerFunc func([]byte) (int, error)
+
+func (w writerFunc) Write(data []byte) (int, error) { return w(data) }
+
+func newLine(l *lab, to string) *line {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	l.Must(err)
+	l.Cleanup(func() { _ = listener.Close() })
+	w := &line{address: listener.Addr().String()}
+	pass := func(number int64, from, to net.Conn) {
+		defer to.Close()
+		_, _ = io.Copy(writerFunc(func(data []byte) (int, error) {
+			for number <= w.dead.Load() && l.Context().Err() == nil {
+				time.Sleep(20 * time.Millisecond)
+			}
+			return to.Write(data)
+		}), from)
+	}
+	go func() {
+		for {
+			near, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			if far, err := net.Dial("tcp", to); err == nil {
+				number := w.opened.Add(1)
+				go pass(number, near, far)
+				go pass(number, far, near)
+			}
+		}
+	}()
+	return w
+}
+
+func TestAStandbyOnADeadLineIsNotHealthy(t *testing.T) {
+	inVersions(t, func(t *testing.T, l *lab, primary *member) {
+		line := newLine(l, primary.address)
+		standby := l.standby(line.address, false, "")
+		seen := standby.driver()
+		seen.Await("is well", looktest.Free)
+
+		line.dead.Store(1 << 30)
+		if f := seen.AwaitStatus(wire.StatusUnhealthy, "cannot be asked"); f.Shards[0].Lag != nil || f.UnsafeToStop == "" {
+			t.Errorf("want no lag, and an objection; got %+v", f)
+		}
+
+		line.dead.Store(line.opened.Load()) // as after a firewall has lost its table
+		primary.write()
+		if f := seen.AwaitStatus(wire.StatusUnhealthy, "behind"); f.Shards[0].Lag.Value < maxLag.Seconds() {
+			t.Errorf("want a lag above max_lag; got %+v", f.Shards[0].Lag)
+		}
+		if f := standby.driver().AwaitStatus(wire.StatusUnhealthy, "not yet applied"); f.Shards[0].Lag != nil {
+			t.Errorf("want a new agent to know no lag; got %+v", f.Shards[0].Lag)
+		}
+		line.dead.Store(0)
+		seen.Await("is well", looktest.Free)
+	})
+}
+
+func TestHalfARecordIsNoLag(t *testing.T) {
+	inVersions(t, func(t *testing.T, l *lab, primary *member) {
+		standby := l.standby(primary.address, false, "")
+		primary.sql("BEGIN") // its connection is kept
+		wait.Until(t, "the log ends in the middle of a record", func() bool {
+			primary.sql("SELECT pg_logical_emit_message(true, 'test', repeat('x', 30000))")
+			time.Sleep(time.Second) // for the writer of the log
+			return standby.sql("SELECT pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn()") == "t"
+		})
+		if f, err := standby.driver().Look(t.Context()); err != nil || f.Status != wire.StatusHealthy {
+			t.Errorf("want it HEALTHY; got %+v, %v", f, err)
+		}
+	})
+}
+
+func TestADelayIsNoLagButAPauseIs(t *testing.T) {
+	inVersions(t, func(t *testing.T, l *lab, primary *member) {
+		standby := l.standby(primary.address, false, "recovery_min_apply_delay = 1h")
+		primary.write()
+		delayed := func(f driver.Facts) bool { return looktest.Free(f) && f.Shards[0].Lag.Value >= 3600 }
+		standby.driver().Await("is well, an hour behind", delayed)
+		standby.stop()
+		standby.startAgain()
+		standby.driver().Await("is well after a restart", delayed)
+
+		standby.set("recovery_min_apply_delay", "0")
+		standby.stop()
+		standby.startAgain()
+		seen := standby.driver()
+		seen.Await("is well", looktest.Free)
+		standby.sql("SELECT pg_wal_replay_pause()")
+		primary.write()
+		primary.write()
+		seen.AwaitStatus(wire.StatusUnhealthy, "primary")
+		seen.AwaitObjection("paused its replay")
+	})
+}
+
+func TestAStandbyObjectsWhileItsPrimaryIsDown(t *testing.T) {
+	inVersions(t, func(t *testing.T, l *lab, primary *member) {
+		seen := l.standby(l.standby(primary.address, false, "").address, false, "").driver()
+		seen.Await("knows the primary", func(f driver.Facts) bool { return looktest.Free(f) && f.Attributes["primary"] == primary.address })
+		primary.stop()
+		primary.startAgain()
+		if f, err := seen.Look(t.Context()); err != nil || f.UnsafeToStop != "" {
+			t.Errorf("want a stale connection to cause no objection; got %+v, %v", f, err)
+		}
+		primary.Kill()
+		seen.AwaitObjection("primary does not answer")
+		if f := l.members[1].driver().AwaitStatus(wire.StatusUnhealthy, primary.address); strings.Contains(fmt.Sprint(f), adminPassword) {
+			t.Errorf("want no password; got %+v", f)
+		}
+	})
+}
+
+func TestABaseBackupAndPendingSettingsAreSeen(t *testing.T) {
+	inVersions(t, func(t *testing.T, l *lab, primary *member) {
+		seen := primary.driver()
+		slow := l.program("pg_basebackup", "-d", conninfoOf(primary.address), "-D", l.Dir+"/backup", "-X", "none", "-c", "fast", "-r", "32k")
+		backup := testenv.NewProgram(t, l.Dir+"/backup.log", slow[0], slow[1:]...)
+		seen.AwaitObjection("base backup")
+		backup.Kill()
+		seen.Await("is alone", func(f driver.Facts) bool { return looktest.Free(f) && f.Duty == driver.Alone })
+
+		primary.set("shared_preload_libraries", "pg_stat_statements")
+		seen.Await("needs a restart", func(f driver.Facts) bool { return strings.Contains(f.PendingRestart, "shared_preload_libraries") })
+		l.Must(seen.Prepare(t.Context(), looktest.Notes{})) // also without the right to a checkpoint
+	})
+}
+
+func TestASecondPrimaryIsFoundAfterARestart(t *testing.T) {
+	in := drivertest.NewLab(t)
+	port := in.Port()
+	l := newLabAt(in, debian(t), fmt.Sprintf("127.0.0.2:%d", port), "") // its standby comes from 127.0.0.1, and has the same port
+	primary := l.members[0]
+	standby := l.standbyAt(fmt.Sprintf("127.0.0.1:%d", port), primary.address, true, "")
+	top, notes := primary.driver(), looktest.Notes{}
+	itsConfig := l.config(primary.address, "replicante", drivertest.Password)
+	itsConfig.Address = standby.address
+	below, itsNotes := looktest.Open(t, Kind, itsConfig), looktest.Notes{}
+	below.Await("is well", looktest.Free)
+	l.Must(top.Prepare(t.Context(), notes))
+	l.Must(below.Prepare(t.Context(), itsNotes))
+	primary.stop()
+	primary.startAgain()
+	wait.For(t, "it is the only primary", func() error { return top.Finish(t.Context(), notes) })
+
+	standby.stop()
+	standby.remove("standby.signal")
+	standby.startAgain()
+	for _, err := range []error{top.Finish(t.Context(), notes), below.Finish(t.Context(), itsNotes)} {
+		if err == nil || !strings.Contains(err.Error(), "is a primary too") {
+			t.Errorf("want both to name the other primary; got %v", err)
+		}
+	}
+	primary.stop()
+	if err := below.Finish(t.Context(), itsNotes); err == nil || !strings.Contains(err.Error(), "it was a standby") {
+		t.Errorf("want a standby that has become a primary not to pass; got %v", err)
+	}
+}
+
+func TestAServerThatStartsOrStopsHasNoWrongPassword(t *testing.T) {
+	l := newLab(drivertest.NewLab(t), debian(t), "")
+	primary := l.members[0]
+	standby := l.standby(primary.address, false, "")
+	thaw := standby.Freeze() // the shutdown waits for it
+	primary.write()
+	l.Command(l.program("pg_ctl", "stop", "-W", "-D", primary.data)...)
+	primary.driver().AwaitStatus(wire.StatusUnavailable, "shutting down")
+	thaw()
+	primary.stop()
+	primary.startAgain()
+
+	standby.stop() // it becomes a copy without the log that would make it consistent
+	l.Command(l.program("pg_basebackup", "-d", conninfoOf(primary.address), "-D", l.Dir+"/copy", "-X", "none", "-c", "fast", "-N", "-R")...)
+	l.Command("cp", "-a", standby.data+"/postgresql.conf", l.Dir+"/copy/")
+	primary.stop()
+	standby.Command = l.program("postgres", "-D", l.Dir+"/copy")
+	l.Must(standby.Start())
+	if f := standby.driver().AwaitStatus(wire.StatusJoining, "the database system"); f.UnsafeToStop == "" {
+		t.Errorf("want an objection; got %+v", f)
+	}
+}
+
+func TestWhatTheDriverDoesNotKnowIsRefused(t *testing.T) {
+	refused := func(m *member, text string) {
+		m.lab.Helper()
+		m.driver().AwaitRefusal(text)
+	}
+	t.Run("version 10", func(t *testing.T) { refused(newLab(drivertest.NewLab(t), conda(t, "10"), "").members[0], "needs 12") })
+	t.Run("repmgr", func(t *testing.T) {
+		programs := debian(t)
+		testenv.Program(t, "repmgr", filepath.Join(programs, "repmgrd"))
+		refused(newLab(drivertest.NewLab(t), programs, "shared_preload_libraries = 'repmgr'").members[0], "repmgr")
+	})
+	t.Run("no streaming", func(t *testing.T) {
+		l := newLab(drivertest.NewLab(t), debian(t), "")
+		standby := l.standby(l.members[0].address, false, "")
+		standby.set("primary_conninfo", "")
+		refused(standby, "only streaming")
+		standby.set("hot_standby", "off")
+		standby.stop()
+		l.Must(standby.Start())
+		refused(standby, "hot_standby")
+	})
+}
+
+func TestOnlyTheFileSaysHowToLogIn(t *testing.T) {
+	l := newLab(drivertest.NewLab(t), debian(t), "")
+	primary := l.members[0]
+	for name, value := range map[string]string{"PGPASSWORD": drivertest.Password, "PGOPTIONS": "-c wrong=1", "PGSSLROOTCERT": "system",
+		"PGDATABASE": "wrong", "PGTARGETSESSIONATTRS": "standby", "PGREQUIREAUTH": "md5"} {
+		t.Setenv(name, value)
+	}
+	_, port, _ := strings.Cut(primary.address, ":")
+	looktest.Open(t, Kind, l.config(joinAddress(primary.data, port), "replicante", drivertest.Password)).Await("answers at its socket", looktest.Free)
+	fails := func(password, text string) {
+		t.Helper()
+		if _, err := looktest.Open(t, Kind, l.config(primary.address, "replicante", password)).Look(context.Background()); err == nil || !strings.Contains(err.Error(), text) {
+			t.Errorf("want an error with %q; got %v", text, err)
+		}
+	}
+	fails("", "password")
+	primary.sql("REVOKE pg_read_all_stats FROM replicante")
+	fails(drivertest.Password, "pg_read_all_stats")
+}

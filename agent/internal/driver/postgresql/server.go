@@ -1,0 +1,164 @@
+package postgresql
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// question reads a server in one round trip. Positions are bytes of the write-ahead log. Views are read through JSON where their columns
+// depend on the version.
+const question = `SELECT json_build_object(
+ 'Version', split_part(current_setting('server_version'), ' ', 1), 'Major', current_setting('server_version_num')::int / 10000,
+ 'Allowed', pg_has_role('pg_read_all_stats', 'usage') AND pg_has_role('pg_read_all_settings', 'usage'),
+ 'System', (SELECT system_identifier::text FROM pg_control_system()),
+ 'Started', extract(epoch FROM pg_postmaster_start_time())::text, 'Uptime', extract(epoch FROM now() - pg_postmaster_start_time()),
+ 'Standby', standby,
+ 'Flushed', CASE WHEN standby THEN greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) ELSE pg_current_wal_flush_lsn() END - '0/0',
+ 'Timeline', CASE WHEN NOT standby THEN ('x' || left(pg_walfile_name(pg_current_wal_flush_lsn()), 8))::bit(32)::int END,
+ 'Replayed', pg_last_wal_replay_lsn() - '0/0', 'ReplayedAge', extract(epoch FROM now() - pg_last_xact_replay_timestamp()),
+ 'Paused', CASE WHEN standby THEN pg_is_wal_replay_paused() END,
+ 'Waits', (SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'startup'),
+ 'Receiver', (SELECT to_jsonb(r) - 'conninfo' FROM pg_stat_wal_receiver r WHERE status = 'streaming'),
+ 'Senders', (SELECT json_agg(json_build_object('PID', pid, 'Name', r.application_name, 'State', r.state, 'Priority', sync_priority,
+   'Host', coalesce(r.client_hostname, host(r.client_addr)), 'Flushed', flush_lsn - '0/0', 'Replays', replay_lsn IS NOT NULL AND datid IS NULL) ORDER BY pid)
+   FROM pg_stat_replication r JOIN pg_stat_activity USING (pid)),
+ 'Slots', (SELECT json_agg(json_build_object('Name', slot_name, 'PID', active_pid) ORDER BY slot_name)
+   FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT temporary AND restart_lsn IS NOT NULL),
+ 'Patroni', EXISTS (SELECT FROM pg_stat_activity WHERE application_name IN ('Patroni', 'Patroni heartbeat')) OR given = 4,
+ 'AutoFailover', EXISTS (SELECT FROM pg_roles WHERE rolname = 'pgautofailover_replicator'),
+ 'Settings', settings, 'Pending', pending)
+FROM pg_is_in_recovery() standby, (SELECT
+ json_object_agg(name, setting) FILTER (WHERE name IN ('port', 'cluster_name', 'primary_conninfo', 'recovery_min_apply_delay',
+   'shared_preload_libraries', 'synchronous_standby_names')) settings,
+ string_agg(name, ', ' ORDER BY name) FILTER (WHERE pending_restart) pending,
+ count(*) FILTER (WHERE source = 'command line' AND name IN ('cluster_name', 'max_prepared_transactions', 'track_commit_timestamp', 'wal_log_hints')) given
+ FROM pg_settings) s`
+
+// oldest is the first version whose replication is configured by settings.
+const oldest = 12
+
+// server is what a server says about itself.
+type server struct {
+	Version, Started string
+	Major            int
+	Uptime           float64 // seconds
+	Allowed          bool    // without the rights, the views have empty rows
+	System           string  // the same for all copies of one database
+	Standby          bool
+	Flushed          int64 // on a standby: received
+	Timeline         int   // of a primary
+
+	Replayed    int64
+	ReplayedAge *float64 // seconds since the last replayed commit was made
+	Paused      bool
+	Waits       string // what replay waits for
+	Receiver    *receiver
+
+	Senders []sender
+	Slots   []slot
+	// Patroni is known by its connection. If it is down, it is known by the settings that it has put on the server's command line.
+	Patroni, AutoFailover bool
+	Settings              map[string]string
+	Pending               string
+
+	address  string
+	conninfo conninfo
+}
+
+// receiver is the stream into a standby.
+type receiver struct {
+	Host     string `json:"sender_host"`
+	Port     int    `json:"sender_port"`
+	Slot     string `json:"slot_name"`
+	Timeline int    `json:"received_tli"`
+}
+
+// sender is a stream out of a server.
+type sender struct {
+	PID               int
+	Name, State, Host string
+	Priority          int // above 0 if synchronous_standby_names matches it
+	Flushed           int64
+	Replays           bool // it goes to a standby, and not to a subscriber or an archive
+}
+
+func (s sender) String() string { return s.Name + " (" + cmp.Or(s.Host, "local") + ")" }
+
+// slot is a physical slot that has been used, and still has its log.
+type slot struct {
+	Name string
+	PID  int // 0: its member is away
+}
+
+func readServer(ctx context.Context, c *client) (*server, error) {
+	answer, err := c.run(ctx, question)
+	if err != nil {
+		return nil, err
+	}
+	s := &server{address: c.address}
+	if err := json.Unmarshal(answer, s); err != nil {
+		return nil, fmt.Errorf("read its answer: %w", err)
+	}
+	if !s.Allowed {
+		return nil, errors.New("the user needs the roles pg_read_all_stats and pg_read_all_settings")
+	}
+	s.conninfo = parseConninfo(s.Settings["primary_conninfo"])
+	return s, nil
+}
+
+// unsupported returns why the driver must leave the server alone, or "".
+func (s *server) unsupported() string {
+	const byHand = "; use the driver service, with a probe and the commands of that tool in datastore.replace"
+	libraries := strings.FieldsFunc(s.Settings["shared_preload_libraries"], func(r rune) bool { return strings.ContainsRune(`, "/.`, r) })
+	switch {
+	case s.Patroni:
+		return "Patroni runs this server; use the driver patroni, with the address of its REST API"
+	case slices.Contains(libraries, "repmgr"):
+		return "the server has loaded repmgr, whose daemon may take a restart for a failure" + byHand
+	case s.AutoFailover:
+		return "pg_auto_failover runs this server" + byHand
+	case s.Major < oldest:
+		return fmt.Sprintf("this is PostgreSQL %s, and the driver needs %d or newer; use postgresql-probe", s.Version, oldest)
+	case s.Standby && s.Settings["primary_conninfo"] == "":
+		return "it is in recovery without primary_conninfo, and the driver knows only streaming replication"
+	}
+	for _, name := range []string{"citus", "bdr", "spock"} {
+		if slices.Contains(libraries, name) {
+			return "the server has loaded " + name + ", and the driver knows only one primary with its standbys"
+		}
+	}
+	return ""
+}
+
+// upstreams returns the address from which a standby streams, or else those that it tries.
+func (s *server) upstreams() []string {
+	if s.Receiver != nil && s.Receiver.Host != "" {
+		return []string{joinAddress(s.Receiver.Host, strconv.Itoa(s.Receiver.Port))}
+	}
+	return s.conninfo.addresses
+}
+
+// name returns the name of a standby in pg_stat_replication.
+func (s *server) name() string {
+	return cmp.Or(s.conninfo.application, s.Settings["cluster_name"], "walreceiver")
+}
+
+// is reports whether two answers come from the same process.
+func (s *server) is(other *server) bool {
+	return s.System == other.System && s.Started == other.Started
+}
+
+// standbys returns the senders that go to a standby.
+func (s *server) standbys() []sender {
+	return slices.DeleteFunc(slices.Clone(s.Senders), func(to sender) bool { return !to.Replays })
+}
+
+func (s *server) synchronous() standbyNames {
+	return parseStandbyNames(s.Settings["synchronous_standby_names"])
+}

@@ -1,0 +1,77 @@
+package postgresql
+
+import (
+	"cmp"
+	"net"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// conninfo is what the driver needs of primary_conninfo. That may hold a password, so nothing else of it is kept.
+type conninfo struct {
+	addresses   []string
+	application string
+}
+
+var (
+	keywordValue = regexp.MustCompile(`(\w+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^\s\\]|\\.)*))`)
+	escaped      = regexp.MustCompile(`\\(.)`)
+	uriParts     = regexp.MustCompile(`^postgres(?:ql)?://(?:[^@/]*@)?([^/?]*)[^?]*\??(.*)`)
+)
+
+// parseConninfo reads both forms of a connection string. It has no addresses if it leaves the host to the server's environment.
+func parseConninfo(text string) conninfo {
+	values := url.Values{}
+	if parts := uriParts.FindStringSubmatch(text); parts != nil {
+		var hosts, ports []string
+		for address := range strings.SplitSeq(parts[1], ",") {
+			host, port, err := net.SplitHostPort(address)
+			if err != nil {
+				host = strings.Trim(address, "[]")
+			}
+			host, _ = url.PathUnescape(host)
+			hosts, ports = append(hosts, host), append(ports, port)
+		}
+		values, _ = url.ParseQuery(parts[2]) // it keeps what it can read
+		values.Add("host", strings.Join(hosts, ","))
+		values.Add("port", strings.Join(ports, ","))
+	} else {
+		for _, pair := range keywordValue.FindAllStringSubmatch(text, -1) {
+			values.Set(pair[1], escaped.ReplaceAllString(pair[2]+pair[3], "$1"))
+		}
+	}
+	c := conninfo{application: values.Get("application_name")}
+	ports := strings.Split(values.Get("port"), ",")
+	for i, host := range strings.Split(cmp.Or(values.Get("host"), values.Get("hostaddr")), ",") {
+		if host != "" {
+			c.addresses = append(c.addresses, joinAddress(host, cmp.Or(ports[min(i, len(ports)-1)], "5432")))
+		}
+	}
+	return c
+}
+
+// standbyNames is synchronous_standby_names. FIRST and ANY differ in who confirms a commit, but not in how many must be there.
+type standbyNames struct {
+	needed int
+	names  []string // "*" matches all
+}
+
+var (
+	counted     = regexp.MustCompile(`(?is)^\s*(?:first|any)?\s*(\d+)\s*\((.*)\)\s*$`)
+	standbyName = regexp.MustCompile(`"((?:[^"]|"")*)"|([^\s,"]+)`)
+)
+
+// parseStandbyNames reads a value that the server has accepted.
+func parseStandbyNames(text string) (s standbyNames) {
+	if parts := counted.FindStringSubmatch(text); parts != nil {
+		s.needed, _ = strconv.Atoi(parts[1])
+		text = parts[2]
+	}
+	for _, name := range standbyName.FindAllStringSubmatch(text, -1) {
+		s.names = append(s.names, strings.ReplaceAll(name[1], `""`, `"`)+name[2])
+		s.needed = max(s.needed, 1)
+	}
+	return s
+}

@@ -1,0 +1,31 @@
+//go:build outside
+
+package postgresql
+
+import (
+	"testing"
+
+	"github.com/replicante-io/playbooks/tests/drivertest"
+)
+
+func TestPostgreSQLIsRestartedWithoutALoss(t *testing.T) {
+	programs := debian(t)
+	for _, topology := range []drivertest.Topology{
+		{Name: "cascade", Start: func(in *drivertest.Lab) drivertest.Cluster {
+			l := newLab(in, programs, "")
+			l.standby(l.standby(l.members[0].address, true, "").address, true, "")
+			return l.withAgents(", primary: in_place")
+		}},
+		{Name: "synchronous", Start: func(in *drivertest.Lab) drivertest.Cluster {
+			l := newLab(in, programs, `synchronous_standby_names = 'ANY 1 ("pg-2", "pg-3")'`)
+			l.standby(l.members[0].address, true, "")
+			l.standby(l.members[0].address, true, "")
+			return l.withAgents(", primary: in_place")
+		}},
+	} {
+		t.Run(topology.Name, func(t *testing.T) {
+			topology.Name = "PostgreSQL " + topology.Name
+			drivertest.Run(t, topology)
+		})
+	}
+}
