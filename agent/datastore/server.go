@@ -187,7 +187,7 @@ func (s *server) unavailable() driver.Facts {
 
 // refuses reports whether nothing listens at the server's address. Only that proves that it is down: a wrong password does not.
 func (s *server) refuses(ctx context.Context) bool {
-	if s.kind.Address == "" {
+	if s.kind.Address == "" || s.kind.Manager {
 		return false
 	}
 	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, driver.Network(s.config.Address), s.config.Address)

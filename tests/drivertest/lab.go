@@ -34,6 +34,8 @@ type Topology struct {
 	FailsOver bool
 	// HandOverPoints is how often one hand-over passes failpoint.HandingOver. The agent is killed at each. With 0, it is killed at a restart.
 	HandOverPoints int
+	// HandOverRestarts is true if the datastore cannot demote a primary without starting it again. That start comes on top of the run's.
+	HandOverRestarts bool
 }
 
 // Cluster is a running datastore, as its clients see it.

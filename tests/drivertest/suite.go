@@ -204,7 +204,11 @@ func (tr *trial) undisturbed(playbook string) {
 	tr.finish(never)
 	restarts := tr.restarts()
 	for name := range tr.Agents {
-		if restarts[name] != 1 || len(seen[name]) != 1 {
+		most := 1
+		if tr.topology.HandOverRestarts && slices.Contains(tr.primaries, tr.Server(name)) {
+			most = 2
+		}
+		if restarts[name] != 1 || len(seen[name]) == 0 || len(seen[name]) > most {
 			tr.T.Errorf("want %s restarted once; got %d actions and %d starts", name, restarts[name], len(seen[name]))
 		}
 	}

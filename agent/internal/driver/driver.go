@@ -103,6 +103,8 @@ type Kind struct {
 	Options []string
 	// Restarts is true if its Driver is a Restarter.
 	Restarts bool
+	// Manager is true if the address is that of a manager, without which the server may still serve. Look then has to tell whether it is down.
+	Manager bool
 	// Rights returns the commands that give a user the least rights that the driver needs. They have PASSWORD for the password.
 	Rights func(c Config) string
 	// Open checks the configuration, and returns a driver that has not connected yet. It is called again if a password or a certificate changes.
