@@ -51,7 +51,6 @@ start_server() {
   until_true 60 answers || fail "$name does not answer on port $port; see $server/postgresql.log"
 }
 
-# connect_to HOST PORT writes which server this one is a replica of, where pg_rewind and pg_basebackup do not touch it.
-connect_to() {
-  echo "primary_conninfo = 'host=$1 port=$2 user=postgres application_name=$name'" >"$server/conf.d/primary.conf"
-}
+# conninfo HOST PORT prints the primary_conninfo that makes this server a replica of that one. It belongs into postgresql.auto.conf: that
+# wins over all other files, and "pg_basebackup -R" writes it there.
+conninfo() { echo "host=$1 port=$2 user=postgres application_name=$name"; }

@@ -14,13 +14,12 @@ DIR=$(cd "$DIR" && pwd)
 for number in 1 2 3; do
   server=$DIR/pg-$number
   [ ! -e "$server" ] || continue
-  mkdir -p "$server/conf.d"
+  mkdir "$server"
   mkfifo "$server/requests"
   [ "$(id -u)" != 0 ] || chown postgres "$server"
   cat >"$server/postgresql.conf" <<CONF
 data_directory = '$server/data'
 hba_file = '$server/pg_hba.conf'
-include_dir = 'conf.d'                               # primary.conf: whose replica it is
 listen_addresses = '127.0.0.1'
 port = $(word $number "$PORTS")
 unix_socket_directories = ''
