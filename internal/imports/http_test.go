@@ -19,6 +19,7 @@ var withoutLimits = []string{"DefaultClient", "DefaultTransport", "Get", "Head",
 // ownHTTP may do so, with the reason.
 var ownHTTP = map[string]string{
 	drivers + "etcd":     "it reads /metrics with the TLS settings of the datastore, within the deadline of a look",
+	drivers + "patroni":  "it calls the REST API with the TLS settings of the datastore, within the deadline of a look or an action",
 	"internal/transport": "it is the place for it",
 	"internal/failpoint": "internal/transport imports it; it serves tests",
 }

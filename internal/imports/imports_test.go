@@ -38,6 +38,7 @@ var allowed = map[string][]string{
 	"agent/internal/apt":            {"agent/internal/units", "internal/retry"},
 	"agent/internal/driver":         {"agent", "agent/internal/units", "agent/wire", "internal/failpoint", "internal/retry", "record"}, // and so each driver
 	drivers + "etcd":                {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
+	drivers + "patroni":             {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
 	drivers + "looktest":            {"agent/internal/driver", "agent/wire", "tests/wait"},
 	"agent/internal/machine":        {"record"},
 	"agent/internal/units":          {"internal/retry"},
@@ -277,10 +278,12 @@ func TestNoImportRunsUpward(t *testing.T) {
 }
 
 func TestWhatOnlyTestsUseStandsUnderTests(t *testing.T) {
+	const looktest = drivers + "looktest" // Go does not let a package under tests import a driver
 	for _, p := range list(t, "./...") {
 		path := strings.TrimPrefix(p.ImportPath, module)
 		for _, imported := range p.Imports {
-			if (imported == "testing" || imported == module+"cmd/cmdtest" || strings.HasPrefix(imported, module+"tests/")) && !under(path, []string{"tests"}) {
+			forTests := imported == "testing" || imported == module+"cmd/cmdtest" || imported == module+looktest || strings.HasPrefix(imported, module+"tests/")
+			if forTests && !under(path, []string{"tests", looktest}) {
 				t.Errorf("%s imports %s outside its tests", path, imported)
 			}
 		}

@@ -41,7 +41,9 @@ func (m *member) driver() looktest.Watcher {
 	return looktest.Open(m.lab.T, Kind, m.lab.config(m.address, "replicante", drivertest.Password))
 }
 
-func (m *member) write() { m.sql("SET synchronous_commit = local; INSERT INTO public.written VALUES (0)") }
+func (m *member) write() {
+	m.sql("SET synchronous_commit = local; INSERT INTO public.written VALUES (0)")
+}
 
 func TestASynchronousStandbyIsKeptWhileAnotherIsAwaited(t *testing.T) {
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {

@@ -66,8 +66,8 @@ func (p *postgresql) Look(ctx context.Context) (f driver.Facts, err error) {
 	if err != nil {
 		return f, err
 	}
-	if f.Unsupported = own.unsupported(); f.Unsupported != "" {
-		return f, nil
+	if why := own.unsupported(); why != "" {
+		return driver.Facts{Unsupported: why}, nil
 	}
 	f.Info = agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StartID: own.Started, StoreID: p.config.Address, StoreVersion: own.Version,
 		Shards:     []agent.Shard{{ID: cmp.Or(p.config.Options["shard"], "data")}},

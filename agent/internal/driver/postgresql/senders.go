@@ -1,6 +1,7 @@
 package postgresql
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -46,9 +47,7 @@ func (p *postgresql) judgePrimary(ctx context.Context, own *server, asked time.T
 func (p *postgresql) sortSenders(ctx context.Context, primary *server, asked time.Time, senders []sender) (well, behind []sender) {
 	trails := map[int]*driver.Trail[int64]{}
 	for _, to := range senders {
-		if trails[to.PID] = p.senderTrails[to.PID]; trails[to.PID] == nil {
-			trails[to.PID] = new(driver.Trail[int64])
-		}
+		trails[to.PID] = cmp.Or(p.senderTrails[to.PID], new(driver.Trail[int64]))
 	}
 	p.senderTrails = trails
 	keepsUp := driver.Each(senders, func(to sender) bool {

@@ -59,7 +59,8 @@ func (p *postgresql) chainAbove(ctx context.Context, standby *server) (chain []*
 		if standby, err = p.upstreamOf(ctx, standby); err != nil {
 			return nil, err
 		}
-		if chain = append(chain, standby); !standby.Standby {
+		chain = append(chain, standby)
+		if !standby.Standby {
 			return chain, nil
 		}
 	}
