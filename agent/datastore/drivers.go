@@ -3,6 +3,7 @@ package datastore
 import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/etcd"
+	"github.com/replicante-io/playbooks/agent/internal/driver/mongodb"
 	"github.com/replicante-io/playbooks/agent/internal/driver/postgresql"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis"
 	"github.com/replicante-io/playbooks/agent/internal/driver/service"
@@ -12,6 +13,7 @@ import (
 var kinds = []driver.Kind{
 	etcd.Kind,
 	postgresql.Kind,
+	mongodb.Kind,
 	redis.Kind,
 	service.Kind,
 }

@@ -1,0 +1,119 @@
+package mongodb
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/event"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+)
+
+// The codes of MongoDB's errors that tell the state of a member.
+const (
+	codeRemoved      = 93 // InvalidReplicaSetConfig
+	codeNoConfig     = 94 // NotYetInitialized
+	codeNotSecondary = 95
+	codeTooSlow      = 262 // ExceededTimeLimit
+)
+
+func hasCode(err error, codes ...int32) bool {
+	var refusal mongo.CommandError
+	return errors.As(err, &refusal) && slices.Contains(codes, refusal.Code)
+}
+
+// client runs commands on one server. MongoDB's own client waits for a server that is down, and remembers failures; this one does neither.
+type client struct {
+	config  driver.Config
+	address string
+	login   bool
+	session atomic.Pointer[session]
+}
+
+// session is a client of MongoDB until its first failure.
+type session struct {
+	client *mongo.Client
+	alive  context.Context // its cause is why the server could not be reached
+	fail   context.CancelCauseFunc
+}
+
+func (c *client) connect() (s *session, fresh bool, err error) {
+	if kept := c.session.Load(); kept != nil {
+		return kept, false, nil
+	}
+	s = new(session)
+	s.alive, s.fail = context.WithCancelCause(context.Background())
+	settings := options.Client().SetHosts([]string{c.address}).SetDirect(true).SetAppName("repliagent").
+		SetServerMonitoringMode(options.ServerMonitoringModePoll).SetHeartbeatInterval(time.Minute).
+		SetServerMonitor(&event.ServerMonitor{ServerHeartbeatFailed: func(e *event.ServerHeartbeatFailedEvent) { s.fail(e.Failure) }})
+	if config := c.config.TLSFor(c.address); config != nil {
+		settings.SetTLSConfig(config).SetDisableOCSPEndpointCheck(true)
+	}
+	if c.login && c.config.User != "" {
+		settings.SetAuth(options.Credential{AuthSource: authSource(c.config), Username: c.config.User, Password: c.config.Password})
+	}
+	if s.client, err = mongo.Connect(settings); err != nil {
+		return nil, false, err
+	}
+	if !c.session.CompareAndSwap(nil, s) {
+		s.close()
+		return c.connect()
+	}
+	return s, true, nil
+}
+
+func authSource(c driver.Config) string { return cmp.Or(c.Options["auth_source"], "admin") }
+
+func (s *session) close() {
+	s.fail(errors.New("the connection has been closed"))
+	_ = s.client.Disconnect(s.alive) // with a context that has ended, it waits for nothing
+}
+
+func (c *client) drop(s *session) {
+	if s != nil && c.session.CompareAndSwap(s, nil) {
+		s.close()
+	}
+}
+
+func (c *client) close() { c.drop(c.session.Load()) }
+
+// run runs a command, and decodes its answer unless that is nil. If an earlier connection fails, it tries a new one: all commands are safe to repeat.
+func (c *client) run(ctx context.Context, answer any, name string, value any, more ...bson.E) error {
+	for again := true; ; again = false {
+		s, fresh, err := c.connect()
+		if err != nil {
+			return err
+		}
+		err = s.run(ctx, answer, append(bson.D{{Key: name, Value: value}}, more...))
+		if err == nil || hasCode(err, codeRemoved, codeNoConfig, codeNotSecondary, codeTooSlow) {
+			return err
+		}
+		c.drop(s)
+		if fresh || !again || ctx.Err() != nil || mongo.IsTimeout(err) {
+			return err
+		}
+	}
+}
+
+func (s *session) run(ctx context.Context, answer any, command bson.D) error {
+	asking, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.alive, cancel)()
+	result := s.client.Database("admin").RunCommand(asking, command)
+	switch err := result.Err(); {
+	case err != nil && ctx.Err() != nil:
+		return errors.New("no answer in time") // MongoDB's client would describe its whole topology
+	case err != nil:
+		return cmp.Or(context.Cause(s.alive), err)
+	case answer == nil:
+		return nil
+	}
+	return result.Decode(answer)
+}

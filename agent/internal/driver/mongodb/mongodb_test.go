@@ -1,0 +1,275 @@
+//go:build outside
+
+package mongodb
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+func TestMongoDBIsRestartedWithoutALoss(t *testing.T) {
+	delayed := bson.M{"priority": 0, "votes": 0, "hidden": true, "secondaryDelaySecs": 30}
+	for _, set := range []struct {
+		name      string
+		elections int
+		members   []bson.M
+	}{
+		{"priorities and a delayed member", 2, []bson.M{{"priority": 2}, nil, nil, delayed}},
+		{"arbiter", 1, []bson.M{nil, nil, arbiter}},
+	} {
+		t.Run(set.name, func(t *testing.T) {
+			drivertest.Run(t, drivertest.Topology{Name: "MongoDB, " + set.name, Elections: set.elections, FailsOver: true, HandOverPoints: 1,
+				Start: func(l *drivertest.Lab) drivertest.Cluster { return replicated(l, set.members...) }})
+		})
+	}
+}
+
+func (l *lab) open(s *drivertest.Server) driver.Driver {
+	d, err := Kind.Open(driver.Config{TLS: l.ClientTLS(), MaxLag: time.Second,
+		Login: driver.Login{Address: l.address(s), User: "replicante", Password: drivertest.Password}})
+	l.Must(err)
+	l.Cleanup(d.Close)
+	return d
+}
+
+func (l *lab) look(d driver.Driver) (driver.Facts, error) {
+	ctx, cancel := context.WithTimeout(l.Context(), 5*time.Second)
+	defer cancel()
+	return d.Look(ctx)
+}
+
+// await looks until the facts are as wanted.
+func (l *lab) await(d driver.Driver, what string, holds func(driver.Facts) bool) (f driver.Facts) {
+	l.Helper()
+	wait.For(l, what, func() (err error) {
+		if f, err = l.look(d); err == nil && !holds(f) {
+			err = fmt.Errorf("the facts are %+v", f)
+		}
+		time.Sleep(100 * time.Millisecond) // it only spares the processors
+		return err
+	})
+	return f
+}
+
+func free(f driver.Facts) bool { return f.Status == wire.StatusHealthy && f.UnsafeToStop == "" }
+
+func leading(f driver.Facts) bool { return free(f) && f.Role == record.RolePrimary }
+
+func objects(text string) func(driver.Facts) bool {
+	return func(f driver.Facts) bool { return strings.Contains(f.UnsafeToStop, text) }
+}
+
+type notes map[string]string
+
+func (n notes) Get(key string) string { return n[key] }
+
+func (n notes) Set(key, value string) error {
+	n[key] = value
+	return nil
+}
+
+func (l *lab) failPoint(s *drivertest.Server, name, mode string) {
+	l.do(s, &root, "configureFailPoint", name, bson.M{"mode": mode})
+}
+
+func TestAMemberWithoutAnAgentCountsForTheMajority(t *testing.T) {
+	l := replicated(drivertest.NewLab(t), nil, bson.M{"priority": 0}, nil)
+	primary, d, sick := l.open(l.Servers[0]), l.open(l.Servers[1]), l.Servers[2]
+	if f := l.await(d, "it may stop", free); f.Downtime != "" || f.Shards[0].MinHealthyCopies != 2 {
+		t.Errorf("want two copies needed, and no downtime; got %+v", f)
+	}
+
+	lift := l.Lag(sick)
+	l.Must(l.Write(t.Context(), 1))
+	l.await(d, "it objects while another lags", objects("majority writes need 2 members, and cannot count on "+l.address(sick)))
+	l.await(primary, "the primary objects too", objects(l.address(sick)))
+	if err := primary.HandOver(t.Context(), notes{}); err == nil || !strings.Contains(err.Error(), l.address(sick)) {
+		t.Errorf("want no hand-over while the only electable member lags; got %v", err)
+	}
+	lift()
+	l.await(d, "it may stop", free)
+
+	thaw := sick.Freeze()
+	if f := l.await(d, "it objects while another hangs", objects("needs 2 votes")); f.Status != wire.StatusHealthy {
+		t.Errorf("want it HEALTHY all the same; got %+v", f)
+	}
+	thaw()
+	ownOfSick := l.open(sick)
+	l.await(ownOfSick, "it is well", free)
+
+	sick.Kill()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := ownOfSick.Look(ctx); err == nil || ctx.Err() != nil {
+		t.Errorf("want an error without waiting; got %v", err)
+	}
+	l.await(d, "it objects while another is down", objects("connection refused"))
+	l.Must(sick.Start())
+	l.await(ownOfSick, "it is well", free)
+	l.await(d, "it may stop", free)
+}
+
+func TestAHigherPriorityTakesTheRoleBackOnlyAfterTheRestart(t *testing.T) {
+	l := replicated(drivertest.NewLab(t), bson.M{"priority": 2}, nil, arbiter)
+	s, ctx := l.Servers[0], t.Context()
+	d := l.open(s)
+	if f := l.await(d, "it leads", leading); !strings.Contains(f.Downtime, "w: majority") {
+		t.Errorf("want downtime for majority writes; got %+v", f)
+	}
+	if f := l.await(l.open(l.Servers[2]), "the arbiter may stop", free); f.Role != roleArbiter || f.Downtime != "" || f.Shards[0].Lag != nil {
+		t.Errorf("want an arbiter without downtime or lag; got %+v", f)
+	}
+	staysSecondary := func() {
+		t.Helper()
+		before, _ := l.Elections(ctx)
+		time.Sleep(2 * electionTimeout) // nothing may happen
+		if now, _ := l.Elections(ctx); now != before {
+			t.Fatalf("want no election; got %d", now-before)
+		}
+	}
+	handOver := func() {
+		noted := notes{}
+		l.Must(d.HandOver(ctx, noted))
+		l.Must(d.Finish(ctx, noted))
+	}
+
+	handOver()
+	staysSecondary()
+	l.do(s, &root, "replSetFreeze", 1, nil) // as if the period of the step-down were about to end
+	noted := notes{}
+	l.Must(d.Prepare(ctx, noted))
+	staysSecondary()
+	l.Must(d.Finish(ctx, noted))
+	l.await(d, "it leads again, since it was not stopped", leading)
+
+	handOver()
+	noted = notes{}
+	l.Must(d.Prepare(ctx, noted))
+	l.Must(s.Stop())
+	l.Must(s.Start())
+	wait.For(t, "the start is finished", func() error { return d.Finish(ctx, noted) })
+	if f, err := l.look(d); err != nil || f.Role != record.RolePrimary {
+		t.Errorf("want it to be the primary by then; got %+v, %v", f, err)
+	}
+}
+
+func TestADelayIsSubtractedAndCannotServeAMajority(t *testing.T) {
+	const delay = 8
+	l := replicated(drivertest.NewLab(t), nil, bson.M{"priority": 0}, bson.M{"priority": 0, "hidden": true, "secondaryDelaySecs": delay})
+	if f := l.await(l.open(l.Servers[0]), "it leads", leading); f.Duty != driver.CannotHandOver {
+		t.Errorf("want no hand-over if all others have the priority 0; got %+v", f)
+	}
+	if f := l.await(l.open(l.Servers[1]), "it may stop", free); !strings.Contains(f.Downtime, "w: majority") {
+		t.Errorf("want downtime for majority writes; got %+v", f)
+	}
+	late := l.Servers[2]
+	l.await(l.open(late), "the delayed member is well", free)
+	t.Cleanup(drivertest.StartWriter(l, 200*time.Millisecond).Stop)
+	time.Sleep((delay + 2) * time.Second) // until it is as far behind as it should be
+	d := l.open(late)
+	if f, err := l.look(d); err != nil || !free(f) || f.Shards[0].Lag.Value >= delay || f.Shards[0].Role != roleObserver || f.Downtime != "" {
+		t.Errorf("want it well at the first look, with a lag without its delay; got %+v, %v", f, err)
+	}
+	l.Lag(late)
+	l.await(d, "it is too far behind", func(f driver.Facts) bool { return strings.Contains(f.Reason, "further behind") })
+}
+
+func TestAnInitialSyncHoldsBothSides(t *testing.T) {
+	l := replicated(drivertest.NewLab(t), nil)
+	first := l.Servers[0]
+	source := l.open(first)
+	if f := l.await(source, "it leads", leading); f.Duty != driver.Alone || f.Downtime == "" {
+		t.Errorf("want a set of one to announce downtime; got %+v", f)
+	}
+	l.Must(l.Write(t.Context(), 1))
+	joining := l.add("--replSet", "rs0", "--oplogSize", "64", "--setParameter", `failpoint.initialSyncHangBeforeCopyingDatabases={"mode":"alwaysOn"}`)
+	d := l.open(joining)
+	l.await(d, "it has no set", func(f driver.Facts) bool {
+		return f.Status == wire.StatusJoining && strings.Contains(f.Reason, "no configuration") && f.StartID != ""
+	})
+	reconfigure := func(version int, members ...any) {
+		l.do(first, &root, "replSetReconfig", bson.M{"_id": "rs0", "version": version, "members": members}, nil)
+	}
+	reconfigure(100, bson.M{"_id": 0, "host": l.addresses[0]}, bson.M{"_id": 1, "host": l.addresses[1], "votes": 0, "priority": 0})
+	l.await(d, "it is joining", func(f driver.Facts) bool { return f.Status == wire.StatusJoining && f.UnsafeToStop != "" })
+	l.await(source, "its source objects", objects("is copying its data from this member"))
+	l.do(joining, nil, "configureFailPoint", "initialSyncHangBeforeCopyingDatabases", bson.M{"mode": "off"})
+	l.await(d, "it has joined", free)
+	l.await(source, "its source may stop", free)
+
+	reconfigure(200, bson.M{"_id": 0, "host": l.addresses[0]})
+	l.await(d, "it has been removed", func(f driver.Facts) bool { return f.Status == wire.StatusNotInCluster })
+}
+
+func TestAMemberThatRollsBackIsNotWell(t *testing.T) {
+	l := replicated(drivertest.NewLab(t), nil, nil, arbiter)
+	old, next := l.Servers[0], l.Servers[1]
+	l.Must(l.Write(t.Context(), 1))
+	l.await(l.open(next), "the secondary is well", free)
+	l.Must(next.Stop())
+	_, err := l.numbers().Clone(options.Collection().SetWriteConcern(writeconcern.W1())).InsertOne(t.Context(), bson.M{"_id": 2})
+	l.Must(err)
+	l.Must(old.Stop())
+	l.Must(next.Start())
+	l.await(l.open(next), "the other leads", func(f driver.Facts) bool { return f.Status == wire.StatusHealthy && f.Role == record.RolePrimary })
+
+	old.Command = append(old.Command, "--setParameter", `failpoint.rollbackHangAfterTransitionToRollback={"mode":"alwaysOn"}`)
+	l.Must(old.Start())
+	d := l.open(old)
+	l.await(d, "it rolls back", func(f driver.Facts) bool {
+		if f.Status == wire.StatusHealthy {
+			t.Fatalf("want it not HEALTHY before its rollback; got %+v", f)
+		}
+		return f.Role == roleRecovering && f.UnsafeToStop != "" && strings.Contains(old.Log(), "rollbackHangAfterTransitionToRollback fail point enabled")
+	})
+	l.failPoint(old, "rollbackHangAfterTransitionToRollback", "off")
+	l.await(d, "it is well again", free)
+}
+
+func TestAStandaloneIsAlone(t *testing.T) {
+	l := newLab(drivertest.NewLab(t))
+	s := l.add()
+	l.addUsers(s)
+	d := l.open(s)
+	before := l.await(d, "it is well", leading)
+	if before.Duty != driver.Alone || before.StoreVersion == "" {
+		t.Errorf("want it alone, and its version; got %+v", before)
+	}
+	l.Must(d.Prepare(t.Context(), notes{}))
+	l.Must(s.Stop())
+	l.Must(s.Start())
+	l.do(s, nil, "hello", 1, nil)
+	if after, err := l.look(d); err != nil || after.StartID == before.StartID {
+		t.Errorf("want another start id at the first look; got %+v, %v", after, err)
+	}
+}
+
+func TestAShardedClusterIsRefused(t *testing.T) {
+	l := newLab(drivertest.NewLab(t))
+	program, err := filepath.EvalSymlinks(testenv.Mongod(t))
+	l.Must(err)
+	config, shard := l.add("--configsvr", "--replSet", "config"), l.add("--shardsvr", "--replSet", "shard")
+	for name, s := range map[string]*drivertest.Server{"config": config, "shard": shard} {
+		l.do(s, nil, "replSetInitiate", bson.M{"_id": name, "members": bson.A{bson.M{"_id": 0, "host": l.address(s)}}}, nil)
+	}
+	l.addUsers(shard)
+	router := l.run(testenv.Program(t, "mongo", filepath.Join(filepath.Dir(program), "mongos")), "--configdb", "config/"+l.address(config))
+	for what, s := range map[string]*drivertest.Server{"a config server": config, "a shard server": shard, "a mongos": router} {
+		l.await(l.open(s), "it is refused as "+what, func(f driver.Facts) bool { return strings.Contains(f.Unsupported, what) })
+	}
+}
