@@ -5,8 +5,11 @@ package docs_test
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -49,7 +52,7 @@ func TestTheProbeOfMongoDBReportsAnArbiterWhereEverybodyElseLogsIn(t *testing.T)
 		return err
 	})
 	wait.For(t, "the primary to have the user of the probe", func() error { // the first user needs no rights to be made
-		return admin.RunCommand(t.Context(), bson.D{{Key: "createUser", Value: "probe"}, {Key: "pwd", Value: "secret"}, {Key: "roles", Value: bson.A{"clusterMonitor"}}}).Err()
+		return admin.RunCommand(t.Context(), bson.D{{Key: "createUser", Value: "probe"}, {Key: "pwd", Value: "secret"}, {Key: "roles", Value: bson.A{"clusterMonitor", "clusterManager"}}}).Err()
 	})
 
 	const query = "/?directConnection=true&serverSelectionTimeoutMS=5000"
@@ -75,5 +78,17 @@ func TestTheProbeOfMongoDBReportsAnArbiterWhereEverybodyElseLogsIn(t *testing.T)
 		if healthy, err := holds(spec.Stages[0].Health.Check, playbook.Vars{"params": params, "node": node, "nodes": []any{node}}); err != nil || !healthy {
 			t.Errorf("the health check of the recipe is not true for the %s: %v", role, err)
 		}
+	}
+
+	// No other member is electable, so a step-down that has logged in gets as far as that.
+	member := t.TempDir()
+	_, port, _ := net.SplitHostPort(servers[0].Addr)
+	if err := os.WriteFile(filepath.Join(member, "mongod.conf"), []byte("  port: "+port+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	stepDown := exec.Command("../examples/mongodb/step-down", member)
+	stepDown.Env = append(os.Environ(), "REPLICANTE_ARG_USER=probe", "REPLICANTE_ARG_PASSWORD=secret")
+	if out, err := stepDown.CombinedOutput(); err == nil || !strings.Contains(string(out), "No electable secondaries") {
+		t.Errorf("want step-down to log in, and to find no successor; got %v: %s", err, out)
 	}
 }

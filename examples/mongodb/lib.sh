@@ -6,7 +6,12 @@ name=$(basename "$server")
 uri="mongodb://127.0.0.1:$(sed -n 's/^ *port: //p' "$conf")/?directConnection=true&serverSelectionTimeoutMS=5000"
 
 # js runs JavaScript on this member. Each call takes about a second of processor time: what waits for something does so in one call.
-js() { mongosh --quiet --norc "$uri" --eval "$1"; }
+# It logs in if the step has the arguments user and password. They stay in the environment: every user can read a command line.
+js() {
+  mongosh --quiet --norc "$uri" --eval "
+    if (process.env.REPLICANTE_ARG_USER) db.getSiblingDB('admin').auth(process.env.REPLICANTE_ARG_USER, process.env.REPLICANTE_ARG_PASSWORD);
+    $1"
+}
 
 fail() { echo "$*" >&2; exit 1; }
 
