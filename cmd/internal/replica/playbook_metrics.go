@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
@@ -154,8 +155,15 @@ func (m *playbookMetrics) refresh(s store.Store) error {
 	return nil
 }
 
-// list makes the stored playbooks known.
+// list makes the stored playbooks known, and the built-in ones that have runs.
 func (m *playbookMetrics) list(ctx context.Context, s store.Store) error {
+	for _, p := range playbook.Builtins() {
+		if stats, err := store.PlaybookStats(ctx, s, store.StatsQuery{Playbook: p.Name, Limit: 1}); err != nil {
+			return err
+		} else if stats.Runs > 0 {
+			m.add(p.Name)
+		}
+	}
 	for page := (store.Page{Limit: 100}); ; {
 		playbooks, next, err := s.Playbooks(ctx, page)
 		if err != nil {

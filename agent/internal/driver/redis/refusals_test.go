@@ -204,3 +204,26 @@ func TestAClusterKeepsPrioritiesAndKnowsOfServersWithoutAnAgent(t *testing.T) {
 		return n.Status == record.StatusUnhealthy && strings.Contains(n.StatusReason, "CLUSTERDOWN") && n.UnsafeToStop != ""
 	})
 }
+
+func TestBuiltInPlaybooksAreListedAndWorkInSchedulesAndCampaigns(t *testing.T) {
+	t.Parallel()
+	l := replicated(drivertest.NewLab(t), testenv.Redis(t), ", primary: in_place", "", "")
+	f := l.attach()
+	before := l.runID(1)
+	says(f, 0, "playbook list --builtin", "builtin.patch", "builtin.reboot", "builtin.restart", "builtin.upgrade")
+	says(f, 0, "playbook get builtin.restart", "name: builtin.restart", "# the first node is watched longer")
+	says(f, 0, "playbook revisions builtin.restart", "built in")
+	says(f, 1, "run start builtin.restore --yes", "playbook list --builtin")
+	f.Apply(`{apiVersion: replicante.io/v1, kind: Campaign, metadata: {name: all},
+  spec: {stages: [{name: all, run: {playbook: builtin.restart, params: {only_needed: true}}}]}}
+---
+{apiVersion: replicante.io/v1, kind: Schedule, metadata: {name: often},
+  spec: {playbook: builtin.restart, cluster: test, params: {only_needed: true}, cron: "* * * * *"}}`)
+	f.AwaitDone(f.StartRun(record.RunRequest{Playbook: "all", Cluster: "*"}).ID)
+	f.Patience.Until(t, "the schedule has started its run", func() bool {
+		return strings.Count(f.Do("run", "list", "--playbook", "builtin.restart", "--state", "DONE"), "builtin.restart") >= 2
+	})
+	if l.runID(1) != before {
+		t.Fatal("want no restart of a node that needs none")
+	}
+}

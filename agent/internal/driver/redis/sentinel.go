@@ -104,15 +104,16 @@ func (r *redis) judgeSentinel(ctx context.Context, own, primary *server, f *driv
 	if err := g.obstacle(); err != nil {
 		f.Object("%s", err)
 	}
-	listed := slices.IndexFunc(g.replicas, func(replica fields) bool { return replica["runid"] == own.text("run_id") })
+	entries := append([]fields{g.fields}, g.replicas...)
+	listed := r.find(ctx, entries, own)
 	switch {
-	case own.isPrimary() && (listed >= 0 || r.namesAnother(ctx, g, own)): // it has come back after its failover, or is being promoted: clients do not know it as the primary
+	case own.isPrimary() && listed > 0: // it has come back after its failover, or is being promoted: clients do not know it as the primary
 		f.Role, f.Shards[0].Role, f.Shards[0].Lag, f.Duty, f.Loss = "RECOVERING", "RECOVERING", nil, driver.None, ""
 		f.Unwell(wire.StatusUnhealthy, "it takes itself for the primary, but Sentinel names %s", g.address())
 		f.Object("its role is not settled")
-	case primary != nil && primary.text("run_id") != g.text("runid"):
+	case primary != nil && r.find(ctx, entries[:1], primary) < 0:
 		f.Unwell(wire.StatusUnhealthy, "Sentinel does not yet agree on the primary: it names %s", g.address())
-	case !own.isPrimary() && (listed < 0 || isDown(g.replicas[listed])):
+	case !own.isPrimary() && (listed <= 0 || isDown(entries[listed])):
 		f.Unwell(wire.StatusUnhealthy, "Sentinel does not yet count it as a replica that is up")
 	case own.isPrimary() && len(g.replicas)+len(own.replicas()) == 0:
 		f.Duty = driver.Alone
@@ -122,13 +123,15 @@ func (r *redis) judgeSentinel(ctx context.Context, own, primary *server, f *driv
 	return len(slices.DeleteFunc(slices.Clone(g.replicas), func(replica fields) bool { return !isDown(replica) }))
 }
 
-// namesAnother reports whether the primary of a group is known to be another process. Sentinel may not have seen this one's start yet.
-func (r *redis) namesAnother(ctx context.Context, g *group, own *server) bool {
-	if g.text("runid") == own.text("run_id") {
-		return false
+// find returns which of Sentinel's entries is a server, or -1. Sentinel learns the id of a new process only after seconds, so it then asks them.
+func (r *redis) find(ctx context.Context, entries []fields, s *server) int {
+	if at := slices.IndexFunc(entries, func(entry fields) bool { return entry["runid"] == s.text("run_id") }); at >= 0 {
+		return at
 	}
-	named, err := readInfo(ctx, r.servers.Get(g.address()))
-	return err == nil && named.text("run_id") != own.text("run_id")
+	return slices.Index(driver.Each(entries, func(entry fields) bool {
+		theirs, err := readInfo(ctx, r.servers.Get(entry.address()))
+		return err == nil && theirs.text("run_id") == s.text("run_id")
+	}), true)
 }
 
 // The notes about a pause of writes.
@@ -149,7 +152,7 @@ func (r *redis) handOverBySentinel(ctx context.Context, own *server, notes drive
 	if err != nil {
 		return err
 	}
-	if g.text("runid") != own.text("run_id") {
+	if r.find(ctx, []fields{g.fields}, own) < 0 {
 		return fmt.Errorf("the Sentinel does not name this server as the primary, but %s", g.address())
 	}
 	candidates := slices.DeleteFunc(g.promotable(), isDown)

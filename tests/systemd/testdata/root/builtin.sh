@@ -57,7 +57,7 @@ again() {
   mkdir -p /root/package/DEBIAN
   dpkg -L "$1" | while read -r path; do [ ! -e "$path" ] || [ -d "$path" ] && continue; echo "$path"; done | tar -c --no-recursion -T - 2>/dev/null | tar -x -C /root/package
   for script in preinst postinst prerm postrm conffiles; do cp "/var/lib/dpkg/info/$1.$script" "/root/package/DEBIAN/$script" 2>/dev/null; done
-  { dpkg -s "$1" | sed "/^Status:/d; /^Conffiles:/d; /^ \/etc/d; /^Source:/s/ (.*//; s/${2//./\\.}/$3/g"; echo "${4:-}"; } >/root/package/DEBIAN/control
+  { dpkg -s "$1" | sed "/^Status:/d; /^Conffiles:/d; /^ \/etc/d; /^Source:/s/ (.*//; s/${2//./\\.}/$3/g"; echo "${4:-}"; } | sed '/^$/d' >/root/package/DEBIAN/control
   [ ${#2} != ${#3} ] || find /root/package/usr/bin -type f -exec sed -i "s/${2//./\\.}/$3/g" {} + 2>/dev/null
   build
 }
@@ -140,7 +140,6 @@ echo "hold_respected=$(refused 'apt-mark unhold redis-tools' upgrade)"
 apt-mark unhold redis-tools >/dev/null
 echo "removal_refused=$(refused 'would remove held' upgrade)"
 withdraw "$next"
-redis_again "$now" "$now"
 redis_again "$now" "$next"
 echo "unknown_version_refused=$(refused 'no version 7.0.99' upgrade -p version=7.0.99)"
 echo "refusals_stopped_nothing=$(starts "$before")"
@@ -159,6 +158,7 @@ echo "patch_kept=$([ "$(version redis-server)" = "$redis" ] && echo redis) $([ "
 
 before=$(starts)
 echo "upgraded=$(outcome builtin.upgrade) starts=$(starts "$before") runs_next=$(has "redis_version:$next" redis-cli info server) key=$(redis-cli get key)"
+redis_again "$next" "$now"
 echo "downgrade_refused=$(refused 'is a downgrade' upgrade -p "version=$now")"
 echo "apt_outside_the_sandbox=$(cat /srv/apt-unit)"
 
