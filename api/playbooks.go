@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/api/internal/upload"
 	"github.com/replicante-io/playbooks/api/internal/view"
-	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/playbook/builtin"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
@@ -145,7 +145,7 @@ type playbooksInput struct {
 func (r *documentRoutes) playbooks(ctx context.Context, in *playbooksInput) (*listOutput[Playbook], error) {
 	sees := r.rights.Sees(ctx)
 	if in.Builtin {
-		latest := slices.CompactFunc(slices.Clone(playbook.Builtins()), func(a, b record.Playbook) bool { return a.Name == b.Name })
+		latest := slices.CompactFunc(slices.Clone(builtin.All()), func(a, b record.Playbook) bool { return a.Name == b.Name })
 		return list(withKinds(slices.DeleteFunc(latest, func(p record.Playbook) bool { return !sees("", p.Name) })), "", nil)
 	}
 	items, next, err := view.ReadPage(in.page(), func(p *record.Playbook) bool { return sees("", p.Name) }, func(page store.Page) ([]record.Playbook, string, error) {

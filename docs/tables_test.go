@@ -186,10 +186,7 @@ func TestEveryKeyOfTheConfigurationHasAnExample(t *testing.T) {
 		}
 	}
 	for program, table := range map[string]*keys.Mapping{"replicore": config.CoreKeys(), "repliagent": config.AgentKeys()} {
-		missing := slices.DeleteFunc(keystest.Unused(table, examples[program]...), func(key string) bool { // these have the form of a key that has one
-			return strings.Contains(key, "password.") || strings.HasPrefix(key, "datastore.replace")
-		})
-		if len(missing) > 0 {
+		if missing := keystest.Unused(table, examples[program]...); len(missing) > 0 {
 			t.Errorf("the reference has no example of these keys of %s: %s", program, strings.Join(missing, ", "))
 		}
 	}

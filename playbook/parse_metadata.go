@@ -1,6 +1,8 @@
 package playbook
 
 import (
+	"strings"
+
 	"github.com/replicante-io/playbooks/internal/keys"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/record"
@@ -36,6 +38,24 @@ func (w *walk) nameAndLabels(v yamltree.Value, table *keys.Mapping) (name string
 		labels = w.labels(v)
 	}
 	return name, labels, valid
+}
+
+// ownName reads the name of a playbook that is being applied. It also returns v, if the name is valid.
+func (w *walk) ownName(v yamltree.Value) (name string, valid yamltree.Value) {
+	if v.IsString() && record.IsBuiltin(v.Text()) {
+		w.Add(v, yamltree.CodeBadName, "names that begin with %q are reserved; give your copy a name such as my-%s",
+			record.BuiltinPrefix, strings.TrimPrefix(record.CleanText(v.Text(), maxName), record.BuiltinPrefix))
+		return "", valid
+	}
+	return w.dnsName(v)
+}
+
+// startedName reads the name of a playbook to start, which may be a built-in one. It also returns v, if the name is valid.
+func (w *walk) startedName(v yamltree.Value) (name string, valid yamltree.Value) {
+	if v.IsString() && record.IsBuiltin(v.Text()) && playbookName.MatchString(v.Text()) && len(v.Text()) <= maxName {
+		return v.Text(), v
+	}
+	return w.dnsName(v)
 }
 
 // dnsName reads a name that must be a DNS label. It also returns v, if the name is valid.

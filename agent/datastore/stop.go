@@ -229,15 +229,13 @@ func (w *work) restartedBefore(ctx context.Context) (bool, error) {
 	const startPatience = 10 * time.Second // a unit may be active before its server answers
 	var seen sight
 	_ = driver.Await(ctx, startPatience, func(ctx context.Context) error {
-		if seen, _ = w.server.look(ctx); seen.StartID == "" {
+		seen, _ = w.server.look(ctx)
+		if seen.StartID == "" {
 			return errors.New("it does not answer")
 		}
 		return nil
 	})
-	if seen.StartID != "" && seen.StartID != owes.Stop.StartID {
-		return true, nil
-	}
-	return false, nil
+	return seen.StartID != "" && seen.StartID != owes.Stop.StartID, nil
 }
 
 // awaitStart waits until the datastore answers with another start id than before. It gives up if its unit has stopped for good.

@@ -32,7 +32,7 @@ func TestAWrongDatastoreIsRefusedWithItsCure(t *testing.T) {
 		redis + "password: hunter2}":                           "must say where the value is",
 		redis + "allow: [restart]}":                            "set datastore.unit, or replace.restart",
 		redis + "unit: r, allow: [upgrade]}":                   "set datastore.packages",
-		redis + "unit: r, allow: [patch]}":                     "set datastore.packages, to []",
+		redis + "unit: r, allow: [patch]}":                     "set datastore.packages, to [none]",
 		redis + "allow: [everything]}":                         "must have only restart",
 		redis + "packages: ['--purge']}":                       "is not the name of a package",
 		redis + "after_start: in}":                             `there is no action "in"`,
@@ -53,7 +53,7 @@ func TestAWrongDatastoreIsRefusedWithItsCure(t *testing.T) {
 }
 
 func TestNothingIsAllowedByDefault(t *testing.T) {
-	for part, want := range map[string]int{"": 0, "allow: [restart]": 2, "allow: [patch], packages: []": 2} {
+	for part, want := range map[string]int{"": 0, "allow: [restart]": 2, "allow: [patch], packages: [none]": 2} {
 		c, err := loadPart(t, "datastore: {driver: redis, address: /nowhere/redis.sock, unit: r, "+part+"}")
 		if err != nil {
 			t.Fatal(err)

@@ -25,7 +25,7 @@ type Datastore struct {
 	Timeout  time.Duration     `key:"timeout" usage:"how long a look may take (default: 5s)"`
 
 	Unit       string   `key:"unit" usage:"the systemd unit that contains the server"`
-	Packages   []string `key:"packages" usage:"the datastore's packages: upgrade installs them, and patch leaves them out; [] if it has none"`
+	Packages   []string `key:"packages" usage:"the datastore's packages: upgrade installs them, and patch leaves them out; [none] if it has none"`
 	Allow      []string `key:"allow" usage:"the built-in actions that runs may use: restart, upgrade, patch, reboot, hand_over (default: none)"`
 	Primary    string   `key:"primary" choices:"in_place" usage:"in_place allows the stop of a primary that cannot hand its role over. Write it only if nothing fails over by itself"`
 	Replace    Replace  `key:"replace" usage:"entries of actions that do the work of built-in actions"`
@@ -78,6 +78,9 @@ func (d *Datastore) complete(s *source) {
 			s.invalid("datastore."+key, "must be at least 100ms, not %s", yamltree.FormatDuration(*value.field))
 		}
 	}
+	if slices.Equal(d.Packages, []string{"none"}) {
+		d.Packages = []string{}
+	}
 	if d.Unit != "" && !strings.HasSuffix(d.Unit, ".service") {
 		d.Unit += ".service"
 	}
@@ -110,7 +113,7 @@ func (d *Datastore) check(s *source, a *Agent) {
 		s.invalid("datastore.unit", "%q is not the name of a unit; write for example redis-server", d.Unit)
 	}
 	d.checkPackages(s)
-	if d.Primary != "" && d.Primary != "in_place" {
+	if s.given("datastore.primary") && d.Primary != "in_place" {
 		s.invalid("datastore.primary", "must be in_place, not %q", d.Primary)
 	} else if d.Primary != "" && d.Replace.HandOver != "" {
 		s.invalid("datastore.primary", "contradicts replace.hand_over; remove one of them")
@@ -132,7 +135,7 @@ func (d *Datastore) checkConnection(s *source) {
 	}
 	if t := d.TLS; t != nil {
 		Files{CertFile: t.CertFile, KeyFile: t.KeyFile}.check(s, "datastore.tls", "")
-		if t.Verify != "" && t.Verify != "full" && t.Verify != "ca" {
+		if s.given("datastore.tls.verify") && t.Verify != "full" && t.Verify != "ca" {
 			s.invalid("datastore.tls.verify", "must be full or ca, not %q", t.Verify)
 		} else if t.Verify == "ca" && t.CAFile == "" {
 			s.invalid("datastore.tls.verify", "ca would accept any public certificate; set ca_file")
@@ -158,6 +161,6 @@ func (d *Datastore) checkPackages(s *source) {
 	case d.Allows("upgrade") && d.Replace.Upgrade == "" && len(d.Packages) == 0:
 		s.invalid("datastore.allow", "upgrade needs to know what to install; set datastore.packages, or replace.upgrade")
 	case d.Allows("patch") && d.Replace.Patch == "" && d.Packages == nil:
-		s.invalid("datastore.allow", "patch needs to know what to leave out; set datastore.packages, to [] if the datastore is not from a package")
+		s.invalid("datastore.allow", "patch needs to know what to leave out; set datastore.packages, to [none] if the datastore is not from a package")
 	}
 }

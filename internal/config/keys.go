@@ -30,6 +30,11 @@ func document(title, about string, defaults any) *keys.Mapping {
 // patterns are those that the tag of a field names.
 var patterns = map[string]*regexp.Regexp{"id": validID, "action": actionName, "size": validSize}
 
+// secretKeys are the same wherever a secret stands.
+var secretKeys = &keys.Mapping{}
+
+func init() { *secretKeys = *tableOf(reflect.ValueOf(Secret{})) }
+
 // notEmpty is what the text of a required key is.
 var notEmpty = regexp.MustCompile(`.`)
 
@@ -86,6 +91,10 @@ func typeOf(field reflect.StructField, value reflect.Value) keys.Type {
 		return keys.Map{Of: keys.Any{}}
 	case map[string]string:
 		return keys.Map{Of: keys.Text{}}
+	case *Secret:
+		return secretKeys
+	case map[string]Secret:
+		return keys.Map{Of: secretKeys, Names: pattern}
 	}
 	switch value.Kind() {
 	case reflect.Map:

@@ -24,6 +24,7 @@ const drivers = "agent/internal/driver/"
 var allowed = map[string][]string{
 	strings.TrimSuffix(module, "/"): {}, // the embedded documents
 	"playbook":                      {"internal/calendar", "internal/keys", "internal/spelling", "internal/yamltree", "playbook/internal/expr", "record"},
+	"playbook/builtin":              {"playbook", "record"},
 	"playbook/internal/expr":        {"internal/spelling", "internal/yamltree", "record"},
 	"record":                        {},
 	"access":                        {"record"},
@@ -55,7 +56,7 @@ var allowed = map[string][]string{
 	"controller/cluster":            {"agent/wire", "controller/reservation", "internal/retry", "membership", "record", "store"},
 	"controller": {"internal/command", "access", "agent/wire", "controller/campaign", "controller/cluster", "controller/notify", "controller/policy", "controller/policy/choose", "controller/preview", "controller/run", "internal/calendar", "internal/failpoint",
 		"internal/retry", "internal/spelling", "membership", "playbook", "record", "store"},
-	"api":                   {"access", "agent/wire", "api/internal/auth", "api/internal/limit", "api/internal/problem", "api/internal/stream", "api/internal/upload", "api/internal/view", "api/live", "election", "internal/ca", "internal/calendar", "internal/command", "internal/failpoint", "internal/jsonkeys", "internal/manual", "internal/openid", "internal/schema", "internal/transport", "membership", "playbook", "record", "store", "text", "web"},
+	"api":                   {"access", "agent/wire", "api/internal/auth", "api/internal/limit", "api/internal/problem", "api/internal/stream", "api/internal/upload", "api/internal/view", "api/live", "election", "internal/ca", "internal/calendar", "internal/command", "internal/failpoint", "internal/jsonkeys", "internal/manual", "internal/openid", "internal/schema", "internal/transport", "membership", "playbook", "playbook/builtin", "record", "store", "text", "web"},
 	"api/internal/auth":     {"access", "api/internal/problem", "internal/openid", "internal/transport", "record", "store"},
 	"api/internal/limit":    {},
 	"api/internal/problem":  {"internal/transport", "record", "store", "text"},
@@ -112,7 +113,7 @@ var allowed = map[string][]string{
 	"tests/openapi":             {"api", "tests/apitest"},
 	"tests/testenv":             {"api/client", "internal/transport", "record", "tests/robustness/cluster", "tests/wait"},
 	"tests/example":             {"api/client", "record", "tests/testenv", "tests/wait"},
-	"tests/drivertest":          {"internal/failpoint", "internal/transport", "playbook", "record", "tests/robustness/cluster", "tests/testenv", "tests/transporttest", "tests/wait"},
+	"tests/drivertest":          {"internal/failpoint", "internal/transport", "playbook/builtin", "record", "tests/robustness/cluster", "tests/testenv", "tests/transporttest", "tests/wait"},
 	"tests/wait":                {},
 	"tests/lanes":               {},
 	"tests/etcdtest":            {},

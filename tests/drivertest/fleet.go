@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/playbook/builtin"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"
@@ -69,7 +69,7 @@ func (l *Lab) Attach() *Fleet {
 		}
 	}
 	f.AwaitNodes(ClusterID, len(f.Agents))
-	for _, p := range playbook.Builtins() {
+	for _, p := range builtin.All() {
 		if p.Name == "builtin.restart" {
 			f.Apply(strings.NewReplacer(p.Name, Quick, "settle: [30s, 5s]", "settle: 1s").Replace(p.Text))
 			break

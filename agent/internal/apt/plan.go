@@ -72,7 +72,8 @@ func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string
 			return Plan{}, fmt.Errorf("package %s is not installed; correct datastore.packages", name)
 		}
 		target, err := a.target(ctx, name, now.version, version, chosen[name])
-		switch plan.Versions[name] = target; {
+		plan.Versions[name] = target
+		switch {
 		case err != nil:
 			return Plan{}, err
 		case target == now.version:

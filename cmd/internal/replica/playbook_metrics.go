@@ -11,7 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/playbook/builtin"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
@@ -157,10 +157,10 @@ func (m *playbookMetrics) refresh(s store.Store) error {
 
 // list makes the stored playbooks known, and the built-in ones that have runs.
 func (m *playbookMetrics) list(ctx context.Context, s store.Store) error {
-	for _, p := range playbook.Builtins() {
+	for _, p := range builtin.All() {
 		if stats, err := store.PlaybookStats(ctx, s, store.StatsQuery{Playbook: p.Name, Limit: 1}); err != nil {
 			return err
-		} else if stats.Runs > 0 {
+		} else if len(stats.Runs) > 0 {
 			m.add(p.Name)
 		}
 	}

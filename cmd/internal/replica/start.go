@@ -18,7 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/membership"
-	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/playbook/builtin"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
@@ -49,7 +49,7 @@ func (r *Replica) start(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	r.store = store.WithBuiltins{Store: r.observed(failpoint.Wrap(failpoint.StoreCalls, opened)), Builtins: playbook.Builtins()}
+	r.store = store.WithBuiltins{Store: r.observed(failpoint.Wrap(failpoint.StoreCalls, opened)), Builtins: builtin.All()}
 	if err := r.checkStoreUsable(ctx); err != nil {
 		return err
 	}

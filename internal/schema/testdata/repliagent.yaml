@@ -31,3 +31,8 @@ datastore:
   before_stop: other
   after_start: other
 log: {level: info, format: text}
+---
+node: {id: redis-1, cluster: orders}
+api: {listen: none}
+replicas: ["http://127.0.0.1:16016"]
+datastore: {driver: redis, address: 127.0.0.1:6379, primary: in_place}

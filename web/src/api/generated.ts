@@ -184,6 +184,12 @@ export interface Cancel {
   reason?: string
 }
 
+export interface Caveat {
+  actions?: string[]
+  code: string
+  message: string
+}
+
 export interface Change {
   before?: string
   kind: string
@@ -688,6 +694,7 @@ export interface Node {
   store_id?: string
   store_version?: string
   unsafe_to_stop?: string
+  upkeep?: Upkeep
 }
 
 export interface Shard {
@@ -703,6 +710,15 @@ export interface RefusedAgent {
   journal_id?: string
   machine?: string
   machine_id?: string
+}
+
+export interface Upkeep {
+  boot_ts?: string
+  caveats?: Caveat[]
+  driver?: string
+  needs_reboot?: string
+  needs_restart?: string
+  store_start_ts?: string
 }
 
 export interface ListNodeRun {

@@ -1,17 +1,18 @@
-package playbook_test
+package builtin_test
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/playbook/builtin"
 )
 
 func TestACopyOfABuiltInPlaybookNeedsOnlyAnotherName(t *testing.T) {
-	if len(playbook.Builtins()) < 4 {
-		t.Fatalf("want restart, upgrade, patch and reboot; got %d", len(playbook.Builtins()))
+	if len(builtin.All()) < 4 {
+		t.Fatalf("want restart, upgrade, patch and reboot; got %d", len(builtin.All()))
 	}
-	for _, p := range playbook.Builtins() {
+	for _, p := range builtin.All() {
 		if _, err := playbook.Parse("copy.yaml", []byte(p.Text)); err == nil || !strings.Contains(err.Error(), "are reserved") {
 			t.Errorf("%s: want its name refused; got %v", p.Name, err)
 		}
