@@ -67,6 +67,7 @@ empty_unit_refused=yes
 service_driver=HEALTHY
 empty_service_refused=yes
 not_allowed=yes
+service_restarted=DONE yes
 stays_down_refused=yes
 other_instance_refused=yes
 other_node_refused=yes

@@ -90,7 +90,7 @@ replicore store init --config /etc/replicante/replicore.yaml >/dev/null
 systemctl enable -q --now redis-server replicore repliagent
 wait_for node_has HEALTHY
 redis-cli set key kept >/dev/null
-for name in upgrade patch; do # as a user would copy them, to wait less
+for name in restart upgrade patch; do # as a user would copy them, to wait less
   replictl playbook get builtin.$name | sed 's/name: builtin\./name: /; s/settle: \[.*\]/settle: 1s/' >/root/$name.yaml
   replictl apply -f /root/$name.yaml >/dev/null
 done
@@ -101,18 +101,22 @@ printf '[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true\n' >/e
 systemctl start empty
 sed 's/unit: redis-server/unit: empty/' $file >/root/other.yaml
 echo "empty_unit_refused=$(has 'unit empty.service does not contain the server, which runs in redis-server.service' repliagent check --config /root/other.yaml)"
-printf 'node: {id: e1, cluster: etcd}\napi: {listen: none}\nreplicas: ["%s"]\ndata_dir: /var/lib/other\ndatastore: {driver: service, unit: etcd}\n' $RCTL_SERVER >/root/other.yaml
+printf '[Service]\nExecStart=/bin/sleep infinity\n' >/etc/systemd/system/plain.service
+systemctl start plain
+printf 'node: {id: p1, cluster: plain}\napi: {listen: none}\nreplicas: ["%s"]\ndata_dir: /var/lib/other\ndatastore: {driver: service, unit: plain, allow: [restart]}\n' $RCTL_SERVER >/root/other.yaml
 echo "service_driver=$(repliagent check --config /root/other.yaml | sed -n 's/^Status: *//p')"
-sed "s/unit: etcd/unit: empty/" /root/other.yaml >/root/empty.yaml
+sed "s/unit: plain/unit: empty/" /root/other.yaml >/root/empty.yaml
 echo "empty_service_refused=$(has 'has no process' repliagent check --config /root/empty.yaml)"
 
 # What refuses a start.
 systemd-run -q --unit other-agent repliagent --config /root/other.yaml
-wait_for replictl node get e1 --cluster etcd
-echo "not_allowed=$(has 'do not allow restart' replictl run start builtin.restart --cluster etcd --yes)"
-other_node=$(has 'node e1 of cluster etcd' replictl run start builtin.reboot --yes)
+wait_for replictl node get p1 --cluster plain
+echo "not_allowed=$(has 'do not allow reboot' replictl run start builtin.reboot --cluster plain --yes)"
+before=$(systemctl show -p InvocationID plain)
+echo "service_restarted=$(RCTL_CLUSTER=plain outcome restart) $([ "$(systemctl show -p InvocationID plain)" = "$before" ] || echo yes)"
+other_node=$(has 'node p1 of cluster plain' replictl run start builtin.reboot --yes)
 systemctl stop other-agent
-wait_for replictl node forget e1 --cluster etcd
+wait_for replictl node forget p1 --cluster plain
 systemctl disable -q redis-server
 wait_for node_has 'would not start at boot'
 echo "stays_down_refused=$(has 'systemctl enable redis-server.service' replictl run start builtin.reboot --yes)"
