@@ -79,7 +79,7 @@ func (t *tool) playbook() *cobra.Command {
 	var revision int64
 	var builtin bool
 	k := kind[record.Playbook, record.Playbook]{name: "playbook", names: lookup.Playbooks,
-		listHelp: "List the playbooks and campaigns", table: render.Playbooks,
+		listHelp: "List the stored playbooks and campaigns, or the built-in ones", table: render.Playbooks,
 		list: func(c *client.Client, ctx context.Context) ([]record.Playbook, error) {
 			if builtin {
 				return c.BuiltinPlaybooks(ctx)

@@ -29,6 +29,7 @@ function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
   if (!newest) return revisions.newest.problem.value ? <Problems of={[revisions.newest]} /> : <p class="soft">Reading the playbook…</p>
 
   const choose = (revision: number, against: number): void => setQuery({revision: String(revision), against: against > 0 ? String(against) : undefined})
+  const builtin = name.startsWith('builtin.')
   const all = Array.from({length: newest.revision}, (_, i) => newest.revision - i)
   return (
     <>
@@ -37,7 +38,7 @@ function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
           <a href="/playbooks">Playbooks</a> <span class="soft">/</span> {name} {isCampaign(newest) && <CampaignMark />}
         </h1>
         <div class="commands">
-          <EditPlaybook name={name} />
+          {!builtin && <EditPlaybook name={name} />}
           <StartLink playbook={name} />
         </div>
       </div>
@@ -57,7 +58,7 @@ function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
             {name: 'Version', cell: (one) => one.version, wide: true, width: 120},
             {name: 'Source', cell: (one) => <SourceLink of={one.source} />, grows: true},
             {name: 'Labels', cell: (one) => pairs(one.labels), wide: true},
-            {name: 'Applied', cell: (one) => <Ago ts={one.created_ts} />, number: true, width: 110},
+            {name: 'Applied', cell: (one) => (builtin ? 'built in' : <Ago ts={one.created_ts} />), number: true, width: 110},
           ]}
         />
         {revisions.older && (

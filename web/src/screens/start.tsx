@@ -24,8 +24,14 @@ interface Request extends RunRequest {
   params: Record<string, string>
 }
 
+/** startable reads the stored playbooks, and after them the built-in ones. */
+async function startable(): Promise<{items: Playbook[]}> {
+  const lists = await Promise.all([read<List<Playbook>>('/playbooks', {limit: 1000}), read<List<Playbook>>('/playbooks', {builtin: 'true'})])
+  return {items: lists.flatMap((list) => list.items)}
+}
+
 function Start(): JSX.Element {
-  const playbooks = useLoaded('playbooks', () => read<List<Playbook>>('/playbooks', {limit: 1000}), 0)
+  const playbooks = useLoaded('playbooks to start', startable, 0)
   const clusters = useLoaded('clusters', () => read<List<Cluster>>('/clusters'), 0)
   const [planned, setPlanned] = useState<{of: string; plan: Plan; changed?: boolean}>()
   const [refusal, setRefusal] = useState<Refusal>()
@@ -148,11 +154,6 @@ function Start(): JSX.Element {
         <button class={plan ? undefined : 'main'} disabled={planning}>
           {planning ? 'Planning…' : plan ? 'Plan again' : 'Plan'}
         </button>
-        {playbooks.value.value?.items.length === 0 && (
-          <p class="warning">
-            No playbook has been applied yet. <a href="/docs/playbooks">The guide</a> shows how to write one; <code>replictl apply -f FILE</code> stores it.
-          </p>
-        )}
         {!plan && <p class="soft">A plan says which {campaign ? 'clusters' : 'nodes'} would do what, in which order. It changes nothing.</p>}
       </form>
       {refused && !badWhere && <Refused by={refused} params={params} />}

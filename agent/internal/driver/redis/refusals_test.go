@@ -213,7 +213,7 @@ func TestBuiltInPlaybooksAreListedAndWorkInSchedulesAndCampaigns(t *testing.T) {
 	says(f, 0, "playbook list --builtin", "builtin.patch", "builtin.reboot", "builtin.restart", "builtin.upgrade")
 	says(f, 0, "playbook get builtin.restart", "name: builtin.restart", "# the first node is watched longer")
 	says(f, 0, "playbook revisions builtin.restart", "built in")
-	says(f, 1, "run start builtin.restore --yes", "playbook list --builtin")
+	says(f, 1, "run start builtin.restore --yes", "did you mean builtin.restart")
 	f.Apply(`{apiVersion: replicante.io/v1, kind: Campaign, metadata: {name: all},
   spec: {stages: [{name: all, run: {playbook: builtin.restart, params: {only_needed: true}}}]}}
 ---
