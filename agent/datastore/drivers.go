@@ -12,8 +12,8 @@ import (
 // kinds lists the drivers.
 var kinds = []driver.Kind{
 	etcd.Kind,
-	postgresql.Kind,
 	mongodb.Kind,
+	postgresql.Kind,
 	redis.Kind,
 	service.Kind,
 }

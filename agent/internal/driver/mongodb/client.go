@@ -21,6 +21,7 @@ const (
 	codeRemoved      = 93 // InvalidReplicaSetConfig
 	codeNoConfig     = 94 // NotYetInitialized
 	codeNotSecondary = 95
+	codeNotElected   = 125 // CommandFailed
 	codeTooSlow      = 262 // ExceededTimeLimit
 )
 
@@ -92,7 +93,7 @@ func (c *client) run(ctx context.Context, answer any, name string, value any, mo
 			return err
 		}
 		err = s.run(ctx, answer, append(bson.D{{Key: name, Value: value}}, more...))
-		if err == nil || hasCode(err, codeRemoved, codeNoConfig, codeNotSecondary, codeTooSlow) {
+		if err == nil || hasCode(err, codeRemoved, codeNoConfig, codeNotSecondary, codeNotElected, codeTooSlow) {
 			return err
 		}
 		c.drop(s)

@@ -29,6 +29,7 @@ const (
 	noteSteppedDown = "stepped_down"
 	noteStopping    = "stopping" // of a member that may take the role back
 	noteReturnBy    = "return_by"
+	noteHandedBack  = "handed_back" // it is tried only once, because a step-down holds writes
 )
 
 func (m *mongodb) readOwn(ctx context.Context) (*hello, *set, error) {
@@ -55,7 +56,7 @@ func (m *mongodb) HandOver(ctx context.Context, notes driver.Notes) error {
 	if err := notes.Set(noteSteppedDown, own.startID()); err != nil {
 		return err
 	}
-	err = m.own().run(ctx, nil, "replSetStepDown", stepDownSeconds, bson.E{Key: "secondaryCatchUpPeriodSecs", Value: catchUpSeconds})
+	err = m.own().stepDown(ctx, stepDownSeconds, catchUpSeconds)
 	failpoint.Point(failpoint.HandingOver)
 	if err != nil {
 		if now, unknown := m.hello(ctx, m.config.Address); unknown != nil || now.leads() {
@@ -124,7 +125,7 @@ func (m *mongodb) Prepare(ctx context.Context, notes driver.Notes) error {
 }
 
 // Finish lets the member stand for election again, unless it has just handed over and would take the role back before its stop. After the
-// restart of such a member it waits for that election, so that a run neither goes on nor ends in the middle of it.
+// restart of such a member it gives the role back and waits for that, so that a run neither goes on nor ends in the middle of it.
 func (m *mongodb) Finish(ctx context.Context, notes driver.Notes) error {
 	steppedDown, stopping := notes.Get(noteSteppedDown), notes.Get(noteStopping)
 	if steppedDown+stopping == "" {
@@ -156,7 +157,59 @@ func (m *mongodb) Finish(ctx context.Context, notes driver.Notes) error {
 	if time.Now().After(by) {
 		return nil
 	}
+	if s != nil && own.Secondary && notes.Get(noteHandedBack) == "" {
+		if err := m.handBack(ctx, own, s, notes); err != nil {
+			return fmt.Errorf("its priority makes it the primary again; waiting for that election: %w", err)
+		}
+	}
 	return errors.New("its priority makes it the primary again; waiting for that election")
+}
+
+// handBack gives this member the role by a step-down of the primary, before MongoDB does so in its own way. That way is an election while the
+// primary takes writes. Under load the candidate often loses it, and the set then has no primary for an election timeout.
+func (m *mongodb) handBack(ctx context.Context, own *hello, s *set, notes driver.Notes) error {
+	const asideSeconds, holdSeconds = 10, 2 // the others stand aside, and writes wait, for at most this long
+	ctx, cancel := context.WithTimeout(ctx, asideSeconds*time.Second)
+	defer cancel()
+	asking, stop := context.WithTimeout(ctx, time.Second)
+	defer stop()
+	primary, err := m.askPrimary(asking, own)
+	if err != nil {
+		return err
+	}
+	if err := driver.Await(asking, time.Second, func(ctx context.Context) error {
+		now, err := m.hello(ctx, m.config.Address)
+		if err == nil && !now.LastWrite.OpTime.reaches(primary.LastWrite.OpTime) {
+			err = errors.New("it is catching up")
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	rivals := slices.DeleteFunc(slices.Clone(s.others), func(other member) bool { return !other.electable() })
+	if err := notes.Set(noteHandedBack, "tried"); err != nil || slices.ContainsFunc(rivals, func(other member) bool { return other.Priority > s.self.Priority }) {
+		return err
+	}
+	freeze := func(seconds int) { // the primary refuses it, and a member that is down needs none
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		driver.Each(rivals, func(other member) error { return m.loggedIn.Get(other.Host).run(ctx, nil, "replSetFreeze", seconds) })
+	}
+	freeze(asideSeconds)
+	defer freeze(0)
+	if err := m.loggedIn.Get(own.Primary).stepDown(ctx, asideSeconds, holdSeconds); err != nil {
+		return fmt.Errorf("replSetStepDown on %s: %w", own.Primary, err)
+	}
+	return driver.Await(ctx, asideSeconds*time.Second, func(ctx context.Context) error { // the primary may have called one that stands aside
+		if now, err := m.hello(ctx, m.config.Address); err != nil || now.leads() {
+			return err
+		}
+		return m.own().run(ctx, nil, "replSetStepUp", 1)
+	})
+}
+
+func (c *client) stepDown(ctx context.Context, asideSeconds, holdSeconds int) error {
+	return c.run(ctx, nil, "replSetStepDown", asideSeconds, bson.E{Key: "secondaryCatchUpPeriodSecs", Value: holdSeconds})
 }
 
 func (m *mongodb) thaw(ctx context.Context) error {
