@@ -53,3 +53,7 @@ spec:
           sync: 'nodes.exists(n, n.attributes.sync)'
           caught_up: 'node.shards.all(s, s.lag.value <= params.max_lag)'
           applied: '!node.attributes.pending_restart'
+    - name: check                                         # Patroni drops a wrong name or value with only a warning
+      steps:
+        - {name: check, action: check-parameter, args: {name: "${params.name}", value: "${params.value}"}, on_unknown: retry}
+      health: none

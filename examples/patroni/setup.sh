@@ -51,6 +51,7 @@ actions:
   restart-postgresql: {command: [patronictl, -c, "$node/patroni.yml", restart, orders, pg-$number, --force], effect: restart}
   switchover: {command: ["$here/switchover", "$node/patroni.yml", pg-$number]}
   set-parameter: {command: ["$here/set-parameter", "http://$api"]}
+  check-parameter: {command: ["$here/check-parameter", -h, 127.0.0.1, -p, "${address#*:}", -U, postgres], effect: none}
   install-postgresql: {command: ["$here/install-postgresql", "$node"], effect: none}
   pause-failover: {command: [curl, -fsS, -o, /dev/null, -X, PATCH, -d, '{"pause": true}', "http://$api/config"]}
   resume-failover: {command: [curl, -fsS, -o, /dev/null, -X, PATCH, -d, '{"pause": null}', "http://$api/config"]}

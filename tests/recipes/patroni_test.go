@@ -24,6 +24,8 @@ func testPatroni(t *testing.T) {
 			t.Errorf("shared_buffers is %s on port %s", got, port)
 		}
 	}
+	x.run("change-parameter", record.Document{"name": "work_mem", "value": "64mb"}, record.RunFailed)
+	x.run("change-parameter", record.Document{"name": "work_mem", "value": "8192kB"}, record.RunDone) // it is shown as 8MB
 
 	x.whileWriting(x.table, func() { x.run("upgrade", x.upgrade, record.RunDone) })
 	x.checkDone("install", 3)
