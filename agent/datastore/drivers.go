@@ -4,6 +4,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/etcd"
 	"github.com/replicante-io/playbooks/agent/internal/driver/mongodb"
+	"github.com/replicante-io/playbooks/agent/internal/driver/patroni"
 	"github.com/replicante-io/playbooks/agent/internal/driver/postgresql"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis"
 	"github.com/replicante-io/playbooks/agent/internal/driver/service"
@@ -13,6 +14,7 @@ import (
 var kinds = []driver.Kind{
 	etcd.Kind,
 	mongodb.Kind,
+	patroni.Kind,
 	postgresql.Kind,
 	redis.Kind,
 	service.Kind,

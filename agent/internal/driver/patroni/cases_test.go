@@ -1,0 +1,202 @@
+//go:build outside
+
+package patroni
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
+	"github.com/replicante-io/playbooks/agent/internal/driver/postgresql"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+func inVersions(t *testing.T, test func(t *testing.T, major int)) {
+	for _, major := range []int{3, 4} {
+		t.Run(strconv.Itoa(major), func(t *testing.T) { test(t, major) })
+	}
+}
+
+func (n *node) config() driver.Config {
+	return driver.Config{Login: driver.Login{Address: n.api, User: "patroni", Password: drivertest.Password}, TLS: n.lab.ClientTLS(), MaxLag: 2 * time.Second}
+}
+
+func (n *node) driver() looktest.Watcher { return looktest.Open(n.lab.T, Kind, n.config()) }
+
+func (n *node) configure(change string) { n.command(http.MethodPatch, "/config", change) }
+
+// failsWith checks that a call which may wait for better times fails.
+func failsWith(t *testing.T, text string, call func(context.Context) error) {
+	t.Helper()
+	wait.For(t, "a failure with "+text, func() error {
+		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+		defer cancel()
+		err := call(ctx)
+		if err == nil {
+			t.Fatalf("want a failure with %q; got none", text)
+		}
+		if strings.Contains(err.Error(), text) {
+			return nil
+		}
+		return err
+	})
+}
+
+func handOver(w looktest.Watcher) func(context.Context) error {
+	return func(ctx context.Context) error { return w.HandOver(ctx, looktest.Notes{}) }
+}
+
+func TestTheBestCandidateTakesOverAndOnlyIfItIsFit(t *testing.T) {
+	inVersions(t, func(t *testing.T, major int) {
+		l := newLab(drivertest.NewLab(t), major, "", "", "nofailover: true, replicatefrom: pg-3", "", "failover_priority: 2")
+		leader, cascaded, plain, preferred := l.members[0], l.members[1], l.members[2], l.members[3]
+		top := leader.driver()
+		cascaded.driver().Await("is well", looktest.Free)
+		top.Await("may stop", func(f driver.Facts) bool { return looktest.Free(f) && f.Duty == driver.CanHandOver })
+		failsWith(t, "hand its role over", top.Driver.(driver.Restarter).Restart)
+
+		lift, liftOther := l.Lag(plain.Server), l.Lag(preferred.Server)
+		leader.sql("INSERT INTO written VALUES (1)")
+		top.AwaitObjection("no member can take over", "pg-3", "pg-4")
+		failsWith(t, "forbid its promotion", handOver(top))
+		lift()
+		plain.driver().AwaitObjection("the leader needs it", "pg-4")
+		liftOther()
+
+		preferred.driver().Await("is well", looktest.Free)
+		l.Must(top.HandOver(t.Context(), looktest.Notes{}))
+		if now := l.Primaries(t.Context()); len(now) != 1 || now[0] != preferred.Server {
+			t.Errorf("want pg-4 as the only primary; got %v", now)
+		}
+	})
+}
+
+func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
+	inVersions(t, func(t *testing.T, major int) {
+		l := newLab(drivertest.NewLab(t), major, "", "", "")
+		leader := l.members[0]
+		top, below := leader.driver(), l.members[1].driver()
+		before := below.Await("is well", looktest.Free)
+
+		leader.command(http.MethodPost, "/switchover", `{"leader": "pg-1", "scheduled_at": "2999-01-01T00:00:00+00:00"}`)
+		top.AwaitObjection("scheduled a switchover")
+		failsWith(t, "scheduled a switchover", handOver(top))
+		leader.command(http.MethodDelete, "/switchover", "")
+
+		leader.configure(`{"postgresql": {"parameters": {"max_files_per_process": 900, "timezone": "Asia/Kolkata"}}}`)
+		if f := below.Await("needs a restart", func(f driver.Facts) bool { return f.PendingRestart != "" }); f.StartID != before.StartID {
+			t.Errorf("want the start id %s after a reload; got %s", before.StartID, f.StartID)
+		}
+		l.Must(below.Driver.(driver.Restarter).Restart(t.Context()))
+		below.Await("has restarted", func(f driver.Facts) bool {
+			return looktest.Free(f) && f.PendingRestart == "" && f.StartID != before.StartID
+		})
+
+		leader.configure(`{"pause": true}`)
+		top.AwaitObjection("paused Patroni")
+		below.Await("is paused", func(f driver.Facts) bool {
+			return f.Attributes["paused"] == true && strings.Contains(f.UnsafeToStop, "paused Patroni")
+		})
+		failsWith(t, "paused Patroni", handOver(top))
+
+		l.Must(syscall.Kill(l.members[1].postmaster(), syscall.SIGINT))
+		below.AwaitStatus(wire.StatusUnavailable, "Patroni reports")
+		failsWith(t, "while it is paused", below.Driver.(driver.Restarter).Restart)
+		if l.Paused(t.Context()) == nil {
+			t.Error("want the pause to stay")
+		}
+	})
+}
+
+func TestStrictModeNeedsASynchronousStandby(t *testing.T) {
+	inVersions(t, func(t *testing.T, major int) {
+		l := newLab(drivertest.NewLab(t), major, ", synchronous_mode: true, synchronous_mode_strict: true", "", "nofailover: true")
+		top, below := l.members[0].driver(), l.members[1].driver()
+		top.Await("cannot hand over", func(f driver.Facts) bool { return f.Status == wire.StatusHealthy && f.Duty == driver.CannotHandOver })
+		below.Await("announces downtime", func(f driver.Facts) bool { return f.Downtime != "" && f.UnsafeToStop == "" })
+		third := l.add("")
+		third.awaitAPI("/replica")
+		below.Await("may stop", looktest.Free)
+		l.Must(third.Stop())
+		below.AwaitObjection("commits would wait", "pg-3")
+		l.Must(l.members[1].Stop())
+		top.AwaitStatus(wire.StatusUnhealthy, "commits wait")
+	})
+}
+
+func TestAServerWithoutItsPatroniIsNotDown(t *testing.T) {
+	l := newLab(drivertest.NewLab(t), 3, "", "")
+	only := l.members[0]
+	fleet := l.Attach()
+	fleet.AwaitWell()
+	direct := looktest.Open(t, postgresql.Kind, driver.Config{TLS: l.ClientTLS(),
+		Login: driver.Login{Address: fmt.Sprintf("127.0.0.1:%d", only.port), User: "postgres", Password: adminPassword}})
+	direct.AwaitRefusal("use the driver patroni")
+
+	manager, err := machine.Listener(only.api)
+	if err != nil || manager == 0 {
+		t.Fatalf("want the process of Patroni; got %d, %v", manager, err)
+	}
+	l.Must(syscall.Kill(manager, syscall.SIGKILL))
+	fleet.AwaitNode(only.Server, "is UNKNOWN", func(n record.Node) bool {
+		return n.Status == record.StatusUnknown && strings.Contains(n.StatusReason, "still listens")
+	})
+	direct.AwaitRefusal("use the driver patroni")
+
+	only.Kill()
+	fleet.AwaitNode(only.Server, "is UNAVAILABLE", func(n record.Node) bool { return n.Status == record.StatusUnavailable })
+	if _, err := only.driver().Look(t.Context()); err == nil || !strings.Contains(err.Error(), "options.postgresql") {
+		t.Errorf("want a new agent not to know whether it is down; got %v", err)
+	}
+	told := only.config()
+	told.Options = map[string]string{"postgresql": fmt.Sprintf("127.0.0.1:%d", only.port)}
+	looktest.Open(t, Kind, told).AwaitStatus(wire.StatusUnavailable, "Patroni is down")
+}
+
+func TestALoneLeaderRestartsInPlaceAndNeedsItsStore(t *testing.T) {
+	inVersions(t, func(t *testing.T, major int) {
+		l := newLab(drivertest.NewLab(t), major, "", "")
+		other := l.members[0].config()
+		other.Address = strings.Replace(other.Address, "127.0.0.1", "localhost", 1) // not its connect_address
+		other.TLS.ServerName = ""
+		seen := looktest.Open(t, Kind, other)
+		before := seen.Await("is alone", func(f driver.Facts) bool { return looktest.Free(f) && f.Duty == driver.Alone && f.StoreID == "pg-1" })
+		l.Must(seen.Driver.(driver.Restarter).Restart(t.Context()))
+		seen.Await("has restarted", func(f driver.Facts) bool { return looktest.Free(f) && f.StartID != before.StartID })
+		l.store.Kill()
+		if f := seen.AwaitStatus(wire.StatusUnhealthy, "its store"); f.UnsafeToStop == "" {
+			t.Errorf("want an objection; got %+v", f)
+		}
+	})
+}
+
+func TestAStandbyClusterIsRefused(t *testing.T) {
+	inVersions(t, func(t *testing.T, major int) {
+		l := newLab(drivertest.NewLab(t), major, "", "")
+		l.scope, l.settings = "copy", fmt.Sprintf(", standby_cluster: {host: 127.0.0.1, port: %d, create_replica_methods: [basebackup]}", l.members[0].port)
+		l.add("").driver().AwaitRefusal("standby cluster")
+	})
+}
+
+// Debian and conda-forge have no Citus, so another library has its name.
+func TestAServerThatHasLoadedALibraryNamedCitusIsRefused(t *testing.T) {
+	l := newLab(drivertest.NewLab(t), 3, "", "")
+	only := l.members[0]
+	l.Command("cp", l.programs+"/../lib/auto_explain.so", l.Dir+"/citus.so")
+	only.configure(fmt.Sprintf(`{"postgresql": {"parameters": {"shared_preload_libraries": "%s/citus.so"}}}`, l.Dir))
+	seen := only.driver()
+	seen.Await("needs a restart", func(f driver.Facts) bool { return f.PendingRestart != "" })
+	only.command(http.MethodPost, "/restart", "{}")
+	seen.AwaitRefusal("Citus")
+}

@@ -1,0 +1,29 @@
+//go:build outside
+
+package patroni
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/replicante-io/playbooks/tests/drivertest"
+)
+
+func TestPatroniIsRestartedWithoutALoss(t *testing.T) {
+	for _, topology := range []struct {
+		major          int
+		mode, settings string
+	}{
+		{3, "synchronous", ", synchronous_mode: true, synchronous_mode_strict: true"},
+		{4, "quorum", ", synchronous_mode: quorum"},
+		{4, "asynchronous", ""},
+	} {
+		t.Run(topology.mode, func(t *testing.T) {
+			drivertest.Run(t, drivertest.Topology{Name: fmt.Sprintf("Patroni %d %s", topology.major, topology.mode),
+				Elections: 1, FailsOver: true, HandOverPoints: 1, HandOverRestarts: true,
+				Start: func(in *drivertest.Lab) drivertest.Cluster {
+					return newLab(in, topology.major, topology.settings, "", "", "")
+				}})
+		})
+	}
+}
