@@ -23,6 +23,10 @@ func TestTheProbeNamesTheShardsOfARedisCluster(t *testing.T) {
 	}
 	first.awaitAnswer(t, "OK", "CLUSTER", "MEET", "127.0.0.1", second.port, second.bus)
 	replica.awaitAnswer(t, "OK", "CLUSTER", "REPLICATE", second.ask("CLUSTER", "MYID"))
+	first.awaitFacts(t, "UNHEALTHY PRIMARY slot-0:0 votes:2") // most slots have no server, so clients get CLUSTERDOWN
+	for _, member := range []member{first, second, replica} {
+		member.awaitAnswer(t, "OK", "CONFIG", "SET", "cluster-require-full-coverage", "no")
+	}
 	first.awaitFacts(t, "HEALTHY PRIMARY slot-0:0 votes:2")
 	second.awaitFacts(t, "HEALTHY PRIMARY slot-9000:0 votes:2")
 	replica.awaitFacts(t, "HEALTHY SECONDARY slot-9000:0")
