@@ -48,12 +48,13 @@ type process struct {
 type sight struct {
 	driver.Facts
 	remote bool
+	closed bool // nothing listens, and the status is what others say
 	led    time.Time
 }
 
 // answers reports whether the datastore has told how it is.
 func (s *sight) answers() bool {
-	return s.Status != wire.StatusUnavailable && s.Status != wire.StatusUnknown
+	return !s.closed && s.Status != wire.StatusUnavailable && s.Status != wire.StatusUnknown
 }
 
 func newServer(c Config, kind driver.Kind, systemd *units.Manager) (*server, error) {
@@ -130,7 +131,24 @@ func (s *server) look(ctx context.Context) (seen sight, err error) {
 		s.findProcess(&seen)
 	}
 	s.down, seen.led = seen.Status == wire.StatusUnavailable, s.led
+	if s.down {
+		s.askOthers(ctx, &seen)
+	}
 	return seen, err
+}
+
+// askOthers corrects the sight of a server that does not listen, if the driver knows that it is joining.
+func (s *server) askOthers(ctx context.Context, seen *sight) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	_ = s.with(func(d driver.Driver) error {
+		if joiner, is := d.(driver.Joiner); is {
+			if doing := joiner.Joining(ctx); doing != "" {
+				seen.closed, seen.Status, seen.Reason, seen.UnsafeToStop = true, wire.StatusJoining, doing, doing
+			}
+		}
+		return nil
+	})
 }
 
 func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {

@@ -44,6 +44,12 @@ type Restarter interface {
 	Restart(ctx context.Context) error
 }
 
+// Joiner is a Driver whose server does not listen while it copies its data.
+type Joiner interface {
+	// Joining returns what the server is doing although nothing listens at its address, or "" if it may be down. It counts as a Look.
+	Joining(ctx context.Context) string
+}
+
 // Plain gives a driver the methods for which it has no work.
 type Plain struct{}
 
