@@ -19,7 +19,6 @@ user=root
 socket=$node/sock
 
 [mysqld]
-user=$user
 datadir=$node/data
 tmpdir=$node/tmp
 socket=$node/sock
@@ -61,5 +60,5 @@ actions:
 probe: {command: ["$examples/probes/galera-probe", "$options"], interval: 3s}
 YAML
 done
-mariadb-install-db "--defaults-file=$DIR/db-1/my.cnf" --wsrep-on=OFF --auth-root-authentication-method=normal --skip-test-db >"$DIR/db-1/install.log" 2>&1 ||
+mariadb-install-db "--defaults-file=$DIR/db-1/my.cnf" "--user=$user" --wsrep-on=OFF --auth-root-authentication-method=normal --skip-test-db >"$DIR/db-1/install.log" 2>&1 ||
   fail "$(cat "$DIR/db-1/install.log")"
