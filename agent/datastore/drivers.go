@@ -4,6 +4,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/etcd"
 	"github.com/replicante-io/playbooks/agent/internal/driver/mongodb"
+	"github.com/replicante-io/playbooks/agent/internal/driver/mysql"
 	"github.com/replicante-io/playbooks/agent/internal/driver/patroni"
 	"github.com/replicante-io/playbooks/agent/internal/driver/postgresql"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis"
@@ -14,6 +15,7 @@ import (
 var kinds = []driver.Kind{
 	etcd.Kind,
 	mongodb.Kind,
+	mysql.Kind,
 	patroni.Kind,
 	postgresql.Kind,
 	redis.Kind,

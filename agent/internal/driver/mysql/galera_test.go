@@ -1,0 +1,129 @@
+//go:build outside
+
+package mysql
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+func TestAGaleraNodeStopsOnlyIfTheClusterCanSpareIt(t *testing.T) {
+	l := clustered(drivertest.NewLab(t), 3, "")
+	first, second, third := l.nodes[0], l.nodes[1], l.nodes[2]
+	w, other := first.watch(), second.watch()
+	if shard := w.sees(healthy, "lag=0 ", spare).Shards[0]; shard.ID != "shop" || shard.MinHealthyCopies != 2 {
+		t.Errorf("want two copies of shop needed; got %+v", shard)
+	}
+
+	t.Log("a node is desynced")
+	second.do("SET GLOBAL wsrep_desync = ON")
+	other.sees("status=UNHEALTHY", "somebody has desynced it")
+	w.sees(healthy, "needs 2 other synced nodes, and has 1; "+second.address()+" is not synced")
+	second.do("SET GLOBAL wsrep_desync = OFF; SET GLOBAL wsrep_reject_queries = ALL")
+	other.sees("status=UNHEALTHY", "wsrep_reject_queries is ALL")
+	second.do("SET GLOBAL wsrep_reject_queries = NONE")
+
+	t.Log("a node is synced, but does not apply")
+	other.sees(healthy, spare)
+	release := second.hold("SET wsrep_on = OFF; LOCK TABLES shop.written READ")
+	first.do("INSERT INTO shop.written VALUES (1)")
+	other.sees("status=UNHEALTHY", "behind the cluster")
+	if state := second.status(t.Context(), "wsrep_local_state_comment"); state != "Synced" {
+		t.Errorf("want the server itself to see nothing wrong; got %s", state)
+	}
+	release()
+
+	t.Log("a node has left, and joins again")
+	fleet := l.Attach()
+	fleet.AwaitWell()
+	l.Must(third.Stop())
+	fleet.AwaitNode(third.Server, "is down", func(n record.Node) bool { return n.Status == record.StatusUnavailable })
+	w.sees(healthy, "needs 2 other synced nodes, and has 1)")
+	l.Command("sh", "-c", "rm -r db-3/data/*")
+	gate := l.WriteFile("gate", "")
+	l.Must(third.Start())
+	fleet.AwaitNode(third.Server, "joins", func(n record.Node) bool { return n.Status == record.StatusJoining && n.UnsafeToStop != "" })
+	donor, bystander := w, other
+	if first.status(t.Context(), "wsrep_local_state_comment") == "Synced" {
+		donor, bystander = other, w
+	}
+	donor.sees("status=UNHEALTHY", "a joining node or a backup is copying its data")
+	bystander.sees(healthy, "and has 0", third.address()+" is joining or down")
+	l.Must(os.Remove(gate))
+	fleet.AwaitWell()
+	for _, agent := range fleet.Agents {
+		agent.Kill()
+	}
+
+	t.Log("the others hang")
+	thawSecond, thawThird := second.Freeze(), third.Freeze()
+	w.sees("status=UNHEALTHY", "lag=absent", "cannot be asked")
+	thawSecond()
+	thawThird()
+	w.sees(healthy, spare)
+
+	t.Log("a node is cut off")
+	third.do("SET GLOBAL wsrep_provider_options = 'gmcast.isolate=1'")
+	third.watch().sees("status=UNHEALTHY", "lag=absent", "unsafe=(it is not in the primary component")
+	w.sees(healthy, "needs 2 other synced nodes, and has 1)")
+
+	t.Log("the last node")
+	l.Must(second.Stop())
+	w.sees(healthy, "unsafe=("+lastNode)
+	if err := w.Prepare(t.Context(), w); err == nil || !strings.Contains(err.Error(), "bootstrap") {
+		t.Errorf("want its stop refused; got %v", err)
+	}
+}
+
+// arbitrate adds an arbitrator.
+func (l *lab) arbitrate() {
+	l.Server(&drivertest.Server{Name: "arbitrator", Command: []string{testenv.Program(l, "galera", "garbd"), "--group", "shop", "--workdir", l.Dir,
+		"--address", "gcomm://" + l.group[0], "--options", fmt.Sprintf("gmcast.listen_addr=tcp://127.0.0.1:%d", l.Port())}})
+}
+
+func TestAnArbitratorCountsForTheMajority(t *testing.T) {
+	l := clustered(drivertest.NewLab(t), 2, "wsrep_node_incoming_address=AUTO")
+	w := l.nodes[0].watch()
+	w.sees(healthy, spare)
+	if peers, err := w.Peers(t.Context()); err != nil || peers[noAddress] == nil {
+		t.Errorf("want the check to ask for addresses; got %v, %v", peers, err)
+	}
+	l.arbitrate()
+	wait.Until(t, "the arbitrator has joined", func() bool { return w.sees().Attributes["cluster_size"] == 3 })
+	w.sees(healthy, spare)
+	l.Must(l.nodes[1].Stop())
+	w.sees(healthy, "unsafe=("+lastNode)
+}
+
+func TestGaleraNodesThatWouldNotReturnAreRefused(t *testing.T) {
+	l := clustered(drivertest.NewLab(t), 1, "log_bin=bin\nlog_slave_updates")
+	first := l.nodes[0]
+	w := first.watch()
+	w.sees("unsupported=(" + lastNode)
+
+	t.Log("alone, and each start begins a cluster")
+	first.do("SET GLOBAL wsrep_cluster_address = 'gcomm://'")
+	if duty := w.sees(healthy, spare).Duty; duty != driver.Alone {
+		t.Errorf("want it alone; got the duty %d", duty)
+	}
+
+	t.Log("with an asynchronous replica, and as one")
+	replica := l.add("", nil)
+	replica.follow(first, true, "")
+	replica.watch().sees(healthy, "role=SECONDARY")
+	first.follow(replica, true, "")
+	w.sees("unsupported=(it is a Galera node and also an asynchronous replica")
+	first.do("STOP REPLICA; RESET REPLICA ALL")
+
+	t.Log("the first node still has the address for a bootstrap")
+	l.arbitrate()
+	w.sees("unsupported=(its wsrep_cluster_address names no node")
+}
