@@ -41,9 +41,9 @@ const (
 )
 
 var (
-	dnsLabel     = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`)
-	playbookName = regexp.MustCompile(`^(builtin\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?$`)
-	plainName    = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
+	dnsLabel    = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`)
+	builtinName = regexp.MustCompile(`^builtin\.[a-z0-9]([-a-z0-9]*[a-z0-9])?$`)
+	plainName   = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
 	// actionKind matches the name of an action. It allows much, because agents written by others choose their own names.
 	actionKind = regexp.MustCompile(`^[!-~]+$`)
 	notBlank   = regexp.MustCompile(`\S`)

@@ -21,7 +21,7 @@ var (
 
 var (
 	dnsValue      = keys.Text{Most: maxName, Pattern: dnsLabel, Called: "DNS label"}
-	startedValue  = keys.Text{Most: maxName, Pattern: playbookName, Called: "name of a playbook"}
+	startedValue  = keys.OneOf{dnsValue, keys.Text{Most: maxName, Pattern: builtinName, Called: "name of a built-in playbook"}}
 	selectorValue = keys.Map{Of: lineValue, Names: labelsValue.Names, Least: 1}
 	windowsValue  = keys.List{Of: windowKeys, Items: "windows", Most: maxWindows}
 )

@@ -52,7 +52,7 @@ func (w *walk) ownName(v yamltree.Value) (name string, valid yamltree.Value) {
 
 // startedName reads the name of a playbook to start, which may be a built-in one. It also returns v, if the name is valid.
 func (w *walk) startedName(v yamltree.Value) (name string, valid yamltree.Value) {
-	if v.IsString() && record.IsBuiltin(v.Text()) && playbookName.MatchString(v.Text()) && len(v.Text()) <= maxName {
+	if v.IsString() && builtinName.MatchString(v.Text()) && len(v.Text()) <= maxName {
 		return v.Text(), v
 	}
 	return w.dnsName(v)
