@@ -3,6 +3,7 @@ package datastore
 import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/etcd"
+	"github.com/replicante-io/playbooks/agent/internal/driver/kafka"
 	"github.com/replicante-io/playbooks/agent/internal/driver/mongodb"
 	"github.com/replicante-io/playbooks/agent/internal/driver/mysql"
 	"github.com/replicante-io/playbooks/agent/internal/driver/patroni"
@@ -14,6 +15,7 @@ import (
 // kinds lists the drivers.
 var kinds = []driver.Kind{
 	etcd.Kind,
+	kafka.Kind,
 	mongodb.Kind,
 	mysql.Kind,
 	patroni.Kind,

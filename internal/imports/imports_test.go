@@ -39,6 +39,7 @@ var allowed = map[string][]string{
 	"agent/internal/apt":            {"agent/internal/units", "internal/retry"},
 	"agent/internal/driver":         {"agent", "agent/internal/units", "agent/wire", "internal/failpoint", "internal/retry", "record"}, // and so each driver
 	drivers + "etcd":                {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
+	drivers + "kafka":               {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "record"},
 	drivers + "patroni":             {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
 	drivers + "looktest":            {"agent/internal/driver", "agent/wire", "tests/wait"},
 	"agent/internal/machine":        {"record"},
