@@ -93,7 +93,7 @@ var stores = []string{"redis", "postgresql", "mongodb", "etcd", "kafka"}
 // needed are the shards of a replica, with how many healthy copies its probe says they need; 0: it does not say.
 var needed = map[string]string{
 	"redis": "data:0", "postgresql": "data:0", "mongodb": "rs0:2", "etcd": "raft:2", // one of the four is a learner
-	"kafka": "__cluster_metadata-0:2 orders-0:2 orders-1:2 logs-0:1",
+	"kafka": "orders-0:2 orders-1:2 logs-0:1 __cluster_metadata-0:2",
 }
 
 // copies are the shards in the form of needed.
@@ -185,7 +185,7 @@ func kafkaProbe(t *testing.T, broker int, topics, voters string) (info agent.Inf
 	t.Helper()
 	tools := t.TempDir()
 	for name, text := range map[string]string{
-		"kafka-topics.sh": topics, "kafka-metadata-quorum.sh": "LeaderId:               1\nCurrentVoters:          " + voters + "\nCurrentObservers:       [{\"id\": 7}]\n",
+		"kafka-topics.sh": topics, "kafka-metadata-quorum.sh": voters + "7\t9\t0\t90000\t90000\tObserver\t\n",
 	} {
 		if err := os.WriteFile(filepath.Join(tools, name+".out"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -205,8 +205,8 @@ func kafkaProbe(t *testing.T, broker int, topics, voters string) (info agent.Inf
 
 func TestTheKafkaProbeReportsThePartitionsOfItsBroker(t *testing.T) {
 	const (
-		before39 = "[1,2,3]"
-		since39  = `[{"id": 1, "directoryId": "Xi2HjB3JTHuM7MhIr-YqsA", "endpoints": ["CONTROLLER://k1:9093"]}, {"id": 2, "directoryId": null}, {"id": 3}]`
+		before39 = "1\t9\t0\t90000\t90000\tLeader  \t\n2\t9\t0\t90000\t90000\tFollower\t\n3\t9\t0\t90000\t90000\tFollower\t\n"
+		since39  = "1\tAAA\t9\t0\t90000\t90000\tLeader  \t\n2\tAAA\t9\t0\t90000\t90000\tFollower\t\n5\tAAA\t2\t7\t20000\t20000\tFollower\t\n"
 		settings = "Topic: a.b_c\tTopicId: x\tPartitionCount: 3\tReplicationFactor: 3\tConfigs: "
 		topics   = "[2026-12-22 10:00:00,000] WARN The API is not supported (org.apache.kafka.clients.admin.KafkaAdminClient)\n" +
 			settings + "cleanup.policy=compact,delete,min.insync.replicas=2\n" +
@@ -219,10 +219,10 @@ func TestTheKafkaProbeReportsThePartitionsOfItsBroker(t *testing.T) {
 		voters, copies string
 		status, role   string
 	}{
-		{1, before39, "__cluster_metadata-0:2 a.b_c-1:2", wire.StatusUnhealthy, "PRIMARY"},
-		{2, since39, "__cluster_metadata-0:2 a.b_c-1:2 a.b_c-2:2", wire.StatusUnhealthy, "SECONDARY"},
-		{3, "[3]", "__cluster_metadata-0:1 a.b_c-1:2 a.b_c-2:2", wire.StatusUnhealthy, "SECONDARY"},
-		{4, since39, "", wire.StatusHealthy, "SECONDARY"}, // what is copied to it is not there yet
+		{1, before39, "a.b_c-1:2 __cluster_metadata-0:2", wire.StatusUnhealthy, "PRIMARY"},
+		{2, since39, "a.b_c-1:2 a.b_c-2:2 __cluster_metadata-0:2", wire.StatusUnhealthy, "SECONDARY"},
+		{5, since39, "__cluster_metadata-0:2", wire.StatusUnhealthy, "SECONDARY"}, // a controller that is down
+		{4, since39, "", wire.StatusHealthy, "SECONDARY"},                         // what is copied to it is not there yet
 		{11, before39, "a.b_c-0:2 a.b_c-2:2", wire.StatusHealthy, "SECONDARY"},
 		{7, since39, "", wire.StatusHealthy, "SECONDARY"},
 	} {
@@ -247,7 +247,7 @@ func TestTheKafkaProbePrintsLittleOfALargeCluster(t *testing.T) {
 			fmt.Fprintf(&topics, "\tTopic: orders-%d\tPartition: %d\tLeader: 1\tReplicas: %s\tIsr: %s\tElr: \tLastKnownElr: \n", topic, partition, replicas, replicas)
 		}
 	}
-	info, printed := kafkaProbe(t, 42, topics.String(), "[101,102,103]")
+	info, printed := kafkaProbe(t, 42, topics.String(), "")
 	if len(info.Shards) != 300 || len(printed) > 8<<10 {
 		t.Errorf("%d shards in %d bytes", len(info.Shards), len(printed))
 	}

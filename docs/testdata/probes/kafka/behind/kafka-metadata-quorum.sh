@@ -1,11 +1,7 @@
 #!/bin/sh
 cat <<'OUT'
-ClusterId:              fMCL8kv1SWm87L_Md-I2hg
-LeaderId:               2
-LeaderEpoch:            2
-HighWatermark:          10
-MaxFollowerLag:         0
-MaxFollowerLagTimeMs:   -1
-CurrentVoters:          [1,2,3]
-CurrentObservers:       []
+NodeId	LogEndOffset	Lag	LastFetchTimestamp	LastCaughtUpTimestamp	Status  	
+2     	10          	0  	1798315000000     	1798315000000        	Leader  	
+1     	10          	0  	1798315000000     	1798315000000        	Follower	
+3     	10          	0  	1798315000000     	1798315000000        	Follower	
 OUT
