@@ -5,6 +5,8 @@ package mongodb
 import (
 	"context"
 	"fmt"
+	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -185,8 +187,25 @@ func TestADelayIsSubtractedAndCannotServeAMajority(t *testing.T) {
 	if f, err := l.look(d); err != nil || !free(f) || f.Shards[0].Lag.Value >= delay || f.Shards[0].Role != roleObserver || f.Downtime != "" {
 		t.Errorf("want it well at the first look, with a lag without its delay; got %+v, %v", f, err)
 	}
+	l.probe(late, delay-2, `"status":"HEALTHY"`)
 	l.Lag(late)
 	l.await(d, "it is too far behind", func(f driver.Facts) bool { return strings.Contains(f.Reason, "further behind") })
+	l.probe(late, delay-2, "s behind")
+}
+
+// probe waits until the script probe prints a text. Without mongosh it does nothing.
+func (l *lab) probe(s *drivertest.Server, maxLag int, want string) {
+	if _, err := exec.LookPath("mongosh"); err != nil {
+		return
+	}
+	wait.ForText(l, want, func() string {
+		probe := exec.Command("../../../../examples/probes/mongodb-probe")
+		probe.Env = append(os.Environ(), fmt.Sprint("MONGODB_MAX_LAG=", maxLag), fmt.Sprintf(
+			"MONGODB_URI=mongodb://%s:%s@%s/?directConnection=true&tls=true&tlsCAFile=%s&tlsCertificateKeyFile=%s/both.pem",
+			root.Username, root.Password, l.address(s), l.TLS.CAFile, l.Dir))
+		printed, _ := probe.CombinedOutput()
+		return string(printed)
+	})
 }
 
 func TestAnInitialSyncHoldsBothSides(t *testing.T) {
