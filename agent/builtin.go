@@ -82,6 +82,11 @@ func (c *Call) Write(p []byte) (int, error) { return c.files.stdout.file.Write(p
 // Say prints a line.
 func (c *Call) Say(format string, args ...any) { fmt.Fprintf(c, format+"\n", args...) }
 
+// LastError returns the last line that a command of this action has printed to standard error, without secrets.
+func (c *Call) LastError() string {
+	return lastLine(c.files.stderr.tail(newMask(c.agent.readSecrets())))
+}
+
 // SetPayload sets the payload of the action.
 func (c *Call) SetPayload(payload map[string]any) error {
 	encoded, err := json.Marshal(payload)

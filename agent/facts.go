@@ -105,6 +105,15 @@ func (f *facts) fresh(ctx context.Context) (Info, time.Time, error) {
 	}
 }
 
+// probeSoon starts a probe, unless one runs.
+func (f *facts) probeSoon() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.running == nil && f.agent.cfg.Probe != nil {
+		f.startProbe()
+	}
+}
+
 // startProbe starts a probe, which continues when its caller has gone: others may wait for it. It returns false if the
 // agent is closed. The caller holds mu.
 func (f *facts) startProbe() bool {

@@ -29,6 +29,9 @@ func (a *Agent) work() {
 		state := t.run(ctx, t)
 		a.facts.invalidate()
 		a.finish(t, state)
+		if _, builtin := a.cfg.Builtins[t.kind]; builtin { // what it leaves to do begins with the next probe
+			a.facts.probeSoon()
+		}
 		ended := []any{"action", t.id, "phase", state.Phase, "error", hclog.Fmt("%s", state.Error)}
 		if line := lastLine(state.StderrTail); line != "" && state.Phase == wire.PhaseFailed {
 			ended = append(ended, "stderr", line)

@@ -66,7 +66,7 @@ func failoverText(v values) string {
 }
 
 func unsafeText(v values) string {
-	return "the probe of " + v.text("next") + " objects to a stop: " + strconv.Quote(v.text("why"))
+	return "node " + v.text("next") + " objects to a stop: " + strconv.Quote(v.text("why"))
 }
 
 // heldText begins the text of a wait that holds a step of an open batch. It is "" for other waits.

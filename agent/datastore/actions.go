@@ -82,7 +82,7 @@ func (d *Datastore) afterStart(ctx context.Context, call *agent.Call) error {
 		err = d.debts.change(func(o *owed) { o.AfterStart = false })
 	}
 	if err != nil {
-		d.failure.Store(&failure{time.Now(), err})
+		d.failure.Store(&failure{time.Now(), errors.New(agent.JoinReasons(err.Error(), call.LastError()))})
 		return err
 	}
 	d.failure.Store(nil)

@@ -74,8 +74,7 @@ func describe(seen *sight, line func(name, value string)) {
 	line("Unsafe to stop", seen.UnsafeToStop)
 	facts := new(machine.Watch).Look(seen.PID)
 	if seen.PID != 0 {
-		program, _ := machine.Program(seen.PID)
-		line("Process", strings.TrimSpace(fmt.Sprintf("%d %s %s", seen.PID, program, machine.Service(seen.PID))))
+		line("Process", strings.TrimSpace(fmt.Sprintf("%d %s %s", seen.PID, machine.Name(seen.PID), machine.Service(seen.PID))))
 	}
 	line("Needs restart", agent.JoinReasons(seen.PendingRestart, facts.Outdated))
 	line("Needs reboot", facts.NeedsReboot)

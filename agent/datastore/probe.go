@@ -3,7 +3,6 @@ package datastore
 import (
 	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -22,15 +21,15 @@ var stopActions = []string{record.ActionRestart, record.ActionUpgrade, record.Ac
 func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	began := time.Now()
 	seen, err := d.server.look(ctx)
-	if errors.Is(err, context.DeadlineExceeded) {
-		return agent.Info{Upkeep: &record.Upkeep{Driver: d.kind.Name}}, err
-	}
 	if seen.answers() {
 		seen = d.settle(ctx, seen, began)
 	}
 	seen.Upkeep = &record.Upkeep{Driver: d.kind.Name, NeedsRestart: seen.PendingRestart, Caveats: d.caveats(ctx, &seen)}
 	if seen.Loss != "" && !d.stopsInPlace(&seen) { // a hand-over cures it, whoever makes that
 		seen.Object("%s", seen.Loss)
+	}
+	if seen.hangs {
+		return seen.Info, err
 	}
 	return seen.Info, nil
 }
@@ -81,9 +80,10 @@ func (d *Datastore) handsOver(seen *sight) bool {
 	return seen.Duty == driver.CanHandOver || seen.Duty == driver.CannotHandOver && d.file.Replace.HandOver != ""
 }
 
-// stopsInPlace reports whether the server is stopped with the role that it has.
+// stopsInPlace reports whether the server may be stopped with the role that it has. A primary without a hand-over stays one while it is down or
+// silent: a failover manager may have replaced it, and its start would make two.
 func (d *Datastore) stopsInPlace(seen *sight) bool {
-	return !d.handsOver(seen) && (seen.Duty != driver.CannotHandOver || d.file.Primary != "")
+	return !d.handsOver(seen) && (seen.ledAs != driver.CannotHandOver || d.file.Primary != "" || d.file.Replace.HandOver != "")
 }
 
 const noHandOver = "it is a primary with replicas, and cannot hand its role over; if nothing fails over by itself, write primary: in_place " +

@@ -34,6 +34,7 @@ type server struct {
 	looking sync.Mutex // one look at a time; it guards the rest
 	down    bool       // at the last look
 	led     time.Time  // when it was last seen as a primary with replicas; zero if it has been seen without that role since
+	ledAs   driver.Duty
 	process process
 }
 
@@ -49,7 +50,10 @@ type sight struct {
 	driver.Facts
 	remote bool
 	closed bool // nothing listens, and the status is what others say
-	led    time.Time
+	// led and ledAs say when and how it was last seen as a primary with replicas, unless it has been seen without that role since.
+	led   time.Time
+	ledAs driver.Duty
+	hangs bool
 }
 
 // answers reports whether the datastore has told how it is.
@@ -124,13 +128,16 @@ func (s *server) look(ctx context.Context) (seen sight, err error) {
 	case seen.Unsupported != "":
 		seen.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: seen.Unsupported}, Unsupported: seen.Unsupported}
 	case seen.answers():
-		s.led = time.Time{}
+		if seen.Role != "" || seen.Status != wire.StatusJoining { // a server that recovers does not say its role yet
+			s.led, s.ledAs = time.Time{}, driver.None
+		}
 		if seen.Duty == driver.CanHandOver || seen.Duty == driver.CannotHandOver {
-			s.led = time.Now()
+			s.led, s.ledAs = time.Now(), seen.Duty
 		}
 		s.findProcess(&seen)
 	}
-	s.down, seen.led = seen.Status == wire.StatusUnavailable, s.led
+	s.down = seen.Status == wire.StatusUnavailable
+	seen.led, seen.ledAs, seen.hangs = s.led, s.ledAs, errors.Is(err, context.DeadlineExceeded)
 	if s.down {
 		s.askOthers(ctx, &seen)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -130,6 +129,5 @@ func otherInstances(seen *sight) string {
 	for _, pid := range others[:min(len(others), 3)] {
 		names = append(names, fmt.Sprintf("process %d (%s)", pid, cmp.Or(machine.Service(pid), "in no service")))
 	}
-	program, _ := machine.Program(seen.PID)
-	return "the machine has another instance of " + filepath.Base(program) + ": " + strings.Join(names, ", ")
+	return "the machine has another instance of " + machine.Name(seen.PID) + ": " + strings.Join(names, ", ")
 }

@@ -93,6 +93,8 @@ func (w *work) refusal(ctx context.Context, seen *sight) error {
 		return fmt.Errorf("nobody knows whether a stop is safe: %s; to go on, give even_unknown", seen.Reason)
 	case !w.handsOver(seen) && !w.stopsInPlace(seen):
 		return errors.New(noHandOver)
+	case seen.Status == wire.StatusUnknown && !seen.hangs && seen.ledAs != driver.None && w.file.Primary == "":
+		return fmt.Errorf("it was the primary when it last answered, and may still serve: %s", seen.Reason)
 	}
 	for _, caveat := range w.setting.fresh(ctx, seen) {
 		if caveat.Code == record.CodeUnsupported && slices.Contains(caveat.Actions, w.kind) {
@@ -162,16 +164,18 @@ func (w *work) beforeStop(ctx context.Context, name string, objected bool) (seen
 	})
 }
 
-// await looks again and again until check has no reason to wait, or returns an error. It prints the first reason.
+// await looks again and again until check has no reason to wait, or returns an error. It prints the reason, and every ten seconds a new one.
 func (w *work) await(ctx context.Context, check func(*sight) (waitsFor string, err error)) (sight, error) {
-	for said := false; ; said = true {
+	said, saidAt := "", time.Time{}
+	for {
 		seen, _ := w.server.look(ctx) // the sight has the error
 		waitsFor, err := check(&seen)
 		if waitsFor == "" || err != nil {
 			return seen, err
 		}
-		if !said {
+		if waitsFor != said && time.Since(saidAt) > 10*time.Second {
 			w.call.Say("waiting: %s", waitsFor)
+			said, saidAt = waitsFor, time.Now()
 		}
 		if !retry.Sleep(ctx, pollInterval) {
 			return seen, errors.New(waitsFor)

@@ -64,6 +64,12 @@ func Program(pid int) (path string, replaced bool) {
 	return strings.TrimSuffix(path, ".dpkg-new"), replaced
 }
 
+// Name returns the name by which a process was started. Its program may have another one: Debian's redis-server is a link.
+func Name(pid int) string {
+	stat, _ := statOf(pid)
+	return stat.Comm
+}
+
 // Replaced returns the program and the libraries of a process that have been replaced since it loaded them.
 func Replaced(pid int) (files []string, err error) {
 	maps, err := os.Open(fmt.Sprintf("/proc/%d/maps", pid))

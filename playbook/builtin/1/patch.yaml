@@ -26,7 +26,9 @@ spec:
           on_unknown: retry
         - name: hand_over
           action: agent.replicante.io/hand_over
-          when: 'has(node.role) && node.role == "PRIMARY" && (node.needs_reboot || has(node.needs_restart) && node.needs_restart)'
+          when: >-
+            has(node.role) && node.role == "PRIMARY" && !("no_hand_over" in node.caveats) &&
+            (node.needs_reboot || has(node.needs_restart) && node.needs_restart)
           retry: {attempts: 10}
           on_unknown: retry
         - name: reboot

@@ -17,7 +17,7 @@ spec:
       steps:
         - name: hand_over
           action: agent.replicante.io/hand_over
-          when: 'has(node.role) && node.role == "PRIMARY"'
+          when: 'has(node.role) && node.role == "PRIMARY" && !("no_hand_over" in node.caveats)'
           retry: {attempts: 10}
           on_unknown: retry
         - name: reboot

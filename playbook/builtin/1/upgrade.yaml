@@ -33,7 +33,9 @@ spec:
       steps:
         - name: hand_over
           action: agent.replicante.io/hand_over
-          when: 'has(node.role) && node.role == "PRIMARY" && results.download.download[node.id].payload.needed == true'
+          when: >-
+            has(node.role) && node.role == "PRIMARY" && !("no_hand_over" in node.caveats) &&
+            results.download.download[node.id].payload.needed == true
           retry: {attempts: 10}
           on_unknown: retry
         - name: upgrade

@@ -145,7 +145,16 @@ const (
 
 // Prepare notes the server's place in plain replication. It does not rewrite the server's file, which may have the change that the restart is for.
 func (r *redis) Prepare(ctx context.Context, notes driver.Notes) error {
-	own, err := readInfo(ctx, r.own())
+	var own *server
+	err := driver.Await(ctx, time.Hour, func(ctx context.Context) (err error) { // a run holds no stop of a server that is JOINING
+		if own, err = readInfo(ctx, r.own()); err != nil {
+			return nil // waiting would not cure that
+		}
+		return own.refusesToExit()
+	})
+	if err == nil && own == nil {
+		own, err = readInfo(ctx, r.own())
+	}
 	switch {
 	case err != nil || own.is("cluster_enabled") || r.sentinel != nil:
 		return err
@@ -209,7 +218,8 @@ func (r *redis) Peers(ctx context.Context) (map[string]error, error) {
 		return err
 	})
 	if r.sentinel != nil {
-		_, peers[r.sentinel.address] = r.sentinel.group(ctx)
+		_, err := r.sentinel.group(ctx)
+		peers[r.sentinel.address] = cmp.Or(errors.Unwrap(err), err) // the caller names it
 	}
 	return peers, nil
 }

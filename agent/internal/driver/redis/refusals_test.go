@@ -63,6 +63,11 @@ func TestAPrimaryWithoutAHandOverIsLeftOutUnlessTheFileNamesOne(t *testing.T) {
 	if l.runID(0) != primary || l.runID(1) == replica {
 		t.Fatal("want only the replica restarted")
 	}
+	l.WriteFile("password", "a-wrong-one")
+	f.AwaitNode(l.servers[0], "cannot be asked", func(n record.Node) bool { return strings.Contains(n.StatusReason, "datastore.password") })
+	says(f, 0, quickly+" --node redis-1 -p even_unknown=true", "node redis-1 is left out")
+	l.WriteFile("password", drivertest.Password)
+	f.AwaitWell()
 	says(f, 1, "run start builtin.upgrade --yes", "do not allow upgrade", "datastore.allow")
 
 	s := l.servers[0]
@@ -92,7 +97,9 @@ func TestALossOfDataRefusesTheStartUntilItIsOverridden(t *testing.T) {
 	f.AwaitNode(l.servers[0], "would lose data", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) == 2 })
 	f.Refuses("CONFIG SET appendonly yes")
 	l.appendToFile(0, "appendonly no\ninclude "+l.WriteFile("more.conf", "replicaof 127.0.0.1 "+strconv.Itoa(l.ports[1])))
-	f.Patience.Until(t, "its file counts", func() bool { return strings.Contains(f.Try("", nil, "plan", "builtin.restart").Stderr, "its file makes it a replica") })
+	f.Patience.Until(t, "its file counts", func() bool {
+		return strings.Contains(f.Try("", nil, "plan", "builtin.restart").Stderr, "its file makes it a replica")
+	})
 	l.WriteFile("more.conf", "")
 	f.AwaitNode(l.servers[0], "would lose nothing", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) == 1 })
 
@@ -125,6 +132,21 @@ func TestAPrimaryThatReturnsBesideAnotherFailsTheRun(t *testing.T) {
 	})
 	l.Must(l.clients[0].Do(t.Context(), "REPLICAOF", "127.0.0.1", l.ports[1]).Err())
 	f.AwaitWell()
+}
+
+func TestAServerThatWouldIgnoreItsStopIsWaitedFor(t *testing.T) {
+	t.Parallel()
+	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "")
+	f := l.attach()
+	l.Must(l.Write(t.Context(), 0))
+	l.Must(l.clients[0].Wait(t.Context(), 1, 0).Err())
+	l.Must(l.clients[1].ConfigSet(t.Context(), "rdb-key-save-delay", "8000000").Err())
+	l.Must(l.clients[1].ConfigSet(t.Context(), "appendonly", "yes").Err())
+	f.Apply(once("restart"))
+	says(f, 0, "run start once --node redis-2 --yes --wait")
+	if log := l.servers[1].Log(); strings.Contains(log, "can't exit") {
+		t.Fatalf("want no stop during its first append-only file; got\n%s", log)
+	}
 }
 
 func TestAfterStartIsOwedUntilItHasSucceeded(t *testing.T) {

@@ -40,7 +40,7 @@ func isDown(f fields) bool { return flagged(f, "s_down", "o_down", "disconnected
 func (s *sentinel) list(ctx context.Context, args ...any) (all []fields, err error) {
 	command := goredis.NewMapStringStringSliceCmd(ctx, append([]any{"SENTINEL"}, args...)...)
 	if err := s.client.Process(ctx, command); err != nil {
-		return nil, fmt.Errorf("the Sentinel at %s cannot be asked: %w", s.address, err)
+		return nil, fmt.Errorf("the Sentinel at %s cannot be asked: %w", s.address, withKeys(err, "datastore.sentinel"))
 	}
 	for _, item := range command.Val() {
 		all = append(all, item)
@@ -53,9 +53,13 @@ func (s *sentinel) group(ctx context.Context) (*group, error) {
 	if err != nil {
 		return nil, err
 	}
+	var names []string
+	for _, primary := range primaries {
+		names = append(names, primary["name"])
+	}
 	primaries = slices.DeleteFunc(primaries, func(f fields) bool { return s.name != "" && f["name"] != s.name })
 	if len(primaries) != 1 {
-		return nil, fmt.Errorf("the Sentinel at %s watches %d primaries that may be meant; set datastore.sentinel.name to one that it has", s.address, len(primaries))
+		return nil, fmt.Errorf("the Sentinel at %s watches %q; set datastore.sentinel.name to the one of this server", s.address, names)
 	}
 	g := &group{fields: primaries[0]}
 	if g.replicas, err = s.list(ctx, "REPLICAS", g.text("name")); err != nil {
@@ -111,6 +115,7 @@ func (r *redis) judgeSentinel(ctx context.Context, own, primary *server, f *driv
 		f.Role, f.Shards[0].Role, f.Shards[0].Lag, f.Duty, f.Loss = "RECOVERING", "RECOVERING", nil, driver.None, ""
 		f.Unwell(wire.StatusUnhealthy, "it takes itself for the primary, but Sentinel names %s", g.address())
 		f.Object("its role is not settled")
+	case f.Status != wire.StatusHealthy && !own.isPrimary(): // it has a better reason
 	case primary != nil && r.find(ctx, entries[:1], primary) < 0:
 		f.Unwell(wire.StatusUnhealthy, "Sentinel does not yet agree on the primary: it names %s", g.address())
 	case !own.isPrimary() && (listed <= 0 || isDown(entries[listed])):

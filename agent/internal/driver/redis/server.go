@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"os"
@@ -67,7 +68,7 @@ func readServer(ctx context.Context, client *goredis.Client) (*server, error) {
 		settings = append(settings, pipe.ConfigGet(ctx, name))
 	}
 	if _, err := pipe.Exec(ctx); info.Err() != nil || info.Val() == "" {
-		return nil, cmp.Or(info.Err(), err, errors.New("INFO is empty"))
+		return nil, withKeys(cmp.Or(info.Err(), err, errors.New("INFO is empty")), "datastore")
 	}
 	s := &server{fields: parseFields(info.Val(), "\n", ":"), watched: listeners.Val()[hello] > 0}
 	if settings[0].Err() == nil {
@@ -77,6 +78,14 @@ func readServer(ctx context.Context, client *goredis.Client) (*server, error) {
 		}
 	}
 	return s, nil
+}
+
+// withKeys adds to a refused login the keys of the agent's file that may be wrong.
+func withKeys(err error, below string) error {
+	if goredis.HasErrorPrefix(err, "NOAUTH") || goredis.HasErrorPrefix(err, "WRONGPASS") {
+		return fmt.Errorf("%w; check %s.user and %[2]s.password", err, below)
+	}
+	return err
 }
 
 func (s *server) isPrimary() bool { return s.text("role") == "master" }
@@ -121,9 +130,18 @@ func (s *server) judgePersistence(f *driver.Facts) {
 		f.Unwell(wire.StatusUnhealthy, "it cannot write its data to the disk; see its log")
 		f.Object("its data is not on the disk")
 	}
-	if s.is("aof_enabled") && s.is("aof_rewrite_in_progress") && s.number("aof_base_size") == 0 {
-		f.Object("it is writing its first append-only file")
+	if err := s.refusesToExit(); err != nil {
+		f.Object("%s", err)
 	}
+}
+
+// refusesToExit returns why the server might ignore a SIGTERM, or nil. It does so for good during the first rewrite of its append-only file,
+// as after a full copy from its primary. INFO does not tell that rewrite from later ones.
+func (s *server) refusesToExit() error {
+	if s.is("aof_enabled") && (s.is("aof_rewrite_in_progress") || s.is("aof_rewrite_scheduled")) {
+		return errors.New("it is writing a new append-only file, and may refuse to exit meanwhile")
+	}
+	return nil
 }
 
 // loss returns why a primary would not come back with its data, or "".

@@ -209,7 +209,7 @@ var pastRule = map[record.Rule]string{
 	record.RuleLimit:         "go on although nodes are down",
 	record.RuleCopies:        "go on although copies are missing",
 	record.RuleFailover:      "go on without a failover, which can lose writes",
-	record.RuleUnsafeToStop:  "go on although probes object",
+	record.RuleUnsafeToStop:  "go on although nodes object",
 	record.RuleGuard:         "go on past the guard of the cluster",
 	record.RuleWindow:        "go on outside the windows of the cluster",
 	record.RuleDataLoss:      "go on, and lose that data",
