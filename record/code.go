@@ -175,7 +175,7 @@ const (
 	// A primary is down, and its failover has not happened. Data: primary, status, status_reason, shard, next (the node to take out),
 	// goes_on_ts (when the run goes on without a failover).
 	CauseFailover = "failover"
-	// The probe of the node objects to a stop. Data: next (the node), why (the probe's words).
+	// The driver or probe of the node objects to a stop. Data: next (the node), why (its words).
 	CauseUnsafeToStop = "unsafe_to_stop"
 )
 

@@ -10,7 +10,7 @@ const (
 	RuleLimit         Rule = "limit"          // The default limit, and the `max_unavailable` of the cluster's document.
 	RuleCopies        Rule = "copies"         // The healthy copies that shards need.
 	RuleFailover      Rule = "failover"       // The wait for the failover of a primary that is down.
-	RuleUnsafeToStop  Rule = "unsafe_to_stop" // The objections of probes.
+	RuleUnsafeToStop  Rule = "unsafe_to_stop" // The objections of drivers and probes.
 	RuleGuard         Rule = "guard"          // The guard of the cluster's document.
 	RuleWindow        Rule = "window"         // The windows of the cluster's document.
 	RuleDataLoss      Rule = "data_loss"      // The refusal to stop a node that would lose data.
