@@ -92,6 +92,18 @@ complete=yes`)
 	}
 }
 
+// TestDebiansPostgreSQLIsRestartedAndRebootedByItsOwnUnit has the unit of a template, which an empty one starts at boot.
+func TestDebiansPostgreSQLIsRestartedAndRebootedByItsOwnUnit(t *testing.T) {
+	root := testenv.Machine(t, "../../tools/machine", "lab")
+	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
+	run(t, "cp", "-a", "testdata/.", root)
+	run(t, "mv", root+"/root/postgresql.sh", root+"/root/inside.sh")
+	want := "empty_unit_refused=yes\nstays_down_refused=yes\nstarts_through_the_empty_unit=yes\nrestarted=DONE max_connections=42\nrebooted=DONE\ncomplete=yes"
+	if got, all := testenv.Boot(t, root); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s\nall:\n%s", got, want, all)
+	}
+}
+
 func run(t *testing.T, name string, args ...string) {
 	t.Helper()
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {

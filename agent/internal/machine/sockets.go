@@ -28,10 +28,12 @@ func listening(address string) (sockets []string, err error) {
 		return nil, err
 	}
 	ips = slices.DeleteFunc(ips, func(ip net.IP) bool { return !isOwn(ip) })
+	//lint:ignore SA1019 netlink would be faster, but this is read once for each start of a server
 	v4, err := fs.NetTCP()
 	if err != nil {
 		return nil, err
 	}
+	//lint:ignore SA1019 as above
 	v6, _ := fs.NetTCP6() // IPv6 may be off
 	const listens = 0x0a
 	for _, socket := range append(v4, v6...) {
