@@ -97,6 +97,8 @@ func (w *work) handOver(ctx context.Context) error {
 		return err
 	case seen.Unsupported != "":
 		return errors.New(seen.Unsupported)
+	case seen.Status == wire.StatusUnknown:
+		return fmt.Errorf("nobody knows whether it is the primary: %s", seen.Reason)
 	case w.handsOver(&seen):
 		return w.moveRole(ctx)
 	case !w.stopsInPlace(&seen):

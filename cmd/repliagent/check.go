@@ -54,6 +54,9 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 				fmt.Fprintf(cmd.OutOrStdout(), "action %s has the effect %s\n", name, effect)
 			}
 		}
+		if os.Getenv("CREDENTIALS_DIRECTORY") == "" { // outside the unit, root can read those of the running agent
+			_ = os.Setenv("CREDENTIALS_DIRECTORY", "/run/credentials/repliagent.service")
+		}
 		_, store, err := agentConfig(agent, nil, hclog.NewNullLogger())
 		if err != nil {
 			return err

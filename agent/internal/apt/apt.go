@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/units"
@@ -67,6 +68,29 @@ func untilUnlocked(ctx context.Context, try func() error) error {
 
 // AwaitIdle waits for an apt that an earlier attempt has left running. Without systemd there is none.
 func (a *Apt) AwaitIdle(ctx context.Context, out io.Writer) error {
+	unlock, err := lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return a.awaitIdle(ctx, out)
+}
+
+// lock keeps the other agents of this machine away from the service. An agent that may not write the file cannot start that either.
+func lock(ctx context.Context) (unlock func(), err error) {
+	file, err := os.OpenFile("/run/replicante-apt.lock", os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return func() {}, nil
+	}
+	for errors.Is(syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+		if !retry.Sleep(ctx, time.Second) {
+			return nil, errors.Join(errors.New("another agent of this machine uses apt"), file.Close())
+		}
+	}
+	return func() { _ = file.Close() }, nil
+}
+
+func (a *Apt) awaitIdle(ctx context.Context, out io.Writer) error {
 	if u, err := a.Systemd.Unit(ctx, unit); err != nil || !u.Loaded {
 		return nil
 	} else if !ended(u) {
@@ -86,7 +110,12 @@ func (a *Apt) change(ctx context.Context, out io.Writer, args ...string) error {
 	if err != nil {
 		return fmt.Errorf("%w; without apt, name commands in datastore.replace", err)
 	}
-	if err := a.AwaitIdle(ctx, out); err != nil {
+	unlock, err := lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := a.awaitIdle(ctx, out); err != nil {
 		return err
 	}
 	log, err := os.OpenFile(filepath.Join(a.Dir, "apt.log"), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
