@@ -148,7 +148,7 @@ func checkVersion(plan apt.Plan, before, after *sight) error {
 }
 
 func (w *work) planPatch(ctx context.Context) (apt.Plan, error) {
-	return w.apt.PlanPatch(ctx, w.file.Packages)
+	return w.apt.PlanPatch(ctx, w.file.Packages, w.file.Unit)
 }
 
 // preparePatch downloads the system's updates, while the node serves. Its payload says whether there are any.

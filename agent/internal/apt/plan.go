@@ -127,8 +127,22 @@ func readPolicy(lines []string) (candidate string, available []string) {
 	return candidate, available
 }
 
+// ownerOf returns the package that has a unit, or "".
+func (a *Apt) ownerOf(ctx context.Context, unit string) string {
+	if template, _, instance := strings.Cut(unit, "@"); instance {
+		unit = template + "@.service"
+	}
+	lines, err := a.ask(ctx, "dpkg-query", "--search", "*/systemd/system/"+unit)
+	if err != nil || unit == "" {
+		return ""
+	}
+	owner, _, _ := strings.Cut(lines[len(lines)-1], ":") // diversions come first
+	return owner
+}
+
 // PlanPatch plans all updates except those of the datastore's packages, of what is built from the same sources, and of this project.
-func (a *Apt) PlanPatch(ctx context.Context, packages []string) (Plan, error) {
+// The package of the datastore's unit counts as one of them, because its scripts would restart that.
+func (a *Apt) PlanPatch(ctx context.Context, packages []string, unit string) (Plan, error) {
 	have, err := a.installedPackages(ctx)
 	if err != nil {
 		return Plan{}, err
@@ -138,6 +152,9 @@ func (a *Apt) PlanPatch(ctx context.Context, packages []string) (Plan, error) {
 		if _, known := have[name]; !known {
 			return Plan{}, fmt.Errorf("package %s is not installed; correct datastore.packages", name)
 		}
+	}
+	if owner := a.ownerOf(ctx, unit); have[owner].source != "" {
+		packages = append(slices.Clone(packages), owner)
 	}
 	for _, name := range slices.Sorted(maps.Keys(have)) {
 		if strings.HasPrefix(name, "replicante-") || slices.ContainsFunc(packages, func(own string) bool { return have[own].source == have[name].source }) {

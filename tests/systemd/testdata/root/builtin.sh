@@ -156,9 +156,11 @@ echo mine >/etc/tool.conf
 apt-mark hold held >/dev/null
 own tool 2 'sed "s|.*/||" /proc/self/cgroup | tail -1 >/srv/apt-unit' && own held 2 true && own replicante-agent 2 true
 redis=$(version redis-server)
+sed -i.kept 's/packages: .*/packages: [none]/; s/ upgrade,//' $file && systemctl restart repliagent && sleep 3 # Redis is left out for its unit alone
 echo "library_patched=$(outcome patch) starts=$(starts "$before") rebooted=$(rebooted)"
 echo "patch_kept=$([ "$(version redis-server)" = "$redis" ] && echo redis) $([ "$(version replicante-agent)" = 1 ] && echo agent)" \
   "$([ "$(version held)" = 1 ] && echo held) $([ "$(version tool) $(cat /etc/tool.conf)" = "2 mine" ] && echo configuration)"
+mv $file.kept $file && systemctl restart repliagent && sleep 3
 
 before=$(starts)
 echo "upgraded=$(outcome builtin.upgrade) starts=$(starts "$before") runs_next=$(has "redis_version:$next" redis-cli info server) key=$(redis-cli get key)"
