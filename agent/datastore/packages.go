@@ -123,6 +123,11 @@ func (w *work) restartOnce(ctx context.Context, before *sight) error {
 	if err != nil || seen.StartID != "" && seen.StartID != before.StartID && !runsOldProgram(&seen) {
 		return err
 	}
+	if !w.stopsInPlace(&seen) { // an installation takes long, and a failover may have made it the primary
+		if _, err := w.leave(ctx); err != nil {
+			return fmt.Errorf("the packages are installed, but it was not restarted: %w", err)
+		}
+	}
 	return w.restartServer(ctx)
 }
 

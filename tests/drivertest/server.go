@@ -22,8 +22,8 @@ type Server struct {
 	// Datastore has the keys of its agent's datastore, for a flow mapping. The suite adds max_lag, interval, allow and replace.
 	// With "" it gets no agent.
 	Datastore string
-	// Actions and Replace have more entries for its agent's actions and datastore.replace, each after a comma.
-	Actions, Replace string
+	// Actions, Replace and Allow have more entries for its agent's actions, datastore.replace and datastore.allow, each after a comma.
+	Actions, Replace, Allow string
 	// StopSignal stops it cleanly. By default it is SIGTERM.
 	StopSignal syscall.Signal
 	// OwnRestart is true if the driver restarts it without a service manager.

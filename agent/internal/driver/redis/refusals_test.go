@@ -149,6 +149,23 @@ func TestAServerThatWouldIgnoreItsStopIsWaitedFor(t *testing.T) {
 	}
 }
 
+func TestAReplicaThatIsPromotedDuringItsUpgradeIsNotRestarted(t *testing.T) {
+	t.Parallel()
+	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "")
+	s := l.servers[1]
+	s.Allow, s.Replace = ", upgrade", ", upgrade: install"
+	s.Actions = fmt.Sprintf(", install: {command: [redis-cli, --tls, --cacert, %s, --cert, %s, --key, %s, -p, '%d', -a, %s, REPLICAOF, 'NO', ONE]}",
+		l.TLS.CAFile, l.TLS.CertFile, l.TLS.KeyFile, l.ports[1], adminPassword)
+	l.servers[0].Datastore = ""
+	f := l.attach()
+	before := l.runID(1)
+	f.Apply(once("upgrade"))
+	says(f, 3, "run start once --yes --wait --override shared_machine --reason test", "cannot hand its role over")
+	if l.runID(1) != before {
+		t.Fatal("want no restart of a node that has become a primary")
+	}
+}
+
 func TestAfterStartIsOwedUntilItHasSucceeded(t *testing.T) {
 	t.Parallel()
 	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "")
