@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/internal/atomicfile"
 )
 
 // owed is what has to follow a hand-over or a stop. It is written before these begin.
@@ -86,31 +87,11 @@ func (d *debts) change(change func(*owed)) error {
 	next.Notes = maps.Clone(next.Notes)
 	change(&next)
 	text, _ := json.Marshal(next) // it has only texts and times
-	if err := replaceFile(d.path, text); err != nil {
+	if err := atomicfile.Write(d.path, text, 0o600); err != nil {
 		return fmt.Errorf("write what is left to do: %w", err)
 	}
 	d.owed = &next
 	return nil
-}
-
-// replaceFile replaces a file at once, and returns when that survives a loss of power.
-func replaceFile(path string, content []byte) error {
-	file, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC|os.O_SYNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = file.Write(content)
-	if err := errors.Join(err, file.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(path+".new", path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // Get implements driver.Notes.

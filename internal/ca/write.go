@@ -2,42 +2,22 @@ package ca
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/replicante-io/playbooks/internal/atomicfile"
 )
 
 // WriteFile writes a file in one step, which a loss of power does not undo. A file that exists keeps its mode and owner. A new one gets the
 // owner of its directory when root writes it: the service that the directory belongs to has to be able to read it.
-func WriteFile(path string, content []byte, mode fs.FileMode) (err error) {
+func WriteFile(path string, content []byte, mode fs.FileMode) error {
 	like := filepath.Dir(path)
 	if before, err := os.Stat(path); err == nil {
 		mode, like = before.Mode().Perm(), path
 	}
-	draft, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			_ = os.Remove(draft.Name())
-		}
-	}()
-	_, err = draft.Write(content)
-	err = errors.Join(err, giveOwner(draft.Name(), like), draft.Chmod(mode), draft.Sync(), draft.Close())
-	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	if err := os.Rename(draft.Name(), path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return atomicfile.WritePrepared(path, content, mode, func(draft string) error { return giveOwner(draft, like) })
 }
 
 // MakeDirectory makes a directory that is missing, and those above it. Each gets the owner of the one above it when root makes it, and lets the

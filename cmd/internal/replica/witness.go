@@ -9,6 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/replicante-io/playbooks/controller"
+	"github.com/replicante-io/playbooks/internal/atomicfile"
 	"github.com/replicante-io/playbooks/internal/etcd"
 )
 
@@ -55,8 +56,5 @@ func (w fileWitness) Read(context.Context) ([]byte, error) {
 }
 
 func (w fileWitness) Write(_ context.Context, note []byte) error {
-	if err := os.WriteFile(string(w)+".new", note, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(string(w)+".new", string(w))
+	return atomicfile.Write(string(w), note, 0o600)
 }
