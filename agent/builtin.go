@@ -73,6 +73,15 @@ func (c *Call) Step() string {
 	return ""
 }
 
+// ID identifies the attempt.
+func (c *Call) ID() string { return c.action.ID }
+
+// WasLost reports whether the agent stopped before the end of an earlier action was in its journal.
+func (c *Call) WasLost(id string) bool {
+	earlier, _, err := c.agent.findAction(id)
+	return err == nil && errorOf(earlier.State).Code == wire.CodeLost
+}
+
 // Closing is closed when the agent stops.
 func (c *Call) Closing() <-chan struct{} { return c.agent.closing }
 

@@ -20,7 +20,7 @@ type owed struct {
 	Finish     bool              `json:"finish,omitempty"` // of the driver
 	Notes      map[string]string `json:"notes,omitempty"`
 	AfterStart bool              `json:"after_start,omitempty"`
-	// Stop is the last stop that was ordered, until its action has seen how it went.
+	// Stop is the last stop that was ordered.
 	Stop *stop `json:"stop,omitempty"`
 }
 
@@ -30,12 +30,13 @@ type stop struct {
 	StartID string    `json:"start_id,omitempty"` // of the datastore before it
 	BootID  string    `json:"boot_id,omitempty"`  // of the machine before it, if it is a reboot
 	Until   time.Time `json:"until"`              // after this, it is taken never to happen
+	SeenBy  string    `json:"seen_by,omitempty"`  // the attempt that has seen how it went
 }
 
 // pending reports whether a stop, which may be nil, has yet to happen to a datastore with this start id. What follows it must wait.
 func (s *stop) pending(startID string) bool {
 	switch {
-	case s == nil || time.Now().After(s.Until):
+	case s == nil || s.SeenBy != "" || time.Now().After(s.Until):
 		return false
 	case s.BootID != "":
 		return s.BootID == machine.BootID()

@@ -88,7 +88,7 @@ func (w *work) upgrade(ctx context.Context) error {
 		return err
 	}
 	before, _ := w.server.look(ctx)
-	if owes, _ := w.debts.read(); len(plan.Changes) == 0 && !runsOldProgram(&before) && (owes.Stop == nil || owes.Stop.Step != w.call.Step()) {
+	if owes, _ := w.debts.read(); len(plan.Changes) == 0 && !runsOldProgram(&before) && !w.continues(owes.Stop) {
 		w.call.Say("there is nothing to install")
 		return nil
 	}

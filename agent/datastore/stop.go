@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -191,7 +192,7 @@ func (w *work) cycle(ctx context.Context, do func(ctx context.Context, before *s
 	} else if restarted {
 		w.call.Say("an earlier attempt has restarted it")
 		after, _ = w.server.look(ctx)
-		return after, w.forgetStop()
+		return after, w.noteStopSeen()
 	}
 	before, err := w.leave(ctx)
 	if err != nil {
@@ -207,9 +208,10 @@ func (w *work) cycle(ctx context.Context, do func(ctx context.Context, before *s
 	if ctx.Err() != nil { // systemd goes on with it
 		return after, cmp.Or(err, ctx.Err())
 	}
-	if err = errors.Join(err, w.forgetStop()); err != nil {
+	if err = errors.Join(err, w.noteStopSeen()); err != nil {
 		return after, err
 	}
+	failpoint.Point(failpoint.Restarted)
 	if before.Duty != driver.CannotHandOver {
 		_ = w.finish(ctx) // later looks go on with it, and say why it waits
 		return after, nil
@@ -219,10 +221,24 @@ func (w *work) cycle(ctx context.Context, do func(ctx context.Context, before *s
 
 func (w *work) forgetStop() error { return w.debts.change(func(o *owed) { o.Stop = nil }) }
 
+// noteStopSeen ends the wait for the last stop. The order is kept, because the agent may still die before this attempt has ended.
+func (w *work) noteStopSeen() error {
+	return w.debts.change(func(o *owed) {
+		seen := *o.Stop
+		seen.SeenBy = w.call.ID()
+		o.Stop = &seen
+	})
+}
+
+// continues reports whether a stop, which may be nil, was ordered by an earlier attempt of this step that was cut short.
+func (w *work) continues(s *stop) bool {
+	return s != nil && s.Step != "" && s.Step == w.call.Step() && (s.SeenBy == "" || w.call.WasLost(s.SeenBy))
+}
+
 // restartedBefore reports whether an earlier attempt of this step has ordered a restart that has happened. It waits for one that is under way.
 func (w *work) restartedBefore(ctx context.Context) (bool, error) {
 	owes, err := w.debts.read()
-	if err != nil || owes.Stop == nil || owes.Stop.Step == "" || owes.Stop.Step != w.call.Step() {
+	if err != nil || !w.continues(owes.Stop) {
 		return false, err
 	}
 	if w.file.Unit != "" && w.file.Replace.Restart == "" {

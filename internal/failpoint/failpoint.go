@@ -26,8 +26,11 @@ const (
 	Stamping  = "stamping"  // a run has ended; its records are about to be stamped
 )
 
-// HandingOver is a point of an agent: a driver has begun a hand-over, and has not seen its end. A driver may pass it several times.
-const HandingOver = "handing over"
+// Points of an agent.
+const (
+	HandingOver = "handing over" // a driver has begun a hand-over, and has not seen its end; it may pass this several times
+	Restarted   = "restarted"    // an action has seen its datastore start again; the action has not ended
+)
 
 // Peers that a process can be cut off from.
 const (

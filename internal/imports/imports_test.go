@@ -35,7 +35,7 @@ var allowed = map[string][]string{
 	"store/mongo":                   {"internal/failpoint", "internal/retry", "record", "store"},
 	"store/sqlite":                  {"record", "store"},
 	"agent":                         {"agent/internal/machine", "agent/wire", "internal/failpoint", "internal/jsonkeys", "internal/retry", "membership", "record"},
-	"agent/datastore":               {"agent", "agent/internal/apt", drivers + "*", "agent/internal/driver", "agent/internal/machine", "agent/internal/units", "agent/wire", "internal/atomicfile", "internal/config", "internal/retry", "internal/spelling", "record"},
+	"agent/datastore":               {"agent", "agent/internal/apt", drivers + "*", "agent/internal/driver", "agent/internal/machine", "agent/internal/units", "agent/wire", "internal/atomicfile", "internal/config", "internal/failpoint", "internal/retry", "internal/spelling", "record"},
 	"agent/internal/apt":            {"agent/internal/units", "internal/retry"},
 	"agent/internal/driver":         {"agent", "agent/internal/units", "agent/wire", "internal/failpoint", "internal/retry", "record"}, // and so each driver
 	drivers + "etcd":                {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
@@ -173,9 +174,12 @@ func TestAfterStartIsOwedUntilItHasSucceeded(t *testing.T) {
 	s.Datastore += ", before_stop: out, after_start: in"
 	s.Actions = fmt.Sprintf(", out: {command: [sh, -c, 'echo out >>%s; ! test -e %s.out']}, in: {command: [sh, -c, '! test -e %[2]s && echo in >>%[1]s']}", log, broken)
 	f := l.attach()
+	l.Must(f.Agents[s.Name].Arm(t.Context(), failpoint.Restarted, 1, "kill"))
 	run := f.StartRun(record.RunRequest{Playbook: drivertest.Quick, Cluster: drivertest.ClusterID})
+	f.Patience.Until(t, "the agent dies between the restart and the end of its action", func() bool { return !f.Agents[s.Name].Running() })
+	f.StartAgentOf(s) // the log shows at the end that the next attempt has not stopped the server again
 	f.AwaitNode(s, "owes after_start", func(n record.Node) bool {
-		return strings.Contains(n.StatusReason, "after_start") && n.Status == record.StatusUnhealthy
+		return strings.Contains(n.StatusReason, "after_start is owed, and is tried again") && n.Status == record.StatusUnhealthy
 	})
 	f.Agents[s.Name].Kill()
 	l.Must(os.Rename(broken, broken+".out"))
