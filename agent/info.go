@@ -109,7 +109,7 @@ func (a *Agent) nodeInfo(i Info) wire.NodeInfo {
 	}
 	var upkeep json.RawMessage
 	if i.Upkeep != nil {
-		upkeep, _ = json.Marshal(i.Upkeep) // it has only texts and times
+		upkeep, _ = json.Marshal(i.Upkeep) // it has only texts, whole numbers and times
 	}
 	return wire.NodeInfo{
 		AgentVersion: a.cfg.Version, Attributes: i.Attributes, NodeID: a.cfg.NodeID,

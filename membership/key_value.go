@@ -27,11 +27,12 @@ type keyValue struct {
 
 func newKeyValue(n Node) *keyValue { return &keyValue{node: n, updated: make(chan struct{}, 1)} }
 
-// urgent reports whether a node differs from what its key says in its status, its role, the start of its datastore or machine,
+// urgent reports whether a node differs from what its key says in its status, its role, the marks or the start of its datastore, its boot,
 // or in whether it hangs, may be stopped or needs maintenance. Another reason not to stop it can wait: that may be a progress report.
 func urgent(n, key *Node) bool {
 	return n.Status != key.Status || n.Role != key.Role || n.StartID != key.StartID || n.BootID != key.BootID ||
-		n.Hangs != key.Hangs || (n.UnsafeToStop == "") != (key.UnsafeToStop == "") || n.Upkeep.Urgency() != key.Upkeep.Urgency()
+		n.Hangs != key.Hangs || (n.UnsafeToStop == "") != (key.UnsafeToStop == "") || n.Upkeep.Urgency() != key.Upkeep.Urgency() ||
+		!slices.Equal(n.Upkeep.AllMarks(), key.Upkeep.AllMarks())
 }
 
 // quiet returns how long after its last change the key may get the value that waits for it. The caller holds mu.

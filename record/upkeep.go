@@ -41,6 +41,45 @@ type Upkeep struct {
 	NeedsRestart string     `json:"needs_restart,omitempty"`  // why the datastore needs a restart; "" if it does not
 	NeedsReboot  string     `json:"needs_reboot,omitempty"`   // why the machine needs a reboot; "" if it does not
 	Caveats      []Caveat   `json:"caveats,omitempty"`
+	// Marks identify the datastore that the node is a member of: its members share at least one. There are none if that is in doubt.
+	Marks []string `json:"marks,omitempty"`
+	// MemberID is the node's id among the members of its datastore; "" if it is not known.
+	MemberID string `json:"member_id,omitempty"`
+	// Members are a few of the other members. In a large datastore, each node lists different ones.
+	Members []Member `json:"members,omitempty"`
+	// MemberCount is how many members the node knows, with itself; 0 if it does not say.
+	MemberCount int `json:"member_count,omitempty"`
+}
+
+// Member is a server of a datastore, as another one knows it. It may have no agent.
+type Member struct {
+	ID      string `json:"id"`
+	Address string `json:"address,omitempty"` // "" if it is not known, or is the id
+}
+
+// The bounds of an Upkeep's Marks and Members.
+const (
+	MaxMarks   = 8
+	MaxMembers = 6
+)
+
+// KnowsDatastore reports whether the node has a driver that can tell datastores apart. U may be nil.
+func (u *Upkeep) KnowsDatastore() bool { return u != nil && u.Driver != "" && u.Driver != "service" }
+
+// Foreign reports whether two nodes are known to be members of different datastores, by their drivers or their marks. Both may be nil.
+func (u *Upkeep) Foreign(other *Upkeep) bool {
+	if !u.KnowsDatastore() || !other.KnowsDatastore() || slices.ContainsFunc(u.Marks, func(mark string) bool { return slices.Contains(other.Marks, mark) }) {
+		return false
+	}
+	return u.Driver != other.Driver || len(u.Marks) > 0 && len(other.Marks) > 0
+}
+
+// AllMarks returns the marks. U may be nil.
+func (u *Upkeep) AllMarks() []string {
+	if u == nil {
+		return nil
+	}
+	return u.Marks
 }
 
 // Caveat is a consequence of work on a node that waiting does not cure.
@@ -95,6 +134,14 @@ func (u *Upkeep) Storable() *Upkeep {
 	}
 	clean := func(text string) string { return CleanText(text, MaxName) }
 	stored := &Upkeep{Driver: clean(u.Driver), NeedsRestart: clean(u.NeedsRestart), NeedsReboot: clean(u.NeedsReboot)}
+	const maxID = 300 // a host's name and a port
+	stored.MemberID, stored.MemberCount = CleanText(u.MemberID, maxID), min(max(u.MemberCount, 0), 1<<20)
+	for _, mark := range u.Marks[:min(len(u.Marks), MaxMarks)] {
+		stored.Marks = append(stored.Marks, CleanText(mark, maxID))
+	}
+	for _, m := range u.Members[:min(len(u.Members), MaxMembers)] {
+		stored.Members = append(stored.Members, Member{CleanText(m.ID, maxID), CleanText(m.Address, maxID)})
+	}
 	if u.StoreStartTS != nil {
 		stored.StoreStartTS = new(Time(*u.StoreStartTS))
 	}

@@ -58,6 +58,7 @@ func (d *Datastore) Check(ctx context.Context, out io.Writer) error {
 }
 
 func describe(seen *sight, line func(name, value string)) {
+	line("Product", seen.Product)
 	line("Server", strings.TrimSpace(seen.StoreID+" "+seen.StoreVersion))
 	line("Status", strings.TrimSuffix(seen.Status+": "+seen.Reason, ": "))
 	line("Role", seen.Role)

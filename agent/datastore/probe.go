@@ -24,7 +24,11 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	if seen.answers() {
 		seen = d.settle(ctx, seen, began)
 	}
-	seen.Upkeep = &record.Upkeep{Driver: d.kind.Name, NeedsRestart: seen.PendingRestart, Caveats: d.caveats(ctx, &seen)}
+	seen.Upkeep = &record.Upkeep{Driver: d.kind.Name, NeedsRestart: seen.PendingRestart, Caveats: d.caveats(ctx, &seen),
+		MemberID: seen.MemberID, Members: neighbours(seen.MemberID, seen.Members), MemberCount: len(seen.Members)}
+	if d.file.Options["shard"] == "" { // else the cluster has a datastore for each shard, and none is foreign to it
+		seen.Upkeep.Marks = seen.Marks
+	}
 	if seen.Loss != "" && !d.stopsInPlace(&seen) { // a hand-over cures it, whoever makes that
 		seen.Object("%s", seen.Loss)
 	}

@@ -36,6 +36,7 @@ type server struct {
 	led     time.Time  // when it was last seen as a primary with replicas; zero if it has been seen without that role since
 	ledAs   driver.Duty
 	process process
+	marks   recentMarks
 }
 
 // process is the server's process in one of its starts.
@@ -62,7 +63,7 @@ func (s *sight) answers() bool {
 }
 
 func newServer(c Config, kind driver.Kind, systemd *units.Manager) (*server, error) {
-	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, timeout: c.File.Timeout, config: driver.Config{
+	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, timeout: c.File.Timeout, marks: recentMarks{}, config: driver.Config{
 		Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options, MaxLag: c.File.MaxLag, Unit: c.File.Unit, Systemd: systemd}}
 	if sentinel := c.File.Sentinel; sentinel != nil {
 		s.config.Sentinel, s.config.SentinelName = driver.Login{Address: sentinel.Address, User: sentinel.User}, sentinel.Name
@@ -135,6 +136,7 @@ func (s *server) look(ctx context.Context) (seen sight, err error) {
 			s.led, s.ledAs = time.Now(), seen.Duty
 		}
 		s.findProcess(&seen)
+		seen.Marks = s.marks.with(seen.Marks, time.Now())
 	}
 	s.down = seen.Status == wire.StatusUnavailable
 	seen.led, seen.ledAs, seen.hangs = s.led, s.ledAs, errors.Is(err, context.DeadlineExceeded)

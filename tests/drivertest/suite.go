@@ -3,9 +3,11 @@ package drivertest
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
+	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -88,8 +90,57 @@ func (tr *trial) check() {
 	}
 }
 
-// look measures the processor time of a fresh look in the agent, with its HTTP.
+// identity checks that the nodes name their product, share a mark, and know each other as members. It also checks that all this stays the same.
+func (tr *trial) identity() {
+	upkeeps := func() map[string]*record.Upkeep {
+		byNode := map[string]*record.Upkeep{}
+		for name, agent := range tr.Agents {
+			var info struct{ Upkeep *record.Upkeep }
+			answer, err := http.Get(agent.URL + "/api/unstable/info/node?max_age=0s")
+			tr.Must(err)
+			tr.Must(errors.Join(json.NewDecoder(answer.Body).Decode(&info), answer.Body.Close()))
+			byNode[name] = info.Upkeep
+		}
+		return byNode
+	}
+	tr.Patience.For(tr.T, "the nodes know their datastore and each other", func() error {
+		all, claimed, most := upkeeps(), map[string]bool{"": true}, 0
+		for name, u := range all {
+			if len(u.Marks) == 0 || claimed[u.MemberID] || len(u.Members) == 0 {
+				return fmt.Errorf("want marks, an id of its own and members of %s; got %+v", name, u)
+			}
+			claimed[u.MemberID], most = true, max(most, u.MemberCount)
+		}
+		if most != len(all) {
+			return fmt.Errorf("want %d members counted; got %d", len(all), most)
+		}
+		for name, u := range all {
+			for other, theirs := range all {
+				if u.Foreign(theirs) {
+					return fmt.Errorf("want %s and %s to share a mark; got %q and %q", name, other, u.Marks, theirs.Marks)
+				}
+			}
+			if slices.ContainsFunc(u.Members, func(m record.Member) bool { return !claimed[m.ID] }) {
+				return fmt.Errorf("want an agent for each member that %s lists; got %v, and agents for %v", name, u.Members, claimed)
+			}
+		}
+		if !reflect.DeepEqual(all, upkeeps()) {
+			return errors.New("the next look differs")
+		}
+		return nil
+	})
+	first := tr.Nodes()[0]
+	printed, _ := tr.Check(tr.Server(first.NodeID))
+	product := regexp.MustCompile(`Product: +(\w+ \d.*)`).FindStringSubmatch(printed)
+	if product == nil {
+		tr.T.Fatalf("want a product with its version; got:\n%s", printed)
+	}
+	tr.T.Logf("%s is %s: %+v", first.NodeID, product[1], first.Upkeep)
+}
+
+// look checks what a look says of the datastore. It measures the processor time of a fresh look in the agent, with its HTTP.
 func (tr *trial) look() {
+	tr.identity()
 	const looks, most = 200, 10 * time.Millisecond
 	var worst time.Duration
 	for name, agent := range tr.Agents {

@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Driver is the connection to one server, and through it to the other members. It keeps its connections, and makes new ones when they break.
@@ -87,6 +88,14 @@ type Facts struct {
 	Listens string
 	// Companions are addresses of processes that run the same program and belong to this node, such as its Sentinel.
 	Companions []string
+	// Product names the datastore for people, such as "Redis 7.0 Cluster". See Name.
+	Product string
+	// Marks identify the datastore. All its members have to share one; in doubt, give none. The agent keeps those of earlier looks for a while.
+	Marks []string
+	// Members are all that the server knows, with itself. One without an id is only counted.
+	Members []record.Member
+	// MemberID is the server's own id in Members, or "" if the driver cannot tell.
+	MemberID string
 }
 
 // Duty says what has to happen before a server may stop.

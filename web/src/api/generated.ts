@@ -716,9 +716,18 @@ export interface Upkeep {
   boot_ts?: string
   caveats?: Caveat[]
   driver?: string
+  marks?: string[]
+  member_count?: number
+  member_id?: string
+  members?: Member[]
   needs_reboot?: string
   needs_restart?: string
   store_start_ts?: string
+}
+
+export interface Member {
+  address?: string
+  id: string
 }
 
 export interface ListNodeRun {

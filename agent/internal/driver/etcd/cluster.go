@@ -25,6 +25,7 @@ type cluster struct {
 	own    *pb.StatusResponse
 	self   *pb.Member   // nil if it has been removed
 	others []*pb.Member // that vote
+	all    []*pb.Member
 	voters int
 }
 
@@ -39,7 +40,7 @@ func (e *etcd) readCluster(ctx context.Context, own *pb.StatusResponse) (c *clus
 	} else {
 		err = list(ctx, e.own)
 	}
-	c = &cluster{own: own}
+	c = &cluster{own: own, all: members}
 	for _, m := range members {
 		if m.ID == own.Header.GetMemberId() {
 			c.self = m

@@ -105,6 +105,9 @@ func (e *etcd) Look(ctx context.Context) (f driver.Facts, err error) {
 		f.Unwell(wire.StatusNotInCluster, "it is not in the list of members")
 	default:
 		c.describe(&f)
+		for _, m := range c.all {
+			f.Members = append(f.Members, record.Member{ID: hex(m.ID), Address: cmp.Or(e.addressOf(m), m.Name)})
+		}
 		e.judge(peers, c, asked, &f)
 	}
 	return f, nil
@@ -144,6 +147,8 @@ func (e *etcd) identify(ctx context.Context, f *driver.Facts) (*pb.StatusRespons
 // describe adds what a member says about itself.
 func describe(own *pb.StatusResponse, f *driver.Facts) {
 	f.Status, f.Role, f.StoreID, f.StoreVersion = wire.StatusHealthy, roleSecondary, hex(own.Header.GetMemberId()), own.Version
+	f.Name("etcd", driver.Release(own.Version))
+	f.MemberID, f.Marks = f.StoreID, []string{hex(own.Header.GetClusterId())}
 	switch {
 	case own.IsLearner:
 		f.Role = roleLearner

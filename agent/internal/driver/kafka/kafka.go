@@ -165,6 +165,8 @@ func (k *kafka) Look(ctx context.Context) (f driver.Facts, err error) {
 	}
 	f.Info = agent.Info{Status: wire.StatusHealthy, StoreID: strconv.Itoa(int(n.id)), StoreVersion: n.version, StartID: n.startID, PID: n.pid,
 		Attributes: map[string]any{"cluster_id": cluster.ClusterID, "broker": n.broker}}
+	f.Name("Kafka", driver.Release(n.version), map[bool]string{true: "broker", false: "controller"}[n.broker])
+	f.MemberID, f.Marks = f.StoreID, []string{cluster.ClusterID}
 	var held []partition
 	if n.broker {
 		if held, err = k.readPartitions(ctx, n.id); err != nil {
@@ -187,6 +189,7 @@ func (k *kafka) Look(ctx context.Context) (f driver.Facts, err error) {
 		return f, nil
 	}
 	f.Shards = judgePartitions(held, n.id, q, len(cluster.Brokers), &f)
+	f.Members = q.members(n, cluster)
 	q.judge(n, &f)
 	return f, nil
 }

@@ -90,6 +90,19 @@ func (k *kafka) readQuorum(ctx context.Context, n *node, cluster *kmsg.DescribeC
 	return q, refusal("DescribeQuorum", log.ErrorCode)
 }
 
+// members returns the node itself, the voters, and the nodes that it lists. The observers are left out: they include brokers that have gone.
+func (q *quorum) members(n *node, cluster *kmsg.DescribeClusterResponse) (members []record.Member) {
+	ids := append([]int32{n.id}, q.voters...)
+	for _, other := range cluster.Brokers {
+		ids = append(ids, other.NodeID)
+	}
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		members = append(members, record.Member{ID: strconv.Itoa(int(id)), Address: addressOf(cluster, id)})
+	}
+	return members
+}
+
 // measure returns how far a node's metadata is behind, or nil, and an error unless the node is there and within max_lag.
 func (q *quorum) measure(id int32) (*agent.Lag, error) {
 	state, now := q.nodes[id], q.nodes[q.leader].LastFetchTimestamp

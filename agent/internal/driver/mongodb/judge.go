@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // idleGap is the longest time between two entries in the oplog of an idle primary. Every 10 s it writes one, unless there has been a write.
@@ -20,6 +21,13 @@ const idleGap = 20 * time.Second
 // describe adds what follows from the configuration of the set, and from the member's state.
 func (v *view) describe(own *hello, f *driver.Facts) {
 	s := v.set
+	if !s.id.IsZero() {
+		f.Marks = []string{s.id.Hex()}
+	}
+	f.MemberID = s.self.Host
+	for _, m := range s.all {
+		f.Members = append(f.Members, record.Member{ID: m.Host})
+	}
 	f.Attributes = map[string]any{"set": own.SetName, "members": len(s.all), "votes": s.self.Votes, "priority": s.self.Priority,
 		"hidden": s.self.Hidden, "delay_seconds": int(s.self.delay().Seconds())}
 	f.Shards = []agent.Shard{{ID: own.SetName, Role: f.Role, MinHealthyCopies: s.writeMajority()}}

@@ -97,6 +97,10 @@ func (m *mongodb) Look(ctx context.Context) (f driver.Facts, err error) {
 		return sharded(map[bool]string{true: "a config server", false: "a shard server"}[seen.clusterRole == "configsvr"]), nil
 	}
 	f.StoreVersion = m.version(peers, own)
+	f.Name("MongoDB", driver.Release(f.StoreVersion))
+	if !own.standalone() {
+		f.Name(f.Product, "replica set", own.SetName)
+	}
 	switch {
 	case err != nil:
 		explain(own, err, &f)

@@ -76,18 +76,22 @@ func (m member) electable() bool { return m.Priority > 0 && m.hasData() }
 type set struct {
 	all, others []member
 	self        member
+	id          bson.ObjectID // made when the set was initiated
 }
 
 func readSet(ctx context.Context, from *client, me string) (*set, error) {
 	var answer struct {
 		Config struct {
-			Members []member `bson:"members"`
+			Members  []member `bson:"members"`
+			Settings struct {
+				ID bson.ObjectID `bson:"replicaSetId"`
+			} `bson:"settings"`
 		} `bson:"config"`
 	}
 	if err := from.run(ctx, &answer, "replSetGetConfig", 1); err != nil {
 		return nil, err
 	}
-	s := &set{all: answer.Config.Members}
+	s := &set{all: answer.Config.Members, id: answer.Config.Settings.ID}
 	s.self = s.find(me)
 	if s.self.Host == "" {
 		return nil, fmt.Errorf("%s is not in the configuration of the set", me)

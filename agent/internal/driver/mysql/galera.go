@@ -12,6 +12,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 const lastNode = "it is the last node of its Galera cluster, and would not start again without a bootstrap"
@@ -27,6 +28,7 @@ func (m *mysql) judgeGalera(ctx context.Context, own *server, f *driver.Facts) e
 	members, listed := int(own.number("wsrep_cluster_size")), own.listedNodes()
 	size := max(members, cmp.Or(m.size, listed)) // wsrep_cluster_size alone shrinks with each node that leaves
 	f.StoreID = own.fields["wsrep_node_name"]
+	own.identifyInGalera(f)
 	f.Shards[0].ID, f.Shards[0].MinHealthyCopies = cmp.Or(m.config.Options["shard"], own.fields["wsrep_cluster_name"]), size/2+1
 	f.Attributes["topology"], f.Attributes["cluster_size"], f.Attributes["desync"] = "galera", members, own.is("wsrep_desync")
 	f.Attributes["receive_queue"], f.Attributes["flow_control"] = own.number("wsrep_local_recv_queue"), own.is("wsrep_flow_control_requested")
@@ -88,6 +90,32 @@ func (m *mysql) judgeGalera(ctx context.Context, own *server, f *driver.Facts) e
 		f.Unwell(wire.StatusUnhealthy, "%s", strings.Replace(behind, "its primary", "the cluster", 1))
 	}
 	return err
+}
+
+// identifyInGalera names the cluster and its members. Those are known by their addresses, and an arbitrator is none.
+func (s *server) identifyInGalera(f *driver.Facts) {
+	f.Name(f.Product, "with Galera")
+	f.MemberID, f.Marks = "", []string{s.galeraMark()}
+	for i, address := range s.galeraMembers() {
+		switch address {
+		case arbitrator:
+			continue
+		case noAddress:
+			address = ""
+		}
+		f.Members = append(f.Members, record.Member{ID: address})
+		if int64(i) == s.number("wsrep_local_index") {
+			f.MemberID = address
+		}
+	}
+}
+
+// galeraMark returns the UUID of the server's Galera cluster, or "" unless the server is in its primary component.
+func (s *server) galeraMark() string {
+	if !s.isGalera() || s.fields["wsrep_cluster_status"] != "Primary" {
+		return ""
+	}
+	return s.fields["wsrep_cluster_state_uuid"]
 }
 
 // component is what the last look has seen of the primary component.

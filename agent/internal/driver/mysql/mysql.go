@@ -90,6 +90,8 @@ func (m *mysql) Look(ctx context.Context) (f driver.Facts, err error) {
 	if own.isMaria() {
 		f.Attributes["flavor"] = "mariadb"
 	}
+	f.Name(own.choose("MariaDB", "MySQL"), driver.Release(own.version()))
+	f.MemberID = own.id()
 	switch {
 	case own.isGalera():
 		err = m.judgeGalera(ctx, own, &f)

@@ -31,7 +31,11 @@ func (m *mysql) judgePrimary(ctx context.Context, own *server, f *driver.Facts) 
 	}
 	f.Role, f.Duty, f.Attributes["replicas"] = record.RolePrimary, driver.Alone, len(replicas)
 	if len(replicas) > 0 {
-		m.hadReplicas = time.Now()
+		m.hadReplicas, f.Marks = time.Now(), []string{own.mark()}
+	}
+	f.Members = []record.Member{{ID: own.id()}}
+	for _, replica := range replicas {
+		f.Members = append(f.Members, record.Member(replica))
 	}
 	if time.Since(m.hadReplicas) < remember || own.number("replica_connections") > 0 || own.is("rpl_semi_sync_source_enabled") {
 		f.Duty = driver.CannotHandOver
@@ -83,6 +87,12 @@ func (m *mysql) judgeReplica(ctx context.Context, own *server, f *driver.Facts) 
 		}
 		chain = append(chain, source)
 	}
+	f.Members = []record.Member{{ID: own.id()}}
+	for i, source := range chain[1:] {
+		f.Members = append(f.Members, record.Member{ID: source.id(), Address: chain[i].sourceAddress()})
+	}
+	top := chain[len(chain)-1]
+	f.Marks = []string{top.mark(), top.galeraMark()}
 	if f.Status == wire.StatusHealthy {
 		m.judgeLag(ctx, chain, f)
 	}

@@ -18,7 +18,7 @@ import (
 
 // The settings and counters that the driver reads. A server leaves out those that it does not know.
 const (
-	settingNames = `'version', 'server_id', 'port', 'read_only', 'super_read_only', 'group_replication_group_name',
+	settingNames = `'version', 'server_id', 'hostname', 'port', 'read_only', 'super_read_only', 'group_replication_group_name',
 		'rpl_semi_sync_master_enabled', 'rpl_semi_sync_master_timeout', 'rpl_semi_sync_master_wait_no_slave', 'rpl_semi_sync_master_wait_for_slave_count',
 		'rpl_semi_sync_source_enabled', 'rpl_semi_sync_source_timeout', 'rpl_semi_sync_source_wait_no_replica', 'rpl_semi_sync_source_wait_for_replica_count',
 		'rpl_semi_sync_slave_enabled', 'rpl_semi_sync_replica_enabled',
@@ -165,6 +165,9 @@ func (s *server) isGalera() bool {
 }
 
 func (s *server) id() string { return s.fields["server_id"] }
+
+// mark identifies the server among all. Its id alone is 1 in most installations, and MariaDB has no UUID.
+func (s *server) mark() string { return s.id() + "@" + s.fields["hostname"] + ":" + s.fields["port"] }
 
 // startID is the second of the server's start. Both numbers come from one reading of the clock, so neither rounding nor a step of it changes that.
 func (s *server) startID() string { return strconv.FormatInt(s.number("now")-s.number("uptime"), 10) }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // siblings remembers the other replicas of this server's source.
@@ -70,6 +71,9 @@ func (m *mysql) judgeSpare(ctx context.Context, own, source *server, f *driver.F
 		return
 	}
 	connected = slices.DeleteFunc(connected, func(r member) bool { return r.ID == own.id() })
+	for _, sibling := range connected {
+		f.Members = append(f.Members, record.Member(sibling))
+	}
 	var well int64
 	var missed, silent []string
 	for _, a := range m.ask(ctx, m.siblings.expected(source.id(), connected)) {

@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -89,6 +90,10 @@ func (p *patroni) Look(ctx context.Context) (f driver.Facts, err error) {
 	p.settings = c.settings
 	p.listens = cmp.Or(p.config.Options["postgresql"], c.self.postgresql(), p.listens)
 	f.StoreID, f.Listens, f.Attributes["failover_priority"] = c.self.Name, p.listens, c.self.priority()
+	f.MemberID = c.self.Name
+	for _, m := range c.Members {
+		f.Members = append(f.Members, record.Member{ID: m.Name, Address: m.postgresql()})
+	}
 	switch {
 	case c.settings.standby():
 		f.Unsupported = "this is a standby cluster, and the driver knows only clusters that have a primary"
@@ -119,6 +124,8 @@ func (p *patroni) describe(own *status) (f driver.Facts) {
 	f.Info = agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StartID: own.Started, StoreID: own.Patroni.Name,
 		StoreVersion: fmt.Sprintf("%d.%d", own.Version/10000, own.Version%10000), Shards: []agent.Shard{{ID: own.Patroni.Scope}},
 		Attributes: map[string]any{"patroni_version": own.Patroni.Version, "paused": own.Pause, "pending_restart": own.Pending, "sync": false}}
+	f.Name("Patroni", driver.Release(own.Patroni.Version), "with PostgreSQL", strconv.Itoa(own.Version/10000))
+	f.Marks = []string{own.System}
 	if own.isPrimary() {
 		f.Role, f.Duty, f.Shards[0].Lag = record.RolePrimary, driver.CanHandOver, driver.Seconds(0)
 	}

@@ -72,6 +72,8 @@ func (p *postgresql) Look(ctx context.Context) (f driver.Facts, err error) {
 	f.Info = agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StartID: own.Started, StoreID: p.config.Address, StoreVersion: own.Version,
 		Shards:     []agent.Shard{{ID: cmp.Or(p.config.Options["shard"], "data")}},
 		Attributes: map[string]any{"replicas": len(own.standbys()), "wal_bytes": own.Flushed}}
+	f.Name("PostgreSQL", strconv.Itoa(own.Major))
+	f.Marks = []string{own.System}
 	if own.Pending != "" {
 		f.PendingRestart = "these settings wait for a restart: " + own.Pending
 	}
@@ -84,6 +86,7 @@ func (p *postgresql) Look(ctx context.Context) (f driver.Facts, err error) {
 		p.judgeStandby(ctx, own, &f)
 	} else {
 		f.Role, f.Shards[0].Lag = record.RolePrimary, driver.Seconds(0)
+		f.MemberID, f.Members = driver.PrimaryID, own.family()
 		p.judgePrimary(ctx, own, asked, &f)
 	}
 	f.Shards[0].Role = f.Role

@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // question reads a server in one round trip. Positions are bytes of the write-ahead log. Views are read through JSON where their columns
@@ -157,6 +160,30 @@ func (s *server) is(other *server) bool {
 // standbys returns the senders that go to a standby.
 func (s *server) standbys() []sender {
 	return slices.DeleteFunc(slices.Clone(s.Senders), func(to sender) bool { return !to.Replays })
+}
+
+// family returns the server and its standbys as members. A standby is known only by its name and host, and only to the server above it.
+func (s *server) family() []record.Member {
+	members := []record.Member{{}}
+	if !s.Standby {
+		members[0] = record.Member{ID: driver.PrimaryID, Address: s.address}
+	}
+	for _, to := range s.standbys() {
+		members = append(members, record.Member{ID: to.String()})
+	}
+	return members
+}
+
+// idAt returns the id of a standby in the family of its upstream, or "" if several could be it. Debian gives all the same name.
+func (s *server) idAt(upstream *server) string {
+	named := slices.DeleteFunc(upstream.standbys(), func(to sender) bool { return to.Name != s.name() })
+	if len(named) > 1 {
+		named = slices.DeleteFunc(named, func(to sender) bool { return !driver.IsLocal(to.Host) })
+	}
+	if len(named) != 1 {
+		return ""
+	}
+	return named[0].String()
 }
 
 func (s *server) synchronous() standbyNames {

@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/failpoint"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // member is a line of CLUSTER NODES.
@@ -34,6 +35,7 @@ type cluster struct {
 	members []member
 	self    member
 	state   string
+	covered bool // it knows an owner of each slot
 }
 
 func (r *redis) readCluster(ctx context.Context) (*cluster, error) {
@@ -42,7 +44,9 @@ func (r *redis) readCluster(ctx context.Context) (*cluster, error) {
 	if _, err := pipe.Exec(ctx); err != nil {
 		return nil, err
 	}
-	c := &cluster{state: parseFields(info.Val(), "\n", ":")["cluster_state"]}
+	const slots = 16384
+	about := parseFields(info.Val(), "\n", ":")
+	c := &cluster{state: about["cluster_state"], covered: about.number("cluster_slots_assigned") == slots}
 	for line := range strings.Lines(nodes.Val()) {
 		if words := strings.Fields(line); len(words) >= 8 {
 			c.members = append(c.members, parseMember(words))
@@ -87,6 +91,24 @@ func (c *cluster) promotable() []member {
 	return c.where(func(m *member) bool { return m.primary == c.self.id && !m.has("nofailover") })
 }
 
+// identify adds the members, and the marks: the lowest ids, and the owner of the first slot, which a new member learns before the replicas.
+func (c *cluster) identify(f *driver.Facts) {
+	f.MemberID = short(c.self.id)
+	var ids []string
+	for _, m := range c.members {
+		if !m.has("handshake") { // its id is made up
+			ids, f.Members = append(ids, short(m.id)), append(f.Members, record.Member{ID: short(m.id), Address: m.address})
+		}
+		if c.covered && m.firstSlot == 0 {
+			f.Marks = append(f.Marks, short(m.id))
+		}
+	}
+	if c.covered {
+		slices.Sort(ids)
+		f.Marks = append(f.Marks, ids[:min(len(ids), 2)]...)
+	}
+}
+
 // judgeCluster adds what the cluster says about a server. It returns how many other replicas of its shard are down.
 func (r *redis) judgeCluster(ctx context.Context, f *driver.Facts) (missing int, err error) {
 	f.Attributes["topology"] = "cluster"
@@ -101,6 +123,7 @@ func (r *redis) judgeCluster(ctx context.Context, f *driver.Facts) (missing int,
 		return 0, err
 	}
 	f.StoreID, f.Attributes["cluster_state"] = c.self.address, c.state
+	c.identify(f)
 	if len(c.members) == 1 && c.self.firstSlot < 0 {
 		f.Unwell(wire.StatusNotInCluster, "it has met no other server, and has no slots")
 	} else if c.state != "ok" {

@@ -109,6 +109,7 @@ func (r *redis) Look(ctx context.Context) (f driver.Facts, err error) {
 	} else {
 		primary = r.judgeReplica(ctx, own, &f)
 	}
+	r.identify(own, primary, &f)
 	missing := 0
 	switch {
 	case own.is("cluster_enabled"):

@@ -3,10 +3,13 @@ package redis
 import (
 	"context"
 	"fmt"
+	"net"
+	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // judgePrimary judges a primary as in plain replication. Sentinel and Cluster know more about its replicas, and correct its duty.
@@ -122,3 +125,42 @@ func (r *redis) fit(ctx context.Context, own *server, address string) (c candida
 	})
 	return c, err
 }
+
+// identify names the datastore of a server. Primary may be nil. Cluster and Sentinel know the members better, and correct them.
+func (r *redis) identify(own, primary *server, f *driver.Facts) {
+	product := "Redis"
+	if own.text("valkey_version") != "" {
+		product = "Valkey"
+	}
+	switch {
+	case own.is("cluster_enabled"):
+		f.Name(product, driver.Release(f.StoreVersion), "Cluster")
+		return
+	case r.sentinel != nil || own.watched:
+		f.Name(product, driver.Release(f.StoreVersion), "with Sentinel")
+	default:
+		f.Name(product, driver.Release(f.StoreVersion))
+	}
+	if primary == nil || len(primary.replicas()) == 0 { // a primary gets a new id with its first replica
+		return
+	}
+	for _, name := range []string{"master_replid", "master_replid2"} { // the second is the one before a failover
+		if id := primary.text(name); strings.Trim(id, "0") != "" {
+			f.Marks = append(f.Marks, short(id))
+		}
+	}
+	f.Members = []record.Member{{ID: driver.PrimaryID, Address: primary.askedAt}}
+	if own.isPrimary() {
+		f.MemberID = driver.PrimaryID
+	}
+	_, port, _ := net.SplitHostPort(r.config.Address)
+	for _, replica := range primary.replicas() {
+		f.Members = append(f.Members, record.Member{ID: replica.address()})
+		if !own.isPrimary() && (replica["port"] == port || replica["port"] == own.text("tcp_port")) && driver.IsLocal(replica["ip"]) {
+			f.MemberID = replica.address()
+		}
+	}
+}
+
+// short returns enough of a random id to tell it from all others.
+func short(id string) string { return id[:min(len(id), 12)] }

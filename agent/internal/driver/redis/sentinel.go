@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/failpoint"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // sentinel is the Sentinel that the file names.
@@ -110,6 +111,13 @@ func (r *redis) judgeSentinel(ctx context.Context, own, primary *server, f *driv
 	}
 	entries := append([]fields{g.fields}, g.replicas...)
 	listed := r.find(ctx, entries, own)
+	f.Members, f.MemberID = nil, ""
+	for i, entry := range entries {
+		f.Members = append(f.Members, record.Member{ID: entry.address()})
+		if i == listed {
+			f.MemberID = entry.address()
+		}
+	}
 	switch {
 	case own.isPrimary() && listed > 0: // it has come back after its failover, or is being promoted: clients do not know it as the primary
 		f.Role, f.Shards[0].Role, f.Shards[0].Lag, f.Duty, f.Loss = "RECOVERING", "RECOVERING", nil, driver.None, ""

@@ -48,6 +48,7 @@ type server struct {
 	fields          // of INFO
 	settings fields // nil if CONFIG is not allowed, or was not asked
 	watched  bool   // by a Sentinel
+	askedAt  string // its address; only readServer sets it
 }
 
 func readInfo(ctx context.Context, client *goredis.Client) (*server, error) {
@@ -70,7 +71,7 @@ func readServer(ctx context.Context, client *goredis.Client) (*server, error) {
 	if _, err := pipe.Exec(ctx); info.Err() != nil || info.Val() == "" {
 		return nil, withKeys(cmp.Or(info.Err(), err, errors.New("INFO is empty")), "datastore")
 	}
-	s := &server{fields: parseFields(info.Val(), "\n", ":"), watched: listeners.Val()[hello] > 0}
+	s := &server{fields: parseFields(info.Val(), "\n", ":"), watched: listeners.Val()[hello] > 0, askedAt: client.Options().Addr}
 	if settings[0].Err() == nil {
 		s.settings = fields{}
 		for _, setting := range settings {

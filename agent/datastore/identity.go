@@ -1,0 +1,47 @@
+package datastore
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// keepMark is how long a node still reports a mark that its driver no longer sees. Some marks change at a failover or a restart, and the members
+// do not all look at the same moment.
+const keepMark = 10 * time.Minute
+
+// recentMarks has the time at which each mark was last seen.
+type recentMarks map[string]time.Time
+
+// with notes the marks of a look, and returns them with the recent ones, sorted. It returns none for a look without any.
+func (r recentMarks) with(marks []string, now time.Time) []string {
+	marks = slices.DeleteFunc(marks, func(mark string) bool { return mark == "" })
+	if len(marks) == 0 {
+		return nil
+	}
+	for _, mark := range marks {
+		r[mark] = now
+	}
+	newest := slices.SortedFunc(maps.Keys(r), func(a, b string) int { return cmp.Or(r[b].Compare(r[a]), strings.Compare(a, b)) })
+	for i, mark := range newest {
+		if i >= record.MaxMarks || now.Sub(r[mark]) > keepMark {
+			delete(r, mark)
+		}
+	}
+	return slices.Sorted(maps.Keys(r))
+}
+
+// neighbours returns the members that follow self in the order of their ids, which goes round. So each node of a large datastore lists others,
+// and together they list all.
+func neighbours(self string, members []record.Member) []record.Member {
+	others := slices.DeleteFunc(slices.Clone(members), func(m record.Member) bool { return m.ID == self || m.ID == "" })
+	slices.SortFunc(others, func(a, b record.Member) int {
+		return cmp.Or(strings.Compare(a.ID, b.ID), strings.Compare(a.Address, b.Address))
+	})
+	at, _ := slices.BinarySearchFunc(others, self, func(m record.Member, id string) int { return strings.Compare(m.ID, id) })
+	return slices.Concat(others[at:], others[:at])[:min(len(others), record.MaxMembers)]
+}

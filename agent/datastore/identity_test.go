@@ -1,0 +1,47 @@
+package datastore
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+func TestAMarkOutlastsAFailoverForAWhile(t *testing.T) {
+	recent, start := recentMarks{}, time.Now()
+	for _, look := range []struct {
+		after      time.Duration
+		seen, want []string
+	}{
+		{0, []string{"old", ""}, []string{"old"}},
+		{time.Second, nil, nil},
+		{time.Minute, []string{"new"}, []string{"new", "old"}},
+		{time.Hour, []string{"new"}, []string{"new"}},
+	} {
+		if got := recent.with(look.seen, start.Add(look.after)); !slices.Equal(got, look.want) {
+			t.Errorf("after %s, want %q; got %q", look.after, look.want, got)
+		}
+	}
+}
+
+func TestTheNodesOfALargeDatastoreListFewMembersEachAndAllTogether(t *testing.T) {
+	var members []record.Member
+	for i := range 1000 {
+		members = append(members, record.Member{ID: fmt.Sprint(i)})
+	}
+	listed := map[string]bool{}
+	for i := 0; i < len(members); i += 2 { // the others have no agent
+		some := neighbours(members[i].ID, members)
+		if len(some) != record.MaxMembers {
+			t.Fatalf("want %d members; got %v", record.MaxMembers, some)
+		}
+		for _, m := range some {
+			listed[m.ID] = true
+		}
+	}
+	if len(listed) != len(members) {
+		t.Errorf("want all members listed; got %d", len(listed))
+	}
+}
