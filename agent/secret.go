@@ -24,7 +24,8 @@ const (
 	maxSecretRefs = 100
 )
 
-// secrets are the values of the agent's secrets at one time, or why there is none, by name.
+// secrets are the values of the agent's secrets at one time, or why there is none, by name. All of them are hidden in the output of
+// every action: one command may write a password into a file that a later one prints.
 type secrets map[string]secret
 
 type secret struct {
@@ -105,6 +106,9 @@ func (s secrets) value(name string) (string, error) {
 }
 
 // fill puts values into args where refs name them.
+//
+// It never searches the text: whoever starts a run could set a param to ${secret('admin')}, and read the value wherever the command writes that
+// param. A list of allowed names would still let a secret move to another argument, and third-party agents would see escapes.
 func fill(args json.RawMessage, refs []wire.SecretRef, value func(name string) (string, error)) (json.RawMessage, error) {
 	if len(refs) == 0 {
 		return args, nil

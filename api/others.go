@@ -44,6 +44,9 @@ func NewOthers(replicas func() []election.Leader, name, version string, tls *tra
 
 // Know asks each replica of another version, and rejects documents that one of them does not understand. It ignores a replica that does not
 // answer. If that replica leads before it is upgraded, it leaves alone the runs that it does not understand.
+//
+// Replicas are asked because the language has no version number. Somebody would forget to raise one, and most changes add no key. An older
+// program knows exactly what it can read. A silent replica is ignored so that one that hangs cannot keep operators from starting runs.
 func (o *Others) Know(ctx context.Context, documents record.Documents) error {
 	others := slices.DeleteFunc(o.Replicas(), func(r election.Leader) bool { return r.Version == o.Version })
 	if len(others) == 0 {

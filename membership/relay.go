@@ -24,7 +24,8 @@ import (
 // A process that dies closes the connection. If a machine dies or is cut off, TCP keepalive fails the connection within the agent's
 // lease_ttl. Lines are needed only to notice a program that hangs, or a proxy in between whose other connection has failed: they are rare, and
 // the relay's lease is so long that a key outlives a relay that hangs until its agent has found another one. If one of the two cannot set
-// TCP keepalive, or does not know of it, the agent sends a line in each third of its lease_ttl.
+// TCP keepalive, or does not know of it, the agent sends a line in each third of its lease_ttl. That is only the fallback, because an
+// exchange costs the relay about 50 µs: three in each lease_ttl would be most of the work of an idle installation.
 //
 // An agent without a port sends the same lines in a tunnel. That has pings of its own. Only an empty line is answered there, and the
 // relay asks for one as often as it can afford: a relay that hangs holds up runs until its agents have left.

@@ -4,6 +4,10 @@
 // Everything that a leader writes about runs is fenced: it names the term in which it is written, and a store in which a
 // later term has claimed the run, or has begun, refuses it with ErrStaleTerm. Reads may be as old as the store's own reads,
 // except those of Claim, Term and OpenRuns.
+//
+// Several replicas need MongoDB: it survives the loss of a machine, and has transactions and a way to follow changes. SQLite serves one replica,
+// and tests, without a server. etcd is not made for the megabytes of a large run. Each store has to pass tests/storetest, and the rest of the
+// code must not see a feature that only one of them has; that cost is why there is no third.
 package store
 
 import (

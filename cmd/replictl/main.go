@@ -1,4 +1,7 @@
 // Command replictl is the operator's tool: it applies playbooks, starts and watches runs, and sends them commands.
+//
+// It links package playbook, and with it the compiler of expressions, which about doubles its size. Most mistakes in a playbook are in its
+// expressions, so validate --offline would be of little use without. It links no part of a server.
 package main
 
 import (

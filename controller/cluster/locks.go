@@ -27,6 +27,10 @@ type waiter struct {
 }
 
 // Lock locks nodes for a run. If it does not, the run is told by Unlocked when it is worth another try.
+//
+// A run gets all nodes of a batch or none: two runs that each had some and waited for more would deadlock. It keeps them for the whole batch.
+// With a lock for each action, one shared run could stop a node between another's stop and start. Locks are here because the engine of one run
+// cannot see other runs.
 func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by run) reservation.Answer {
 	c.mu.Lock()
 	defer c.mu.Unlock()

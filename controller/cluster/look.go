@@ -46,6 +46,10 @@ type question struct {
 }
 
 // NewLook makes a look at nodes of a cluster.
+//
+// Each batch gets a new look, because a node can fail or become the primary between two batches. With the keys in etcd, or earlier answers, a
+// batch could take a second node out while the first is down. Agents that reported changes would cost no less: for the same certainty, each would
+// have to report after every batch that nothing has changed.
 func (v *Inventory) NewLook(cluster string) *Look {
 	return &Look{inventory: v, cluster: cluster, open: map[string]*question{}}
 }

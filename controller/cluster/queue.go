@@ -52,6 +52,9 @@ func (p *place) conflicts(other *place) bool {
 // Enter gives a new run the last place in the queue of its cluster and sets its QueuedTS. Places are in the order of this leader's own
 // sequence, whatever its clock does. With ifFree the run is refused, and the run that is in the way returned, if it would
 // have to wait.
+//
+// CreatedTS or ids would not do: the clocks of replicas differ, and two requests can be admitted in another order than they arrived. A new
+// leader that sorted by them could find the waiting run ahead of the running one, and admit both.
 func (c *Capacity) Enter(r *record.Run, ifFree bool) (inTheWay string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -2,6 +2,10 @@
 //
 // A crash therefore repeats a request but never loses or invents one. One Runner is the only writer of its run's records; others
 // reach it through its mailbox, and read what it has committed.
+//
+// Effects follow from the records alone, never from the input that changed them, so a takeover needs no second code path. Under load, many
+// inputs share one commit. The price is that nothing starts while the store is unavailable: a late restart does less damage than one that
+// happens twice.
 package run
 
 import (

@@ -36,7 +36,7 @@ var contents = []struct{ Title, File string }{
 	{"Performance", "docs/performance.md"},
 	{"Comparison", "docs/comparison.md"},
 	{"Examples", "examples"},
-	{"Decisions", "docs/decisions"},
+	{"Decisions", "docs/decisions.md"},
 }
 
 // Manual serves documents.

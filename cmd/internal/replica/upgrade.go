@@ -18,6 +18,8 @@ var errUpgrade = errors.New("all replicas know a later schema of the primary sto
 const schemaSettled = 10 * time.Minute
 
 // stepDownToUpgrade calls stepDown once the store can be upgraded from this schema. It returns when ctx ends.
+//
+// The leader does this by itself: an installation that waited for a command would keep two schemas alive forever.
 func (r *Replica) stepDownToUpgrade(ctx context.Context, schema int, stepDown context.CancelCauseFunc) {
 	if r.schema <= schema {
 		return

@@ -4,6 +4,10 @@
 // all requests to it. The node's key names the replica that holds the tunnel. Other replicas send their requests to that one over a link.
 //
 // Dialer is the agent's side, Hub a replica's. docs/reference/agent-protocol.md describes the messages.
+//
+// With HTTP/2, the agent's handler, its client and the dispatcher are the same for agents with and without a port, and the standard library does
+// multiplexing and flow control. The price is memory. The agent's URL names no replica, because actions are saved with it. The leader renews its
+// request for the end of an action instead of subscribing, so that it notices silence in the same way for both kinds of agent.
 package tunnel
 
 import (
