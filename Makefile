@@ -71,8 +71,7 @@ install: build ## install programs, units, users, man pages and examples: DESTDI
 		sed 's|/usr/bin/repli|$(PREFIX)/bin/repli|' $$unit >$(DESTDIR)$(PREFIX)/lib/systemd/system/$${unit##*/} || exit; done
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/lib/sysusers.d deploy/sysusers.d/*.conf
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/lib/tmpfiles.d deploy/tmpfiles.d/*.conf
-	cd docs && for file in *.md */*.md images/*; do \
-		install -D -m 644 $$file $(abspath $(DESTDIR)$(PREFIX))/share/doc/replicante/$$file || exit; done
+	tools/install-manual $(abspath $(DESTDIR)$(PREFIX))/share/doc/replicante
 	install -m 644 deploy/examples/*.yaml $(DESTDIR)$(PREFIX)/share/doc/replicante/examples
 	install -D -t $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/probes examples/probes/*
 	install -D -t $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/ansible deploy/ansible/replicante

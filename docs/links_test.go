@@ -1,7 +1,10 @@
 package docs_test
 
 import (
+	"errors"
+	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -12,11 +15,47 @@ var (
 	link   = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	inCode = regexp.MustCompile("`[^`]*`")
 	slug   = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
+
+	packedDocuments = regexp.MustCompile(`src: usr/share/doc/replicante/([^/,]+),`)
 )
 
-func TestLinksLeadSomewhere(t *testing.T) {
+func TestLinksLeadSomewhere(t *testing.T) { followLinks(t, files(t)) }
+
+// TestLinksOfTheInstalledManualLeadSomewhere looks only at what the package of the manual has: the other packages may be absent.
+func TestLinksOfTheInstalledManualLeadSomewhere(t *testing.T) {
+	installed, packed := t.TempDir(), t.TempDir()
+	if out, err := exec.CommandContext(t.Context(), "../tools/install-manual", installed).CombinedOutput(); err != nil {
+		t.Fatalf("install-manual: %v\n%s", err, out)
+	}
+	for _, m := range packedDocuments.FindAllStringSubmatch(read(t, "../deploy/packages/replicante-core.yaml"), -1) {
+		names, err := filepath.Glob(filepath.Join(installed, m[1]))
+		for _, name := range names {
+			err = errors.Join(err, os.Rename(name, filepath.Join(packed, filepath.Base(name))))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if left, err := os.ReadDir(installed); err != nil || len(left) > 0 {
+		t.Errorf("want all of the manual in replicante-core; it lacks %v (%v)", left, err)
+	}
+	var documents []string
+	err := filepath.WalkDir(packed, func(path string, _ fs.DirEntry, err error) error {
+		if filepath.Ext(path) == ".md" {
+			documents = append(documents, path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	followLinks(t, documents)
+}
+
+func followLinks(t *testing.T, documents []string) {
+	t.Helper()
 	count := 0
-	for _, file := range files(t) {
+	for _, file := range documents {
 		for _, m := range link.FindAllStringSubmatch(inCode.ReplaceAllString(unfenced(read(t, file)), ""), -1) {
 			if strings.Contains(m[1], "://") {
 				continue

@@ -34,10 +34,9 @@ contents:
   - {src: packages/needrestart/replicore.conf, dst: /etc/needrestart/conf.d/replicore.conf, type: config|noreplace, packager: deb}
   - {src: usr/share/doc/replicante/*.md, dst: /usr/share/doc/replicante/}
   - {src: usr/share/doc/replicante/datastores, dst: /usr/share/doc/replicante/datastores, type: tree}
-  - {src: usr/share/doc/replicante/decisions, dst: /usr/share/doc/replicante/decisions, type: tree}
+  - {src: usr/share/doc/replicante/files, dst: /usr/share/doc/replicante/files, type: tree}
   - {src: usr/share/doc/replicante/install, dst: /usr/share/doc/replicante/install, type: tree}
   - {src: usr/share/doc/replicante/operations, dst: /usr/share/doc/replicante/operations, type: tree}
-  - {src: usr/share/doc/replicante/page, dst: /usr/share/doc/replicante/page, type: tree}
   - {src: usr/share/doc/replicante/playbooks, dst: /usr/share/doc/replicante/playbooks, type: tree}
   - {src: usr/share/doc/replicante/reference, dst: /usr/share/doc/replicante/reference, type: tree}
   - {src: usr/share/doc/replicante/security, dst: /usr/share/doc/replicante/security, type: tree}
