@@ -226,7 +226,7 @@ func indented(text string, by int) string {
 func TestTheOrderOfTheDocumentsIsThatOfTheProgram(t *testing.T) {
 	s := readSample(t)
 	count := 0
-	for line := range strings.Lines(section(t, expressions, "## Order")) {
+	for line := range strings.Lines(section(t, "reference/functions.md", "## Order")) {
 		cells := strings.Split(line, "|")
 		if len(cells) < 4 || !strings.Contains(cells[1], "`") || strings.TrimSpace(cells[1]) == "`order_by`" {
 			continue

@@ -3,6 +3,7 @@ package docs_test
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,17 +26,19 @@ type keyPart struct {
 	rest   []string
 }
 
+// keyParts returns the parts. A mapping that several of them have is described in the first.
 func keyParts() []keyPart {
 	inner := func(m *keys.Mapping, key string) *keys.Mapping { return mappingIn(m.Key(key).Type) }
 	var parts []keyPart
-	for kind, spec := range map[string][]string{
+	specs := map[string][]string{
 		"Playbook": {"stages: [{name: stop_primary, steps: [{name: a, action: a}]}, {name: promote, steps: [{name: a, action: a}]}]"},
 		"Schedule": {"playbook: backup", "cluster: orders", `cron: "0 2 * * *"`},
 		"Freeze":   {"clusters: [orders]"},
 		"Cluster":  {"description: orders"},
 		"Campaign": {"stages: [{name: all, run: {playbook: upgrade}}]"},
-	} {
-		file, table := "reference/"+strings.ToLower(kind)+".md", playbook.Keys(kind)
+	}
+	for _, kind := range []string{"Playbook", "Schedule", "Freeze", "Cluster", "Campaign"} {
+		file, table, spec := "reference/"+strings.ToLower(kind)+".md", playbook.Keys(kind), specs[kind]
 		top := []string{"apiVersion: replicante.io/v1", "kind: " + kind, "metadata: {name: example}"}
 		parts = append(parts,
 			keyPart{file, "top-level keys", table, "", 0, append(top, "spec: {"+strings.Join(spec, ", ")+"}")},
@@ -45,12 +48,12 @@ func keyParts() []keyPart {
 		"    - {name: first, steps: [{name: a, action: a}]}\n    -\n"
 	stage := inner(inner(playbook.Keys("Playbook"), "spec"), "stages")
 	const campaign = "apiVersion: replicante.io/v1\nkind: Campaign\nmetadata: {name: example}\nspec:\n  stages:\n    -\n"
-	return append(parts,
-		keyPart{"reference/campaign.md", "keys of a stage", inner(inner(playbook.Keys("Campaign"), "spec"), "stages"), campaign, 6,
-			[]string{"name: example", "run: {playbook: upgrade}"}},
+	parts = slices.Insert(parts, 2,
 		keyPart{"reference/stage.md", "keys of a stage", stage, stages, 6, []string{"name: example", "steps: [{name: a, action: a}]"}},
 		keyPart{"reference/step.md", "keys of a step", inner(stage, "steps"), stages + "      name: example\n      steps:\n        -\n", 10,
 			[]string{"name: example", "action: a"}})
+	return append(parts, keyPart{"reference/campaign.md", "keys of a stage", inner(inner(playbook.Keys("Campaign"), "spec"), "stages"), campaign, 6,
+		[]string{"name: example", "run: {playbook: upgrade}"}})
 }
 
 // mappingIn returns the mapping that a value of the type, or an item of it, can be. It returns nil if there is none.
@@ -74,7 +77,7 @@ func mappingIn(t keys.Type) *keys.Mapping {
 type describedKey struct {
 	keys.Key
 	path string // such as health.settle
-	like string // the path of an earlier key with the same keys inside; "": none
+	like string // a link to an earlier key with the same keys inside; "": none
 }
 
 // described returns the keys of the part, each followed by the keys inside it.
@@ -84,38 +87,43 @@ func (p keyPart) described() []describedKey {
 		seen[other.table] = ""
 	}
 	var found []describedKey
-	var visit func(m *keys.Mapping, prefix string)
-	visit = func(m *keys.Mapping, prefix string) {
+	var visit func(file string, m *keys.Mapping, prefix string)
+	visit = func(file string, m *keys.Mapping, prefix string) {
 		for _, k := range m.Keys {
 			inner := mappingIn(k.Type)
 			like, known := seen[inner]
 			found = append(found, describedKey{k, prefix + k.Name, like})
 			if inner != nil && !known {
-				seen[inner] = prefix + k.Name
-				visit(inner, prefix+k.Name+".")
+				seen[inner] = keyLink(prefix + k.Name)
+				if file != p.file {
+					seen[inner] = strings.Replace(seen[inner], "](", " in "+path.Base(strings.TrimSuffix(file, ".md"))+"s]("+path.Base(file), 1)
+				}
+				visit(file, inner, prefix+k.Name+".")
 			}
 		}
 	}
-	visit(p.table, "")
+	for _, other := range keyParts() {
+		found = nil
+		visit(other.file, other.table, "")
+		if other.file == p.file && other.name == p.name {
+			break
+		}
+	}
 	return found
 }
 
 func TestGeneratedKeysOfDocuments(t *testing.T) {
 	for _, p := range keyParts() {
-		var index []string
 		var sections, earlier string
 		for _, k := range p.described() {
+			if p.name == "top-level keys" && p.file != "reference/playbook.md" && !strings.HasPrefix(k.path, "metadata") {
+				continue // apiVersion, kind and spec are alike in all documents, and the example of each page shows them
+			}
 			if k.Of != "" {
 				earlier += fmt.Sprintf("| `%s` | %s | `%s` |\n", k.path, keyLink(k.Of), k.Example)
 				continue
 			}
-			if k.path == k.Name {
-				index = append(index, keyLink(k.path))
-			}
 			sections += k.section()
-		}
-		if len(index) > 4 {
-			sections = wrapLines(strings.Join(index, " · ")) + "\n" + sections
 		}
 		if earlier != "" {
 			sections += "### Earlier names\n\nThese names still work. A key cannot be given by both its names.\n\n" +
@@ -132,7 +140,7 @@ func keyLink(path string) string {
 func (k describedKey) section() string {
 	about := k.About
 	if k.like != "" {
-		about += " It has the same keys as " + keyLink(k.like) + "."
+		about += " It has the same keys as " + k.like + "."
 	}
 	if k.See != "" {
 		about += "\n\nSee " + k.See + "."
@@ -149,10 +157,13 @@ func (k describedKey) defaultInWords() string {
 	if k.Required != "" {
 		return "**Required.**"
 	}
-	value := "none"
+	if k.Default == nil && k.Unset == "" {
+		return "Optional."
+	}
+	var value string
 	if d, ok := k.Default.(time.Duration); ok {
 		value = "`" + yamltree.FormatDuration(d) + "`"
-	} else if k.Default != nil {
+	} else {
 		value = fmt.Sprintf("`%v`", k.Default)
 	}
 	return "**Default:** " + cmp.Or(k.Unset, value) + "."

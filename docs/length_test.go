@@ -8,23 +8,24 @@ import (
 )
 
 const (
-	maxPageWords    = 1500 // with its examples
+	maxPageWords    = 1500 // with its examples, without its generated parts
 	maxSectionWords = 200  // without its fenced blocks
 )
 
 var (
-	heading = regexp.MustCompile(`(?m)^#+ .*$`)
-	word    = regexp.MustCompile(`\S*[\p{L}\p{N}]\S*`)
+	heading       = regexp.MustCompile(`(?m)^#+ .*$`)
+	generatedPart = regexp.MustCompile(`(?s)<!-- generated.*?<!-- end.*?-->`)
+	word          = regexp.MustCompile(`\S*[\p{L}\p{N}]\S*`)
 )
 
 func TestPagesAndSectionsAreShort(t *testing.T) {
 	for _, file := range append(pages(t), "../README.md") {
-		if strings.HasPrefix(filepath.ToSlash(file), "reference/") {
-			continue
-		}
-		text := read(t, file)
+		text := generatedPart.ReplaceAllString(read(t, file), "")
 		if words := len(strings.Fields(text)); words > maxPageWords {
 			t.Errorf("%s has %d words: at most %d are allowed", file, words, maxPageWords)
+		}
+		if strings.HasPrefix(filepath.ToSlash(file), "reference/") {
+			continue // its sections are tables to look things up in
 		}
 		text = unfenced(text)
 		headings := heading.FindAllString(text, -1)

@@ -17,28 +17,30 @@ import (
 )
 
 // dataKey finds the keys in the part of a comment after "Data:", and what stands beside them.
-var dataKey = regexp.MustCompile(`\([^)]*\)|[a-z_]+`)
+var dataKey = regexp.MustCompile(`\((?:[^()]|\([^)]*\))*\)|[a-z_]+`)
 
-// constantTable has a row for each constant. What follows "Data:" in comments gets a column of its own.
+// constantTable has a row for each constant. What follows "Cure:" and "Data:" in comments gets columns of its own.
 func constantTable(t *testing.T, title string, list []constant) string {
-	rows, columns := [][]string{{title, "meaning", "data"}}, 2
+	rows := [][]string{{title, "meaning", "what to do", "data"}}
 	for _, c := range list {
-		meaning, data, hasData := strings.Cut(c.comment, " Data: ")
+		meaning, data, _ := strings.Cut(c.comment, " Data: ")
+		meaning, cure, _ := strings.Cut(meaning, " Cure: ")
 		if meaning == "" {
 			t.Errorf("the %s %s has no comment", title, c.value)
 		}
-		if hasData {
-			columns = 3
-		}
-		rows = append(rows, []string{"`" + c.value + "`", meaning, dataKey.ReplaceAllStringFunc(strings.TrimSuffix(data, "."), func(s string) string {
+		rows = append(rows, []string{"`" + c.value + "`", meaning, cure, dataKey.ReplaceAllStringFunc(strings.TrimSuffix(data, "."), func(s string) string {
 			if s == "and" || s[0] == '(' {
 				return s
 			}
 			return "`" + s + "`"
 		})})
 	}
-	for i := range rows {
-		rows[i] = rows[i][:columns]
+	for _, column := range []int{3, 2} {
+		if !slices.ContainsFunc(rows[1:], func(row []string) bool { return row[column] != "" }) {
+			for i := range rows {
+				rows[i] = slices.Delete(rows[i], column, column+1)
+			}
+		}
 	}
 	return generated.Table(rows)
 }
@@ -104,15 +106,32 @@ func TestGeneratedMetrics(t *testing.T) {
 	generated.Part(t, "reference/metrics.md", "metrics", generated.Table(rows))
 }
 
+// TestGeneratedConfiguration lists the keys that are the same in both programs once.
 func TestGeneratedConfiguration(t *testing.T) {
+	rows := map[string][][]string{}
 	for part, program := range map[string]struct {
 		table *keys.Mapping
 		add   func(*pflag.FlagSet)
 	}{"replicore": {config.CoreKeys(), config.CoreFlags}, "repliagent": {config.AgentKeys(), config.AgentFlags}} {
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 		program.add(flags)
-		rows := append([][]string{{"key", "default", "meaning"}}, keyRows(t, "", program.table, flags)...)
-		generated.Part(t, "reference/configuration.md", part, generated.Table(rows))
+		rows[part] = keyRows(t, "", program.table, flags)
+	}
+	in := func(part string) func([]string) bool {
+		return func(row []string) bool {
+			return slices.ContainsFunc(rows[part], func(other []string) bool { return slices.Equal(row, other) })
+		}
+	}
+	for _, row := range rows["replicore"] {
+		if in("repliagent")(row) {
+			rows["both"] = append(rows["both"], row)
+		}
+	}
+	for part, list := range rows {
+		if part != "both" {
+			list = slices.DeleteFunc(list, in("both"))
+		}
+		generated.Part(t, "reference/configuration.md", part, generated.Table(append([][]string{{"key", "default", "meaning"}}, list...)))
 	}
 }
 
@@ -122,7 +141,10 @@ var statedDefault = regexp.MustCompile(` \(default: (.*)\)\.?$`)
 func keyRows(t *testing.T, prefix string, table *keys.Mapping, flags *pflag.FlagSet) (rows [][]string) {
 	for _, key := range table.Keys {
 		path, about, value := prefix+key.Name, statedDefault.ReplaceAllString(key.About, "."), key.About
-		if inner, ok := key.Type.(*keys.Mapping); ok {
+		if inner, ok := key.Type.(*keys.Mapping); ok && slices.ContainsFunc(inner.Keys, func(k keys.Key) bool { return k.Name == "credential" }) {
+			rows = append(rows, []string{"`" + path + "`", "", "A `file`, `env` or `credential`, as in `secrets.<name>`."})
+			continue
+		} else if ok {
 			rows = append(rows, keyRows(t, path+".", inner, flags)...)
 			continue
 		}
@@ -173,7 +195,7 @@ func defaultOf(key keys.Key, usage string) string {
 
 func TestEveryKeyOfTheConfigurationHasAnExample(t *testing.T) {
 	examples := map[string][]any{}
-	for _, file := range matching(t, "reference/configuration.md", "reference/access.md", "reference/notifications.md") {
+	for _, file := range matching(t, "reference/configuration.md", "reference/tls.md", "reference/access.md", "reference/notifications.md") {
 		for _, b := range blocks(t, file) {
 			_, roots := yamltree.Parse(b.String(), []byte(b.text), 1<<20)
 			program := "replicore"

@@ -1,19 +1,17 @@
 package docs_test
 
 import (
-	"regexp"
+	"strings"
 	"testing"
 )
 
-func TestTroubleshootingLeadsFromEachWaitToWhatToDo(t *testing.T) {
-	reasons := regexp.MustCompile(`WaitReason += "(\w+)"`).FindAllStringSubmatch(read(t, "../record/wait.go"), -1)
-	if len(reasons) < 10 {
-		t.Fatalf("only %d reasons were found", len(reasons))
-	}
-	text := read(t, "troubleshooting.md")
-	for _, reason := range reasons {
-		if row := regexp.MustCompile("(?m)^\\|[^|]*`" + reason[1] + "`.*\\]\\(troubleshooting/"); !row.MatchString(text) {
-			t.Errorf("troubleshooting.md has no row with a link for the wait %s", reason[1])
+func TestEveryWaitSaysWhatToDo(t *testing.T) {
+	for _, reason := range declared(t, "../record/wait.go", "WaitReason") {
+		if !strings.Contains(reason.comment, " Cure: ") {
+			t.Errorf(`the comment of the wait %s has no "Cure:"`, reason.value)
 		}
+	}
+	if !strings.Contains(read(t, "troubleshooting.md"), "reference/states.md#what-a-run-waits-for") {
+		t.Error("troubleshooting.md does not link to the table of waits")
 	}
 }

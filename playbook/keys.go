@@ -152,7 +152,7 @@ var specKeys = &keys.Mapping{
 			Example: `windows:
   - {cron: "0 22 * * 1-5", for: 6h, time_zone: Europe/Rome}   # the nights of working days
   - {cron: "0 0 * * 6", for: 48h, time_zone: Europe/Rome}     # the weekend`,
-			See: "[Windows](runs.md#windows)"},
+			See: "[Windows](starts.md#windows)"},
 		{Name: "stages", Type: keys.List{Of: stageKeys, Items: "stages", Most: maxStages}, Required: "a playbook needs at least one stage",
 			About:   "The stages. They run one after the other.",
 			Example: "stages:\n  - name: restart\n    steps: [{name: restart, action: restart-redis}]",
@@ -160,7 +160,7 @@ var specKeys = &keys.Mapping{
 		{Name: "approval", Type: approvalValue, Default: approvalNone,
 			About:   "Whether an operator must approve the run before it begins. A mapping means `required`, and can add a message and a timeout.",
 			Example: "approval: required",
-			See:     "[Approvals](runs.md#approvals)"},
+			See:     "[Approvals](starts.md#approvals)"},
 		{Name: "timeout", Type: timeValue, Unset: "no limit",
 			About: "How long the run may work. After that it pauses (`run_timeout`), and a resume gives it the same time again.\n\n" +
 				"The clock stops while the run is queued or paused, while it waits for an approval, a window or a freeze, and while there is no leader. " +
@@ -169,14 +169,14 @@ var specKeys = &keys.Mapping{
 		{Name: "together", Type: togetherValue,
 			About:   "Lists of consecutive stages that must not be separated. No pause, cancel, window, freeze or timeout stops the run between them.",
 			Example: "together: [[stop_primary, promote]]",
-			See:     "[Stages that run together](runs.md#stages-that-run-together)"},
+			See:     "[Stages that run together](maintenance.md#stages-that-run-together)"},
 		{Name: "maintenance", Type: maintenanceKeys,
 			About: "Steps that switch something off while the run works, such as automatic failover. The run switches it on again whenever it stops working. " +
 				"Not allowed with `concurrency: shared`.",
 			Example: `maintenance:
   enter: {steps: [{name: pause, action: pause-failover, wait_for: 'nodes.all(n, n.attributes.paused)'}], pick: 1}
   exit: {steps: [{name: resume, action: resume-failover}], pick: 1}`,
-			See: "[Maintenance](runs.md#maintenance)"},
+			See: "[Maintenance](maintenance.md#maintenance)"},
 		{Name: "defaults", Type: keys.Int{Least: defaultsFirst, Most: DefaultsNow}, Default: DefaultsNow,
 			About: "The version of the defaults for keys that you leave out. `apply` writes it into the revision, so a stored revision keeps its behaviour. " +
 				"Without it, a new revision keeps the version of the last one. A stored revision without this key has version 1.",

@@ -8,7 +8,7 @@ import (
 
 var clusterKeys = func() *keys.Mapping {
 	m := document(kindCluster, "The labels of a cluster, and rules for every run in it.", "", "max_unavailable: 1", clusterMetadataKeys, clusterSpecKeys)
-	m.Keys[2].About, m.Keys[3].About = "The id of the cluster, and its labels.", "Rules that hold for every run in the cluster."
+	m.Keys[2].About, m.Keys[3].About = "The id of the cluster, and its labels.", "Rules for every run in the cluster."
 	return m
 }()
 
@@ -32,7 +32,7 @@ var clusterSpecKeys = &keys.Mapping{Keys: []keys.Key{
 		About:   "How many nodes may be out of service at a time. The lower of this limit and that of the stage applies.",
 		Example: "max_unavailable: 1"},
 	{Name: "guard", Type: keys.OneOf{exprValue, guardKeys},
-		About:   "What must hold before each batch, in addition to the guard of the stage.",
+		About:   "What must be true before each batch, in addition to the guard of the stage.",
 		Example: `guard: 'nodes.exists_one(n, n.role == "PRIMARY")'`},
 }}
 

@@ -70,7 +70,7 @@ var scheduleSpecKeys = &keys.Mapping{
 		{Name: "where", Type: keys.Text{Most: maxDescription, Called: "expression"}, Unset: "all nodes",
 			About:   "Limits the runs to the nodes for which the expression is true. `apply` checks it against the playbook.",
 			Example: `where: 'node.attributes.zone == "a"'`,
-			See:     "[A run on part of a cluster](runs.md#a-run-on-part-of-a-cluster)"},
+			See:     "[A run on part of a cluster](starts.md#a-run-on-part-of-a-cluster)"},
 		{Name: "reason", Type: textValue,
 			About:   "A note for people. Each run records it.",
 			Example: "reason: last night's data"},

@@ -19,7 +19,7 @@ var stageKeys = &keys.Mapping{
 		{Name: "order_by", Type: exprValue, Unset: "by id, `node-2` before `node-10`",
 			About:   "Sorts the nodes: the smallest value comes first, and `false` before `true`. It is decided again before each batch.",
 			Example: `order_by: 'node.role == "PRIMARY"'   # the primary last`,
-			See:     "[Order](expressions.md#order)"},
+			See:     "[Order](functions.md#order)"},
 		{Name: "groups", Type: groupKeys, Unset: "all nodes are one group",
 			About:   "Divides the nodes into groups, such as racks or shards. A batch never has nodes of two groups.",
 			Example: "groups: {by: node.attributes.zone}\nbatch: [1, \"10%\", \"50%\"]",
@@ -43,7 +43,7 @@ var stageKeys = &keys.Mapping{
 			About: "How many nodes of the cluster may be out of service when a batch opens, including the batch. " +
 				"A percentage is of the known nodes of the cluster, rounded down, and at least one.",
 			Example: "batch: \"50%\"\nmax_unavailable: \"20%\"",
-			See:     "[How the limit holds a batch](stage.md#how-the-limit-holds-a-batch), and [the default limit](runs.md#what-a-run-leaves-in-service)"},
+			See:     "[How the limit blocks a batch](stage.md#how-the-limit-blocks-a-batch), and [the default limit](runs.md#what-a-run-leaves-in-service)"},
 		{Name: "min_healthy_copies", Type: countValue, Unset: "what the probe reports, or else `1`",
 			About: "How many healthy copies each shard keeps while a batch is open. If the probe reports a higher number, that applies. " +
 				"If no node reports shards, it is about the whole cluster. A shard with all its copies healthy can always spare one.\n\n" +
@@ -51,13 +51,13 @@ var stageKeys = &keys.Mapping{
 			Example: "min_healthy_copies: 2",
 			See:     "[What a run leaves in service](runs.md#what-a-run-leaves-in-service)"},
 		{Name: "guard", Type: keys.OneOf{exprValue, guardKeys},
-			About:   "A condition on the cluster that must hold before each batch opens, and again before the step that takes a node out of service. An expression is short for `{check: …}`.",
+			About:   "A condition on the cluster that must be true before each batch opens, and again before the step that takes a node out of service. An expression is short for `{check: …}`.",
 			Example: `guard: 'nodes.all(n, n.status == "HEALTHY")'`,
 			See:     "[How a guard waits](stage.md#how-a-guard-waits)"},
 		{Name: "approval", Type: approvalValue, Default: approvalNone,
 			About:   "Whether an operator must approve the stage before it starts. A mapping means `required`, and can add a message and a timeout.",
 			Example: "approval: {message: 'is the canary well on ${run.cluster}?', timeout: 24h}",
-			See:     "[Approvals](runs.md#approvals)"},
+			See:     "[Approvals](starts.md#approvals)"},
 		{Name: "health", Type: keys.OneOf{keys.Choice{"none"}, keys.Text{Most: expr.MaxLength, Pattern: notOneWord, Called: "expression"}, healthKeys},
 			Unset: "the nodes are `HEALTHY`",
 			About: "The check that all nodes of a batch must pass after their steps. An expression is short for `{check: …}`.\n\n" +
@@ -74,7 +74,7 @@ var stageKeys = &keys.Mapping{
 		{Name: "rollback", Type: stepsValue,
 			About:   "Steps that undo the stage on the nodes that it has touched. They run only if an `on_failure` asks for a rollback.",
 			Example: "on_failure: rollback\nrollback: [{name: restore, action: restore-config}]",
-			See:     "[Rollback](runs.md#rollback), and [the keys of a step](step.md)"},
+			See:     "[Rollback](failures.md#rollback), and [the keys of a step](step.md)"},
 		{Name: "on_failure", Type: keys.Choice{"abort", "continue", "pause", "rollback", "rollback_run"}, Default: string(FailureAbort),
 			Unset: "`abort`; `continue` in a stage with `always`",
 			About: "What happens when more nodes have failed than `max_failures` allows.\n\n" +
@@ -87,7 +87,7 @@ var stageKeys = &keys.Mapping{
 		{Name: "always", Type: keys.Bool{}, Default: false,
 			About:   "Makes this a cleanup stage. It runs at the end of the run, even after a failure or a cancel.",
 			Example: "always: true",
-			See:     "[Cleanup](runs.md#cleanup)"},
+			See:     "[Cleanup](failures.md#cleanup)"},
 		{Name: "order", Type: exprValue, Of: "order_by", About: "The earlier name of `order_by`.", Example: "order: node.id"},
 		{Name: "within", Type: exprValue, Of: "groups.by", About: "The earlier name of `groups.by`.", Example: "within: node.attributes.zone"},
 		{Name: "pause", Type: pauseValue, Of: "batch_pause", About: "The earlier name of `batch_pause`.", Example: "pause: 10s"},
@@ -122,8 +122,8 @@ var pickKeys = &keys.Mapping{
 
 var guardKeys = &keys.Mapping{
 	Keys: []keys.Key{
-		{Name: "check", Type: checkValue, Required: "it must hold before a batch opens",
-			About: "An expression about `nodes`, or several named expressions that must all hold. It cannot use `node`.",
+		{Name: "check", Type: checkValue, Required: "it must be true before a batch opens",
+			About: "An expression about `nodes`, or several named expressions that must all be true. It cannot use `node`.",
 			Example: `guard:
   check:
     quorum: 'nodes.filter(n, n.status == "HEALTHY").size() >= 3'
@@ -133,7 +133,7 @@ var guardKeys = &keys.Mapping{
 			About:   "How long the run waits for the guard, before each batch.",
 			Example: "guard: {check: 'nodes.size() >= 3', timeout: 30m}"},
 		{Name: "on_timeout", Type: keys.Choice{"pause", "fail"}, Default: string(TimeoutFail), Unset: "`fail`; `pause` with `defaults: 1`",
-			About:   "Whether the run pauses or ends `FAILED` if the guard does not hold in time (`guard_timeout`).",
+			About:   "Whether the run pauses or ends `FAILED` if the guard is not true in time (`guard_timeout`).",
 			Example: "guard: {check: 'nodes.size() >= 3', on_timeout: pause}"},
 	},
 }
@@ -141,7 +141,7 @@ var guardKeys = &keys.Mapping{
 var healthKeys = &keys.Mapping{
 	Keys: []keys.Key{
 		{Name: "check", Type: checkValue, Unset: "the node is `HEALTHY`",
-			About: "An expression about each node of the batch, or several named expressions that must all hold.",
+			About: "An expression about each node of the batch, or several named expressions that must all be true.",
 			Example: `health:
   check:
     up: 'node.status == "HEALTHY"'
@@ -154,7 +154,7 @@ var healthKeys = &keys.Mapping{
 			About:   "How often the run reads the facts of the nodes.",
 			Example: "health: {interval: 10s}"},
 		{Name: "settle", Type: keys.OneOf{pauseValue, keys.List{Of: pauseValue, Items: "durations", Most: maxBatch}}, Default: 5 * time.Second, Unset: "`5s`, but at most half of `timeout`; `0s` with `defaults: 1`",
-			About: "How long the check must hold without interruption, and without another start of the datastore. It must be shorter than `timeout`. " +
+			About: "How long the check must be true without interruption, and without another start of the datastore. It must be shorter than `timeout`. " +
 				"A node passes without this wait if no action ran on it, or only `agent.replicante.io/test.…` actions.\n\n" +
 				"A list gives the time for each batch in turn, and its last entry repeats. It advances only when a batch has passed after an action.",
 			Example: "health: {settle: [2m, 10s], timeout: 5m}   # watch the first node longer"},
@@ -176,7 +176,7 @@ var stepKeys = &keys.Mapping{
 		{Name: "args", Type: keys.Map{Of: keys.Any{}},
 			About:   "The arguments of the action. Strings may contain `${…}`, and may name secrets.",
 			Example: `args: {peer: "${nodes[0].id}", password: "${secret('admin')}", force: true}`,
-			See:     "[Templates](expressions.md#templates), and [how a command gets arguments and secrets](actions.md)"},
+			See:     "[Templates](functions.md#templates), and [how a command gets arguments and secrets](actions.md)"},
 		{Name: "when", Type: exprValue, Unset: "the step always runs",
 			About:   "A node skips the step if this is false.",
 			Example: `when: 'has(node.role) && node.role == "PRIMARY"'`},

@@ -15,7 +15,7 @@ const (
 	LacksLasting  = "lacks_lasting"  // a node that has passed may be down at the end
 	LacksRecovery = "lacks_recovery" // a node that was not HEALTHY before its batch may stay so
 	LacksSettle   = "lacks_settle"   // one healthy look at a node is enough
-	LacksEnd      = "lacks_end"      // a guard that does not hold in time pauses the run, instead of failing it
+	LacksEnd      = "lacks_end"      // a guard that is not true in time pauses the run, instead of failing it
 	LacksNodes    = "lacks_nodes"    // a node that no stage takes, because a fact of it changes, is left out
 )
 
@@ -26,7 +26,7 @@ var lacksTexts = []struct{ code, text string }{
 	{LacksLasting, "a node that fails after it has passed does not stop the run"},
 	{LacksRecovery, "a node that was not HEALTHY before its batch may stay so"},
 	{LacksSettle, "a node has passed once it looks healthy, without settle"},
-	{LacksEnd, "a guard that does not hold in time pauses the run, and does not fail it"},
+	{LacksEnd, "a guard that is not true in time pauses the run, and does not fail it"},
 	{LacksNodes, "a node that changes during the run, such as its role, may be left out"},
 }
 

@@ -65,7 +65,7 @@ const (
 // Errors of stages and runs.
 const (
 	CodeNoTargets        = "no_targets"        // A stage has no targets.
-	CodeGuardTimeout     = "guard_timeout"     // A stage's guard did not hold in time. Data: why (its last result).
+	CodeGuardTimeout     = "guard_timeout"     // A stage's guard did not become true in time. Data: why (its last result).
 	CodeNoCopies         = "no_copies"         // Only from earlier versions: a stage has `min_healthy_copies`, and no node reports shards. Data: stage.
 	CodeRestored         = "restored"          // The primary store was restored from a backup. The run pauses.
 	CodeMaxFailures      = "max_failures"      // More nodes failed than a stage allows.
@@ -201,7 +201,7 @@ const (
 	// The params do not fit the playbook: see `problems`. Empty required params, keys without a value and unescaped invisible
 	// characters are refused too.
 	CodeBadParams = "bad_params"
-	// A node would lose data if it stopped. If that begins during a run, it holds the step. The rule `data_loss` makes it a warning.
+	// A node would lose data if it stopped. If that begins during a run, it blocks the step. The rule `data_loss` makes it a warning.
 	// Data: node, why, others (some more nodes), count.
 	CodeDataLoss = "data_loss"
 	// A built-in upgrade, patch or reboot would affect another node or instance on the machine. The rule `shared_machine` makes it a warning.

@@ -23,11 +23,11 @@ const (
 	EventRunPaused EventType = "run.paused"
 	// The run was resumed. Data: reason.
 	EventRunResumed EventType = "run.resumed"
-	// The start overrides freezes. Data: reason, freeze and why and until (of the freeze that held, if any).
+	// The start overrides freezes. Data: reason, freeze and why and until (of the freeze in force, if any).
 	EventFreezeOverridden EventType = "run.freeze_overridden"
 	// From here on, the run continues however many nodes are down. Data: reason.
 	EventLimitOverridden EventType = "run.limit_overridden"
-	// From here on, these rules do not hold the run. Data: rules, reason.
+	// From here on, these rules do not block the run. Data: rules, reason.
 	EventOverridden EventType = "run.overridden"
 	// The primary store was restored from a backup, so the run may have forgotten what it has done or was told.
 	EventRunRestored EventType = "run.restored"
@@ -64,7 +64,7 @@ const (
 	EventBatchStarted EventType = "batch.started"
 	// The batch's health check began. Data: batch, group, until (its deadline).
 	EventBatchChecking EventType = "batch.checking"
-	// The batch's health check held, and is false again. Data: batch, group, message, about (the `data` of the wait `gate`).
+	// The batch's health check was true, and is false again. Data: batch, group, message, about (the `data` of the wait `gate`).
 	EventBatchUnhealthy EventType = "batch.unhealthy"
 	// The batch has ended. Every batch that started gets this event.
 	// Data: batch, group, state (`DONE`; `FAILED` if one of its nodes or the run failed; `CANCELLED` with the run).

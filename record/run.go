@@ -19,7 +19,7 @@ type RunState string
 
 // The states of a run. RunDone, RunFailed and RunCancelled are final.
 const (
-	RunPendingApprove RunState = "PENDING_APPROVE" // An operator has to approve the run. It has no place in the queue yet.
+	RunPendingApprove RunState = "PENDING_APPROVE" // The run needs an approval. It has no place in the queue yet.
 	RunPending        RunState = "PENDING"         // The run is queued behind another run of its cluster.
 	RunRunning        RunState = "RUNNING"         // The run works or waits. `waiting` says for what.
 	RunPausing        RunState = "PAUSING"         // An operator or the playbook asked for a pause. No new action starts, and those in flight end.

@@ -5,55 +5,96 @@ import "time"
 // WaitReason says what kind of thing something waits for. It is stable.
 type WaitReason string
 
-// What a run, a stage, a group or a node can wait for. make generated writes the comments into docs/reference/states.md.
+// What a run, a stage, a group or a node can wait for. make generated writes the comments into docs/reference/states.md. Each has the form
+// "Meaning. Cure: what an operator does. Data: key, key.", and its commands are those of replictl.
 const (
-	WaitWindow WaitReason = "window" // No window of the playbook is open. The next batch opens at `until`.
-	WaitPause  WaitReason = "pause"  // An operator has to resume the run, or the pause between two batches has to end. Data: named (nodes with `always_left`), nodes (how many).
-	WaitFacts  WaitReason = "facts"  // An expression needs a fact that is absent.
-	WaitAgent  WaitReason = "agent"  // An agent does not answer. It has an action in flight, or its node is next.
-	WaitGate   WaitReason = "gate"   // Nodes of a batch are not healthy yet. `message` says which, and why.
-	WaitStore  WaitReason = "store"  // The primary store does not answer.
-
-	// Another run of the cluster has to end first. Data: run, needs (`pause` or `approval`, if that run waits for an operator).
+	// No window of the playbook or the cluster is open.
+	// Cure: Wait until `until`, or cancel the run. If that time surprises you, check the window's time zone. `run resume --override window`
+	// lifts the cluster's windows.
+	WaitWindow WaitReason = "window"
+	// The run is paused, or waits between two batches.
+	// Cure: `run events` says why it paused. Repair failed nodes and use `run retry`, or else `run resume` or `run cancel`.
+	// Data: named (nodes with `always_left`), nodes (how many).
+	WaitPause WaitReason = "pause"
+	// An expression needs a fact that is absent.
+	// Cure: `node get` shows what the node reports. Repair probe or datastore within 2 minutes or the grace.
+	WaitFacts WaitReason = "facts"
+	// An agent does not answer. It has an action in flight, or its node is next.
+	// Cure: Start the agent within the grace, or within `lost_after` if it has an action.
+	WaitAgent WaitReason = "agent"
+	// A batch has not passed its health check.
+	// Cure: Repair the nodes within `health.timeout`. If the check is true, the run only waits for `settle`.
+	WaitGate WaitReason = "gate"
+	// The primary store does not answer.
+	// Cure: Repair it. The run continues by itself.
+	WaitStore WaitReason = "store"
+	// Another run of the cluster has to end first.
+	// Cure: Help that run to end, or cancel one of the two.
+	// Data: run, needs (`pause` or `approval`, if that run waits for a person).
 	WaitQueue WaitReason = "queue"
-	// An operator has to approve or reject the run, or `stage` if it is set. Data: on_timeout (what follows at `until`).
+	// The run, or `stage` if it is set, needs an approval.
+	// Cure: Have somebody who did not request it use `run approve` or `run reject`.
+	// Data: on_timeout (what follows at `until`).
 	WaitApproval WaitReason = "approval"
-	// The stage's guard does not hold. `message` says which part, and why. Data: on_timeout (what follows at `until`), step and next (if it holds a step of that node).
+	// The guard of the stage or the cluster is not true.
+	// Cure: Repair the nodes within the guard's `timeout`. If the guard is wrong, cancel the run and correct it. `run resume --override
+	// guard` lifts the cluster's guard.
+	// Data: on_timeout, step and next (if it blocks a step of that node).
 	WaitGuard WaitReason = "guard"
-	// A freeze holds back the run or its next batch. It ends at `until`, or else when it is deleted. Data: freeze, why (its reason).
+	// A freeze blocks the run or its next batch.
+	// Cure: Wait, or use `freeze delete`. For urgent work, start a new run with `--override-freeze`; cancel this one first if it has begun.
+	// Data: freeze, why (its reason).
 	WaitFreeze WaitReason = "freeze"
-	// A node is gone or locked, or the cluster cannot spare it. Data: code (`key_gone`, `locked`, `max_unavailable`, `copies`, `failover`,
-	// `unsafe_to_stop`, `data_loss`, `shared_machine` or `unsupported`, with the data of that code), step (if a step of an open batch is held).
+	// A node is gone or locked, or the cluster cannot spare it.
+	// Cure: Start the agent of a node that is gone. A lock ends with the other run's batch. Otherwise [repair a node, or override the
+	// rule](runs.md#when-these-rules-block-a-run).
+	// Data: code (with [its data](codes.md#why-a-run-waits-for-a-node); also `data_loss`, `shared_machine` or `unsupported`), step (if one
+	// is blocked).
 	WaitNode WaitReason = "node"
-	// An action has ended, and its step's `wait_for` has not happened yet. Data: step, wait_for, error (why not).
+	// An action has ended, and its step's `wait_for` has not happened yet.
+	// Cure: Start or repair the datastore or machine within the step's `timeout`.
+	// Data: step, wait_for, error (why not).
 	WaitEffect WaitReason = "effect"
-	// `node` passed `stage` and has stopped being `HEALTHY`, or has started again. It has to recover by `until`. Data: nodes (how many such nodes), restarted.
-	// In a campaign, `node` is a cluster that has got worse. Data: campaign, clusters (how many), node, nodes, status, status_reason.
+	// `node` passed `stage`, and is no longer `HEALTHY` or has started again. In a campaign, `node` is a cluster that has got worse.
+	// Cure: Repair it by `until`. In a campaign, `run pause` stops the clock, and `run resolve` accepts the cluster. Cancel the campaign if
+	// its change is the cause.
+	// Data: nodes (how many), restarted, campaign (then also the following), clusters (how many), node, status, status_reason.
 	WaitHealth WaitReason = "health"
-	// The next attempt of a step is not due yet. Data: attempt (the failed one, with its error), attempts (the last possible one).
+	// The next attempt of a step is not due yet.
+	// Cure: Wait. `run logs` shows the last failure.
+	// Data: attempt (the failed one, with its error), attempts (the last possible one).
 	WaitRetry WaitReason = "retry"
-	// An action of an earlier attempt or run may still be running on `node`. Its agent has to report the end, or an operator has to
-	// resolve the node. Data: actions (how many, if the run has ended).
+	// An action of an earlier attempt or run may still be running on `node`.
+	// Cure: Look on the node. Let the command finish, or use `run resolve`.
+	// Data: actions (how many, if the run has ended).
 	WaitUnsettled WaitReason = "unsettled"
-	// Stages that run together have to end before the run pauses or is cancelled. `stage` is the last of them.
+	// Stages that run together have to end before the run pauses or is cancelled. `stage` is the last.
+	// Cure: Wait. `run resume` withdraws a pause, and `run cancel --kill` ends the run at once.
 	// Data: together (all of them), then (the next state).
 	WaitTogether WaitReason = "together"
 	// Actions in flight have to end before the run pauses, is cancelled or fails.
-	// Data: named (some of them), nodes (how many), then (the next state).
+	// Cure: Wait, or stop them with `run cancel --kill`.
+	// Data: named (some of them), nodes (how many), then.
 	WaitAction WaitReason = "action"
-	// The `enter` or `exit` of maintenance is under way. If its state is `OFF`, `node` went down during maintenance and has to come back.
+	// `enter` or `exit` is under way. If the state is `OFF`, `node` went down during maintenance.
+	// Cure: `run logs` shows why a step fails: repair that, or end maintenance by hand. Repair or disable a node that is down.
 	// Data: maintenance (the state), wait_for (not true yet), rounds (that failed), node and error (of the last failure).
 	WaitMaintenance WaitReason = "maintenance"
-	// No remaining cluster of a campaign can begin now. `node` is the one that can begin first, at `until` if that is known.
+	// No remaining cluster of a campaign can begin now. `node` can begin first.
+	// Cure: Wait. `plan` shows what blocks each.
 	// Data: clusters (how many), for (`queue`, `window` or `freeze`), about (the data of that wait).
 	WaitCluster WaitReason = "cluster"
-	// A campaign waits for children that need a person, or that have to end before it pauses or ends. `node` is the cluster of one.
-	// Data: run, needs (`pause` or `approval`), clusters (how many), max_failures (if they use it up), then (the next state).
+	// A campaign waits for children that need a person, or that have to end first. `node` is the cluster of one.
+	// Cure: `run get` lists them first. Approve or resume them, or repair their clusters and retry the campaign.
+	// Data: run, needs (`pause` or `approval`), clusters (how many), max_failures (if they use it up), then.
 	WaitChild WaitReason = "child"
-	// The `wait_after` of a campaign's stage has not passed. `stage` is the next one. Data: after, wait_after.
+	// The `wait_after` of a campaign's stage has not passed. `stage` is the next one.
+	// Cure: Wait.
+	// Data: after, wait_after.
 	WaitAfter WaitReason = "wait_after"
-	// This leader cannot continue the run. A leader that can will do so.
-	// Data: code (`unknown_feature` if its version lacks something, `not_storable` if it can neither advance nor end the run).
+	// This leader cannot continue the run.
+	// Cure: For `unknown_feature`, upgrade all replicas. For `not_storable`, remove the cause that the log names, and restart the leader.
+	// Data: code.
 	WaitLeader WaitReason = "leader"
 )
 

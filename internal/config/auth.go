@@ -12,7 +12,7 @@ import (
 
 // Auth configures who callers are, and what they may do.
 type Auth struct {
-	Bindings []Binding `key:"bindings" only:"file" usage:"roles that always hold, besides those that replictl auth bind gives"`
+	Bindings []Binding `key:"bindings" only:"file" usage:"roles that always apply, besides those that replictl auth bind gives"`
 	OIDC     OIDC      `key:"oidc" usage:"the OpenID provider where people log in"`
 	// TrustedProxies are networks, or single addresses.
 	TrustedProxies []string       `key:"trusted_proxies" only:"file" usage:"networks or addresses of the reverse proxies whose X-Forwarded-For header is trusted"`

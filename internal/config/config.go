@@ -104,7 +104,7 @@ type Audit struct {
 // Membership configures what happens to nodes that disappear.
 type Membership struct {
 	Grace       time.Duration `key:"grace" usage:"how long a node may be gone before it counts as removed"`
-	ForgetAfter time.Duration `key:"forget_after" usage:"how long a node may be gone before it is forgotten, unless it holds a copy"`
+	ForgetAfter time.Duration `key:"forget_after" usage:"how long a node may be gone before it is forgotten, unless it has a copy"`
 }
 
 // Log configures what is logged, and in which format.

@@ -27,8 +27,14 @@ func Table(rows [][]string) string {
 var Plain = strings.NewReplacer("*", `\*`, "<", `\<`, "[", `\[`).Replace
 
 // Commands returns a section for cmd and for each command below it that does something. keys adds the flags that stand for
-// configuration keys: these are linked, not listed. It is nil if the program has none.
+// configuration keys: these are linked, not listed. It is nil if the program has none. A flag that an earlier command has with the same
+// meaning is a link to that command.
 func Commands(t testing.TB, cmd *cobra.Command, keys func(*pflag.FlagSet)) string {
+	return commands(t, cmd, keys, map[[2]string]string{})
+}
+
+// commands keeps in described the anchor of the command that has each row.
+func commands(t testing.TB, cmd *cobra.Command, keys func(*pflag.FlagSet), described map[[2]string]string) string {
 	configuration := pflag.NewFlagSet("", pflag.ContinueOnError)
 	if keys != nil {
 		keys(configuration)
@@ -37,18 +43,24 @@ func Commands(t testing.TB, cmd *cobra.Command, keys func(*pflag.FlagSet)) strin
 		t.Errorf("%s has no description", cmd.CommandPath())
 	}
 	rows, configured := [][]string{{"flag", "meaning"}}, 0
+	var shared []string
 	cmd.LocalFlags().VisitAll(func(flag *pflag.Flag) {
+		row := flagRow(flag)
 		switch {
 		case flag.Usage == "":
 			t.Errorf("--%s of %s has no description", flag.Name, cmd.CommandPath())
 		case configuration.Lookup(flag.Name) != nil && configuration.Lookup(flag.Name).Usage == flag.Usage:
 			configured++
-		case !flag.Hidden:
-			rows = append(rows, flagRow(flag))
+		case flag.Hidden:
+		case described[[2]string(row)] != "":
+			shared = append(shared, "[`--"+flag.Name+"`](#"+described[[2]string(row)]+")")
+		default:
+			rows = append(rows, row)
+			described[[2]string(row)] = strings.ReplaceAll(cmd.CommandPath(), " ", "-")
 		}
 	})
 	text := ""
-	if len(rows) > 1 || !cmd.HasSubCommands() {
+	if len(rows) > 1 || len(shared) > 0 || !cmd.HasSubCommands() {
 		text = "### " + cmd.CommandPath() + "\n\n" + Plain(cmd.Short) + "."
 		if usage := strings.TrimSuffix(cmd.UseLine(), " [flags]"); usage != cmd.CommandPath() {
 			text += "\n\nUsage: `" + usage + "`"
@@ -61,9 +73,12 @@ func Commands(t testing.TB, cmd *cobra.Command, keys func(*pflag.FlagSet)) strin
 	if len(rows) > 1 {
 		text += Table(rows) + "\n"
 	}
+	if len(shared) > 0 {
+		text += "Shared flags: " + strings.Join(shared, ", ") + ".\n\n"
+	}
 	for _, sub := range cmd.Commands() {
 		if !sub.Hidden {
-			text += Commands(t, sub, keys)
+			text += commands(t, sub, keys, described)
 		}
 	}
 	return text

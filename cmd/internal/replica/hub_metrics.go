@@ -10,7 +10,7 @@ import (
 type hubCollector struct{ hub func() *tunnel.Hub }
 
 var (
-	connectionsDesc = prometheus.NewDesc("replicante_agent_connections", "Connections that agents hold to this replica.", nil, nil)
+	connectionsDesc = prometheus.NewDesc("replicante_agent_connections", "Connections of agents to this replica.", nil, nil)
 	roomDesc        = prometheus.NewDesc("replicante_agent_connections_max",
 		"How many connections of agents this replica takes, by its limit of open files.", nil, nil)
 	cutOffDesc = prometheus.NewDesc("replicante_cut_off",

@@ -3,11 +3,18 @@
 // Such an agent dials any replica and upgrades the connection to HTTP/2, with itself as the server. This tunnel carries its registration and
 // all requests to it. The node's key names the replica that holds the tunnel. Other replicas send their requests to that one over a link.
 //
-// Dialer is the agent's side, Hub a replica's. docs/reference/agent-protocol.md describes the messages.
-//
 // With HTTP/2, the agent's handler, its client and the dispatcher are the same for agents with and without a port, and the standard library does
 // multiplexing and flow control. The price is memory. The agent's URL names no replica, because actions are saved with it. The leader renews its
 // request for the end of an action instead of subscribing, so that it notices silence in the same way for both kinds of agent.
+//
+// Every connection begins as GET /registration in HTTP/1.1, and both sides show their certificates. Package transport lists the upgrades.
+// A link carries requests and answers, each as a line of JSON and a body. What is queued during one write leaves together in the next.
+//
+// Each connection of an agent's process has a higher number, and the newer one gets the node's key. A request names the node, its journal
+// and that number, and goes only into the tunnel that has all three. It counts as not sent only if the leader has written none of it, or
+// if the replica says so. After any other failure the leader asks the agent whether it has the action.
+//
+// Dialer is the agent's side, Hub a replica's. docs/reference/tunnels.md describes what operators see.
 package tunnel
 
 import (
