@@ -69,6 +69,7 @@ install: build ## install programs, units, users, man pages and examples: DESTDI
 		GOOS= GOARCH= go run -tags manpages ./cmd/$$program $(DESTDIR)$(PREFIX)/share || exit; done
 	for unit in deploy/systemd/*.service; do \
 		sed 's|/usr/bin/repli|$(PREFIX)/bin/repli|' $$unit >$(DESTDIR)$(PREFIX)/lib/systemd/system/$${unit##*/} || exit; done
+	$(if $(filter /usr /usr/local,$(PREFIX)),umask 022 && mkdir -p $(DESTDIR)/etc/replicante/actions.d || echo "make that folder as root")
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/lib/sysusers.d deploy/sysusers.d/*.conf
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/lib/tmpfiles.d deploy/tmpfiles.d/*.conf
 	tools/install-manual $(abspath $(DESTDIR)$(PREFIX))/share/doc/replicante

@@ -11,10 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -30,7 +27,7 @@ import (
 // ErrJournalInUse means that another agent runs on the same data directory.
 var ErrJournalInUse = errors.New("another agent uses this journal")
 
-// Config says what an agent is.
+// Config says what an agent is. The fields that Setup also has are only what it starts with.
 type Config struct {
 	NodeID    string
 	ClusterID string
@@ -46,6 +43,8 @@ type Config struct {
 	// Secrets read the values that actions name as ${secret('name')}, by name. They are called whenever a command starts, prints or ends, by
 	// several goroutines, and must be short. What they return is the value, to the last character.
 	Secrets map[string]func() (string, error)
+	// Passwords read further values on which no digest may depend. No action gets them.
+	Passwords map[string]func() (string, error)
 	// Output says how much of what actions print is kept in DataDir.
 	Output OutputConfig
 	// Probe observes the node. It is called every ProbeInterval and when facts are requested, never twice at once, and must
@@ -84,6 +83,8 @@ type Command struct {
 	User string
 	// Effect is what the command does to the node's service: none, restart, reboot or stop; "" if that is not declared.
 	Effect string
+	// Check is called before each start of the command, which an error prevents. It may be nil.
+	Check func() error
 }
 
 const (
@@ -98,6 +99,7 @@ const (
 // Agent is the agent of one node. It is made by New, and works between Open and Close, or while Run runs.
 type Agent struct {
 	cfg   Config
+	setup atomic.Pointer[Setup]
 	log   hclog.Logger
 	facts *facts
 
@@ -146,7 +148,8 @@ func New(cfg Config) *Agent {
 		cfg.ShutdownFile = shutdownFile
 	}
 	a := &Agent{cfg: cfg, log: cfg.Log, closing: make(chan struct{}), ready: make(chan struct{})}
-	a.facts = &facts{agent: a}
+	a.setup.Store(&Setup{cfg.Actions, cfg.Secrets, cfg.Probe, cfg.ProbeInterval, cfg.ProbeTimeout})
+	a.facts = &facts{agent: a, reloaded: make(chan struct{}, 1)}
 	if cfg.DataDir != "" {
 		a.facts.machine = &machine.Watch{}
 	}
@@ -158,16 +161,18 @@ func (a *Agent) Run(ctx context.Context) error {
 	if err := a.Open(ctx); err != nil {
 		return err
 	}
-	a.facts.refresh(ctx, a.cfg.ProbeInterval)
-	<-ctx.Done()
+	a.facts.refresh(ctx)
 	return a.Close()
 }
 
 // Open opens the journal, stops what an earlier process left running (however long that takes, until ctx ends), and records
 // what was lost. Requests are answered from then on. An open agent without actions has no goroutine.
 func (a *Agent) Open(ctx context.Context) error {
-	if err := a.cfg.check(); err != nil {
-		return err
+	if a.cfg.NodeID == "" || a.cfg.ClusterID == "" {
+		return errors.New("open agent: the node ID and the cluster ID are required")
+	}
+	if err := a.Setup().check(); err != nil {
+		return fmt.Errorf("open agent: %w", err)
 	}
 	a.change.Lock()
 	defer a.change.Unlock()
@@ -240,40 +245,6 @@ func (a *Agent) Close() error {
 	a.change.Lock()
 	defer a.change.Unlock()
 	return a.journal.close()
-}
-
-var actionName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,126}[A-Za-z0-9])?$`)
-
-func (c *Config) check() error {
-	if c.NodeID == "" || c.ClusterID == "" {
-		return errors.New("open agent: the node ID and the cluster ID are required")
-	}
-	for name, command := range c.Actions {
-		if !actionName.MatchString(name) {
-			return fmt.Errorf("open agent: %q is not a valid name of an action: use letters, digits, '.', '_' and '-'", name)
-		}
-		if len(command.Command) == 0 || command.Command[0] == "" {
-			return fmt.Errorf("open agent: action %s has no command", name)
-		}
-		if command.Timeout < 0 {
-			return fmt.Errorf("open agent: the timeout of action %s is negative", name)
-		}
-	}
-	return nil
-}
-
-// warnOfCommands logs which commands cannot be started now. They may be installed later.
-func (a *Agent) warnOfCommands() {
-	for _, name := range slices.Sorted(maps.Keys(a.cfg.Actions)) {
-		command := a.cfg.Actions[name]
-		_, err := exec.LookPath(command.Command[0])
-		if err == nil {
-			_, _, err = become(command.User)
-		}
-		if err != nil {
-			a.log.Warn("the command of an action cannot be started now; the action fails until it can", "name", name, "error", err)
-		}
-	}
 }
 
 // recover stops what an earlier process left running, and only then records what was lost.

@@ -16,6 +16,8 @@ import (
 // Builtin is an action that is part of the program. It has the same journal, output and cancellation as a command.
 type Builtin struct {
 	Effect record.Effect
+	// Commands name the actions that Run may use, each at a fixed place; "" for a place without one. They are part of its digest.
+	Commands []string
 	// Run does the work. The action lasts until it returns, even if ctx has ended.
 	Run func(ctx context.Context, call *Call) error
 }
@@ -93,7 +95,7 @@ func (c *Call) Say(format string, args ...any) { fmt.Fprintf(c, format+"\n", arg
 
 // LastError returns the last line that a command of this action has printed to standard error, without secrets.
 func (c *Call) LastError() string {
-	return lastLine(c.files.stderr.tail(newMask(c.agent.readSecrets())))
+	return lastLine(c.files.stderr.tail(newMask(c.agent.secretsToHide(c.task))))
 }
 
 // SetPayload sets the payload of the action.
@@ -105,9 +107,9 @@ func (c *Call) SetPayload(payload map[string]any) error {
 	return os.WriteFile(c.files.output, encoded, 0o600)
 }
 
-// Command runs a command of the agent's configuration as part of this action, with the same arguments.
+// Command runs a command as part of this action, with the same arguments. The command is the one that the agent had when it accepted the action.
 func (c *Call) Command(ctx context.Context, name string) error {
-	command, known := c.agent.cfg.Actions[name]
+	command, known := c.task.setup.Actions[name]
 	if !known {
 		return fmt.Errorf("this agent has no action %q", name)
 	}

@@ -141,7 +141,7 @@ type capturedStream struct {
 }
 
 // captureLogs reads and trims the logs of a command until stop is called. stop returns when all that they have by then is kept.
-func (a *Agent) captureLogs(id string, f *files, before secrets) (stop func()) {
+func (a *Agent) captureLogs(t *task, f *files, before secrets) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	work.Go(func() { // apart from the copy: a disk that hangs must not fill the memory
@@ -151,7 +151,7 @@ func (a *Agent) captureLogs(id string, f *files, before secrets) (stop func()) {
 		}
 	})
 	if a.outputs != nil {
-		c := &capture{output: a.outputs.create(id), readSecrets: a.readSecrets, readings: []secrets{before}, hide: newMask(before),
+		c := &capture{output: a.outputs.create(t.id), readSecrets: func() secrets { return a.secretsToHide(t) }, readings: []secrets{before}, hide: newMask(before),
 			stdout: capturedStream{name: wire.Stdout, log: f.stdout}, stderr: capturedStream{name: wire.Stderr, log: f.stderr}}
 		work.Go(func() { c.run(ctx) })
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"syscall"
 
@@ -38,7 +39,7 @@ func (a *Agent) withFiles(ctx context.Context, t *task, refs []wire.SecretRef, r
 	if ctx.Err() != nil {
 		return stopped(ctx)
 	}
-	before := a.readSecrets()
+	before := readSecrets(t.setup.Secrets)
 	var err error
 	if action.Args, err = fill(action.Args, refs, before.value); err != nil {
 		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeSecret, err.Error())}
@@ -48,10 +49,10 @@ func (a *Agent) withFiles(ctx context.Context, t *task, refs []wire.SecretRef, r
 		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeFailed, "the files of the command cannot be created: "+err.Error())}
 	}
 	defer f.close()
-	stopCapture := a.captureLogs(t.id, f, before)
+	stopCapture := a.captureLogs(t, f, before)
 	state := run(action, f)
 	stopCapture()
-	hide := newMask(before, a.readSecrets()) // the command may have changed one
+	hide := newMask(before, a.secretsToHide(t)) // the command may have changed one
 	state.StdoutTail, state.StderrTail = f.stdout.tail(hide), f.stderr.tail(hide)
 	if hint := readOnlyHint(state.StdoutTail+state.StderrTail, isReadOnlyInUnit); hint != "" && state.Phase == wire.PhaseFailed {
 		state.Error = failure(errorOf(state).Code, errorOf(state).Message+"; "+hint)
@@ -101,6 +102,9 @@ func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured C
 		return nil, err
 	}
 	credential, account, err := become(configured.User)
+	if err == nil && configured.Check != nil {
+		err = configured.Check()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("the command cannot be started: %w", err)
 	}
@@ -119,6 +123,9 @@ func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured C
 		err = start(&syscall.SysProcAttr{})
 	}
 	if err != nil {
+		if why := WhyNoStart(configured.Command[0]); why != "" && filepath.IsAbs(configured.Command[0]) {
+			err = fmt.Errorf("%w; it %s", err, why)
+		}
 		return nil, fmt.Errorf("the command cannot be started: %w", err)
 	}
 	e.exited = exited(e.command.Process.Pid)

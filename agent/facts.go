@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"reflect"
@@ -24,6 +25,7 @@ type facts struct {
 	published *Info
 	timedOut  bool // the last probe has
 	probes    sync.WaitGroup
+	reloaded  chan struct{} // has one token after a reload
 
 	// mu is taken before Agent.mu.
 	mu sync.Mutex
@@ -76,10 +78,15 @@ func (f *facts) sameLook(ctx context.Context) (Info, error) {
 
 // fresh returns facts that are at most wire.MaxAge older than the call, and not older than the start or end of an action.
 func (f *facts) fresh(ctx context.Context) (Info, time.Time, error) {
-	if f.agent.cfg.Probe == nil {
+	if f.agent.Setup().Probe == nil {
 		now := time.Now()
 		return Info{Status: wire.StatusHealthy}.normal(f.agent.cfg.Attributes).onMachine(f.agent.cfg.ShutdownFile).withUpkeep(f.machine), now, nil
 	}
+	return f.probed(ctx)
+}
+
+// probed is fresh, but always publishes what is new, even if the agent has no probe.
+func (f *facts) probed(ctx context.Context) (Info, time.Time, error) {
 	oldest := time.Now().Add(-wire.MaxAge(ctx))
 	for {
 		f.mu.Lock()
@@ -109,7 +116,7 @@ func (f *facts) fresh(ctx context.Context) (Info, time.Time, error) {
 func (f *facts) probeSoon() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.running == nil && f.agent.cfg.Probe != nil {
+	if f.running == nil && f.agent.Setup().Probe != nil {
 		f.startProbe()
 	}
 }
@@ -128,7 +135,10 @@ func (f *facts) startProbe() bool {
 	f.running = run
 	f.probes.Go(func() {
 		defer cancel()
-		info, err := a.cfg.Probe(ctx)
+		info, err := Info{Status: wire.StatusHealthy}, error(nil)
+		if probe := a.Setup().Probe; probe != nil {
+			info, err = probe(ctx)
+		}
 		if err == nil {
 			err = info.checkSize()
 		}
@@ -169,25 +179,28 @@ func (f *facts) finish(run *probeRun, info Info) {
 	close(run.done)
 }
 
-// refresh runs the probe at an interval until ctx ends. Without a probe, it publishes what the machine says.
-func (f *facts) refresh(ctx context.Context, interval time.Duration) {
-	if interval <= 0 {
-		interval = defaultProbeInterval
+// reload makes the facts of the earlier probe invalid, and has refresh run the new one.
+func (f *facts) reload() {
+	f.invalidate()
+	select {
+	case f.reloaded <- struct{}{}:
+	default:
 	}
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for {
-		info, _, err := f.fresh(ctx)
-		if f.agent.cfg.Probe == nil && err == nil {
-			f.publish(info)
-			if f.agent.cfg.ShutdownFile == "" {
-				return // nothing can change
-			}
+}
+
+// refresh runs the probe at its interval until ctx ends. Without a probe, it publishes what the machine says.
+func (f *facts) refresh(ctx context.Context) {
+	for ctx.Err() == nil {
+		setup := f.agent.Setup()
+		var due <-chan time.Time // nil if nothing can change
+		if setup.Probe != nil || f.agent.cfg.ShutdownFile != "" {
+			due = time.After(cmp.Or(max(setup.ProbeInterval, 0), defaultProbeInterval))
 		}
+		_, _, _ = f.probed(ctx) // it fails only when the agent stops
 		select {
 		case <-ctx.Done():
-			return
-		case <-ticker.C:
+		case <-f.reloaded:
+		case <-due:
 		}
 	}
 }

@@ -60,6 +60,7 @@ func Mount(mux *http.ServeMux, prefix string, find func(*http.Request) *Agent) {
 	handle("GET", "/actions/queue", (*Agent).getQueue)
 	handle("GET", "/actions/finished", (*Agent).getFinished)
 	handle("GET", "/info/actions", (*Agent).getKinds)
+	handle("GET", "/info/digests", (*Agent).getDigests)
 	handle("GET", "/info/node", (*Agent).getNode)
 	handle("GET", "/info/store", (*Agent).getStore)
 	handle("GET", "/info/shards", (*Agent).getShards)
@@ -189,6 +190,23 @@ func (a *Agent) getFinished(w http.ResponseWriter, r *http.Request) error {
 
 func (a *Agent) getKinds(w http.ResponseWriter, _ *http.Request) error {
 	return answer(w, http.StatusOK, wire.ActionsInfo{Kinds: a.Kinds()})
+}
+
+func (a *Agent) getDigests(w http.ResponseWriter, r *http.Request) error {
+	kinds := r.URL.Query()["kind"]
+	if len(kinds) > wire.MaxDigests {
+		return invalid("kind is given %d times; at most %d are allowed", len(kinds), wire.MaxDigests)
+	}
+	setup, info := a.Setup(), wire.DigestsInfo{Digests: map[string]wire.Digest{}}
+	for _, kind := range kinds {
+		if err := r.Context().Err(); err != nil {
+			return err
+		}
+		if digest := a.digest(setup, kind); digest != (wire.Digest{}) {
+			info.Digests[kind] = digest
+		}
+	}
+	return answer(w, http.StatusOK, info)
 }
 
 func (a *Agent) getNode(w http.ResponseWriter, r *http.Request) error {

@@ -115,7 +115,7 @@ func (a *Agent) nodeInfo(i Info) wire.NodeInfo {
 		AgentVersion: a.cfg.Version, Attributes: i.Attributes, NodeID: a.cfg.NodeID,
 		NodeStatus: wire.FormatStatus(i.Status, i.Reason), StoreID: i.StoreID, StoreVersion: wire.StoreVersion{Number: i.StoreVersion},
 		ClusterID: a.cfg.ClusterID, JournalID: a.JournalID(), Role: i.Role, StatusReason: JoinReasons(warning, i.StatusReason()), OneProbe: true,
-		Shards: shards(i), StartID: i.StartID, BootID: a.cfg.BootID, NoProbe: a.cfg.Probe == nil,
+		Shards: shards(i), StartID: i.StartID, BootID: a.cfg.BootID, NoProbe: a.Setup().Probe == nil,
 		UnsafeToStop: i.UnsafeToStop, MinHealthyCopies: i.MinHealthyCopies, Hangs: i.Hangs, Upkeep: upkeep,
 	}
 }

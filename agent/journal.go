@@ -45,6 +45,7 @@ type entry struct {
 // end sets the final state.
 func (e *entry) end(state wire.State) {
 	now := failpoint.Wall().UTC()
+	state.Digest = e.Action.State.Digest
 	e.Action.State = state
 	e.Action.FinishedTime = &now
 }

@@ -12,13 +12,14 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // execution runs an action until it ends or ctx does, and returns its final state.
 type execution func(ctx context.Context, t *task) wire.State
 
 // prepare checks a request and returns its execution.
-func (a *Agent) prepare(request wire.ActionRequest) (execution, error) {
+func (a *Agent) prepare(setup *Setup, request wire.ActionRequest) (execution, error) {
 	limit, err := readTimeout(request.Metadata)
 	if err != nil {
 		return nil, err
@@ -45,9 +46,12 @@ func (a *Agent) prepare(request wire.ActionRequest) (execution, error) {
 		return a.prepareBuiltin(builtin, request, limit)
 	}
 	name, external := strings.CutPrefix(request.Kind, wire.KindExternalPrefix)
-	command, configured := a.cfg.Actions[name]
+	command, configured := setup.Actions[name]
 	if !external || !configured {
 		return nil, invalid("this agent has no action %q", request.Kind)
+	}
+	if request.Metadata[wire.MetaEffect] == string(record.EffectNone) && record.Effect(command.Effect).TakesOut() {
+		return nil, invalid("the effect of action %s has changed from none to %s since the run decided to send it; retry the node", name, command.Effect)
 	}
 	if _, err := argEnvironment(request.Args); err != nil {
 		return nil, err
@@ -69,7 +73,7 @@ func (a *Agent) prepare(request wire.ActionRequest) (execution, error) {
 // Kinds are the kinds of actions that this agent can run, and its features, sorted.
 func (a *Agent) Kinds() []string {
 	kinds := []string{wire.KindSuccess, wire.KindFail, wire.KindLoop, wire.FeatureSecrets}
-	for name := range a.cfg.Actions {
+	for name := range a.Setup().Actions {
 		kinds = append(kinds, wire.KindExternalPrefix+name)
 	}
 	kinds = slices.AppendSeq(kinds, maps.Keys(a.cfg.Builtins))
@@ -80,7 +84,7 @@ func (a *Agent) Kinds() []string {
 // Effects are the declared effects of the configured commands by name, and those of the built-in actions by kind; nil if there are none.
 func (a *Agent) Effects() map[string]string {
 	effects := map[string]string{}
-	for name, command := range a.cfg.Actions {
+	for name, command := range a.Setup().Actions {
 		if command.Effect != "" {
 			effects[name] = command.Effect
 		}
@@ -96,7 +100,7 @@ func (a *Agent) Effects() map[string]string {
 
 // startsProcesses reports whether actions of a kind may start processes, and print something.
 func startsProcesses(kind string) bool {
-	return kind != "" && kind != wire.KindSuccess && kind != wire.KindFail && kind != wire.KindLoop
+	return kind != "" && !wire.IsTest(kind)
 }
 
 func readTimeout(metadata map[string]string) (time.Duration, error) {

@@ -46,6 +46,7 @@ const maxQueue = 1000
 type task struct {
 	id    string
 	kind  string
+	setup *Setup // of the agent when it accepted the action
 	entry *entry
 	run   execution
 	ended chan struct{}
@@ -91,7 +92,8 @@ func (a *Agent) accept(request wire.ActionRequest) (string, error) {
 	} else if known {
 		return "", wire.ErrExists
 	}
-	run, err := a.prepare(request)
+	setup := a.Setup()
+	run, err := a.prepare(setup, request)
 	if err != nil {
 		return "", err
 	}
@@ -104,7 +106,7 @@ func (a *Agent) accept(request wire.ActionRequest) (string, error) {
 		created = now
 	}
 	a.nextSeq++
-	t := &task{id: id, kind: request.Kind, run: run, ended: make(chan struct{}), entry: &entry{Seq: a.nextSeq, Action: wire.Action{
+	t := &task{id: id, kind: request.Kind, setup: setup, run: run, ended: make(chan struct{}), entry: &entry{Seq: a.nextSeq, Action: wire.Action{
 		ID: id, Kind: request.Kind, Args: request.Args, Metadata: request.Metadata,
 		CreatedTime: created, ScheduledTime: &now, State: wire.State{Phase: wire.PhaseNew},
 	}}}

@@ -33,7 +33,16 @@ type secret struct {
 	err   error
 }
 
-func (a *Agent) readSecrets() secrets { return readSecrets(a.cfg.Secrets) }
+// secretsToHide returns the secrets of an action, and those that a reload has added or moved since. Their names mean nothing.
+func (a *Agent) secretsToHide(t *task) secrets {
+	all := readSecrets(t.setup.Secrets)
+	if now := a.Setup(); now != t.setup {
+		for name, secret := range readSecrets(now.Secrets) {
+			all["reloaded/"+name] = secret
+		}
+	}
+	return all
+}
 
 func readSecrets(readers map[string]func() (string, error)) secrets {
 	all := secrets{}
@@ -66,7 +75,7 @@ func checkSecret(value string) error {
 
 // warnOfSecrets logs which secrets have no value now. They may get one later.
 func (a *Agent) warnOfSecrets() {
-	all := a.readSecrets()
+	all := readSecrets(a.Setup().Secrets)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if err := all[name].err; err != nil {
 			a.log.Warn("a secret cannot be used now; actions that need it fail until it can", "name", name, "error", err)
@@ -97,7 +106,7 @@ func readSecretRefs(request wire.ActionRequest) ([]wire.SecretRef, error) {
 func (s secrets) value(name string) (string, error) {
 	found, known := s[name]
 	if !known {
-		return "", fmt.Errorf("this agent has no secret %q; add it to secrets in the agent's configuration, and restart the agent", name)
+		return "", fmt.Errorf("this agent has no secret %q; add it to secrets in the agent's configuration, and reload the agent", name)
 	}
 	if found.err != nil {
 		return "", fmt.Errorf("the agent's secret %q cannot be used: %w", name, found.err)

@@ -26,6 +26,7 @@ func (a *Agent) work() {
 		if a.cfg.OnStart != nil {
 			a.cfg.OnStart(t.entry.Action)
 		}
+		a.recordDigest(t)
 		state := t.run(ctx, t)
 		a.facts.invalidate()
 		a.finish(t, state)

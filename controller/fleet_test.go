@@ -230,6 +230,10 @@ func (f *fleet) ShardsInfo(context.Context, wire.Agent) (wire.ShardsInfo, error)
 	return wire.ShardsInfo{}, nil
 }
 
+func (f *fleet) DigestsInfo(context.Context, wire.Agent, []string) (wire.DigestsInfo, error) {
+	return wire.DigestsInfo{}, errors.New("status 404")
+}
+
 // ActionsInfo is what the agent reports, if it is one of ours.
 func (f *fleet) ActionsInfo(ctx context.Context, at wire.Agent) (wire.ActionsInfo, error) {
 	url := at.URL

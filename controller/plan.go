@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/preview"
@@ -62,9 +63,12 @@ func (t *term) plan(ctx context.Context, request record.Request, start record.Ru
 		return record.Plan{}, err
 	}
 	plan, err := t.simulate(ctx, simulation, p.spec, known)
-	plan.Behind, plan.Warnings = behind, append(plan.Warnings, create.Run.Warnings...)
+	if err != nil {
+		return record.Plan{}, err
+	}
+	plan.Behind, plan.Warnings = behind, slices.Concat(plan.Warnings, create.Run.Warnings, t.differences(ctx, &plan, p.spec, known))
 	plan.WouldWait = t.wouldWait(start, p.spec, known, true)
-	return plan, err
+	return plan, nil
 }
 
 // simulate takes a simulation to its end, and adds to its plan what the cluster is like now.

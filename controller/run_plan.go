@@ -59,6 +59,9 @@ func (t *term) planRun(ctx context.Context, runID string, fresh bool) (record.Pl
 		plan.Behind = t.shared.Capacity.InTheWay(r)
 	}
 	plan.Warnings = append(plan.Warnings, t.openCampaigns(r, nil)...)
+	if fresh {
+		plan.Warnings = append(plan.Warnings, t.differences(ctx, &plan, p.Spec, known)...)
+	}
 	if r.OverrideFreeze {
 		plan.Freeze = nil
 	}

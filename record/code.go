@@ -120,6 +120,10 @@ const (
 	CodePrimaryDown = "primary_down"
 	// A stage takes a primary out of service before the other nodes. Data: stage, node.
 	CodePrimaryFirst = "primary_first"
+	// Nodes have different digests for an action. Data: action, part (`program` or `action`), groups (some, each with `digest`, `nodes`, `count`), count.
+	CodeNodesDiffer = "nodes_differ"
+	// Attempts of one step had different digests. A run gets this warning while it works. Data: stage, step, part, node, digest, other_node, other_digest.
+	CodeRanDifferently = "ran_differently"
 	// A revision keeps the earlier defaults that it was applied with.
 	// Data: playbook, revision, lacks (each with `message`, `code`, `stages`), pinned (if a schedule names the revision).
 	CodeOldDefaults = "old_defaults"

@@ -37,6 +37,9 @@ func (e Effect) Valid() bool {
 	return e == EffectNone || e == EffectRestart || e == EffectReboot || e == EffectStop
 }
 
+// TakesOut reports whether the effect takes a node out of service.
+func (e Effect) TakesOut() bool { return e == EffectRestart || e == EffectReboot || e == EffectStop }
+
 // RolePrimary is the role of the copy that takes the writes.
 const RolePrimary = "PRIMARY"
 

@@ -290,6 +290,10 @@ type Action struct {
 	CannotStop bool `json:"cannot_stop,omitempty"`
 	// Replayed is true if its agent had run it before the store was restored, and has answered with that result.
 	Replayed bool `json:"replayed,omitempty"`
+	// Effect is what the agent declared for a command when the action was saved; "" if it declared none.
+	Effect Effect `json:"effect,omitempty"`
+	// Digest is what the agent has run. It is known once the action has ended, unless the agent does not report it.
+	Digest Digest `json:"digest,omitzero"`
 }
 
 // actionSpace is the namespace of action IDs.

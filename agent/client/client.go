@@ -158,6 +158,13 @@ func (c *Client) ActionsInfo(ctx context.Context, agent wire.Agent) (wire.Action
 	return info, err
 }
 
+// DigestsInfo reads the digests of some kinds of actions. Earlier agents and those of others do not know the question (404).
+func (c *Client) DigestsInfo(ctx context.Context, agent wire.Agent, kinds []string) (wire.DigestsInfo, error) {
+	var info wire.DigestsInfo
+	err := c.do(ctx, agent, http.MethodGet, []string{"info", "digests"}, url.Values{"kind": kinds}.Encode(), nil, &info)
+	return info, err
+}
+
 // StoreInfo reads the facts of the node's datastore.
 func (c *Client) StoreInfo(ctx context.Context, agent wire.Agent) (wire.StoreInfo, error) {
 	var info wire.StoreInfo

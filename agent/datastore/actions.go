@@ -31,13 +31,32 @@ func (d *Datastore) Builtins() map[string]agent.Builtin {
 		record.ActionPatch:          {record.EffectNone, (*work).patch},
 	} {
 		if d.file.Allows(record.AllowedBy[kind]) || kind == record.ActionHandOver && d.file.Allows("restart", "upgrade", "reboot") {
-			builtins[kind] = agent.Builtin{Effect: action.effect, Run: d.working(kind, action.run)}
+			builtins[kind] = agent.Builtin{Effect: action.effect, Commands: d.commandsOf(kind), Run: d.working(kind, action.run)}
 		}
 	}
 	if d.file.AfterStart != "" {
-		builtins[record.ActionAfterStart] = agent.Builtin{Effect: record.EffectNone, Run: d.afterStart}
+		builtins[record.ActionAfterStart] = agent.Builtin{Effect: record.EffectNone, Commands: []string{d.file.AfterStart}, Run: d.afterStart}
 	}
 	return builtins
+}
+
+// commandsOf returns agent.Builtin.Commands.
+func (d *Datastore) commandsOf(kind string) []string {
+	replace := d.file.Replace
+	stop := []string{replace.HandOver, d.file.BeforeStop, d.file.AfterStart}
+	switch kind {
+	case record.ActionHandOver:
+		return []string{replace.HandOver}
+	case record.ActionRestart:
+		return append(stop, replace.Restart)
+	case record.ActionUpgrade:
+		return append(stop, replace.Restart, replace.Upgrade)
+	case record.ActionReboot:
+		return append(stop, replace.Reboot)
+	case record.ActionPatch:
+		return []string{replace.Patch}
+	}
+	return nil
 }
 
 // work is one attempt of a built-in action.

@@ -47,6 +47,7 @@ type Datastore struct {
 	server  *server
 	setting *setting
 	debts   *debts
+	probe   atomic.Pointer[func(context.Context) (agent.Info, error)] // see Config.Probe
 
 	// acting is held by a built-in action that may make debts, and by a look that pays them. It is taken before all other locks.
 	acting sync.Mutex
@@ -68,6 +69,10 @@ func New(c Config) (*Datastore, error) {
 	d := &Datastore{file: c.File, kind: kind, log: c.Log, systemd: &units.Manager{}, debts: newDebts(c.DataDir)}
 	d.apt = &apt.Apt{Systemd: d.systemd, Dir: c.DataDir, Run: c.Reaper.RunCommand}
 	d.setting = &setting{file: &d.file, systemd: d.systemd}
+	if c.Probe != nil {
+		d.ReplaceProbe(c.Probe)
+		c.Probe = func(ctx context.Context) (agent.Info, error) { return (*d.probe.Load())(ctx) }
+	}
 	if d.server, err = newServer(c, kind, d.systemd); err != nil {
 		return nil, fmt.Errorf("datastore: driver %s: %w", kind.Name, err)
 	}
@@ -109,6 +114,11 @@ func kindOf(file *config.Datastore) (driver.Kind, error) {
 		problems = append(problems, errors.New("datastore.allow: reboot needs to know that the server starts at boot; set datastore.unit, or replace.reboot"))
 	}
 	return kind, errors.Join(problems...)
+}
+
+// ReplaceProbe replaces Config.Probe from the next look on. It has no effect if that was nil.
+func (d *Datastore) ReplaceProbe(probe func(context.Context) (agent.Info, error)) {
+	d.probe.Store(&probe)
 }
 
 // ProbeTimeout is at most how long Probe takes: a look, a payment of debts, and another look.

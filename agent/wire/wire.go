@@ -73,6 +73,8 @@ const (
 	MetaTimeout = "replicante.io/timeout"
 	// MetaSecrets is where args name secrets: a JSON list of SecretRef. Nothing else in args is taken for a secret.
 	MetaSecrets = "replicante.io/secrets"
+	// MetaEffect is the effect that the sender expects of a command. If it is none, and the command has another by now, the agent rejects it.
+	MetaEffect = "replicante.io/effect"
 	// MetaTraceParent is the trace that the action belongs to, as a traceparent of W3C Trace Context.
 	MetaTraceParent = "replicante.io/traceparent"
 	// MetaRun, MetaStage and MetaStep are the run, the stage and the step that the action belongs to.
@@ -121,6 +123,9 @@ const (
 	KindLoop           = "agent.replicante.io/test.loop"
 	KindExternalPrefix = "external.agent.replicante.io/"
 )
+
+// IsTest reports whether a kind is that of a test action. These start no process, and have no digest.
+func IsTest(kind string) bool { return kind == KindSuccess || kind == KindFail || kind == KindLoop }
 
 // FeatureSecrets is reported among the kinds by agents that resolve the secrets that args name. An agent that does not would take
 // ${secret('name')} for the value. Further features of agents are reported in the same way: see record.FeaturePrefix.
@@ -179,7 +184,23 @@ type State struct {
 	StderrTail string          `json:"stderr_tail,omitempty"`
 	// Waiting is why an action is still RUNNING although its command has exited.
 	Waiting string `json:"waiting,omitempty"`
+	// Digest is ours: what the action was when it started.
+	Digest Digest `json:"digest,omitzero"`
 }
+
+// Digest identifies an action and its program: see record.Digest.
+type Digest struct {
+	Action  string `json:"action,omitempty"`
+	Program string `json:"program,omitempty"`
+}
+
+// DigestsInfo is the answer to GET /info/digests?kind=…&kind=…, with at most MaxDigests kinds.
+type DigestsInfo struct {
+	Digests map[string]Digest `json:"digests"` // as the files are now, by kind; only of kinds that the agent has
+}
+
+// MaxDigests bounds the kinds of one question.
+const MaxDigests = 32
 
 // Error is State.Error of our agents.
 type Error struct {

@@ -1,26 +1,23 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
-	"os/exec"
 	"slices"
-	"strings"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
+	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/internal/config"
 )
 
 func checkCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "check --config FILE", Short: "Check a configuration without starting the agent",
-		Long: `Check a configuration without starting the agent.
+		Long: `Check a configuration and its actions.d without starting the agent.
 
 With a datastore, it also shows what the driver sees, tries its peers, and prints the least rights that its user needs.
 
@@ -37,7 +34,7 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 		if err != nil {
 			return err
 		}
-		warnings := commandWarnings(&agent)
+		warnings := append(commandWarnings(&agent), agent.Notes...)
 		verdict := "the configuration has no problems"
 		if len(warnings) > 0 {
 			verdict = "the configuration is valid, but some of its commands cannot be started now"
@@ -74,79 +71,21 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 }
 
 // commandWarnings says which actions, and whether the probe, cannot be started now. That is no error: they may be installed later.
-func commandWarnings(agent *config.Agent) []string {
+func commandWarnings(c *config.Agent) []string {
 	var warnings []string
 	check := func(key string, command []string) {
 		if len(command) == 0 {
 			return
 		}
-		if why := whyNoStart(command[0]); why != "" {
+		if why := agent.WhyNoStart(command[0]); why != "" {
 			warnings = append(warnings, key+".command: "+command[0]+" "+why)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(agent.Actions)) {
-		check("actions."+name, agent.Actions[name].Command)
+	for _, name := range slices.Sorted(maps.Keys(c.Actions)) {
+		check("actions."+name, c.Actions[name].Command)
 	}
-	if agent.Probe != nil {
-		check("probe", agent.Probe.Command)
+	if c.Probe != nil {
+		check("probe", c.Probe.Command)
 	}
 	return warnings
-}
-
-// whyNoStart returns why a program cannot be started, with the cure, or "". It does not judge what it may not read: the agent may be another user.
-func whyNoStart(program string) string {
-	if !strings.Contains(program, "/") {
-		path, err := exec.LookPath(program)
-		if err != nil {
-			return "is not in the PATH of this check; install it, or write its full path"
-		}
-		program = path
-	}
-	switch info, err := os.Stat(program); {
-	case errors.Is(err, fs.ErrNotExist):
-		return "does not exist; install it, or correct the path"
-	case err != nil:
-		return ""
-	case !info.Mode().IsRegular():
-		return "is not a file; write the path of a program"
-	case info.Mode()&0o111 == 0:
-		return "is not executable; run chmod +x on it"
-	}
-	file, err := os.Open(program)
-	if err != nil {
-		return ""
-	}
-	defer file.Close()
-	head, err := io.ReadAll(io.LimitReader(file, maxFirstLine))
-	if err != nil {
-		return ""
-	}
-	return whyNoScript(head)
-}
-
-// maxFirstLine is how many bytes Linux reads of a program to find its interpreter.
-const maxFirstLine = 256
-
-// whyNoScript is whyNoStart for the first bytes of a program.
-func whyNoScript(head []byte) string {
-	line, _, _ := strings.Cut(string(head), "\n")
-	interpreter, script := strings.CutPrefix(line, "#!")
-	switch {
-	case strings.HasPrefix(line, "\ufeff"):
-		return "begins with a byte-order mark; save it as UTF-8 without one, so that #! comes first"
-	case strings.HasPrefix(line, "\xff\xfe"), strings.HasPrefix(line, "\xfe\xff"):
-		return "is UTF-16; save it as UTF-8 without a byte-order mark"
-	case !script && bytes.IndexByte(head, 0) >= 0: // a binary
-		return ""
-	case !script:
-		return "does not begin with #!; add a first line such as #!/bin/sh"
-	case strings.HasSuffix(line, "\r"):
-		return "has Windows line ends (CR LF); save it with LF, for example with dos2unix"
-	}
-	if words := strings.Fields(interpreter); len(words) > 0 {
-		if _, err := os.Stat(words[0]); errors.Is(err, fs.ErrNotExist) {
-			return "needs " + words[0] + ", which does not exist; install that, or correct the first line"
-		}
-	}
-	return ""
 }

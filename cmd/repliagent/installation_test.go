@@ -216,6 +216,8 @@ func TestNodesAreTreatedAsTheirAgentsSay(t *testing.T) {
 		{"RolesAreComparedAsWritten", rolesAsWritten},
 		{"ANodeWhoseAgentCrashedIsRemovedRatherThanFailed", crashedIsRemoved},
 		{"ANodeThatCannotBeDecidedAboutIsOneFailure", undecidable},
+		{"ActionsAreReloadedAndTheirDifferencesShown", actionsAreReloaded},
+		{"AProbeBesideADriverIsReloaded", probeBesideADriverIsReloaded},
 		{"ANodeThatReturnsGoesThroughItsStage", returns},
 	}
 	t.Run("each", func(t *testing.T) {

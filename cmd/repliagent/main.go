@@ -3,7 +3,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,11 +43,13 @@ func command(hangups <-chan os.Signal) *cobra.Command {
 		Short: "The agent of one node",
 		Long: `repliagent runs the actions that the control plane sends to this node, and reports the state of the node.
 
-It runs only the commands in its configuration. Every configuration key with a single value is also a flag and an
-environment variable: node.id is --node-id and REPLIAGENT_NODE_ID. A flag overrides the environment, and the environment
-overrides the file. Only the file can set datastore, actions, secrets, probe and node.attributes.
+It runs only the commands in its file, and in the folder actions.d beside it. Every configuration key with a single
+value is also a flag and an environment variable: node.id is --node-id and REPLIAGENT_NODE_ID. A flag overrides the
+environment, and the environment overrides the file. Only the file can set datastore, actions, actions_dir, secrets,
+probe and node.attributes.
 
-SIGTERM stops the agent and its running action. SIGHUP reloads the log level and the TLS files.
+SIGTERM stops the agent and its running action. SIGHUP reloads the actions, the secrets, the probe, the log level and
+the TLS files, and does not affect a running action.
 
 Exit: 0 stopped by a signal, 1 error.`,
 		Version: version.Text(), Args: cobra.NoArgs, SilenceErrors: true, SilenceUsage: true,
@@ -57,20 +58,7 @@ Exit: 0 stopped by a signal, 1 error.`,
 	file := cmd.Flags().String("config", "", "configuration `file` (repliagent.yaml)")
 	config.AgentFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, err := config.LoadAgent(*file, cmd.Flags())
-		if err != nil {
-			return err
-		}
-		log := c.Log.Logger("repliagent", os.Stderr)
-		own, err := credentialsOf(c, log)
-		if err != nil {
-			return err
-		}
-		go config.Reload(cmd.Context(), hangups, log, func() (config.Log, error) {
-			c, err := config.LoadAgent(*file, cmd.Flags())
-			return c.Log, err
-		}, func() { own.peers.Reload(); own.etcd.Reload() })
-		return run(cmd.Context(), c, own, log)
+		return run(cmd.Context(), func() (config.Agent, error) { return config.LoadAgent(*file, cmd.Flags()) }, hangups)
 	}
 	cmd.AddCommand(checkCommand(), enrollCommand())
 	return cmd
@@ -98,13 +86,18 @@ func credentialsOf(c config.Agent, log hclog.Logger) (read credentials, err erro
 	return read, nil
 }
 
-// run serves the agent and keeps its node registered until ctx ends.
-func run(ctx context.Context, c config.Agent, own credentials, log hclog.Logger) error {
-	if len(c.Secrets) > 0 || c.Datastore != nil {
-		if err := forbidCoreDumps(); err != nil {
-			log.Warn("a core dump of the agent may contain secrets", "error", err)
-		}
+// run serves the agent and keeps its node registered until ctx ends. It loads the configuration again at each hangup.
+func run(ctx context.Context, load func() (config.Agent, error), hangups <-chan os.Signal) error {
+	c, err := load()
+	if err != nil {
+		return err
 	}
+	log := c.Log.Logger("repliagent", os.Stderr)
+	own, err := credentialsOf(c, log)
+	if err != nil {
+		return err
+	}
+	prepareProcess(c, log)
 	reaper, err := agent.NewReaper()
 	if err != nil {
 		return err
@@ -122,7 +115,7 @@ func run(ctx context.Context, c config.Agent, own credentials, log hclog.Logger)
 		}
 		address, url = listener.Addr().String(), advertised(c, listener)
 	}
-	config := node.Config{
+	nodeConfig := node.Config{
 		Agent: configured, URL: url, CheckURL: listener != nil, TLS: own.peers, Version: version.Text(),
 		Prefix: c.Etcd.Prefix, Replicas: c.Replicas, TTL: c.Etcd.LeaseTTL, Log: log,
 	}
@@ -131,13 +124,13 @@ func run(ctx context.Context, c config.Agent, own credentials, log hclog.Logger)
 		if err != nil {
 			return err
 		}
-		config.Etcd, err = etcd.Dial(etcd.DialConfig{Endpoints: c.Etcd.Endpoints, Username: c.Etcd.Username, Password: password, TLS: own.etcd.ByName})
+		nodeConfig.Etcd, err = etcd.Dial(etcd.DialConfig{Endpoints: c.Etcd.Endpoints, Username: c.Etcd.Username, Password: password, TLS: own.etcd.ByName})
 		if err != nil {
 			return err
 		}
-		defer func() { _ = config.Etcd.Close() }()
+		defer func() { _ = nodeConfig.Etcd.Close() }()
 	}
-	n := node.New(config)
+	n := node.New(nodeConfig)
 	log.Info("agent starts", "node", c.Node.ID, "cluster", c.Node.Cluster, "listen", address, "version", version.Text())
 	work, ctx := errgroup.WithContext(ctx)
 	// The queue is answered from memory, so a slow disk or command does not trigger the watchdog.
@@ -149,6 +142,8 @@ func run(ctx context.Context, c config.Agent, own credentials, log hclog.Logger)
 	}
 	work.Go(func() error { return n.Run(ctx) })
 	work.Go(func() error { return reaper.Run(ctx) })
+	r := &reloader{load: load, started: c, node: n, store: store, reaper: reaper, log: log}
+	go config.Reload(ctx, hangups, log, r.reload, func() { own.peers.Reload(); own.etcd.Reload() }) // a disk that hangs must not delay the stop
 	for _, one := range []*transport.Credentials{own.peers, own.etcd} {
 		work.Go(func() error {
 			one.Watch(ctx)
@@ -182,31 +177,24 @@ func advertised(c config.Agent, listener net.Listener) string {
 
 // agentConfig returns the agent of a configuration, and its datastore if it has one. The caller closes that.
 func agentConfig(c config.Agent, reaper *agent.Reaper, log hclog.Logger) (agent.Config, *datastore.Datastore, error) {
-	var secrets readers
-	defer secrets.hide()
+	setup := setupOf(c, reaper)
 	a := agent.Config{
 		NodeID: c.Node.ID, ClusterID: c.Node.Cluster, Attributes: c.Node.Attributes, DataDir: c.DataDir,
-		Actions: map[string]agent.Command{}, Secrets: secrets.all(c.Secrets), Reaper: reaper, Log: log.Named("agent"),
+		Actions: setup.Actions, Secrets: setup.Secrets, Reaper: reaper, Log: log.Named("agent"),
 		Output: agent.OutputConfig{Disabled: c.Output.MaxBytes() == 0, MaxSize: c.Output.MaxBytes(), TTL: c.Output.TTL},
 	}
-	for name, command := range c.Actions {
-		a.Actions[name] = agent.Command{Command: command.Command, Timeout: command.Timeout, User: command.User, Effect: command.Effect}
-	}
-	if c.Probe != nil {
-		probe := agent.ProbeCommand{Command: c.Probe.Command, Timeout: c.Probe.Timeout, Env: c.Probe.Env, Secrets: map[string]func() (string, error){}, Reaper: reaper}
-		for variable, name := range c.Probe.Secrets {
-			probe.Secrets[variable] = a.Secrets[name]
+	var d *datastore.Datastore
+	if c.Datastore != nil {
+		var secrets readers
+		defer secrets.hide()
+		var err error
+		d, err = datastore.New(datastore.Config{File: *c.Datastore, Secret: secrets.of, Probe: setup.Probe, DataDir: c.DataDir, Reaper: reaper, Log: log.Named("datastore")})
+		if err != nil {
+			return a, nil, err
 		}
-		a.Probe, a.ProbeInterval, a.ProbeTimeout = probe.Probe, c.Probe.Interval, c.Probe.Timeout
+		a.Builtins, a.Passwords = d.Builtins(), secrets.all(c.Datastore.Passwords())
 	}
-	if c.Datastore == nil {
-		return a, nil, nil
-	}
-	d, err := datastore.New(datastore.Config{File: *c.Datastore, Secret: secrets.of, Probe: a.Probe, DataDir: c.DataDir, Reaper: reaper, Log: log.Named("datastore")})
-	if err != nil {
-		return a, nil, err
-	}
-	a.Probe, a.Builtins = d.Probe, d.Builtins()
-	a.ProbeInterval, a.ProbeTimeout = cmp.Or(a.ProbeInterval, c.Datastore.Interval), a.ProbeTimeout+d.ProbeTimeout()
+	setup = withDatastore(setup, c.Datastore, d)
+	a.Probe, a.ProbeInterval, a.ProbeTimeout = setup.Probe, setup.ProbeInterval, setup.ProbeTimeout
 	return a, d, nil
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -14,6 +15,9 @@ import (
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
+
+// hidden has the values of the variables that hide has taken out of the environment, by name. A reload needs them again.
+var hidden sync.Map
 
 // readers reads the values of secrets.
 type readers struct{ variables []string }
@@ -26,6 +30,9 @@ func (r *readers) of(secret *config.Secret) func() (string, error) {
 	case secret.Env != "":
 		r.variables = append(r.variables, secret.Env)
 		value, set := os.LookupEnv(secret.Env)
+		if kept, found := hidden.Load(secret.Env); found && !set {
+			value, set = kept.(string), true
+		}
 		return func() (string, error) {
 			if !set {
 				return "", fmt.Errorf("the agent was started without the environment variable %s", secret.Env)
@@ -60,6 +67,9 @@ func (r *readers) all(secrets map[string]config.Secret) map[string]func() (strin
 // hide takes the variables that have been read out of the environment, so that no command inherits them.
 func (r *readers) hide() {
 	for _, name := range r.variables {
+		if value, set := os.LookupEnv(name); set {
+			hidden.Store(name, value)
+		}
 		_ = os.Unsetenv(name)
 	}
 }

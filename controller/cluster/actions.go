@@ -4,22 +4,43 @@ import (
 	"context"
 	"sync"
 
+	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // AskActions asks the agents of nodes which kinds of actions they know, until ctx ends. A node that has no answer by then, or whose agent
 // does not know the question, is not in what it returns.
 func (v *Inventory) AskActions(ctx context.Context, nodes []record.Node) map[string][]string {
+	return askEach(ctx, v, nodes, func(agent wire.Agent) ([]string, bool) {
+		info, err := v.Agents.ActionsInfo(ctx, agent)
+		return info.Kinds, err == nil && info.Kinds != nil
+	})
+}
+
+// AskDigests is AskActions for the digests of some kinds of actions.
+func (v *Inventory) AskDigests(ctx context.Context, nodes []record.Node, kinds []string) map[string]map[string]wire.Digest {
+	return askEach(ctx, v, nodes, func(agent wire.Agent) (map[string]wire.Digest, bool) {
+		info, err := v.Agents.DigestsInfo(ctx, agent, kinds)
+		digests := map[string]wire.Digest{} // an agent may answer more than it was asked
+		for _, kind := range kinds {
+			digests[kind] = wire.Digest(record.Digest(info.Digests[kind]).Storable())
+		}
+		return digests, err == nil
+	})
+}
+
+// askEach puts a question to the agents of nodes, and returns the answers by node.
+func askEach[T any](ctx context.Context, v *Inventory, nodes []record.Node, ask func(wire.Agent) (answer T, ok bool)) map[string]T {
 	var mu sync.Mutex
-	answers := map[string][]string{}
+	answers := map[string]T{}
 	var group sync.WaitGroup
 	group.Add(len(nodes))
 	for _, n := range nodes {
 		v.limiter.Do(ctx, n.ClusterID, func() {
 			defer group.Done()
-			if info, err := v.Agents.ActionsInfo(ctx, agentOf(&n)); err == nil && info.Kinds != nil {
+			if answer, ok := ask(agentOf(&n)); ok {
 				mu.Lock()
-				answers[n.NodeID] = info.Kinds
+				answers[n.NodeID] = answer
 				mu.Unlock()
 			}
 		}, group.Done)

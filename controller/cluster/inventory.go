@@ -26,6 +26,7 @@ type agents interface {
 	StoreInfo(ctx context.Context, agent wire.Agent) (wire.StoreInfo, error)
 	ShardsInfo(ctx context.Context, agent wire.Agent) (wire.ShardsInfo, error)
 	ActionsInfo(ctx context.Context, agent wire.Agent) (wire.ActionsInfo, error)
+	DigestsInfo(ctx context.Context, agent wire.Agent, kinds []string) (wire.DigestsInfo, error)
 }
 
 // InventoryConfig is what an inventory works with.

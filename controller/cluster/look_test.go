@@ -31,6 +31,10 @@ func (slowAgents) ShardsInfo(context.Context, wire.Agent) (wire.ShardsInfo, erro
 	panic("not asked")
 }
 
+func (slowAgents) DigestsInfo(context.Context, wire.Agent, []string) (wire.DigestsInfo, error) {
+	return wire.DigestsInfo{}, nil
+}
+
 func (slowAgents) ActionsInfo(context.Context, wire.Agent) (wire.ActionsInfo, error) {
 	panic("not asked")
 }

@@ -28,6 +28,10 @@ func (answersOf) StoreInfo(context.Context, wire.Agent) (wire.StoreInfo, error) 
 
 func (answersOf) ShardsInfo(context.Context, wire.Agent) (wire.ShardsInfo, error) { panic("not asked") }
 
+func (answersOf) DigestsInfo(context.Context, wire.Agent, []string) (wire.DigestsInfo, error) {
+	return wire.DigestsInfo{}, nil
+}
+
 func (answersOf) ActionsInfo(context.Context, wire.Agent) (wire.ActionsInfo, error) {
 	panic("not asked")
 }

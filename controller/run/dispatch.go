@@ -232,6 +232,9 @@ func (d *dispatcher) post(ctx context.Context) (wire.Action, error) {
 	if err != nil {
 		return wire.Action{}, &wire.RejectedError{Reason: "its arguments cannot be encoded: " + err.Error()}
 	}
+	if d.Action.Effect != "" {
+		metadata[wire.MetaEffect] = string(d.Action.Effect)
+	}
 	if len(d.Action.Secrets) > 0 {
 		metadata[wire.MetaSecrets] = secretRefs(d.Action.Secrets)
 	}
@@ -398,6 +401,7 @@ func (d *dispatcher) reportEnd(action wire.Action) bool {
 		Node: d.Node, ActionID: d.Action.ID, State: record.ActionDone, Payload: content,
 		ExitCode: action.State.ExitCode, StdoutTail: record.CleanText(action.State.StdoutTail, maxTail),
 		StderrTail: record.CleanText(action.State.StderrTail, maxTail), Replayed: d.replayed(&action),
+		Digest: record.Digest(action.State.Digest).Storable(),
 	}
 	if action.State.Phase == wire.PhaseFailed {
 		ended.State, ended.Error = record.ActionFailed, failure(action.State.Error)

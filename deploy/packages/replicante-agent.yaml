@@ -28,6 +28,7 @@ contents:
   - {src: packages/repliagent.licenses, dst: /usr/share/licenses/replicante-agent/LICENSES, type: license, packager: rpm}
   - {src: packages/lintian-overrides, dst: /usr/share/lintian/overrides/replicante-agent, packager: deb}
   - {dst: /etc/replicante, type: dir, file_info: {mode: 0750}}
+  - {dst: /etc/replicante/actions.d, type: dir, file_info: {mode: 0755}}
   - {src: usr/lib/systemd/system/repliagent.service, dst: /usr/lib/systemd/system/repliagent.service}
   - {src: usr/lib/tmpfiles.d/repliagent.conf, dst: /usr/lib/tmpfiles.d/repliagent.conf}
   - {src: packages/needrestart/repliagent.conf, dst: /etc/needrestart/conf.d/repliagent.conf, type: config|noreplace, packager: deb}

@@ -88,13 +88,9 @@ func (a *Agent) check(s *source) {
 			s.invalid(key, "%q is not a valid name of an action; use letters, digits, '.', '_' and '-'%s", name, prefixHint(name))
 		}
 		checkCommand(s, key, command.Command)
-		if command.Timeout < 0 {
-			s.invalid(key+".timeout", "must not be negative")
-		}
+		command.checkSettings(s, key+".")
 		if record.Effect(command.Effect).Valid() {
 			effects++
-		} else if command.Effect != "" {
-			s.invalid(key+".effect", "must be one of none, restart, reboot, stop, not %q", command.Effect)
 		}
 	}
 	if effects > maxEffects {
@@ -119,6 +115,16 @@ func (a *Agent) check(s *source) {
 	}
 	a.Datastore.check(s, a)
 	a.Log.check(s)
+}
+
+// checkSettings checks the keys beside the command, whose paths begin with prefix.
+func (c Command) checkSettings(s *source, prefix string) {
+	if c.Timeout < 0 {
+		s.invalid(prefix+"timeout", "must not be negative")
+	}
+	if c.Effect != "" && !record.Effect(c.Effect).Valid() {
+		s.invalid(prefix+"effect", "must be one of none, restart, reboot, stop, not %q", c.Effect)
+	}
 }
 
 // checkNoPort checks an agent that is reached only through its connection to a replica.

@@ -121,15 +121,18 @@ type Agent struct {
 	API  API  `key:"api" usage:"where the program serves HTTP"`
 	TLS  TLS  `key:"tls" usage:"the certificate of the agent, and the roots that it trusts"`
 	// Replicas are where the agent gets its certificate, and the next ones.
-	Replicas  []string           `key:"replicas" usage:"URLs of the replicas that issue the agent's certificate"`
-	Etcd      Etcd               `key:"etcd" usage:"the etcd to use"`
-	DataDir   string             `key:"data_dir" usage:"directory of the agent's journal; never copy or restore it"`
-	Actions   map[string]Command `key:"actions" only:"file" pattern:"action" usage:"the only commands that the agent runs; a step names one as its action"`
-	Secrets   map[string]Secret  `key:"secrets" only:"file" pattern:"action" usage:"the secrets that playbooks name as ${secret('NAME')}, by name; only this node's commands get their values"`
-	Output    Output             `key:"output" usage:"how much of the output of commands is kept in data_dir"`
-	Probe     *Probe             `key:"probe" only:"file" usage:"the command that prints the facts of the node"`                              // nil: none
-	Datastore *Datastore         `key:"datastore" only:"file" usage:"the datastore of the node: its driver, and what the agent may do to it"` // nil: none
-	Log       Log                `key:"log" usage:"what is logged"`
+	Replicas   []string           `key:"replicas" usage:"URLs of the replicas that issue the agent's certificate"`
+	Etcd       Etcd               `key:"etcd" usage:"the etcd to use"`
+	DataDir    string             `key:"data_dir" usage:"directory of the agent's journal; never copy or restore it"`
+	Actions    map[string]Command `key:"actions" only:"file" pattern:"action" usage:"the commands that the agent runs, besides those in actions_dir; a step names one as its action"`
+	ActionsDir string             `key:"actions_dir" only:"file" usage:"folder with more actions, one for each executable file or NAME.yaml (default: actions.d beside this file)"`
+	Secrets    map[string]Secret  `key:"secrets" only:"file" pattern:"action" usage:"the secrets that playbooks name as ${secret('NAME')}, by name; only this node's commands get their values"`
+	Output     Output             `key:"output" usage:"how much of the output of commands is kept in data_dir"`
+	Probe      *Probe             `key:"probe" only:"file" usage:"the command that prints the facts of the node"`                              // nil: none
+	Datastore  *Datastore         `key:"datastore" only:"file" usage:"the datastore of the node: its driver, and what the agent may do to it"` // nil: none
+	Log        Log                `key:"log" usage:"what is logged"`
+	// Notes name the files in ActionsDir that may be meant as actions, and are none.
+	Notes []string
 }
 
 // Node is the node that an agent runs on.
@@ -145,6 +148,8 @@ type Command struct {
 	Timeout time.Duration `key:"timeout" usage:"how long it may take (default: the timeout of the step)"`                                                                                                                                                                         // 0: the timeout of the request
 	User    string        `key:"user" usage:"the user that it runs as, by name or number; the agent must then run as root. Only /etc/passwd and /etc/group are read: for users and groups from LDAP or SSSD, begin the command with runuser instead (default: the agent's user)"` // "": the agent's own user
 	Effect  string        `key:"effect" choices:"none restart reboot stop" usage:"what it does to the node's service: none, restart (the datastore), reboot (the machine) or stop (the datastore stays down). Without it, runs guess from the action's name"`
+	// Check refuses a command from actions_dir whose files others can write by now. It is nil for other commands.
+	Check func() error
 }
 
 // Secret is where the value of a secret is: exactly one of its fields is set.
@@ -233,6 +238,7 @@ func LoadAgent(file string, flags *pflag.FlagSet) (Agent, error) {
 		agent.Probe.Timeout = 10 * time.Second
 	}
 	agent.Datastore.complete(s)
+	agent.readActionsDir(s)
 	agent.check(s)
 	return agent, s.err()
 }

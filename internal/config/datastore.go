@@ -118,12 +118,29 @@ func (d *Datastore) check(s *source, a *Agent) {
 	} else if d.Primary != "" && d.Replace.HandOver != "" {
 		s.invalid("datastore.primary", "contradicts replace.hand_over; remove one of them")
 	}
-	for key, name := range map[string]string{"before_stop": d.BeforeStop, "after_start": d.AfterStart, "replace.hand_over": d.Replace.HandOver,
-		"replace.restart": d.Replace.Restart, "replace.upgrade": d.Replace.Upgrade, "replace.patch": d.Replace.Patch, "replace.reboot": d.Replace.Reboot} {
+	for key, name := range d.actions() {
 		if _, known := a.Actions[name]; name != "" && !known {
-			s.invalid("datastore."+key, "there is no action %q; add it to actions", name)
+			s.invalid("datastore."+key, "there is no action %q; add it to actions, or to actions.d", name)
 		}
 	}
+}
+
+// actions returns the names of the actions that the datastore uses, by key; "" for a key that is not set.
+func (d *Datastore) actions() map[string]string {
+	return map[string]string{"before_stop": d.BeforeStop, "after_start": d.AfterStart, "replace.hand_over": d.Replace.HandOver,
+		"replace.restart": d.Replace.Restart, "replace.upgrade": d.Replace.Upgrade, "replace.patch": d.Replace.Patch, "replace.reboot": d.Replace.Reboot}
+}
+
+// Passwords returns where the passwords of the driver are, by key.
+func (d *Datastore) Passwords() map[string]Secret {
+	passwords := map[string]Secret{}
+	if d.Password != nil {
+		passwords["password"] = *d.Password
+	}
+	if d.Sentinel != nil && d.Sentinel.Password != nil {
+		passwords["sentinel.password"] = *d.Sentinel.Password
+	}
+	return passwords
 }
 
 func (d *Datastore) checkConnection(s *source) {

@@ -19,8 +19,8 @@ const (
 
 // decode reads the file into root, a struct. It sets the keys that only the file can give, and returns the values of the
 // others as strings, for viper. viper lower-cases keys and splits them on dots, so keys that the operator chooses
-// (attributes, actions) must not pass through it.
-func (s *source) decode(root reflect.Value) map[string]any {
+// (attributes, actions) must not pass through it. With fileOnly it sets all keys. The file may have limit bytes.
+func (s *source) decode(root reflect.Value, limit int, fileOnly bool) map[string]any {
 	if s.file == "" {
 		return nil
 	}
@@ -29,7 +29,7 @@ func (s *source) decode(root reflect.Value) map[string]any {
 		s.problems = append(s.problems, fmt.Errorf("read configuration: %w", err))
 		return nil
 	}
-	reader, documents := yamltree.Parse(s.file, data, maxFile)
+	reader, documents := yamltree.Parse(s.file, data, limit)
 	reader.FullPaths = true
 	reader.Newer = reader.Fresh() // a program starts with what earlier versions accepted
 	d := decoder{Reader: reader, keys: map[string]yamltree.Value{}}
@@ -39,7 +39,7 @@ func (s *source) decode(root reflect.Value) map[string]any {
 	case len(documents) > 1:
 		reader.Add(documents[1], yamltree.CodeBadValue, "a second document starts here; a configuration file has only one")
 	case len(documents) == 1:
-		scalars = d.structure(documents[0], root, false)
+		scalars = d.structure(documents[0], root, fileOnly)
 		reader.CheckTexts(documents[0])
 	}
 	for _, problem := range reader.Newer.Problems() {

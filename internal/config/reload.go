@@ -2,8 +2,12 @@ package config
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"os/signal"
+	"reflect"
+	"slices"
 	"syscall"
 
 	"github.com/hashicorp/go-hclog"
@@ -28,10 +32,44 @@ func Reload(ctx context.Context, hangups <-chan os.Signal, log hclog.Logger, rea
 		further()
 		configured, err := read()
 		if err != nil {
-			log.Error("configuration cannot be read again; the log level stays as it is", "error", err)
+			log.Error("configuration cannot be read again; the earlier one stays in use", "error", err)
 			continue
 		}
 		log.SetLevel(hclog.LevelFromString(configured.Level))
 		log.Info("configuration was read again", "log_level", configured.Level)
 	}
+}
+
+// reloaded are the keys of an agent that need no restart.
+var reloaded = []string{"actions", "actions_dir", "secrets", "probe", "log.level"}
+
+// ReloadAs returns the keys that differ in next and need a restart, for an agent that was started with a. The error is why the actions and
+// the probe of next do not fit the datastore that the agent has until then.
+func (a *Agent) ReloadAs(next *Agent) (restart []string, err error) {
+	if a.Datastore != nil {
+		for key, name := range a.Datastore.actions() {
+			if _, known := next.Actions[name]; name != "" && !known {
+				err = errors.Join(err, fmt.Errorf("the action %s is gone, but stays datastore.%s until a restart; keep it, or restart the agent", name, key))
+			}
+		}
+		if (a.Probe == nil) != (next.Probe == nil) {
+			err = errors.Join(err, errors.New("probe: a reload cannot add or remove it beside a datastore; restart the agent"))
+		}
+	}
+	return changedKeys("", reflect.ValueOf(*a), reflect.ValueOf(*next)), err
+}
+
+// changedKeys returns the keys that differ between two structs, except those that are reloaded.
+func changedKeys(prefix string, before, after reflect.Value) (keys []string) {
+	for i := range before.NumField() {
+		key, was, is := before.Type().Field(i).Tag.Get("key"), reflect.Indirect(before.Field(i)), reflect.Indirect(after.Field(i))
+		switch {
+		case key == "" || slices.Contains(reloaded, prefix+key):
+		case was.Kind() == reflect.Struct && is.Kind() == reflect.Struct:
+			keys = append(keys, changedKeys(prefix+key+".", was, is)...)
+		case !reflect.DeepEqual(before.Field(i).Interface(), after.Field(i).Interface()):
+			keys = append(keys, prefix+key)
+		}
+	}
+	return keys
 }

@@ -98,7 +98,7 @@ func (s *source) load(config any) error {
 			}
 		}
 	}
-	inFile := s.decode(root)
+	inFile := s.decode(root, maxFile, false)
 	if err := layers.MergeConfigMap(inFile); err != nil {
 		return fmt.Errorf("read %s: %w", s.file, err)
 	}

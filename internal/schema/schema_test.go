@@ -77,7 +77,7 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`another hook has the name`, `is not a type of events`, `is not a network`, `not by \S+$`, `is not used for (Slack|Alertmanager)`, `secret_file: is missing`,
 	`matchers: (is for|must have)`, `is not a valid name of a label`, `is not a regular expression`, `is not for Alertmanager`,
 	`datastore\.allow: `, `is not the name of a (unit|package)`, `reports the facts itself`, `contradicts replace`, `needs an address such as`,
-	`would accept any public certificate`, `name of an entry of secrets`, `is not a valid name of a variable`,
+	`actions_dir: open `, `would accept any public certificate`, `name of an entry of secrets`, `is not a valid name of a variable`,
 	`tls\.\w+ is missing`, `no certificate is`, `only one of cert_file and key_file`, `is set, but not used`, `does not begin with https`,
 }, "|"))
 

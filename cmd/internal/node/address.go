@@ -29,7 +29,7 @@ func (n *Node) checkAddress(ctx context.Context) {
 			warning = fmt.Sprintf("the agent does not reach itself at api.advertise: %v; correct api.advertise, unless only this machine "+
 				"cannot reach it there", err)
 		}
-		changed := n.setWarning(warning)
+		changed := n.setWarning(&n.warned, warning)
 		if changed && err != nil {
 			n.config.Log.Warn("the agent does not reach itself at api.advertise: where the control plane does not either, no action reaches the "+
 				"node; correct api.advertise, unless only this machine cannot reach it there", "url", n.config.URL, "error", err)
@@ -44,7 +44,7 @@ func (n *Node) checkAddress(ctx context.Context) {
 
 // callSelf calls the agent's URL. It fails unless this agent answers.
 func (n *Node) callSelf(ctx context.Context, agents *client.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, addressTimeout+2*n.config.Agent.ProbeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, addressTimeout+2*n.agent.Setup().ProbeTimeout)
 	defer cancel()
 	info, err := agents.NodeInfo(ctx, wire.Agent{URL: n.config.URL, Cluster: n.config.Agent.ClusterID, Node: n.config.Agent.NodeID})
 	if own := n.config.Agent; err == nil && (info.NodeID != own.NodeID || info.ClusterID != own.ClusterID) {
@@ -53,24 +53,22 @@ func (n *Node) callSelf(ctx context.Context, agents *client.Client) error {
 	return err
 }
 
-// warning returns the known problem with the agent's URL, or "".
+// warning returns the known problems of the agent, or "".
 func (n *Node) warning() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.warned
+	return agent.JoinReasons(n.warned, n.stale)
 }
 
-// setWarning puts a warning into the node's key at once. It reports whether the warning has changed.
-func (n *Node) setWarning(warning string) (changed bool) {
+// setWarning sets one of the node's warnings, and puts it into the key at once. It reports whether the warning has changed.
+func (n *Node) setWarning(field *string, warning string) (changed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.warned == warning {
+	if *field == warning {
 		return false
 	}
-	n.warned = warning
-	n.reported.StatusReason = agent.JoinReasons(n.warned, n.reason)
-	if n.registrar != nil {
-		n.registrar.UpdateAtOnce(n.reported)
-	}
+	*field = warning
+	n.reported.StatusReason = agent.JoinReasons(n.warned, n.stale, n.reason)
+	n.updateAtOnce()
 	return true
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
@@ -49,6 +48,7 @@ type Node struct {
 	reported  membership.Node // what the key holds
 	reason    string          // why the node's status is what it is
 	warned    string          // what is wrong with the URL
+	stale     string          // the warning after a reload that has failed
 	registrar registrar
 }
 
@@ -66,17 +66,11 @@ func New(config Config) *Node {
 		Attributes: config.Agent.Attributes, Status: wire.StatusUnknown,
 		AgentVersion: config.Version, StartTS: time.Now().UTC().Truncate(time.Millisecond),
 	}}
-	if config.Agent.ProbeTimeout > 0 {
-		n.reported.ProbeTimeout = config.Agent.ProbeTimeout.String()
-	}
 	config.Agent.OnInfo, config.Agent.Warning = n.publish, n.warning
 	config.Agent.Version = wire.AgentVersion{Number: config.Version}
 	n.agent = agent.New(config.Agent)
-	n.reported.BootID, n.reported.NoProbe = n.agent.BootID(), config.Agent.Probe == nil
-	n.reported.Effects = n.agent.Effects()
-	if kinds := n.agent.Kinds(); len(strings.Join(kinds, "")) <= maxKinds {
-		n.reported.Kinds = kinds
-	}
+	n.reported.BootID = n.agent.BootID()
+	n.reportSetup()
 	return n
 }
 
@@ -98,9 +92,6 @@ func shards(probed []agent.Shard) []membership.Shard {
 	}
 	return shards
 }
-
-// maxKinds bounds the bytes of the kinds of actions in a node's key. If an agent has more, the leader asks it for them.
-const maxKinds = 8 << 10
 
 // Handler serves the agent.
 func (n *Node) Handler() http.Handler { return n.agent.Handler() }
@@ -170,7 +161,7 @@ func (n *Node) publish(info agent.Info) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.reason = info.StatusReason()
-	n.reported.Status, n.reported.StatusReason = info.Status, agent.JoinReasons(n.warned, n.reason)
+	n.reported.Status, n.reported.StatusReason = info.Status, agent.JoinReasons(n.warned, n.stale, n.reason)
 	n.reported.Role, n.reported.Attributes = info.Role, info.Attributes
 	n.reported.StoreID, n.reported.StoreVersion, n.reported.StartID = info.StoreID, info.StoreVersion, info.StartID
 	n.reported.Shards, n.reported.MinHealthyCopies = shards(info.Shards), info.MinHealthyCopies

@@ -13,7 +13,7 @@ func Concerns(caveat *record.Caveat, step *playbook.Step, fact *record.Node) boo
 		return slices.Contains(caveat.Actions, step.Action)
 	}
 	effect, _ := EffectOf(step, fact)
-	return takesOut(effect)
+	return effect.TakesOut()
 }
 
 // forbidding returns the first caveat of a node that forbids a step of a run, or nil.

@@ -23,7 +23,7 @@ var (
 // the action. The effect is empty if that says nothing either.
 func EffectOf(step *playbook.Step, fact *record.Node) (effect record.Effect, guessed bool) {
 	switch declared := fact.Effects[step.Action]; {
-	case takesOut(declared):
+	case declared.TakesOut():
 		return declared, false
 	case step.WaitFor != nil && step.WaitFor.Kind != playbook.EffectTrue:
 		return record.Effect(step.WaitFor.Kind), false
@@ -41,15 +41,11 @@ func EffectOf(step *playbook.Step, fact *record.Node) (effect record.Effect, gue
 	return "", false
 }
 
-func takesOut(effect record.Effect) bool {
-	return effect == record.EffectRestart || effect == record.EffectReboot || effect == record.EffectStop
-}
-
 // stopsNode reports whether one of the steps is known, or guessed, to take a node out of service.
 func stopsNode(steps []playbook.Step, fact *record.Node) bool {
 	return slices.ContainsFunc(steps, func(step playbook.Step) bool {
 		effect, _ := EffectOf(&step, fact)
-		return takesOut(effect)
+		return effect.TakesOut()
 	})
 }
 
@@ -57,7 +53,7 @@ func stopsNode(steps []playbook.Step, fact *record.Node) bool {
 func MayStopNode(stage *playbook.Stage, fact *record.Node) bool {
 	return slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool {
 		effect, _ := EffectOf(&step, fact)
-		return takesOut(effect) || effect == "" && stage.Health != nil
+		return effect.TakesOut() || effect == "" && stage.Health != nil
 	})
 }
 

@@ -25,9 +25,9 @@ func AtStop(v *View, n *ledger.Node) bool {
 		return false
 	}
 	effect, guessed := EffectOf(step, &n.Fact)
-	return takesOut(effect) && !slices.ContainsFunc(stepsRun(n, entry, v.StageSpec().Steps[:entry.Step]), func(before playbook.Step) bool {
+	return effect.TakesOut() && !slices.ContainsFunc(stepsRun(n, entry, v.StageSpec().Steps[:entry.Step]), func(before playbook.Step) bool {
 		effect, unsure := EffectOf(&before, &n.Fact) // a guess gives way to a declaration, or to a datastore that has not started again
-		return takesOut(effect) && (!unsure || guessed && !sameStart(v.Records, n, &n.Fact))
+		return effect.TakesOut() && (!unsure || guessed && !sameStart(v.Records, n, &n.Fact))
 	})
 }
 

@@ -38,6 +38,7 @@ type ActionEnd struct {
 	Error          *record.Error
 	Unsettled      bool // it is UNKNOWN, and may still be running
 	Replayed       bool // see record.Action
+	Digest         record.Digest
 }
 
 // LastAction returns the node's latest action, or nil. No other action can be in flight or unsettled.
@@ -99,7 +100,7 @@ func (r *Records) nextAction(n *Node, entry *record.NodeStage, step *playbook.St
 	}
 	next := record.Action{
 		Stage: entry.Name, Pass: entry.Pass, PassNumber: entry.PassNumber, Step: step.Name, Attempt: 1,
-		Kind: step.Action, Args: args, Secrets: secrets, AgentURL: n.Fact.AgentURL, JournalID: n.Fact.JournalID,
+		Kind: step.Action, Args: args, Secrets: secrets, AgentURL: n.Fact.AgentURL, JournalID: n.Fact.JournalID, Effect: declaredEffect(n, step.Action),
 		Term: r.Run.Term, State: record.ActionSaved, StartTS: r.Now, Timeout: step.Timeout.String(), DeadlineTS: r.Now.Add(step.Timeout),
 	}
 	then := n.RunNode
@@ -189,6 +190,7 @@ func (l *Ledger) EndAction(n *Node, end ActionEnd, refused string) {
 	}
 	a.State, a.FinishTS, a.CancelUntil, a.Replayed = end.State, new(l.Now), nil, end.Replayed
 	a.Payload, a.ExitCode, a.StdoutTail, a.StderrTail, a.Error = end.Payload, end.ExitCode, end.StdoutTail, end.StderrTail, end.Error
+	l.setDigest(n, end.Digest)
 	if a.State != record.ActionDone {
 		a.Error = actionError(a)
 	}
@@ -312,7 +314,7 @@ func larger(rec *record.RunNode, most int) bool {
 	rough := roughPart * (1 + len(rec.Stages) + len(rec.Actions) + len(rec.History))
 	for i := range rec.Actions {
 		a := &rec.Actions[i]
-		rough += len(a.AgentURL) + contentSize(a) + errorSize(a.Error)
+		rough += len(a.AgentURL) + len(a.Digest.Action) + len(a.Digest.Program) + contentSize(a) + errorSize(a.Error)
 		for _, s := range a.Secrets {
 			rough += roughSecret + len(s.Name) + len(s.Path)
 		}

@@ -31,10 +31,11 @@ type Records struct {
 	byID         map[string]*Node
 	byKey        map[string]*Group
 	waits        map[waitKey]map[*Node]struct{}
-	lost         map[*Node]bool // see Lost
-	results      map[string]any // see Results
-	pickedBefore int            // see Picked
-	version      int            // grows with each change of a node record
+	lost         map[*Node]bool           // see Lost
+	results      map[string]any           // see Results
+	digests      map[digestKey]nodeDigest // see firstDigests; nil until an action ends with one
+	pickedBefore int                      // see Picked
+	version      int                      // grows with each change of a node record
 }
 
 // Ledger changes the records, and collects the changes into commits. Its own methods are those that concern both halves of a commit.
@@ -102,6 +103,7 @@ func Load(run record.Run, spec *playbook.Spec, nodes []record.RunNode, known []r
 	for i := range known {
 		if n := l.byID[known[i].NodeID]; n != nil {
 			n.Fact = known[i]
+			n.keepEffects()
 		}
 	}
 	l.restoreGroups()

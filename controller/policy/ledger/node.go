@@ -234,7 +234,12 @@ func (l *nodeWriter) AddNode(fact *record.Node) *Node {
 }
 
 // SetFact replaces the latest facts of a node.
-func (l *nodeWriter) SetFact(n *Node, fact *record.Node) { n.Fact = *fact }
+func (l *nodeWriter) SetFact(n *Node, fact *record.Node) {
+	n.Fact = *fact
+	if fact.NodeID != "" { // otherwise it is forgotten
+		n.keepEffects()
+	}
+}
 
 // NoteAsked keeps that the node's agent has just been asked.
 func (l *nodeWriter) NoteAsked(n *Node) { n.AskedTS = l.Now }

@@ -7,6 +7,7 @@ data_dir: /var/lib/replicante-agent
 actions:
   restart-redis: {command: [/usr/local/sbin/restart-redis, --fast], effect: restart, timeout: 60s, user: redis}
   other: {command: [/bin/true]}
+actions_dir: actions.d
 secrets:
   admin: {file: /etc/replicante/admin.pw}
   ca: {credential: ca}

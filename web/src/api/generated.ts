@@ -10,6 +10,8 @@ export interface Action {
   cancel_until?: string
   cannot_stop?: boolean
   deadline_ts: string
+  digest?: Digest
+  effect?: string
   error?: Error
   exit_code?: number
   finish_ts?: string
@@ -32,6 +34,11 @@ export interface Action {
   term: number
   timeout: string
   unsettled?: boolean
+}
+
+export interface Digest {
+  action?: string
+  program?: string
 }
 
 export interface Error {

@@ -21,6 +21,13 @@ export function Notes({run}: {run: Run}): JSX.Element {
           Started by stage {run.parent.stage} of the campaign <a href={`/runs/${run.parent.run_id}?node=${encodeURIComponent(run.cluster)}`}>{run.parent.campaign}</a>.
         </p>
       )}
+      {run.warnings
+        ?.filter(({code}) => code === 'ran_differently')
+        .map(({message}) => (
+          <p key={message} class="warning">
+            {message}
+          </p>
+        ))}
       <Hint run={run} />
       <Maintenance run={run} />
     </>

@@ -38,11 +38,29 @@ func Runs(items []record.Run, searched bool) layout.Listing {
 // RunNodes lists the nodes of a run.
 func RunNodes(items []record.RunNode, run *record.Run) layout.Listing {
 	as := layout.Table{Columns: "NODE\tSTATE\tMEMBERSHIP\tSTAGE\tACTIONS\tREASON", Text: "REASON", Spare: []string{"ACTIONS", "MEMBERSHIP"}}
+	digests := slices.ContainsFunc(items, func(n record.RunNode) bool { return lastProgram(&n) != "" })
+	if digests {
+		as.Columns, as.Spare = as.Columns+"\tPROGRAM", append(as.Spare, "PROGRAM")
+	}
 	return layout.List(as, items, func(n *record.RunNode) []string {
 		reasons := slices.DeleteFunc([]string{cmp.Or(nodeReason(n), keptReason(n, run)), maintenanceReason(n)}, func(s string) bool { return s == "" })
-		return []string{n.Node, string(n.State), string(n.Membership), layout.Dash(lastStage(n)), strconv.Itoa(len(n.Actions)),
+		row := []string{n.Node, string(n.State), string(n.Membership), layout.Dash(lastStage(n)), strconv.Itoa(len(n.Actions)),
 			layout.Dash(strings.Join(strings.Fields(strings.Join(reasons, "; ")), " "))}
+		if digests {
+			row = append(row, layout.Dash(lastProgram(n)))
+		}
+		return row
 	})
+}
+
+// lastProgram returns the digest of the last program that a node is known to have run, or "".
+func lastProgram(n *record.RunNode) string {
+	for i := range slices.Backward(n.Actions) {
+		if program := n.Actions[i].Digest.Program; program != "" {
+			return program
+		}
+	}
+	return ""
 }
 
 // lastStage returns the latest stage that a node was in, and its state there.

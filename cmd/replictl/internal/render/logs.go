@@ -6,6 +6,7 @@ import (
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // ActionLog is what an action of a node printed and returned.
@@ -23,6 +24,7 @@ type ActionLog struct {
 	Stdout   string             `json:"stdout"`
 	Stderr   string             `json:"stderr"`
 	Payload  record.Document    `json:"payload,omitempty"`
+	Digest   record.Digest      `json:"digest,omitzero"`
 }
 
 // LogsOf returns a log for each action of a node.
@@ -30,7 +32,7 @@ func LogsOf(node *record.RunNode) []ActionLog {
 	logs := []ActionLog{}
 	for _, a := range node.Actions {
 		logs = append(logs, ActionLog{Node: node.Node, Stage: a.Stage, Pass: a.Pass, Step: a.Step, Attempt: a.Attempt, State: a.State,
-			ExitCode: a.ExitCode, Error: a.Error, Stdout: a.StdoutTail, Stderr: a.StderrTail, Payload: a.Payload})
+			ExitCode: a.ExitCode, Error: a.Error, Stdout: a.StdoutTail, Stderr: a.StderrTail, Payload: a.Payload, Digest: a.Digest})
 	}
 	return logs
 }
@@ -54,6 +56,9 @@ func Logs(logs []ActionLog) string {
 			line += ": " + layout.OneLine(log.Error.Message)
 		}
 		fmt.Fprintln(w, line)
+		if digest := text.Digest(log.Digest); digest != "" {
+			fmt.Fprintln(w, "  digest: "+digest)
+		}
 		if followed(logs, i) {
 			fmt.Fprintf(w, "  its output is not kept: attempt %d followed\n", logs[i+1].Attempt)
 		}

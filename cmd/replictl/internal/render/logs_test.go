@@ -1,7 +1,9 @@
 package render
 
 import (
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -18,5 +20,19 @@ func TestTheLogsSayThatAnEarlierAttemptKeepsNoOutput(t *testing.T) {
 		"a  s/one  attempt 2  DONE\na  s/two  attempt 1  DONE\n  stdout:\n    x\n"
 	if out != want {
 		t.Errorf("want a note for the earlier attempt; got %s", out)
+	}
+}
+
+func TestLogsNodesAndThePictureShowDigests(t *testing.T) {
+	node := record.RunNode{Node: "a", Actions: []record.Action{{Digest: record.Digest{Action: "77ab", Program: "3fa9"}}, {}}}
+	run := record.Run{Warnings: []record.Error{{Code: record.CodeRanDifferently, Message: "they differ"}}}
+	for want, got := range map[string]string{
+		"\n  digest: program 3fa9, action 77ab\n": Logs(LogsOf(&node)),
+		" 3fa9\n":              RunNodes([]record.RunNode{node}, &run)(0),
+		"warning: they differ": strings.Join(Picture(View{Run: run}, PlainWidth, MaxReasonLines, time.Now()), "\n"),
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("want %q; got %q", want, got)
+		}
 	}
 }

@@ -100,6 +100,11 @@ func headLines(v View, now time.Time) []string {
 	if run.Error != nil {
 		lines = append(lines, "error: "+headError(v))
 	}
+	for _, w := range run.Warnings {
+		if w.Code == record.CodeRanDifferently { // the start has shown the others
+			lines = append(lines, "warning: "+w.Message)
+		}
+	}
 	lines = append(lines, maintenanceLines(run)...)
 	if line := rollbackLine(run.Rollback); line != "" {
 		lines = append(lines, line)

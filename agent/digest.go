@@ -1,0 +1,223 @@
+package agent
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/wire"
+)
+
+// Whoever may read a run sees its digests, and can test guesses against them. So no digest depends on the value of a secret, on the
+// arguments of a step, or on a file that is data rather than code: that may be a password.
+
+const (
+	digestDigits = 12
+	// maxScript bounds a text that is read each time and searched for secrets. maxProgram bounds any file: a larger one has no digest.
+	maxScript  = 1 << 20
+	maxProgram = 1 << 30
+	// maxWords bounds the words of a command that are tried as files.
+	maxWords = 64
+	// maxBinaries bounds the cache. A file enters it only after settleTime, because two writes in quick succession may get the same times.
+	maxBinaries = 1024
+	settleTime  = 2 * time.Second
+)
+
+var (
+	interpreter = regexp.MustCompile(`^((a|ba|da|k|z)?sh|(python|perl|ruby|php|lua)[0-9.]*|node)$`)
+	shortFlag   = regexp.MustCompile(`^-[A-Za-z]+$`)
+	scriptName  = regexp.MustCompile(`\.(sh|bash|py|pl|rb|js|lua|jar)$`)
+)
+
+// digest returns the digest of an action as its files are now. It is zero for a test action, and for a kind that the agent does not have.
+func (a *Agent) digest(setup *Setup, kind string) wire.Digest {
+	builtin, isBuiltin := a.cfg.Builtins[kind]
+	name, external := strings.CutPrefix(kind, wire.KindExternalPrefix)
+	command, configured := setup.Actions[name]
+	if !isBuiltin && (!external || !configured) {
+		return wire.Digest{}
+	}
+	hide := newMask(readSecrets(setup.Secrets), readSecrets(a.cfg.Passwords))
+	if !isBuiltin {
+		return command.digest(hide)
+	}
+	actions, programs := []string{kind}, []string{a.cfg.Version.Number}
+	for _, name := range builtin.Commands {
+		var part wire.Digest
+		if command, configured := setup.Actions[name]; configured {
+			part = command.digest(hide)
+		}
+		actions, programs = append(actions, part.Action), append(programs, part.Program)
+	}
+	return wire.Digest{Action: sumOf(actions), Program: sumOf(programs)}
+}
+
+func (c Command) digest(hide mask) wire.Digest {
+	definition := []string{c.User, c.Effect, c.Timeout.String()}
+	for _, word := range c.Command {
+		definition = append(definition, hide.text(word))
+	}
+	digest := wire.Digest{Action: sumOf(definition)}
+	var sums []string
+	for _, path := range programFiles(c.Command) {
+		sums = append(sums, fileSum(path, hide))
+	}
+	if len(sums) == 1 { // as sha256sum prints it
+		digest.Program = sums[0]
+	} else if len(sums) > 1 && !slices.Contains(sums, "") {
+		digest.Program = sumOf(sums)
+	}
+	return digest
+}
+
+// programFiles returns the files that a command runs: its program, and the scripts and binaries among its arguments. An interpreter that is
+// given a script does not count, just as it does not in the script's first line.
+func programFiles(command []string) []string {
+	program, err := exec.LookPath(command[0])
+	if err != nil {
+		return nil
+	}
+	var files []string
+	tried, interpreted := 0, false
+	for i, argument := range command {
+		words := []string{argument}
+		if interpreted && strings.HasPrefix(command[i-1], "-") && strings.HasSuffix(command[i-1], "c") { // sh -c '/path/script argument'
+			words, interpreted = strings.FieldsFunc(argument, func(r rune) bool { return strings.ContainsRune(" \t\n;&|()'\"", r) }), false
+		}
+		for _, word := range words {
+			tried++
+			if i > 0 && tried <= maxWords && isCode(word, interpreted) {
+				files = append(files, word)
+			}
+		}
+		interpreted = interpreter.MatchString(filepath.Base(argument)) || interpreted && shortFlag.MatchString(argument)
+	}
+	if len(files) > 0 && interpreter.MatchString(filepath.Base(program)) {
+		return files
+	}
+	return append([]string{program}, files...)
+}
+
+// isCode reports whether a word names a script or a binary. Interpreted is true for the operand of an interpreter.
+func isCode(word string, interpreted bool) bool {
+	file, _ := openRegular(word)
+	if file == nil {
+		return false
+	}
+	defer file.Close()
+	head := readHead(file)
+	return interpreted || scriptName.MatchString(word) || bytes.HasPrefix(head, []byte("#!")) || bytes.HasPrefix(head, []byte("\x7fELF"))
+}
+
+// openRegular returns nil unless path is a regular file that can be read. It opens no device, and waits for no pipe.
+func openRegular(path string) (*os.File, os.FileInfo) {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return nil, nil
+	}
+	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, nil
+	}
+	info, err := file.Stat()
+	if err != nil {
+		_ = file.Close()
+		return nil, nil
+	}
+	return file, info
+}
+
+// readHead returns as many bytes of a program as Linux reads to find its interpreter.
+func readHead(file *os.File) []byte {
+	head := make([]byte, 256)
+	n, _ := file.ReadAt(head, 0)
+	return head[:n]
+}
+
+// fileVersion differs after each change of a file, even one that keeps its size and sets its time back.
+type fileVersion struct {
+	device, inode uint64
+	size          int64
+	changed       syscall.Timespec
+}
+
+// binaries has the sums of binaries and large files, for all agents of the process.
+var binaries = struct {
+	sync.Mutex
+	sums map[fileVersion]string
+}{sums: map[fileVersion]string{}}
+
+// fileSum returns the digest of a file's content, or "" if that cannot be read.
+func fileSum(path string, hide mask) string {
+	file, info := openRegular(path)
+	if file == nil {
+		return ""
+	}
+	defer file.Close()
+	if info.Size() > maxScript || bytes.IndexByte(readHead(file), 0) >= 0 {
+		return binarySum(file, info)
+	}
+	text, err := io.ReadAll(io.LimitReader(file, maxScript))
+	if err != nil {
+		return ""
+	}
+	return sum([]byte(hide.text(string(text))))
+}
+
+func binarySum(file *os.File, info os.FileInfo) string {
+	status := info.Sys().(*syscall.Stat_t) // as on every Unix
+	version := fileVersion{status.Dev, status.Ino, info.Size(), status.Ctim}
+	settled := time.Since(time.Unix(status.Ctim.Unix())).Abs() > settleTime
+	binaries.Lock()
+	found, known := binaries.sums[version]
+	binaries.Unlock()
+	if known || info.Size() > maxProgram {
+		return found
+	}
+	hash := sha256.New()
+	if _, err := io.CopyN(hash, file, info.Size()); err != nil {
+		return ""
+	}
+	found = hex.EncodeToString(hash.Sum(nil))[:digestDigits]
+	binaries.Lock()
+	defer binaries.Unlock()
+	if len(binaries.sums) >= maxBinaries {
+		clear(binaries.sums)
+	}
+	if settled {
+		binaries.sums[version] = found
+	}
+	return found
+}
+
+func sumOf(texts []string) string {
+	encoded, _ := json.Marshal(texts) // it has only texts
+	return sum(encoded)
+}
+
+func sum(content []byte) string {
+	hash := sha256.Sum256(content)
+	return hex.EncodeToString(hash[:])[:digestDigits]
+}
+
+// recordDigest adds the digest to an action that is about to run. That of a command reaches the journal with its process.
+func (a *Agent) recordDigest(t *task) {
+	digest := a.digest(t.setup, t.kind)
+	if digest == (wire.Digest{}) {
+		return
+	}
+	_, builtin := a.cfg.Builtins[t.kind]
+	if err := a.update(t, builtin, func(e *entry) { e.Action.State.Digest = digest }); err != nil {
+		a.log.Warn("digest of an action cannot be recorded", "action", t.id, "error", err)
+	}
+}

@@ -1,0 +1,72 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os/exec"
+	"regexp"
+	"slices"
+	"time"
+)
+
+// Setup is the part of a Config that Reload replaces; its fields are described there. An action keeps the setup that it was accepted with.
+// Nobody may change a Setup, or its maps, once an agent has it.
+type Setup struct {
+	Actions       map[string]Command
+	Secrets       map[string]func() (string, error)
+	Probe         func(context.Context) (Info, error)
+	ProbeInterval time.Duration
+	ProbeTimeout  time.Duration
+}
+
+// Setup returns the setup that the agent has now.
+func (a *Agent) Setup() *Setup { return a.setup.Load() }
+
+// Reload replaces the setup in one step, and has the new probe run. It does not affect actions that run or are queued. After an error
+// nothing has changed.
+func (a *Agent) Reload(setup Setup) error {
+	if err := setup.check(); err != nil {
+		return err
+	}
+	a.setup.Store(&setup)
+	a.facts.reload()
+	a.warnOfCommands()
+	a.warnOfSecrets()
+	return nil
+}
+
+var actionName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,126}[A-Za-z0-9])?$`)
+
+func (s *Setup) check() error {
+	for name, command := range s.Actions {
+		if !actionName.MatchString(name) {
+			return fmt.Errorf("%q is not a valid name of an action: use letters, digits, '.', '_' and '-'", name)
+		}
+		if len(command.Command) == 0 || command.Command[0] == "" {
+			return fmt.Errorf("action %s has no command", name)
+		}
+		if command.Timeout < 0 {
+			return fmt.Errorf("the timeout of action %s is negative", name)
+		}
+	}
+	return nil
+}
+
+// warnOfCommands logs which commands cannot be started now. They may be installed later.
+func (a *Agent) warnOfCommands() {
+	actions := a.Setup().Actions
+	for _, name := range slices.Sorted(maps.Keys(actions)) {
+		command := actions[name]
+		_, err := exec.LookPath(command.Command[0])
+		if err == nil {
+			_, _, err = become(command.User)
+		}
+		if why := WhyNoStart(command.Command[0]); err == nil && why != "" {
+			err = fmt.Errorf("%s %s", command.Command[0], why)
+		}
+		if err != nil {
+			a.log.Warn("the command of an action cannot be started now; the action fails until it can", "name", name, "error", err)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package agent
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"strings"
+)
+
+// WhyNoStart returns why a program cannot be started, with the cure, or "". It does not judge what it may not read: the agent may be another user.
+func WhyNoStart(program string) string {
+	if !strings.Contains(program, "/") {
+		path, err := exec.LookPath(program)
+		if err != nil {
+			return "is not in the PATH of this check; install it, or write its full path"
+		}
+		program = path
+	}
+	switch info, err := os.Stat(program); {
+	case errors.Is(err, fs.ErrNotExist):
+		return "does not exist; install it, or correct the path"
+	case err != nil:
+		return ""
+	case !info.Mode().IsRegular():
+		return "is not a file; write the path of a program"
+	case info.Mode()&0o111 == 0:
+		return "is not executable; run chmod +x on it"
+	}
+	file, _ := openRegular(program)
+	if file == nil {
+		return ""
+	}
+	defer file.Close()
+	return whyNoScript(readHead(file))
+}
+
+// whyNoScript is WhyNoStart for the first bytes of a program.
+func whyNoScript(head []byte) string {
+	line, _, _ := strings.Cut(string(head), "\n")
+	interpreter, script := strings.CutPrefix(line, "#!")
+	switch {
+	case strings.HasPrefix(line, "\ufeff"):
+		return "begins with a byte-order mark; save it as UTF-8 without one, so that #! comes first"
+	case strings.HasPrefix(line, "\xff\xfe"), strings.HasPrefix(line, "\xfe\xff"):
+		return "is UTF-16; save it as UTF-8 without a byte-order mark"
+	case !script && bytes.IndexByte(head, 0) >= 0: // a binary
+		return ""
+	case !script:
+		return "does not begin with #!; add a first line such as #!/bin/sh"
+	case strings.HasSuffix(line, "\r"):
+		return "has Windows line ends (CR LF); save it with LF, for example with dos2unix"
+	}
+	if words := strings.Fields(interpreter); len(words) > 0 {
+		if _, err := os.Stat(words[0]); errors.Is(err, fs.ErrNotExist) {
+			return "needs " + words[0] + ", which does not exist; install that, or correct the first line"
+		}
+	}
+	return ""
+}

@@ -1,0 +1,90 @@
+package main
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/datastore"
+	"github.com/replicante-io/playbooks/cmd/internal/node"
+	"github.com/replicante-io/playbooks/internal/config"
+)
+
+// reloader gives a running node the actions, secrets and probe that its files have now. It is for one goroutine.
+type reloader struct {
+	load    func() (config.Agent, error)
+	started config.Agent // all other keys stay as they are here
+	node    *node.Node
+	store   *datastore.Datastore // nil: there is none
+	reaper  *agent.Reaper
+	log     hclog.Logger
+}
+
+// reload changes all of them or nothing. It returns the new settings of the log.
+func (r *reloader) reload() (_ config.Log, err error) {
+	defer func() { r.node.SetReloadFailed(err != nil) }()
+	c, err := r.load()
+	if err != nil {
+		return config.Log{}, err
+	}
+	restart, err := r.started.ReloadAs(&c)
+	if err != nil {
+		return config.Log{}, err
+	}
+	prepareProcess(c, r.log)
+	setup := setupOf(c, r.reaper)
+	probe := setup.Probe
+	if err := r.node.Reload(withDatastore(setup, r.started.Datastore, r.store)); err != nil {
+		return config.Log{}, err
+	}
+	if r.store != nil && probe != nil {
+		r.store.ReplaceProbe(probe)
+	}
+	r.log.Info("actions, secrets and probe were read again", "actions", strings.Join(slices.Sorted(maps.Keys(c.Actions)), " "))
+	if len(restart) > 0 {
+		r.log.Warn("changed keys take effect only after a restart of the agent", "keys", strings.Join(restart, " "))
+	}
+	return c.Log, nil
+}
+
+// prepareProcess does what a configuration needs of the process, at the start and at each reload.
+func prepareProcess(c config.Agent, log hclog.Logger) {
+	for _, note := range c.Notes {
+		log.Warn(note)
+	}
+	if len(c.Secrets) > 0 || c.Datastore != nil {
+		if err := forbidCoreDumps(); err != nil {
+			log.Warn("a core dump of the agent may contain secrets", "error", err)
+		}
+	}
+}
+
+// setupOf returns the actions, secrets and probe of a configuration, without regard to its datastore.
+func setupOf(c config.Agent, reaper *agent.Reaper) agent.Setup {
+	var secrets readers
+	defer secrets.hide()
+	setup := agent.Setup{Actions: map[string]agent.Command{}, Secrets: secrets.all(c.Secrets)}
+	for name, command := range c.Actions {
+		setup.Actions[name] = agent.Command(command)
+	}
+	if c.Probe != nil {
+		probe := agent.ProbeCommand{Command: c.Probe.Command, Timeout: c.Probe.Timeout, Env: c.Probe.Env, Secrets: map[string]func() (string, error){}, Reaper: reaper}
+		for variable, name := range c.Probe.Secrets {
+			probe.Secrets[variable] = setup.Secrets[name]
+		}
+		setup.Probe, setup.ProbeInterval, setup.ProbeTimeout = probe.Probe, c.Probe.Interval, c.Probe.Timeout
+	}
+	return setup
+}
+
+// withDatastore returns the setup in which the datastore, if there is one, reports the facts.
+func withDatastore(setup agent.Setup, file *config.Datastore, store *datastore.Datastore) agent.Setup {
+	if store != nil {
+		setup.Probe, setup.ProbeInterval, setup.ProbeTimeout = store.Probe, cmp.Or(setup.ProbeInterval, file.Interval), setup.ProbeTimeout+store.ProbeTimeout()
+	}
+	return setup
+}

@@ -1,0 +1,95 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+// save writes an executable file into a node's own folder of actions.
+func (c *nodes) save(i int, name, text string) {
+	c.t.Helper()
+	dir := filepath.Join(c.dir, fmt.Sprint("actions-", i))
+	if err := errors.Join(os.Chmod(c.dir, 0o755), os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name), []byte(text), 0o755)); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// reload gives a node's file another end, signals its agent, and waits until the control plane knows what the test expects.
+func (c *nodes) reload(i int, end, what string, done func(record.Node) bool) {
+	c.t.Helper()
+	text, _ := os.ReadFile(c.file(i))
+	start, _, _ := strings.Cut(string(text), "# end\n")
+	if err := errors.Join(os.WriteFile(c.file(i), []byte(start+"# end\n"+end), 0o600), c.agents[i].Process.Signal(syscall.SIGHUP)); err != nil {
+		c.t.Fatal(err)
+	}
+	wait.Until(c.t, what, func() bool {
+		n, err := c.api.Node(c.t.Context(), c.cluster, fmt.Sprint("n", i))
+		return err == nil && done(n)
+	})
+}
+
+func messagesOf(warnings []record.Error, code string) (messages string) {
+	for _, w := range warnings {
+		if w.Code == code {
+			messages += w.Message
+		}
+	}
+	return messages
+}
+
+func actionsAreReloaded(t *testing.T, p *plane) {
+	const put = record.CommandPrefix + "put"
+	c := p.startNodes(t, "reloaded", 2, lease, func(int) string { return "# end" })
+	for i := 1; i <= 2; i++ {
+		c.save(i, "put.sh", "#!/bin/sh\necho old\n")
+		c.save(i, "put.yaml", "effect: none\n")
+		c.reload(i, fmt.Sprint("actions_dir: actions-", i), "the action is known", func(n record.Node) bool {
+			return slices.Contains(n.Kinds, put) && n.Effects[put] == record.EffectNone
+		})
+	}
+	c.save(1, "put.yaml", "effect: hunter2\n")
+	c.reload(1, "actions_dir: actions-1\n"+probe("exit 1"), "the node warns, and has changed nothing", func(n record.Node) bool {
+		return strings.Contains(n.StatusReason, "reload has failed") && !strings.Contains(n.StatusReason, "hunter2") && n.NoProbe && n.Effects[put] == record.EffectNone
+	})
+
+	c.save(2, "put.sh", "#!/bin/sh\necho new\n") // without a reload
+	run := c.run("  stages: [{name: work, health: none, steps: [{name: one, action: put}]}]\n")
+	c.awaitRun(run.ID, record.RunDone, "n1=DONE n2=DONE")
+	records, err := p.api.RunNodes(t.Context(), run.ID, nil, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	old, changed := records[0].Actions[0].Digest.Program, records[1].Actions[0].Digest.Program
+	want := fmt.Sprintf("step one of stage work ran different programs: %s on n1, %s on n2", old, changed)
+	if got := messagesOf(c.read(run.ID).Warnings, record.CodeRanDifferently); got != want {
+		t.Errorf("want the run to warn %q; got %q", want, got)
+	}
+	plan, err := p.api.Plan(t.Context(), record.RunRequest{Playbook: c.cluster, Cluster: c.cluster})
+	want = fmt.Sprintf("nodes have different programs for action put: %s on n1; %s on n2", old, changed)
+	if got := messagesOf(plan.Warnings, record.CodeNodesDiffer); err != nil || got != want {
+		t.Errorf("want the plan to warn %q; got %q, %v", want, got, err)
+	}
+
+	c.save(1, "put.yaml", "effect: restart\n")
+	c.reload(1, "actions_dir: actions-1\n"+probe("echo '"+healthy("PRIMARY")+"'"), "the node has the new effect and probe", func(n record.Node) bool {
+		return n.StatusReason == "" && !n.NoProbe && n.Role == "PRIMARY" && n.Effects[put] == record.EffectRestart
+	})
+}
+
+func probeBesideADriverIsReloaded(t *testing.T, p *plane) {
+	file := func(role string) string {
+		return "datastore: {driver: service}\nsecrets: {home: {env: PWD}}\n" +
+			fmt.Sprintf("probe: {command: [sh, -c, %q], secrets: {S: home}}", "echo '"+healthy(role)+"'")
+	}
+	c := p.startNodes(t, "reloaded-probe", 1, lease, func(int) string { return "# end\n" + file("SECONDARY") })
+	c.reload(1, file("PRIMARY"), "the new probe runs, with the secret from the environment", func(n record.Node) bool { return n.Role == "PRIMARY" })
+}

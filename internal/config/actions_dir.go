@@ -1,0 +1,239 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// ActionsDir is the name of the folder of actions beside an agent's file.
+const ActionsDir = "actions.d"
+
+const (
+	maxActionFiles = 1000     // entries of the folder
+	maxActionFile  = 64 << 10 // bytes of a NAME.yaml
+)
+
+var (
+	// leftOver matches what editors, package managers and people leave in a folder.
+	leftOver = regexp.MustCompile(`(?i)^[.#]|^readme(\.|$)|~$|:zone\.identifier$|\.(dpkg-[a-z]+|ucf-[a-z]+|rpm(new|save|orig)|sw[a-p]|save(\.\d+)?|bak|old|orig|rej|tmp|disabled|md)$`)
+	// A file with one of these endings gives its action the name without it.
+	scriptEnding   = regexp.MustCompile(`(?i)\.(sh|bash|py|pl|rb)$`)
+	settingsEnding = regexp.MustCompile(`(?i)\.ya?ml$`)
+	hiddenEnding   = regexp.MustCompile(`(?i)\.(ya?ml|sh)\.txt$`) // Notepad adds .txt
+)
+
+// folder reads the actions of actions_dir.
+type folder struct {
+	*source
+	path   string
+	owners []uint32 // who may write there
+	// programs and settings have the paths of the executables and of the YAML files, by action. plain has those of all other files.
+	programs, settings map[string]string
+	plain              []string
+}
+
+// readActionsDir adds the actions of the folder to those of the file.
+func (a *Agent) readActionsDir(s *source) {
+	if s.file == "" {
+		return
+	}
+	path := cmp.Or(a.ActionsDir, ActionsDir)
+	named := path != ActionsDir
+	if beside, err := filepath.Abs(filepath.Dir(s.file)); err == nil && !filepath.IsAbs(path) {
+		path = filepath.Join(beside, path)
+	}
+	f := &folder{source: s, path: filepath.Clean(path), owners: []uint32{0, uint32(os.Geteuid())}, programs: map[string]string{}, settings: map[string]string{}}
+	if info, err := os.Stat(s.file); err == nil { // its owner chooses commands anyway, and may be the agent's user while root checks the file
+		f.owners = append(f.owners, ownerOf(info))
+	}
+	names, err := f.list()
+	switch {
+	case !named && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)):
+		return
+	case errors.Is(err, fs.ErrNotExist):
+		s.invalid("actions_dir", "there is no folder %s; make it, or correct the path", f.path)
+		return
+	case err != nil:
+		s.invalid("actions_dir", "%v", err)
+		return
+	}
+	for _, name := range names {
+		if err := f.sort(name); err != nil {
+			s.problems = append(s.problems, err)
+		}
+	}
+	a.addActions(f)
+}
+
+func (a *Agent) addActions(f *folder) {
+	places := maps.Clone(f.programs)
+	maps.Copy(places, f.settings)
+	if a.Actions == nil && len(places) > 0 {
+		a.Actions = map[string]Command{}
+	}
+	for _, name := range slices.Sorted(maps.Keys(places)) {
+		if _, twice := a.Actions[name]; twice {
+			f.invalid("actions."+name, "the action is also given by %s; remove one of them", places[name])
+		} else {
+			a.Actions[name] = f.action(name)
+		}
+	}
+	commands := slices.Collect(maps.Values(a.Actions))
+	for _, path := range f.plain {
+		if !slices.ContainsFunc(commands, func(c Command) bool { return c.names(path) }) {
+			a.Notes = append(a.Notes, path+" is not executable, so it is not an action; run chmod +x on it, or move it to a subfolder")
+		}
+	}
+}
+
+// list returns the names in the folder, sorted, without those that are left over.
+func (f *folder) list() ([]string, error) {
+	dir, err := os.Open(f.path + "/") // the slash refuses anything but a folder
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = dir.Close() }()
+	names, err := dir.Readdirnames(maxActionFiles + 1)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	if len(names) > maxActionFiles {
+		return nil, fmt.Errorf("%s has more than %d files; remove some", f.path, maxActionFiles)
+	}
+	slices.Sort(names)
+	names = slices.DeleteFunc(names, leftOver.MatchString)
+	if len(names) == 0 { // the package makes the folder, which must not stop an agent that does not use it
+		return nil, nil
+	}
+	return names, checkWriters(f.path, f.owners)
+}
+
+// sort adds a file to programs, settings or plain. Subfolders are for what the scripts need.
+func (f *folder) sort(file string) error {
+	path := filepath.Join(f.path, file)
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("%s is a link to nothing; correct or remove it", path)
+	case err != nil || info.IsDir():
+		return err
+	case !info.Mode().IsRegular():
+		return fmt.Errorf("%s is not a regular file; remove it", path)
+	case hiddenEnding.MatchString(file):
+		return fmt.Errorf("%s ends with .txt; rename it to %s", path, file[:len(file)-len(".txt")])
+	}
+	if err := checkWriters(path, f.owners); err != nil {
+		return err
+	}
+	name, into := scriptEnding.ReplaceAllString(file, ""), f.programs
+	if settingsEnding.MatchString(file) {
+		name, into = settingsEnding.ReplaceAllString(file, ""), f.settings
+	} else if info.Mode()&0o111 == 0 {
+		f.plain = append(f.plain, path)
+		return nil
+	}
+	switch {
+	case !actionName.MatchString(name):
+		return fmt.Errorf("%s: %+q is not a valid name of an action; rename the file, with letters, digits, '.', '_' and '-'", path, name)
+	case into[name] != "":
+		return fmt.Errorf("%s: the action %s is also given by %s; remove one of them", path, name, into[name])
+	}
+	into[name] = path
+	return nil
+}
+
+// action returns an action of the folder. If that is wrong, it reports why, and returns one that causes no further reports.
+func (f *folder) action(name string) Command {
+	program, settings, owners := f.programs[name], f.settings[name], f.owners
+	var c Command
+	if settings != "" {
+		s := &source{file: settings}
+		s.decode(reflect.ValueOf(&c).Elem(), maxActionFile, true)
+		if len(s.problems) == 0 {
+			f.complete(s, name, &c)
+		}
+		for _, warning := range s.warnings { // no earlier version has accepted these files
+			s.problems = append(s.problems, errors.New(warning))
+		}
+		f.problems = append(f.problems, s.problems...)
+		if len(s.problems) > 0 {
+			return Command{Command: []string{settings}}
+		}
+	}
+	if c.Command == nil {
+		c.Command = []string{program}
+	}
+	files := slices.DeleteFunc(append(slices.Clone(f.plain), slices.Collect(maps.Values(f.programs))...), func(path string) bool { return !c.names(path) })
+	c.Check = func() error {
+		for _, path := range files {
+			if err := checkWriters(path, owners); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return c
+}
+
+// complete checks what a NAME.yaml says. In its command, ./ stands for the folder.
+func (f *folder) complete(s *source, name string, c *Command) {
+	for i, word := range c.Command {
+		if strings.HasPrefix(word, "./") {
+			c.Command[i] = filepath.Join(f.path, word)
+		}
+	}
+	c.checkSettings(s, "")
+	program := f.programs[name]
+	switch {
+	case s.given("command") && program != "" && !c.names(program):
+		s.invalid("command", "the action is also given by %s; remove one of them, or name it in the command as ./%s", program, filepath.Base(program))
+	case s.given("command"):
+		checkCommand(s, "command", c.Command)
+	case program == "":
+		s.problems = append(s.problems, fmt.Errorf("%s has no command, and there is no executable file %s or %[2]s.sh beside it; "+
+			"run chmod +x on that file, or write for example command: [/path/to/program, argument]", s.file, name))
+	}
+}
+
+// names reports whether a path is among the words of the command.
+func (c Command) names(path string) bool {
+	return slices.ContainsFunc(c.Command, func(word string) bool { return word == path || slices.Contains(strings.Fields(word), path) })
+}
+
+// checkWriters refuses a path that somebody other than the owners can change or replace. It follows links.
+func checkWriters(path string, owners []uint32) error {
+	target, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return err
+	}
+	for _, start := range slices.Compact([]string{target, path}) {
+		for at := start; ; at = filepath.Dir(at) {
+			info, err := os.Stat(at)
+			if err != nil {
+				return err
+			}
+			const danger = "who could then choose what the agent runs"
+			if owner := ownerOf(info); !slices.Contains(owners, owner) {
+				return fmt.Errorf("%s belongs to user %d, %s; run chown root %[1]s", at, owner, danger)
+			}
+			if sticky := at != start && info.Mode()&fs.ModeSticky != 0; info.Mode()&0o022 != 0 && !sticky {
+				return fmt.Errorf("%s can be written by its group or by others, %s; run chmod go-w %[1]s", at, danger)
+			}
+			if at == filepath.Dir(at) {
+				break
+			}
+		}
+	}
+	return nil
+}
