@@ -275,3 +275,21 @@ func TestANodeThatFailedStaysSoWhereItsRetryDoesNotComeToIt(t *testing.T) {
 		})
 	}
 }
+
+func TestARetryLeavesOutANodeThatWasForgottenAfterItFailed(t *testing.T) {
+	w := newWorld(t, 2, oneStep)
+	w.admit()
+	w.observe()
+	w.end("node-1", record.ActionFailed, "exit")
+	w.ended(record.RunFailed)
+	delete(w.known, "node-1")
+	delete(w.facts, "node-1")
+	w.load(true)
+	w.retry()
+	w.want("node-1", record.NodeSkipped)
+	w.admit()
+	w.observe()
+	w.end("node-2", record.ActionDone, "")
+	w.observe()
+	w.ended(record.RunDone)
+}
