@@ -11,6 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/api/internal/auth"
 	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/api/internal/upload"
+	"github.com/replicante-io/playbooks/internal/duration"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -63,6 +64,11 @@ func (r *documentRoutes) storeLater(ctx context.Context, later *LaterRun, writte
 	if plan.Campaign != nil && plan.Error != nil {
 		return "", &record.RejectedError{Code: plan.Error.Code, Data: plan.Error.Data}
 	}
+	for name, given := range later.Params {
+		if written, isText := given.(string); isText && duration.Long.MatchString(written) && plan.Params[name] != nil {
+			later.Params[name] = plan.Params[name] // in hours if it is a duration: a leader of an earlier version knows no days
+		}
+	}
 	at := record.Time(later.At)
 	schedule := record.Schedule{CreatedTS: record.Now(), AppliedBy: auth.CallerOf(ctx).Actor(), Spec: record.ScheduleSpec{
 		Playbook: later.Playbook, Revision: later.Revision, Cluster: later.Cluster, Params: later.Params, Where: whereOf(&later.RunRequest), Reason: later.Reason,
@@ -93,7 +99,7 @@ func (r *documentRoutes) checkLater(ctx context.Context, later *LaterRun) error 
 	case !later.At.After(now):
 		return problem.BadRequest(fmt.Sprintf("body.at: %s has passed: it is %s", later.At.Format(time.RFC3339), now.In(later.At.Location()).Format(time.RFC3339)))
 	case later.OverrideFreeze || later.OverrideLimit || len(later.Override) > 0:
-		return problem.BadRequest("body.at cannot be given together with override_freeze, override_limit or override: what holds then is not known yet")
+		return problem.BadRequest("body.at cannot be given together with override_freeze, override_limit or override: what will block the run then is not known yet")
 	case later.IfBusy == "fail":
 		return problem.BadRequest("body.at cannot be given together with if_busy: fail; leave it out, and the run waits for up to " + startWithin)
 	}

@@ -65,7 +65,7 @@ func (w *walk) campaign(root yamltree.Value) (p *Playbook, name yamltree.Value) 
 	if v := o.Get("spec"); v.Given() {
 		p.Spec = w.campaignSpec(v)
 		if v.IsMapping() {
-			p.Document = v.Decode().(map[string]any)
+			p.Document = w.storedSpec(v)
 			p.Document["kind"] = record.KindCampaign
 		}
 	}

@@ -29,3 +29,15 @@ func (n Names) Taken(document DocumentName, kind string) record.Problem {
 	return record.Problem{File: n[document], Line: 1, Column: 1, Path: "metadata.name", Code: yamltree.CodeDuplicate,
 		Message: fmt.Sprintf("%s is the name of a %s, and a name cannot change between playbook and campaign: choose another name", document.Name, strings.ToLower(kind))}
 }
+
+// PlaybookNames returns the names of the playbooks and campaigns in a text, even if they have problems.
+func PlaybookNames(data []byte) (names []string) {
+	_, roots := yamltree.Parse("", data, record.MaxPlaybookText)
+	for _, root := range roots {
+		kind, name := root.Child("kind"), root.Child("metadata").Child("name")
+		if kind.IsString() && name.IsString() && (kind.Text() == kindPlaybook || kind.Text() == kindCampaign) {
+			names = append(names, name.Text())
+		}
+	}
+	return names
+}

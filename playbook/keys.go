@@ -158,7 +158,7 @@ var specKeys = &keys.Mapping{
 			Example: "stages:\n  - name: restart\n    steps: [{name: restart, action: restart-redis}]",
 			See:     "[the keys of a stage](stage.md)"},
 		{Name: "approval", Type: approvalValue, Default: approvalNone,
-			About:   "Whether an operator must approve the run before it begins. A mapping means `required`, and can add a message and a timeout.",
+			About:   "Whether an approver must approve the run before it begins. A mapping means `required`, and can add a message and a timeout.",
 			Example: "approval: required",
 			See:     "[Approvals](starts.md#approvals)"},
 		{Name: "timeout", Type: timeValue, Unset: "no limit",

@@ -55,7 +55,7 @@ var stageKeys = &keys.Mapping{
 			Example: `guard: 'nodes.all(n, n.status == "HEALTHY")'`,
 			See:     "[How a guard waits](stage.md#how-a-guard-waits)"},
 		{Name: "approval", Type: approvalValue, Default: approvalNone,
-			About:   "Whether an operator must approve the stage before it starts. A mapping means `required`, and can add a message and a timeout.",
+			About:   "Whether an approver must approve the stage before it starts. A mapping means `required`, and can add a message and a timeout.",
 			Example: "approval: {message: 'is the canary well on ${run.cluster}?', timeout: 24h}",
 			See:     "[Approvals](starts.md#approvals)"},
 		{Name: "health", Type: keys.OneOf{keys.Choice{"none"}, keys.Text{Most: expr.MaxLength, Pattern: notOneWord, Called: "expression"}, healthKeys},

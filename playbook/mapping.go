@@ -83,6 +83,7 @@ func (o *object) Duration(key string) time.Duration {
 
 // duration reads a duration within bounds. It returns otherwise if v is missing or wrong.
 func (w *walk) duration(v yamltree.Value, bounds keys.Duration, otherwise time.Duration) time.Duration {
+	w.noteDuration(v)
 	d, ok := w.Duration(v)
 	switch {
 	case !ok:

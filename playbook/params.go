@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/playbook/internal/expr"
@@ -75,6 +74,8 @@ func (w *walk) paramValue(v yamltree.Value, p Param) any {
 		w.CheckText(v)
 	case expr.ParamList, expr.ParamMap:
 		w.CheckUntyped(v)
+	case expr.ParamDuration:
+		w.noteDuration(v)
 	}
 	if w.Reported(v) {
 		return nil
@@ -209,7 +210,7 @@ func (p Param) accept(value any) (any, error) {
 		case expr.ParamString:
 			return v, nil
 		case expr.ParamDuration:
-			d, err := time.ParseDuration(v)
+			d, err := yamltree.ParseDuration(v)
 			if err != nil {
 				return nil, fmt.Errorf("must be a duration such as 30s, not %s", yamltree.Quote(v))
 			}

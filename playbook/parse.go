@@ -93,6 +93,7 @@ func Parse(file string, data []byte) ([]*Playbook, error) {
 
 // document reads a document of any kind. It also returns the value of its name, if that is valid.
 func (w *walk) document(root yamltree.Value, documents *Documents) (kind string, name yamltree.Value) {
+	w.durations = nil
 	if v := root.Child("kind"); v.IsString() {
 		kind = v.Text()
 	}

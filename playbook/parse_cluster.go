@@ -46,7 +46,7 @@ func (w *walk) cluster(root yamltree.Value) (c *Cluster, name yamltree.Value) {
 	if v := o.Get("spec"); v.Given() {
 		w.clusterSpec(v, c)
 		if v.IsMapping() {
-			c.Document = v.Decode().(map[string]any)
+			c.Document = w.storedSpec(v)
 		}
 	}
 	o.End()
@@ -62,7 +62,7 @@ func (w *walk) clusterSpec(v yamltree.Value, c *Cluster) {
 	defer o.End()
 	w.version = DefaultsNow
 	w.useScope(newScope(nil, nil))
-	w.exprs.Scope.Hide("the guard of a cluster holds for all playbooks", "params", "results")
+	w.exprs.Scope.Hide("the guard of a cluster applies to all playbooks", "params", "results")
 	c.Description, _ = o.Text("description")
 	c.Windows = w.windows(o.Get("windows"))
 	if o.Given("max_unavailable") {

@@ -24,7 +24,7 @@ func (f *Freeze) Warnings(now time.Time) record.Problems {
 	warnings := slices.Clone(f.warnings)
 	if to := f.Spec.To; to != nil && !to.After(now) {
 		warnings = append(warnings, record.Problem{Path: "spec.to", Code: codeFreezeOver, Message: "freeze " + f.Name + " has been over since " + to.Format(time.RFC3339) +
-			" and holds nothing; set a later to, or delete it: replictl freeze delete " + f.Name})
+			" and blocks nothing; set a later to, or delete it: replictl freeze delete " + f.Name})
 	}
 	return warnings
 }
@@ -87,7 +87,7 @@ func windowTexts(v yamltree.Value) []record.Window {
 			}
 			return otherwise
 		}
-		texts = append(texts, record.Window{Cron: text("cron", ""), For: text("for", ""), TimeZone: text("time_zone", time.UTC.String())})
+		texts = append(texts, record.Window{Cron: text("cron", ""), For: yamltree.InHours(text("for", "")), TimeZone: text("time_zone", time.UTC.String())})
 	}
 	return texts
 }

@@ -2,7 +2,6 @@ package playbook
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/replicante-io/playbooks/internal/keys"
 	"github.com/replicante-io/playbooks/internal/spelling"
@@ -19,8 +18,8 @@ func (w *walk) playbook(root yamltree.Value) (p *Playbook, name yamltree.Value) 
 	if !ok {
 		return p, name
 	}
-	ours, meant := w.constant(o, "apiVersion"), w.kind(o)
-	if !ours && !meant {
+	w.constant(o, "apiVersion")
+	if !w.kind(o) {
 		return p, name // not a playbook at all: its keys are not checked
 	}
 	if v := o.Get("metadata"); v.Given() {
@@ -29,7 +28,7 @@ func (w *walk) playbook(root yamltree.Value) (p *Playbook, name yamltree.Value) 
 	if v := o.Get("spec"); v.Given() {
 		p.Spec = w.spec(v)
 		if v.IsMapping() {
-			p.Document = v.Decode().(map[string]any)
+			p.Document = w.storedSpec(v)
 			_, p.namesDefaults = p.Document["defaults"]
 			p.Document["defaults"] = int64(p.Spec.Defaults)
 		}
@@ -38,15 +37,12 @@ func (w *walk) playbook(root yamltree.Value) (p *Playbook, name yamltree.Value) 
 	return p, name
 }
 
-// constant reads a key that has only one valid value. It reports whether the author may have meant that value.
-func (w *walk) constant(o *object, key string) bool {
+// constant reads a key that has only one valid value.
+func (w *walk) constant(o *object, key string) {
 	v, want := o.Get(key), keys.As[keys.Choice](o.table.Key(key))[0]
-	text, ok := w.String(v, maxLine)
-	if !ok || text == want {
-		return !v.Given() || ok
+	if text, ok := w.String(v, maxLine); ok && text != want {
+		w.Add(v, yamltree.CodeBadValue, "must be %s, not %s", want, yamltree.Quote(text))
 	}
-	w.Add(v, yamltree.CodeBadValue, "must be %s, not %s", want, yamltree.Quote(text))
-	return spelling.Nearest(text, []string{want}) != "" || strings.HasPrefix(text, strings.SplitAfter(want, "/")[0])
 }
 
 // kind reads the kind of a document that has none of the other kinds. It reports whether the author may have meant a playbook.

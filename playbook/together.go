@@ -48,7 +48,7 @@ func (w *walk) together(v yamltree.Value, stages []Stage) (together [][]string) 
 			case stages[at].Always:
 				w.Add(v, yamltree.CodeBadValue, "stage %s always runs at the end of the run; it cannot run together with others", yamltree.Quote(name))
 			case before >= 0 && stages[at].MinHealthyCopies > 0:
-				w.Add(v, yamltree.CodeBadValue, "stage %s has min_healthy_copies, but nothing holds a stage that runs together with one before it; only the first of them can have it",
+				w.Add(v, yamltree.CodeBadValue, "stage %s has min_healthy_copies, but nothing blocks a stage that runs together with one before it; only the first of them can have it",
 					yamltree.Quote(name))
 			case before >= 0 && stages[at].Approval != nil:
 				w.Add(v, yamltree.CodeBadValue, "stage %s has an approval, but nothing waits between stages that run together; only the first of them can have one",

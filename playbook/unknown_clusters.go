@@ -48,10 +48,10 @@ func (s *Schedule) UnknownCluster(clusters Clusters) record.Problems {
 func (f *Freeze) UnknownClusters(clusters Clusters) record.Problems {
 	var warnings record.Problems
 	for i, name := range f.Spec.Clusters {
-		at, follows := record.Problem{Path: fmt.Sprintf("spec.clusters[%d]", i)}, "freeze "+f.Name+" holds nothing there"
+		at, follows := record.Problem{Path: fmt.Sprintf("spec.clusters[%d]", i)}, "freeze "+f.Name+" blocks nothing there"
 		warnings = append(warnings, clusters.unmatched(name, at, follows)...)
 	}
-	return append(warnings, clusters.unselected(f.Spec.Clusters, f.Spec.Selector, record.Problem{Path: "spec.selector"}, "freeze "+f.Name+" holds nothing")...)
+	return append(warnings, clusters.unselected(f.Spec.Clusters, f.Spec.Selector, record.Problem{Path: "spec.selector"}, "freeze "+f.Name+" blocks nothing")...)
 }
 
 // unmatched is like unknown, but also takes a pattern. It warns of a pattern only if a similar one would match, because its clusters may still
@@ -107,7 +107,7 @@ func (c Clusters) Misspelt(documents []*Cluster) map[string]record.Problems {
 		compared++
 		if near := spelling.Nearest(document.Name, undescribed); near != "" {
 			warnings[document.Name] = record.Problems{{Path: "metadata.name", Code: codeUnknownCluster,
-				Message: "no node of cluster " + yamltree.Quote(document.Name) + " is known, so its document holds for nothing yet; did you mean " + near + "?"}}
+				Message: "no node of cluster " + yamltree.Quote(document.Name) + " is known, so its document applies to nothing yet; did you mean " + near + "?"}}
 		}
 	}
 	return warnings

@@ -18,6 +18,8 @@ type walk struct {
 	stored   bool         // the document was applied before
 	version  int          // of the defaults of the document being read
 
+	durations map[string]bool // the paths of the durations in the document being read
+
 	fresh  yamltree.Reader  // a copy of the reader from before anything was read
 	advice *yamltree.Reader // a copy of fresh: its problems are the warnings about the document being read
 	lacks  map[string][]int // by code, the indexes of the stages that today's defaults would change

@@ -2,13 +2,11 @@ package calendar
 
 import (
 	"errors"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
-)
 
-var age = regexp.MustCompile(`^(?:(\d{1,3})w)?(?:(\d{1,4})d)?(\d.*)?$`)
+	"github.com/replicante-io/playbooks/internal/duration"
+)
 
 // ErrPast is what is wrong with a text that ParsePast cannot read.
 var ErrPast = errors.New("is not a valid time; write for example 7d, 12h, today, yesterday, 2026-12-24, \"2026-12-24 03:00\" or 2026-12-24T03:00:00+01:00")
@@ -30,19 +28,9 @@ func ParsePast(text string, now time.Time) (time.Time, error) {
 			return at, nil
 		}
 	}
-	part := age.FindStringSubmatch(text)
-	if part == nil {
+	age, err := duration.Parse(text)
+	if err != nil || strings.ContainsAny(text, "+-") || now.Add(-age).Year() < 1970 {
 		return time.Time{}, ErrPast
 	}
-	weeks, _ := strconv.Atoi(part[1])
-	days, _ := strconv.Atoi(part[2])
-	now = now.Add(-time.Duration(7*weeks+days) * 24 * time.Hour)
-	if part[3] == "" {
-		return now, nil
-	}
-	rest, err := time.ParseDuration(part[3])
-	if err != nil {
-		return time.Time{}, ErrPast
-	}
-	return now.Add(-rest), nil
+	return now.Add(-age), nil
 }

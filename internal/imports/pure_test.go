@@ -13,7 +13,7 @@ import (
 
 // pure are the packages that decide: the policy, and what it imports of ours.
 var pure = []string{"controller/policy", "controller/policy/choose", "controller/policy/ledger", "controller/campaign", "controller/preview", "controller/reservation",
-	"record", "playbook", "playbook/internal/expr", "internal/calendar", "internal/command", "internal/keys", "internal/spelling", "internal/yamltree"}
+	"record", "playbook", "playbook/internal/expr", "internal/calendar", "internal/command", "internal/duration", "internal/keys", "internal/spelling", "internal/yamltree"}
 
 // impure is what none of them may import: a decision uses no network, disk, process, log or waiting. What CEL and YAML import,
 // which playbook uses, is not checked.

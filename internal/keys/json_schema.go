@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/duration"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
@@ -95,11 +96,8 @@ func (t Amount) jsonSchema() map[string]any {
 	}}
 }
 
-// duration is what time.ParseDuration reads.
-const duration = `^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$`
-
 func (t Duration) jsonSchema() map[string]any {
-	return map[string]any{"type": "string", "pattern": duration}
+	return OneOf{Text{Pattern: duration.Plain}, Text{Pattern: duration.Long}}.jsonSchema()
 }
 
 func (Time) jsonSchema() map[string]any {
@@ -135,9 +133,12 @@ func (t Map) jsonSchema() map[string]any {
 func (Any) jsonSchema() map[string]any { return map[string]any{} }
 
 func (t OneOf) jsonSchema() map[string]any {
-	alternatives := make([]any, len(t))
-	for i, one := range t {
-		alternatives[i] = one.jsonSchema()
+	var alternatives, days []any
+	for _, one := range t {
+		if _, isDuration := one.(Duration); isDuration { // its two forms join the list, and the older one keeps its place
+			one, days = Text{Pattern: duration.Plain}, []any{Text{Pattern: duration.Long}.jsonSchema()}
+		}
+		alternatives = append(alternatives, one.jsonSchema())
 	}
-	return map[string]any{"anyOf": alternatives}
+	return map[string]any{"anyOf": append(alternatives, days...)}
 }

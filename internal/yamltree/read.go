@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/replicante-io/playbooks/internal/duration"
 	"github.com/replicante-io/playbooks/internal/spelling"
 )
 
@@ -94,11 +95,19 @@ func (r *Reader) Duration(v Value) (d time.Duration, ok bool) {
 
 // ParseDuration reads a duration such as 30s. The error says how to write one.
 func ParseDuration(s string) (time.Duration, error) {
-	d, err := time.ParseDuration(s)
+	d, err := duration.Parse(s)
 	if err != nil {
-		return 0, fmt.Errorf("%s is not a valid duration; write for example 500ms, 30s or 1h30m", Quote(s))
+		return 0, fmt.Errorf("%s %w", Quote(s), err)
 	}
 	return d, nil
+}
+
+// InHours rewrites a duration that has days or weeks, which earlier versions cannot read. It returns any other text as it is.
+func InHours(text string) string {
+	if d, err := duration.Parse(text); err == nil && duration.Long.MatchString(text) {
+		return FormatDuration(d)
+	}
+	return text
 }
 
 // FormatDuration writes a duration without its parts that are 0: 10m instead of 10m0s.

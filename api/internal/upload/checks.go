@@ -60,8 +60,29 @@ func (c *Checker) checkCampaigns(ctx context.Context, up *Upload) (problems reco
 				problems = append(problems, stage.Run.Problem(wrong))
 			}
 		}
+		if err := c.childParamsInHours(ctx, up, p); err != nil {
+			return nil, err
+		}
+		up.Playbooks[i].SetDigest()
 	}
 	return problems, nil
+}
+
+// childParamsInHours rewrites the durations among the params that the stages of a campaign give to their playbooks.
+func (c *Checker) childParamsInHours(ctx context.Context, up *Upload, campaign *playbook.Playbook) error {
+	for i, stage := range campaign.Spec.Stages {
+		if stage.Run == nil || stage.Run.Params == nil {
+			continue
+		}
+		spec, err := c.specOf(ctx, up, stage.Run.Playbook, 0)
+		if errors.Is(err, store.ErrNotFound) || errors.As(err, new(record.Problems)) { // checkChild or the start reports it
+			continue
+		} else if err != nil {
+			return err
+		}
+		spec.ParamsInHours(campaign.StoredChildParams(i))
+	}
+	return nil
 }
 
 // checkChild returns why a campaign cannot start a playbook, or "".
@@ -87,7 +108,7 @@ func (c *Checker) checkChild(ctx context.Context, up *Upload, name string, names
 func (c *Checker) checkSchedules(ctx context.Context, up *Upload) (problems record.Problems, err error) {
 	playbooks := sync.OnceValues(func() ([]string, error) { return c.playbookNames(ctx, up) })
 	for _, schedule := range up.ParsedSchedules {
-		spec, err := c.specOf(ctx, up, schedule)
+		spec, err := c.specOf(ctx, up, schedule.Spec.Playbook, schedule.Spec.Revision)
 		var wrong record.Problems
 		switch {
 		case errors.Is(err, store.ErrNotFound):
@@ -102,6 +123,7 @@ func (c *Checker) checkSchedules(ctx context.Context, up *Upload) (problems reco
 			return nil, err
 		default:
 			problems = append(problems, schedule.Check(spec)...)
+			spec.ParamsInHours(schedule.Spec.Params)
 		}
 	}
 	return problems, nil
@@ -122,9 +144,8 @@ func (c *Checker) playbookNames(ctx context.Context, up *Upload) ([]string, erro
 	return names, nil
 }
 
-// specOf returns the spec of the playbook that a schedule starts. A playbook in the upload counts as its next revision.
-func (c *Checker) specOf(ctx context.Context, up *Upload, schedule *playbook.Schedule) (*playbook.Spec, error) {
-	name, number := schedule.Spec.Playbook, schedule.Spec.Revision
+// specOf returns the spec of the playbook that a schedule or a campaign starts. A playbook in the upload counts as its next revision.
+func (c *Checker) specOf(ctx context.Context, up *Upload, name string, number int64) (*playbook.Spec, error) {
 	own := up.Parsed[name]
 	if own != nil && number == 0 {
 		return own.Spec, nil

@@ -26,6 +26,9 @@ func (s *Scope) explain(text string, errors []*common.Error, k Kind) []issue {
 	var issues []issue
 	for _, e := range errors {
 		at := min(character(text, e.Location), utf8.RuneCountInString(text))
+		if slip, found := dashedKey(text, at); found { // other errors only follow from this one
+			return []issue{slip}
+		}
 		code, message := CodeBadExpression, e.Message
 		if m := undefinedField.FindStringSubmatch(message); m != nil {
 			if of, ok := s.missed[m[1]]; ok {
@@ -54,6 +57,26 @@ func (s *Scope) explain(text string, errors []*common.Error, k Kind) []issue {
 		issues = append(issues, issue{at, code, message})
 	}
 	return issues
+}
+
+// keyAfterDot matches a key of a map that has a dash. CEL reads the dash as a minus.
+var keyAfterDot = regexp.MustCompile(`(has\(\s*)?((?:\w+\.)+(?:labels|attributes|payload))\.(\w+(?:-\w+)+)([.(]?)`)
+
+// dashedKey explains an error at a character if that is in a key such as cost-center in cluster.labels.cost-center.
+func dashedKey(text string, at int) (slip issue, found bool) {
+	offset := len(string([]rune(text)[:at]))
+	for _, m := range keyAfterDot.FindAllStringSubmatchIndex(text, -1) {
+		of, key := text[m[4]:m[5]], text[m[6]:m[7]]
+		if offset < m[6] || offset >= m[7] || m[8] != m[9] { // with a dot or a bracket after it, the dash is meant as a minus
+			continue
+		}
+		form := fmt.Sprintf("%s[%q]", of, key)
+		if m[2] >= 0 {
+			form = fmt.Sprintf("%q in %s", key, of)
+		}
+		return issue{utf8.RuneCountInString(text[:m[6]]), CodeBadExpression, "the - in " + key + " is read as a minus; write " + form}, true
+	}
+	return slip, false
 }
 
 // syntaxSlip explains a common mistake at a character: an operator or a quote from another language. It returns "" for other mistakes.

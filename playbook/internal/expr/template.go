@@ -164,7 +164,7 @@ func documentValue(v any) (any, error) {
 		return record.Normalize(v)
 	case float64:
 		if math.IsNaN(v) || math.IsInf(v, 0) {
-			return nil, errors.New("its result is a number that JSON cannot hold")
+			return nil, errors.New("its result is a number that JSON cannot represent")
 		}
 	case []any:
 		for i, item := range v {
