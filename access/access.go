@@ -19,7 +19,7 @@ const (
 	Control Permission = "control" // pause, resume, cancel, retry and resolve runs
 	Approve Permission = "approve" // runs; not those that the caller has requested, which controller/policy sees to
 	Reject  Permission = "reject"
-	Write   Permission = "write"  // apply and delete playbooks, schedules and freezes; suspend schedules
+	Write   Permission = "write"  // apply playbooks; apply and delete schedules and freezes; suspend schedules
 	Forget  Permission = "forget" // nodes; and disable and enable them
 	Enroll  Permission = "enroll" // make tokens with which nodes enrol
 	Grant   Permission = "grant"  // other tokens, and bindings

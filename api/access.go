@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -130,7 +131,7 @@ func checkExpiry(expire time.Time, life time.Duration) (time.Time, error) {
 
 func (r *accessRoutes) saveToken(ctx context.Context, token record.Token) (*oneOutput[record.Token], error) {
 	token.ID, token.CreatedBy, token.CreatedTS = access.TokenID(token.Hash), auth.CallerOf(ctx).Actor(), record.Now()
-	if err := r.leader.save(ctx, object("token/"+token.ID), func(ctx context.Context, term int64, written *record.RequestRecord) error {
+	if err := r.leader.save(ctx, tokenTarget(&token), func(ctx context.Context, term int64, written *record.RequestRecord) error {
 		return store.SaveToken(ctx, r.Store, term, token, written)
 	}); errors.Is(err, store.ErrExists) {
 		return nil, problem.New(http.StatusConflict, problem.CodeExists, "this token is known already: make another one")
@@ -142,7 +143,12 @@ func (r *accessRoutes) saveToken(ctx context.Context, token record.Token) (*oneO
 }
 
 func (r *accessRoutes) revokeToken(ctx context.Context, in *idInput) (*struct{}, error) {
-	return nil, r.leader.save(ctx, object("token/"+in.ID), func(ctx context.Context, term int64, written *record.RequestRecord) error {
+	known, _ := store.Access(ctx, r.Store) // without it, the audit has only the id
+	token := record.Token{ID: in.ID}
+	if i := slices.IndexFunc(known.Tokens, func(t record.Token) bool { return t.ID == in.ID }); i >= 0 {
+		token = known.Tokens[i]
+	}
+	return nil, r.leader.save(ctx, tokenTarget(&token), func(ctx context.Context, term int64, written *record.RequestRecord) error {
 		return problem.Missing("token", in.ID, store.RevokeToken(ctx, r.Store, term, in.ID, record.Now(), written))
 	})
 }
@@ -185,7 +191,7 @@ func (r *accessRoutes) bind(ctx context.Context, in *bindInput) (*oneOutput[reco
 		return nil, err
 	}
 	binding.ID = bindingID(&binding)
-	return &oneOutput[record.Binding]{Body: binding}, r.leader.save(ctx, object("binding/"+binding.ID), func(ctx context.Context, term int64, written *record.RequestRecord) error {
+	return &oneOutput[record.Binding]{Body: binding}, r.leader.save(ctx, bindingTarget(&binding), func(ctx context.Context, term int64, written *record.RequestRecord) error {
 		return store.SaveBinding(ctx, r.Store, term, binding, written)
 	})
 }
@@ -209,7 +215,12 @@ func (r *accessRoutes) unbind(ctx context.Context, in *idInput) (*struct{}, erro
 	if _, _, err := r.mayUnbind(ctx, in.ID); err != nil {
 		return nil, err
 	}
-	return nil, r.leader.save(ctx, object("binding/"+in.ID), func(ctx context.Context, term int64, written *record.RequestRecord) error {
+	known, _ := store.Access(ctx, r.Store) // without it, the audit has only the id
+	binding := record.Binding{ID: in.ID}
+	if i := slices.IndexFunc(known.Bindings, func(b record.Binding) bool { return b.ID == in.ID }); i >= 0 {
+		binding = known.Bindings[i]
+	}
+	return nil, r.leader.save(ctx, bindingTarget(&binding), func(ctx context.Context, term int64, written *record.RequestRecord) error {
 		return problem.Missing("binding", in.ID, store.DeleteBinding(ctx, r.Store, term, in.ID, written))
 	})
 }
@@ -281,5 +292,17 @@ func (r *accessRoutes) audit(ctx context.Context, in *auditInput) (*listOutput[r
 	}))
 }
 
-// object returns the target of an audit entry about a token or a binding.
-func object(name string) record.AuditTarget { return record.AuditTarget{Objects: []string{name}} }
+// bindingTarget says in the audit who gets or loses which role.
+func bindingTarget(b *record.Binding) record.AuditTarget {
+	return record.AuditTarget{Objects: objects("binding/"+b.ID, "user/"+b.User, "group/"+b.Group, "caller/"+b.Token, "role/"+string(b.Role))}
+}
+
+// tokenTarget says in the audit whom a token is for.
+func tokenTarget(t *record.Token) record.AuditTarget {
+	return record.AuditTarget{Cluster: t.Cluster, Node: t.Node, Objects: objects("token/"+t.ID, "caller/"+t.Name, "user/"+t.User)}
+}
+
+// objects leaves out the objects without a name.
+func objects(all ...string) []string {
+	return slices.DeleteFunc(all, func(object string) bool { return strings.Index(object, "/") == len(object)-1 })
+}

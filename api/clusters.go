@@ -36,15 +36,40 @@ func (r *fleetRoutes) listClusters(ctx context.Context, in *clustersInput) (*lis
 		return nil, err
 	}
 	clusters, err := r.clusters.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, term := range terms {
+		if err := term.check(clusters); err != nil {
+			return nil, err
+		}
+	}
 	return list(slices.DeleteFunc(clusters, func(c Cluster) bool {
 		return slices.ContainsFunc(terms, func(t labelTerm) bool { return (c.Labels[t.name] == t.value) == t.negated })
-	}), "", err)
+	}), "", nil)
 }
 
 // labelTerm is one condition of a selector.
 type labelTerm struct {
 	name, value string
 	negated     bool
+}
+
+// check refuses a term in the syntax of another tool. A label may contain any character, so it accepts a term that names a label of a cluster.
+func (t labelTerm) check(clusters []Cluster) error {
+	var advice string
+	switch {
+	case strings.ContainsAny(t.name+t.value, `"'`):
+		advice = "write it without quotes"
+	case strings.Contains(t.value, "="):
+		advice = "separate labels by commas"
+	case strings.ContainsAny(t.name+t.value, "*?|~"):
+		advice = "write the whole value, without patterns or alternatives"
+	}
+	if advice == "" || slices.ContainsFunc(clusters, func(c Cluster) bool { return c.Labels[t.name] == t.value }) {
+		return nil
+	}
+	return problem.BadRequest(fmt.Sprintf("query.selector: no cluster has the label %s; %s, as in engine=redis,env!=staging", text.Shorten(t.name+"="+t.value), advice))
 }
 
 // parseSelector reads terms that are separated by commas: name=value, name==value or name!=value.
@@ -102,10 +127,23 @@ func (r *fleetRoutes) ifClusterDeleted(ctx context.Context, in *clusterInput) (s
 	message := "its nodes stay"
 	rules := slices.DeleteFunc([]string{"windows", "max_unavailable", "guard"}, func(key string) bool { return found.Spec[key] == nil })
 	if len(rules) > 0 {
-		message += "; from their next batch, its runs are no longer held by its " + strings.Join(rules, ", ")
+		message += "; from their next batch, its runs are no longer subject to its " + strings.Join(rules, ", ")
 	}
 	if len(found.Labels) > 0 {
 		message += "; campaigns, schedules and freezes no longer select it by its labels"
 	}
-	return message, nil
+	schedules, _, err := store.Schedules(ctx, r.Store, store.Page{})
+	var due []string
+	sees := r.rights.Sees(ctx)
+	for i := range schedules {
+		s := &schedules[i]
+		stays := record.MatchesCluster([]string{s.Spec.Cluster}, in.Cluster) && s.Spec.Selector.Selects(nil)
+		if stays && !s.Spec.Suspended && nextDue(s, record.Now()) != nil && sees(s.Spec.Cluster, s.Spec.Playbook) {
+			due = append(due, s.Name)
+		}
+	}
+	if len(due) > 0 {
+		message += "; these schedules still start runs in it: " + firstOf(due)
+	}
+	return message, err
 }

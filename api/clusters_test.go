@@ -51,7 +51,7 @@ func TestAClusterIsDescribedSelectedAndDeleted(t *testing.T) {
 		t.Errorf("want max_unavailable 1; got %+v", got)
 	}
 	rejected(t, call(t, h, "GET", "/api/v1/clusters/dmeo", ""), 404, "not_found", "did you mean demo?")
-	if got := foreseen(t, call(t, h, "POST", "/api/v1/clusters/demo/consequence", "")); !strings.Contains(got, "no longer held by its max_unavailable;") {
+	if got := foreseen(t, call(t, h, "POST", "/api/v1/clusters/demo/consequence", "")); !strings.Contains(got, "no longer subject to its max_unavailable;") {
 		t.Error(got)
 	}
 	ok(t, call(t, h, "DELETE", "/api/v1/clusters/demo", ""), 204)
@@ -80,7 +80,7 @@ func TestWarningsAndFreezesKnowDocumentsAndSelectors(t *testing.T) {
 		described("dmeo", ""): "did you mean demo?",
 		described("coming", "") + freeze("{clusters: [coming]}"):           "",
 		described("demo", "env: live") + freeze("{selector: {env: live}}"): "",
-		described("demo", "env: live") + freeze("{selector: {env: prod}}"): "selector env=prod selects no known cluster, so freeze sales holds nothing",
+		described("demo", "env: live") + freeze("{selector: {env: prod}}"): "selector env=prod selects no known cluster, so freeze sales blocks nothing",
 	} {
 		if got := warned(t, h, "/api/v1/validate", documents); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: %s", documents, got)

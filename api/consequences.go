@@ -195,10 +195,10 @@ func (r *documentRoutes) ifFreezeDeleted(ctx context.Context, in *nameInput) (st
 	}
 	message := "runs may start again in " + text.Plural(free, "cluster")
 	if waiting > 0 {
-		message += "; " + text.Plural(waiting, "run") + " that it holds may continue at once"
+		message += "; " + text.Plural(waiting, "run") + " that it blocks may continue at once"
 	}
 	if held > 0 {
-		message += "; other freezes still hold " + text.Plural(held, "cluster")
+		message += "; other freezes still block " + text.Plural(held, "cluster")
 	}
 	return message, nil
 }

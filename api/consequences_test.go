@@ -53,7 +53,7 @@ func TestWhatFollowsTheEndOfAFreezeIsSaid(t *testing.T) {
 	p.Move(run.ID, apitest.Change{State: record.RunRunning, Event: record.EventRunStarted,
 		Waiting: &record.Wait{For: record.WaitFreeze, Data: record.Document{"freeze": "sales"}}})
 	text := foreseen(t, call(t, h, "POST", "/api/v1/freezes/sales/consequence", ""))
-	expects(t, text, "start again in 1 cluster;", "1 run that it holds", "still hold 1 cluster")
+	expects(t, text, "start again in 1 cluster;", "1 run that it blocks", "still block 1 cluster")
 }
 
 func TestWhatBecomesOfANodeIsSaid(t *testing.T) {

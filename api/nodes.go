@@ -63,6 +63,9 @@ func (r *fleetRoutes) nodes(ctx context.Context, in *nodesInput) (*listOutput[re
 	return list(items, next, err)
 }
 
+// maxCompared is how many nodes of a cluster are read to give a hint about one.
+const maxCompared = 1000
+
 type nodeInput struct {
 	Cluster string `path:"id"`
 	Node    string `path:"node"`
@@ -87,7 +90,7 @@ func (in *nodeInput) unknown() string {
 // otherCase returns the failure for an unknown node. It suggests a node whose id differs only in case, if one of the cluster's first nodes
 // does.
 func (in *nodeInput) otherCase(ctx context.Context, from store.Store) error {
-	known, _, err := from.Nodes(ctx, in.Cluster, store.Page{Limit: 1000})
+	known, _, err := from.Nodes(ctx, in.Cluster, store.Page{Limit: maxCompared})
 	if at := slices.IndexFunc(known, func(n record.Node) bool { return strings.EqualFold(n.NodeID, in.Node) }); err == nil && at >= 0 {
 		return problem.NotFound(in.unknown() + "; did you mean " + known[at].NodeID + "?")
 	}
@@ -103,7 +106,21 @@ func (r *fleetRoutes) node(ctx context.Context, in *nodeInput) (*oneOutput[recor
 	if r.Hub != nil && node.AgentURL == wire.NoPort {
 		node.Replica = r.Hub.Holder(ctx, node.ClusterID, node.NodeID)
 	}
+	if err == nil && !node.Present && node.JournalID != "" {
+		node.RenamedTo, err = r.newName(ctx, &node)
+	}
 	return &oneOutput[record.Node]{Body: node}, in.notFound(err)
+}
+
+// newName returns the name under which the agent of a node that is gone has come back, or "".
+func (r *fleetRoutes) newName(ctx context.Context, gone *record.Node) (string, error) {
+	known, _, err := r.Store.Nodes(ctx, gone.ClusterID, store.Page{Limit: maxCompared})
+	for i := range known {
+		if n := &known[i]; n.Present && n.JournalID == gone.JournalID && n.MachineID == gone.MachineID {
+			return n.NodeID, nil
+		}
+	}
+	return "", err
 }
 
 func (r *fleetRoutes) forget(ctx context.Context, in *nodeInput) (*struct{}, error) {

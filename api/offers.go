@@ -34,7 +34,7 @@ type offer struct {
 	State record.NodeState `json:"state,omitempty" doc:"The only state that a resolve may name; absent if it may name either."`
 	// OverrideLimit and Override need a reason.
 	OverrideLimit bool          `json:"override_limit,omitempty" doc:"The command with override_limit: the run goes on however many nodes are down."`
-	Override      []record.Rule `json:"override,omitempty" doc:"The command with override: these rules no longer hold the run."`
+	Override      []record.Rule `json:"override,omitempty" doc:"The command with override: these rules no longer block the run."`
 	All           bool          `json:"all,omitempty" doc:"The command with all: it is for the children of the campaign too."`
 	Latest        bool          `json:"latest,omitempty" doc:"The command with latest: a new run of the latest revision does what is left. A campaign continues with the latest revisions."`
 	Failed        bool          `json:"failed,omitempty" doc:"The command with failed: it retries only the nodes that have failed."`

@@ -21,7 +21,7 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// documentRoutes apply, show and delete playbooks, schedules and freezes.
+// documentRoutes apply and show playbooks, schedules and freezes, and delete the last two.
 type documentRoutes struct {
 	backend
 	starts  *startRoutes

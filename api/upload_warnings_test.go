@@ -90,9 +90,9 @@ func TestAClusterThatNobodyKnowsAndAFreezeThatIsOverAreToldWhenTheyAreApplied(t 
 	for text, want := range map[string]string{
 		schedule: "",
 		strings.Replace(schedule, "cluster: demo", "cluster: dmeo", 1): `unknown_cluster: no node of cluster "dmeo" is known, so schedule nightly starts nothing; did you mean demo?`,
-		freeze + "{clusters: [demo, 'prod-*', orders]}\n": `sales :0 unknown_cluster: no node of cluster "orders" is known, so freeze sales holds nothing there; ` +
+		freeze + "{clusters: [demo, 'prod-*', orders]}\n": `sales :0 unknown_cluster: no node of cluster "orders" is known, so freeze sales blocks nothing there; ` +
 			"to see the known clusters: replictl cluster list",
-		freeze + "{clusters: [demo], to: 2020-01-01T00:00:00Z}\n": "sales :0 freeze_over: freeze sales has been over since 2020-01-01T00:00:00Z and holds nothing; " +
+		freeze + "{clusters: [demo], to: 2020-01-01T00:00:00Z}\n": "sales :0 freeze_over: freeze sales has been over since 2020-01-01T00:00:00Z and blocks nothing; " +
 			"set a later to, or delete it: replictl freeze delete sales",
 		freeze + "{clusters: [demo], to: 2999-01-01T00:00:00Z}\n": "",
 	} {

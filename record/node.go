@@ -113,6 +113,8 @@ type Node struct {
 	Refused []RefusedAgent `json:"refused,omitempty"`
 	// Replica is the name of the replica to which an agent without a port is connected. It is not stored: only the answer about one node has it.
 	Replica string `json:"replica,omitempty"`
+	// RenamedTo is the present node that has the machine and the journal of this one, which is gone. It is not stored either.
+	RenamedTo string `json:"renamed_to,omitempty"`
 }
 
 // noPort is wire.NoPort, which this package may not import.

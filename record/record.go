@@ -15,7 +15,7 @@ import (
 func Time(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
 
 // Error is why something failed, or is as it is: a stable code and what it is about. Message is empty in the store: the API makes it
-// from Code and Data. Of an action, Data has step and, if they are known, exit_code, last_stderr_line and message, the agent's own.
+// from Code and Data. Of an action, Data has step and, if they are known, exit_code, first_stderr_line, last_stderr_line and message, the agent's own.
 type Error struct {
 	Code    string   `json:"code"`
 	Message string   `json:"message,omitempty"`

@@ -2,8 +2,10 @@ package record
 
 import (
 	"fmt"
+	"iter"
 	"math"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -108,14 +110,26 @@ func CheckText(text string) error {
 // LastLine is the last line of a command's output that says something, in at most so many bytes: without control characters and the
 // sequences of them that colour text.
 func LastLine(output string, most int) string {
-	lines := strings.FieldsFunc(terminalSequence.ReplaceAllString(output, ""), func(r rune) bool { return r == '\n' || r == '\r' })
-	for i := len(lines) - 1; i >= 0; i-- {
+	return printedLine(slices.Backward(outputLines(output)), most)
+}
+
+// FirstLine is like LastLine, for the first such line.
+func FirstLine(output string, most int) string {
+	return printedLine(slices.All(outputLines(output)), most)
+}
+
+func outputLines(output string) []string {
+	return strings.FieldsFunc(terminalSequence.ReplaceAllString(output, ""), func(r rune) bool { return r == '\n' || r == '\r' })
+}
+
+func printedLine(lines iter.Seq2[int, string], most int) string {
+	for _, line := range lines {
 		printed := strings.Map(func(r rune) rune {
 			if !unicode.IsPrint(r) {
 				return ' '
 			}
 			return r
-		}, strings.ToValidUTF8(lines[i], "\uFFFD"))
+		}, strings.ToValidUTF8(line, "\uFFFD"))
 		if words := strings.Fields(printed); len(words) > 0 {
 			return CleanText(strings.Join(words, " "), most)
 		}

@@ -89,7 +89,7 @@ func notForCampaignText(v values) string {
 	case "child":
 		return v.text("playbook") + " is a campaign, and a campaign starts only playbooks"
 	case "override_limit":
-		return "a limit holds the run of one cluster, not its campaign: override it in that run. If the cluster has none yet, start one there, and resolve the cluster in the campaign"
+		return "a limit blocks the run of one cluster, not its campaign: override it in that run. If the cluster has none yet, start one there, and resolve the cluster in the campaign"
 	}
 	return v.text("what") + " is only for the run of a campaign, and this is the run of a playbook"
 }
@@ -135,7 +135,7 @@ func worseWaitText(w *record.Wait, v values) string {
 	if more := v.number("clusters") - 1; more > 0 {
 		text += " (and " + Plural(more, "more cluster") + ")"
 	}
-	text += " got worse after stage " + w.Stage + ", which holds the campaign: "
+	text += " got worse after stage " + w.Stage + ", which blocks the campaign: "
 	if v.text("node") == "" {
 		return text + "its nodes are HEALTHY again, and have to settle"
 	}
@@ -154,9 +154,9 @@ func childWaitText(w *record.Wait, v values) string {
 	switch then := v.text("then"); {
 	case v.text("needs") != "" && v.text("max_failures") != "":
 		return run + " " + needsText(v) + more + ", which uses up max_failures of " + v.text("max_failures") +
-			": no further cluster begins until an operator decides"
+			": no further cluster begins until somebody decides"
 	case v.text("needs") != "":
-		return run + " " + needsText(v) + more + ": an operator has to decide"
+		return run + " " + needsText(v) + more + ": somebody has to decide"
 	case then == string(record.RunPaused):
 		return "the campaign is paused once " + run + more + " has ended or is paused"
 	default:

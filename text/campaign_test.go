@@ -13,7 +13,7 @@ func TestTextsSpeakOfClustersAndTheirRules(t *testing.T) {
 	refusal := map[string]any{"code": record.CodeNoRight, "data": map[string]any{"caller": "alice", "playbook": "p", "cluster": "c"}}
 	for _, c := range [][2]string{
 		{waitText(&record.Wait{For: record.WaitWindow, Data: rule}), override},
-		{waitText(&record.Wait{For: record.WaitGuard, Data: rule}), "the guard of the cluster does not hold, so no batch opens; this is " + override},
+		{waitText(&record.Wait{For: record.WaitGuard, Data: rule}), "the guard of the cluster is not true, so no batch opens; this is " + override},
 		{Error(&record.Error{Code: record.CodeGuardTimeout, Data: rule}), override},
 		{waitText(&record.Wait{For: record.WaitChild, Node: "c", Data: record.Document{"run": "r", "needs": "pause"}}), "run r in cluster c is paused"},
 		{Error(&record.Error{Code: record.CodeChildRefused, Data: record.Document{"error": refusal}}), "alice, who started the campaign, may not start p"},
@@ -32,9 +32,9 @@ func TestWhatACampaignSaysOfItsClusters(t *testing.T) {
 	lost := record.Document{"campaign": true, "clusters": int64(1), "stage": "a", "timeout": "2m0s", "node": "n1", "nodes": int64(2), "status": "UNAVAILABLE"}
 	last := record.PlanCampaign{Stages: []record.PlanCampaignStage{{Clusters: []record.PlanCluster{{Last: true, Waiting: &record.Wait{For: record.WaitGuard}}}}}}
 	for want, got := range map[string]string{
-		"cluster c got worse after stage a, which holds the campaign: node n1 (and 1 more node) is UNAVAILABLE": waitText(
+		"cluster c got worse after stage a, which blocks the campaign: node n1 (and 1 more node) is UNAVAILABLE": waitText(
 			&record.Wait{For: record.WaitHealth, Stage: "a", Node: "c", Data: lost}),
-		"cluster c got worse after stage a, which holds the campaign: its nodes are HEALTHY again, and have to settle": waitText(
+		"cluster c got worse after stage a, which blocks the campaign: its nodes are HEALTHY again, and have to settle": waitText(
 			&record.Wait{For: record.WaitHealth, Stage: "a", Node: "c", Data: record.Document{"campaign": true}}),
 		"it got worse after stage a, and did not recover within 2m0s: node n1 (and 1 more node) is UNAVAILABLE": Error(
 			&record.Error{Code: record.CodeClusterWorse, Data: lost}),

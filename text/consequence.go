@@ -38,7 +38,7 @@ func forRun(run command.Run, c record.Command, left, working int) (int, string) 
 	case c.OverrideLimit:
 		return left + working, pastLimit(run)
 	case len(c.Override) > 0:
-		return left + working, "the run goes on, although the rule " + string(c.Override[0]) + " holds it; that can lose writes"
+		return left + working, "the run goes on, although the rule " + string(c.Override[0]) + " blocks it; that can lose writes"
 	case c.Verb == record.VerbResume:
 		return left + working, "the run continues where each node was: " + Plural(left+working, "node") + " left" + withoutFailed(run)
 	case c.Verb == record.VerbPause:
@@ -158,7 +158,7 @@ func forCluster(n command.Node, c record.Command) string {
 	case worse && c.Verb == record.VerbRetry:
 		return "the campaign continues once the cluster has recovered; its run is not repeated"
 	case worse:
-		return "the nodes that are not HEALTHY now no longer hold the campaign"
+		return "the nodes that are not HEALTHY now no longer block the campaign"
 	case c.Latest:
 		return "the campaign continues with the latest revisions, and a new run does the nodes of the cluster that are not done"
 	case c.Verb == record.VerbRetry:

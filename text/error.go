@@ -62,8 +62,11 @@ func nodeErrorText(e *record.Error) string {
 	return "step " + values(e.Data).text("step") + how + text
 }
 
-// stderrText is the last line that a failed command has printed to its standard error.
+// stderrText quotes the first and the last line that a failed command has printed to its standard error.
 func stderrText(v values) string {
+	if first := v.text("first_stderr_line"); first != "" {
+		return `: "` + first + `" … "` + v.text("last_stderr_line") + `"`
+	}
 	if line := v.text("last_stderr_line"); line != "" {
 		return `: "` + line + `"`
 	}
@@ -314,9 +317,9 @@ func init() {
 			}
 			return "it appeared during the run (membership.added: " + v.text("policy") + ")"
 		},
-		record.CauseKeyGone: fixed("its key is gone"),
+		record.CauseKeyGone: fixed("its agent is no longer registered"),
 		record.CauseLocked:  func(v values) string { return "run " + v.text("run") + " has it locked for a batch" },
-		record.CauseRemoved: fixed("its key is gone and its agent does not answer"),
+		record.CauseRemoved: fixed("its agent is no longer registered and does not answer"),
 		record.CauseReopened: func(v values) string {
 			if v.text("pass") == string(record.PassRollback) {
 				return "it waits until stage " + v.text("stage") + " is rolled back"

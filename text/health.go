@@ -14,7 +14,7 @@ func gateText(w *record.Wait, v values) string {
 	}
 	named, _ := v["named"].([]any)
 	if len(named) == 0 {
-		text := "the health check of stage " + w.Stage + " holds, and has to hold" + optional(" for ", v.text("settle")) + " without interruption"
+		text := "the health check of stage " + w.Stage + " is true, and has to stay true" + optional(" for ", v.text("settle")) + " without interruption"
 		if w.Until != nil {
 			text += "; its timeout ends at " + Time(*w.Until)
 		}
@@ -25,7 +25,7 @@ func gateText(w *record.Wait, v values) string {
 		one, _ := item.(map[string]any)
 		total -= max(1, values(one).number("nodes")) - 1
 		if data, _ := one["error"].(map[string]any); blamesOthers(errorOf(data)) {
-			text, separator = "the health check of stage "+w.Stage+" does not hold yet: ", "; "
+			text, separator = "the health check of stage "+w.Stage+" is not true yet: ", "; "
 		}
 	}
 	return text + v.first("named", total, separator, func(unhealthy values) string {
@@ -60,7 +60,7 @@ func healthTimeoutText(v values) string {
 		return text
 	}
 	if data, ok := v["why"].(map[string]any); ok && blamesOthers(errorOf(data)) {
-		return "the health check of its batch did not hold within " + v.text("timeout") + ": " + why
+		return "the health check of its batch was not true within " + v.text("timeout") + ": " + why
 	}
 	return "not healthy within " + v.text("timeout") + " after its steps: " + why
 }
@@ -200,20 +200,20 @@ func expectText(v values) string {
 
 // guardText is the wait for a guard: which part is false or cannot be decided, why, and what happens when it does not hold in time.
 func guardText(w *record.Wait, v values) string {
-	text := guardOf(w.Stage, v) + " does not hold, so no batch opens"
+	text := guardOf(w.Stage, v) + " is not true, so no batch opens"
 	if heldText(v) != "" {
-		text = heldText(v) + guardOf(w.Stage, v) + " no longer holds"
+		text = heldText(v) + guardOf(w.Stage, v) + " is no longer true"
 	}
 	text += optional(": ", v.nested("error"))
 	if w.Until != nil {
-		text += "; the run continues by itself once it holds, and " + onTimeoutText(v) + " at " + Time(*w.Until)
+		text += "; the run continues by itself once it is true, and " + onTimeoutText(v) + " at " + Time(*w.Until)
 	}
 	return text + ruleText(v)
 }
 
 // guardTimeoutText is why a run paused or failed at a guard.
 func guardTimeoutText(v values) string {
-	text := guardOf(v.text("stage"), v) + " did not hold within " + v.text("timeout") + optional(": ", v.nested("why"))
+	text := guardOf(v.text("stage"), v) + " was not true within " + v.text("timeout") + optional(": ", v.nested("why"))
 	if v.text("on_timeout") == string(playbook.TimeoutPause) {
 		text += "; after a resume the run waits for it again"
 	}

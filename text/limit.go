@@ -74,7 +74,7 @@ func heldText(v values) string {
 	if v.text("step") == "" {
 		return ""
 	}
-	return "step " + v.text("step") + " on node " + v.text("next") + " is held: "
+	return "step " + v.text("step") + " on node " + v.text("next") + " is blocked: "
 }
 
 // outText is a node that is out of service, and why.

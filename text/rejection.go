@@ -72,7 +72,7 @@ func Rejection(e *record.RejectedError) string {
 	case record.CodeUnknownAction:
 		return unknownActionText(v)
 	case record.CodeNodePresent:
-		return "node " + v.text("node") + " of cluster " + v.text("cluster") + " has a live key: stop its agent first"
+		return "node " + v.text("node") + " of cluster " + v.text("cluster") + " is present: stop its agent first"
 	case record.CodeNotStorable:
 		return "run " + v.text("run") + " can neither be advanced nor ended: " + v.text("error") +
 			"; see \"a run that cannot be stored\" in docs/troubleshooting.md"
@@ -118,7 +118,7 @@ func wrongStateText(v values) string {
 	case verb == record.VerbResolve && v.text("node") != "" && v["campaign"] != true:
 		return text + "; it has to be UNKNOWN; a FAILED node can be resolved as DONE"
 	case v.text("rule") != "":
-		return text + ", and the rule " + v.text("rule") + " holds it; to go on all the same, override that rule by its name"
+		return text + ", and the rule " + v.text("rule") + " blocks it; to go on all the same, override that rule by its name"
 	case verb == record.VerbPause && v.text("outcome") != "":
 		return text + "; a run that is about to end cannot be paused any more"
 	}
@@ -182,7 +182,7 @@ func notRetriedText(code string, v values) string {
 	case "unsettled":
 		return text + "an action may still be running on it; resolve it first"
 	case "removed":
-		return text + "it was removed, and has no live key"
+		return text + "it was removed, and its agent is not back"
 	case "disabled":
 		return text + "it is disabled, or no longer known"
 	case "stage":

@@ -100,7 +100,7 @@ func TestTexts(t *testing.T) {
 		"the run ends CANCELLED once its running actions have been stopped: step s on node n; the agent of n cannot stop actions, so they have to end by themselves": waitText(
 			&record.Wait{For: record.WaitAction, Data: record.Document{"then": "CANCELLED", "kill": true, "nodes": int64(1),
 				"named": []any{map[string]any{"node": "n", "step": "s"}}, "cannot_stop": []any{"n"}}}),
-		"the run has ended, and step s may still be running on node n; this agent cannot stop actions; it is kept until the agent reports the end, or an operator " +
+		"the run has ended, and step s may still be running on node n; this agent cannot stop actions; it is kept until the agent reports the end, or somebody " +
 			"resolves or forgets the node": waitText(&record.Wait{For: record.WaitUnsettled, Node: "n",
 			Data: record.Document{"actions": int64(1), "step": "s", "cannot_stop": true}}),
 		"step stop was cancelled": nodeErrorText(&record.Error{Code: record.CodeCancelled,
@@ -156,7 +156,7 @@ func TestTexts(t *testing.T) {
 		`attempt 2 of 3 of step stop on node n and 2 more nodes starts at 2026-01-01T00:01:00Z: attempt 1 failed: exit code 3: "could not connect to 10.0.0.1"`: waitText(
 			&record.Wait{For: record.WaitRetry, Node: "n", Until: &until, Data: record.Document{"attempt": int64(1), "attempts": int64(3),
 				"step": "stop", "nodes": int64(3), "code": "exit", "about": map[string]any(exit)}}),
-		"the health check of stage s holds, and has to hold for 5s without interruption; its timeout ends at 2026-01-01T00:01:00Z": waitText(&record.Wait{
+		"the health check of stage s is true, and has to stay true for 5s without interruption; its timeout ends at 2026-01-01T00:01:00Z": waitText(&record.Wait{
 			For: record.WaitGate, Stage: "s", Until: &until, Data: record.Document{"nodes": int64(1), "unhealthy": int64(0), "settle": "5s"}}),
 		"nodes of stage s are not healthy: n (its agent did not answer in time); m had passed and is UNAVAILABLE now": waitText(&record.Wait{
 			For: record.WaitGate, Stage: "s", Data: record.Document{"unhealthy": int64(1), "also_down": []any{map[string]any{"node": "m", "status": "UNAVAILABLE"}},
@@ -169,10 +169,10 @@ func TestTexts(t *testing.T) {
 			map[string]any{"node": "a", "error": map[string]any{"code": "check_false", "data": map[string]any{"node": "a", "part": "lag", "check": "x", "status": "HEALTHY",
 				"also_false": []any{"up"}, "values": []any{reading("node.shards[x].lag.value", int64(42)), reading("params.most", int64(10))}}}},
 			map[string]any{"node": "b", "error": map[string]any{"code": "status", "data": map[string]any{"status": "UNHEALTHY", "status_reason": "no quorum"}}}}}}),
-		"the health check of stage s does not hold yet: check links is false for c (n.status is UNHEALTHY: no quorum), d (n.role is x; its status is LEAVING), and 5 more": waitText(
+		"the health check of stage s is not true yet: check links is false for c (n.status is UNHEALTHY: no quorum), d (n.role is x; its status is LEAVING), and 5 more": waitText(
 			&record.Wait{For: record.WaitGate, Stage: "s", Data: record.Document{"unhealthy": int64(2), "named": []any{
 				map[string]any{"nodes": int64(2), "error": map[string]any{"code": "check_false", "data": othersFail}}}}}),
-		"the health check of its batch did not hold within 20s: check links is false for c (n.status is UNHEALTHY: no quorum), d (n.role is x; its status is LEAVING), and 5 more": Error(
+		"the health check of its batch was not true within 20s: check links is false for c (n.status is UNHEALTHY: no quorum), d (n.role is x; its status is LEAVING), and 5 more": Error(
 			&record.Error{Code: record.CodeHealthTimeout, Data: record.Document{"timeout": "20s", "why": map[string]any{"code": "check_false", "data": othersFail}}}),
 		`nodes.all(n, n.role == "x") is false: nodes is []; so are checks a and b`: Error(&record.Error{Code: record.CauseCheckFalse, Data: record.Document{
 			"check": `nodes.all(n, n.role == "x")`, "values": []any{reading("nodes", "[]")}, "also_false": []any{"a", "b"}}}),
@@ -208,7 +208,7 @@ func TestTexts(t *testing.T) {
 			&record.Wait{For: record.WaitAction, Until: &until, Data: record.Document{"then": "CANCELLED", "kill": true, "nodes": int64(1), "named": []any{
 				map[string]any{"node": "a", "step": "stop"}}}}),
 		"the run has ended, and step stop may still be running on node a, as may 2 more actions; it is kept until the agent reports the end, " +
-			"or an operator resolves or forgets the node": waitText(&record.Wait{For: record.WaitUnsettled, Node: "a",
+			"or somebody resolves or forgets the node": waitText(&record.Wait{For: record.WaitUnsettled, Node: "a",
 			Data: record.Document{"actions": int64(3), "step": "stop"}}),
 		"playbook p revision 3 needs a feature that some replicas lack, and any replica may lead next; upgrade core-2 (1.0) and core-3 (1.1) first: spec.x: unknown key": Rejection(
 			&record.RejectedError{Code: record.CodeUnknownFeature, Data: record.Document{"playbook": "p", "revision": int64(3),
@@ -221,15 +221,15 @@ func TestTexts(t *testing.T) {
 		"the leader is too old for this run, and leaves it alone: spec.x: unknown key; upgrade all replicas, " +
 			"or let a newer one lead": waitText(&record.Wait{For: record.WaitLeader,
 			Data: record.Document{"code": record.CodeUnknownFeature, "error": "spec.x: unknown key"}}),
-		"the guard of stage s does not hold, so no batch opens: check links is false for c (n.status is UNHEALTHY: no quorum), d (n.role is x; its status is LEAVING), and 5 more; " +
-			"the run continues by itself once it holds, and pauses at 2026-01-01T00:01:00Z": waitText(&record.Wait{For: record.WaitGuard, Stage: "s", Until: &until,
+		"the guard of stage s is not true, so no batch opens: check links is false for c (n.status is UNHEALTHY: no quorum), d (n.role is x; its status is LEAVING), and 5 more; " +
+			"the run continues by itself once it is true, and pauses at 2026-01-01T00:01:00Z": waitText(&record.Wait{For: record.WaitGuard, Stage: "s", Until: &until,
 			Data: record.Document{"on_timeout": "pause", "error": map[string]any{"code": "check_false", "data": othersFail}}}),
 		"a (UNREACHABLE), b (UNHEALTHY; run r has it locked for a batch), c (an action of run q may still be running), and 1 more are out of service, " +
 			"so no other node may be taken out of service (max_unavailable is 1 of 12 nodes); the run continues by itself once that has changed": waitText(&record.Wait{
 			For: record.WaitNode, Stage: "s", Data: record.Document{"code": record.CauseMaxUnavailable, "max_unavailable": int64(1), "nodes": int64(12), "out": int64(4),
 				"named": []any{map[string]any{"node": "a", "status": "UNREACHABLE"}, map[string]any{"node": "b", "status": "UNHEALTHY", "run": "r", "unsettled": false},
 					map[string]any{"node": "c", "run": "q", "unsettled": true}}}}),
-		"the guard of stage s did not hold within 1h0m0s: cannot decide check role: node.role of d is absent": Error(&record.Error{Code: record.CodeGuardTimeout,
+		"the guard of stage s was not true within 1h0m0s: cannot decide check role: node.role of d is absent": Error(&record.Error{Code: record.CodeGuardTimeout,
 			Data: record.Document{"stage": "s", "timeout": "1h0m0s", "on_timeout": "fail", "why": map[string]any{"code": record.CodeFactsAbsent, "data": map[string]any{
 				"what": "check", "part": "role", "error": "node.role of d is absent"}}}}),
 		"cannot pause run r: it is DONE; it has to be RUNNING": Rejection(&record.RejectedError{Code: record.CodeWrongState,

@@ -38,7 +38,7 @@ func waitText(w *record.Wait) string {
 		if code := v.text("code"); code != record.CauseKeyGone && code != "" {
 			return limitWaitText(w, v)
 		}
-		return "the key of node " + w.Node + " is gone: it counts as removed" + until(w)
+		return "the agent of node " + w.Node + " is no longer registered: the node counts as removed" + until(w)
 	case record.WaitUnsettled:
 		return unsettledText(w, v)
 	case record.WaitFacts:
@@ -111,9 +111,9 @@ func queueText(v values) string {
 
 // approvalText is the wait for an approval: of what, with the playbook's message, and what happens when nobody decides.
 func approvalText(w *record.Wait, v values) string {
-	text := "an operator has to approve or reject the run"
+	text := "an approver has to approve or reject the run"
 	if w.Stage != "" {
-		text = "an operator has to approve or reject stage " + w.Stage
+		text = "an approver has to approve or reject stage " + w.Stage
 	}
 	text += optional(": ", v.text("message"))
 	if w.Until == nil {
@@ -174,7 +174,7 @@ func unsettledText(w *record.Wait, v values) string {
 		if v["cannot_stop"] == true {
 			text += "; this agent cannot stop actions"
 		}
-		return text + "; it is kept until the agent reports the end, or an operator resolves or forgets the node"
+		return text + "; it is kept until the agent reports the end, or somebody resolves or forgets the node"
 	case v.text("run") != "":
 		return "an action of run " + v.text("run") + " may still be running on node " + w.Node + others(v) + until(w)
 	}

@@ -476,3 +476,11 @@ func (c *Client) RunSuggestions(ctx context.Context, cluster, playbook string) (
 	query := queryOf(map[string]string{"cluster": cluster, "playbook": playbook})
 	return get[record.RunSuggestions](ctx, c, "/run-suggestions", query, "requested_by", "reasons")
 }
+
+// IfClusterDeleted says, for people, what DeleteCluster would change and what it would leave.
+func (c *Client) IfClusterDeleted(ctx context.Context, cluster string) (string, error) {
+	answer, err := ask[struct {
+		Consequence string `json:"consequence"`
+	}](ctx, c, request{want: []string{"consequence"}}, join("clusters", cluster, "consequence"), nil)
+	return answer.Consequence, err
+}

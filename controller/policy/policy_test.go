@@ -963,7 +963,7 @@ func unreachable(n record.Node) record.Node {
 	return n
 }
 
-func TestAFailedActionCarriesItsExitCodeAndItsLastLine(t *testing.T) {
+func TestAFailedActionCarriesItsExitCodeAndBothEndsOfItsOutput(t *testing.T) {
 	w := newWorld(t, 2, oneStep)
 	w.apply(policy.Admit{})
 	w.observe()
@@ -972,7 +972,7 @@ func TestAFailedActionCarriesItsExitCodeAndItsLastLine(t *testing.T) {
 	delete(w.orders, "node-1")
 	w.apply(policy.Ended{Node: "node-1", ActionID: order.Action.ID, State: record.ActionFailed, ExitCode: &code,
 		StderrTail: "trying\ncould not connect to 10.0.0.1\n", Error: &record.Error{Code: record.CodeExit, Data: record.Document{"message": "it said exit"}}})
-	want := record.Document{"step": "restart", "exit_code": int64(3), "last_stderr_line": "could not connect to 10.0.0.1", "message": "it said exit"}
+	want := record.Document{"step": "restart", "exit_code": int64(3), "first_stderr_line": "trying", "last_stderr_line": "could not connect to 10.0.0.1", "message": "it said exit"}
 	named, _ := w.run.Error.Data["named"].([]any)
 	first, _ := named[0].(map[string]any)
 	inRun, _ := first["error"].(map[string]any)

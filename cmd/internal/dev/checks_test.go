@@ -41,7 +41,7 @@ spec:
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want := "the health check of its batch did not hold within 5s: " + why; len(failed) != 1 || failed[0].Error.Message != want {
+		if want := "the health check of its batch was not true within 5s: " + why; len(failed) != 1 || failed[0].Error.Message != want {
 			t.Errorf("these failed: %+v\nwant node-1: %s", failed, want)
 		}
 		if run.State != record.RunFailed || !strings.Contains(run.Error.Message, why) {
@@ -60,7 +60,7 @@ spec:
 				waits = append(waits, message)
 			}
 		}
-		if len(waits) == 0 || !strings.HasPrefix(waits[0], "the health check of stage work does not hold yet: "+why+"; waiting until ") {
+		if len(waits) == 0 || !strings.HasPrefix(waits[0], "the health check of stage work is not true yet: "+why+"; waiting until ") {
 			t.Errorf("waits: %q", waits)
 		}
 	})

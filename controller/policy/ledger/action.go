@@ -24,6 +24,8 @@ const (
 	roughSecret = 64  // the same for the reference to a secret
 	escaped     = 6   // JSON writes one byte as at most six
 
+	// wholeStderr is the size below which a tail is the whole output. Agents keep 4 KiB, and masking secrets may shorten that.
+	wholeStderr   = 4000
 	maxStderrLine = 300 // of the line of output that an error carries
 )
 
@@ -207,7 +209,7 @@ func (l *Ledger) EndAction(n *Node, end ActionEnd, refused string) {
 	l.addResult(n, a)
 }
 
-// actionError returns the error of an action with its step, exit code and last line of standard error.
+// actionError returns the error of an action with its step, exit code and both ends of its standard error.
 func actionError(a *record.Action) *record.Error {
 	err := *cmp.Or(a.Error, &record.Error{Code: record.CodeFailed})
 	data := record.Document{"step": a.Step}
@@ -217,6 +219,9 @@ func actionError(a *record.Action) *record.Error {
 	}
 	if line := record.LastLine(a.StderrTail, maxStderrLine); line != "" {
 		data["last_stderr_line"] = line
+		if first := record.FirstLine(a.StderrTail, maxStderrLine); first != line && len(a.StderrTail) < wholeStderr {
+			data["first_stderr_line"] = first
+		}
 	}
 	err.Data = data
 	return &err

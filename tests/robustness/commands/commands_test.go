@@ -50,7 +50,7 @@ func overridden(o *operator) {
 	id := o.StartRun(record.RunRequest{Playbook: "bounce", Cluster: o.cluster, Nodes: o.nodes[:1]}).ID
 	o.AwaitRun(id, "the step is held", func(run record.Run) bool { return run.Waiting != nil && run.Waiting.Data["step"] == "bounce" })
 	o.ends(0, []string{"a backup is running", "--override unsafe_to_stop"}, "run", "get", id)
-	o.ends(1, []string{"the rule unsafe_to_stop holds it"}, "run", "resume", id, "--override-limit", "--reason", "another rule")
+	o.ends(1, []string{"the rule unsafe_to_stop blocks it"}, "run", "resume", id, "--override-limit", "--reason", "another rule")
 	o.checkStarted("prepare 1")
 	o.ok("run", "resume", id, "--override", "unsafe_to_stop", "--reason", "the backup is not needed")
 	o.AwaitState(id, record.RunDone)

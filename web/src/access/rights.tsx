@@ -10,7 +10,7 @@ const permissions: [string, string][] = [
   ['control', 'Pause, resume, cancel, retry and resolve runs'],
   ['approve', 'Approve runs that others have requested'],
   ['reject', 'Reject runs'],
-  ['write', 'Apply and delete playbooks, schedules and freezes'],
+  ['write', 'Apply playbooks; apply and delete schedules and freezes'],
   ['forget', 'Disable, enable and forget nodes'],
   ['enroll', 'Create tokens that enrol nodes'],
   ['grant', 'Create tokens, and give roles'],

@@ -691,6 +691,7 @@ export interface Node {
   present: boolean
   probe_timeout?: string
   refused?: RefusedAgent[]
+  renamed_to?: string
   replica?: string
   role?: string
   shards?: Shard[]
@@ -790,7 +791,7 @@ export interface Offer {
   latest?: boolean
   /** How many nodes it concerns; in a campaign, how many clusters. */
   nodes: number
-  /** The command with override: these rules no longer hold the run. */
+  /** The command with override: these rules no longer block the run. */
   override?: string[]
   /** The command with override_limit: the run goes on however many nodes are down. */
   override_limit?: boolean

@@ -55,7 +55,7 @@ export function NodePanel({node, again, close}: Props): JSX.Element {
             label="Shards"
             rows={node.shards}
             id={(shard) => shard.id}
-            empty="It holds none."
+            empty="It has none."
             columns={[
               {name: 'Shard', cell: (shard) => shard.id, grows: true},
               {name: 'Role', cell: (shard) => shard.role?.toLowerCase()},

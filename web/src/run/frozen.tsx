@@ -15,7 +15,7 @@ export function Frozen({run}: {run: Run}): JSX.Element {
     <>
       {holding.map(({name, spec, now}) => (
         <p key={name} class="warning">
-          Freeze {name} holds{spec.reason && ` (${spec.reason})`}. The run waits until {now?.until_ts ? <Time ts={now.until_ts} /> : 'it is deleted'}, and then goes on by itself.
+          Freeze {name} is in effect{spec.reason && ` (${spec.reason})`}. The run waits until {now?.until_ts ? <Time ts={now.until_ts} /> : 'it is deleted'}, and then goes on by itself.
         </p>
       ))}
     </>

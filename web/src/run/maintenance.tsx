@@ -3,7 +3,7 @@ import type {Run} from '../api/types'
 import {Time} from '../ui/time'
 
 const sentences: Record<string, string> = {
-  OFF: 'The run does not hold the cluster in maintenance',
+  OFF: 'The run does not keep the cluster in maintenance',
   ENTERING: 'The run is entering maintenance',
   ON: 'Maintenance is on',
   ALREADY_ON: 'Maintenance was already on before the run, so the run will not end it',

@@ -203,7 +203,7 @@ function StartDialog({plan, request, close}: {plan: Plan; request: Request; clos
       ]}
       consequence={
         plan.freeze
-          ? `The cluster is frozen${plan.freeze.reason ? ` (${plan.freeze.reason})` : ''}: the run starts anyway, and no freeze holds it later.`
+          ? `The cluster is frozen${plan.freeze.reason ? ` (${plan.freeze.reason})` : ''}: the run starts anyway, and no freeze blocks it later.`
           : plan.behind
             ? <Said text={`The run waits in the queue until run ${plan.behind} has ended.`} />
             : plan.approval

@@ -71,7 +71,7 @@ export function PlanWarnings({plan}: {plan: Plan}): JSX.Element {
     plan.freeze && `The cluster is frozen by ${plan.freeze.name}${plan.freeze.reason ? ': ' + plan.freeze.reason : ''}.`,
     plan.windows?.opens_ts && 'No window of the playbook is open now: no batch opens before the next window.',
     rules?.windows?.opens_ts && 'No window of the cluster is open now: no batch opens before the next window.',
-    rules?.guard?.holds === false && `The guard of the cluster does not hold now: ${rules.guard.error?.message}`,
+    rules?.guard?.holds === false && `The guard of the cluster is not true now: ${rules.guard.error?.message}`,
     plan.error && plan.error.message,
     ...(plan.warnings ?? []).map((one) => one.message),
     ...(plan.disabled ?? []).map((one) => `${one.node_id} is disabled${one.disabled_by ? ' by ' + one.disabled_by : ''}${one.reason ? ': ' + one.reason : ''}. The run leaves it out.`),

@@ -31,8 +31,8 @@ export function PlannedStage({stage, begun}: {stage: PlanStage; begun?: boolean}
           {stage.max_failures > 0 && `, at most ${stage.max_failures} may fail`}
         </span>
       </h3>
-      {stage.guard?.holds === false && <p class="warning">Its guard does not hold now: {stage.guard.error?.message}</p>}
-      {stage.health?.holds === false && !begun && <p class="warning">Its health check does not hold now: {stage.health.error?.message}</p>}
+      {stage.guard?.holds === false && <p class="warning">Its guard is not true now: {stage.guard.error?.message}</p>}
+      {stage.health?.holds === false && !begun && <p class="warning">Its health check is not true now: {stage.health.error?.message}</p>}
       {stage.error && <p class="warning">{stage.error.message}</p>}
       <ol class="planned-steps" aria-label={'Steps of ' + stage.name}>
         {stage.steps.map((step) => (
