@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/replicante-io/playbooks/cmd/internal/flags"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/version"
 )
@@ -39,5 +40,6 @@ Exit: 0 done, 1 error.`,
 	root.PersistentFlags().StringVar(&log.Level, "log-level", "warn", "trace, debug, info, warn or error")
 	root.PersistentFlags().StringVar(&log.Format, "log-format", "text", "text or json")
 	root.AddCommand(runCommand(&log), failoverCommand(), idleCommand(&log), fleetCommand(&log), partCommand(&log))
+	flags.AcceptDays(root)
 	return root
 }

@@ -164,6 +164,7 @@ func peerNamed(installation, name string, node bool) (transport.Peer, error) {
 func caShowCommand() *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{Use: "show [FILE…]", Short: "Show the subject, expiry and key pin of certificates",
+		Example: "  replicore ca show core-1.crt",
 		RunE: func(cmd *cobra.Command, files []string) error {
 			if len(files) == 0 {
 				files = []string{filepath.Join(dir, ca.RootCertificate), filepath.Join(dir, ca.IssuingCertificate)}

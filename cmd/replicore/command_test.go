@@ -73,3 +73,9 @@ func TestDevListensOnLoopbackOnly(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestAFlagOfTheServerNamesItsCommand(t *testing.T) {
+	if _, err, valid := run(t, "--config", "x"); err == nil || valid || !strings.Contains(err.Error(), "replicore server --config") {
+		t.Errorf("got %v, valid %v", err, valid)
+	}
+}

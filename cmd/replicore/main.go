@@ -3,13 +3,16 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
+	"github.com/replicante-io/playbooks/cmd/internal/flags"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/version"
 )
@@ -53,5 +56,13 @@ Exit: 0 done, 1 error, 2 usage.`,
 	}
 	root.SetVersionTemplate("replicore {{.Version}}\n")
 	root.AddCommand(serverCommand(hangups), devCommand(), storeCommand(), caCommand(), authCommand(), etcdCommand())
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		var unknown *pflag.NotExistError
+		if server, _, _ := root.Find([]string{"server"}); cmd == root && errors.As(err, &unknown) && server.Flag(unknown.GetSpecifiedName()) != nil {
+			return fmt.Errorf("%w; did you mean replicore server --%s?", err, unknown.GetSpecifiedName())
+		}
+		return err
+	})
+	flags.AcceptDays(root)
 	return root, entered
 }

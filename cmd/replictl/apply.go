@@ -60,7 +60,7 @@ themselves, and runs refer to them.`,
 			if prune {
 				items, err = t.prune(cmd.Context(), c, labels, items, found.InHidden())
 			}
-			return errors.Join(t.List(items, layout.List(layout.Table{Columns: "KIND\tNAME\tREVISION\tVERSION\tRESULT"}, items, func(a *applied) []string {
+			return errors.Join(t.List(items, layout.List(layout.Table{Columns: "KIND\tNAME\tREVISION\tVERSION\tRESULT", Name: "NAME"}, items, func(a *applied) []string {
 				revision := "-"
 				if !a.Deleted {
 					revision = strconv.FormatInt(a.Revision, 10)
@@ -136,7 +136,7 @@ func (t *tool) validate() *cobra.Command {
 				return err
 			}
 			t.warnOf(items)
-			return t.List(items, layout.List(layout.Table{Columns: "KIND\tNAME\tVERSION\tRESULT"}, items, func(a *client.Applied) []string {
+			return t.List(items, layout.List(layout.Table{Columns: "KIND\tNAME\tVERSION\tRESULT", Name: "NAME"}, items, func(a *client.Applied) []string {
 				return []string{a.Kind, a.Name, layout.Dash(a.Version), "valid"}
 			}))
 		}}

@@ -12,12 +12,19 @@ import (
 
 func (t *tool) audit() *cobra.Command {
 	var filter client.AuditFilter
-	var run string
-	var since time.Duration
+	var run, since string
 	cmd := &cobra.Command{Use: "audit", Short: "List the audit: who requested what, newest first", Args: usage.Needs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if filter.Limit < 0 {
 				return errNegativeLimit
+			}
+			var period client.RunFilter
+			now := time.Now()
+			if err := setPeriod(&period, since, "", now); err != nil {
+				return err
+			}
+			if !period.Since.Equal(now) { // --since 0 lists all
+				filter.Since = period.Since
 			}
 			c, err := t.conn.Client()
 			if err != nil {
@@ -27,9 +34,6 @@ func (t *tool) audit() *cobra.Command {
 				if filter.RunID, err = t.find.RunID(cmd.Context(), c, run); err != nil {
 					return err
 				}
-			}
-			if since > 0 {
-				filter.Since = time.Now().Add(-since)
 			}
 			if cmd.Flags().Changed("cluster") { // the cluster of a context would hide most refusals, which name no cluster
 				filter.Cluster = t.settings.Cluster
@@ -49,7 +53,7 @@ func (t *tool) audit() *cobra.Command {
 	flags.StringVar(&filter.Caller, "caller", "", "only requests of this `caller`, or on behalf of this user")
 	flags.StringVar(&filter.Operation, "operation", "", "only this `operation`, such as start-run")
 	flags.StringVar(&filter.Result, "result", "", "only requests with this `result`: done, rejected or denied")
-	flags.DurationVar(&since, "since", 0, "only the last `duration`, such as 24h")
+	flags.StringVar(&since, "since", "", "only requests at this `time` or later: 7d, 12h, today or 2026-12-24")
 	flags.IntVar(&filter.Limit, "limit", 100, "the maximum `number` of entries to list; 0 lists all, as -o json and -o yaml do")
 	return t.complete.Args(cmd)
 }

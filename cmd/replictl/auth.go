@@ -127,8 +127,6 @@ func (t *tool) bindings() *cobra.Command {
 func (t *tool) bind() *cobra.Command {
 	var binding record.Binding
 	cmd := &cobra.Command{Use: "bind ROLE", Short: "Give a role to a user, a group or all tokens with a name", Args: usage.Needs("ROLE"),
-		Example: `  replictl auth bind operator --user alice --clusters 'orders-*'
-  replictl auth bind viewer --token dashboard`,
 		RunE: t.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			binding.Role = record.Role(args[0])
 			made, err := c.Bind(ctx, binding)

@@ -39,7 +39,7 @@ func (t *tool) contextList() *cobra.Command {
 			for _, name := range slices.Sorted(maps.Keys(file.Contexts)) {
 				items = append(items, item{Name: name, Current: name == t.settings.ContextName, Context: file.Contexts[name]})
 			}
-			return t.List(items, layout.List(layout.Table{Columns: "CURRENT\tNAME\tSERVER\tCLUSTER"}, items, func(c *item) []string {
+			return t.List(items, layout.List(layout.Table{Columns: "CURRENT\tNAME\tSERVER\tCLUSTER", Name: "NAME"}, items, func(c *item) []string {
 				mark := ""
 				if c.Current {
 					mark = "*"

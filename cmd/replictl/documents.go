@@ -78,13 +78,16 @@ func (k *kind[Item, Document]) deleteCommand(t *tool) *cobra.Command {
 func (t *tool) playbook() *cobra.Command {
 	var revision int64
 	var builtin bool
+	var stored int
 	k := kind[record.Playbook, record.Playbook]{name: "playbook", names: lookup.Playbooks,
 		listHelp: "List the stored playbooks and campaigns, or the built-in ones", table: render.Playbooks,
 		list: func(c *client.Client, ctx context.Context) ([]record.Playbook, error) {
 			if builtin {
 				return c.BuiltinPlaybooks(ctx)
 			}
-			return c.Playbooks(ctx)
+			items, err := c.Playbooks(ctx)
+			stored = len(items)
+			return items, err
 		},
 		getHelp: "Show a playbook as it was applied", getDetails: "The output can be applied again, except with -o json.",
 		get: func(c *client.Client, ctx context.Context, name string) (record.Playbook, error) {
@@ -93,6 +96,11 @@ func (t *tool) playbook() *cobra.Command {
 		manifest: (*record.Playbook).Manifest, source: func(p *record.Playbook) string { return p.Text },
 	}
 	list, get := k.listCommand(t), k.getCommand(t)
+	list.PostRun = func(*cobra.Command, []string) {
+		if !builtin && t.ForPeople() && !t.OnlyNames() && (stored == 0 || t.Draws) {
+			t.Suggest(render.Suggest("see the built-in playbooks", "playbook list --builtin"))
+		}
+	}
 	list.Flags().BoolVar(&builtin, "builtin", false, "list the built-in playbooks instead, such as builtin.restart")
 	get.Flags().Int64Var(&revision, "revision", 0, "the revision; 0 is the latest")
 	return group("playbook", "Show stored playbooks and campaigns", list, get, t.playbookRevisions(), t.playbookStats())
@@ -161,22 +169,43 @@ func (t *tool) freeze() *cobra.Command {
 		getHelp: "Show a freeze", get: (*client.Client).Freeze, show: render.Freeze, manifest: (*record.Freeze).Manifest,
 		deleteHelp: "Delete a freeze: runs may start again", delete: (*client.Client).DeleteFreeze,
 	}
-	return group("freeze", "Show and delete freezes", k.listCommand(t), k.getCommand(t), k.deleteCommand(t))
+	return group("freeze", "Create, show and delete freezes", freezeCreate(t), k.listCommand(t), k.getCommand(t), k.deleteCommand(t))
 }
 
 func (t *tool) cluster() *cobra.Command {
 	var selector []string
+	var yes bool
 	k := kind[client.Cluster, record.Cluster]{name: "cluster", names: lookup.Clusters,
 		listHelp: "List the clusters", table: clusterTable,
 		list: func(c *client.Client, ctx context.Context) ([]client.Cluster, error) {
 			return c.SelectClusters(ctx, strings.Join(selector, ","))
 		},
 		getHelp: "Show the document of a cluster: its labels and rules", get: (*client.Client).ClusterDocument, show: render.Cluster, manifest: (*record.Cluster).Manifest,
-		deleteHelp: "Delete the document of a cluster, with its labels and rules; its nodes stay", delete: (*client.Client).DeleteCluster, deleted: "the document of cluster",
+		deleteHelp: "Delete the document of a cluster, with its labels and rules; its nodes stay", deleted: "the document of cluster",
+		delete: func(c *client.Client, ctx context.Context, name string) error {
+			if err := confirmClusterDelete(ctx, t, c, name, yes); err != nil {
+				return err
+			}
+			return c.DeleteCluster(ctx, name)
+		},
 	}
-	list := k.listCommand(t)
+	list, remove := k.listCommand(t), k.deleteCommand(t)
+	yesFlag(remove, &yes)
 	list.Flags().StringArrayVarP(&selector, "selector", "l", nil, "only clusters with these `labels`, such as engine=redis,env!=staging; repeatable")
-	return group("cluster", "Show clusters, and delete their documents", list, k.getCommand(t), k.deleteCommand(t))
+	return group("cluster", "Show clusters, and delete their documents", list, k.getCommand(t), remove)
+}
+
+// confirmClusterDelete says what deleting the document of a cluster changes and leaves. On a terminal, it asks unless yes is true.
+func confirmClusterDelete(ctx context.Context, t *tool, c *client.Client, name string, yes bool) error {
+	if consequence, err := c.IfClusterDeleted(ctx, name); err == nil {
+		t.NoteWrapped("without the document of cluster " + name + ", " + consequence)
+	} else if _, err := c.ClusterDocument(ctx, name); err != nil && t.Asks && !yes { // a replica of an earlier version cannot say it
+		return err
+	}
+	if !t.Asks || yes {
+		return nil
+	}
+	return t.Ask(ctx, "Delete the document? [y/N] ", "nothing was deleted")
 }
 
 // clusterTable has columns for labels and descriptions only if a cluster has a document.

@@ -34,6 +34,7 @@ cluster and node; role, status and attributes are there for relabelling, as __me
 			if err != nil {
 				return err
 			}
+			nodes = slices.DeleteFunc(nodes, func(n record.Node) bool { return n.Disabled })
 			if format == "prometheus" {
 				return t.Print(inventory.Prometheus(nodes, port))
 			}
@@ -43,11 +44,12 @@ cluster and node; role, status and attributes are there for relabelling, as __me
 	flags.StringP("cluster", "c", "", "only the nodes of this `cluster`")
 	flags.StringVar(&format, "for", "ansible", "ansible or prometheus")
 	flags.IntVar(&port, "port", 0, "the `port` of the targets for Prometheus")
+	allClustersFlag(cmd)
 	t.complete.Cluster(cmd)
 	return cmd
 }
 
-// knownNodes returns the nodes of a cluster, or of all clusters if it is empty. It leaves out disabled nodes.
+// knownNodes returns the nodes of a cluster, or of all clusters if it is empty.
 func (t *tool) knownNodes(ctx context.Context, cluster string) ([]record.Node, error) {
 	c, err := t.conn.Client()
 	if err != nil {
@@ -61,17 +63,19 @@ func (t *tool) knownNodes(ctx context.Context, cluster string) ([]record.Node, e
 			return nil, err
 		}
 		for _, cluster := range clusters {
-			names = append(names, cluster.ClusterID)
+			if cluster.Nodes > 0 { // it may have only a document
+				names = append(names, cluster.ClusterID)
+			}
 		}
 	}
-	var all []record.Node
+	all := []record.Node{}
 	for _, name := range names {
 		nodes, err := c.Nodes(ctx, name)
 		if err != nil {
 			return nil, err
 		}
 		slices.SortFunc(nodes, func(a, b record.Node) int { return record.CompareIDs(a.NodeID, b.NodeID) })
-		all = append(all, slices.DeleteFunc(nodes, func(n record.Node) bool { return n.Disabled })...)
+		all = append(all, nodes...)
 	}
 	return all, nil
 }

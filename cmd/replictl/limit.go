@@ -9,9 +9,9 @@ import (
 // errNegativeLimit rejects a --limit below 0.
 var errNegativeLimit = exit.Usagef("--limit cannot be negative; 0 lists all")
 
-// limitOf returns how many items a list shows; 0 is all. JSON and YAML have no default limit: a program would take a part for the whole.
+// limitOf returns how many items a list shows; 0 is all. JSON, YAML and names have no default limit: a program would take a part for the whole.
 func (t *tool) limitOf(cmd *cobra.Command, limit int) int {
-	if !t.ForPeople() && !cmd.Flags().Changed("limit") {
+	if (!t.ForPeople() || t.OnlyNames()) && !cmd.Flags().Changed("limit") {
 		return 0
 	}
 	return limit

@@ -27,7 +27,7 @@ func TestAnUnknownCommandIsFollowedByTheOneThatWasMeant(t *testing.T) {
 		"nodes list":        "node",
 		"tokens":            "auth token",
 		"LOGS":              "run logs",
-		"create":            "apply or auth token create",
+		"create":            "apply, freeze create or auth token create",
 		"run stop":          "cancel or pause",
 		"run status":        "get",
 		"node describe":     "get",

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,7 +13,6 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
-	"github.com/replicante-io/playbooks/record"
 )
 
 func (t *tool) node() *cobra.Command {
@@ -33,19 +31,22 @@ func (t *tool) clientOfCluster(ctx context.Context) (c *client.Client, cluster s
 }
 
 func (t *tool) nodeList() *cobra.Command {
-	return &cobra.Command{Use: "list [--cluster C]", Short: "List the nodes of a cluster", Args: usage.Needs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, cluster, err := t.clientOfCluster(cmd.Context())
+	cmd := &cobra.Command{Use: "list [--cluster C]", Short: "List the nodes of a cluster", Args: usage.Needs(),
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			cluster := ""
+			if !t.settings.AllClusters {
+				if cluster, err = t.find.ClusterFor(cmd.Context(), ""); err != nil {
+					return err
+				}
+			}
+			items, err := t.knownNodes(cmd.Context(), cluster)
 			if err != nil {
 				return err
 			}
-			items, err := c.Nodes(cmd.Context(), cluster)
-			if err != nil {
-				return err
-			}
-			slices.SortFunc(items, func(a, b record.Node) int { return record.CompareIDs(a.NodeID, b.NodeID) })
-			return t.List(items, render.Nodes(items))
+			return t.List(items, render.Nodes(items, t.settings.AllClusters))
 		}}
+	allClustersFlag(cmd)
+	return cmd
 }
 
 func (t *tool) nodeGet() *cobra.Command {
@@ -67,7 +68,7 @@ func (t *tool) nodeGet() *cobra.Command {
 func (t *tool) nodeForget() *cobra.Command {
 	cmd := &cobra.Command{Use: "forget NODE [--cluster C]", Short: "Forget a node that is gone for good", Args: usage.Needs("NODE"),
 		Long: `Forget a node that is gone for good. Its actions no longer count as running, in open and in finished runs: make sure that
-its machine is off. Its copies no longer count as missing. A node with a live key cannot be forgotten.
+its machine is off. Its copies no longer count as missing. A node whose agent is present cannot be forgotten.
 
 A forgotten node is disabled. It comes back when it enrols again, or after replictl node enable.`,
 		RunE: func(cmd *cobra.Command, args []string) error {

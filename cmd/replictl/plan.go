@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -14,17 +15,28 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 func (t *tool) plan() *cobra.Command {
 	var flags startFlags
-	cmd := &cobra.Command{Use: "plan PLAYBOOK [--cluster C]", Short: "Show what a run would do, without starting it", Args: usage.Needs("PLAYBOOK"),
+	cmd := &cobra.Command{Use: "plan [PLAYBOOK] [--cluster C]", Short: "Show what a run would do, without starting it",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if flags.file != "" {
+				return usage.Needs("[PLAYBOOK]")(cmd, args)
+			}
+			return usage.Needs("PLAYBOOK")(cmd, args)
+		},
 		Long: `Show what a run of a playbook on a cluster would do: its stages, its batches of nodes in order, the arguments, and the
 waits between them. The plan assumes that nothing fails and that the nodes stay as they are. Nothing is started or stored.
 
 PLAYBOOK may be a campaign. It is for all clusters, unless --cluster gives a pattern or --node names some. The cluster of
-a context or of RCTL_CLUSTER does not narrow it.`,
-		RunE: func(cmd *cobra.Command, args []string) error { return t.showPlan(cmd.Context(), args[0], flags) }}
+a context or of RCTL_CLUSTER does not narrow it.
+
+With --file, PLAYBOOK is needed only if the file has several.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return t.showPlan(cmd.Context(), strings.Join(args, ""), flags)
+		}}
 	f := cmd.Flags()
 	f.StringP("cluster", "c", "", "the `cluster` to plan for")
 	f.StringArrayVarP(&flags.params, "param", "p", nil, "a param as `name=value`, lists and maps as YAML or JSON; repeatable")
@@ -40,7 +52,7 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 	var cluster string
 	var err error
 	if flags.file != "" {
-		draft, cluster, err = t.readDraft(ctx, name, flags)
+		draft, name, cluster, err = t.readDraft(ctx, name, flags)
 	} else {
 		cluster, err = t.find.ClusterFor(ctx, name)
 	}
@@ -71,29 +83,49 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 	return t.Show(plan, render.Plan(&plan, t.Width(render.PlainWidth)))
 }
 
-// readDraft reads the file of plan --file, and returns it with the cluster to plan for. The file says whether name is a campaign.
-func (t *tool) readDraft(ctx context.Context, name string, flags startFlags) (draft client.File, cluster string, err error) {
+// readDraft reads the file of plan --file. It returns the file, the name of the playbook or campaign in it, and the cluster to plan for.
+func (t *tool) readDraft(ctx context.Context, given string, flags startFlags) (draft client.File, name, cluster string, err error) {
 	if flags.revision != 0 {
-		return draft, "", exit.Usagef("--file and --revision cannot be given together: plan a file, or a stored revision")
+		return draft, "", "", exit.Usagef("--file and --revision cannot be given together: plan a file, or a stored revision")
 	}
 	found, err := files.Read(t.Console, files.Sources{}, []string{flags.file})
 	if err != nil {
-		return draft, "", err
+		return draft, "", "", err
 	}
 	if len(found.Files) > 1 {
-		return draft, "", exit.Usagef("--file must be one file, and %s has %d", flags.file, len(found.Files))
+		return draft, "", "", exit.Usagef("--file must be one file, and %s has %d", flags.file, len(found.Files))
 	}
-	draft = found.Files[0]
-	parsed, err := playbook.Parse(draft.Name, draft.Data)
-	isCampaign := slices.ContainsFunc(parsed, func(p *playbook.Playbook) bool { return p.Name == name && p.Spec.IsCampaign() })
-	if (isCampaign || err != nil) && !t.settings.ClusterGiven { // the server reports any problems, and may know newer keys
-		if isCampaign {
-			return draft, record.AllClusters, nil
+	draft, name = found.Files[0], given
+	parsed, unread := playbook.Parse(draft.Name, draft.Data)
+	if name == "" {
+		if name, err = onlyPlaybook(draft); err != nil {
+			return draft, "", "", err
 		}
-		return draft, t.settings.Cluster, nil
+	}
+	isCampaign := slices.ContainsFunc(parsed, func(p *playbook.Playbook) bool { return p.Name == name && p.Spec.IsCampaign() })
+	switch {
+	case isCampaign && !t.settings.ClusterGiven:
+		return draft, name, record.AllClusters, nil
+	case unread != nil: // the server reports any problems, and may know newer keys
+		return draft, name, t.settings.Cluster, nil
 	}
 	cluster, err = t.find.ClusterFor(ctx, "")
-	return draft, cluster, err
+	return draft, name, cluster, err
+}
+
+// onlyPlaybook returns the name of the only playbook or campaign in a file.
+func onlyPlaybook(draft client.File) (string, error) {
+	names := playbook.PlaybookNames(draft.Data)
+	switch {
+	case len(names) == 1:
+		return names[0], nil
+	case len(names) > 1:
+		return "", exit.Usagef("PLAYBOOK is missing: %s has %s; name one of them", draft.Name, text.List(names))
+	}
+	if _, _, err := files.Validate([]client.File{draft}); err != nil {
+		return "", err
+	}
+	return "", exit.Usagef("%s has no playbook or campaign", draft.Name)
 }
 
 func (t *tool) runPlan() *cobra.Command {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/internal/flags"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/complete"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/connection"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
@@ -100,15 +101,24 @@ Exit codes:
 	}
 	root.SetVersionTemplate("replictl {{.Version}}\n")
 	root.SetFlagErrorFunc(usage.WrongFlag)
-	flags := root.PersistentFlags()
-	flags.StringSliceP("server", "s", []string{"http://127.0.0.1:16016"}, "`URL`s of the control plane's replicas, separated by commas")
-	flags.String("ca-file", "", "the `file` with the root certificates that verify the servers (default: those of the system)")
-	flags.String("context", "", "the `name` of the context to use")
-	flags.String("config", "", "the `file` with contexts (default: replictl/config.yaml in the user's configuration directory)")
-	flags.StringP("output", "o", "table", "table, json or yaml")
-	flags.String("log-level", "warn", "trace, debug, info, warn, error or off")
-	flags.String("log-format", "text", "text or json")
-	root.AddCommand(t.apply(), t.validate(), t.schema(), t.playbook(), t.schedule(), t.freeze(), t.plan(), t.run(), t.cluster(), t.node(), t.inventory(), t.leader(), t.replica(), t.page(), t.login(), t.logout(), t.auth(), t.audit(), t.notify(), t.contexts(), t.versionCommand())
+	f := root.PersistentFlags()
+	f.StringSliceP("server", "s", []string{"http://127.0.0.1:16016"}, "`URL`s of the control plane's replicas, separated by commas")
+	f.String("ca-file", "", "the `file` with the root certificates that verify the servers (default: those of the system)")
+	f.String("context", "", "the `name` of the context to use")
+	f.String("config", "", "the `file` with contexts (default: replictl/config.yaml in the user's configuration directory)")
+	f.StringP("output", "o", "table", "table, wide (all columns), name (of lists and runs), json or yaml")
+	f.BoolVar(&t.NoHeaders, "no-headers", false, "print lists without their headers")
+	f.String("log-level", "warn", "trace, debug, info, warn, error or off")
+	f.String("log-format", "text", "text or json")
+	addGroup(root, "Run playbooks", t.plan(), t.run(), t.schedule(), t.freeze())
+	addGroup(root, "Write playbooks and other documents", t.apply(), t.validate(), t.playbook(), t.schema())
+	addGroup(root, "Look after the fleet", t.node(), t.cluster(), t.inventory(), t.page())
+	addGroup(root, "Look after the control plane", t.replica(), t.leader(), t.notify())
+	addGroup(root, "Log in and give access", t.login(), t.logout(), t.contexts(), t.auth(), t.audit())
+	root.AddCommand(t.versionCommand())
+	commandsFirst(root)
+	addExamples(root)
+	flags.AcceptDays(root)
 	t.complete.Flags(root)
 	return root
 }
@@ -130,6 +140,16 @@ func (t *tool) versionCommand() *cobra.Command {
 		}}
 }
 
+// yesFlag adds the flag of every command that asks a question.
+func yesFlag(cmd *cobra.Command, yes *bool) {
+	cmd.Flags().BoolVarP(yes, "yes", "y", false, "do not ask")
+}
+
+// allClustersFlag adds the flag of every command that otherwise takes the cluster of the settings. The package settings reads it.
+func allClustersFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolP("all-clusters", "A", false, "for all clusters")
+}
+
 // calling returns the RunE of a command that first needs a client.
 func (t *tool) calling(run func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
@@ -148,6 +168,6 @@ func listing[T any](t *tool, read func(*client.Client, context.Context) ([]T, er
 		if err != nil {
 			return err
 		}
-		return t.List(items, func(width int) string { return table(items)(width) })
+		return t.List(items, func(style layout.Style) string { return table(items)(style) })
 	})
 }

@@ -77,6 +77,10 @@ func (t *tool) showRun(ctx context.Context, c *client.Client, runID string) erro
 		return err
 	}
 	if t.ForPeople() {
+		if err := watch.ReadWork(ctx, c, &shown); err != nil {
+			return err
+		}
+		watch.ReadFacts(ctx, c, &shown)
 		created, err := c.Created(ctx, runID)
 		if err != nil {
 			return err

@@ -34,8 +34,8 @@ func (t *tool) runResume() *cobra.Command {
 	cmd := &cobra.Command{Use: "resume RUN", Short: "Continue a paused run, or one that waits because nodes are down", Args: usage.Needs("RUN"),
 		Long: `Continue a paused run.
 
-With --override, the rules that it names no longer hold the run. --override-limit lifts limit, copies, guard and window
-together. Both also work on a run that such a rule holds, and that is not paused.`,
+With --override, the rules that it names no longer block the run. --override-limit lifts limit, copies, guard and window
+together. Both also work on a run that such a rule blocks, and that is not paused.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkOverride(command.OverrideLimit, command.Override, command.Reason); err != nil {
 				return err
@@ -99,7 +99,7 @@ func (t *tool) approvalCommand(verb record.Verb, short, long string) *cobra.Comm
 	command, yes := record.Command{Verb: verb}, false
 	cmd := &cobra.Command{Use: string(verb) + " RUN", Short: short, Long: long, Args: usage.Needs("RUN"),
 		RunE: func(cmd *cobra.Command, args []string) error { return t.decide(cmd.Context(), args[0], command, yes) }}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask, even without --stage")
+	yesFlag(cmd, &yes)
 	cmd.Flags().StringVar(&command.Stage, "stage", "", "the `stage` that waits for its approval")
 	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
 	return t.complete.Args(cmd, lookup.Runs)
@@ -161,7 +161,7 @@ func (t *tool) send(ctx context.Context, c *client.Client, runID string, command
 	}
 	shown := render.Commanded(&run)
 	if command.Verb == record.VerbCancel || command.Verb == record.VerbReject {
-		shown += render.NotUndone(&run)
+		shown += render.NotUndone(&run) + render.Suggestions(t.Width(render.MaxSuggestion), render.AfterCancel(&run)...)
 	}
 	return t.Show(run, shown)
 }

@@ -57,6 +57,7 @@ func (t *tool) runList() *cobra.Command {
 			return t.List(items, render.Runs(items, searched))
 		}}
 	cmd.Flags().StringP("cluster", "c", "", "only runs on this `cluster`")
+	allClustersFlag(cmd)
 	cmd.Flags().StringVar(&filter.Playbook, "playbook", "", "only runs of this `playbook`")
 	cmd.Flags().StringSliceVar(&filter.States, "state", nil, "only runs in these `states`, separated by commas")
 	cmd.Flags().BoolVar(&filter.Children, "children", false, "also list the runs that campaigns have started; a cluster implies it")

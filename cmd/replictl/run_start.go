@@ -56,7 +56,7 @@ a context or of RCTL_CLUSTER does not narrow it.`,
 	overrideFlags(cmd, &flags.pastLimit, &flags.pastRules)
 	f.Int64Var(&flags.revision, "revision", 0, "the revision of the playbook; 0 is the latest")
 	f.StringVar(&flags.at, "at", "", "start it at this `time`, such as 03:00, '2026-12-29 03:00' or +2h")
-	f.BoolVarP(&flags.yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &flags.yes)
 	f.BoolVarP(&flags.wait, "wait", "w", false, "wait until the run ends")
 	f.DurationVar(&flags.waitTimeout, "wait-timeout", 0, "how long to wait, such as 10m; then the run continues (exit code 6)")
 	return t.complete.Args(cmd, lookup.Playbooks)
@@ -202,14 +202,14 @@ func readAt(flags startFlags, now time.Time) (time.Time, error) {
 		{flags.wait || flags.waitTimeout != 0, "--wait", "replictl schedule get shows what has become of it"},
 		{flags.override, "--override-freeze", "choose a time at which the cluster is not frozen"},
 		{flags.pastLimit, "--override-limit", "it is for what is down now"},
-		{len(flags.pastRules) > 0, "--override", "it is for what holds a run now"},
+		{len(flags.pastRules) > 0, "--override", "it is for what blocks a run now"},
 		{flags.ifBusy == "fail", "--if-busy fail", "without it, the run starts within an hour or not at all"},
 	} {
 		if other.given {
 			return time.Time{}, exit.Usagef("--at cannot be given together with %s: %s", other.name, other.why)
 		}
 	}
-	at, err := usage.ParseAt(flags.at, now)
+	at, err := usage.ParseAt("--at", flags.at, now)
 	if err != nil {
 		return at, err
 	}

@@ -91,6 +91,12 @@ func (p *Plane) Nodes(cluster string, names ...string) {
 		nodes[i] = record.Node{ClusterID: cluster, NodeID: name, AgentURL: "http://" + name, Present: true,
 			Status: record.StatusHealthy, ObservedTS: &now}
 	}
+	p.Know(nodes...)
+}
+
+// Know stores nodes as they are given.
+func (p *Plane) Know(nodes ...record.Node) {
+	p.t.Helper()
 	p.must(p.SaveNodes(context.Background(), p.term, nodes))
 }
 

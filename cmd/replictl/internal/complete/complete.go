@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/settings"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -46,7 +47,7 @@ var fileFlags = []string{"ca-file", "config", "file", "token-file"}
 
 // Flags sets up completion for the flags of cmd and of all commands below it. Only fileFlags complete the names of files.
 func (c *Completer) Flags(cmd *cobra.Command) {
-	values := map[string][]string{"output": {"table", "json", "yaml"}, "log-format": {"text", "json"}, "if-busy": {"queue", "fail"},
+	values := map[string][]string{"output": settings.Formats, "log-format": {"text", "json"}, "if-busy": {"queue", "fail"},
 		"log-level": {"trace", "debug", "info", "warn", "error", "off"}, "state": stateNames(cmd),
 		"for":    {"ansible", "prometheus"},
 		"result": {string(record.AuditDone), string(record.AuditRejected), string(record.AuditDenied)}}

@@ -30,9 +30,10 @@ type Terminal struct {
 // Console is the terminal of one invocation. Results go to Out, in the chosen format. Notes go to Err.
 type Console struct {
 	Terminal
-	Format  string // table, json or yaml
-	results *output
-	warned  []string // the warnings that have been shown
+	Format    string // one of settings.Formats
+	NoHeaders bool
+	results   *output
+	warned    []string // the warnings that have been shown
 }
 
 // New returns a console on a terminal. The caller sets its Format before it prints a result.
@@ -63,7 +64,10 @@ func (o *output) Write(data []byte) (int, error) {
 func (c *Console) OutputError() error { return c.results.err }
 
 // ForPeople reports whether results are printed as text, and not as JSON or YAML.
-func (c *Console) ForPeople() bool { return c.Format == "table" }
+func (c *Console) ForPeople() bool { return c.Format != "json" && c.Format != "yaml" }
+
+// OnlyNames reports whether lists and runs are printed as their names.
+func (c *Console) OnlyNames() bool { return c.Format == "name" }
 
 // Width returns the columns of Out. It returns otherwise if Out is not a terminal.
 func (c *Console) Width(otherwise int) int {
@@ -87,7 +91,7 @@ func (c *Console) List(items any, listing layout.Listing) error {
 	if !c.ForPeople() {
 		return c.Print(items)
 	}
-	_, err := io.WriteString(c.Out, listing(c.Width(0)))
+	_, err := io.WriteString(c.Out, listing(layout.Style{Width: c.Width(0), Wide: c.Format == "wide", Names: c.OnlyNames(), NoHeaders: c.NoHeaders}))
 	return err
 }
 
@@ -95,6 +99,9 @@ func (c *Console) List(items any, listing layout.Listing) error {
 func (c *Console) Show(item any, text string) error {
 	if !c.ForPeople() {
 		return c.Print(item)
+	}
+	if run, isRun := item.(record.Run); isRun && c.OnlyNames() {
+		text = run.ID + "\n"
 	}
 	_, err := io.WriteString(c.Out, layout.EscapedLines(text))
 	return err

@@ -18,10 +18,22 @@ type Table struct {
 	Text string
 	// Spare names the columns that may be left out, the least important first.
 	Spare []string
+	// Wide names the columns that only -o wide shows.
+	Wide []string
+	// Name is the column that -o name shows, if that is not the first.
+	Name string
+}
+
+// Style is how a list is drawn.
+type Style struct {
+	Width     int  // the most columns of text; 0 is unlimited
+	Wide      bool // all columns, in any width
+	Names     bool // only the names of the items
+	NoHeaders bool
 }
 
 const (
-	// minRunID is the shortest prefix of a run's id that is shown. It holds the time of creation in milliseconds.
+	// minRunID is the shortest prefix of a run's id that is shown. It has the time of creation in milliseconds.
 	minRunID = len("01a298c5-56ab")
 	// minColumn is the smallest width to which a column is cut.
 	minColumn = 8
@@ -145,18 +157,46 @@ func cutWidest(lines [][]string, excess int) {
 	}
 }
 
-// Listing draws a table in at most width columns, or in any width if that is 0.
-type Listing func(width int) string
+// Listing draws a table.
+type Listing func(Style) string
 
 // List returns the listing of a table that has a row for each item.
 func List[T any](t Table, items []T, row func(*T) []string) Listing {
-	return func(width int) string {
+	return func(style Style) string {
 		cells := make([][]string, len(items))
 		for i := range items {
 			cells[i] = row(&items[i])
 		}
-		return t.Fitted(cells, width)
+		return t.styled(cells, style)
 	}
+}
+
+func (t Table) styled(cells [][]string, style Style) string {
+	names := strings.Split(t.Columns, "\t")
+	switch {
+	case style.Names:
+		at := max(slices.Index(names, t.Name), 0)
+		for i := range cells {
+			cells[i] = cells[i][at : at+1]
+		}
+		return Rows(cells)
+	case style.Wide:
+		style.Width = 0
+	default:
+		for _, column := range t.Wide {
+			at := slices.Index(names, column)
+			names = slices.Delete(names, at, at+1)
+			for i := range cells {
+				cells[i] = slices.Delete(cells[i], at, at+1)
+			}
+		}
+		t.Columns = strings.Join(names, "\t")
+	}
+	text := t.Fitted(cells, style.Width)
+	if style.NoHeaders {
+		_, text, _ = strings.Cut(text, "\n")
+	}
+	return text
 }
 
 // Rows aligns cells in columns, by their width on a terminal. Cells may contain any text: it escapes them in place.

@@ -12,10 +12,11 @@ import (
 
 // Audit lists entries of the audit.
 func Audit(items []record.AuditEntry) layout.Listing {
-	as := layout.Table{Columns: "TIME\tCALLER\tADDRESS\tOPERATION\tTARGET\tRESULT", Text: "TARGET", Spare: []string{"ADDRESS"}}
+	as := layout.Table{Columns: "TIME\tCALLER\tADDRESS\tOPERATION\tTARGET\tRESULT\tID", Text: "TARGET", Spare: []string{"ADDRESS"},
+		Wide: []string{"ID"}, Name: "ID"}
 	return layout.List(as, items, func(e *record.AuditEntry) []string {
 		return []string{layout.When(&e.TS), Caller(&e.Caller), layout.Dash(e.Caller.Address), e.Operation, layout.Dash(targetText(&e.Target)),
-			strings.TrimSpace(string(e.Result) + " " + e.Code)}
+			strings.TrimSpace(string(e.Result) + " " + e.Code), e.ID}
 	})
 }
 
@@ -61,10 +62,10 @@ func Caller(caller *record.Caller) string {
 	return caller.Actor()
 }
 
-// targetText says what a request was about: "run 0197… node redis-1".
+// targetText says what a request was about: "run 0197… node redis-1 playbook restart of cluster orders".
 func targetText(target *record.AuditTarget) string {
 	var parts []string
-	for _, part := range [][2]string{{"run", target.RunID}, {"stage", target.Stage}, {"node", target.Node}} {
+	for _, part := range [][2]string{{"run", target.RunID}, {"stage", target.Stage}, {"node", target.Node}, {"playbook", target.Playbook}} {
 		if part[1] != "" {
 			parts = append(parts, part[0]+" "+part[1])
 		}
@@ -72,7 +73,7 @@ func targetText(target *record.AuditTarget) string {
 	if len(target.Objects) > 0 {
 		parts = append(parts, text.List(target.Objects))
 	}
-	if target.RunID == "" && target.Cluster != "" && !slices.Contains(target.Objects, "cluster/"+target.Cluster) {
+	if target.Cluster != "" && !slices.Contains(target.Objects, "cluster/"+target.Cluster) {
 		parts = append(parts, "of cluster "+target.Cluster)
 	}
 	return strings.Join(parts, " ")

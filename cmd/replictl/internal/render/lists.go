@@ -12,15 +12,18 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// Runs lists runs. If they were searched, it adds the columns that may have matched.
+// Runs lists runs. If they were searched, it keeps the columns that may have matched.
 func Runs(items []record.Run, searched bool) layout.Listing {
 	as := layout.Table{Columns: "RUN\tPLAYBOOK\tREV\tCLUSTER\tSTATE\tNODES\tCREATED\tENDED", Runs: true, Spare: []string{"ENDED", "REV", "CREATED"}}
 	family := slices.ContainsFunc(items, func(r record.Run) bool { return r.Campaign != nil || r.Parent != nil })
 	if family {
 		as.Columns, as.Text = as.Columns+"\tCAMPAIGN", "CAMPAIGN"
 	}
-	if searched { // show what has matched
-		as.Columns, as.Text = as.Columns+"\tBY\tREASON", "REASON"
+	as.Columns += "\tBY\tREASON"
+	if searched {
+		as.Text = "REASON"
+	} else {
+		as.Spare, as.Wide = append(as.Spare, "BY"), []string{"REASON"}
 	}
 	return layout.List(as, items, func(r *record.Run) []string {
 		row := []string{r.ID, r.Playbook.Name, strconv.FormatInt(r.Playbook.Revision, 10), r.Cluster, string(r.State),
@@ -28,10 +31,7 @@ func Runs(items []record.Run, searched bool) layout.Listing {
 		if family {
 			row = append(row, familyText(r))
 		}
-		if searched {
-			row = append(row, layout.Dash(r.RequestedBy), layout.Dash(layout.OneLine(r.Reason)))
-		}
-		return row
+		return append(row, layout.Dash(r.RequestedBy), layout.Dash(layout.OneLine(r.Reason)))
 	})
 }
 
@@ -115,7 +115,7 @@ func nodeStepsText(r *record.NodeRun) string {
 
 // Deliveries lists the runs whose events have not reached a hook.
 func Deliveries(items []record.Delivery) layout.Listing {
-	as := layout.Table{Columns: "HOOK\tRUN\tCLUSTER\tPLAYBOOK\tEVENTS\tSTATE\tSINCE\tTRIES\tREASON", Text: "REASON",
+	as := layout.Table{Columns: "HOOK\tRUN\tCLUSTER\tPLAYBOOK\tEVENTS\tSTATE\tSINCE\tTRIES\tREASON", Text: "REASON", Name: "RUN",
 		Spare: []string{"EVENTS", "TRIES", "PLAYBOOK"}}
 	return layout.List(as, items, func(d *record.Delivery) []string {
 		row := []string{d.Hook, d.RunID, d.Cluster, d.Playbook}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -28,7 +29,7 @@ func TestLogsNodesAndThePictureShowDigests(t *testing.T) {
 	run := record.Run{Warnings: []record.Error{{Code: record.CodeRanDifferently, Message: "they differ"}}}
 	for want, got := range map[string]string{
 		"\n  digest: program 3fa9, action 77ab\n": Logs(LogsOf(&node)),
-		" 3fa9\n":              RunNodes([]record.RunNode{node}, &run)(0),
+		" 3fa9\n":              RunNodes([]record.RunNode{node}, &run)(layout.Style{}),
 		"warning: they differ": strings.Join(Picture(View{Run: run}, PlainWidth, MaxReasonLines, time.Now()), "\n"),
 	} {
 		if !strings.Contains(got, want) {

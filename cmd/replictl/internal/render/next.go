@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/internal/command"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -113,6 +114,56 @@ func afterApproval(run *record.Run) []Suggestion {
 	return []Suggestion{Suggest("approve it", "run approve "+run.ID+stage), Suggest("reject it, which ends the run", "run reject "+run.ID+stage+" --reason WHY")}
 }
 
+// AfterCancel suggests how to stop the actions that a cancelled run waits for.
+func AfterCancel(run *record.Run) []Suggestion {
+	if run.State != record.RunCancelling || run.Kill || run.Counts[record.NodeRunning] == 0 {
+		return nil
+	}
+	return []Suggestion{Suggest("stop its running actions, instead of waiting for them", "run cancel "+run.ID+" --kill")}
+}
+
+// afterGone suggests forgetting nodes that have a new name, or were gone before the run was requested. One that left later may only be rebooting.
+func afterGone(v View) (all []Suggestion) {
+	for i := range v.Gone {
+		n := &v.Gone[i]
+		forget := "node forget " + n.NodeID + " --cluster " + n.ClusterID
+		if n.RenamedTo != "" {
+			all = append(all, Suggest("forget node "+n.NodeID+", whose agent has come back as "+n.RenamedTo, forget))
+		} else if n.GoneTS != nil && n.GoneTS.Before(v.Run.CreatedTS) {
+			all = append(all, Suggest("forget node "+n.NodeID+", gone since "+layout.When(n.GoneTS)+", if it will not come back", forget))
+		}
+	}
+	return all
+}
+
+// Blamed returns some of the nodes that a run has failed on or waits for.
+func Blamed(v View) (names []string) {
+	for i := range v.Unwell {
+		if v.Unwell[i].State == record.NodeFailed || v.Unwell[i].State == record.NodeUnknown {
+			names = append(names, v.Unwell[i].Node)
+		}
+	}
+	var reasons []record.Document
+	if e := v.Run.Error; e != nil {
+		reasons = append(reasons, e.Data)
+	}
+	if w := v.Run.Waiting; w != nil {
+		names, reasons = append(names, w.Node), append(reasons, w.Data)
+	}
+	if _, rule := v.Run.HeldBy(); rule != nil {
+		reasons = append(reasons, rule.Data)
+	}
+	for _, data := range reasons {
+		names = append(names, Field(data, "node"))
+		for _, one := range Items(data, "named") {
+			names = append(names, Field(one, "node"))
+		}
+	}
+	slices.SortFunc(names, record.CompareIDs)
+	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
+	return names[:min(len(names), MaxUnwell)]
+}
+
 // AfterRun suggests what to type for a run in its current state.
 func AfterRun(v View) []Suggestion {
 	run := &v.Run
@@ -136,6 +187,7 @@ func AfterRun(v View) []Suggestion {
 	if w := run.Waiting; w != nil && w.For == record.WaitMaintenance && w.Node != "" {
 		add("leave out node "+w.Node+" while it is repaired", "node disable "+w.Node+" --cluster "+run.Cluster+" --reason WHY")
 	}
+	all = append(all, afterGone(v)...)
 	retries := v.takes(record.Command{Verb: record.VerbRetry})
 	switch _, nodes := v.known().Retries(record.Command{}); {
 	case run.State == record.RunPaused && retries && nodes > 0:
@@ -161,7 +213,7 @@ func AfterRun(v View) []Suggestion {
 			}
 		}
 	}
-	all = append(all, afterApproval(run)...)
+	all = slices.Concat(all, afterApproval(run), AfterCancel(run))
 	if w := run.Waiting; w != nil && w.For == record.WaitQueue && Field(w.Data, "run") != "" {
 		add("see what that run waits for", "run get "+Field(w.Data, "run"))
 		if record.WaitReason(Field(w.Data, "needs")) == record.WaitPause {

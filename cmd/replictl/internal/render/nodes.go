@@ -11,12 +11,16 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Nodes lists the nodes of a cluster.
-func Nodes(items []record.Node) layout.Listing {
-	as := layout.Table{Columns: "NODE\tSTATUS\tROLE\tPRESENT\tVERSION\tOBSERVED\tAGENT\tREASON", Text: "REASON", Spare: []string{"OBSERVED", "AGENT", "VERSION"}}
+// Nodes lists the nodes of one cluster, or of all.
+func Nodes(items []record.Node, allClusters bool) layout.Listing {
+	as := layout.Table{Columns: "NODE\tSTATUS\tROLE\tPRESENT\tVERSION\tOBSERVED\tAGENT\tREASON\tCLUSTER\tAGENT VERSION\tMACHINE", Text: "REASON",
+		Spare: []string{"OBSERVED", "AGENT", "VERSION"}, Wide: []string{"AGENT VERSION", "MACHINE"}}
+	if !allClusters {
+		as.Wide = append(as.Wide, "CLUSTER")
+	}
 	return layout.List(as, items, func(n *record.Node) []string {
 		return []string{n.NodeID, string(n.Status), layout.Dash(n.Role), presence(*n), layout.Dash(n.StoreVersion), layout.When(n.ObservedTS), agentPlace(n.AgentURL),
-			layout.Dash(layout.OneLine(n.StatusReason))}
+			layout.Dash(layout.OneLine(n.StatusReason)), n.ClusterID, layout.Dash(n.AgentVersion), layout.Dash(n.Machine)}
 	})
 }
 
@@ -42,7 +46,10 @@ func Node(n record.Node) string {
 	if n.MinHealthyCopies > 0 {
 		lines = append(lines, []string{"Copies:", fmt.Sprintf("the cluster needs %d healthy", n.MinHealthyCopies)})
 	}
-	if !n.Present && n.HoldsCopy() {
+	if n.RenamedTo != "" {
+		lines = append(lines, []string{"Renamed:", fmt.Sprintf("its agent has come back as node %s; to drop the old name: replictl node forget %s --cluster %s",
+			n.RenamedTo, n.NodeID, n.ClusterID)})
+	} else if !n.Present && n.HoldsCopy() {
 		lines = append(lines, []string{"Kept:", fmt.Sprintf("its copies count as missing until it is back; if it is gone for good: replictl node forget %s --cluster %s",
 			n.NodeID, n.ClusterID)})
 	}

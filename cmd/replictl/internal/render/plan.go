@@ -65,7 +65,7 @@ func planLines(plan *record.Plan, width int) []string {
 			line = "freeze: no batch opens now: " + f.Name
 		}
 		if f.Until != nil {
-			line += " holds until " + layout.When(f.Until)
+			line += " lasts until " + layout.When(f.Until)
 		}
 		line += optional(": ", f.Reason)
 		add("%s", line)
@@ -182,7 +182,7 @@ func ruleLines(rules *record.PlanRules) []string {
 	if rules == nil {
 		return nil
 	}
-	lines := []string{"rules of the cluster, which hold too in stages with a health check:"}
+	lines := []string{"rules of the cluster, which also apply in stages with a health check:"}
 	if rules.Overridden {
 		lines[0] = "rules of the cluster, which are overridden:"
 	}

@@ -232,9 +232,9 @@ func guardLine(g *record.PlanGuard) string {
 	case g.Holds == nil:
 		return line + "; known at run time"
 	case *g.Holds:
-		return line + "; it holds now"
+		return line + "; it is true now"
 	}
-	return line + "; it does not hold now, so the run would wait: " + errorLine(g.Error)
+	return line + "; it is not true now, so the run would wait: " + errorLine(g.Error)
 }
 
 func checksLine(list []record.PlanCheck) string {
@@ -261,7 +261,7 @@ func gateLine(health *record.PlanHealth) string {
 	case health.Holds == nil:
 		return line
 	case *health.Holds:
-		return line + "; it holds now"
+		return line + "; it is true now"
 	}
-	return line + "; it does not hold now: " + errorLine(health.Error)
+	return line + "; it is not true now: " + errorLine(health.Error)
 }

@@ -19,16 +19,19 @@ const (
 	MaxSuggestion = 1000
 )
 
-// View holds everything that the picture of a run shows.
+// View has everything that the picture of a run shows.
 type View struct {
 	Run         record.Run
-	Unwell      []record.RunNode // some of the nodes that are in one of record.UnwellStates
-	Resolved    []record.RunNode // nodes that the run's error names, and that an operator has since resolved as DONE
-	Open        []record.RunNode // some clusters of a campaign whose runs are open
-	Disabled    string           // the nodes that the run leaves out because they are disabled
-	NoProbe     string           // the nodes that have no probe
-	Lost        error            // why the stream of events was interrupted; nil while it is open
-	StreamWaits string           // what the stream waits for, such as the primary store
+	Unwell      []record.RunNode  // some of the nodes that are in one of record.UnwellStates
+	Resolved    []record.RunNode  // nodes that the run's error names, and that an operator has since resolved as DONE
+	Open        []record.RunNode  // some clusters of a campaign whose runs are open
+	Working     []record.RunNode  // some of the nodes at work
+	Roles       map[string]string // of the nodes in Working
+	Gone        []record.Node     // nodes that the run has failed on or waits for, and that are gone
+	Disabled    string            // the nodes that the run leaves out because they are disabled
+	NoProbe     string            // the nodes that have no probe
+	Lost        error             // why the stream of events was interrupted; nil while it is open
+	StreamWaits string            // what the stream waits for, such as the primary store
 }
 
 // MaxUnwell is the most unwell nodes that a picture shows.
@@ -47,7 +50,7 @@ func Picture(v View, width, most int, now time.Time) []string {
 		lines = withEnd(lines, w.Until, width)
 	}
 	lines = append(lines, "")
-	for _, line := range stageLines(&v.Run, width) {
+	for _, line := range append(stageLines(&v.Run, width), workLines(v, now)...) {
 		lines = append(lines, layout.Cut(line, width))
 	}
 	for _, line := range slices.Concat(stageErrorLines(&v.Run), attentionLines(&v.Run), unwellLines(v), openLines(v)) {

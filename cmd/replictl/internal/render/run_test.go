@@ -3,6 +3,7 @@ package render
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -51,7 +52,16 @@ func TestARunIsDrawnToFitTheWidth(t *testing.T) {
 	large := runningView()
 	large.Run.Counts = nodeCounts{record.NodeDone: 9990, record.NodeUnknown: 1, record.NodeRunning: 9}
 	large.Run.Stages = large.Run.Stages[:1]
-	large.Unwell = nil
+	large.Unwell, large.Roles = nil, map[string]string{"db-0": "PRIMARY", "db-1": "SECONDARY"}
+	for i, state := range []record.NodeStageState{record.NodeStageActing, record.NodeStageChecking, record.NodeStageReady, record.NodeStagePassed,
+		record.NodeStageActing, record.NodeStageActing, record.NodeStageActing, record.NodeStageActing} {
+		action := record.Action{Stage: "prepare", Step: "drain", State: record.ActionDone, StartTS: started}
+		if state == record.NodeStageActing {
+			action.State = record.ActionRunning
+		}
+		large.Working = append(large.Working, record.RunNode{Node: "db-" + strconv.Itoa(i), State: record.NodeRunning,
+			Stages: []record.NodeStage{{Name: "prepare", State: state}}, Actions: []record.Action{action}})
+	}
 	large.Lost = errors.New("no answer in time")
 
 	passes := runningView()
@@ -149,19 +159,16 @@ func TestControlCharactersFromAnAgentAreNotPrinted(t *testing.T) {
 func TestAMeterHasAMarkForEveryCountThatIsNotZero(t *testing.T) {
 	for _, c := range []struct {
 		counts nodeCounts
-		total  int
 		want   string
 	}{
-		{nil, 0, "[          ]"},
-		{nil, 5, "[..........]"},
-		{nodeCounts{record.NodeDone: 5}, 0, "[##########]"},
-		{nodeCounts{record.NodeDone: 5}, 10, "[#####.....]"},
-		{nodeCounts{record.NodeFailed: 1, record.NodePending: 9999}, 0, "[!.........]"},
-		{nodeCounts{record.NodeDone: 5, record.NodeFailed: 1, record.NodeRunning: 2, record.NodePending: 2}, 0, "[#####!>>..]"},
-		{nodeCounts{record.NodeDone: 2, record.NodeIncomplete: 3, record.NodeWaiting: 3, "SLEEPING": 2}, 0, "[##///===~~]"},
+		{nil, "[          ]"},
+		{nodeCounts{record.NodeDone: 5}, "[##########]"},
+		{nodeCounts{record.NodeFailed: 1, record.NodePending: 9999}, "[!.........]"},
+		{nodeCounts{record.NodeDone: 5, record.NodeFailed: 1, record.NodeRunning: 2, record.NodePending: 2}, "[#####!>>..]"},
+		{nodeCounts{record.NodeDone: 2, record.NodeIncomplete: 3, record.NodeWaiting: 3, "SLEEPING": 2}, "[##///===~~]"},
 	} {
-		if got := strings.TrimRight(meter(c.counts, c.total, 10), " "); got != c.want {
-			t.Errorf("%v of %d: %s, wanted %s", c.counts, c.total, got, c.want)
+		if got := strings.TrimRight(meter(c.counts, 10), " "); got != c.want {
+			t.Errorf("%v: %s, wanted %s", c.counts, got, c.want)
 		}
 	}
 }

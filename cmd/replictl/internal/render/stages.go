@@ -10,10 +10,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// stageColumns is the width of a stage's line without its name, its bar and its counts.
-const stageColumns = 33
+// stageColumns is the width of a stage's line without its name and its counts.
+const stageColumns = 29
 
-// stageLines returns a line for each stage and pass, and one for all nodes. The bars get the width that the counts leave.
+// stageLines returns a line for each stage and pass, and a bar for all nodes. The width of the bar depends only on that of the picture.
 func stageLines(run *record.Run, width int) []string {
 	if run.Campaign != nil { // a campaign has no batches
 		plain := *run
@@ -22,26 +22,25 @@ func stageLines(run *record.Run, width int) []string {
 			plain.Stages[i].Batch = 0
 		}
 	}
-	longest, counted := len(Noun(run)+"s"), len(counts(run.Counts))
+	longest := 0
 	for i := range run.Stages {
-		longest, counted = max(longest, len(stageName(&run.Stages[i]))), max(counted, len(counts(run.Stages[i].Counts)))
+		longest = max(longest, len(stageName(&run.Stages[i])))
 	}
 	lines := []string{}
-	if width < longest+stageColumns+20 { // too narrow for columns
-		for i := range run.Stages {
-			stage := &run.Stages[i]
+	for i := range run.Stages {
+		if stage := &run.Stages[i]; width < longest+stageColumns+20 { // too narrow for columns
 			lines = append(lines, fmt.Sprintf("%s %s %s %s", mark(stage.State), stageName(stage), stage.State, batchText(stage)))
+		} else {
+			lines = append(lines, stageLine(stage, longest))
 		}
+	}
+	if width < minBarLine {
 		return append(lines, "  "+counts(run.Counts))
 	}
-	bar := min(width-longest-counted-stageColumns, 40)
-	for i := range run.Stages {
-		stage := &run.Stages[i]
-		lines = append(lines, stageLine(stage, longest, bar))
-	}
-	lines = append(lines, fmt.Sprintf("  %-*s  %-11s  %-11s %s%s", longest, Noun(run)+"s", "", "", meter(run.Counts, 0, bar), counts(run.Counts)))
-	if marks := legend(run); bar >= minMeter && marks != "" {
-		lines = append(lines, fmt.Sprintf("  %-*s  %s", longest, "bars", marks))
+	head := "  " + Noun(run) + "s  "
+	lines = append(lines, head+meter(run.Counts, min(width/4, 40))+counts(run.Counts))
+	if marks := legend(run.Counts); marks != "" {
+		lines = append(lines, strings.Repeat(" ", len(head))+marks)
 	}
 	return lines
 }
@@ -74,12 +73,12 @@ func batchText(stage *record.RunStage) string {
 	return fmt.Sprintf("batch %d/%d", stage.Batch, max(stage.Batches, stage.Batch))
 }
 
-func stageLine(stage *record.RunStage, longest, bar int) string {
+func stageLine(stage *record.RunStage, longest int) string {
 	line := fmt.Sprintf("%s %-*s  %-11s", mark(stage.State), longest, stageName(stage), stage.State)
 	if stage.State == record.StagePending || stage.State == record.StageNotReached {
 		return line
 	}
-	return fmt.Sprintf("%s  %-11s %s%s", line, batchText(stage), meter(stage.Counts, stage.Total, bar), counts(stage.Counts))
+	return fmt.Sprintf("%s  %-11s %s", line, batchText(stage), counts(stage.Counts))
 }
 
 // stageErrorLines lists the errors of stages that differ from the run's error. It marks those from before the last retry.
@@ -162,20 +161,16 @@ func counts(counts map[record.NodeState]int) string {
 	return strings.Join(parts, ", ")
 }
 
-// minMeter is the smallest width at which a meter shows anything useful; a narrower one is left out.
-const minMeter = 8
+// minBarLine is the width of the narrowest picture that has a bar.
+const minBarLine = 60
 
-// meter draws counts as a bar. Total includes the nodes that have no state yet. Every count above 0 gets at least one mark.
-func meter(counts map[record.NodeState]int, total, width int) string {
-	if width < minMeter {
-		return ""
-	}
+// meter draws counts as a bar. Every count above 0 gets at least one mark.
+func meter(counts map[record.NodeState]int, width int) string {
 	entries := inOrder(counts)
-	sum := 0
+	total := 0
 	for _, entry := range entries {
-		sum += entry.count
+		total += entry.count
 	}
-	total = max(total, sum)
 	if total == 0 {
 		return "[" + strings.Repeat(" ", width) + "] "
 	}
@@ -189,27 +184,14 @@ func meter(counts map[record.NodeState]int, total, width int) string {
 		}
 		bar.WriteString(strings.Repeat(string(entry.mark), max(size, 0)))
 	}
-	text := bar.String()
-	if len(text) < width {
-		text += strings.Repeat(".", width-len(text))
-	}
-	return "[" + text[:width] + "] "
+	return "[" + bar.String() + "] "
 }
 
-// legend explains the marks that the meters of a run use.
-func legend(run *record.Run) string {
-	all := maps.Clone(run.Counts)
-	if all == nil {
-		all = map[record.NodeState]int{}
-	}
-	for i := range run.Stages {
-		for state, count := range run.Stages[i].Counts {
-			all[state] += count
-		}
-	}
+// legend explains the marks that the meter of these counts uses.
+func legend(counts map[record.NodeState]int) string {
 	parts := []string{}
 	at := map[byte]int{}
-	for _, entry := range inOrder(all) {
+	for _, entry := range inOrder(counts) {
 		if i, known := at[entry.mark]; known {
 			parts[i] += " or " + string(entry.state)
 			continue

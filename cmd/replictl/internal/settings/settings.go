@@ -17,11 +17,15 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 )
 
+// Formats are the values of --output.
+var Formats = []string{"table", "wide", "name", "json", "yaml"}
+
 // Settings come from flags, the environment and the context, in this order of precedence.
 type Settings struct {
 	Servers                   []string
 	Token, Cluster, CAFile    string
 	ClusterGiven              bool // Cluster comes from --cluster
+	AllClusters               bool // --all-clusters is given; Cluster is empty
 	Format                    string
 	LogLevel, LogFormat       string
 	ContextName, ContextsFile string
@@ -101,11 +105,17 @@ func (s *Settings) Load(flags *pflag.FlagSet) error {
 	s.Servers, s.ClusterGiven = v.servers(), flags.Changed("cluster")
 	s.Cluster, s.Token, s.Format, s.CAFile = v.text("cluster"), v.text("token"), v.text("output"), v.text("ca_file")
 	s.LogLevel, s.LogFormat = v.text("log_level"), v.text("log_format")
+	s.AllClusters, _ = flags.GetBool("all-clusters") // false if the command has no such flag
+	if s.AllClusters {
+		s.Cluster = ""
+	}
 	switch {
+	case s.AllClusters && s.ClusterGiven:
+		return errors.New("--all-clusters and --cluster exclude each other")
 	case v.problem != nil:
 		return v.problem
-	case !slices.Contains([]string{"table", "json", "yaml"}, s.Format):
-		return fmt.Errorf("%q is not a valid output: use table, json or yaml", s.Format)
+	case !slices.Contains(Formats, s.Format):
+		return fmt.Errorf("%q is not a valid output: use table, wide, name, json or yaml", s.Format)
 	case hclog.LevelFromString(s.LogLevel) == hclog.NoLevel:
 		return fmt.Errorf("%q is not a valid log level: use trace, debug, info, warn, error or off", s.LogLevel)
 	case s.LogFormat != "text" && s.LogFormat != "json":

@@ -112,7 +112,7 @@ func WrongFlag(cmd *cobra.Command, err error) error {
 }
 
 // valueForms say how the values of flags are written, by their type.
-var valueForms = map[string]string{"int": "a whole number", "int64": "a whole number", "bool": "true or false", "duration": "a duration in s, m or h, such as 90m"}
+var valueForms = map[string]string{"int": "a whole number", "int64": "a whole number", "bool": "true or false", "duration": "a duration such as 90s, 1h30m or 7d"}
 
 // dryRuns maps a command to the one that shows what it would do.
 var dryRuns = map[string]string{"apply": "validate", "start": "plan"}

@@ -55,6 +55,8 @@ var elsewhere = map[string]string{
 func commandHint(cmd *cobra.Command, args []string) string {
 	word, alike := strings.ToLower(args[0]), meant(cmd, args)
 	switch {
+	case cmd.Name() == "playbook" && slices.Contains([]string{"delete", "remove", "rm"}, word):
+		return "; playbooks are kept, because runs, campaigns and schedules refer to their revisions"
 	case len(alike) > 0:
 		return "; did you mean " + either(alike) + "?"
 	case !cmd.HasParent():

@@ -3,39 +3,36 @@ package usage
 import (
 	"os"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/internal/calendar"
+	"github.com/replicante-io/playbooks/internal/duration"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
-// ParseAt reads the value of --at in the time zone that TZ names. Go silently uses UTC if it cannot load that zone, as in a container without tzdata.
+// ParseAt reads the value of a flag such as --at in the time zone that TZ names. Go silently uses UTC if it cannot load that zone, as in a container without tzdata.
 // ParseAt then loads the zone itself, or refuses a time that depends on it.
-func ParseAt(text string, now time.Time) (time.Time, error) {
+func ParseAt(flag, text string, now time.Time) (time.Time, error) {
 	name := strings.TrimPrefix(yamltree.Trim(os.Getenv("TZ")), ":")
 	if name == "" || name == "UTC0" || now.Location().String() != "UTC" {
-		return parseAt(text, now)
+		return parseAt(flag, text, now)
 	}
 	if zone, err := calendar.ParseZone(name); err == nil {
-		return parseAt(text, now.In(zone))
+		return parseAt(flag, text, now.In(zone))
 	}
-	at, err := parseAt(text, now)
-	if other, _ := parseAt(text, now.In(time.FixedZone("", 60*60))); err == nil && !other.Equal(at) { // the result depends on the zone
-		return at, exit.Usagef("TZ=%s %w, or give --at an offset, as in 2026-12-29T03:00+01:00", name, calendar.ErrZone)
+	at, err := parseAt(flag, text, now)
+	if other, _ := parseAt(flag, text, now.In(time.FixedZone("", 60*60))); err == nil && !other.Equal(at) { // the result depends on the zone
+		return at, exit.Usagef("TZ=%s %w, or give %s an offset, as in 2026-12-29T03:00+01:00", name, calendar.ErrZone, flag)
 	}
 	return at, err
 }
 
-var (
-	timeOfDay = regexp.MustCompile(`^\d{1,2}:\d{2}$`)
-	distance  = regexp.MustCompile(`^\+\s*(?:(\d{1,4})d)?(.*)$`)
-)
+var timeOfDay = regexp.MustCompile(`^\d{1,2}:\d{2}$`)
 
 // parseAt reads a time as people type it, in the time zone of now.
-func parseAt(text string, now time.Time) (time.Time, error) {
+func parseAt(flag, text string, now time.Time) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if timeOfDay.MatchString(text) {
 		for day := range 3 { // today's time may have passed
@@ -44,17 +41,12 @@ func parseAt(text string, now time.Time) (time.Time, error) {
 				return at, nil
 			}
 		}
-	} else if part := distance.FindStringSubmatch(text); part != nil {
-		days, _ := strconv.Atoi(part[1])
-		rest, err := time.ParseDuration(part[2])
-		if part[1] != "" && part[2] == "" {
-			err = nil
-		}
-		if err == nil && rest >= 0 {
+	} else if distance, relative := strings.CutPrefix(text, "+"); relative {
+		if days, rest, err := duration.Split(strings.TrimSpace(distance)); err == nil && days >= 0 && rest >= 0 {
 			return now.AddDate(0, 0, days).Add(rest).Truncate(time.Second), nil
 		}
 	} else if at, err := calendar.ParseMoment(text, now.Location()); err == nil {
 		return at, nil
 	}
-	return time.Time{}, exit.Usagef("%q is not a valid --at: write 03:00 (the next one), '2026-12-29 03:00', 2026-12-29T03:00:00+01:00, or +2h", text)
+	return time.Time{}, exit.Usagef("%q is not a valid %s: write 03:00 (the next one), '2026-12-29 03:00', 2026-12-29T03:00:00+01:00, or +2h", text, flag)
 }

@@ -28,7 +28,7 @@ func TestATimeIsReadAsPeopleTypeIt(t *testing.T) {
 		"+1d12h":                    "2026-12-24T06:30:15+01:00",
 		"":                          "", "+": "", "+x": "", "+-2h": "", "tomorrow": "", "24:00": "", "2026-12-29": "", "3": "",
 	} {
-		at, err := parseAt(text, now)
+		at, err := parseAt("--at", text, now)
 		if got := at.In(rome).Format(time.RFC3339); want == "" && err == nil || want != "" && (err != nil || got != want) {
 			t.Errorf("%q: %s, %v", text, got, err)
 		}

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -62,4 +63,38 @@ func readResolved(ctx context.Context, c *client.Client, v *render.View) error {
 		}
 	}
 	return nil
+}
+
+// ReadWork reads the nodes at work.
+func ReadWork(ctx context.Context, c *client.Client, v *render.View) error {
+	if v.Run.Campaign != nil || v.Run.Counts[record.NodeRunning] == 0 {
+		v.Working = nil
+		return nil
+	}
+	nodes, err := c.RunNodes(ctx, v.Run.ID, []string{string(record.NodeRunning)}, render.MaxWorking)
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(nodes, func(a, b record.RunNode) int { return record.CompareIDs(a.Node, b.Node) })
+	v.Working = nodes
+	return nil
+}
+
+// ReadFacts reads what the cluster knows of the nodes in a picture: the roles of those at work, and which of the blamed ones are gone. It leaves
+// out what cannot be read.
+func ReadFacts(ctx context.Context, c *client.Client, v *render.View) {
+	v.Roles, v.Gone = map[string]string{}, nil
+	if v.Run.Campaign != nil {
+		return
+	}
+	for i := range v.Working {
+		if n, err := c.Node(ctx, v.Run.Cluster, v.Working[i].Node); err == nil {
+			v.Roles[n.NodeID] = cmp.Or(n.Role, n.LastRole)
+		}
+	}
+	for _, name := range render.Blamed(*v) {
+		if n, err := c.Node(ctx, v.Run.Cluster, name); err == nil && !n.Present && !n.Disabled {
+			v.Gone = append(v.Gone, n)
+		}
+	}
 }

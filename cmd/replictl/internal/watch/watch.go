@@ -4,6 +4,7 @@ package watch
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,7 +21,9 @@ const (
 	readInterval = 200 * time.Millisecond
 	// drawInterval is how often the run is drawn without new events, to update its age.
 	drawInterval = time.Second
-	readTimeout  = 3 * time.Second
+	// factsInterval is how often nodes at work are read without new events: their roles change without one.
+	factsInterval = 2 * time.Second
+	readTimeout   = 3 * time.Second
 )
 
 // Request says which run to show, and for how long.
@@ -39,10 +42,11 @@ type watcher struct {
 	live   *console.Live        // draws the run, if not nil
 	lines  *render.EventPrinter // prints the events, if not nil
 
-	shown   render.View
-	lastSeq int64     // the seq of the last event received
-	stale   bool      // events have arrived since the run was read
-	drawn   time.Time // when the run was last drawn; zero draws it again at once
+	shown     render.View
+	lastSeq   int64     // the seq of the last event received
+	stale     bool      // events have arrived since the run was read
+	factsRead time.Time // when ReadFacts was last called
+	drawn     time.Time // when the run was last drawn; zero draws it again at once
 }
 
 // Run shows a run until it ends, and then prints it. It returns the exit status for the run's state.
@@ -52,10 +56,10 @@ func Run(ctx context.Context, conn *connection.Connection, r Request) error {
 		return err
 	}
 	w := &watcher{Request: r, Console: conn.Console, client: c, lastSeq: r.After}
-	switch {
-	case w.ForPeople() && w.Draws:
+	switch people := w.ForPeople() && !w.OnlyNames(); {
+	case people && w.Draws:
 		w.live = &console.Live{Out: w.Out, Size: w.Size}
-	case w.ForPeople():
+	case people:
 		w.lines = &render.EventPrinter{To: w.Out}
 	case w.DrawsErr:
 		w.live = &console.Live{Out: w.Err, Size: w.Size}
@@ -82,8 +86,8 @@ func (w *watcher) wait(ctx context.Context, stream *connection.Stream) error {
 	case err != nil:
 		return err
 	}
-	if !w.ForPeople() {
-		if err := w.Print(run); err != nil {
+	if !w.ForPeople() || w.OnlyNames() {
+		if err := w.Show(run, ""); err != nil {
 			return err
 		}
 	} else if w.live == nil {
@@ -92,6 +96,9 @@ func (w *watcher) wait(ctx context.Context, stream *connection.Stream) error {
 	if !run.State.Final() {
 		w.Note("run %s is %s", w.RunID, run.State)
 	}
+	reading, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	ReadFacts(reading, w.client, &w.shown)
 	w.Suggest(render.AfterRun(w.shown)...)
 	return exit.Of(run)
 }
@@ -103,8 +110,8 @@ func (w *watcher) timedOut(ctx context.Context) error {
 	if err != nil {
 		return &exit.Status{Code: exit.NotFinished, Err: err}
 	}
-	if !w.ForPeople() {
-		if err := w.Print(run); err != nil {
+	if !w.ForPeople() || w.OnlyNames() {
+		if err := w.Show(run, ""); err != nil {
 			return err
 		}
 	}
@@ -201,7 +208,7 @@ func (w *watcher) refresh(ctx context.Context) {
 	if w.lines != nil {
 		w.lines.Flush()
 	}
-	if w.stale {
+	if w.stale || len(w.shown.Working) > 0 && w.shown.Lost == nil && w.Now().Sub(w.factsRead) >= factsInterval {
 		w.read(ctx)
 		w.stale, w.drawn = false, time.Time{}
 	}
@@ -223,6 +230,15 @@ func (w *watcher) read(ctx context.Context) {
 	}
 	w.shown.Run = run
 	_ = ReadNodes(ctx, w.client, &w.shown) // the next read tries again
+	if w.live == nil {
+		return
+	}
+	_ = ReadWork(ctx, w.client, &w.shown) // likewise
+	isNew := func(n record.RunNode) bool { _, known := w.shown.Roles[n.Node]; return !known }
+	if w.Now().Sub(w.factsRead) >= factsInterval || slices.ContainsFunc(w.shown.Working, isNew) {
+		ReadFacts(ctx, w.client, &w.shown)
+		w.factsRead = w.Now()
+	}
 }
 
 // finish shows the run as it ended.
