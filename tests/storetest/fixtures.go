@@ -84,7 +84,8 @@ func busyNode(runID string, i int) record.RunNode {
 		Actions: []record.Action{{
 			ID: record.ActionID(runID, name, "one", record.PassMain, "restart", 1), Stage: "one", Pass: record.PassMain, Step: "restart",
 			Attempt: 1, Kind: "external.agent.replicante.io/restart", Args: record.Document{"grace": "30s", "n": int64(i), "password": "${secret('admin')}"},
-			Secrets:  []record.SecretRef{{Name: "admin", Path: "/password"}},
+			Secrets: []record.SecretRef{{Name: "admin", Path: "/password"}},
+			Effect:  record.EffectRestart, Digest: record.Digest{Action: "77ab01ce5d12", Program: "3fa9c1d2e0b4"},
 			AgentURL: "http://10.0.0.1:16018", JournalID: "7b0e4c6e-3a55-4d1b-8c6c-0d3c5d8d2c11", Term: 1, State: record.ActionDone,
 			Payload: record.Document{"took": 1.5}, StdoutTail: strings.Repeat("output ", 30), StartTS: start, FinishTS: startPlus(time.Second),
 			DeadlineTS: start.Add(time.Minute),
