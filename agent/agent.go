@@ -83,6 +83,8 @@ type Command struct {
 	User string
 	// Effect is what the command does to the node's service: none, restart, reboot or stop; "" if that is not declared.
 	Effect string
+	// Daemon is true if the command starts a server. It then ends with its own process, and what that leaves running is not the action's.
+	Daemon bool
 	// Check is called before each start of the command, which an error prevents. It may be nil.
 	Check func() error
 }
@@ -288,6 +290,10 @@ func (a *Agent) recover(ctx context.Context) error {
 // ends. It cannot know what was meant to stay.
 func (a *Agent) stopRemaining(ctx context.Context, e *entry) error {
 	if !startsProcesses(e.Action.Kind) {
+		return nil
+	}
+	if e.Process != nil && e.Process.Daemon && !e.Process.runs() { // what it has left is the server
+		removeFiles(a.cfg.DataDir, e.Action.ID)
 		return nil
 	}
 	group := cgroupOf(e.Action.ID)

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -21,6 +22,7 @@ type runningCommand struct {
 	command   *exec.Cmd
 	exited    <-chan struct{}
 	processes *actionProcesses
+	daemon    bool
 	// left is what was still running when the command had exited, as text.
 	left string
 }
@@ -77,7 +79,7 @@ func (a *Agent) execute(ctx context.Context, t *task, action wire.Action, f *fil
 		state = stopped(ctx)
 		if e.left != "" {
 			state.Error = failure(errorOf(state).Code, fmt.Sprintf("%s: its command ended with %s, but what it had started was still running: %s; "+
-				"a daemon must be started by a service manager such as systemd", context.Cause(ctx), e.command.ProcessState, e.left))
+				"a daemon must be started by a service manager such as systemd, or by an action with daemon: true", context.Cause(ctx), e.command.ProcessState, e.left))
 		}
 	}
 	state.ExitCode = new(exitCode(e.command.ProcessState))
@@ -108,17 +110,25 @@ func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured C
 	if err != nil {
 		return nil, fmt.Errorf("the command cannot be started: %w", err)
 	}
-	e := &runningCommand{}
+	e := &runningCommand{daemon: configured.Daemon}
 	start := func(attributes *syscall.SysProcAttr) error {
 		attributes.Setsid, attributes.Credential = true, credential
 		e.command = exec.Command(configured.Command[0], configured.Command[1:]...)
 		e.command.Stdin, e.command.Stdout, e.command.Stderr = f.stdin, f.stdout.file, f.stderr.file
 		e.command.Env = slices.Concat(inheritedEnvironment(), account, a.actionEnvironment(action), environment,
 			[]string{envPrefix + "OUTPUT=" + f.output})
+		if configured.Daemon { // the server must not be found by the action's mark
+			e.command.Env = slices.DeleteFunc(e.command.Env, func(variable string) bool { return strings.HasPrefix(variable, envActionID+"=") })
+		}
 		e.command.SysProcAttr = attributes
 		return a.cfg.Reaper.start(e.command)
 	}
-	group, err := startInCgroup(action.ID, start)
+	var group *cgroup
+	var orphans *Reaper
+	if !configured.Daemon {
+		orphans = a.cfg.Reaper
+		group, err = startInCgroup(action.ID, start)
+	}
 	if group == nil {
 		err = start(&syscall.SysProcAttr{})
 	}
@@ -129,13 +139,14 @@ func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured C
 		return nil, fmt.Errorf("the command cannot be started: %w", err)
 	}
 	e.exited = exited(e.command.Process.Pid)
-	e.processes = newActionProcesses(action.ID, a.recordLeader(t, e.command.Process.Pid, group), group, a.cfg.Reaper)
+	e.processes = newActionProcesses(action.ID, a.recordLeader(t, e.command.Process.Pid, group, configured.Daemon), group, orphans)
 	return e, nil
 }
 
 // recordLeader records the process of the command, for recovery after a crash.
-func (a *Agent) recordLeader(t *task, pid int, group *cgroup) *process {
+func (a *Agent) recordLeader(t *task, pid int, group *cgroup, daemon bool) *process {
 	leader, err := identify(pid)
+	leader.Daemon = daemon
 	if group != nil {
 		leader.Cgroup = group.dir
 	}
@@ -153,7 +164,7 @@ func (a *Agent) recordLeader(t *task, pid int, group *cgroup) *process {
 func (a *Agent) waitForProcesses(ctx context.Context, t *task, e *runningCommand) (interrupted bool) {
 	select {
 	case <-e.exited:
-		if a.waitForRest(ctx, t, e) {
+		if e.daemon || a.waitForRest(ctx, t, e) {
 			return false
 		}
 	case <-ctx.Done():

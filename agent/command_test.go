@@ -288,6 +288,22 @@ func TestATimeoutNamesWhatWasLeftRunning(t *testing.T) {
 	}
 }
 
+func TestADaemonOutlivesItsActionAndIsNotALaterOnes(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "pid")
+	start := sh(`sleep 1000 & echo $! >` + file)
+	start.Daemon = true
+	s := serve(t, agent.Config{DataDir: t.TempDir(), Actions: map[string]agent.Command{"start": start, "later": sh("true")}})
+	for _, name := range []string{"start", "later"} {
+		if state := s.end(s.post(external+name, "", nil)); state.Phase != wire.PhaseDone {
+			t.Fatalf("want %s DONE; got %+v", name, state)
+		}
+	}
+	if err := exec.Command("sh", "-c", "kill "+pids(t, file)[0]).Run(); err != nil {
+		t.Errorf("want the server still running; got %v", err)
+	}
+}
+
 func TestACommandGetsNothingThatConcernsTheAgentAlone(t *testing.T) {
 	for _, name := range []string{"NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID", "LISTEN_FDS", "REPLIAGENT_LOG_LEVEL", "INVOCATION_ID"} {
 		t.Setenv(name, "stray")

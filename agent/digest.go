@@ -65,6 +65,9 @@ func (a *Agent) digest(setup *Setup, kind string) wire.Digest {
 
 func (c Command) digest(hide mask) wire.Digest {
 	definition := []string{c.User, c.Effect, c.Timeout.String()}
+	if c.Daemon {
+		definition = append(definition, "\x00daemon")
+	}
 	for _, word := range c.Command {
 		definition = append(definition, hide.text(word))
 	}

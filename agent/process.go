@@ -18,6 +18,13 @@ type process struct {
 	Start  uint64 `json:"start"` // clock ticks since boot
 	Boot   string `json:"boot"`
 	Cgroup string `json:"cgroup,omitempty"` // the directory of the action's cgroup
+	Daemon bool   `json:"daemon,omitempty"` // as Command.Daemon
+}
+
+// runs reports whether the process has not ended.
+func (p *process) runs() bool {
+	s, err := readStatus(p.PID)
+	return err == nil && !s.zombie && s.start == p.Start && p.Boot == machine.BootID()
 }
 
 // status is of a process in /proc/PID/stat; proc(5).

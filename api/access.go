@@ -98,7 +98,10 @@ func (r *accessRoutes) canI(ctx context.Context, in *canInput) (*oneOutput[canAn
 func (r *accessRoutes) tokens(ctx context.Context, in *PageInput) (*listOutput[record.Token], error) {
 	items, next, err := view.ReadPage(in.page(), nil, func(page store.Page) ([]record.Token, string, error) { return store.Tokens(ctx, r.Store, page) })
 	for i := range items {
-		items[i].Hash = ""
+		items[i].Hash, items[i].Guests = "", slices.Clone(items[i].Guests)
+		for g := range items[i].Guests {
+			items[i].Guests[g].Machine = ""
+		}
 	}
 	return list(items, next, err)
 }

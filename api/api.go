@@ -248,6 +248,7 @@ func (s *server) registerRoutes() {
 	fleet.registerNodes(s)
 	grants.registerAccess(s)
 	grants.registerEnrolment(s)
+	grants.registerJoining(s)
 	s.registerConsequences(documents, fleet, grants)
 }
 

@@ -66,7 +66,7 @@ func (r *accessRoutes) ifTokenRevoked(ctx context.Context, in *idInput) (string,
 		return "nothing changes: no token with this id can be used", nil
 	case in.ID == auth.CallerOf(ctx).TokenID:
 		return "this is the token that you use here: you are logged out within 5 seconds", nil
-	case known.Tokens[i].Kind == record.TokenEnroll:
+	case known.Tokens[i].ForNodes():
 		return "no node can enrol with it any more; one that has enrolled keeps its certificate", nil
 	}
 	return "every replica refuses it within 5 seconds; give its users another token", nil

@@ -27,7 +27,7 @@ func complete(description *huma.OpenAPI) {
 			if op == nil {
 				continue
 			}
-			if auth.OpenPaths[path] || path == auth.EnrollPath {
+			if auth.OpenPaths[path] || auth.EnrollPaths[path] {
 				op.Security = []map[string][]string{}
 			}
 			if op.RequestBody == nil {

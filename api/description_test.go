@@ -36,7 +36,7 @@ func TestTheDescriptionSaysWhatGeneratedClientsNeed(t *testing.T) {
 	}
 	for path, operations := range description.Paths {
 		for method, operation := range operations {
-			open := !strings.HasPrefix(path, "/api/v1/") || path == "/api/v1/enroll"
+			open := !strings.HasPrefix(path, "/api/v1/") || path == "/api/v1/enroll" || strings.HasPrefix(path, "/api/v1/join")
 			if (operation.Security != nil) != open {
 				t.Errorf("%s %s has the security %v", method, path, operation.Security)
 			}

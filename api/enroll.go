@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -51,11 +52,14 @@ func (r *accessRoutes) authority() (*ca.Authority, error) {
 
 type enrollTokenInput struct {
 	Cluster string `path:"id"`
-	Body    struct {
-		Node     string    `json:"node,omitempty" maxLength:"253" doc:"Default: any node of the cluster."`
-		Hash     string    `json:"hash" pattern:"^[0-9a-f]{64}$" doc:"The SHA-256 of the token, in hex."`
-		ExpireTS time.Time `json:"expire_ts" doc:"In at most 7 days."`
-	}
+	Body    struct{ EnrollTokenBody }
+}
+
+// EnrollTokenBody describes a token for nodes. It is exported so that huma reads its fields.
+type EnrollTokenBody struct {
+	Node     string    `json:"node,omitempty" maxLength:"253" doc:"Default: any node of the cluster."`
+	Hash     string    `json:"hash" pattern:"^[0-9a-f]{64}$" doc:"The SHA-256 of the token, in hex."`
+	ExpireTS time.Time `json:"expire_ts" doc:"In at most 7 days."`
 }
 
 // maxEnrollLife is the longest life of a token that enrols a node.
@@ -68,19 +72,20 @@ type enrollToken struct {
 }
 
 func (r *accessRoutes) createEnrollToken(ctx context.Context, in *enrollTokenInput) (*oneOutput[enrollToken], error) {
+	return r.saveTokenForNodes(ctx, record.Token{Kind: record.TokenEnroll, Cluster: in.Cluster}, in.Body.EnrollTokenBody)
+}
+
+// saveTokenForNodes completes a token from the body of a request, and stores it.
+func (r *accessRoutes) saveTokenForNodes(ctx context.Context, token record.Token, body EnrollTokenBody) (*oneOutput[enrollToken], error) {
 	authority, err := r.authority()
 	if err != nil {
 		return nil, err
 	}
-	node := in.Body.Node
-	if node == "" {
-		node = "any"
-	}
-	if err := (transport.Peer{Installation: authority.Installation(), Cluster: in.Cluster, Node: node}).Check(); err != nil {
+	if err := (transport.Peer{Installation: authority.Installation(), Cluster: token.Cluster, Node: cmp.Or(body.Node, "any")}).Check(); err != nil {
 		return nil, problem.BadValue(err.Error())
 	}
-	token := record.Token{Hash: in.Body.Hash, Kind: record.TokenEnroll, Cluster: in.Cluster, Node: in.Body.Node}
-	if token.ExpireTS, err = checkExpiry(in.Body.ExpireTS, maxEnrollLife); err != nil {
+	token.Hash, token.Node = body.Hash, body.Node
+	if token.ExpireTS, err = checkExpiry(body.ExpireTS, maxEnrollLife); err != nil {
 		return nil, err
 	}
 	saved, err := r.saveToken(ctx, token)
@@ -117,23 +122,16 @@ func (r *accessRoutes) enroll(ctx context.Context, in *enrollInput) (*oneOutput[
 	if r.gate.TurnsAway(ctx, in.Body.Token) && !r.isRepeated(ctx) {
 		return nil, auth.ErrManyLogins
 	}
-	request, err := parseRequest(in.Body.Request)
+	node := record.NodeKey{Cluster: in.Body.Cluster, Node: in.Body.Node}
+	certificate, err := issueForNode(authority, node, in.Body.Request)
 	if err != nil {
 		return nil, err
-	}
-	peer := transport.Peer{Installation: authority.Installation(), Cluster: in.Body.Cluster, Node: in.Body.Node}
-	if peer.Cluster == "" || peer.Node == "" || peer.Check() != nil {
-		return nil, problem.BadValue("body.cluster and body.node must be the ids of a node and its cluster")
-	}
-	certificate, err := authority.Issue(request, ca.Subject{Path: peer.URI().Path}, ca.Life, time.Now())
-	if err != nil {
-		return nil, problem.BadValue(err.Error())
 	}
 	c, err := r.leader.leading()
 	if err != nil {
 		return nil, err
 	}
-	id, node := access.TokenID(access.HashToken(in.Body.Token)), record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}
+	id := access.TokenID(access.HashToken(in.Body.Token))
 	err = c.Save(ctx, requestOf(ctx), record.AuditTarget{Cluster: node.Cluster, Node: node.Node, Objects: []string{"token/" + id}},
 		func(ctx context.Context, term int64, written *record.RequestRecord) error {
 			_, err := store.UseToken(ctx, r.Store, term, id, node, record.Now(), written)
@@ -148,6 +146,23 @@ func (r *accessRoutes) enroll(ctx context.Context, in *enrollInput) (*oneOutput[
 	}
 	r.rights.Changed()
 	return &oneOutput[issued]{Body: issued{string(certificate)}}, nil
+}
+
+// issueForNode issues the certificate of a node, for a request in DER.
+func issueForNode(authority *ca.Authority, node record.NodeKey, der []byte) ([]byte, error) {
+	request, err := parseRequest(der)
+	if err != nil {
+		return nil, err
+	}
+	peer := transport.Peer{Installation: authority.Installation(), Cluster: node.Cluster, Node: node.Node}
+	if peer.Cluster == "" || peer.Node == "" || peer.Check() != nil {
+		return nil, problem.BadValue("body.cluster and body.node must be the ids of a node and its cluster")
+	}
+	certificate, err := authority.Issue(request, ca.Subject{Path: peer.URI().Path}, ca.Life, time.Now())
+	if err != nil {
+		return nil, problem.BadValue(err.Error())
+	}
+	return certificate, nil
 }
 
 func parseRequest(der []byte) (*x509.CertificateRequest, error) {

@@ -110,12 +110,12 @@ var needs = map[string]access.Permission{
 	"stream-output": access.Read, "download-output": access.Read,
 	"list-notifications": access.Read, "retry-notification": access.Control,
 	"list-tokens": access.Grant, "create-token": access.Grant, "revoke-token": access.Grant,
-	"create-enroll-token": access.Enroll, "renew": access.Known,
+	"create-enroll-token": access.Enroll, "invite": access.Enroll, "revoke-invitation": access.Enroll, "renew": access.Known,
 	"list-bindings": access.Grant, "bind": access.Grant, "unbind": access.Grant,
 }
 
 // forAll are operations that are for no single cluster or no single playbook.
-var forAll = []string{"apply", "plan-draft", "delete-cluster", "forget-node", "disable-node", "enable-node", "list-audit", "create-enroll-token", "list-tokens", "create-token", "revoke-token", "unbind"}
+var forAll = []string{"apply", "plan-draft", "delete-cluster", "forget-node", "disable-node", "enable-node", "list-audit", "create-enroll-token", "invite", "revoke-invitation", "list-tokens", "create-token", "revoke-token", "unbind"}
 
 func createToken(text string, life time.Duration) string {
 	return fmt.Sprintf(`{"name":"ci","hash":%q,"expire_ts":%q}`, access.HashToken(text), time.Now().Add(life).UTC().Format(time.RFC3339))
@@ -141,7 +141,7 @@ func TestEveryOperationIsForThoseWithItsPermission(t *testing.T) {
 			continue
 		}
 		for method, operation := range methods {
-			if operation.OperationID == "enroll" { // for those who cannot log in yet: see TestANodeEnrolsOnceWithATokenForIt
+			if slices.Contains([]string{"enroll", "join", "check-join"}, operation.OperationID) { // for those who cannot log in yet: see TestANodeEnrolsOnceWithATokenForIt
 				continue
 			}
 			command, foreseen := strings.CutPrefix(operation.OperationID, "foresee-") // who may give a command may ask what it would do
@@ -161,6 +161,7 @@ func TestEveryOperationIsForThoseWithItsPermission(t *testing.T) {
 				"check-draft": draft(apitest.Playbook, "", ""), "plan-draft": draft(apitest.Playbook, "restart", "demo"),
 				"create-token": createToken("x", time.Hour), "renew": `{"request":""}`,
 				"create-enroll-token": strings.Replace(createToken("x", time.Hour), `"name":"ci",`, "", 1),
+				"invite":              strings.Replace(createToken("y", time.Hour), `"name":"ci",`, "", 1),
 				"foresee-apply":       apitest.Playbook, "foresee-create-token": `{"name":"ci"}`, "foresee-create-enroll-token": `{}`,
 				"foresee-bind": `{"user":"alice","role":"viewer","clusters":["demo"],"playbooks":["restart"]}`}[operation.OperationID]
 			method := strings.ToUpper(method)

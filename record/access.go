@@ -20,6 +20,8 @@ type DisabledNode struct {
 	Reason     string    `json:"reason,omitempty"`
 	DisabledBy string    `json:"disabled_by,omitempty"`
 	DisabledTS time.Time `json:"disabled_ts"`
+	// AtJoin is true if the node was disabled as it joined, because it is a member of another datastore.
+	AtJoin bool `json:"at_join,omitempty"`
 }
 
 // Key names the node.
@@ -57,6 +59,9 @@ type Token struct {
 	// LastUseTS is about when it was last used; a token that enrols can be used once.
 	LastUseTS *time.Time `json:"last_use_ts,omitempty"`
 	RevokedTS *time.Time `json:"revoked_ts,omitempty"`
+	// Uses is how many nodes may join with an invitation, and Guests are those that have.
+	Uses   int     `json:"uses,omitempty"`
+	Guests []Guest `json:"guests,omitempty"`
 }
 
 // TokenKind is what a token is for.
@@ -66,13 +71,21 @@ type TokenKind string
 const (
 	TokenAPI     TokenKind = "api"
 	TokenEnroll  TokenKind = "enroll"  // a node gets its certificate with it
+	TokenInvite  TokenKind = "invite"  // nodes join with it; only one for a single node may replace that
 	TokenSession TokenKind = "session" // of a browser
 )
 
 // Usable reports whether the token lets anybody in at a time.
 func (t *Token) Usable(at time.Time) bool {
-	used := t.Kind == TokenEnroll && t.LastUseTS != nil
-	return t.RevokedTS == nil && !used && at.Before(t.ExpireTS)
+	return t.RevokedTS == nil && !t.UsedUp() && at.Before(t.ExpireTS)
+}
+
+// ForNodes reports whether nodes get their certificates with the token.
+func (t *Token) ForNodes() bool { return t.Kind == TokenEnroll || t.Kind == TokenInvite }
+
+// UsedUp reports whether as many nodes have used the token as may.
+func (t *Token) UsedUp() bool {
+	return t.Kind == TokenEnroll && t.LastUseTS != nil || t.Kind == TokenInvite && len(t.Guests) >= t.Uses
 }
 
 // Enrols reports whether a node gets its certificate with the token at a time.

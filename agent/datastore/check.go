@@ -51,8 +51,8 @@ func (d *Datastore) Check(ctx context.Context, out io.Writer) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	if rights := d.kind.Rights(d.server.config); rights != "" {
-		fmt.Fprintf(out, "\nThe least rights that the driver needs:\n\n  %s\n\n", strings.ReplaceAll(strings.TrimSpace(rights), "\n", "\n  "))
+	if rights := d.Rights(); rights != "" {
+		fmt.Fprintf(out, "\nThe least rights that the driver needs:\n\n  %s\n\n", strings.ReplaceAll(rights, "\n", "\n  "))
 	}
 	return errors.Join(problems...)
 }
@@ -81,22 +81,29 @@ func describe(seen *sight, line func(name, value string)) {
 	line("Needs reboot", facts.NeedsReboot)
 }
 
-func (d *Datastore) checkPeers(ctx context.Context, line func(name, value string)) error {
+// peers logs in to the other members, and returns the result for each address.
+func (d *Datastore) peers(ctx context.Context) (peers map[string]error, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*d.file.Timeout)
 	defer cancel()
-	return d.server.with(func(dr driver.Driver) error {
-		peers, err := dr.Peers(ctx)
-		if err != nil {
-			return fmt.Errorf("the peers cannot be listed: %w", err)
-		}
-		var problems []error
-		for _, address := range slices.Sorted(maps.Keys(peers)) {
-			if err := peers[address]; err != nil {
-				problems = append(problems, fmt.Errorf("peer %s cannot be asked: %w", address, err))
-			} else {
-				line("Peer", address+" answers")
-			}
-		}
-		return errors.Join(problems...)
+	err = d.server.with(func(dr driver.Driver) (err error) {
+		peers, err = dr.Peers(ctx)
+		return err
 	})
+	if err != nil {
+		return nil, fmt.Errorf("%s cannot be asked for its peers: %w", d.file.Address, err)
+	}
+	return peers, nil
+}
+
+func (d *Datastore) checkPeers(ctx context.Context, line func(name, value string)) error {
+	peers, err := d.peers(ctx)
+	problems := []error{err}
+	for _, address := range slices.Sorted(maps.Keys(peers)) {
+		if err := peers[address]; err != nil {
+			problems = append(problems, fmt.Errorf("peer %s cannot be asked: %w", address, err))
+		} else {
+			line("Peer", address+" answers")
+		}
+	}
+	return errors.Join(problems...)
 }

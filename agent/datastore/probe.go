@@ -25,10 +25,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		seen = d.settle(ctx, seen, began)
 	}
 	seen.Upkeep = &record.Upkeep{Driver: d.kind.Name, NeedsRestart: seen.PendingRestart, Caveats: d.caveats(ctx, &seen),
-		MemberID: seen.MemberID, Members: neighbours(seen.MemberID, seen.Members), MemberCount: len(seen.Members)}
-	if d.file.Options["shard"] == "" { // else the cluster has a datastore for each shard, and none is foreign to it
-		seen.Upkeep.Marks = seen.Marks
-	}
+		Marks: d.marks(&seen), MemberID: seen.MemberID, Members: neighbours(seen.MemberID, seen.Members), MemberCount: len(seen.Members)}
 	if seen.Loss != "" && !d.stopsInPlace(&seen) { // a hand-over cures it, whoever makes that
 		seen.Object("%s", seen.Loss)
 	}
@@ -36,6 +33,14 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		return seen.Info, err
 	}
 	return seen.Info, nil
+}
+
+// marks returns what identifies the datastore. With the option shard there is none: the cluster has a datastore for each shard.
+func (d *Datastore) marks(seen *sight) []string {
+	if d.file.Options["shard"] != "" {
+		return nil
+	}
+	return seen.Marks
 }
 
 // settle pays what it can of the debts, and returns a sight that is not HEALTHY while any is left. Began is when the look of seen began.

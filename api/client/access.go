@@ -153,6 +153,31 @@ func (c *Client) CreateEnrollToken(ctx context.Context, text, cluster, node stri
 	}{node, access.HashToken(text), expires.UTC()})
 }
 
+// Invite registers a token with which nodes join a cluster. With a node it admits only that one, which may exist; uses must then be 1.
+func (c *Client) Invite(ctx context.Context, text, cluster, node string, uses int, expires time.Time) (EnrollToken, error) {
+	return post[EnrollToken](ctx, c, request{want: []string{"id", "pin", "expire_ts"}}, join("clusters", cluster, "invitations"), struct {
+		Node     string    `json:"node,omitempty"`
+		Uses     int       `json:"uses,omitempty"`
+		Hash     string    `json:"hash"`
+		ExpireTS time.Time `json:"expire_ts"`
+	}{node, uses, access.HashToken(text), expires.UTC()})
+}
+
+// RevokeInvitation revokes an invitation to a cluster by its id.
+func (c *Client) RevokeInvitation(ctx context.Context, cluster, id string) error {
+	return c.remove(ctx, join("clusters", cluster, "invitations", id))
+}
+
+// CheckJoin returns what Join would answer, without a certificate. It uses nothing up.
+func (c *Client) CheckJoin(ctx context.Context, asked record.JoinRequest) (record.JoinAnswer, error) {
+	return ask[record.JoinAnswer](ctx, c, request{want: []string{"cluster", "node"}}, "/join/check", asked)
+}
+
+// Join gets the certificate of a node, with an invitation.
+func (c *Client) Join(ctx context.Context, asked record.JoinRequest) (record.JoinAnswer, error) {
+	return post[record.JoinAnswer](ctx, c, request{want: []string{"cluster", "node", "certificate"}}, "/join", asked)
+}
+
 // Enroll gets the certificate of a node for a request (DER), with a token for it. It is PEM, with those of the authorities above it.
 func (c *Client) Enroll(ctx context.Context, token, cluster, node string, request []byte) (certificate []byte, err error) {
 	return c.issue(ctx, "/enroll", struct {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"path/filepath"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/repliagent/internal/join"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/transport"
@@ -69,7 +69,7 @@ the root (tls).`,
 
 // enroll has a certificate issued and stores it. It returns when the certificate expires.
 func enroll(ctx context.Context, c config.Agent, token, pin string) (time.Time, error) {
-	root, err := findRoot(ctx, c.Replicas, pin)
+	root, err := join.FindRoot(ctx, c.Replicas, pin)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -102,27 +102,6 @@ func enroll(ctx context.Context, c config.Agent, token, pin string) (time.Time, 
 		return time.Time{}, fmt.Errorf("read the certificate that was issued: %w", err)
 	}
 	return issued[0].NotAfter, ca.SavePair(c.TLS.CertFile, certificate, c.TLS.KeyFile, key)
-}
-
-// findRoot asks one replica after the other for the root that the pin is of.
-func findRoot(ctx context.Context, replicas []string, pin string) (*x509.Certificate, error) {
-	var failed error
-	for _, replica := range replicas {
-		address, err := url.Parse(replica)
-		if err != nil {
-			return nil, err
-		}
-		host := address.Host
-		if address.Port() == "" {
-			host += ":443"
-		}
-		root, err := transport.FindRoot(ctx, host, func(c *x509.Certificate) bool { return ca.Pin(c) == pin })
-		if err == nil {
-			return root, nil
-		}
-		failed = errors.Join(failed, fmt.Errorf("%s: %w", replica, err))
-	}
-	return nil, failed
 }
 
 // clientOfReplicas calls the replicas directly, as the agent's registration does. A proxy in the environment is meant for its commands.

@@ -42,7 +42,7 @@ func enrolAndRun(t *testing.T, p *plane) {
 	}
 	early := exec.Command(os.Args[0], "--config", file)
 	early.Env = append(os.Environ(), asProgram+"=1")
-	if printed, err := early.CombinedOutput(); err == nil || !strings.Contains(string(printed), "to get the certificate of this node: repliagent enroll") {
+	if printed, err := early.CombinedOutput(); err == nil || !strings.Contains(string(printed), "to get the certificate of this node: replictl node invite -c orders --node") {
 		t.Errorf("without a certificate: %s: %v", printed, err)
 	}
 	enroll := exec.Command(os.Args[0], "enroll", "--config", file, "--token", "-")

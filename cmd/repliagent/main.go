@@ -60,7 +60,7 @@ Exit: 0 stopped by a signal, 1 error.`,
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return run(cmd.Context(), func() (config.Agent, error) { return config.LoadAgent(*file, cmd.Flags()) }, hangups)
 	}
-	cmd.AddCommand(checkCommand(), enrollCommand())
+	cmd.AddCommand(joinCommand(), checkCommand(), enrollCommand())
 	return cmd
 }
 
@@ -75,7 +75,8 @@ func credentialsOf(c config.Agent, log hclog.Logger) (read credentials, err erro
 		return nil
 	}, log)
 	if errors.Is(err, fs.ErrNotExist) && len(c.Replicas) > 0 {
-		return read, fmt.Errorf("tls: %w; to get the certificate of this node: repliagent enroll --config FILE --token TOKEN", err)
+		return read, fmt.Errorf("tls: %w; to get the certificate of this node: replictl node invite -c %s --node %s prints the command (or: repliagent enroll --config FILE --token TOKEN)",
+			err, c.Node.Cluster, c.Node.ID)
 	}
 	if err != nil {
 		return read, fmt.Errorf("tls: %w", err)

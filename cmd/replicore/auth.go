@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/url"
 	"os"
 	"time"
 
@@ -40,14 +39,8 @@ The token is written straight into the primary store. Anybody who can read the c
 		if ttl <= 0 {
 			return errors.New("--ttl must be more than 0")
 		}
-		text := access.NewTokenText()
-		token := record.Token{Name: bootstrapName, Kind: record.TokenAPI, Hash: access.HashToken(text), CreatedTS: record.Now()}
-		token.ID, token.ExpireTS = access.TokenID(token.Hash), token.CreatedTS.Add(ttl)
-		binding := record.Binding{ID: bootstrapName, Token: bootstrapName, Role: record.RoleAdmin, Clusters: []string{"*"}, Playbooks: []string{"*"},
-			CreatedTS: token.CreatedTS}
-		if err := inTerm(ctx, s, func(term int64) error {
-			return errors.Join(store.SaveBinding(ctx, s, term, binding, nil), store.SaveToken(ctx, s, term, token, nil))
-		}); err != nil {
+		text, token, err := saveAdministrator(ctx, s, record.Token{Name: bootstrapName}, record.Binding{ID: bootstrapName, Token: bootstrapName}, ttl)
+		if err != nil {
 			return err
 		}
 		fmt.Fprintf(cmd.ErrOrStderr(), "token %s expires at %s; it is shown only now\n", token.ID, token.ExpireTS.Format(time.RFC3339))
@@ -56,30 +49,31 @@ The token is written straight into the primary store. Anybody who can read the c
 	})
 }
 
+// saveAdministrator stores a new token, and a binding that lets it do everything. Both name their subject. It returns the text of the token.
+func saveAdministrator(ctx context.Context, s store.Store, token record.Token, binding record.Binding, life time.Duration) (string, record.Token, error) {
+	text := access.NewTokenText()
+	token.Kind, token.Hash, token.CreatedTS = record.TokenAPI, access.HashToken(text), record.Now()
+	token.ID, token.ExpireTS = access.TokenID(token.Hash), token.CreatedTS.Add(life)
+	binding.Role, binding.Clusters, binding.Playbooks, binding.CreatedTS = record.RoleAdmin, []string{"*"}, []string{"*"}, token.CreatedTS
+	return text, token, inTerm(ctx, s, func(term int64) error {
+		if err := store.SaveBinding(ctx, s, term, binding, nil); err != nil {
+			return err
+		}
+		return store.SaveToken(ctx, s, term, token, nil)
+	})
+}
+
 // existing refuses a configuration whose embedded store does not exist: a command that opens it would create it.
 func existing(load func(string, *pflag.FlagSet) (config.Core, error)) func(string, *pflag.FlagSet) (config.Core, error) {
 	return func(file string, flags *pflag.FlagSet) (config.Core, error) {
 		core, err := load(file, flags)
-		if embedded := embeddedFile(core.Store.URL); err == nil && embedded != "" {
+		if embedded := core.Store.File(); err == nil && embedded != "" {
 			if _, missing := os.Stat(embedded); errors.Is(missing, fs.ErrNotExist) {
 				err = fmt.Errorf("%s does not exist: %w", embedded, errEmptyStore)
 			}
 		}
 		return core, err
 	}
-}
-
-// embeddedFile returns the file of an embedded store, "" for the URL of another one.
-func embeddedFile(store string) string {
-	u, err := url.Parse(store)
-	if err != nil || u.Scheme != "sqlite" {
-		return ""
-	}
-	if u.Opaque != "" {
-		path, _ := url.PathUnescape(u.Opaque)
-		return path
-	}
-	return u.Path
 }
 
 // inTerm writes in the latest term of the store, again if another begins meanwhile.

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/store/sqlite"
 )
@@ -71,7 +72,7 @@ func TestTheFileOfAnEmbeddedStore(t *testing.T) {
 		"sqlite:///var/lib/replicante/core.db": "/var/lib/replicante/core.db", "sqlite:a%20b.db": "a b.db", "sqlite:///a%20b.db": "/a b.db",
 		"mongodb://db-1/?replicaSet=rs0": "", "%": "",
 	} {
-		if got := embeddedFile(url); got != want {
+		if got := (config.Store{URL: url}).File(); got != want {
 			t.Errorf("%s: %q, want %q", url, got, want)
 		}
 	}

@@ -36,6 +36,27 @@ root.key is needed only to create a new issuing key: keep it offline.`,
 // dnsLabel is what an installation may be called: its name stands in host names and URIs.
 var dnsLabel = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
+var hostName = regexp.MustCompile(`^[a-z0-9]([a-z0-9._-]{0,251}[a-z0-9])?$`)
+
+func checkInstallationName(name string) error {
+	if !dnsLabel.MatchString(name) {
+		return fmt.Errorf("--installation %q: use lower-case letters, digits and hyphens, at most 63", name)
+	}
+	return nil
+}
+
+// newAuthority writes a root and an issuing key into dir. It returns fs.ErrExist if that has any.
+func newAuthority(dir, installation string) error {
+	root, issuing, err := ca.New(installation, time.Now())
+	if err != nil {
+		return err
+	}
+	if err := root.Save(dir, ca.RootCertificate, ca.RootKey, false); err != nil {
+		return err
+	}
+	return issuing.Save(dir, ca.IssuingCertificate, ca.IssuingKey, false)
+}
+
 func caInitCommand() *cobra.Command {
 	var dir, installation string
 	var newIssuingKey bool
@@ -45,17 +66,10 @@ func caInitCommand() *cobra.Command {
 			if newIssuingKey {
 				return replaceIssuingKey(cmd.OutOrStdout(), dir)
 			}
-			if !dnsLabel.MatchString(installation) {
-				return fmt.Errorf("--installation %q: use lower-case letters, digits and hyphens, at most 63", installation)
-			}
-			root, issuing, err := ca.New(installation, time.Now())
-			if err != nil {
+			if err := checkInstallationName(installation); err != nil {
 				return err
 			}
-			err = root.Save(dir, ca.RootCertificate, ca.RootKey, false)
-			if err == nil {
-				err = issuing.Save(dir, ca.IssuingCertificate, ca.IssuingKey, false)
-			}
+			err := newAuthority(dir, installation)
 			if errors.Is(err, fs.ErrExist) {
 				return fmt.Errorf("%w: there is an authority already; for another issuing key below its root, add --new-issuing-key", err)
 			}
@@ -106,7 +120,7 @@ func caIssueCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "issue NAME --host HOST…", Short: "Create a key and a certificate for a replica or a node",
 		Long: `Create a key and a certificate for a replica: NAME.key and NAME.crt, with the root's certificate as ca.crt.
 
-With --node, they are for the agent of a node, and NAME is CLUSTER/NODE. Prefer repliagent enroll for agents: it creates
+With --node, they are for the agent of a node, and NAME is CLUSTER/NODE. Prefer repliagent join for agents: it creates
 the key on the node, and the key never leaves it.`,
 		Example: "  replicore ca issue core-1 --host core-1.example --host 10.0.0.1 --out /var/lib/replicante/tls",
 		Args:    cobra.ExactArgs(1),

@@ -18,7 +18,7 @@ func serverCommand(hangups <-chan os.Signal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "server --config FILE", Short: "Run one replica of the control plane", Args: cobra.NoArgs,
 		Long: `Run one replica of the control plane, with an etcd and a primary store. Any number of replicas may share the two: one of
-them leads, and another takes over when it fails.`,
+them leads, and another takes over when it fails. With SQLite and without etcd.endpoints, the one replica embeds its etcd.`,
 	}
 	file := cmd.Flags().String("config", "", "configuration `file` (replicore.yaml)")
 	config.CoreFlags(cmd.Flags())
@@ -28,6 +28,7 @@ them leads, and another takes over when it fails.`,
 			return err
 		}
 		log := core.Log.Logger("replicore", os.Stderr)
+		replica.RenewExpired(cmd.Context(), core, log)
 		credentials, err := replica.NewCredentials(core, log)
 		if err != nil {
 			return err

@@ -42,6 +42,16 @@ func (r *Renewal) Run(ctx context.Context) {
 	}
 }
 
+// IfExpired renews the certificate if it has expired.
+func (r *Renewal) IfExpired(ctx context.Context) {
+	text, _ := os.ReadFile(r.CertificateFile) // whoever uses it reports that
+	if present, err := ParseCertificates(text); err == nil && time.Now().After(present[0].NotAfter) {
+		if _, err := r.renewIfDue(ctx, time.Now()); err != nil {
+			r.Log.Warn("certificate not renewed", "file", r.CertificateFile, "error", err)
+		}
+	}
+}
+
 // renewIfDue returns in how long to look again.
 func (r *Renewal) renewIfDue(ctx context.Context, now time.Time) (next time.Duration, err error) {
 	text, err := os.ReadFile(r.CertificateFile)
@@ -88,12 +98,25 @@ func due(c *x509.Certificate) time.Time {
 
 // Renew issues a certificate for the same subject as a present one of this authority, or of an earlier one below the same root.
 func (a *Authority) Renew(present *x509.Certificate, above []*x509.Certificate, request []byte, now time.Time) ([]byte, error) {
+	return a.renew(present, above, request, now, now)
+}
+
+// RenewOwn is Renew for somebody who has the authority's key anyway. The present certificate may have expired.
+func (a *Authority) RenewOwn(present *x509.Certificate, request []byte, now time.Time) ([]byte, error) {
+	validAt := now
+	if now.After(present.NotAfter) {
+		validAt = present.NotAfter
+	}
+	return a.renew(present, nil, request, validAt, now)
+}
+
+func (a *Authority) renew(present *x509.Certificate, above []*x509.Certificate, request []byte, validAt, now time.Time) ([]byte, error) {
 	roots, between := x509.NewCertPool(), x509.NewCertPool()
 	roots.AddCert(a.Root())
 	for _, c := range append(above, a.chain...) {
 		between.AddCert(c)
 	}
-	if _, err := present.Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, CurrentTime: now,
+	if _, err := present.Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, CurrentTime: validAt,
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
 		return nil, fmt.Errorf("the present certificate is not one of this authority: %w", err)
 	}

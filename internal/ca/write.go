@@ -17,7 +17,7 @@ func WriteFile(path string, content []byte, mode fs.FileMode) error {
 	if before, err := os.Stat(path); err == nil {
 		mode, like = before.Mode().Perm(), path
 	}
-	return atomicfile.WritePrepared(path, content, mode, func(draft string) error { return giveOwner(draft, like) })
+	return atomicfile.WritePrepared(path, content, mode, func(draft string) error { return GiveOwner(draft, like) })
 }
 
 // MakeDirectory makes a directory that is missing, and those above it. Each gets the owner of the one above it when root makes it, and lets the
@@ -37,11 +37,11 @@ func MakeDirectory(path string) error {
 	if err := os.Mkdir(path, 0o700|info.Mode().Perm()&0o050); err != nil {
 		return err
 	}
-	return giveOwner(path, above)
+	return GiveOwner(path, above)
 }
 
-// giveOwner gives a file of root the owner and the group of another one.
-func giveOwner(path, like string) error {
+// GiveOwner gives a file of root the owner and the group of another one.
+func GiveOwner(path, like string) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}

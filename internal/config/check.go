@@ -31,7 +31,7 @@ func (c *Core) check(s *source) {
 			s.invalid("metrics.listen", "%q is not a valid address; write for example 127.0.0.1:16017", c.Metrics.Listen)
 		}
 	}
-	if len(c.Etcd.Endpoints) == 0 {
+	if len(c.Etcd.Endpoints) == 0 && (!c.EmbedsEtcd() || c.Etcd.Username != "" || c.Etcd.TLS != Files{}) {
 		s.missing("etcd.endpoints")
 	}
 	c.Etcd.check(s)

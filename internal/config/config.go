@@ -9,6 +9,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"strings"
 	"time"
@@ -76,7 +77,7 @@ type Metrics struct {
 
 // Etcd is the etcd to use, and the prefix of keys in it.
 type Etcd struct {
-	Endpoints    []string      `key:"endpoints" usage:"URLs of etcd 3.4 or newer"`
+	Endpoints    []string      `key:"endpoints" usage:"URLs of etcd 3.4 or newer; without any, a replica with SQLite embeds one"`
 	Prefix       string        `key:"prefix" usage:"prefix of every key in etcd; one per installation"`
 	LeaseTTL     time.Duration `key:"lease_ttl" usage:"how long etcd keeps the keys of a program that has stopped answering"`
 	Username     string        `key:"username" usage:"user name for etcd"`
@@ -148,6 +149,7 @@ type Command struct {
 	Timeout time.Duration `key:"timeout" usage:"how long it may take (default: the timeout of the step)"`                                                                                                                                                                         // 0: the timeout of the request
 	User    string        `key:"user" usage:"the user that it runs as, by name or number; the agent must then run as root. Only /etc/passwd and /etc/group are read: for users and groups from LDAP or SSSD, begin the command with runuser instead (default: the agent's user)"` // "": the agent's own user
 	Effect  string        `key:"effect" choices:"none restart reboot stop" usage:"what it does to the node's service: none, restart (the datastore), reboot (the machine) or stop (the datastore stays down). Without it, runs guess from the action's name"`
+	Daemon  bool          `key:"daemon" usage:"the command starts a server: the action ends with the command, and the server stays"`
 	// Check refuses a command from actions_dir whose files others can write by now. It is nil for other commands.
 	Check func() error
 }
@@ -279,6 +281,22 @@ func (e Etcd) Password() (string, error) {
 		return "", fmt.Errorf("read etcd.password_file: %w", err)
 	}
 	return yamltree.Trim(string(data)), nil
+}
+
+// EmbedsEtcd reports whether the replica runs an etcd of its own.
+func (c *Core) EmbedsEtcd() bool { return len(c.Etcd.Endpoints) == 0 && c.Store.File() != "" }
+
+// File returns the file of a store in SQLite, or "" for another store.
+func (c Store) File() string {
+	u, err := url.Parse(c.URL)
+	if err != nil || u.Scheme != "sqlite" {
+		return ""
+	}
+	if u.Opaque != "" {
+		path, _ := url.PathUnescape(u.Opaque)
+		return path
+	}
+	return u.Path
 }
 
 // Names are the names under which clients reach the API: host names, addresses and URLs.

@@ -272,7 +272,7 @@ func TestProblemsOfACoreFileHaveAPlace(t *testing.T) {
 		{"tokens of everybody", minimal + "auth: {jwt: {ci: {issuer: 'https://a', audience: b}}}\n", "auth.jwt.ci.claims: has no claim"},
 		{"tokens for others", minimal + "auth: {jwt: {ci: {issuer: 'https://a', claims: {a: b}}}}\n", "auth.jwt.ci.audience: is empty"},
 		{"no port", minimal + "api: {listen: localhost}\n", `api.listen: "localhost" is not a valid address`},
-		{"no etcd", "store: {url: sqlite:///x.db}", "etcd.endpoints is missing; set it in "},
+		{"no etcd", "store: {url: 'mongodb://db/?replicaSet=rs0'}", "etcd.endpoints is missing; set it in "},
 		{"no store", "etcd: {endpoints: [http://a:1]}", "store.url is missing; set it in "},
 		{"etcd without scheme", "etcd: {endpoints: ['a:2379']}\nstore: {url: sqlite:///x.db}", `the.yaml:1:8: etcd.endpoints: "a:2379" is not a valid URL of etcd`},
 		{"mixed schemes", "etcd: {endpoints: ['http://a:1', 'https://b:1']}\nstore: {url: sqlite:///x.db}", "http and https are mixed"},

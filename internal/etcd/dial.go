@@ -29,6 +29,8 @@ type DialConfig struct {
 	TLS func() *tls.Config
 	// KeepAlive is after how much silence the kernel makes sure that a member's machine is there, in whole seconds; 0: after hours.
 	KeepAlive time.Duration
+	// Dialer makes the connections, if they are not those of the network. It may be nil.
+	Dialer func(ctx context.Context, address string) (net.Conn, error)
 	// OnError is called for every call that etcd did not carry out, with the method's name and gRPC's code. It may be nil.
 	OnError func(method, code string)
 }
@@ -60,6 +62,9 @@ func Dial(c DialConfig) (*clientv3.Client, error) {
 		secure.TransportCredentials = secure.latest()
 	}
 	config.DialOptions = append(config.DialOptions, grpc.WithTransportCredentials(secure))
+	if c.Dialer != nil {
+		config.DialOptions = append(config.DialOptions, grpc.WithContextDialer(c.Dialer))
+	}
 	if c.Username != "" {
 		config.DialOptions = append(config.DialOptions, logInWithoutToken(config))
 	}

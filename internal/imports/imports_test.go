@@ -73,6 +73,7 @@ var allowed = map[string][]string{
 	"internal/atomicfile":   {},
 	"internal/ca":           {"internal/atomicfile"},
 	"cmd/internal/contexts": {"internal/atomicfile"},
+	"cmd/internal/setup":    {},
 	"internal/config":       {"internal/keys", "internal/transport", "internal/yamltree", "record"},
 	"internal/keys":         {"internal/duration", "internal/yamltree"},
 	"internal/schema":       {"internal/config", "internal/keys"},

@@ -96,6 +96,40 @@ func touchedTokensKeepTheLatestUse(t *testing.T, backend Backend) {
 	same(t, "number of tokens", len(after.Tokens), 2)
 }
 
+// invitationAdmitsItsUses has eight machines ask for four names at once.
+func invitationAdmitsItsUses(t *testing.T, backend Backend) {
+	s := open(t, backend)
+	ctx := t.Context()
+	term := beginTerm(t, s)
+	given := token("invitation", record.TokenInvite)
+	given.Cluster, given.Node, given.Uses = "orders", "", 3
+	must(t, store.SaveToken(ctx, s, term, given, nil))
+	join := func(guest record.Guest) error {
+		_, err := store.Join(ctx, s, term, given.ID, given.Hash, guest, start, func(*store.Admission) string { return "" }, nil)
+		return err
+	}
+	var admitted atomic.Int32
+	var group errgroup.Group
+	for n := range 8 {
+		group.Go(func() error {
+			guest := record.Guest{Node: fmt.Sprint("db-", n%4), Machine: fmt.Sprint(n), Datastore: &record.Upkeep{Driver: "redis", Marks: []string{"a"}}}
+			if err := join(guest); errors.Is(err, store.ErrUsedUp) || errors.Is(err, store.ErrNameTaken) {
+				return nil
+			} else if err != nil {
+				return err
+			}
+			admitted.Add(1)
+			return join(guest) // which uses nothing up
+		})
+	}
+	must(t, group.Wait())
+	stored, err := store.Invitation(ctx, s, "orders", given.ID)
+	must(t, err)
+	if admitted.Load() != 3 || len(stored.Guests) != 3 || stored.Usable(start) {
+		t.Errorf("want three nodes admitted, and the invitation used up; got %d, and %+v", admitted.Load(), stored)
+	}
+}
+
 // singleUseTokenIsUsedOnce has many use one token at once, also while it is revoked.
 func singleUseTokenIsUsedOnce(t *testing.T, backend Backend) {
 	s := open(t, backend)

@@ -131,6 +131,7 @@ var tests = []struct {
 	{"the audit is paged and filtered, newest first", auditIsPagedAndFiltered},
 	{"tokens and bindings follow their changes, which a revision counts", accessFollowsItsChanges},
 	{"the latest use of a token is kept", touchedTokensKeepTheLatestUse},
+	{"an invitation admits each name once, and no more than its uses", invitationAdmitsItsUses},
 	{"a token that enrols is used once", singleUseTokenIsUsedOnce},
 	{"a disabled node is enabled, or enrols with a newer token", disabledNodeComesBack},
 

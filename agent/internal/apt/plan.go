@@ -132,8 +132,16 @@ func (a *Apt) ownerOf(ctx context.Context, unit string) string {
 	if template, _, instance := strings.Cut(unit, "@"); instance {
 		unit = template + "@.service"
 	}
-	lines, err := a.ask(ctx, "dpkg-query", "--search", "*/systemd/system/"+unit)
-	if err != nil || unit == "" {
+	if unit == "" {
+		return ""
+	}
+	return a.search(ctx, "*/systemd/system/"+unit)
+}
+
+// search returns the package that has a file, or "".
+func (a *Apt) search(ctx context.Context, pattern string) string {
+	lines, err := a.ask(ctx, "dpkg-query", "--search", pattern)
+	if err != nil {
 		return ""
 	}
 	owner, _, _ := strings.Cut(lines[len(lines)-1], ":") // diversions come first
@@ -221,4 +229,24 @@ func (a *Apt) simulate(ctx context.Context, plan *Plan, keepSeries []string) err
 		}
 	}
 	return nil
+}
+
+// Family returns the installed packages that are built from the same sources as the packages of some files, except libraries. It returns nil
+// if dpkg cannot say, and an empty list if no package has the files.
+func (a *Apt) Family(ctx context.Context, paths ...string) []string {
+	have, err := a.installedPackages(ctx)
+	if err != nil {
+		return nil
+	}
+	family := []string{}
+	for _, path := range slices.DeleteFunc(paths, func(path string) bool { return !filepath.IsAbs(path) }) {
+		owner, known := have[a.search(ctx, path)]
+		for name, other := range have {
+			if known && other.source == owner.source && !strings.HasPrefix(name, "lib") {
+				family = append(family, name)
+			}
+		}
+	}
+	slices.Sort(family)
+	return slices.Compact(family)
 }

@@ -114,6 +114,10 @@ type Kind struct {
 	Name string
 	// Address is an example of datastore.address; "" if the driver needs none.
 	Address string
+	// Programs are the names of the server's process, or of its script or class. By them, join finds the server.
+	Programs []string
+	// Manages is the program that a Manager runs. Its processes are no servers of their own.
+	Manages string
 	// Options are the keys of datastore.options that it knows.
 	Options []string
 	// Restarts is true if its Driver is a Restarter.

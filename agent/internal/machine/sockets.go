@@ -28,18 +28,14 @@ func listening(address string) (sockets []string, err error) {
 		return nil, err
 	}
 	ips = slices.DeleteFunc(ips, func(ip net.IP) bool { return !isOwn(ip) })
-	//lint:ignore SA1019 netlink would be faster, but this is read once for each start of a server
-	v4, err := fs.NetTCP()
+	all, err := tcpListeners(fs)
 	if err != nil {
 		return nil, err
 	}
-	//lint:ignore SA1019 as above
-	v6, _ := fs.NetTCP6() // IPv6 may be off
-	const listens = 0x0a
-	for _, socket := range append(v4, v6...) {
-		if socket.St == listens && strconv.FormatUint(socket.LocalPort, 10) == port &&
-			slices.ContainsFunc(ips, func(ip net.IP) bool { return socket.LocalAddr.IsUnspecified() || socket.LocalAddr.Equal(ip) }) {
-			sockets = append(sockets, fmt.Sprintf("socket:[%d]", socket.Inode))
+	for socket, at := range all {
+		if strconv.Itoa(int(at.Port())) == port &&
+			slices.ContainsFunc(ips, func(ip net.IP) bool { return at.Addr().IsUnspecified() || ip.Equal(at.Addr().AsSlice()) }) {
+			sockets = append(sockets, socket)
 		}
 	}
 	return sockets, nil

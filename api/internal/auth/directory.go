@@ -209,7 +209,8 @@ func (d *Directory) known(hash string, kinds ...record.TokenKind) *record.Token 
 // would spend such a token.
 func (d *Directory) mayEnrol(ctx context.Context, text string) bool {
 	hash := access.HashToken(text)
-	return d.known(hash, record.TokenEnroll) != nil || !d.Read(ctx) || d.known(hash, record.TokenEnroll) != nil
+	usable := func() bool { return d.known(hash, record.TokenEnroll, record.TokenInvite) != nil }
+	return usable() || !d.Read(ctx) || usable()
 }
 
 // Read brings the directory up to date. It returns false if the store does not answer.

@@ -183,7 +183,7 @@ func (g *Gate) identify(r *http.Request) (record.Caller, *problem.Failure) {
 		return caller, unread
 	case proven:
 		caller.Name, caller.Kind, caller.How = peer.Cluster+"/"+peer.Node, record.CallerNode, "certificate"
-	case r.URL.Path == EnrollPath:
+	case EnrollPaths[r.URL.Path]:
 		caller.Name, caller.Kind = enrolling, record.CallerNode
 	case g.Login == LoginOptional:
 		caller.Name, caller.Kind = address, record.CallerAnonymous
@@ -311,8 +311,8 @@ func (c *refusalCount) count(address string) int {
 	return c.byAddress[address]
 }
 
-// EnrollPath is called by nodes that have no certificate yet. The token in the body says which node they may enrol as.
-const EnrollPath = "/api/v1/enroll"
+// EnrollPaths are called by nodes that have no certificate yet. The token in the body says which node they may enrol as.
+var EnrollPaths = map[string]bool{"/api/v1/enroll": true, "/api/v1/join": true, "/api/v1/join/check": true}
 
-// enrolling names the caller of EnrollPath, who has proven nothing yet.
+// enrolling names the caller of EnrollPaths, who has proven nothing yet.
 const enrolling = "a node that enrols"

@@ -19,7 +19,7 @@ const (
 	CodeInvalidPlaybook      = "invalid_playbook"       // The text has problems. See `problems`.
 	CodeNoPlaybook           = "no_playbook"            // The text contains no playbook or other document.
 	CodeNotStorable          = "not_storable"           // The primary store refuses the write, such as params that are too large. Nothing was written.
-	CodeExists               = "exists"                 // The token to create is already known. Make another one.
+	CodeExists               = "exists"                 // The token to create, or the name of a node that joins, is already known.
 
 	CodeUnauthenticated     = "unauthenticated"      // The request has no valid token or certificate.
 	CodeForbidden           = "forbidden"            // The caller lacks the role that the message names.

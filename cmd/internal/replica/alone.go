@@ -21,7 +21,7 @@ const laterTermEvery = time.Second
 
 // accept fails if Config.Alone refuses the store.
 func (r *Replica) accept(term record.Term) error {
-	if r.config.Alone == nil {
+	if r.config.Alone == nil || r.config.Alone.Accept == nil {
 		return nil
 	}
 	if err := r.config.Alone.Accept(term); err != nil {

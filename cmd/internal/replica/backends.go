@@ -13,6 +13,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/etcd"
+	"github.com/replicante-io/playbooks/internal/etcd/embedded"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/store/mongo"
@@ -86,10 +87,25 @@ func OpenStore(c config.Core, options store.Config, credentials *transport.Crede
 
 // Connect returns a client of the configured etcd. It calls onError, which may be nil, for every call that fails.
 func Connect(c config.Etcd, credentials *transport.Credentials, onError func(method, code string)) (*clientv3.Client, error) {
+	if len(c.Endpoints) == 0 {
+		return nil, errors.New("the configuration has no etcd.endpoints: the replica embeds its etcd, which needs no care")
+	}
 	password, err := c.Password()
 	if err != nil {
 		return nil, err
 	}
 	return etcd.Dial(etcd.DialConfig{Endpoints: c.Endpoints, Username: c.Username, Password: password, TLS: credentials.ByName, KeepAlive: time.Second,
 		OnError: onError})
+}
+
+// connectEtcd connects to the configured etcd, or starts the embedded one. The store must be open: its lock also covers that etcd's directory.
+func (r *Replica) connectEtcd(ctx context.Context) (client *clientv3.Client, err error) {
+	onError := func(method, code string) { r.metrics.etcdErrors.WithLabelValues(method, code).Inc() }
+	if !r.config.EmbedsEtcd() {
+		return Connect(r.config.Etcd, r.config.Credentials.Etcd, onError)
+	}
+	if r.embedded, err = embedded.StartPrivate(ctx, r.config.Store.File()+".etcd"); err != nil {
+		return nil, err
+	}
+	return etcd.Dial(etcd.DialConfig{Endpoints: []string{embedded.PrivateEndpoint}, Dialer: r.embedded.Dial, OnError: onError})
 }

@@ -51,6 +51,7 @@ func (r *Replica) watchOnce(ctx context.Context, deliver func(membership.Update)
 }
 
 // markDisabled marks the disabled nodes in an update. To a complete update it also adds the disabled nodes that have no key.
+// One that was disabled as it joined has never had a key, and is not marked as gone, so that it is listed.
 func markDisabled(update *membership.Update, disabled map[record.NodeKey]*record.DisabledNode) {
 	if len(disabled) == 0 {
 		return
@@ -69,7 +70,7 @@ func markDisabled(update *membership.Update, disabled map[record.NodeKey]*record
 	for key, node := range disabled {
 		if !seen[key] {
 			gone := membership.Node{ClusterID: key.Cluster, NodeID: key.Node}
-			update.Changes = append(update.Changes, membership.Change{Node: gone, Gone: true, Disabled: node.String()})
+			update.Changes = append(update.Changes, membership.Change{Node: gone, Gone: !node.AtJoin, Disabled: node.String()})
 		}
 	}
 }

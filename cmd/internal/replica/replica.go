@@ -25,6 +25,7 @@ import (
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/etcd"
+	"github.com/replicante-io/playbooks/internal/etcd/embedded"
 	"github.com/replicante-io/playbooks/internal/openid"
 	"github.com/replicante-io/playbooks/internal/tracing"
 	"github.com/replicante-io/playbooks/record"
@@ -38,6 +39,7 @@ type Config struct {
 	// Agents is the client of the agents that have a port; nil: the replica makes one.
 	Agents *agentclient.Client
 	// Alone is set if the replica is the only one of its installation, and has its own etcd that is empty at every start.
+	// New sets it for a replica that embeds its etcd.
 	Alone   *Alone
 	Version string
 	Log     hclog.Logger
@@ -51,9 +53,10 @@ type Config struct {
 // another process leads with the store.
 type Alone struct {
 	CreatedBy string // of a store that the replica creates
-	// Accept checks the store's terms record before the replica leads. If it fails, Run ends with its error. It may be called several times.
+	// Accept checks the store's terms record before the replica leads. If it fails, Run ends with its error. It may be called several times,
+	// and may be nil.
 	Accept func(term record.Term) error
-	Token  record.Token // accepted beside those of the store
+	Token  record.Token // accepted beside those of the store, if it has a hash
 	// LastCommitFile is where the replica notes its latest commit, so that it notices a restore of the store. It may be "".
 	LastCommitFile string
 }
@@ -78,6 +81,7 @@ type Replica struct {
 	url             string
 	store           store.Store
 	monitor         *storeMonitor
+	embedded        *embedded.Private // nil: the configuration names an etcd
 	etcd            *clientv3.Client
 	candidate       *election.Candidate
 	others          *api.Others
@@ -104,6 +108,9 @@ type Replica struct {
 func New(config Config) *Replica {
 	if config.Log == nil {
 		config.Log = hclog.NewNullLogger()
+	}
+	if config.EmbedsEtcd() {
+		config.Alone = &Alone{LastCommitFile: config.Store.File() + ".last-commit"}
 	}
 	r := &Replica{
 		config: config, open: config.openStore,
@@ -146,6 +153,9 @@ func (r *Replica) Run(ctx context.Context) (err error) {
 	defer stop()
 	drained := make(chan struct{})
 
+	if r.embedded != nil {
+		parts.Go(func() error { return r.embedded.Wait(background) })
+	}
 	parts.Go(func() error { return r.monitor.Run(background) })
 	parts.Go(func() error { return r.maintainStore(background) })
 	parts.Go(func() error {

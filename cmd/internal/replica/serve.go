@@ -8,6 +8,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
@@ -75,24 +77,38 @@ func authority(c config.CA) func() (*ca.Authority, error) {
 
 // renew keeps the replica's own certificate valid until ctx ends, if the replica has the authority.
 func (r *Replica) renew(ctx context.Context) {
-	load := authority(r.config.CA)
-	if load == nil {
-		return
+	if own := renewal(r.config.Core, r.log); own != nil {
+		own.Run(ctx)
 	}
-	renewal := ca.Renewal{CertificateFile: r.config.TLS.CertFile, KeyFile: r.config.TLS.KeyFile, Log: r.log,
+}
+
+// RenewExpired renews the replica's certificate if that has expired while the replica was down, and it has the authority. Call it before
+// NewCredentials, which reports any problem.
+func RenewExpired(ctx context.Context, c config.Core, log hclog.Logger) {
+	if own := renewal(c, log); own != nil {
+		own.IfExpired(ctx)
+	}
+}
+
+// renewal returns nil if the replica has no authority.
+func renewal(c config.Core, log hclog.Logger) *ca.Renewal {
+	load := authority(c.CA)
+	if load == nil {
+		return nil
+	}
+	return &ca.Renewal{CertificateFile: c.TLS.CertFile, KeyFile: c.TLS.KeyFile, Log: log,
 		Issue: func(_ context.Context, present *x509.Certificate, request []byte) ([]byte, error) {
 			own, err := load()
 			if err != nil {
 				return nil, err
 			}
-			return own.Renew(present, nil, request, time.Now())
+			return own.RenewOwn(present, request, time.Now())
 		}}
-	renewal.Run(ctx)
 }
 
 // reportNoToken logs once per term that nobody can log in yet, and what to do.
 func (r *Replica) reportNoToken(ctx context.Context) {
-	if login(r.config.TLS) == api.LoginNone || r.provider != nil || r.programs != nil || r.config.Alone != nil {
+	if login(r.config.TLS) == api.LoginNone || r.provider != nil || r.programs != nil || r.config.Alone != nil && r.config.Alone.Token.Hash != "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)

@@ -54,7 +54,7 @@ func (r *Replica) start(ctx context.Context) (err error) {
 		return err
 	}
 	own := record.Access{Bindings: r.config.Auth.Records()}
-	if r.config.Alone != nil {
+	if r.config.Alone != nil && r.config.Alone.Token.Hash != "" {
 		own.Tokens = []record.Token{r.config.Alone.Token}
 	}
 	r.directory = api.NewDirectory(r.store, own, r.config.Log.Named("api"))
@@ -64,8 +64,7 @@ func (r *Replica) start(ctx context.Context) (err error) {
 	if r.hooks, err = r.openHooks(); err != nil {
 		return err
 	}
-	r.etcd, err = Connect(r.config.Etcd, r.config.Credentials.Etcd, func(method, code string) { r.metrics.etcdErrors.WithLabelValues(method, code).Inc() })
-	if err != nil {
+	if r.etcd, err = r.connectEtcd(ctx); err != nil {
 		return err
 	}
 	r.candidate = election.New(election.Config{
@@ -95,8 +94,11 @@ func (r *Replica) close() error {
 		_ = r.etcd.Close()
 	}
 	var err error
+	if r.embedded != nil {
+		err = r.embedded.Close()
+	}
 	if r.store != nil {
-		err = r.store.Close()
+		err = errors.Join(err, r.store.Close())
 	}
 	for _, listener := range []net.Listener{r.listener, r.metricsListener} {
 		if listener != nil {

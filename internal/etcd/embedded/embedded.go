@@ -1,4 +1,5 @@
-// Package embedded runs an etcd of one member inside this process: for trials, not for data that must survive.
+// Package embedded runs an etcd of one member inside this process. It keeps nothing: it starts empty, never flushes to the disk,
+// and drops old values within minutes.
 package embedded
 
 import (
@@ -7,10 +8,13 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"sync"
 	"time"
 
 	"go.etcd.io/etcd/server/v3/embed"
+	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 )
 
 // startTimeout is how long the embedded etcd may take to start, on a busy machine.
@@ -25,7 +29,7 @@ type Etcd struct {
 // Start starts an etcd of one member, empty, in dir, that serves on listen. It does not flush to disk: the next start
 // clears it.
 func Start(ctx context.Context, dir, listen string) (*Etcd, error) {
-	return start(ctx, dir, url.URL{Scheme: "http", Host: listen}, embed.NewConfig())
+	return startAt(ctx, dir, url.URL{Scheme: "http", Host: listen}, embed.NewConfig())
 }
 
 // StartTLS is Start, for clients with a certificate that the roots in caFile vouch for. All files are PEM.
@@ -33,17 +37,28 @@ func StartTLS(ctx context.Context, dir, listen, certFile, keyFile, caFile string
 	c := embed.NewConfig()
 	c.ClientTLSInfo.CertFile, c.ClientTLSInfo.KeyFile, c.ClientTLSInfo.TrustedCAFile = certFile, keyFile, caFile
 	c.ClientTLSInfo.ClientCertAuth = true
-	return start(ctx, dir, url.URL{Scheme: "https", Host: listen}, c)
+	return startAt(ctx, dir, url.URL{Scheme: "https", Host: listen}, c)
 }
 
-func start(ctx context.Context, dir string, address url.URL, c *embed.Config) (*Etcd, error) {
+func startAt(ctx context.Context, dir string, address url.URL, c *embed.Config) (*Etcd, error) {
+	c.ListenClientUrls, c.AdvertiseClientUrls, c.ListenPeerUrls = []url.URL{address}, []url.URL{address}, nil
+	server, err := start(ctx, dir, c)
+	if err != nil {
+		return nil, err
+	}
+	return &Etcd{Etcd: server, Endpoint: address.Scheme + "://" + server.Clients[0].Addr().String()}, nil
+}
+
+// smallLog makes the files of etcd's log small. It allocates two in advance, by default of 64 MB each.
+var smallLog = sync.OnceFunc(func() { wal.SegmentSizeBytes = 4 << 20 })
+
+func start(ctx context.Context, dir string, c *embed.Config) (*embed.Etcd, error) {
 	if err := os.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("clear the embedded etcd: %w", err)
 	}
-	local, peers := []url.URL{address}, []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
-	c.Name, c.Dir = "dev", dir
-	c.ListenClientUrls, c.AdvertiseClientUrls = local, local
-	c.ListenPeerUrls, c.AdvertisePeerUrls = peers, peers
+	smallLog()
+	c.Name, c.Dir = "embedded", dir
+	c.AdvertisePeerUrls = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}} // there are no peers, and nothing listens for them
 	c.InitialCluster = c.InitialClusterFromName(c.Name)
 	// The gateway of HTTP answers web pages of every origin, and under every name: no client of ours uses it.
 	c.EnableGRPCGateway = false
@@ -52,8 +67,11 @@ func start(ctx context.Context, dir string, address url.URL, c *embed.Config) (*
 	c.UnsafeNoFsync = true
 	c.BcryptCost = 4                 // the least: nobody has these passwords to guess
 	c.TickMs, c.ElectionMs = 20, 200 // nobody else votes
-	c.AutoCompactionMode, c.AutoCompactionRetention = "revision", "10000"
-	c.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
+	c.AutoCompactionMode, c.AutoCompactionRetention = "periodic", "1m"
+	c.SnapshotCount, c.SnapshotCatchUpEntries, c.MaxSnapFiles, c.MaxWalFiles = 1000, 100, 1, 1
+	c.QuotaBackendBytes = -1 // none: nobody could clear its alarm
+	fatal := zapcore.NewCore(zapcore.NewConsoleEncoder(zap.NewProductionEncoderConfig()), os.Stderr, zap.PanicLevel)
+	c.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.New(fatal).Named("etcd")) // only why it ends the process, such as a full disk
 	server, err := embed.StartEtcd(c)
 	if err != nil {
 		return nil, fmt.Errorf("start the embedded etcd: %w", err)
@@ -62,7 +80,7 @@ func start(ctx context.Context, dir string, address url.URL, c *embed.Config) (*
 	defer late.Stop()
 	select {
 	case <-server.Server.ReadyNotify():
-		return &Etcd{Etcd: server, Endpoint: address.Scheme + "://" + server.Clients[0].Addr().String()}, nil
+		return server, nil
 	case err = <-server.Err():
 	case <-ctx.Done():
 		err = context.Cause(ctx)

@@ -6,7 +6,7 @@ etcd: {endpoints: ["https://etcd-1:2379"], prefix: /replicante, lease_ttl: 10s, 
 data_dir: /var/lib/replicante-agent
 actions:
   restart-redis: {command: [/usr/local/sbin/restart-redis, --fast], effect: restart, timeout: 60s, user: redis}
-  other: {command: [/bin/true]}
+  other: {command: [/bin/true], daemon: true}
 actions_dir: actions.d
 secrets:
   admin: {file: /etc/replicante/admin.pw}

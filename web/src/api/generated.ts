@@ -342,6 +342,7 @@ export interface Disable {
 }
 
 export interface DisabledNode {
+  at_join?: boolean
   cluster_id: string
   disabled_by?: string
   disabled_ts: string
@@ -387,6 +388,7 @@ export interface EnrollToken {
   created_ts: string
   expire_ts: string
   groups?: string[]
+  guests?: Guest[]
   hash?: string
   id: string
   kind: string
@@ -396,6 +398,32 @@ export interface EnrollToken {
   pin: string
   revoked_ts?: string
   user?: string
+  uses?: number
+}
+
+export interface Guest {
+  datastore?: Upkeep
+  foreign?: boolean
+  machine?: string
+  node: string
+}
+
+export interface Upkeep {
+  boot_ts?: string
+  caveats?: Caveat[]
+  driver?: string
+  marks?: string[]
+  member_count?: number
+  member_id?: string
+  members?: Member[]
+  needs_reboot?: string
+  needs_restart?: string
+  store_start_ts?: string
+}
+
+export interface Member {
+  address?: string
+  id: string
 }
 
 export interface EnrollTokenInputBody {
@@ -544,9 +572,54 @@ export interface Interruption {
   step: number
 }
 
+export interface InviteInputBody {
+  /** In at most 7 days. */
+  expire_ts: string
+  /** The SHA-256 of the token, in hex. */
+  hash: string
+  /** Default: any node of the cluster. */
+  node?: string
+  /** How many nodes may join. Default: 10; with node, which may replace a node of that name, only 1. */
+  uses?: number
+}
+
 export interface Issued {
   /** PEM, with those of the authorities above it, the root last. */
   certificate: string
+}
+
+export interface JoinAnswer {
+  /** PEM, with those of the authorities above it, the root last. A check has none. */
+  certificate?: string
+  cluster: string
+  /** Why the node has joined disabled. */
+  disabled?: string
+  node: string
+  /** This machine has joined with the invitation before. */
+  repeated?: boolean
+  /** Of the node, once it has joined and its agent is connected. */
+  status?: string
+  status_reason?: string
+}
+
+export interface JoinRequest {
+  /** The node's server is a primary without other members. */
+  alone?: boolean
+  /** The driver of the node's agent. */
+  driver?: string
+  /** A value that only this machine can repeat. A request with the same node and machine uses nothing up. */
+  machine: string
+  /**
+   * What identifies the node's datastore.
+   *
+   * @maxItems 64
+   */
+  marks?: string[]
+  /** The name that the node wants. An invitation for one node overrides it. */
+  node: string
+  /** A certificate request (PKCS #10, DER) for an ECDSA key on P-256. A check needs none. */
+  request?: string
+  token: string
 }
 
 export interface KnownAction {
@@ -718,24 +791,6 @@ export interface RefusedAgent {
   journal_id?: string
   machine?: string
   machine_id?: string
-}
-
-export interface Upkeep {
-  boot_ts?: string
-  caveats?: Caveat[]
-  driver?: string
-  marks?: string[]
-  member_count?: number
-  member_id?: string
-  members?: Member[]
-  needs_reboot?: string
-  needs_restart?: string
-  store_start_ts?: string
-}
-
-export interface Member {
-  address?: string
-  id: string
 }
 
 export interface ListNodeRun {
@@ -1095,6 +1150,7 @@ export interface Token {
   created_ts: string
   expire_ts: string
   groups?: string[]
+  guests?: Guest[]
   hash?: string
   id: string
   kind: string
@@ -1103,6 +1159,7 @@ export interface Token {
   node?: string
   revoked_ts?: string
   user?: string
+  uses?: number
 }
 
 export interface ListWarnedSchedule {

@@ -23,7 +23,8 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "etcd", Address: "127.0.0.1:2379", Options: []string{"voters"}, Rights: rights, Open: open}
+var Kind = driver.Kind{Name: "etcd", Address: "127.0.0.1:2379", Programs: []string{"etcd"},
+	Options: []string{"voters"}, Rights: rights, Open: open}
 
 func rights(c driver.Config) string {
 	user, password := c.User, "--new-user-password PASSWORD"

@@ -15,7 +15,8 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "mongodb", Address: "127.0.0.1:27017", Options: []string{"auth_source"}, Rights: rights, Open: open}
+var Kind = driver.Kind{Name: "mongodb", Address: "127.0.0.1:27017", Programs: []string{"mongod"},
+	Options: []string{"auth_source"}, Rights: rights, Open: open}
 
 const actions = `["replSetGetStatus", "replSetGetConfig", "replSetStateChange", "getCmdLineOpts"]`
 

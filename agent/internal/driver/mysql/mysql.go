@@ -20,7 +20,8 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Options: []string{"shard", "size"}, Rights: rights, Open: open}
+var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Programs: []string{"mysqld", "mariadbd"},
+	Options: []string{"shard", "size"}, Rights: rights, Open: open}
 
 // The rights of the driver's user, who is ACCOUNT.
 const (

@@ -24,7 +24,8 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "patroni", Address: "127.0.0.1:8008", Options: []string{"postgresql"}, Restarts: true, Manager: true, Rights: rights, Open: open}
+var Kind = driver.Kind{Name: "patroni", Address: "127.0.0.1:8008", Programs: []string{"patroni", "patroni.py"}, Manages: "postgres",
+	Options: []string{"postgresql"}, Restarts: true, Manager: true, Rights: rights, Open: open}
 
 func rights(c driver.Config) string {
 	return "# in the file of each Patroni, which has only this one user; the driver needs none in PostgreSQL\n" +
@@ -190,6 +191,9 @@ func (p *patroni) hasCitus(own *status) bool {
 func (p *patroni) Peers(ctx context.Context) (map[string]error, error) {
 	own, err := p.api.ownStatus(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if err := p.api.mayCommand(ctx); err != nil {
 		return nil, err
 	}
 	c, err := p.api.survey(ctx, own, settings{})

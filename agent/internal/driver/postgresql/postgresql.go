@@ -19,7 +19,8 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "postgresql", Address: "127.0.0.1:5432", Options: []string{"database", "peers", "shard"}, Rights: rights, Open: open}
+var Kind = driver.Kind{Name: "postgresql", Address: "127.0.0.1:5432", Programs: []string{"postgres", "postmaster"},
+	Options: []string{"database", "peers", "shard"}, Rights: rights, Open: open}
 
 func rights(c driver.Config) string {
 	name := `"` + strings.ReplaceAll(user(c), `"`, `""`) + `"`

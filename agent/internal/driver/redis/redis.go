@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,13 +22,23 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "redis", Address: "127.0.0.1:6379", Options: []string{"shard"}, Rights: rights, Open: open}
+var Kind = driver.Kind{Name: "redis", Address: "127.0.0.1:6379", Programs: []string{"redis-server", "valkey-server"},
+	Options: []string{"shard"}, Rights: rights, Open: open}
 
 const (
 	serverRights = "+ping +info +config|get +config|rewrite +pubsub|numsub +cluster|info +cluster|nodes +cluster|failover " +
 		"+client|pause +client|unpause +replicaof"
 	sentinelRights = "+ping +sentinel|masters +sentinel|replicas +sentinel|sentinels +sentinel|ckquorum +sentinel|get-master-addr-by-name +sentinel|failover"
 )
+
+// NoSentinel is what a look says is unsupported if the configuration lacks the Sentinel.
+const NoSentinel = "Sentinel watches this server, and the driver has to ask it; set datastore.sentinel"
+
+// IsSentinel reports whether a process with this name and title is a Sentinel.
+func IsSentinel(program, title string) bool {
+	return program == "redis-sentinel" || program == "valkey-sentinel" ||
+		slices.Contains(Kind.Programs, program) && (strings.Contains(title, "[sentinel]") || strings.Contains(title, "--sentinel"))
+}
 
 func rights(c driver.Config) string {
 	text := "# on each server\nACL SETUSER " + cmp.Or(c.User, "replicante") + " on >PASSWORD " + serverRights
@@ -117,7 +128,7 @@ func (r *redis) Look(ctx context.Context) (f driver.Facts, err error) {
 	case r.sentinel != nil:
 		missing = r.judgeSentinel(ctx, own, primary, &f)
 	case own.watched:
-		f.Unsupported = "Sentinel watches this server, and the driver has to ask it; set datastore.sentinel"
+		f.Unsupported = NoSentinel
 	}
 	if primary != nil && !own.isPrimary() && f.Status == wire.StatusHealthy {
 		primary.judgeSpare(&f, missing, r.config.MaxLag)

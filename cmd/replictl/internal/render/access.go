@@ -97,8 +97,11 @@ func Roles(roles []record.Role) string { return strings.Join(Names(roles), " or 
 
 // TokenFor returns the kind of a token, or which nodes it can enrol.
 func TokenFor(token *record.Token) string {
-	if token.Kind != record.TokenEnroll {
+	if !token.ForNodes() {
 		return string(token.Kind)
+	}
+	if token.Kind == record.TokenInvite && token.Node == "" {
+		return "up to " + text.Plural(token.Uses, "node") + " of " + token.Cluster
 	}
 	if token.Node == "" {
 		return "nodes of " + token.Cluster
@@ -112,7 +115,7 @@ func tokenState(token *record.Token) string {
 		return "revoked"
 	case token.Usable(time.Now()):
 		return "valid"
-	case token.Kind == record.TokenEnroll && token.LastUseTS != nil:
+	case token.UsedUp():
 		return "used"
 	}
 	return "expired"

@@ -1,0 +1,140 @@
+// Package setup has what replicore init and repliagent join share: where their files go, and how their program is started.
+package setup
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// systemConfig is where the units read their configuration.
+const systemConfig = "/etc/replicante"
+
+// Place is where a program keeps its files.
+type Place struct {
+	Program string
+	Config  string // the directory of its configuration
+	Data    string // the directory that it writes to
+}
+
+// PlaceOf returns the place of a program. That is dir, if it is not "". Else root gets the directories of the unit, with systemData, and another user
+// gets the directory own among that user's data.
+func PlaceOf(program, dir, systemData, own string) (Place, error) {
+	if dir == "" && os.Geteuid() == 0 {
+		return Place{program, systemConfig, systemData}, nil
+	}
+	if dir == "" {
+		data := os.Getenv("XDG_DATA_HOME")
+		if !filepath.IsAbs(data) {
+			home, err := os.UserHomeDir()
+			if err != nil {
+				return Place{}, fmt.Errorf("%w; name a directory with --dir", err)
+			}
+			data = filepath.Join(home, ".local", "share")
+		}
+		dir = filepath.Join(data, "replicante", own)
+	}
+	dir, err := filepath.Abs(dir)
+	return Place{program, dir, dir}, err
+}
+
+// File returns the path of the program's configuration.
+func (p Place) File() string { return filepath.Join(p.Config, p.Program+".yaml") }
+
+// Unused returns a hint if the program has a unit that this place does not belong to, although nobody has asked for that. Otherwise it returns "".
+func (p Place) Unused(ctx context.Context, dir string) string {
+	if dir != "" || p.Config == systemConfig || !hasUnit(ctx, p.Program) {
+		return ""
+	}
+	return "You are not root, so the service " + p.Program + " is not used. For that, repeat this with sudo instead."
+}
+
+// HasUnit reports whether systemd runs, and has a unit that reads this place's configuration.
+func (p Place) HasUnit(ctx context.Context) bool {
+	if p.Config != systemConfig {
+		return false
+	}
+	return hasUnit(ctx, p.Program) || hasSystemd() && Run(ctx, "systemctl", "daemon-reload") == nil && hasUnit(ctx, p.Program)
+}
+
+func hasSystemd() bool {
+	_, err := os.Stat("/run/systemd/system")
+	return err == nil
+}
+
+func hasUnit(ctx context.Context, program string) bool {
+	return hasSystemd() && Run(ctx, "systemctl", "cat", program+".service") == nil
+}
+
+// Start enables the program's unit, and applies a verb of systemctl to it, such as start.
+func (p Place) Start(ctx context.Context, out io.Writer, verb string) error {
+	unit := p.Program + ".service"
+	for _, verb := range []string{"enable", verb} {
+		if err := Run(ctx, "systemctl", verb, unit); err != nil {
+			return fmt.Errorf("%w\nThe files are complete. See journalctl -u %s, and repeat this command", err, p.Program)
+		}
+	}
+	fmt.Fprintf(out, "service %s runs, and starts at boot\n", p.Program)
+	return nil
+}
+
+// Command returns the command line that starts the program, with words such as "server" before its flags.
+func (p Place) Command(words ...string) string {
+	program := p.Program
+	if self, err := os.Executable(); err == nil {
+		found, _ := exec.LookPath(program)
+		found, _ = filepath.EvalSymlinks(found)
+		if found != self {
+			program = self
+		}
+	}
+	return strings.Join(append(append([]string{Shell(program)}, words...), "--config", Shell(p.File())), " ")
+}
+
+// Run runs a tool of the system. Its error has what the tool has printed.
+func Run(ctx context.Context, program string, args ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	if printed, err := exec.CommandContext(ctx, program, args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s %s: %w: %s", program, strings.Join(args, " "), err, strings.TrimSpace(string(printed)))
+	}
+	return nil
+}
+
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9_/.,:@=+-]+$`)
+
+// Shell returns a text as one word of a shell.
+func Shell(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+var (
+	plainValue = regexp.MustCompile(`^[A-Za-z/][A-Za-z0-9_/.@+-]*$`)
+	keyword    = regexp.MustCompile(`^(?i:true|false|null|yes|no|on|off|y|n)$`)
+)
+
+// YAML returns texts as YAML values, separated by commas.
+func YAML(texts ...string) string {
+	values := make([]string, len(texts))
+	for i, text := range texts {
+		values[i] = text
+		if !plainValue.MatchString(text) || keyword.MatchString(text) {
+			var quoted strings.Builder
+			encoder := json.NewEncoder(&quoted)
+			encoder.SetEscapeHTML(false)
+			_ = encoder.Encode(text) // a text always encodes
+			values[i] = strings.TrimSpace(quoted.String())
+		}
+	}
+	return strings.Join(values, ", ")
+}

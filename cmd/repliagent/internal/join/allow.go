@@ -1,0 +1,80 @@
+package join
+
+import (
+	"context"
+	"errors"
+	"os"
+
+	"github.com/replicante-io/playbooks/agent/datastore"
+)
+
+// askWhatIsAllowed sets what runs may do to the datastore, and how they do it.
+func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial) error {
+	store := &i.file.datastore
+	store.Allow = withoutNone(i.Allow)
+	if i.Allow == nil && i.interactive {
+		if err := i.askForActions(ctx); err != nil {
+			return err
+		}
+	}
+	if len(store.Allow) == 0 {
+		if i.Allow == nil {
+			i.say("nothing is allowed, so built-in playbooks cannot run here; datastore.allow in the file changes that")
+		}
+		return nil
+	}
+	if store.Allows("restart", "upgrade") && store.Unit == "" && i.file.restart == "" && !trial.Restarts {
+		if err := i.askForRestartCommand(ctx); err != nil {
+			return err
+		}
+	}
+	if trial.InPlace && i.Primary == "" && i.interactive && store.Allows("restart", "upgrade", "reboot") {
+		i.say("This primary cannot hand its role over. If it stops in place, nothing can be written until it is back.\n" +
+			"Say yes only if nothing fails over by itself. Otherwise runs leave it out.")
+		inPlace, err := i.confirm(ctx, "Allow stopping the primary in place?")
+		if inPlace {
+			store.Primary = "in_place"
+		}
+		return err
+	}
+	return nil
+}
+
+// askForActions asks about each built-in action that can work on this machine.
+func (i *interview) askForActions(ctx context.Context) error {
+	store := &i.file.datastore
+	managed := os.Geteuid() == 0 && store.Unit != ""
+	for _, q := range []struct {
+		word, question string
+		possible       bool
+	}{
+		{"restart", "Allow restarts?", true},
+		{"upgrade", "Allow upgrades of these packages?", managed && len(store.Packages) > 0},
+		{"patch", "Allow updates of the system's other packages?", managed && store.Packages != nil},
+		{"reboot", "Allow reboots?", managed},
+	} {
+		if !q.possible {
+			continue
+		}
+		allowed, err := i.confirm(ctx, q.question)
+		if err != nil {
+			return err
+		}
+		if allowed {
+			store.Allow = append(store.Allow, q.word)
+		}
+	}
+	return nil
+}
+
+func (i *interview) askForRestartCommand(ctx context.Context) (err error) {
+	const why = "the server has no systemd unit of its own"
+	if !i.interactive {
+		return errors.New(why + "; give --restart-command with a command that stops it and starts it again in the background, or --unit")
+	}
+	i.say("%s. Which shell command stops it, and starts it again in the background? Use full paths.", why)
+	for i.file.restart == "" && err == nil {
+		i.file.restart, err = i.ask(ctx, "Restart command:")
+	}
+	return err
+}

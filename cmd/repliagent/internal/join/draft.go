@@ -1,0 +1,182 @@
+package join
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/replicante-io/playbooks/cmd/internal/setup"
+	"github.com/replicante-io/playbooks/internal/atomicfile"
+	"github.com/replicante-io/playbooks/internal/ca"
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// The files with passwords, beside the agent's file.
+const (
+	passwordFile = "datastore.pw"
+	sentinelFile = "sentinel.pw"
+)
+
+// draft is the agent's file before it is written.
+type draft struct {
+	place     setup.Place
+	service   bool // the agent runs in its unit
+	node      record.NodeKey
+	replicas  []string
+	datastore config.Datastore  // without a driver, there is none
+	restart   string            // a shell command, or ""
+	passwords map[string]string // by the path of their file
+}
+
+func (d *draft) tls() config.TLS {
+	dir := filepath.Join(d.place.Data, "tls")
+	return config.TLS{CertFile: filepath.Join(dir, "node.crt"), KeyFile: filepath.Join(dir, "node.key"), CAFile: filepath.Join(dir, "ca.crt")}
+}
+
+// keep remembers a password, and returns where it will be. It returns nil for "".
+func (d *draft) keep(name, password string) *config.Secret {
+	path := filepath.Join(d.place.Config, name)
+	if password == "" {
+		delete(d.passwords, path)
+		return nil
+	}
+	if d.passwords == nil {
+		d.passwords = map[string]string{}
+	}
+	d.passwords[path] = password
+	return &config.Secret{File: path}
+}
+
+// secret returns what reads a password that has not been written yet, or nil for nil.
+func (d *draft) secret(s *config.Secret) func() (string, error) {
+	if s == nil {
+		return nil
+	}
+	return func() (string, error) { return d.passwords[s.File], nil }
+}
+
+// text returns the file.
+func (d *draft) text() string {
+	var b strings.Builder
+	quote := setup.YAML
+	line := func(key, value string) {
+		if value != "" {
+			fmt.Fprintf(&b, "%s: %s\n", key, quote(value))
+		}
+	}
+	secret := func(key string, s *config.Secret) {
+		if s != nil {
+			fmt.Fprintf(&b, "%s: {file: %s}\n", key, quote(s.File))
+		}
+	}
+	files := d.tls()
+	fmt.Fprintf(&b, "# Written by repliagent join. After a change of datastore, run repliagent check, and restart the agent while no action runs.\n"+
+		"node: {id: %s, cluster: %s}\napi: {listen: none}\nreplicas: [%s]\ndata_dir: %s\ntls:\n  cert_file: %s\n  key_file: %s\n  ca_file: %s\n",
+		quote(d.node.Node), quote(d.node.Cluster), quote(d.replicas...), quote(d.place.Data), quote(files.CertFile), quote(files.KeyFile), quote(files.CAFile))
+	store := &d.datastore
+	if store.Driver == "" {
+		return b.String()
+	}
+	b.WriteString("datastore:\n")
+	line("  driver", store.Driver)
+	line("  address", store.Address)
+	line("  user", store.User)
+	secret("  password", store.Password)
+	if t := store.TLS; t != nil && *t == (config.DatastoreTLS{}) {
+		b.WriteString("  tls: {}\n")
+	} else if t != nil {
+		b.WriteString("  tls:\n")
+		line("    ca_file", t.CAFile)
+		line("    cert_file", t.CertFile)
+		line("    key_file", t.KeyFile)
+		line("    verify", t.Verify)
+	}
+	if s := store.Sentinel; s != nil {
+		b.WriteString("  sentinel:\n")
+		line("    address", s.Address)
+		line("    name", s.Name)
+		line("    user", s.User)
+		secret("    password", s.Password)
+	}
+	if len(store.Options) > 0 {
+		b.WriteString("  options:\n")
+	}
+	for _, name := range slices.Sorted(maps.Keys(store.Options)) {
+		line("    "+quote(name), store.Options[name])
+	}
+	line("  unit", store.Unit)
+	if store.Packages != nil {
+		fmt.Fprintf(&b, "  packages: [%s]\n", cmp.Or(quote(store.Packages...), none))
+	}
+	line("  primary", store.Primary)
+	if len(store.Allow) == 0 {
+		b.WriteString("  # allow: [restart, upgrade, patch, reboot]\n")
+	} else {
+		fmt.Fprintf(&b, "  allow: [%s]    # of restart, upgrade, patch, reboot\n", quote(store.Allow...))
+	}
+	const action = "  replace: {restart: restart-datastore}\nactions:\n  restart-datastore:\n    effect: restart\n"
+	switch {
+	case d.restart != "" && d.service: // systemd would expand $, and stop the server with the agent's unit
+		fmt.Fprintf(&b, action+"    command: [systemd-run, --wait, --quiet, --collect, --property=KillMode=process, /bin/sh, -c, %s]\n",
+			quote(strings.ReplaceAll(d.restart, "$", "$$")))
+	case d.restart != "":
+		fmt.Fprintf(&b, action+"    daemon: true\n    command: [/bin/sh, -c, %s]\n", quote(d.restart))
+	}
+	return b.String()
+}
+
+var position = regexp.MustCompile(`(?m)^.*repliagent\.yaml:\d+:\d+: `)
+
+// load returns the datastore as the agent will read it.
+func (d *draft) load() (config.Datastore, error) {
+	dir, err := os.MkdirTemp("", "replicante-join-")
+	if err != nil {
+		return config.Datastore{}, err
+	}
+	defer os.RemoveAll(dir)
+	path := filepath.Join(dir, "repliagent.yaml")
+	if err := os.WriteFile(path, []byte(d.text()), 0o600); err != nil {
+		return config.Datastore{}, err
+	}
+	c, err := config.LoadAgent(path, nil)
+	if err != nil {
+		return config.Datastore{}, errors.New(position.ReplaceAllString(err.Error(), ""))
+	}
+	return *cmp.Or(c.Datastore, &config.Datastore{}), nil
+}
+
+// write writes the passwords, and last the file. It returns their paths.
+func (d *draft) write() (paths []string, err error) {
+	if err := ca.MakeDirectory(filepath.Join(d.place.Config, config.ActionsDir)); err != nil {
+		return nil, err
+	}
+	paths = slices.Sorted(maps.Keys(d.passwords))
+	for _, path := range paths {
+		if err := atomicfile.Write(path, []byte(d.passwords[path]+"\n"), 0o600); err != nil {
+			return nil, err
+		}
+	}
+	return append([]string{d.place.File()}, paths...), atomicfile.Write(d.place.File(), []byte(d.text()), 0o600)
+}
+
+// mayWrite fails if a directory can be neither written nor made.
+func mayWrite(dir string) error {
+	err := unix.Access(dir, unix.W_OK|unix.X_OK)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && filepath.Dir(dir) != dir:
+		return mayWrite(filepath.Dir(dir))
+	case err != nil:
+		return fmt.Errorf("%s cannot be written: %w; run this as root, or name another directory with --dir", dir, err)
+	}
+	return nil
+}

@@ -1,0 +1,364 @@
+package join
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/replicante-io/playbooks/agent/datastore"
+	"github.com/replicante-io/playbooks/internal/config"
+)
+
+const (
+	none = "none"
+	// maxLogins is how often a person is asked for a login.
+	maxLogins = 3
+)
+
+func withoutNone(words []string) []string {
+	if slices.Equal(words, []string{none}) {
+		return []string{}
+	}
+	return words
+}
+
+// asFlags turns the keys in a message about the file into the flags that set them.
+var asFlags = strings.NewReplacer("datastore.sentinel.password", "--sentinel-password-file", "datastore.sentinel.name", "--sentinel-name",
+	"datastore.password", "--password-file", "datastore.options", "--option", "datastore.tls.cert_file", "--tls-cert-file", "datastore.tls.key_file", "--tls-key-file",
+	"datastore.tls.verify", "--tls-verify", "datastore.tls", "--tls", "datastore.sentinel", "--sentinel", "datastore.address", "--address", "datastore.user", "--user",
+	"datastore.unit", "--unit", "datastore.packages", "--packages", "datastore.allow", "--allow", "datastore.driver", "--driver", "datastore.primary", "--primary",
+	"replace.restart", "--restart-command")
+
+// interview fills in the datastore of a draft: from the flags, from the machine, and from the person at the terminal.
+type interview struct {
+	Options
+	*terminal
+	file      *draft
+	sentinels []string // on this machine
+}
+
+// run returns a trial of the draft as it will be written.
+func (i *interview) run(ctx context.Context) (trial datastore.Trial, err error) {
+	defer func() {
+		if err != nil {
+			err = errors.New(asFlags.Replace(err.Error()))
+		}
+	}()
+	if i.Driver == none {
+		if len(withoutNone(i.Allow)) > 0 {
+			return trial, errors.New("--allow needs a driver; for any unit, give --driver service --unit NAME")
+		}
+		_, err := i.file.load()
+		return trial, err
+	}
+	if err := i.takeFlags(); err != nil {
+		return trial, err
+	}
+	if err := i.chooseServer(ctx); err != nil {
+		return trial, err
+	}
+	if trial, err = i.logIn(ctx); err != nil {
+		return trial, err
+	}
+	i.show(&trial)
+	if err := i.askWhatIsAllowed(ctx, &trial); err != nil {
+		return trial, err
+	}
+	if trial, _, err = i.try(ctx); err != nil {
+		return trial, err
+	}
+	for _, warning := range trial.Warnings {
+		i.say("warning: %s", warning)
+	}
+	return trial, nil
+}
+
+func (i *interview) takeFlags() (err error) {
+	store := &i.file.datastore
+	*store = config.Datastore{Driver: i.Driver, Address: i.Address, User: i.User, Unit: i.Unit, Packages: withoutNone(i.Packages), Options: map[string]string{}}
+	if store.Password, err = i.copyPassword(passwordFile, i.PasswordFile); err != nil {
+		return err
+	}
+	if i.Sentinel.Password, err = i.copyPassword(sentinelFile, i.SentinelPasswordFile); err != nil {
+		return err
+	}
+	if i.Sentinel.Address != "" {
+		store.Sentinel = &i.Sentinel
+	}
+	if i.UseTLS || i.TLS != (config.DatastoreTLS{}) {
+		store.TLS = &config.DatastoreTLS{CAFile: absolute(i.TLS.CAFile), CertFile: absolute(i.TLS.CertFile), KeyFile: absolute(i.TLS.KeyFile), Verify: i.TLS.Verify}
+	}
+	for _, option := range i.DriverOptions {
+		name, value, _ := strings.Cut(option, "=")
+		if name == "" || value == "" {
+			return fmt.Errorf("--option %q: write NAME=VALUE", option)
+		}
+		store.Options[name] = value
+	}
+	switch i.Primary {
+	case "in_place":
+		store.Primary = i.Primary
+	case "", "skip":
+	default:
+		return fmt.Errorf("--primary must be in_place or skip, not %q", i.Primary)
+	}
+	i.file.restart = i.RestartCommand
+	return nil
+}
+
+func (i *interview) copyPassword(name, from string) (*config.Secret, error) {
+	if from == "" {
+		return nil, nil
+	}
+	password, err := readSmall(from)
+	if err == nil && password == "" {
+		err = fmt.Errorf("%s is empty", from)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the password: %w", err)
+	}
+	return i.file.keep(name, password), nil
+}
+
+// absolute returns a path that does not depend on the working directory, or "" for "".
+func absolute(path string) string {
+	if full, err := filepath.Abs(path); err == nil && path != "" {
+		return full
+	}
+	return path
+}
+
+// chooseServer completes driver and address from the servers on this machine.
+func (i *interview) chooseServer(ctx context.Context) error {
+	found, sentinels, err := datastore.Find()
+	store := &i.file.datastore
+	i.sentinels = sentinels
+	if store.Driver == "service" || store.Driver != "" && store.Address != "" {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("%w; give --driver and --address", err)
+	}
+	_, port, _ := net.SplitHostPort(store.Address)
+	number, _ := strconv.ParseUint(port, 10, 16)
+	found = slices.DeleteFunc(found, func(f datastore.Found) bool {
+		return cmp.Or(store.Driver, f.Driver) != f.Driver || store.Address != "" && !slices.Contains(f.Ports, uint16(number))
+	})
+	if same := slices.IndexFunc(found, func(f datastore.Found) bool { return f.Address == store.Address }); same >= 0 {
+		found = found[same : same+1]
+	}
+	chosen := 0
+	switch {
+	case len(found) == 0:
+		return i.foundNothing()
+	case len(found) > 1:
+		if chosen, err = i.askWhich(ctx, found); err != nil {
+			return err
+		}
+	}
+	store.Driver, store.Address = found[chosen].Driver, cmp.Or(store.Address, found[chosen].Address)
+	return nil
+}
+
+func (i *interview) foundNothing() error {
+	what := "no datastore that listens on this machine"
+	if i.Driver != "" || i.Address != "" {
+		what = "no " + cmp.Or(i.Driver, "known") + " server at " + cmp.Or(i.Address, "any port of this machine")
+	}
+	if os.Geteuid() != 0 {
+		what += " among your processes; only root sees all"
+	}
+	return errors.New("found " + what + ". Start it, or name it with --driver and --address. For a datastore without a driver, give --driver service --unit NAME, or --driver none")
+}
+
+// askWhich returns the index of the server that is this node.
+func (i *interview) askWhich(ctx context.Context, found []datastore.Found) (int, error) {
+	list := fmt.Sprintf("this machine has %d datastores, and a node is one of them:", len(found))
+	for n, f := range found {
+		list += fmt.Sprintf("\n  %d  --driver %s --address %s", n+1, f.Driver, f.Address)
+	}
+	const others = "To make another one a node too, join again with its flags, --node NAME and --dir DIRECTORY."
+	if !i.interactive {
+		return 0, errors.New(list + "\nAdd the flags of one of them. " + others)
+	}
+	i.say("%s\n%s", list, others)
+	for {
+		answer, err := i.ask(ctx, fmt.Sprintf("Which one is node %s? [1-%d]", i.file.node.Node, len(found)))
+		if n, _ := strconv.Atoi(answer); err != nil || n >= 1 && n <= len(found) {
+			return n - 1, err
+		}
+	}
+}
+
+// errFile marks an error in the draft itself, which no login cures.
+type errFile struct{ error }
+
+func (i *interview) try(ctx context.Context) (trial datastore.Trial, rights string, err error) {
+	file, err := i.file.load()
+	if err != nil {
+		return trial, "", errFile{err}
+	}
+	return try(ctx, file, i.file.secret)
+}
+
+// try looks at the datastore of a file. It also returns the rights that the driver's user needs.
+func try(ctx context.Context, file config.Datastore, secret func(*config.Secret) func() (string, error)) (trial datastore.Trial, rights string, err error) {
+	empty, err := os.MkdirTemp("", "replicante-join-")
+	if err != nil {
+		return trial, "", errFile{err}
+	}
+	defer os.RemoveAll(empty)
+	d, err := datastore.New(datastore.Config{File: file, Secret: secret, DataDir: empty, Log: hclog.NewNullLogger()})
+	if err != nil {
+		return trial, "", errFile{err}
+	}
+	defer d.Close()
+	trial, err = d.Try(ctx)
+	return trial, d.Rights(), err
+}
+
+// logIn tries the datastore, and asks for what it needs until it answers.
+func (i *interview) logIn(ctx context.Context) (datastore.Trial, error) {
+	store := &i.file.datastore
+	for logins := 0; ; {
+		trial, rights, err := i.try(ctx)
+		switch {
+		case err == nil || ctx.Err() != nil || errors.As(err, new(errFile)) || errors.Is(err, datastore.ErrUnsupported):
+			return trial, err
+		case errors.Is(err, datastore.ErrDown):
+			return trial, fmt.Errorf("%w; start it, or correct --address", err)
+		case errors.Is(err, datastore.ErrNoSentinel):
+			err = i.findSentinel(ctx, err)
+		case store.TLS == nil && speaksTLS(ctx, store.Address):
+			err = i.askForTLS(ctx)
+		case errors.As(err, new(*tls.CertificateVerificationError)):
+			return trial, fmt.Errorf("%w; check --tls-ca-file. If only the name is wrong, give an --address with that name, or --tls-verify ca", err)
+		case !i.interactive || logins == maxLogins:
+			flags := "--user and --password-file"
+			if errors.Is(err, datastore.ErrSentinel) {
+				flags = "--sentinel-user and --sentinel-password-file"
+			}
+			return trial, fmt.Errorf("%s\nGive a login that works, with %s. %s", withoutHint(err), flags, rightsText(rights))
+		default:
+			i.say("%s", withoutHint(err))
+			if logins == 0 {
+				i.say("%s", rightsText(rights))
+			}
+			logins++
+			err = i.askForLogin(ctx, errors.Is(err, datastore.ErrSentinel))
+		}
+		if err != nil {
+			return trial, err
+		}
+	}
+}
+
+// withoutHint returns the text of a refusal without its advice to check keys of the file.
+func withoutHint(err error) string {
+	text, _, _ := strings.Cut(err.Error(), "; check datastore.")
+	return text
+}
+
+func rightsText(rights string) string {
+	if rights == "" {
+		return ""
+	}
+	return "Any user with these rights will do:\n  " + strings.ReplaceAll(rights, "\n", "\n  ")
+}
+
+func (i *interview) askForLogin(ctx context.Context, ofSentinel bool) (err error) {
+	store := &i.file.datastore
+	where, user, secret, file := store.Driver, &store.User, &store.Password, passwordFile
+	if ofSentinel {
+		where, user, secret, file = "Sentinel", &store.Sentinel.User, &store.Sentinel.Password, sentinelFile
+	}
+	if *user, err = i.ask(ctx, "User in "+where+" (Enter for none):"); err != nil {
+		return err
+	}
+	password, err := i.askSecret(ctx, "Password:")
+	*secret = i.file.keep(file, password)
+	return err
+}
+
+// findSentinel gives the datastore a Sentinel, or returns missing.
+func (i *interview) findSentinel(ctx context.Context, missing error) (err error) {
+	switch {
+	case len(i.sentinels) == 1:
+		i.Sentinel.Address = i.sentinels[0]
+	case i.interactive:
+		i.Sentinel.Address, err = i.ask(ctx, "Sentinel watches this server. Address of a Sentinel, as HOST:PORT:")
+	}
+	if i.Sentinel.Address == "" {
+		return cmp.Or(err, missing)
+	}
+	i.file.datastore.Sentinel = &i.Sentinel
+	return nil
+}
+
+// speaksTLS reports whether a server begins with TLS. It sends nothing but the greeting.
+func speaksTLS(ctx context.Context, address string) (speaks bool) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(tls.ConnectionState) error {
+		speaks = true
+		return errors.New("that is all")
+	}}}
+	_, _ = dialer.DialContext(ctx, "tcp", address) // it always fails
+	return speaks
+}
+
+func (i *interview) askForTLS(ctx context.Context) error {
+	store := &i.file.datastore
+	if !i.interactive {
+		return fmt.Errorf("%s uses TLS; give --tls-ca-file, and --tls-cert-file with --tls-key-file if it asks for a certificate", store.Address)
+	}
+	i.say("%s uses TLS.", store.Address)
+	files := &config.DatastoreTLS{}
+	for _, q := range []struct {
+		question string
+		file     *string
+	}{{"File with its root certificates (Enter for the system's):", &files.CAFile},
+		{"File with a certificate for the agent (Enter for none):", &files.CertFile}, {"File with its key:", &files.KeyFile}} {
+		if q.file == &files.KeyFile && files.CertFile == "" {
+			break
+		}
+		answer, err := i.ask(ctx, q.question)
+		if err != nil {
+			return err
+		}
+		*q.file = absolute(answer)
+	}
+	store.TLS = files
+	return nil
+}
+
+// show takes unit and packages from a trial, unless flags name them, and says what has been found.
+func (i *interview) show(trial *datastore.Trial) {
+	store := &i.file.datastore
+	store.Unit = cmp.Or(store.Unit, trial.Unit)
+	if store.Packages == nil {
+		store.Packages = trial.Packages
+	}
+	text := "found " + trial.Product
+	if store.Address != "" {
+		text += " on " + store.Address
+	}
+	if store.Unit != "" {
+		text += ", unit " + store.Unit
+	}
+	if len(store.Packages) > 0 {
+		text += ", packages " + strings.Join(store.Packages, " ")
+	}
+	i.say("%s", text)
+}

@@ -1,0 +1,269 @@
+// Package join makes a machine a node: it checks an invitation, works out the agent's file, gets a certificate, and starts the agent.
+//
+// Nothing is written before the control plane has admitted the node, and the file is written last. So any failure leaves a machine on which
+// the same command can be repeated.
+package join
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/internal/setup"
+	"github.com/replicante-io/playbooks/internal/ca"
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Options are the flags of repliagent join.
+type Options struct {
+	Token, TokenFile string
+	Node, Dir        string
+	NoStart          bool
+
+	Driver, Address      string
+	User, PasswordFile   string
+	UseTLS               bool
+	TLS                  config.DatastoreTLS
+	DriverOptions        []string
+	Sentinel             config.Sentinel
+	SentinelPasswordFile string
+	Unit, RestartCommand string
+	Packages, Allow      []string
+	Primary              string
+
+	// Secret returns what reads a secret of an existing file, or nil for nil.
+	Secret func(*config.Secret) func() (string, error)
+}
+
+const (
+	systemData = "/var/lib/replicante-agent"
+	// connectPatience is how long join waits for the agent that it has started.
+	connectPatience = 20 * time.Second
+)
+
+// joiner is one run of the command.
+type joiner struct {
+	Options
+	*terminal
+	plane *plane
+	place setup.Place
+	asked record.JoinRequest
+}
+
+// Run joins the control plane at the URLs in args. It asks questions only if in is a terminal.
+func Run(ctx context.Context, args []string, o Options, in *os.File, out io.Writer) error {
+	j := &joiner{Options: o, terminal: newTerminal(in, out)}
+	token, err := j.readToken(ctx)
+	if err != nil {
+		return err
+	}
+	if j.plane, err = reach(ctx, args, token); err != nil {
+		return err
+	}
+	defer j.plane.close()
+	j.asked.Node = j.Node
+	if j.Node == "" {
+		host, _ := os.Hostname() // the control plane refuses ""
+		j.asked.Node, _, _ = strings.Cut(host, ".")
+	}
+	j.asked.Token, j.asked.Machine = j.plane.token, machineProof(j.plane.token, j.Dir)
+	if j.Node == "" { // the place may depend on the name, and the invitation may have one
+		if invited, err := j.plane.CheckJoin(ctx, j.asked); err == nil {
+			j.asked.Node = invited.Node
+		}
+	}
+	if j.place, err = setup.PlaceOf("repliagent", j.Dir, systemData, j.asked.Node); err != nil {
+		return err
+	}
+	if _, err := os.Lstat(j.place.File()); errors.Is(err, fs.ErrNotExist) {
+		return j.withNewFile(ctx)
+	}
+	return j.withExistingFile(ctx)
+}
+
+// check asks whether the node may join.
+func (j *joiner) check(ctx context.Context) (record.JoinAnswer, error) {
+	invited, err := j.plane.CheckJoin(ctx, j.asked)
+	if err == nil && invited.Node != j.asked.Node {
+		return invited, fmt.Errorf("the invitation is for node %s, and this is node %s; make another one: replictl node invite -c %s --node %[2]s",
+			invited.Node, j.asked.Node, invited.Cluster)
+	}
+	return invited, explain(err)
+}
+
+// withNewFile asks for the agent's file, and writes it. A certificate from an earlier join is used if the invitation admits no more.
+func (j *joiner) withNewFile(ctx context.Context) error {
+	file := &draft{place: j.place, service: j.place.HasUnit(ctx), replicas: j.plane.Servers}
+	earlier := j.plane.ownerOf(file.tls())
+	if j.Node == "" && earlier.Node != "" {
+		j.asked.Node = earlier.Node
+	}
+	invited, err := j.check(ctx)
+	needsCertificate := err == nil && !(invited.Repeated && invited.Disabled == "" && earlier == record.NodeKey{Cluster: invited.Cluster, Node: invited.Node})
+	switch {
+	case earlier.Node == j.asked.Node && admitsNoMore(err):
+		invited = record.JoinAnswer{Cluster: earlier.Cluster, Node: earlier.Node}
+		j.say("this machine has the certificate of node %s of cluster %s already, and keeps it", earlier.Node, earlier.Cluster)
+	case err != nil:
+		return err
+	}
+	file.node = record.NodeKey{Cluster: invited.Cluster, Node: invited.Node}
+	if err := cmp.Or(mayWrite(j.place.Config), mayWrite(j.place.Data)); err != nil {
+		return err
+	}
+	trial, err := (&interview{Options: j.Options, terminal: j.terminal, file: file}).run(ctx)
+	if err != nil {
+		return fmt.Errorf("%w\nNothing was written, and the invitation was not used", err)
+	}
+	if needsCertificate {
+		j.asked.Driver, j.asked.Marks, j.asked.Alone = file.datastore.Driver, trial.Marks, trial.Alone
+		if invited, err = j.getCertificate(ctx, file.tls()); err != nil {
+			return err
+		}
+	}
+	written, err := file.write()
+	if err != nil {
+		return fmt.Errorf("%w; repeat this command, which uses nothing up", err)
+	}
+	j.say("wrote %s", strings.Join(written, ", "))
+	return j.start(ctx, invited, "restart")
+}
+
+// withExistingFile gets a certificate for the node of the file, if it needs one.
+func (j *joiner) withExistingFile(ctx context.Context) error {
+	path := j.place.File()
+	again := "To answer the questions again, move that file away and repeat this. For a second node on this machine, add --node NAME --dir DIRECTORY"
+	c, err := config.LoadAgent(path, nil)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w\n%s", err, again)
+	case !c.TLS.Used():
+		return fmt.Errorf("%s exists, and has no tls. %s", path, again)
+	case j.Node != "" && j.Node != c.Node.ID:
+		return fmt.Errorf("%s exists, and is for node %s. %s", path, c.Node.ID, again)
+	case j.contradicts(c.Datastore):
+		return fmt.Errorf("%s exists, and its datastore block says something else than the flags; edit it. %s", path, again)
+	}
+	j.asked.Node = c.Node.ID
+	certified := j.plane.ownerOf(c.TLS) == record.NodeKey{Cluster: c.Node.Cluster, Node: c.Node.ID}
+	invited, err := j.check(ctx)
+	switch {
+	case err == nil && invited.Cluster != c.Node.Cluster:
+		return fmt.Errorf("%s exists, and is for cluster %s; the invitation is for cluster %s. %s", path, c.Node.Cluster, invited.Cluster, again)
+	case certified && (admitsNoMore(err) || err == nil && invited.Repeated):
+		j.say("kept %s and the certificate: this machine has joined before. To change the agent, edit that file", path)
+		invited.Cluster, invited.Node = c.Node.Cluster, c.Node.ID
+		return j.start(ctx, invited, "start")
+	case err != nil:
+		return err
+	case !slices.ContainsFunc(c.Replicas, func(url string) bool { return slices.Contains(j.plane.Servers, strings.TrimRight(url, "/")) }):
+		j.say("warning: replicas in %s has none of these URLs", path)
+	}
+	if c.Datastore != nil {
+		trial, _, _ := try(ctx, *c.Datastore, j.Secret) // a node whose datastore is down still needs its certificate
+		j.asked.Driver, j.asked.Marks, j.asked.Alone = c.Datastore.Driver, trial.Marks, trial.Alone
+	}
+	if invited, err = j.getCertificate(ctx, c.TLS); err != nil {
+		return err
+	}
+	j.say("kept %s, and wrote the certificate %s", path, c.TLS.CertFile)
+	return j.start(ctx, invited, "reload-or-restart")
+}
+
+// contradicts reports whether the flags name another server, or allow something else, than an existing file. D may be nil.
+func (j *joiner) contradicts(d *config.Datastore) bool {
+	if d == nil {
+		d = &config.Datastore{Driver: none}
+	}
+	sorted := func(words []string) []string { return slices.Compact(slices.Sorted(slices.Values(withoutNone(words)))) }
+	return cmp.Or(j.Driver, d.Driver) != d.Driver || cmp.Or(j.Address, d.Address) != d.Address || cmp.Or(j.User, d.User) != d.User ||
+		j.Allow != nil && !slices.Equal(sorted(j.Allow), sorted(d.Allow))
+}
+
+// getCertificate joins, and stores the certificate with its key and its root.
+func (j *joiner) getCertificate(ctx context.Context, files config.TLS) (record.JoinAnswer, error) {
+	key, request, err := ca.NewRequest()
+	if err != nil {
+		return record.JoinAnswer{}, err
+	}
+	asked := j.asked
+	asked.Request = request
+	joined, err := j.plane.Join(ctx, asked)
+	if errors.Is(err, client.ErrNoServer) {
+		return joined, fmt.Errorf("%w; nothing was written: repeat this command, which uses nothing up", err)
+	}
+	if err != nil {
+		return joined, explain(err)
+	}
+	for _, file := range []string{files.CAFile, files.CertFile, files.KeyFile} {
+		err = cmp.Or(err, ca.MakeDirectory(filepath.Dir(file)))
+	}
+	if err := cmp.Or(err, ca.AddRoot(files.CAFile, j.plane.root), ca.SavePair(files.CertFile, []byte(joined.Certificate), files.KeyFile, key)); err != nil {
+		return joined, fmt.Errorf("%w; repeat this command, which uses nothing up", err)
+	}
+	return joined, nil
+}
+
+// start applies a verb of systemctl to the agent's unit, or says how to start the agent. Then it says how the node is.
+func (j *joiner) start(ctx context.Context, joined record.JoinAnswer, verb string) error {
+	service := j.place.HasUnit(ctx)
+	if service && !j.NoStart {
+		if err := j.place.Start(ctx, j.out, verb); err != nil {
+			return err
+		}
+		if joined.Disabled == "" {
+			joined.Status, joined.StatusReason = j.awaitAgent(ctx)
+		}
+	}
+	switch {
+	case joined.Disabled != "":
+		j.say("node %s has joined cluster %s DISABLED: %s.\nIf it belongs there: replictl node enable %[1]s -c %[2]s\n"+
+			"If not: replictl node forget %[1]s -c %[2]s; then move %[4]s away, and join the right cluster", joined.Node, joined.Cluster, joined.Disabled, j.place.File())
+	case joined.Status != "":
+		j.say("node %s has joined cluster %s, and is %s", joined.Node, joined.Cluster, strings.TrimSuffix(string(joined.Status)+": "+joined.StatusReason, ": "))
+	default:
+		j.say("node %s has joined cluster %s", joined.Node, joined.Cluster)
+	}
+	if hint := j.place.Unused(ctx, j.Dir); hint != "" {
+		j.say("%s", hint)
+	}
+	switch {
+	case !service:
+		j.say("Start the agent, and keep it running:\n  %s", j.place.Command())
+	case j.NoStart:
+		j.say("Start the agent:\n  systemctl enable --now repliagent")
+	}
+	return nil
+}
+
+// awaitAgent returns the status of the node once its agent has connected. It returns none if the invitation cannot tell.
+func (j *joiner) awaitAgent(ctx context.Context) (status record.Status, reason string) {
+	ctx, cancel := context.WithTimeout(ctx, connectPatience)
+	defer cancel()
+	for {
+		node, err := j.plane.CheckJoin(ctx, j.asked)
+		if err == nil {
+			status, reason = node.Status, node.StatusReason
+		}
+		if ctx.Err() == nil && !node.Repeated || status != "" && status != record.StatusUnknown {
+			return status, reason
+		}
+		if !retry.Sleep(ctx, 200*time.Millisecond) {
+			if status == "" {
+				j.say("warning: the agent has not connected within %s; see journalctl -u repliagent", connectPatience)
+			}
+			return status, reason
+		}
+	}
+}

@@ -1,0 +1,209 @@
+package join
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/internal/ca"
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/internal/version"
+	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// plane is the control plane that an invitation is from.
+type plane struct {
+	*client.Client
+	token string // without the pin
+	root  *x509.Certificate
+	close func()
+}
+
+// wholeToken finds a token with its pin, also in the whole line of an invitation.
+var wholeToken = regexp.MustCompile(`\b` + access.TokenPrefix + `[\w-]{43}\.[\w-]{43}(?:[^\w-]|$)`)
+
+// readToken returns the token of the flags, with its pin.
+func (j *joiner) readToken(ctx context.Context) (text string, err error) {
+	text = j.Token
+	switch {
+	case (j.Token == "") == (j.TokenFile == ""):
+		return "", errors.New("give one of --token and --token-file; replictl node invite -c CLUSTER prints the whole command")
+	case j.TokenFile != "":
+		text, err = readSmall(j.TokenFile)
+	case text == "-" && j.interactive:
+		text, err = j.askSecret(ctx, "Token:")
+	case text == "-":
+		text, err = readLimited(j.in)
+	}
+	if err != nil {
+		return "", fmt.Errorf("read the token: %w", err)
+	}
+	const length = len(access.TokenPrefix) + 43 + 1 + 43
+	text = wholeToken.FindString(text)
+	if text == "" {
+		return "", fmt.Errorf("the token is not whole: it has %d characters, begins with %s and has a dot in the middle; copy it from replictl node invite",
+			length, access.TokenPrefix)
+	}
+	return text[:length], nil
+}
+
+// readSmall reads a token or a password from a file, which may be a pipe.
+func readSmall(path string) (string, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	return readLimited(file)
+}
+
+func readLimited(file *os.File) (string, error) {
+	const most = 16 << 10
+	text, err := io.ReadAll(io.LimitReader(file, most+1))
+	if len(text) > most {
+		return "", fmt.Errorf("%s has more than %d bytes", file.Name(), most)
+	}
+	return yamltree.Trim(string(text)), err
+}
+
+// reach connects to the replicas at the URLs in args. It trusts only the root that the token pins.
+func reach(ctx context.Context, args []string, token string) (*plane, error) {
+	replicas, err := replicaURLs(args)
+	if err != nil {
+		return nil, err
+	}
+	p := &plane{}
+	var pin string
+	p.token, pin, _ = access.SplitPin(token)
+	if p.root, err = FindRoot(ctx, replicas, pin); err != nil {
+		return nil, err
+	}
+	roots, err := os.CreateTemp("", "replicante-root-") // credentials are read from files
+	if err != nil {
+		return nil, err
+	}
+	p.close = func() { _ = os.Remove(roots.Name()) }
+	_, err = roots.Write(ca.EncodeCertificates(p.root))
+	var trusted *transport.Credentials
+	if err = errors.Join(err, roots.Close()); err == nil {
+		trusted, err = transport.NewCredentials(transport.TLSFiles{CAFile: roots.Name()}, nil)
+	}
+	if err == nil {
+		p.Client, err = client.New(client.Config{Servers: replicas, TLS: trusted, Version: version.Text(), Direct: true})
+	}
+	if err != nil {
+		p.close()
+		return nil, err
+	}
+	return p, nil
+}
+
+// replicaURLs returns the URLs in args, which may be separated by commas. A bare host gets the usual scheme and port.
+func replicaURLs(args []string) (urls []string, err error) {
+	for _, text := range strings.FieldsFunc(strings.Join(args, ","), func(r rune) bool { return r == ',' }) {
+		if strings.Contains(text, access.TokenPrefix) {
+			return nil, errors.New("write --token before the token")
+		}
+		bare := !strings.Contains(text, "://")
+		if bare {
+			text = "https://" + text
+		}
+		u, err := url.Parse(strings.TrimRight(text, "/"))
+		if err != nil || u.Scheme != "https" || u.Hostname() == "" || u.Path != "" || u.User != nil {
+			return nil, fmt.Errorf("%q is not the URL of a replica with TLS; write for example https://core.example:16016", text)
+		}
+		if bare && u.Port() == "" {
+			u.Host = net.JoinHostPort(u.Hostname(), "16016")
+		}
+		urls = append(urls, "https://"+u.Host)
+	}
+	if len(urls) == 0 {
+		return nil, errors.New("the URL of the control plane is missing; replictl node invite -c CLUSTER prints the whole command")
+	}
+	return urls, nil
+}
+
+// FindRoot asks one replica after the other for the root that the pin is of.
+func FindRoot(ctx context.Context, replicas []string, pin string) (*x509.Certificate, error) {
+	var failed error
+	for _, replica := range replicas {
+		address, err := url.Parse(replica)
+		if err != nil {
+			return nil, err
+		}
+		port := cmp.Or(address.Port(), "443")
+		root, err := transport.FindRoot(ctx, net.JoinHostPort(address.Hostname(), port), func(c *x509.Certificate) bool { return ca.Pin(c) == pin })
+		var network *net.OpError
+		switch {
+		case err == nil:
+			return root, nil
+		case errors.As(err, new(*net.DNSError)):
+			err = fmt.Errorf("this machine does not know the name %s; add it to DNS or to /etc/hosts", address.Hostname())
+		case errors.As(err, &network) && network.Op == "dial" || errors.Is(err, context.DeadlineExceeded):
+			err = fmt.Errorf("%w; check that replicore runs there, and that no firewall closes port %s", err, port)
+		default:
+			err = fmt.Errorf("%w; use the URL and the token of one line of replictl node invite", err)
+		}
+		failed = errors.Join(failed, fmt.Errorf("%s: %w", replica, err))
+	}
+	return nil, failed
+}
+
+// ownerOf returns the node whose valid certificate of this installation the files have, or the zero key.
+func (p *plane) ownerOf(files config.TLS) record.NodeKey {
+	pair, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
+	if err != nil {
+		return record.NodeKey{}
+	}
+	trusted := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool()}
+	trusted.Roots.AddCert(p.root)
+	for _, der := range pair.Certificate[1:] {
+		if above, err := x509.ParseCertificate(der); err == nil {
+			trusted.Intermediates.AddCert(above)
+		}
+	}
+	peer, err := transport.PeerIn(pair.Leaf)
+	if _, untrusted := pair.Leaf.Verify(trusted); err != nil || untrusted != nil {
+		return record.NodeKey{}
+	}
+	return record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}
+}
+
+// machineProof returns what only this machine can say again, for one invitation and one directory. It needs no file of its own.
+func machineProof(token, dir string) string {
+	id, _ := os.ReadFile("/etc/machine-id")
+	if len(id) == 0 { // as in many containers
+		id, _ = os.ReadFile("/proc/sys/kernel/random/boot_id")
+	}
+	host, _ := os.Hostname()
+	return access.HashToken(fmt.Sprintf("%q %q %q %d %q", token, id, host, os.Geteuid(), dir))
+}
+
+// admitsNoMore reports whether an invitation was refused for a reason that does not matter to a node with a certificate: it has ended, or the
+// node exists.
+func admitsNoMore(err error) bool {
+	var refusal *client.Error
+	return errors.As(err, &refusal) && (refusal.Status == http.StatusUnauthorized || refusal.Status == http.StatusConflict)
+}
+
+// explain adds the cure to an error of the control plane that has none.
+func explain(err error) error {
+	if errors.As(err, new(x509.HostnameError)) {
+		return fmt.Errorf("%w; use that name in the URL", err)
+	}
+	return err
+}

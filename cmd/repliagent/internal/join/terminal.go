@@ -1,0 +1,86 @@
+package join
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"golang.org/x/term"
+)
+
+var errNoAnswer = errors.New("the question was not answered")
+
+// terminal shows what join does, and asks the person who runs it.
+type terminal struct {
+	in    *os.File
+	lines *bufio.Reader
+	out   io.Writer
+	// interactive is false without a terminal. Nothing is asked then: the input might be the rest of a script.
+	interactive bool
+}
+
+func newTerminal(in *os.File, out io.Writer) *terminal {
+	return &terminal{in: in, lines: bufio.NewReader(in), out: out, interactive: term.IsTerminal(int(in.Fd()))}
+}
+
+func (t *terminal) say(format string, args ...any) { fmt.Fprintf(t.out, format+"\n", args...) }
+
+// ask returns the answer to a question, which may be "".
+func (t *terminal) ask(ctx context.Context, question string) (string, error) {
+	answer, err := t.read(ctx, question, func() (string, error) { return t.lines.ReadString('\n') })
+	return strings.TrimSpace(answer), err
+}
+
+// askSecret is ask, but does not show what is typed.
+func (t *terminal) askSecret(ctx context.Context, question string) (string, error) {
+	if state, err := term.GetState(int(t.in.Fd())); err == nil {
+		defer func() { _ = term.Restore(int(t.in.Fd()), state) }() // after Ctrl-C the read goes on
+	}
+	answer, err := t.read(ctx, question, func() (string, error) {
+		typed, err := term.ReadPassword(int(t.in.Fd()))
+		return string(typed), err
+	})
+	if err == nil {
+		t.say("")
+	}
+	return answer, err
+}
+
+// confirm asks until the answer is yes or no. Enter means no.
+func (t *terminal) confirm(ctx context.Context, question string) (bool, error) {
+	for {
+		answer, err := t.ask(ctx, question+" [y/N]")
+		answer = strings.ToLower(answer)
+		switch {
+		case err != nil || answer == "" || answer == "n" || answer == "no":
+			return false, err
+		case answer == "y" || answer == "yes":
+			return true, nil
+		}
+	}
+}
+
+// read shows a question, and waits for the answer or for ctx. In the second case the program ends, and with it the read.
+func (t *terminal) read(ctx context.Context, question string, read func() (string, error)) (string, error) {
+	answered := make(chan *string, 1)
+	fmt.Fprint(t.out, question+" ")
+	go func() {
+		if text, err := read(); err == nil {
+			answered <- &text
+		}
+		close(answered)
+	}()
+	select {
+	case text := <-answered:
+		if text != nil {
+			return *text, nil
+		}
+	case <-ctx.Done():
+	}
+	t.say("")
+	return "", errNoAnswer
+}

@@ -1,0 +1,315 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/cmd/internal/replica"
+	"github.com/replicante-io/playbooks/cmd/internal/setup"
+	"github.com/replicante-io/playbooks/internal/ca"
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/store"
+)
+
+// initialiser sets up a control machine. Each of its steps does only what is missing, so it can be repeated after any failure.
+type initialiser struct {
+	hosts              []string
+	port               int
+	dir                string
+	installation, user string
+	noStart            bool
+
+	out   io.Writer
+	place setup.Place
+}
+
+func initCommand() *cobra.Command {
+	var i initialiser
+	cmd := &cobra.Command{Use: "init --host HOST", Short: "Set up a control plane on this machine, and start it", Args: cobra.NoArgs,
+		Long: `Set up a control plane on this machine: a certificate authority, a configuration, a store in SQLite, and a login for replictl.
+It needs no etcd of its own. Then start the service, or print the command that starts the control plane.
+
+Root gets /etc/replicante and /var/lib/replicante. Other users get ~/.local/share/replicante/core.
+
+You can repeat it: it overwrites nothing, makes what is missing, and replaces a login that has ended.`,
+		Example: "  replicore init --host core.example --host 10.0.0.5",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			i.out = cmd.OutOrStdout()
+			return i.run(cmd.Context(), cmd.Flags().Changed("port"))
+		}}
+	cmd.Flags().StringSliceVar(&i.hosts, "host", nil, "the `name` or address by which nodes reach this machine; may be repeated")
+	cmd.Flags().IntVar(&i.port, "port", 16016, "the `port` to listen on")
+	cmd.Flags().StringVar(&i.dir, "dir", "", "keep all files in this `directory`, and use no service")
+	cmd.Flags().StringVar(&i.installation, "installation", "replicante", "the `name` of the installation, in all its certificates")
+	cmd.Flags().StringVar(&i.user, "user", "", "the `name` of the first administrator (default: yours)")
+	cmd.Flags().BoolVar(&i.noStart, "no-start", false, "do not start the service")
+	return cmd
+}
+
+func (i *initialiser) run(ctx context.Context, portGiven bool) (err error) {
+	if i.place, err = setup.PlaceOf("replicore", i.dir, "/var/lib/replicante", "core"); err != nil {
+		return err
+	}
+	i.user = cmp.Or(i.user, userName())
+	if access.CheckName(i.user) != nil {
+		return fmt.Errorf("%q is not a valid name of a user; give --user NAME", i.user)
+	}
+	service, verb := i.place.HasUnit(ctx), "start"
+	if !exists(i.place.File()) {
+		if err := i.configure(ctx, service); err != nil {
+			return err
+		}
+		verb = "restart"
+	}
+	core, err := config.LoadCore(i.place.File(), nil)
+	if err != nil {
+		return err
+	}
+	if verb == "start" {
+		if err := i.checkExisting(&core, portGiven); err != nil {
+			return err
+		}
+		i.report("kept", i.place.File(), "the configuration")
+	}
+	if err := i.openStore(ctx, core); err != nil {
+		return err
+	}
+	if service && !i.noStart {
+		if err := i.place.Start(ctx, i.out, verb); err != nil {
+			return err
+		}
+	}
+	i.advise(ctx, &core, service)
+	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+func (i *initialiser) report(verb, path, what string) {
+	fmt.Fprintf(i.out, "%-5s %s: %s\n", verb, path, what)
+}
+
+func (i *initialiser) advise(ctx context.Context, core *config.Core, service bool) {
+	if key := filepath.Join(filepath.Dir(core.CA.KeyFile), ca.RootKey); exists(key) {
+		fmt.Fprintf(i.out, "\nMove %s to a safe place on another machine. You need it only for a new issuing key.\n", key)
+	}
+	if hint := i.place.Unused(ctx, i.dir); hint != "" {
+		fmt.Fprintln(i.out, hint)
+	}
+	switch {
+	case !service:
+		fmt.Fprintf(i.out, "Start the control plane, and keep it running:\n  %s\n", i.place.Command("server"))
+	case i.noStart:
+		fmt.Fprintln(i.out, "Start the control plane:\n  systemctl enable --now replicore")
+	}
+	fmt.Fprintf(i.out, "Nodes have to reach %s. Invite them:\n  replictl node invite -c CLUSTER\n", core.API.Advertise)
+}
+
+// checkExisting refuses a configuration that is not what the flags ask for.
+func (i *initialiser) checkExisting(core *config.Core, portGiven bool) error {
+	const cure = "edit that file, or move it away and repeat this. The store, the authority and the nodes' certificates stay"
+	if core.CA == (config.CA{}) {
+		return fmt.Errorf("%s exists and has no ca, so nodes cannot join; %s", i.place.File(), cure)
+	}
+	own, _ := url.Parse(core.API.Advertise) // it has been checked
+	for _, host := range i.hosts {
+		if !strings.EqualFold(host, own.Hostname()) && !slices.Contains(core.API.Hosts, strings.ToLower(host)) || portGiven && own.Port() != strconv.Itoa(i.port) {
+			return fmt.Errorf("%s exists, and is for %s; for another host or port, move it away and repeat this. "+
+				"The store and the authority stay, but nodes that have joined need the new URL in their files", i.place.File(), core.API.Advertise)
+		}
+	}
+	return nil
+}
+
+// listenAddress checks the hosts and the port, and returns where to listen.
+func (i *initialiser) listenAddress(ctx context.Context, service bool) (string, error) {
+	if len(i.hosts) == 0 {
+		return "", errors.New("--host is missing: the name or address by which nodes reach this machine" + ownAddresses())
+	}
+	if i.port < 1 || i.port > 65535 {
+		return "", errors.New("--port must be from 1 to 65535")
+	}
+	for n, host := range i.hosts {
+		i.hosts[n] = strings.ToLower(host)
+		if ip := net.ParseIP(host); ip.IsUnspecified() || ip == nil && !hostName.MatchString(i.hosts[n]) {
+			return "", fmt.Errorf("--host %q: write a name or an address of this machine, without https:// and port%s", host, ownAddresses())
+		}
+	}
+	if _, err := net.DefaultResolver.LookupHost(ctx, i.hosts[0]); err != nil {
+		return "", fmt.Errorf("--host %s: this machine does not know that name; add it to DNS, or give an address%s", i.hosts[0], ownAddresses())
+	}
+	port := strconv.Itoa(i.port)
+	listen := net.JoinHostPort(i.hosts[0], port)
+	if !config.Loopback(listen) {
+		listen = net.JoinHostPort("0.0.0.0", port)
+	}
+	if service && setup.Run(ctx, "systemctl", "is-active", "replicore.service") == nil { // with a file that was moved away
+		return listen, nil
+	}
+	listener, err := net.Listen("tcp", listen)
+	if err != nil {
+		return "", fmt.Errorf("%w; end what listens there, or give another --port", err)
+	}
+	return listen, listener.Close()
+}
+
+// ownAddresses suggests addresses of this machine, as the end of a message.
+func ownAddresses() string {
+	addresses, _ := net.InterfaceAddrs()
+	for _, address := range addresses {
+		if network, ok := address.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {
+			return ", such as --host " + network.IP.String()
+		}
+	}
+	return ""
+}
+
+// configure makes the authority, the replica's certificate, and last the configuration.
+func (i *initialiser) configure(ctx context.Context, service bool) error {
+	if err := checkInstallationName(i.installation); err != nil {
+		return err
+	}
+	listen, err := i.listenAddress(ctx, service)
+	if err != nil {
+		return err
+	}
+	if service { // as the package does, for make install
+		if err := cmp.Or(setup.Run(ctx, "systemd-sysusers", "replicore.conf"), setup.Run(ctx, "systemd-tmpfiles", "--create", "replicore.conf")); err != nil {
+			return err
+		}
+	}
+	tls := filepath.Join(i.place.Data, "tls")
+	if err := cmp.Or(ca.MakeDirectory(i.place.Config), ca.MakeDirectory(tls)); err != nil {
+		return err
+	}
+	dir := filepath.Join(i.place.Config, "ca")
+	authority, err := i.authority(dir)
+	if err != nil {
+		return err
+	}
+	name := "core"
+	if net.ParseIP(i.hosts[0]) == nil {
+		name, _, _ = strings.Cut(i.hosts[0], ".")
+	}
+	pair, err := i.certificate(authority, tls, name)
+	if err != nil {
+		return err
+	}
+	if err := ca.AddRoot(filepath.Join(tls, "ca.crt"), authority.Root()); err != nil {
+		return err
+	}
+	more := ""
+	if len(i.hosts) > 1 {
+		more = "  hosts: [" + setup.YAML(i.hosts[1:]...) + "]\n"
+	}
+	quote := setup.YAML
+	text := fmt.Sprintf(`# Written by replicore init. After a change, restart the control plane.
+name: %s
+api:
+  listen: %s
+  advertise: %s
+%stls:
+  cert_file: %s
+  key_file: %s
+  ca_file: %s
+ca:
+  cert_file: %s
+  key_file: %s
+store:
+  url: %s    # without etcd.endpoints, the replica has an etcd of its own
+runs:
+  finished_ttl: 90d    # after a change, run replicore store init --set-finished-ttl
+`, quote(name), quote(listen), quote("https://"+net.JoinHostPort(i.hosts[0], strconv.Itoa(i.port))), more,
+		quote(pair+".crt"), quote(pair+".key"), quote(filepath.Join(tls, "ca.crt")),
+		quote(filepath.Join(dir, ca.IssuingCertificate)), quote(filepath.Join(dir, ca.IssuingKey)),
+		quote((&url.URL{Scheme: "sqlite", Path: filepath.Join(i.place.Data, "core.db")}).String()))
+	if err := ca.WriteFile(i.place.File(), []byte(text), 0o640); err != nil {
+		return err
+	}
+	i.report("wrote", i.place.File(), "the configuration")
+	return nil
+}
+
+// authority returns the issuing authority in dir. If there is no such directory, it makes one, whole or not at all.
+func (i *initialiser) authority(dir string) (*ca.Authority, error) {
+	verb := "kept"
+	if entries, _ := os.ReadDir(dir); len(entries) == 0 {
+		draft := dir + ".new"
+		if err := cmp.Or(os.RemoveAll(draft), newAuthority(draft, i.installation)); err != nil {
+			return nil, err
+		}
+		_ = os.Remove(dir) // if it is there, and empty
+		if err := os.Rename(draft, dir); err != nil {
+			return nil, err
+		}
+		verb = "wrote"
+	}
+	authority, err := ca.Load(filepath.Join(dir, ca.IssuingCertificate), filepath.Join(dir, ca.IssuingKey))
+	if err != nil {
+		return nil, fmt.Errorf("%w; restore the authority in %s, or move it away: nodes that have joined then have to join again", err, dir)
+	}
+	i.report(verb, dir, "the certificate authority")
+	return authority, nil
+}
+
+// certificate makes the replica's certificate and key, and returns their path without extension. It takes a name that no file has.
+func (i *initialiser) certificate(authority *ca.Authority, dir, name string) (string, error) {
+	base := filepath.Join(dir, name)
+	for n := 2; exists(base + ".crt"); n++ {
+		base = filepath.Join(dir, name+"."+strconv.Itoa(n))
+	}
+	peer := transport.Peer{Installation: authority.Installation(), Controller: name}
+	certificate, key, err := authority.IssuePair(ca.Subject{Path: peer.URI().Path, Hosts: i.hosts}, ca.Life, time.Now())
+	if err != nil {
+		return "", err
+	}
+	if err := ca.SavePair(base+".crt", certificate, base+".key", key); err != nil {
+		return "", err
+	}
+	i.report("wrote", base+".crt", "the certificate for "+strings.Join(i.hosts, ", ")+"; it is renewed by itself")
+	return base, nil
+}
+
+// openStore prepares the store, and the login to it. The replica may be running.
+func (i *initialiser) openStore(ctx context.Context, core config.Core) error {
+	credentials, err := core.Store.TLS.Credentials(hclog.NewNullLogger())
+	if err != nil {
+		return fmt.Errorf("store.tls: %w", err)
+	}
+	s, err := replica.OpenStore(core, store.Config{Shared: true}, credentials, hclog.NewNullLogger())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = s.Close() }()
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	verb := "kept"
+	if _, err = s.Term(ctx); errors.Is(err, store.ErrNotFound) {
+		verb, err = "wrote", s.Init(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("prepare the primary store %s: %w", core.Store, err)
+	}
+	i.report(verb, cmp.Or(core.Store.File(), core.Store.String()), "the store")
+	return i.logIn(ctx, &core, s)
+}

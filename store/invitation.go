@@ -1,0 +1,148 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// The rules by which nodes join with an invitation.
+
+// The reasons for which an invitation does not admit a node. Each is an ErrConflict.
+var (
+	ErrRevoked      = fmt.Errorf("the invitation was revoked: %w", ErrConflict)
+	ErrExpired      = fmt.Errorf("the invitation has expired: %w", ErrConflict)
+	ErrUsedUp       = fmt.Errorf("the invitation is used up: %w", ErrConflict)
+	ErrNameTaken    = fmt.Errorf("the cluster has a node of that name: %w", ErrConflict)
+	ErrDisabledNode = fmt.Errorf("the node was disabled after the invitation was made: %w", ErrConflict)
+)
+
+// Admission is what an invitation does for a guest.
+type Admission struct {
+	Invitation record.Token
+	Node       record.NodeKey // which the guest becomes
+	Repeated   bool           // the guest has joined with it before
+	Known      *record.Node   // nil if the cluster has no such node
+	Disabled   *record.DisabledNode
+}
+
+// refusal returns why the guest is not admitted, or nil.
+func (a *Admission) refusal(at time.Time) error {
+	token := &a.Invitation
+	switch {
+	case a.Disabled != nil && !a.Disabled.Admits(token) && !(a.Repeated && a.Disabled.AtJoin):
+		return ErrDisabledNode
+	case token.RevokedTS != nil:
+		return ErrRevoked
+	case !at.Before(token.ExpireTS):
+		return ErrExpired
+	case a.Repeated:
+		return nil
+	case token.UsedUp():
+		return ErrUsedUp
+	case token.Node == "" && (a.Known != nil || slices.ContainsFunc(token.Guests, func(g record.Guest) bool { return g.Node == a.Node.Node })):
+		return ErrNameTaken
+	}
+	return nil
+}
+
+// admissionBy begins the admission of a guest. An invitation for one node makes each guest that node.
+func admissionBy(token record.Token, hash string, guest record.Guest) (Admission, error) {
+	if token.Kind != record.TokenInvite || token.Hash != hash {
+		return Admission{}, ErrNotFound
+	}
+	a := Admission{Invitation: token, Node: record.NodeKey{Cluster: token.Cluster, Node: guest.Node}}
+	if token.Node != "" {
+		a.Node.Node = token.Node
+	}
+	a.Repeated = slices.ContainsFunc(token.Guests, func(g record.Guest) bool { return g.Node == a.Node.Node && g.Machine == guest.Machine })
+	return a, nil
+}
+
+// CheckInvitation returns what Join would do now, and changes nothing. It returns ErrNotFound if there is no invitation with this id and hash.
+// With one of the errors above it also returns the admission.
+func CheckInvitation(ctx context.Context, s Store, id, hash string, guest record.Guest, at time.Time) (Admission, error) {
+	token, err := named[record.Token](ctx, s, "Tokens", TableTokens, id)
+	if err != nil {
+		return Admission{}, err
+	}
+	a, err := admissionBy(token, hash, guest)
+	if err != nil {
+		return a, err
+	}
+	if known, err := s.Node(ctx, a.Node); err == nil {
+		a.Known = &known
+	} else if !errors.Is(err, ErrNotFound) {
+		return a, err
+	}
+	disabled, err := list[record.DisabledNode](ctx, s, Query{Call: "Access", Table: TableDisabled})
+	if err != nil {
+		return a, err
+	}
+	if i := slices.IndexFunc(disabled, func(d record.DisabledNode) bool { return d.Key() == a.Node }); i >= 0 {
+		a.Disabled = &disabled[i]
+	}
+	return a, a.refusal(at)
+}
+
+// Join admits a guest, and fails as CheckInvitation does. A guest that repeats this uses nothing up. The node is enabled, unless foreign
+// returns a reason to disable it; that function may be called several times.
+func Join(ctx context.Context, s Store, term int64, id, hash string, guest record.Guest, at time.Time, foreign func(*Admission) string,
+	request *record.RequestRecord) (a Admission, err error) {
+	at = record.Time(at)
+	err = changeAccess(ctx, s, "UseToken", term, request, TableTokens.key(id), func(tx Tx, key Key) (err error) {
+		var token record.Token
+		if err := tx.Get(key, &token); err != nil {
+			return err
+		}
+		if a, err = admissionBy(token, hash, guest); err != nil {
+			return err
+		}
+		if a.Known, err = find[record.Node](tx, TableNodes.key(a.Node.Cluster, a.Node.Node)); err != nil {
+			return err
+		}
+		if a.Disabled, err = find[record.DisabledNode](tx, disabledKey(a.Node)); err != nil {
+			return err
+		}
+		if err := a.refusal(at); err != nil {
+			return err
+		}
+		if token.Node == "" && a.Known != nil && a.Known.Present { // a clone of a guest's machine looks like that guest
+			return ErrNameTaken
+		}
+		guest.Node = a.Node.Node
+		if guest.Foreign, err = a.disableIf(tx, foreign(&a), at); err != nil {
+			return err
+		}
+		token.Guests = append(slices.DeleteFunc(slices.Clone(token.Guests), func(g record.Guest) bool { return g.Node == guest.Node }), guest)
+		token.LastUseTS = &at
+		return tx.Put(key, token)
+	})
+	return a, err
+}
+
+// disableIf disables the node if there is a reason, and else enables it.
+func (a *Admission) disableIf(tx Tx, reason string, at time.Time) (disabled bool, err error) {
+	switch {
+	case reason != "":
+		a.Disabled = &record.DisabledNode{ClusterID: a.Node.Cluster, NodeID: a.Node.Node, Reason: reason, DisabledTS: at, AtJoin: true}
+		return true, tx.Put(disabledKey(a.Node), *a.Disabled)
+	case a.Disabled != nil:
+		a.Disabled = nil
+		return false, tx.Delete(disabledKey(a.Node))
+	}
+	return false, nil
+}
+
+// Invitation reads an invitation to a cluster, or returns ErrNotFound.
+func Invitation(ctx context.Context, s Store, cluster, id string) (record.Token, error) {
+	token, err := named[record.Token](ctx, s, "Tokens", TableTokens, id)
+	if err == nil && (token.Kind != record.TokenInvite || token.Cluster != cluster) {
+		return record.Token{}, ErrNotFound
+	}
+	return token, err
+}
