@@ -36,3 +36,29 @@ func TestPagesAndSectionsAreShort(t *testing.T) {
 		}
 	}
 }
+
+
+const (
+	maxWrittenWords   = 42000 // outside fenced blocks and generated parts
+	maxGeneratedWords = 22000
+)
+
+var fencedBlock = regexp.MustCompile("(?s)```.*?```")
+
+func TestTheManualIsShort(t *testing.T) {
+	written, generated := 0, 0
+	for _, file := range pages(t) {
+		text := read(t, file)
+		written += len(word.FindAllString(fencedBlock.ReplaceAllString(generatedPart.ReplaceAllString(text, ""), ""), -1))
+		for _, part := range generatedPart.FindAllString(text, -1) {
+			generated += len(strings.Fields(part))
+		}
+	}
+	t.Logf("%d words by hand, %d generated", written, generated)
+	if written > maxWrittenWords {
+		t.Errorf("the manual has %d words by hand: at most %d are allowed", written, maxWrittenWords)
+	}
+	if generated > maxGeneratedWords {
+		t.Errorf("the manual has %d generated words: at most %d are allowed", generated, maxGeneratedWords)
+	}
+}

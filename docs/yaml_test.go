@@ -41,7 +41,7 @@ func TestYAMLOfTheDocumentsIsValid(t *testing.T) {
 			checkPlaybook(t, b, b.text)
 		case "- name":
 			checkPlaybook(t, b, s.playbook+indented(b.text, 4))
-		case "- hosts": // of Ansible: tests/packages runs it
+		case "- hosts", "replicante_agent_config": // of Ansible: tests/packages runs it
 		case "args": // TestArgsOfTheDocumentsBecomeWhatTheySay
 		case "name":
 			_, err := config.LoadCore(file(t, b.text), nil)

@@ -42,13 +42,13 @@ func packages(t *testing.T) string {
 }
 
 // TestPackagesAreInstalledUpgradedRemovedAndPurged uses the packages on a machine that gets nothing else. It follows
-// docs/install.md, goes on to TLS as docs/install/many-nodes.md says, and installs again as docs/install/packages.md says.
+// the released page for one machine, goes on to TLS by that for many nodes, and installs again as docs/install/packages.md says.
 func TestPackagesAreInstalledUpgradedRemovedAndPurged(t *testing.T) {
 	root := testenv.Machine(t, "../../tools/machine")
 	run(t, "cp", "-a", "testdata/root", root)
 	run(t, "cp", "-a", packages(t), filepath.Join(root, "srv/replicante"))
-	writeSteps(t, filepath.Join(root, "root/one-machine"), "install.md")
-	writeSteps(t, filepath.Join(root, "root/many-nodes"), "install/many-nodes.md", "-        created", "- unchanged") // it has the playbook by then
+	writeSteps(t, filepath.Join(root, "root/one-machine"), "released/one-machine.md")
+	writeSteps(t, filepath.Join(root, "root/many-nodes"), "released/many-nodes.md", "-        created", "- unchanged") // it has the playbook by then
 	writeSteps(t, filepath.Join(root, "root/again"), "install/packages.md")
 	want := strings.TrimSpace(`
 packages=as shown

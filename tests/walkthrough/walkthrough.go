@@ -5,6 +5,7 @@
 package walkthrough
 
 import (
+	"embed"
 	"fmt"
 	"io/fs"
 	"regexp"
@@ -24,16 +25,25 @@ type Block struct {
 	Text     string
 }
 
-// Blocks returns the fenced blocks of all pages that match the patterns, which are relative to docs.
+// released has the steps of earlier pages. Installations that were made by them have to keep working.
+//
+//go:embed released
+var released embed.FS
+
+// Blocks returns the fenced blocks of all pages that match the patterns, which are relative to docs, or begin with released/.
 func Blocks(patterns ...string) ([]Block, error) {
 	var all []Block
 	for _, pattern := range patterns {
-		pages, err := fs.Glob(playbooks.Documents, "docs/"+pattern)
+		source, path := playbooks.Documents, "docs/"+pattern
+		if strings.HasPrefix(pattern, "released/") {
+			source, path = released, pattern
+		}
+		pages, err := fs.Glob(source, path)
 		if err != nil || len(pages) == 0 {
 			return nil, fmt.Errorf("no page matches docs/%s", pattern)
 		}
 		for _, page := range pages {
-			text, err := playbooks.Documents.ReadFile(page)
+			text, err := source.ReadFile(page)
 			if err != nil {
 				return nil, err
 			}

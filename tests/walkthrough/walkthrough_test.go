@@ -41,7 +41,11 @@ func TestTheExamplesHaveTheSettingsOfThePage(t *testing.T) {
 		{"core-3.yaml", "/etc/replicante/replicore.yaml", "3", false},
 		{"repliagent.yaml", "/etc/replicante/repliagent.yaml", "1", true},
 	} {
-		written, err := File("install/high-availability.md", c.file)
+		from := "install/high-availability.md"
+		if c.hasMore { // join writes this file today
+			from = "released/join.md"
+		}
+		written, err := File(from, c.file)
 		if err != nil {
 			t.Fatal(err)
 		}

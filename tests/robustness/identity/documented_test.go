@@ -20,17 +20,16 @@ import (
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
-// TestTheDocumentedInstallationWithHighAvailability follows its page from nothing to a run: three members of etcd, three replicas, three
-// nodes, and MongoDB, all with TLS and users. Then it follows the pages about security.
+// TestTheDocumentedInstallationWithHighAvailability follows its page from nothing to a run: three members of etcd, three replicas, and
+// MongoDB, all with TLS and users. One node joins as the page says, and three as the released page did. Then it follows the pages about security.
 func TestTheDocumentedInstallationWithHighAvailability(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 0)
-	set, authority := s.mongo()
-	s.store = set.URL
-	s.write(walkthrough.Admin, "db-ca.crt", s.read(authority.Roots()))
+	s.mongo()
+	s.follow(s.steps("install/high-availability.md")...)
 
 	nodes := []string{"redis-1", "redis-2", "redis-3"}
-	for _, step := range s.steps("install/high-availability.md") {
+	for _, step := range s.steps("released/join.md") {
 		if !strings.HasSuffix(step.Section, "Join the nodes") {
 			s.follow(step)
 			continue
@@ -40,19 +39,71 @@ func TestTheDocumentedInstallationWithHighAvailability(t *testing.T) {
 		}
 	}
 	s.restartedOnce(nodes...)
+	s.join(walkthrough.Admin)
 	s.refusesStrangers()
 
 	s.follow(s.steps("security.md")...)
 	s.follow(s.steps("security/certificates.md")...)
 }
 
-// TestTheDocumentedInstallationWithManyNodes joins a second machine to a replica with SQLite. Then it gives etcd users.
-func TestTheDocumentedInstallationWithManyNodes(t *testing.T) {
+// TestOneControlMachineGrowsToThreeReplicasAndNoNodeJoinsAgain follows its page, and within it that of high availability.
+func TestOneControlMachineGrowsToThreeReplicasAndNoNodeJoinsAgain(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 20)
+	s.mongo()
+	s.shell("core-1", "replicore init --host core-1.example --dir /etc/replicante")
+	alone := s.launch("core-1", "replicore", "server --config /etc/replicante/replicore.yaml")
+	s.join("core-1")
+	certificate := s.read(s.path("db-1", "/etc/replicante/tls/node.crt"))
+
+	grow, available := s.steps("install/grow.md"), s.steps("install/high-availability.md")
+	alone.Kill()
+	s.follow(grow[:2]...)
+	s.follow(available[1 : len(available)-1]...)
+	s.follow(grow[2:]...)
+	if s.read(s.path("db-1", "/etc/replicante/tls/node.crt")) != certificate {
+		t.Error("want the node's certificate unchanged")
+	}
+}
+
+// join makes db-1 a node, with an invitation that is made on a machine.
+func (s *site) join(inviter string) {
+	s.t.Helper()
+	line := s.shell(inviter, "replictl node invite -c orders 2>/dev/null")
+	s.shell("db-1", strings.TrimSpace(line)+" --node db-1 --driver none --dir /etc/replicante")
+	s.launch("db-1", "repliagent", "--config /etc/replicante/repliagent.yaml")
+	s.run(inviter, walkthrough.Step{Block: walkthrough.Block{Text: "replictl node list -c orders"}, Shown: "…\ndb-1 HEALTHY…\n…\n"})
+}
+
+// shell runs a script on a machine until it succeeds, and returns what it prints.
+func (s *site) shell(machine, script string) (printed string) {
+	s.t.Helper()
+	wait.For(s.t, script, func() (err error) {
+		printed, err = s.try(machine, script)
+		return err
+	})
+	return printed
+}
+
+func (s *site) try(machine, script string) (string, error) {
+	command := exec.CommandContext(s.t.Context(), "bash", "-ec", standIns+s.translate(machine, script))
+	command.Dir = s.path(machine, "")
+	command.Env = []string{"HOME=" + command.Dir, "PATH=" + s.programs + ":" + os.Getenv("PATH")}
+	output, err := command.CombinedOutput()
+	printed := strings.NewReplacer(command.Dir, "/root", filepath.Join(s.dir, machine), "").Replace(s.names.Replace(string(output)))
+	if err != nil {
+		return printed, fmt.Errorf("%w\n%s", err, printed)
+	}
+	return printed, nil
+}
+
+// TestTheReleasedInstallationWithManyNodes joins a second machine to a replica with SQLite and an etcd of its own. Then it gives etcd users.
+func TestTheReleasedInstallationWithManyNodes(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 10)
 	const probe = "/usr/share/doc/replicante/examples/probes/redis-probe" // the real one reports the shard of its lone Redis
 	s.write("redis-1", probe, strings.Replace(s.read(s.path("redis-1", probe)), `"role"`, `"shards": [{"id": "data", "role": "PRIMARY", "min_healthy_copies": 1}], "role"`, 1))
-	s.follow(s.steps("install/many-nodes.md")...)
+	s.follow(s.steps("released/many-nodes.md")...)
 	s.restartedOnce("redis-1")
 	s.refusesStrangers()
 
@@ -76,7 +127,7 @@ func newSite(t *testing.T, subnet int) *site {
 	s := &site{t: t, programs: testenv.Programs(t), dir: t.TempDir()}
 	s.prepare(walkthrough.Admin)
 	var addresses, names []string
-	for i, kind := range []string{"etcd", "core", "redis"} {
+	for i, kind := range []string{"etcd", "core", "redis", "db"} {
 		network := fmt.Sprintf("127.%d.%d.", 1+os.Getpid()%250, subnet+i+1)
 		addresses = append(addresses, kind+"-", network)
 		for _, n := range []string{"1", "2", "3"} {
@@ -146,7 +197,7 @@ func (s *site) write(machine, file, text string) {
 }
 
 var (
-	hosts    = regexp.MustCompile(`\b(etcd|core|redis)-([0-9]|\$[Nn])\.example`)
+	hosts    = regexp.MustCompile(`\b(etcd|core|redis|db)-([0-9]|\$[Nn])\.example`)
 	places   = regexp.MustCompile(`([ \[]|sqlite://)(/(?:etc|usr|var)/)`)
 	storeURL = regexp.MustCompile(`mongodb://[^"]*`)
 )
@@ -182,13 +233,9 @@ func (s *site) run(machine string, step walkthrough.Step) {
 	s.t.Helper()
 	shown := regexp.MustCompile(step.Pattern())
 	try := func() error {
-		command := exec.CommandContext(s.t.Context(), "bash", "-ec", standIns+s.translate(machine, step.Text))
-		command.Dir = s.path(machine, "")
-		command.Env = []string{"HOME=" + command.Dir, "PATH=" + s.programs + ":" + os.Getenv("PATH")}
-		output, err := command.CombinedOutput()
-		printed := strings.NewReplacer(command.Dir, "/root", filepath.Join(s.dir, machine), "").Replace(s.names.Replace(string(output)))
+		printed, err := s.try(machine, step.Text)
 		if err != nil {
-			return fmt.Errorf("%w\n%s", err, printed)
+			return err
 		}
 		if !shown.MatchString(printed) {
 			return fmt.Errorf("it printed:\n%s\nThe page shows:\n%s", printed, step.Shown)
@@ -224,7 +271,7 @@ func (s *site) startUnits(machine string, step walkthrough.Step) {
 }
 
 // launch starts a program that runs until the test ends.
-func (s *site) launch(machine, program, args string, env ...string) {
+func (s *site) launch(machine, program, args string, env ...string) *cluster.Process {
 	s.t.Helper()
 	process, err := cluster.StartProcess(s.path(machine, program+".log"), append(env, "HOME="+s.path(machine, "")),
 		filepath.Join(s.programs, program), strings.Fields(s.translate(machine, args))...)
@@ -237,6 +284,7 @@ func (s *site) launch(machine, program, args string, env ...string) {
 			s.t.Logf("%s on %s printed at the end:\n%s", program, machine, process.LogTail())
 		}
 	})
+	return process
 }
 
 func (s *site) restartedOnce(nodes ...string) {
@@ -260,7 +308,7 @@ func (s *site) refusesStrangers() {
 }
 
 // mongo starts MongoDB, which has an authority of its own.
-func (s *site) mongo() (*cluster.ReplicaSet, *cluster.Authority) {
+func (s *site) mongo() {
 	s.t.Helper()
 	dir := s.t.TempDir()
 	authority, err := cluster.NewAuthority(s.t.Context(), s.programs, filepath.Join(dir, "ca"), "db")
@@ -278,5 +326,6 @@ func (s *site) mongo() (*cluster.ReplicaSet, *cluster.Authority) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return set, authority
+	s.store = set.URL
+	s.write(walkthrough.Admin, "db-ca.crt", s.read(authority.Roots()))
 }

@@ -10,8 +10,9 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/replicante-io/playbooks/internal/retry"
 	"golang.org/x/sys/unix"
+
+	"github.com/replicante-io/playbooks/internal/retry"
 )
 
 // diskSize is what the disk of a machine can hold besides the common root directory. It takes memory as it is filled.

@@ -43,12 +43,14 @@ func (g *guide) readInstallation() error {
 		return err
 	}
 	join := slices.IndexFunc(steps, func(s walkthrough.Step) bool { return strings.HasSuffix(s.Section, "Join the nodes") })
-	run := slices.IndexFunc(steps, func(s walkthrough.Step) bool { return strings.HasSuffix(s.Section, "Run a playbook") })
-	if join < 0 || run != join+3 {
-		return errors.New("the manual does not join a node in three steps, and then run a playbook")
+	if join < 0 {
+		return errors.New("the manual does not join nodes")
 	}
-	g.controlPlane, g.run = steps[:join], steps[run:]
-	g.token, g.installAgent, g.enrol = steps[join], steps[join+1], steps[join+2].Commands()
+	g.controlPlane = steps[:join]
+	if steps, err = walkthrough.Steps("released/join.md"); err != nil { // its nodes have probes and actions of their own
+		return err
+	}
+	g.token, g.installAgent, g.enrol, g.run = steps[0], steps[1], steps[2].Commands(), steps[3:]
 	return nil
 }
 

@@ -12,9 +12,10 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
-	"golang.org/x/sys/unix"
 )
 
 // patience is how long a machine may take to boot, or a program on it to serve, while this machine is busy.

@@ -10,8 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/replicante-io/playbooks/internal/retry"
 	"golang.org/x/sys/unix"
+
+	"github.com/replicante-io/playbooks/internal/retry"
 )
 
 // mainPID is the main process of a unit, as this process sees it.

@@ -1,4 +1,7 @@
 # meta/argument_specs.yml explains them: ansible-doc -t role replicante_agent.
+replicante_agent_cluster: ""
+replicante_agent_node: "{{ inventory_hostname }}"
+replicante_agent_join: []
 replicante_agent_apt_source: ""
 replicante_agent_package: replicante-agent
 replicante_agent_package_state: present

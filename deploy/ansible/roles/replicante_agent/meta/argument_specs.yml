@@ -2,14 +2,25 @@ argument_specs:
   main:
     short_description: The agent of Replicante Playbooks on the machine of a node
     description:
-      - Installs the agent, writes its configuration, has its node enrolled, and starts it.
-      - The machine that runs Ansible needs replictl, logged in as somebody who may create tokens for nodes.
+      - Installs the agent, joins its node, and starts it.
+      - The machine that runs Ansible needs replictl, logged in as somebody who may invite nodes.
     options:
+      replicante_agent_cluster:
+        type: str
+        default: ""
+        description: The cluster that the node joins. It is required, unless replicante_agent_config is set.
+      replicante_agent_node:
+        type: str
+        description: The name of the node; by default its name in the inventory.
+      replicante_agent_join:
+        type: list
+        elements: str
+        default: []
+        description: More arguments of repliagent join, such as [--allow, restart]. They count only when the node joins.
       replicante_agent_config:
         type: dict
-        required: true
         description:
-          - What /etc/replicante/repliagent.yaml has. The agent checks it before it replaces the file.
+          - What /etc/replicante/repliagent.yaml has, if join is not to write it. The agent checks it before it replaces the file.
           - With api.listen set to none, and the URLs of several replicas in replicas, the node needs no open port.
       replicante_agent_apt_source:
         type: str

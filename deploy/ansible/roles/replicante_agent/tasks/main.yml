@@ -1,3 +1,9 @@
+- name: Check that the node's cluster is known
+  ansible.builtin.assert:
+    that: replicante_agent_config is defined or replicante_agent_cluster | length > 0
+    fail_msg: Set replicante_agent_cluster, or replicante_agent_config.
+    quiet: true
+
 - name: Add the apt repository
   become: true
   ansible.builtin.copy:
@@ -34,16 +40,21 @@
         group: root
         mode: "0600"
         validate: /usr/bin/repliagent check --config %s
+      when: replicante_agent_config is defined
 
-    - name: Look for the certificate of the node
+    - name: Look for the file and the certificate of the node
       ansible.builtin.stat:
-        path: "{{ replicante_agent_config.tls.cert_file }}"
-      when: replicante_agent_config.tls.cert_file is defined
-      register: replicante_agent_certificate
+        path: "{{ item }}"
+      loop:
+        - /etc/replicante/repliagent.yaml
+        - "{{ replicante_agent_config.tls.cert_file | default('/var/lib/replicante-agent/tls/node.crt') }}"
+      register: replicante_agent_files
 
-    - name: Enrol the node
-      ansible.builtin.import_tasks: enroll.yml
-      when: replicante_agent_certificate is not skipped and not replicante_agent_certificate.stat.exists
+    - name: Join the cluster
+      ansible.builtin.import_tasks: join.yml
+      when:
+        - replicante_agent_config is not defined or replicante_agent_config.tls.cert_file is defined
+        - replicante_agent_files.results | rejectattr('stat.exists') | list | length > 0
 
     - name: Start the agent, now and at each boot
       ansible.builtin.systemd:
