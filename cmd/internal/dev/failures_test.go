@@ -25,7 +25,7 @@ func startOwn(t *testing.T, plane *client.Client, name, stages string) (record.R
 	return plane.Start(t.Context(), record.RunRequest{Playbook: name, Cluster: "own"})
 }
 
-func TestAFailedActionIsNamedWithItsExitCodeAndItsLastLine(t *testing.T) {
+func TestAFailedActionIsNamedWithItsExitCodeAndBothEndsOfItsOutput(t *testing.T) {
 	t.Parallel()
 	address := etcdAddress(t)
 	guest(t, address, agent.Config{NodeID: "redis-3", Actions: map[string]agent.Command{
@@ -41,7 +41,7 @@ func TestAFailedActionIsNamedWithItsExitCodeAndItsLastLine(t *testing.T) {
 			t.Fatal(err)
 		}
 		run = follow(t, plane, run.ID)
-		const why = `exit code 3: "could not connect to 10.0.0.1"`
+		const why = `exit code 3: "trying" … "could not connect to 10.0.0.1"`
 		texts := map[string]string{"run": run.Error.Message}
 		nodes, err := plane.RunNodes(t.Context(), run.ID, nil, 0)
 		if err != nil || len(nodes) != 1 {
