@@ -106,7 +106,7 @@ func (tr *trial) identity() {
 	tr.Patience.For(tr.T, "the nodes know their datastore and each other", func() error {
 		all, claimed, most := upkeeps(), map[string]bool{"": true}, 0
 		for name, u := range all {
-			if len(u.Marks) == 0 || claimed[u.MemberID] || len(u.Members) == 0 {
+			if len(u.Marks) == 0 || claimed[u.MemberID] || u.MemberCount < 2 {
 				return fmt.Errorf("want marks, an id of its own and members of %s; got %+v", name, u)
 			}
 			claimed[u.MemberID], most = true, max(most, u.MemberCount)

@@ -164,9 +164,9 @@ func (s *server) standbys() []sender {
 
 // family returns the server and its standbys as members. A standby is known only by its name and host, and only to the server above it.
 func (s *server) family() []record.Member {
-	members := []record.Member{{}}
-	if !s.Standby {
-		members[0] = record.Member{ID: driver.PrimaryID, Address: s.address}
+	members := []record.Member{{ID: driver.PrimaryID, Address: s.address}}
+	if s.Standby {
+		members[0].ID = ""
 	}
 	for _, to := range s.standbys() {
 		members = append(members, record.Member{ID: to.String()})

@@ -34,7 +34,7 @@ func (p *postgresql) judgeStandby(ctx context.Context, own *server, f *driver.Fa
 	}
 	upstream, primary := chain[0], chain[len(chain)-1]
 	f.Attributes["primary"], f.Attributes["upstream"] = primary.address, upstream.address
-	f.MemberID, f.Members = own.idAt(upstream), upstream.family()
+	f.MemberID, f.Members = own.idAt(upstream), append(upstream.family(), own.family()[1:]...)
 	switch {
 	case own.Receiver == nil && own.Waits == waitsForDelay:
 		// After a start, a server connects only when it has replayed what it has on its disk. That takes as long as its delay.
