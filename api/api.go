@@ -89,6 +89,10 @@ type Config struct {
 	Proxies []netip.Prefix
 	// Authority returns the current certificate authority that nodes enrol with. It is nil if there is none.
 	Authority func() (*ca.Authority, error)
+	// StoreKind, Etcd and Certificates are for checkups. Certificates also returns why the authority cannot be read. Each may be zero.
+	StoreKind    string
+	Etcd         func(context.Context) record.EtcdState
+	Certificates func() ([]record.Certificate, error)
 	// Name and Instance identify this replica. Version is the version of the program.
 	Name, Instance, Version string
 	// Metrics serves /metrics, if it is not nil.
@@ -228,7 +232,7 @@ func (s *server) registerRoutes() {
 	shared := backend{Store: s.Store, Log: s.Log, rights: s.rights, leader: s.leader, clusters: s.clusters, uploads: s.leader.uploads}
 	s.starts = &startRoutes{backend: shared, plans: make(limit.Places, maxPlans)}
 	documents := &documentRoutes{backend: shared, starts: s.starts}
-	fleet := &fleetRoutes{backend: shared, Hub: s.Hub}
+	fleet := &fleetRoutes{backend: shared, Hub: s.Hub, TLS: s.TLS}
 	grants := &accessRoutes{backend: shared, gate: s.gate, browser: s.browser, Authority: s.Authority}
 	grids := &gridRoutes{backend: shared, runs: s.runs, streams: s.streams}
 	documents.registerPlaybooks(s)
@@ -243,6 +247,7 @@ func (s *server) registerRoutes() {
 	s.registerStreams()
 	s.registerNotifications()
 	s.registerHealth()
+	s.registerCheckup()
 	grids.registerGrids(s)
 	fleet.registerClusters(s)
 	fleet.registerNodes(s)

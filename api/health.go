@@ -30,11 +30,20 @@ func (s *server) registerHealth() {
 }
 
 func (s *server) getLeader(ctx context.Context, _ *struct{}) (*oneOutput[election.Leader], error) {
-	leader, known := s.Leader()
-	if !known || s.Instance != "" && leader.Instance == s.Instance && s.leader.controller() == nil { // a leader that has lost etcd never sees its own key expire
+	leader, known := s.leader.known()
+	if !known {
 		return nil, s.leader.noLeader(ctx)
 	}
 	return &oneOutput[election.Leader]{Body: leader}, nil
+}
+
+// known returns the replica that leads, if one does.
+func (l *leadership) known() (election.Leader, bool) {
+	leader, known := l.Leader()
+	if !known || l.Instance != "" && leader.Instance == l.Instance && l.controller() == nil { // a leader that has lost etcd never sees its own key expire
+		return election.Leader{}, false
+	}
+	return leader, true
 }
 
 func (s *server) replicas(context.Context, *struct{}) (*listOutput[election.Leader], error) {

@@ -15,8 +15,10 @@ import (
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/api/internal/auth"
+	"github.com/replicante-io/playbooks/api/internal/checkup"
 	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/api/internal/view"
+	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
@@ -26,6 +28,7 @@ import (
 type fleetRoutes struct {
 	backend
 	Hub hub
+	TLS *transport.Credentials
 }
 
 func (r *fleetRoutes) registerNodes(s *server) {
@@ -56,6 +59,7 @@ func (r *fleetRoutes) nodes(ctx context.Context, in *nodesInput) (*listOutput[re
 	})
 	for i := range items {
 		items[i].Kinds = record.ActionKinds(items[i].Kinds)
+		checkup.ExplainExpiry(&items[i], r.TLS)
 	}
 	if err == nil && len(items) == 0 && in.Cursor == "" {
 		return nil, problem.NotFound(fmt.Sprintf("there is no known node of cluster %q", in.Cluster) + text.DidYouMean(r.clusters.Near(ctx, in.Cluster)))
@@ -103,6 +107,7 @@ func (r *fleetRoutes) node(ctx context.Context, in *nodeInput) (*oneOutput[recor
 		return nil, in.otherCase(ctx, r.Store)
 	}
 	node.Kinds = record.ActionKinds(node.Kinds)
+	checkup.ExplainExpiry(&node, r.TLS)
 	if r.Hub != nil && node.AgentURL == wire.NoPort {
 		node.Replica = r.Hub.Holder(ctx, node.ClusterID, node.NodeID)
 	}

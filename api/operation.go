@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -30,7 +31,9 @@ func register[I, O any](s *server, op huma.Operation, needs right[I], answer fun
 	}
 	huma.Register(s.api, op, func(ctx context.Context, input *I) (*O, error) {
 		timeout := limit.ReadTimeout
-		switch {
+		switch own, slow := op.Metadata[patience].(time.Duration); {
+		case slow:
+			timeout = own
 		case writes:
 			timeout = writeTimeout
 		case s.runs.StoreWait() != nil:
@@ -120,8 +123,9 @@ func onRun[I any](s *server, permission access.Permission, id func(*I) string) r
 
 // Metadata of an operation.
 const (
-	writes  = "writes"  // only the leader carries it out
-	audited = "audited" // it stores something
+	writes   = "writes"   // only the leader carries it out
+	audited  = "audited"  // it stores something
+	patience = "patience" // its own timeout, which also counts while the store does not answer
 )
 
 // write marks an operation that stores something. The leader carries it out once under its key, and it is audited.

@@ -51,6 +51,8 @@ type Node struct {
 	Hangs bool `json:"hangs,omitempty"`
 	// Upkeep says what maintenance the node needs; nil: not known.
 	Upkeep *record.Upkeep `json:"upkeep,omitempty"`
+	// Certificate is that of the agent; nil: not known.
+	Certificate *record.Certificate `json:"certificate,omitempty"`
 	// MachineID identifies the machine and the agent's journal on it: two machines never share one, not even a machine and its clone.
 	MachineID string `json:"machine_id,omitempty"`
 	Machine   string `json:"machine,omitempty"` // name and addresses of the machine, for people

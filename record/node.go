@@ -89,6 +89,8 @@ type Node struct {
 	Hangs bool `json:"hangs,omitempty"`
 	// Upkeep is nil if the agent does not report it.
 	Upkeep *Upkeep `json:"upkeep,omitempty"`
+	// Certificate is that of its agent, as last reported; nil if it has none, or does not report it.
+	Certificate *Certificate `json:"certificate,omitempty"`
 	// LastRole is the role that the node had when that was last known, while Role is not known.
 	LastRole string `json:"last_role,omitempty"`
 	// LastShards is what the node held when that was last known, while Shards is not known.

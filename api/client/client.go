@@ -355,6 +355,11 @@ func isUnknownHost(err error) bool {
 }
 
 func (c *Client) noServer(server string, err error) error {
+	return fmt.Errorf("%w: %s: %w", ErrNoServer, server, explained(err))
+}
+
+// explained returns why a call got no answer, for people.
+func explained(err error) error {
 	var failed *url.Error
 	if errors.As(err, &failed) {
 		err = failed.Err // without the method and the URL
@@ -365,5 +370,5 @@ func (c *Client) noServer(server string, err error) error {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		err = fmt.Errorf("%w: name the file with its root by --ca-file, or choose its context with --context", err)
 	}
-	return fmt.Errorf("%w: %s: %w", ErrNoServer, server, err)
+	return err
 }

@@ -113,7 +113,7 @@ Exit codes:
 	addGroup(root, "Run playbooks", t.plan(), t.run(), t.schedule(), t.freeze())
 	addGroup(root, "Write playbooks and other documents", t.apply(), t.validate(), t.playbook(), t.schema())
 	addGroup(root, "Look after the fleet", t.node(), t.cluster(), t.inventory(), t.page())
-	addGroup(root, "Look after the control plane", t.replica(), t.leader(), t.notify())
+	addGroup(root, "Look after the control plane", doctor(t), t.replica(), t.leader(), t.notify())
 	addGroup(root, "Log in and give access", t.login(), t.logout(), t.contexts(), t.auth(), t.audit())
 	root.AddCommand(t.versionCommand())
 	commandsFirst(root)

@@ -42,6 +42,9 @@ func nodeOf(n *membership.Node) record.Node {
 		started := record.Time(n.StartTS)
 		node.StartTS = &started
 	}
+	if c := n.Certificate; c != nil {
+		node.Certificate = &record.Certificate{NotBefore: record.Time(c.NotBefore), NotAfter: record.Time(c.NotAfter)}
+	}
 	if err := takeFacts(&node, n.Attributes); err != nil {
 		node.DropFacts("the node's key in etcd is not used as it is: " + err.Error())
 	}

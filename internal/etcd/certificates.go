@@ -3,6 +3,7 @@ package etcd
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"maps"
 	"net"
 	"net/url"
@@ -25,12 +26,12 @@ type MemberCertificates struct {
 
 	mu      sync.Mutex // held while members are asked
 	asked   time.Time
-	expires map[string]time.Time
+	expires map[string]*x509.Certificate
 }
 
-// Expire returns by endpoint when the first certificate that a member shows expires. It asks the members again when the last answer is ten
+// Expire returns by endpoint the certificate that expires first of those that a member shows. It asks the members again when the last answer is ten
 // minutes old. One that does not answer keeps its last answer.
-func (m *MemberCertificates) Expire(ctx context.Context) map[string]time.Time {
+func (m *MemberCertificates) Expire(ctx context.Context) map[string]*x509.Certificate {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.asked.IsZero() && time.Since(m.asked) < certificatesAge {
@@ -38,17 +39,17 @@ func (m *MemberCertificates) Expire(ctx context.Context) map[string]time.Time {
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	answers := make([]time.Time, len(m.Endpoints))
+	answers := make([]*x509.Certificate, len(m.Endpoints))
 	var asking sync.WaitGroup
 	for i, endpoint := range m.Endpoints {
 		asking.Go(func() { answers[i] = m.ask(ctx, endpoint) })
 	}
 	asking.Wait()
 	if m.expires == nil {
-		m.expires = map[string]time.Time{}
+		m.expires = map[string]*x509.Certificate{}
 	}
 	for i, expires := range answers {
-		if !expires.IsZero() {
+		if expires != nil {
 			m.expires[m.Endpoints[i]] = expires
 		}
 	}
@@ -56,11 +57,11 @@ func (m *MemberCertificates) Expire(ctx context.Context) map[string]time.Time {
 	return maps.Clone(m.expires)
 }
 
-// ask returns the zero time for a member without TLS, and for one that does not answer.
-func (m *MemberCertificates) ask(ctx context.Context, endpoint string) time.Time {
+// ask returns nil for a member without TLS, and for one that does not answer.
+func (m *MemberCertificates) ask(ctx context.Context, endpoint string) *x509.Certificate {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Scheme != "https" {
-		return time.Time{}
+		return nil
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if m.TLS != nil {
@@ -70,13 +71,13 @@ func (m *MemberCertificates) ask(ctx context.Context, endpoint string) time.Time
 	config.InsecureSkipVerify, config.VerifyPeerCertificate, config.VerifyConnection = true, nil, nil
 	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", hostPort(u))
 	if err != nil {
-		return time.Time{}
+		return nil
 	}
 	defer func() { _ = conn.Close() }()
-	var first time.Time
+	var first *x509.Certificate
 	for _, certificate := range conn.(*tls.Conn).ConnectionState().PeerCertificates {
-		if first.IsZero() || certificate.NotAfter.Before(first) {
-			first = certificate.NotAfter
+		if first == nil || certificate.NotAfter.Before(first.NotAfter) {
+			first = certificate
 		}
 	}
 	return first

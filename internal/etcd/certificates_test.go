@@ -48,7 +48,7 @@ func TestTheCertificatesOfMembersAreSeen(t *testing.T) {
 	members := &etcd.MemberCertificates{Endpoints: []string{valid, expired, "https://" + silent.Addr().String(), "http://127.0.0.1:1"}}
 	for range 2 { // the second answer is remembered
 		got := members.Expire(t.Context())
-		if len(got) != 2 || !got[valid].Equal(now.Add(time.Hour)) || !got[expired].Equal(now.Add(-time.Minute)) {
+		if len(got) != 2 || !got[valid].NotAfter.Equal(now.Add(time.Hour)) || !got[expired].NotAfter.Equal(now.Add(-time.Minute)) {
 			t.Errorf("%v; now is %s", got, now)
 		}
 	}

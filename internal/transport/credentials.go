@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	lru "github.com/hashicorp/golang-lru/v2"
 )
 
 // TLSFiles name the files with a program's certificate, its key and the roots that it trusts, all PEM.
@@ -42,6 +43,7 @@ type Credentials struct {
 	files   TLSFiles
 	log     hclog.Logger
 	current atomic.Pointer[material]
+	expired *lru.Cache[Peer, Expired]
 
 	mu     sync.Mutex // held while the files are read
 	failed string     // why they could not be used when they were read last
@@ -68,6 +70,7 @@ func NewCredentials(files TLSFiles, log hclog.Logger) (*Credentials, error) {
 		log = hclog.NewNullLogger()
 	}
 	c := &Credentials{files: files, log: log}
+	c.expired, _ = lru.New[Peer, Expired](maxExpired) // it refuses only a size below 1
 	now, err := c.read()
 	if err != nil {
 		return nil, err
@@ -144,15 +147,7 @@ func (c *Credentials) Certificates() []Certificate {
 }
 
 // expires is when the first certificate of our own chain does.
-func (m *material) expires() time.Time {
-	var first time.Time
-	for _, certificate := range m.chain {
-		if first.IsZero() || certificate.NotAfter.Before(first) {
-			first = certificate.NotAfter
-		}
-	}
-	return first
-}
+func (m *material) expires() time.Time { return firstToEnd(m.chain).NotAfter }
 
 // read returns what the files have now: the same material as before if they did not change.
 func (c *Credentials) read() (*material, error) {

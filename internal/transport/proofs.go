@@ -50,29 +50,28 @@ func (m *material) prove(chain []*x509.Certificate, usage x509.ExtKeyUsage) (Pee
 	if before, found := m.proofs.byChain.Get(what); found && time.Now().Before(before.until) {
 		return before.peer, nil
 	}
+	peer, until, err := m.verify(chain, usage, time.Now())
+	if err == nil {
+		m.proofs.byChain.Add(what, proof{peer, until})
+	}
+	return peer, err
+}
+
+// verify is prove as of a time, and without its cache. It also returns until when the chain is valid.
+func (m *material) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage, at time.Time) (peer Peer, until time.Time, err error) {
 	intermediates := x509.NewCertPool()
 	for _, certificate := range chain[1:] {
 		intermediates.AddCert(certificate)
 	}
-	verified, err := chain[0].Verify(x509.VerifyOptions{Roots: m.roots, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage}})
+	verified, err := chain[0].Verify(x509.VerifyOptions{Roots: m.roots, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage}, CurrentTime: at})
 	if err != nil {
-		return Peer{}, err
+		return peer, until, err
 	}
-	peer, err := PeerIn(chain[0])
+	peer, err = PeerIn(chain[0])
 	if err == nil && peer.Installation != m.self.Installation {
 		err = fmt.Errorf("the certificate is of another installation: it is for %s, and ours for %s", peer, m.self)
 	}
-	if err != nil {
-		return peer, err
-	}
-	until := chain[0].NotAfter
-	for _, certificate := range verified[0] {
-		if certificate.NotAfter.Before(until) {
-			until = certificate.NotAfter
-		}
-	}
-	m.proofs.byChain.Add(what, proof{peer, until})
-	return peer, nil
+	return peer, firstToEnd(verified[0]).NotAfter, err
 }
 
 // Trust says whether the other side of a lasting connection is still trusted. The zero value, of a connection without a certificate, always is.

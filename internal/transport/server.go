@@ -120,6 +120,12 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 		}
 		accepted = s.config.TLS.listen(bounded, minVersion)
 		server.ConnContext = withClientConn
+		server.ConnState = func(conn net.Conn, state http.ConnState) {
+			bounded.observe(conn, state)
+			if state == http.StateClosed {
+				s.config.TLS.noteExpired(conn)
+			}
+		}
 	}
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(accepted) }()

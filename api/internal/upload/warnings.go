@@ -30,19 +30,9 @@ func (c *Checker) warningsOfUpload(ctx context.Context, up *Upload) (map[playboo
 	if len(up.ParsedSchedules)+len(up.freezes)+len(up.clusters) == 0 {
 		return warnings, nil
 	}
-	known, err := c.clusters.List(ctx)
+	clusters, err := c.clusters.ForDocuments(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the clusters: %w", err)
-	}
-	sees := c.rights.Sees(ctx)
-	clusters := playbook.Clusters{Labels: map[string]map[string]string{}, Hidden: func(cluster string) bool { return !sees(cluster, "") }}
-	for i := range known {
-		if known[i].Nodes > 0 {
-			clusters.Known = append(clusters.Known, known[i].ClusterID)
-		}
-		if known[i].Revision > 0 {
-			clusters.Labels[known[i].ClusterID] = known[i].Labels
-		}
 	}
 	for _, cluster := range up.clusters {
 		clusters.Labels[cluster.Name] = cluster.Labels

@@ -51,6 +51,25 @@ func (c *Clusters) List(ctx context.Context) ([]Cluster, error) {
 	return slices.DeleteFunc(clusters, func(c Cluster) bool { return !sees(c.ClusterID, "") }), nil
 }
 
+// ForDocuments returns the clusters that the caller may see, as the checks of documents need them.
+func (c *Clusters) ForDocuments(ctx context.Context) (playbook.Clusters, error) {
+	known, err := c.List(ctx)
+	if err != nil {
+		return playbook.Clusters{}, err
+	}
+	sees := c.Rights.Sees(ctx)
+	clusters := playbook.Clusters{Labels: map[string]map[string]string{}, Hidden: func(cluster string) bool { return !sees(cluster, "") }}
+	for i := range known {
+		if known[i].Nodes > 0 {
+			clusters.Known = append(clusters.Known, known[i].ClusterID)
+		}
+		if known[i].Revision > 0 {
+			clusters.Labels[known[i].ClusterID] = known[i].Labels
+		}
+	}
+	return clusters, nil
+}
+
 // Near returns the cluster that an unknown name probably meant, or "". It considers only clusters that the caller may see.
 func (c *Clusters) Near(ctx context.Context, name string) string {
 	known, err := c.List(ctx)

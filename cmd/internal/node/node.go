@@ -17,8 +17,10 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/cmd/internal/tunnel"
+	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Config says what the node is, and where it is registered.
@@ -71,6 +73,7 @@ func New(config Config) *Node {
 	n.agent = agent.New(config.Agent)
 	n.reported.BootID = n.agent.BootID()
 	n.reportSetup()
+	n.publishCertificate()
 	return n
 }
 
@@ -127,6 +130,14 @@ func (n *Node) Run(ctx context.Context) error {
 				return nil
 			})
 		}
+		if n.config.TLS != nil {
+			work.Go(func() error {
+				for retry.Sleep(ctx, certificateEvery) {
+					n.publishCertificate()
+				}
+				return nil
+			})
+		}
 		return registrar.Run(ctx)
 	})
 	return work.Wait()
@@ -154,6 +165,23 @@ func (n *Node) register(dialer *tunnel.Dialer) registrar {
 		Client: n.config.Etcd, Prefix: n.config.Prefix, TTL: n.config.TTL, Node: n.reported, Log: n.config.Log,
 	})
 	return n.registrar
+}
+
+// certificateEvery is how often the node checks whether its certificate has been replaced.
+const certificateEvery = 10 * time.Second
+
+// publishCertificate puts into the key when the node's certificate ends. So the control plane knows that while the node is away.
+func (n *Node) publishCertificate() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	valid, known := n.config.TLS.Validity(), n.reported.Certificate
+	if valid.NotAfter.IsZero() || known != nil && known.NotAfter.Equal(valid.NotAfter) {
+		return
+	}
+	n.reported.Certificate = &record.Certificate{NotBefore: valid.NotBefore, NotAfter: valid.NotAfter}
+	if n.registrar != nil {
+		n.registrar.UpdateAtOnce(n.reported)
+	}
 }
 
 // publish puts what is known of the node into its key.

@@ -32,7 +32,7 @@ func (c certificates) Collect(out chan<- prometheus.Metric) {
 			}
 		}
 	}
-	for endpoint, expires := range c.members.Expire(context.Background()) { // it has its own timeout
-		out <- prometheus.MustNewConstMetric(certExpiry, prometheus.GaugeValue, time.Until(expires).Seconds(), endpoint)
+	for endpoint, first := range c.members.Expire(context.Background()) { // it has its own timeout
+		out <- prometheus.MustNewConstMetric(certExpiry, prometheus.GaugeValue, time.Until(first.NotAfter).Seconds(), endpoint)
 	}
 }

@@ -68,6 +68,8 @@ func TestReplica(t *testing.T) {
 		{"ALeaderWhoseDatabaseFileWasRemovedStepsDown", fileRemoved},
 		{"ASecondReplicaOnOneSQLiteFileDoesNotLead", oneFile},
 		{"AReplicaWithoutEtcdReportsThat", noEtcd},
+		{"ACheckupOfAStoreThatIsDownHasNoPassword", checkupWithoutStore},
+		{"ACheckupReadsTheEmbeddedEtcd", checkupOfEmbeddedEtcd},
 		{"ALeaderThatAloneIsCutOffFromTheStoreStepsDown", storeElsewhere},
 		{"MetricsCountWhatHappened", metricsCount},
 		{"TracesShowCommandsBatchesAndAttempts", traces},

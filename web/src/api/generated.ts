@@ -191,10 +191,23 @@ export interface Cancel {
   reason?: string
 }
 
+export interface Case {
+  cluster?: string
+  detail?: string
+  name?: string
+}
+
 export interface Caveat {
   actions?: string[]
   code: string
   message: string
+}
+
+export interface Certificate {
+  authority?: boolean
+  name?: string
+  not_after: string
+  not_before: string
 }
 
 export interface Change {
@@ -231,6 +244,73 @@ export interface DraftDocument {
   /** Of a playbook or campaign: the text that apply would store. */
   text?: string
   warnings?: Problem[]
+}
+
+export interface Checkup {
+  etcd?: EtcdState
+  findings: Finding[]
+  fleet?: FleetState
+  replica?: string
+  replicas?: ReplicaState[]
+  store?: StoreState
+  ts: string
+}
+
+export interface EtcdState {
+  embedded: boolean
+  members?: EtcdMember[]
+  uncompacted?: number
+}
+
+export interface EtcdMember {
+  alarms?: string[]
+  bytes?: number
+  certificate?: Certificate
+  endpoint: string
+  error?: string
+  quota?: number
+  version?: string
+}
+
+export interface Finding {
+  advice: string
+  cases: Case[]
+  code: string
+  count: number
+  message: string
+  severity: string
+}
+
+export interface FleetState {
+  agents?: {
+    [k: string]: number
+  }
+  clusters: number
+  datastores?: {
+    [k: string]: number
+  }
+  nodes: number
+  schedules: number
+  statuses?: {
+    [k: string]: number
+  }
+}
+
+export interface ReplicaState {
+  authority_error?: string
+  certificates?: Certificate[]
+  leading?: boolean
+  name: string
+  not_ready?: string[]
+  platform?: string
+  ts?: string
+  version?: string
+}
+
+export interface StoreState {
+  kind: string
+  schema?: number
+  term?: number
 }
 
 export interface Child {
@@ -742,6 +822,7 @@ export interface Node {
     [k: string]: unknown
   }
   boot_id?: string
+  certificate?: Certificate
   cluster_id: string
   disabled?: boolean
   effects?: {

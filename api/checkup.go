@@ -1,0 +1,117 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/api/internal/auth"
+	"github.com/replicante-io/playbooks/api/internal/checkup"
+	"github.com/replicante-io/playbooks/api/internal/limit"
+	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/election"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+const (
+	// maxCheckups bounds the checkups at a time, because each reads all nodes.
+	maxCheckups = 2
+	// checkupTimeout bounds a checkup. What it has found by then is the answer.
+	checkupTimeout = 25 * time.Second
+
+	replicaStatePath = "/checkup/replica"
+)
+
+// checkupRoutes examine the installation.
+type checkupRoutes struct {
+	*Config
+	leader   *leadership
+	examiner checkup.Examiner
+	places   limit.Places
+}
+
+func (s *server) registerCheckup() {
+	r := &checkupRoutes{Config: &s.Config, leader: s.leader, places: make(limit.Places, maxCheckups),
+		examiner: checkup.Examiner{Store: s.Store, StoreKind: s.StoreKind, Rights: s.rights, Clusters: s.clusters, Etcd: s.Etcd, TLS: s.TLS, Version: s.Version}}
+	register(s, huma.Operation{OperationID: "checkup", Method: http.MethodGet, Path: "/checkup", Metadata: map[string]any{patience: checkupTimeout},
+		Summary: "Check the installation, as replictl doctor does"}, somewhere[struct{}](access.Read), r.checkup)
+	register(s, huma.Operation{OperationID: "checkup-replica", Method: http.MethodGet, Path: replicaStatePath, Metadata: map[string]any{patience: limit.ReadTimeout},
+		Summary: "Get this replica's part of a checkup"}, somewhere[struct{}](access.Read),
+		func(ctx context.Context, _ *struct{}) (*oneOutput[record.ReplicaState], error) {
+			return &oneOutput[record.ReplicaState]{Body: r.state(ctx)}, nil
+		})
+}
+
+func (r *checkupRoutes) checkup(ctx context.Context, _ *struct{}) (*oneOutput[record.Checkup], error) {
+	waiting, cancel := context.WithTimeout(ctx, limit.ReadTimeout)
+	defer cancel()
+	if !r.places.Take(waiting) {
+		return nil, problem.ErrBusy
+	}
+	defer r.places.Leave()
+	replicas := []checkup.Replica{{Name: r.Name, Ask: func(ctx context.Context) (record.ReplicaState, error) { return r.state(ctx), nil }}}
+	if r.Replicas != nil {
+		for _, other := range r.Replicas() {
+			if other.Instance != r.Instance && other.Name != "" {
+				replicas = append(replicas, checkup.Replica{Name: other.Name, Version: other.Version,
+					Ask: func(ctx context.Context) (record.ReplicaState, error) { return r.ask(ctx, other) }})
+			}
+		}
+	}
+	leader, _ := r.leader.known()
+	return &oneOutput[record.Checkup]{Body: text.ForCheckup(r.examiner.Examine(ctx, replicas, leader.Name))}, nil
+}
+
+// state returns what this replica knows about itself.
+func (r *checkupRoutes) state(ctx context.Context) record.ReplicaState {
+	state := record.ReplicaState{Name: r.Name, Version: r.Version, Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	for _, reason := range slices.DeleteFunc(r.notReady(ctx), func(reason string) bool { return reason == NoLeaderKnown }) {
+		state.NotReady = append(state.NotReady, record.WithoutLogins(reason))
+	}
+	if r.Certificates != nil {
+		var err error
+		if state.Certificates, err = r.Certificates(); err != nil {
+			state.AuthorityError = err.Error()
+		}
+	}
+	state.TS = record.Now()
+	return state
+}
+
+// ask returns the state of another replica. Of an older one, only the election tells something.
+func (r *checkupRoutes) ask(ctx context.Context, other election.Leader) (state record.ReplicaState, err error) {
+	request, err := http.NewRequestWithContext(transport.ExpectController(ctx), http.MethodGet,
+		strings.TrimSuffix(other.Advertise, "/")+"/api/v1"+replicaStatePath, nil)
+	if err != nil {
+		return state, err
+	}
+	auth.PassOn(request.Header, record.Caller{Name: r.Name, Kind: record.CallerAnonymous}, r.Name) // replicas may read everything
+	answer, err := r.leader.client.Do(request)
+	if err != nil {
+		return state, err
+	}
+	defer func() { _ = answer.Body.Close() }()
+	content, err := transport.ReadAll(answer.Body, 64<<10)
+	switch {
+	case err != nil:
+		return state, err
+	case answer.StatusCode == http.StatusNotFound && other.Version != r.Version:
+		return record.ReplicaState{Name: other.Name, Version: other.Version}, nil
+	case answer.StatusCode != http.StatusOK:
+		return state, fmt.Errorf("%s answers %s", other.Advertise, answer.Status)
+	}
+	if err = json.Unmarshal(content, &state); err == nil && state.Name != other.Name {
+		err = fmt.Errorf("replica %s answers at its address, %s", state.Name, other.Advertise)
+	}
+	return state, err
+}

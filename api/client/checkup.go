@@ -1,0 +1,59 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Checkup has a replica examine the installation. That can take half a minute.
+func (c *Client) Checkup(ctx context.Context) (checkup record.Checkup, err error) {
+	err = c.call(ctx, request{method: http.MethodGet, path: "/checkup", timeout: 35 * time.Second, want: []string{"findings"}}, &checkup)
+	return checkup, err
+}
+
+// Readiness is what a server tells without a login.
+type Readiness struct {
+	Name, Version string // only of a replica that is ready
+	NotReady      string // why it is not ready, or ""
+	// ClockOffset is how far its clock is ahead of this machine's, to about a second.
+	ClockOffset time.Duration
+}
+
+// Ready asks one of the client's servers whether it is ready. It tries once, and returns an error if no replica answers there.
+func (c *Client) Ready(ctx context.Context, server string) (ready Readiness, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*firstAttemptTimeout)
+	defer cancel()
+	asked, r := time.Now(), request{method: http.MethodGet, path: "/readyz", outside: true, want: []string{"name"}}
+	got, err := c.open(ctx, server, r, nil)
+	if err != nil {
+		return ready, explained(err)
+	}
+	defer func() { _ = got.Body.Close() }()
+	if theirs, err := http.ParseTime(got.Header.Get("Date")); err == nil {
+		ready.ClockOffset = record.ClockOffset(theirs, asked, time.Now())
+	}
+	body, err := transport.ReadAll(got.Body, 1<<20)
+	if err != nil {
+		return ready, explained(err)
+	}
+	if got.StatusCode != http.StatusOK {
+		err := errorOf(got, body)
+		if answer := new(Error); errors.As(err, &answer) && answer.Code == "not_ready" {
+			ready.NotReady = answer.Message
+			return ready, nil
+		}
+		return ready, err
+	}
+	var health struct{ Name, Version string }
+	if err := decode(r, got, body, &health); err != nil {
+		return ready, fmt.Errorf("its answer is not one of a control plane: %w", err)
+	}
+	ready.Name, ready.Version = health.Name, health.Version
+	return ready, nil
+}

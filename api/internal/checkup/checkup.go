@@ -1,0 +1,227 @@
+// Package checkup examines an installation as an expert would, for replictl doctor. It changes nothing, and needs no leader. What does not
+// answer is a finding, not an error.
+package checkup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/replicante-io/playbooks/api/internal/auth"
+	"github.com/replicante-io/playbooks/api/internal/view"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// answerTimeout is how long the store or a replica may take. It is longer than a replica waits for its own store.
+const answerTimeout = 5 * time.Second
+
+// Examiner makes checkups. Its fields are as in api.Config.
+type Examiner struct {
+	Store     store.Store
+	StoreKind string
+	Rights    *auth.Rights
+	Clusters  *view.Clusters
+	Etcd      func(context.Context) record.EtcdState
+	TLS       *transport.Credentials
+	Version   string
+}
+
+// Replica is one that takes part in the election.
+type Replica struct {
+	Name, Version string
+	Ask           func(context.Context) (record.ReplicaState, error)
+}
+
+// exam is one checkup while it is made.
+type exam struct {
+	with *Examiner
+	record.Checkup
+}
+
+// answer is that of a replica.
+type answer struct {
+	record.ReplicaState
+	err    error
+	offset time.Duration // of its clock
+}
+
+// Examine checks what the caller of ctx may read, until ctx ends. The first replica is this one. Leader is "" if none leads.
+func (e *Examiner) Examine(ctx context.Context, replicas []Replica, leader string) record.Checkup {
+	x := &exam{e, record.Checkup{TS: record.Now(), Replica: replicas[0].Name, Store: &record.StoreState{Kind: e.StoreKind}}}
+	answers := make([]answer, len(replicas))
+	var problems []string
+	var ofStore error
+
+	asking, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	var all sync.WaitGroup
+	for i, replica := range replicas {
+		all.Go(func() { answers[i] = ask(asking, replica) })
+	}
+	if e.Etcd != nil {
+		all.Go(func() { x.Etcd = new(e.Etcd(asking)) })
+	}
+	all.Go(func() { problems, ofStore = x.askStore(asking) })
+	all.Wait()
+
+	x.judgeStore(ctx, problems, ofStore)
+	if x.Etcd != nil {
+		x.judgeEtcd()
+	}
+	x.judgeReplicas(answers, leader)
+	if ofStore == nil {
+		x.Fleet = &record.FleetState{Statuses: record.Counts{}, Agents: record.Counts{}, Datastores: record.Counts{}}
+		x.incomplete("nodes", x.judgeNodes(ctx))
+		x.incomplete("schedules", x.judgeSchedules(ctx))
+	}
+	return x.Checkup
+}
+
+func (x *exam) incomplete(what string, err error) {
+	if err != nil {
+		x.Findings.Add(record.FindingIncomplete, record.Case{Name: what, Detail: err.Error()})
+	}
+}
+
+func ask(ctx context.Context, replica Replica) (a answer) {
+	asked := record.Now()
+	a.ReplicaState, a.err = replica.Ask(ctx)
+	if a.err != nil {
+		a.ReplicaState = record.ReplicaState{Name: replica.Name, Version: replica.Version}
+	} else if !a.TS.IsZero() {
+		a.offset = record.ClockOffset(a.TS, asked, record.Now())
+	}
+	return a
+}
+
+// askStore returns what replicore store check would print.
+func (x *exam) askStore(ctx context.Context) ([]string, error) {
+	problems, err := x.with.Store.Check(ctx)
+	if err != nil {
+		return nil, err
+	}
+	term, err := x.with.Store.Term(ctx)
+	x.Store.Schema, x.Store.Term = term.Schema, term.Term
+	if err != nil && len(problems) == 0 && !errors.Is(err, store.ErrUnavailable) {
+		problems = []string{err.Error()}
+	}
+	return problems, err
+}
+
+func (x *exam) judgeStore(ctx context.Context, problems []string, err error) {
+	if err != nil && len(problems) == 0 {
+		x.Findings.Add(record.FindingStoreUnreachable, record.Case{Name: x.Store.Kind, Detail: err.Error()})
+	}
+	for _, problem := range problems {
+		if !x.with.Rights.SeesAll(ctx) { // it may name the store's user and its rights
+			problem = "ask somebody who may read all clusters"
+		}
+		x.Findings.Add(record.FindingStoreProblem, record.Case{Name: x.Store.Kind, Detail: problem})
+	}
+}
+
+func (x *exam) judgeEtcd() {
+	const (
+		defaultQuota = 2 << 30
+		// manyRevisions are more than an installation writes before the first compaction, unless thousands of nodes join it at once.
+		manyRevisions = 10_000
+	)
+	for _, m := range x.Etcd.Members {
+		add := func(code record.FindingCode, detail string) {
+			x.Findings.Add(code, record.Case{Name: m.Endpoint, Detail: detail})
+		}
+		switch quota := cmp.Or(m.Quota, defaultQuota); {
+		case m.Error != "":
+			add(record.FindingEtcdUnreachable, m.Error)
+		case len(m.Alarms) > 0:
+			add(record.FindingEtcdAlarm, strings.Join(m.Alarms, ", "))
+		case quota < 0 || m.Bytes <= quota/5*4:
+		case m.Quota == 0:
+			add(record.FindingEtcdSize, "it has "+text.Bytes(m.Bytes)+", and does not tell its quota; the default is "+text.Bytes(quota))
+		default:
+			add(record.FindingEtcdSize, "it has "+text.Bytes(m.Bytes)+" of "+text.Bytes(quota))
+		}
+		if m.Certificate != nil {
+			x.judgeCertificate(m.Certificate, record.Case{Name: "etcd at " + m.Endpoint}, record.FindingCertificateEnds, record.FindingCertificateEnded)
+		}
+	}
+	if state := x.Etcd; state.Uncompacted > manyRevisions && !state.Embedded {
+		x.Findings.Add(record.FindingEtcdNotCompacted, record.Case{Detail: fmt.Sprintf("it has all of its %d revisions", state.Uncompacted)})
+	}
+}
+
+// judgeReplicas comes after the store and etcd, so that it need not repeat their findings.
+func (x *exam) judgeReplicas(answers []answer, leader string) {
+	if leader == "" {
+		x.Findings.Add(record.FindingNoLeader, record.Case{})
+	}
+	mixed := slices.ContainsFunc(answers, func(a answer) bool { return a.Version != answers[0].Version })
+	var authorities []record.Certificate
+	for _, a := range answers {
+		add := func(code record.FindingCode, detail string) {
+			x.Findings.Add(code, record.Case{Name: a.Name, Detail: detail})
+		}
+		a.Leading = a.Name == leader
+		x.Replicas = append(x.Replicas, a.ReplicaState)
+		if a.err != nil {
+			add(record.FindingReplicaUnreachable, a.err.Error())
+		}
+		if reasons := slices.DeleteFunc(slices.Clone(a.NotReady), x.isKnown); len(reasons) > 0 {
+			add(record.FindingReplicaNotReady, strings.Join(reasons, "; "))
+		}
+		if mixed {
+			add(record.FindingReplicaVersions, cmp.Or(a.Version, "an older version"))
+		}
+		if a.offset.Abs() > record.ClockTolerance {
+			add(record.FindingClock, text.ClockOffset(a.offset, x.Replica))
+		}
+		if a.AuthorityError != "" {
+			add(record.FindingAuthorityUnusable, a.AuthorityError)
+		}
+		for _, c := range a.Certificates {
+			switch {
+			case !c.Authority:
+				x.judgeCertificate(&c, record.Case{Name: c.Name + " of " + a.Name}, record.FindingCertificateEnds, record.FindingCertificateEnded)
+			case !slices.ContainsFunc(authorities, func(o record.Certificate) bool { return o.Name == c.Name && o.NotAfter.Equal(c.NotAfter) }):
+				authorities = append(authorities, c)
+				x.judgeCertificate(&c, record.Case{Name: c.Name}, record.FindingAuthorityEnds, record.FindingAuthorityEnded)
+			}
+		}
+	}
+	if len(answers) == 1 && x.Store.Kind == "mongodb" && leader != "" { // SQLite allows only one
+		x.Findings.Add(record.FindingSingleReplica, record.Case{Name: x.Replica})
+	}
+}
+
+// isKnown reports whether a reason why a replica is not ready has a finding of its own.
+func (x *exam) isKnown(reason string) bool {
+	return strings.HasPrefix(reason, "the primary store: ") && x.Findings.Has(record.FindingStoreUnreachable) ||
+		strings.HasPrefix(reason, "etcd: read ") && x.Findings.Has(record.FindingEtcdUnreachable)
+}
+
+// judgeCertificate adds a finding if a certificate has ended or ends soon, and reports whether it has ended. Soon is the last quarter of its
+// life, because a renewal is due when a third is left. It is at most 30 days, or 180 for an authority, which takes longer to replace.
+func (x *exam) judgeCertificate(c *record.Certificate, about record.Case, ends, ended record.FindingCode) bool {
+	soon := 30 * 24 * time.Hour
+	if c.Authority {
+		soon *= 6
+	}
+	left := c.NotAfter.Sub(x.TS)
+	switch {
+	case left < 0:
+		about.Detail = "expired at " + text.Time(c.NotAfter)
+		x.Findings.Add(ended, about)
+	case left < min(soon, c.NotAfter.Sub(c.NotBefore)/4):
+		about.Detail = "expires at " + text.Time(c.NotAfter)
+		x.Findings.Add(ends, about)
+	}
+	return left < 0
+}

@@ -1,0 +1,221 @@
+package checkup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// ExplainExpiry says in the status reason of an unreachable node if its certificate has expired. The node's key has told when that would be.
+// If its agent has called this replica since the node went away, the certificate that it has shown counts instead.
+func ExplainExpiry(n *record.Node, tls *transport.Credentials) {
+	if n.Status != record.StatusUnreachable || n.Disabled {
+		return
+	}
+	if shown, found := tls.Expired(n.ClusterID, n.NodeID); found && n.GoneTS != nil && shown.Shown.After(*n.GoneTS) {
+		n.Certificate = &record.Certificate{NotBefore: shown.NotBefore, NotAfter: shown.NotAfter}
+	}
+	if n.Certificate != nil && n.Certificate.NotAfter.Before(record.Now()) {
+		n.StatusReason = text.ExpiredNode(n) + ". Last state: " + n.StatusReason
+	}
+}
+
+// member is what the checks of a cluster need of each of its nodes.
+type member struct {
+	node string
+	// upkeep may be nil. It is current only if live is true.
+	upkeep *record.Upkeep
+	live   bool
+}
+
+// judgeNodes reads all nodes, page by page. It keeps a little of each node of one cluster at a time.
+func (x *exam) judgeNodes(ctx context.Context) error {
+	sees := x.with.Rights.Sees(ctx)
+	var cluster string
+	var visible bool
+	var members []member
+	for page := (store.Page{Limit: 1000}); ; {
+		nodes, next, err := x.with.Store.Nodes(ctx, "", page)
+		if err != nil {
+			return err
+		}
+		for i := range nodes {
+			n := &nodes[i]
+			if n.ClusterID != cluster {
+				x.judgeCluster(cluster, members)
+				cluster, visible, members = n.ClusterID, sees(n.ClusterID, ""), nil
+			}
+			if visible {
+				x.judgeNode(n)
+				members = append(members, member{n.NodeID, n.Upkeep, n.Status != record.StatusUnreachable})
+			}
+		}
+		page.Cursor = next
+		if next == "" {
+			x.judgeCluster(cluster, members)
+			return nil
+		}
+	}
+}
+
+func (x *exam) judgeNode(n *record.Node) {
+	x.Fleet.Nodes++
+	x.Fleet.Statuses.Add(string(n.Status))
+	x.Fleet.Agents.Add(cmp.Or(n.AgentVersion, "unknown"))
+	if n.Upkeep != nil && n.Upkeep.Driver != "" {
+		x.Fleet.Datastores.Add(strings.TrimSpace(n.Upkeep.Driver + " " + n.StoreVersion))
+	}
+	add := func(code record.FindingCode, detail string) {
+		x.Findings.Add(code, record.Case{Cluster: n.ClusterID, Name: n.NodeID, Detail: detail})
+	}
+	if n.Disabled {
+		add(record.FindingNodeDisabled, n.StatusReason)
+		return
+	}
+	ExplainExpiry(n, x.with.TLS)
+	expired := n.Certificate != nil &&
+		x.judgeCertificate(n.Certificate, record.Case{Cluster: n.ClusterID, Name: n.NodeID}, record.FindingNodeCertEnds, record.FindingNodeCertEnded)
+	switch {
+	case expired:
+		return
+	case n.Status == record.StatusUnreachable && n.GoneTS != nil && !n.Present:
+		add(record.FindingNodeUnreachable, "since "+text.Time(*n.GoneTS)+": "+n.StatusReason)
+		return
+	case n.Status == record.StatusUnreachable:
+		add(record.FindingNodeUnreachable, n.StatusReason)
+	case n.Status != record.StatusHealthy:
+		add(record.FindingNodeUnhealthy, strings.TrimSuffix(string(n.Status)+": "+n.StatusReason, ": "))
+	}
+	if n.NoProbe {
+		add(record.FindingNodeWithoutHealth, "")
+	}
+	if n.AgentVersion != "" && n.AgentVersion != x.with.Version {
+		add(record.FindingAgentVersion, n.AgentVersion+", not "+x.with.Version)
+	}
+	if len(n.Refused) > 0 {
+		add(record.FindingNodeTwice, "the one on "+cmp.Or(n.Refused[0].Machine, "another machine")+" is refused")
+	}
+}
+
+// judgeCluster compares the datastores of a cluster's nodes with each other, and their members with the nodes.
+func (x *exam) judgeCluster(cluster string, members []member) {
+	if len(members) == 0 {
+		return
+	}
+	x.Fleet.Clusters++
+	datastores, unknown := byDatastore(members)
+	if len(datastores) == 0 {
+		x.judgeMembers(cluster, unknown, nil)
+		return
+	}
+	largest, several := datastores[0], false
+	for _, datastore := range datastores {
+		switch first := datastore[0]; {
+		case first.node == largest[0].node:
+		case len(datastore) > 1 || len(largest) == 1: // one node is a mistake, more are a design
+			several = true
+		default:
+			x.foreign(cluster, first, largest[0])
+			continue
+		}
+		x.judgeMembers(cluster, datastore, unknown)
+	}
+	for _, m := range unknown {
+		if m.live && !several && m.upkeep.Foreign(largest[0].upkeep) {
+			x.foreign(cluster, m, largest[0])
+		}
+	}
+	if several {
+		x.Findings.Add(record.FindingSeveralDatastores, record.Case{Cluster: cluster,
+			Detail: fmt.Sprintf("%d; for example, %s and %s are in different ones", len(datastores), largest[0].node, datastores[1][0].node)})
+	}
+}
+
+func (x *exam) foreign(cluster string, m, other member) {
+	detail := "it is not in the datastore of " + other.node
+	if m.upkeep.Driver != other.upkeep.Driver {
+		detail = "its driver is " + m.upkeep.Driver + ", and that of " + other.node + " is " + other.upkeep.Driver
+	}
+	x.Findings.Add(record.FindingNodeForeign, record.Case{Cluster: cluster, Name: m.node, Detail: detail})
+}
+
+// byDatastore groups the nodes that share a mark, also through others. The largest group comes first. Unknown are the nodes without current marks.
+func byDatastore(members []member) (datastores [][]member, unknown []member) {
+	byMark, placed := map[string][]int{}, make([]bool, len(members))
+	for i, m := range members {
+		if !m.live || len(m.upkeep.AllMarks()) == 0 {
+			placed[i], unknown = true, append(unknown, m)
+			continue
+		}
+		for _, mark := range m.upkeep.Marks {
+			byMark[mark] = append(byMark[mark], i)
+		}
+	}
+	for i := range members {
+		var group []member
+		for open := []int{i}; len(open) > 0; open = open[1:] {
+			if at := open[0]; !placed[at] {
+				placed[at], group = true, append(group, members[at])
+				for _, mark := range members[at].upkeep.Marks {
+					open = append(open, byMark[mark]...)
+					delete(byMark, mark)
+				}
+			}
+		}
+		if group != nil {
+			datastores = append(datastores, group)
+		}
+	}
+	slices.SortStableFunc(datastores, func(a, b []member) int { return len(b) - len(a) })
+	return datastores, unknown
+}
+
+// judgeMembers reports if a datastore has more members than nodes. Each of maybe could be one of them. The count decides, and the ids only
+// name the members: a node may not know its own.
+func (x *exam) judgeMembers(cluster string, nodes, maybe []member) {
+	count := 0
+	for _, m := range nodes {
+		if m.live && m.upkeep != nil {
+			count = max(count, m.upkeep.MemberCount)
+		}
+	}
+	missing := count - len(nodes) - len(maybe)
+	if missing <= 0 {
+		return
+	}
+	taken := map[string]bool{}
+	for _, m := range slices.Concat(nodes, maybe) {
+		if m.upkeep != nil {
+			taken[m.upkeep.MemberID] = true
+		}
+	}
+	var names []string
+	for _, m := range nodes {
+		if !m.live || m.upkeep == nil {
+			continue
+		}
+		for _, other := range m.upkeep.Members {
+			if !taken[other.ID] {
+				taken[other.ID], names = true, append(names, cmp.Or(other.Address, other.ID))
+			}
+		}
+	}
+	slices.Sort(names)
+	detail := fmt.Sprintf("%d of %d members", missing, count)
+	switch {
+	case len(names) > missing:
+		detail += ", among " + text.List(names)
+	case len(names) == missing:
+		detail += ": " + text.List(names)
+	case len(names) > 0:
+		detail += ", such as " + text.List(names)
+	}
+	x.Findings.Add(record.FindingMemberWithoutAgent, record.Case{Cluster: cluster, Detail: detail})
+}

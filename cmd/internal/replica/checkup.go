@@ -1,0 +1,76 @@
+package replica
+
+import (
+	"context"
+	"crypto/x509"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/replicante-io/playbooks/internal/etcd"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// storeKind returns sqlite or mongodb.
+func (r *Replica) storeKind() string {
+	scheme, _, _ := strings.Cut(r.config.Store.URL, "://")
+	return strings.TrimSuffix(scheme, "+srv")
+}
+
+// etcdState asks each member of etcd, for at most answerTimeout.
+func (r *Replica) etcdState(ctx context.Context) record.EtcdState {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	state := record.EtcdState{Embedded: r.config.Alone != nil}
+	var asking sync.WaitGroup
+	var statuses []etcd.Status
+	asking.Go(func() { statuses = etcd.Statuses(ctx, r.etcd) })
+	asking.Go(func() {
+		state.Uncompacted = etcd.Uncompacted(ctx, r.etcd, installationKey(r.config.Etcd.Prefix), answerTimeout)
+	})
+	ends := (&etcd.MemberCertificates{Endpoints: r.config.Etcd.Endpoints, TLS: r.config.Credentials.Etcd.ByName}).Expire(ctx)
+	asking.Wait()
+	for _, s := range statuses {
+		member := record.EtcdMember{Endpoint: record.WithoutLogins(s.Endpoint), Version: s.Version, Bytes: s.Bytes, Quota: s.Quota, Alarms: s.Alarms}
+		if s.Err != nil {
+			member.Error = record.WithoutLogins(s.Err.Error())
+		}
+		if first := ends[s.Endpoint]; first != nil {
+			member.Certificate = &record.Certificate{Authority: first.IsCA, NotBefore: first.NotBefore, NotAfter: first.NotAfter}
+		}
+		state.Members = append(state.Members, member)
+	}
+	return state
+}
+
+// certificates lists each certificate that the replica uses or trusts, once. The error is why its authority cannot be read.
+func (r *Replica) certificates() (list []record.Certificate, err error) {
+	const maxRoots = 4 // a file with more is a bundle of public roots, of which some always expire
+	var seen []*x509.Certificate
+	add := func(file string, certificates ...*x509.Certificate) {
+		for _, c := range certificates {
+			if slices.ContainsFunc(seen, c.Equal) {
+				continue
+			}
+			name := file
+			if c.IsCA {
+				name = c.Subject.CommonName + " in " + file
+			}
+			seen, list = append(seen, c), append(list, record.Certificate{Name: name, Authority: c.IsCA, NotBefore: c.NotBefore, NotAfter: c.NotAfter})
+		}
+	}
+	if load := authority(r.config.CA); load != nil {
+		own, failed := load()
+		if err = failed; err == nil {
+			add(r.config.CA.CertFile, own.Certificate())
+		}
+	}
+	for _, credentials := range r.config.Credentials.all() {
+		files, chain, roots := credentials.Contents()
+		if len(roots) <= maxRoots {
+			add(files.CAFile, roots...)
+		}
+		add(files.CertFile, chain...)
+	}
+	return list, err
+}

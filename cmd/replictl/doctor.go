@@ -1,0 +1,122 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/internal/version"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
+)
+
+func doctor(t *tool) *cobra.Command {
+	return &cobra.Command{Use: "doctor", Short: "Check the installation, and say what to do about each problem", Args: usage.Needs(),
+		Long: `Check replicas, etcd, the store, clocks, certificates, and the nodes and schedules that you may read. It changes nothing.
+
+The exit code is 1 after an error or a warning, also if no server answers. With -o json, it prints what a bug report needs, without secrets.`,
+		RunE: t.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+			report := struct {
+				Replictl string `json:"replictl"`
+				Platform string `json:"platform"`
+				record.Checkup
+			}{version.Text(), runtime.GOOS + "/" + runtime.GOARCH, text.ForCheckup(examine(ctx, c))}
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if err := t.Show(report, render.Checkup(&report.Checkup, t.Width(0))); err != nil {
+				return err
+			}
+			if report.Findings.Has(record.FindingServerUnreachable) {
+				t.conn.NoteProxy()
+			}
+			if report.Findings.Problems() > 0 {
+				return &exit.Status{Code: exit.Error}
+			}
+			return nil
+		})}
+}
+
+// askedServer is one of the client's servers, with what it tells without a login.
+type askedServer struct {
+	url string
+	client.Readiness
+	err error
+}
+
+// examine gets the checkup of a replica, and adds what only a client can see. If there is none, it returns what the servers tell everybody.
+func examine(ctx context.Context, c *client.Client) record.Checkup {
+	servers := make([]askedServer, len(c.Servers))
+	var asking sync.WaitGroup
+	for i, url := range c.Servers {
+		asking.Go(func() {
+			ready, err := c.Ready(ctx, url)
+			servers[i] = askedServer{url, ready, err}
+		})
+	}
+	asking.Wait()
+
+	checkup, err := askForCheckup(ctx, c.Config, servers)
+	if checkup.TS.IsZero() {
+		checkup.TS = record.Now()
+	}
+	for _, s := range servers {
+		add := func(code record.FindingCode, detail string) {
+			checkup.Findings.Add(code, record.Case{Name: s.url, Detail: detail})
+		}
+		switch {
+		case s.err != nil:
+			add(record.FindingServerUnreachable, s.err.Error())
+			continue
+		case err == nil: // the checkup has more
+		case s.NotReady != "":
+			add(record.FindingReplicaNotReady, s.NotReady)
+		default:
+			checkup.Replicas = append(checkup.Replicas, record.ReplicaState{Name: s.Name, Version: s.Version})
+		}
+		if s.ClockOffset.Abs() > record.ClockTolerance {
+			add(record.FindingClock, text.ClockOffset(s.ClockOffset, "this machine"))
+		}
+	}
+	answer := new(client.Error)
+	_ = errors.As(err, &answer) // else its status is 0
+	switch {
+	case err == nil:
+	case answer.Status == http.StatusUnauthorized, answer.Status == http.StatusTooManyRequests:
+		checkup.Findings.Add(record.FindingLoginRefused, record.Case{Detail: answer.Message})
+	case answer.Status == http.StatusNotFound:
+		checkup.Findings.Add(record.FindingIncomplete, record.Case{Detail: "the replica is too old to check its installation; upgrade it"})
+	default:
+		checkup.Findings.Add(record.FindingIncomplete, record.Case{Detail: err.Error()})
+	}
+	return checkup
+}
+
+// askForCheckup asks the servers that answer, those that are ready first. If none answers, it returns neither a checkup nor an error.
+func askForCheckup(ctx context.Context, config client.Config, servers []askedServer) (record.Checkup, error) {
+	config.Servers, config.Patience, config.Delayed = nil, time.Nanosecond, nil // each is tried once
+	for _, s := range slices.SortedStableFunc(slices.Values(servers), func(a, b askedServer) int { return cmp.Compare(a.NotReady, b.NotReady) }) {
+		if s.err == nil {
+			config.Servers = append(config.Servers, s.url)
+		}
+	}
+	if len(config.Servers) == 0 {
+		return record.Checkup{}, nil
+	}
+	c, err := client.New(config)
+	if err != nil {
+		return record.Checkup{}, err
+	}
+	return c.Checkup(ctx)
+}

@@ -1,0 +1,71 @@
+package etcd
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// Status is how the member at one endpoint is.
+type Status struct {
+	Endpoint     string
+	Err          error // why it does not serve
+	Version      string
+	Bytes, Quota int64 // the quota is 0 before etcd 3.6, and negative if there is none
+	Alarms       []string
+}
+
+// Statuses asks each endpoint, until ctx ends. Some versions tell their status only to root: such a member has no error, and no facts.
+func Statuses(ctx context.Context, client *clientv3.Client) []Status {
+	all := make([]Status, len(client.Endpoints()))
+	for i, endpoint := range client.Endpoints() {
+		all[i].Endpoint = endpoint
+	}
+	var asking sync.WaitGroup
+	for i := range all {
+		asking.Go(func() { all[i].ask(ctx, client) })
+	}
+	asking.Wait()
+	return all
+}
+
+func (s *Status) ask(ctx context.Context, client *clientv3.Client) {
+	answer, err := client.Status(ctx, s.Endpoint)
+	switch {
+	case errors.Is(err, rpctypes.ErrPermissionDenied):
+		return
+	case err != nil && ctx.Err() != nil:
+		s.Err = errors.New("no answer in time")
+		return
+	case err != nil:
+		s.Err = err
+		return
+	case answer.Leader == 0:
+		s.Err = errors.New("it has no leader")
+	}
+	s.Version, s.Bytes, s.Quota = answer.Version, answer.DbSize, answer.DbSizeQuota
+	for _, text := range answer.Errors {
+		if _, alarm, found := strings.Cut(text, "alarm:"); found && !slices.Contains(s.Alarms, strings.TrimSpace(alarm)) {
+			s.Alarms = append(s.Alarms, strings.TrimSpace(alarm))
+		}
+	}
+}
+
+// Uncompacted returns how many revisions etcd has, if it still has its first one. It reads a key that the client may read. It returns 0 if etcd has
+// been compacted, or does not answer.
+func Uncompacted(ctx context.Context, client *clientv3.Client, key string, timeout time.Duration) (uncompacted int64) {
+	_ = Ask(ctx, client, timeout, func(ctx context.Context) error { // Statuses tells who does not answer
+		answer, err := client.Get(ctx, key, clientv3.WithRev(1), clientv3.WithCountOnly(), clientv3.WithSerializable())
+		if err == nil {
+			uncompacted = answer.Header.Revision
+		}
+		return err
+	})
+	return uncompacted
+}

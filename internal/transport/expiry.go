@@ -1,0 +1,76 @@
+package transport
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net"
+	"slices"
+	"time"
+)
+
+// maxExpired bounds the peers whose expired certificates are remembered.
+const maxExpired = 100_000
+
+// Validity is when a certificate is valid.
+type Validity struct{ NotBefore, NotAfter time.Time }
+
+// Validity returns that of the certificate in our own chain that ends first. It is zero without a certificate. C may be nil.
+func (c *Credentials) Validity() Validity {
+	if c == nil {
+		return Validity{}
+	}
+	return firstToEnd(c.current.Load().chain)
+}
+
+func firstToEnd(chain []*x509.Certificate) Validity {
+	if len(chain) == 0 {
+		return Validity{}
+	}
+	first := slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+	return Validity{first.NotBefore, first.NotAfter}
+}
+
+// Contents returns the files, our own chain, and the roots. C may be nil.
+func (c *Credentials) Contents() (files TLSFiles, chain, roots []*x509.Certificate) {
+	if c == nil {
+		return files, nil, nil
+	}
+	now := c.current.Load()
+	return c.files, now.chain, now.authorities
+}
+
+// Expired is a certificate that a server has refused only because it has expired.
+type Expired struct {
+	Validity
+	Shown time.Time // when a client last did
+}
+
+// Expired returns the expired certificate with which the agent of a node has last called a server with these credentials. C may be nil.
+func (c *Credentials) Expired(cluster, node string) (Expired, bool) {
+	if c == nil {
+		return Expired{}, false
+	}
+	return c.expired.Peek(Peer{Installation: c.Self().Installation, Cluster: cluster, Node: node})
+}
+
+// noteExpired remembers the certificate of a closed connection's client, if it was refused only because it has expired. The handshake has ended
+// before the client has proven that it has the key, so this may explain why a node is away, and must decide nothing.
+func (c *Credentials) noteExpired(conn net.Conn) {
+	secured, _ := conn.(*tls.Conn)
+	if either, is := conn.(*eitherConn); is {
+		secured = either.secured
+	}
+	var refused *tls.CertificateVerificationError
+	if secured == nil || !errors.As(secured.Handshake(), &refused) { // Handshake repeats its first error
+		return
+	}
+	chain := refused.UnverifiedCertificates
+	valid := firstToEnd(chain)
+	if len(chain) == 0 || time.Now().Before(valid.NotAfter) {
+		return
+	}
+	if peer, _, err := c.current.Load().verify(chain, x509.ExtKeyUsageClientAuth, valid.NotAfter); err == nil {
+		c.expired.Add(peer, Expired{valid, time.Now()})
+	}
+}

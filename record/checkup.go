@@ -1,0 +1,208 @@
+package record
+
+import (
+	"regexp"
+	"slices"
+	"time"
+)
+
+// Checkup is what a replica finds when it examines its installation. It has no secrets, and nothing of clusters that the caller may not read.
+type Checkup struct {
+	TS       time.Time      `json:"ts"`
+	Replica  string         `json:"replica,omitempty"` // that has made it
+	Replicas []ReplicaState `json:"replicas,omitempty"`
+	Store    *StoreState    `json:"store,omitempty"`
+	Etcd     *EtcdState     `json:"etcd,omitempty"`
+	Fleet    *FleetState    `json:"fleet,omitempty"` // nil if the store does not answer
+	Findings Findings       `json:"findings"`
+}
+
+// ReplicaState is what a replica says about itself.
+type ReplicaState struct {
+	Name         string        `json:"name"`
+	Version      string        `json:"version,omitempty"`
+	Platform     string        `json:"platform,omitempty"` // such as linux/amd64
+	Leading      bool          `json:"leading,omitempty"`
+	TS           time.Time     `json:"ts,omitzero"`            // by its clock
+	NotReady     []string      `json:"not_ready,omitempty"`    // why it is not ready
+	Certificates []Certificate `json:"certificates,omitempty"` // that it uses or trusts
+	// AuthorityError is why it cannot read its certificate authority.
+	AuthorityError string `json:"authority_error,omitempty"`
+}
+
+// Certificate says when a certificate is valid.
+type Certificate struct {
+	Name      string    `json:"name,omitempty"` // for people
+	Authority bool      `json:"authority,omitempty"`
+	NotBefore time.Time `json:"not_before"`
+	NotAfter  time.Time `json:"not_after"`
+}
+
+// StoreState describes the primary store.
+type StoreState struct {
+	Kind   string `json:"kind"` // sqlite or mongodb
+	Schema int    `json:"schema,omitempty"`
+	Term   int64  `json:"term,omitempty"`
+}
+
+// EtcdState describes the etcd of an installation.
+type EtcdState struct {
+	Embedded bool         `json:"embedded"`
+	Members  []EtcdMember `json:"members,omitempty"`
+	// Uncompacted is how many revisions it has, if it has never been compacted.
+	Uncompacted int64 `json:"uncompacted,omitempty"`
+}
+
+// EtcdMember is the answer of one endpoint of etcd.
+type EtcdMember struct {
+	Endpoint    string       `json:"endpoint"`
+	Error       string       `json:"error,omitempty"` // why it does not answer
+	Version     string       `json:"version,omitempty"`
+	Bytes       int64        `json:"bytes,omitempty"`
+	Quota       int64        `json:"quota,omitempty"` // in bytes; 0 before etcd 3.6, and negative if there is none
+	Alarms      []string     `json:"alarms,omitempty"`
+	Certificate *Certificate `json:"certificate,omitempty"`
+}
+
+// FleetState counts what the caller may read.
+type FleetState struct {
+	Clusters  int `json:"clusters"`
+	Nodes     int `json:"nodes"`
+	Schedules int `json:"schedules"`
+	// Statuses, Agents and Datastores count nodes by status, by the agent's version, and by driver and version.
+	Statuses   Counts `json:"statuses,omitempty"`
+	Agents     Counts `json:"agents,omitempty"`
+	Datastores Counts `json:"datastores,omitempty"`
+}
+
+// Counts counts things by name.
+type Counts map[string]int
+
+// Add counts one. Agents choose the names, so after 50 different ones the rest is counted as "other".
+func (c Counts) Add(name string) {
+	name = CleanText(name, 100)
+	if c[name] == 0 && len(c) >= 50 {
+		name = "other"
+	}
+	c[name]++
+}
+
+// Severity says how bad a finding is. A note is no problem.
+type Severity string
+
+// The severities, the worst first.
+const (
+	SeverityError   Severity = "error"
+	SeverityWarning Severity = "warning"
+	SeverityNote    Severity = "note"
+)
+
+// FindingCode names a kind of finding. Package text has its severity and its sentences.
+type FindingCode string
+
+// The findings of a replica.
+const (
+	FindingNoLeader           FindingCode = "no_leader"
+	FindingReplicaUnreachable FindingCode = "replica_unreachable"
+	FindingReplicaNotReady    FindingCode = "replica_not_ready"
+	FindingReplicaVersions    FindingCode = "replica_versions"
+	FindingSingleReplica      FindingCode = "single_replica"
+	FindingClock              FindingCode = "clock_differs"
+	FindingEtcdUnreachable    FindingCode = "etcd_unreachable"
+	FindingEtcdAlarm          FindingCode = "etcd_alarm"
+	FindingEtcdSize           FindingCode = "etcd_nearly_full"
+	FindingEtcdNotCompacted   FindingCode = "etcd_not_compacted"
+	FindingStoreUnreachable   FindingCode = "store_unreachable"
+	FindingStoreProblem       FindingCode = "store_problem"
+	FindingAuthorityUnusable  FindingCode = "authority_unusable"
+	FindingAuthorityEnds      FindingCode = "authority_expires"
+	FindingAuthorityEnded     FindingCode = "authority_expired"
+	FindingCertificateEnds    FindingCode = "certificate_expires"
+	FindingCertificateEnded   FindingCode = "certificate_expired"
+	FindingNodeCertEnds       FindingCode = "node_certificate_expires"
+	FindingNodeCertEnded      FindingCode = "node_certificate_expired"
+	FindingAgentVersion       FindingCode = "agent_version"
+	FindingNodeUnreachable    FindingCode = "node_unreachable"
+	FindingNodeUnhealthy      FindingCode = "node_unhealthy"
+	FindingNodeWithoutHealth  FindingCode = "node_without_health"
+	FindingNodeDisabled       FindingCode = "node_disabled"
+	FindingNodeTwice          FindingCode = "node_claimed_twice"
+	FindingNodeForeign        FindingCode = "node_foreign"
+	FindingSeveralDatastores  FindingCode = "several_datastores"
+	FindingMemberWithoutAgent FindingCode = "member_without_agent"
+	FindingScheduleBroken     FindingCode = "schedule_cannot_start"
+	FindingScheduleRejected   FindingCode = "schedule_rejected"
+	FindingScheduleSuspended  FindingCode = "schedule_suspended"
+	FindingIncomplete         FindingCode = "incomplete"
+)
+
+// The findings that only a client can make.
+const (
+	FindingServerUnreachable FindingCode = "server_unreachable"
+	FindingLoginRefused      FindingCode = "login_refused"
+)
+
+// Finding is all that is wrong in one way.
+type Finding struct {
+	Code     FindingCode `json:"code"`
+	Severity Severity    `json:"severity"`
+	Message  string      `json:"message"`
+	Advice   string      `json:"advice"` // what to do
+	Count    int         `json:"count"`  // of the cases
+	Cases    []Case      `json:"cases"`  // the first ten
+}
+
+// Case is one thing that a finding is about.
+type Case struct {
+	Cluster string `json:"cluster,omitempty"`
+	Name    string `json:"name,omitempty"` // of the node, replica, schedule or file
+	Detail  string `json:"detail,omitempty"`
+}
+
+// Findings have each code once.
+type Findings []Finding
+
+var loginInURL = regexp.MustCompile(`://\S*@`)
+
+// WithoutLogins hides the user and the password of each URL in a text.
+func WithoutLogins(text string) string { return loginInURL.ReplaceAllString(text, "://***@") }
+
+// Add adds a case to the finding with this code. It bounds the cases and their texts, and hides logins in URLs.
+func (f *Findings) Add(code FindingCode, c Case) {
+	const maxCases, maxDetail = 10, 600
+	if !f.Has(code) {
+		*f = append(*f, Finding{Code: code})
+	}
+	finding := &(*f)[f.index(code)]
+	finding.Count++
+	if len(finding.Cases) < maxCases {
+		c.Name, c.Detail = CleanText(WithoutLogins(c.Name), MaxName), CleanText(WithoutLogins(c.Detail), maxDetail)
+		finding.Cases = append(finding.Cases, c)
+	}
+}
+
+// Has reports whether there is a finding with this code.
+func (f Findings) Has(code FindingCode) bool { return f.index(code) >= 0 }
+
+func (f Findings) index(code FindingCode) int {
+	return slices.IndexFunc(f, func(one Finding) bool { return one.Code == code })
+}
+
+// Problems counts the findings that are more than a note.
+func (f Findings) Problems() (count int) {
+	for i := range f {
+		if f[i].Severity != SeverityNote {
+			count++
+		}
+	}
+	return count
+}
+
+// ClockTolerance is how far two clocks may be apart without a finding. Certificates and signed events allow five minutes.
+const ClockTolerance = 30 * time.Second
+
+// ClockOffset returns how far a clock is at least ahead of ours, which is negative if it is behind. It has shown theirs at some moment
+// between asked and answered.
+func ClockOffset(theirs, asked, answered time.Time) time.Duration {
+	return max(theirs.Sub(answered), 0) + min(theirs.Sub(asked), 0)
+}

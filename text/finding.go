@@ -1,0 +1,140 @@
+package text
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// finding has the sentences of a kind of finding. Many has a verb for the count; if it is "", one is for any count. The advice gets the names
+// of the case for CLUSTER, NODE and NAME, if there is only one.
+type finding struct {
+	severity          record.Severity
+	one, many, advice string
+}
+
+const (
+	replaceCertificate = "run replictl node invite --node NODE -c CLUSTER, and then the repliagent join that it prints on the node"
+	renewOwn           = "A replica that has ca renews its own certificate; its log says why that fails. Otherwise write a new certificate over the file, " +
+		"for example with replicore ca issue."
+	renewAuthority = "For an issuing certificate, run replicore ca init --new-issuing-key where the root's key is. For a root, add a new one to " +
+		"ca_file everywhere, replace the certificates, and remove the old one."
+)
+
+var findings = map[record.FindingCode]finding{
+	record.FindingServerUnreachable: {record.SeverityError, "a server does not answer", "%d servers do not answer",
+		"Check the address, and run systemctl status replicore on that machine. If the replica is gone for good, remove it from --server or the context."},
+	record.FindingLoginRefused: {record.SeverityError, "the login is refused, so most checks could not be made", "",
+		"The token may have expired: run replictl login, or get a new token. If nobody can log in, run replicore auth bootstrap on a replica."},
+	record.FindingIncomplete: {record.SeverityError, "not everything could be checked", "", "Remove the cause, and run replictl doctor again."},
+	record.FindingNoLeader: {record.SeverityError, "no replica leads: runs do not continue, and what is known of nodes may be old", "",
+		"Repair etcd or the store if they have findings. Otherwise, try again in a moment, and read the logs of the replicas."},
+	record.FindingReplicaUnreachable: {record.SeverityError, "a replica does not answer the others", "%d replicas do not answer the others",
+		"Check that it runs, and that the other replicas reach its api.advertise."},
+	record.FindingReplicaNotReady: {record.SeverityError, "a replica is not ready", "%d replicas are not ready",
+		"Remove the cause; the replica's log has more. It needs no restart."},
+	record.FindingReplicaVersions: {record.SeverityWarning, "the replicas have different versions", "",
+		"Finish the upgrade: install the same version on each replica, and restart it."},
+	record.FindingSingleReplica: {record.SeverityNote, "only one replica runs, so none can take over", "", "If there should be more, start them."},
+	record.FindingClock: {record.SeverityWarning, "clocks differ, which shifts schedules, and at five minutes makes new certificates invalid", "",
+		"Run NTP on each machine; timedatectl shows whether it works."},
+	record.FindingEtcdUnreachable: {record.SeverityError, "a member of etcd does not serve", "%d members of etcd do not serve",
+		"Start it, or correct etcd.endpoints. No replica leads without a majority of the members."},
+	record.FindingEtcdAlarm: {record.SeverityError, "etcd has an alarm, and refuses writes", "",
+		"For NOSPACE, run etcdctl compact, etcdctl defrag --cluster and etcdctl alarm disarm. For CORRUPT, replace the member."},
+	record.FindingEtcdSize: {record.SeverityWarning, "etcd is close to its quota, at which it refuses writes", "",
+		"Run etcdctl compact and etcdctl defrag --cluster, or raise quota-backend-bytes."},
+	record.FindingEtcdNotCompacted: {record.SeverityWarning, "etcd has never been compacted, so it grows until it is full", "",
+		"Set auto-compaction-mode: periodic and auto-compaction-retention: 5m on each member, and restart them one after the other."},
+	record.FindingStoreUnreachable: {record.SeverityError, "the primary store does not answer: runs wait, and nodes and schedules could not be checked", "",
+		"Repair the store; runs then continue by themselves. replicore store check on a replica tries it."},
+	record.FindingStoreProblem: {record.SeverityError, "the primary store has a problem", "the primary store has %d problems",
+		"Remove the cause, and confirm that with replicore store check on a replica."},
+	record.FindingAuthorityUnusable: {record.SeverityError, "the certificate authority cannot be read, so no certificate is issued or renewed", "",
+		"Restore the files that ca.cert_file and ca.key_file name, and let the replica's user read them."},
+	record.FindingAuthorityEnds: {record.SeverityWarning, "the certificate of an authority expires soon", "%d certificates of authorities expire soon",
+		renewAuthority},
+	record.FindingAuthorityEnded: {record.SeverityError, "the certificate of an authority has expired", "%d certificates of authorities have expired",
+		renewAuthority},
+	record.FindingCertificateEnds: {record.SeverityWarning, "a certificate of the control plane expires soon",
+		"%d certificates of the control plane expire soon", renewOwn},
+	record.FindingCertificateEnded: {record.SeverityError, "a certificate of the control plane has expired",
+		"%d certificates of the control plane have expired", renewOwn},
+	record.FindingNodeCertEnds: {record.SeverityWarning, "the certificate of a node expires soon", "the certificates of %d nodes expire soon",
+		"The agent should have renewed it. Check that it runs, reaches a replica and may write tls.cert_file; its log says why it fails."},
+	record.FindingNodeCertEnded: {record.SeverityError, "the certificate of a node has expired", "the certificates of %d nodes have expired",
+		"To replace it, " + replaceCertificate + ". If the node is gone for good: replictl node forget NODE -c CLUSTER"},
+	record.FindingAgentVersion: {record.SeverityWarning, "an agent has another version than this replica", "%d agents have another version than this replica",
+		"Upgrade the replicas first. Then upgrade the package replicante-agent, and run systemctl restart repliagent."},
+	record.FindingNodeUnreachable: {record.SeverityError, "a node is unreachable", "%d nodes are unreachable",
+		"Run systemctl status repliagent on the node. If it is gone for good: replictl node forget NODE -c CLUSTER"},
+	record.FindingNodeUnhealthy: {record.SeverityWarning, "a node is not healthy", "%d nodes are not healthy",
+		"Unless a run is at work there, repair the datastore. repliagent check on the node shows what its agent sees."},
+	record.FindingNodeWithoutHealth: {record.SeverityWarning, "a node has neither a driver nor a probe, so runs cannot tell whether it is healthy",
+		"%d nodes have neither a driver nor a probe, so runs cannot tell whether they are healthy",
+		"Add datastore or probe to the agent's file, and restart the agent."},
+	record.FindingNodeDisabled: {record.SeverityWarning, "a node is disabled, so runs leave it out", "%d nodes are disabled, so runs leave them out",
+		"Run replictl node enable NODE -c CLUSTER. If it does not belong there, stop its agent and run replictl node forget NODE -c CLUSTER."},
+	record.FindingNodeTwice: {record.SeverityWarning, "two agents want to be one node", "%d nodes are each claimed by two agents",
+		"Stop the agent that is refused, or give it another node id. Its machine may be a clone."},
+	record.FindingNodeForeign: {record.SeverityWarning, "a node is a member of another datastore than the rest of its cluster",
+		"%d nodes are members of other datastores than the rest of their clusters",
+		"Check datastore.address and node.cluster in the agent's file. To keep runs away from it meanwhile: replictl node disable NODE -c CLUSTER"},
+	record.FindingSeveralDatastores: {record.SeverityNote, "a cluster has several datastores", "%d clusters each have several datastores",
+		"If that is not intended, give each datastore its own cluster."},
+	record.FindingMemberWithoutAgent: {record.SeverityWarning, "a datastore has members without an agent, which runs leave out",
+		"%d datastores have members without an agent, which runs leave out",
+		"Run replictl node invite -c CLUSTER, and then the repliagent join that it prints on each member. Remove members that are gone from the datastore."},
+	record.FindingScheduleBroken: {record.SeverityError, "a schedule cannot start its run", "%d schedules cannot start their runs",
+		"Correct the schedule or its playbook, and apply it. If it is not needed: replictl schedule delete NAME"},
+	record.FindingScheduleRejected: {record.SeverityWarning, "the last start of a schedule was rejected", "the last starts of %d schedules were rejected",
+		"Remove the cause, and start the missed run by hand: it is not tried again. replictl schedule get NAME has more."},
+	record.FindingScheduleSuspended: {record.SeverityNote, "a schedule is suspended", "%d schedules are suspended",
+		"To let it start runs again: replictl schedule resume NAME"},
+}
+
+// ForCheckup returns the checkup with the severities and sentences of its findings, the worst first. A finding that has its sentences keeps them.
+func ForCheckup(c record.Checkup) record.Checkup {
+	c.Findings = append(record.Findings{}, c.Findings...)
+	for i := range c.Findings {
+		f, about := &c.Findings[i], findings[c.Findings[i].Code]
+		if f.Message != "" || len(f.Cases) == 0 {
+			continue
+		}
+		f.Severity, f.Message, f.Advice = about.severity, about.one, about.advice
+		switch first := f.Cases[0]; {
+		case strings.HasPrefix(string(f.Code), "etcd_") && c.Etcd != nil && c.Etcd.Embedded:
+			f.Advice = "Check that the disk has room, and run systemctl restart replicore: its etcd then starts empty, and runs continue."
+		case f.Count == 1:
+			f.Advice = strings.NewReplacer("CLUSTER", first.Cluster, "NODE", first.Name, "NAME", first.Name).Replace(f.Advice)
+		}
+		if f.Count > 1 && about.many != "" {
+			f.Message = fmt.Sprintf(about.many, f.Count)
+		}
+	}
+	order := []record.Severity{record.SeverityError, record.SeverityWarning, record.SeverityNote}
+	slices.SortStableFunc(c.Findings, func(a, b record.Finding) int {
+		return cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity))
+	})
+	return c
+}
+
+// ExpiredNode is the reason for the status of a node whose certificate has expired.
+func ExpiredNode(n *record.Node) string {
+	return "its certificate expired at " + Time(n.Certificate.NotAfter) + "; " + strings.NewReplacer("CLUSTER", n.ClusterID, "NODE", n.NodeID).Replace(replaceCertificate)
+}
+
+// ClockOffset says how far a clock is ahead of or behind another, which is named.
+func ClockOffset(offset time.Duration, other string) string {
+	if offset < 0 {
+		return "its clock is " + offset.Abs().Round(time.Second).String() + " behind that of " + other
+	}
+	return "its clock is " + offset.Round(time.Second).String() + " ahead of that of " + other
+}
+
+// Bytes returns a size in MiB, to a tenth.
+func Bytes(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
