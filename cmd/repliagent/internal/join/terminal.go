@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 
+	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 )
 
@@ -37,17 +38,22 @@ func (t *terminal) ask(ctx context.Context, question string) (string, error) {
 
 // askSecret is ask, but does not show what is typed.
 func (t *terminal) askSecret(ctx context.Context, question string) (string, error) {
-	if state, err := term.GetState(int(t.in.Fd())); err == nil {
-		defer func() { _ = term.Restore(int(t.in.Fd()), state) }() // after Ctrl-C the read goes on
+	fd := int(t.in.Fd())
+	shown, err := unix.IoctlGetTermios(fd, unix.TCGETS)
+	if err != nil {
+		return "", err
 	}
-	answer, err := t.read(ctx, question, func() (string, error) {
-		typed, err := term.ReadPassword(int(t.in.Fd()))
-		return string(typed), err
-	})
+	hidden := *shown
+	hidden.Lflag &^= unix.ECHO
+	if err := unix.IoctlSetTermios(fd, unix.TCSETS, &hidden); err != nil { // before the question: a program answers at once
+		return "", err
+	}
+	defer func() { _ = unix.IoctlSetTermios(fd, unix.TCSETS, shown) }()
+	answer, err := t.read(ctx, question, func() (string, error) { return t.lines.ReadString('\n') })
 	if err == nil {
 		t.say("")
 	}
-	return answer, err
+	return strings.TrimRight(answer, "\r\n"), err
 }
 
 // confirm asks until the answer is yes or no. Enter means no.
