@@ -66,6 +66,8 @@ type Config struct {
 	Warning func() string
 	// OnStart is called with each action that is started, before it runs. It must be short.
 	OnStart func(wire.Action)
+	// OnEnd is called after each such action, once its end is in the journal. It must be short.
+	OnEnd   func()
 	Version wire.AgentVersion
 	// KillGrace is how long a process group has between SIGTERM and SIGKILL; 5 s by default.
 	KillGrace time.Duration

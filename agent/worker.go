@@ -38,6 +38,9 @@ func (a *Agent) work() {
 			ended = append(ended, "stderr", line)
 		}
 		a.log.Info("action ended", ended...)
+		if a.cfg.OnEnd != nil {
+			a.cfg.OnEnd()
+		}
 	}
 }
 

@@ -108,6 +108,10 @@ func run(ctx context.Context, load func() (config.Agent, error), hangups <-chan 
 		return err
 	}
 	defer store.Close()
+	// The role for Ansible reads this status before it restarts the agent.
+	configured.OnStart = func(action wire.Action) { systemd.SetStatus("running action " + action.Kind) }
+	configured.OnEnd = func() { systemd.SetStatus("idle") }
+	configured.OnEnd()
 	var listener net.Listener // nil: the agent has no port
 	address, url := c.API.Listen, wire.NoPort
 	if address != config.ListenNone {

@@ -34,3 +34,6 @@ func Notify(ctx context.Context, alive func(context.Context) bool) {
 		}
 	}
 }
+
+// SetStatus sets the line that systemctl status shows for the daemon.
+func SetStatus(line string) { _, _ = daemon.SdNotify(false, "STATUS="+line) }

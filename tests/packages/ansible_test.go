@@ -5,6 +5,7 @@ package packages
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,9 +13,9 @@ import (
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
-// TestTheAnsibleRoleInstallsEnrolsAndUpdatesAnAgent runs the playbook of docs/install/ansible.md on a machine that is the node, the control plane, and
-// where Ansible runs.
-func TestTheAnsibleRoleInstallsEnrolsAndUpdatesAnAgent(t *testing.T) {
+// TestTheAnsibleRoleInstallsJoinsAndUpdatesAnAgent runs the play of docs/install/ansible.md, and again with replicante_agent_config. One machine is the
+// node, the control plane, and where Ansible runs.
+func TestTheAnsibleRoleInstallsJoinsAndUpdatesAnAgent(t *testing.T) {
 	root := testenv.Machine(t, "../../tools/machine", "ansible")
 	run(t, "cp", "-a", "testdata/ansible/root", root)
 	run(t, "cp", "-a", packages(t), filepath.Join(root, "srv/replicante"))
@@ -22,27 +23,35 @@ func TestTheAnsibleRoleInstallsEnrolsAndUpdatesAnAgent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	here := strings.NewReplacer(
-		"https://packages.example/replicante", "file:/srv/replicante",
-		"https://core-1.example:16016, https://core-2.example:16016, https://core-3.example:16016", "https://127.0.0.1:16016",
-		"[/usr/bin/systemctl, restart, redis-server], effect: restart, timeout: 60s", "[/srv/action], timeout: 1h",
-	).Replace(playbook)
-	if err := os.WriteFile(filepath.Join(root, "srv/agents.yml"), []byte(here), 0o644); err != nil {
+	blocks, err := walkthrough.Blocks("install/ansible.md")
+	if err != nil {
 		t.Fatal(err)
+	}
+	config := blocks[slices.IndexFunc(blocks, func(b walkthrough.Block) bool { return b.Language == "yaml" })].Text
+	playbook = strings.Replace(playbook, "https://packages.example/replicante", "file:/srv/replicante", 1)
+	for name, text := range map[string]string{"agents.yml": playbook, "config.yml": config} {
+		if err := os.WriteFile(filepath.Join(root, "srv", name), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
 	}
 	want := strings.TrimSpace(`
 checked=changed=1 failed=0 nothing installed
 unreachable=failed=1 connection refused
-installed=failed=0 active enabled HEALTHY
-configuration=600 root
+ambiguous=failed=1 has 2 datastores
+joined=failed=0 active enabled HEALTHY 600 root
+joined_again=changed=0 failed=0
+checked_again=changed=0 failed=0
+configured=failed=0 active enabled HEALTHY 600 root
+configured_again=changed=0 failed=0
 tokens_shown=0
-again=changed=0 failed=0
 refused=failed=1 no-such-key
 kept=yes
-busy=changed=1 failed=0 the agent waits for a restart, to use the new /usr/bin/repliagent /etc/replicante/repliagent.yaml: an action is running; run the role again later
+busy=changed=0 failed=0 the agent waits for a restart, to use the new /usr/bin/repliagent: an action is running; run the role again later
 action=DONE
-idle=changed=1 failed=0
+idle=changed=2 failed=0
 zone=b
+replaced=changed=2 failed=0
+files=actions.d ca repliagent.yaml replicore.yaml
 complete=yes`)
 	if got, all := testenv.Boot(t, root); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s\nall:\n%s", got, want, all)

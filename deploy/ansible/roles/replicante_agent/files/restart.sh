@@ -13,10 +13,16 @@ waits() {
 	echo "the agent waits for a restart, to use the new" $changed"$1"
 	exit 0
 }
+# An agent that stops kills the action that it runs.
+busy() {
+	case $(systemctl show --property StatusText --value repliagent) in
+	idle) false ;;
+	'') grep -qsz '^REPLICANTE_ACTION_ID=' /proc/[0-9]*/environ ;; # an earlier version has no status; its commands have this variable
+	esac
+}
 case $1 in
 never) waits ;;
-# An agent that stops kills the action that it runs, whose processes have this variable.
-idle) if grep -qsz '^REPLICANTE_ACTION_ID=' /proc/[0-9]*/environ; then waits ": an action is running; run the role again later"; fi ;;
+idle) if busy; then waits ": an action is running; run the role again later"; fi ;;
 esac
 test "$2" = check || systemctl restart repliagent
 echo restarted

@@ -39,7 +39,9 @@
         owner: root
         group: root
         mode: "0600"
-        validate: /usr/bin/repliagent check --config %s
+        validate: >- # on a copy beside actions.d
+          /bin/sh -ec 'trap "rm -f /etc/replicante/.new.yaml" EXIT; install -m 600 "$0" /etc/replicante/.new.yaml;
+          /usr/bin/repliagent check --config /etc/replicante/.new.yaml' %s
       when: replicante_agent_config is defined
 
     - name: Look for the file and the certificate of the node

@@ -1,4 +1,4 @@
-# Runs on the machine, which has the apt repository in /srv/replicante, Ansible's playbook in /srv/agents.yml, and no network. It writes what it found
+# Runs on the machine, which has the apt repository in /srv/replicante, the page's examples in /srv/*.yml, and no network. It writes what it found
 # to /root/result; lines with # are for people. alice runs Ansible and replictl, and becomes root with sudo.
 exec >>/root/result 2>/root/errors
 
@@ -12,6 +12,8 @@ play() {
   grep -o 'changed=[0-9]*\|failed=[0-9]*' /root/play
   sed -n 's/.*"msg": "\(the agent .*\)"$/\1/p' /root/play
 }
+healthy() { operator replictl node list --cluster orders | grep -o ' HEALTHY .* yes '; }
+agent() { wait_for healthy; systemctl is-active repliagent; systemctl is-enabled repliagent; healthy | grep -o HEALTHY; stat -c '%a %U' /etc/replicante/repliagent.yaml; }
 edit() { sed -i "s/cluster: orders}/cluster: orders, $1}/" /srv/agents.yml; }
 
 rm /etc/apt/sources.list # it reaches nothing else
@@ -21,16 +23,25 @@ printf '[cluster_orders]\nredis-1 ansible_connection=local\n' >/home/alice/hosts
 printf '#!/bin/sh\ntouch /srv/started\nuntil test -e /srv/go; do sleep 0.1; done\n' >/srv/action
 chmod +x /srv/action
 dpkg -i /srv/replicante/replicante-{core,ctl}_*.deb >>/root/errors
-systemd-run -q --unit plane --uid alice replicore dev --agents 0
-wait_for operator replictl cluster list
+echo 127.0.0.1 core-1.example >>/etc/hosts
+operator sudo replicore init --host core-1.example >>/root/errors
 
 say checked "$(play --check)" "$(test -e /usr/bin/repliagent || echo nothing installed)"
 say unreachable "$(settings=RCTL_SERVER=https://127.0.0.1:1 play | grep failed)" "$(grep -o -m 1 'connection refused' /root/play | head -n 1)"
-say installed "$(play -vvv | grep failed)" $(systemctl is-active repliagent) $(systemctl is-enabled repliagent) \
-  "$(wait_for operator 'replictl node list --cluster orders | grep HEALTHY'; operator replictl node list --cluster orders | grep -o HEALTHY)"
-say configuration $(stat -c '%a %U' /etc/replicante/repliagent.yaml)
+systemctl start etcd
+say ambiguous "$(play -vvv | grep failed)" "$(grep -o -m 1 'has 2 datastores' /root/play | head -n 1)"
+systemctl stop etcd
+say joined "$(play -vvv | grep failed)" "$(agent)"
+say joined_again "$(play)"
+say checked_again "$(play --check --diff)"
+
+dpkg --purge replicante-agent >>/root/errors
+sed -i '/replicante_agent_\(cluster\|join\):/d' /srv/agents.yml
+sed 's/^/    /' /srv/config.yml >>/srv/agents.yml
+sed -i 's/allow: \[restart]/&, primary: in_place/' /srv/agents.yml
+say configured "$(play -vvv | grep failed)" "$(agent)"
+say configured_again "$(play)"
 say tokens_shown $({ journalctl; cat /root/result; } | grep -c rpl_)
-say again "$(play)"
 
 cp /srv/agents.yml /root/agents.yml
 cp /etc/replicante/repliagent.yaml /root/before
@@ -39,27 +50,30 @@ say refused "$(play | grep failed)" "$(grep -o -m 1 no-such-key /root/play | hea
 cmp /root/before /etc/replicante/repliagent.yaml && say kept yes
 cp /root/agents.yml /srv/agents.yml
 
-cat >/srv/restart.yaml <<'END'
-apiVersion: replicante.io/v1
-kind: Playbook
-metadata: {name: restart}
-spec: {stages: [{name: restart, health: {settle: 0s}, steps: [{name: restart, action: external.agent.replicante.io/restart-redis}]}]}
-END
-operator replictl apply -f /srv/restart.yaml >>/root/errors
-operator replictl run start restart --cluster orders --yes --wait >/root/run 2>&1 && touch /root/done &
+# The built-in restart lasts until /srv/go exists.
+mkdir /etc/systemd/system/redis-server.service.d
+printf '[Service]\nExecStopPost=+/srv/action\n' >/etc/systemd/system/redis-server.service.d/slow.conf
+systemctl daemon-reload
+operator replictl run start builtin.restart --cluster orders --yes --wait >/root/run 2>&1 && touch /root/done &
 wait_for test -e /srv/started
-edit 'attributes: {zone: b, size: "1e3", mode: "0o17", note: "é😀"}' # which YAML 1.1 writes without quotes
 dpkg -i /srv/replicante/replicante-agent_*.deb >>/root/errors
 say busy "$(play)"
 touch /srv/go
 wait
 say action "$(test -e /root/done && echo DONE || sed 's/^/# /' /root/run)"
+edit 'attributes: {zone: b, size: "1e3", mode: "0o17", note: "é😀"}' # which YAML 1.1 writes without quotes
 say idle "$(play)"
 zone() { operator replictl inventory | grep -o '"zone": "b"'; }
 wait_for zone
 say zone "$(zone | cut -d '"' -f 4)"
 
+printf '#!/bin/sh\nsystemctl restart redis-server\n' | install /dev/stdin /etc/replicante/actions.d/own.sh
+echo 'effect: restart' >/etc/replicante/actions.d/own.yaml
+sed -i 's/primary: in_place/&, replace: {restart: own}/' /srv/agents.yml
+say replaced "$(play)"
+say files $(ls -A /etc/replicante)
+
 sed 's/^/# /' /root/errors
-journalctl -u plane -u repliagent --no-pager | tail -n 40 | sed 's/^/# /'
+journalctl -u replicore -u repliagent --no-pager | tail -n 40 | sed 's/^/# /'
 echo complete=yes
 systemctl poweroff
