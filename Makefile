@@ -200,8 +200,8 @@ machines: ## make chaos MACHINES=1 for ten minutes (needs root)
 chaos: $(if $(MACHINES),lab-files) ## break replicas, etcd, MongoDB and agents at random and validate the result; DURATION=3m SEED=…; CAMPAIGNS=1 during campaigns; MACHINES=1 for the machines of make lab
 	$(if $(MACHINES),$(LAB) MACHINE_ROOT=$$(tools/machine lab)) go run ./tests/robustness/chaos $(if $(MACHINES),--machines) $(if $(CAMPAIGNS),--campaigns) --duration $(DURATION) --seed $(SEED)
 
-lab: lab-files ## install everything on nine machines as docs/install/high-availability.md says; take away their power, network, space and memory, and restore MongoDB (needs root; make test-deps)
-	REQUIRE=all $(LAB) tools/gotest -v -lane lab -parts '$(LAB_PARTS)' -- -count=1 -timeout 30m -run '$(CASES)'
+lab: lab-files ## follow docs/install.md and docs/install/high-availability.md on machines; take away their power, network, space and memory, and restore MongoDB (needs root; make test-deps)
+	REQUIRE=all $(LAB) tools/gotest -v -lane lab -parts '$(LAB_PARTS)' -- -count=1 -p 1 -timeout 30m -run '$(CASES)'
 
 # What lab-files has prepared, for the programs that use it.
 LAB = PACKAGES=$(CURDIR)/.cache/lab/dist PROGRAMS=$(CURDIR)/.cache/packages/$(shell go env GOARCH) TOOLS=$(CURDIR)/.cache/lab
@@ -211,7 +211,7 @@ lab-files:
 	$(MAKE) --no-print-directory -j 3 lab-machine lab-programs packages ARCHES=$(shell go env GOARCH) FORMATS=deb DIST=.cache/lab/dist
 
 lab-machine:
-	tools/machine --install lab >/dev/null
+	for kind in lab patroni; do tools/machine --install $$kind >/dev/null || exit; done
 
 # Programs in which tests step the clock, and those that dump and restore MongoDB.
 lab-programs:

@@ -62,3 +62,25 @@ func TestTheExamplesHaveTheSettingsOfThePage(t *testing.T) {
 		}
 	}
 }
+
+// TestTheReadmeHasTheFourCommandsOfThePage compares them with those that tests/robustness/quickstart runs.
+func TestTheReadmeHasTheFourCommandsOfThePage(t *testing.T) {
+	steps, err := Steps("install.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var page []string
+	asInReadme := strings.NewReplacer("core-1", "core", "rpl_…", "…", " --wait", "")
+	for _, step := range steps {
+		if !strings.Contains(step.Text, "apt-get") {
+			page = append(page, asInReadme.Replace(step.Machines[0]+"$  "+strings.Join(step.Commands(), "; ")))
+		}
+	}
+	text, err := playbooks.Documents.ReadFile("README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if readme := parse("README.md", string(text))[0].Commands(); !slices.Equal(readme, page) {
+		t.Errorf("want the commands of docs/install.md:\n%q\ngot\n%q", page, readme)
+	}
+}

@@ -1,0 +1,40 @@
+# Patroni and etcd on pg-1 to pg-3. start runs on each node; the rest on the control machine.
+sql() { /usr/lib/postgresql/15/bin/psql -qAt "postgresql://postgres@$1/postgres?connect_timeout=2$3" -c "$2"; }
+primary() { sql pg-1.example,pg-2.example,pg-3.example "$1" '&target_session_attrs=read-write'; }
+case $1 in
+start)
+  address=10.77.3.${HOSTNAME#pg-}
+  cat >>/etc/default/etcd <<END
+ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2380
+ETCD_INITIAL_ADVERTISE_PEER_URLS=http://$address:2380
+ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379
+ETCD_ADVERTISE_CLIENT_URLS=http://$address:2379
+ETCD_INITIAL_CLUSTER=pg-1=http://10.77.3.1:2380,pg-2=http://10.77.3.2:2380,pg-3=http://10.77.3.3:2380
+END
+  cat >/etc/patroni/config.yml <<END
+scope: orders
+name: $HOSTNAME
+etcd3: {host: "127.0.0.1:2379"}
+restapi: {listen: "0.0.0.0:8008", connect_address: "$address:8008", authentication: {username: patroni, password: secret}}
+bootstrap: {dcs: {loop_wait: 2}}
+postgresql:
+  listen: 0.0.0.0:5432
+  connect_address: $address:5432
+  data_dir: /var/lib/postgresql/15/orders
+  bin_dir: /usr/lib/postgresql/15/bin
+  authentication: {superuser: {username: postgres}, replication: {username: replicator}}
+  pg_hba: [local all all trust, host all all all trust, host replication all all trust]
+  basebackup: {checkpoint: fast}
+END
+  systemctl -q enable --now --no-block etcd patroni ;;
+form)
+  until [ "$(primary "select count(*) from pg_stat_replication where application_name like 'pg-%'")" = 2 ]; do sleep 0.5; done
+  primary 'create table writes (i int)' ;;
+write)
+  for ((i = 0; ; i++)); do
+    ! primary "insert into writes values ($i)" || echo $i >>/root/acknowledged
+    sleep 0.1
+  done ;;
+read) primary 'select i from writes' ;;
+starts) for n in 1 2 3; do sql pg-$n.example 'select extract(epoch from pg_postmaster_start_time())'; done ;;
+esac
