@@ -83,7 +83,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} holds {{ $value | humanizePercentage }} of the agents that it can."
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of the agents that it can."
           description: It has little room for those of a replica that fails. See "A replica is full" in docs/troubleshooting/connections.md.
       - alert: ReplicanteHookFails
         expr: max by (hook) (replicante_notify_lag_seconds) > 900 or max by (hook) (replicante_notify_undelivered) > 0

@@ -128,6 +128,31 @@ func TestANodeOfAnotherDatastoreJoinsDisabled(t *testing.T) {
 	u.awaits("replictl node list -c cache", `lone +HEALTHY`)
 }
 
+func TestJoinFindsTheSentinelAndAsksForTLS(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	u.controlPlane()
+	server, sentinel := strconv.Itoa(testenv.FreePort(t)), strconv.Itoa(testenv.FreePort(t))
+	const tls = "--port 0 --tls-cert-file db.crt --tls-key-file db.key --tls-ca-cert-file ca.crt --tls-auth-clients no --tls-replication yes --daemonize yes"
+	t.Cleanup(func() { _, _ = u.try("kill -9 $(cat server.pid sentinel.pid)") })
+	u.does("replicore ca init --dir db-ca; replicore ca issue db --host 127.0.0.1 --dir db-ca\n" +
+		"printf 'sentinel monitor orders 127.0.0.1 " + server + " 1\\nrequirepass other\\n' >sentinel.conf\n" +
+		testenv.Redis(t) + " " + tls + " --pidfile $HOME/server.pid --tls-port " + server + "\n" +
+		testenv.Redis(t) + " sentinel.conf --sentinel " + tls + " --pidfile $HOME/sentinel.pid --tls-port " + sentinel)
+	u.awaits("redis-cli --tls --cacert ca.crt -p "+server+" pubsub numsub __sentinel__:hello", `\n1\n`)
+
+	line := u.invites("") + " --node db-1 --allow none --address 127.0.0.1:" + server
+	u.fails(line, "uses TLS", "--tls-ca-file")
+	u.fails(line+" --tls", "unknown authority", "--tls-ca-file")
+	if u.id == nil { // the Sentinels of other tests are seen too
+		line += " --sentinel 127.0.0.1:" + sentinel
+	}
+	u.fails(line+" --tls-ca-file ca.crt", "NOAUTH", "--sentinel-password-file")
+	u.starts(u.answers(line, "root certificates", "ca.crt", "certificate for the agent", "", "User in Sentinel", "", "Password:", "other"))
+	u.awaits("replictl node list -c orders", `db-1 +HEALTHY`)
+	u.does("cat .local/share/replicante/db-1/repliagent.yaml", "127.0.0.1:"+sentinel, "sentinel.pw", "ca_file: "+u.home+"/ca.crt")
+}
+
 func TestARunSurvivesAKillAndARestoreOfAReplicaThatEmbedsItsEtcd(t *testing.T) {
 	t.Parallel()
 	u := newUser(t)
