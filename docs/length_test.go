@@ -37,7 +37,6 @@ func TestPagesAndSectionsAreShort(t *testing.T) {
 	}
 }
 
-
 const (
 	maxWrittenWords   = 42000 // outside fenced blocks and generated parts
 	maxGeneratedWords = 22000
