@@ -62,7 +62,7 @@ func Find() (found []Found, sentinels []string, err error) {
 var (
 	ErrDown        = errors.New("the datastore is down")
 	ErrUnsupported = errors.New("the agent cannot work with this")
-	ErrNoSentinel  = errors.New(redis.NoSentinel)
+	ErrNoSentinel  = errors.New("a " + redis.NoSentinel)
 	ErrSentinel    = errors.New("its Sentinel cannot be asked")
 )
 
