@@ -207,6 +207,11 @@ func (i *initialiser) configure(ctx context.Context, service bool) error {
 	if err != nil {
 		return err
 	}
+	if service { // a strict umask has locked the service out of the authority
+		if err := setup.Run(ctx, "systemd-tmpfiles", "--create", "replicore.conf"); err != nil {
+			return err
+		}
+	}
 	name := "core"
 	if net.ParseIP(i.hosts[0]) == nil {
 		name, _, _ = strings.Cut(i.hosts[0], ".")

@@ -10,7 +10,7 @@ useradd --create-home alice
 echo "alice ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/alice
 echo "127.0.0.1 $HOSTNAME" >>/etc/hosts # for sudo
 quiet apt-get install -y /srv/replicante/replicante-{core,ctl,agent}_*.deb
-quiet alice sudo replicore init --host core-3.example
+quiet alice 'umask 077;' sudo replicore init --host core-3.example
 say login "$(alice replictl leader | grep -o '^core-3')"
 say files_of_others "$(find /home/alice ! -user alice)"
 say ports "$(awk '$4 == "0A" { split($2, at, ":"); print "0x" at[2] }' /proc/net/tcp{,6} | xargs printf '%d\n')"
@@ -46,4 +46,4 @@ systemctl restart repliagent
 say survived "$(redis-cli -p 7000 ping)"
 
 quiet apt-get purge -y replicante-{core,ctl,agent}
-say purged "$(find /etc /usr /var /tmp -xdev -printf '%p %l\n' | grep -E 'repli(cante|core|agent|ctl)')"
+say purged "$(find /etc /usr /var /tmp -xdev -name 'replicante-lab-*' -prune -o -printf '%p %l\n' | grep -E 'repli(cante|core|agent|ctl)')"
