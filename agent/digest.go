@@ -69,6 +69,9 @@ func (c Command) digest(hide mask) wire.Digest {
 		definition = append(definition, "\x00daemon")
 	}
 	for _, word := range c.Command {
+		if dir := filepath.Dir(word); c.Check != nil && filepath.Base(dir) == "actions.d" { // agents may keep that folder anywhere
+			word = filepath.Base(word)
+		}
 		definition = append(definition, hide.text(word))
 	}
 	digest := wire.Digest{Action: sumOf(definition)}

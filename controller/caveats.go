@@ -33,6 +33,25 @@ func (t *term) checkCaveats(create *record.Commit, spec *playbook.Spec, known []
 	return nil
 }
 
+// checkAllowed refuses a new run whose targets choose a node that does not allow a built-in action. It would fail only after other nodes have had it.
+func checkAllowed(create *record.Commit, spec *playbook.Spec, known []record.Node) error {
+	for _, stage := range spec.Stages {
+		for _, step := range stage.Steps {
+			nodes := policy.NotAllowing(create, spec, known, &stage, &step)
+			if len(nodes) == 0 {
+				continue
+			}
+			var named []any
+			for _, id := range nodes[:min(len(nodes), maxNamed)] {
+				named = append(named, id)
+			}
+			return &record.RejectedError{Code: record.CodeUnknownAction, Data: record.Document{"cluster": known[0].ClusterID, "known": []any{},
+				"unknown": []any{map[string]any{"action": step.Action, "stage": stage.Name, "step": step.Name, "nodes": named, "count": int64(len(nodes)), "of": int64(len(known))}}}}
+		}
+	}
+	return nil
+}
+
 func anyCaveat(nodes []record.Node) bool {
 	return slices.ContainsFunc(nodes, func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) > 0 })
 }

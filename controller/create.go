@@ -231,6 +231,9 @@ func (t *term) prepareNodes(ctx context.Context, request record.Request, start l
 	addNodes(create, spec, known, selected, disabled)
 	nameWithoutProbe(create, selected, known)
 	t.forewarn(create, spec, !stored(&request))
+	if err := checkAllowed(create, spec, known); err != nil {
+		return nil, err
+	}
 	if err := t.checkCaveats(create, spec, known); err != nil {
 		return nil, err
 	}

@@ -79,6 +79,8 @@ var findings = map[record.FindingCode]finding{
 		"Add datastore or probe to the agent's file, and restart the agent."},
 	record.FindingNodeDisabled: {record.SeverityWarning, "a node is disabled, so runs leave it out", "%d nodes are disabled, so runs leave them out",
 		"Run replictl node enable NODE -c CLUSTER. If it does not belong there, stop its agent and run replictl node forget NODE -c CLUSTER."},
+	record.FindingNodeWarns: {record.SeverityWarning, "a healthy node reports a problem", "%d healthy nodes report problems",
+		"Do what it says. The log of its agent has more."},
 	record.FindingNodeTwice: {record.SeverityWarning, "two agents want to be one node", "%d nodes are each claimed by two agents",
 		"Stop the agent that is refused, or give it another node id. Its machine may be a clone."},
 	record.FindingNodeForeign: {record.SeverityWarning, "a node is a member of another datastore than the rest of its cluster",

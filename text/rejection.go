@@ -262,7 +262,7 @@ func unknownActionText(v values) string {
 	} else {
 		text += "correct their names, or add them"
 	}
-	text += " to actions in the configuration of these agents and restart them"
+	text += " to actions.d of these agents and reload them"
 	if !everywhere {
 		text += ", or give the stage targets that leave these nodes out"
 	}

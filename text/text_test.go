@@ -185,20 +185,19 @@ func TestTexts(t *testing.T) {
 			Data: record.Document{"what": "check", "part": "role", "check": "x", "error": "node.role of d is absent", "undecided_for": []any{
 				map[string]any{"node": "d", "status": "UNREACHABLE", "status_reason": "connection refused"}}}}),
 		"in cluster c, 5 of 9 nodes (n1, n2 and 3 more) do not know action x/a of step a (stage s) or action x/c of step c (stage s); no node knows " +
-			"action x/b of step b (stage s); nothing was started: correct their names, or add them to actions in the configuration of these agents and " +
-			"restart them, or give the stage targets that leave these nodes out; known: x/d, restart, external.agent.replicante.io/go and go": Rejection(&record.RejectedError{Code: record.CodeUnknownAction,
+			"action x/b of step b (stage s); nothing was started: correct their names, or add them to actions.d of these agents and " +
+			"reload them, or give the stage targets that leave these nodes out; known: x/d, restart, external.agent.replicante.io/go and go": Rejection(&record.RejectedError{Code: record.CodeUnknownAction,
 			Data: record.Document{"cluster": "c", "known": []any{"x/d", "external.agent.replicante.io/restart", "external.agent.replicante.io/go", "go"}, "unknown": []any{
 				map[string]any{"action": "x/a", "stage": "s", "step": "a", "nodes": []any{"n1", "n2"}, "count": int64(5), "of": int64(9)},
 				map[string]any{"action": "x/b", "stage": "s", "step": "b", "nodes": []any{"n1"}, "count": int64(9), "of": int64(9)},
 				map[string]any{"action": "x/c", "stage": "s", "step": "c", "nodes": []any{"n1", "n2"}, "count": int64(5), "of": int64(9)}}}}),
 		"in cluster c, no node knows action restart of step a (stage s; did you mean restart-shop?) or action go of step b " +
-			"(stage s); nothing was started: correct their names, or add them to actions in the configuration of these agents and restart them": Rejection(&record.RejectedError{Code: record.CodeUnknownAction,
+			"(stage s); nothing was started: correct their names, or add them to actions.d of these agents and reload them": Rejection(&record.RejectedError{Code: record.CodeUnknownAction,
 			Data: record.Document{"cluster": "c", "unknown": []any{
 				map[string]any{"action": "restart", "stage": "s", "step": "a", "nodes": []any{"n1"}, "count": int64(1), "of": int64(1),
 					"meant": "restart-shop"},
 				map[string]any{"action": "go", "stage": "s", "step": "b", "nodes": []any{"n1"}, "count": int64(1), "of": int64(1)}}}}),
-		"in cluster c, 1 of 2 nodes (n1) does not know action x/a of step a (stage s); nothing was started: correct its name, or add it to actions in the " +
-			"configuration of these agents and restart them, or give the stage targets that leave these nodes out": Rejection(&record.RejectedError{
+		"in cluster c, 1 of 2 nodes (n1) does not know action x/a of step a (stage s); nothing was started: correct its name, or add it to actions.d of these agents and reload them, or give the stage targets that leave these nodes out": Rejection(&record.RejectedError{
 			Code: record.CodeUnknownAction, Data: record.Document{"cluster": "c", "unknown": []any{
 				map[string]any{"action": "x/a", "stage": "s", "step": "a", "nodes": []any{"n1"}, "count": int64(1), "of": int64(2)}}}}),
 		"the run is paused once its running actions have ended: step stop on node a, step stop on node b and on 2 more nodes; waiting until 2026-01-01T00:01:00Z": waitText(

@@ -55,6 +55,9 @@ func Find() (found []Found, sentinels []string, err error) {
 			found = append(found, one)
 		}
 	}
+	slices.SortFunc(found, func(a, b Found) int {
+		return cmp.Or(strings.Compare(a.Driver, b.Driver), cmp.Compare(a.Ports[0], b.Ports[0]))
+	})
 	return found, sentinels, nil
 }
 

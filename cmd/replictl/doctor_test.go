@@ -200,6 +200,9 @@ func TestTheDoctorFindsEachProblemAndSaysWhatToDo(t *testing.T) {
 				func(n *record.Node) { n.AgentVersion = "0.9" }, func(n *record.Node) { gone(n); n.Disabled = true },
 				func(n *record.Node) { n.Refused = []record.RefusedAgent{{Machine: "clone"}} })
 		}},
+		{"a reload has failed", "node_warns", 1, "the last reload has failed", func(p *patient) {
+			p.nodes(func(n *record.Node) { n.StatusReason = "the last reload has failed" })
+		}},
 		{"a node is in another datastore", "node_foreign", 1, "orders/db-1: it is not in the datastore of db-2", func(p *patient) {
 			p.nodes(memberOf("y", "x", "z"), memberOf("m", "a", "b"), memberOf("m", "b", "a"))
 		}},

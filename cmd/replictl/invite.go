@@ -24,7 +24,9 @@ func nodeInvite(t *tool) *cobra.Command {
 		Long: `Print the command with which nodes join a cluster. Run it on each node. The cluster need not exist yet.
 
 The invitation admits only new nodes. With --node it admits that node once, and replaces a node of that name: use this for a new
-machine, or when a certificate has expired. The token is shown only now; -o json has it in a field of its own.`,
+machine, or when a certificate has expired. The token is shown only now; -o json has it in a field of its own.
+
+replictl auth token list shows the invitations and their ids.`,
 		Example: `  replictl node invite -c orders
   replictl node invite -c orders --node db-2
   replictl node invite -c orders --revoke 4f1c0a9be2d37a65`}

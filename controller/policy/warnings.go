@@ -76,3 +76,22 @@ func Caveats(create *record.Commit, spec *playbook.Spec, known []record.Node) (a
 	}
 	return all
 }
+
+// NotAllowing returns the nodes that a step of a new run would get to, by the present facts, although their agents do not allow its built-in action.
+func NotAllowing(create *record.Commit, spec *playbook.Spec, known []record.Node, stage *playbook.Stage, step *playbook.Step) (nodes []string) {
+	lacks := func(n record.Node) bool { return n.Present && n.Kinds != nil && !slices.Contains(n.Kinds, step.Action) }
+	if record.AllowedBy[step.Action] == "" || step.When != nil || !slices.ContainsFunc(known, lacks) {
+		return nil
+	}
+	l, err := ledger.Load(create.Run, spec, create.Nodes, known)
+	if err != nil {
+		return nil // its runner reports that
+	}
+	v, seen := choose.NewView(&l.Records), choose.NewFacts(0, known)
+	for _, n := range l.Filter(l.TakesPart) {
+		if matches, err := v.Matches(stage.Targets, n, seen); matches && err == nil && lacks(n.Fact) {
+			nodes = append(nodes, n.ID())
+		}
+	}
+	return nodes
+}

@@ -92,6 +92,8 @@ func (x *exam) judgeNode(n *record.Node) {
 		add(record.FindingNodeUnreachable, n.StatusReason)
 	case n.Status != record.StatusHealthy:
 		add(record.FindingNodeUnhealthy, strings.TrimSuffix(string(n.Status)+": "+n.StatusReason, ": "))
+	case n.StatusReason != "":
+		add(record.FindingNodeWarns, n.StatusReason)
 	}
 	if n.NoProbe {
 		add(record.FindingNodeWithoutHealth, "")

@@ -35,6 +35,7 @@ func TestFromNothingToARestartWithoutRootOrSystemd(t *testing.T) {
 	u.fails(second+" --password-file <(echo wrong)", "WRONGPASS", "--password-file", "ACL SETUSER")
 	second += " --password-file password --allow restart"
 	u.fails(second, "no systemd unit", "--restart-command")
+	u.fails(second+" --restart-command '/no/such/restrat.sh 2'", "/no/such/restrat.sh does not exist")
 	second += " --restart-command '" + replica.restart + "'"
 
 	printed = u.answers(line+" --node db-1", `(\d+)  --driver redis --address `+primary.address+`.*Which one`, "${1}",
@@ -46,7 +47,15 @@ func TestFromNothingToARestartWithoutRootOrSystemd(t *testing.T) {
 	endFirst := u.starts(printed)
 	u.does(second)
 	u.does("rm -r .local/share/replicante/db-2") // as if the answer had been lost
-	endSecond := u.starts(u.does(second, "node db-2 has joined cluster orders\n"))
+	endSecond := u.starts(u.does(strings.Replace(second, "--allow restart", "--allow none", 1), "node db-2 has joined cluster orders\n"))
+	u.awaits("replictl node list -c orders", `db-1 +HEALTHY.*\ndb-2 +HEALTHY`)
+	u.fails("replictl plan restart -c orders", "use builtin.restart")
+	u.fails("replictl run start builtin.restart -c orders --yes", "db-2 do not allow restart")
+	u.does("rm .local/share/replicante/db-2/repliagent.yaml")
+	printed = u.does(second, "End the agent if it runs")
+	endSecond(syscall.SIGTERM)
+	endSecond = u.starts(printed)
+	u.awaits("replictl plan builtin.restart -c orders", "stage restart: 2 nodes")
 	u.does(second, "has joined before")
 	u.fails(line+" --node db-2 --allow restart,patch", "says something else than the flags")
 	u.fails(line+" --node db-3 --driver none", "is used up", "replictl node invite -c orders")

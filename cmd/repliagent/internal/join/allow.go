@@ -1,10 +1,17 @@
 package join
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
 
+	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/datastore"
 )
 
@@ -19,7 +26,7 @@ func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial
 	}
 	if len(store.Allow) == 0 {
 		if i.Allow == nil {
-			i.say("nothing is allowed, so built-in playbooks cannot run here; datastore.allow in the file changes that")
+			i.say("nothing is allowed, so built-in playbooks cannot run here; to change that, move the agent's file away and join again")
 		}
 		return nil
 	}
@@ -27,6 +34,9 @@ func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial
 		if err := i.askForRestartCommand(ctx); err != nil {
 			return err
 		}
+	}
+	if err := checkCommand(ctx, i.file.restart); err != nil {
+		return fmt.Errorf("--restart-command: %w", err)
 	}
 	if trial.InPlace && i.Primary == "" && i.interactive && store.Allows("restart", "upgrade", "reboot") {
 		i.say("This primary cannot hand its role over. If it stops in place, nothing can be written until it is back.\n" +
@@ -72,9 +82,36 @@ func (i *interview) askForRestartCommand(ctx context.Context) (err error) {
 	if !i.interactive {
 		return errors.New(why + "; give --restart-command with a command that stops it and starts it again in the background, or --unit")
 	}
-	i.say("%s. Which shell command stops it, and starts it again in the background? Use full paths.", why)
+	i.say("%s. Which shell command stops it, and starts it again in the background?\nUse full paths. It must also work while the server is down.", why)
 	for i.file.restart == "" && err == nil {
 		i.file.restart, err = i.ask(ctx, "Restart command:")
+		if wrong := checkCommand(ctx, i.file.restart); wrong != nil {
+			i.say("%v", wrong)
+			i.file.restart = ""
+		}
 	}
 	return err
+}
+
+// firstProgram matches a command that begins with the plain name of a program.
+var firstProgram = regexp.MustCompile(`^\s*([\w./+-]+)(\s|;|$)`)
+
+// checkCommand finds what is wrong with a shell command without running it: its syntax, or its first program.
+func checkCommand(ctx context.Context, command string) error {
+	if printed, err := exec.CommandContext(ctx, "/bin/sh", "-nc", command).CombinedOutput(); err != nil {
+		return errors.New(cmp.Or(strings.TrimSpace(string(printed)), err.Error()))
+	}
+	first := firstProgram.FindStringSubmatch(command)
+	switch {
+	case first == nil:
+	case strings.Contains(first[1], "/") && !filepath.IsAbs(first[1]):
+		return fmt.Errorf("write the full path of %s", first[1])
+	case filepath.IsAbs(first[1]):
+		if why := agent.WhyNoStart(first[1]); why != "" {
+			return errors.New(first[1] + " " + why)
+		}
+	case exec.CommandContext(ctx, "/bin/sh", "-c", `command -v "$0"`, first[1]).Run() != nil:
+		return fmt.Errorf("%s is not in the PATH; write its full path", first[1])
+	}
+	return nil
 }

@@ -80,7 +80,7 @@ func (d *draft) text() string {
 		}
 	}
 	files := d.tls()
-	fmt.Fprintf(&b, "# Written by repliagent join. After a change of datastore, run repliagent check, and restart the agent while no action runs.\n"+
+	fmt.Fprintf(&b, "# Written by repliagent join. repliagent check --config FILE tries a change. After one in datastore, restart the agent while no action runs.\n"+
 		"node: {id: %s, cluster: %s}\napi: {listen: none}\nreplicas: [%s]\ndata_dir: %s\ntls:\n  cert_file: %s\n  key_file: %s\n  ca_file: %s\n",
 		quote(d.node.Node), quote(d.node.Cluster), quote(d.replicas...), quote(d.place.Data), quote(files.CertFile), quote(files.KeyFile), quote(files.CAFile))
 	store := &d.datastore

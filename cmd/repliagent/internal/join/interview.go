@@ -188,7 +188,10 @@ func (i *interview) askWhich(ctx context.Context, found []datastore.Found) (int,
 	for n, f := range found {
 		list += fmt.Sprintf("\n  %d  --driver %s --address %s", n+1, f.Driver, f.Address)
 	}
-	const others = "To make another one a node too, join again with its flags, --node NAME and --dir DIRECTORY."
+	others := "To make another one a node too, join again with its flags, --node NAME and --dir DIRECTORY."
+	if i.Dir == "" && os.Geteuid() != 0 { // each name has a directory of its own
+		others = "To make another one a node too, join again with its flags and --node NAME."
+	}
 	if !i.interactive {
 		return 0, errors.New(list + "\nAdd the flags of one of them. " + others)
 	}
@@ -292,15 +295,24 @@ func (i *interview) askForLogin(ctx context.Context, ofSentinel bool) (err error
 }
 
 // findSentinel gives the datastore a Sentinel, or returns missing.
-func (i *interview) findSentinel(ctx context.Context, missing error) (err error) {
-	switch {
-	case len(i.sentinels) == 1:
+func (i *interview) findSentinel(ctx context.Context, missing error) error {
+	if len(i.sentinels) == 1 {
 		i.Sentinel.Address = i.sentinels[0]
-	case i.interactive:
-		i.Sentinel.Address, err = i.ask(ctx, "Sentinel watches this server. Address of a Sentinel, as HOST:PORT:")
+	} else if !i.interactive {
+		return missing
 	}
-	if i.Sentinel.Address == "" {
-		return cmp.Or(err, missing)
+	for i.Sentinel.Address == "" {
+		address, err := i.ask(ctx, "Sentinel watches this server. Address of a Sentinel, as HOST:PORT:")
+		if err != nil || address == "" {
+			return cmp.Or(err, missing)
+		}
+		conn, err := (&net.Dialer{Timeout: 3 * time.Second}).DialContext(ctx, "tcp", address)
+		if err != nil {
+			i.say("%v", err)
+			continue
+		}
+		_ = conn.Close()
+		i.Sentinel.Address = address
 	}
 	i.file.datastore.Sentinel = &i.Sentinel
 	return nil

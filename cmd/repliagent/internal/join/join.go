@@ -56,9 +56,10 @@ const (
 type joiner struct {
 	Options
 	*terminal
-	plane *plane
-	place setup.Place
-	asked record.JoinRequest
+	plane        *plane
+	place        setup.Place
+	asked        record.JoinRequest
+	replacesFile bool // of an earlier join
 }
 
 // Run joins the control plane at the URLs in args. It asks questions only if in is a terminal.
@@ -106,6 +107,7 @@ func (j *joiner) check(ctx context.Context) (record.JoinAnswer, error) {
 func (j *joiner) withNewFile(ctx context.Context) error {
 	file := &draft{place: j.place, service: j.place.HasUnit(ctx), replicas: j.plane.Servers}
 	earlier := j.plane.ownerOf(file.tls())
+	j.replacesFile = earlier.Node != ""
 	if j.Node == "" && earlier.Node != "" {
 		j.asked.Node = earlier.Node
 	}
@@ -239,6 +241,8 @@ func (j *joiner) start(ctx context.Context, joined record.JoinAnswer, verb strin
 		j.say("%s", hint)
 	}
 	switch {
+	case !service && j.replacesFile:
+		j.say("End the agent if it runs, since it has the earlier file. Then start it, and keep it running:\n  %s", j.place.Command())
 	case !service:
 		j.say("Start the agent, and keep it running:\n  %s", j.place.Command())
 	case j.NoStart:

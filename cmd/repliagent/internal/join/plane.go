@@ -55,7 +55,7 @@ func (j *joiner) readToken(ctx context.Context) (text string, err error) {
 	const length = len(access.TokenPrefix) + 43 + 1 + 43
 	text = wholeToken.FindString(text)
 	if text == "" {
-		return "", fmt.Errorf("the token is not whole: it has %d characters, begins with %s and has a dot in the middle; copy it from replictl node invite",
+		return "", fmt.Errorf("the token is not whole: a whole one has %d characters, begins with %s and has a dot in the middle; copy it from replictl node invite",
 			length, access.TokenPrefix)
 	}
 	return text[:length], nil

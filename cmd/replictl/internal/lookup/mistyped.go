@@ -56,6 +56,9 @@ func (f *Finder) correctPlaybook(ctx context.Context, name string) Correction {
 	if slices.Contains(known, name) {
 		return Correction{Next: []render.Suggestion{render.Suggest("see its revisions", "playbook revisions "+name)}}
 	}
+	if slices.Contains(known, record.BuiltinPrefix+name) {
+		return Correction{hint: "; apply it first, or use " + record.BuiltinPrefix + name}
+	}
 	if hint := usage.NameHint(name, known); hint != "" {
 		return Correction{hint: hint, Next: []render.Suggestion{render.Suggest("see what is stored", "playbook list")}}
 	}

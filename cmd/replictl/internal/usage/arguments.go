@@ -57,7 +57,7 @@ func Needs(names ...string) cobra.PositionalArgs {
 func FirstArgument(cmd *cobra.Command) string {
 	_, rest, _ := strings.Cut(cmd.Use, " ")
 	first, _, _ := strings.Cut(rest, " ")
-	return first
+	return strings.Trim(first, "[]")
 }
 
 // flagMeant finds the first argument that was probably meant as a flag, and says how to write it. It returns "" if there is none.

@@ -57,6 +57,8 @@ func commandHint(cmd *cobra.Command, args []string) string {
 	switch {
 	case cmd.Name() == "playbook" && slices.Contains([]string{"delete", "remove", "rm"}, word):
 		return "; playbooks are kept, because runs, campaigns and schedules refer to their revisions"
+	case cmd.Name() == "node" && word == "delete":
+		return "; did you mean forget?"
 	case len(alike) > 0:
 		return "; did you mean " + either(alike) + "?"
 	case !cmd.HasParent():
