@@ -82,7 +82,7 @@ func (i *interview) askForRestartCommand(ctx context.Context) (err error) {
 	if !i.interactive {
 		return errors.New(why + "; give --restart-command with a command that stops it and starts it again in the background, or --unit")
 	}
-	i.say("%s. Which shell command stops it, and starts it again in the background?\nUse full paths. It must also work while the server is down.", why)
+	i.say("%s. Which shell command stops it, and starts it again in the background?\nIt runs as the user who joins, and must also work while the server is down. Use full paths.", why)
 	for i.file.restart == "" && err == nil {
 		i.file.restart, err = i.ask(ctx, "Restart command:")
 		if wrong := checkCommand(ctx, i.file.restart); wrong != nil {
