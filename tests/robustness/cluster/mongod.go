@@ -54,7 +54,7 @@ func StartMongod(program, dir string, args ...string) (*Mongod, error) {
 	m := &Mongod{Addr: "127.0.0.1:" + strconv.Itoa(port), program: program, dir: dir}
 	m.args = append([]string{
 		"--dbpath", filepath.Join(dir, "db"), "--port", strconv.Itoa(port), "--bind_ip", "127.0.0.1",
-		"--setParameter", "ttlMonitorSleepSecs=1", "--wiredTigerCacheSizeGB", "0.25",
+		"--setParameter", "ttlMonitorSleepSecs=1", "--wiredTigerCacheSizeGB", "1", // a smaller one refuses large transactions now and then
 	}, args...)
 	if err := os.MkdirAll(filepath.Join(dir, "db"), 0o700); err != nil {
 		return nil, err

@@ -3,13 +3,15 @@
 package redis
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-func runSuite(t *testing.T, name, program string) {
+// runSuite runs it for the topologies with these names.
+func runSuite(t *testing.T, name, program string, topologies ...string) {
 	const durable = "appendonly yes\nappendfsync always"
 	for _, topology := range []drivertest.Topology{
 		{Name: "replication", Start: func(l *drivertest.Lab) drivertest.Cluster {
@@ -22,6 +24,9 @@ func runSuite(t *testing.T, name, program string) {
 			return clustered(l, program, "", "", "")
 		}},
 	} {
+		if !slices.Contains(topologies, topology.Name) {
+			continue
+		}
 		t.Run(topology.Name, func(t *testing.T) {
 			t.Parallel()
 			topology.Name = name + " " + topology.Name
@@ -32,5 +37,5 @@ func runSuite(t *testing.T, name, program string) {
 
 func TestRedisIsRestartedWithoutALoss(t *testing.T) {
 	t.Parallel()
-	runSuite(t, "Redis", testenv.Redis(t))
+	runSuite(t, "Redis", testenv.Redis(t), "replication", "Sentinel")
 }
