@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/url"
 	"os"
-	"sync"
 	"time"
 
 	"go.etcd.io/etcd/server/v3/embed"
@@ -49,14 +48,14 @@ func startAt(ctx context.Context, dir string, address url.URL, c *embed.Config) 
 	return &Etcd{Etcd: server, Endpoint: address.Scheme + "://" + server.Clients[0].Addr().String()}, nil
 }
 
-// smallLog makes the files of etcd's log small. It allocates two in advance, by default of 64 MB each.
-var smallLog = sync.OnceFunc(func() { wal.SegmentSizeBytes = 4 << 20 })
+// init makes the files of etcd's log small: it allocates two in advance, by default of 64 MB each. Every etcd in the process reads the
+// variable without a lock, so it is set before any can run.
+func init() { wal.SegmentSizeBytes = 4 << 20 }
 
 func start(ctx context.Context, dir string, c *embed.Config) (*embed.Etcd, error) {
 	if err := os.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("clear the embedded etcd: %w", err)
 	}
-	smallLog()
 	c.Name, c.Dir = "embedded", dir
 	c.AdvertisePeerUrls = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}} // there are no peers, and nothing listens for them
 	c.InitialCluster = c.InitialClusterFromName(c.Name)
