@@ -73,7 +73,7 @@ func TestGeneratedTablesOfConstants(t *testing.T) {
 func codes(t *testing.T) []constant {
 	return slices.Concat(declared(t, "../record/code*.go", "C"), declared(t, "../api/internal/problem/codes.go", "Code"),
 		declared(t, "../record/schedule.go", "CodeSchedule"), declared(t, "../internal/yamltree/*.go", "Code"),
-		declared(t, "../playbook/internal/expr/*.go", "Code"), declared(t, "../playbook/*.go", "code"))
+		declared(t, "../internal/expr/*.go", "Code"), declared(t, "../playbook/*.go", "code"))
 }
 
 // TestGeneratedCodes makes a section of each block of constants. The first line of the block's comment is its heading.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/expr"
 	"github.com/replicante-io/playbooks/internal/yamltree"
-	"github.com/replicante-io/playbooks/playbook/internal/expr"
 	"github.com/replicante-io/playbooks/record"
 )
 

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/replicante-io/playbooks/internal/expr"
 	"github.com/replicante-io/playbooks/internal/yamltree"
-	"github.com/replicante-io/playbooks/playbook/internal/expr"
 )
 
 // Check is a condition that holds if all its parts hold.

@@ -3,8 +3,8 @@ package playbook
 import (
 	"strconv"
 
+	"github.com/replicante-io/playbooks/internal/expr"
 	"github.com/replicante-io/playbooks/internal/yamltree"
-	"github.com/replicante-io/playbooks/playbook/internal/expr"
 	"github.com/replicante-io/playbooks/record"
 )
 

@@ -1,7 +1,7 @@
 package playbook
 
 import (
-	"github.com/replicante-io/playbooks/playbook/internal/expr"
+	"github.com/replicante-io/playbooks/internal/expr"
 	"github.com/replicante-io/playbooks/record"
 )
 

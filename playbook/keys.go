@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/expr"
 	"github.com/replicante-io/playbooks/internal/keys"
-	"github.com/replicante-io/playbooks/playbook/internal/expr"
 )
 
 // Keys returns the table of keys for a kind of document, or nil for an unknown kind. The table has every rule that needs no expression

@@ -3,8 +3,8 @@ package playbook
 import (
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/expr"
 	"github.com/replicante-io/playbooks/internal/keys"
-	"github.com/replicante-io/playbooks/playbook/internal/expr"
 )
 
 var stageKeys = &keys.Mapping{

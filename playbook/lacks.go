@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/playbook/internal/expr"
+	"github.com/replicante-io/playbooks/internal/expr"
 	"github.com/replicante-io/playbooks/record"
 )
 

@@ -10,9 +10,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/replicante-io/playbooks/internal/expr"
 	"github.com/replicante-io/playbooks/internal/spelling"
 	"github.com/replicante-io/playbooks/internal/yamltree"
-	"github.com/replicante-io/playbooks/playbook/internal/expr"
 )
 
 const (

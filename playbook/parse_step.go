@@ -5,9 +5,9 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/replicante-io/playbooks/internal/expr"
 	"github.com/replicante-io/playbooks/internal/spelling"
 	"github.com/replicante-io/playbooks/internal/yamltree"
-	"github.com/replicante-io/playbooks/playbook/internal/expr"
 )
 
 // step reads a step of a stage. Names maps the names of the steps before it to their lines.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/calendar"
-	"github.com/replicante-io/playbooks/playbook/internal/expr"
+	"github.com/replicante-io/playbooks/internal/expr"
 	"github.com/replicante-io/playbooks/record"
 )
 

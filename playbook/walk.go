@@ -6,8 +6,8 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/replicante-io/playbooks/internal/expr"
 	"github.com/replicante-io/playbooks/internal/yamltree"
-	"github.com/replicante-io/playbooks/playbook/internal/expr"
 )
 
 // walk reads the documents of one file.

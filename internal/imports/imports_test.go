@@ -23,9 +23,9 @@ const drivers = "agent/internal/driver/"
 // nearest parent that is.
 var allowed = map[string][]string{
 	strings.TrimSuffix(module, "/"): {}, // the embedded documents
-	"playbook":                      {"internal/calendar", "internal/keys", "internal/spelling", "internal/yamltree", "playbook/internal/expr", "record"},
+	"playbook":                      {"internal/calendar", "internal/keys", "internal/spelling", "internal/yamltree", "internal/expr", "record"},
 	"playbook/builtin":              {"playbook", "record"},
-	"playbook/internal/expr":        {"internal/spelling", "internal/yamltree", "record"},
+	"internal/expr":                 {"internal/spelling", "internal/yamltree", "record"},
 	"record":                        {},
 	"access":                        {"record"},
 	"text":                          {"internal/command", "playbook", "record"},
@@ -147,7 +147,7 @@ var only = map[string][]string{
 	"go.etcd.io/etcd/server/":               {"internal/etcd", "tests/robustness"},
 	"go.mongodb.org/mongo-driver/":          {"store/mongo", "tests/robustness", drivers + "mongodb"},
 	"modernc.org/sqlite":                    {"store/sqlite"},
-	"cel.dev/":                              {"playbook/internal/expr"},
+	"cel.dev/":                              {"internal/expr"},
 	"github.com/robfig/cron":                {"internal/calendar"},
 	"github.com/coreos/go-oidc":             {"internal/openid"},
 	"github.com/santhosh-tekuri/jsonschema": {"internal/schema"},

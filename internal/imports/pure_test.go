@@ -13,7 +13,7 @@ import (
 
 // pure are the packages that decide: the policy, and what it imports of ours.
 var pure = []string{"controller/policy", "controller/policy/choose", "controller/policy/ledger", "controller/campaign", "controller/preview", "controller/reservation",
-	"record", "playbook", "playbook/internal/expr", "internal/calendar", "internal/command", "internal/duration", "internal/keys", "internal/spelling", "internal/yamltree"}
+	"record", "playbook", "internal/expr", "internal/calendar", "internal/command", "internal/duration", "internal/keys", "internal/spelling", "internal/yamltree"}
 
 // impure is what none of them may import: a decision uses no network, disk, process, log or waiting. What CEL and YAML import,
 // which playbook uses, is not checked.
@@ -23,8 +23,8 @@ var impure = []string{"net", "os", "log", "syscall", "context", "database/sql", 
 
 // allowedImpure are the exceptions, each with its reason.
 var allowedImpure = map[string][]string{
-	"playbook/internal/expr": {"sync"},  // it makes its CEL environment once
-	"internal/calendar":      {"embed"}, // its database of time zones is part of the program
+	"internal/expr":     {"sync"},  // it makes its CEL environment once
+	"internal/calendar": {"embed"}, // its database of time zones is part of the program
 }
 
 // clock is what reads the clock or waits.

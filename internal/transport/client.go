@@ -3,6 +3,7 @@ package transport
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -47,6 +48,8 @@ type ClientConfig struct {
 	// TLS is what the client proves itself with and trusts; nil: nothing, and the roots of the system. Each request needs a context
 	// that says whom it is for (ExpectNode, ExpectController), unless ForPeople is set: servers are then proven by their host names.
 	TLS *Credentials
+	// Foreign is for a server outside the installation, such as a datastore. It takes the place of TLS.
+	Foreign *tls.Config
 	// ForPeople uses the proxy that the environment names, and follows redirects of reads.
 	ForPeople bool
 	// Direct makes ForPeople ignore the proxy.
@@ -68,6 +71,7 @@ func NewClient(config ClientConfig) *http.Client {
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return dial(ctx, network, cmp.Or(config.Address, address))
 		},
+		TLSClientConfig:        config.Foreign,
 		TLSHandshakeTimeout:    config.DialTimeout,
 		ResponseHeaderTimeout:  config.HeaderTimeout,
 		MaxResponseHeaderBytes: maxHeader,

@@ -57,7 +57,7 @@ func (s *Scope) compile(text string, k Kind, stage int) (*Expr, []issue) {
 	if !k.allows(checked.OutputType()) {
 		return nil, []issue{{0, yamltree.CodeWrongType, fmt.Sprintf("must be %s, but the expression returns %s", wantedOf[k], a(cel.FormatCELType(checked.OutputType())))}}
 	}
-	e := &Expr{text: text, ast: checked.NativeRep()}
+	e := &Expr{text: text, ast: checked.NativeRep(), readings: k.overReadings()}
 	if k == forMessage {
 		if issues := refuse(text, e.ast, beyondMessage); len(issues) > 0 {
 			return nil, issues
@@ -171,7 +171,17 @@ const (
 	ForExpect              // a condition about an ended action: it sees result, node.id and node.cluster
 	forMessage             // for messages, which see only params and run
 	ForEffect              // a condition about a node after an action: it also sees before
+
+	// These are for the facts in an agent's file. They need a NewReadingScope.
+	ForStatus
+	ForObjection
+	ForText
+	ForCount
+	ForShards
+	ForAttribute
 )
+
+func (k Kind) overReadings() bool { return k >= ForStatus }
 
 var wantedOf = map[Kind]string{
 	ForNode:    "true or false",
@@ -182,6 +192,13 @@ var wantedOf = map[Kind]string{
 	ForGroup:   "a string, an integer or a boolean",
 	forArgs:    "a JSON value",
 	forMessage: "a JSON value",
+
+	ForStatus:    "a status, or true or false",
+	ForObjection: "a reason, or true or false",
+	ForText:      "a string or an integer",
+	ForCount:     "an integer",
+	ForShards:    "a list",
+	ForAttribute: "a JSON value",
 }
 
 func (k Kind) allows(t *cel.Type) bool {
@@ -189,7 +206,7 @@ func (k Kind) allows(t *cel.Type) bool {
 	case types.DynKind, types.AnyKind, types.TypeParamKind:
 		return true // checked when it is evaluated
 	case types.BoolKind:
-		return true
+		return k != ForText && k != ForCount && k != ForShards
 	}
 	switch k {
 	case ForOrder:
@@ -198,9 +215,15 @@ func (k Kind) allows(t *cel.Type) bool {
 		}
 		return slices.Contains([]types.Kind{types.IntKind, types.UintKind, types.DoubleKind, types.StringKind,
 			types.TimestampKind, types.DurationKind}, t.Kind())
-	case ForGroup:
+	case ForStatus, ForObjection:
+		return t.Kind() == types.StringKind
+	case ForCount:
+		return t.Kind() == types.IntKind
+	case ForShards:
+		return t.Kind() == types.ListKind
+	case ForGroup, ForText:
 		return t.Kind() == types.StringKind || t.Kind() == types.IntKind
-	case forArgs, forMessage:
+	case forArgs, forMessage, ForAttribute:
 		return t.Kind() != types.BytesKind && t.Kind() != types.TypeKind && t.Kind() != types.OpaqueKind
 	}
 	return false

@@ -25,6 +25,7 @@ const (
 	typeResult  = "a result"
 	typeEnd     = "the result"
 	typeError   = "an error"
+	typeReading = "the reading "
 )
 
 // shape is a type of object in expressions. Its fields are known when an expression is compiled, but may be absent when it

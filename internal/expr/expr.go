@@ -1,10 +1,11 @@
-// Package expr compiles and evaluates the expressions and templates of playbooks. It is the only package that knows CEL.
+// Package expr compiles and evaluates the expressions and templates of playbooks, and the expressions over an agent's readings. It is the
+// only package that knows CEL.
 //
 // A Scope says what the expressions of one document can refer to, and a Reader compiles them from its YAML. No evaluation takes time or
 // memory without bound: see bounds.go. An expression over an absent fact is neither true nor false: see ErrAbsent.
 //
 // Package playbook exports some of these types by alias, so their exported methods are released. What only the parser needs of them is
-// a function. The tests are in playbook, because they write expressions into playbooks.
+// a function. The tests are in playbook, because they write expressions into playbooks, and in agent/health.
 package expr
 
 import (
@@ -63,6 +64,7 @@ type Expr struct {
 	runtime  bool
 	before   bool
 	compared []comparison
+	readings bool // it is over the readings of an agent, which are all facts
 
 	env   *cel.Env
 	parts sync.Map // the programs of its parts by their IDs in ast, for explanations
@@ -210,7 +212,7 @@ func (e *Expr) missingFact(failure *types.Err) string {
 
 // aboutFacts reports whether x comes from node, nodes or results, directly or through the variables of macros.
 func (e *Expr) aboutFacts(x ast.Expr, depth int) bool {
-	if depth > 10 {
+	if depth > 10 || e.readings {
 		return true
 	}
 	ranges := map[string]ast.Expr{}

@@ -50,7 +50,8 @@ type Scope struct {
 	// missed maps an unknown field to the type in which it was last looked up.
 	missed map[string]string
 	// hidden has the variables that expressions must not use, each with the reason.
-	hidden map[string]string
+	hidden   map[string]string
+	readings []string // the variables of a NewReadingScope
 }
 
 // Hide makes all expressions of the scope refuse these variables. Why is part of the message.
@@ -123,14 +124,20 @@ func must[T any](declared T, err error) T {
 	return declared
 }
 
-// language is CEL with its extensions and our variables, without the types that differ between playbooks.
-var language = sync.OnceValue(func() *cel.Env {
+// core is CEL with its extensions and limits, without any variable.
+var core = sync.OnceValue(func() *cel.Env {
 	return must(cel.NewEnv(
 		ext.Strings(), ext.Lists(), ext.Math(), ext.Sets(),
 		cel.ParserExpressionSizeLimit(MaxLength),
 		cel.ParserRecursionLimit(100),
 		cel.ExpressionNodeLimit(10_000),
 		cel.EnableMacroCallTracking(),
+	))
+})
+
+// language adds the variables of playbooks, without the types that differ between them.
+var language = sync.OnceValue(func() *cel.Env {
+	return must(core().Extend(
 		cel.Variable("params", cel.ObjectType(typeParams)),
 		cel.Variable("run", cel.ObjectType(typeRun)),
 		cel.Variable("cluster", cel.ObjectType(typeCluster)),

@@ -127,6 +127,8 @@ func (s *Scope) unknownName(text, name string, k Kind) string {
 		return "unknown function " + yamltree.Quote(name) + spelling.Hint(name, slices.Sorted(maps.Keys(s.cluster.Functions())))
 	}
 	switch {
+	case k.overReadings():
+		return s.unknownReading(name)
 	case k == ForExpect:
 		known = append(known, "result")
 	case k == ForEffect:
