@@ -198,13 +198,13 @@ var stepKeys = &keys.Mapping{
 			About: "What happens if nobody knows how the action ended: the agent has lost it, or has stopped answering.\n\n" +
 				"- `fail`: the node ends `UNKNOWN`, and an operator resolves it.\n" +
 				"- `retry`: try again once the agent reports that the action is over. Use it for actions that are safe to repeat.\n" +
-				"- `health`: the step is done if the node passes the stage's health check. Use it for actions that stop the agent, such as a reboot.",
+				"- `health`: the step is done if the node passes the stage's health check. Use it for actions that stop the agent.",
 			Example: "on_unknown: retry",
 			See:     "[Which attempts count](step.md#which-attempts-count), and [the states of a node](states.md)"},
 		{Name: "wait_for", Type: effectValue,
 			About: "What must happen on the node after the action has ended, within the step's `timeout`.\n\n" +
 				"- `restart`: the datastore has restarted.\n" +
-				"- `reboot`: the machine has rebooted.\n" +
+				"- `reboot`: the machine has [rebooted](step.md#reboots).\n" +
 				"- An expression is true. It can compare `node` with `before`, the node before the first attempt.",
 			Example: "wait_for: 'node.store_version != before.store_version'",
 			See:     "[`before`](expressions.md#before)"},
@@ -217,7 +217,7 @@ var stepKeys = &keys.Mapping{
 				"- The node ends while its action is unsettled, for example because its agent has died. Resolve the node, then retry the run.\n" +
 				"- The run is cancelled with `--kill`. A retry runs the step.",
 			Example: "always: true"},
-		{Name: "lost_after", Type: timeValue, Unset: "`5m`; with `on_unknown: health` or `defaults: 1`, only `timeout` applies",
+		{Name: "lost_after", Type: timeValue, Unset: "`5m`; with `wait_for: reboot`, `on_unknown: health` or `defaults: 1`, only `timeout` applies",
 			About: "How long the agent may be silent before the end of the action counts as unknown (`agent_lost`). " +
 				"This includes the wait of `on_unknown: retry`.\n\n" +
 				"The time begins when the leader notices the silence. That takes about 3 seconds if the agent's process has ended, " +

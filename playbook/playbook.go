@@ -112,6 +112,9 @@ type Step struct {
 // IsWait reports whether the step has no action, and only waits.
 func (s *Step) IsWait() bool { return s.Action == "" && s.WaitFor != nil }
 
+// Reboots reports whether the step waits for a reboot. Its agent is expected to end with the machine.
+func (s *Step) Reboots() bool { return s.WaitFor != nil && s.WaitFor.Kind == EffectReboot }
+
 // Includes reports whether the step does all that other does. It must have the same action and arguments, and the same when or none.
 func (s *Step) Includes(other *Step) bool {
 	return s.Action == other.Action && expr.SameTemplate(s.Args, other.Args) && (s.When == nil || other.When != nil && s.When.String() == other.When.String())

@@ -99,8 +99,8 @@ const (
 	EventActionUnknown EventType = "action.unknown"
 	// The agent was told to stop the action, after a timeout or `run cancel --kill`. It cannot stop actions. Data: action.
 	EventActionCannotStop EventType = "action.cannot_stop"
-	// The agent reported the end of an `UNKNOWN` action, or its node was forgotten.
-	// Data: action, state, code (such as `lost` or `node_forgotten`, unless it is `DONE`).
+	// The agent reported the end of an `UNKNOWN` action, or its node was forgotten or has rebooted.
+	// Data: action, state, rebooted, code (such as `lost` or `node_forgotten`, unless it is `DONE`).
 	EventActionSettled EventType = "action.settled"
 
 	// The run is entering maintenance. Data: already_on (if the run did not begin it).

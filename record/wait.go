@@ -53,7 +53,7 @@ const (
 	WaitNode WaitReason = "node"
 	// An action has ended, and its step's `wait_for` has not happened yet.
 	// Cure: Start or repair the datastore or machine within the step's `timeout`.
-	// Data: step, wait_for, error (why not).
+	// Data: step, wait_for, error (why not), in_doubt (the action was cut off).
 	WaitEffect WaitReason = "effect"
 	// `node` passed `stage`, and is no longer `HEALTHY` or has started again. In a campaign, `node` is a cluster that has got worse.
 	// Cure: Repair it by `until`. In a campaign, `run pause` stops the clock, and `run resolve` accepts the cluster. Cancel the campaign if

@@ -202,6 +202,8 @@ func (e event) settled() string {
 	step := "step " + e.Stage + "/" + e.Step
 	reported := "its agent reports that " + step
 	switch state, code := e.text("state"), e.text("code"); {
+	case e.Data["rebooted"] == true:
+		return "its machine has rebooted, so " + step + " is done"
 	case code == record.CauseNodeForgotten:
 		return step + " no longer counts as running" + e.because()
 	case code == record.CodeLost:

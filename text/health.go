@@ -243,6 +243,9 @@ func waitsForExpression(v values) bool {
 
 // effectWaitText is the wait for the wait_for of a step.
 func effectWaitText(w *record.Wait, v values) string {
+	if v["in_doubt"] == true {
+		return "step " + v.text("step") + " on node " + w.Node + others(v) + " was cut off, and is done if the machine reboots; so far " + missingEffect(v, v["error"]) + until(w)
+	}
 	if waitsForExpression(v) {
 		return "step " + v.text("step") + " on node " + w.Node + others(v) + " is not done yet: " + missingEffect(v, v["error"]) + until(w)
 	}

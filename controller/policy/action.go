@@ -116,6 +116,8 @@ func (e *stepper) endAction(n *ledger.Node, end Ended) {
 	switch {
 	case a.State == record.ActionDone:
 		e.actionDone(n)
+	case e.bootDecides(n):
+		e.awaitEffect(n, true)
 	case a.State != record.ActionFailed:
 		e.actionUnknown(n)
 	case e.cancelled(n) && (a.Error.Code == record.CodeCancelled || a.Error.Code == record.CodeNeverStarted && a.CancelCode == record.CodeCancelled):
@@ -234,7 +236,7 @@ func failureEvent(n *ledger.Node, kind record.EventType, data record.Document) r
 func (e *stepper) backOff(n *ledger.Node, retry playbook.Retry, wait time.Duration) {
 	a := n.LastAction()
 	last := e.reportRetry(n, retry.Attempts-n.LastEntry().FailedAttempts, *e.ledger.After(wait))
-	e.facts.cancel(nodeKey(ForVerifying, n))
+	e.facts.cancelSteps(n)
 	e.await(n, record.NodeStageBackoff, record.WaitRetry, wait, ledger.WithCause(record.Document{"attempt": int64(a.Attempt), "attempts": last}, a.Error))
 }
 
@@ -295,6 +297,8 @@ func (e *stepper) afterSettled(n *ledger.Node, cause *record.Error, actor string
 		e.actionDone(n)
 	} else if n.LastEntry().State == record.NodeStageSettling {
 		e.attemptFailed(n)
+	} else if n.InDoubt() && !inDoubt(n.LastAction()) {
+		e.notRebooted(n)
 	}
 }
 

@@ -168,7 +168,7 @@ func (e *Engine) unpause() {
 		case entry.State == record.NodeStageVerifying:
 			e.startVerifying(n)
 		case entry.State == record.NodeStageAwaiting:
-			e.actionDone(n)
+			e.awaitEffect(n, n.InDoubt())
 		default:
 			e.agenda.add(n)
 		}

@@ -81,7 +81,7 @@ func (e *stepper) awaitSettled(n *ledger.Node) {
 	}
 }
 
-// tryStep prepares the start of a node's step. It returns true if when skips the step instead.
+// tryStep prepares the start of a node's step. It returns true if the node has passed the step instead.
 func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 	entry, key := n.LastEntry(), nodeKey(ForStep, n)
 	seen, known := e.stepFacts(n, step)
@@ -91,6 +91,12 @@ func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 	if !e.roomToStart() {
 		e.postpone(n)
 		return false
+	}
+	if a := e.lateReboot(n, seen); a != nil {
+		e.facts.cancel(key)
+		e.rebooted(n, a)
+		e.passStep(n)
+		return true
 	}
 	if choose.Rechecks(e.view, n) {
 		if still, err := choose.StillTarget(e.view, n, seen); err != nil {
@@ -128,7 +134,7 @@ func (e *stepper) stepFacts(n *ledger.Node, step *playbook.Step) (seen *choose.F
 		if due {
 			seen = e.stops.clearance(n)
 		}
-	case all, step.When.NeedsFacts(), step.Args.NeedsFacts(), step.WaitFor != nil && n.LastEntry().Before == nil,
+	case all, step.When.NeedsFacts(), step.Args.NeedsFacts(), step.WaitFor != nil && n.LastEntry().Before == nil, step.Reboots(),
 		choose.RestartsAgain(e.Records(), n), choose.Rechecks(e.view, n):
 		seen = e.facts.ask(nodeKey(ForStep, n), factsEvery, all, n.ID())
 	default:

@@ -12,10 +12,24 @@ import (
 // actionDone moves a node on after its action has ended well. A command may return before it takes effect, so wait_for comes first.
 func (e *stepper) actionDone(n *ledger.Node) {
 	if step := e.ledger.Step(n); step != nil && step.WaitFor != nil && !missedChange(n, step) {
-		e.await(n, record.NodeStageAwaiting, record.WaitEffect, step.Timeout, record.Document{"wait_for": step.WaitFor.String()})
+		e.awaitEffect(n, false)
 	} else {
 		e.passStep(n)
 	}
+}
+
+// awaitEffect gives a node the whole timeout of its step for the wait_for. For doubt, see reboot.go.
+func (e *stepper) awaitEffect(n *ledger.Node, doubt bool) {
+	step := e.ledger.Step(n)
+	e.await(n, record.NodeStageAwaiting, record.WaitEffect, step.Timeout, effectData(step, doubt))
+}
+
+func effectData(step *playbook.Step, doubt bool) record.Document {
+	data := record.Document{"step": step.Name, "wait_for": step.WaitFor.String()}
+	if doubt {
+		data["in_doubt"] = true
+	}
+	return data
 }
 
 // missedChange reports whether a step waits for a change that happened before the store was restored, so that it cannot be seen any more.
@@ -32,13 +46,14 @@ func effectFact(effect playbook.Effect, fact *record.Node) (name, value string) 
 	return "start_id", fact.StartID
 }
 
-// noteBefore keeps what wait_for compares with, before the first attempt. It returns an error if the effect could never be seen.
+// noteBefore keeps what wait_for compares with, before the first attempt, and for a reboot before each. It returns an error if the effect
+// could never be seen.
 func (e *stepper) noteBefore(n *ledger.Node, step *playbook.Step, fact *record.Node) *record.Error {
 	switch {
-	case step.WaitFor == nil || n.LastEntry().Before != nil:
+	case step.WaitFor == nil || n.LastEntry().Before != nil && !step.Reboots():
 	case step.WaitFor.Kind != playbook.EffectTrue:
 		name, value := effectFact(step.WaitFor.Kind, fact)
-		if value == "" && n.Answers() { // a node that is down has none until it starts
+		if value == "" && (n.Answers() || step.Reboots() && fact.Status == record.StatusUnavailable) { // a datastore that is down has no start_id
 			return &record.Error{Code: record.CodeCannotObserve, Data: record.Document{"step": step.Name, "wait_for": step.WaitFor.String(), "fact": name}}
 		}
 		e.ledger.NoteBefore(n, record.Document{name: value})
@@ -61,13 +76,19 @@ func (e *stepper) checkEffect(n *ledger.Node) {
 		return
 	}
 	e.facts.spend(key)
-	data := record.Document{"step": step.Name, "wait_for": step.WaitFor.String()}
-	if why := e.missingEffect(n, step.WaitFor, seen); why == nil {
+	data := effectData(step, n.InDoubt())
+	switch why := e.missingEffect(n, step.WaitFor, seen); {
+	case why == nil:
+		if n.InDoubt() {
+			e.rebooted(n, n.LastAction())
+		}
 		e.passStep(n)
-	} else if due {
+	case due && n.InDoubt():
+		e.notRebooted(n)
+	case due:
 		data["timeout"], data["why"] = step.Timeout.String(), ledger.ErrorData(why)
 		e.failNode(n, &record.Error{Code: record.CodeNoEffect, Data: data})
-	} else {
+	default:
 		data["error"] = ledger.ErrorData(why)
 		e.ledger.ExplainNodeWait(n, data)
 	}

@@ -104,6 +104,18 @@ func TestDebiansPostgreSQLIsRestartedAndRebootedByItsOwnUnit(t *testing.T) {
 	}
 }
 
+// TestAMachineIsRebootedWhileItsDatastoreStaysStopped has a command that the shutdown cuts off.
+func TestAMachineIsRebootedWhileItsDatastoreStaysStopped(t *testing.T) {
+	root := testenv.Machine(t, "../../tools/machine")
+	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
+	run(t, "cp", "-a", "testdata/.", root)
+	run(t, "mv", root+"/root/stopped.sh", root+"/root/inside.sh")
+	want := "run=DONE\nsteps=reboot inactive\nsettled_by_the_boot=yes\ncomplete=yes"
+	if got, all := testenv.Boot(t, root); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s\nall:\n%s", got, want, all)
+	}
+}
+
 func run(t *testing.T, name string, args ...string) {
 	t.Helper()
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {

@@ -96,7 +96,11 @@ func cameBack(entry *record.NodeStage, stage *playbook.Stage, fact *record.Node)
 	done := min(entry.Step, len(stage.Steps))
 	for i, step := range slices.Backward(stage.Steps[:done]) {
 		if step.WaitFor != nil && step.WaitFor.Kind != playbook.EffectTrue {
-			return !stopsNode(stage.Steps[i+1:], fact)
+			staysDown := step.Reboots() && slices.ContainsFunc(stage.Steps[:i], func(before playbook.Step) bool {
+				effect, _ := EffectOf(&before, fact)
+				return effect == record.EffectStop
+			})
+			return !staysDown && !stopsNode(stage.Steps[i+1:], fact)
 		}
 	}
 	return false

@@ -148,7 +148,7 @@ const defaultLostAfter = 5 * time.Minute
 // lostAfter returns how long the agent of a node's step may be silent. It is 0 if only the step's timeout applies: for a reboot, and for
 // revisions with the earlier defaults.
 func lostAfter(r *ledger.Records, n *ledger.Node) time.Duration {
-	if step := r.Step(n); step.LostAfter > 0 || step.OnUnknown == playbook.UnknownHealth || !r.SafeDefaults() {
+	if step := r.Step(n); step.LostAfter > 0 || endsAgent(step) || !r.SafeDefaults() {
 		return step.LostAfter
 	}
 	return defaultLostAfter
@@ -163,11 +163,15 @@ func SilenceEnd(v *View, n *ledger.Node) *time.Time {
 	return new(silence.Since.Add(lostAfter(v.Records, n)))
 }
 
-// MayBeLost reports whether the end of the node's action will stay unknown if its machine has died. A reboot (on_unknown: health) is expected to
-// take the machine away, and has the whole timeout of its step.
+// MayBeLost reports whether the end of the node's action will stay unknown if its machine has died. A step that endsAgent has its whole timeout.
 func MayBeLost(r *ledger.Records, n *ledger.Node) bool {
 	entry := n.BatchEntry()
-	return entry != nil && n.Acts() && !n.Switched() && r.IsCurrent(entry) && r.Step(n).OnUnknown != playbook.UnknownHealth
+	return entry != nil && n.Acts() && !n.Switched() && r.IsCurrent(entry) && !endsAgent(r.Step(n))
+}
+
+// endsAgent reports whether a step is expected to take its agent away.
+func endsAgent(step *playbook.Step) bool {
+	return step.Reboots() || step.OnUnknown == playbook.UnknownHealth
 }
 
 // RollbackDue reports whether the run has to be rolled back before it ends.

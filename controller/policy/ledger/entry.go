@@ -38,7 +38,13 @@ func (n *Node) WaitsAtTurn() bool {
 // AwaitsEnd reports whether the node waits in its batch to learn how an UNKNOWN action ended.
 func (n *Node) AwaitsEnd() bool {
 	entry := n.LastEntry()
-	return entry != nil && (entry.State == record.NodeStageSettling || entry.State == record.NodeStageVerifying)
+	return entry != nil && (entry.State == record.NodeStageSettling || entry.State == record.NodeStageVerifying) || n.InDoubt()
+}
+
+// InDoubt reports whether the node waits for a new boot id to learn how the action of a reboot ended.
+func (n *Node) InDoubt() bool {
+	entry := n.LastEntry()
+	return entry != nil && entry.Waiting != nil && entry.Waiting.Data["in_doubt"] == true
 }
 
 // PassedWell returns the entry of the node's last batch if the node passed it HEALTHY, or nil.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/cmdtest"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // A machine goes down so long after the command of its reboot has ended, and is away for so long.
@@ -75,6 +77,42 @@ func lateReboot(d *datastore) {
 	}
 }
 
+// rebootWhileStopped reboots a machine whose datastore is stopped. The action is cut off, and at first only the agent restarts.
+func rebootWhileStopped(d *datastore) {
+	ctx, stop := context.WithCancel(context.Background())
+	var machine sync.WaitGroup
+	d.T.Cleanup(func() {
+		stop()
+		machine.Wait()
+	})
+	machine.Go(func() {
+		address := "127.0.0.1:0"
+		for _, boot := range []int{1, 1, 2} {
+			listener, err := net.Listen("tcp", address)
+			if err == nil {
+				address = listener.Addr().String()
+				err = d.boot(ctx, "node-1", boot, listener)
+			}
+			if err != nil && ctx.Err() == nil {
+				d.T.Errorf("boot %d: %v", boot, err)
+			}
+		}
+	})
+	d.awaitNodes(1)
+	d.apply(`{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: NAME}, spec: {stages: [{name: firmware, health: {settle: 0s, interval: 200ms}, steps: [
+  {name: stop, action: stop}, {name: reboot, action: reboot-and-wait, wait_for: reboot, retry: {attempts: 3}}, {name: start, action: start}]}]}}`)
+	id := d.startRun(d.cluster)
+	wait.For(d.T, "the run has seen the same boot id after the agent's restart", func() error {
+		w := d.Run(id).Waiting
+		return d.errUnless(w != nil && w.Data["in_doubt"] == true && strings.Contains(w.Message, "UNAVAILABLE"), "it waits for %+v", w)
+	})
+	d.mark("asked", "node-1")
+	d.AwaitState(id, record.RunDone)
+	if actions := d.records(id)["node-1"].Actions; len(d.history()) != 3 || actions[1].State != record.ActionDone {
+		d.T.Errorf("want each step begun once, and the reboot DONE; got %+v", actions)
+	}
+}
+
 type span struct{ from, to time.Time }
 
 // boot runs the agent of a node until its machine goes down.
@@ -82,10 +120,13 @@ func (d *datastore) boot(ctx context.Context, id string, boot int, listener net.
 	ctx, goDown := context.WithCancel(ctx)
 	defer goDown()
 	asked := filepath.Join(d.dir, "asked-"+id)
+	actions := d.actions()
+	actions["reboot"] = agent.Command{Command: d.command(`touch "asked-$node"`)}
+	actions["reboot-and-wait"] = agent.Command{Command: d.command(`touch "asked-$node"; exec sleep 600`)}
 	n := cmdtest.NewNode(cmdtest.NodeConfig{
 		Agent: agent.Config{
 			NodeID: id, ClusterID: d.cluster, DataDir: filepath.Join(d.dir, id), BootID: fmt.Sprint("boot-", boot), ProbeInterval: probeInterval,
-			Actions: map[string]agent.Command{"reboot": {Command: d.command(`touch "asked-$node"`)}},
+			Actions: actions,
 			Probe:   func(context.Context) (agent.Info, error) { return d.probe(nodeFacts{id: id}), nil },
 		},
 		URL: "http://" + listener.Addr().String(), Etcd: d.in.etcd, Prefix: "/replicante", TTL: 30 * time.Second, Log: hclog.NewNullLogger(),

@@ -34,6 +34,7 @@ func TestPlaybooksThatSayLittleAreSafe(t *testing.T) {
 		{"roles", "every node is restarted though the primary moves", primaryMoves},
 		{"late-restart", "no node is touched before the late restart of another one", lateRestart},
 		{"late-reboot", "no machine is touched before the late reboot of another one", lateReboot},
+		{"stopped-reboot", "a machine is rebooted once while its datastore is stopped", rebootWhileStopped},
 		{"nights", "a restart that no node survives takes down one node, however often it is tried", everyNight},
 		{"dies", "a run stops when a node dies after its restart", diesLater},
 		{"dies-last", "a run does not end DONE when a node has died after its restart", diesBeforeTheEnd},
