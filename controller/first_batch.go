@@ -46,7 +46,7 @@ func (t *term) wouldWait(start record.RunRequest, spec *playbook.Spec, known []r
 		_, effects, _ = engine.Apply(now, inputs)
 		inputs = nil
 	}
-	if wait := engine.Run().Waiting; wait != nil && wait.For != record.WaitEffect && wait.For != record.WaitGate { // these are the run's own work
+	if wait := engine.Run().Waiting; wait != nil && wait.For != record.WaitEffect && wait.For != record.WaitGate && wait.For != record.WaitSleep { // these are the run's own work
 		return wait
 	}
 	return nil

@@ -279,7 +279,7 @@ var switchKeys = &keys.Mapping{
 		{Name: "steps", Type: stepsValue, Required: "enter and exit each need at least one step",
 			About: "The steps. They must be safe to repeat, and differ from the steps of a stage:\n\n" +
 				"- `timeout` is `1m` by default.\n" +
-				"- `always`, `on_unknown` and `lost_after` are not allowed.\n" +
+				"- `always`, `sleep`, `on_unknown` and `lost_after` are not allowed.\n" +
 				"- `wait_for` must be an expression, and cannot use `before`.\n" +
 				"- `nodes` has only the nodes whose agent and datastore answer.",
 			Example: switchOnEachNode,

@@ -163,14 +163,14 @@ var healthKeys = &keys.Mapping{
 
 var stepKeys = &keys.Mapping{
 	Example: "{name: restart, action: restart}",
-	AnyOf:   []string{"action", "wait_for"},
+	AnyOf:   []string{"action", "wait_for", "sleep"},
 	Keys: []keys.Key{
 		{Name: "name", Type: nameValue, Required: "a step needs a name",
 			About:   "The name of the step: lower-case letters, digits and `_`. It must be unique in the stage.",
 			Example: "name: restart"},
 		{Name: "action", Type: keys.Text{Most: maxLine, Pattern: actionKind},
 			About: "What the agent runs: the name of a command in its configuration, or the full name of any action.\n\n" +
-				"A step without an action only waits. It needs an expression in `wait_for`, and cannot have `args`, `expect`, `retry`, `on_unknown` or `lost_after`.",
+				"A step without an action only waits. It needs `sleep` or an expression in `wait_for`, and cannot have `args`, `expect`, `retry`, `on_unknown` or `lost_after`.",
 			Example: "action: restart-redis",
 			See:     "[Names of actions](step.md#names-of-actions)"},
 		{Name: "args", Type: keys.Map{Of: keys.Any{}},
@@ -208,6 +208,9 @@ var stepKeys = &keys.Mapping{
 				"- An expression is true. It can compare `node` with `before`, the node before the first attempt.",
 			Example: "wait_for: 'node.store_version != before.store_version'",
 			See:     "[`before`](expressions.md#before)"},
+		{Name: "sleep", Type: timeValue,
+			About:   "The step only [sleeps](step.md#sleeping). Beside it, only `name`, `when` and `always` are allowed.",
+			Example: "sleep: 30s"},
 		{Name: "always", Type: keys.Bool{}, Default: false,
 			About: "The step also runs, at once, after an earlier step has failed on its node. " +
 				"It also runs if the run fails or is cancelled after the node has begun.\n\n" +

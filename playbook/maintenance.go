@@ -66,6 +66,7 @@ func (w *walk) direction(v yamltree.Value, name string) Switch {
 			step.Timeout = switchTimeout
 		}
 		w.refuseKeys(v, "has no meaning in maintenance, which tries another node or tries again", "always", "on_unknown", "lost_after")
+		w.refuseKeys(v, "has no meaning in maintenance, which must not last longer than needed; wait_for can wait for the switch", "sleep")
 		if waitFor := step.WaitFor; waitFor != nil && (waitFor.Kind != EffectTrue || waitFor.Expr.MentionsBefore()) {
 			w.Add(v.Child("wait_for"), yamltree.CodeBadValue, "must be an expression without before in maintenance, such as 'nodes.all(n, n.attributes.paused)'")
 		}

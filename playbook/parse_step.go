@@ -19,14 +19,23 @@ func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *H
 	}
 	defer o.End()
 	s.Name = w.name(o.Get("name"), names)
+	s.When = w.exprs.Expr(o.Get("when"), expr.ForNode, index)
+	s.Always, s.Sleep = o.Bool("always"), o.Duration("sleep")
+	if o.Given("sleep") {
+		for _, key := range []string{"action", "args", "expect", "timeout", "retry", "on_unknown", "wait_for", "lost_after"} {
+			if o.Given(key) {
+				w.Add(o.Key(key), yamltree.CodeBadValue, "cannot be given together with sleep; remove it, or sleep in a step of its own")
+			}
+		}
+		return s
+	}
 	waits := o.Given("wait_for") && !slices.Contains(o.mapping.Keys(), "action")
 	if !waits {
-		s.Action = w.action(o.mapping.Need("action", "a step needs an action, or wait_for if it only waits"))
+		s.Action = w.action(o.mapping.Need("action", "a step needs an action, or wait_for or sleep if it only waits"))
 	}
 	if v := o.Get("args"); v.Given() {
 		s.Args = w.exprs.Template(v, index)
 	}
-	s.When = w.exprs.Expr(o.Get("when"), expr.ForNode, index)
 	s.Expect = w.exprs.Expr(o.Get("expect"), expr.ForExpect, index)
 	s.Timeout = o.Duration("timeout")
 	s.Retry = w.retry(o.Get("retry"))
@@ -35,7 +44,7 @@ func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *H
 		w.Add(o.Get("on_unknown"), yamltree.CodeBadValue, "health requires a health check, but the stage has health: none")
 	}
 	s.WaitFor = w.waitFor(o.Get("wait_for"), index)
-	s.Always, s.LostAfter = o.Bool("always"), o.Duration("lost_after")
+	s.LostAfter = o.Duration("lost_after")
 	if waits {
 		w.refuseKeys(v, "needs an action, but this step only waits", "args", "expect", "retry", "on_unknown", "lost_after")
 		if s.WaitFor != nil && s.WaitFor.Kind != EffectTrue {
@@ -105,7 +114,7 @@ func effectHint(text string) string {
 		}
 	}
 	if _, err := yamltree.ParseDuration(text); err == nil {
-		return "; for a time between two batches, give the stage a batch_pause"
+		return "; to let time pass, add a step with sleep, or give the stage a batch_pause"
 	}
 	if text == "none" {
 		return "; to wait for nothing, remove the key"

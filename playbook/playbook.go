@@ -82,6 +82,11 @@ type Stage struct {
 	Run              *ChildRun // only in a campaign, instead of Steps
 }
 
+// OnlySleeps reports whether the stage does nothing but let time pass.
+func (s *Stage) OnlySleeps() bool {
+	return len(s.Steps) > 0 && !slices.ContainsFunc(s.Steps, func(step Step) bool { return step.Sleep == 0 })
+}
+
 // Groups divides the nodes of a stage. A batch never spans two groups.
 type Groups struct {
 	By     *Expr  // a string, an int or a bool for each node; nodes with the same value are one group
@@ -105,12 +110,13 @@ type Step struct {
 	Retry     Retry
 	OnUnknown OnUnknown
 	WaitFor   *WaitFor      // nil: nothing
+	Sleep     time.Duration // instead of Action and WaitFor; 0: none
 	Always    bool          // it runs whatever happened to the steps before it
 	LostAfter time.Duration // how long its agent may be silent; 0: the default
 }
 
-// IsWait reports whether the step has no action, and only waits.
-func (s *Step) IsWait() bool { return s.Action == "" && s.WaitFor != nil }
+// IsWait reports whether the step has no action, and only waits or sleeps.
+func (s *Step) IsWait() bool { return s.Action == "" && (s.WaitFor != nil || s.Sleep > 0) }
 
 // Reboots reports whether the step waits for a reboot. Its agent is expected to end with the machine.
 func (s *Step) Reboots() bool { return s.WaitFor != nil && s.WaitFor.Kind == EffectReboot }

@@ -166,6 +166,7 @@ type PlanStep struct {
 	Action    string `json:"action"` // empty if the step only waits
 	When      string `json:"when,omitempty"`
 	WaitFor   string `json:"wait_for,omitempty"`
+	Sleep     string `json:"sleep,omitempty"`
 	Timeout   string `json:"timeout"`
 	Always    bool   `json:"always,omitempty"`
 	LostAfter string `json:"lost_after,omitempty"` // empty: the default

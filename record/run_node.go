@@ -87,7 +87,7 @@ const (
 	NodeStageBackoff    NodeStageState = "BACKOFF"     // It waits for the next attempt of its step.
 	NodeStageSettling   NodeStageState = "SETTLING"    // It waits until the end of an action is known (`on_unknown: retry`).
 	NodeStageVerifying  NodeStageState = "VERIFYING"   // Its health decides how its step ended (`on_unknown: health`).
-	NodeStageAwaiting   NodeStageState = "AWAITING"    // Its action has ended, and it waits for the step's `wait_for`.
+	NodeStageAwaiting   NodeStageState = "AWAITING"    // It waits for the step's `wait_for` or `sleep`.
 	NodeStagePassed     NodeStageState = "PASSED"      // It has passed all steps, and waits for the rest of its batch.
 	NodeStageChecking   NodeStageState = "CHECKING"    // The health of its batch is being checked.
 	NodeStageDone       NodeStageState = "DONE"        // It has passed the stage.

@@ -55,6 +55,10 @@ const (
 	// Cure: Start or repair the datastore or machine within the step's `timeout`.
 	// Data: step, wait_for, error (why not), in_doubt (the action was cut off).
 	WaitEffect WaitReason = "effect"
+	// A step sleeps.
+	// Cure: Wait, or cancel the run.
+	// Data: step, sleep.
+	WaitSleep WaitReason = "sleep"
 	// `node` passed `stage`, and is no longer `HEALTHY` or has started again. In a campaign, `node` is a cluster that has got worse.
 	// Cure: Repair it by `until`. In a campaign, `run pause` stops the clock, and `run resolve` accepts the cluster. Cancel the campaign if
 	// its change is the cause.

@@ -60,6 +60,8 @@ func waitText(w *record.Wait) string {
 		return retryText(w, v)
 	case record.WaitEffect:
 		return effectWaitText(w, v)
+	case record.WaitSleep:
+		return "step " + v.text("step") + " on node " + w.Node + others(v) + " sleeps for " + v.text("sleep") + until(w)
 	case record.WaitHealth:
 		if v["campaign"] == true {
 			return worseWaitText(w, v)

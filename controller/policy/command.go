@@ -167,7 +167,7 @@ func (e *Engine) unpause() {
 		case entry == nil:
 		case entry.State == record.NodeStageVerifying:
 			e.startVerifying(n)
-		case entry.State == record.NodeStageAwaiting:
+		case entry.State == record.NodeStageAwaiting && !n.Sleeps():
 			e.awaitEffect(n, n.InDoubt())
 		default:
 			e.agenda.add(n)

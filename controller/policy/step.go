@@ -32,6 +32,10 @@ func (e *stepper) attend(n *ledger.Node) bool {
 		e.endNode(n, record.NodeUnknown, n.LastAction().Error)
 	case entry.State == record.NodeStageVerifying && mayAct:
 		e.verify(n)
+	case n.Sleeps():
+		if mayAct && e.ledger.Due(entry.Waiting.Until) {
+			e.passStep(n)
+		}
 	case entry.State == record.NodeStageAwaiting && mayAct:
 		e.checkEffect(n)
 	}
@@ -228,9 +232,13 @@ func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []r
 	if err := e.noteBefore(n, step, fact); err != nil {
 		return err
 	}
-	if step.IsWait() {
+	if step.IsWait() && !e.view.Simulated { // a plan lists it like an action
 		e.facts.cancel(nodeKey(ForStep, n))
-		e.actionDone(n)
+		if step.Sleep > 0 {
+			e.await(n, record.NodeStageAwaiting, record.WaitSleep, step.Sleep, record.Document{"sleep": step.Sleep.String()})
+		} else {
+			e.actionDone(n)
+		}
 		return nil
 	}
 	action, err := e.ledger.NextAction(n, args, secrets)

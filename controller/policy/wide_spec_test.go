@@ -145,6 +145,10 @@ func (d dice) steps(prefix, health string, results bool) string {
 	}
 	var steps []string
 	for i := range oneOf(d, 1, 1, 2, 2, 3) {
+		if d.chance(8) {
+			steps = append(steps, fmt.Sprintf("{name: %s%d, sleep: %s%s}", prefix, i, oneOf(d, "3s", "2m"), d.key(20, "always", "true")+d.expression(20, "when", `node.role == "PRIMARY"`)))
+			continue
+		}
 		if i > 0 && d.chance(10) {
 			steps = append(steps, fmt.Sprintf(`{name: %s%d, timeout: 1m, wait_for: 'node.status == "HEALTHY"'%s}`, prefix, i, d.key(20, "always", "true")))
 			continue

@@ -56,7 +56,7 @@ func describeStage(v *choose.View, stage *playbook.Stage, pass record.PassKind, 
 		Steps: describeSteps(stage.Steps, h), Rollback: describeSteps(stage.Rollback, h),
 		Guard: describeGuard(v, stage.Guard, seen), Health: describeHealth(v, stage, seen),
 		MaxUnavailable: choose.MaxUnavailable(stage, len(seen.Nodes)),
-		KeepsCopies:    v.SafeDefaults() && stage.Health != nil && !stage.Always && (stage.MinHealthyCopies > 0 || sharded(seen)),
+		KeepsCopies:    v.SafeDefaults() && choose.Ruled(stage) && (stage.MinHealthyCopies > 0 || sharded(seen)),
 	}
 	for i := range d.Steps {
 		d.Steps[i].Effect, d.Steps[i].Guessed = describeEffect(&stage.Steps[i], seen)
@@ -102,7 +102,8 @@ func sharded(seen *choose.Facts) bool {
 func describeSteps(steps []playbook.Step, h horizon) []record.PlanStep {
 	var all []record.PlanStep
 	for _, step := range steps {
-		d := record.PlanStep{Name: step.Name, Action: step.Action, Timeout: step.Timeout.String(), Always: step.Always, LostAfter: durationText(step.LostAfter)}
+		d := record.PlanStep{Name: step.Name, Action: step.Action, Timeout: step.Timeout.String(), Always: step.Always,
+			LostAfter: durationText(step.LostAfter), Sleep: durationText(step.Sleep)}
 		if step.When != nil {
 			d.When = step.When.String()
 		}

@@ -117,7 +117,7 @@ func assumedStage(s *playbook.Stage, defaults int, limited bool, h horizon) play
 func assumedSteps(steps []playbook.Step, h horizon) (assumed []playbook.Step) {
 	for _, step := range steps {
 		args, _ := h.args(step.Args)
-		assumed = append(assumed, playbook.Step{Name: step.Name, Action: step.Action, Args: args, When: h.known(step.When), Timeout: step.Timeout})
+		assumed = append(assumed, playbook.Step{Name: step.Name, Action: step.Action, Args: args, When: h.known(step.When), Timeout: max(step.Timeout, step.Sleep), Sleep: step.Sleep})
 	}
 	return assumed
 }

@@ -19,7 +19,7 @@ const defaultPatience = time.Hour
 
 // Reservation returns the lock request for the nodes of a group's next batch.
 func Reservation(v *View, g *ledger.Group, nodes []*ledger.Node, seen *Facts) reservation.Request {
-	request := reservation.Request{Nodes: ledger.IDs(nodes), Limit: explicitLimit(v, seen), Idle: v.StageSpec().Health == nil}
+	request := reservation.Request{Nodes: ledger.IDs(nodes), Limit: explicitLimit(v, seen), Idle: !TakesOut(v.StageSpec())}
 	if admits(v) {
 		request.Admit = func(ids []string, locked map[string]reservation.Holder) int {
 			fit, _ := admitted(v, g, v.Named(ids), locked)
@@ -61,6 +61,9 @@ func FillsLimit(v *View) bool {
 	return open >= most
 }
 
+// TakesOut reports whether the batches of a stage count as out of service: it has a health check, and does more than sleep.
+func TakesOut(stage *playbook.Stage) bool { return stage.Health != nil && !stage.OnlySleeps() }
+
 // Disrupts reports whether the current stage takes nodes out of service under the safe defaults. A rollback and a cleanup never count.
 func Disrupts(r *ledger.Records) bool {
 	return r.SafeDefaults() && r.StageSpec().Health != nil && !r.Pass.AfterOutcome()
@@ -71,14 +74,16 @@ func Disrupts(r *ledger.Records) bool {
 func mayHold(r *ledger.Records) bool { return !r.Pass.AfterOutcome() && !r.LaterTogether() }
 
 // protects reports whether the default limit and the copies of shards may hold a batch.
-func protects(r *ledger.Records) bool { return Disrupts(r) && mayHold(r) && !r.Run.OverrideLimit }
+func protects(r *ledger.Records) bool {
+	return Disrupts(r) && TakesOut(r.StageSpec()) && mayHold(r) && !r.Run.OverrideLimit
+}
 
 // admits reports whether an admission may refuse any node.
 func admits(v *View) bool { return protects(v.Records) || v.heedsFailovers() }
 
 // DefaultLimit returns how many nodes of a group may be down: the stage's largest batch plus its allowed failures. It is 0 if there is no such limit.
 func DefaultLimit(stage *playbook.Stage, b ledger.Budget) int {
-	if stage.Health == nil || stage.MaxUnavailable != nil || stage.OnFailure == playbook.FailureContinue {
+	if !TakesOut(stage) || stage.MaxUnavailable != nil || stage.OnFailure == playbook.FailureContinue {
 		return 0
 	}
 	largest := 1

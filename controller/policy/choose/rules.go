@@ -17,8 +17,8 @@ const clusterRule = "cluster_rule"
 // ByClusterRule reports whether a wait, which may be nil, is due to the document of the cluster.
 func ByClusterRule(w *record.Wait) bool { return w != nil && w.Data[clusterRule] == true }
 
-// Ruled reports whether a stage is one that the rules of a cluster are for: it has a health check, and is not a cleanup.
-func Ruled(stage *playbook.Stage) bool { return stage.Health != nil && !stage.Always }
+// Ruled reports whether a stage is one that the rules of a cluster are for: it TakesOut, and is not a cleanup.
+func Ruled(stage *playbook.Stage) bool { return TakesOut(stage) && !stage.Always }
 
 // ruled reports whether a rule of the cluster holds the next batch of the current stage.
 func (v *View) ruled(rule record.Rule) bool {

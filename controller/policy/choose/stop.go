@@ -31,11 +31,11 @@ func AtStop(v *View, n *ledger.Node) bool {
 	})
 }
 
-// FirstSkipped returns where the row of steps begins that a member of a batch has skipped just before its current one.
+// FirstSkipped returns where the row of steps begins that a member of a batch has skipped, or slept in, just before its current one.
 func FirstSkipped(v *View, n *ledger.Node) int {
 	entry, steps := n.LastEntry(), v.StageSpec().Steps
 	first := entry.Step
-	for first > 0 && steps[first-1].When != nil && len(stepsRun(n, entry, steps[first-1:first])) == 0 {
+	for first > 0 && (steps[first-1].When != nil || steps[first-1].Sleep > 0) && len(stepsRun(n, entry, steps[first-1:first])) == 0 {
 		first--
 	}
 	return first

@@ -236,7 +236,7 @@ func stageWait(r *ledger.Records) *record.Wait {
 }
 
 // nodeWaits are the reasons for which nodes wait, the most important first.
-var nodeWaits = []record.WaitReason{record.WaitAgent, record.WaitUnsettled, record.WaitFacts, record.WaitEffect, record.WaitGate, record.WaitRetry}
+var nodeWaits = []record.WaitReason{record.WaitAgent, record.WaitUnsettled, record.WaitFacts, record.WaitEffect, record.WaitGate, record.WaitRetry, record.WaitSleep}
 
 // nodeWait returns the wait of a node. A node that waits at its turn holds the run only while no batch is open.
 func nodeWait(r *ledger.Records) *record.Wait {
@@ -246,7 +246,7 @@ func nodeWait(r *ledger.Records) *record.Wait {
 		}
 		for _, reason := range nodeWaits {
 			nodes := r.Waiting(reason, inBatch)
-			if len(nodes) == 0 || r.ActionsInFlight > 0 && reason == record.WaitRetry {
+			if len(nodes) == 0 || r.ActionsInFlight > 0 && (reason == record.WaitRetry || reason == record.WaitSleep) {
 				continue
 			}
 			wait := *nodeToName(r, reason, maps.Keys(nodes)).LastEntry().Waiting

@@ -6,7 +6,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Time in which the control plane could not ask counts against nobody. This file alone gives it back. Backoffs, pauses, the calendar and
+// Time in which the control plane could not ask counts against nobody. This file alone gives it back. Backoffs, sleeps, pauses, the calendar and
 // the exit from maintenance get none: they need no answer, or must not wait.
 
 // takeoverMargin is the least time that a new leader has to ask once more before anything times out.
@@ -92,7 +92,7 @@ func (a absence) giveBackTo(n *Node) {
 
 // wait returns a wait after the absence. Shared is true if it is that of a stage or a group.
 func (a absence) wait(wait *record.Wait, shared bool) *record.Wait {
-	if wait == nil || wait.Until == nil || wait.For == record.WaitRetry || wait.For == record.WaitPause || ByCalendar(wait) {
+	if wait == nil || wait.Until == nil || wait.For == record.WaitRetry || wait.For == record.WaitSleep || wait.For == record.WaitPause || ByCalendar(wait) {
 		return wait
 	}
 	next := *wait

@@ -47,6 +47,12 @@ func (n *Node) InDoubt() bool {
 	return entry != nil && entry.Waiting != nil && entry.Waiting.Data["in_doubt"] == true
 }
 
+// Sleeps reports whether the node is at a step with sleep that has begun.
+func (n *Node) Sleeps() bool {
+	entry := n.LastEntry()
+	return entry != nil && entry.Waiting != nil && entry.Waiting.For == record.WaitSleep
+}
+
 // PassedWell returns the entry of the node's last batch if the node passed it HEALTHY, or nil.
 func (n *Node) PassedWell() *record.NodeStage {
 	if entry := n.LastBatch(); entry != nil && entry.Well && entry.State == record.NodeStageDone {

@@ -84,4 +84,5 @@ spec:
       steps:
         - {name: dump, action: dump, expect: '!result.stdout.contains("Failed")', lost_after: 1m}
         - {name: sync, action: sync, always: true}
+        - {name: rest, sleep: 30s}
         - {name: synced, wait_for: 'node.status == "HEALTHY"'}

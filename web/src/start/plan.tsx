@@ -97,8 +97,8 @@ export function PlanWarnings({plan}: {plan: Plan}): JSX.Element {
 
 function stepsText(steps: PlanStep[]): string {
   return steps
-    .map(({name, action, wait_for, always, lost_after}) => {
-      const work = [action, wait_for && `waits for ${wait_for}`].filter(Boolean).join(', then ')
+    .map(({name, action, wait_for, sleep, always, lost_after}) => {
+      const work = [action, sleep && `sleeps for ${sleep}`, wait_for && `waits for ${wait_for}`].filter(Boolean).join(', then ')
       return `${name}${always ? ' (always)' : ''}: ${work}${lost_after ? `; its agent may be silent for ${lost_after}` : ''}`
     })
     .join(' → ')

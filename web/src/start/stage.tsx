@@ -65,6 +65,7 @@ function Step({step, batches}: {step: PlanStep; batches: Batch[]}): JSX.Element 
     step.when && 'when ' + step.when,
     complete && taken.length < parts.length && only,
     step.wait_for && `${step.action ? 'then ' : ''}waits for ${step.wait_for}`,
+    step.sleep && `sleeps for ${step.sleep}`,
     step.always && 'also after a failure',
     step.lost_after && `its agent may be silent for ${step.lost_after}`,
   ]

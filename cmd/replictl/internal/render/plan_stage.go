@@ -178,7 +178,7 @@ func fitting(names []string, width int) string {
 
 // planStepLine describes a step. It shows the arguments for the first node that runs the step.
 func planStepLine(st *record.PlanStage, step *record.PlanStep) string {
-	line := step.Name + ": " + cmp.Or(step.Action, "waits for "+step.WaitFor)
+	line := step.Name + ": " + cmp.Or(step.Action, optional("sleeps for ", step.Sleep), "waits for "+step.WaitFor)
 	var args record.Document
 	first, of, skipped, differ := "", "", 0, false
 	for i := range st.Batches {

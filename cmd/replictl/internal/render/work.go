@@ -42,6 +42,9 @@ var betweenActions = map[record.NodeStageState]string{
 func work(n *record.RunNode, now time.Time) (step, doing string) {
 	entry := cmp.Or(n.LastEntry(), &record.NodeStage{})
 	step, doing = entry.Name, cmp.Or(workReason(n), betweenActions[entry.State])
+	if w := entry.Waiting; w != nil && w.For == record.WaitSleep && w.Until != nil {
+		return entry.Name + "/" + Field(w.Data, "step"), "sleeping; " + max(w.Until.Sub(now), 0).Truncate(time.Second).String() + " left"
+	}
 	if len(n.Actions) == 0 {
 		return step, doing
 	}
