@@ -165,6 +165,7 @@ func (t *term) prepare(ctx context.Context, request record.Request, start launch
 	if len(problems) > 0 {
 		return nil, &record.RejectedError{Code: record.CodeBadParams, Problems: problems}
 	}
+	spec = spec.WithParams(params)
 	var p *prepared
 	if isCampaign {
 		p, err = t.prepareCampaign(ctx, request, start, applied, spec, params)

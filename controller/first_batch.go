@@ -60,6 +60,7 @@ func (t *term) trial(start record.RunRequest, spec *playbook.Spec, known []recor
 	if len(problems) > 0 || err != nil || len(spec.Stages) == 0 {
 		return nil
 	}
+	spec = spec.WithParams(params)
 	create, _ := t.newRun(record.Request{}, launch{id: "trial", parent: &record.Parent{}, RunRequest: start}, // only a new id can fail
 		record.Playbook{Name: start.Playbook}, params)
 	document := t.rules.of(id).Document

@@ -2,11 +2,14 @@ package controller_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
 )
 
 const ruled = `params: [{name: keep, type: int, min: 1, default: 7}, {name: ticket, type: string, required: true}],
@@ -57,6 +60,51 @@ func TestADraftIsPlannedButNeverStarted(t *testing.T) {
 		}
 		if _, err := h.current.Start(t.Context(), request, start); err == nil {
 			t.Error("a playbook that was not applied has started")
+		}
+	})
+}
+
+const paced = `params: [{name: size, type: int, min: 1, max: 2, default: 1}, {name: rest, type: duration, min: 0s, max: 1h, default: 1h}], approval: required,
+	stages: [{name: s, health: none, batch: "${params.size}", batch_pause: "${params.rest}", steps: [{name: t, action: x/t}]}]`
+
+func TestPlansRunsAndChildrenHaveThePaceOfTheirOwnParams(t *testing.T) {
+	withCampaigns(t, 2, func(t *testing.T, h *campaigns) {
+		h.document("Playbook", "paced", paced)
+		start := record.RunRequest{Playbook: "paced", Cluster: "k1", Params: record.Document{"size": "3"}}
+		var rejected *record.RejectedError
+		if _, err := h.current.Start(t.Context(), record.Request{}, start); !errors.As(err, &rejected) || rejected.Problems[0].Path != "params.size" {
+			t.Fatalf("want a size beyond its bounds refused; got %v", err)
+		}
+		start.Params = record.Document{"size": "2", "rest": "7m"}
+		plan, err := h.current.Plan(t.Context(), record.Request{}, start)
+		run, startErr := h.current.Start(t.Context(), record.Request{}, start)
+		if err := errors.Join(err, startErr); err != nil {
+			t.Fatal(err)
+		}
+		if stored := fmt.Sprint(h.read(run.ID).Playbook.Spec); !strings.Contains(stored, "${params.size}") {
+			t.Errorf("want the run to keep the reference, which earlier versions refuse; got %s", stored)
+		}
+		h.kill()
+		h.lead()
+		for _, plan := range []record.Plan{plan, h.planRun(run.ID, false)} {
+			if st := plan.Stages[0]; len(st.Batches) != 1 || st.BatchPause != "7m0s" {
+				t.Errorf("want one batch and a pause of 7m; got %+v", st)
+			}
+		}
+		h.tell(run.ID, record.Command{Verb: record.VerbApprove})
+		h.label("k1", `size: "1"`)
+		h.label("k2", `size: "2"`)
+		h.document("Playbook", "paced", strings.Replace(paced, "approval: required,", "", 1))
+		h.begin(`stages: [{name: a, run: {playbook: paced, params: {size: "${cluster.labels.size}", rest: 0s}}}]`)
+		h.after(10 * time.Minute)
+		runs, _, err := h.store.Runs(t.Context(), store.RunFilter{Playbook: "paced"}, store.Page{})
+		if err != nil || len(runs) != 3 {
+			t.Fatalf("want a run and two children; got %d, %v", len(runs), err)
+		}
+		for _, r := range runs {
+			if r = h.read(r.ID); r.State != record.RunDone || int64(r.Stages[0].Batch)*r.Params["size"].(int64) != 2 {
+				t.Errorf("want two nodes DONE in batches of %v; got %s after %d batches", r.Params["size"], r.State, r.Stages[0].Batch)
+			}
 		}
 	})
 }

@@ -35,6 +35,7 @@ func (t *term) planRun(ctx context.Context, runID string, fresh bool) (record.Pl
 	if p.Spec, err = playbook.Load(r.Playbook.Spec); err != nil {
 		return record.Plan{}, fmt.Errorf("load the playbook of run %s: %w", runID, err)
 	}
+	p.Spec = p.Spec.WithParams(r.Params)
 	latest, err := t.shared.Store.Playbook(ctx, r.Playbook.Name, 0)
 	if err != nil && !errors.Is(err, store.ErrNotFound) {
 		return record.Plan{}, fmt.Errorf("read playbook %s: %w", r.Playbook.Name, err)

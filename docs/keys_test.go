@@ -282,7 +282,7 @@ func (p keyPart) around(example string, parsed yamltree.Value) string {
 	given := func(key string) bool { return parsed.Child(key).Given() }
 	for _, line := range p.rest {
 		key, _, _ := strings.Cut(line, ":")
-		if replaced := slices.Contains(p.table.Either, key) && slices.ContainsFunc(p.table.Either, given); !replaced && !given(key) {
+		if replaced := slices.Contains(p.table.Either, key) && slices.ContainsFunc(p.table.Either, given) || key == "action" && given("sleep"); !replaced && !given(key) {
 			example += "\n" + line
 		}
 	}

@@ -39,6 +39,8 @@ func TestYAMLOfTheDocumentsIsValid(t *testing.T) {
 			}
 		case "apiVersion":
 			checkPlaybook(t, b, b.text)
+		case "params": // a spec
+			checkPlaybook(t, b, "apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: example}\nspec:\n"+indented(b.text, 2))
 		case "- name":
 			checkPlaybook(t, b, s.playbook+indented(b.text, 4))
 		case "- hosts", "replicante_agent_config": // of Ansible: tests/packages runs it

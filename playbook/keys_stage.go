@@ -7,6 +7,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/keys"
 )
 
+const paceFromParams = "[Params](stage.md#the-pace-from-params)"
+
 var stageKeys = &keys.Mapping{
 	Keys: []keys.Key{
 		{Name: "name", Type: nameValue, Required: "a stage needs a name",
@@ -31,10 +33,11 @@ var stageKeys = &keys.Mapping{
 		{Name: "allow_empty", Type: keys.Bool{}, Default: false,
 			About:   "Whether the run continues if `targets` matches no node.",
 			Example: "targets: 'node.attributes.zone == \"c\"'\nallow_empty: true"},
-		{Name: "batch", Type: keys.OneOf{sizeValue, keys.List{Of: sizeValue, Items: "sizes", Most: maxBatch}}, Default: 1,
+		{Name: "batch", Type: keys.OneOf{sizeValue, keys.List{Of: batchValue, Items: "sizes", Most: maxBatch}, paramValue}, Default: 1,
 			About: "How many nodes the stage takes at a time. A percentage is of all nodes of the stage, rounded down, and at least one.\n\n" +
 				"A list gives the size of each batch in turn, and its last entry repeats. With `groups`, each group goes through the list on its own.",
-			Example: `batch: [1, "25%"]   # one canary, then a quarter at a time`},
+			Example: `batch: [1, "25%"]   # one canary, then a quarter at a time`,
+			See:     paceFromParams},
 		{Name: "max_failures", Type: limitValue, Default: 0,
 			About: "How many nodes may end `FAILED` or `UNKNOWN` before `on_failure` applies. A percentage is of all nodes of the stage, rounded down.\n\n" +
 				"A run with failed nodes still ends `FAILED`, unless `pick` has replaced them.",
@@ -68,9 +71,10 @@ var stageKeys = &keys.Mapping{
 			About:   "What is done on each node, in order. Each node of a batch goes through the steps on its own.",
 			Example: "steps:\n  - {name: upgrade, action: upgrade-redis}\n  - {name: restart, action: restart-redis}",
 			See:     "[the keys of a step](step.md)"},
-		{Name: "batch_pause", Type: pauseValue, Default: time.Duration(0),
+		{Name: "batch_pause", Type: pacedValue, Default: time.Duration(0),
 			About:   "The wait between the health check of one batch and the start of the next.",
-			Example: "batch_pause: 5m"},
+			Example: "batch_pause: 5m",
+			See:     paceFromParams},
 		{Name: "rollback", Type: stepsValue,
 			About:   "Steps that undo the stage on the nodes that it has touched. They run only if an `on_failure` asks for a rollback.",
 			Example: "on_failure: rollback\nrollback: [{name: restore, action: restore-config}]",
@@ -90,7 +94,7 @@ var stageKeys = &keys.Mapping{
 			See:     "[Cleanup](failures.md#cleanup)"},
 		{Name: "order", Type: exprValue, Of: "order_by", About: "The earlier name of `order_by`.", Example: "order: node.id"},
 		{Name: "within", Type: exprValue, Of: "groups.by", About: "The earlier name of `groups.by`.", Example: "within: node.attributes.zone"},
-		{Name: "pause", Type: pauseValue, Of: "batch_pause", About: "The earlier name of `batch_pause`.", Example: "pause: 10s"},
+		{Name: "pause", Type: pacedValue, Of: "batch_pause", About: "The earlier name of `batch_pause`.", Example: "pause: 10s"},
 	},
 }
 
@@ -153,11 +157,12 @@ var healthKeys = &keys.Mapping{
 		{Name: "interval", Type: timeValue, Default: 2 * time.Second,
 			About:   "How often the run reads the facts of the nodes.",
 			Example: "health: {interval: 10s}"},
-		{Name: "settle", Type: keys.OneOf{pauseValue, keys.List{Of: pauseValue, Items: "durations", Most: maxBatch}}, Default: 5 * time.Second, Unset: "`5s`, but at most half of `timeout`; `0s` with `defaults: 1`",
+		{Name: "settle", Type: keys.OneOf{pauseValue, keys.List{Of: pacedValue, Items: "durations", Most: maxBatch}, paramValue}, Default: 5 * time.Second, Unset: "`5s`, but at most half of `timeout`; `0s` with `defaults: 1`",
 			About: "How long the check must be true without interruption, and without another start of the datastore. It must be shorter than `timeout`. " +
 				"A node passes without this wait if no action ran on it, or only `agent.replicante.io/test.…` actions.\n\n" +
 				"A list gives the time for each batch in turn, and its last entry repeats. It advances only when a batch has passed after an action.",
-			Example: "health: {settle: [2m, 10s], timeout: 5m}   # watch the first node longer"},
+			Example: "health: {settle: [2m, 10s], timeout: 5m}   # watch the first node longer",
+			See:     paceFromParams},
 	},
 }
 

@@ -109,5 +109,6 @@ func (w *walk) lacksOf(spec *Spec) []record.Error {
 // severalAtOnce reports whether more than one node may be worked on at the same time.
 func (s *Stage) severalAtOnce() bool {
 	one := Amount{Count: 1}
-	return s.Groups != nil && s.Groups.AtOnce != one || slices.ContainsFunc(s.Batch, func(size Amount) bool { return size != one })
+	return s.Groups != nil && s.Groups.AtOnce != one || slices.ContainsFunc(s.Batch, func(size Amount) bool { return size != one }) ||
+		slices.ContainsFunc(s.paces, func(p pace) bool { return p.key == "batch" })
 }

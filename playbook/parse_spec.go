@@ -79,6 +79,7 @@ func (w *walk) spec(v yamltree.Value) *Spec {
 	o.List("params", func(_ int, v yamltree.Value) {
 		spec.Params = append(spec.Params, w.param(v, names))
 	})
+	w.params = spec.Params
 	spec.Concurrency = choice[record.Concurrency](o, "concurrency")
 	spec.Membership = w.membership(o.Get("membership"))
 	spec.Windows = w.windows(o.Get("windows"))

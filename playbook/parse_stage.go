@@ -27,7 +27,7 @@ func (w *walk) stage(v yamltree.Value, index int, names map[string]int) Stage {
 		s.Pick = w.pick(o)
 	}
 	s.AllowEmpty = o.Bool("allow_empty")
-	s.Batch = w.sizes(o, "batch")
+	s.Batch = w.sizes(o, "batch", w.batchSize)
 	s.MaxFailures = o.Amount("max_failures")
 	if o.Given("max_unavailable") {
 		s.MaxUnavailable = new(o.Amount("max_unavailable"))
@@ -49,7 +49,8 @@ func (w *walk) stage(v yamltree.Value, index int, names map[string]int) Stage {
 		return steps
 	}
 	s.Steps = steps("steps")
-	s.BatchPause = o.Duration(w.named(o, "batch_pause", "pause"))
+	s.BatchPause = w.pacedTime(o.Get(w.named(o, "batch_pause", "pause")), "batch_pause", 0)
+	s.paces, w.paces = w.paces, nil
 	s.Rollback = steps("rollback")
 	w.rollback = w.rollback || o.Given("rollback")
 	s.OnFailure = w.onFailure(o)
@@ -109,17 +110,22 @@ func (w *walk) groups(v yamltree.Value, index int) *Groups {
 	return g
 }
 
-// sizes reads a size, or a list of them.
-func (w *walk) sizes(stage *object, key string) []Amount {
-	if !stage.Get(key).IsList() {
+// sizes reads a size, or a list of them, with size.
+func (w *walk) sizes(stage *object, key string, size func(v yamltree.Value, index int) Amount) (sizes []Amount) {
+	switch v := stage.Get(key); {
+	case !v.Given():
 		return []Amount{stage.Amount(key)}
+	case !v.IsList():
+		return []Amount{size(v, 0)}
 	}
-	var sizes []Amount
-	stage.List(key, func(_ int, v yamltree.Value) {
-		size, _ := w.amount(v, sizeValue)
-		sizes = append(sizes, size)
-	})
+	stage.List(key, func(i int, v yamltree.Value) { sizes = append(sizes, size(v, i)) })
 	return sizes
+}
+
+// size reads a size that is written out.
+func (w *walk) size(v yamltree.Value, _ int) Amount {
+	size, _ := w.amount(v, sizeValue)
+	return size
 }
 
 // guard reads a guard. A text alone is its check.
@@ -157,12 +163,14 @@ func (w *walk) health(v yamltree.Value, index int) *Health {
 	h := &Health{Check: w.check(check, expr.ForNode, index), Timeout: o.Duration("timeout"), Interval: o.Duration("interval")}
 	if o.Get("settle").IsList() {
 		o.List("settle", func(i int, v yamltree.Value) {
-			if settle := w.duration(v, pauseValue, 0); i == 0 {
+			if settle := w.pacedTime(v, "settle", i); i == 0 {
 				h.Settle = settle
 			} else {
 				h.LaterSettles = append(h.LaterSettles, settle)
 			}
 		})
+	} else if v := o.Get("settle"); namesParam(v) {
+		h.Settle = w.pacedTime(v, "settle", 0)
 	} else {
 		h.Settle = o.Duration("settle")
 	}
@@ -175,8 +183,11 @@ func (w *walk) health(v yamltree.Value, index int) *Health {
 		h.Settle = min(h.Settle, (h.Timeout / 2).Truncate(minDuration))
 	}
 	if h.LongestSettle() >= h.Timeout {
-		w.Add(o.Key("settle"), yamltree.CodeBadValue, "must be shorter than the timeout (%s), or the check can never pass; increase timeout",
-			yamltree.FormatDuration(h.Timeout))
+		cure := "increase timeout"
+		if slices.ContainsFunc(w.paces, func(p pace) bool { return p.key == "settle" }) {
+			cure += ", or lower the longest time that its param allows"
+		}
+		w.Add(o.Key("settle"), yamltree.CodeBadValue, "must be shorter than the timeout (%s), or the check can never pass; %s", yamltree.FormatDuration(h.Timeout), cure)
 	}
 	return h
 }

@@ -17,7 +17,7 @@ import (
 )
 
 var compareSpecs = cmp.Options{
-	cmpopts.IgnoreUnexported(playbook.Spec{}, playbook.Param{}),
+	cmpopts.IgnoreUnexported(playbook.Spec{}, playbook.Stage{}, playbook.Param{}),
 	cmp.Comparer(func(a, b *playbook.Expr) bool {
 		return (a == nil) == (b == nil) && (a == nil || a.String() == b.String() &&
 			a.NeedsFacts() == b.NeedsFacts() && a.NeedsAllNodes() == b.NeedsAllNodes())

@@ -80,6 +80,8 @@ type Stage struct {
 	Rollback         []Step
 	Always           bool      // it runs at the end of the run, whatever happened
 	Run              *ChildRun // only in a campaign, instead of Steps
+
+	paces []pace // see Spec.WithParams
 }
 
 // OnlySleeps reports whether the stage does nothing but let time pass.

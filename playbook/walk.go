@@ -18,6 +18,9 @@ type walk struct {
 	stored   bool         // the document was applied before
 	version  int          // of the defaults of the document being read
 
+	params []Param // of the playbook being read
+	paces  []pace  // of the stage being read
+
 	durations map[string]bool // the paths of the durations in the document being read
 
 	fresh  yamltree.Reader  // a copy of the reader from before anything was read

@@ -86,6 +86,7 @@ type stager struct {
 
 // Load returns the engine of stored records, which it then owns. Spec is the run's playbook. Known are the nodes of its cluster.
 func Load(config Config, run record.Run, spec *playbook.Spec, nodes []record.RunNode, known []record.Node) (*Engine, error) {
+	spec = spec.WithParams(run.Params)
 	where, err := Where(spec, run.Where)
 	if err != nil {
 		return nil, fmt.Errorf("load the where of run %s: %w", run.ID, err)

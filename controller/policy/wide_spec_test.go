@@ -46,7 +46,8 @@ func wideSpec(t *rapid.T) string {
 	d := newDice(t)
 	var b strings.Builder
 	fmt.Fprintf(&b, "  defaults: %d\n", oneOf(d, 1, 2, 2, 2, 2))
-	b.WriteString("  params: [{name: lag, type: int}, {name: zero, type: int}, {name: text, type: string}]\n")
+	b.WriteString("  params: [{name: lag, type: int}, {name: zero, type: int}, {name: text, type: string},\n" +
+		"    {name: size, type: int, min: 1, max: 4, required: true}, {name: rest, type: duration, min: 0s, max: 20s, required: true}]\n")
 	stages := oneOf(d, 1, 1, 2, 2, 3)
 	together := stages > 1 && d.chance(30)
 	for _, key := range []string{
@@ -105,7 +106,7 @@ func (d dice) health() string {
 	case 3:
 		return ", health: " + namedGate
 	}
-	return ", health: {timeout: " + oneOf(d, "30s", "90s") + d.key(60, "settle", "0s", "0s", "10s") + d.key(20, "interval", "7s") +
+	return ", health: {timeout: " + oneOf(d, "30s", "90s") + d.key(60, "settle", "0s", "0s", "10s", "'${params.rest}'") + d.key(20, "interval", "7s") +
 		d.expression(35, "check", `node.shards.all(s, s.lag.value <= params.lag)`, `nodes.all(n, n.status == "HEALTHY")`, `node.status != "UNHEALTHY"`, `node.role != "x"`) + "}"
 }
 
@@ -126,8 +127,8 @@ func (d dice) batching(results bool) string {
 	}
 	return d.expression(35, "targets", targets...) + d.expression(35, "order_by", orders...) +
 		d.key(30, "groups", "{at_once: "+oneOf(d, "1", "2", "'100%'")+d.expression(100, "by", groups...)+"}") +
-		d.key(60, "batch", "2", "3", "[1, '50%']", "'100%'") + d.key(45, "max_failures", "1", "2", "'40%'") +
-		d.key(20, "batch_pause", "7s", "40s") + d.key(50, "allow_empty", "true")
+		d.key(60, "batch", "2", "3", "[1, '50%']", "'100%'", "[1, '${params.size}']") + d.key(45, "max_failures", "1", "2", "'40%'") +
+		d.key(20, "batch_pause", "7s", "40s", "'${params.rest}'") + d.key(50, "allow_empty", "true")
 }
 
 func (d dice) limits() string {

@@ -81,7 +81,7 @@ func (w *wideWorld) create() bool {
 		w.known[name], w.facts[name], known = n, n, append(known, n)
 	}
 	w.bytes, w.disabled = oneOf(w.dice, 0, 0, 0, 1, 2000), map[string]bool{}
-	w.run.Params = record.Document{"lag": int64(10), "zero": int64(0), "text": w.text()}
+	w.run.Params = record.Document{"lag": int64(10), "zero": int64(0), "text": w.text(), "size": int64(1 + w.IntN(4)), "rest": oneOf(w.dice, "0s", "8s", "20s")}
 	w.run.RequestedBy, w.run.OverrideLimit, w.run.OverrideFreeze = "op", w.chance(5), w.chance(10)
 	if w.chance(25) {
 		w.cluster = w.anyDocument()

@@ -90,10 +90,14 @@ func (t Amount) jsonSchema() map[string]any {
 	if t.Least == 0 {
 		percent = `^\s*0*([0-9]|[1-9][0-9]|100)\s*%\s*$`
 	}
-	return map[string]any{"anyOf": []any{
+	forms := []any{
 		map[string]any{"type": "integer", "minimum": t.Least, "maximum": t.Most},
 		map[string]any{"type": "string", "pattern": percent},
-	}}
+	}
+	if t.Or != nil {
+		forms = append(forms, Text{Pattern: t.Or}.jsonSchema())
+	}
+	return map[string]any{"anyOf": forms}
 }
 
 func (t Duration) jsonSchema() map[string]any {

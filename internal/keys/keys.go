@@ -49,7 +49,10 @@ type Bool struct{}
 type Int struct{ Least, Most int }
 
 // Amount is a count, or a percentage such as "25%".
-type Amount struct{ Least, Most int }
+type Amount struct {
+	Least, Most int
+	Or          *regexp.Regexp // other texts that it takes; nil: none
+}
 
 // Duration is a text such as 30s. A Most of 0 is without a limit.
 type Duration struct{ Least, Most time.Duration }

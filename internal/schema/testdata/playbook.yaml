@@ -11,6 +11,7 @@ spec:
   params:
     - {name: grace, type: duration, default: 30s}
     - {name: count, type: int, required: true, description: How often., min: 1, max: 9}
+    - {name: rest, type: duration, default: 5s, min: 0s, max: 1m}
     - {name: tags, type: list}
     - {name: mode, type: string, choices: [fast, smart], pattern: '.*'}
   approval: {message: 'restart ${run.cluster}?', timeout: 1h, on_timeout: approve}
@@ -55,6 +56,11 @@ spec:
       steps:
         - name: report
           action: external.agent.replicante.io/report
+    - name: paced
+      batch: [1, "${params.count}"]
+      batch_pause: ${params.rest}
+      health: {settle: "${params.rest}"}
+      steps: [{name: paced, action: x}]
     - name: earlier
       order: node.id
       within: node.attributes.zone

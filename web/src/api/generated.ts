@@ -1468,6 +1468,7 @@ export interface PlanStep {
   guessed?: boolean
   lost_after?: string
   name: string
+  sleep?: string
   timeout: string
   wait_for?: string
   when?: string

@@ -1,0 +1,158 @@
+package playbook
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/expr"
+	"github.com/replicante-io/playbooks/internal/keys"
+	"github.com/replicante-io/playbooks/internal/spelling"
+	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// The pace of a stage is its batch, batch_pause and settle. Each value of these may be that of a param with bounds. The parser checks the
+// bounds in its place, so every value that BindParams accepts is valid there. A run's copy of the playbook keeps the reference: earlier versions
+// refuse it, and leave the run alone.
+
+var (
+	paramReference = regexp.MustCompile(`^\$\{\s*params\.([a-z][a-z0-9_]*)\s*\}$`)
+	paramValue     = keys.Text{Pattern: paramReference, Called: "param"}
+	batchValue     = keys.Amount{Least: sizeValue.Least, Most: sizeValue.Most, Or: paramReference}
+	pacedValue     = keys.OneOf{pauseValue, paramValue}
+)
+
+// pace is a value of a stage that a param gives.
+type pace struct {
+	key   string // batch, batch_pause or settle
+	index int    // in the key's list
+	param string
+}
+
+// WithParams returns the spec as a run with these bound params follows it. It leaves s unchanged. Without it, a spec has the slowest pace that
+// its params allow.
+func (s *Spec) WithParams(params record.Document) *Spec {
+	if !slices.ContainsFunc(s.Stages, func(stage Stage) bool { return len(stage.paces) > 0 }) {
+		return s
+	}
+	bound := *s
+	bound.Stages = slices.Clone(s.Stages)
+	for i := range bound.Stages {
+		for _, p := range bound.Stages[i].paces {
+			bound.Stages[i].setPace(p, params[p.param])
+		}
+	}
+	return &bound
+}
+
+// setPace changes nothing that the stage shares with others. It ignores a value that is not valid.
+func (s *Stage) setPace(p pace, value any) {
+	size, isSize := sizeOf(value)
+	length, isLength := lengthOf(value)
+	switch {
+	case p.key == "batch" && isSize:
+		s.Batch = slices.Clone(s.Batch)
+		s.Batch[p.index] = size
+	case p.key == "batch_pause" && isLength:
+		s.BatchPause = length
+	case p.key == "settle" && isLength:
+		health := *s.Health
+		settles := append([]time.Duration{health.Settle}, health.LaterSettles...)
+		settles[p.index] = length
+		health.Settle, health.LaterSettles, s.Health = settles[0], settles[1:], &health
+	}
+}
+
+// sizeOf returns the size of a batch that the value of a param stands for: a count, or a text such as "2" or "25%".
+func sizeOf(value any) (Amount, bool) {
+	if text, isText := value.(string); isText {
+		digits, percent := strings.CutSuffix(text, "%")
+		value, _ = readValue(digits, false) // nil after an error
+		if number, _ := value.(int64); percent {
+			return Amount{Percent: int(number)}, number >= 1 && number <= 100
+		}
+	}
+	if number, isFloat := value.(float64); isFloat { // plain JSON has only these
+		value = int64(number)
+	}
+	count, _ := value.(int64)
+	return Amount{Count: int(count)}, count >= 1 && count <= maxCount
+}
+
+func lengthOf(value any) (time.Duration, bool) {
+	text, _ := value.(string)
+	length, err := yamltree.ParseDuration(text)
+	return length, err == nil && length >= 0 && length <= maxDuration
+}
+
+func namesParam(v yamltree.Value) bool { return v.IsString() && strings.Contains(v.Text(), "${") }
+
+// batchSize reads one size of batch.
+func (w *walk) batchSize(v yamltree.Value, index int) Amount {
+	if !namesParam(v) {
+		return w.size(v, index)
+	}
+	p, extremes := w.paceParam(v, "batch", index, expr.ParamInt, expr.ParamString)
+	for _, value := range extremes {
+		if _, ok := sizeOf(value); !ok {
+			w.Add(v, yamltree.CodeBadValue, `param %s allows %s, which is not a count from 1 to %d or a percentage such as "25%%"; narrow its bounds`,
+				p.Name, showParam(p.Type, value), maxCount)
+			break
+		}
+	}
+	return Amount{Count: 1}
+}
+
+// pacedTime reads batch_pause, or one time of settle. For a param it returns the longest time that it allows.
+func (w *walk) pacedTime(v yamltree.Value, key string, index int) (longest time.Duration) {
+	if !namesParam(v) {
+		return w.duration(v, pauseValue, 0)
+	}
+	p, extremes := w.paceParam(v, key, index, expr.ParamDuration)
+	for _, value := range extremes {
+		length, ok := lengthOf(value)
+		if !ok {
+			w.Add(v, yamltree.CodeBadValue, "param %s allows %v, which is not between 0s and %s; narrow its bounds", p.Name, value, yamltree.FormatDuration(maxDuration))
+			return 0
+		}
+		longest = max(longest, length)
+	}
+	return longest
+}
+
+// paceParam reads a reference to a param of one of the types, and notes it for the stage. It returns the param's choices, or its min and max.
+func (w *walk) paceParam(v yamltree.Value, key string, index int, types ...string) (p Param, extremes []any) {
+	match := paramReference.FindStringSubmatch(v.Text())
+	if match == nil {
+		w.Add(v, yamltree.CodeBadValue, `can name one param and nothing else, such as "${params.%s}"`, key)
+		return p, nil
+	}
+	var names []string
+	for _, declared := range w.params {
+		names = append(names, declared.Name)
+	}
+	at := slices.Index(names, match[1])
+	if at < 0 {
+		w.Add(v, expr.CodeUnknownParam, "there is no param %s; declare it in spec.params%s", match[1], spelling.Hint(match[1], names))
+		return p, nil
+	}
+	p = w.params[at]
+	switch rules := p.rules; {
+	case !slices.Contains(types, p.Type):
+		w.Add(v, yamltree.CodeWrongType, "param %s must have the type %s", p.Name, strings.Join(types, " or "))
+	case !p.Required && p.Default == nil:
+		w.Add(v, yamltree.CodeMissing, "param %s may be left out; give it a default, or required: true", p.Name)
+	case rules != nil && len(rules.choices) > 0:
+		extremes = rules.choices
+	case p.Type == expr.ParamString:
+		w.Add(v, yamltree.CodeMissing, `param %s has no bounds; give it choices, such as ["1", "25%%"]`, p.Name)
+	case rules == nil || rules.min == nil || rules.max == nil:
+		w.Add(v, yamltree.CodeMissing, "param %s has no bounds; give it min and max, or choices", p.Name)
+	default:
+		extremes = []any{rules.min, rules.max}
+	}
+	w.paces = append(w.paces, pace{key, index, p.Name})
+	return p, extremes
+}
