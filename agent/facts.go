@@ -143,7 +143,7 @@ func (f *facts) startProbe() bool {
 			err = info.checkSize()
 		}
 		if err != nil {
-			info = Info{Status: wire.StatusUnknown, Reason: err.Error(), Upkeep: info.Upkeep}
+			info = Info{Status: wire.StatusUnknown, Reason: err.Error(), UnsafeToStop: info.UnsafeToStop, Upkeep: info.Upkeep}
 		}
 		timedOut := errors.Is(err, context.DeadlineExceeded)
 		info.Hangs, f.timedOut = timedOut && f.timedOut, timedOut

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxProbeOutput bounds what a probe may print.
-	maxProbeOutput = 1 << 20
+	// MaxProbeOutput bounds what a probe may print, and a reading.
+	MaxProbeOutput = 1 << 20
 	// drainDelay is how long the output of a probe is read after it has ended, if something that it left running keeps it open.
 	drainDelay = 500 * time.Millisecond
 )
@@ -55,41 +55,68 @@ func (p ProbeCommand) environment() ([]string, mask, error) {
 
 // Probe runs the command once.
 func (p ProbeCommand) Probe(ctx context.Context) (Info, error) {
-	argv, timeout := p.Command, p.Timeout
-	if len(argv) == 0 {
+	if len(p.Command) == 0 {
 		return Info{}, errors.New("the probe has no command")
 	}
 	environment, hide, err := p.environment()
 	if err != nil {
 		return Info{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	printed, err := p.run(ctx, environment)
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return Info{}, probeTimeoutError{p.Timeout}
+	case err != nil:
+		return Info{}, fmt.Errorf("run the probe: %w", err)
+	case printed.Exit != nil:
+		reason := "the probe ended with " + printed.Exit.String()
+		if line := firstLine(hide.text(printed.Stderr)); line != "" {
+			reason += ": " + line
+		}
+		return Info{Status: wire.StatusUnavailable, Reason: reason}, nil
+	case printed.TooMuch:
+		return Info{}, fmt.Errorf("the probe printed more than %d bytes", MaxProbeOutput)
+	}
+	return parseInfo([]byte(hide.text(printed.Stdout)))
+}
+
+// Printed is what a command has printed, with its secrets.
+type Printed struct {
+	Stdout  string
+	TooMuch bool            // Stdout is incomplete: see MaxProbeOutput
+	Stderr  string          // its end
+	Exit    *exec.ExitError // nil after success
+}
+
+// Run runs the command once, for a caller that reads the output itself. If it is stopped, the error is context.DeadlineExceeded.
+func (p ProbeCommand) Run(ctx context.Context) (Printed, error) {
+	environment, _, err := p.environment()
+	if err != nil {
+		return Printed{}, err
+	}
+	return p.run(ctx, environment)
+}
+
+func (p ProbeCommand) run(ctx context.Context, environment []string) (Printed, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.Timeout)
 	defer cancel()
 	var stdout limited
 	var stderr tail
-	command := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	command := exec.CommandContext(ctx, p.Command[0], p.Command[1:]...)
 	command.Stdout, command.Stderr = &stdout, &stderr
 	command.Env = environment
 	command.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	command.Cancel = func() error { return killSession(command.Process.Pid) }
 	command.WaitDelay = drainDelay
-	err = p.Reaper.RunCommand(command)
-	var exit *exec.ExitError
+	err := p.Reaper.RunCommand(command)
+	exit, ended := errors.AsType[*exec.ExitError](err)
 	switch {
 	case ctx.Err() != nil:
-		return Info{}, probeTimeoutError{timeout}
-	case errors.As(err, &exit):
-		reason := "the probe ended with " + exit.String()
-		if line := firstLine(hide.text(stderr.String())); line != "" {
-			reason += ": " + line
-		}
-		return Info{Status: wire.StatusUnavailable, Reason: reason}, nil
-	case err != nil && !errors.Is(err, exec.ErrWaitDelay):
-		return Info{}, fmt.Errorf("run the probe: %w", err)
-	case stdout.over:
-		return Info{}, fmt.Errorf("the probe printed more than %d bytes", maxProbeOutput)
+		return Printed{}, context.DeadlineExceeded
+	case err != nil && !ended && !errors.Is(err, exec.ErrWaitDelay):
+		return Printed{}, err
 	}
-	return parseInfo([]byte(hide.text(stdout.buffer.String())))
+	return Printed{stdout.buffer.String(), stdout.over, stderr.String(), exit}, nil
 }
 
 type probeTimeoutError struct{ limit time.Duration }
@@ -107,7 +134,7 @@ type limited struct {
 }
 
 func (l *limited) Write(p []byte) (int, error) {
-	if l.buffer.Len()+len(p) > maxProbeOutput {
+	if l.buffer.Len()+len(p) > MaxProbeOutput {
 		l.over = true
 		return len(p), nil
 	}

@@ -45,6 +45,27 @@ func parseInfo(output []byte) (Info, error) {
 	return info, nil
 }
 
+// InfoOf reads facts that have the keys and values of a probe's output, and hides the secrets in them.
+func InfoOf(facts map[string]any, secrets Secrets) (Info, error) {
+	raw, err := json.Marshal(facts)
+	if err == nil {
+		err = wire.CheckJSON(raw)
+	}
+	if err != nil {
+		return Info{}, err
+	}
+	keys := map[string]json.RawMessage{} // only their values are masked: a password may be "role"
+	_ = json.Unmarshal(raw, &keys)
+	for key, value := range keys {
+		keys[key] = secrets.mask.payload(value)
+	}
+	raw, _ = json.Marshal(keys)
+	var p infoParser
+	info := p.info(raw)
+	info.Warnings = p.warnings
+	return info, p.err
+}
+
 // byteOrderMark is what some programs begin a text in UTF-8 with.
 var byteOrderMark = []byte("\uFEFF")
 

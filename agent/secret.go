@@ -59,6 +59,27 @@ func readSecrets(readers map[string]func() (string, error)) secrets {
 	return all
 }
 
+// Secrets are the values of secrets at one time, for a probe outside this package.
+type Secrets struct {
+	values secrets
+	mask   mask
+}
+
+// ReadSecrets calls each reader once.
+func ReadSecrets(readers map[string]func() (string, error)) Secrets {
+	values := readSecrets(readers)
+	return Secrets{values, newMask(values)}
+}
+
+// Value returns the value of one of the readers, or why it cannot be used.
+func (s Secrets) Value(name string) (string, error) { return s.values[name].value, s.values[name].err }
+
+// Hide returns a text without the values.
+func (s Secrets) Hide(text string) string { return s.mask.text(text) }
+
+// Line returns the first line of a text without the values, cut to the length of a reason.
+func (s Secrets) Line(text string) string { return firstLine(s.Hide(text)) }
+
 func checkSecret(value string) error {
 	switch {
 	case value == "":

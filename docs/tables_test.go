@@ -144,6 +144,9 @@ func keyRows(t *testing.T, prefix string, table *keys.Mapping, flags *pflag.Flag
 		if inner, ok := key.Type.(*keys.Mapping); ok && slices.ContainsFunc(inner.Keys, func(k keys.Key) bool { return k.Name == "credential" }) {
 			rows = append(rows, []string{"`" + path + "`", "", "A `file`, `env` or `credential`, as in `secrets.<name>`."})
 			continue
+		} else if path == "health.readings.<name>.tls" {
+			rows = append(rows, []string{"`" + path + "`", "", "As `datastore.tls`."})
+			continue
 		} else if ok {
 			rows = append(rows, keyRows(t, path+".", inner, flags)...)
 			continue
@@ -158,7 +161,7 @@ func keyRows(t *testing.T, prefix string, table *keys.Mapping, flags *pflag.Flag
 		}
 		if flag := flags.Lookup(strings.NewReplacer(".", "-", "_", "-").Replace(path)); flag != nil {
 			value = flag.Usage
-		} else if !strings.ContainsAny(path, "[<") && !strings.HasPrefix(path, "datastore.") { // the text says it once for these
+		} else if !strings.ContainsAny(path, "[<") && !strings.HasPrefix(path, "datastore.") && !strings.HasPrefix(path, "health.") { // the text says it once for these
 			about += " File only."
 		}
 		if key.Of == "" {

@@ -54,7 +54,7 @@ func TestYAMLOfTheDocumentsIsValid(t *testing.T) {
 		case "auth", "notify":
 			_, err := config.LoadCore(file(t, minimalReplica+b.text), nil)
 			check(t, b, err)
-		case "actions", "probe", "datastore", "secrets":
+		case "actions", "probe", "datastore", "health", "secrets":
 			_, err := config.LoadAgent(file(t, minimalAgent+b.text), nil)
 			check(t, b, err)
 		case "rule_files", "scrape_configs", "uri": // of Prometheus, and of MongoDB's tools

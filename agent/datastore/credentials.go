@@ -1,8 +1,6 @@
 package datastore
 
 import (
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
@@ -53,47 +51,10 @@ func (r *credentials) fill(c *driver.Config) (changed bool, err error) {
 	if r.last != nil && *r.last == now {
 		return false, nil
 	}
-	secure, err := loadTLS(r.tls)
+	secure, err := r.tls.Load()
 	if err != nil {
 		return false, fmt.Errorf("datastore.tls cannot be used: %w", err)
 	}
 	c.Password, c.Sentinel.Password, c.TLS, r.last = now[0], now[1], secure, &now
 	return true, nil
-}
-
-// loadTLS reads the files. It returns nil for nil.
-func loadTLS(files *config.DatastoreTLS) (*tls.Config, error) {
-	if files == nil {
-		return nil, nil
-	}
-	c := &tls.Config{MinVersion: tls.VersionTLS12}
-	if files.CertFile != "" {
-		own, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
-		if err != nil {
-			return nil, err
-		}
-		c.Certificates = []tls.Certificate{own}
-	}
-	if files.CAFile != "" {
-		roots, err := os.ReadFile(files.CAFile)
-		if err != nil {
-			return nil, err
-		}
-		c.RootCAs = x509.NewCertPool()
-		if !c.RootCAs.AppendCertsFromPEM(roots) {
-			return nil, fmt.Errorf("%s has no certificate in PEM", files.CAFile)
-		}
-	}
-	if files.Verify == "ca" {
-		c.InsecureSkipVerify = true // Go cannot skip the name alone, so the chain is checked here
-		c.VerifyConnection = func(state tls.ConnectionState) error {
-			chain := x509.VerifyOptions{Roots: c.RootCAs, Intermediates: x509.NewCertPool()}
-			for _, certificate := range state.PeerCertificates[1:] {
-				chain.Intermediates.AddCert(certificate)
-			}
-			_, err := state.PeerCertificates[0].Verify(chain)
-			return err
-		}
-	}
-	return c, nil
 }

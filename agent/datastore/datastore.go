@@ -31,7 +31,9 @@ type Config struct {
 	// Secret returns what reads a secret of the file, or nil for nil.
 	Secret func(*config.Secret) func() (string, error)
 	// Probe replaces the facts of the driver service. It may be nil.
-	Probe   func(context.Context) (agent.Info, error)
+	Probe func(context.Context) (agent.Info, error)
+	// AskUnit makes Probe count only while File.Unit, if there is one, is active.
+	AskUnit bool
 	DataDir string
 	Reaper  *agent.Reaper
 	Log     hclog.Logger

@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -24,6 +25,7 @@ type server struct {
 	kind        driver.Kind
 	credentials *credentials
 	probe       func(context.Context) (agent.Info, error) // nil: the driver's facts count
+	elected     bool                                      // a primary that the probe names needs no hand-over
 	timeout     time.Duration
 
 	// using is read-locked while the driver is used, and locked to replace it. It is taken after looking.
@@ -63,12 +65,13 @@ func (s *sight) answers() bool {
 }
 
 func newServer(c Config, kind driver.Kind, systemd *units.Manager) (*server, error) {
-	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, timeout: c.File.Timeout, marks: recentMarks{}, config: driver.Config{
-		Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options, MaxLag: c.File.MaxLag, Unit: c.File.Unit, Systemd: systemd}}
+	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, elected: c.File.Primary == config.PrimaryElected,
+		timeout: c.File.Timeout, marks: recentMarks{}, config: driver.Config{
+			Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options, MaxLag: c.File.MaxLag, Unit: c.File.Unit, Systemd: systemd}}
 	if sentinel := c.File.Sentinel; sentinel != nil {
 		s.config.Sentinel, s.config.SentinelName = driver.Login{Address: sentinel.Address, User: sentinel.User}, sentinel.Name
 	}
-	if s.probe != nil {
+	if s.probe != nil && (!c.AskUnit || c.File.Unit == "") {
 		s.driver = probed{}
 		return s, nil
 	}
@@ -81,7 +84,9 @@ func newServer(c Config, kind driver.Kind, systemd *units.Manager) (*server, err
 // probed stands for the driver of a node whose facts come from a probe.
 type probed struct{ driver.Plain }
 
-func (probed) Look(context.Context) (driver.Facts, error)      { return driver.Facts{}, nil }
+func (probed) Look(context.Context) (driver.Facts, error) {
+	return driver.Facts{Info: agent.Info{Status: wire.StatusHealthy}}, nil
+}
 func (probed) Peers(context.Context) (map[string]error, error) { return nil, nil }
 func (probed) Close()                                          {}
 
@@ -192,12 +197,18 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 	return f, fmt.Errorf("%s cannot be asked: %w", cmp.Or(s.config.Address, s.config.Unit), err)
 }
 
-// askProbe returns the facts of the probe. Of a primary, only the file can say how it hands its role over.
+// askProbe returns the facts of the probe, unless the driver finds something wrong. Of a primary, only the file can say how it hands its role over.
 func (s *server) askProbe(ctx context.Context) (f driver.Facts, err error) {
+	asking, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	if f, err = s.driver.Look(asking); err != nil || f.Status != wire.StatusHealthy { // beside a probe, the driver is never replaced
+		return f, err
+	}
 	if f.Info, err = s.probe(ctx); err != nil {
 		return f, err
 	}
-	if f.Role == record.RolePrimary || slices.ContainsFunc(f.Shards, func(shard agent.Shard) bool { return shard.Role == record.RolePrimary }) {
+	leads := f.Role == record.RolePrimary || slices.ContainsFunc(f.Shards, func(shard agent.Shard) bool { return shard.Role == record.RolePrimary })
+	if leads && !s.elected {
 		f.Duty = driver.CannotHandOver
 	}
 	if s.config.Unit != "" && f.Status != wire.StatusUnavailable {

@@ -20,6 +20,7 @@ func checkCommand() *cobra.Command {
 		Long: `Check a configuration and its actions.d without starting the agent.
 
 With a datastore, it also shows what the driver sees, tries its peers, and prints the least rights that its user needs.
+With health, it shows each reading and each fact.
 
 Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.NoArgs,
 		Example: "  repliagent check --config /etc/replicante/repliagent.yaml"}
@@ -59,10 +60,14 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 			return err
 		}
 		defer store.Close()
+		if agent.Health != nil && !*offline {
+			err = healthOf(agent, nil).Check(cmd.Context(), cmd.OutOrStdout())
+		}
 		if store != nil && !*offline {
-			if err := store.Check(cmd.Context(), cmd.OutOrStdout()); err != nil {
-				return err
-			}
+			err = errors.Join(err, store.Check(cmd.Context(), cmd.OutOrStdout()))
+		}
+		if err != nil {
+			return err
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), verdict)
 		return nil
@@ -70,7 +75,7 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 	return cmd
 }
 
-// commandWarnings says which actions, and whether the probe, cannot be started now. That is no error: they may be installed later.
+// commandWarnings says which actions and readings, and whether the probe, cannot be started now. That is no error: they may be installed later.
 func commandWarnings(c *config.Agent) []string {
 	var warnings []string
 	check := func(key string, command []string) {
@@ -86,6 +91,11 @@ func commandWarnings(c *config.Agent) []string {
 	}
 	if c.Probe != nil {
 		check("probe", c.Probe.Command)
+	}
+	if c.Health != nil {
+		for _, name := range slices.Sorted(maps.Keys(c.Health.Readings)) {
+			check("health.readings."+name, c.Health.Readings[name].Command)
+		}
 	}
 	return warnings
 }

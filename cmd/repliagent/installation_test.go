@@ -218,6 +218,7 @@ func TestNodesAreTreatedAsTheirAgentsSay(t *testing.T) {
 		{"ANodeThatCannotBeDecidedAboutIsOneFailure", undecidable},
 		{"ActionsAreReloadedAndTheirDifferencesShown", actionsAreReloaded},
 		{"AProbeBesideADriverIsReloaded", probeBesideADriverIsReloaded},
+		{"ReadingsAreReloadedAndBlockAStop", readingsBlockAStop},
 		{"ANodeThatReturnsGoesThroughItsStage", returns},
 	}
 	t.Run("each", func(t *testing.T) {

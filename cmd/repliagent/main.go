@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"os/signal"
@@ -46,10 +47,10 @@ func command(hangups <-chan os.Signal) *cobra.Command {
 It runs only the commands in its file, and in the folder actions.d beside it. Every configuration key with a single
 value is also a flag and an environment variable: node.id is --node-id and REPLIAGENT_NODE_ID. A flag overrides the
 environment, and the environment overrides the file. Only the file can set datastore, actions, actions_dir, secrets,
-probe and node.attributes.
+probe, health and node.attributes.
 
-SIGTERM stops the agent and its running action. SIGHUP reloads the actions, the secrets, the probe, the log level and
-the TLS files, and does not affect a running action.
+SIGTERM stops the agent and its running action. SIGHUP reloads the actions, the secrets, the probe, health, the log
+level and the TLS files, and does not affect a running action.
 
 Exit: 0 stopped by a signal, 1 error.`,
 		Version: version.Text(), Args: cobra.NoArgs, SilenceErrors: true, SilenceUsage: true,
@@ -188,18 +189,21 @@ func agentConfig(c config.Agent, reaper *agent.Reaper, log hclog.Logger) (agent.
 		Actions: setup.Actions, Secrets: setup.Secrets, Reaper: reaper, Log: log.Named("agent"),
 		Output: agent.OutputConfig{Disabled: c.Output.MaxBytes() == 0, MaxSize: c.Output.MaxBytes(), TTL: c.Output.TTL},
 	}
+	var secrets readers
+	defer secrets.hide()
+	a.Passwords = secrets.all(c.Health.Passwords())
 	var d *datastore.Datastore
 	if c.Datastore != nil {
-		var secrets readers
-		defer secrets.hide()
 		var err error
-		d, err = datastore.New(datastore.Config{File: *c.Datastore, Secret: secrets.of, Probe: setup.Probe, DataDir: c.DataDir, Reaper: reaper, Log: log.Named("datastore")})
+		d, err = datastore.New(datastore.Config{File: *c.Datastore, Secret: secrets.of, Probe: setup.Probe, AskUnit: c.ReadingsReport(),
+			DataDir: c.DataDir, Reaper: reaper, Log: log.Named("datastore")})
 		if err != nil {
 			return a, nil, err
 		}
-		a.Builtins, a.Passwords = d.Builtins(), secrets.all(c.Datastore.Passwords())
+		a.Builtins = d.Builtins()
+		maps.Copy(a.Passwords, secrets.all(c.Datastore.Passwords()))
 	}
-	setup = withDatastore(setup, c.Datastore, d)
+	setup = withReadings(withDatastore(setup, c.Datastore, d), c, reaper)
 	a.Probe, a.ProbeInterval, a.ProbeTimeout = setup.Probe, setup.ProbeInterval, setup.ProbeTimeout
 	return a, d, nil
 }

@@ -10,11 +10,12 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/datastore"
+	"github.com/replicante-io/playbooks/agent/health"
 	"github.com/replicante-io/playbooks/cmd/internal/node"
 	"github.com/replicante-io/playbooks/internal/config"
 )
 
-// reloader gives a running node the actions, secrets and probe that its files have now. It is for one goroutine.
+// reloader gives a running node the actions, secrets, probe and readings that its files have now. It is for one goroutine.
 type reloader struct {
 	load    func() (config.Agent, error)
 	started config.Agent // all other keys stay as they are here
@@ -38,7 +39,7 @@ func (r *reloader) reload() (_ config.Log, err error) {
 	prepareProcess(c, r.log)
 	setup := setupOf(c, r.reaper)
 	probe := setup.Probe
-	if err := r.node.Reload(withDatastore(setup, r.started.Datastore, r.store)); err != nil {
+	if err := r.node.Reload(withReadings(withDatastore(setup, r.started.Datastore, r.store), c, r.reaper)); err != nil {
 		return config.Log{}, err
 	}
 	if r.store != nil && probe != nil {
@@ -56,7 +57,7 @@ func prepareProcess(c config.Agent, log hclog.Logger) {
 	for _, note := range c.Notes {
 		log.Warn(note)
 	}
-	if len(c.Secrets) > 0 || c.Datastore != nil {
+	if len(c.Secrets) > 0 || c.Datastore != nil || c.Health != nil {
 		if err := forbidCoreDumps(); err != nil {
 			log.Warn("a core dump of the agent may contain secrets", "error", err)
 		}
@@ -77,6 +78,8 @@ func setupOf(c config.Agent, reaper *agent.Reaper) agent.Setup {
 			probe.Secrets[variable] = setup.Secrets[name]
 		}
 		setup.Probe, setup.ProbeInterval, setup.ProbeTimeout = probe.Probe, c.Probe.Interval, c.Probe.Timeout
+	} else if c.ReadingsReport() {
+		setup.Probe, setup.ProbeInterval, setup.ProbeTimeout = healthOf(c, reaper).Probe, c.Health.Interval, c.Health.Timeout
 	}
 	return setup
 }
@@ -87,4 +90,27 @@ func withDatastore(setup agent.Setup, file *config.Datastore, store *datastore.D
 		setup.Probe, setup.ProbeInterval, setup.ProbeTimeout = store.Probe, cmp.Or(setup.ProbeInterval, file.Interval), setup.ProbeTimeout+store.ProbeTimeout()
 	}
 	return setup
+}
+
+// withReadings returns the setup in which readings, if there are any, stand beside what reports the facts.
+func withReadings(setup agent.Setup, c config.Agent, reaper *agent.Reaper) agent.Setup {
+	if c.Health != nil && !c.ReadingsReport() {
+		setup.Probe, setup.ProbeTimeout = healthOf(c, reaper).Beside(setup.Probe), setup.ProbeTimeout+c.Health.Timeout
+		setup.ProbeInterval = min(setup.ProbeInterval, cmp.Or(c.Health.Interval, setup.ProbeInterval))
+	}
+	return setup
+}
+
+// healthOf returns the readings of a configuration that has health. They hide every secret that the configuration names.
+func healthOf(c config.Agent, reaper *agent.Reaper) *health.Health {
+	var secrets readers
+	defer secrets.hide()
+	all := secrets.all(c.Secrets)
+	maps.Copy(all, secrets.all(c.Health.Passwords()))
+	if c.Datastore != nil {
+		for key, read := range secrets.all(c.Datastore.Passwords()) {
+			all["/datastore/"+key] = read
+		}
+	}
+	return health.New(health.Config{File: *c.Health, Secrets: all, Reaper: reaper})
 }

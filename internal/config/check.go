@@ -111,9 +111,10 @@ func (a *Agent) check(s *source) {
 		if a.Probe.Timeout <= 0 {
 			s.invalid("probe.timeout", "must be greater than 0s")
 		}
-		a.Probe.checkVariables(s, a.Secrets)
+		a.Probe.checkVariables(s, "probe", a.Secrets)
 	}
 	a.Datastore.check(s, a)
+	a.Health.check(s, a)
 	a.Log.check(s)
 }
 
@@ -353,8 +354,8 @@ func (l Log) check(s *source) {
 
 var variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
-func (p *Probe) checkVariables(s *source, secrets map[string]Secret) {
-	for key, variables := range map[string]map[string]string{"probe.env": p.Env, "probe.secrets": p.Secrets} {
+func (p *Probe) checkVariables(s *source, path string, secrets map[string]Secret) {
+	for key, variables := range map[string]map[string]string{path + ".env": p.Env, path + ".secrets": p.Secrets} {
 		for name := range variables {
 			if !variableName.MatchString(name) {
 				s.invalid(key, "%q is not a valid name of a variable; use letters, digits and '_'", name)
@@ -363,7 +364,7 @@ func (p *Probe) checkVariables(s *source, secrets map[string]Secret) {
 	}
 	for variable, name := range p.Secrets {
 		if _, known := secrets[name]; !known { // the message leaves out what may be a password
-			s.invalid("probe.secrets", "%s must be the name of an entry of secrets, not a value", variable)
+			s.invalid(path+".secrets", "%s must be the name of an entry of secrets, not a value", variable)
 		}
 	}
 }

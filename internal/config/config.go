@@ -131,6 +131,7 @@ type Agent struct {
 	Output     Output             `key:"output" usage:"how much of the output of commands is kept in data_dir"`
 	Probe      *Probe             `key:"probe" only:"file" usage:"the command that prints the facts of the node"`                              // nil: none
 	Datastore  *Datastore         `key:"datastore" only:"file" usage:"the datastore of the node: its driver, and what the agent may do to it"` // nil: none
+	Health     *Health            `key:"health" only:"file" usage:"readings, and the expressions that make facts of them"`                     // nil: none
 	Log        Log                `key:"log" usage:"what is logged"`
 	// Notes name the files in ActionsDir that may be meant as actions, and are none.
 	Notes []string
@@ -240,6 +241,7 @@ func LoadAgent(file string, flags *pflag.FlagSet) (Agent, error) {
 		agent.Probe.Timeout = 10 * time.Second
 	}
 	agent.Datastore.complete(s)
+	agent.Health.complete(s)
 	agent.readActionsDir(s)
 	agent.check(s)
 	return agent, s.err()

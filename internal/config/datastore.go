@@ -27,19 +27,14 @@ type Datastore struct {
 	Unit       string   `key:"unit" usage:"the systemd unit that contains the server"`
 	Packages   []string `key:"packages" usage:"the datastore's packages: upgrade installs them, and patch leaves them out; [none] if it has none"`
 	Allow      []string `key:"allow" usage:"the built-in actions that runs may use: restart, upgrade, patch, reboot, hand_over (default: none)"`
-	Primary    string   `key:"primary" choices:"in_place" usage:"in_place allows the stop of a primary that cannot hand its role over. Write it only if nothing fails over by itself"`
+	Primary    string   `key:"primary" choices:"in_place elected" usage:"in_place allows the stop of a primary that cannot hand its role over. Write it only if nothing fails over by itself. With the driver service, elected says that the others take over without loss"`
 	Replace    Replace  `key:"replace" usage:"entries of actions that do the work of built-in actions"`
 	BeforeStop string   `key:"before_stop" usage:"an entry of actions that runs before the datastore stops, for example to take it out of a load balancer"`
 	AfterStart string   `key:"after_start" usage:"an entry of actions that runs once the datastore is well again; the node is not HEALTHY until it has succeeded"`
 }
 
-// DatastoreTLS is how a driver uses TLS.
-type DatastoreTLS struct {
-	CAFile   string `key:"ca_file" usage:"the roots to trust (default: the system's)"`
-	CertFile string `key:"cert_file" usage:"the driver's certificate, if servers ask for one"`
-	KeyFile  string `key:"key_file" usage:"the key of that certificate"`
-	Verify   string `key:"verify" choices:"full ca" usage:"full: a server's certificate must have its address. ca: it must only come from ca_file (default: full)"`
-}
+// PrimaryElected is the datastore.primary of a datastore whose other members elect a new primary, and lose no acknowledged write.
+const PrimaryElected = "elected"
 
 // Sentinel is a Sentinel of Redis.
 type Sentinel struct {
@@ -61,6 +56,14 @@ type Replace struct {
 // Allows reports whether the file allows any of these built-in actions.
 func (d *Datastore) Allows(words ...string) bool {
 	return slices.ContainsFunc(words, func(word string) bool { return slices.Contains(d.Allow, word) })
+}
+
+// driver returns "" for nil.
+func (d *Datastore) driver() string {
+	if d == nil {
+		return ""
+	}
+	return d.Driver
 }
 
 // complete sets the defaults. D may be nil.
@@ -113,8 +116,10 @@ func (d *Datastore) check(s *source, a *Agent) {
 		s.invalid("datastore.unit", "%q is not the name of a unit; write for example redis-server", d.Unit)
 	}
 	d.checkPackages(s)
-	if s.given("datastore.primary") && d.Primary != "in_place" {
-		s.invalid("datastore.primary", "must be in_place, not %q", d.Primary)
+	if s.given("datastore.primary") && d.Primary != "in_place" && d.Primary != PrimaryElected {
+		s.invalid("datastore.primary", "must be in_place or elected, not %q", d.Primary)
+	} else if d.Primary == PrimaryElected && d.Driver != "service" {
+		s.invalid("datastore.primary", "the driver %s reports the facts itself, and knows who takes over; elected is for the driver service", d.Driver)
 	} else if d.Primary != "" && d.Replace.HandOver != "" {
 		s.invalid("datastore.primary", "contradicts replace.hand_over; remove one of them")
 	}
@@ -150,14 +155,7 @@ func (d *Datastore) checkConnection(s *source) {
 	if d.Password != nil {
 		d.Password.check(s, "datastore.password", "password")
 	}
-	if t := d.TLS; t != nil {
-		Files{CertFile: t.CertFile, KeyFile: t.KeyFile}.check(s, "datastore.tls", "")
-		if s.given("datastore.tls.verify") && t.Verify != "full" && t.Verify != "ca" {
-			s.invalid("datastore.tls.verify", "must be full or ca, not %q", t.Verify)
-		} else if t.Verify == "ca" && t.CAFile == "" {
-			s.invalid("datastore.tls.verify", "ca would accept any public certificate; set ca_file")
-		}
-	}
+	d.TLS.check(s, "datastore.tls")
 	if sentinel := d.Sentinel; sentinel != nil {
 		if _, _, ok := splitListen(sentinel.Address); !ok {
 			s.invalid("datastore.sentinel", "needs an address such as 127.0.0.1:26379")

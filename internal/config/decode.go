@@ -8,6 +8,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
@@ -121,10 +122,15 @@ func (d *decoder) field(v yamltree.Value, target reflect.Value, only bool) any {
 			return scalars
 		}
 	case target.Type() == reflect.TypeFor[*Secret]() && !v.IsMapping():
-		d.notAValue(v, "password")
+		d.notAValue(v, v.Path()[strings.LastIndexByte(v.Path(), '.')+1:])
 	case kind == reflect.Pointer:
 		target.Set(reflect.New(target.Type().Elem()))
 		d.structure(v, target.Elem(), true)
+		if health, is := target.Interface().(*Health); is {
+			health.compile(d, v)
+		}
+	case target.Type() == reflect.TypeFor[Count]() && v.IsInt():
+		target.SetString(v.Text())
 	case target.Type() == reflect.TypeFor[map[string]string]():
 		target.Set(reflect.ValueOf(d.texts(v)))
 	case kind == reflect.Map && target.Type().Elem().Kind() == reflect.Struct:

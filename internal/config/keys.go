@@ -2,12 +2,14 @@ package config
 
 import (
 	"fmt"
+	"math"
 	"reflect"
 	"regexp"
 	"strings"
 	"time"
 	"unicode"
 
+	"github.com/replicante-io/playbooks/internal/expr"
 	"github.com/replicante-io/playbooks/internal/keys"
 )
 
@@ -28,7 +30,7 @@ func document(title, about string, defaults any) *keys.Mapping {
 }
 
 // patterns are those that the tag of a field names.
-var patterns = map[string]*regexp.Regexp{"id": validID, "action": actionName, "size": validSize}
+var patterns = map[string]*regexp.Regexp{"id": validID, "action": actionName, "reading": expr.ReadingName, "size": validSize}
 
 // secretKeys are the same wherever a secret stands.
 var secretKeys = &keys.Mapping{}
@@ -87,6 +89,8 @@ func typeOf(field reflect.StructField, value reflect.Value) keys.Type {
 			pattern = notEmpty
 		}
 		return keys.Text{Pattern: pattern}
+	case Count:
+		return keys.OneOf{keys.Int{Least: math.MinInt, Most: math.MaxInt}, keys.Text{}}
 	case map[string]any:
 		return keys.Map{Of: keys.Any{}}
 	case map[string]string:

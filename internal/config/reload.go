@@ -41,10 +41,10 @@ func Reload(ctx context.Context, hangups <-chan os.Signal, log hclog.Logger, rea
 }
 
 // reloaded are the keys of an agent that need no restart.
-var reloaded = []string{"actions", "actions_dir", "secrets", "probe", "log.level"}
+var reloaded = []string{"actions", "actions_dir", "secrets", "probe", "health", "log.level"}
 
-// ReloadAs returns the keys that differ in next and need a restart, for an agent that was started with a. The error is why the actions and
-// the probe of next do not fit the datastore that the agent has until then.
+// ReloadAs returns the keys that differ in next and need a restart, for an agent that was started with a. The error is why the actions,
+// the probe and the readings of next do not fit the datastore that the agent has until then.
 func (a *Agent) ReloadAs(next *Agent) (restart []string, err error) {
 	if a.Datastore != nil {
 		for key, name := range a.Datastore.actions() {
@@ -55,6 +55,11 @@ func (a *Agent) ReloadAs(next *Agent) (restart []string, err error) {
 		if (a.Probe == nil) != (next.Probe == nil) {
 			err = errors.Join(err, errors.New("probe: a reload cannot add or remove it beside a datastore; restart the agent"))
 		}
+	}
+	if next.Health != nil && a.Datastore.driver() != next.Datastore.driver() {
+		err = errors.Join(err, errors.New("health: it is written for another datastore.driver than the agent has; restart the agent"))
+	} else if a.Datastore != nil && a.ReadingsReport() != next.ReadingsReport() {
+		err = errors.Join(err, errors.New("health.status: a reload cannot add or remove it beside the driver service; restart the agent"))
 	}
 	return changedKeys("", reflect.ValueOf(*a), reflect.ValueOf(*next)), err
 }

@@ -36,6 +36,7 @@ var allowed = map[string][]string{
 	"store/sqlite":                  {"record", "store"},
 	"agent":                         {"agent/internal/machine", "agent/wire", "internal/failpoint", "internal/jsonkeys", "internal/retry", "membership", "record"},
 	"agent/datastore":               {"agent", "agent/internal/apt", drivers + "*", "agent/internal/driver", "agent/internal/machine", "agent/internal/units", "agent/wire", "internal/atomicfile", "internal/config", "internal/failpoint", "internal/retry", "internal/spelling", "record"},
+	"agent/health":                  {"agent", "agent/wire", "internal/config", "internal/expr", "internal/jsonkeys", "internal/transport", "internal/yamltree", "record"},
 	"agent/internal/apt":            {"agent/internal/units", "internal/retry"},
 	"agent/internal/driver":         {"agent", "agent/internal/units", "agent/wire", "internal/failpoint", "internal/retry", "record"}, // and so each driver
 	drivers + "etcd":                {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
@@ -75,7 +76,7 @@ var allowed = map[string][]string{
 	"internal/ca":           {"internal/atomicfile"},
 	"cmd/internal/contexts": {"internal/atomicfile"},
 	"cmd/internal/setup":    {},
-	"internal/config":       {"internal/keys", "internal/transport", "internal/yamltree", "record"},
+	"internal/config":       {"internal/expr", "internal/keys", "internal/transport", "internal/yamltree", "record"},
 	"internal/keys":         {"internal/duration", "internal/yamltree"},
 	"internal/schema":       {"internal/config", "internal/keys"},
 	"internal/yamltree":     {"internal/duration", "internal/spelling", "record"},

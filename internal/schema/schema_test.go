@@ -78,6 +78,8 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`matchers: (is for|must have)`, `is not a valid name of a label`, `is not a regular expression`, `is not for Alertmanager`,
 	`datastore\.allow: `, `is not the name of a (unit|package)`, `reports the facts itself`, `contradicts replace`, `needs an address such as`,
 	`actions_dir: open `, `would accept any public certificate`, `name of an entry of secrets`, `is not a valid name of a variable`,
+	`health: has no status`, `needs one of url, command and file`, `logs in either with`, `remove it if there is no minimum`,
+	`health\.(status|unsafe_to_stop|role|shards|min_healthy_copies|start_id|store_id|store_version|attributes\.\S*): .*(unknown|syntax error|expression|has no field|cannot be applied)`,
 	`tls\.\w+ is missing`, `no certificate is`, `only one of cert_file and key_file`, `is set, but not used`, `does not begin with https`,
 }, "|"))
 

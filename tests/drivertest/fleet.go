@@ -91,8 +91,8 @@ func (f *Fleet) StartAgentOf(s *Server) {
 		replace = ""
 	}
 	agent, err := f.StartAgent(f.T.Context(), ClusterID, s.Name, "a", fmt.Sprintf(
-		"actions: {restart: {command: [%s, restart, '%s/%s']}%s}\ndatastore: {%s, max_lag: %s, interval: 1s, allow: [restart%s]%s}",
-		self, f.manager.URL, s.Name, s.Actions, s.Datastore, MaxLag, s.Allow, replace))
+		"actions: {restart: {command: [%s, restart, '%s/%s']}%s}\ndatastore: {%s, max_lag: %s, interval: 1s, allow: [restart%s]%s}\n%s",
+		self, f.manager.URL, s.Name, s.Actions, s.Datastore, MaxLag, s.Allow, replace, s.More))
 	f.Must(err)
 	f.Agents[s.Name] = agent
 	f.Lab.Cleanup(func() {

@@ -24,6 +24,8 @@ type Server struct {
 	Datastore string
 	// Actions, Replace and Allow have more entries for its agent's actions, datastore.replace and datastore.allow, each after a comma.
 	Actions, Replace, Allow string
+	// More has further top-level keys of its agent's file.
+	More string
 	// StopSignal stops it cleanly. By default it is SIGTERM.
 	StopSignal syscall.Signal
 	// OwnRestart is true if the driver restarts it without a service manager.

@@ -37,3 +37,26 @@ node: {id: redis-1, cluster: orders}
 api: {listen: none}
 replicas: ["http://127.0.0.1:16016"]
 datastore: {driver: redis, address: 127.0.0.1:6379, primary: in_place}
+---
+node: {id: search-1, cluster: search}
+api: {listen: none}
+replicas: ["http://127.0.0.1:16016"]
+secrets: {admin: {file: /admin.pw}}
+datastore: {driver: service, primary: elected}
+health:
+  interval: 10s
+  timeout: 3s
+  readings:
+    api: {url: "https://127.0.0.1:8443/", headers: {Accept: a}, user: a, password: {file: /a.pw}, tls: {ca_file: /ca.crt, cert_file: /a.crt, key_file: /a.key, verify: ca}, any_code: true}
+    jobs: {url: "http://127.0.0.1:8080/", token: {credential: jobs}}
+    stats: {command: [storectl], env: {A: b}, secrets: {PASSWORD: admin}}
+    pid: {file: /run/store.pid}
+  status: api.code == 200
+  unsafe_to_stop: size(jobs.json) > 0
+  role: api.json.role
+  shards: api.json.shards
+  min_healthy_copies: 2
+  start_id: pid.text
+  store_id: api.json.name
+  store_version: stats.fields.version
+  attributes: {clients: int(stats.fields.clients)}

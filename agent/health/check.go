@@ -1,0 +1,55 @@
+package health
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/replicante-io/playbooks/agent"
+)
+
+// Check takes the readings once, and prints each of them and each fact. It returns an error if a fact that runs depend on is not known.
+func (h *Health) Check(ctx context.Context, out io.Writer) error {
+	l := h.look(ctx)
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	for i, r := range l.readings {
+		fmt.Fprintf(table, "Reading %s:\t%s\n", r.name, l.describe(l.results[i]))
+	}
+	var unknown []string
+	for _, f := range l.facts {
+		shown := strings.TrimPrefix(f.unknown, "health."+f.Key+" is ")
+		if f.unknown == "" {
+			encoded, _ := json.Marshal(f.value) // evaluate has tried that
+			shown = l.secrets.Line(string(encoded))
+		} else if f.Key == "status" || f.Key == "unsafe_to_stop" || slices.Contains(needed, f.Key) {
+			unknown = append(unknown, "health."+f.Key)
+		}
+		fmt.Fprintf(table, "health.%s:\t%s\n", f.Key, shown)
+	}
+	if err := table.Flush(); err != nil || len(unknown) == 0 {
+		return err
+	}
+	return errors.New("runs need what is not known now: " + strings.Join(unknown, ", ") + "; start the datastore, or correct the readings above")
+}
+
+// describe returns the fields of a reading on one line, with the beginning of its text.
+func (l *look) describe(got result) (line string) {
+	for _, field := range []string{"code", "exit_code", "exists", "age"} {
+		if value, has := got.values[field]; has {
+			line = agent.JoinReasons(line, fmt.Sprint(field, " ", value))
+		}
+	}
+	if got.problem != nil {
+		line = agent.JoinReasons(line, l.secrets.Line(got.problem.Error()))
+	}
+	if text, has := got.values["text"].(string); has {
+		shown := l.secrets.Line(strings.Join(strings.Fields(l.secrets.Hide(text)), " "))
+		line = agent.JoinReasons(line, fmt.Sprintf("%d bytes: %s", len(text), shown))
+	}
+	return line
+}

@@ -1,0 +1,90 @@
+package health
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"strings"
+
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/jsonkeys"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// parse puts a text into values, in the forms that expressions use.
+func (r *reading) parse(text string, values map[string]any) (err error) {
+	text = strings.TrimSpace(strings.TrimPrefix(text, "\uFEFF"))
+	values["text"] = text
+	if r.fields {
+		values["fields"] = parseFields(text)
+	}
+	if r.json {
+		if values["json"], err = parseJSON(text); err != nil {
+			return fmt.Errorf("its text is not JSON: %w", err)
+		}
+	}
+	return nil
+}
+
+// parseJSON reads one value. As in the output of a probe, a key whose value is null is absent.
+func parseJSON(text string) (any, error) {
+	if text == "" {
+		return nil, errors.New("it is empty")
+	}
+	var raw json.RawMessage
+	if err := json.Unmarshal([]byte(text), &raw); err != nil {
+		return nil, err
+	}
+	if err := wire.CheckJSON(raw); err != nil {
+		return nil, err
+	}
+	if err := jsonkeys.Check(raw); err != nil {
+		return nil, err
+	}
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.UseNumber()
+	var value any
+	if err := decoder.Decode(&value); err != nil {
+		return nil, err
+	}
+	dropNulls(value)
+	value, err := record.Normalize(value)
+	if err != nil {
+		return nil, err
+	}
+	return value, nil
+}
+
+func dropNulls(value any) {
+	switch v := value.(type) {
+	case map[string]any:
+		maps.DeleteFunc(v, func(_ string, item any) bool { return item == nil })
+		for _, item := range v {
+			dropNulls(item)
+		}
+	case []any:
+		for _, item := range v {
+			dropNulls(item)
+		}
+	}
+}
+
+// field matches a key with its value. The key may end in the labels of a metric, which can contain spaces.
+var field = regexp.MustCompile(`^([^\s:={#][^\s:={]*(?:\{.*\})?)\s*[:=]?\s*(.*)$`)
+
+// parseFields reads lines such as "key value", "key: value" and "key=value". It leaves out a key that has two different values.
+func parseFields(text string) map[string]string {
+	fields, unclear := map[string]string{}, map[string]bool{}
+	for line := range strings.Lines(text) {
+		if m := field.FindStringSubmatch(strings.TrimSpace(line)); m != nil {
+			if earlier, seen := fields[m[1]]; seen && earlier != m[2] {
+				unclear[m[1]] = true
+			}
+			fields[m[1]] = m[2]
+		}
+	}
+	maps.DeleteFunc(fields, func(key, _ string) bool { return unclear[key] })
+	return fields
+}

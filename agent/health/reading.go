@@ -1,0 +1,197 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"os"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/transport"
+)
+
+// reading is one entry of health.readings.
+type reading struct {
+	config.Reading
+	name         string
+	json, fields bool        // an expression may use the text in this form
+	blocked      atomic.Bool // a read of its file has not returned
+}
+
+// result is what came of a reading in one look.
+type result struct {
+	// values are the fields that expressions see. Each is set only if it is certain: after a timeout, nobody knows whether a port refuses.
+	values  map[string]any
+	problem error // why fields are missing, or nil
+	secret  bool  // its text contains a secret, so no part of it may be quoted
+}
+
+var errTooLarge = fmt.Errorf("it has more than %d bytes", agent.MaxProbeOutput)
+
+// take takes the reading once.
+func (h *Health) take(ctx context.Context, r *reading, secrets agent.Secrets) (got result) {
+	ctx, cancel := context.WithTimeout(ctx, h.file.Timeout)
+	defer cancel()
+	switch {
+	case r.URL != "":
+		got.values, got.problem = r.get(ctx, secrets)
+	case r.File != "":
+		got.values, got.problem = r.read(ctx)
+	default:
+		got.values, got.problem = h.run(ctx, r, secrets)
+	}
+	if errors.Is(got.problem, context.DeadlineExceeded) {
+		got.problem = fmt.Errorf("no answer within %s; see health.timeout", h.file.Timeout)
+	}
+	if text, has := got.values["text"].(string); has {
+		got.secret = secrets.Hide(text) != text
+		got.problem = r.parse(text, got.values)
+	}
+	return got
+}
+
+// get asks the URL on a new connection, with the certificates that the files have now.
+func (r *reading) get(ctx context.Context, secrets agent.Secrets) (map[string]any, error) {
+	request, err := r.request(ctx, secrets)
+	if err != nil {
+		return nil, err
+	}
+	secure, err := r.TLS.Load()
+	if err != nil {
+		return nil, fmt.Errorf("its tls cannot be used: %w", err)
+	}
+	answer, err := transport.NewClient(transport.ClientConfig{NewConnections: true, Foreign: secure}).Do(request)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return map[string]any{"refused": true}, errors.New("nothing listens at " + request.URL.Host)
+	} else if failed, is := errors.AsType[*url.Error](err); is {
+		return nil, failed.Err // without the URL, whose query may be long or private
+	} else if err != nil {
+		return nil, err
+	}
+	defer func() { _ = answer.Body.Close() }()
+	if answer.StatusCode/100 == 3 { // its code says nothing of the datastore: it may lead to a login
+		return map[string]any{"refused": false}, fmt.Errorf("it redirects (%d), and readings do not follow; write the final URL", answer.StatusCode)
+	}
+	values := map[string]any{"refused": false, "code": int64(answer.StatusCode)}
+	if answer.StatusCode/100 != 2 && !r.AnyCode {
+		return values, fmt.Errorf("it answers %d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
+	}
+	values["text"], err = readText(answer.Body)
+	if err != nil {
+		return map[string]any{"refused": false}, err
+	}
+	return values, nil
+}
+
+func (r *reading) request(ctx context.Context, secrets agent.Secrets) (*http.Request, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, r.URL, nil)
+	if err != nil {
+		return nil, err
+	}
+	for name, value := range r.Headers {
+		request.Header.Set(name, value)
+	}
+	if host := request.Header.Get("Host"); host != "" {
+		request.Host = host
+	}
+	switch {
+	case r.Password != nil:
+		password, err := secrets.Value(r.name + "/password")
+		if err != nil {
+			return nil, fmt.Errorf("its password cannot be used: %w", err)
+		}
+		request.SetBasicAuth(r.User, password)
+	case r.Token != nil:
+		token, err := secrets.Value(r.name + "/token")
+		if err != nil {
+			return nil, fmt.Errorf("its token cannot be used: %w", err)
+		}
+		request.Header.Set("Authorization", "Bearer "+token)
+	}
+	return request, nil
+}
+
+func readText(from io.Reader) (string, error) {
+	text, err := transport.ReadAll(from, agent.MaxProbeOutput)
+	if errors.Is(err, transport.ErrTooLarge) {
+		return "", errTooLarge
+	}
+	return string(text), err
+}
+
+func (h *Health) run(ctx context.Context, r *reading, secrets agent.Secrets) (map[string]any, error) {
+	command := agent.ProbeCommand{Command: r.Command, Timeout: h.file.Timeout, Env: r.Env, Secrets: map[string]func() (string, error){}, Reaper: h.reaper}
+	for variable, name := range r.Secrets {
+		command.Secrets[variable] = func() (string, error) { return secrets.Value(name) }
+	}
+	printed, err := command.Run(ctx)
+	if err != nil {
+		return nil, err
+	}
+	values := map[string]any{"exit_code": int64(0)}
+	if exit := printed.Exit; exit != nil {
+		err := errors.New(agent.JoinReasons("it ended with "+exit.String(), secrets.Line(printed.Stderr)))
+		if !exit.Exited() { // a signal has killed it
+			return nil, err
+		}
+		values["exit_code"] = int64(exit.ExitCode())
+		if !r.AnyCode {
+			return values, err
+		}
+	}
+	if printed.TooMuch {
+		return values, errTooLarge
+	}
+	values["text"] = printed.Stdout
+	return values, nil
+}
+
+// read reads the file. Nothing can interrupt that on a disk that hangs, so it leaves the goroutine behind, but only one.
+func (r *reading) read(ctx context.Context) (map[string]any, error) {
+	if r.blocked.Swap(true) {
+		return nil, errors.New("an earlier read of " + r.File + " has not returned")
+	}
+	done := make(chan result, 1)
+	go func() {
+		values, err := readFile(r.File)
+		r.blocked.Store(false)
+		done <- result{values: values, problem: err}
+	}()
+	select {
+	case got := <-done:
+		return got.values, got.problem
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func readFile(path string) (map[string]any, error) {
+	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return map[string]any{"exists": false}, errors.New("there is no file " + path)
+	} else if err != nil {
+		return nil, err
+	}
+	values := map[string]any{"exists": true, "age": time.Since(info.ModTime()).Truncate(time.Second)}
+	if !info.Mode().IsRegular() {
+		return values, errors.New(path + " is not a regular file")
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return values, err
+	}
+	defer func() { _ = file.Close() }()
+	text, err := readText(file)
+	if err == nil {
+		values["text"] = text
+	}
+	return values, err
+}
