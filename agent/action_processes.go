@@ -106,7 +106,7 @@ func (p *actionProcesses) addSessions(all []status, marked map[int]bool) {
 // orphan reports whether a process was left behind by a process of the action, as far as that can be known.
 func (p *actionProcesses) orphan(s status, own map[int]bool) bool {
 	return p.reaper != nil && s.parent == os.Getpid() && !own[s.pid] && p.leader != nil && s.start >= p.leader.Start &&
-		!hasVariable(s.pid, []byte(envProbe+"=1"))
+		!hasVariable(s.pid, []byte(envProbe+"=1")) && !hasVariable(s.pid, []byte(envExec+"=1"))
 }
 
 func (p *actionProcesses) signalGroup(sig syscall.Signal) {

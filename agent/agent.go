@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/cmdline"
+
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/agent/internal/machine"
@@ -87,9 +89,16 @@ type Command struct {
 	Effect string
 	// Daemon is true if the command starts a server. It then ends with its own process, and what that leaves running is not the action's.
 	Daemon bool
+	// Args declare the arguments whose values replace ${args.NAME} in Command. Without any, Command stays as it is.
+	Args Arguments
+	// ReadOnly is true if the command changes nothing. It may then be run at any time, beside an action.
+	ReadOnly bool
 	// Check is called before each start of the command, which an error prevents. It may be nil.
 	Check func() error
 }
+
+// Arguments declare which values may stand in a command line, by name.
+type Arguments = cmdline.Arguments
 
 const (
 	defaultKillGrace = 5 * time.Second
@@ -109,6 +118,7 @@ type Agent struct {
 
 	outputs       *outputStore // nil: no output is kept
 	outputReaders atomic.Int32
+	execs         atomic.Int32 // read-only commands that have a process
 
 	// change is held by whoever changes an action or a term: the change is in the journal before anyone sees it. It is taken
 	// before mu.

@@ -97,9 +97,13 @@ func withoutPayload(state wire.State, reason error) wire.State {
 	return state
 }
 
-// startCommand starts the command in a session and, if possible, a cgroup of its own.
+// startCommand starts the command in a session and, if possible, a cgroup of its own. T is nil for an exec, which runs beside the action.
 func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured Command) (*runningCommand, error) {
 	environment, err := argEnvironment(action.Args)
+	if err != nil {
+		return nil, err
+	}
+	line, err := configured.Args.Fill(configured.Command, action.Args, nil) // prepare has refused secrets
 	if err != nil {
 		return nil, err
 	}
@@ -113,10 +117,13 @@ func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured C
 	e := &runningCommand{daemon: configured.Daemon}
 	start := func(attributes *syscall.SysProcAttr) error {
 		attributes.Setsid, attributes.Credential = true, credential
-		e.command = exec.Command(configured.Command[0], configured.Command[1:]...)
+		e.command = exec.Command(line[0], line[1:]...)
 		e.command.Stdin, e.command.Stdout, e.command.Stderr = f.stdin, f.stdout.file, f.stderr.file
 		e.command.Env = slices.Concat(inheritedEnvironment(), account, a.actionEnvironment(action), environment,
 			[]string{envPrefix + "OUTPUT=" + f.output})
+		if t == nil {
+			e.command.Env = append(e.command.Env, envExec+"=1")
+		}
 		if configured.Daemon { // the server must not be found by the action's mark
 			e.command.Env = slices.DeleteFunc(e.command.Env, func(variable string) bool { return strings.HasPrefix(variable, envActionID+"=") })
 		}
@@ -125,8 +132,10 @@ func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured C
 	}
 	var group *cgroup
 	var orphans *Reaper
-	if !configured.Daemon {
+	if !configured.Daemon && t != nil {
 		orphans = a.cfg.Reaper
+	}
+	if !configured.Daemon {
 		group, err = startInCgroup(action.ID, start)
 	}
 	if group == nil {
@@ -149,6 +158,9 @@ func (a *Agent) recordLeader(t *task, pid int, group *cgroup, daemon bool) *proc
 	leader.Daemon = daemon
 	if group != nil {
 		leader.Cgroup = group.dir
+	}
+	if t == nil {
+		return &leader
 	}
 	if err == nil && a.cfg.DataDir != "" {
 		err = a.update(t, true, func(e *entry) { e.Process = &leader })

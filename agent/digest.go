@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -67,6 +68,12 @@ func (c Command) digest(hide mask) wire.Digest {
 	definition := []string{c.User, c.Effect, c.Timeout.String()}
 	if c.Daemon {
 		definition = append(definition, "\x00daemon")
+	}
+	if c.ReadOnly {
+		definition = append(definition, "\x00read only")
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Args)) {
+		definition = append(definition, "\x00"+name, hide.text(c.Args[name].Pattern), hide.text(strings.Join(c.Args[name].Choices, "\x00")))
 	}
 	for _, word := range c.Command {
 		if dir := filepath.Dir(word); c.Check != nil && filepath.Base(dir) == "actions.d" { // agents may keep that folder anywhere

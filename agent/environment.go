@@ -13,9 +13,10 @@ import (
 
 const (
 	envPrefix = "REPLICANTE_"
-	// envActionID marks an action's processes, envProbe those of the probe.
+	// envActionID marks an action's processes, envProbe those of the probe, envExec those of an exec.
 	envActionID = envPrefix + "ACTION_ID"
 	envProbe    = envPrefix + "PROBE"
+	envExec     = envPrefix + "EXEC"
 	// envTraceParent continues the trace of the control plane, as OpenTelemetry specifies for environment variables.
 	envTraceParent = "TRACEPARENT"
 	// maxArgVariable bounds an argument's variable. Linux starts no program with one of 128 KiB.

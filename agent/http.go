@@ -57,6 +57,7 @@ func Mount(mux *http.ServeMux, prefix string, find func(*http.Request) *Agent) {
 	handle("GET", "/action/{id}", (*Agent).getAction)
 	handle("GET", "/action/{id}/output", (*Agent).getOutput)
 	handle("POST", "/action/{id}/cancel", (*Agent).postCancel)
+	handle("POST", "/exec", (*Agent).postExec)
 	handle("GET", "/actions/queue", (*Agent).getQueue)
 	handle("GET", "/actions/finished", (*Agent).getFinished)
 	handle("GET", "/info/actions", (*Agent).getKinds)
@@ -189,7 +190,7 @@ func (a *Agent) getFinished(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (a *Agent) getKinds(w http.ResponseWriter, _ *http.Request) error {
-	return answer(w, http.StatusOK, wire.ActionsInfo{Kinds: a.Kinds()})
+	return answer(w, http.StatusOK, wire.ActionsInfo{Kinds: a.Kinds(), Args: a.arguments()})
 }
 
 func (a *Agent) getDigests(w http.ResponseWriter, r *http.Request) error {

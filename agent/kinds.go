@@ -60,6 +60,13 @@ func (a *Agent) prepare(setup *Setup, request wire.ActionRequest) (execution, er
 	if err != nil {
 		return nil, err
 	}
+	secrets := make([]string, len(refs))
+	for i := range refs {
+		secrets[i] = refs[i].Path
+	}
+	if _, err := command.Args.Fill(command.Command, request.Args, secrets); err != nil {
+		return nil, invalid("%s", err)
+	}
 	if limit == 0 || command.Timeout > 0 && command.Timeout < limit {
 		limit = command.Timeout
 	}
@@ -73,12 +80,31 @@ func (a *Agent) prepare(setup *Setup, request wire.ActionRequest) (execution, er
 // Kinds are the kinds of actions that this agent can run, and its features, sorted.
 func (a *Agent) Kinds() []string {
 	kinds := []string{wire.KindSuccess, wire.KindFail, wire.KindLoop, wire.FeatureSecrets}
-	for name := range a.Setup().Actions {
+	for name, command := range a.Setup().Actions {
 		kinds = append(kinds, wire.KindExternalPrefix+name)
+		if len(command.Args) > 0 {
+			kinds = append(kinds, wire.FeatureArgsPrefix+name)
+		}
 	}
 	kinds = slices.AppendSeq(kinds, maps.Keys(a.cfg.Builtins))
 	slices.Sort(kinds)
 	return kinds
+}
+
+// arguments returns the declared arguments of the commands that have any, by kind.
+func (a *Agent) arguments() map[string]map[string]wire.Argument {
+	all := map[string]map[string]wire.Argument{}
+	for action, command := range a.Setup().Actions {
+		if len(command.Args) == 0 {
+			continue
+		}
+		declared := map[string]wire.Argument{}
+		for name, argument := range command.Args {
+			declared[name] = wire.Argument(argument)
+		}
+		all[wire.KindExternalPrefix+action] = declared
+	}
+	return all
 }
 
 // Effects are the declared effects of the configured commands by name, and those of the built-in actions by kind; nil if there are none.

@@ -157,7 +157,8 @@ func fill(args json.RawMessage, refs []wire.SecretRef, value func(name string) (
 			return nil, err
 		}
 		keys := strings.Split(ref.Path, "/")[1:]
-		if root, err = replaceText(root, keys, func(text string) (string, bool) { return insert(text, ref, inserted) }); err != nil {
+		root, err = replaceText(root, keys, func(text string) (string, bool) { return insert(text, ref, inserted) })
+		if err != nil || !strings.HasPrefix(ref.Path, "/") { // a place has one spelling, by which it is kept out of command lines
 			return nil, fmt.Errorf("args have no secret %q at %d of %q", ref.Name, ref.At, ref.Path)
 		}
 	}

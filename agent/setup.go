@@ -46,6 +46,9 @@ func (s *Setup) check() error {
 		if len(command.Command) == 0 || command.Command[0] == "" {
 			return fmt.Errorf("action %s has no command", name)
 		}
+		if err := command.Args.Check(command.Command); err != nil {
+			return fmt.Errorf("action %s: %w", name, err)
+		}
 		if command.Timeout < 0 {
 			return fmt.Errorf("the timeout of action %s is negative", name)
 		}

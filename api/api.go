@@ -49,6 +49,8 @@ type controller interface {
 	Plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error)
 	// PlanRun returns what a run will still do. With fresh, it asks all agents first. It changes nothing.
 	PlanRun(ctx context.Context, runID string, fresh bool) (record.Plan, error)
+	// Exec runs a read-only action on nodes, and audits that.
+	Exec(ctx context.Context, request record.Request, exec record.ExecRequest) (record.Exec, error)
 	// Apply stores documents as store.Apply does. They are in force when it returns. The caller must look up the idempotency key first.
 	Apply(ctx context.Context, documents record.Documents, written *record.RequestRecord,
 		answer func(record.Documents) string) (record.Documents, error)
@@ -239,6 +241,7 @@ func (s *server) registerRoutes() {
 	documents.registerDrafts(s)
 	documents.registerSchedules(s)
 	s.starts.registerStarts(s)
+	s.starts.registerExec(s)
 	s.registerRuns()
 	s.registerStats()
 	s.registerCommands()

@@ -98,7 +98,7 @@ var needs = map[string]access.Permission{
 	"apply": access.Write, "validate": access.Read, "list-playbooks": access.Read, "get-playbook": access.Read, "list-revisions": access.Read,
 	"check-draft": access.Read, "plan-draft": access.Write, "list-actions": access.Read,
 	"list-schedules": access.Read, "start-run-later": access.Start, "get-schedule": access.Read, "delete-schedule": access.Write, "suspend-schedule": access.Write, "resume-schedule": access.Write,
-	"list-freezes": access.Read, "get-freeze": access.Read, "delete-freeze": access.Write,
+	"exec": access.Start, "diff": access.Read, "list-freezes": access.Read, "get-freeze": access.Read, "delete-freeze": access.Write,
 	"start-run": access.Start, "plan": access.Start, "list-runs": access.Read, "get-run": access.Read, "list-run-nodes": access.Read, "get-run-node": access.Read, "list-events": access.Read,
 	"get-playbook-stats": access.Read, "list-node-runs": access.Read, "suggest-run-filters": access.Read,
 	"get-run-grid": access.Read, "get-stage-grid": access.Read, "plan-run": access.Read, "show-run-live": access.Read,
@@ -115,7 +115,7 @@ var needs = map[string]access.Permission{
 }
 
 // forAll are operations that are for no single cluster or no single playbook.
-var forAll = []string{"apply", "plan-draft", "delete-cluster", "forget-node", "disable-node", "enable-node", "list-audit", "create-enroll-token", "invite", "revoke-invitation", "list-tokens", "create-token", "revoke-token", "unbind"}
+var forAll = []string{"exec", "apply", "plan-draft", "delete-cluster", "forget-node", "disable-node", "enable-node", "list-audit", "create-enroll-token", "invite", "revoke-invitation", "list-tokens", "create-token", "revoke-token", "unbind"}
 
 func createToken(text string, life time.Duration) string {
 	return fmt.Sprintf(`{"name":"ci","hash":%q,"expire_ts":%q}`, access.HashToken(text), time.Now().Add(life).UTC().Format(time.RFC3339))
@@ -156,10 +156,10 @@ func TestEveryOperationIsForThoseWithItsPermission(t *testing.T) {
 			addresses++
 			path = strings.Replace(path, "/runs/{id}/live", "/runs/"+ended.ID+"/live", 1) // which ends then
 			path := strings.NewReplacer("/runs/{id}", "/runs/"+run.ID, "/clusters/{id}", "/clusters/demo", "{node}", "nobody", "{name}", "restart").Replace(path)
-			body := map[string]string{"start-run": startDemo, "plan": startDemo, "start-run-later": later(time.Now().Add(time.Hour), ""), "apply": apitest.Playbook, "validate": apitest.Playbook,
+			body := map[string]string{"start-run": startDemo, "plan": startDemo, "start-run-later": later(time.Now().Add(time.Hour), ""), "apply": apitest.Playbook, "validate": apitest.Playbook, "diff": apitest.Playbook,
 				"resolve-node": `{"state":"DONE","reason":"x"}`, "bind": `{"user":"alice","role":"viewer","clusters":["demo"],"playbooks":["restart"]}`,
 				"check-draft": draft(apitest.Playbook, "", ""), "plan-draft": draft(apitest.Playbook, "restart", "demo"),
-				"create-token": createToken("x", time.Hour), "renew": `{"request":""}`,
+				"create-token": createToken("x", time.Hour), "renew": `{"request":""}`, "exec": `{"action":"version"}`,
 				"create-enroll-token": strings.Replace(createToken("x", time.Hour), `"name":"ci",`, "", 1),
 				"invite":              strings.Replace(createToken("y", time.Hour), `"name":"ci",`, "", 1),
 				"foresee-apply":       apitest.Playbook, "foresee-create-token": `{"name":"ci"}`, "foresee-create-enroll-token": `{}`,
@@ -191,6 +191,22 @@ func TestEveryOperationIsForThoseWithItsPermission(t *testing.T) {
 	}
 	if seen != len(needs) {
 		t.Errorf("%d operations were seen of %d", seen, len(needs))
+	}
+}
+
+func TestADiffShowsOnlyWhatTheCallerMayRead(t *testing.T) {
+	s := secure(t)
+	const head = "---\napiVersion: replicante.io/v1\nmetadata: {name: other}\n"
+	stored := strings.Replace(apitest.Playbook, `name: restart, version: "1"`, "name: other, version: hush", 1) +
+		head + "kind: Schedule\nspec: {playbook: other, cluster: hush, cron: '0 3 * * *'}\n" +
+		head + "kind: Freeze\nspec: {clusters: [hush], reason: test}\n" + head + "kind: Cluster\nspec: {description: hush}\n"
+	ok(t, s.as(t, "wide-admin", "POST", "/api/v1/apply", stored), 200)
+	mine := strings.ReplaceAll(stored, "hush", "demo")
+	if got := ok(t, s.as(t, "viewer", "POST", "/api/v1/diff", mine), 200).body; strings.Contains(got, "hush") || strings.Count(got, `"result":"created"`) != 4 {
+		t.Errorf("want four new documents; got %s", got)
+	}
+	if got := ok(t, s.as(t, "wide-viewer", "POST", "/api/v1/diff", mine), 200).body; strings.Count(got, `"result":"changed"`) != 4 {
+		t.Errorf("want four changed documents; got %s", got)
 	}
 }
 

@@ -50,7 +50,7 @@ func Guard(names []string) *transport.Guard {
 // isUpload reports whether a request sends documents.
 func isUpload(r *http.Request) bool {
 	path := strings.TrimSuffix(r.URL.Path, "/consequence")
-	return path == "/api/v1/apply" || path == "/api/v1/validate"
+	return path == "/api/v1/apply" || path == "/api/v1/validate" || path == "/api/v1/diff"
 }
 
 // middleware wraps every request. It identifies the caller, and answers a panic, an unknown path or a wrong method with a problem.

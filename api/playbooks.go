@@ -49,6 +49,8 @@ func (r *documentRoutes) registerPlaybooks(s *server) {
 		Summary: "Apply documents: store all of them, or none"})), somewhere[upload.Input](access.Write), r.apply)
 	register(s, withDocuments(huma.Operation{OperationID: "validate", Method: http.MethodPost, Path: "/validate",
 		Summary: "Validate documents: check them as apply does, and store nothing"}), somewhere[upload.Input](access.Read), r.validate)
+	register(s, withDocuments(huma.Operation{OperationID: "diff", Method: http.MethodPost, Path: "/diff",
+		Summary: "Compare documents with the stored ones: what apply would change"}), somewhere[upload.Input](access.Read), r.diff)
 	register(s, huma.Operation{OperationID: "list-playbooks", Method: http.MethodGet, Path: "/playbooks",
 		Summary: "List the latest revision of every playbook and campaign"}, somewhere[playbooksInput](access.Read), r.playbooks)
 	register(s, huma.Operation{OperationID: "get-playbook", Method: http.MethodGet, Path: "/playbooks/{name}",
@@ -119,6 +121,15 @@ func (r *documentRoutes) validate(ctx context.Context, in *upload.Input) (*appli
 		out.Body.Items = append(out.Body.Items, item)
 	}
 	return out, nil
+}
+
+func (r *documentRoutes) diff(ctx context.Context, in *upload.Input) (*listOutput[upload.Difference], error) {
+	up, err := r.uploads.Read(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	items, err := r.uploads.Diff(ctx, up)
+	return list(items, "", err)
 }
 
 // Playbook is a revision of a playbook or a campaign.

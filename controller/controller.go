@@ -47,6 +47,7 @@ type agents interface {
 	ShardsInfo(ctx context.Context, agent wire.Agent) (wire.ShardsInfo, error)
 	ActionsInfo(ctx context.Context, agent wire.Agent) (wire.ActionsInfo, error)
 	DigestsInfo(ctx context.Context, agent wire.Agent, kinds []string) (wire.DigestsInfo, error)
+	Exec(ctx context.Context, agent wire.Agent, request wire.ExecRequest) (wire.ExecAnswer, error)
 }
 
 // Config is what a controller works with.

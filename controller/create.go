@@ -202,23 +202,7 @@ func (t *term) enabledNodes(cluster string) []record.Node {
 
 // prepareNodes makes the run of a playbook, with a record for every known node. With looks, it asks all agents for fresh facts.
 func (t *term) prepareNodes(ctx context.Context, request record.Request, start launch, applied record.Playbook, spec *playbook.Spec, params record.Document, looks bool) (*prepared, error) {
-	known := t.enabledNodes(start.Cluster)
-	if len(known) == 0 {
-		return nil, &record.RejectedError{Code: record.CodeNoNodes, Data: record.Document{"cluster": start.Cluster}}
-	}
-	if !stored(&request) {
-		if _, wrong := spec.ParseWhere(start.Where); start.Where != "" && len(wrong) > 0 {
-			return nil, &record.RejectedError{Code: record.CodeBadWhere, Problems: wrong}
-		}
-	}
-	disabled, err := t.disabledNodes(ctx, start.Cluster)
-	if err != nil {
-		return nil, err
-	}
-	if err := checkDisabled(start.RunRequest, disabled); err != nil {
-		return nil, err
-	}
-	selected, known, err := t.selectNodes(ctx, spec, params, start.RunRequest, known, looks || anyCaveat(known))
+	selected, known, disabled, err := t.chooseNodes(ctx, &request, spec, params, start.RunRequest, func(known []record.Node) bool { return looks || anyCaveat(known) })
 	if err != nil {
 		return nil, err
 	}
@@ -233,6 +217,9 @@ func (t *term) prepareNodes(ctx context.Context, request record.Request, start l
 	nameWithoutProbe(create, selected, known)
 	t.forewarn(create, spec, !stored(&request))
 	if err := checkAllowed(create, spec, known); err != nil {
+		return nil, err
+	}
+	if err := t.checkArguments(ctx, create, spec, known, selected); err != nil {
 		return nil, err
 	}
 	if err := t.checkCaveats(create, spec, known); err != nil {

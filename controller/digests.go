@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// digestPatience is how long a plan waits for the digests of agents.
+// digestPatience is how long a plan waits for the digests of agents, and a start for their declared arguments.
 const digestPatience = 3 * time.Second
 
 // differences asks the agents of a plan's nodes for the digests of its actions, and warns of each action in which they differ. A node without

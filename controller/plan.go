@@ -16,35 +16,35 @@ const planTime = 12 * time.Second
 // Plan is what the run would do that a request asks for. It is rejected as Start would reject it, except that a cluster may be busy or frozen.
 // Nothing is created.
 func (c *Controller) Plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error) {
-	return c.planning(ctx, func(ctx context.Context, t *term) (record.Plan, error) { return t.plan(ctx, request, start) })
+	return inTerm(ctx, c, func(ctx context.Context, t *term) (record.Plan, error) { return t.plan(ctx, request, start) })
 }
 
-// planning makes a plan in the current term. The context of do ends with the term, or with ctx.
-func (c *Controller) planning(ctx context.Context, do func(context.Context, *term) (record.Plan, error)) (record.Plan, error) {
+// inTerm calls do in the current term. The context of do ends with the term, or with ctx.
+func inTerm[T any](ctx context.Context, c *Controller, do func(context.Context, *term) (T, error)) (none T, _ error) {
 	t, err := c.current()
 	if err != nil {
-		return record.Plan{}, err
+		return none, err
 	}
 	type answer struct {
-		plan record.Plan
-		err  error
+		value T
+		err   error
 	}
 	done := make(chan answer, 1)
 	if !t.spawn(func(term context.Context) error {
 		term, cancel := context.WithCancel(term)
 		defer cancel()
 		defer context.AfterFunc(ctx, cancel)()
-		plan, err := do(term, t)
-		done <- answer{plan, err}
+		value, err := do(term, t)
+		done <- answer{value, err}
 		return nil
 	}) {
-		return record.Plan{}, ErrNotLeading
+		return none, ErrNotLeading
 	}
 	select {
 	case a := <-done:
-		return a.plan, a.err
+		return a.value, a.err
 	case <-ctx.Done():
-		return record.Plan{}, ctx.Err()
+		return none, ctx.Err()
 	}
 }
 

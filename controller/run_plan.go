@@ -16,7 +16,7 @@ import (
 // PlanRun returns what a run will still do, and what has changed since its request. With fresh, it asks all agents of the cluster first;
 // otherwise it uses what they last reported. The plan of a run that has ended has no stages. Nothing is changed.
 func (c *Controller) PlanRun(ctx context.Context, runID string, fresh bool) (record.Plan, error) {
-	return c.planning(ctx, func(ctx context.Context, t *term) (record.Plan, error) { return t.planRun(ctx, runID, fresh) })
+	return inTerm(ctx, c, func(ctx context.Context, t *term) (record.Plan, error) { return t.planRun(ctx, runID, fresh) })
 }
 
 func (t *term) planRun(ctx context.Context, runID string, fresh bool) (record.Plan, error) {

@@ -16,6 +16,30 @@ import (
 // lookTimeout bounds the look at the nodes of a cluster that a start or a plan needs.
 const lookTimeout = 10 * time.Second
 
+// chooseNodes checks the choice of nodes in a request, and makes it. Known are the enabled nodes of the cluster. Looks reports whether they
+// must be asked for fresh facts even if where needs none.
+func (t *term) chooseNodes(ctx context.Context, request *record.Request, spec *playbook.Spec, params record.Document, start record.RunRequest,
+	looks func(known []record.Node) bool) (selected map[string]bool, known []record.Node, disabled []record.DisabledNode, err error) {
+	known = t.enabledNodes(start.Cluster)
+	if len(known) == 0 {
+		return nil, nil, nil, &record.RejectedError{Code: record.CodeNoNodes, Data: record.Document{"cluster": start.Cluster}}
+	}
+	if !stored(request) {
+		if _, wrong := spec.ParseWhere(start.Where); start.Where != "" && len(wrong) > 0 {
+			return nil, nil, nil, &record.RejectedError{Code: record.CodeBadWhere, Problems: wrong}
+		}
+	}
+	disabled, err = t.disabledNodes(ctx, start.Cluster)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	if err := checkDisabled(start, disabled); err != nil {
+		return nil, nil, nil, err
+	}
+	selected, known, err = t.selectNodes(ctx, spec, params, start, known, looks(known))
+	return selected, known, disabled, err
+}
+
 // selectNodes decides which of the known nodes a run is for, by the where and the nodes of its request, on fresh facts if the
 // expression needs them, or with looks; it returns the nodes as they were seen. A node about which it cannot decide refuses the start.
 func (t *term) selectNodes(ctx context.Context, spec *playbook.Spec, params record.Document, start record.RunRequest, known []record.Node,

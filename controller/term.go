@@ -23,6 +23,7 @@ import (
 
 // term is one term of leading: the runners of all open runs and what they share.
 type term struct {
+	agents agents
 	shared run.Shared
 	grace  time.Duration
 	watch  func(ctx context.Context) error
@@ -64,7 +65,7 @@ type term struct {
 func newTerm(config Config, of record.Term) *term {
 	clock := record.StartClock()
 	t := &term{
-		grace: config.Grace, log: config.Log.With("term", of.Term),
+		agents: config.Agents, grace: config.Grace, log: config.Log.With("term", of.Term),
 		work: make(chan func(ctx context.Context) error), over: make(chan struct{}),
 		fail:      func(error) {},
 		runners:   map[string]*run.Runner{},

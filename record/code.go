@@ -222,6 +222,8 @@ const (
 	// Agents of the cluster do not know an action of the playbook. No run was created.
 	// Data: cluster, unknown (each with `action`, `stage`, `step`, `nodes`, `count`, `of`), known.
 	CodeUnknownAction = "unknown_action"
+	// An agent's file does not allow an argument. No run was created. Data: node, stage, step, error.
+	CodeArgumentRefused = "argument_refused"
 	// A replica or agents lack a feature that the document or run needs. Upgrade those that the text names.
 	// Data: run, playbook, revision, replicas, feature and unknown (of agents).
 	CodeUnknownFeature = "unknown_feature"

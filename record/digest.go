@@ -4,7 +4,7 @@ import "regexp"
 
 // Digest identifies what an attempt runs. Each part is the beginning of a SHA-256 in hex, or "" if it is not known.
 type Digest struct {
-	// Action is of the command, user, effect and timeout in the agent's configuration.
+	// Action is of the command and its settings in the agent's configuration.
 	Action string `json:"action,omitempty"`
 	// Program is of the content of the files that the command runs. For a built-in action, it is also of the agent's version.
 	Program string `json:"program,omitempty"`

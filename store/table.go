@@ -117,6 +117,11 @@ func find[T any](tx Tx, key Key) (*T, error) {
 	return found, err
 }
 
+// RecordRequest stores the record of a request that stores nothing else.
+func RecordRequest(ctx context.Context, s Store, term int64, request *record.RequestRecord) error {
+	return s.Write(ctx, Write{Call: "RecordRequest", Term: term, Do: func(tx Tx) error { return tx.Record(request) }})
+}
+
 // change makes a write about one record, and stores the record of its request with it.
 func change(ctx context.Context, s Store, write Write, request *record.RequestRecord, key Key, do func(Tx, Key) error) error {
 	write.Do = func(tx Tx) error {

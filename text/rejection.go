@@ -71,6 +71,9 @@ func Rejection(e *record.RejectedError) string {
 		return undecidedNodesText(v)
 	case record.CodeUnknownAction:
 		return unknownActionText(v)
+	case record.CodeArgumentRefused:
+		return "the agent of node " + v.text("node") + " would refuse step " + v.text("step") + " (stage " + v.text("stage") + "): " + v.text("error") +
+			"; nothing was started: correct the step's args or the params, or the action's args in the agent's file"
 	case record.CodeNodePresent:
 		return "node " + v.text("node") + " of cluster " + v.text("cluster") + " is present: stop its agent first"
 	case record.CodeNotStorable:

@@ -140,6 +140,13 @@ func (c *Client) Cancel(ctx context.Context, agent wire.Agent, id string, reques
 	return answer, err
 }
 
+// Exec runs a read-only command on the node. The error is wire.ErrCannotExec for earlier agents and those of others.
+func (c *Client) Exec(ctx context.Context, agent wire.Agent, request wire.ExecRequest) (wire.ExecAnswer, error) {
+	var answer wire.ExecAnswer
+	err := c.do(ctx, agent, http.MethodPost, []string{"exec"}, "", request, &answer)
+	return answer, err
+}
+
 // NodeInfo reads the facts of the node.
 func (c *Client) NodeInfo(ctx context.Context, agent wire.Agent) (wire.NodeInfo, error) {
 	var info wire.NodeInfo
@@ -315,8 +322,9 @@ func rejection(response *http.Response, path []string) error {
 			return wire.ErrNotFound
 		}
 	}
-	if path[len(path)-1] == "cancel" && slices.Contains([]int{http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotImplemented}, response.StatusCode) {
-		return fmt.Errorf("%w: status %s: %s", wire.ErrCannotStop, response.Status, reason)
+	lacks := map[string]error{"cancel": wire.ErrCannotStop, "exec": wire.ErrCannotExec}[path[len(path)-1]]
+	if lacks != nil && slices.Contains([]int{http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotImplemented}, response.StatusCode) {
+		return fmt.Errorf("%w: status %s: %s", lacks, response.Status, reason)
 	}
 	return fmt.Errorf("status %s: %s", response.Status, reason)
 }

@@ -281,6 +281,8 @@ type StoreVersion struct {
 // ActionsInfo is the answer to GET /info/actions.
 type ActionsInfo struct {
 	Kinds []string `json:"kinds"` // of the actions that the agent can run, and its features, sorted
+	// Args are the arguments that commands declare, by kind and name.
+	Args map[string]map[string]Argument `json:"args,omitempty"`
 }
 
 // StoreInfo is the answer to GET /info/store.

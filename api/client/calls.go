@@ -101,15 +101,16 @@ var (
 
 // Apply stores the documents of all files, or none.
 func (c *Client) Apply(ctx context.Context, files []File) ([]Applied, error) {
-	return c.send(ctx, "/apply", uuid.NewString(), files)
+	return send[Applied](ctx, c, "/apply", uuid.NewString(), files)
 }
 
 // Validate checks the documents of all files as Apply would.
 func (c *Client) Validate(ctx context.Context, files []File) ([]Applied, error) {
-	return c.send(ctx, "/validate", "", files)
+	return send[Applied](ctx, c, "/validate", "", files)
 }
 
-func (c *Client) send(ctx context.Context, path, key string, files []File) ([]Applied, error) {
+// send uploads files, and returns the result for each of their documents.
+func send[T any](ctx context.Context, c *Client, path, key string, files []File) ([]T, error) {
 	var body bytes.Buffer
 	form := multipart.NewWriter(&body)
 	for _, file := range files {
@@ -124,7 +125,7 @@ func (c *Client) send(ctx context.Context, path, key string, files []File) ([]Ap
 	if err := form.Close(); err != nil {
 		return nil, fmt.Errorf("pack the files: %w", err)
 	}
-	var answer struct{ Items []Applied }
+	var answer struct{ Items []T }
 	err := c.call(ctx, request{method: http.MethodPost, path: path, key: key, body: body.Bytes(), contentType: form.FormDataContentType(),
 		want: wantList}, &answer)
 	return answer.Items, err

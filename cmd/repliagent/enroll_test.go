@@ -31,7 +31,8 @@ func enrolAndRun(t *testing.T, p *plane) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "agent.yaml")
 	text := fmt.Sprintf("node: {id: redis-1, cluster: orders}\napi: {listen: none}\nreplicas: [\"https://%s\"]\ndata_dir: %[2]s/data\n"+
-		"tls: {cert_file: %[2]s/tls/node.crt, key_file: %[2]s/tls/node.key, ca_file: %[2]s/tls/ca.crt}\n", p.listen, dir)
+		"tls: {cert_file: %[2]s/tls/node.crt, key_file: %[2]s/tls/node.key, ca_file: %[2]s/tls/ca.crt}\n"+
+		"actions: {version: {command: [echo, '7.2'], read_only: true}}\n", p.listen, dir)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -58,4 +59,7 @@ func enrolAndRun(t *testing.T, p *plane) {
 	orders := &nodes{plane: p, t: t, cluster: "orders"}
 	run := orders.run("  stages: [{name: try, health: none, steps: [{name: try, action: agent.replicante.io/test.success}]}]")
 	orders.awaitRun(run.ID, record.RunDone, "redis-1=DONE")
+	if got, err := p.api.Exec(t.Context(), record.ExecRequest{Cluster: "orders", Action: "version"}); err != nil || got.Answers[0].Stdout != "7.2\n" {
+		t.Errorf("want an exec through the agent's connection; got %+v, %v", got, err)
+	}
 }

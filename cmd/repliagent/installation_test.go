@@ -217,6 +217,8 @@ func TestNodesAreTreatedAsTheirAgentsSay(t *testing.T) {
 		{"ANodeWhoseAgentCrashedIsRemovedRatherThanFailed", crashedIsRemoved},
 		{"ANodeThatCannotBeDecidedAboutIsOneFailure", undecidable},
 		{"ActionsAreReloadedAndTheirDifferencesShown", actionsAreReloaded},
+		{"ArgumentsAreCheckedBeforeAStart", argumentsAreCheckedBeforeAStart},
+		{"AnExecLooksBesideARun", execLooksBesideARun},
 		{"AProbeBesideADriverIsReloaded", probeBesideADriverIsReloaded},
 		{"ReadingsAreReloadedAndBlockAStop", readingsBlockAStop},
 		{"ANodeThatReturnsGoesThroughItsStage", returns},

@@ -22,9 +22,7 @@ import (
 )
 
 func (t *tool) apply() *cobra.Command {
-	var from files.Sources
-	var prune bool
-	var labels map[string]string
+	var flags applyFlags
 	cmd := &cobra.Command{Use: "apply -f FILE…", Short: "Store playbooks, campaigns, schedules, freezes and clusters: all of them, or none", Args: cobra.ArbitraryArgs,
 		Long: `Store the documents in files: all of them, or none if one has a problem. An unchanged document
 gets no new revision.
@@ -36,11 +34,7 @@ With --prune, schedules, freezes and documents of clusters are deleted afterward
 are in none of the files. Subfolders are then always read. Playbooks and campaigns are never pruned: they do nothing by
 themselves, and runs refer to them.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if prune != (len(labels) > 0) {
-				return exit.Usagef("--prune and --label belong together: --prune --label repo=dba deletes what has the label and is in none of the files")
-			}
-			from.Recursive = from.Recursive || prune // otherwise a document whose file has moved into a subfolder would be pruned
-			found, err := files.Read(t.Console, from, args)
+			found, err := flags.read(t, args)
 			if err != nil {
 				return err
 			}
@@ -57,8 +51,8 @@ themselves, and runs refer to them.`,
 			for i := range stored {
 				items[i].Applied = stored[i]
 			}
-			if prune {
-				items, err = t.prune(cmd.Context(), c, labels, items, found.InHidden())
+			if flags.prune {
+				items, err = t.prune(cmd.Context(), c, flags.labels, items, found.InHidden())
 			}
 			return errors.Join(t.List(items, layout.List(layout.Table{Columns: "KIND\tNAME\tREVISION\tVERSION\tRESULT", Name: "NAME"}, items, func(a *applied) []string {
 				revision := "-"
@@ -68,10 +62,30 @@ themselves, and runs refer to them.`,
 				return []string{a.Kind, a.Name, revision, layout.Dash(a.Version), a.result()}
 			})), err)
 		}}
-	fileFlags(cmd, &from)
-	cmd.Flags().BoolVar(&prune, "prune", false, "delete schedules, freezes and clusters with the labels of --label that are in none of the files")
-	cmd.Flags().StringToStringVarP(&labels, "label", "l", nil, "a `label` as key=value, for --prune; repeatable")
+	flags.add(cmd, "delete schedules, freezes and clusters with the labels of --label that are in none of the files")
 	return cmd
+}
+
+// applyFlags say what apply does, and so what diff shows.
+type applyFlags struct {
+	from   files.Sources
+	prune  bool
+	labels map[string]string
+}
+
+func (f *applyFlags) add(cmd *cobra.Command, pruneHelp string) {
+	fileFlags(cmd, &f.from)
+	cmd.Flags().BoolVar(&f.prune, "prune", false, pruneHelp)
+	cmd.Flags().StringToStringVarP(&f.labels, "label", "l", nil, "a `label` as key=value, for --prune; repeatable")
+}
+
+// read checks the flags, and reads the files that they name.
+func (f *applyFlags) read(t *tool, args []string) (none *files.Set, _ error) {
+	if f.prune != (len(f.labels) > 0) {
+		return none, exit.Usagef("--prune and --label belong together: --prune --label repo=dba deletes what has the label and is in none of the files")
+	}
+	f.from.Recursive = f.from.Recursive || f.prune // otherwise a document whose file has moved into a subfolder would be pruned
+	return files.Read(t.Console, f.from, args)
 }
 
 // fileFlags adds the flags that name files.

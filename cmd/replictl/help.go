@@ -43,6 +43,7 @@ func addExamples(cmd *cobra.Command) {
 // examples has what follows each command in its examples. Every command that takes arguments needs one.
 var examples = map[string][]string{
 	"apply":    {"-f restart.yaml", "-f playbooks/ --prune --label repo=dba"},
+	"diff":     {"-f restart.yaml", "-f playbooks/ --prune --label repo=dba"},
 	"validate": {"-f restart.yaml", "-f playbooks/ -R --offline"},
 	"schema":   {"playbook > playbook.schema.json"},
 	"plan":     {"builtin.restart -c orders", "-f restart.yaml -c orders", "upgrade -c orders -p version=7.2.5"},
@@ -87,6 +88,8 @@ var examples = map[string][]string{
 	"node disable": {"db-3 -c orders --reason 'its disk is being replaced'"},
 	"node enable":  {"db-3 -c orders"},
 	"node forget":  {"db-3 -c orders"},
+
+	"exec": {"version -c orders", "disk-free -c orders --node db-1 --node db-2 -o json"},
 
 	"notify list":  {"", "chat"},
 	"notify retry": {"chat", "chat last"},

@@ -3,52 +3,65 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // labelled is a stored document that prune may delete.
 type labelled struct {
 	kind, name string
+	revision   int64
 	labels     map[string]string
+	manifest   func(context.Context) (record.Manifest, error)
 	remove     func(context.Context, string) error
 }
 
-// prune deletes the documents that have these labels and were not just applied. It keeps documents in hidden files, because earlier versions applied
-// those files.
+// prune deletes the documents that have these labels and were not just applied.
 func (t *tool) prune(ctx context.Context, c *client.Client, labels map[string]string, items []applied, hidden map[playbook.DocumentName]string) ([]applied, error) {
 	stored, err := prunable(ctx, c)
 	if err != nil {
 		return items, fmt.Errorf("everything in the files is stored, but nothing was deleted: %w", err)
 	}
+	inFiles := map[playbook.DocumentName]bool{}
+	for i := range items {
+		inFiles[playbook.DocumentName{Kind: items[i].Kind, Name: items[i].Name}] = true
+	}
 	for _, one := range stored {
-		matches := has(one.labels, labels)
-		if slices.ContainsFunc(items, func(a applied) bool { return a.Kind == one.kind && a.Name == one.name }) {
-			if !matches {
-				t.NoteWrapped(fmt.Sprintf("%s %s is in the files, but does not have the labels %s: once it is in none, --prune will not delete it",
-					strings.ToLower(one.kind), one.name, render.Labels(labels)))
-			}
-			continue
+		if inFiles[playbook.DocumentName{Kind: one.kind, Name: one.name}] && !has(one.labels, labels) {
+			t.NoteWrapped(fmt.Sprintf("%s %s is in the files, but does not have the labels %s: once it is in none, --prune will not delete it",
+				strings.ToLower(one.kind), one.name, render.Labels(labels)))
 		}
-		if !matches {
-			continue
-		}
-		if path, found := hidden[playbook.DocumentName{Kind: one.kind, Name: one.name}]; found {
-			kind := strings.ToLower(one.kind)
-			t.NoteWrapped(fmt.Sprintf("%s %s is not deleted, because the hidden file %s has it; rename the file to apply it", kind, one.name, path))
-			t.Suggest(render.Suggest("delete it", kind+" delete "+one.name))
-			continue
-		}
+	}
+	for _, one := range toPrune(t, stored, labels, inFiles, hidden) {
 		if err := one.remove(ctx, one.name); err != nil {
 			return items, fmt.Errorf("everything in the files is stored, but %s %s was not deleted: run it again: %w", strings.ToLower(one.kind), one.name, err)
 		}
 		items = append(items, applied{Applied: client.Applied{Kind: one.kind, Name: one.name}, Deleted: true})
 	}
 	return items, nil
+}
+
+// toPrune returns the stored documents that have these labels and are in none of the files. It spares documents in hidden files, and says so,
+// because earlier versions applied those files.
+func toPrune(t *tool, stored []labelled, labels map[string]string, inFiles map[playbook.DocumentName]bool, hidden map[playbook.DocumentName]string) (gone []labelled) {
+	for _, one := range stored {
+		name := playbook.DocumentName{Kind: one.kind, Name: one.name}
+		if inFiles[name] || !has(one.labels, labels) {
+			continue
+		}
+		if path, found := hidden[name]; found {
+			kind := strings.ToLower(one.kind)
+			t.NoteWrapped(fmt.Sprintf("%s %s is not deleted, because the hidden file %s has it; rename the file to apply it", kind, one.name, path))
+			t.Suggest(render.Suggest("delete it", kind+" delete "+one.name))
+			continue
+		}
+		gone = append(gone, one)
+	}
+	return gone
 }
 
 // prunable returns all stored documents of the kinds that can be pruned.
@@ -67,14 +80,18 @@ func prunable(ctx context.Context, c *client.Client) ([]labelled, error) {
 	}
 	var all []labelled
 	for _, s := range schedules {
-		all = append(all, labelled{"Schedule", s.Name, s.Labels, c.DeleteSchedule})
+		all = append(all, labelled{"Schedule", s.Name, s.Revision, s.Labels, manifestOf(s.Manifest()), c.DeleteSchedule})
 	}
 	for _, f := range freezes {
-		all = append(all, labelled{"Freeze", f.Name, f.Labels, c.DeleteFreeze})
+		all = append(all, labelled{"Freeze", f.Name, f.Revision, f.Labels, manifestOf(f.Manifest()), c.DeleteFreeze})
 	}
 	for _, cluster := range clusters {
 		if cluster.Revision > 0 {
-			all = append(all, labelled{"Cluster", cluster.ClusterID, cluster.Labels, c.DeleteCluster})
+			manifest := func(ctx context.Context) (record.Manifest, error) {
+				document, err := c.ClusterDocument(ctx, cluster.ClusterID)
+				return document.Manifest(), err
+			}
+			all = append(all, labelled{"Cluster", cluster.ClusterID, cluster.Revision, cluster.Labels, manifest, c.DeleteCluster})
 		}
 	}
 	return all, nil
@@ -87,4 +104,9 @@ func has(labels, wanted map[string]string) bool {
 		}
 	}
 	return true
+}
+
+// manifestOf returns a function that gives a manifest which has been read already.
+func manifestOf(manifest record.Manifest) func(context.Context) (record.Manifest, error) {
+	return func(context.Context) (record.Manifest, error) { return manifest, nil }
 }

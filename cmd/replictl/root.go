@@ -38,7 +38,7 @@ func newTool(terminal console.Terminal, args []string) *tool {
 }
 
 // execute runs one command line and returns its exit code.
-func execute(ctx context.Context, args []string, terminal console.Terminal) int {
+func execute(ctx context.Context, args []string, terminal console.Terminal) (code int) {
 	args = usage.WithoutCarriageReturns(args)
 	t := newTool(terminal, args)
 	root := t.root()
@@ -50,13 +50,14 @@ func execute(ctx context.Context, args []string, terminal console.Terminal) int 
 	root.SetOut(t.Out)
 	root.SetErr(t.Err)
 	cmd, err := root.ExecuteContextC(ctx)
+	defer func() { code = codeOfDiff(cmd, err, code) }()
 	if err != nil && !t.parsed {
 		err = exit.Usagef("%w\nUsage: %s (see %s --help)", err, cmd.UseLine(), cmd.CommandPath())
 	}
 	if errors.Is(t.OutputError(), syscall.EPIPE) { // the reader has gone, so replictl ends silently
 		return exit.Error
 	}
-	code := t.conclude(ctx, cmd, err)
+	code = t.conclude(ctx, cmd, err)
 	if code == exit.Done && t.OutputError() != nil {
 		t.Note("replictl: write the output: %v", t.OutputError())
 		return exit.Error
@@ -75,9 +76,9 @@ environment, and the environment over the context (see replictl context).
 
 Exit codes:
   0    done
-  1    error
-  2    wrong usage
-  3    the run ended FAILED
+  1    error; for diff: there are differences
+  2    wrong usage; for diff: also an error
+  3    the run ended FAILED, or exec did not succeed on every node
   4    the run ended CANCELLED
   5    no server could answer
   6    the run has not finished: it is paused, it waits for an approval, or --wait-timeout has passed
@@ -111,8 +112,8 @@ Exit codes:
 	f.String("log-level", "warn", "trace, debug, info, warn, error or off")
 	f.String("log-format", "text", "text or json")
 	addGroup(root, "Run playbooks", t.plan(), t.run(), t.schedule(), t.freeze())
-	addGroup(root, "Write playbooks and other documents", t.apply(), t.validate(), t.playbook(), t.schema())
-	addGroup(root, "Look after the fleet", t.node(), t.cluster(), t.inventory(), t.page())
+	addGroup(root, "Write playbooks and other documents", t.apply(), diffCommand(t), t.validate(), t.playbook(), t.schema())
+	addGroup(root, "Look after the fleet", t.node(), t.cluster(), execCommand(t), t.inventory(), t.page())
 	addGroup(root, "Look after the control plane", doctor(t), t.replica(), t.leader(), t.notify())
 	addGroup(root, "Log in and give access", t.login(), t.logout(), t.contexts(), t.auth(), t.audit())
 	root.AddCommand(t.versionCommand())

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -14,6 +16,15 @@ func (v *Inventory) AskActions(ctx context.Context, nodes []record.Node) map[str
 	return askEach(ctx, v, nodes, func(agent wire.Agent) ([]string, bool) {
 		info, err := v.Agents.ActionsInfo(ctx, agent)
 		return info.Kinds, err == nil && info.Kinds != nil
+	})
+}
+
+// AskArguments is AskActions for the arguments that some kinds of actions declare, by node, kind and name.
+func (v *Inventory) AskArguments(ctx context.Context, nodes []record.Node, kinds []string) map[string]map[string]map[string]wire.Argument {
+	return askEach(ctx, v, nodes, func(agent wire.Agent) (map[string]map[string]wire.Argument, bool) {
+		info, err := v.Agents.ActionsInfo(ctx, agent)
+		maps.DeleteFunc(info.Args, func(kind string, _ map[string]wire.Argument) bool { return !slices.Contains(kinds, kind) })
+		return info.Args, err == nil
 	})
 }
 

@@ -126,6 +126,12 @@ func (c Command) checkSettings(s *source, prefix string) {
 	if c.Effect != "" && !record.Effect(c.Effect).Valid() {
 		s.invalid(prefix+"effect", "must be one of none, restart, reboot, stop, not %q", c.Effect)
 	}
+	if c.ReadOnly && (len(c.Args) > 0 || c.Daemon || record.Effect(c.Effect).TakesOut()) {
+		s.invalid(prefix+"read_only", "cannot be given together with args, daemon or an effect other than none; remove one of them")
+	}
+	if err := c.Args.Check(c.Command); err != nil {
+		s.invalid(prefix+"args", "%v", err)
+	}
 }
 
 // checkNoPort checks an agent that is reached only through its connection to a replica.

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/cmdline"
+
 	"github.com/spf13/pflag"
 
 	"github.com/replicante-io/playbooks/internal/yamltree"
@@ -151,6 +153,9 @@ type Command struct {
 	User    string        `key:"user" usage:"the user that it runs as, by name or number; the agent must then run as root. Only /etc/passwd and /etc/group are read: for users and groups from LDAP or SSSD, begin the command with runuser instead (default: the agent's user)"` // "": the agent's own user
 	Effect  string        `key:"effect" choices:"none restart reboot stop" usage:"what it does to the node's service: none, restart (the datastore), reboot (the machine) or stop (the datastore stays down). Without it, runs guess from the action's name"`
 	Daemon  bool          `key:"daemon" usage:"the command starts a server: the action ends with the command, and the server stays"`
+
+	Args     cmdline.Arguments `key:"args" pattern:"argument" usage:"the arguments that the command has as ${args.NAME}"`
+	ReadOnly bool              `key:"read_only" usage:"it changes nothing, so replictl exec may run it"`
 	// Check refuses a command from actions_dir whose files others can write by now. It is nil for other commands.
 	Check func() error
 }

@@ -330,6 +330,8 @@ func TestProblemsOfAnAgentFileHaveAPlace(t *testing.T) {
 		{"path of a credential", head + "secrets:\n  pw: {credential: /run/x}\n", `the.yaml:4:8: secrets.pw.credential: is not the name`},
 		{"timeout of an action", head + "actions:\n  go: {command: [x], timeout: 5}\n", "the.yaml:4:31: actions.go.timeout: must be a duration with a unit, such as 5s"},
 		{"effect of an action", head + "actions:\n  go: {command: [x], effect: reload}\n", `the.yaml:4:22: actions.go.effect: must be one of none, restart, reboot, stop, not "reload"`},
+		{"a value in a script", head + "actions:\n  go: {command: [sh, -c, '${args.a}'], args: {a: {pattern: .+}}}\n", "the.yaml:4:40: actions.go.args: ${args.a} cannot be where sh"},
+		{"a read-only restart", head + "actions:\n  go: {command: [x], effect: restart, read_only: true}\n", "actions.go.read_only: cannot be given together"},
 		{"probe", head + "probe: {interval: 1s}\n", "the.yaml:3:1: probe: has no command"},
 		{"pace of the probe", head + "probe: {command: [x], interval: 0s}\n", "the.yaml:3:23: probe.interval: must be at least"},
 		{"unknown key", head + "node2: {}\n", "the.yaml:3:1: node2: unknown key; did you mean node?"},

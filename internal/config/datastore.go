@@ -126,6 +126,8 @@ func (d *Datastore) check(s *source, a *Agent) {
 	for key, name := range d.actions() {
 		if _, known := a.Actions[name]; name != "" && !known {
 			s.invalid("datastore."+key, "there is no action %q; add it to actions, or to actions.d", name)
+		} else if len(a.Actions[name].Args) > 0 {
+			s.invalid("datastore."+key, "action %s declares args, which only a step can give it; name an action without args", name)
 		}
 	}
 }

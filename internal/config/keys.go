@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/replicante-io/playbooks/internal/cmdline"
 	"github.com/replicante-io/playbooks/internal/expr"
 	"github.com/replicante-io/playbooks/internal/keys"
 )
@@ -30,7 +31,7 @@ func document(title, about string, defaults any) *keys.Mapping {
 }
 
 // patterns are those that the tag of a field names.
-var patterns = map[string]*regexp.Regexp{"id": validID, "action": actionName, "reading": expr.ReadingName, "size": validSize}
+var patterns = map[string]*regexp.Regexp{"id": validID, "action": actionName, "reading": expr.ReadingName, "size": validSize, "argument": cmdline.ValidName}
 
 // secretKeys are the same wherever a secret stands.
 var secretKeys = &keys.Mapping{}

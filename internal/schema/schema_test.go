@@ -72,6 +72,7 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`has no command`, `: (name|data_dir) is missing`, `needs one of file, env and credential`, `is not the name of a credential`,
 	`must be exclusive with maintenance`, `must both have pick`, `has no meaning in maintenance`, `without before in maintenance`,
 	`this step only waits`, `param \w+ (allows|must have the type|may be left out|has no bounds)`, `may be over before this step begins`,
+	`needs either choices or pattern`, `is not in the command`, `which is not declared`, `has the choice`, `\$\{args\.\w+\} cannot be`, `declares args`,
 	`a binding is for one`, `is not a valid pattern`,
 	`api\.listen: none`, `would run commands for whoever`, `needs TLS; set`, `has no TLS, but tls is set`,
 	`another hook has the name`, `is not a type of events`, `is not a network`, `not by \S+$`, `is not used for (Slack|Alertmanager)`, `secret_file: is missing`,

@@ -62,6 +62,7 @@ type Plane struct {
 	commands []record.Command
 	failure  error
 	planned  record.Plan
+	executed []record.ExecGroup
 	delayed  string // message of the runs' wait for the store; "" where they do not wait
 }
 
@@ -340,6 +341,20 @@ func (p *Plane) PlanRun(_ context.Context, runID string, _ bool) (record.Plan, e
 	plan := p.planned
 	plan.RunID = runID
 	return plan, p.failure
+}
+
+// Executed makes the controller give these answers to an exec.
+func (p *Plane) Executed(answers ...record.ExecGroup) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.executed = answers
+}
+
+// Exec is the answer to Executed.
+func (p *Plane) Exec(_ context.Context, _ record.Request, exec record.ExecRequest) (record.Exec, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return record.Exec{Cluster: exec.Cluster, Action: exec.Action, Answers: append([]record.ExecGroup{}, p.executed...)}, p.failure
 }
 
 // Start makes a run with a record per node and one event.

@@ -175,7 +175,7 @@ func rejectionStatus(code string) int {
 	case record.CodeNoSuchNode, record.CodePlaybookNotFound:
 		return http.StatusNotFound
 	case record.CodeBadParams, record.CodeNoNodes, record.CodeBadWhere, record.CodeUnknownNodes, record.CodeNodesDisabled, record.CodeNoCopies,
-		record.CodeDataLoss, record.CodeSharedMachine, record.CodeUnsupported,
+		record.CodeDataLoss, record.CodeSharedMachine, record.CodeUnsupported, record.CodeArgumentRefused,
 		record.CodeNoneSelected, record.CodeNodesUndecided, record.CodeUnknownAction, record.CodeNoClusters, record.CodeNotForCampaign, record.CodeExpression:
 		return http.StatusUnprocessableEntity
 	case record.CodeNotLeading:

@@ -35,45 +35,58 @@ type Stored struct {
 	Same     bool
 	Lacks    []record.Error // the current defaults that a stored playbook lacks
 	NewText  bool           // a playbook's comments or layout differ
+
+	was      DocumentVersion
+	next     record.Manifest // what apply would make of it
+	readable bool            // by the caller
 }
 
 // Before finds what is stored under the names of an upload's documents.
 func (c *Checker) Before(ctx context.Context, up *Upload) (map[playbook.DocumentName]Stored, error) {
 	before := map[playbook.DocumentName]Stored{}
-	add := func(kind, name string, revision int64, same bool, err error) error {
+	sees, seesFreeze := c.rights.Sees(ctx), c.rights.SeesFreeze(ctx)
+	add := func(kind, name string, stored Stored, err error) error {
 		switch {
 		case errors.Is(err, store.ErrNotFound):
 			return nil
 		case err != nil:
 			return fmt.Errorf("read %s %s: %w", strings.ToLower(kind), name, err)
 		}
-		before[playbook.DocumentName{Kind: kind, Name: name}] = Stored{Revision: revision, Same: same}
+		before[playbook.DocumentName{Kind: kind, Name: name}] = stored
 		return nil
 	}
 	for _, p := range up.Playbooks {
 		if stored, replaces := up.latest[p.Name]; replaces {
 			name := playbook.DocumentName{Kind: KindPlaybook, Name: p.Name}
-			before[name] = Stored{stored.Revision, stored.Digest == p.Digest, c.advice.about(&stored).lacks, p.Text != "" && p.Text != stored.Text}
+			before[name] = Stored{Revision: stored.Revision, Same: stored.Digest == p.Digest, Lacks: c.advice.about(&stored).lacks,
+				NewText: p.Text != "" && p.Text != stored.Text,
+				was:     DocumentVersion{stored.Manifest(), stored.Text}, next: p.Manifest(), readable: sees("", p.Name)}
 		}
 	}
 	for _, p := range up.Schedules {
 		stored, err := store.Schedule(ctx, c.Store, p.Name)
-		_, changes := store.NextSchedule(&stored, p)
-		if err := add(KindSchedule, p.Name, stored.Revision, !changes, err); err != nil {
+		next, changes := store.NextSchedule(&stored, p)
+		compared := Stored{Revision: stored.Revision, Same: !changes,
+			was: DocumentVersion{Manifest: stored.Manifest()}, next: next.Manifest(), readable: sees(stored.Spec.Cluster, stored.Spec.Playbook)}
+		if err := add(KindSchedule, p.Name, compared, err); err != nil {
 			return nil, err
 		}
 	}
 	for _, p := range up.Freezes {
 		stored, err := store.Freeze(ctx, c.Store, p.Name)
-		_, changes := store.NextFreeze(&stored, p)
-		if err := add(KindFreeze, p.Name, stored.Revision, !changes, err); err != nil {
+		next, changes := store.NextFreeze(&stored, p)
+		compared := Stored{Revision: stored.Revision, Same: !changes,
+			was: DocumentVersion{Manifest: stored.Manifest()}, next: next.Manifest(), readable: seesFreeze(&stored)}
+		if err := add(KindFreeze, p.Name, compared, err); err != nil {
 			return nil, err
 		}
 	}
 	for _, p := range up.Clusters {
 		stored, err := store.ClusterDocument(ctx, c.Store, p.Name)
-		_, changes := store.NextCluster(&stored, p)
-		if err := add(KindCluster, p.Name, stored.Revision, !changes, err); err != nil {
+		next, changes := store.NextCluster(&stored, p)
+		compared := Stored{Revision: stored.Revision, Same: !changes,
+			was: DocumentVersion{Manifest: stored.Manifest()}, next: next.Manifest(), readable: sees(p.Name, "")}
+		if err := add(KindCluster, p.Name, compared, err); err != nil {
 			return nil, err
 		}
 	}

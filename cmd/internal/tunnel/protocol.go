@@ -68,7 +68,7 @@ const (
 	dialTimeout = 3 * time.Second
 	// stepTimeout bounds each short exchange about a tunnel itself.
 	stepTimeout = 10 * time.Second
-	// drainTime is how long an agent that has moved still answers in its old tunnel. No request is held that long.
+	// drainTime is how long an agent that has moved still answers in its old tunnel. Only an exec may take longer.
 	drainTime = 15 * time.Second
 	// maxSpread bounds the time over which agents spread their moves, so that all are registered again within a minute.
 	maxSpread = 30 * time.Second

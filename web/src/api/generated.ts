@@ -417,6 +417,45 @@ export interface Undelivered {
   to: number
 }
 
+export interface Difference {
+  after?: DocumentVersion
+  before?: DocumentVersion
+  kind: string
+  name: string
+  /** text_changed: only comments or layout differ, which makes no revision. */
+  result: 'created' | 'changed' | 'text_changed' | 'unchanged'
+  revision?: number
+  warnings?: Problem[]
+}
+
+export interface DocumentVersion {
+  manifest: Manifest
+  /** Of a playbook or campaign, unless an earlier version has stored it. */
+  text?: string
+}
+
+export interface Manifest {
+  apiVersion: string
+  kind: string
+  metadata: ManifestMetadata
+  spec: unknown
+}
+
+export interface ManifestMetadata {
+  labels?: {
+    [k: string]: string
+  }
+  name: string
+  source?: Source
+  version?: string
+}
+
+export interface Source {
+  commit?: string
+  path?: string
+  repository?: string
+}
+
 export interface Disable {
   reason?: string
 }
@@ -529,6 +568,36 @@ export interface Event {
   text?: string
   ts: string
   type: string
+}
+
+export interface Exec {
+  action: string
+  answers: ExecGroup[]
+  cluster: string
+  disabled?: string[]
+}
+
+export interface ExecGroup {
+  exit_code?: number
+  nodes: string[]
+  reason?: string
+  result: string
+  stderr?: string
+  stdout?: string
+  truncated?: boolean
+}
+
+export interface ExecInputBody {
+  /** An action that the agents' files mark read_only. */
+  action: string
+  /**
+   * @minItems 1
+   * @maxItems 1000
+   */
+  nodes?: string[]
+  /** How long the action may take on a node: 10s by default, at most 20s. */
+  timeout?: string
+  where?: string
 }
 
 export interface FailingNode {
@@ -780,6 +849,13 @@ export interface ListDelivery {
   partial?: boolean
 }
 
+export interface ListDifference {
+  items: Difference[]
+  next_cursor: string
+  /** The primary store does not answer: only unfinished runs are listed. */
+  partial?: boolean
+}
+
 export interface ListEvent {
   items: Event[]
   next_cursor: string
@@ -961,12 +1037,6 @@ export interface Playbook {
   }
   text?: string
   version?: string
-}
-
-export interface Source {
-  commit?: string
-  path?: string
-  repository?: string
 }
 
 export interface ListRun {

@@ -14,7 +14,7 @@ const (
 	Done        = 0   // Done. With `--wait`, the run ended `DONE`.
 	Error       = 1   // An error.
 	Usage       = 2   // Wrong usage.
-	Failed      = 3   // The run ended `FAILED`.
+	Failed      = 3   // The run ended `FAILED`, or `exec` did not succeed everywhere.
 	Cancelled   = 4   // The run ended `CANCELLED`.
 	NoServer    = 5   // No server could answer.
 	NotFinished = 6   // The run has not ended. It is paused, waits for an approval, or `--wait-timeout` has passed.

@@ -23,6 +23,7 @@ var Permissions = []string{"read", "start", "control", "approve", "reject", "wri
 var arguments = map[string]string{
 	"RUN":         "an id, the beginning of one, or last; to see the runs: replictl run list",
 	"PLAYBOOK":    "the name of a playbook; to see the playbooks: replictl playbook list",
+	"ACTION":      "an action that the agent's file marks read_only: true; to see the actions of a node: replictl node get NODE",
 	"SCHEDULE":    "the name of a schedule; to see the schedules: replictl schedule list",
 	"FREEZE":      "the name of a freeze; to see the freezes: replictl freeze list",
 	"CLUSTER":     "the name of a cluster; to see the clusters: replictl cluster list",
@@ -115,7 +116,7 @@ func WrongFlag(cmd *cobra.Command, err error) error {
 var valueForms = map[string]string{"int": "a whole number", "int64": "a whole number", "bool": "true or false", "duration": "a duration such as 90s, 1h30m or 7d"}
 
 // dryRuns maps a command to the one that shows what it would do.
-var dryRuns = map[string]string{"apply": "validate", "start": "plan"}
+var dryRuns = map[string]string{"apply": "diff", "start": "plan"}
 
 // flagHint suggests what was probably meant by an unknown flag.
 func flagHint(cmd *cobra.Command, name string) string {

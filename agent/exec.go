@@ -1,0 +1,162 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	// maxExecs bounds the read-only commands that run at a time.
+	maxExecs = 4
+	// maxExecLog is how much such a command may print before it is stopped. All of that is in memory.
+	maxExecLog = 1 << 20
+	// execKillWait is how long its answer waits for processes that have been killed.
+	execKillWait = 500 * time.Millisecond
+)
+
+var errExecPrints = fmt.Errorf("the command was stopped, because it printed more than %d MiB", maxExecLog>>20)
+
+// postExec runs a read-only command, and answers with what it has printed. It waits for no action, and writes nothing to the journal.
+func (a *Agent) postExec(w http.ResponseWriter, r *http.Request) error {
+	var request wire.ExecRequest
+	if err := readBody(r, &request); err != nil {
+		return err
+	}
+	setup := a.Setup()
+	command, limit, err := a.checkExec(setup, request)
+	if err != nil {
+		return err
+	}
+	if err := a.beginExec(); err != nil {
+		return err
+	}
+	defer a.workers.Done()
+	ctx, cancel := context.WithTimeoutCause(r.Context(), limit, &timeoutError{limit})
+	defer cancel()
+	a.log.Info("read-only action starts", "kind", request.Kind)
+	return answer(w, http.StatusOK, a.exec(ctx, setup, request.Kind, command))
+}
+
+// checkExec returns the command that a request may run, and for how long.
+func (a *Agent) checkExec(setup *Setup, request wire.ExecRequest) (Command, time.Duration, error) {
+	name, external := strings.CutPrefix(request.Kind, wire.KindExternalPrefix)
+	command, configured := setup.Actions[name]
+	limit, err := time.ParseDuration(request.Timeout)
+	switch {
+	case request.Cluster != a.cfg.ClusterID || request.Node != a.cfg.NodeID:
+		return command, 0, invalid("the agent at this address is that of node %s of cluster %s", a.cfg.NodeID, a.cfg.ClusterID)
+	case err != nil || limit <= 0 || limit > record.MaxExecTimeout:
+		return command, 0, invalid("timeout: %q is not a duration of at most %s", request.Timeout, record.MaxExecTimeout)
+	case !external || !configured:
+		return command, 0, invalid("the agent's file has no action %q; add it with read_only: true, and reload the agent", name)
+	case !command.ReadOnly:
+		return command, 0, invalid("the agent's file does not mark action %s as read_only: true; run it in a playbook", name)
+	case command.Timeout > 0:
+		limit = min(limit, command.Timeout)
+	}
+	return command, limit, nil
+}
+
+// beginExec takes one of the places for read-only commands, and makes Close wait for the caller.
+func (a *Agent) beginExec() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.state != stateOpen {
+		return errNotReady
+	}
+	if a.execs.Load() >= maxExecs {
+		return invalid("%d read-only actions are running already; try again in a moment", maxExecs)
+	}
+	a.execs.Add(1)
+	a.workers.Add(1)
+	return nil
+}
+
+// exec runs a command until its own process ends, and kills what is left. The caller has called beginExec.
+func (a *Agent) exec(ctx context.Context, setup *Setup, kind string, command Command) (result wire.ExecAnswer) {
+	action := wire.Action{ID: uuid.NewString(), Kind: kind, CreatedTime: time.Now().UTC()}
+	before := readSecrets(setup.Secrets)
+	f, err := createFiles(a.cfg.DataDir, action)
+	var e *runningCommand
+	if err == nil {
+		defer f.close()
+		e, err = a.startCommand(nil, action, f, command)
+	}
+	if err != nil {
+		a.execs.Add(-1)
+		return wire.ExecAnswer{Error: &wire.Error{Code: wire.CodeFailed, Message: newMask(before).text(err.Error())}}
+	}
+	result.Error = a.awaitExec(ctx, e, f)
+	e.processes.cgroup.kill()
+	_ = killSession(e.command.Process.Pid) // endExec finds what this misses
+	if result.Error == nil {
+		_ = a.cfg.Reaper.wait(e.command) // the exit code says how it has ended
+		result.ExitCode = new(exitCode(e.command.ProcessState))
+	}
+	a.endExec(action.ID, e)
+	hide := newMask(before, readSecrets(a.Setup().Secrets), readSecrets(a.cfg.Passwords))
+	stdout, moreOut := f.stdout.head(hide)
+	stderr, moreErr := f.stderr.head(hide)
+	result.Stdout, result.Stderr, result.Truncated = stdout, stderr, moreOut || moreErr
+	return result
+}
+
+// endExec stops what is left of a command, and then gives its place back. It waits for that only briefly: a process that waits for a dead
+// disk never ends, and keeps its place.
+func (a *Agent) endExec(id string, e *runningCommand) {
+	gone := make(chan struct{})
+	go func() {
+		defer close(gone)
+		defer a.execs.Add(-1)
+		_ = a.stop(context.Background(), id, e.processes)
+		if e.command.ProcessState == nil {
+			_ = a.cfg.Reaper.wait(e.command)
+		}
+		e.processes.cgroup.remove()
+	}()
+	select {
+	case <-gone:
+	case <-time.After(execKillWait):
+	}
+}
+
+// awaitExec waits until the process of a command has ended. Otherwise it returns why the command must be stopped.
+func (a *Agent) awaitExec(ctx context.Context, e *runningCommand, f *files) *wire.Error {
+	ticker := time.NewTicker(minPollInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-e.exited:
+			return nil
+		case <-ctx.Done():
+			return new(errorOf(stopped(ctx)))
+		case <-a.closing:
+			return &wire.Error{Code: wire.CodeLost, Message: errAgentStops.Error()}
+		case <-ticker.C:
+			if f.stdout.unread()+f.stderr.unread() > maxExecLog {
+				return &wire.Error{Code: wire.CodeFailed, Message: errExecPrints.Error()}
+			}
+		}
+	}
+}
+
+// head returns the beginning of a log that was never trimmed, without secrets. More is true if the log has more.
+func (l *commandLog) head(hide mask) (text string, more bool) {
+	first := make([]byte, wire.MaxExecOutput+hide.reach()+1)
+	n, _ := l.file.ReadAt(first, 0)
+	hidden := hide.find(first[:n], true)
+	kept, _ := splitHalfCharacter(render(first[:min(n, wire.MaxExecOutput)], hidden, 0))
+	text = string(validText(kept))
+	if len(text) > wire.MaxExecOutput { // replacements are longer than the bytes that they stand for
+		return strings.ToValidUTF8(text[:wire.MaxExecOutput], ""), true
+	}
+	return text, n > wire.MaxExecOutput
+}

@@ -1,0 +1,145 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/rogpeppe/go-internal/diff"
+	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/playbook"
+)
+
+// errDiffers ends a diff that has found differences. Its code is that of diff(1) and kubectl.
+var errDiffers = &exit.Status{Code: 1}
+
+func diffCommand(t *tool) *cobra.Command {
+	var flags applyFlags
+	cmd := &cobra.Command{Use: "diff -f FILE…", Short: "Show what apply would change", Args: cobra.ArbitraryArgs,
+		Long: `Show what apply would change with the same flags, as a unified diff. Nothing is stored or deleted.
+
+The exit code is 0 if nothing would change, 1 if something would, and above 1 after an error.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			found, err := flags.read(t, args)
+			if err != nil {
+				return err
+			}
+			c, err := t.conn.Client()
+			if err != nil {
+				return err
+			}
+			items, err := c.Diff(cmd.Context(), found.Files)
+			if answer := new(client.Error); errors.As(err, &answer) && (answer.Code == "no_such_path" || answer.Code == "unsupported_media_type") {
+				return errors.New("the control plane does not know diff; upgrade it")
+			}
+			if err == nil && flags.prune {
+				items, err = withPruned(cmd.Context(), t, c, items, flags.labels, found.InHidden())
+			}
+			if err != nil {
+				return err
+			}
+			return showDiff(t, items)
+		}}
+	flags.add(cmd, "also show what apply --prune would delete")
+	return cmd
+}
+
+// codeOfDiff returns the exit code of a command. After an error, that of diff is above 1.
+func codeOfDiff(cmd *cobra.Command, err error, code int) int {
+	if cmd.CommandPath() == "replictl diff" && code == exit.Error && !errors.Is(err, errDiffers) {
+		return exit.Usage
+	}
+	return code
+}
+
+// withPruned adds the documents that apply --prune would delete.
+func withPruned(ctx context.Context, t *tool, c *client.Client, items []client.Difference, labels map[string]string,
+	hidden map[playbook.DocumentName]string) ([]client.Difference, error) {
+	stored, err := prunable(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	inFiles := map[playbook.DocumentName]bool{}
+	for i := range items {
+		inFiles[playbook.DocumentName{Kind: items[i].Kind, Name: items[i].Name}] = true
+	}
+	for _, one := range toPrune(t, stored, labels, inFiles, hidden) {
+		manifest, err := one.manifest(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("read %s %s: %w", strings.ToLower(one.kind), one.name, err)
+		}
+		items = append(items, client.Difference{Kind: one.kind, Name: one.name, Result: "deleted", Revision: one.revision,
+			Before: &client.DocumentVersion{Manifest: json.RawMessage(layout.JSON(manifest))}})
+	}
+	return items, nil
+}
+
+// shownDifference is the result for one document, for programs.
+type shownDifference struct {
+	client.Difference
+	Diff string `json:"diff,omitempty"`
+}
+
+func showDiff(t *tool, items []client.Difference) error {
+	var outcome error
+	var text strings.Builder
+	shown := make([]shownDifference, len(items))
+	for i, item := range items {
+		shown[i].Difference = item
+		t.warnOf([]client.Applied{{Warnings: item.Warnings}})
+		if item.Result == "unchanged" {
+			continue
+		}
+		unified, err := unifiedDiff(&item)
+		if err != nil {
+			return fmt.Errorf("show %s %s: %w", strings.ToLower(item.Kind), item.Name, err)
+		}
+		outcome, shown[i].Diff = errDiffers, unified
+		if t.OnlyNames() {
+			unified = item.Name + "\n"
+		}
+		text.WriteString(unified)
+	}
+	if err := t.Show(shown, text.String()); err != nil {
+		return err
+	}
+	return outcome
+}
+
+// unifiedDiff compares the texts of a document, which have its comments. It compares the manifests if texts are missing, or do not show the change.
+func unifiedDiff(d *client.Difference) (string, error) {
+	byText := d.After != nil && d.After.Text != "" &&
+		(d.Before == nil || d.Result == "text_changed" || d.Before.Text != "" && d.Before.Text != d.After.Text)
+	var sides [2]strings.Builder
+	for i, version := range []*client.DocumentVersion{d.Before, d.After} {
+		switch {
+		case version == nil:
+		case byText && version.Text != "":
+			sides[i].WriteString(version.Text)
+		default:
+			if err := layout.WriteYAML(&sides[i], version.Manifest); err != nil {
+				return "", err
+			}
+		}
+	}
+	name := strings.ToLower(d.Kind) + "/" + d.Name
+	from, to := "stored/"+name, "files/"+name
+	_, hunks, _ := strings.Cut(string(diff.Diff(from, []byte(sides[0].String()), to, []byte(sides[1].String()))), "\n")
+	return fmt.Sprintf("diff %s: %s\n%s", name, consequenceOf(d), hunks), nil
+}
+
+func consequenceOf(d *client.Difference) string {
+	switch d.Result {
+	case "changed":
+		return fmt.Sprintf("changed, to revision %d", d.Revision+1)
+	case "text_changed":
+		return fmt.Sprintf("only comments or layout differ; it stays revision %d", d.Revision)
+	}
+	return d.Result
+}

@@ -1,0 +1,57 @@
+package policy
+
+import (
+	"slices"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Foreseen are the arguments that a step of a new run would give a node.
+type Foreseen struct {
+	Node, Stage string
+	Step        *playbook.Step
+	Args        record.Document
+	Secrets     []record.SecretRef
+	Later       []string // the places in Args whose values are known only at run time
+}
+
+// ForeseeArgs returns the arguments of each step of a new run on each node that it may get to, by the present facts. It includes rollbacks
+// and maintenance. It leaves out what wanted does not select, and what needs an absent fact. Cluster may be nil.
+func ForeseeArgs(create *record.Commit, spec *playbook.Spec, cluster *playbook.Cluster, known []record.Node,
+	wanted func(node, action string) bool) func(yield func(Foreseen) bool) {
+	return func(yield func(Foreseen) bool) {
+		l, err := ledger.Load(create.Run, spec, create.Nodes, known)
+		if err != nil {
+			return // its runner reports that
+		}
+		v, seen, nodes := choose.NewView(&l.Records), choose.NewFacts(0, known), l.Filter(l.TakesPart)
+		v.SetCluster(cluster)
+		var budget playbook.Steps
+		may := func(condition *playbook.Expr, n *ledger.Node) bool {
+			if condition.KnownAtRunTime() {
+				return true
+			}
+			matches, err := v.Matches(condition, n, seen)
+			return matches && err == nil
+		}
+		for stage, step := range spec.AllSteps {
+			var targets *playbook.Expr
+			if at := slices.IndexFunc(spec.Stages, func(s playbook.Stage) bool { return s.Name == stage }); at >= 0 {
+				targets = spec.Stages[at].Targets
+			}
+			template, later := step.Args.Known()
+			for _, n := range nodes {
+				if !wanted(n.ID(), step.Action) || !may(targets, n) || !may(step.When, n) {
+					continue
+				}
+				args, secrets, err := budget.Resolve(template, v.Vars(n, seen))
+				if err == nil && !yield(Foreseen{n.ID(), stage, step, args, secrets, later}) {
+					return
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,21 @@
+package text
+
+import (
+	"cmp"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+var execReasons = map[record.ExecResult]string{
+	record.ExecUnsupported: "its agent does not know exec; upgrade it",
+	record.ExecUnreachable: "its agent is not registered; start it, or forget the node",
+	record.ExecNotAsked:    "the time was over before its turn; choose fewer nodes, or a shorter timeout",
+}
+
+// ExplainExec adds the reasons that no agent has given.
+func ExplainExec(exec *record.Exec) {
+	for i := range exec.Answers {
+		a := &exec.Answers[i]
+		a.Reason = cmp.Or(a.Reason, execReasons[a.Result])
+	}
+}
