@@ -114,6 +114,15 @@ wait_for replictl node get p1 --cluster plain
 echo "not_allowed=$(has 'do not allow reboot' replictl run start builtin.reboot --cluster plain --yes)"
 before=$(systemctl show -p InvocationID plain)
 echo "service_restarted=$(RCTL_CLUSTER=plain outcome restart) $([ "$(systemctl show -p InvocationID plain)" = "$before" ] || echo yes)"
+sed -i 's/unit: plain/unit: plain, primary: elected/' /root/other.yaml
+echo "health: {readings: {up: {command: ['true']}}, status: up.exit_code == 0, role: '\"PRIMARY\"'}" >>/root/other.yaml
+systemctl restart other-agent
+wait_for sh -c 'replictl node get p1 --cluster plain | grep -q PRIMARY'
+before=$(systemctl show -p InvocationID plain)
+echo "readings_restarted=$(RCTL_CLUSTER=plain outcome restart) $([ "$(systemctl show -p InvocationID plain)" = "$before" ] || echo yes)"
+systemctl stop plain
+echo "readings_need_the_unit=$(has 'Status: UNAVAILABLE: unit plain.service is inactive' repliagent check --config /root/other.yaml)"
+systemctl start plain
 other_node=$(has 'node p1 of cluster plain' replictl run start builtin.reboot --yes)
 systemctl stop other-agent
 wait_for replictl node forget p1 --cluster plain
