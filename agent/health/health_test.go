@@ -164,12 +164,13 @@ func TestWhatIsNotCertainIsAbsent(t *testing.T) {
 }
 
 func TestANodeIsNotHealthyWithoutTheFactsThatProtectIt(t *testing.T) {
-	file := "health: {readings: {r: {url: '" + serve(t) + "/ok'}}, "
+	file := "health: {readings: {lock: {file: " + t.TempDir() + "/lock}, r: {url: '" + serve(t) + "/ok'}}, "
 	for _, c := range []struct {
 		part, status, reason string
 		objects              bool
 	}{
 		{"status: r.json.ok, role: r.json.none", "UNKNOWN", "health.role is not known: r.json.none is absent", true},
+		{"status: lock.exists || r.json.none", "UNKNOWN", "r.json.none is absent", false},
 		{"status: r.json.ok, role: r.json.error", "UNKNOWN", "r.json.error is absent", true},
 		{"status: r.json.ok, role: '\"\"'", "HEALTHY", "", false},
 		{"status: r.json.ok, start_id: r.json.none", "UNKNOWN", "health.start_id", false},

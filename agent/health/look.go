@@ -43,12 +43,14 @@ func (l *look) evaluate(written config.Fact) fact {
 		return f
 	}
 	f.mistake = !errors.Is(err, expr.ErrAbsent)
-	problems, secret := l.sources(f)
 	why := l.secrets.Line(err.Error())
-	if f.mistake && secret {
+	if _, secret := l.sources(f); f.mistake && secret {
 		why = "the expression fails on a text that contains a secret"
-	} else if !f.mistake && problems != "" {
-		why = problems
+	}
+	for i, r := range l.readings {
+		if !f.mistake && l.results[i].problem != nil && strings.HasPrefix(err.Error(), r.name+".") {
+			why = l.problem(i)
+		}
 	}
 	f.unknown = "health." + f.Key + " is not known: " + why
 	return f
@@ -82,11 +84,16 @@ func (l *look) sources(f fact) (problems string, secret bool) {
 		if got := l.results[i]; expr.Mentions(f.Expr, r.name) {
 			secret = secret || got.secret
 			if got.problem != nil {
-				problems = agent.JoinReasons(problems, "reading "+r.name+": "+l.secrets.Line(got.problem.Error()))
+				problems = agent.JoinReasons(problems, l.problem(i))
 			}
 		}
 	}
 	return problems, secret
+}
+
+// problem says why a reading has failed.
+func (l *look) problem(i int) string {
+	return "reading " + l.readings[i].name + ": " + l.secrets.Line(l.results[i].problem.Error())
 }
 
 // explain names the values that have decided a fact. It never returns "".
