@@ -16,7 +16,7 @@ const (
 	Known   Permission = "known"   // that the caller is known: nothing is read but what is about the caller
 	Read    Permission = "read"    // runs, nodes, playbooks, schedules and freezes
 	Start   Permission = "start"   // and plan
-	Control Permission = "control" // pause, resume, cancel, retry and resolve runs
+	Control Permission = "control" // pause, resume, confirm, cancel, retry and resolve runs
 	Approve Permission = "approve" // runs; not those that the caller has requested, which controller/policy sees to
 	Reject  Permission = "reject"
 	Write   Permission = "write"  // apply playbooks; apply and delete schedules and freezes; suspend schedules

@@ -22,6 +22,7 @@ func (s *server) registerCommands() {
 	registerCommand[cancel](s, record.VerbCancel, "Cancel a run")
 	registerCommand[command](s, record.VerbApprove, "Approve a run, or a stage of it, that waits for its approval")
 	registerCommand[command](s, record.VerbReject, "Reject a run, or a stage of it, that waits for its approval: the run is cancelled")
+	registerCommand[command](s, record.VerbConfirm, "Confirm a run, or a stage of it, that waits for a confirmation. Its requester may do that")
 	registerCommand[retry](s, record.VerbRetry, "Retry a paused or ended run: nodes that are not done begin again where they stopped")
 	register(s, write(huma.Operation{OperationID: "resolve-node", Method: http.MethodPost,
 		Path: "/runs/{id}/nodes/{node}/resolve", Summary: "Resolve a node whose state is UNKNOWN, or accept a FAILED one as DONE"}),

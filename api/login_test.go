@@ -103,7 +103,7 @@ var needs = map[string]access.Permission{
 	"get-playbook-stats": access.Read, "list-node-runs": access.Read, "suggest-run-filters": access.Read,
 	"get-run-grid": access.Read, "get-stage-grid": access.Read, "plan-run": access.Read, "show-run-live": access.Read,
 	"pause-run": access.Control, "resume-run": access.Control, "cancel-run": access.Control, "retry-run": access.Control, "resolve-node": access.Control,
-	"approve-run": access.Approve, "reject-run": access.Reject, "list-run-commands": access.Read,
+	"approve-run": access.Approve, "reject-run": access.Reject, "confirm-run": access.Control, "list-run-commands": access.Read,
 	"checkup": access.Read, "checkup-replica": access.Read, "find-nodes": access.Read, "get-cluster": access.Read, "delete-cluster": access.Describe,
 	"list-clusters": access.Read, "list-nodes": access.Read, "get-node": access.Read, "forget-node": access.Forget, "disable-node": access.Forget, "enable-node": access.Forget, "leader": access.Known, "list-replicas": access.Known, "status": access.Known,
 	"create-login-code": access.Known, "whoami": access.Known, "can-i": access.Known, "create-own-token": access.Known, "revoke-own-token": access.Known, "list-audit": access.Audit,

@@ -553,3 +553,40 @@ func disturbCampaign(h *campaigns, random *rand.Rand) {
 		}
 	}
 }
+
+func TestACampaignsConfirmationAndItsChildrensApprovalsDoNotStandForEachOther(t *testing.T) {
+	for _, c := range []struct {
+		campaign, child string
+		first, second   record.Verb
+	}{
+		{"confirmation", "approval", record.VerbConfirm, record.VerbApprove},
+		{"approval", "confirmation", record.VerbApprove, record.VerbConfirm},
+	} {
+		withCampaigns(t, 1, func(t *testing.T, h *campaigns) {
+			term, err := h.store.Term(t.Context())
+			binding := record.Binding{ID: "bob", User: "bob", Role: record.RoleAdmin, Clusters: []string{"*"}, Playbooks: []string{"*"}}
+			if err := cmp.Or(err, store.SaveBinding(t.Context(), h.store, term.Term, binding, nil)); err != nil {
+				t.Fatal(err)
+			}
+			answer := func(run string, verb record.Verb, taken bool) {
+				t.Helper()
+				h.after(time.Minute)
+				if _, err := h.current.Command(t.Context(), requestBy(user("bob")), run, record.Command{Verb: verb}); (err == nil) != taken {
+					t.Fatalf("%+v: want %s taken: %t; got %v", c, verb, taken, err)
+				}
+			}
+			h.document("Playbook", "test", c.child+`: required, stages: [{name: s, `+c.child+`: required, health: none, steps: [{name: t, action: x/t}]}]`)
+			h.begin(c.campaign + `: required, stages: [{name: a, ` + c.campaign + `: required, run: {playbook: test}}]`)
+			for range 2 {
+				answer(h.run, c.second, false)
+				answer(h.run, c.first, true)
+			}
+			h.after(time.Minute)
+			for range 2 {
+				answer(h.cluster("k1").Child().RunID, c.first, false)
+				answer(h.cluster("k1").Child().RunID, c.second, true)
+			}
+			h.want(time.Hour, "DONE: DONE")
+		})
+	}
+}

@@ -227,7 +227,8 @@ func (t *term) prepareNodes(ctx context.Context, request record.Request, start l
 	}
 	if start.approvedBy != "" {
 		policy.Preapprove(create, spec, start.approvedBy)
-	} else {
+	}
+	if start.approvedBy == "" || spec.Approval != nil && spec.Approval.Confirmation {
 		policy.AwaitApproval(create, spec, t.rules.of(start.Cluster).Document)
 	}
 	return &prepared{create: create, spec: spec, known: known}, nil

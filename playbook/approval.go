@@ -9,11 +9,13 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Approval says that an operator must approve first.
+// Approval says that a person must approve, or confirm, first.
 type Approval struct {
 	Message   *Message      // nil: none
 	Timeout   time.Duration // 0: no limit
 	OnTimeout ApprovalTimeout
+	// Confirmation is true if it is written as confirmation: whoever may control the run answers it, even its requester.
+	Confirmation bool
 }
 
 // Planned returns the approval as a plan shows it. It is nil for none.
@@ -21,7 +23,7 @@ func (a *Approval) Planned(v Vars) *record.PlanApproval {
 	if a == nil {
 		return nil
 	}
-	planned := &record.PlanApproval{Message: a.Message.Known().Text(v)}
+	planned := &record.PlanApproval{Message: a.Message.Known().Text(v), Confirmation: a.Confirmation}
 	if a.Timeout > 0 {
 		planned.Timeout, planned.OnTimeout = a.Timeout.String(), string(a.OnTimeout)
 	}
@@ -43,9 +45,39 @@ const (
 	TimeoutApprove ApprovalTimeout = "approve"
 )
 
-// approval reads none, required, or a mapping. It returns nil for none. Stage is the index of the stage, or -1 for the run.
+// Data returns new data for a wait, an error or an event about it.
+func (a *Approval) Data() record.Document {
+	if a.Confirmation {
+		return record.Document{"confirmation": true}
+	}
+	return record.Document{}
+}
+
+// key returns the key under which it is written.
+func (a *Approval) key() string {
+	if a.Confirmation {
+		return "confirmation"
+	}
+	return "approval"
+}
+
+// approval reads approval or confirmation. It returns nil for none. Stage is the index of the stage, or -1 for the run.
 func (w *walk) approval(o *object, stage int) *Approval {
-	v := o.Get("approval")
+	approval, confirmation := w.question(o, "approval", stage), w.question(o, "confirmation", stage)
+	switch {
+	case confirmation == nil:
+		return approval
+	case approval != nil:
+		w.Add(o.Key("confirmation"), yamltree.CodeBadValue, "cannot be given together with approval, which already waits for a person; remove one of the two")
+		return approval
+	}
+	confirmation.Confirmation = true
+	return confirmation
+}
+
+// question reads none, required, or a mapping. It returns nil for none.
+func (w *walk) question(o *object, key string, stage int) *Approval {
+	v := o.Get(key)
 	switch {
 	case !v.Given():
 		return nil
@@ -54,7 +86,7 @@ func (w *walk) approval(o *object, stage int) *Approval {
 			w.Add(v, yamltree.CodeBadValue, "must be none, required, or a mapping; for a message write {message: …}")
 			return nil
 		}
-		if choice[string](o, "approval") != approvalRequired {
+		if choice[string](o, key) != approvalRequired {
 			return nil
 		}
 		return &Approval{OnTimeout: TimeoutReject}

@@ -14,7 +14,7 @@ var otherNames = map[string][]string{
 	"hosts": {"targets"}, "selector": {"targets"}, "filter": {"targets"}, "where": {"targets"}, "if": {"when", "targets"}, "when": {"targets"},
 	"tasks": {"steps", "stages"}, "jobs": {"stages"}, "plays": {"stages"}, "healthcheck": {"health"}, "readiness_probe": {"health"},
 	"vars": {"args", "params"}, "variables": {"args", "params"}, "inputs": {"args", "params"}, "parameters": {"args", "params"}, "with": {"args"}, "arguments": {"args"}, "env": {"args"},
-	"retries": {"retry"}, "undo": {"rollback"}, "schedule": {"cron"}, "start": {"from"}, "end": {"to"}, "until": {"to", "wait_for"},
+	"confirm": {"confirmation"}, "prompt": {"confirmation"}, "retries": {"retry"}, "undo": {"rollback"}, "schedule": {"cron"}, "start": {"from"}, "end": {"to"}, "until": {"to", "wait_for"},
 	"wait": {"wait_for"}, "delay": {"sleep"}, "wait_until": {"wait_for"}, "min_copies": {"min_healthy_copies"}, "min_available": {"max_unavailable"}, "minAvailable": {"max_unavailable"},
 	"command": {"action"}, "cmd": {"action"}, "run": {"action"}, "shell": {"action"}, "script": {"action"}, "exec": {"action"}, "uses": {"action"},
 }

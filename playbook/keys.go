@@ -161,6 +161,7 @@ var specKeys = &keys.Mapping{
 			About:   "Whether an approver must approve the run before it begins. A mapping means `required`, and can add a message and a timeout.",
 			Example: "approval: required",
 			See:     "[Approvals](starts.md#approvals)"},
+		confirmationKey,
 		{Name: "timeout", Type: timeValue, Unset: "no limit",
 			About: "How long the run may work. After that it pauses (`run_timeout`), and a resume gives it the same time again.\n\n" +
 				"The clock stops while the run is queued or paused, while it waits for an approval, a window or a freeze, and while there is no leader. " +
@@ -242,6 +243,10 @@ var membershipKeys = &keys.Mapping{
 }
 
 var approvalValue = keys.OneOf{keys.Choice{approvalNone, approvalRequired}, approvalKeys}
+
+var confirmationKey = keys.Key{Name: "confirmation", Type: approvalValue, Default: approvalNone,
+	About:   "Like `approval`, but [the requester may answer](starts.md#confirmations).",
+	Example: "confirmation: required"}
 
 var approvalKeys = &keys.Mapping{
 	Keys: []keys.Key{

@@ -61,6 +61,7 @@ var stageKeys = &keys.Mapping{
 			About:   "Whether an approver must approve the stage before it starts. A mapping means `required`, and can add a message and a timeout.",
 			Example: "approval: {message: 'is the canary well on ${run.cluster}?', timeout: 24h}",
 			See:     "[Approvals](starts.md#approvals)"},
+		confirmationKey,
 		{Name: "health", Type: keys.OneOf{keys.Choice{"none"}, keys.Text{Most: expr.MaxLength, Pattern: notOneWord, Called: "expression"}, healthKeys},
 			Unset: "the nodes are `HEALTHY`",
 			About: "The check that all nodes of a batch must pass after their steps. An expression is short for `{check: …}`.\n\n" +

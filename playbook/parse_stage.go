@@ -208,9 +208,9 @@ func (w *walk) onFailure(stage *object) OnFailure {
 // always checks a stage that runs at the end of the run, whatever happened. It refuses keys that could keep the stage from running, and keys
 // that only concern later stages.
 func (w *walk) always(o *object, s *Stage) {
-	for _, key := range []string{"rollback", "pick", "guard", "approval", "min_healthy_copies"} {
+	for _, key := range []string{"rollback", "pick", "guard", "approval", "confirmation", "min_healthy_copies"} {
 		v := o.Get(key)
-		if !v.Given() || key == "approval" && s.Approval == nil {
+		if !v.Given() || (key == "approval" || key == "confirmation") && (s.Approval == nil || s.Approval.key() != key) {
 			continue
 		}
 		w.Add(o.Key(key), yamltree.CodeBadValue, "a stage with always runs whatever happened, and cannot have %s; remove it", key)

@@ -51,8 +51,8 @@ func (w *walk) together(v yamltree.Value, stages []Stage) (together [][]string) 
 				w.Add(v, yamltree.CodeBadValue, "stage %s has min_healthy_copies, but nothing blocks a stage that runs together with one before it; only the first of them can have it",
 					yamltree.Quote(name))
 			case before >= 0 && stages[at].Approval != nil:
-				w.Add(v, yamltree.CodeBadValue, "stage %s has an approval, but nothing waits between stages that run together; only the first of them can have one",
-					yamltree.Quote(name))
+				w.Add(v, yamltree.CodeBadValue, "stage %s has %s, but nothing waits between stages that run together; only the first of them can have one",
+					yamltree.Quote(name), map[bool]string{false: "an approval", true: "a confirmation"}[stages[at].Approval.Confirmation])
 			}
 			before, grouped[name] = at, true
 			group = append(group, name)

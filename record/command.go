@@ -31,6 +31,7 @@ const (
 	VerbPause   Verb = "pause"
 	VerbResume  Verb = "resume"
 	VerbApprove Verb = "approve"
+	VerbConfirm Verb = "confirm"
 	VerbReject  Verb = "reject"
 	VerbCancel  Verb = "cancel"
 	VerbRetry   Verb = "retry"

@@ -46,12 +46,12 @@ const (
 	EventRunClaimed EventType = "run.claimed"
 	// The run has ended. Data: state, code, message.
 	EventRunFinished EventType = "run.finished"
-	// The run was approved. Data: reason, code and message (`approval_timeout`, if nobody decided in time).
+	// The run was approved or confirmed. Data: confirmation, reason, code and message (`approval_timeout`, if nobody decided in time).
 	EventRunApproved EventType = "run.approved"
 	// The run was rejected. Data: reason, code and message (`approval_timeout`, if nobody decided in time).
 	EventRunRejected EventType = "run.rejected"
 
-	// The stage was approved. Data: reason, code and message (`approval_timeout`, if nobody decided in time).
+	// The stage was approved or confirmed. Data: confirmation, reason, code and message (`approval_timeout`, if nobody decided in time).
 	EventStageApproved EventType = "stage.approved"
 	// The stage was rejected. Data: reason, code and message (`approval_timeout`, if nobody decided in time).
 	EventStageRejected EventType = "stage.rejected"

@@ -90,6 +90,8 @@ type PlanApproval struct {
 	Message   string `json:"message,omitempty"`
 	Timeout   string `json:"timeout,omitempty"`
 	OnTimeout string `json:"on_timeout,omitempty"`
+	// Confirmation is true if the requester may answer.
+	Confirmation bool `json:"confirmation,omitempty"`
 }
 
 // PlanStage is what a stage would do, in one pass. Its batches are in the order in which they open. The stages are in the order in which they

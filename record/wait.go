@@ -33,8 +33,8 @@ const (
 	// Data: run, needs (`pause` or `approval`, if that run waits for a person).
 	WaitQueue WaitReason = "queue"
 	// The run, or `stage` if it is set, needs an approval.
-	// Cure: Have somebody who did not request it use `run approve` or `run reject`.
-	// Data: on_timeout (what follows at `until`).
+	// Cure: Have somebody who did not request it use `run approve` or `run reject`. With `confirmation`, use `run confirm`.
+	// Data: on_timeout (what follows at `until`), confirmation.
 	WaitApproval WaitReason = "approval"
 	// The guard of the stage or the cluster is not true.
 	// Cure: Repair the nodes within the guard's `timeout`. If the guard is wrong, cancel the run and correct it. `run resume --override
@@ -112,6 +112,11 @@ type Wait struct {
 	Node    string     `json:"node,omitempty"`
 	Data    Document   `json:"data,omitempty"`
 	Message string     `json:"message,omitempty"`
+}
+
+// IsConfirmation reports whether a wait, which may be nil, is for a confirmation.
+func (w *Wait) IsConfirmation() bool {
+	return w != nil && w.For == WaitApproval && w.Data["confirmation"] == true
 }
 
 // Same reports whether both are one wait: what they wait for and until when, whatever else is known about it by now.

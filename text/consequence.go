@@ -22,6 +22,9 @@ func Consequence(run command.Run, c record.Command) (concerns int, sentence stri
 }
 
 func forRun(run command.Run, c record.Command, left, working int) (int, string) {
+	if c.Verb == record.VerbConfirm {
+		c.Verb = record.VerbApprove
+	}
 	switch st := run.OpenStage(); {
 	case c.Verb == record.VerbApprove && c.Stage == "":
 		return left, "the run gets its place in the queue of its cluster, and begins when it is its turn"
@@ -122,6 +125,10 @@ func forCampaign(run command.Run, c record.Command, left, open int) (int, string
 	}
 	turn := "the campaign continues, with another turn for " + Plural(again, "cluster")
 	switch {
+	case c.Verb == record.VerbConfirm && c.Stage == "":
+		return left, "the campaign begins"
+	case c.Verb == record.VerbConfirm:
+		return left, "stage " + c.Stage + " begins"
 	case c.Verb == record.VerbApprove && c.Stage == "":
 		return left, "the campaign begins" + covers
 	case c.Verb == record.VerbApprove:

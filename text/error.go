@@ -278,6 +278,9 @@ func init() {
 			return approvalOf(v) + " was rejected" + optional(" by ", v.text("actor")) + optional(": ", v.text("reason"))
 		},
 		record.CodeApprovalTimeout: func(v values) string {
+			if v["confirmation"] == true {
+				return "nobody confirmed " + approvalOf(v) + " within " + v.text("timeout")
+			}
 			return "nobody approved or rejected " + approvalOf(v) + " within " + v.text("timeout")
 		},
 		record.CodeNodeAdded: func(v values) string {

@@ -17,6 +17,7 @@ var eventPhrases = map[string]func(event) string{
 	"rule_list":     func(e event) string { return e.list("rules", "and") },
 	"rule_words":    func(e event) string { return strings.Join(e.strings("rules"), " ") },
 	"child_needs":   func(e event) string { return needsText(e.values) },
+	"approved":      func(e event) string { return approvedText(e.values) },
 	"noun":          event.noun,
 	"because":       event.because,
 	"left_out":      event.leftOut,

@@ -32,10 +32,10 @@ var eventWordings = map[record.EventType]wording{
 		line: "rollback failed: {rolled_back} ROLLED_BACK, {failed} ROLLBACK_FAILED{because}", message: func(e event) string { return rollbackText(e.values) }},
 	record.EventRunClaimed:  {summary: "a new leader continues the run", line: "a new leader continues the run (term {term})"},
 	record.EventRunFinished: {summary: "the run ended {state}", line: "run finished: {state}{because}"},
-	record.EventRunApproved: {summary: "the run was approved", line: "run approved{because}"},
+	record.EventRunApproved: {summary: "the run was {approved}", line: "run {approved}{because}"},
 	record.EventRunRejected: {summary: "the run was rejected", line: "run rejected{because}"},
 
-	record.EventStageApproved: {summary: "stage {stage} was approved", line: "{place} approved{because}"},
+	record.EventStageApproved: {summary: "stage {stage} was {approved}", line: "{place} {approved}{because}"},
 	record.EventStageRejected: {summary: "stage {stage} was rejected", line: "{place} rejected{because}"},
 	record.EventStageStarted:  {summary: "stage {stage} started (nodes: {nodes})", line: "{place} started{stage_size}"},
 	record.EventStageFinished: {summary: "stage {stage} ended {state}", line: "{place} finished: {state}{because}"},

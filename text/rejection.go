@@ -107,7 +107,7 @@ func unknownFeatureText(v values) string {
 // wrongStateText says why a run, or a node of it, does not take a command in its state, and what to do.
 func wrongStateText(v values) string {
 	verb := record.Verb(v.text("verb"))
-	if verb == record.VerbApprove || verb == record.VerbReject {
+	if verb == record.VerbApprove || verb == record.VerbReject || verb == record.VerbConfirm {
 		return wrongApprovalText(v)
 	}
 	what := "run " + v.text("run")
@@ -140,8 +140,16 @@ func ending(v values) string {
 	return optional(" and ends ", v.text("outcome"))
 }
 
-// wrongApprovalText is why a run, or a stage of it, can be neither approved nor rejected now.
+// wrongApprovalText is why a run, or a stage of it, cannot be approved, rejected or confirmed now.
 func wrongApprovalText(v values) string {
+	switch cannot := "cannot " + v.text("verb") + " run " + v.text("run") + ": "; {
+	case v.text("needs") == "confirmation":
+		return cannot + "it waits for a confirmation; an operator has to confirm or cancel it"
+	case v.text("needs") == "approval":
+		return cannot + "it waits for an approval; an approver who has not requested it has to approve it"
+	case v.text("verb") == string(record.VerbConfirm):
+		return cannot + approvalOf(v) + " is " + v.text("state") + ending(v) + " and does not wait for a confirmation"
+	}
 	if v.text("stage") != "" {
 		return "cannot " + v.text("verb") + " stage " + v.text("stage") + " of run " + v.text("run") + ": the stage is " + v.text("state") +
 			" and does not wait for an approval; the run is " + v.text("run_state")

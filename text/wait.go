@@ -113,19 +113,26 @@ func queueText(v values) string {
 
 // approvalText is the wait for an approval: of what, with the playbook's message, and what happens when nobody decides.
 func approvalText(w *record.Wait, v values) string {
-	text := "an approver has to approve or reject the run"
-	if w.Stage != "" {
-		text = "an approver has to approve or reject stage " + w.Stage
+	text := "an approver has to approve or reject "
+	if w.IsConfirmation() {
+		text = "an operator has to confirm "
 	}
-	text += optional(": ", v.text("message"))
+	text += approvalOf(values{"stage": w.Stage}) + optional(": ", v.text("message"))
 	if w.Until == nil {
 		return text
 	}
 	then := "rejected"
 	if v.text("on_timeout") == "approve" {
-		then = "approved"
+		then = approvedText(v)
 	}
 	return text + "; without a decision it is " + then + " at " + Time(*w.Until)
+}
+
+func approvedText(v values) string {
+	if v["confirmation"] == true {
+		return "confirmed"
+	}
+	return "approved"
 }
 
 // nextText names what the calendar holds.

@@ -60,6 +60,7 @@ var examples = map[string][]string{
 	"run resume":  {"last", "last --override limit --reason 'db-3 is being replaced'"},
 	"run cancel":  {"last", "last --kill --reason 'the backup hangs'"},
 	"run approve": {"01a298c5-56ab", "01a298c5-56ab --stage primaries"},
+	"run confirm": {"last", "last --stage primaries"},
 	"run reject":  {"01a298c5-56ab --reason 'not during the sale'"},
 	"run retry":   {"last --wait", "last --node db-2", "last --revision latest"},
 	"run resolve": {"last db-2 DONE --reason 'it has restarted and is in sync'"},

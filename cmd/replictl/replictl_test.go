@@ -387,6 +387,23 @@ func TestAnApprovalWithoutAStageNamesTheOneThatWaits(t *testing.T) {
 	}
 }
 
+func TestAWatchAsksForAConfirmationOnlyOnATerminal(t *testing.T) {
+	d := newOperator(t)
+	run := d.start()
+	d.Move(run.ID, apitest.Change{State: record.RunPendingApprove, Event: record.EventRunWaiting,
+		Waiting: &record.Wait{For: record.WaitApproval, Data: record.Document{"message": "is it drained?", "confirmation": true}}})
+	for _, terminal := range []console.Terminal{{In: strings.NewReader("y\n")}, {In: strings.NewReader("\n"), Asks: true}} {
+		s := d.runAt(t.Context(), terminal, "run", "watch", run.ID)
+		if _, _, commands := d.Received(); s.code != exit.NotFinished || len(commands) > 0 || !strings.Contains(s.err, "run confirm "+run.ID) {
+			t.Fatalf("want the run left waiting, and the command that confirms it; got %+v, sent %+v", s, commands)
+		}
+	}
+	s := d.runAt(t.Context(), console.Terminal{In: strings.NewReader("y\n"), Asks: true}, "run", "watch", run.ID)
+	if _, _, commands := d.Received(); s.code != 0 || len(commands) != 1 || commands[0].Verb != record.VerbConfirm || !strings.Contains(s.err, "is it drained?") {
+		t.Fatalf("want the question, one confirmation, and the run followed to its end; got %+v, sent %+v", s, commands)
+	}
+}
+
 func TestWaitReturnsAfterWaitTimeout(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)

@@ -21,7 +21,7 @@ import (
 
 func (t *tool) run() *cobra.Command {
 	cmd := group("run", "Start, watch and control runs", t.runStart(), t.runList(), t.runGet(), t.runPlan(), t.runNodes(), t.runEvents(),
-		t.runLogs(), t.runWatch(), t.runPause(), t.runResume(), t.runCancel(), t.runApprove(), t.runReject(),
+		t.runLogs(), t.runWatch(), t.runPause(), t.runResume(), t.runCancel(), t.runApprove(), t.runReject(), runConfirm(t),
 		t.runRetry(), t.runResolve())
 	cmd.Long = `Start, watch and control runs.
 

@@ -94,7 +94,12 @@ func (t *tool) runReject() *cobra.Command {
 		"Reject a run or a stage that waits for approval: the run ends CANCELLED. The work of earlier stages is not undone.\nWithout --stage, this rejects whatever waits now.")
 }
 
-// approvalCommand returns the command that approves or rejects a run or a stage.
+func runConfirm(t *tool) *cobra.Command {
+	return t.approvalCommand(record.VerbConfirm, "Confirm a run or a stage, even your own",
+		"Confirm a run or a stage that waits for a confirmation. To refuse, cancel the run.")
+}
+
+// approvalCommand returns the command that approves, rejects or confirms a run or a stage.
 func (t *tool) approvalCommand(verb record.Verb, short, long string) *cobra.Command {
 	command, yes := record.Command{Verb: verb}, false
 	cmd := &cobra.Command{Use: string(verb) + " RUN", Short: short, Long: long, Args: usage.Needs("RUN"),
@@ -119,17 +124,10 @@ func (t *tool) decide(ctx context.Context, name string, command record.Command, 
 		}
 		if w := run.Waiting; w != nil && w.For == record.WaitApproval && w.Stage != "" {
 			command.Stage = w.Stage
-			about := "stage " + w.Stage + " of run " + runID + " waits for its approval"
-			if message := render.Field(w.Data, "message"); message != "" {
-				about += ": " + message
-			}
-			t.NoteWrapped(about)
+			t.NoteWrapped(render.Question(runID, w))
 			if t.Asks && !yes {
-				question := "Approve it? [y/N] "
-				if command.Verb == record.VerbReject {
-					question = "Reject it, which ends the run? [y/N] "
-				}
-				if err := t.Ask(ctx, question, "nothing was changed"); err != nil {
+				question := map[record.Verb]string{record.VerbApprove: "Approve it", record.VerbReject: "Reject it, which ends the run", record.VerbConfirm: "Confirm it"}
+				if err := t.Ask(ctx, question[command.Verb]+"? [y/N] ", "nothing was changed"); err != nil {
 					return err
 				}
 			}

@@ -19,6 +19,7 @@ var commands = map[record.Verb]func(*Engine, policy.Command){
 	record.VerbResume:  (*Engine).resume,
 	record.VerbCancel:  (*Engine).cancel,
 	record.VerbApprove: (*Engine).approve,
+	record.VerbConfirm: (*Engine).approve,
 	record.VerbReject:  (*Engine).reject,
 	record.VerbRetry:   (*Engine).retry,
 	record.VerbResolve: (*Engine).resolve,
@@ -174,10 +175,10 @@ func (e *Engine) awaitApproval(approval *playbook.Approval, stage string, until 
 		e.wakeAt(until)
 		return false
 	}
-	err := &record.Error{Code: record.CodeApprovalTimeout, Data: withText(record.Document{"timeout": approval.Timeout.String()}, "stage", stage)}
+	err := &record.Error{Code: record.CodeApprovalTimeout, Data: withText(withText(approval.Data(), "timeout", approval.Timeout.String()), "stage", stage)}
 	granted := approval.OnTimeout == playbook.TimeoutApprove
 	event := answer(stage, granted)
-	event.Data = ledger.WithCause(record.Document{}, err)
+	event.Data = ledger.WithCause(approval.Data(), err)
 	e.ledger.AddEvent(event)
 	if granted {
 		e.grant(stage)
@@ -211,6 +212,9 @@ func (e *Engine) approve(c policy.Command) {
 	stage, _ := command.With(&e.ledger.Run).Approval()
 	c.Report(e.ledger, answer(stage, true))
 	e.grant(stage)
+	if c.Verb == record.VerbConfirm { // it covers no approval of a child
+		return
+	}
 	e.changeCampaign(func(campaign *record.Campaign) {
 		campaign.Approvals = append(slices.Clip(campaign.Approvals), record.Approval{Stage: stage, By: c.Caller})
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A run and each of its stages can need an approval. In this file, an empty stage name stands for the run.
+// A run and each of its stages can need an approval. A confirmation differs only in who answers it. In this file, an empty stage name stands for the run.
 
 // awaitApproval makes the current stage wait for its approval. It returns false while it waits.
 func (e *Engine) awaitApproval() bool {
@@ -31,14 +31,14 @@ func (e *Engine) expireApproval(approval *playbook.Approval, until *time.Time, s
 	if !e.ledger.Due(until) {
 		return false
 	}
-	err := &record.Error{Code: record.CodeApprovalTimeout, Data: withText(record.Document{"timeout": approval.Timeout.String()}, "stage", stage)}
+	err := &record.Error{Code: record.CodeApprovalTimeout, Data: withText(withText(approval.Data(), "timeout", approval.Timeout.String()), "stage", stage)}
 	var event record.Event
 	if approval.OnTimeout == playbook.TimeoutApprove {
 		event = e.grant(stage)
 	} else {
 		event = e.deny(stage, err)
 	}
-	event.Data = ledger.WithCause(record.Document{}, err)
+	event.Data = ledger.WithCause(approval.Data(), err)
 	e.ledger.AddEvent(event)
 	return true
 }

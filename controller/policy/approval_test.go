@@ -5,26 +5,27 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // checkApproved checks that nothing that has to be approved starts before.
 func (w *world) checkApproved(e record.Event) {
 	w.t.Helper()
-	needs := func(kind record.EventType, stage string) {
+	needs := func(kind record.EventType, stage string, approval *playbook.Approval) {
 		for _, before := range w.events {
-			if before.Type == kind && before.Stage == stage {
+			if before.Type == kind && before.Stage == stage && (before.Data["confirmation"] == true) == approval.Confirmation {
 				return
 			}
 		}
 		w.t.Fatalf("%s %s without %s\n%s", e.Type, e.Stage, kind, w.story())
 	}
 	if e.Type == record.EventRunStarted && w.spec.Approval != nil {
-		needs(record.EventRunApproved, "")
+		needs(record.EventRunApproved, "", w.spec.Approval)
 	}
 	for i := range w.spec.Stages {
 		if spec := &w.spec.Stages[i]; e.Type == record.EventStageStarted && spec.Name == e.Stage && spec.Approval != nil && e.Data["pass"] != string(record.PassRollback) {
-			needs(record.EventStageApproved, e.Stage)
+			needs(record.EventStageApproved, e.Stage, spec.Approval)
 		}
 	}
 }
@@ -107,4 +108,12 @@ func TestWhatIsRejectedInAWrongStateSaysBothStates(t *testing.T) {
 	}
 	w.apply(command(record.VerbCancel))
 	w.ended(record.RunCancelled)
+}
+
+// yes returns the verb that lets a run go on which waits for an approval or a confirmation.
+func (w *world) yes() record.Verb {
+	if w.run.Waiting.IsConfirmation() {
+		return record.VerbConfirm
+	}
+	return record.VerbApprove
 }

@@ -15,6 +15,7 @@ var commands = map[record.Verb]func(*Engine, Command){
 	record.VerbResume:  (*Engine).resume,
 	record.VerbCancel:  (*Engine).cancel,
 	record.VerbApprove: (*Engine).approve,
+	record.VerbConfirm: (*Engine).approve,
 	record.VerbReject:  (*Engine).reject,
 	record.VerbRetry:   (*Engine).retry,
 	record.VerbResolve: (*Engine).resolve,
@@ -96,6 +97,9 @@ func (c Command) Report(l *ledger.Ledger, event record.Event) {
 	}
 	data := withText(record.Document{}, "reason", c.Reason)
 	maps.Copy(data, event.Data)
+	if c.Verb == record.VerbConfirm {
+		data["confirmation"] = true
+	}
 	event.Actor, event.Data = c.Actor, data
 	l.AddEvent(event)
 }

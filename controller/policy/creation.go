@@ -33,18 +33,20 @@ func AwaitApproval(create *record.Commit, spec *playbook.Spec, cluster *playbook
 	return true
 }
 
-// Preapprove gives a new run all the approvals that its playbook wants, in the name of somebody who has approved its campaign.
+// Preapprove gives a new run all the approvals that its playbook wants, in the name of somebody who has approved its campaign. Its
+// confirmations remain: they may stand for work by hand. Only a trial, which has no approver, gets those too.
 func Preapprove(create *record.Commit, spec *playbook.Spec, approver string) {
 	l := ledger.New(create.Run, spec)
 	approved := func(event record.Event) {
 		event.Actor, event.Data = approver, record.Document{"reason": "with campaign " + create.Run.Parent.Campaign}
 		l.AddEvent(event)
 	}
-	if spec.Approval != nil {
+	covered := func(a *playbook.Approval) bool { return a != nil && (!a.Confirmation || approver == "") }
+	if covered(spec.Approval) {
 		approved(record.Event{Type: record.EventRunApproved})
 	}
 	for i, stage := range l.Pass.Stages {
-		if stage.Approval != nil {
+		if covered(stage.Approval) {
 			l.Preapprove(i)
 			approved(record.Event{Type: record.EventStageApproved, Stage: stage.Name})
 		}

@@ -20,7 +20,7 @@ const namedGate = `{check: {up: 'node.status == "HEALTHY"', others: 'nodes.all(n
 func anySpec(t *rapid.T) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "  defaults: %d\n", rapid.IntRange(1, 2).Draw(t, "defaults"))
-	fmt.Fprintf(&b, "%s", rapid.SampledFrom([]string{"", "", "  approval: required\n", "  approval: {timeout: 3m, on_timeout: approve}\n"}).Draw(t, "run_approval"))
+	fmt.Fprintf(&b, "%s", rapid.SampledFrom([]string{"", "", "  approval: required\n", "  confirmation: required\n", "  approval: {timeout: 3m, on_timeout: approve}\n"}).Draw(t, "run_approval"))
 	fmt.Fprintf(&b, "%s", rapid.SampledFrom([]string{"", "", "  timeout: 4m\n"}).Draw(t, "timeout"))
 	b.WriteString(rapid.SampledFrom([]string{"", "", "", "  windows: [{cron: '*/3 * * * *', for: 1m}]\n",
 		"  windows: [{cron: '1 0-23 * * *', for: 2m}, {cron: '*/5 0-23 * * *', for: 1m, time_zone: Asia/Kathmandu}]\n"}).Draw(t, "windows"))
@@ -43,7 +43,7 @@ func anySpec(t *rapid.T) string {
 		approvals := []string{""}
 		if !together || i == 0 {
 			approvals = append(approvals, "", "      approval: required\n", "      approval: {message: 'for ${run.cluster}', timeout: 90s, on_timeout: approve}\n",
-				"      approval: {timeout: 4m}\n")
+				"      approval: {timeout: 4m}\n", "      confirmation: {timeout: 4m}\n")
 		}
 		b.WriteString(rapid.SampledFrom(approvals).Draw(t, "approval"))
 		if rapid.Bool().Draw(t, "order") {
@@ -122,7 +122,7 @@ func anyHistory(t *rapid.T) {
 		case w.run.State == record.RunPaused:
 			w.apply(command(record.VerbResume))
 		case w.run.Waiting != nil && w.run.Waiting.For == record.WaitApproval:
-			w.apply(command(record.VerbApprove))
+			w.apply(command(w.yes()))
 		}
 		w.admit()
 		if w.run.State.Final() {
@@ -185,7 +185,7 @@ func happen(t *rapid.T, w *world) {
 	case 20:
 		w.admit()
 	case 19:
-		w.apply(command(rapid.SampledFrom([]record.Verb{record.VerbApprove, record.VerbApprove, record.VerbApprove, record.VerbReject}).Draw(t, "decision")))
+		w.apply(command(rapid.SampledFrom([]record.Verb{record.VerbApprove, record.VerbApprove, record.VerbConfirm, record.VerbReject}).Draw(t, "decision")))
 	case 18:
 		w.apply(policy.Forgotten{Node: some(), Actor: "op"})
 	case 16:

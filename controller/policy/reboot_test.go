@@ -145,3 +145,17 @@ func TestEachAttemptOfARebootWaitsForABootOfItsOwn(t *testing.T) {
 	w.watchFor(time.Minute)
 	w.wantSent("stop", "reboot", "reboot")
 }
+
+// checkRebootedOnce checks that a reboot whose end is unknown is not sent again in its pass once the machine is in another boot.
+func (w *world) checkRebootedOnce(n record.RunNode) {
+	old := w.nodes[n.Node]
+	if len(old.Actions) == 0 || len(n.Actions) == len(old.Actions) || old.LastEntry() == nil {
+		return
+	}
+	last, next := n.Actions[len(old.Actions)-1], n.Actions[len(old.Actions)]
+	again := last.Stage == next.Stage && last.Step == next.Step && last.Pass == next.Pass && last.PassNumber == next.PassNumber
+	before, now := old.LastEntry().Before["boot_id"], n.LastEntry().Before["boot_id"]
+	if again && last.State == record.ActionUnknown && last.Error.Data["later"] == nil && before != nil && before != "" && now != "" && before != now {
+		w.t.Fatalf("%s is rebooted again, although boot %v has become %v\n%s", n.Node, before, now, w.story())
+	}
+}

@@ -32,7 +32,7 @@ func (w *world) describe(keys string) {
 	w.apply(policy.Cluster{Cluster: w.cluster})
 }
 
-// checkClusterWindows checks that no batch with a health check opens outside the windows of the cluster.
+// checkClusterWindows checks that no batch with a health check opens outside the windows of the cluster, unless it only sleeps.
 func (w *world) checkClusterWindows(commit record.Commit) {
 	if w.cluster == nil || len(w.cluster.Windows) == 0 || commit.Run.OverrideLimit || w.cluster.Windows.Open(w.now) {
 		return
@@ -41,7 +41,7 @@ func (w *world) checkClusterWindows(commit record.Commit) {
 		if e.Type != record.EventBatchStarted || e.Data["pass"] == string(record.PassRollback) {
 			continue
 		}
-		if stage := w.stageSpec(e.Stage); stage.Health != nil && !stage.Always && len(w.spec.TogetherWith(e.Stage)) == 0 {
+		if stage := w.stageSpec(e.Stage); stage.Health != nil && !stage.Always && !stage.OnlySleeps() && len(w.spec.TogetherWith(e.Stage)) == 0 {
 			w.t.Fatalf("a batch opens at %s, outside the windows of the cluster\n%s", w.now, w.story())
 		}
 	}

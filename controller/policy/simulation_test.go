@@ -101,7 +101,7 @@ func previewedHistory(t *rapid.T) {
 		case w.run.State == record.RunPaused:
 			w.apply(command(record.VerbResume))
 		case w.run.Waiting != nil && w.run.Waiting.For == record.WaitApproval:
-			w.apply(command(record.VerbApprove))
+			w.apply(command(w.yes()))
 		case len(facts) > 0:
 			for _, in := range facts {
 				answered[in.(policy.Facts).ID] = true

@@ -85,7 +85,7 @@ func (w *world) goOn() {
 	case w.run.State == record.RunPaused:
 		w.apply(command(record.VerbResume))
 	case w.run.Waiting != nil && w.run.Waiting.For == record.WaitApproval:
-		w.apply(command(record.VerbApprove))
+		w.apply(command(w.yes()))
 	default:
 		w.step()
 	}

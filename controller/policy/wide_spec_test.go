@@ -51,7 +51,7 @@ func wideSpec(t *rapid.T) string {
 	stages := oneOf(d, 1, 1, 2, 2, 3)
 	together := stages > 1 && d.chance(30)
 	for _, key := range []string{
-		d.key(12, "approval", wideApprovals...),
+		d.key(12, oneOf(d, "approval", "confirmation"), wideApprovals...),
 		d.key(15, "timeout", "30s", "4m"),
 		d.key(35, "maintenance", d.maintenance()),
 		d.key(10, "windows", "[{cron: '*/3 * * * *', for: 1m}]", "[{cron: '1 * * * *', for: 5m}]"),
@@ -70,7 +70,7 @@ func wideSpec(t *rapid.T) string {
 		health, failure := d.health(), oneOf(d, "abort", "abort", "continue", "pause", "rollback", "rollback_run")
 		fmt.Fprintf(&b, "    - {name: s%d, on_failure: %s%s%s", i, failure, health, d.batching(i > 0))
 		if !together || i != 1 {
-			b.WriteString(d.key(10, "approval", wideApprovals...))
+			b.WriteString(d.key(10, oneOf(d, "approval", "confirmation"), wideApprovals...))
 			if health != withoutHealth {
 				b.WriteString(d.key(20, "min_healthy_copies", "1", "2", "3"))
 			}

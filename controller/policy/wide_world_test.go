@@ -195,7 +195,7 @@ func (w *wideWorld) proceed() {
 	before := w.run.Rev
 	switch {
 	case w.run.Waiting != nil && w.run.Waiting.For == record.WaitApproval:
-		w.apply(w.command(record.VerbApprove))
+		w.apply(w.command(w.yes()))
 	case w.run.State == record.RunPending && w.chance(20):
 		w.apply(policy.Queue{Behind: "run-0", Needs: oneOf(w.dice, "", record.WaitPause, record.WaitApproval)})
 	case w.run.State == record.RunPending:
@@ -259,7 +259,7 @@ func (w *wideWorld) actionEnd(name string, state record.ActionState, code string
 		in.Error = &record.Error{Code: code, Data: record.Document{"message": "it said " + code}}
 	}
 	if code == record.CodeExit {
-		in.ExitCode, in.StderrTail = new(1+w.IntN(2)), "error"
+		in.ExitCode, in.StderrTail = new(oneOf(w.dice, 1, 2, 143)), "error"
 	} else if code == "" && w.chance(90) {
 		in.ExitCode, in.StdoutTail, in.Payload = new(0), "ok", record.Document{"bytes": int64(w.IntN(6)), "text": w.text()}
 	}
@@ -387,7 +387,7 @@ func (w *wideWorld) actionTrouble() policy.Input {
 }
 
 func (w *wideWorld) anyCommand() policy.Input {
-	return w.command(oneOf(w.dice, record.VerbPause, record.VerbPause, record.VerbPause, record.VerbResume, record.VerbCancel, record.VerbApprove, record.VerbReject,
+	return w.command(oneOf(w.dice, record.VerbPause, record.VerbPause, record.VerbPause, record.VerbResume, record.VerbCancel, record.VerbApprove, record.VerbReject, record.VerbConfirm,
 		record.VerbRetry, record.VerbRetry, record.VerbResolve, record.VerbResolve, "unknown"))
 }
 
@@ -402,7 +402,7 @@ func (w *wideWorld) command(verb record.Verb) policy.Input {
 	switch verb {
 	case record.VerbCancel:
 		c.Kill = w.chance(50)
-	case record.VerbApprove, record.VerbReject:
+	case record.VerbApprove, record.VerbReject, record.VerbConfirm:
 		c.Stage = oneOf(w.dice, "", "", "", "s0", "s1")
 	case record.VerbResume:
 		c.OverrideLimit = w.chance(25)
@@ -448,6 +448,7 @@ func (w *world) checkBasics(commit record.Commit) {
 				w.t.Fatalf("%s starts an action again, or beside one that is unsettled\n%s", n.Node, w.story())
 			}
 		}
+		w.checkRebootedOnce(n)
 	}
 	w.checkMaintenance(commit)
 	w.store(commit)

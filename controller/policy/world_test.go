@@ -920,7 +920,7 @@ func (w *world) work() {
 // step ends an action DONE, answers every request for facts or lets time pass. It is false where nothing moves.
 func (w *world) step() bool {
 	if w.approves && w.run.Waiting != nil && w.run.Waiting.For == record.WaitApproval {
-		w.apply(command(record.VerbApprove))
+		w.apply(command(w.yes()))
 		return w.run.State != record.RunPending
 	}
 	if names := sorted(w.orders); len(names) > 0 {

@@ -43,7 +43,7 @@ func (r Run) Refusal(c record.Command) *record.RejectedError {
 	campaign := r.Campaign != nil
 	refuse := map[record.Verb]func(record.Command) *record.RejectedError{
 		record.VerbPause: r.pause, record.VerbResume: r.resume, record.VerbCancel: r.cancel, record.VerbApprove: r.answer, record.VerbReject: r.answer,
-		record.VerbRetry: r.retry, record.VerbResolve: r.resolve,
+		record.VerbConfirm: r.answer, record.VerbRetry: r.retry, record.VerbResolve: r.resolve,
 	}[c.Verb]
 	switch {
 	case refuse == nil:
@@ -131,10 +131,27 @@ func (r Run) Approval() (stage string, waits bool) {
 	return "", r.State == record.RunPendingApprove
 }
 
-// answer approves or rejects. If it names a stage, that must be the one that waits.
+// NeedsConfirmation reports whether what Approval names is a confirmation. In doubt it is an approval.
+func (r Run) NeedsConfirmation() bool {
+	stage, waits := r.Approval()
+	if stage == "" {
+		return waits && r.Waiting.IsConfirmation() && r.Waiting.Stage == ""
+	}
+	return slices.ContainsFunc(r.Stages, func(st record.RunStage) bool { return st.Name == stage && st.Waiting.IsConfirmation() })
+}
+
+// answer approves or rejects an approval, or confirms a confirmation: these need different rights. If it names a stage, that must be the one that waits.
 func (r Run) answer(c record.Command) *record.RejectedError {
 	if stage, waits := r.Approval(); waits && cmp.Or(c.Stage, stage) == stage {
-		return nil
+		if r.NeedsConfirmation() == (c.Verb == record.VerbConfirm) {
+			return nil
+		}
+		rejected := r.WrongState(c.Verb)
+		rejected.Data["needs"] = "confirmation"
+		if c.Verb == record.VerbConfirm {
+			rejected.Data["needs"] = "approval"
+		}
+		return rejected
 	}
 	if c.Stage == "" {
 		return r.WrongState(c.Verb, record.RunPendingApprove, record.RunRunning)

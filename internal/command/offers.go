@@ -19,6 +19,7 @@ func (r Run) Offers() (offers []record.Command) {
 	children := r.Children()
 	_, all := r.Retries(record.Command{})
 	_, failed := r.Retries(record.Command{Failed: true})
+	add(true, record.Command{Verb: record.VerbConfirm, Stage: stage})
 	add(true, record.Command{Verb: record.VerbApprove, Stage: stage})
 	add(true, record.Command{Verb: record.VerbReject, Stage: stage})
 	add(true, record.Command{Verb: record.VerbRetry})

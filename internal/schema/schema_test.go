@@ -60,7 +60,7 @@ func written(t *rapid.T, document []byte) string {
 // what a value stands for.
 var beyond = regexp.MustCompile(strings.Join([]string{
 	`but the expression returns`, `expression is (empty|longer)`, `there is no `,
-	`is a reserved word`, `at least two stages`, `must be the stage that follows`, `has an approval, but`,
+	`is a reserved word`, `at least two stages`, `must be the stage that follows`, `has (an approval|a confirmation), but`,
 	`no effect without a timeout`, `must be shorter than the timeout`, `must be at least the backoff`, `requires a health check`, `requires rollback steps`,
 	`cannot have a default`, `and cannot have`, `nothing holds a stage`, `default: must be`, `cannot contain an expression`, `must be between \S+[a-z]\S* and`, // durations
 	`\b(choices(\[\d+\])?|pattern|min|max): (must|is) `, `default: must (have|match)`, // the rules of a param depend on its type

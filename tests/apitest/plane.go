@@ -458,6 +458,7 @@ func (p *Plane) Command(ctx context.Context, request record.Request, runID strin
 		record.VerbRetry:   {State: record.RunRunning, Event: record.EventRunRetried},
 		record.VerbResolve: {State: record.RunRunning, Event: record.EventNodeResolved},
 		record.VerbApprove: {State: record.RunPending, Event: record.EventRunApproved},
+		record.VerbConfirm: {State: record.RunDone, Event: record.EventRunFinished},
 		record.VerbReject:  {State: record.RunCancelled, Event: record.EventRunRejected},
 	}[command.Verb]
 	return p.once(ctx, request, func(written *record.RequestRecord) (record.Run, error) {

@@ -55,6 +55,32 @@ func state(words string) string {
 	return "document.querySelector('.sentence .state')?.innerText.trim() === " + quote(words)
 }
 
+const confirmed = `{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: confirmed}, spec: {
+  params: [{name: batch, type: int, min: 1, max: 3, default: 1}], confirmation: {message: "Is it drained?"},
+  stages: [{name: nap, batch: "${params.batch}", health: none, steps: [{name: rest, sleep: 1h}]}]}}`
+
+func TestARequesterConfirmsFromThePageAndSeesTheRunSleep(t *testing.T) {
+	t.Parallel()
+	in := install(t)
+	in.Apply(confirmed)
+	token := regexp.MustCompile(`rpl_\S+`).FindString(in.Do("auth", "token", "create", "bob", "--user", "bob"))
+	in.Do("auth", "bind", "operator", "--user", "bob")
+	in.replictlAs(token, "run", "start", "confirmed", "-p", "batch=3")
+
+	bob := openTab(t, openBrowser(t), in.url("/"))
+	bob.fill("Token", token)
+	bob.click("Log in with the token")
+	bob.awaitText("confirm or cancel it")
+	bob.press("n")
+	bob.press("\r")
+	bob.await("the state", state("needs confirmation"))
+	bob.awaitText("sleeps for 1h")
+	bob.click("Confirm")
+	bob.awaitText("gets its place in the queue")
+	bob.click("Confirm")
+	bob.awaitText("and 2 more nodes sleeps for 1h")
+}
+
 func TestAStageIsApprovedAndANodeRetriedFromThePage(t *testing.T) {
 	t.Parallel()
 	in := install(t)

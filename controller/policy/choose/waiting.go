@@ -92,7 +92,7 @@ func runWait(r *ledger.Records, reason record.WaitReason) *record.Wait {
 
 // ApprovalWait returns the wait for the approval of a stage or, if stage is empty, of the run.
 func ApprovalWait(v *View, approval *playbook.Approval, stage string, since time.Time, until *time.Time) *record.Wait {
-	data := record.Document{}
+	data := approval.Data()
 	if text := approval.Message.Text(v.RunVars()); text != "" {
 		data["message"] = text
 	}

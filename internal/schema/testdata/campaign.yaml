@@ -17,3 +17,10 @@ spec:
       approval: required
       run: {playbook: upgrade, params: {zone: "${cluster.labels.zone}"}}
       wait_after: 24h
+---
+apiVersion: replicante.io/v1
+kind: Campaign
+metadata: {name: confirmed}
+spec:
+  confirmation: required
+  stages: [{name: all, confirmation: {timeout: 1h}, run: {playbook: upgrade}}]

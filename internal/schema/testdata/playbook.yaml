@@ -57,6 +57,7 @@ spec:
         - name: report
           action: external.agent.replicante.io/report
     - name: paced
+      confirmation: {message: go on}
       batch: [1, "${params.count}"]
       batch_pause: ${params.rest}
       health: {settle: "${params.rest}"}
@@ -75,6 +76,7 @@ kind: Playbook
 metadata: {name: short}
 spec:
   approval: none
+  confirmation: required
   stages:
     - {name: one, batch: 2, pick: {count: 3, at_least: 1}, health: 'node.status == "HEALTHY"', steps: [{name: s, action: x}]}
 ---

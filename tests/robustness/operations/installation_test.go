@@ -32,7 +32,7 @@ func TestOperationsSucceedSideBySideWhileLeadersAreKilled(t *testing.T) {
 	in := start(t, cluster.Config{Replicas: 3})
 	var all sync.WaitGroup // they wait more than they work: more of them than there are processors run at the same time
 	for name, operation := range map[string]func(*datastore){
-		"canary": canary, "shards": shards, "shared-runs": sharedRuns, "guard": guard, "schedule": schedule, "subset": subset, "pick": pick, "limit": limit,
+		"canary": canary, "shards": shards, "shared-runs": sharedRuns, "guard": guard, "schedule": schedule, "subset": subset, "pick": pick, "limit": limit, "paced": paced,
 		"added-include": addedNode("include"), "added-ignore": addedNode("ignore"), "added-pause": addedNode("pause"), "added-fail": addedNode("fail"),
 		"removed-ignore": removedNode("ignore"), "removed-pause": removedNode("pause"), "removed-fail": removedNode("fail"),
 	} {

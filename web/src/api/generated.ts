@@ -1455,6 +1455,7 @@ export interface Plan {
 }
 
 export interface PlanApproval {
+  confirmation?: boolean
   message?: string
   on_timeout?: string
   timeout?: string

@@ -58,6 +58,7 @@ export interface Param {
 export interface StageSpec {
   name: string
   approval?: unknown
+  confirmation?: unknown
   pick?: number | {count?: number}
   steps?: {name: string; when?: string}[]
 }

@@ -58,7 +58,7 @@ export function PlannedClusters({stage}: {stage: CampaignStage}): JSX.Element {
         {stage.name}{' '}
         <span class="soft">
           {count(stage.clusters.length, 'cluster')}
-          {stage.approval && ', after an approval'}, {stage.at_once.join(', then ')} at once
+          {stage.approval && (stage.approval.confirmation ? ', after a confirmation' : ', after an approval')}, {stage.at_once.join(', then ')} at once
           {stage.max_failures > 0 && `, at most ${stage.max_failures} may fail`}
         </span>
       </h3>

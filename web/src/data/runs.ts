@@ -43,6 +43,9 @@ export function needsApproval(run: Run): boolean {
   return run.state === 'PENDING_APPROVE' || (!isFinal(run) && run.waiting?.for === 'approval')
 }
 
+/** needsConfirmation: that decision is one which an operator makes, even the requester. */
+export const needsConfirmation = (run: Run): boolean => needsApproval(run) && run.waiting?.data?.confirmation === true
+
 /** openStage is the stage that the run is in. */
 export function openStage(run: Run): Run['stages'][number] | undefined {
   return run.stages.findLast((stage) => stage.state === 'RUNNING')

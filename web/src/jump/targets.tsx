@@ -40,7 +40,7 @@ export interface Group {
 const most = 6
 /** pause is how long typing has to stop before the server is asked. */
 const pause = 120
-const verbs = ['approve', 'reject', 'pause', 'resume', 'retry', 'cancel']
+const verbs = ['approve', 'reject', 'pause', 'resume', 'retry', 'cancel', 'confirm']
 const wholeID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/
 
 const titleOf = (run: Run): string => `${run.playbook.name} on ${placeOf(run)}`

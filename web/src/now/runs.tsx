@@ -3,7 +3,7 @@ import {pathWith, read} from '../api/client'
 import type {List, Run, RunNode} from '../api/types'
 import {RunLink} from '../campaigns/mark'
 import {useLoaded} from '../data/load'
-import {count, isFinal, needsApproval, placeOf, sentence, unitOf} from '../data/runs'
+import {count, isFinal, needsApproval, needsConfirmation, placeOf, sentence, unitOf} from '../data/runs'
 import {isOwn} from '../data/status'
 import {go} from '../router'
 import {shownState} from '../run/figures'
@@ -72,6 +72,7 @@ function Why({run, needs, named}: {run: Run; needs: boolean | undefined; named: 
 }
 
 function ToDo({run, named}: {run: Run; named: boolean}): JSX.Element {
+  if (needsConfirmation(run)) return <>Confirm or cancel it</>
   if (needsApproval(run)) return <>{isOwn(run) ? 'Have somebody else approve it' : 'Approve or reject it'}</>
   if (run.campaign?.attention_total) return <>Look at {count(run.campaign.attention_total, 'waiting run')}</>
   if (unknownOf(run) === 0) return <>Resume or cancel it</>

@@ -19,6 +19,7 @@ import {plannedNodes, useAhead, type Ahead} from './plan'
 
 const titles: Record<string, string> = {
   approve: 'Approve',
+  confirm: 'Confirm',
   reject: 'Reject',
   pause: 'Pause',
   resume: 'Resume',
@@ -38,8 +39,11 @@ function nameOf(offer: Offer): string {
 /** endsSomething: it cannot be taken back. */
 const endsSomething = (offer: Offer): boolean => offer.verb === 'cancel' || offer.verb === 'reject'
 
+/** answers: it says yes to the playbook's question. */
+const answers = (offer: Offer): boolean => offer.verb === 'approve' || offer.verb === 'confirm'
+
 /** goesOn: it is what the run waits for. */
-const goesOn = (offer: Offer): boolean => ['approve', 'resume', 'retry'].includes(offer.verb) && !offer.override
+const goesOn = (offer: Offer): boolean => ['approve', 'confirm', 'resume', 'retry'].includes(offer.verb) && !offer.override
 
 /** plain is the same command without an override or a variant, if the run takes it. */
 const plain = (offers: Offer[], override: Offer): Offer | undefined => offers.find((offer) => offer.verb === override.verb && !offer.override_limit && !offer.failed && !isVariant(offer))
@@ -119,7 +123,7 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
   const [kills, setKills] = useState(false)
   const [pastLimit, setPastLimit] = useState(false)
   const [varies, setVaries] = useState(false)
-  const fresh = useAhead(run, {fresh: true, needed: offer.verb === 'approve'})
+  const fresh = useAhead(run, {fresh: true, needed: answers(offer)})
   const kill = offer.kill ? undefined : offers.find((other) => other.kill)
   const past = offers.find((other) => other.override_limit && other.verb === offer.verb)
   const variant = useLast(offers.find((other) => isVariant(other) && other.verb === offer.verb)) // a choice that was made must not vanish
@@ -164,7 +168,7 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
       }}
       close={close}
     >
-      {offer.verb === 'approve' && <Approval run={run} live={live} fresh={fresh} known={ahead} />}
+      {answers(offer) && <Approval run={run} live={live} fresh={fresh} known={ahead} />}
       {goesOn(offer) && !run.campaign && <Frozen run={run} />}
       {past && !offer.override_limit && <PastLimit rules={(run.waiting ?? run.error)?.data?.cluster_rule === true} checked={pastLimit} set={setPastLimit} />}
       {variant && !isVariant(offer) && <Variant of={variant} checked={varies} set={setVaries} />}
@@ -183,7 +187,7 @@ const withLatest = (run: Run, concerned: string): string =>
 
 /** plannedFor says how many nodes the approval of a stage concerns, if the plan knows. The server's offer counts all that are left. */
 function plannedFor(offer: Offer, run: Run, {plan}: Ahead): string | undefined {
-  const stage = offer.verb === 'approve' && run.stages.findLast(({name}) => name === offer.stage)
+  const stage = answers(offer) && run.stages.findLast(({name}) => name === offer.stage)
   const nodes = stage ? plannedNodes(plan, stage) : 0
   return nodes ? count(nodes, unitOf(run)) : undefined
 }

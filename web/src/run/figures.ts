@@ -18,8 +18,11 @@ export const hasBegun = (stage: Stage): boolean => Boolean(stage.start_ts) || st
 
 export const awaitsApproval = (stage: Stage): boolean => stage.waiting?.for === 'approval'
 
+/** awaited is the state that the page shows for an approval or a confirmation. */
+export const awaited = (wait: Stage['waiting']): string => (wait?.data?.confirmation ? 'NEEDS_CONFIRMATION' : 'PENDING_APPROVE')
+
 /** shownState is the state of a run, but says so if one of its stages waits for an approval. */
-export const shownState = (run: Run): string => (run.state === 'RUNNING' && run.waiting?.for === 'approval' ? 'PENDING_APPROVE' : run.state)
+export const shownState = (run: Run): string => (['RUNNING', 'PENDING_APPROVE'].includes(run.state) && run.waiting?.for === 'approval' ? awaited(run.waiting) : run.state)
 
 /** failuresOf counts the nodes that have failed in a stage. */
 export const failuresOf = ({counts = {}}: Stage): number => (counts.FAILED ?? 0) + (counts.UNKNOWN ?? 0)

@@ -2,7 +2,7 @@ import type {JSX} from 'preact'
 import type {Run} from '../api/types'
 import {pathOf} from '../clusters/links'
 import {useMay} from '../data/rights'
-import {needsApproval} from '../data/runs'
+import {needsApproval, needsConfirmation} from '../data/runs'
 import {isOwn} from '../data/status'
 import {Ago} from '../ui/time'
 import {Maintenance} from './maintenance'
@@ -45,7 +45,7 @@ function Hint({run}: {run: Run}): JSX.Element | null {
         {last.reason && `: ${last.reason}`}
       </p>
     )
-  if (!needsApproval(run) || (may !== false && !isOwn(run))) return null
+  if (!needsApproval(run) || needsConfirmation(run) || (may !== false && !isOwn(run))) return null
   return (
     <p class="warning">
       {isOwn(run) ? 'You requested this run, so somebody else has to approve it' : 'Somebody else has to approve it'}. That person needs the{' '}

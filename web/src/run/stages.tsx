@@ -8,7 +8,7 @@ import {Said} from '../ui/said'
 import {Sign, State} from '../ui/state'
 import {Table} from '../ui/table'
 import {Lasting} from '../ui/time'
-import {awaitsApproval, countsOf, failuresOf, hasBegun, keyOf, nameOf} from './figures'
+import {awaited, awaitsApproval, countsOf, failuresOf, hasBegun, keyOf, nameOf} from './figures'
 import {plannedBatches, plannedNodes} from './plan'
 
 const shownGroups = 12
@@ -57,7 +57,7 @@ export function Stages({run, said, shown, plan, specOf}: Props): JSX.Element {
 
 /** StageState is green only if nothing has failed in the stage. */
 export function StageState({run, stage}: {run: Run; stage: Stage}): JSX.Element {
-  if (awaitsApproval(stage)) return <State of="PENDING_APPROVE" />
+  if (awaitsApproval(stage)) return <State of={awaited(stage.waiting)} />
   if (stage.state === 'RUNNING' && run.state.startsWith('PAUS')) return <State of={run.state} />
   if (stage.state !== 'DONE' || failuresOf(stage) + (stage.resolved ?? 0) === 0) return <State of={stage.state} />
   return (
@@ -99,5 +99,6 @@ function Doing({run, stage, said, plan, spec}: Pick<Props, 'run' | 'said' | 'pla
 function toCome(run: Run, stage: Stage, plan: Plan | undefined, spec: StageSpec | undefined): string {
   const nodes = plannedNodes(plan, stage)
   const planned = nodes ? `will take ${count(nodes, unitOf(run))}${run.campaign ? '' : ' in ' + batchesText(plannedBatches(plan, stage).length)}` : ''
-  return ['not begun', planned, spec?.approval && !stage.approved && !awaitsApproval(stage) && 'needs an approval first'].filter(Boolean).join('; ')
+  const asks = spec?.confirmation && spec.confirmation !== 'none' ? 'a confirmation' : spec?.approval && spec.approval !== 'none' ? 'an approval' : ''
+  return ['not begun', planned, asks && !stage.approved && !awaitsApproval(stage) && `needs ${asks} first`].filter(Boolean).join('; ')
 }

@@ -186,6 +186,7 @@ function requestOf(playbook: Playbook, given: URLSearchParams): Request {
 function beginningOf({stages}: CampaignPlan): string {
   const first = stages.find((stage) => stage.clusters.length > 0)
   if (!first) return 'No cluster would get a run.'
+  if (first.approval?.confirmation) return `No run starts before you, or another operator, have confirmed stage ${first.name}.`
   if (first.approval) return `No run starts before somebody else has approved stage ${first.name}.`
   return `The campaign begins with ${count(Math.min(first.at_once[0] ?? 1, first.clusters.length), 'cluster')} of stage ${first.name}.`
 }
@@ -207,7 +208,7 @@ function StartDialog({plan, request, close}: {plan: Plan; request: Request; clos
           : plan.behind
             ? <Said text={`The run waits in the queue until run ${plan.behind} has ended.`} />
             : plan.approval
-              ? 'Nothing happens on a node before somebody else has approved the run.'
+              ? `Nothing happens on a node before ${plan.approval.confirmation ? 'you, or another operator, have confirmed' : 'somebody else has approved'} the run.`
               : campaign
                 ? beginningOf(campaign)
                 : `The run begins at once with ${count(plan.stages[0]?.batches[0]?.nodes.length ?? 0, 'node')} of stage ${plan.stages[0]?.name}.`

@@ -25,7 +25,7 @@ export function PlannedStage({stage, begun}: {stage: PlanStage; begun?: boolean}
         <span class="soft">
           {later ? 'its nodes are known once the stages before it have run' : nodes ? `${count(nodes, begun ? 'more node' : 'node')} in ${batchesText(stage.batches.length)}` : 'no batch'}
           {stage.pass === 'cleanup' && ', whatever happened before'}
-          {stage.approval && ', after an approval'}
+          {stage.approval && (stage.approval.confirmation ? ', after a confirmation' : ', after an approval')}
           {stage.default_limit ? `, at most ${stage.default_limit} ${stage.groups?.length ? 'of a group ' : ''}down` : ''}
           {stage.keeps_copies && ', each shard keeps its copies'}
           {stage.max_failures > 0 && `, at most ${stage.max_failures} may fail`}

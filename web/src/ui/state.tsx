@@ -42,6 +42,7 @@ const looks: Record<string, Look> = {
   PAUSING: {tone: 'warn', sign: 'bars'},
   PAUSED: {tone: 'warn', sign: 'bars'},
   PENDING_APPROVE: {tone: 'warn', sign: 'bang'},
+  NEEDS_CONFIRMATION: {tone: 'warn', sign: 'bang'},
   CANCELLING: {tone: 'warn', sign: 'slash'},
   FAILED: {tone: 'bad', sign: 'cross'},
   ROLLBACK_FAILED: {tone: 'bad', sign: 'back'},

@@ -33,7 +33,8 @@ type Console struct {
 	Format    string // one of settings.Formats
 	NoHeaders bool
 	results   *output
-	warned    []string // the warnings that have been shown
+	warned    []string    // the warnings that have been shown
+	typed     chan string // the read of a question that was withdrawn; nil: none
 }
 
 // New returns a console on a terminal. The caller sets its Format before it prints a result.
@@ -179,11 +180,15 @@ func (c *Console) Warn(warnings []record.Error) {
 // Ask asks a person a question. If the answer is not yes, it returns an error with the message otherwise.
 func (c *Console) Ask(ctx context.Context, question, otherwise string) error {
 	_, _ = fmt.Fprint(c.Err, question)
-	lines := make(chan string, 1)
-	go func() { // nobody waits for it: a read from a terminal cannot be interrupted, so it ends with the process
-		line, _ := bufio.NewReader(c.In).ReadString('\n')
-		lines <- line
-	}()
+	lines := c.typed
+	if lines == nil || len(lines) > 0 { // a late answer to the last question is none to this one
+		lines = make(chan string, 1)
+		go func() { // nobody waits for it: a read from a terminal cannot be interrupted, so it ends with the process
+			line, _ := bufio.NewReader(c.In).ReadString('\n')
+			lines <- line
+		}()
+	}
+	c.typed = nil
 	select {
 	case line := <-lines:
 		if answer := strings.ToLower(strings.TrimSpace(line)); answer == "y" || answer == "yes" {
@@ -191,6 +196,7 @@ func (c *Console) Ask(ctx context.Context, question, otherwise string) error {
 		}
 		return exit.Failure(otherwise)
 	case <-ctx.Done():
+		c.typed = lines
 		c.Note("")
 		return ctx.Err()
 	}

@@ -35,6 +35,19 @@ func Scheduled(s *record.Schedule, at time.Time, width int) string {
 		Suggestions(width, Suggest("see what becomes of it", "schedule get "+s.Name), Suggest("revoke it", "schedule delete "+s.Name))
 }
 
+// Question says which approval or confirmation a run waits for.
+func Question(runID string, w *record.Wait) string {
+	what := "approval"
+	if w.IsConfirmation() {
+		what = "confirmation"
+	}
+	about := "run " + runID + " waits for its " + what + optional(": ", Field(w.Data, "message"))
+	if w.Stage != "" {
+		return "stage " + w.Stage + " of " + about
+	}
+	return about
+}
+
 // Commanded shows a run after a command.
 func Commanded(run *record.Run) string {
 	out := fmt.Sprintf("run %s of %s on %s: %s\n", run.ID, run.Playbook.Name, Place(run.Cluster), run.State) + layout.Lines(maintenanceLines(run)...)

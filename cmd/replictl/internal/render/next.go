@@ -64,9 +64,10 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 	return nil
 }
 
-// waitsForApproval reports whether the run, or a stage of it, waits for an approval.
+// waitsForApproval reports whether the run, or a stage of it, waits for an approval or a confirmation.
 func waitsForApproval(run *record.Run) bool {
-	return command.With(run).Takes(record.Command{Verb: record.VerbApprove})
+	_, waits := command.With(run).Approval()
+	return waits
 }
 
 // known returns the run with those of its nodes that the view has.
@@ -110,6 +111,9 @@ func afterApproval(run *record.Run) []Suggestion {
 	}
 	if stage != "" {
 		stage = " --stage " + stage
+	}
+	if command.With(run).NeedsConfirmation() {
+		return []Suggestion{Suggest("confirm it", "run confirm "+run.ID+stage), Suggest("end it", "run cancel "+run.ID)}
 	}
 	return []Suggestion{Suggest("approve it", "run approve "+run.ID+stage), Suggest("reject it, which ends the run", "run reject "+run.ID+stage+" --reason WHY")}
 }

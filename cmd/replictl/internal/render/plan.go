@@ -75,7 +75,7 @@ func planLines(plan *record.Plan, width int) []string {
 	}
 	lines = append(lines, ruleLines(plan.Rules)...)
 	if plan.Approval != nil {
-		add("approval: before the run begins%s", approvalLine(plan.Approval))
+		add("%s", approvalLine(plan.Approval, "the run begins"))
 	}
 	for _, stages := range plan.Together {
 		add("together: nothing stops between the stages %s", strings.Join(stages, ", "))
@@ -216,8 +216,11 @@ func planMaintenanceLines(m *record.PlanMaintenance) []string {
 	return lines
 }
 
-func approvalLine(a *record.PlanApproval) string {
-	line := ""
+func approvalLine(a *record.PlanApproval, before string) string {
+	line := "approval: before " + before
+	if a.Confirmation {
+		line = "confirmation: before " + before
+	}
 	if a.Timeout != "" {
 		line += ", within " + a.Timeout + " (else " + a.OnTimeout + ")"
 	}

@@ -29,7 +29,7 @@ func campaignStageLines(st *record.PlanCampaignStage, width int) []string {
 	lines := []string{fmt.Sprintf("stage %s: %s", st.Name, text.Plural(len(st.Clusters), "cluster"))}
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf("  "+format, args...)) }
 	if st.Approval != nil {
-		add("approval: before the stage starts%s", approvalLine(st.Approval))
+		add("%s", approvalLine(st.Approval, "the stage starts"))
 	}
 	add("run: %s revision %d", st.Playbook, st.Revision)
 	add("at once: %s", strings.ReplaceAll(strings.Trim(fmt.Sprint(st.AtOnce), "[]"), " ", ", then "))

@@ -27,7 +27,7 @@ func planStageLines(st *record.PlanStage, width int) []string {
 	lines := []string{fmt.Sprintf("stage %s: %s", st.Name, size)}
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf("  "+format, args...)) }
 	if st.Approval != nil {
-		add("approval: before the stage starts%s", approvalLine(st.Approval))
+		add("%s", approvalLine(st.Approval, "the stage starts"))
 	}
 	for _, what := range st.AtRunTime {
 		if what == "targets" {

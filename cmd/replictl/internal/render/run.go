@@ -171,7 +171,7 @@ func commandLine(c *record.LastCommand) string {
 		return ""
 	}
 	line := map[record.Verb]string{record.VerbPause: "paused", record.VerbResume: "resumed", record.VerbCancel: "cancelled", record.VerbRetry: "retried",
-		record.VerbApprove: "approved", record.VerbReject: "rejected"}[c.Verb]
+		record.VerbApprove: "approved", record.VerbReject: "rejected", record.VerbConfirm: "confirmed"}[c.Verb]
 	line += optional(" by ", c.Actor)
 	return line + " at " + text.Time(c.TS) + optional(": ", c.Reason)
 }

@@ -43,10 +43,11 @@ type watcher struct {
 	lines  *render.EventPrinter // prints the events, if not nil
 
 	shown     render.View
-	lastSeq   int64     // the seq of the last event received
-	stale     bool      // events have arrived since the run was read
-	factsRead time.Time // when ReadFacts was last called
-	drawn     time.Time // when the run was last drawn; zero draws it again at once
+	lastSeq   int64        // the seq of the last event received
+	asked     *record.Wait // the last confirmation that the person was asked for
+	stale     bool         // events have arrived since the run was read
+	factsRead time.Time    // when ReadFacts was last called
+	drawn     time.Time    // when the run was last drawn; zero draws it again at once
 }
 
 // Run shows a run until it ends, and then prints it. It returns the exit status for the run's state.
@@ -166,6 +167,7 @@ func (w *watcher) show(ctx context.Context, updates <-chan func(), ended <-chan 
 			update()
 		case <-tick.C:
 			w.refresh(ctx)
+			w.offerConfirmation(ctx)
 			if w.UntilBlocked && render.Blocked(&w.shown.Run) && w.lastSeq >= w.shown.Run.Seq {
 				return w.shown.Run, nil
 			}
