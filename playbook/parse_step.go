@@ -19,9 +19,9 @@ func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *H
 	}
 	defer o.End()
 	s.Name = w.name(o.Get("name"), names)
-	s.When = w.exprs.Expr(o.Get("when"), expr.ForNode, index)
 	s.Always, s.Sleep = o.Bool("always"), o.Duration("sleep")
 	if o.Given("sleep") {
+		s.When = w.exprs.Expr(o.Get("when"), expr.ForNode, index)
 		for _, key := range []string{"action", "args", "expect", "timeout", "retry", "on_unknown", "wait_for", "lost_after"} {
 			if o.Given(key) {
 				w.Add(o.Key(key), yamltree.CodeBadValue, "cannot be given together with sleep; remove it, or sleep in a step of its own")
@@ -36,6 +36,7 @@ func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *H
 	if v := o.Get("args"); v.Given() {
 		s.Args = w.exprs.Template(v, index)
 	}
+	s.When = w.exprs.Expr(o.Get("when"), expr.ForNode, index)
 	s.Expect = w.exprs.Expr(o.Get("expect"), expr.ForExpect, index)
 	s.Timeout = o.Duration("timeout")
 	s.Retry = w.retry(o.Get("retry"))

@@ -242,13 +242,6 @@ func (l *Ledger) SettleAction(n *Node) {
 	l.mark(n)
 }
 
-// ConfirmAction makes an ended action of the node DONE, because its effect has been seen.
-func (l *nodeWriter) ConfirmAction(n *Node, a *record.Action) {
-	a.State, a.Error = record.ActionDone, nil
-	l.mark(n)
-	l.addResult(n, a)
-}
-
 // SetActionError replaces the error of the node's latest action.
 func (l *nodeWriter) SetActionError(n *Node, err *record.Error) {
 	n.LastAction().Error = err

@@ -47,6 +47,13 @@ func (l *nodeWriter) CountAttempt(n *Node, neverStarted bool) {
 // NoteBefore keeps what wait_for compares with. It is stored with the node's next change, at the latest with its action.
 func (l *nodeWriter) NoteBefore(n *Node, before record.Document) { n.LastEntry().Before = before }
 
+// ConfirmAction makes an ended action of the node DONE, because its effect has been seen.
+func (l *nodeWriter) ConfirmAction(n *Node, a *record.Action) {
+	a.State, a.Error = record.ActionDone, nil
+	l.mark(n)
+	l.addResult(n, a)
+}
+
 // PassStep moves a member of a batch to its next step.
 func (l *Ledger) PassStep(n *Node) { l.SkipTo(n, n.LastEntry().Step+1) }
 
