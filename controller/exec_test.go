@@ -28,13 +28,13 @@ func (f *fleet) Exec(ctx context.Context, _ wire.Agent, request wire.ExecRequest
 }
 
 func TestAnExecOfManyNodesIsBoundedAndLeavesNoneOut(t *testing.T) {
-	const nodes = 4000
+	const nodes = 10_000
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, nodes, needsActions)
 		h.lead()
 		defer h.kill()
 		for action, want := range map[string]string{
-			"version": "map[DONE:3998 UNREACHABLE:1 UNSUPPORTED:1]", "silent": "map[NOT_ASKED:928 UNREACHABLE:3072]", "large": "map[DONE:4000]",
+			"version": "map[DONE:9998 UNREACHABLE:1 UNSUPPORTED:1]", "silent": "map[NOT_ASKED:6928 UNREACHABLE:3072]", "large": "map[DONE:10000]",
 		} {
 			begun := time.Now()
 			got, err := h.current.Exec(t.Context(), record.Request{}, record.ExecRequest{Cluster: "c", Action: action, Timeout: 10 * time.Second})
