@@ -67,3 +67,18 @@ func TestTheRestOfAnyRunCanBePlannedAtAnyMoment(t *testing.T) {
 		})
 	})
 }
+
+func TestThePlanOfNewcomersLeavesOutAStageThatPicksByResults(t *testing.T) {
+	w := newWorld(t, 1, `  stages:
+    - {name: a, health: none, steps: [{name: one, action: x}]}
+    - {name: b, health: none, pick: 1, targets: 'node.id in results.a.one', steps: [{name: one, action: x}]}
+`)
+	w.admit()
+	w.known["node-2"] = w.alive("node-2")
+	w.members(true)
+	for w.run.Pass != record.PassNewcomers && w.step() {
+	}
+	if stages := w.continued().Stages; len(stages) != 1 || stages[0].Name != "a" {
+		t.Errorf("want only stage a; got %+v", stages)
+	}
+}

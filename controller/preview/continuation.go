@@ -60,7 +60,7 @@ func continuedSpec(spec *playbook.Spec, run *record.Run, cluster *playbook.Clust
 		written := &spec.Stages[i]
 		stage := assumedStage(written, spec.Defaults, limits(cluster, run) && choose.Ruled(written), h)
 		if len(h.hiddenTargets(written)) > 0 {
-			stage.Targets, stage.Groups, stage.Pick, stage.AllowEmpty = none, nil, nil, true
+			stage.Targets, stage.Groups, stage.AllowEmpty = none, nil, true // its pick stays: that keeps it out of the passes of newcomers
 		}
 		if run.Rollback != nil {
 			stage.Rollback = assumedSteps(written.Rollback, h)
