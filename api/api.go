@@ -45,6 +45,10 @@ type controller interface {
 	Start(ctx context.Context, request record.Request, start record.RunRequest) (record.Run, error)
 	Command(ctx context.Context, request record.Request, runID string, command record.Command) (record.Run, error)
 	Forget(ctx context.Context, request record.Request, node record.NodeKey) error
+	// Hold, RenewHold and Release return the run of a hold.
+	Hold(ctx context.Context, request record.Request, node record.NodeKey, ask record.HoldRequest, lasts time.Duration) (record.Run, error)
+	RenewHold(ctx context.Context, actor string, node record.NodeKey, runID string) (record.Run, error)
+	Release(ctx context.Context, request record.Request, node record.NodeKey, release record.ReleaseRequest) (record.Run, error)
 	// Plan returns what Start would do. It changes nothing.
 	Plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error)
 	// PlanRun returns what a run will still do. With fresh, it asks all agents first. It changes nothing.
@@ -254,6 +258,7 @@ func (s *server) registerRoutes() {
 	grids.registerGrids(s)
 	fleet.registerClusters(s)
 	fleet.registerNodes(s)
+	(&holdRoutes{shared}).registerHolds(s)
 	grants.registerAccess(s)
 	grants.registerEnrolment(s)
 	grants.registerJoining(s)

@@ -68,10 +68,18 @@ type right[I any] struct {
 	target func(context.Context, *I) (access.Target, error)
 	// run returns the id of the run that the input names. It may be nil.
 	run func(*I) string
+	// node returns the node whose own certificate has the right too. It may be nil.
+	node func(*I) record.NodeKey
 }
 
 // check refuses a request whose caller lacks the right.
 func (r right[I]) check(ctx context.Context, rights *auth.Rights, in *I) error {
+	if caller := auth.CallerOf(ctx); r.node != nil && caller.Kind == record.CallerNode {
+		if node := r.node(in); caller.Name != node.Cluster+"/"+node.Node || caller.OnBehalfOf != "" {
+			return problem.Forbidden(caller.Name + " may do this only for itself")
+		}
+		return nil
+	}
 	if r.target == nil {
 		return rights.Check(ctx, r.permission, nil)
 	}
@@ -82,6 +90,9 @@ func (r right[I]) check(ctx context.Context, rights *auth.Rights, in *I) error {
 func (r right[I]) about(ctx context.Context, in *I) (about record.AuditTarget) {
 	if r.run != nil {
 		about.RunID = r.run(in)
+	}
+	if r.node != nil {
+		about.Node = r.node(in).Node
 	}
 	if r.target != nil {
 		target, err := r.target(ctx, in)

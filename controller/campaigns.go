@@ -23,6 +23,8 @@ type launch struct {
 	// Of a schedule.
 	selector record.Selector
 	startBy  *time.Time
+	// Of a hold, which also has an id.
+	hold *record.Hold
 	// Of a child.
 	id         string
 	parent     *record.Parent

@@ -103,6 +103,9 @@ func (t *term) forget(ctx context.Context, actor string, node record.NodeKey, wr
 	if t.shared.Inventory.Present(node) {
 		return &record.RejectedError{Code: record.CodeNodePresent, Data: record.Document{"cluster": node.Cluster, "node": node.Node}}
 	}
+	if holds := t.holdsOn(node); len(holds) > 0 {
+		return &record.RejectedError{Code: record.CodeHeld, Data: record.Document{"hold": holds[0].Data(), "verb": "forget"}}
+	}
 	for _, r := range t.all() {
 		if err := t.writeOff(ctx, actor, node, r); err != nil {
 			return fmt.Errorf("write off what run %s has on node %s: %w", r.ID(), node.Node, err)

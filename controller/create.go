@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,7 @@ func (t *term) start(ctx context.Context, request record.Request, start launch, 
 	}
 	create.Requests = []record.RequestRecord{*written.About(record.AuditTarget{
 		Cluster: create.Run.Cluster, Playbook: create.Run.Playbook.Name, RunID: create.Run.ID,
-		Objects: record.OverrideObjects(start.Override, start.OverrideLimit, start.OverrideFreeze),
+		Node: cmp.Or(start.hold, &record.Hold{}).Node, Objects: record.OverrideObjects(start.Override, start.OverrideLimit, start.OverrideFreeze),
 	})}
 	if by := t.enter(&create.Run, start.IfBusy == "fail"); by != "" {
 		return record.Run{}, &record.RejectedError{Code: record.CodeClusterBusy, Data: record.Document{"cluster": start.Cluster, "run": by}}
@@ -107,7 +108,7 @@ func (t *term) enter(r *record.Run, ifFree bool) (inTheWay string) {
 // admit reports whether a new run may start at once, which saves it a commit. A freeze may have begun since the request was checked.
 func (t *term) admit(r *record.Run) bool {
 	frozen, _ := t.rules.of(r.Cluster).Freezes.Holding(t.wall())
-	return r.State == record.RunPending && (r.Campaign != nil || (frozen == nil || r.OverrideFreeze) && t.shared.Capacity.Admit(r))
+	return r.State == record.RunPending && (r.Campaign != nil || (frozen == nil || r.OverrideFreeze || r.Hold != nil) && t.shared.Capacity.Admit(r))
 }
 
 // create stores a run, and tries again while the store does not answer.
@@ -156,9 +157,12 @@ func (t *term) prepare(ctx context.Context, request record.Request, start launch
 	if err != nil {
 		return nil, err
 	}
+	if err := checkHold(start, spec); err != nil {
+		return nil, err
+	}
 	isCampaign := spec.IsCampaign() || start.spreads(&request)
 	overridden, frozen := t.checkFreeze(start.RunRequest)
-	if frozen != nil && !plans && !isCampaign { // a campaign passes over frozen clusters
+	if frozen != nil && !plans && !isCampaign && start.hold == nil { // a campaign passes over frozen clusters, and a hold waits
 		return nil, frozen
 	}
 	params, problems := bindParams(&request, spec, start.Params)
@@ -176,7 +180,7 @@ func (t *term) prepare(ctx context.Context, request record.Request, start launch
 		return nil, err
 	}
 	p.overridden, p.create.Run.Warnings = overridden, append(p.create.Run.Warnings, start.warnings...)
-	if start.parent == nil { // the start of its campaign has named them
+	if start.parent == nil && start.hold == nil { // the start of its campaign has named them
 		p.create.Run.Warnings = append(p.create.Run.Warnings, t.openCampaigns(&p.create.Run, p.plan)...)
 	}
 	return p, nil
@@ -206,8 +210,10 @@ func (t *term) prepareNodes(ctx context.Context, request record.Request, start l
 	if err != nil {
 		return nil, err
 	}
-	if applied.Spec, err = t.resolveActions(ctx, applied.Spec, spec, selectedOf(known, selected)); err != nil {
-		return nil, err
+	if start.hold == nil { // a hold skips the actions that its agent does not have
+		if applied.Spec, err = t.resolveActions(ctx, applied.Spec, spec, selectedOf(known, selected)); err != nil {
+			return nil, err
+		}
 	}
 	create, err := t.newRun(request, start, applied, params)
 	if err != nil {
@@ -215,8 +221,10 @@ func (t *term) prepareNodes(ctx context.Context, request record.Request, start l
 	}
 	addNodes(create, spec, known, selected, disabled)
 	nameWithoutProbe(create, selected, known)
-	t.forewarn(create, spec, !stored(&request))
-	if err := checkAllowed(create, spec, known); err != nil {
+	t.forewarn(create, spec, !stored(&request) && start.hold == nil)
+	if start.hold != nil {
+		warnOfPrimary(&create.Run, known)
+	} else if err := checkAllowed(create, spec, known); err != nil {
 		return nil, err
 	}
 	if err := t.checkArguments(ctx, create, spec, known, selected); err != nil {
@@ -267,7 +275,7 @@ func (t *term) newRun(request record.Request, start launch, applied record.Playb
 			Name: applied.Name, Version: applied.Version, Revision: applied.Revision, Source: applied.Source, Spec: applied.Spec,
 		},
 		RequestedBy: request.Actor, AlsoRequestedBy: request.Also(), IdempotencyKey: request.Key, Term: term, CreatedTS: now, UpdateTS: now,
-		Parent: start.parent, Kept: start.parent != nil, Seq: 1, Rev: 1, CommitID: fmt.Sprintf("%d.1", term),
+		Hold: start.hold, Parent: start.parent, Kept: start.parent != nil, Seq: 1, Rev: 1, CommitID: fmt.Sprintf("%d.1", term),
 	}
 	return &record.Commit{ID: run.CommitID, Run: run, Events: []record.Event{{
 		RunID: run.ID, Seq: 1, TS: now, Type: record.EventRunCreated, Actor: request.Actor,

@@ -23,12 +23,13 @@ import (
 
 // term is one term of leading: the runners of all open runs and what they share.
 type term struct {
-	agents agents
-	shared run.Shared
-	grace  time.Duration
-	watch  func(ctx context.Context) error
-	log    hclog.Logger
-	keys   store.OpenKeys // of the requests that are being carried out
+	agents  agents
+	shared  run.Shared
+	grace   time.Duration
+	watch   func(ctx context.Context) error
+	log     hclog.Logger
+	keys    store.OpenKeys // of the requests that are being carried out
+	holding store.OpenKeys // the nodes for which a hold is being made: a holder that asks twice gets one
 
 	knownToOthers  func(ctx context.Context, documents record.Documents) error
 	notifier       *notify.Notifier

@@ -34,6 +34,9 @@ var clusterSpecKeys = &keys.Mapping{Keys: []keys.Key{
 	{Name: "guard", Type: keys.OneOf{exprValue, guardKeys},
 		About:   "What must be true before each batch, in addition to the guard of the stage.",
 		Example: `guard: 'nodes.exists_one(n, n.role == "PRIMARY")'`},
+	{Name: "nodes_may_hold", Type: keys.Bool{}, Default: false,
+		About:   "Lets each node hold itself with `repliagent hold`.",
+		Example: "nodes_may_hold: true"},
 }}
 
 var campaignKeys = document(kindCampaign, "Runs a playbook in many clusters.", "it says which playbook runs in which clusters",

@@ -16,6 +16,7 @@ type Cluster struct {
 	Windows        calendar.Windows // none: always open
 	MaxUnavailable *Amount          // nil: no limit of its own
 	Guard          *Guard           // nil: none
+	NodesMayHold   bool
 
 	// Unreadable is true if LoadCluster has failed: the cluster has rules that this version does not know.
 	Unreadable bool
@@ -64,7 +65,7 @@ func (w *walk) clusterSpec(v yamltree.Value, c *Cluster) {
 	w.useScope(newScope(nil, nil))
 	w.exprs.Scope.Hide("the guard of a cluster applies to all playbooks", "params", "results")
 	c.Description, _ = o.Text("description")
-	c.Windows = w.windows(o.Get("windows"))
+	c.Windows, c.NodesMayHold = w.windows(o.Get("windows")), o.Bool("nodes_may_hold")
 	if o.Given("max_unavailable") {
 		c.MaxUnavailable = new(o.Amount("max_unavailable"))
 	}

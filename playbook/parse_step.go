@@ -48,7 +48,7 @@ func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *H
 	s.LostAfter = o.Duration("lost_after")
 	if waits {
 		w.refuseKeys(v, "needs an action, but this step only waits", "args", "expect", "retry", "on_unknown", "lost_after")
-		if s.WaitFor != nil && s.WaitFor.Kind != EffectTrue {
+		if s.WaitFor != nil && s.WaitFor.Kind != EffectTrue && !s.IsHold() {
 			w.Add(o.Get("wait_for"), yamltree.CodeBadValue, "the %s may be over before this step begins; move wait_for to the step whose action causes it", s.WaitFor)
 		}
 	}
@@ -97,7 +97,7 @@ func (w *walk) waitFor(v yamltree.Value, index int) *WaitFor {
 	case !v.IsString():
 		w.WrongType(v, `restart, reboot, or an expression such as 'node.store_version != before.store_version'`)
 		return nil
-	case slices.Contains(effects, v.Text()):
+	case slices.Contains(effects, v.Text()), v.Text() == string(EffectRelease):
 		return &WaitFor{Kind: Effect(v.Text())}
 	case !notWords.MatchString(v.Text()) && strings.TrimSpace(v.Text()) != "":
 		w.Add(v, yamltree.CodeBadValue, "must be restart, reboot, or an expression such as 'node.store_version != before.store_version', not %s%s",

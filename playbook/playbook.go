@@ -123,6 +123,9 @@ func (s *Step) IsWait() bool { return s.Action == "" && (s.WaitFor != nil || s.S
 // Reboots reports whether the step waits for a reboot. Its agent is expected to end with the machine.
 func (s *Step) Reboots() bool { return s.WaitFor != nil && s.WaitFor.Kind == EffectReboot }
 
+// IsHold reports whether the step lets a holder take the node out of service.
+func (s *Step) IsHold() bool { return s.WaitFor != nil && s.WaitFor.Kind == EffectRelease }
+
 // Includes reports whether the step does all that other does. It must have the same action and arguments, and the same when or none.
 func (s *Step) Includes(other *Step) bool {
 	return s.Action == other.Action && expr.SameTemplate(s.Args, other.Args) && (s.When == nil || other.When != nil && s.When.String() == other.When.String())
@@ -169,6 +172,7 @@ type Effect string
 const (
 	EffectRestart Effect = "restart" // the datastore has restarted: its start_id has changed
 	EffectReboot  Effect = "reboot"  // the machine has rebooted: its boot_id has changed
+	EffectRelease Effect = "release" // the holder has released the node; only in builtin.hold
 	EffectTrue    Effect = ""        // an expression is true
 )
 

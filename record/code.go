@@ -76,6 +76,8 @@ const (
 	CodeNodeAdded        = "node_added"        // A node appeared, and the playbook says `pause` or `fail`.
 	CodeNodeRemoved      = "node_removed"      // A node was removed, and the playbook says `pause` or `fail`.
 
+	// A hold has ended early. Data: why (`gave_up`, `silent` or `superseded`).
+	CodeHoldWithdrawn = "hold_withdrawn"
 	// The cluster could not spare a node for too long. Data: stage, timeout, on_timeout, why (`max_unavailable`, `copies`, `failover` or `unsafe_to_stop`).
 	CodeLimitTimeout = "limit_timeout"
 	// A stage with `pick` cannot get enough nodes. Data: at_least, picked (the most that it can get), nodes (of the stage), failed.
@@ -114,6 +116,8 @@ const (
 	CodeDowntime = "downtime"
 	// A primary with replicas cannot hand its role over, so the built-in playbooks leave it out. Data: node, why, others (some more nodes), count.
 	CodeNoHandOver = "no_hand_over"
+	// The agent of a primary does not allow its hand-over. That refuses a hold. Data: node, why.
+	CodeKeepsRole = "keeps_role"
 	// A step reboots a machine that has another node. Data: node, why, others (some more nodes), count.
 	CodeSharedReboot = "shared_reboot"
 	// A primary is down, and no other node has its role. Data: nodes (some), count, wait (how long the run waits for a failover, if a person starts it).
@@ -199,6 +203,11 @@ const (
 	CodeWrongState       = "wrong_state"        // The state of the run or node does not allow the command. Data: verb, state, allowed.
 	CodeNothingToRetry   = "nothing_to_retry"   // No node of the run can be retried. Data: run, state, unsettled, failed (only those were asked for).
 	CodeNodePresent      = "node_present"       // A registered node cannot be forgotten. Data: cluster, node.
+	CodeHeld             = "held"               // A hold is in the way. Data: hold, verb, count (of too many).
+	CodeNotHeld          = "not_held"           // There is no hold to release. Data: cluster, node.
+	CodeHoldNotAllowed   = "hold_not_allowed"   // The cluster's document lacks `nodes_may_hold`. Data: cluster, node.
+	CodeNoHolder         = "no_holder"          // Only a hold can have `wait_for: release`. Data: playbook.
+	CodeNoBootID         = "no_boot_id"         // A hold could not see its reboot. Data: node, status.
 	CodeNotSupported     = "not_supported"      // This version does not support the request. Data: verb.
 	CodeNotLeading       = "no_leader"          // No replica leads; try again. The text says why this replica is not ready.
 

@@ -103,6 +103,11 @@ const (
 	// Data: action, state, rebooted, code (such as `lost` or `node_forgotten`, unless it is `DONE`).
 	EventActionSettled EventType = "action.settled"
 
+	// The holder may take `node` out of service. Data: holder.
+	EventHoldGranted EventType = "hold.granted"
+	// The hold was released. Data: reason, rebooted.
+	EventHoldReleased EventType = "hold.released"
+
 	// The run is entering maintenance. Data: already_on (if the run did not begin it).
 	EventMaintenanceEntering EventType = "maintenance.entering"
 	// Maintenance is on. Data: already_on (if the run did not begin it).
@@ -134,7 +139,7 @@ var EventTypes = []EventType{
 	EventNodeAdded, EventNodeRemoved, EventNodeReturned, EventNodeResolved, EventActionFailed, EventActionRetry, EventActionUnknown, EventActionSettled,
 	EventStepSkipped, EventActionCannotStop, EventBatchUnhealthy, EventChildStarted, EventChildWaiting,
 	EventMaintenanceEntering, EventMaintenanceEntered, EventMaintenanceExiting, EventMaintenanceExited, EventMaintenanceStuck, EventMaintenanceLeftOn,
-	EventOverridden, EventRunRestored, EventMaintenanceSwitchedOff, EventMaintenanceReleased,
+	EventOverridden, EventRunRestored, EventMaintenanceSwitchedOff, EventMaintenanceReleased, EventHoldGranted, EventHoldReleased,
 }
 
 // Event is one thing that happened in a run. Seq counts from 1 without gaps.

@@ -45,7 +45,7 @@ func (r *Run) HeldBy() (rule Rule, why *Error) {
 	why = &Error{}
 	if w := r.Waiting; w != nil && (w.For == WaitWindow || w.For == WaitGuard) {
 		why.Code, why.Data = string(w.For), w.Data
-	} else if w != nil && w.For == WaitNode && w.Until != nil {
+	} else if w != nil && w.For == WaitNode && (w.Until != nil || w.Data["hold"] != nil) {
 		why.Code, _ = w.Data["code"].(string)
 		why.Data = w.Data
 	} else if r.Error != nil && r.Error.Code == CodeGuardTimeout {

@@ -185,6 +185,9 @@ type Run struct {
 	// RestoredTS is when the run last learned that the store has been restored from a backup.
 	RestoredTS *time.Time `json:"restored_ts,omitempty"`
 
+	// Hold is set in the run of a hold.
+	Hold *Hold `json:"hold,omitempty"`
+
 	// Campaign is set in the run of a campaign, and Parent in the runs that it starts.
 	Campaign *Campaign `json:"campaign,omitempty"`
 	Parent   *Parent   `json:"parent,omitempty"`

@@ -15,13 +15,15 @@ const (
 	ActionPreparePatch   = "agent.replicante.io/prepare_patch"
 	ActionPatch          = "agent.replicante.io/patch"
 	ActionReboot         = "agent.replicante.io/reboot"
+	ActionLeave          = "agent.replicante.io/leave"
+	ActionRejoin         = "agent.replicante.io/rejoin"
 	ActionAfterStart     = "agent.replicante.io/after_start"
 )
 
 // AllowedBy has the built-in actions, each with the word in datastore.allow that turns it on.
 var AllowedBy = map[string]string{
 	ActionHandOver: "hand_over", ActionRestart: "restart", ActionPrepareUpgrade: "upgrade", ActionUpgrade: "upgrade",
-	ActionPreparePatch: "patch", ActionPatch: "patch", ActionReboot: "reboot",
+	ActionPreparePatch: "patch", ActionPatch: "patch", ActionReboot: "reboot", ActionLeave: "hand_over", ActionRejoin: "hand_over",
 }
 
 // MachineActions are the built-in actions that affect everything on a machine.
@@ -84,7 +86,7 @@ func (u *Upkeep) AllMarks() []string {
 
 // Caveat is a consequence of work on a node that waiting does not cure.
 type Caveat struct {
-	Code    string `json:"code"` // data_loss, shared_machine, unsupported, downtime or no_hand_over
+	Code    string `json:"code"` // data_loss, shared_machine, unsupported, downtime, no_hand_over or keeps_role
 	Message string `json:"message"`
 	// Actions are the kinds of actions that it is about. Without any, it is about each step that takes the node out of service.
 	Actions []string `json:"actions,omitempty"`
@@ -95,6 +97,8 @@ func (c *Caveat) Forbids(run *Run) bool {
 	switch c.Code {
 	case CodeDataLoss, CodeSharedMachine:
 		return !run.Overrides(Rule(c.Code))
+	case CodeNoHandOver, CodeKeepsRole: // other runs leave such a node out, or are refused for their actions
+		return run.Hold != nil
 	}
 	return c.Code == CodeUnsupported
 }

@@ -30,7 +30,7 @@ const (
 	WaitStore WaitReason = "store"
 	// Another run of the cluster has to end first.
 	// Cure: Help that run to end, or cancel one of the two.
-	// Data: run, needs (`pause` or `approval`, if that run waits for a person).
+	// Data: run, needs (`pause` or `approval`, if that run waits for a person), unbroken (it is in maintenance or `together`).
 	WaitQueue WaitReason = "queue"
 	// The run, or `stage` if it is set, needs an approval.
 	// Cure: Have somebody who did not request it use `run approve` or `run reject`. With `confirmation`, use `run confirm`.
@@ -96,6 +96,10 @@ const (
 	// Cure: Wait.
 	// Data: after, wait_after.
 	WaitAfter WaitReason = "wait_after"
+	// A hold is granted, or its node is not back. Without `until`, it is overdue.
+	// Cure: Wait for the holder. If that is gone, look at the node and use `node release`.
+	// Data: hold (also in the waits of other runs).
+	WaitHold WaitReason = "hold"
 	// This leader cannot continue the run.
 	// Cure: For `unknown_feature`, upgrade all replicas. For `not_storable`, remove the cause that the log names, and restart the leader.
 	// Data: code.

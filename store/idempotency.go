@@ -24,7 +24,7 @@ type Once[T any] struct {
 	Do func(ctx context.Context, request *record.RequestRecord) (T, error)
 }
 
-// OpenKeys are the idempotency keys of the requests in progress in this process. The zero value is ready for use.
+// OpenKeys are the keys of the requests in progress in this process, such as their idempotency keys. The zero value is ready for use.
 type OpenKeys struct {
 	mu   sync.Mutex
 	held map[string]chan struct{} // each closed on release
@@ -33,7 +33,7 @@ type OpenKeys struct {
 // DoOnce carries the request out, unless its key has been recorded. It first waits for other requests with the same key. If ctx ends meanwhile,
 // the error is ErrUnavailable.
 func DoOnce[T any](ctx context.Context, keys *OpenKeys, w Once[T]) (T, error) {
-	release, err := keys.hold(ctx, w.Request.Key)
+	release, err := keys.Lock(ctx, w.Request.Key)
 	if err != nil {
 		var none T
 		return none, err
@@ -42,8 +42,8 @@ func DoOnce[T any](ctx context.Context, keys *OpenKeys, w Once[T]) (T, error) {
 	return w.once(ctx)
 }
 
-// hold waits until no other request holds key, and holds it until release.
-func (k *OpenKeys) hold(ctx context.Context, key string) (release func(), err error) {
+// Lock waits until no other request has key, and keeps it until release.
+func (k *OpenKeys) Lock(ctx context.Context, key string) (release func(), err error) {
 	if key == "" {
 		return func() {}, nil
 	}
@@ -68,7 +68,7 @@ func (k *OpenKeys) hold(ctx context.Context, key string) (release func(), err er
 		select {
 		case <-other:
 		case <-ctx.Done():
-			return nil, fmt.Errorf("another request with idempotency key %s is in progress: %w", key, ErrUnavailable)
+			return nil, fmt.Errorf("another request with the key %s is in progress: %w", key, ErrUnavailable)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func campaignTexts() map[string]func(values) string {
 		},
 		record.CauseWithoutNodes: fixed("it has no nodes, or only disabled ones"),
 		record.CauseTooLate: func(v values) string {
-			return "it could not begin within the start_within of the schedule: " + holdText(v.text("for"), nil)
+			return "it could not begin within the start_within of the schedule: " + obstacleText(v.text("for"), nil)
 		},
 		record.CauseChildWaits: func(v values) string {
 			return "the campaign ended while run " + v.text("run") + " still " + needsText(v)
@@ -94,8 +94,8 @@ func notForCampaignText(v values) string {
 	return v.text("what") + " is only for the run of a campaign, and this is the run of a playbook"
 }
 
-// holdText says why a cluster cannot begin its run. About is the data of that wait, and may be nil.
-func holdText(reason string, about values) string {
+// obstacleText says why a cluster cannot begin its run. About is the data of that wait, and may be nil.
+func obstacleText(reason string, about values) string {
 	switch record.WaitReason(reason) {
 	case record.WaitQueue:
 		return "another run" + optional(" ", about.text("run")) + " has to end first"
@@ -118,7 +118,7 @@ func clusterWaitText(w *record.Wait, v values) string {
 	if n := v.number("clusters"); n > 1 {
 		text = "none of the " + Plural(n, "remaining cluster") + " can begin now, such as " + w.Node
 	}
-	return text + ": " + holdText(v.text("for"), about) + until(w)
+	return text + ": " + obstacleText(v.text("for"), about) + until(w)
 }
 
 // lostText names the nodes that make a finished cluster worse.
@@ -178,7 +178,7 @@ func forCampaignPlan(plan *record.PlanCampaign) *record.PlanCampaign {
 			cluster.Error = ForError(cluster.Error)
 			if cluster.Waiting != nil {
 				wait := *cluster.Waiting
-				wait.Message = holdText(string(wait.For), values(wait.Data)) + until(&wait)
+				wait.Message = obstacleText(string(wait.For), values(wait.Data)) + until(&wait)
 				if cluster.Last {
 					wait.Message = lastText(&wait)
 				}

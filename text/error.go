@@ -263,6 +263,8 @@ func init() {
 		record.CodeNoSpareCopy:    noSpareCopyText,
 		record.CodeDowntime:       caveatText("clients will notice the stop of ", ""),
 		record.CodeNoHandOver:     caveatText("", " is left out"),
+		record.CodeKeepsRole:      caveatText("", " would stop as the primary"),
+		record.CodeHoldWithdrawn:  withdrawnText,
 		record.CodeSharedReboot:   caveatText("the reboot of ", " takes others down too"),
 		record.CodeDataLoss:       caveatText("", " would lose data"),
 		record.CodeSharedMachine:  caveatText("", " is not alone on its machine"),

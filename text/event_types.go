@@ -67,6 +67,11 @@ var eventWordings = map[record.EventType]wording{
 	record.EventChildWaiting: {summary: "its run in cluster {node} waits for a person", line: "cluster {node}: run {run} {child_needs}",
 		message: func(e event) string { return e.fill("run {run} in cluster {node} {child_needs}", e.text) }},
 
+	record.EventHoldGranted: {summary: "the hold on node {node} was granted", line: "node {node} held by {holder}"},
+	record.EventHoldReleased: {summary: "the hold on node {node} was released", line: "node {node} released{because}", message: func(e event) string {
+		return map[bool]string{true: "its machine has rebooted"}[e.values["rebooted"] == true]
+	}},
+
 	record.EventMaintenanceEntering:    {summary: "the run is entering maintenance", line: "entering maintenance"},
 	record.EventMaintenanceEntered:     {summary: "maintenance is on", line: "maintenance is on{because}", message: event.alreadyOnMessage},
 	record.EventMaintenanceExiting:     {summary: "the run is exiting maintenance", line: "exiting maintenance{because}", message: func(e event) string { return exitReason(e.values) }},

@@ -61,6 +61,10 @@ func Rejection(e *record.RejectedError) string {
 		return unknownNodesText(v)
 	case record.CodeNodesDisabled:
 		return disabledNodesText(v)
+	case record.CodeHeld, record.CodeNotHeld, record.CodeHoldNotAllowed, record.CodeNoHolder, record.CodeNoBootID:
+		return holdRejection(e.Code, v)
+	case record.CodeNoHandOver, record.CodeKeepsRole:
+		return caveatText("", " cannot be held")(v)
 	case record.CodeDataLoss, record.CodeSharedMachine, record.CodeUnsupported:
 		return caveatRejection(e)
 	case record.CodeNoCopies:

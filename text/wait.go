@@ -9,7 +9,22 @@ import (
 
 // waitText is what something waits for.
 func waitText(w *record.Wait) string {
-	v := values(w.Data)
+	switch v := values(w.Data); {
+	case w.For == record.WaitHold:
+		return ownHoldText(w, v)
+	case v.hold() == nil:
+		return reasonText(w, v)
+	case w.For == record.WaitQueue || v.text("code") == record.CauseLocked:
+		return holdText(v.hold())
+	case w.For == record.WaitNode:
+		return heldText(v) + Error(&record.Error{Code: v.text("code"), Data: w.Data}) + "; " + holdText(v.hold())
+	default:
+		return reasonText(w, v) + "; " + holdText(v.hold())
+	}
+}
+
+// reasonText is waitText without regard to holds.
+func reasonText(w *record.Wait, v values) string {
 	switch w.For {
 	case record.WaitQueue:
 		return queueText(v)
@@ -101,6 +116,9 @@ func heldAlwaysText(v values) string {
 
 // queueText names the run that has to end first, and what an operator has to do for that.
 func queueText(v values) string {
+	if v["unbroken"] == true {
+		return "run " + v.text("run") + " has the cluster in maintenance, or is in stages that run together"
+	}
 	text := "run " + v.text("run") + " of the same cluster has to end first"
 	switch record.WaitReason(v.text("needs")) {
 	case record.WaitPause:

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Builtins returns the built-in actions that the file allows. Whatever stops the datastore also allows the hand-over.
+// Builtins returns the built-in actions that the file allows.
 func (d *Datastore) Builtins() map[string]agent.Builtin {
 	builtins := map[string]agent.Builtin{}
 	for kind, action := range map[string]struct {
@@ -23,6 +23,8 @@ func (d *Datastore) Builtins() map[string]agent.Builtin {
 		run    func(*work, context.Context) error
 	}{
 		record.ActionHandOver:       {record.EffectNone, (*work).handOver},
+		record.ActionLeave:          {record.EffectStop, (*work).leaveForHold},
+		record.ActionRejoin:         {record.EffectNone, (*work).rejoin},
 		record.ActionRestart:        {record.EffectRestart, (*work).restart},
 		record.ActionReboot:         {record.EffectReboot, (*work).reboot},
 		record.ActionPrepareUpgrade: {record.EffectNone, (*work).prepareUpgrade},
@@ -30,7 +32,7 @@ func (d *Datastore) Builtins() map[string]agent.Builtin {
 		record.ActionPreparePatch:   {record.EffectNone, (*work).preparePatch},
 		record.ActionPatch:          {record.EffectNone, (*work).patch},
 	} {
-		if d.file.Allows(record.AllowedBy[kind]) || kind == record.ActionHandOver && d.file.Allows("restart", "upgrade", "reboot") {
+		if d.allows(kind) {
 			builtins[kind] = agent.Builtin{Effect: action.effect, Commands: d.commandsOf(kind), Run: d.working(kind, action.run)}
 		}
 	}
@@ -40,6 +42,12 @@ func (d *Datastore) Builtins() map[string]agent.Builtin {
 	return builtins
 }
 
+// allows reports whether the file allows a built-in action. Whatever stops the datastore also allows the hand-over.
+func (d *Datastore) allows(kind string) bool {
+	word := record.AllowedBy[kind]
+	return d.file.Allows(word) || word == record.AllowedBy[record.ActionHandOver] && d.file.Allows("restart", "upgrade", "reboot")
+}
+
 // commandsOf returns agent.Builtin.Commands.
 func (d *Datastore) commandsOf(kind string) []string {
 	replace := d.file.Replace
@@ -47,6 +55,8 @@ func (d *Datastore) commandsOf(kind string) []string {
 	switch kind {
 	case record.ActionHandOver:
 		return []string{replace.HandOver}
+	case record.ActionLeave:
+		return stop
 	case record.ActionRestart:
 		return append(stop, replace.Restart)
 	case record.ActionUpgrade:
@@ -125,6 +135,24 @@ func (w *work) handOver(ctx context.Context) error {
 	}
 	w.call.Say("there is no role to hand over")
 	return nil
+}
+
+// leaveForHold does all that comes before a stop, and leaves the stop to a holder. What has to follow is owed only after rejoin, because the holder may
+// stop the datastore more than once.
+func (w *work) leaveForHold(ctx context.Context) error {
+	if _, err := w.leave(ctx); err != nil {
+		return err
+	}
+	return w.debts.change(func(o *owed) { o.Stop = &stop{Held: true, Until: time.Now().Add(record.MaxHoldFor)} })
+}
+
+// rejoin ends what leaveForHold has begun. Later looks do what is owed.
+func (w *work) rejoin(context.Context) error {
+	return w.debts.change(func(o *owed) {
+		if o.Stop != nil && o.Stop.Held {
+			o.Stop = nil
+		}
+	})
 }
 
 func (w *work) restart(ctx context.Context) error {

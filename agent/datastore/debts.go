@@ -24,11 +24,12 @@ type owed struct {
 	Stop *stop `json:"stop,omitempty"`
 }
 
-// stop is an order to restart the datastore or to reboot the machine.
+// stop is an order to restart the datastore or to reboot the machine, or a hold.
 type stop struct {
 	Step    string    `json:"step,omitempty"`     // of the run
 	StartID string    `json:"start_id,omitempty"` // of the datastore before it
 	BootID  string    `json:"boot_id,omitempty"`  // of the machine before it, if it is a reboot
+	Held    bool      `json:"held,omitempty"`     // somebody else stops it, until the action rejoin
 	Until   time.Time `json:"until"`              // after this, it is taken never to happen
 	SeenBy  string    `json:"seen_by,omitempty"`  // the attempt that has seen how it went
 }
@@ -38,6 +39,8 @@ func (s *stop) pending(startID string) bool {
 	switch {
 	case s == nil || s.SeenBy != "" || time.Now().After(s.Until):
 		return false
+	case s.Held:
+		return true
 	case s.BootID != "":
 		return s.BootID == machine.BootID()
 	}

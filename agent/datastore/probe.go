@@ -15,7 +15,7 @@ import (
 const afterStartPause = 15 * time.Second
 
 // stopActions are the built-in actions that stop the datastore.
-var stopActions = []string{record.ActionRestart, record.ActionUpgrade, record.ActionReboot}
+var stopActions = []string{record.ActionRestart, record.ActionUpgrade, record.ActionReboot, record.ActionLeave}
 
 // Probe returns the facts of the node. If the datastore answers and no action is at work, it first does what is still owed.
 func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
@@ -50,6 +50,8 @@ func (d *Datastore) settle(ctx context.Context, seen sight, began time.Time) sig
 		switch owes, err := d.debts.read(); {
 		case err != nil:
 			seen.Unwell(wire.StatusUnhealthy, "%s", err)
+		case owes.Stop.pending(seen.StartID) && owes.Stop.Held:
+			seen.Unwell(wire.StatusUnhealthy, "it has left service for a hold; if that was killed, hold and release the node")
 		case owes.Stop.pending(seen.StartID):
 			seen.Unwell(wire.StatusUnhealthy, "a restart or reboot has been ordered, and has not happened yet")
 		case owes.Finish:
@@ -109,6 +111,8 @@ func (d *Datastore) caveats(ctx context.Context, seen *sight) []record.Caveat {
 	add(record.CodeUnsupported, seen.Unsupported, append([]string{record.ActionHandOver, record.ActionPatch}, stopActions...)...)
 	downtime := seen.Downtime
 	switch {
+	case d.handsOver(seen) && !d.allows(record.ActionHandOver):
+		add(record.CodeKeepsRole, "it is the primary, and its agent may not hand the role over; add hand_over to datastore.allow", record.ActionLeave)
 	case d.handsOver(seen):
 	case !d.stopsInPlace(seen):
 		add(record.CodeNoHandOver, noHandOver, stopActions...)

@@ -53,7 +53,7 @@ func TestAWrongDatastoreIsRefusedWithItsCure(t *testing.T) {
 }
 
 func TestNothingIsAllowedByDefault(t *testing.T) {
-	for part, want := range map[string]int{"": 0, "allow: [restart]": 2, "allow: [patch], packages: [none]": 2} {
+	for part, want := range map[string]int{"": 0, "allow: [restart]": 4, "allow: [patch], packages: [none]": 2} {
 		c, err := loadPart(t, "datastore: {driver: redis, address: /nowhere/redis.sock, unit: r, "+part+"}")
 		if err != nil {
 			t.Fatal(err)

@@ -33,8 +33,12 @@ func main() {
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal kills the program
 	if err := command(config.Hangups()).ExecuteContext(ctx); err != nil {
-		fmt.Fprintln(os.Stderr, "repliagent:", err)
-		os.Exit(1)
+		status := &exitError{1, err}
+		errors.As(err, &status)
+		if status.err != nil {
+			fmt.Fprintln(os.Stderr, "repliagent:", err)
+		}
+		os.Exit(status.code)
 	}
 }
 
@@ -61,7 +65,7 @@ Exit: 0 stopped by a signal, 1 error.`,
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return run(cmd.Context(), func() (config.Agent, error) { return config.LoadAgent(*file, cmd.Flags()) }, hangups)
 	}
-	cmd.AddCommand(joinCommand(), checkCommand(), enrollCommand())
+	cmd.AddCommand(joinCommand(), checkCommand(), holdCommand(), releaseCommand(), enrollCommand())
 	return cmd
 }
 

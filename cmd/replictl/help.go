@@ -86,6 +86,8 @@ var examples = map[string][]string{
 	"node list":    {"-c orders", "-A -o wide"},
 	"node get":     {"db-1 -c orders"},
 	"node history": {"db-1 -c orders"},
+	"node hold":    {"db-2 -c orders --for 2h --reason 'new disk'"},
+	"node release": {"db-2 -c orders"},
 	"node disable": {"db-3 -c orders --reason 'its disk is being replaced'"},
 	"node enable":  {"db-3 -c orders"},
 	"node forget":  {"db-3 -c orders"},

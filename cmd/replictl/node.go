@@ -16,7 +16,7 @@ import (
 )
 
 func (t *tool) node() *cobra.Command {
-	cmd := group("node", "Show, invite, disable and forget nodes", t.nodeList(), t.nodeGet(), t.nodeHistory(), t.nodeDisable(), t.nodeEnable(), t.nodeForget(), nodeInvite(t), t.nodeEnrollToken())
+	cmd := group("node", "Show, invite, hold, disable and forget nodes", t.nodeList(), t.nodeGet(), t.nodeHistory(), nodeHold(t), nodeRelease(t), t.nodeDisable(), t.nodeEnable(), t.nodeForget(), nodeInvite(t), t.nodeEnrollToken())
 	cmd.PersistentFlags().StringP("cluster", "c", "", "the `cluster` of the nodes")
 	t.complete.Cluster(cmd)
 	return cmd

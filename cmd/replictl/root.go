@@ -82,6 +82,8 @@ Exit codes:
   4    the run ended CANCELLED
   5    no server could answer
   6    the run has not finished: it is paused, it waits for an approval, or --wait-timeout has passed
+  75   a hold with --no-wait would have to wait
+  124  the --timeout of a hold or a release has passed
   130  interrupted with Ctrl-C; the run continues`,
 		Version:                    version.Text(),
 		SilenceErrors:              true,

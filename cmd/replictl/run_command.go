@@ -51,6 +51,11 @@ together. Both also work on a run that such a rule blocks, and that is not pause
 // overrideFlags adds the flags that lift rules.
 func overrideFlags(cmd *cobra.Command, limit *bool, rules *[]record.Rule) {
 	cmd.Flags().BoolVar(limit, "override-limit", false, "do not wait for nodes that are down, for missing copies, or for the rules of the cluster; --reason is required")
+	rulesFlag(cmd, rules)
+}
+
+// rulesFlag adds --override.
+func rulesFlag(cmd *cobra.Command, rules *[]record.Rule) {
 	names := record.RuleNames(record.Rules)
 	cmd.Flags().Var((*ruleList)(rules), "override", "lift one `rule`: "+strings.Join(names, ", ")+"; repeatable; --reason is required")
 	_ = cmd.RegisterFlagCompletionFunc("override", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp))

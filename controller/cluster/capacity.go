@@ -22,10 +22,11 @@ type Capacity struct {
 
 // capacity is what is granted in one cluster.
 type capacity struct {
-	places  []*place // by queued_ts and id
-	locks   map[string]*lock
-	waiters []*waiter            // in the order in which they began to wait
-	freed   map[string]time.Time // when nodes were last given back
+	places     []*place // by queued_ts and id
+	locks      map[string]*lock
+	waiters    []*waiter            // in the order in which they began to wait
+	freed      map[string]time.Time // when nodes were last given back
+	turnsSince time.Time            // when holds last got a turn
 }
 
 // run is a run as capacity sees it. Its methods must not block.
@@ -34,6 +35,8 @@ type run interface {
 	Queued(behind Before)
 	// Unlocked tells it that a node which it could not lock is worth another try.
 	Unlocked(node string)
+	// Holds tells it all holds of the cluster that have locked their nodes.
+	Holds([]*record.Hold)
 }
 
 // NewCapacity makes a capacity of which nothing is granted.

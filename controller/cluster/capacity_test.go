@@ -26,6 +26,8 @@ func (f *fakeRun) Queued(behind Before) {
 
 func (f *fakeRun) Unlocked(node string) { f.unlocked = append(f.unlocked, node) }
 
+func (*fakeRun) Holds([]*record.Hold) {}
+
 func newRun(id string, state record.RunState, concurrency record.Concurrency) *record.Run {
 	return &record.Run{ID: id, Cluster: "c", State: state, Concurrency: concurrency}
 }

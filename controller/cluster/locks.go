@@ -37,10 +37,13 @@ func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by r
 	one := c.of(cluster)
 	defer c.tidy(cluster)
 	nodes, place := request.Nodes, one.place(runID)
+	if place != nil {
+		place.request.Yields, place.request.Unbroken = request.Yields, request.Unbroken
+	}
 	if ahead := one.ahead(place); ahead != nil {
 		holders := make(map[string]reservation.Holder, len(nodes))
 		for _, node := range nodes {
-			holders[node] = reservation.Holder{RunID: ahead.id, Ahead: true}
+			holders[node] = reservation.Holder{RunID: ahead.id, Ahead: true, Hold: ahead.hold}
 		}
 		place.wants = append(without(place.wants, nodes), nodes...)
 		return reservation.Answer{Holders: holders}
@@ -66,12 +69,15 @@ func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by r
 		one.wait(&waiter{runID: runID, nodes: nodes, run: by}, holders)
 		return reservation.Answer{Holders: holders}
 	}
-	if place != nil {
-		place.touched = true
-	}
 	for _, node := range nodes {
 		one.lock(node, runID)
 		one.locks[node].idle = request.Idle
+	}
+	if place != nil {
+		place.touched, place.turn, place.unbroken = true, false, place.unbroken || request.Unbroken
+		if place.hold != nil {
+			one.wake()
+		}
 	}
 	if at := one.waiting(runID); at >= 0 {
 		w := one.waiters[at]
@@ -174,6 +180,11 @@ func (c *Capacity) Unlock(cluster, runID string, nodes []string) {
 	one := c.of(cluster)
 	for _, node := range nodes {
 		one.unlock(node, runID, c.clock.Now())
+	}
+	if p := one.place(runID); p != nil && p.hold != nil {
+		one.wake()
+	} else {
+		one.giveTurns(c.clock.Now())
 	}
 	c.tidy(cluster)
 }

@@ -21,11 +21,18 @@ type place struct {
 	yields bool
 	// touched is true once it has locked nodes. Of two admitted runs that conflict, the first to do so goes ahead.
 	touched bool
-	wants   []string // nodes that it could not lock for that reason
+	wants   []string // nodes that it could not lock because another run is ahead
+
+	// See holds.go.
+	request         struct{ Yields, Unbroken bool } // of its last reservation.Request
+	unbroken        bool
+	knows           []*record.Hold // what its run was last told
+	hold            *record.Hold   // nil if it is none
+	wantsTurn, turn bool
 }
 
 func newPlace(r *record.Run, queued time.Time) *place {
-	return &place{id: r.ID, concurrency: r.Concurrency, playbook: r.Playbook.Name, queued: queued}
+	return &place{id: r.ID, concurrency: r.Concurrency, playbook: r.Playbook.Name, queued: queued, hold: r.Hold, wantsTurn: r.Hold != nil}
 }
 
 func yields(r *record.Run) bool {
@@ -46,7 +53,7 @@ func (p *place) compare(other *place) int {
 
 // conflicts reports whether two runs may not be advanced at the same time.
 func (p *place) conflicts(other *place) bool {
-	return p.concurrency != record.Shared || other.concurrency != record.Shared
+	return p.hold == nil && other.hold == nil && (p.concurrency != record.Shared || other.concurrency != record.Shared)
 }
 
 // Enter gives a new run the last place in the queue of its cluster and sets its QueuedTS. Places are in the order of this leader's own
@@ -117,6 +124,7 @@ func (c *Capacity) restore(r *record.Run) {
 	one := c.of(r.Cluster)
 	p := newPlace(r, r.CreatedTS)
 	p.admitted, p.needs, p.yields, p.touched = r.State != record.RunPending, r.NeedsOperator(), yields(r), r.Touched()
+	p.unbroken = p.admitted && p.hold == nil // until its runner says otherwise
 	if r.QueuedTS != nil {
 		p.queued = *r.QueuedTS
 	}
@@ -135,7 +143,7 @@ func (c *Capacity) Enqueue(r *record.Run, tell run) {
 	if one.place(r.ID) == nil {
 		c.restore(r)
 	}
-	one.place(r.ID).run = tell
+	one.place(r.ID).run, one.place(r.ID).knows = tell, nil
 	one.admit()
 }
 
@@ -181,10 +189,11 @@ func (one *capacity) place(id string) *place {
 	return nil
 }
 
-// ahead returns the run that has passed an admitted one, which may be nil, and has the cluster now. It returns nil if none has.
+// ahead returns the run that goes before the next batch of an admitted one, which may be nil: it has passed that one and has the cluster now, or
+// precedes it. It returns nil if none does.
 func (one *capacity) ahead(p *place) *place {
 	for _, other := range one.places {
-		if p != nil && !p.touched && other.touched && p.conflicts(other) {
+		if p != nil && (!p.touched && other.touched && p.conflicts(other) || one.precedes(other, p)) {
 			return other
 		}
 	}
@@ -198,7 +207,7 @@ func (c *Capacity) Attach(cluster, id string, r run) {
 	one := c.of(cluster)
 	for _, p := range one.places {
 		if p.id == id {
-			p.run = r
+			p.run, p.knows = r, nil
 		}
 	}
 	one.admit()
@@ -232,13 +241,8 @@ func (one *capacity) admit() {
 		}
 		p.admitted = behind.Run == ""
 		p.run.Queued(behind)
-		if one.ahead(p) == nil {
-			for _, node := range p.wants {
-				p.run.Unlocked(node)
-			}
-			p.wants = nil
-		}
 	}
+	one.wake()
 }
 
 // Committed takes note of how a run is now. It tells those that wait for it if an operator has to act on it or has done so, and admits
@@ -258,7 +262,10 @@ func (c *Capacity) committed(r *record.Run) (yielded bool) {
 	if one == nil {
 		return false
 	}
-	if p := one.place(r.ID); p != nil && (p.needs != needs || p.yields != (yields && !p.touched)) {
+	if p := one.place(r.ID); p != nil && p.hold != nil {
+		p.hold, p.wantsTurn = r.Hold, wantsTurn(r)
+		one.wake()
+	} else if p != nil && (p.needs != needs || p.yields != (yields && !p.touched)) {
 		yielded, p.needs, p.yields = yields && !p.touched && !p.yields, needs, yields && !p.touched
 		one.admit()
 	}

@@ -36,7 +36,11 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 		return time.Time{}, err
 	}
 	still := standsStill(&run)
-	extend, failed := q.silenceOnly(ctx, e, d, nodes, still)
+	after := silenceAfter
+	if run.Hold != nil && run.Hold.Overdue != "" { // its node is not about to come back
+		nodes, after = nil, time.Second
+	}
+	extend, failed := q.silenceOnly(ctx, e, d, nodes, still, after)
 	switch {
 	case ctx.Err() != nil:
 		return time.Time{}, ctx.Err()
@@ -79,9 +83,9 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 	return next, nil
 }
 
-// silenceOnly has the silences of a run be one for these nodes: what else there is ends soon. It returns when that one has to be extended. If
+// silenceOnly has the silences of a run be one for these nodes: what else there is ends after a while. It returns when that one has to be extended. If
 // the run stands still, none is made or extended. The times of silences are by the clock of Alertmanager.
-func (q *queue) silenceOnly(ctx context.Context, e *entry, d *record.Delivery, nodes []string, still bool) (extend time.Duration, failed *sendError) {
+func (q *queue) silenceOnly(ctx context.Context, e *entry, d *record.Delivery, nodes []string, still bool, after time.Duration) (extend time.Duration, failed *sendError) {
 	failed = q.findSilences(ctx, e)
 	if failed != nil {
 		return 0, failed
@@ -93,7 +97,7 @@ func (q *queue) silenceOnly(ctx context.Context, e *entry, d *record.Delivery, n
 		s := &e.silences[i]
 		if len(nodes) > 0 && kept == nil && s.EndsAt.After(now) && s.silencesAs(&wanted) {
 			kept = s
-		} else if soon := now.Add(silenceAfter); s.EndsAt.After(soon) {
+		} else if soon := now.Add(after); s.EndsAt.After(soon) {
 			failed = q.silenceUntil(ctx, e, s, soon)
 			if failed != nil {
 				return 0, failed

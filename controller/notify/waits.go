@@ -11,7 +11,7 @@ func needsPerson(reason record.WaitReason, ends bool, about map[string]any) bool
 	switch reason {
 	case record.WaitApproval, record.WaitLeader:
 		return true
-	case record.WaitPause, record.WaitUnsettled:
+	case record.WaitPause, record.WaitUnsettled, record.WaitHold:
 		return !ends
 	case record.WaitChild:
 		return about["needs"] != nil

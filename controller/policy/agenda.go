@@ -191,6 +191,10 @@ func (e *Engine) nextWake() *time.Time {
 	}
 	next.add(e.ledger.NextHeartbeat())
 	next.add(e.ledger.Run.ApprovalUntil)
+	if h := e.ledger.Run.Hold; h != nil && !e.ledger.Ended() {
+		next.add(h.ExpiresTS)
+		next.add(choose.HolderDeadline(e.Records(), e.holder.heard))
+	}
 	next.add(e.ledger.Maintenance().NextTS)
 	next.add(choose.LostDeadline(e.Records()))
 	next.add(shifted(choose.NextFreeze(e.view), e.ledger.Offset))

@@ -152,7 +152,7 @@ func (e *stager) awaitGuard(g *group, key FactKey, b *choose.BatchVerdict) bool 
 	e.ledger.SetStageWait(b.Wait)
 	e.batches.guardSeen = true
 	if b.Outcome == choose.Fail {
-		e.onTimeout(b.Err)
+		e.onBlockedTooLong(b.Err)
 		return true
 	}
 	if e.facts.open[key].Every != e.selectionEvery() {

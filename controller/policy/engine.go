@@ -76,6 +76,7 @@ type stepper struct {
 	stager
 	orders orders
 	stops  stops
+	holder holder
 }
 
 // stager opens and closes stages and their batches, and checks their health.
@@ -121,6 +122,7 @@ func (e *Engine) Run() record.Run { return e.ledger.Run }
 func (e *Engine) Resume(now time.Time) (record.Commit, Effects) {
 	e.ledger.AlignClock(now)
 	e.begin(now)
+	e.holder.heard = e.ledger.Now
 	if e.config.Claimed && !e.ledger.Ended() {
 		e.ledger.ForgiveAbsence()
 		e.ledger.AddEvent(record.Event{Type: record.EventRunClaimed, Data: record.Document{"term": e.ledger.Run.Term}})
@@ -187,7 +189,7 @@ func (e *Engine) begin(now time.Time) {
 // may exceed the budget or pause the run.
 func (e *Engine) advance() {
 	for moved := true; moved && !e.ledger.Ended(); {
-		moved = e.advanceNode() || e.advanceStops() || e.advanceRun() || e.advanceMaintenance() || e.startPrepared()
+		moved = e.watchHolder() || e.advanceNode() || e.advanceStops() || e.advanceRun() || e.advanceMaintenance() || e.startPrepared()
 	}
 	if e.ledger.Ended() {
 		e.startPrepared() // this drops them
@@ -228,7 +230,7 @@ func (e *Engine) finish() (record.Commit, Effects) {
 	effects.UnlockNodes = slices.DeleteFunc(effects.UnlockNodes, func(id string) bool { return e.view.Locked[e.ledger.Node(id)] })
 	e.updateTimers()
 	commit := e.ledger.Commit()
-	effects.WakeAt = e.nextWake()
+	effects.WakeAt, effects.Unbroken = e.nextWake(), choose.Unbroken(e.Records())
 	return commit, *effects
 }
 

@@ -17,6 +17,7 @@ func (e *Engine) onStalled(length time.Duration) {
 		return
 	}
 	e.ledger.ForgiveStall(length)
+	e.holder.heard = e.ledger.Now
 	if length >= staleAfter {
 		clear(e.stops.cleared)
 		e.forgetLook()
@@ -28,10 +29,11 @@ func (e *Engine) onStalled(length time.Duration) {
 	}
 }
 
-// restored stops a run whose records may be older than what it has done, or was told. A run that is already ending goes on to its end.
+// restored stops a run whose records may be older than what it has done, or was told. A run that is already ending goes on to its end. A hold
+// goes on too: it does nothing without its holder.
 func (e *stepper) restored() {
 	e.ledger.SetRestored()
-	if e.ledger.Run.Outcome != "" || e.ledger.Pass.AfterOutcome() {
+	if e.ledger.Run.Outcome != "" || e.ledger.Pass.AfterOutcome() || e.ledger.Run.Hold != nil {
 		return
 	}
 	err := &record.Error{Code: record.CodeRestored}

@@ -92,6 +92,24 @@ type LockAnswer struct {
 // Unlocked reports that another run has given nodes back, so that a refused request is worth another try.
 type Unlocked struct{ Nodes []string }
 
+// Holds replace the holds of the cluster that have locked their nodes.
+type Holds []*record.Hold
+
+// Asked reports that the holder of a hold is there. If it asks for the hold again, it has Terms and a Request.
+type Asked struct {
+	Terms   *record.HoldTerms
+	Request *record.RequestRecord
+}
+
+// Release ends a hold. The controller has checked that the actor may.
+type Release struct {
+	Actor, Reason string
+	Request       *record.RequestRecord
+}
+
+// Superseded reports that another holder waits for the node of a released hold, and that this node is not well.
+type Superseded struct{}
+
 // Command is an operator's command.
 type Command struct {
 	record.Command
@@ -121,6 +139,10 @@ func (CannotStop) input()   {}
 func (Forgotten) input()    {}
 func (LockAnswer) input()   {}
 func (Unlocked) input()     {}
+func (Holds) input()        {}
+func (Asked) input()        {}
+func (Release) input()      {}
+func (Superseded) input()   {}
 func (Command) input()      {}
 
 // take hands an input to its handler. Only a command can be rejected.
@@ -158,6 +180,14 @@ func (e *Engine) take(input Input) *record.RejectedError {
 		e.onLockAnswer(in)
 	case Unlocked:
 		e.onUnlocked(in)
+	case Holds:
+		e.onHolds(in)
+	case Asked:
+		e.onAsked(in)
+	case Release:
+		e.onRelease(in)
+	case Superseded:
+		e.onSuperseded()
 	case Command:
 		return e.onCommand(in)
 	}
@@ -186,6 +216,8 @@ type Effects struct {
 	// EnterQueue puts the run into the queue of its cluster, at its QueuedTS. LeaveQueue takes it out.
 	EnterQueue bool
 	LeaveQueue bool
+	// Unbroken is true while no hold may be granted in the cluster: see choose.Unbroken.
+	Unbroken bool
 	// WakeAt is when the engine needs a Tick at the latest; nil: never.
 	WakeAt *time.Time
 	// Continue asks for a Tick at once, because the work did not fit into one commit.

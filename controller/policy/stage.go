@@ -169,7 +169,7 @@ func (e *stager) advanceGroups() bool {
 	open := choose.CalendarAllows(e.view)
 	if open && e.facts.answers[e.selectionKey(nil)] == nil { // new facts get their chance first
 		if err := choose.Overdue(e.Records(), e.batches.guardSeen); err != nil {
-			e.onTimeout(err)
+			e.onBlockedTooLong(err)
 			return true
 		}
 	}

@@ -36,6 +36,8 @@ func (e *stepper) attend(n *ledger.Node) bool {
 		if mayAct && e.ledger.Due(entry.Waiting.Until) {
 			e.passStep(n)
 		}
+	case entry.State == record.NodeStageAwaiting && mayAct && e.ledger.Step(n).IsHold():
+		e.checkHold(n)
 	case entry.State == record.NodeStageAwaiting && mayAct:
 		e.checkEffect(n)
 	}
@@ -154,6 +156,9 @@ func (e *stepper) stepNeedsAll(n *ledger.Node) bool {
 
 // when reports whether a step runs on a node. Once an attempt has failed, it is not asked again.
 func (e *stepper) when(n *ledger.Node, step *playbook.Step, vars playbook.Vars) (bool, error) {
+	if choose.LacksAction(e.Records(), n, step) {
+		return false, nil
+	}
 	if step.When == nil || n.LastEntry().FailedAttempts > 0 {
 		return true, nil
 	}
@@ -226,6 +231,10 @@ func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []r
 		return err
 	}
 	fact := cmp.Or(seen.Node(n.ID()), &n.Fact)
+	if step.IsHold() {
+		e.clearHold(n, fact)
+		return nil
+	}
 	if choose.RestartsAgain(e.Records(), n) {
 		e.ledger.NoteStart(n, cmp.Or(choose.StartID(e.Records(), fact), n.LastEntry().Start))
 	}

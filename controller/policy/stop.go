@@ -128,7 +128,7 @@ func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choos
 func (e *stepper) skippedAndDue(n *ledger.Node, seen *choose.Facts) (step int, due bool) {
 	steps := e.ledger.StageSpec().Steps
 	for i := choose.FirstSkipped(e.view, n); i < n.LastEntry().Step; i++ {
-		if steps[i].IsWait() || !choose.ReadsFacts(steps[i].When) {
+		if steps[i].IsWait() || !choose.ReadsFacts(steps[i].When) || choose.LacksAction(e.Records(), n, &steps[i]) {
 			continue
 		}
 		if runs, err := e.cycle.steps.Bool(steps[i].When, e.view.Vars(n, seen)); err == nil && runs {

@@ -17,6 +17,10 @@ type Request struct {
 	Admit func(nodes []string, locked map[string]Holder) int
 	// Idle is true if the batch takes no node out of service. Its nodes then do not count for Admit.
 	Idle bool
+	// Yields is true if holds that have waited may go first.
+	Yields bool
+	// Unbroken is true if the batch begins maintenance, or stages that run together. These and holds exclude each other.
+	Unbroken bool
 }
 
 // Limit is how many nodes of a cluster may be out at the same time. A node is out if it is not HEALTHY, or if a run has locked it.
@@ -63,8 +67,10 @@ type Holder struct {
 	RunID string
 	// Unsettled is true if the run is done with the node, but one of its actions may still be running there.
 	Unsettled bool
-	// Ahead is true if the run has the whole cluster: it began while the one that asks waited for the calendar.
+	// Ahead is true if the run goes first: it began while the one that asks waited for the calendar, or one of the two is a hold.
 	Ahead bool
+	// Hold is set if the run that is ahead is a hold.
+	Hold *record.Hold
 }
 
 // Out is a node that counts against a Limit. Holder is empty if no run has locked it.

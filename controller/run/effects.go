@@ -14,6 +14,7 @@ import (
 // execute begins to carry out effects and returns what the cluster's capacity answered. It never blocks. With resumed, agents may have
 // what is to be started: another leader may have sent it.
 func (r *Runner) execute(ctx context.Context, effects policy.Effects, resumed bool) (answers []policy.Input) {
+	r.Capacity.Decided(r.cluster, r.id, effects.Unbroken)
 	if effects.WithdrawLocks {
 		r.Capacity.Withdraw(r.cluster, r.id)
 	}

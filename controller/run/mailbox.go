@@ -48,6 +48,7 @@ type merged struct {
 	gone     map[string]struct{}
 	unlocked map[string]struct{}
 	rules    *choose.Rules
+	holds    *policy.Holds
 	children map[string]record.Run // of a campaign
 	wake     bool
 	admit    bool
@@ -132,6 +133,11 @@ func (m *mailbox) Queued(behind cluster.Before) {
 	m.merge(func(w *merged) { w.admit, w.behind, w.queued = behind.Run == "", behind, behind.Run != "" })
 }
 
+// Holds tells the run the holds of its cluster that have locked their nodes.
+func (m *mailbox) Holds(holds []*record.Hold) {
+	m.merge(func(w *merged) { w.holds = new(policy.Holds(holds)) })
+}
+
 // take returns the merged inputs and forgets them. The caller holds mu.
 func (w *merged) take() []post {
 	if !w.any {
@@ -147,6 +153,9 @@ func (w *merged) take() []post {
 			members.Gone = append(members.Gone, name)
 		}
 		posts = append(posts, post{input: members})
+	}
+	if w.holds != nil {
+		posts = append(posts, post{input: *w.holds})
 	}
 	if w.unlocked != nil {
 		var unlocked policy.Unlocked

@@ -48,6 +48,11 @@ func (r Run) Refusal(c record.Command) *record.RejectedError {
 	switch {
 	case refuse == nil:
 		return &record.RejectedError{Code: record.CodeNotSupported, Data: record.Document{"verb": string(c.Verb)}}
+	case r.Hold != nil && (c.Verb == record.VerbPause || c.Verb == record.VerbRetry || c.Verb == record.VerbCancel && r.Hold.Is(record.HoldGranted) && r.Running()):
+		if !r.Running() {
+			return r.Rejection(record.CodeNoHolder, record.Document{"playbook": r.Playbook.Name})
+		}
+		return r.Rejection(record.CodeHeld, record.Document{"hold": r.Hold.Data(), "verb": string(c.Verb)})
 	case !campaign && c.All:
 		return r.Rejection(record.CodeNotForCampaign, record.Document{"what": "all", "campaign": false})
 	case campaign && (c.OverrideLimit || len(c.Override) > 0): // a rule holds a child, and is overridden there

@@ -75,6 +75,7 @@ var allowed = map[string][]string{
 	"internal/atomicfile":   {},
 	"internal/ca":           {"internal/atomicfile"},
 	"cmd/internal/contexts": {"internal/atomicfile"},
+	"cmd/internal/holder":   {"api/client", "internal/retry", "record"},
 	"cmd/internal/setup":    {},
 	"internal/cmdline":      {},
 	"internal/config":       {"internal/cmdline", "internal/expr", "internal/keys", "internal/transport", "internal/yamltree", "record"},

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/hashicorp/go-hclog"
@@ -541,3 +542,20 @@ func (p *Plane) move(ctx context.Context, runID string, written *record.RequestR
 	commit.Run = run
 	return run, p.Commit(ctx, p.term, commit)
 }
+
+// Hold refuses: the plane advances no runs, so it has no holds.
+func (p *Plane) Hold(context.Context, record.Request, record.NodeKey, record.HoldRequest, time.Duration) (record.Run, error) {
+	return record.Run{}, errNoHolds
+}
+
+// RenewHold refuses too.
+func (p *Plane) RenewHold(context.Context, string, record.NodeKey, string) (record.Run, error) {
+	return record.Run{}, errNoHolds
+}
+
+// Release refuses too.
+func (p *Plane) Release(context.Context, record.Request, record.NodeKey, record.ReleaseRequest) (record.Run, error) {
+	return record.Run{}, errNoHolds
+}
+
+var errNoHolds = &record.RejectedError{Code: record.CodeNotHeld}

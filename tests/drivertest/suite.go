@@ -38,7 +38,7 @@ func Run(t *testing.T, topology Topology) {
 		try  func(*trial)
 	}
 	trials := []named{
-		{"check", (*trial).check}, {"look", (*trial).look}, {"idle", (*trial).idle}, {"load", (*trial).load},
+		{"check", (*trial).check}, {"look", (*trial).look}, {"idle", (*trial).idle}, {"load", (*trial).load}, {"held", (*trial).held},
 		{"primary killed", (*trial).killPrimary}, {"replica hangs", (*trial).hang}, {"replica lags", (*trial).lag},
 	}
 	for point := range max(1, topology.HandOverPoints) {
@@ -179,12 +179,17 @@ func (tr *trial) awaitWrites() {
 	tr.Patience.Until(tr.T, "writes are acknowledged", func() bool { return tr.writer.Count() >= before+20 })
 }
 
-func (tr *trial) start(playbook string) {
+// note keeps what judge compares with.
+func (tr *trial) note() {
 	tr.starts, tr.primaries = map[string]string{}, tr.cluster.Primaries(tr.ctx())
 	for _, n := range tr.Nodes() {
 		tr.starts[n.NodeID] = n.StartID
 	}
 	tr.elections = tr.countElections()
+}
+
+func (tr *trial) start(playbook string) {
+	tr.note()
 	tr.run = tr.StartRun(record.RunRequest{Playbook: playbook, Cluster: ClusterID}).ID
 }
 
@@ -209,9 +214,14 @@ func (tr *trial) restarts() (byNode map[string]int) {
 	return byNode
 }
 
-// finish waits for the end of the run, and judges it. Writes that were acknowledged at an excused time may be lost.
+// finish waits for the end of the run, and judges it.
 func (tr *trial) finish(excused func(time.Time) bool) {
 	tr.AwaitDone(tr.run)
+	tr.judge(excused)
+}
+
+// judge checks that all servers have restarted without harm. Writes that were acknowledged at an excused time may be lost.
+func (tr *trial) judge(excused func(time.Time) bool) {
 	if err := tr.cluster.Paused(tr.ctx()); err != nil {
 		tr.T.Errorf("want nothing left paused; got %v", err)
 	}

@@ -170,12 +170,12 @@ func rejectionStatus(code string) int {
 	switch code {
 	case record.CodeNotSupported, record.CodeBadValue:
 		return http.StatusBadRequest
-	case record.CodeOwnRequest:
+	case record.CodeOwnRequest, record.CodeHoldNotAllowed:
 		return http.StatusForbidden
 	case record.CodeNoSuchNode, record.CodePlaybookNotFound:
 		return http.StatusNotFound
 	case record.CodeBadParams, record.CodeNoNodes, record.CodeBadWhere, record.CodeUnknownNodes, record.CodeNodesDisabled, record.CodeNoCopies,
-		record.CodeDataLoss, record.CodeSharedMachine, record.CodeUnsupported, record.CodeArgumentRefused,
+		record.CodeDataLoss, record.CodeSharedMachine, record.CodeUnsupported, record.CodeArgumentRefused, record.CodeNoHandOver, record.CodeKeepsRole, record.CodeNoHolder,
 		record.CodeNoneSelected, record.CodeNodesUndecided, record.CodeUnknownAction, record.CodeNoClusters, record.CodeNotForCampaign, record.CodeExpression:
 		return http.StatusUnprocessableEntity
 	case record.CodeNotLeading:

@@ -109,6 +109,8 @@ func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	switch most := cmp.Or(a.perCluster, explicit); {
 	case healthy && a.perCluster > 0 && len(a.out)+more > most, !healthy && most > 0 && len(a.stopped)+more > most:
 		return &shortage{node: n, rule: record.RuleLimit, limit: most}
+	case heldSuccessor(v.Records, n) && stopsNode(v.StageSpec().Steps, &n.Fact) && !v.Run.Overrides(record.RuleLimit):
+		return &shortage{node: n, rule: record.RuleLimit, limit: 1}
 	case healthy && a.perGroup > 0 && a.outInGroup+more > a.perGroup && inGroup(v.Records, a.group, n):
 		return &shortage{node: n, rule: record.RuleLimit, limit: a.perGroup, ofGroup: true}
 	}

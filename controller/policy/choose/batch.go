@@ -190,6 +190,9 @@ func (b *batch) nodesReady() Outcome {
 		return Open
 	case len(b.Held) > 0:
 		return Wait
+	case s.held != nil:
+		b.Wait = HeldWait(v.Records, b.group, []string{s.held.Node}, map[string]reservation.Holder{s.held.Node: {RunID: s.held.RunID}})
+		return Wait
 	case s.gone != nil:
 		b.Wait = &record.Wait{For: record.WaitNode, Since: *s.gone.GoneTS, Until: new(s.gone.GoneTS.Add(v.Grace)), Stage: v.StageSpec().Name,
 			Node: s.gone.ID(), Data: record.Document{"code": record.CauseKeyGone}}
@@ -237,7 +240,7 @@ func HeldWait(r *ledger.Records, g *ledger.Group, ids []string, holders map[stri
 		if holder := holders[id]; holder.Ahead && w != nil && w.For == record.WaitQueue && w.Data["run"] == holder.RunID {
 			return w
 		} else if holder.Ahead {
-			return &record.Wait{For: record.WaitQueue, Since: r.Now, Stage: r.StageSpec().Name, Data: record.Document{"run": holder.RunID}}
+			return aheadWait(r, holder)
 		}
 		if worksOn(holders, id) {
 			return &record.Wait{For: record.WaitNode, Since: r.Now, Stage: r.StageSpec().Name, Node: id,
@@ -245,6 +248,17 @@ func HeldWait(r *ledger.Records, g *ledger.Group, ids []string, holders map[stri
 		}
 	}
 	return nil
+}
+
+// aheadWait returns the wait for a run that goes first.
+func aheadWait(r *ledger.Records, holder reservation.Holder) *record.Wait {
+	data := record.Document{"run": holder.RunID}
+	if holder.Hold != nil {
+		data["hold"] = holder.Hold.Data()
+	} else if r.Run.Hold != nil {
+		data["unbroken"] = true
+	}
+	return &record.Wait{For: record.WaitQueue, Since: r.Now, Stage: r.StageSpec().Name, Data: data}
 }
 
 // BatchPause returns the wait of a group that pauses after a batch, or nil.

@@ -9,8 +9,15 @@ import (
 
 // Concerns reports whether a caveat of a node is about a step.
 func Concerns(caveat *record.Caveat, step *playbook.Step, fact *record.Node) bool {
+	action := step.Action
+	if step.IsHold() {
+		action = record.ActionLeave
+	}
+	if action == record.ActionLeave && (fact.Status == record.StatusUnavailable || fact.Status == record.StatusUnreachable) {
+		return false // the caveat is of when it served; the rule about failovers protects it now
+	}
 	if len(caveat.Actions) > 0 {
-		return slices.Contains(caveat.Actions, step.Action)
+		return slices.Contains(caveat.Actions, action)
 	}
 	effect, _ := EffectOf(step, fact)
 	return effect.TakesOut()

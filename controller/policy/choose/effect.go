@@ -25,6 +25,8 @@ func EffectOf(step *playbook.Step, fact *record.Node) (effect record.Effect, gue
 	switch declared := fact.Effects[step.Action]; {
 	case declared.TakesOut():
 		return declared, false
+	case step.IsHold():
+		return record.EffectStop, false
 	case step.WaitFor != nil && step.WaitFor.Kind != playbook.EffectTrue:
 		return record.Effect(step.WaitFor.Kind), false
 	case declared != "" || step.IsWait() || strings.HasPrefix(step.Action, testActions):

@@ -131,9 +131,12 @@ func WhyUntouched(r *ledger.Records, n *ledger.Node) *record.Error {
 }
 
 // GraceEnd returns when a node whose key is gone has been gone for too long. It is nil if that decides nothing: a member of a batch ends its
-// part first, unless MayBeLost.
+// part first, unless MayBeLost. A node that is held may be gone for as long as it takes.
 func GraceEnd(v *View, n *ledger.Node) *time.Time {
 	if n.GoneTS == nil || n.Removed() || v.Ended() || !v.Begun() || n.BatchEntry() != nil && !MayBeLost(v.Records, n) {
+		return nil
+	}
+	if v.HoldOn(n) != nil || NeedsNoAgent(v.Records, n) {
 		return nil
 	}
 	if MayBeLost(v.Records, n) {

@@ -20,6 +20,9 @@ const defaultPatience = time.Hour
 // Reservation returns the lock request for the nodes of a group's next batch.
 func Reservation(v *View, g *ledger.Group, nodes []*ledger.Node, seen *Facts) reservation.Request {
 	request := reservation.Request{Nodes: ledger.IDs(nodes), Limit: explicitLimit(v, seen), Idle: !TakesOut(v.StageSpec())}
+	if mayHold(v.Records) {
+		request.Yields, request.Unbroken = !request.Idle, v.Spec.Maintenance != nil || v.Together() != nil
+	}
 	if admits(v) {
 		request.Admit = func(ids []string, locked map[string]reservation.Holder) int {
 			fit, _ := admitted(v, g, v.Named(ids), locked)
@@ -143,6 +146,11 @@ func newLimitWait(r *ledger.Records, g *ledger.Group) record.Wait {
 func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reservation.Holder) record.Document {
 	out := slices.DeleteFunc(ledger.IDs(v.Down()), func(id string) bool { _, held := locked[id]; return held })
 	out = append(out, slices.SortedFunc(maps.Keys(locked), record.CompareIDs)...)
+	for _, h := range v.Holds {
+		if !slices.Contains(out, h.Node) && v.Node(h.Node) != nil {
+			out = append(out, h.Node)
+		}
+	}
 	out = slices.DeleteFunc(out, func(id string) bool { return id == why.node.ID() || why.ofGroup && !inGroup(v.Records, g, v.Node(id)) })
 	named := []any{}
 	for _, id := range out[:min(len(out), MaxNamed)] {

@@ -91,7 +91,7 @@ func PassedWithoutRestart(r *ledger.Records, members []*ledger.Node) bool {
 
 // LateEffect reports whether a node that passed the open stage has just gone down because of its action, and how long after it.
 func LateEffect(r *ledger.Records, n *ledger.Node) (delay time.Duration, late bool) {
-	if n.Healthy() || n.Fact.Status == record.StatusUnhealthy || r.IsLost(n) {
+	if n.Healthy() || n.Fact.Status == record.StatusUnhealthy || r.IsLost(n) || r.HoldOn(n) != nil {
 		return 0, false
 	}
 	entry := n.PassedWell()
@@ -121,7 +121,7 @@ func Settle(r *ledger.Records, n *ledger.Node) time.Duration {
 // watchTime returns how long a node has to stay healthy before it passes: settle, or one and a half times the longest LateEffect.
 // It is 0 if nothing was done on the node.
 func watchTime(r *ledger.Records, n *ledger.Node) time.Duration {
-	if !Changed(n) {
+	if !Changed(n) && r.Run.Hold == nil {
 		return 0
 	}
 	learned := time.Duration(r.Stage().DelayMS) * time.Millisecond * 3 / 2

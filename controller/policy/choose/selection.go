@@ -19,13 +19,14 @@ type selection struct {
 	size     int
 	queue    []candidate  // by ID; valid until the next selection
 	gone     *ledger.Node // of the pending nodes without a key, the one that has been gone longest
+	held     *record.Hold // of a pending node
 	notAfter *any         // see TurnVerdict
 	byFacts  bool         // order_by reads facts, so all candidates are asked
 	seen     *Facts
 	rank     func(*ledger.Node) int // sorts nodes of the same order; nil: by ID
 }
 
-// candidate is a pending node with a live key. The grace decides about the others first.
+// candidate is a pending node that has a live key, and that nobody holds. The grace or the holder decides about the others first.
 type candidate struct {
 	node    *ledger.Node
 	expired record.WaitReason // what it has waited for at its turn for too long, if anything
@@ -49,7 +50,11 @@ func newSelection(v *View, g *ledger.Group, try Try) selection {
 		s.size = min(batchSize(v.Records, v.BatchesBefore(g)), try.Wanted)
 	}
 	for _, n := range pending {
-		if n.GoneTS != nil {
+		if h := v.HoldOn(n); h != nil {
+			s.held = cmp.Or(s.held, h)
+			continue
+		}
+		if n.GoneTS != nil && !NeedsNoAgent(v.Records, n) {
 			if s.gone == nil || n.GoneTS.Before(*s.gone.GoneTS) {
 				s.gone = n
 			}
@@ -164,7 +169,7 @@ func (s *selection) reachable(turn []candidate) (ready []candidate, unreachable 
 	ready = make([]candidate, 0, len(turn))
 	for _, c := range turn {
 		switch fact := s.seen.Node(c.node.ID()); {
-		case fact != nil && fact.Status == record.StatusUnreachable:
+		case fact != nil && fact.Status == record.StatusUnreachable && !NeedsNoAgent(s.view.Records, c.node):
 			data := WithStatus(record.Document{"agent_url": c.node.Fact.AgentURL}, fact)
 			unreachable = append(unreachable, hold{c, record.WaitAgent, &record.Error{Code: record.CodeUnreachable, Data: data}})
 		case fact != nil || !s.mustAsk(c.node):

@@ -24,6 +24,9 @@ func AtStop(v *View, n *ledger.Node) bool {
 	if step == nil || step.Always {
 		return false
 	}
+	if step.IsHold() { // its holder may come much later than the step before
+		return true
+	}
 	effect, guessed := EffectOf(step, &n.Fact)
 	return effect.TakesOut() && !slices.ContainsFunc(stepsRun(n, entry, v.StageSpec().Steps[:entry.Step]), func(before playbook.Step) bool {
 		effect, unsure := EffectOf(&before, &n.Fact) // a guess gives way to a declaration, or to a datastore that has not started again
@@ -87,7 +90,7 @@ type Stops struct {
 	seen        *Facts
 	locked      map[string]reservation.Holder
 	admissions  map[*ledger.Group]*admission
-	downOutside bool              // a node is not healthy that no run has in a batch. Without that, no limit holds a step
+	downOutside bool              // there is a hold, or a node is not healthy that no run has in a batch. Otherwise no limit blocks a step
 	out         []reservation.Out // if they exceed an explicit max_unavailable
 	guard       *playbook.Guard   // the first that is false, and why
 	why         *record.Error
@@ -102,7 +105,7 @@ func NewStops(v *View, seen *Facts, others map[string]reservation.Holder, lifted
 			s.locked[id] = holder
 		}
 	}
-	s.downOutside = slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool {
+	s.downOutside = Patient(v.Records) || slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool {
 		holder, locked := s.locked[n.ID()]
 		forTask := holder.RunID == v.Run.ID && n.BatchEntry() == nil
 		return !n.Steady() && (!locked || holder.Unsettled || forTask)

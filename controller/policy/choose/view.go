@@ -13,6 +13,7 @@
 //	Health, Lasting whether nodes are well, and stay so  health.go
 //	NodeEnd, RunEnd how nodes and the run end            end.go
 //	Maintenance     whether to enter or exit             maintenance.go
+//	Patient         what is different in and beside holds hold.go
 //	Waiting         what the run says it waits for       waiting.go
 package choose
 

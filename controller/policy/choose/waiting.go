@@ -21,7 +21,7 @@ type Queue struct {
 
 // Waiting returns what the run tells people that it waits for, or nil while it moves.
 func Waiting(v *View, queue Queue) *record.Wait {
-	next, old := mostImportantWait(v, queue), v.Run.Waiting
+	next, old := besideHolds(v.Records, mostImportantWait(v, queue)), v.Run.Waiting
 	if next == nil || old == nil || next.For != old.For || next.Stage != old.Stage || next.Node != old.Node {
 		return next
 	}
@@ -38,6 +38,8 @@ func mostImportantWait(v *View, queue Queue) *record.Wait {
 		return ApprovalWait(v, v.Spec.Approval, "", v.Run.CreatedTS, v.Run.ApprovalUntil)
 	case v.Run.State == record.RunPending:
 		return queueWait(v, queue)
+	case ownHoldWait(v.Records) != nil:
+		return ownHoldWait(v.Records)
 	case maintenanceWait(v.Records) != nil:
 		return maintenanceWait(v.Records)
 	case v.Run.State == record.RunPaused:

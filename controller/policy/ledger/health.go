@@ -44,7 +44,10 @@ func (r *Records) Watched() []*Node {
 }
 
 // IsLost reports whether Lost has the node.
-func (r *Records) IsLost(n *Node) bool { return r.lost[n] && n.PassedWell() != nil }
+// A node that somebody holds is that hold's concern.
+func (r *Records) IsLost(n *Node) bool {
+	return r.lost[n] && n.PassedWell() != nil && r.HoldOn(n) == nil
+}
 
 // noteStart begins settle again if the datastore has started since the health check began to hold.
 func (l *nodeWriter) noteStart(n *Node) {

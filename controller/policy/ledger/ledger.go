@@ -22,6 +22,8 @@ type Records struct {
 	Pass   Pass
 	Nodes  []*Node  // by ID
 	Groups []*Group // of the open stage, in the order of its record
+	// Holds are those of other runs that have locked their nodes. They are not stored with this run.
+	Holds []*record.Hold
 	// ActionsInFlight counts the actions whose end the run waits for.
 	ActionsInFlight int
 	// Now is the time of the current decision. It is Offset ahead of the leader's own clock: see AlignClock.

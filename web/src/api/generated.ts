@@ -705,6 +705,63 @@ export interface Health {
   version?: string
 }
 
+export interface Hold {
+  actor: string
+  boot_id?: string
+  by_node?: boolean
+  cluster: string
+  command?: boolean
+  expires_ts?: string
+  for_ms: number
+  granted_ts?: string
+  holder: string
+  node: string
+  overdue?: string
+  reason?: string
+  run_id: string
+  state: string
+}
+
+export interface HoldRequest {
+  /** The node asks for itself, which its cluster has to allow. A node's certificate implies it. */
+  by_node?: boolean
+  /** The holder renews the hold until it releases it. If it stops, the hold is overdue. */
+  command?: boolean
+  /** When it expires after its grant, such as 2h. By default it is 1h. */
+  for?: string
+  /** The holder's name. By default it is the caller's. */
+  holder?: string
+  /** The run in whose action or hold the caller runs. If that run has the node, no hold is made. */
+  inside?: string
+  override?: string[]
+  override_freeze?: boolean
+  reason?: string
+  /** The next boot of the machine releases the hold. */
+  reboot?: boolean
+}
+
+export interface HoldStatus {
+  error?: Error
+  hold?: Hold
+  inside?: boolean
+  run_id: string
+  state: string
+  waiting?: Wait
+  warnings?: Error[]
+}
+
+export interface Wait {
+  data?: {
+    [k: string]: unknown
+  }
+  for: string
+  message?: string
+  node?: string
+  since: string
+  stage?: string
+  until?: string
+}
+
 export interface IfEnrolsInputBody {
   node?: string
 }
@@ -1062,6 +1119,7 @@ export interface Run {
   error?: Error
   finish_ts?: string
   has_primaries?: boolean
+  hold?: Hold
   id: string
   idempotency_key?: string
   kept?: boolean
@@ -1175,18 +1233,6 @@ export interface StageGroup {
   size?: number
   state: string
   waiting?: Wait
-}
-
-export interface Wait {
-  data?: {
-    [k: string]: unknown
-  }
-  for: string
-  message?: string
-  node?: string
-  since: string
-  stage?: string
-  until?: string
 }
 
 export interface ListRunNode {
@@ -1662,6 +1708,16 @@ export interface UsualDuration {
   /** The number of runs that count. */
   runs: number
   shortest_ms: number
+}
+
+export interface ReleaseRequest {
+  /** Release somebody else's hold although it is not overdue. It needs a reason. */
+  force?: boolean
+  /** As in the request for the hold. */
+  holder?: string
+  reason?: string
+  /** The hold. By default it is the holder's, or else the one that has the node. */
+  run_id?: string
 }
 
 export interface RenewInputBody {

@@ -18,6 +18,8 @@ const (
 	Cancelled   = 4   // The run ended `CANCELLED`.
 	NoServer    = 5   // No server could answer.
 	NotFinished = 6   // The run has not ended. It is paused, waits for an approval, or `--wait-timeout` has passed.
+	Busy        = 75  // A hold with `--no-wait` would have to wait.
+	TimedOut    = 124 // The `--timeout` of a hold or a release has passed.
 	Interrupted = 130 // Interrupted with Ctrl-C. The run continues.
 )
 

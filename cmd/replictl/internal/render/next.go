@@ -3,6 +3,7 @@ package render
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
@@ -46,6 +47,8 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 		return []Suggestion{Suggest("see the runs", "run list")}
 	case code == record.CodeFrozen:
 		return []Suggestion{Suggest("see the freezes", "freeze list"), Suggest("start it all the same", "run start "+subject+" --cluster "+cluster+" --override-freeze --reason WHY")}
+	case code == record.CodeDataLoss && path == "node hold":
+		return []Suggestion{Suggest(pastRule[record.RuleDataLoss], "node hold "+subject+" --cluster "+cluster+" --override data_loss --reason WHY")}
 	case code == record.CodeDataLoss, code == record.CodeSharedMachine:
 		return []Suggestion{Suggest(pastRule[record.Rule(code)], "run start "+subject+" --cluster "+cluster+" --override "+code+" --reason WHY")}
 	case code == record.CodeNodesDisabled:
@@ -124,6 +127,15 @@ func AfterCancel(run *record.Run) []Suggestion {
 		return nil
 	}
 	return []Suggestion{Suggest("stop its running actions, instead of waiting for them", "run cancel "+run.ID+" --kill")}
+}
+
+// ReleaseSuggestion suggests how the holder ends a hold.
+func ReleaseSuggestion(h *record.Hold) Suggestion {
+	line := "node release " + h.Node + " --cluster " + h.Cluster
+	if h.Holder != h.Actor {
+		line += " --holder " + strconv.Quote(h.Holder)
+	}
+	return Suggest("release it when the work is done", line)
 }
 
 // afterGone suggests forgetting nodes that have a new name, or were gone before the run was requested. One that left later may only be rebooting.
@@ -207,7 +219,7 @@ func AfterRun(v View) []Suggestion {
 		add("end it", "run cancel "+run.ID)
 	}
 	if rule, held := run.HeldBy(); held != nil {
-		if node := nodeDown(held.Data); node != "" {
+		if node := nodeDown(held.Data); node != "" && held.Data["hold"] == nil {
 			add("leave out node "+node+" while it is repaired", "node disable "+node+" --cluster "+run.Cluster+" --reason WHY")
 		}
 		for _, verb := range []record.Verb{record.VerbResume, record.VerbRetry} {

@@ -1,0 +1,262 @@
+// Package holder is the caller's side of a hold, for repliagent and replictl: it asks, waits for the grant, keeps the hold alive, and releases it.
+package holder
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Why a hold was not granted, besides a refusal and client.ErrNoServer. The error that wraps one says what the hold was waiting for.
+var (
+	ErrBusy    = errors.New("the node cannot be held now")
+	ErrTimeout = errors.New("the time is over")
+)
+
+const (
+	// quickly and slowly are the times between questions: while the hold moves, and while it waits. aliveEvery is for a granted one.
+	quickly    = 200 * time.Millisecond
+	slowly     = time.Second
+	aliveEvery = 3 * time.Second
+	// callTimeout bounds one question, so that the next can reach another replica before the holder counts as gone.
+	callTimeout = 12 * time.Second
+	// firstContact is how long a control plane may be away before the answer is no. Once a hold exists, its timeout decides.
+	firstContact = 30 * time.Second
+	// withdrawPatience is how long a holder that gives up tries to say so. The control plane notices its silence anyway.
+	withdrawPatience = 10 * time.Second
+	// releasePatience is how long a release is repeated. If it never arrives, a person has to free the node.
+	releasePatience = 5 * time.Minute
+)
+
+// Holder holds one node. It is for one goroutine at a time.
+type Holder struct {
+	Client        *client.Client
+	Cluster, Node string
+	Name          string // "" stands for the caller
+	// Say prints a line for people.
+	Say func(format string, args ...any)
+
+	said   string
+	saidAt time.Time
+}
+
+// Acquire asks for a hold, and returns it once it is granted. Timeout is 0 for none. With noWait, it gives up as soon as something is in the way.
+// After an error the holder has nothing that it did not have before.
+func (h *Holder) Acquire(ctx context.Context, ask record.HoldRequest, timeout time.Duration, noWait bool) (record.HoldStatus, error) {
+	ask.Holder = h.Name
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, timeout, ErrTimeout)
+		defer cancel()
+	}
+	for {
+		status, err := h.ask(ctx, ask, noWait)
+		if err != nil || status.Inside || granted(&status) {
+			return status, err
+		}
+		for _, warning := range status.Warnings {
+			h.Say("warning: %s", warning.Message)
+		}
+		status, err = h.awaitGrant(ctx, status, noWait)
+		if err != nil {
+			h.withdraw(ctx, status.RunID)
+		}
+		if err != nil || granted(&status) {
+			return status, err
+		}
+		if status.Error == nil || status.Error.Data["why"] != "silent" { // else the control plane could not hear this holder for a while
+			return status, fmt.Errorf("the hold was not granted: %s", why(&status))
+		}
+	}
+}
+
+func granted(s *record.HoldStatus) bool {
+	return s.State == record.RunRunning && s.Hold.Is(record.HoldGranted)
+}
+
+// why says how a run has ended, or what it waits for.
+func why(s *record.HoldStatus) string {
+	switch {
+	case s.Error != nil:
+		return s.Error.Message + " (run " + s.RunID + ")"
+	case s.Waiting != nil:
+		return s.Waiting.Message
+	}
+	return "run " + s.RunID + " is " + string(s.State)
+}
+
+func (h *Holder) ask(ctx context.Context, ask record.HoldRequest, noWait bool) (record.HoldStatus, error) {
+	calls, cancel := context.WithTimeout(ctx, firstContact)
+	defer cancel()
+	cause := client.ErrNoServer
+	for {
+		status, err := h.Client.Hold(calls, h.Cluster, h.Node, ask)
+		if errors.Is(err, client.ErrNoServer) {
+			cause = err
+		}
+		switch {
+		case err == nil || errors.Is(ctx.Err(), context.Canceled) || calls.Err() == nil && (cause != err || noWait):
+			return status, err
+		case calls.Err() == nil:
+			h.progress("waiting for the control plane: " + err.Error())
+		}
+		if !retry.Sleep(calls, slowly) && !errors.Is(ctx.Err(), context.Canceled) {
+			return status, cause
+		}
+	}
+}
+
+// awaitGrant returns the last status. Without an error, the hold is granted or is ending.
+func (h *Holder) awaitGrant(ctx context.Context, status record.HoldStatus, noWait bool) (record.HoldStatus, error) {
+	return h.follow(ctx, status, func(s *record.HoldStatus) (bool, error) {
+		switch {
+		case s.State != record.RunRunning || !s.Hold.Is(record.HoldWaiting):
+			return true, nil
+		case noWait && s.Waiting != nil:
+			return true, fmt.Errorf("%w: %s", ErrBusy, s.Waiting.Message)
+		}
+		return false, nil
+	})
+}
+
+// follow renews a hold and says what it waits for, until done is true or ctx ends. It outlasts a control plane that is away.
+func (h *Holder) follow(ctx context.Context, status record.HoldStatus, done func(*record.HoldStatus) (bool, error)) (record.HoldStatus, error) {
+	for {
+		pause, last := slowly, ""
+		switch next, err := h.renew(ctx, status.RunID); {
+		case err == nil:
+			status, last = next, why(&next)
+			if over, err := done(&status); over {
+				return status, err
+			}
+			if status.Waiting == nil {
+				pause = quickly
+			} else {
+				h.progress("waiting: " + last)
+			}
+		case refused(err):
+			return status, err
+		case ctx.Err() != nil:
+			last = why(&status)
+		default:
+			last = err.Error()
+			h.progress("waiting for the control plane: " + last)
+		}
+		if !retry.Sleep(ctx, pause) {
+			return status, fmt.Errorf("%w: %s", context.Cause(ctx), last)
+		}
+	}
+}
+
+func (h *Holder) renew(ctx context.Context, runID string) (record.HoldStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return h.Client.RenewHold(ctx, h.Cluster, h.Node, runID)
+}
+
+// refused reports whether the control plane has answered, and would answer the same again.
+func refused(err error) bool {
+	var answer *client.Error
+	return !errors.Is(err, client.ErrNoServer) && errors.As(err, &answer) && answer.Status < http.StatusInternalServerError
+}
+
+// progress says something new, but at most every few seconds: a text may contain a lag.
+func (h *Holder) progress(text string) {
+	const often = 3 * time.Second
+	if text != h.said && time.Since(h.saidAt) >= often {
+		h.Say("%s", text)
+		h.said, h.saidAt = text, time.Now()
+	}
+}
+
+// withdraw takes a request back, even if ctx has ended, and waits a little for its run to end.
+func (h *Holder) withdraw(ctx context.Context, runID string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawPatience)
+	defer cancel()
+	status, err := h.Client.Release(ctx, h.Cluster, h.Node, record.ReleaseRequest{RunID: runID, Holder: h.Name})
+	for err == nil && !status.State.Final() && retry.Sleep(ctx, quickly) {
+		status, err = h.renew(ctx, runID)
+	}
+}
+
+// KeepAlive renews a granted hold until ctx ends. It warns once if the hold is lost, because it cannot stop what the holder is doing.
+func (h *Holder) KeepAlive(ctx context.Context, runID string) {
+	for retry.Sleep(ctx, aliveEvery) {
+		switch status, err := h.renew(ctx, runID); {
+		case err == nil && !granted(&status):
+			h.Say("warning: somebody has released the hold (run %s); other nodes may now leave service", runID)
+			return
+		case refused(err):
+			h.Say("warning: the hold cannot be renewed: %s", err)
+			return
+		}
+	}
+}
+
+// AwaitsReboot reports whether a reboot is going to release a hold. A command inside the hold may have asked for that.
+func (h *Holder) AwaitsReboot(ctx context.Context, runID string) (reboot bool, err error) {
+	status, err := h.persist(ctx, func(ctx context.Context) (record.HoldStatus, error) { return h.renew(ctx, runID) })
+	return err == nil && granted(&status) && status.Hold.BootID != "", err
+}
+
+// Release ends a hold. It outlasts a control plane that is away for some minutes.
+func (h *Holder) Release(ctx context.Context, release record.ReleaseRequest) (record.HoldStatus, error) {
+	release.Holder = h.Name
+	return h.persist(ctx, func(ctx context.Context) (record.HoldStatus, error) {
+		return h.Client.Release(ctx, h.Cluster, h.Node, release)
+	})
+}
+
+func (h *Holder) persist(ctx context.Context, call func(context.Context) (record.HoldStatus, error)) (record.HoldStatus, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, releasePatience, client.ErrNoServer)
+	defer cancel()
+	for {
+		status, err := call(ctx)
+		if err == nil || refused(err) {
+			return status, err
+		}
+		if ctx.Err() == nil {
+			h.progress("waiting for the control plane: " + err.Error())
+		}
+		if !retry.Sleep(ctx, slowly) {
+			return status, context.Cause(ctx)
+		}
+	}
+}
+
+// End releases a hold and, unless noWait is true, waits until its node is healthy again. Timeout is 0 for none. It is no error if nobody
+// holds the node: an earlier try may have released it.
+func (h *Holder) End(ctx context.Context, release record.ReleaseRequest, timeout time.Duration, noWait bool) (record.HoldStatus, error) {
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, timeout, ErrTimeout)
+		defer cancel()
+	}
+	status, err := h.Release(ctx, release)
+	if answer := new(client.Error); errors.As(err, &answer) && answer.Code == record.CodeNotHeld {
+		h.Say("%s", answer.Message)
+		return status, nil
+	}
+	if err != nil {
+		return status, err
+	}
+	h.Say("node %s is released (run %s)", h.Node, status.RunID)
+	if noWait {
+		return status, nil
+	}
+	return h.follow(ctx, status, func(s *record.HoldStatus) (bool, error) {
+		switch {
+		case s.State == record.RunDone:
+			h.Say("node %s is healthy", h.Node)
+		case s.State.Final() && !s.Hold.Is(record.HoldWaiting):
+			return true, fmt.Errorf("the node is not known to be healthy: %s", why(s))
+		}
+		return s.State.Final(), nil
+	})
+}

@@ -1,0 +1,171 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/internal/flags"
+	"github.com/replicante-io/playbooks/cmd/internal/holder"
+	"github.com/replicante-io/playbooks/cmd/repliagent/internal/held"
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// The exit codes of hold and release. They are those of sysexits.h, timeout(1) and the shell, so that few commands have the same.
+const (
+	exitNoServer    = 69
+	exitBusy        = 75
+	exitTimeout     = 124
+	exitRefused     = 125
+	exitNoCommand   = 127
+	exitInterrupted = 130
+)
+
+// exitError ends the program with a code. Without err, nothing is printed.
+type exitError struct {
+	code int
+	err  error
+}
+
+func (e *exitError) Error() string { return cmp.Or(e.err, errors.New("")).Error() }
+
+// withExitCode returns the error, which may be nil, with the exit code that belongs to it.
+func withExitCode(err error) error {
+	switch {
+	case err == nil || errors.As(err, new(*exitError)):
+		return err
+	case errors.Is(err, holder.ErrBusy):
+		return &exitError{exitBusy, err}
+	case errors.Is(err, holder.ErrTimeout):
+		return &exitError{exitTimeout, err}
+	case errors.Is(err, client.ErrNoServer):
+		return &exitError{exitNoServer, err}
+	case errors.Is(err, context.Canceled):
+		return &exitError{exitInterrupted, errors.New("interrupted")}
+	}
+	return &exitError{exitRefused, err}
+}
+
+// holdFlags are the flags of both hold and release.
+type holdFlags struct {
+	file, holder, reason string
+	timeout              time.Duration
+	noWait               bool
+}
+
+func (f *holdFlags) add(cmd *cobra.Command, waitsFor string) {
+	cmd.Flags().StringVar(&f.file, "config", cmp.Or(os.Getenv(held.EnvConfig), "/etc/replicante/repliagent.yaml"), "the agent's configuration `file`")
+	cmd.Flags().StringVar(&f.holder, "holder", "", "the holder's `name` (default: the user's; with a command, that process)")
+	cmd.Flags().StringVar(&f.reason, "reason", "", "the reason, for those who wait and for the audit")
+	cmd.Flags().DurationVar(&f.timeout, "timeout", time.Hour, "the `duration` to wait for "+waitsFor+"; 0: no limit")
+	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "do not wait for "+waitsFor)
+	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return withExitCode(err) })
+}
+
+// connect returns the holder of this node, which has the node's certificate.
+func (f *holdFlags) connect(cmd *cobra.Command, defaultName string) (*holder.Holder, error) {
+	if f.timeout < 0 {
+		return nil, errors.New("--timeout cannot be negative")
+	}
+	c, err := config.LoadAgent(f.file, cmd.Flags())
+	if err != nil {
+		return nil, err
+	}
+	if len(c.Replicas) == 0 {
+		return nil, fmt.Errorf("%s names no replicas; set REPLIAGENT_REPLICAS to the URLs of the control plane", f.file)
+	}
+	own, err := credentialsOf(c, hclog.NewNullLogger())
+	if errors.Is(err, os.ErrPermission) {
+		err = fmt.Errorf("%w; a hold needs the node's key, so run this with sudo", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	replicas, err := clientOfReplicas(c, own.peers, nil)
+	return &holder.Holder{Client: replicas, Cluster: c.Node.Cluster, Node: c.Node.ID, Name: cmp.Or(f.holder, defaultName), Say: func(format string, args ...any) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "repliagent: "+format+"\n", args...)
+	}}, err
+}
+
+// userName returns the name of the person who runs this, even through sudo.
+func userName() string {
+	name := os.Getenv("SUDO_USER")
+	if current, err := user.Current(); name == "" && err == nil {
+		name = current.Username
+	}
+	return cmp.Or(name, "user "+strconv.Itoa(os.Getuid()))
+}
+
+func holdCommand() *cobra.Command {
+	var f holdFlags
+	var lasts time.Duration
+	var reboot bool
+	cmd := &cobra.Command{Use: "hold [flags] [-- COMMAND [ARG...]]", Short: "Wait until this node may leave service, then run a command",
+		Long: `Wait until the cluster can spare this node, and hand a primary's role over. Then run the command, and release the node.
+Without a command, the node stays held until repliagent release. Inside an action or a hold on this node, the command just runs.
+
+Exit: the command's own code. If it was not run: 69 no control plane, 75 --no-wait, 124 --timeout, 125 refused, 127 no such command.`,
+		Example: `  repliagent hold -- apt-get -y dist-upgrade
+  repliagent hold --reboot -- systemctl reboot`}
+	f.add(cmd, "the grant")
+	cmd.Flags().DurationVar(&lasts, "for", record.DefaultHoldFor, "the `duration` after which the hold calls a person; that frees nothing")
+	cmd.Flags().BoolVar(&reboot, "reboot", false, "keep the hold until the machine has rebooted")
+	cmd.Flags().SetInterspersed(false)
+	flags.AcceptDays(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		name := userName()
+		if len(args) > 0 {
+			if _, err := exec.LookPath(args[0]); err != nil {
+				return &exitError{exitNoCommand, err}
+			}
+			name = fmt.Sprintf("%s of %s, pid %d at %s", filepath.Base(args[0]), name, os.Getpid(), time.Now().UTC().Format("15:04:05Z"))
+		}
+		h, err := f.connect(cmd, name)
+		if err != nil {
+			return withExitCode(err)
+		}
+		ask := record.HoldRequest{Reason: f.reason, For: lasts.String(), Reboot: reboot, ByNode: true}
+		code, err := held.Run(cmd.Context(), h, held.Request{Hold: ask, Command: args, Config: f.file, Timeout: f.timeout, NoWait: f.noWait})
+		if err == nil && code != 0 {
+			return &exitError{code: code}
+		}
+		return withExitCode(err)
+	}
+	return cmd
+}
+
+func releaseCommand() *cobra.Command {
+	var f holdFlags
+	var force bool
+	cmd := &cobra.Command{Use: "release", Short: "Release this node, and wait until it is healthy",
+		Long: `Release the hold on this node, and wait until the node is healthy again. It is no error if nobody holds it.
+
+Exit: 0 done, 69 no control plane, 124 --timeout, 125 refused.`,
+		Args: func(cmd *cobra.Command, args []string) error { return withExitCode(cobra.NoArgs(cmd, args)) }}
+	f.add(cmd, "the node's health")
+	cmd.Flags().BoolVar(&force, "force", false, "release another holder's hold that is not overdue; it needs --reason")
+	flags.AcceptDays(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if force && f.reason == "" {
+			return withExitCode(errors.New("--force requires --reason: why the holder cannot release the node"))
+		}
+		h, err := f.connect(cmd, userName())
+		if err == nil {
+			_, err = h.End(cmd.Context(), record.ReleaseRequest{Force: force, Reason: f.reason}, f.timeout, f.noWait)
+		}
+		return withExitCode(err)
+	}
+	return cmd
+}

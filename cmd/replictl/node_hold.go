@@ -1,0 +1,113 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/cmd/internal/holder"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// holdFlags are the flags of both node hold and node release.
+type holdFlags struct {
+	holder, reason string
+	timeout        time.Duration
+	noWait         bool
+}
+
+func (f *holdFlags) add(cmd *cobra.Command, waitsFor string) {
+	cmd.Flags().StringVar(&f.holder, "holder", "", "the holder's `name`, if several use one login")
+	cmd.Flags().StringVar(&f.reason, "reason", "", "the reason, for those who wait and for the audit")
+	cmd.Flags().DurationVar(&f.timeout, "timeout", time.Hour, "the `duration` to wait for "+waitsFor+"; 0: no limit")
+	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "do not wait for "+waitsFor)
+}
+
+func (f *holdFlags) connect(ctx context.Context, t *tool, node string) (*holder.Holder, error) {
+	if f.timeout < 0 {
+		return nil, exit.Usagef("--timeout cannot be negative")
+	}
+	c, cluster, err := t.clientOfCluster(ctx)
+	return &holder.Holder{Client: c, Cluster: cluster, Node: node, Name: f.holder, Say: t.Note}, err
+}
+
+// holdExit returns an error, which may be nil, with the exit code that belongs to it.
+func holdExit(err error) error {
+	switch {
+	case errors.Is(err, holder.ErrBusy):
+		return &exit.Status{Code: exit.Busy, Err: err}
+	case errors.Is(err, holder.ErrTimeout):
+		return &exit.Status{Code: exit.TimedOut, Err: err}
+	}
+	return err
+}
+
+func nodeHold(t *tool) *cobra.Command {
+	var f holdFlags
+	var ask record.HoldRequest
+	var lasts time.Duration
+	cmd := &cobra.Command{Use: "hold NODE [--cluster C]", Short: "Wait until a node may leave service, and keep it for work by hand", Args: usage.Needs("NODE"),
+		Long: `Wait until the cluster can spare a node, and hand a primary's role over. The node then counts as down until replictl node release.
+Repeat the command to extend the hold.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case lasts < time.Second || lasts > record.MaxHoldFor:
+				return exit.Usagef("--for must be from 1s to 7d")
+			case ask.OverrideFreeze && f.reason == "":
+				return exit.Usagef("--override-freeze requires --reason: why this hold cannot wait")
+			}
+			if err := checkOverride(false, ask.Override, f.reason); err != nil {
+				return err
+			}
+			h, err := f.connect(cmd.Context(), t, args[0])
+			if err != nil {
+				return err
+			}
+			ask.Reason, ask.For = f.reason, lasts.String()
+			status, err := h.Acquire(cmd.Context(), ask, f.timeout, f.noWait)
+			if err != nil {
+				return holdExit(err)
+			}
+			defer t.Suggest(render.ReleaseSuggestion(status.Hold))
+			return t.Show(status, "node "+h.Node+" of cluster "+h.Cluster+" is held (run "+status.RunID+"); the hold expires at "+layout.When(status.Hold.ExpiresTS)+"\n")
+		}}
+	f.add(cmd, "the grant")
+	cmd.Flags().DurationVar(&lasts, "for", record.DefaultHoldFor, "the `duration` after which the hold calls a person; that frees nothing")
+	cmd.Flags().BoolVar(&ask.OverrideFreeze, "override-freeze", false, "hold it even if the cluster is frozen; --reason is required")
+	rulesFlag(cmd, &ask.Override)
+	return t.complete.Args(cmd, lookup.Nodes)
+}
+
+func nodeRelease(t *tool) *cobra.Command {
+	var f holdFlags
+	var force bool
+	cmd := &cobra.Command{Use: "release NODE [--cluster C]", Short: "Release a held node, and wait until it is healthy", Args: usage.Needs("NODE"),
+		Long: "Release your own hold, or one that is overdue, and wait until the node is healthy again. It is no error if nobody holds the node.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if force && f.reason == "" {
+				return exit.Usagef("--force requires --reason: why the holder cannot release the node")
+			}
+			h, err := f.connect(cmd.Context(), t, args[0])
+			if err == nil {
+				_, err = h.Client.Node(cmd.Context(), h.Cluster, h.Node) // a misspelt node is not held either
+			}
+			if err != nil {
+				return err
+			}
+			status, err := h.End(cmd.Context(), record.ReleaseRequest{Force: force, Reason: f.reason}, f.timeout, f.noWait)
+			if err != nil {
+				return holdExit(err)
+			}
+			return t.Show(status, "")
+		}}
+	f.add(cmd, "the node's health")
+	cmd.Flags().BoolVar(&force, "force", false, "release another holder's hold that is not overdue; --reason is required")
+	return t.complete.Args(cmd, lookup.Nodes)
+}

@@ -1,0 +1,474 @@
+package controller_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/playbook/builtin"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
+)
+
+const restarts = `  defaults: 2
+  stages: [{name: s, health: {settle: 0s, timeout: 1m}, steps: [{name: restart, action: x/restart, args: {delay: 3s}}]}]
+`
+
+// holds is an installation with holders, which ask once a second while it passes time.
+type holds struct {
+	*installation
+	asking []*holding
+}
+
+// holding is a holder.
+type holding struct {
+	name string
+	node record.NodeKey
+	run  record.Run // as of its last answer
+	dead bool
+}
+
+func withHolds(t *testing.T, nodes int, spec string, test func(t *testing.T, h *holds)) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &holds{installation: newInstallation(t, nodes, spec)}
+		h.fleet.reports = map[string]wire.NodeInfo{}
+		h.wrap = func(s store.Store) store.Store { return store.WithBuiltins{Store: s, Builtins: builtin.All()} }
+		h.lead()
+		defer func() { h.kill() }()
+		test(t, h)
+	})
+}
+
+func (h *holds) try(name, node string, ask record.HoldRequest) (*holding, error) {
+	one := &holding{name: name, node: record.NodeKey{Cluster: "c", Node: node}}
+	var err error
+	if one.run, err = h.current.Hold(h.t.Context(), record.Request{Actor: name}, one.node, ask, time.Hour); err == nil {
+		h.asking = append(h.asking, one)
+	}
+	return one, err
+}
+
+func (h *holds) hold(name, node string, ask ...record.HoldRequest) *holding {
+	h.t.Helper()
+	one, err := h.try(name, node, append(ask, record.HoldRequest{})[0])
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return one
+}
+
+func (h *holds) pass(d time.Duration) {
+	every := time.Second
+	if d > time.Minute { // often enough to be heard
+		every *= 12
+	}
+	for range d / every {
+		time.Sleep(every)
+		for _, one := range h.asking {
+			if one.dead || one.run.State.Final() {
+				continue
+			}
+			if run, err := h.current.RenewHold(h.t.Context(), one.name, one.node, one.run.ID); err == nil {
+				one.run = run
+			}
+		}
+	}
+}
+
+func (h *holds) release(by string, one *holding, release ...record.ReleaseRequest) error {
+	_, err := h.current.Release(h.t.Context(), record.Request{Actor: by}, one.node, append(release, record.ReleaseRequest{})[0])
+	return err
+}
+
+func (h *holds) free(one *holding) {
+	h.t.Helper()
+	if err := h.release(one.name, one); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+func (h *holds) read(id string) record.Run {
+	h.t.Helper()
+	run, err := h.store.Run(h.t.Context(), id)
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return text.ForRun(run)
+}
+
+// wantRun checks the state of a run, or of a hold whose run is open, and words of its wait or error.
+func (h *holds) wantRun(id string, state any, words ...string) {
+	h.t.Helper()
+	run, said := h.read(id), ""
+	got := string(run.State)
+	if run.Hold != nil && run.Running() {
+		got = string(run.Hold.State)
+	}
+	if run.Waiting != nil {
+		said = run.Waiting.Message
+	} else if run.Error != nil {
+		said = run.Error.Message
+	}
+	if got != fmt.Sprint(state) || slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(said, word) }) {
+		h.t.Fatalf("want %s and %q; got %s: %s", state, words, got, said)
+	}
+}
+
+func (h *holds) want(one *holding, state any, words ...string) {
+	h.t.Helper()
+	h.wantRun(one.run.ID, state, words...)
+}
+
+func (h *holds) granted(name, node string, ask ...record.HoldRequest) *holding {
+	h.t.Helper()
+	one := h.hold(name, node, ask...)
+	h.pass(3 * time.Second)
+	h.want(one, record.HoldGranted)
+	return one
+}
+
+// report changes what a node's agent and its key say.
+func (h *holds) report(node, status, role, boot string) {
+	h.fleet.mu.Lock()
+	h.fleet.reports["http://"+node] = wire.NodeInfo{NodeID: node, NodeStatus: wire.FormatStatus(status, ""), Role: role, BootID: boot}
+	h.fleet.down["http://"+node] = false
+	h.fleet.mu.Unlock()
+	key := h.key(node)
+	key.Node.Status, key.Node.Role = status, role
+	h.join <- membership.Update{Changes: []membership.Change{key}}
+}
+
+func (h *holds) switchOff(node string) {
+	h.setDown(node, true)
+	key := h.key(node)
+	key.Gone = true
+	h.join <- membership.Update{Changes: []membership.Change{key}}
+}
+
+func (h *holds) wantRefusal(err error, words string) {
+	h.t.Helper()
+	var rejected *record.RejectedError
+	if !errors.As(err, &rejected) || !strings.Contains(text.Rejection(rejected), words) {
+		h.t.Fatalf("want a refusal with %q; got %v", words, err)
+	}
+}
+
+func TestAHeldNodeCountsAsDownUntilItIsReleasedAndHealthy(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		first := h.granted("ann", "node-1", record.HoldRequest{Reason: "new disk"})
+		second := h.hold("bo", "node-2")
+		h.pass(10 * time.Minute)
+		h.want(second, record.HoldWaiting, `node node-1 is held by ann ("new disk")`, "replictl node release node-1 -c c --force")
+		h.report("node-1", "UNAVAILABLE", "", "")
+		h.kill()
+		h.lead()
+		h.free(first)
+		h.pass(40 * time.Minute)
+		h.want(first, record.HoldReleased, "has not become healthy", "UNAVAILABLE")
+		h.want(second, record.HoldWaiting, "ann", "repair it")
+		h.report("node-1", "HEALTHY", "SECONDARY", "")
+		h.pass(4 * time.Second)
+		h.want(second, record.HoldWaiting)
+		h.pass(6 * time.Second)
+		h.want(first, record.RunDone)
+		h.want(second, record.HoldGranted)
+	})
+}
+
+func TestOnlyItsHolderFreesAHoldThatIsNotOverdue(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		one := h.granted("ann", "node-1", record.HoldRequest{Command: true})
+		h.wantRefusal(h.release("bo", one), "only its holder")
+		for _, verb := range []record.Verb{record.VerbCancel, record.VerbPause} {
+			h.wantRefusal(commandOf(h.installation, one.run.ID, verb), "not possible during a hold")
+		}
+		h.switchOff("node-1")
+		h.pass(time.Minute)
+		h.wantRefusal(h.current.Forget(t.Context(), record.Request{}, one.node), "forget is not possible")
+		one.dead = true
+		h.pass(time.Minute)
+		h.want(one, record.HoldGranted, "the holder is gone")
+		h.kill()
+		h.lead()
+		h.want(one, record.HoldGranted, "the holder is gone")
+		one.dead = false
+		h.pass(2 * time.Second)
+		h.want(one, record.HoldGranted, "expires at")
+		h.pass(time.Hour)
+		h.want(one, record.HoldGranted, "has expired")
+		if err := h.release("bo", one); err != nil {
+			t.Fatal(err)
+		}
+		h.report("node-1", "HEALTHY", "SECONDARY", "")
+		h.pass(10 * time.Second)
+		h.want(one, record.RunDone)
+		h.wantRefusal(commandOf(h.installation, one.run.ID, record.VerbRetry), "only a holder can start it")
+	})
+}
+
+func TestAHolderThatGivesUpOrDiesBeforeTheGrantLeavesNothing(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		first := h.granted("ann", "node-1")
+		gives, dies := h.hold("bo", "node-2"), h.hold("cy", "node-3")
+		h.pass(5 * time.Second)
+		h.free(gives)
+		dies.dead = true
+		h.free(first) // its turn comes before anybody knows that it is dead
+		h.pass(20 * time.Second)
+		h.want(gives, record.RunCancelled, "given up")
+		h.want(dies, record.RunCancelled, "has gone")
+		if granted := h.read(dies.run.ID).Hold.GrantedTS; granted != nil {
+			t.Errorf("a dead holder was granted its node at %s", granted)
+		}
+		h.granted("di", "node-1")
+	})
+}
+
+func TestTheSameHolderGetsTheSameHoldAndOneInsideItNone(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		one := h.granted("ann", "node-1")
+		h.pass(50 * time.Minute)
+		again, inside := h.hold("ann", "node-1"), h.hold("bo", "node-1", record.HoldRequest{Inside: one.run.ID})
+		elsewhere := h.hold("bo", "node-2", record.HoldRequest{Inside: one.run.ID})
+		h.pass(50 * time.Minute)
+		if again.run.ID != one.run.ID || inside.run.ID != one.run.ID || elsewhere.run.ID == one.run.ID {
+			t.Errorf("the hold is %s; again %s, inside %s, on another node %s", one.run.ID, again.run.ID, inside.run.ID, elsewhere.run.ID)
+		}
+		h.want(one, record.HoldGranted, "expires at")
+		h.want(elsewhere, record.HoldWaiting)
+	})
+}
+
+func TestANewBootIDReleasesAHoldForAReboot(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		_, err := h.try("ann", "node-1", record.HoldRequest{Reboot: true})
+		h.wantRefusal(err, "does not report a boot id")
+		h.report("node-1", "HEALTHY", "SECONDARY", "boot-1")
+		one := h.granted("ann", "node-1", record.HoldRequest{Command: true})
+		h.hold("inner", "node-1", record.HoldRequest{Inside: one.run.ID, Reboot: true}).dead = true
+		one.dead = true
+		h.pass(time.Minute)
+		h.switchOff("node-1")
+		h.pass(5 * time.Minute)
+		h.report("node-1", "HEALTHY", "SECONDARY", "boot-1") // only the agent has restarted
+		h.pass(time.Minute)
+		h.want(one, record.HoldGranted, "until its machine has rebooted")
+		h.report("node-1", "JOINING", "", "boot-2")
+		h.pass(time.Minute)
+		h.want(one, record.HoldReleased, "JOINING")
+		h.report("node-1", "HEALTHY", "SECONDARY", "boot-2")
+		h.pass(10 * time.Second)
+		h.want(one, record.RunDone)
+	})
+}
+
+func TestANodeThatIsDownIsGrantedUnlessItAwaitsItsFailover(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		h.report("node-1", "HEALTHY", "PRIMARY", "")
+		h.report("node-2", "HEALTHY", "SECONDARY", "")
+		h.report("node-3", "HEALTHY", "SECONDARY", "")
+		h.describe(record.Document{"guard": `nodes.all(n, n.status == "HEALTHY")`})
+		h.applyLive(frozen("f", 0, 24*time.Hour, "c"))
+		h.report("node-1", "UNAVAILABLE", "", "")
+		primary := h.hold("ann", "node-1")
+		h.pass(70 * time.Minute)
+		h.want(primary, record.HoldWaiting, "before its failover")
+		h.report("node-2", "HEALTHY", "PRIMARY", "")
+		h.pass(10 * time.Second)
+		h.want(primary, record.HoldGranted)
+		h.switchOff("node-3")
+		gone := h.hold("bo", "node-3")
+		h.pass(15 * time.Second) // each look waits a little for its agent
+		h.want(gone, record.HoldGranted)
+		healthy := h.hold("cy", "node-2")
+		h.pass(time.Minute)
+		h.want(healthy, record.HoldWaiting, "freeze f")
+	})
+}
+
+func TestTheNextHolderMayRepairANodeThatAHoldHasLeftDown(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		broke := h.granted("ann", "node-1")
+		h.report("node-1", "UNAVAILABLE", "", "")
+		h.free(broke)
+		repairs, other := h.hold("bo", "node-1"), h.hold("cy", "node-2")
+		h.pass(time.Minute)
+		h.want(broke, record.RunCancelled, "another hold takes it")
+		h.want(repairs, record.HoldGranted)
+		h.want(other, record.HoldWaiting)
+	})
+}
+
+func TestANodeHoldsItselfOnlyIfItsClusterAllowsIt(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		_, err := h.try("c/node-1", "node-1", record.HoldRequest{ByNode: true})
+		h.wantRefusal(err, "nodes_may_hold: true")
+		_, err = h.current.Start(t.Context(), record.Request{}, record.RunRequest{Playbook: record.HoldPlaybook, Cluster: "c"})
+		h.wantRefusal(err, "only a holder can start it")
+		h.describe(record.Document{"nodes_may_hold": true})
+		h.setDown("node-2", true)
+		silent := h.hold("c/node-2", "node-2", record.HoldRequest{ByNode: true})
+		h.pass(time.Minute)
+		h.want(silent, record.RunFailed, "did not answer") // its datastore may well serve
+		h.setDown("node-2", false)
+		h.granted("c/node-1", "node-1", record.HoldRequest{ByNode: true})
+	})
+}
+
+func TestAHoldIsGrantedBetweenBatchesAndItsNodeIsNotRemovedFromTheRun(t *testing.T) {
+	withHolds(t, 4, restarts, func(t *testing.T, h *holds) {
+		run := h.await(h.start(record.Request{}, record.RunRequest{}).ID, record.RunRunning).ID
+		ahead := h.hold("ann", "node-3")
+		h.pass(6 * time.Second)
+		h.want(ahead, record.HoldGranted)
+		h.switchOff("node-3")
+		h.pass(70 * time.Minute)
+		h.wantRun(run, record.RunRunning, "node node-3 is held by ann", "has expired")
+		if _, byNode := h.fleet.starts(); len(byNode) != 1 {
+			t.Fatalf("want only the first batch before the hold; got %v", byNode)
+		}
+		behind := h.hold("bo", "node-1")
+		h.report("node-3", "HEALTHY", "SECONDARY", "")
+		h.free(ahead)
+		h.pass(15 * time.Second)
+		h.want(behind, record.HoldGranted)
+		h.report("node-1", "UNAVAILABLE", "", "")
+		h.pass(10 * time.Minute) // longer than a node that has passed may be down
+		h.report("node-1", "HEALTHY", "SECONDARY", "")
+		h.free(behind)
+		h.pass(time.Minute)
+		if h.wantRun(run, record.RunDone); h.read(run).Counts[record.NodeDone] != 4 {
+			t.Errorf("want all nodes restarted; got %v", h.read(run).Counts)
+		}
+	})
+}
+
+func TestAHoldOnANodeThatWentDownBlocksTheStopOfAnOpenBatch(t *testing.T) {
+	const late = `  defaults: 2
+  stages: [{name: s, steps: [{name: fetch, action: x/fetch, args: {delay: 1m}}, {name: restart, action: x/restart}]}]`
+	withHolds(t, 3, late, func(t *testing.T, h *holds) {
+		run := h.await(h.start(record.Request{}, record.RunRequest{}).ID, record.RunRunning).ID
+		h.report("node-2", "UNAVAILABLE", "", "")
+		h.granted("ann", "node-2")
+		h.report("node-2", "HEALTHY", "SECONDARY", "") // its holder may stop it again
+		h.pass(70 * time.Minute)
+		h.wantRun(run, record.RunRunning, "step restart on node node-1 is blocked", "held by ann")
+	})
+}
+
+func TestAPrimaryStaysWhileANodeIsHeldThatCouldGetItsRole(t *testing.T) {
+	withHolds(t, 3, strings.Replace(restarts, "name: s,", "name: s, batch: 2,", 1), func(t *testing.T, h *holds) {
+		h.report("node-1", "HEALTHY", "PRIMARY", "")
+		h.granted("ann", "node-2")
+		h.start(record.Request{}, record.RunRequest{})
+		h.pass(time.Minute)
+		if _, byNode := h.fleet.starts(); byNode["node-1"] != 0 || byNode["node-3"] != 1 {
+			t.Errorf("want only the other replica restarted; got %v", byNode)
+		}
+	})
+}
+
+func TestHoldsAndMaintenanceOrTogetherExcludeEachOther(t *testing.T) {
+	for name, spec := range map[string]string{
+		"maintenance": `  defaults: 2
+  maintenance: {enter: {pick: 1, steps: [{name: pause, action: x/pause}]}, exit: {pick: 1, steps: [{name: resume, action: x/resume}]}}
+  stages: [{name: s, batch_pause: 20s, max_unavailable: 3, steps: [{name: a, action: x/a, args: {delay: 3s}}]}]`,
+		"together": `  defaults: 2
+  together: [[a, b]]
+  stages:
+    - {name: a, health: none, targets: 'node.id == "node-1"', steps: [{name: a, action: x/a, args: {delay: 20s}}]}
+    - {name: b, health: none, targets: 'node.id == "node-2"', steps: [{name: b, action: x/b, args: {delay: 20s}}]}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHolds(t, 3, spec, func(t *testing.T, h *holds) {
+				before := h.granted("ann", "node-3")
+				run := h.start(record.Request{}, record.RunRequest{}).ID
+				h.pass(time.Minute)
+				h.wantRun(run, record.RunRunning, "held by ann")
+				if started, _ := h.fleet.starts(); len(started) > 0 {
+					t.Fatalf("%d actions started beside a hold", len(started))
+				}
+				h.free(before)
+				h.pass(8 * time.Second)
+				during := h.hold("bo", "node-3")
+				h.pass(10 * time.Second)
+				h.kill()
+				h.lead()
+				h.pass(15 * time.Second)
+				h.want(during, record.HoldWaiting, "in maintenance, or is in stages that run together")
+				h.pass(2 * time.Minute)
+				h.pass(3 * time.Second)
+				h.wantRun(run, record.RunDone)
+				h.want(during, record.HoldGranted)
+			})
+		})
+	}
+}
+
+func TestAHoldThatStaysBlockedDoesNotStopARun(t *testing.T) {
+	withHolds(t, 5, strings.Replace(restarts, "name: s,", `name: s, max_unavailable: 2, targets: 'node.id != "node-5"',`, 1), func(t *testing.T, h *holds) {
+		h.report("node-5", "HEALTHY", "SECONDARY", "")
+		h.report("node-5", "UNAVAILABLE", "", "")
+		blocked := h.hold("ann", "node-1")
+		run := h.start(record.Request{}, record.RunRequest{}).ID
+		h.pass(time.Minute)
+		h.want(blocked, record.HoldWaiting, "node-5")
+		h.wantRun(run, record.RunDone)
+	})
+}
+
+// Holders come, work, die and give up at random, beside runs and takeovers.
+func TestNeverTwoNodesAreOutWhateverHoldersAndLeadersDo(t *testing.T) {
+	for seed := range uint64(8) {
+		withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+			random, grants := rand.New(rand.NewPCG(seed, 40)), map[string]bool{}
+			h.fleet.downtime = 2 * time.Second
+			for second := range 600 {
+				switch dice := random.IntN(100); {
+				case second > 300:
+				case dice < 8:
+					_, _ = h.try(fmt.Sprint("holder-", second), h.nodes[random.IntN(3)], record.HoldRequest{Command: true})
+				case dice < 10:
+					h.start(record.Request{}, record.RunRequest{})
+				case dice < 13:
+					h.kill()
+					h.lead()
+				case dice < 15 && len(h.asking) > 0:
+					one := h.asking[random.IntN(len(h.asking))]
+					one.dead = one.run.Hold.Is(record.HoldWaiting)
+				}
+				h.pass(time.Second)
+				h.fleet.mu.Lock()
+				out := h.fleet.outNow()
+				h.fleet.mu.Unlock()
+				for _, one := range h.asking {
+					if one.run.Hold.Is(record.HoldGranted) {
+						out[one.name], grants[one.name] = true, true
+					}
+					if !one.dead && one.run.Running() && random.IntN(map[bool]int{true: 2, false: 100}[one.run.Hold.Is(record.HoldGranted)]) == 0 {
+						h.free(one)
+					}
+				}
+				if len(out) > 1 {
+					t.Fatalf("seed %d, second %d: out of service are %v", seed, second, out)
+				}
+			}
+			for _, run := range h.runs() {
+				if run.State != record.RunDone && (run.Hold == nil || run.State != record.RunCancelled || run.Hold.GrantedTS != nil) {
+					t.Errorf("seed %d: run %s is %s: %+v, %+v", seed, run.Playbook.Name, run.State, run.Error, run.Waiting)
+				}
+			}
+			if len(grants) < 3 {
+				t.Errorf("seed %d: only %d holds were granted", seed, len(grants))
+			}
+		})
+	}
+}

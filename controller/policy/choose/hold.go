@@ -1,0 +1,124 @@
+package choose
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// A hold is a run like any other. This file has what is different for it, and for the runs beside it.
+
+const (
+	// waiterPatience and holderPatience are how long a holder may be silent before the grant, and while its command runs.
+	// After that command has ordered a reboot, the machine has rebootPatience.
+	waiterPatience = 15 * time.Second
+	holderPatience = 30 * time.Second
+	rebootPatience = 15 * time.Minute
+	// ReturnPatience is how long after its release a node may take to become healthy before its hold is overdue.
+	ReturnPatience = 30 * time.Minute
+)
+
+// HolderDeadline returns when a holder that was last heard at a time counts as dead, or nil if its silence means nothing.
+func HolderDeadline(r *ledger.Records, heard time.Time) *time.Time {
+	switch h := r.Run.Hold; {
+	case h == nil || r.Ending() || r.Ended():
+		return nil
+	case h.Is(record.HoldWaiting):
+		return new(heard.Add(waiterPatience))
+	case !h.Is(record.HoldGranted) || !h.Command:
+		return nil
+	case h.BootID != "":
+		return new(heard.Add(rebootPatience))
+	}
+	return new(heard.Add(holderPatience))
+}
+
+// HoldOverdue returns why a hold that has been granted needs a person now, or "". Only its holder can end OverdueSilent.
+func HoldOverdue(r *ledger.Records, heard time.Time) record.Overdue {
+	switch h := r.Run.Hold; {
+	case h.Overdue == record.OverdueSilent || r.Due(HolderDeadline(r, heard)):
+		return record.OverdueSilent
+	case !r.Due(h.ExpiresTS):
+		return ""
+	case h.Is(record.HoldReleased):
+		return record.OverdueUnwell
+	}
+	return record.OverdueExpired
+}
+
+// LacksAction reports whether a hold skips a step because its node has no driver, or does not allow the action.
+func LacksAction(r *ledger.Records, n *ledger.Node, step *playbook.Step) bool {
+	return r.Run.Hold != nil && step.Action != "" && !slices.Contains(n.Fact.Kinds, step.Action)
+}
+
+// NeedsNoAgent reports whether the run takes a node although its agent is silent. Such a node already counts as down, so a person may hold it.
+// A node that asks for itself is not down, and its agent has to say what it is like.
+func NeedsNoAgent(r *ledger.Records, n *ledger.Node) bool {
+	h := r.Run.Hold
+	return h != nil && !h.ByNode && h.Node == n.ID()
+}
+
+// holdsDownNode reports whether the run is the hold of a node that is down. Neither the calendar nor the cluster's rules keep its repair waiting.
+func holdsDownNode(r *ledger.Records) bool {
+	return r.Run.Hold != nil && r.Node(r.Run.Hold.Node) != nil && isDown(r.Node(r.Run.Hold.Node))
+}
+
+// Patient reports whether waits for guards and limits never time out. A holder decides itself how long it waits. Other runs wait for as long as
+// a node is held: if that takes too long, the hold calls a person.
+func Patient(r *ledger.Records) bool { return r.Run.Hold != nil || len(r.Holds) > 0 }
+
+// Unbroken reports whether the run is in maintenance, is about to enter it, or is in stages that run together. No hold is granted then.
+func Unbroken(r *ledger.Records) bool {
+	if r.Ended() {
+		return false
+	}
+	return r.InMaintenance() || r.Spec.Maintenance != nil && r.BatchOpen() || r.Stage() != nil && r.Together() != nil && (r.LaterTogether() || r.Stage().Batch > 0)
+}
+
+// heldSuccessor reports whether a node that somebody holds could get the role of a primary. Its holder may stop it at any time.
+func heldSuccessor(r *ledger.Records, primary *ledger.Node) bool {
+	return slices.ContainsFunc(r.Holds, func(h *record.Hold) bool {
+		held := r.Node(h.Node)
+		return held != nil && held != primary &&
+			slices.ContainsFunc(LedShards(&primary.Fact), func(id string) bool { return slices.Contains(eligibleFor(held), id) })
+	})
+}
+
+// ownHoldWait returns the wait of a hold for its holder or for its node's agent, or of one that is overdue. Otherwise it returns nil.
+func ownHoldWait(r *ledger.Records) *record.Wait {
+	h := r.Run.Hold
+	if h == nil || h.Is(record.HoldWaiting) || r.Ending() || h.Overdue == "" && r.Node(h.Node).LastEntry().State != record.NodeStageAwaiting {
+		return nil
+	}
+	wait := record.Wait{For: record.WaitHold, Since: r.Now, Node: h.Node, Data: record.Document{"hold": h.Data()}}
+	if h.Overdue == "" {
+		wait.Until = h.ExpiresTS
+	} else if h.Is(record.HoldReleased) {
+		WithStatus(wait.Data, currentStatus(r.Node(h.Node)))
+	}
+	return &wait
+}
+
+// besideHolds returns a wait, which may be nil, as people have to read it while the run is Patient: without a deadline that means nothing, and
+// with the hold that is in the way.
+func besideHolds(r *ledger.Records, w *record.Wait) *record.Wait {
+	if w == nil || !Patient(r) {
+		return w
+	}
+	at := slices.IndexFunc(r.Holds, func(h *record.Hold) bool { return h.Node == w.Node || h.RunID == w.Data["run"] })
+	blocked := w.For == record.WaitGuard || w.For == record.WaitQueue && at >= 0 || w.For == record.WaitNode && w.Data["code"] != record.CauseKeyGone
+	if !blocked && (r.Run.Hold == nil || w.For != record.WaitGate) {
+		return w
+	}
+	shown := *w
+	shown.Until, shown.Data = nil, maps.Clone(w.Data)
+	delete(shown.Data, "on_timeout")
+	if blocked && len(r.Holds) > 0 && (at >= 0 || w.Data["code"] != record.CauseLocked) {
+		shown.Data["hold"] = r.Holds[max(at, 0)].Data()
+	}
+	return &shown
+}

@@ -1,0 +1,205 @@
+package policy
+
+import (
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// The step of a hold has no action. It is cleared like any other step that takes a node out of service, and then waits for its release.
+//
+// Only a question of the holder grants it, on a clearance that an earlier question has caused. So a holder that has died while it waited
+// is never granted anything, and one that has lost an answer learns the same from the next.
+
+// clearanceLasts is how long after its look a clearance may become a grant.
+const clearanceLasts = 3 * time.Second
+
+// holder is what the engine knows in memory about the holder. A new leader counts its silence from its own beginning.
+type holder struct {
+	heard   time.Time
+	cleared time.Time // when the node was last allowed to leave service
+}
+
+func (e *Engine) onAsked(in Asked) {
+	if e.ledger.Run.Hold == nil || e.ledger.Ending() || e.ledger.Ended() {
+		return
+	}
+	h := *e.ledger.Run.Hold
+	e.holder.heard = e.ledger.Now
+	if h.Is(record.HoldReleased) {
+		return
+	}
+	if in.Terms != nil {
+		h.HoldTerms = *in.Terms
+		e.audit(in.Request)
+	}
+	n := e.ledger.Node(h.Node)
+	grants := h.Is(record.HoldWaiting) && choose.AtStop(e.view, n) && e.ledger.Step(n).IsHold() && !n.LastEntry().Held && e.mayStart(n) &&
+		e.ledger.Now.Sub(e.holder.cleared) <= clearanceLasts
+	if grants {
+		h.State, h.GrantedTS = record.HoldGranted, new(e.ledger.Now)
+		e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageAwaiting, nil)
+		e.ledger.AddEvent(record.Event{Type: record.EventHoldGranted, Node: h.Node, Data: record.Document{"holder": h.Holder}})
+	}
+	if h.Is(record.HoldGranted) && (grants || in.Terms != nil) {
+		h.ExpiresTS = e.ledger.After(time.Duration(h.ForMS) * time.Millisecond)
+	}
+	if h.Overdue == record.OverdueSilent {
+		h.Overdue = ""
+	}
+	if h != *e.ledger.Run.Hold {
+		e.ledger.SetHold(h)
+	}
+	e.agenda.add(n)
+}
+
+func (e *Engine) audit(request *record.RequestRecord) {
+	if run := &e.ledger.Run; request != nil {
+		e.ledger.AddRequest(*request.About(record.AuditTarget{Cluster: run.Cluster, Playbook: run.Playbook.Name, RunID: run.ID, Node: run.Hold.Node}))
+	}
+}
+
+// clearHold notes that the node of a hold may leave service. Fact is what the look has seen of it.
+func (e *stepper) clearHold(n *ledger.Node, fact *record.Node) {
+	e.facts.cancel(nodeKey(ForStep, n))
+	delete(e.stops.cleared, n)
+	switch {
+	case e.view.Simulated:
+		e.passStep(n)
+	case fact.Status == record.StatusUnreachable && !choose.NeedsNoAgent(e.Records(), n):
+		e.holder.cleared = time.Time{}
+		if n.LastEntry().Waiting == nil {
+			e.ledger.SetNodeWait(n, &record.Wait{For: record.WaitAgent, Since: e.ledger.Now, Node: n.ID(), Data: choose.WithStatus(record.Document{}, fact)})
+		}
+	default:
+		e.holder.cleared = e.ledger.Now
+		e.ledger.SetNodeWait(n, nil)
+	}
+}
+
+func (e *Engine) onRelease(in Release) {
+	if e.ledger.Run.Hold == nil || e.ledger.Ended() {
+		return
+	}
+	e.audit(in.Request)
+	switch h := e.ledger.Run.Hold; {
+	case e.ledger.Ending():
+	case h.Is(record.HoldWaiting):
+		e.withdraw("gave_up", in.Actor)
+	case h.Is(record.HoldGranted):
+		e.releaseHold(record.Event{Actor: in.Actor, Data: withText(record.Document{}, "reason", in.Reason)})
+	}
+}
+
+// onSuperseded ends a hold whose node has not recovered, so that another holder can repair it.
+func (e *Engine) onSuperseded() {
+	if e.ledger.Run.Hold.Is(record.HoldReleased) && !e.ledger.Ended() && !e.ledger.Run.Kill {
+		e.ledger.SetKill(true)
+		e.withdraw("superseded", "")
+		e.attendMembers()
+	}
+}
+
+// withdraw cancels a hold.
+func (e *core) withdraw(why, actor string) {
+	err := &record.Error{Code: record.CodeHoldWithdrawn, Data: record.Document{"why": why}}
+	e.ledger.SetError(err)
+	e.stop(record.RunCancelling)
+	e.ledger.AddEvent(record.Event{Type: record.EventRunCancelling, Actor: actor, Data: ledger.WithCause(record.Document{}, err)})
+}
+
+// releaseHold ends a grant. The node stays locked until it has passed its health check.
+func (e *core) releaseHold(event record.Event) {
+	h := *e.ledger.Run.Hold
+	h.State, h.Overdue, h.ExpiresTS = record.HoldReleased, "", e.ledger.After(choose.ReturnPatience)
+	e.ledger.SetHold(h)
+	event.Type, event.Node = record.EventHoldReleased, h.Node
+	e.ledger.AddEvent(event)
+	e.agenda.add(e.ledger.Node(h.Node))
+}
+
+// checkHold releases a hold after its reboot, and passes its step once it is released and its agent answers.
+func (e *stepper) checkHold(n *ledger.Node) {
+	h, key := e.ledger.Run.Hold, nodeKey(ForEffect, n)
+	if h.Is(record.HoldGranted) && h.BootID == "" {
+		e.facts.cancel(key)
+		return
+	}
+	fact := e.facts.ask(key, factsEvery, false, n.ID()).Node(n.ID())
+	e.facts.spend(key)
+	switch {
+	case fact == nil || fact.Status == record.StatusUnreachable:
+	case h.Is(record.HoldReleased):
+		e.passStep(n)
+	case fact.BootID != "" && fact.BootID != h.BootID:
+		e.releaseHold(record.Event{Data: record.Document{"rebooted": true}})
+	}
+}
+
+// watchHolder withdraws a hold whose holder has gone before the grant, and marks one that is overdue. It reports whether it has done either.
+func (e *stepper) watchHolder() bool {
+	if e.ledger.Run.Hold == nil || e.ledger.Ending() {
+		return false
+	}
+	h := *e.ledger.Run.Hold
+	if h.Is(record.HoldWaiting) {
+		gone := e.ledger.Due(choose.HolderDeadline(e.Records(), e.holder.heard))
+		if gone {
+			e.withdraw("silent", "")
+		}
+		return gone
+	}
+	before := h.Overdue
+	h.Overdue = choose.HoldOverdue(e.Records(), e.holder.heard)
+	if h.Overdue != before {
+		e.ledger.SetHold(h)
+	}
+	return h.Overdue != before
+}
+
+// onHolds takes in the holds of other runs. Whatever has waited beside one has its full time again.
+func (e *Engine) onHolds(holds Holds) {
+	before := e.ledger.Holds
+	e.ledger.SetHolds(holds)
+	if e.ledger.Ended() || slices.EqualFunc(before, e.ledger.Holds, func(a, b *record.Hold) bool { return a.RunID == b.RunID }) {
+		return
+	}
+	for _, h := range slices.Concat(before, e.ledger.Holds) {
+		if n := e.ledger.Node(h.Node); n != nil {
+			if n.GoneTS != nil && !n.Removed() {
+				e.ledger.SetGone(n)
+			}
+			e.ledger.EndRecovery(n)
+			e.checkGone(n)
+			e.agenda.add(n)
+		}
+	}
+	e.forgetLook()
+	e.waitAgain()
+}
+
+// waitAgain begins the waits for guards and limits again.
+func (e *stager) waitAgain() {
+	if !e.ledger.StageOpen() {
+		return
+	}
+	e.ledger.DropStageWait(record.WaitGuard)
+	for _, g := range e.batches.groups {
+		if w := e.ledger.GroupRecord(g.Group).Waiting; choose.LimitWait(e.Records(), g.Group) != nil || w != nil && w.For == record.WaitGuard {
+			e.ledger.SetGroupWait(g.Group, nil)
+		}
+	}
+	e.retryRefused()
+}
+
+// onBlockedTooLong is onTimeout, unless the run is choose.Patient.
+func (e *stager) onBlockedTooLong(err *record.Error) {
+	if choose.Patient(e.Records()) {
+		e.waitAgain()
+	} else {
+		e.onTimeout(err)
+	}
+}

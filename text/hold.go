@@ -1,0 +1,100 @@
+package text
+
+import (
+	"strconv"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// ForHold returns what a holder may know of a run, with its texts. If the node has failed, the error is that node's.
+func ForHold(run record.Run) record.HoldStatus {
+	if run.Error != nil && run.Error.Code == record.CodeMaxFailures {
+		run.Error = &record.Error{Code: run.Error.Code, Message: values(run.Error.Data).first("named", 1, "", func(n values) string { return n.nested("error") })}
+	} else {
+		run.Error = ForError(run.Error)
+	}
+	shown := ForRun(record.Run{Waiting: run.Waiting, Warnings: run.Warnings})
+	return record.HoldStatus{RunID: run.ID, State: run.State, Hold: run.Hold, Waiting: shown.Waiting, Error: run.Error, Warnings: shown.Warnings}
+}
+
+// hold returns what the data says of a hold; it is empty if there is none.
+func (v values) hold() values {
+	hold, _ := v["hold"].(map[string]any)
+	return hold
+}
+
+// holdText says who holds a node, how the hold ends, and what to do if it does not.
+func holdText(h values) string {
+	node, holder := "node "+h.text("node"), h.text("holder")
+	if reason := h.text("reason"); reason != "" {
+		holder += " (" + strconv.Quote(Shorten(reason)) + ")"
+	}
+	switch record.HoldState(h.text("state")) {
+	case record.HoldWaiting:
+		return holder + " is about to hold " + node
+	case record.HoldReleased:
+		if h.text("overdue") == "" {
+			return holder + " has released " + node + ", which is not healthy and settled yet"
+		}
+		return holder + " has released " + node + ", which has not become healthy; repair it, or give up with: replictl run cancel --kill " + h.text("run")
+	}
+	text := node + " is held by " + holder
+	if since := h.time("granted_ts"); since != nil {
+		text += " since " + Time(*since)
+	}
+	release := "replictl node release " + h.text("node") + " -c " + h.text("cluster")
+	switch {
+	case h.text("overdue") == string(record.OverdueSilent):
+		return text + ", and the holder is gone; make sure that its work has ended, then run: " + release
+	case h.text("overdue") != "":
+		return text + ", and the hold has expired; make sure that its work has ended, then run: " + release
+	case h["reboot"] == true:
+		text += ", until its machine has rebooted"
+	}
+	return text + "; if the holder is gone, run: " + release + " --force --reason WHY"
+}
+
+// ownHoldText is the wait of a hold.
+func ownHoldText(w *record.Wait, v values) string {
+	switch h := v.hold(); {
+	case h.text("overdue") != "":
+		return holdText(h) + optional("; the node is ", v.text("status")) + optional(": ", Shorten(v.text("status_reason")))
+	case h.text("state") == string(record.HoldReleased):
+		return "the hold is released, and the agent of node " + w.Node + " has not answered since"
+	case h["reboot"] == true:
+		return h.text("holder") + " holds node " + w.Node + " until its machine has rebooted; the hold expires at " + Time(*w.Until)
+	default:
+		return h.text("holder") + " holds node " + w.Node + "; the hold expires at " + Time(*w.Until)
+	}
+}
+
+func withdrawnText(v values) string {
+	switch v.text("why") {
+	case "silent":
+		return "the holder has gone before the grant"
+	case "superseded":
+		return "the node has not become healthy, and another hold takes it"
+	}
+	return "the holder has given up before the grant"
+}
+
+// holdRejection says why a request about a hold is refused.
+func holdRejection(code string, v values) string {
+	switch {
+	case code == record.CodeNotHeld:
+		return "nobody holds node " + v.text("node") + " of cluster " + v.text("cluster")
+	case code == record.CodeHoldNotAllowed:
+		return "cluster " + v.text("cluster") + " does not let its nodes hold themselves; write nodes_may_hold: true in the spec of its document " +
+			"(kind: Cluster), and apply that"
+	case code == record.CodeNoHolder:
+		return "playbook " + v.text("playbook") + " waits for a release, so only a holder can start it: use replictl node hold or repliagent hold"
+	case code == record.CodeNoBootID:
+		return "a reboot of node " + v.text("node") + " could not be seen, because its agent does not report a boot id" +
+			optional(" (", v.text("status")+optional(": ", Shorten(v.text("status_reason")))+")") + "; start or upgrade the agent"
+	case v.number("count") > 0:
+		return "node " + v.hold().text("node") + " already has " + Plural(v.number("count"), "hold") + "; " + holdText(v.hold())
+	case v.text("verb") == "release":
+		return "only its holder releases a hold: " + holdText(v.hold())
+	}
+	return v.text("verb") + " is not possible during a hold: " + holdText(v.hold())
+}
