@@ -3,18 +3,27 @@ package controller_test
 import (
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/playbook/builtin"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/wait"
 	"github.com/replicante-io/playbooks/text"
 )
 
@@ -36,11 +45,15 @@ type holding struct {
 	dead bool
 }
 
+func withBuiltins(s store.Store) store.Store {
+	return store.WithBuiltins{Store: s, Builtins: builtin.All()}
+}
+
 func withHolds(t *testing.T, nodes int, spec string, test func(t *testing.T, h *holds)) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &holds{installation: newInstallation(t, nodes, spec)}
 		h.fleet.reports = map[string]wire.NodeInfo{}
-		h.wrap = func(s store.Store) store.Store { return store.WithBuiltins{Store: s, Builtins: builtin.All()} }
+		h.wrap = withBuiltins
 		h.lead()
 		defer func() { h.kill() }()
 		test(t, h)
@@ -470,5 +483,44 @@ func TestNeverTwoNodesAreOutWhateverHoldersAndLeadersDo(t *testing.T) {
 				t.Errorf("seed %d: only %d holds were granted", seed, len(grants))
 			}
 		})
+	}
+}
+
+// It takes real time, because its hook is a real server.
+func TestAHoldCallsAPersonOnlyWhenItIsOverdue(t *testing.T) {
+	t.Parallel()
+	told := make(chan string, 8)
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		told <- string(body)
+	}))
+	defer receiver.Close()
+	file := filepath.Join(t.TempDir(), "url")
+	err := os.WriteFile(file, []byte(receiver.URL), 0o600)
+	h := newInstallation(t, 3, restarts)
+	if err == nil {
+		h.hooks, err = notify.New(notify.Config{Log: hclog.NewNullLogger(), Hooks: []notify.Hook{
+			{Name: "chat", Format: notify.FormatSlack, URLFile: file, Clusters: []string{"*"}, On: []record.EventType{record.EventRunWaiting}}}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.wrap = withBuiltins
+	h.lead()
+	defer h.kill()
+	node := record.NodeKey{Cluster: "c", Node: "node-1"}
+	run, err := h.current.Hold(t.Context(), record.Request{Actor: "ann"}, node, record.HoldRequest{}, time.Second)
+	wait.Until(t, "the hold is granted", func() bool {
+		if err == nil {
+			run, err = h.current.RenewHold(t.Context(), "ann", node, run.ID)
+		}
+		return err != nil || run.Hold.Is(record.HoldGranted)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.start(record.Request{}, record.RunRequest{}) // its wait for the hold calls nobody
+	if first := <-told; !strings.Contains(first, "has expired") || !strings.Contains(first, "replictl node release node-1 -c c") {
+		t.Errorf("want the expiry and its cure; got %s", first)
 	}
 }

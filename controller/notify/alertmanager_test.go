@@ -115,6 +115,10 @@ func TestAlertmanagerSilencesTheNodesOfOpenBatches(t *testing.T) {
 	wait.Until(w.t, "the next leader ends the silence", lasting(0))
 	w.openBatch("db-3")
 	wait.Until(w.t, "the node of the next batch is silenced", lasting(1))
+	w.must(w.commit("r", func(c *record.Commit) {
+		c.Run.Hold, c.Run.Waiting = &record.Hold{Overdue: record.OverdueExpired}, &record.Wait{For: record.WaitHold}
+	}, record.Event{Type: record.EventRunWaiting, Data: record.Document{"for": string(record.WaitHold)}}))
+	wait.Until(w.t, "the silence of an overdue hold ends at once", suppressed("db-2", "db.1"))
 	w.openBatch()
 	wait.Until(w.t, "its silence ends soon", lasting(0))
 	wait.Until(w.t, "nothing is left to be done", func() bool { return w.delivery("r", "alerts") == nil })
