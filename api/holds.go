@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/internal/duration"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
 )
 
@@ -125,4 +127,20 @@ func (r *holdRoutes) answer(ctx context.Context, verb string, node HeldNode, cal
 		return nil, r.leader.problemOfWrite(ctx, fmt.Errorf("%s node %s of cluster %s: %w", verb, node.Node, node.Cluster, err))
 	}
 	return &holdOutput{Body: text.ForHold(run)}, nil
+}
+
+// addHolds gives nodes of a cluster the holds that have them, if the caller may see these.
+func (r *backend) addHolds(ctx context.Context, cluster string, nodes []record.Node) error {
+	if !r.rights.Sees(ctx)(cluster, record.HoldPlaybook) {
+		return nil
+	}
+	open, _, err := r.Store.Runs(ctx, store.RunFilter{Cluster: cluster, Playbook: record.HoldPlaybook, States: []record.RunState{record.RunRunning}}, store.Page{Limit: maxCompared})
+	for _, run := range open {
+		if h := run.Hold; h != nil && !h.Is(record.HoldWaiting) {
+			if at := slices.IndexFunc(nodes, func(n record.Node) bool { return n.NodeID == h.Node }); at >= 0 {
+				nodes[at].Hold = h
+			}
+		}
+	}
+	return err
 }

@@ -64,6 +64,9 @@ func (r *fleetRoutes) nodes(ctx context.Context, in *nodesInput) (*listOutput[re
 	if err == nil && len(items) == 0 && in.Cursor == "" {
 		return nil, problem.NotFound(fmt.Sprintf("there is no known node of cluster %q", in.Cluster) + text.DidYouMean(r.clusters.Near(ctx, in.Cluster)))
 	}
+	if err == nil {
+		err = r.addHolds(ctx, in.Cluster, items)
+	}
 	return list(items, next, err)
 }
 
@@ -114,7 +117,11 @@ func (r *fleetRoutes) node(ctx context.Context, in *nodeInput) (*oneOutput[recor
 	if err == nil && !node.Present && node.JournalID != "" {
 		node.RenamedTo, err = r.newName(ctx, &node)
 	}
-	return &oneOutput[record.Node]{Body: node}, in.notFound(err)
+	shown := []record.Node{node}
+	if err == nil {
+		err = r.addHolds(ctx, in.Cluster, shown)
+	}
+	return &oneOutput[record.Node]{Body: shown[0]}, in.notFound(err)
 }
 
 // newName returns the name under which the agent of a node that is gone has come back, or "".

@@ -117,6 +117,8 @@ type Node struct {
 	Replica string `json:"replica,omitempty"`
 	// RenamedTo is the present node that has the machine and the journal of this one, which is gone. It is not stored either.
 	RenamedTo string `json:"renamed_to,omitempty"`
+	// Hold is the hold that has the node: it is granted, or released and not over. Only the API adds it.
+	Hold *Hold `json:"hold,omitempty"`
 }
 
 // noPort is wire.NoPort, which this package may not import.

@@ -17,13 +17,16 @@ func ForHold(run record.Run) record.HoldStatus {
 	return record.HoldStatus{RunID: run.ID, State: run.State, Hold: run.Hold, Waiting: shown.Waiting, Error: run.Error, Warnings: shown.Warnings}
 }
 
+// Hold says who holds a node, how the hold ends, and what to do if it does not.
+func Hold(h *record.Hold) string { return holdText(h.Data()) }
+
 // hold returns what the data says of a hold; it is empty if there is none.
 func (v values) hold() values {
 	hold, _ := v["hold"].(map[string]any)
 	return hold
 }
 
-// holdText says who holds a node, how the hold ends, and what to do if it does not.
+// holdText is Hold for the data of a wait or an error.
 func holdText(h values) string {
 	node, holder := "node "+h.text("node"), h.text("holder")
 	if reason := h.text("reason"); reason != "" {

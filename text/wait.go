@@ -16,6 +16,8 @@ func waitText(w *record.Wait) string {
 		return reasonText(w, v)
 	case w.For == record.WaitQueue || v.text("code") == record.CauseLocked:
 		return holdText(v.hold())
+	case v.text("code") == record.CauseMaxUnavailable && v.number("out") == 1 && w.Node == v.hold().text("node"): // nothing else is in the way
+		return heldText(v) + holdText(v.hold())
 	case w.For == record.WaitNode:
 		return heldText(v) + Error(&record.Error{Code: v.text("code"), Data: w.Data}) + "; " + holdText(v.hold())
 	default:

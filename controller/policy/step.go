@@ -119,7 +119,9 @@ func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 		return false
 	} else if !runs {
 		e.facts.cancel(key)
-		e.ledger.AddEvent(record.Event{Type: record.EventStepSkipped, Node: n.ID(), Stage: entry.Name, Step: step.Name})
+		if !choose.LacksAction(e.Records(), n, step) {
+			e.ledger.AddEvent(record.Event{Type: record.EventStepSkipped, Node: n.ID(), Stage: entry.Name, Step: step.Name})
+		}
 		e.passStep(n)
 		return true
 	}

@@ -16,7 +16,7 @@ import (
 // Why a hold was not granted, besides a refusal and client.ErrNoServer. The error that wraps one says what the hold was waiting for.
 var (
 	ErrBusy    = errors.New("the node cannot be held now")
-	ErrTimeout = errors.New("the time is over")
+	ErrTimeout = errors.New("--timeout has passed")
 )
 
 const (

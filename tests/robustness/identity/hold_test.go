@@ -144,6 +144,9 @@ func TestAPersonHoldsANodeAndAnActionNeedsNoHold(t *testing.T) {
 	if got := in.Try("", nil, "node", "hold", in.Nodes[0], "-c", "test", "--no-wait"); got.Exit != 75 || !strings.Contains(got.Stderr, "new disk") {
 		t.Errorf("want exit code 75, and the reason of the holder; got %+v", got)
 	}
+	if list, one := in.Do("node", "list", "-c", "test"), in.Do("node", "get", node, "-c", "test"); !strings.Contains(list, "held by") || !strings.Contains(one, "new disk") {
+		t.Errorf("want the hold shown with its node; got\n%s%s", list, one)
+	}
 	in.on(1, "release", "--force", "--reason", "mine").exits(125, "only its holder")
 	run := in.begin("0.1")
 	in.AwaitRun(run.ID, "waits for the hold", func(r record.Run) bool { return r.Waiting != nil && strings.Contains(r.Waiting.Message, "new disk") })

@@ -963,6 +963,7 @@ export interface Node {
   }
   gone_ts?: string
   hangs?: boolean
+  hold?: Hold
   journal_id?: string
   kinds?: string[]
   last_role?: string

@@ -9,6 +9,7 @@ import (
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // Nodes lists the nodes of one cluster, or of all.
@@ -20,8 +21,20 @@ func Nodes(items []record.Node, allClusters bool) layout.Listing {
 	}
 	return layout.List(as, items, func(n *record.Node) []string {
 		return []string{n.NodeID, string(n.Status), layout.Dash(n.Role), presence(*n), layout.Dash(n.StoreVersion), layout.When(n.ObservedTS), agentPlace(n.AgentURL),
-			layout.Dash(layout.OneLine(n.StatusReason)), n.ClusterID, layout.Dash(n.AgentVersion), layout.Dash(n.Machine)}
+			layout.Dash(layout.OneLine(heldAndWhy(n))), n.ClusterID, layout.Dash(n.AgentVersion), layout.Dash(n.Machine)}
 	})
+}
+
+// heldAndWhy says who holds a node, and why it has its status.
+func heldAndWhy(n *record.Node) string {
+	if n.Hold == nil {
+		return n.StatusReason
+	}
+	verb := "held"
+	if n.Hold.Is(record.HoldReleased) {
+		verb = "released"
+	}
+	return strings.TrimSuffix(verb+" by "+n.Hold.Holder+"; "+n.StatusReason, "; ")
 }
 
 // Node shows all that is known of a node.
@@ -33,6 +46,9 @@ func Node(n record.Node) string {
 	lines := [][]string{{"Node:", n.NodeID}, {"Cluster:", n.ClusterID}, {"Status:", status(n)},
 		{"Role:", layout.Dash(n.Role)}, {"Present:", presence(n)}, {"Agent:", agentLine(n)},
 		{"Store:", layout.Dash(strings.TrimSpace(n.StoreID + " " + n.StoreVersion))}, {"Attributes:", attributes}, {"Observed:", layout.When(n.ObservedTS)}}
+	if n.Hold != nil {
+		lines = append(lines, []string{"Hold:", layout.OneLine(text.Hold(n.Hold))})
+	}
 	if n.LastRole != "" {
 		lines = append(lines, []string{"Last role:", n.LastRole})
 	}
