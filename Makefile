@@ -76,7 +76,7 @@ install: build ## install programs, units, users, man pages and examples: DESTDI
 	install -m 644 deploy/examples/*.yaml $(DESTDIR)$(PREFIX)/share/doc/replicante/examples
 	install -D -t $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/probes examples/probes/*
 	install -D -t $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/ansible deploy/ansible/replicante
-	for file in $$(cd deploy/ansible && find roles -type f); do \
+	for file in $$(cd deploy/ansible && find roles -type f ! -name '*.pyc'); do \
 		install -D -m 644 deploy/ansible/$$file $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/ansible/$$file || exit; done
 	install -D -m 644 deploy/prometheus/alerts.yaml $(DESTDIR)$(PREFIX)/share/doc/replicante/prometheus/alerts.yaml
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/replicante/grafana deploy/grafana/*.json

@@ -99,11 +99,12 @@ func TestDocumentsAlertsAndDashboardsUseMetricsThatExist(t *testing.T) {
 	}
 }
 
-// ansibleVariables are the name of the role for Ansible and its variables, which look like metrics.
+// ansibleVariables are the names of the roles for Ansible and their variables, which look like metrics.
 func ansibleVariables(t *testing.T) []string {
-	found := []string{"replicante_agent"}
-	for _, m := range regexp.MustCompile(`(?m)^ +(replicante_agent_[a-z_]+):$`).FindAllStringSubmatch(read(t, "../deploy/ansible/roles/replicante_agent/meta/argument_specs.yml"), -1) {
-		found = append(found, m[1])
+	var found []string
+	for _, role := range []string{"replicante_agent", "replicante_hold"} {
+		found = append(found, role)
+		found = append(found, regexp.MustCompile(role+`_[a-z_]+`).FindAllString(read(t, "../deploy/ansible/roles/"+role+"/meta/argument_specs.yml"), -1)...)
 	}
 	return found
 }

@@ -43,7 +43,7 @@ func TestYAMLOfTheDocumentsIsValid(t *testing.T) {
 			checkPlaybook(t, b, "apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: example}\nspec:\n"+indented(b.text, 2))
 		case "- name":
 			checkPlaybook(t, b, s.playbook+indented(b.text, 4))
-		case "- hosts", "replicante_agent_config": // of Ansible: tests/packages runs it
+		case "- hosts", "replicante_agent_config": // of Ansible: tests/packages and the tests of the driver for Redis run it
 		case "args": // TestArgsOfTheDocumentsBecomeWhatTheySay
 		case "name":
 			_, err := config.LoadCore(file(t, b.text), nil)

@@ -1,0 +1,139 @@
+"""Runs repliagent hold or repliagent release on a host.
+
+Plain tasks could not see serial or the file of their play, and could say nothing while they wait.
+"""
+
+import getpass
+import hashlib
+import math
+import os
+import re
+import shlex
+import socket
+import time
+
+from ansible.errors import AnsibleConnectionFailure
+from ansible.plugins.action import ActionBase
+from ansible.utils.display import Display
+from ansible.utils.helpers import pct_to_int
+
+# A long wait is a series of calls, each of which is killed after some seconds. A killed call withdraws nothing, and the next one
+# continues the same hold. So no connection is silent for long, and the request of an interrupted play lapses.
+FIRST_CALL, LONGEST_CALL = 5, 60
+KILLED = (-9, 124, 137)  # by the version of timeout(1)
+REFUSED = 125
+LONGEST_NAME = 200
+
+ARGUMENTS = {
+    "state": {"choices": ["held", "released"], "required": True},
+    "config": {"default": ""},
+    "holder": {"default": ""},
+    "reason": {"default": ""},
+    "expiry": {"type": "int", "default": 3600},
+    "timeout": {"type": "int", "default": 3600},
+}
+
+
+def play_of(task):
+    """Returns the play of a task. Task.get_play does the same, but ansible-core 2.14 lacks it."""
+    while not hasattr(task, "_play"):
+        task = task._parent
+    return task._play
+
+
+def largest_batch(serial, hosts):
+    """Returns the size of the largest batch of a play. Unlike ansible_play_batch, it knows later batches, and does not shrink when hosts fail."""
+    for done, value in enumerate(serial or [0]):
+        size, left = pct_to_int(value, hosts), hosts - done
+        if size != 1:
+            return min(size, left) if size > 0 else left
+    return 1
+
+
+def default_holder(play):
+    """Returns a name such as alice@laptop:/srv/patch.yml:1, which is the same when the play is run again."""
+    name = "%s@%s:%s" % (os.environ.get("SUDO_USER") or getpass.getuser(), socket.gethostname(), play.get_path())
+    if len(name) > LONGEST_NAME:
+        name = "%s...%s %s" % (name[:80], name[-100:], hashlib.sha256(name.encode()).hexdigest()[:12])
+    return name
+
+
+class ActionModule(ActionBase):
+    def run(self, tmp=None, task_vars=None):
+        super().run(tmp, task_vars)
+        _, args = self.validate_argument_spec(ARGUMENTS)
+        if args["timeout"] < 0:
+            return {"failed": True, "msg": "replicante_hold_timeout cannot be negative"}
+        play = play_of(self._task)
+        batch = largest_batch(play.serial, len(task_vars["ansible_play_hosts_all"]))
+        if args["state"] == "held" and batch > 1:
+            return {"failed": True, "msg": "this play takes %d hosts at a time, whose holds would wait for each other; give it serial: 1" % batch}
+        if self._task.check_mode:
+            return {"changed": True, "msg": "the node would be " + args["state"]}
+
+        self.task_vars, self.host = task_vars, task_vars["inventory_hostname"]
+        self.holder = args["holder"] or default_holder(play)
+        self.flags = ["--holder", self.holder] + (["--config", args["config"]] if args["config"] else [])
+        self.cure = "run the play again with --limit %s, or run as root on that host: %s" % (self.host, shlex.join(["repliagent", "release"] + self.flags))
+        self.deadline = time.monotonic() + args["timeout"] if args["timeout"] else math.inf
+        self.seconds, self.said = FIRST_CALL, None
+        try:
+            return self.hold(args) if args["state"] == "held" else self.release()
+        except AnsibleConnectionFailure as error:
+            raise AnsibleConnectionFailure("%s\nThe node may be held. To free it, %s" % (error, self.cure)) from None
+
+    def hold(self, args):
+        command = ["hold", "--reason", args["reason"], "--for", "%ds" % args["expiry"]]
+        code, own = None, None
+        while code is None:
+            code, printed = self.call(command + (["--no-wait"] if own else []))
+            own = re.search(r"node (\S+) is held by %s( \(| since )" % re.escape(self.holder), printed)  # waiting for that would not end
+        if code != 0:
+            hint = "\nThis play has left node %s held, or is running twice. Run it with --limit for that host first." % own[1] if own else ""
+            return {"failed": True, "rc": code, "msg": "the node is not held: " + printed + hint}
+        granted = re.search(r"^node \S+ is held \(run (\S+)\)$", printed, re.MULTILINE)
+        if not granted:  # repliagent is inside a run that has the node; that may be this play's own hold
+            run = self.task_vars.get("replicante_hold_granted", {}).get("run", "")
+            return {"changed": False, "run": run, "inside": not run}
+        self.say("if the play fails, the node stays held; to free it, " + self.cure)
+        return {"changed": True, "run": granted[1], "inside": False}
+
+    def release(self):
+        code, released = None, False
+        while code is None:
+            code, printed = self.call(["release"])
+            found = re.search(r"^node \S+ is released \(run ", printed, re.MULTILINE)
+            if released and not found and code == REFUSED:  # the hold has ended between two calls, and the next holder has the node
+                code = 0
+            released = released or bool(found)
+        if code == 0:
+            if not released:
+                self.say("warning: " + printed)
+            return {"changed": released}
+        if released:
+            return {"failed": True, "changed": True, "rc": code, "msg": "the node is released, but counts as down until it is healthy: " + printed}
+        return {"failed": True, "rc": code, "msg": "the node is not released: %s\nIf this play still holds it, %s" % (printed, self.cure)}
+
+    def call(self, command):
+        """Runs repliagent, and returns its exit code and its messages. The code is None if it has to be called again."""
+        left = self.deadline - time.monotonic()
+        last = left <= 2 * self.seconds or "--no-wait" in command  # the last one needs time to reach the control plane, and to withdraw
+        argv = ["repliagent"] + command + self.flags + ["--timeout", "0" if left == math.inf or not last else "%ds" % max(1, math.ceil(left))]
+        if not last:
+            argv = ["timeout", "-s", "KILL", str(self.seconds)] + argv
+        self.seconds = min(2 * self.seconds, LONGEST_CALL)
+        result = self._execute_module("ansible.legacy.command", {"argv": argv}, task_vars=self.task_vars)
+        code = result.get("rc") or (1 if result.get("failed") else 0)
+        lines = [re.sub(r"^repliagent: ", "", line) for line in result.get("stderr", "").splitlines()]
+        again = not last and code in KILLED
+        for line in lines:
+            if line.startswith("warning") or again and line == lines[-1]:
+                self.say(line)
+        if not again:
+            lines = [line for line in lines if not line.startswith("waiting")]  # an error repeats the last wait
+        return None if again else code, "\n".join(lines) or result.get("msg", "")
+
+    def say(self, text):
+        if text != self.said:
+            Display().display("%s: %s" % (self.host, text), stderr=True)  # the standard output may be JSON
+        self.said = text

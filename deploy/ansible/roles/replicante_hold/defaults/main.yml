@@ -1,0 +1,6 @@
+# meta/argument_specs.yml explains them: ansible-doc -t role replicante_hold.
+replicante_hold_config: ""
+replicante_hold_holder: ""
+replicante_hold_reason: "{{ ansible_play_name }}"
+replicante_hold_for: 3600
+replicante_hold_timeout: 3600

@@ -1,0 +1,13 @@
+- name: Run the handlers, which may restart the datastore
+  tags: always
+  ansible.builtin.meta: flush_handlers
+
+- name: Release the node, and wait until it is healthy
+  tags: always
+  become: true
+  replicante_hold:
+    state: released
+    config: "{{ replicante_hold_config }}"
+    holder: "{{ replicante_hold_holder }}"
+    timeout: "{{ replicante_hold_timeout }}"
+  when: not replicante_hold_granted.inside | default(false) # an action or a hold around Ansible has the node
