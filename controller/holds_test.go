@@ -298,13 +298,50 @@ func TestANodeThatIsDownIsGrantedUnlessItAwaitsItsFailover(t *testing.T) {
 		h.pass(10 * time.Second)
 		h.want(primary, record.HoldGranted)
 		h.switchOff("node-3")
-		gone := h.hold("bo", "node-3")
+		gone := h.hold("bo", "node-3", record.HoldRequest{Override: []record.Rule{record.RuleLimit}, Reason: "it is switched off"})
 		h.pass(15 * time.Second) // each look waits a little for its agent
 		h.want(gone, record.HoldGranted)
 		healthy := h.hold("cy", "node-2")
 		h.pass(time.Minute)
 		h.want(healthy, record.HoldWaiting, "freeze f")
 	})
+}
+
+func TestANodeBehindASilentAgentIsNotHeldBesideAnother(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		first := h.granted("ann", "node-1")
+		second := h.hold("bo", "node-2")
+		h.pass(5 * time.Second)
+		h.switchOff("node-2") // its datastore may well serve
+		h.pass(time.Minute)
+		h.want(second, record.HoldWaiting, "held by ann")
+		h.free(first)
+		h.pass(30 * time.Second)
+		h.want(second, record.HoldGranted)
+	})
+}
+
+func TestANodeThatBecomesThePrimaryAfterItHasLeftHandsOverBeforeTheGrant(t *testing.T) {
+	for _, role := range []string{"SECONDARY", "PRIMARY"} {
+		withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+			h.keys = map[string][]string{"node-2": {record.ActionHandOver, record.ActionLeave, record.ActionRejoin}}
+			h.report("node-2", "HEALTHY", role, "")
+			one := h.hold("ann", "node-2")
+			time.Sleep(2 * time.Second) // it leaves, and its holder has not asked yet
+			h.report("node-1", "UNAVAILABLE", "", "")
+			h.report("node-2", "UNHEALTHY", "PRIMARY", "")
+			time.Sleep(4 * time.Second)
+			h.pass(10 * time.Second)
+			h.want(one, record.HoldWaiting, "node-1")
+			_, before := h.fleet.starts()
+			h.report("node-1", "HEALTHY", "SECONDARY", "")
+			h.pass(15 * time.Second)
+			h.want(one, record.HoldGranted) // although it is still the primary: some stop in place
+			if _, after := h.fleet.starts(); after["node-2"] != before["node-2"]+2 {
+				t.Errorf("it was %s: want hand_over and leave once more; got %d actions after %d", role, after["node-2"], before["node-2"])
+			}
+		})
+	}
 }
 
 func TestTheNextHolderMayRepairANodeThatAHoldHasLeftDown(t *testing.T) {
@@ -399,6 +436,11 @@ func TestHoldsAndMaintenanceOrTogetherExcludeEachOther(t *testing.T) {
   stages:
     - {name: a, health: none, targets: 'node.id == "node-1"', steps: [{name: a, action: x/a, args: {delay: 20s}}]}
     - {name: b, health: none, targets: 'node.id == "node-2"', steps: [{name: b, action: x/b, args: {delay: 20s}}]}`,
+		"together, and nothing to do at first": `  defaults: 2
+  together: [[a, b]]
+  stages:
+    - {name: a, allow_empty: true, targets: 'node.role == "PRIMARY"', steps: [{name: a, action: x/a}]}
+    - {name: b, targets: 'node.id == "node-2"', steps: [{name: b, action: x/restart, args: {delay: 40s}}]}`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			withHolds(t, 3, spec, func(t *testing.T, h *holds) {

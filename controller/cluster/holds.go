@@ -20,7 +20,7 @@ func (one *capacity) precedes(other, p *place) bool {
 	if p.hold != nil {
 		return other.unbroken
 	}
-	return other.hold != nil && !p.unbroken && (other.turn && p.request.Yields || p.request.Unbroken && one.has(other))
+	return other.hold != nil && (other.turn && p.request.Yields && !p.unbroken || p.request.Unbroken && one.has(other))
 }
 
 // has reports whether a hold has locked its node.

@@ -97,7 +97,7 @@ func (e *stepper) advanceStops() (moved bool) {
 }
 
 // decideStop returns why a node is held on a look. If it returns nil, it has cleared the node, put it off to a later batch, or sent
-// it back to a step that it had skipped.
+// it back to a step that it had skipped, or a hold to its hand-over.
 func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choose.Facts) *record.Wait {
 	if verdicts.Recovered(n) {
 		e.release(n)
@@ -114,6 +114,13 @@ func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choos
 	wait := verdicts.Hold(n, old)
 	if wait != nil && e.wouldStart(n, seen) { // a step that is not going to start is never held
 		return wait
+	}
+	if choose.MayLeaveAgain(e.Records(), n) {
+		if due, err := e.when(n, &e.ledger.StageSpec().Steps[0], e.view.Vars(n, seen)); err == nil && due {
+			e.release(n)
+			e.ledger.SkipTo(n, 0)
+			return nil
+		}
 	}
 	if wait == nil && n.LastEntry().Held && e.ledger.Spec.Maintenance != nil && !e.ledger.MaintenanceIs(record.MaintenanceOn, record.MaintenanceAlreadyOn) {
 		s.lifted = old

@@ -19,7 +19,7 @@ type Request struct {
 	Idle bool
 	// Yields is true if holds that have waited may go first.
 	Yields bool
-	// Unbroken is true if the batch begins maintenance, or stages that run together. These and holds exclude each other.
+	// Unbroken is true if the batch needs maintenance, or is of stages that run together. These and holds exclude each other.
 	Unbroken bool
 }
 

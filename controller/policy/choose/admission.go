@@ -101,7 +101,7 @@ func (a *admission) add(id string, n *ledger.Node, stops bool) {
 // stops it: otherwise nothing could be done in a cluster whose nodes are all unwell. A node that is down, or was never HEALTHY, costs nothing.
 func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	v := a.view
-	free := n.Fact.NeverHealthy || !healthy && (v.Simulated || !serves(n) || !stopsNode(v.StageSpec().Steps, &n.Fact))
+	free := n.Fact.NeverHealthy || !healthy && (v.Simulated || !serves(n) && !mayServeHolder(v.Records, n) || !stopsNode(v.StageSpec().Steps, &n.Fact))
 	if why := v.awaitsFailover(n); why != nil || !protects(v.Records) || free {
 		return why
 	}

@@ -55,11 +55,22 @@ func LacksAction(r *ledger.Records, n *ledger.Node, step *playbook.Step) bool {
 	return r.Run.Hold != nil && step.Action != "" && !slices.Contains(n.Fact.Kinds, step.Action)
 }
 
-// NeedsNoAgent reports whether the run takes a node although its agent is silent. Such a node already counts as down, so a person may hold it.
-// A node that asks for itself is not down, and its agent has to say what it is like.
+// NeedsNoAgent reports whether the run takes a node although its agent is silent. A person may hold such a node. One that asks for itself
+// is not down, and its agent has to say what it is like.
 func NeedsNoAgent(r *ledger.Records, n *ledger.Node) bool {
 	h := r.Run.Hold
 	return h != nil && !h.ByNode && h.Node == n.ID()
+}
+
+// mayServeHolder reports whether the run is a hold, and only the agent of its node is known to be away. No action can reach such a node, but a
+// holder can stop a datastore that still serves there.
+func mayServeHolder(r *ledger.Records, n *ledger.Node) bool { return r.Run.Hold != nil && !inert(n) }
+
+// MayLeaveAgain reports whether a hold that is about to be cleared may have to hand a role over that its node has got since it left. It is false
+// just after a hand-over: a primary that stops in place keeps its role.
+func MayLeaveAgain(r *ledger.Records, n *ledger.Node) bool {
+	entry := n.LastEntry()
+	return r.Run.Hold != nil && r.Step(n).IsHold() && (entry.Held || len(stepsRun(n, entry, r.StageSpec().Steps[:1])) == 0)
 }
 
 // holdsDownNode reports whether the run is the hold of a node that is down. Neither the calendar nor the cluster's rules keep its repair waiting.

@@ -20,9 +20,8 @@ const defaultPatience = time.Hour
 // Reservation returns the lock request for the nodes of a group's next batch.
 func Reservation(v *View, g *ledger.Group, nodes []*ledger.Node, seen *Facts) reservation.Request {
 	request := reservation.Request{Nodes: ledger.IDs(nodes), Limit: explicitLimit(v, seen), Idle: !TakesOut(v.StageSpec())}
-	if mayHold(v.Records) {
-		request.Yields, request.Unbroken = !request.Idle, v.Spec.Maintenance != nil || v.Together() != nil
-	}
+	request.Yields = mayHold(v.Records) && !request.Idle
+	request.Unbroken = mayHold(v.Records) && v.Spec.Maintenance != nil || v.Together() != nil // the first of those stages may have had no batch
 	if admits(v) {
 		request.Admit = func(ids []string, locked map[string]reservation.Holder) int {
 			fit, _ := admitted(v, g, v.Named(ids), locked)
