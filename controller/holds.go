@@ -189,11 +189,11 @@ func (c *Controller) Release(ctx context.Context, request record.Request, node r
 		if own := ownHold(open, request.Actor, cmp.Or(release.Holder, request.Actor)); own != nil {
 			release.RunID = cmp.Or(release.RunID, own.RunID)
 		}
-		if at := slices.IndexFunc(open, func(h *record.Hold) bool { return !h.Is(record.HoldWaiting) }); at >= 0 {
+		if at := slices.IndexFunc(open, func(h *record.Hold) bool { return !h.Is(record.HoldWaiting) }); at >= 0 && !release.Own {
 			release.RunID = cmp.Or(release.RunID, open[at].RunID)
 		}
 		if release.RunID == "" {
-			return record.Run{}, &record.RejectedError{Code: record.CodeNotHeld, Data: record.Document{"cluster": node.Cluster, "node": node.Node}}
+			return record.Run{}, &record.RejectedError{Code: record.CodeNotHeld, Data: record.Document{"cluster": node.Cluster, "node": node.Node, "own": release.Own}}
 		}
 		run, err := t.holdRun(ctx, node, release.RunID)
 		if err != nil || !run.Running() || run.Hold.Is(record.HoldReleased) {

@@ -217,6 +217,7 @@ func TestOnlyItsHolderFreesAHoldThatIsNotOverdue(t *testing.T) {
 		h.want(one, record.HoldGranted, "expires at")
 		h.pass(time.Hour)
 		h.want(one, record.HoldGranted, "has expired")
+		h.wantRefusal(h.release("bo", one, record.ReleaseRequest{Own: true}), "this holder has no hold")
 		if err := h.release("bo", one); err != nil {
 			t.Fatal(err)
 		}
@@ -418,8 +419,12 @@ func TestAPrimaryStaysWhileANodeIsHeldThatCouldGetItsRole(t *testing.T) {
 	withHolds(t, 3, strings.Replace(restarts, "name: s,", "name: s, batch: 2,", 1), func(t *testing.T, h *holds) {
 		h.report("node-1", "HEALTHY", "PRIMARY", "")
 		h.granted("ann", "node-2")
-		h.start(record.Request{}, record.RunRequest{})
+		run := h.start(record.Request{}, record.RunRequest{}).ID
 		h.pass(time.Minute)
+		h.wantRun(run, record.RunRunning, "node node-2 is held by ann")
+		if said := h.read(run).Waiting.Message; strings.Contains(said, "is down") {
+			t.Errorf("want a healthy node not to be called down; got %s", said)
+		}
 		if _, byNode := h.fleet.starts(); byNode["node-1"] != 0 || byNode["node-3"] != 1 {
 			t.Errorf("want only the other replica restarted; got %v", byNode)
 		}

@@ -96,6 +96,7 @@ type HoldRequest struct {
 type ReleaseRequest struct {
 	RunID  string `json:"run_id,omitempty" maxLength:"64" doc:"The hold. By default it is the holder's, or else the one that has the node."`
 	Holder string `json:"holder,omitempty" maxLength:"200" doc:"As in the request for the hold."`
+	Own    bool   `json:"own,omitempty" doc:"Release only the hold of this holder, and never an overdue one of another."`
 	Force  bool   `json:"force,omitempty" doc:"Release somebody else's hold although it is not overdue. It needs a reason."`
 	Reason string `json:"reason,omitempty"`
 }

@@ -84,6 +84,8 @@ func withdrawnText(v values) string {
 // holdRejection says why a request about a hold is refused.
 func holdRejection(code string, v values) string {
 	switch {
+	case code == record.CodeNotHeld && v["own"] == true:
+		return "this holder has no hold on node " + v.text("node") + " of cluster " + v.text("cluster")
 	case code == record.CodeNotHeld:
 		return "nobody holds node " + v.text("node") + " of cluster " + v.text("cluster")
 	case code == record.CodeHoldNotAllowed:

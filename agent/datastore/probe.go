@@ -51,7 +51,7 @@ func (d *Datastore) settle(ctx context.Context, seen sight, began time.Time) sig
 		case err != nil:
 			seen.Unwell(wire.StatusUnhealthy, "%s", err)
 		case owes.Stop.pending(seen.StartID) && owes.Stop.Held:
-			seen.Unwell(wire.StatusUnhealthy, "it has left service for a hold; if that was killed, hold and release the node")
+			seen.Unwell(wire.StatusUnhealthy, "it has left service for a hold")
 		case owes.Stop.pending(seen.StartID):
 			seen.Unwell(wire.StatusUnhealthy, "a restart or reboot has been ordered, and has not happened yet")
 		case owes.Finish:

@@ -163,7 +163,7 @@ Exit: 0 done, 69 no control plane, 124 --timeout, 125 refused.`,
 		}
 		h, err := f.connect(cmd, userName())
 		if err == nil {
-			_, err = h.End(cmd.Context(), record.ReleaseRequest{Force: force, Reason: f.reason}, f.timeout, f.noWait)
+			_, err = h.End(cmd.Context(), record.ReleaseRequest{Own: f.holder != "" && !force, Force: force, Reason: f.reason}, f.timeout, f.noWait)
 		}
 		return withExitCode(err)
 	}

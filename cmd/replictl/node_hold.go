@@ -101,7 +101,7 @@ func nodeRelease(t *tool) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			status, err := h.End(cmd.Context(), record.ReleaseRequest{Force: force, Reason: f.reason}, f.timeout, f.noWait)
+			status, err := h.End(cmd.Context(), record.ReleaseRequest{Own: f.holder != "" && !force, Force: force, Reason: f.reason}, f.timeout, f.noWait)
 			if err != nil {
 				return holdExit(err)
 			}

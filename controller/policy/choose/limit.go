@@ -156,8 +156,10 @@ func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reserv
 		item := map[string]any{"node": id}
 		if holder, held := locked[id]; held {
 			item["run"], item["unsettled"] = holder.RunID, holder.Unsettled
+		} else if n := v.Node(id); v.HoldOn(n) != nil && n.Steady() {
+			item["run"] = v.HoldOn(n).RunID
 		} else {
-			lostData(v.Node(id), item)
+			lostData(n, item)
 		}
 		named = append(named, item)
 	}

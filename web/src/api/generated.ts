@@ -1716,6 +1716,8 @@ export interface ReleaseRequest {
   force?: boolean
   /** As in the request for the hold. */
   holder?: string
+  /** Release only the hold of this holder, and never an overdue one of another. */
+  own?: boolean
   reason?: string
   /** The hold. By default it is the holder's, or else the one that has the node. */
   run_id?: string

@@ -103,8 +103,6 @@ class ActionModule(ActionBase):
         while code is None:
             code, printed = self.call(["release"])
             found = re.search(r"^node \S+ is released \(run ", printed, re.MULTILINE)
-            if released and not found and code == REFUSED:  # the hold has ended between two calls, and the next holder has the node
-                code = 0
             released = released or bool(found)
         if code == 0:
             if not released:
