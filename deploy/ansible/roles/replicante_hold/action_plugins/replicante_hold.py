@@ -21,7 +21,6 @@ from ansible.utils.helpers import pct_to_int
 # continues the same hold. So no connection is silent for long, and the request of an interrupted play lapses.
 FIRST_CALL, LONGEST_CALL = 5, 60
 KILLED = (-9, 124, 137)  # by the version of timeout(1)
-REFUSED = 125
 LONGEST_NAME = 200
 
 ARGUMENTS = {
