@@ -57,6 +57,19 @@ func (d *Datastore) Check(ctx context.Context, out io.Writer) error {
 	return errors.Join(problems...)
 }
 
+// CheckReboot returns why the built-in reboot would be refused on this machine, whether or not the file allows it. A holder reboots by itself,
+// and the agent reports only the caveats of what it is allowed to do.
+func (d *Datastore) CheckReboot(ctx context.Context) error {
+	seen, _ := d.server.look(ctx) // a server that does not answer may need the reboot
+	file := d.file
+	file.Allow = []string{"reboot"}
+	var problems []error
+	for _, caveat := range (&setting{file: &file, systemd: d.systemd}).caveats(ctx, &seen) {
+		problems = append(problems, errors.New(caveat.Message))
+	}
+	return errors.Join(problems...)
+}
+
 func describe(seen *sight, line func(name, value string)) {
 	line("Product", seen.Product)
 	line("Server", strings.TrimSpace(seen.StoreID+" "+seen.StoreVersion))

@@ -53,7 +53,7 @@ func (s *setting) fresh(ctx context.Context, seen *sight) (caveats []record.Cave
 	if s.file.Replace.Restart == "" && s.file.Allows("restart", "upgrade") {
 		byUnit = append(byUnit, record.ActionRestart, record.ActionUpgrade)
 	}
-	reboots := s.file.Replace.Reboot == "" && s.file.Allows("reboot")
+	reboots := s.file.Replace.Reboot == "" && s.file.Unit != "" && s.file.Allows("reboot")
 	if reboots {
 		byUnit = append(byUnit, record.ActionReboot)
 	}

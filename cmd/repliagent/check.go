@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/config"
 )
 
@@ -52,10 +53,7 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 				fmt.Fprintf(cmd.OutOrStdout(), "action %s has the effect %s\n", name, effect)
 			}
 		}
-		if os.Getenv("CREDENTIALS_DIRECTORY") == "" { // outside the unit, root can read those of the running agent
-			_ = os.Setenv("CREDENTIALS_DIRECTORY", "/run/credentials/repliagent.service")
-		}
-		_, store, err := agentConfig(agent, nil, hclog.NewNullLogger())
+		store, err := datastoreBesideAgent(agent)
 		if err != nil {
 			return err
 		}
@@ -73,6 +71,15 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 		return nil
 	}
 	return cmd
+}
+
+// datastoreBesideAgent returns the datastore of a configuration, or nil, for a process that is not the agent. The caller closes it.
+func datastoreBesideAgent(c config.Agent) (*datastore.Datastore, error) {
+	if os.Getenv("CREDENTIALS_DIRECTORY") == "" { // outside the unit, root can read those of the running agent
+		_ = os.Setenv("CREDENTIALS_DIRECTORY", "/run/credentials/repliagent.service")
+	}
+	_, store, err := agentConfig(c, nil, hclog.NewNullLogger())
+	return store, err
 }
 
 // commandWarnings says which actions and readings, and whether the probe, cannot be started now. That is no error: they may be installed later.

@@ -99,6 +99,23 @@ func (f *holdFlags) connect(cmd *cobra.Command, defaultName string) (*holder.Hol
 	}}, err
 }
 
+// checkReboot refuses a reboot for what only this machine shows. The control plane knows whether it has other nodes.
+func (f *holdFlags) checkReboot(cmd *cobra.Command) error {
+	c, err := config.LoadAgent(f.file, cmd.Flags())
+	if err != nil || c.Datastore == nil {
+		return err
+	}
+	store, err := datastoreBesideAgent(c)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	if err := store.CheckReboot(cmd.Context()); err != nil {
+		return fmt.Errorf("--reboot is refused on node %s: %w", c.Node.ID, err)
+	}
+	return nil
+}
+
 // userName returns the name of the person who runs this, even through sudo.
 func userName() string {
 	name := os.Getenv("SUDO_USER")
@@ -132,12 +149,16 @@ Exit: the command's own code. If it was not run: 69 no control plane, 75 --no-wa
 			}
 			name = fmt.Sprintf("%s of %s, pid %d at %s", filepath.Base(args[0]), name, os.Getpid(), time.Now().UTC().Format("15:04:05Z"))
 		}
+		environment := os.Environ() // before the datastore's secrets are read, which changes it
 		h, err := f.connect(cmd, name)
+		if err == nil && reboot && !held.InAction() {
+			err = f.checkReboot(cmd)
+		}
 		if err != nil {
 			return withExitCode(err)
 		}
 		ask := record.HoldRequest{Reason: f.reason, For: lasts.String(), Reboot: reboot, ByNode: true}
-		code, err := held.Run(cmd.Context(), h, held.Request{Hold: ask, Command: args, Config: f.file, Timeout: f.timeout, NoWait: f.noWait})
+		code, err := held.Run(cmd.Context(), h, held.Request{Hold: ask, Command: args, Env: environment, Config: f.file, Timeout: f.timeout, NoWait: f.noWait})
 		if err == nil && code != 0 {
 			return &exitError{code: code}
 		}

@@ -36,6 +36,7 @@ const shutdownShows = 3 * time.Second
 type Request struct {
 	Hold    record.HoldRequest
 	Command []string // none: the node stays held
+	Env     []string // of the command
 	Config  string   // the agent's file
 	Timeout time.Duration
 	NoWait  bool
@@ -79,7 +80,7 @@ func execute(h *holder.Holder, r Request, runID string) (code int, killed bool) 
 	cmd := exec.Command(r.Command[0], r.Command[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	config, _ := filepath.Abs(r.Config) // the file has just been read
-	cmd.Env = append(os.Environ(), envRun+"="+runID, EnvConfig+"="+config)
+	cmd.Env = append(r.Env, envRun+"="+runID, EnvConfig+"="+config)
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(signals)
@@ -127,23 +128,32 @@ func release(ctx context.Context, h *holder.Holder, runID string, code int, kill
 	h.Say("node %s is released; its hold ends when it is healthy", h.Node)
 }
 
-// enclosingRun returns the run whose action or hold has started this process, or "". It also asks the ancestors, because sudo clears the
-// environment. The control plane checks that the run still has the node, so a stale value does no harm.
+// enclosingRun returns the run whose action or hold has started this process, or "". The control plane checks that the run still has the node,
+// so a stale value does no harm.
 func enclosingRun() string {
+	const longest = 64
+	if run := inherited(envRun); len(run) <= longest {
+		return run
+	}
+	return ""
+}
+
+// InAction reports whether an action has started this process. A hold would have set both variables.
+func InAction() bool { return inherited(envRun) != "" && inherited(EnvConfig) == "" }
+
+// inherited returns a variable of the environment. It also asks the ancestors, because sudo clears that.
+func inherited(name string) string {
 	const most = 64
-	run := os.Getenv(envRun)
-	for pid, i := os.Getppid(), 0; run == "" && pid > 1 && i < most; pid, i = parent(pid), i+1 {
+	value := os.Getenv(name)
+	for pid, i := os.Getppid(), 0; value == "" && pid > 1 && i < most; pid, i = parent(pid), i+1 {
 		environment, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid)) // without the right to read it, the process has none
 		for variable := range bytes.SplitSeq(environment, []byte{0}) {
-			if value, found := bytes.CutPrefix(variable, []byte(envRun+"=")); found {
-				run = string(value)
+			if rest, found := bytes.CutPrefix(variable, []byte(name+"=")); found {
+				value = string(rest)
 			}
 		}
 	}
-	if len(run) > most {
-		return ""
-	}
-	return run
+	return value
 }
 
 // parent returns the parent of a process, or 0.
