@@ -32,6 +32,8 @@ CAMPAIGNS ?=
 PARTS ?=
 # Which tests make lab runs.
 CASES ?= .
+# How often make lab LAB_PARTS=patching patches and reboots its machines.
+ROUNDS ?= 10
 # The packages of make test and make integration, and more flags for go test.
 PKG ?= ./...
 ARGS ?=
@@ -72,6 +74,7 @@ install: build ## install programs, units, users, man pages and examples: DESTDI
 	$(if $(filter /usr /usr/local,$(PREFIX)),umask 022 && mkdir -p $(DESTDIR)/etc/replicante/actions.d || echo "make that folder as root")
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/lib/sysusers.d deploy/sysusers.d/*.conf
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/lib/tmpfiles.d deploy/tmpfiles.d/*.conf
+	install -D -t $(DESTDIR)$(PREFIX)/lib/replicante deploy/unattended-upgrades/unattended-upgrade
 	tools/install-manual $(abspath $(DESTDIR)$(PREFIX))/share/doc/replicante
 	install -m 644 deploy/examples/*.yaml $(DESTDIR)$(PREFIX)/share/doc/replicante/examples
 	install -D -t $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/probes examples/probes/*
@@ -201,7 +204,7 @@ chaos: $(if $(MACHINES),lab-files) ## break replicas, etcd, MongoDB and agents a
 	$(if $(MACHINES),$(LAB) MACHINE_ROOT=$$(tools/machine lab)) go run ./tests/robustness/chaos $(if $(MACHINES),--machines) $(if $(CAMPAIGNS),--campaigns) --duration $(DURATION) --seed $(SEED)
 
 lab: lab-files ## follow docs/install.md and docs/install/high-availability.md on machines; take away their power, network, space and memory, and restore MongoDB (needs root; make test-deps)
-	REQUIRE=all $(LAB) tools/gotest -v -lane lab -parts '$(LAB_PARTS)' -- -count=1 -p 1 -timeout 30m -run '$(CASES)'
+	REQUIRE=all ROUNDS=$(ROUNDS) $(LAB) tools/gotest -v -lane lab -parts '$(LAB_PARTS)' -- -count=1 -p 1 -timeout 30m -run '$(CASES)'
 
 # What lab-files has prepared, for the programs that use it.
 LAB = PACKAGES=$(CURDIR)/.cache/lab/dist PROGRAMS=$(CURDIR)/.cache/packages/$(shell go env GOARCH) TOOLS=$(CURDIR)/.cache/lab
@@ -211,7 +214,7 @@ lab-files:
 	$(MAKE) --no-print-directory -j 3 lab-machine lab-programs packages ARCHES=$(shell go env GOARCH) FORMATS=deb DIST=.cache/lab/dist
 
 lab-machine:
-	for kind in lab patroni; do tools/machine --install $$kind >/dev/null || exit; done
+	for kind in lab patroni unattended; do tools/machine --install $$kind >/dev/null || exit; done
 
 # Programs in which tests step the clock, and those that dump and restore MongoDB.
 lab-programs:

@@ -17,6 +17,8 @@ description: |
   runs the commands that its own configuration names when a playbook says so.
   Install it on the machine of each node.
 depends: [systemd]
+overrides:
+  deb: {depends: [systemd], suggests: [python3, unattended-upgrades]}
 contents:
   - {src: usr/bin/repliagent, dst: /usr/bin/repliagent}
   - {src: usr/share/man/man1/repliagent*.1.gz, dst: /usr/share/man/man1/}
@@ -31,6 +33,7 @@ contents:
   - {dst: /etc/replicante/actions.d, type: dir, file_info: {mode: 0755}}
   - {src: usr/lib/systemd/system/repliagent.service, dst: /usr/lib/systemd/system/repliagent.service}
   - {src: usr/lib/tmpfiles.d/repliagent.conf, dst: /usr/lib/tmpfiles.d/repliagent.conf}
+  - {src: usr/lib/replicante/unattended-upgrade, dst: /usr/lib/replicante/unattended-upgrade, packager: deb}
   - {src: packages/needrestart/repliagent.conf, dst: /etc/needrestart/conf.d/repliagent.conf, type: config|noreplace, packager: deb}
   - {src: usr/share/doc/replicante/examples/repliagent.yaml, dst: /usr/share/doc/replicante/examples/repliagent.yaml}
   - {src: usr/share/doc/replicante/examples/probes, dst: /usr/share/doc/replicante/examples/probes, type: tree}

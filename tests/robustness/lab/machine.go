@@ -131,8 +131,26 @@ func (m *Machine) PowerOff(ctx context.Context) (off time.Time, err error) {
 		return off, errors.Join(err, os.NewSyscallError("kill "+m.Name, killed))
 	}
 	<-m.process.Done()
+	return off, errors.Join(err, m.forgetBoot(ctx), m.unmountDisk(ctx), m.mountDisk(ctx))
+}
+
+// AwaitReboot waits until the machine has shut itself down, and boots it again.
+func (m *Machine) AwaitReboot(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return fmt.Errorf("%s has not shut down: %w", m.Name, ctx.Err())
+	case <-m.process.Done():
+	}
+	if err := m.forgetBoot(ctx); err != nil {
+		return err
+	}
+	return m.PowerOn(ctx)
+}
+
+// forgetBoot removes the network interface of a machine whose processes have ended.
+func (m *Machine) forgetBoot(ctx context.Context) error {
 	m.init = 0
-	return off, errors.Join(err, run(ctx, "ip", "link", "delete", m.port()), run(ctx, "ip", "netns", "delete", m.Name), m.unmountDisk(ctx), m.mountDisk(ctx))
+	return errors.Join(run(ctx, "ip", "link", "delete", m.port()), run(ctx, "ip", "netns", "delete", m.Name))
 }
 
 // Command is a shell command that root runs on the machine, in its home directory.

@@ -25,6 +25,7 @@ type Config struct {
 	Programs string // directory with the programs, for the administrator
 	Tools    string // directory with programs whose clock can be stepped, and those that dump and restore MongoDB
 	Mongod   string // program
+	NoNodes  bool   // only the control plane is installed; the names of the nodes resolve
 }
 
 // Prepared is what make has prepared and names in the environment.
@@ -98,9 +99,11 @@ func (s *Site) install(ctx context.Context, hosts map[string]string) error {
 	for i := 1; i <= 3; i++ {
 		names = append(names, fmt.Sprintf("core-%d", i))
 	}
-	for _, d := range datastores {
-		for i := 1; i <= 3; i++ {
-			names = append(names, d.node(i))
+	steps := []func(context.Context) error{s.installControlPlane}
+	if !s.config.NoNodes {
+		steps = append(steps, s.enrol, s.AwaitHealthy)
+		for _, d := range datastores {
+			names = append(names, d.node(1), d.node(2), d.node(3))
 		}
 	}
 	if err := s.startMongo(ctx, hosts["db-1.example"]); err != nil { // before the machines: it starts slowly beside them
@@ -123,7 +126,7 @@ func (s *Site) install(ctx context.Context, hosts map[string]string) error {
 		return err
 	}
 	s.Cores, s.Nodes = machines[:3], machines[3:]
-	for _, step := range []func(context.Context) error{s.installControlPlane, s.enrol, s.AwaitHealthy} {
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
 		}
