@@ -54,6 +54,8 @@ type Summary struct {
 	Runs       map[string]int       `json:"runs"`                // by final state
 	Campaigns  int                  `json:"campaigns,omitempty"` // among Runs
 	Children   int                  `json:"children,omitempty"`  // among Runs
+	Holds      int                  `json:"holds,omitempty"`     // among Runs
+	Grants     int                  `json:"grants,omitempty"`    // of Holds
 	Starts     int                  `json:"starts"`              // of commands
 	Takeovers  int64                `json:"takeovers"`
 	Violations []validate.Violation `json:"violations"`
@@ -84,7 +86,7 @@ func Run(ctx context.Context, config Config) (Summary, error) {
 		return summary, err
 	}
 	defer installation.Stop()
-	operators, err := config.operators(ctx, installation)
+	operators, err := config.operators(ctx, installation, datastores)
 	if err != nil {
 		return summary, err
 	}
@@ -179,6 +181,14 @@ func (s *Summary) judge(begin time.Time, before, evidence validate.Evidence, inj
 		if r.Parent != nil {
 			s.Children++
 		}
+		if r.Hold != nil {
+			s.Holds++
+		}
+	}
+	for i := range evidence.Events {
+		if evidence.Events[i].Type == "hold.granted" {
+			s.Grants++
+		}
 	}
 }
 
@@ -225,12 +235,12 @@ func (c Config) installation() cluster.Config {
 	}
 }
 
-func (c Config) operators(ctx context.Context, installation *cluster.Installation) (*traffic.Operators, error) {
+func (c Config) operators(ctx context.Context, installation *cluster.Installation, datastores *traffic.Datastores) (*traffic.Operators, error) {
 	var names []string
 	for i := range clusters {
 		names = append(names, clusterOf(i))
 	}
-	operators, err := traffic.NewOperators(installation, names, c.Seed)
+	operators, err := traffic.NewOperators(installation, datastores, names, c.Seed)
 	if err != nil {
 		return nil, err
 	}

@@ -33,6 +33,6 @@ func TestAMinuteOfFaultsBreaksNoRule(t *testing.T) {
 		t.Logf("logs, executions and evidence.json are in %s", dir)
 		return
 	}
-	t.Logf("%d starts, %d takeovers, runs %v, faults %v", summary.Starts, summary.Takeovers, summary.Runs, summary.Faults)
+	t.Logf("%d starts, %d takeovers, %d of %d holds granted, runs %v, faults %v", summary.Starts, summary.Takeovers, summary.Grants, summary.Holds, summary.Runs, summary.Faults)
 	_ = os.RemoveAll(dir)
 }

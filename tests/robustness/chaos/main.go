@@ -119,6 +119,9 @@ func show(w io.Writer, s robustness.Summary) {
 	if s.Campaigns > 0 {
 		fmt.Fprintf(w, "%5d  of these runs are campaigns, and %d their children\n", s.Campaigns, s.Children)
 	}
+	if s.Holds > 0 {
+		fmt.Fprintf(w, "%5d  of these runs are holds, and %d were granted\n", s.Holds, s.Grants)
+	}
 	fmt.Fprintf(w, "%5d  starts of commands\n", s.Starts)
 	for _, v := range s.Violations {
 		fmt.Fprintf(w, "VIOLATION of %s\n", v)

@@ -68,6 +68,7 @@ type node struct {
 	crash, hang, loop, sickness, silence time.Duration
 	loopFrom                             time.Duration
 	stopAt, startAt                      time.Duration // of its last restart
+	holder                               string        // between Take and Give
 }
 
 type shard struct {
@@ -141,6 +142,12 @@ func (d *Datastore) Apply(e Event) {
 	case Restart:
 		n.stopAt = d.now + d.layout.Tick + e.Delay.Truncate(d.layout.Tick)
 		n.startAt = n.stopAt + e.Lasts
+	case Take:
+		n.holder = e.Run
+	case Give:
+		if n.holder == e.Run {
+			n.holder = ""
+		}
 	case Switchover:
 		if n.state == Running {
 			d.handOver(i)
@@ -300,6 +307,9 @@ func (d *Datastore) Probe(id string) Report {
 	}
 	return r
 }
+
+// upFrom returns when the last crash, hang or restart of a node ends.
+func (n *node) upFrom() time.Duration { return max(n.crash, n.hang, n.loop, n.startAt) }
 
 // wellFrom returns when the last fault of a node ends.
 func (n *node) wellFrom() time.Duration { return max(n.crash, n.hang, n.loop, n.sickness, n.silence) }

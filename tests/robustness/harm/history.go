@@ -28,6 +28,12 @@ const (
 	SwitchOn   Verb = "switch on"
 )
 
+// What a holder does. In between it may stop its node at any time, and for as long as it likes. Its commands name its hold as their Run.
+const (
+	Take Verb = "take"
+	Give Verb = "give back"
+)
+
 // What a run says.
 const (
 	Begin   Verb = "begin" // or resume

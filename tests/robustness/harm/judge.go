@@ -43,7 +43,7 @@ func (h Harm) String() string { return fmt.Sprintf("%s: %s\n%s", h.Kind, h.Text,
 
 // Judge returns the harm that runs have done. It is fair: a run answers for what a look could have shown it, and not for what happened later.
 func Judge(h History) []Harm {
-	j := judge{History: h, d: New(h.Layout), troubled: map[string]time.Duration{}}
+	j := judge{History: h, d: New(h.Layout), troubled: map[string]time.Duration{}, takenDown: map[string]bool{}}
 	for i, e := range h.Events {
 		j.watch(e.At)
 		if e.Run != "" {
@@ -69,6 +69,8 @@ type judge struct {
 	outage   time.Duration            // until when the control plane is away
 	busy     time.Duration            // until when the run has had something to do or to wait for
 	held     time.Duration            // for how long it has held up a failover
+
+	takenDown map[string]bool // by hold: a look may have found its node down
 }
 
 func (j *judge) report(kind Kind, format string, args ...any) {
@@ -134,9 +136,16 @@ func (j *judge) judgeEvent(i int) {
 		if well := e.At - j.d.nodes[j.d.index(e.Node)].wellFrom(); well >= tolerated && j.troubled[e.Node] < tolerated {
 			j.report(HealthyFailed, "%s has been well for %s, and has had faults for only %s", e.Node, well, j.troubled[e.Node])
 		}
+	case Take:
+		j.takenDown[e.Run] = j.maySeeDown(e)
 	case Restart, Switchover, Work:
 		j.judgeCommand(i)
 	}
+}
+
+// maySeeDown reports whether the last look before an event may have found its node down.
+func (j *judge) maySeeDown(e Event) bool {
+	return j.d.nodes[j.d.index(e.Node)].upFrom() > max(0, e.At-e.Blind)
 }
 
 // judgeCommand reports what is wrong with a command both in the datastore as it is, and as its run could have known it.
@@ -167,7 +176,18 @@ func (j *judge) judgeCommand(i int) {
 		}
 	}
 	known.Advance(e.At)
+	// A grant needs no look to be known. But a node that is down is taken whatever else is out, and may be back before it is stopped.
+	for n := range known.nodes {
+		if holder := j.d.nodes[n].holder; j.maySeeDown(e) {
+			known.nodes[n].holder = ""
+		} else if !j.takenDown[holder] {
+			known.nodes[n].holder = holder
+		}
+	}
 	foreseen := append(misplaced(known, e), damage(known, e)...)
+	if j.takenDown[e.Run] {
+		foreseen = slices.DeleteFunc(foreseen, func(f Harm) bool { return f.Kind == Unavailable })
+	}
 	for _, h := range harms {
 		if slices.ContainsFunc(foreseen, func(f Harm) bool { return f.Kind == h.Kind }) {
 			j.harms = append(j.harms, h)
@@ -186,12 +206,18 @@ func misplaced(d *Datastore, e Event) (harms []Harm) {
 	return harms
 }
 
-// damage compares two futures, with a restart and without it.
+// damage compares two futures, with a restart and without it. In both, the other holders stop their nodes now.
 func damage(d *Datastore, e Event) (harms []Harm) {
 	if e.Verb != Restart {
 		return nil
 	}
-	with, without := d.future(e), d.future()
+	var others []Event
+	for i := range d.nodes {
+		if n := &d.nodes[i]; n.holder != "" && n.id != e.Node {
+			others = append(others, Event{At: e.At, Verb: Restart, Node: n.id, Lasts: 2 * horizon})
+		}
+	}
+	with, without := d.future(append(others, e)...), d.future(others...)
 	for i, spec := range d.layout.Shards {
 		if lost := without.safe(i) - with.safe(i); lost > 0 {
 			harms = append(harms, Harm{LostWrites, e, fmt.Sprintf("shard %s loses %d writes that were safe without the restart", spec.ID, lost)})

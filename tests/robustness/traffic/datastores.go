@@ -27,6 +27,7 @@ type Datastores struct {
 
 	mu     sync.Mutex
 	byNode map[string]*datastore
+	taking map[string]func() // see onTake
 }
 
 type datastore struct {
@@ -42,7 +43,7 @@ func startDatastores(config *cluster.Config) (*Datastores, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for the datastores: %w", err)
 	}
-	d := &Datastores{listener: listener, since: time.Now(), byNode: map[string]*datastore{}}
+	d := &Datastores{listener: listener, since: time.Now(), byNode: map[string]*datastore{}, taking: map[string]func(){}}
 	members := map[string][]string{} // by cluster
 	for i := range config.Agents {
 		name := ""
@@ -75,6 +76,27 @@ func (d *Datastores) Close() {
 	d.serving.Wait()
 }
 
+func (d *Datastores) port() string { return strconv.Itoa(d.listener.Addr().(*net.TCPAddr).Port) }
+
+// down reports whether the datastore of a node does not run.
+func (d *Datastores) down(node string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.byNode[node].catchUp(time.Since(d.since))
+	return d.byNode[node].Probe(node).State != harm.Running
+}
+
+// onTake calls a function whenever a holder takes a node, until stop is called. It replaces an earlier one.
+func (d *Datastores) onTake(node string, call func()) (stop func()) {
+	set := func(call func()) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.taking[node] = call
+	}
+	set(call)
+	return func() { set(nil) }
+}
+
 func (d *Datastores) serve() {
 	for {
 		conn, err := d.listener.Accept()
@@ -95,6 +117,8 @@ func (d *Datastores) serve() {
 //
 //	probe NODE STATUS               answers a status, and what the probe prints
 //	restart NODE ACTION             answers how many seconds the command takes
+//	take NODE RUN                   a holder restarts the node; answers how many seconds its work takes
+//	give NODE RUN                   that work has ended
 //	off|on NODE ACTION SWITCH       sets the cluster's switch failover, or the node's switch alerts
 func (d *Datastores) answer(words []string) string {
 	d.mu.Lock()
@@ -109,6 +133,15 @@ func (d *Datastores) answer(words []string) string {
 		return store.probe(node, words[2])
 	case "restart":
 		return fmt.Sprint(store.restart(e).Seconds())
+	case "take":
+		if call := d.taking[node]; call != nil {
+			call()
+		}
+		return fmt.Sprint(store.take(e).Seconds())
+	case "give":
+		e.Verb = harm.Give
+		store.happen(e)
+		return ""
 	case "off":
 		e.Verb = harm.SwitchOff
 	}
@@ -149,12 +182,7 @@ func (s *datastore) happen(e harm.Event) {
 // restart returns how long the command takes. Of ten restarts, four begin up to 3.3 s after their command. After two the node dies within
 // 7 s, and after one it is in a crash loop, for 15 to 25 s. All this follows from the action's ID.
 func (s *datastore) restart(e harm.Event) time.Duration {
-	id := fnv.New64a()
-	_, _ = id.Write([]byte(e.Run))
-	random := rand.New(rand.NewPCG(id.Sum64(), 0))
-	between := func(least, most int) time.Duration {
-		return time.Duration(least+random.IntN(most-least)) * time.Millisecond
-	}
+	random, between := diceOf(e.Run)
 	e.Verb, e.Lasts = harm.Restart, between(200, 1200)
 	kind := random.IntN(10)
 	if kind < 4 {
@@ -171,6 +199,26 @@ func (s *datastore) restart(e harm.Event) time.Duration {
 		return 0
 	}
 	return e.Lasts
+}
+
+// take returns how long the work of a holder takes. Its node serves for up to 1.5 s, and is then stopped for up to 3 s.
+func (s *datastore) take(e harm.Event) time.Duration {
+	_, between := diceOf(e.Run)
+	e.Verb = harm.Take
+	s.happen(e)
+	e.Verb, e.Delay, e.Lasts = harm.Restart, between(0, 1500), between(500, 3000)
+	s.happen(e)
+	return e.Delay + e.Lasts
+}
+
+// diceOf returns random numbers that follow from an ID, and a function that draws a time between so many milliseconds from them.
+func diceOf(id string) (*rand.Rand, func(least, most int) time.Duration) {
+	hash := fnv.New64a()
+	_, _ = hash.Write([]byte(id))
+	random := rand.New(rand.NewPCG(hash.Sum64(), 0))
+	return random, func(least, most int) time.Duration {
+		return time.Duration(least+random.IntN(most-least)) * time.Millisecond
+	}
 }
 
 func (s *datastore) probe(node, status string) string {

@@ -1,5 +1,5 @@
-// Package traffic uses an installation as operators do: it starts runs of several playbooks, also by schedules, gives them every command, and
-// records what it asked for.
+// Package traffic uses an installation as operators do: it starts runs of several playbooks, also by schedules, gives them every command, holds
+// nodes, and records what it asked for.
 package traffic
 
 import (
@@ -40,21 +40,24 @@ type Operators struct {
 	// Campaigns has them run campaigns too. Set it before Apply.
 	Campaigns bool
 
-	clusters  []string
-	clients   map[string]*client.Client // by cluster
-	approver  *client.Client            // somebody else, as nobody approves a run that they have requested
-	playbooks map[string][]string       // by cluster
-	seed      uint64
-	extra     chan struct{}
+	installation *cluster.Installation
+	datastores   *Datastores
+	clusters     []string
+	clients      map[string]*client.Client // by cluster
+	approver     *client.Client            // somebody else, as nobody approves a run that they have requested
+	playbooks    map[string][]string       // by cluster
+	seed         uint64
+	extra        chan struct{}
 
 	mu         sync.Mutex
 	requests   []validate.Request
 	commands   []validate.Command
 	unexpected []string
+	gone       map[string]time.Time // when holders have ended, by name
 }
 
-// NewOperators makes operators of these clusters, who do nothing yet. In the last one they use the gentle playbooks.
-func NewOperators(in *cluster.Installation, clusters []string, seed uint64) (*Operators, error) {
+// NewOperators makes operators of these clusters, who do nothing yet. In the last one they use the gentle playbooks, and hold nothing.
+func NewOperators(in *cluster.Installation, datastores *Datastores, clusters []string, seed uint64) (*Operators, error) {
 	config := client.Config{Token: in.Token, Patience: 30 * time.Second}
 	if in.TLS {
 		roots, err := transport.NewCredentials(transport.TLSFiles{CAFile: in.Peers.Roots()}, nil)
@@ -64,7 +67,8 @@ func NewOperators(in *cluster.Installation, clusters []string, seed uint64) (*Op
 		config.TLS = roots
 	}
 	servers := in.Servers()
-	o := &Operators{clusters: clusters, clients: map[string]*client.Client{}, playbooks: map[string][]string{}, seed: seed, extra: make(chan struct{}, 1)}
+	o := &Operators{clusters: clusters, clients: map[string]*client.Client{}, playbooks: map[string][]string{}, seed: seed, extra: make(chan struct{}, 1),
+		installation: in, datastores: datastores, gone: map[string]time.Time{}}
 	for i, cluster := range clusters {
 		// A client stays with a server until it fails: some of them use a follower, whichever replica leads.
 		first := i % len(servers)
@@ -90,7 +94,7 @@ func (o *Operators) Apply(ctx context.Context) error {
 	if err := o.makeApprover(ctx); err != nil {
 		return fmt.Errorf("make the approver: %w", err)
 	}
-	files := append(Playbooks(), client.File{Name: "schedules.yaml", Data: schedules})
+	files := append(slices.Concat(Playbooks(), o.holderFiles()), client.File{Name: "schedules.yaml", Data: schedules})
 	if o.Campaigns {
 		files = append(files, o.campaignFiles()...)
 	}
@@ -161,6 +165,11 @@ func (o *Operators) Run(ctx context.Context) {
 	for i, cluster := range o.clusters {
 		all.Go(func() { o.startRuns(ctx, cluster, rand.New(rand.NewPCG(o.seed, uint64(100+i)))) })
 		all.Go(func() { o.commandRuns(ctx, cluster, rand.New(rand.NewPCG(o.seed, uint64(200+i)))) })
+		for track := 0; track < holdersEach && i < len(o.clusters)-1; track++ {
+			all.Go(func() {
+				o.holdNodes(ctx, cluster, track, rand.New(rand.NewPCG(o.seed, uint64(400+holdersEach*i+track))))
+			})
+		}
 	}
 	all.Go(func() {
 		for n := 1; ; n++ {
@@ -199,10 +208,12 @@ func (o *Operators) startRuns(ctx context.Context, cluster string, random *rand.
 			return
 		}
 		open, err := o.openRuns(ctx, cluster)
-		if err == nil && len(open) < most {
-			o.start(context.WithoutCancel(ctx), record.RunRequest{
-				Playbook: playbooks[random.IntN(len(playbooks))], Cluster: cluster, Reason: fmt.Sprintf("%s %d", cluster, n),
-			})
+		if err == nil && len(withoutHolds(open)) < most {
+			request := record.RunRequest{Playbook: playbooks[random.IntN(len(playbooks))], Cluster: cluster, Reason: fmt.Sprintf("%s %d", cluster, n)}
+			if request.Playbook == "strict" {
+				request.Params = record.Document{"batch": int64(1 + n%3)}
+			}
+			o.start(context.WithoutCancel(ctx), request)
 			n++
 			continue
 		}
@@ -265,6 +276,7 @@ func (o *Operators) commandRuns(ctx context.Context, cluster string, random *ran
 		o.retry(context.WithoutCancel(ctx), cluster, open, random)
 		o.answer(context.WithoutCancel(ctx), open, random.IntN(100) < 85)
 		o.resume(context.WithoutCancel(ctx), open)
+		o.releaseOrphans(context.WithoutCancel(ctx), open, false)
 		run, dice := &open[random.IntN(len(open))], random.IntN(100)
 		switch {
 		case dice < 10:
@@ -286,6 +298,7 @@ func (o *Operators) retry(ctx context.Context, cluster string, open []record.Run
 		return
 	}
 	ended, err := o.runs(ctx, client.RunFilter{Cluster: cluster, States: []string{string(record.RunFailed), string(record.RunCancelled)}, Limit: 10})
+	ended = withoutHolds(ended)
 	if err == nil && len(ended) > 0 {
 		o.command(ctx, &ended[random.IntN(len(ended))], record.Command{Verb: record.VerbRetry})
 	}
@@ -304,7 +317,7 @@ func (o *Operators) answer(ctx context.Context, runs []record.Run, approve bool)
 	}
 }
 
-// ContinueAll resumes every paused run, and approves what waits for it.
+// ContinueAll resumes every paused run, approves what waits for it, and releases what holders have left.
 func (o *Operators) ContinueAll(ctx context.Context) {
 	if o.Campaigns {
 		o.continueCampaigns(ctx)
@@ -313,6 +326,7 @@ func (o *Operators) ContinueAll(ctx context.Context) {
 		if open, err := o.openRuns(ctx, cluster); err == nil {
 			o.answer(ctx, open, true)
 			o.resume(ctx, open)
+			o.releaseOrphans(ctx, open, true)
 		}
 	}
 }

@@ -6,10 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"time"
 
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
@@ -33,7 +31,7 @@ func AddWork(config *cluster.Config) (*Datastores, error) {
 	if err != nil {
 		return nil, err
 	}
-	port := strconv.Itoa(datastores.listener.Addr().(*net.TCPAddr).Port)
+	port := datastores.port()
 	config.AgentYAML = func(id string) string {
 		return fmt.Sprintf("actions: {work: %s, restart: %s}\nprobe: {command: [/bin/bash, %q, %q, %q, %q, %q], interval: 3s, timeout: 12s}\n",
 			action(config.Dir, id, port), action(config.Dir, id, port, "restart"),

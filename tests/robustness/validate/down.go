@@ -39,7 +39,7 @@ type opening struct {
 	*batch
 	run  *Run
 	spec *StageSpec
-	// out are the nodes that were out: they were down, or another batch worked on them. taken are those of the batch that were up.
+	// out are the nodes that were out: they were down or held, or another batch worked on them. taken are those of the batch that were up.
 	out, taken map[string]bool
 }
 
@@ -48,6 +48,9 @@ func (h *history) openings(see func(o opening)) {
 	busy := map[string][]span{} // by cluster
 	for i := range h.Runs {
 		r := &h.Runs[i]
+		if _, known := busy[r.Cluster]; !known {
+			busy[r.Cluster] = h.heldSpans(r.Cluster)
+		}
 		for _, s := range h.spans(r) {
 			if spec := r.stage(s.Stage); spec != nil && spec.checksHealth() && s.Pass != "rollback" && s.Pass != "cleanup" {
 				busy[r.Cluster] = append(busy[r.Cluster], s)

@@ -117,6 +117,14 @@ type Run struct {
 	// Campaign is set in the run of a campaign: its Cluster is a pattern, and its nodes are clusters. Parent is set in the runs that it starts.
 	Campaign *struct{} `bson:"campaign"`
 	Parent   *Parent   `bson:"parent"`
+	// Hold is set in a run of builtin.hold.
+	Hold   *Hold          `bson:"hold"`
+	Params map[string]any `bson:"params"`
+}
+
+// Hold is what a holder has asked for.
+type Hold struct {
+	Node string `bson:"node"`
 }
 
 // Parent is the run of a campaign that has started a child, and the stage that did.

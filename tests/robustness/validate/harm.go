@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/harm"
 )
 
-// noHarm: no restart loses a write or takes a shard out of service that was safe without it, and none is outside its stage's targets.
+// noHarm: no restart, by a run or a holder, loses a write or takes a shard out of service that was safe without it, and none is outside its stage's targets.
 func (h *history) noHarm() {
 	for _, cluster := range slices.Sorted(maps.Keys(h.Datastores)) {
 		told := h.Datastores[cluster]
@@ -18,7 +18,9 @@ func (h *history) noHarm() {
 			e := &told.Events[i]
 			if a := h.actions[e.Run]; a != nil && a.run != nil { // see savedBeforeSent
 				e.Run, e.Note, e.Role = a.run.ID, a.ID, a.targetedRole()
-				e.Blind = h.DatastoresSince.Add(e.At).Sub(h.undecided(a)) + heeded
+				e.Blind = h.DatastoresSince.Add(e.At).Sub(h.undecided(a.run.ID, a.StartTS)) + heeded
+			} else if g, found := h.grantOf(e.Run); found {
+				e.Blind = h.DatastoresSince.Add(e.At).Sub(h.undecided(e.Run, g.granted)) + heeded + clearance
 			}
 		}
 		for _, found := range harm.Judge(told) {
@@ -28,15 +30,15 @@ func (h *history) noHarm() {
 	}
 }
 
-// undecided returns the last time at which a run had certainly not decided on an action: that of its commit before. The store, a takeover
-// or an agent may have delayed the action for long since.
-func (h *history) undecided(a *action) time.Time {
-	for _, c := range slices.Backward(h.Commits[a.run.ID]) {
-		if c.Stored.Before(a.StartTS) {
+// undecided returns the last time at which a run had certainly not decided what it saved at a time: that of its commit before. The store, a takeover
+// or an agent may have delayed the effect for long since.
+func (h *history) undecided(run string, saved time.Time) time.Time {
+	for _, c := range slices.Backward(h.Commits[run]) {
+		if c.Stored.Before(saved) {
 			return c.Stored
 		}
 	}
-	return a.StartTS
+	return saved
 }
 
 // targetedRole returns the role that the stage of an action is for, if that is its node's first action there. Otherwise it returns "".

@@ -78,13 +78,13 @@ func (h *history) exclusiveRuns() {
 	clusters := map[string][]span{}
 	for i := range h.Runs {
 		r := &h.Runs[i]
-		if r.Campaign != nil { // only its children take a place in a cluster
+		if !r.queues() {
 			continue
 		}
 		clusters[r.Cluster] = append(clusters[r.Cluster], h.spans(r)...)
 		for j := range h.Runs {
 			o := &h.Runs[j]
-			if !r.exclusive() || o.ID == r.ID || o.Campaign != nil || o.Cluster != r.Cluster || o.exclusive() && o.ID < r.ID {
+			if !r.exclusive() || o.ID == r.ID || !o.queues() || o.Cluster != r.Cluster || o.exclusive() && o.ID < r.ID {
 				continue
 			}
 			for _, a := range h.lives(r) {
@@ -116,7 +116,7 @@ func (h *history) queueOrder() {
 		for j := range h.Runs {
 			first, second := &h.Runs[i], &h.Runs[j]
 			if first.Cluster != second.Cluster || !first.exclusive() && !second.exclusive() || first.QueuedTS == nil || second.QueuedTS == nil ||
-				!first.QueuedTS.Before(*second.QueuedTS) || first.Campaign != nil || second.Campaign != nil {
+				!first.QueuedTS.Before(*second.QueuedTS) || !first.queues() || !second.queues() {
 				continue
 			}
 			queued, started := h.lastQueued(first)

@@ -59,7 +59,21 @@ type StepSpec struct {
 	} `bson:"retry"`
 	OnUnknown string `bson:"on_unknown"`
 	Timeout   string `bson:"timeout"`
+	Sleep     any    `bson:"sleep"`
 }
+
+// bindBatches replaces each batch that is "${params.NAME}" by the run's value.
+func (r *Run) bindBatches() {
+	for i := range r.Playbook.Spec.Stages {
+		stage := &r.Playbook.Spec.Stages[i]
+		if text, _ := stage.Batch.(string); strings.HasPrefix(text, "${params.") {
+			stage.Batch = r.Params[strings.TrimSuffix(strings.TrimPrefix(text, "${params."), "}")]
+		}
+	}
+}
+
+// queues reports whether a run takes a place in the queue of a cluster. A hold does not, and of a campaign only the children do.
+func (r *Run) queues() bool { return r.Campaign == nil && r.Hold == nil }
 
 func (r *Run) exclusive() bool { return r.Playbook.Spec.Concurrency != "shared" }
 

@@ -22,7 +22,7 @@ func (h *history) requestedOnce() {
 		if r.Reason == "" && !strings.HasPrefix(r.RequestedBy, "schedule/") {
 			h.report(Violation{Run: r.ID}, "it has no reason, and no schedule has started it")
 		}
-		if r.Parent == nil { // a child has the reason of its campaign
+		if r.Parent == nil && r.Hold == nil { // a child has the reason of its campaign, and a holder that was not heard asks again
 			byReason[r.Reason] = append(byReason[r.Reason], r.ID)
 		}
 		if other := keys[r.IdempotencyKey]; other != "" || r.IdempotencyKey == "" {
@@ -66,7 +66,7 @@ func (h *history) commands() {
 		campaign := h.runs[key.run] != nil && h.runs[key.run].Campaign != nil
 		for _, e := range h.eventsOf[key.run] {
 			// A retry resumes a paused run, but not a campaign.
-			if slices.Contains(types[key.verb], e.Type) && e.Actor != "" && !e.byCampaign() && (before != "run.retried" || campaign) {
+			if slices.Contains(types[key.verb], e.Type) && e.Actor != "" && !e.byCampaign() && e.Data.Code != "hold_withdrawn" && (before != "run.retried" || campaign) {
 				n++
 			}
 			before = e.Type
@@ -325,7 +325,8 @@ func (h *history) nodeDone(r *Run, n *Node) {
 			continue
 		}
 		for _, step := range st.Steps {
-			if a := last[[2]string{st.Name, step.Name}]; a == nil || a.State != "DONE" {
+			// A hold skips the actions that its agent does not have.
+			if a := last[[2]string{st.Name, step.Name}]; a == nil && step.Sleep == nil && r.Hold == nil || a != nil && a.State != "DONE" {
 				h.report(Violation{Run: r.ID, Node: n.Node}, "it is DONE, and step %s of stage %s is not", step.Name, st.Name)
 			}
 		}

@@ -20,8 +20,9 @@ func (h *history) mayBeOut(node string, at time.Time) bool {
 	})
 }
 
-// possiblyOut returns the nodes of a cluster that may be out.
-func (h *history) possiblyOut(cluster string, at time.Time) (nodes []string) {
+// possiblyOut returns the nodes of a cluster that may be out, or held.
+func (h *history) possiblyOut(cluster string, at time.Time) []string {
+	nodes := h.mayBeHeld(cluster, at)
 	for _, k := range h.Known {
 		if k.Cluster == cluster && h.mayBeOut(k.Node, at) {
 			nodes = append(nodes, k.Node)
@@ -86,7 +87,7 @@ func (h *history) groups() {
 }
 
 // order: no batch of a group takes a node while an earlier one is left that can be taken. Only orders by id and by attributes are judged: they never
-// change. A node cannot be taken with another copy of one of its shards, nor while such a copy is down.
+// change. A node cannot be taken with another copy of one of its shards, nor while such a copy is down or held.
 func (h *history) order() {
 	for i := range h.Runs {
 		r := &h.Runs[i]
@@ -103,7 +104,7 @@ func (h *history) order() {
 				for _, taken := range b.nodes {
 					for _, left := range later.nodes {
 						if order, known := h.compare(r, spec, left, taken); !known || order >= 0 || takenBefore(batches[:j+1], b.place, left) ||
-							h.mayBeOut(left, b.at) || h.mayBeOut(taken, b.at) || h.shareShard(left, b.nodes) ||
+							slices.Contains(h.possiblyOut(r.Cluster, b.at), left) || h.mayBeOut(taken, b.at) || h.shareShard(left, b.nodes) ||
 							r.protected(spec) && h.shareShard(left, h.possiblyOut(r.Cluster, b.at)) {
 							continue
 						}

@@ -60,6 +60,9 @@ var rules = []struct {
 	{"no harm", (*history).noHarm},
 	{"approvals", (*history).approvals},
 	{"together", (*history).together},
+	{"held nodes", (*history).heldNodes},
+	{"unbroken runs", (*history).unbrokenRuns},
+	{"releases", (*history).releases},
 	{"schedules", (*history).schedules},
 	{"children", (*history).children},
 	{"one child at a time", (*history).oneChildAtATime},
@@ -127,6 +130,7 @@ func newHistory(evidence Evidence) *history {
 		actions:   map[string]*action{}, executions: map[string][]*Execution{}, saidBy: map[string][]Said{}, toldOf: map[nodeKey][]Told{},
 	}
 	for i := range h.Runs {
+		h.Runs[i].bindBatches()
 		h.runs[h.Runs[i].ID] = &h.Runs[i]
 	}
 	for i := range h.Nodes {

@@ -333,6 +333,11 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 	for _, s := range stories {
 		tested[s.rule] = true
 	}
+	for _, s := range holdStories() {
+		for _, rule := range s.rules {
+			tested[rule] = true
+		}
+	}
 	for _, s := range campaignStories {
 		tested[s.rule] = true
 	}

@@ -11,5 +11,6 @@ spec:
       on_failure: continue
       steps:
         - {name: first, action: external.agent.replicante.io/work, timeout: 8s, on_unknown: retry}
+        - {name: rest, sleep: 200ms}
         - {name: second, action: external.agent.replicante.io/work, args: {fail: 10}, timeout: 8s}
       health: none

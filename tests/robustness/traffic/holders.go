@@ -1,0 +1,176 @@
+package traffic
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/robustness/harm"
+)
+
+//go:embed hold.sh
+var holdWork string
+
+const (
+	// holdersEach is how many holders a cluster has at a time.
+	holdersEach = 2
+	// orphanAfter is how long operators leave the hold of a holder that has gone. By then no message of its work is on its way.
+	orphanAfter = 3 * time.Second
+)
+
+// heldRun finds the run in what replictl node hold prints.
+var heldRun = regexp.MustCompile(`is held \(run ([^)]+)\)`)
+
+// holder is one process that asks for a node: repliagent hold on that node, or a person with replictl.
+type holder struct {
+	name, cluster string // the name is also the reason of its hold
+	agent         int
+	person        bool
+	patience      string        // the flag that says how long it waits
+	diesAfter     time.Duration // 0: it is not killed for its age
+	diesAtWork    bool
+}
+
+// holderFiles let the nodes of all clusters hold themselves.
+func (o *Operators) holderFiles() (files []client.File) {
+	for _, name := range o.clusters {
+		files = append(files, client.File{Name: name + ".yaml",
+			Data: fmt.Appendf(nil, "{apiVersion: replicante.io/v1, kind: Cluster, metadata: {name: %s}, spec: {nodes_may_hold: true}}", name)})
+	}
+	return files
+}
+
+// holdNodes starts one holder after the other. Of ten, two give up soon, one is killed soon, and two are killed at their work.
+// Every second one comes to repair a node that is down, if there is one.
+func (o *Operators) holdNodes(ctx context.Context, cluster string, track int, random *rand.Rand) {
+	var agents []int
+	for i := range o.installation.Agents {
+		if o.installation.ClusterOf(i) == cluster {
+			agents = append(agents, i)
+		}
+	}
+	for n := 1; retry.Sleep(ctx, time.Duration(random.IntN(12_000))*time.Millisecond); n++ {
+		h := holder{name: fmt.Sprintf("holder-%d.%d-of-%s", track, n, cluster), cluster: cluster, agent: agents[random.IntN(len(agents))],
+			person: random.IntN(2) == 0, patience: "--timeout=40s"}
+		down := slices.IndexFunc(agents, func(i int) bool { return o.datastores.down(o.installation.Nodes[i]) })
+		if repairs := random.IntN(2) == 0; repairs && down >= 0 {
+			h.agent = agents[down]
+		}
+		switch soon := time.Duration(500+random.IntN(3000)) * time.Millisecond; random.IntN(10) {
+		case 0:
+			h.patience = "--no-wait"
+		case 1:
+			h.patience = "--timeout=" + soon.String()
+		case 2:
+			h.diesAfter = soon
+		case 3, 4:
+			h.diesAtWork = true
+		}
+		printed, err := o.hold(ctx, h)
+		o.mu.Lock()
+		o.gone[h.name] = time.Now()
+		if err != nil && !turnedAway(err, printed) {
+			o.unexpected = append(o.unexpected, fmt.Sprintf("%s: %v: %s", h.name, err, printed))
+		}
+		o.mu.Unlock()
+	}
+}
+
+// turnedAway reports whether a holder has found no server, has given up, or has seen its hold cancelled or failed.
+func turnedAway(err error, printed string) bool {
+	var exit *exec.ExitError
+	return errors.As(err, &exit) && slices.Contains([]int{5, 69, 75, 124}, exit.ExitCode()) || strings.Contains(printed, "the hold was not granted")
+}
+
+// hold runs a holder to its end, and returns what it printed last. It is no error if it was killed, as it is when ctx ends.
+func (o *Operators) hold(ctx context.Context, h holder) (printed string, err error) {
+	ctx, kill := context.WithCancel(ctx)
+	defer kill()
+	in := o.installation
+	node, agent := in.Nodes[h.agent], in.Agents[h.agent]
+	if h.diesAfter > 0 {
+		defer time.AfterFunc(h.diesAfter, kill).Stop()
+	}
+	if h.diesAtWork {
+		defer o.datastores.onTake(node, kill)()
+	}
+	run := func(cmd *exec.Cmd, env ...string) bool {
+		cmd.Env, cmd.SysProcAttr = append(cmd.Environ(), env...), &syscall.SysProcAttr{Setpgid: true}
+		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // with its work
+		var text []byte
+		if text, err = cmd.CombinedOutput(); ctx.Err() != nil {
+			err = nil
+		}
+		printed = string(text)
+		o.logHolder(h, printed)
+		return err == nil && ctx.Err() == nil
+	}
+	flags := []string{"--holder", h.name, "--reason", h.name, h.patience}
+	work := []string{"/bin/bash", "-c", holdWork, "hold.sh", o.datastores.port(), node}
+	if !h.person {
+		args := slices.Concat([]string{"hold", "--config", agent.Args[len(agent.Args)-1]}, flags, []string{"--"}, work)
+		run(exec.CommandContext(ctx, agent.Program, args...), "REPLIAGENT_REPLICAS="+strings.Join(in.Servers(), ","))
+		return printed, err
+	}
+	if !run(in.ReplictlCommand(ctx, h.cluster, append([]string{"node", "hold", node}, flags...)...)) {
+		return printed, err
+	}
+	held := heldRun.FindStringSubmatch(printed)
+	if held == nil {
+		return "", fmt.Errorf("replictl has not named the run: %s", printed)
+	}
+	if run(exec.CommandContext(ctx, work[0], work[1:]...), "REPLICANTE_RUN_ID="+held[1]) {
+		run(in.ReplictlCommand(ctx, h.cluster, "node", "release", node, "--holder", h.name, "--no-wait"))
+	}
+	return printed, err
+}
+
+// logHolder keeps what a holder has printed, for people.
+func (o *Operators) logHolder(h holder, printed string) {
+	log, err := os.OpenFile(filepath.Join(o.installation.Dir, "holders.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err == nil {
+		_, _ = fmt.Fprintf(log, "%s %+v\n%s", time.Now().UTC().Format("15:04:05.000"), h, printed)
+		_ = log.Close()
+	}
+}
+
+// releaseOrphans frees the nodes of holders that have gone. With waiting, it also withdraws their requests, which would otherwise lapse.
+func (o *Operators) releaseOrphans(ctx context.Context, runs []record.Run, waiting bool) {
+	for i := range runs {
+		h := runs[i].Hold
+		if !h.Is(record.HoldGranted) && (!waiting || !h.Is(record.HoldWaiting)) {
+			continue
+		}
+		o.mu.Lock()
+		since, gone := o.gone[h.Holder]
+		o.mu.Unlock()
+		if !gone || time.Since(since) < orphanAfter {
+			continue
+		}
+		o.datastores.Suffer(harm.Event{Verb: harm.Give, Node: h.Node, Run: h.RunID})
+		_, err := o.clientFor(h.Cluster).Release(ctx, h.Cluster, h.Node, record.ReleaseRequest{RunID: h.RunID, Force: true, Reason: "its holder has gone"})
+		if rejected := rejection(err); rejected != nil {
+			o.mu.Lock()
+			o.unexpected = append(o.unexpected, fmt.Sprintf("release run %s: %s: %s", h.RunID, rejected.Code, rejected.Message))
+			o.mu.Unlock()
+		}
+	}
+}
+
+// withoutHolds returns the runs that are no holds.
+func withoutHolds(runs []record.Run) []record.Run {
+	return slices.DeleteFunc(slices.Clone(runs), func(r record.Run) bool { return r.Hold != nil })
+}
