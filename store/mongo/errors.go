@@ -91,9 +91,10 @@ func unavailable(err error) bool {
 	var selection topology.ServerSelectionError
 	var connection topology.ConnectionError
 	var write mongo.WriteException
+	var pool interface{ Retryable() bool } // the failure of another operation has cleared the pool
 	switch {
 	case errors.Is(err, context.Canceled), mongo.IsTimeout(err), mongo.IsNetworkError(err),
-		errors.Is(err, mongo.ErrClientDisconnected), errors.As(err, &selection), errors.As(err, &connection):
+		errors.Is(err, mongo.ErrClientDisconnected), errors.As(err, &selection), errors.As(err, &connection), errors.As(err, &pool) && pool.Retryable():
 		return true
 	case errors.As(err, &write) && write.WriteConcernError != nil:
 		return true

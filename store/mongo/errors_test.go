@@ -9,10 +9,16 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
+// poolCleared is like the error that the driver does not export.
+type poolCleared struct{ error }
+
+func (poolCleared) Retryable() bool { return true }
+
 func TestWhatMayBeAskedAgainIsUnavailable(t *testing.T) {
 	for what, err := range map[string]error{
 		"an overloaded server":       mongo.CommandError{Code: 462, Labels: []string{"SystemOverloadedError", "RetryableError"}},
 		"an overloaded write":        mongo.WriteException{Labels: []string{"SystemOverloadedError"}},
+		"a pool that was cleared":    poolCleared{errors.New("connection reset by peer")},
 		"a cursor that is gone":      mongo.CommandError{Code: 43, Name: "CursorNotFound"},
 		"a cursor that was killed":   mongo.CommandError{Code: 237, Name: "CursorKilled"},
 		"a snapshot that is gone":    mongo.CommandError{Code: 239, Name: "SnapshotTooOld"},
