@@ -299,7 +299,11 @@ func TestANodeThatIsDownIsGrantedUnlessItAwaitsItsFailover(t *testing.T) {
 		h.pass(10 * time.Second)
 		h.want(primary, record.HoldGranted)
 		h.switchOff("node-3")
-		gone := h.hold("bo", "node-3", record.HoldRequest{Override: []record.Rule{record.RuleLimit}, Reason: "it is switched off"})
+		unsure := h.hold("bo", "node-3")
+		h.pass(15 * time.Second)
+		h.want(unsure, record.HoldWaiting, "freeze f") // only its agent is known to be away
+		h.free(unsure)
+		gone := h.hold("di", "node-3", record.HoldRequest{Override: []record.Rule{record.RuleLimit}, OverrideFreeze: true, Reason: "it is switched off"})
 		h.pass(15 * time.Second) // each look waits a little for its agent
 		h.want(gone, record.HoldGranted)
 		healthy := h.hold("cy", "node-2")

@@ -205,9 +205,13 @@ func (h *Holder) AwaitsReboot(ctx context.Context, runID string) (reboot bool, e
 	return err == nil && granted(&status) && status.Hold.BootID != "", err
 }
 
-// Release ends a hold. It outlasts a control plane that is away for some minutes.
+// Release ends a hold. It outlasts a control plane that is away for some minutes. With force it does not: if an answer was lost, a new request
+// could free the next holder's hold.
 func (h *Holder) Release(ctx context.Context, release record.ReleaseRequest) (record.HoldStatus, error) {
 	release.Holder = h.Name
+	if release.Force {
+		return h.Client.Release(ctx, h.Cluster, h.Node, release)
+	}
 	return h.persist(ctx, func(ctx context.Context) (record.HoldStatus, error) {
 		return h.Client.Release(ctx, h.Cluster, h.Node, release)
 	})

@@ -73,9 +73,9 @@ func MayLeaveAgain(r *ledger.Records, n *ledger.Node) bool {
 	return r.Run.Hold != nil && r.Step(n).IsHold() && (entry.Held || len(stepsRun(n, entry, r.StageSpec().Steps[:1])) == 0)
 }
 
-// holdsDownNode reports whether the run is the hold of a node that is down. Neither the calendar nor the cluster's rules keep its repair waiting.
-func holdsDownNode(r *ledger.Records) bool {
-	return r.Run.Hold != nil && r.Node(r.Run.Hold.Node) != nil && isDown(r.Node(r.Run.Hold.Node))
+// holdsNode reports whether the run is the hold of a node that is in some state.
+func holdsNode(r *ledger.Records, is func(*ledger.Node) bool) bool {
+	return r.Run.Hold != nil && r.Node(r.Run.Hold.Node) != nil && is(r.Node(r.Run.Hold.Node))
 }
 
 // Patient reports whether waits for guards and limits never time out. A holder decides itself how long it waits. Other runs wait for as long as

@@ -22,7 +22,7 @@ func Ruled(stage *playbook.Stage) bool { return TakesOut(stage) && !stage.Always
 
 // ruled reports whether a rule of the cluster holds the next batch of the current stage.
 func (v *View) ruled(rule record.Rule) bool {
-	return !v.Run.Overrides(rule) && !holdsDownNode(v.Records) && mayHold(v.Records) && v.Stage() != nil && Ruled(v.StageSpec())
+	return !v.Run.Overrides(rule) && mayHold(v.Records) && v.Stage() != nil && Ruled(v.StageSpec())
 }
 
 // Describes reports whether a document, which may be nil, says the same as the one that the view has.
@@ -38,7 +38,7 @@ func ClusterAsksAll(v *View) bool { return v.clusterGuard() != nil || v.clusterL
 
 // clusterGuard returns the guard of the cluster if it holds the current stage, or nil.
 func (v *View) clusterGuard() *playbook.Guard {
-	if v.document.Guard == nil || !v.ruled(record.RuleGuard) {
+	if v.document.Guard == nil || !v.ruled(record.RuleGuard) || holdsNode(v.Records, isDown) { // it may be false until that node is repaired
 		return nil
 	}
 	return v.document.Guard
