@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"unicode"
 
@@ -134,13 +133,9 @@ func (r *backend) addHolds(ctx context.Context, cluster string, nodes []record.N
 	if !r.rights.Sees(ctx)(cluster, record.HoldPlaybook) {
 		return nil
 	}
-	open, _, err := r.Store.Runs(ctx, store.RunFilter{Cluster: cluster, Playbook: record.HoldPlaybook, States: []record.RunState{record.RunRunning}}, store.Page{Limit: maxCompared})
-	for _, run := range open {
-		if h := run.Hold; h != nil && !h.Is(record.HoldWaiting) {
-			if at := slices.IndexFunc(nodes, func(n record.Node) bool { return n.NodeID == h.Node }); at >= 0 {
-				nodes[at].Hold = h
-			}
-		}
+	holds, err := store.Holds(ctx, r.Store, cluster)
+	for i := range nodes {
+		nodes[i].Hold = holds[nodes[i].Key()]
 	}
 	return err
 }

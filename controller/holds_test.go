@@ -518,7 +518,7 @@ func TestNeverTwoNodesAreOutWhateverHoldersAndLeadersDo(t *testing.T) {
 						out[one.name], grants[one.name] = true, true
 					}
 					if !one.dead && one.run.Running() && random.IntN(map[bool]int{true: 2, false: 100}[one.run.Hold.Is(record.HoldGranted)]) == 0 {
-						h.free(one)
+						_ = h.release(one.name, one) // its hold may just have ended
 					}
 				}
 				if len(out) > 1 {

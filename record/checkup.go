@@ -126,6 +126,7 @@ const (
 	FindingNodeUnhealthy      FindingCode = "node_unhealthy"
 	FindingNodeWithoutHealth  FindingCode = "node_without_health"
 	FindingNodeDisabled       FindingCode = "node_disabled"
+	FindingHoldOverdue        FindingCode = "hold_overdue"
 	FindingNodeWarns          FindingCode = "node_warns"
 	FindingNodeTwice          FindingCode = "node_claimed_twice"
 	FindingNodeForeign        FindingCode = "node_foreign"

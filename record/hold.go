@@ -42,8 +42,10 @@ type Hold struct {
 	Reason string `json:"reason,omitempty"`
 	ByNode bool   `json:"by_node,omitempty"` // it was asked for on the node itself
 	HoldTerms
-	State     HoldState  `json:"state"`
-	GrantedTS *time.Time `json:"granted_ts,omitempty"`
+	State HoldState `json:"state"`
+	// HandedOver is true once the hold has moved the role of its node to another one.
+	HandedOver bool       `json:"handed_over,omitempty"`
+	GrantedTS  *time.Time `json:"granted_ts,omitempty"`
 	// ExpiresTS is when it becomes overdue: before the release for its holder, after that for its node.
 	ExpiresTS *time.Time `json:"expires_ts,omitempty"`
 	Overdue   Overdue    `json:"overdue,omitempty"`

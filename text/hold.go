@@ -48,7 +48,7 @@ func holdText(h values) string {
 	release := "replictl node release " + h.text("node") + " -c " + h.text("cluster")
 	switch {
 	case h.text("overdue") == string(record.OverdueSilent):
-		return text + ", and the holder is gone; make sure that its work has ended, then run: " + release
+		return text + ", and the holder is gone, but its command may still be running; make sure that it has ended, then run: " + release
 	case h.text("overdue") != "":
 		return text + ", and the hold has expired; make sure that its work has ended, then run: " + release
 	case h["reboot"] == true:
@@ -63,7 +63,7 @@ func ownHoldText(w *record.Wait, v values) string {
 	case h.text("overdue") != "":
 		return holdText(h) + optional("; the node is ", v.text("status")) + optional(": ", Shorten(v.text("status_reason")))
 	case h.text("state") == string(record.HoldReleased):
-		return "the hold is released, and the agent of node " + w.Node + " has not answered since"
+		return "the hold is released; the agent of node " + w.Node + " has to answer next"
 	case h["reboot"] == true:
 		return h.text("holder") + " holds node " + w.Node + " until its machine has rebooted; the hold expires at " + Time(*w.Until)
 	default:

@@ -14,6 +14,8 @@ func waitText(w *record.Wait) string {
 		return ownHoldText(w, v)
 	case v.hold() == nil:
 		return reasonText(w, v)
+	case v.text("code") == record.CauseLocked && v.hold().text("state") == string(record.HoldReleased):
+		return holdText(v.hold()) + "; if it stays unwell, another hold may take it 30s after the release"
 	case w.For == record.WaitQueue || v.text("code") == record.CauseLocked:
 		return holdText(v.hold())
 	case v.text("code") == record.CauseMaxUnavailable && v.number("out") == 1 && w.Node == v.hold().text("node"): // nothing else is in the way

@@ -147,7 +147,7 @@ Exit: the command's own code. If it was not run: 69 no control plane, 75 --no-wa
 			if _, err := exec.LookPath(args[0]); err != nil {
 				return &exitError{exitNoCommand, err}
 			}
-			name = fmt.Sprintf("%s of %s, pid %d at %s", filepath.Base(args[0]), name, os.Getpid(), time.Now().UTC().Format("15:04:05Z"))
+			name = fmt.Sprintf("%s of %s under repliagent[%d]@%s", filepath.Base(args[0]), name, os.Getpid(), time.Now().UTC().Format("150405"))
 		}
 		environment := os.Environ() // before the datastore's secrets are read, which changes it
 		h, err := f.connect(cmd, name)

@@ -146,6 +146,10 @@ func (e *stepper) watchHolder() bool {
 	}
 	h := *e.ledger.Run.Hold
 	if h.Is(record.HoldWaiting) {
+		if !h.HandedOver && choose.HandedOver(e.Records()) {
+			h.HandedOver = true
+			e.ledger.SetHold(h)
+		}
 		gone := e.ledger.Due(choose.HolderDeadline(e.Records(), e.holder.heard))
 		if gone {
 			e.withdraw("silent", "")

@@ -41,6 +41,10 @@ func (x *exam) judgeNodes(ctx context.Context) error {
 	var cluster string
 	var visible bool
 	var members []member
+	holds, err := store.Holds(ctx, x.with.Store, "")
+	if err != nil {
+		return err
+	}
 	for page := (store.Page{Limit: 1000}); ; {
 		nodes, next, err := x.with.Store.Nodes(ctx, "", page)
 		if err != nil {
@@ -51,6 +55,9 @@ func (x *exam) judgeNodes(ctx context.Context) error {
 			if n.ClusterID != cluster {
 				x.judgeCluster(cluster, members)
 				cluster, visible, members = n.ClusterID, sees(n.ClusterID, ""), nil
+			}
+			if sees(n.ClusterID, record.HoldPlaybook) {
+				n.Hold = holds[n.Key()]
 			}
 			if visible {
 				x.judgeNode(n)
@@ -75,6 +82,9 @@ func (x *exam) judgeNode(n *record.Node) {
 	add := func(code record.FindingCode, detail string) {
 		x.Findings.Add(code, record.Case{Cluster: n.ClusterID, Name: n.NodeID, Detail: detail})
 	}
+	if n.Hold != nil && n.Hold.Overdue != "" {
+		add(record.FindingHoldOverdue, text.Hold(n.Hold))
+	}
 	if n.Disabled {
 		add(record.FindingNodeDisabled, n.StatusReason)
 		return
@@ -85,6 +95,7 @@ func (x *exam) judgeNode(n *record.Node) {
 	switch {
 	case expired:
 		return
+	case n.Hold != nil: // its holder may take it down
 	case n.Status == record.StatusUnreachable && n.GoneTS != nil && !n.Present:
 		add(record.FindingNodeUnreachable, "since "+text.Time(*n.GoneTS)+": "+n.StatusReason)
 		return

@@ -28,6 +28,10 @@ const (
 	callTimeout = 12 * time.Second
 	// firstContact is how long a control plane may be away before the answer is no. Once a hold exists, its timeout decides.
 	firstContact = 30 * time.Second
+	// handOverSettles is how long the members may disagree after a hand-over, before that is worth a line. noWaitPatience is how long even a holder
+	// that does not wait allows for it: otherwise each try on a primary would move the role, and then give up.
+	handOverSettles = 10 * time.Second
+	noWaitPatience  = 2 * time.Minute
 	// withdrawPatience is how long a holder that gives up tries to say so. The control plane notices its silence anyway.
 	withdrawPatience = 10 * time.Second
 	// releasePatience is how long a release is repeated. If it never arrives, a person has to free the node.
@@ -42,8 +46,8 @@ type Holder struct {
 	// Say prints a line for people.
 	Say func(format string, args ...any)
 
-	said   string
-	saidAt time.Time
+	said       string
+	quietUntil time.Time
 }
 
 // Acquire asks for a hold, and returns it once it is granted. Timeout is 0 for none. With noWait, it gives up as soon as something is in the way.
@@ -114,11 +118,17 @@ func (h *Holder) ask(ctx context.Context, ask record.HoldRequest, noWait bool) (
 
 // awaitGrant returns the last status. Without an error, the hold is granted or is ending.
 func (h *Holder) awaitGrant(ctx context.Context, status record.HoldStatus, noWait bool) (record.HoldStatus, error) {
+	var handedOver time.Time
 	return h.follow(ctx, status, func(s *record.HoldStatus) (bool, error) {
+		if s.Hold != nil && s.Hold.HandedOver && handedOver.IsZero() {
+			h.Say("node %s has handed the primary's role over", h.Node)
+			handedOver = time.Now()
+			h.quietUntil = handedOver.Add(handOverSettles)
+		}
 		switch {
 		case s.State != record.RunRunning || !s.Hold.Is(record.HoldWaiting):
 			return true, nil
-		case noWait && s.Waiting != nil:
+		case noWait && s.Waiting != nil && time.Since(handedOver) > noWaitPatience:
 			return true, fmt.Errorf("%w: %s", ErrBusy, s.Waiting.Message)
 		}
 		return false, nil
@@ -169,9 +179,9 @@ func refused(err error) bool {
 // progress says something new, but at most every few seconds: a text may contain a lag.
 func (h *Holder) progress(text string) {
 	const often = 3 * time.Second
-	if text != h.said && time.Since(h.saidAt) >= often {
+	if text != h.said && time.Now().After(h.quietUntil) {
 		h.Say("%s", text)
-		h.said, h.saidAt = text, time.Now()
+		h.said, h.quietUntil = text, time.Now().Add(often)
 	}
 }
 
@@ -226,7 +236,7 @@ func (h *Holder) persist(ctx context.Context, call func(context.Context) (record
 			return status, err
 		}
 		if ctx.Err() == nil {
-			h.progress("waiting for the control plane: " + err.Error())
+			h.progress("only the release is left, and waits for the control plane: " + err.Error())
 		}
 		if !retry.Sleep(ctx, slowly) {
 			return status, context.Cause(ctx)

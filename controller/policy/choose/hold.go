@@ -73,6 +73,12 @@ func MayLeaveAgain(r *ledger.Records, n *ledger.Node) bool {
 	return r.Run.Hold != nil && r.Step(n).IsHold() && (entry.Held || len(stepsRun(n, entry, r.StageSpec().Steps[:1])) == 0)
 }
 
+// HandedOver reports whether a hold has run its first step, which is only for a primary, and its node has another role now.
+func HandedOver(r *ledger.Records) bool {
+	n := r.Node(r.Run.Hold.Node)
+	return n.BatchEntry() != nil && len(stepsRun(n, n.LastEntry(), r.StageSpec().Steps[:1])) > 0 && lastRole(&n.Fact) != record.RolePrimary
+}
+
 // holdsNode reports whether the run is the hold of a node that is in some state.
 func holdsNode(r *ledger.Records, is func(*ledger.Node) bool) bool {
 	return r.Run.Hold != nil && r.Node(r.Run.Hold.Node) != nil && is(r.Node(r.Run.Hold.Node))

@@ -147,6 +147,8 @@ func TestAPersonHoldsANodeAndAnActionNeedsNoHold(t *testing.T) {
 	if list, one := in.Do("node", "list", "-c", "test"), in.Do("node", "get", node, "-c", "test"); !strings.Contains(list, "held by") || !strings.Contains(one, "new disk") {
 		t.Errorf("want the hold shown with its node; got\n%s%s", list, one)
 	}
+	in.Do("node", "hold", node, "-c", "test", "--for", "1s")
+	wait.Until(t, "doctor names the overdue hold", func() bool { return strings.Contains(in.Try("", nil, "doctor").Stdout, "replictl node release "+node) })
 	in.on(1, "release", "--force", "--reason", "mine").exits(125, "only its holder")
 	run := in.begin("0.1")
 	in.AwaitRun(run.ID, "waits for the hold", func(r record.Run) bool { return r.Waiting != nil && strings.Contains(r.Waiting.Message, "new disk") })

@@ -714,6 +714,7 @@ export interface Hold {
   expires_ts?: string
   for_ms: number
   granted_ts?: string
+  handed_over?: boolean
   holder: string
   node: string
   overdue?: string

@@ -59,6 +59,7 @@ func TestAPrimaryWithoutAHandOverIsLeftOutUnlessTheFileNamesOne(t *testing.T) {
 	primary, replica := l.runID(0), l.runID(1)
 	says(f, 0, "plan builtin.restart", "node redis-1 is left out", "primary: in_place")
 	says(f, 0, quickly, "node redis-1 is left out")
+	says(f, 1, "node hold redis-1", "cannot be held", "primary: in_place")
 	f.Apply(once("restart"))
 	says(f, 3, "run start once --node redis-1 --yes --wait", "cannot hand its role over")
 	if l.runID(0) != primary || l.runID(1) == replica {
@@ -89,6 +90,7 @@ func TestALossOfDataRefusesTheStartUntilItIsOverridden(t *testing.T) {
 	f := l.attach()
 	f.Refuses("node redis-1 would lose data", "without persistence", "--override data_loss")
 	says(f, 1, "run start builtin.restart --yes --override-limit --override unsafe_to_stop --reason test", "would lose data")
+	says(f, 1, "node hold redis-1", "would lose data", "--override data_loss")
 	says(f, 0, quickly+" --node redis-2")
 
 	l.Must(l.clients[0].ConfigSet(t.Context(), "save", "3600 1").Err())

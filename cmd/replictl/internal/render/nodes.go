@@ -34,6 +34,9 @@ func heldAndWhy(n *record.Node) string {
 	if n.Hold.Is(record.HoldReleased) {
 		verb = "released"
 	}
+	if n.Hold.Overdue != "" {
+		verb = "OVERDUE, " + verb
+	}
 	return strings.TrimSuffix(verb+" by "+n.Hold.Holder+"; "+n.StatusReason, "; ")
 }
 
