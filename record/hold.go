@@ -37,12 +37,12 @@ type Hold struct {
 	Cluster string `json:"cluster"`
 	Node    string `json:"node"`
 	// Actor and Holder together identify the holder. Holder is its name for people.
-	Actor  string `json:"actor"`
-	Holder string `json:"holder"`
-	Reason string `json:"reason,omitempty"`
-	ByNode bool   `json:"by_node,omitempty"` // it was asked for on the node itself
-	HoldTerms
-	State HoldState `json:"state"`
+	Actor     string `json:"actor"`
+	Holder    string `json:"holder"`
+	Reason    string `json:"reason,omitempty"`
+	ByNode    bool   `json:"by_node,omitempty"` // it was asked for on the node itself
+	HoldTerms `bson:",inline"`
+	State     HoldState `json:"state"`
 	// HandedOver is true once the hold has moved the role of its node to another one.
 	HandedOver bool       `json:"handed_over,omitempty"`
 	GrantedTS  *time.Time `json:"granted_ts,omitempty"`
