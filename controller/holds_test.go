@@ -45,6 +45,13 @@ type holding struct {
 	dead bool
 }
 
+// skipIfShort skips a test in which an hour passes.
+func skipIfShort(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it does what other tests do, with more data or time")
+	}
+}
+
 func withBuiltins(s store.Store) store.Store {
 	return store.WithBuiltins{Store: s, Builtins: builtin.All()}
 }
@@ -175,6 +182,7 @@ func (h *holds) wantRefusal(err error, words string) {
 }
 
 func TestAHeldNodeCountsAsDownUntilItIsReleasedAndHealthy(t *testing.T) {
+	skipIfShort(t)
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 		first := h.granted("ann", "node-1", record.HoldRequest{Reason: "new disk"})
 		second := h.hold("bo", "node-2")
@@ -247,6 +255,7 @@ func TestAHolderThatGivesUpOrDiesBeforeTheGrantLeavesNothing(t *testing.T) {
 }
 
 func TestTheSameHolderGetsTheSameHoldAndOneInsideItNone(t *testing.T) {
+	skipIfShort(t)
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 		one := h.granted("ann", "node-1")
 		h.pass(50 * time.Minute)
@@ -285,6 +294,7 @@ func TestANewBootIDReleasesAHoldForAReboot(t *testing.T) {
 }
 
 func TestANodeThatIsDownIsGrantedUnlessItAwaitsItsFailover(t *testing.T) {
+	skipIfShort(t)
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 		h.report("node-1", "HEALTHY", "PRIMARY", "")
 		h.report("node-2", "HEALTHY", "SECONDARY", "")
@@ -379,6 +389,7 @@ func TestANodeHoldsItselfOnlyIfItsClusterAllowsIt(t *testing.T) {
 }
 
 func TestAHoldIsGrantedBetweenBatchesAndItsNodeIsNotRemovedFromTheRun(t *testing.T) {
+	skipIfShort(t)
 	withHolds(t, 4, restarts, func(t *testing.T, h *holds) {
 		run := h.await(h.start(record.Request{}, record.RunRequest{}).ID, record.RunRunning).ID
 		ahead := h.hold("ann", "node-3")
@@ -407,6 +418,7 @@ func TestAHoldIsGrantedBetweenBatchesAndItsNodeIsNotRemovedFromTheRun(t *testing
 }
 
 func TestAHoldOnANodeThatWentDownBlocksTheStopOfAnOpenBatch(t *testing.T) {
+	skipIfShort(t)
 	const late = `  defaults: 2
   stages: [{name: s, steps: [{name: fetch, action: x/fetch, args: {delay: 1m}}, {name: restart, action: x/restart}]}]`
 	withHolds(t, 3, late, func(t *testing.T, h *holds) {
@@ -492,6 +504,9 @@ func TestAHoldThatStaysBlockedDoesNotStopARun(t *testing.T) {
 // Holders come, work, die and give up at random, beside runs and takeovers.
 func TestNeverTwoNodesAreOutWhateverHoldersAndLeadersDo(t *testing.T) {
 	for seed := range uint64(8) {
+		if testing.Short() && seed > 0 {
+			break
+		}
 		withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 			random, grants := rand.New(rand.NewPCG(seed, 40)), map[string]bool{}
 			h.fleet.downtime = 2 * time.Second

@@ -36,6 +36,8 @@ type Topology struct {
 	HandOverPoints int
 	// HandOverRestarts is true if the datastore cannot demote a primary without starting it again. That start comes on top of the run's.
 	HandOverRestarts bool
+	// Only names the trials to run. Without any, all run.
+	Only []string
 }
 
 // Cluster is a running datastore, as its clients see it.

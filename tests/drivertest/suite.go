@@ -45,6 +45,9 @@ func Run(t *testing.T, topology Topology) {
 		trials = append(trials, named{"agent killed " + strconv.Itoa(point+1), func(tr *trial) { tr.killAgent(point + 1) }})
 	}
 	for _, one := range append(trials, named{"wrong password", (*trial).wrongPassword}) {
+		if len(topology.Only) > 0 && !slices.Contains(topology.Only, one.name) {
+			continue
+		}
 		if !t.Run(one.name, func(t *testing.T) {
 			own := *fleet
 			own.Installation = fleet.With(t)

@@ -8,11 +8,10 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// With six nodes, the suite takes too long for the lane integration.
-func TestARedisClusterIsRestartedWithoutALoss(t *testing.T) {
-	runSuite(t, "Redis", testenv.Redis(t), "Cluster")
+func TestRedisIsRestartedWithoutALoss(t *testing.T) {
+	runSuite(t, "Redis", testenv.Redis(t), nil, "replication", "Sentinel", "Cluster")
 }
 
 func TestValkeyIsRestartedWithoutALoss(t *testing.T) {
-	runSuite(t, "Valkey", testenv.Program(t, "valkey", "valkey-server"), "replication", "Sentinel", "Cluster")
+	runSuite(t, "Valkey", testenv.Program(t, "valkey", "valkey-server"), nil, "replication", "Sentinel", "Cluster")
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// runSuite runs it for the topologies with these names.
-func runSuite(t *testing.T, name, program string, topologies ...string) {
+// runSuite runs it for the topologies with these names. Only names its trials; nil stands for all.
+func runSuite(t *testing.T, name, program string, only []string, topologies ...string) {
 	const durable = "appendonly yes\nappendfsync always"
 	for _, topology := range []drivertest.Topology{
 		{Name: "replication", Start: func(l *drivertest.Lab) drivertest.Cluster {
@@ -29,13 +29,14 @@ func runSuite(t *testing.T, name, program string, topologies ...string) {
 		}
 		t.Run(topology.Name, func(t *testing.T) {
 			t.Parallel()
-			topology.Name = name + " " + topology.Name
+			topology.Name, topology.Only = name+" "+topology.Name, only
 			drivertest.Run(t, topology)
 		})
 	}
 }
 
-func TestRedisIsRestartedWithoutALoss(t *testing.T) {
+// The whole suite takes too long for the lane integration: see outside_test.go.
+func TestRedisIsRestartedAndHeldWithoutALoss(t *testing.T) {
 	t.Parallel()
-	runSuite(t, "Redis", testenv.Redis(t), "replication", "Sentinel")
+	runSuite(t, "Redis", testenv.Redis(t), []string{"check", "load", "held"}, "Sentinel")
 }
