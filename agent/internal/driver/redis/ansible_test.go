@@ -157,7 +157,7 @@ func TestAnsiblePlaysHoldTheirNodes(t *testing.T) {
 	p.wantHeld()
 
 	p.start("patch.yml", p.text, "--limit", "redis-2", "-e", "trouble=fail")(playFailed, "the node stays held", "--limit redis-2")
-	p.start("other.yml", p.text, "--limit", "redis-2", "-e", "replicante_hold_timeout=12")(playFailed, "the time is over", "patch.yml:1", "replictl node release redis-2")
+	p.start("other.yml", p.text, "--limit", "redis-2", "-e", "replicante_hold_timeout=12")(playFailed, "--timeout has passed", "patch.yml:1", "replictl node release redis-2")
 	p.start("patch.yml", p.text)(playFailed, "This play has left node redis-2 held")
 	p.wantHeld("redis-2 GRANTED")
 	before := len(p.holds())
