@@ -176,7 +176,7 @@ func TestAnsiblePlaysHoldTheirNodes(t *testing.T) {
 		t.Fatalf("want the printed command to free the node; got %v: %s", err, printed)
 	}
 	p.wantHeld()
-	p.start("patch.yml", p.text, "--limit", "redis-1", "--start-at-task", "Fail")(0, "nobody holds", "changed=0")
+	p.start("patch.yml", p.text, "--limit", "redis-1", "--start-at-task", "Fail")(0, "this holder has no hold", "changed=0")
 
 	writer.Stop()
 	stored, err := p.redis.Written(t.Context())
