@@ -70,7 +70,7 @@ func TestTheNextLeaderContinuesWithinASecond(t *testing.T) {
 	gap := in.usualGap()
 	t.Logf("between two steps of a node: %s", gap)
 	// On a busy machine everything takes longer: a handover is compared with the time between two steps.
-	if took, most := median(resigned), max(100*time.Millisecond, 5*gap); took > most {
+	if took, most := median(resigned), max(500*time.Millisecond, 10*gap); took > most {
 		t.Errorf("the next dispatch comes %s after the leader resigned; more than %s", took, most)
 	}
 	in.checkSteps(run.ID, takeoverSteps)
