@@ -9,6 +9,7 @@ import {path, visits} from './router'
 import {screenFor} from './screens'
 import {Dialog} from './ui/dialog'
 import {keys, listenToKeys} from './ui/keys'
+import {Notice} from './ui/notice'
 import {subject} from './ui/title'
 
 export function App(): JSX.Element {
@@ -36,6 +37,7 @@ export function App(): JSX.Element {
       <main id="main" tabIndex={-1} ref={main}>
         {!isIn.value ? login.value && <Login /> : found ? <found.screen.view key={path.value + ' ' + jumped.value} named={found.named} /> : <p>There is nothing at {path.value}.</p>}
       </main>
+      <Notice />
       {jumps.value && <Jump help={help} close={() => (jumps.value = false)} />}
       {helps.value && (
         <Dialog title="Keys" close={() => (helps.value = false)}>

@@ -1,7 +1,6 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import type {Binding} from '../api/types'
-import {write} from '../api/client'
 import {provider} from '../data/status'
 import {useAsked} from '../jump/asked'
 import {Confirm} from '../ui/confirm'
@@ -86,9 +85,9 @@ export function Bindings({bindings, again, needsToken}: Props): JSX.Element {
           danger
           reason="none"
           line={() => ['auth', 'unbind', removing.id]}
-          send={async ({key, waits}) => {
+          send={async ({write}) => {
             try {
-              await write('DELETE', '/bindings/' + removing.id, undefined, key, waits)
+              await write('DELETE', '/bindings/' + removing.id)
             } finally {
               again()
             }
@@ -124,9 +123,9 @@ function Bind({again, needsToken, close}: Omit<Props, 'bindings'> & {close: () =
         ...(scope.clusters.length ? ['--clusters', scope.clusters.join()] : []),
         ...(scope.playbooks.length ? ['--playbooks', scope.playbooks.join()] : []),
       ]}
-      send={async ({key, waits}) => {
+      send={async ({write}) => {
         try {
-          await write('POST', '/bindings', {[kind]: name, role, ...shown}, key, waits)
+          await write('POST', '/bindings', {[kind]: name, role, ...shown})
           if (kind === 'user' && !provider.value) needsToken(name)
         } finally {
           again()

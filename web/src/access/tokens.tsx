@@ -1,7 +1,6 @@
 import type {JSX} from 'preact'
 import {useMemo, useState} from 'preact/hooks'
 import type {Binding, CreateTokenInputBody, Token} from '../api/types'
-import {write} from '../api/client'
 import {useAll} from '../data/all'
 import {now} from '../data/clock'
 import {query, setQuery} from '../router'
@@ -128,9 +127,9 @@ export function Tokens({bindings, newcomer}: Props): JSX.Element {
           danger
           reason="none"
           line={() => ['auth', 'token', 'revoke', revoking.id]}
-          send={async ({key, waits}) => {
+          send={async ({write}) => {
             try {
-              await write('DELETE', '/tokens/' + revoking.id, undefined, key, waits)
+              await write('DELETE', '/tokens/' + revoking.id)
             } finally {
               tokens.again()
             }
@@ -190,10 +189,10 @@ function Create({owner, made, close}: {owner: string; made: (made: Made) => void
       action="Create"
       reason="none"
       line={() => ['auth', 'token', 'create', name || 'NAME', ...(user ? ['--user', user] : []), '--ttl', `${24 * days}h`]}
-      send={async ({key, waits}) => {
+      send={async ({write}) => {
         const {text, hash} = await secret
         const expire = expiry(opened, 24 * days)
-        await write('POST', '/tokens', {name, user: user || undefined, hash, expire_ts: expire} satisfies CreateTokenInputBody, key, waits)
+        await write('POST', '/tokens', {name, user: user || undefined, hash, expire_ts: expire} satisfies CreateTokenInputBody)
         made({text, name, user, expire})
       }}
       close={close}

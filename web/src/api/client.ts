@@ -1,14 +1,12 @@
 import {signal} from '@preact/signals'
 import {utc} from '../data/clock'
 import {restamp} from '../data/stamp'
-import {Problem, problemFrom, problemOf} from './problem'
+import {problemFrom, problemOf} from './problem'
 
 export * from './problem'
 
-const readTimeout = 10_000
-const writeTimeout = 35_000 // more than a replica takes
-/** How long a write is repeated while no replica can carry it out. */
-const writePatience = 30_000
+export const readTimeout = 10_000
+export const writeTimeout = 35_000 // more than a replica takes
 
 /** loggedOut is true once an answer said that the browser has no valid login. */
 export const loggedOut = signal(false)
@@ -21,8 +19,8 @@ export function pathWith(path: string, query: Query = {}): string {
   return text ? `${path}?${text}` : path
 }
 
-/** A body that is a text is YAML; any other is sent as JSON. */
-async function call<T>(method: string, path: string, timeout: number, body?: unknown, headers: Record<string, string> = {}): Promise<T> {
+/** call makes one request. A body that is a text is YAML; any other is sent as JSON. */
+export async function call<T>(method: string, path: string, timeout: number, body?: unknown, headers: Record<string, string> = {}, stop?: AbortSignal): Promise<T> {
   const isText = typeof body === 'string'
   let answer: Response
   try {
@@ -30,7 +28,7 @@ async function call<T>(method: string, path: string, timeout: number, body?: unk
       method,
       headers: body === undefined ? headers : {...headers, 'Content-Type': isText ? 'application/yaml' : 'application/json'},
       body: body === undefined ? null : isText ? body : JSON.stringify(body),
-      signal: AbortSignal.timeout(timeout),
+      signal: AbortSignal.any([AbortSignal.timeout(timeout), ...(stop ? [stop] : [])]),
       cache: 'no-cache',
     })
   } catch (error) {
@@ -57,29 +55,6 @@ export function read<T>(path: string, query?: Query): Promise<T> {
 /** ask posts what changes nothing, such as the request for a plan. */
 export function ask<T>(path: string, body: unknown): Promise<T> {
   return call<T>('POST', '/api/v1' + path, writeTimeout, body)
-}
-
-/** newKey is an Idempotency-Key: whatever is sent under it takes effect once. */
-export function newKey(): string {
-  return crypto.randomUUID?.() ?? Array.from(crypto.getRandomValues(new Uint32Array(4)), (n) => n.toString(16)).join('-')
-}
-
-/**
- * write carries something out, once under its key: while no replica can do it, or it is not known whether one has, it is sent again.
- * waits is called with what the last attempt came to.
- */
-export async function write<T>(method: string, path: string, body: unknown, key: string, waits: (problem: Problem) => void = () => {}): Promise<T> {
-  const end = Date.now() + writePatience
-  for (let pause = 200; ; pause = Math.min(2 * pause, 2000)) {
-    try {
-      return await call<T>(method, '/api/v1' + path, writeTimeout, body, {'Idempotency-Key': key})
-    } catch (error) {
-      const problem = problemFrom(error)
-      if (!problem.passes || Date.now() + pause > end) throw problem
-      waits(problem)
-      await new Promise((resolve) => setTimeout(resolve, pause))
-    }
-  }
 }
 
 /** logIn has the browser logged in with a token, or with the code of a link, which stands for one. */

@@ -22,6 +22,7 @@ export async function problemOf(answer: Response): Promise<Problem> {
     const body: Partial<Failure> = await answer.json()
     return new Problem(answer.status, body.code ?? '', body.detail ?? answer.statusText, body.problems ?? [])
   } catch {
+    if ([502, 503, 504].includes(answer.status)) return problemFrom(answer) // of a proxy that reaches no replica
     return new Problem(answer.status, '', `the server answered ${answer.status} ${answer.statusText}`)
   }
 }

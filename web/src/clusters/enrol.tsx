@@ -2,7 +2,6 @@ import type {JSX} from 'preact'
 import {useMemo, useState} from 'preact/hooks'
 import {expiry, Lifetime} from '../access/lifetime'
 import {canMakeSecrets, newSecret, ShownOnce} from '../access/secret'
-import {write} from '../api/client'
 import type {EnrollToken, EnrollTokenInputBody} from '../api/types'
 import {useMay} from '../data/rights'
 import {Confirm} from '../ui/confirm'
@@ -53,15 +52,13 @@ function Ask({cluster, made, close}: {cluster: string; made: (made: Made) => voi
       action="Make a token"
       reason="none"
       line={() => ['node', 'enroll-token', '--cluster', cluster, ...(node ? ['--node', node] : []), '--ttl', `${hours}h`]}
-      send={async ({key, waits}) => {
+      send={async ({write}) => {
         const {text, hash} = await secret
         const expire = expiry(opened, hours)
         const {pin} = await write<EnrollToken>(
           'POST',
           path,
           {node: node || undefined, hash, expire_ts: expire} satisfies EnrollTokenInputBody,
-          key,
-          waits,
         )
         made({text: `${text}.${pin}`, node, expire})
       }}

@@ -1,6 +1,5 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import {write} from '../api/client'
 import type {Node} from '../api/types'
 import {useMay} from '../data/rights'
 import {NodeHistory} from '../history/node'
@@ -123,9 +122,9 @@ function Commands({node, again}: {node: Node; again: () => void}): JSX.Element |
           danger={chosen.danger}
           reason={chosen.reason ? 'optional' : 'none'}
           line={(reason) => ['node', chosen.name, node.node_id, '--cluster', node.cluster_id, ...(reason ? ['--reason', reason] : [])]}
-          send={async ({reason, key, waits}) => {
+          send={async ({reason, write}) => {
             try {
-              await write(chosen.method, path + chosen.path, reason ? {reason} : undefined, key, waits)
+              await write(chosen.method, path + chosen.path, reason ? {reason} : undefined)
             } finally {
               again()
             }

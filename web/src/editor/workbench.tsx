@@ -1,6 +1,6 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useMemo, useRef, useState} from 'preact/hooks'
-import {pathWith, write} from '../api/client'
+import {pathWith} from '../api/client'
 import type {Applied, AppliedOutputBody} from '../api/types'
 import {linesOf} from '../playbooks/text'
 import {go} from '../router'
@@ -163,8 +163,8 @@ export function Workbench({heading, what, stored, readAgain, hasPlan}: Props): J
           danger={isOutdated}
           reason="none"
           line={() => ['apply', '-f', 'FILE']}
-          send={async ({key, waits}) => {
-            const {items} = await write<AppliedOutputBody>('POST', '/apply', text, key, waits)
+          send={async ({write}) => {
+            const {items} = await write<AppliedOutputBody>('POST', '/apply', text)
             setDraft(undefined)
             go(screenOf(items[0]!, items.length))
           }}

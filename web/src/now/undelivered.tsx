@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import {read, write} from '../api/client'
+import {read} from '../api/client'
 import type {Delivery, List} from '../api/types'
 import {useLoaded} from '../data/load'
 import {useMay} from '../data/rights'
@@ -45,9 +45,9 @@ export function Undelivered(): JSX.Element | null {
           action="Send"
           reason="none"
           line={() => ['notify', 'retry', again.hook, again.run_id]}
-          send={async ({key, waits}) => {
+          send={async ({write}) => {
             try {
-              await write('POST', path, undefined, key, waits)
+              await write('POST', path)
             } finally {
               all.again()
             }

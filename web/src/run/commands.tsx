@@ -1,6 +1,5 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import {write} from '../api/client'
 import type {Cancel, Offer, Resume, Retry, Run} from '../api/types'
 import {flagsOf, isVariant, Variant} from '../campaigns/variant'
 import type {Live} from '../data/live'
@@ -156,10 +155,10 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
         ...flagsOf(given),
         ...(reason ? ['--reason', reason] : []),
       ]}
-      send={async ({reason, key, waits}) => {
+      send={async ({reason, write}) => {
         const {stage, kill, override_limit, override, all, latest} = given
         try {
-          const answer = await write<Run>('POST', `/runs/${run.id}/${offer.verb}`, {stage, kill, override_limit, override, all, latest, failed: offer.failed, nodes, reason: reason || undefined} satisfies Cancel & Resume & Retry, key, waits)
+          const answer = await write<Run>('POST', `/runs/${run.id}/${offer.verb}`, {stage, kill, override_limit, override, all, latest, failed: offer.failed, nodes, reason: reason || undefined} satisfies Cancel & Resume & Retry)
           sent()
           if (answer.id !== run.id) go('/runs/' + answer.id)
         } finally {

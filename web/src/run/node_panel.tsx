@@ -1,6 +1,6 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useLayoutEffect, useState} from 'preact/hooks'
-import {read, write} from '../api/client'
+import {read} from '../api/client'
 import type {Action, List, Offer, Resolve, Retry, Run, RunNode} from '../api/types'
 import {Children} from '../campaigns/children'
 import {flagsOf, Variant} from '../campaigns/variant'
@@ -163,9 +163,9 @@ function Retry({run, live, node, offer, latest: offered, again, close}: CommandP
       consequence={given.consequence}
       action="Retry"
       line={(reason) => ['run', 'retry', run.id, '--node', node, ...flagsOf(given), ...(reason ? ['--reason', reason] : [])]}
-      send={async ({reason, key, waits}) => {
+      send={async ({reason, write}) => {
         try {
-          await write('POST', `/runs/${run.id}/retry`, {nodes: [node], latest: given.latest, reason: reason || undefined} satisfies Retry, key, waits)
+          await write('POST', `/runs/${run.id}/retry`, {nodes: [node], latest: given.latest, reason: reason || undefined} satisfies Retry)
         } finally {
           void live.look()
           again()
@@ -189,9 +189,9 @@ function Resolve({run, live, node, offer, again, close}: CommandProps): JSX.Elem
       action={offer.state ? 'Accept' : 'Decide'}
       reason="required"
       line={(reason) => ['run', 'resolve', run.id, node, state || 'DONE|FAILED', '--reason', reason || 'WHY']}
-      send={async ({reason, key, waits}) => {
+      send={async ({reason, write}) => {
         try {
-          await write('POST', `/runs/${run.id}/nodes/${encodeURIComponent(node)}/resolve`, {state: state as Resolve['state'], reason} satisfies Resolve, key, waits)
+          await write('POST', `/runs/${run.id}/nodes/${encodeURIComponent(node)}/resolve`, {state: state as Resolve['state'], reason} satisfies Resolve)
         } finally {
           void live.look()
           again()

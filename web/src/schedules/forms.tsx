@@ -1,6 +1,6 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import {Problem, read, write} from '../api/client'
+import {Problem, read} from '../api/client'
 import type {Cluster, Finding, List, Param, Playbook} from '../api/types'
 import {matches} from '../clusters/selector'
 import {utc} from '../data/clock'
@@ -206,10 +206,10 @@ function DocumentForm({title, action, form, fields, consequence, done, close, ch
       action={action}
       reason="none"
       line={() => ['apply', '-f', 'FILE']}
-      send={async ({key, waits}) => {
+      send={async ({write}) => {
         form.setTried()
         if (form.isRefused || (check.isCurrent && problems.length > 0)) throw new Problem(400, '', 'Nothing was stored. Correct what is marked above.')
-        await write('POST', '/apply', text, key, waits)
+        await write('POST', '/apply', text)
         done()
       }}
       close={close}

@@ -1,6 +1,5 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import {write} from '../api/client'
 import type {Freeze} from '../api/types'
 import {Scope} from '../clusters/links'
 import {scopeOf} from '../clusters/selector'
@@ -120,9 +119,9 @@ export function FreezePanel({freeze, again, close}: Props): JSX.Element {
           danger
           reason="none"
           line={() => ['freeze', 'delete', freeze.name]}
-          send={async ({key, waits}) => {
+          send={async ({write}) => {
             try {
-              await write('DELETE', path, undefined, key, waits)
+              await write('DELETE', path)
             } finally {
               again()
             }

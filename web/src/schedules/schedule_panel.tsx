@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import {read, write} from '../api/client'
+import {read} from '../api/client'
 import type {Schedule} from '../api/types'
 import {Scope} from '../clusters/links'
 import {scopeOf} from '../clusters/selector'
@@ -148,9 +148,9 @@ function Commands({schedule, again}: {schedule: Schedule; again: () => void}): J
           danger={verb === 'delete'}
           reason="none"
           line={() => ['schedule', verb, schedule.name]}
-          send={async ({key, waits}) => {
+          send={async ({write}) => {
             try {
-              await write(verb === 'delete' ? 'DELETE' : 'POST', command, undefined, key, waits)
+              await write(verb === 'delete' ? 'DELETE' : 'POST', command)
             } finally {
               again()
             }

@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import {ask, problemFrom, read, write} from '../api/client'
+import {ask, problemFrom, read} from '../api/client'
 import type {CampaignPlan, Cluster, List, Plan, Playbook, Run, RunRequest} from '../api/types'
 import {CampaignPlanView, taken} from '../campaigns/plan'
 import {isPattern, scopeOf} from '../clusters/selector'
@@ -225,9 +225,9 @@ function StartDialog({plan, request, close}: {plan: Plan; request: Request; clos
         ...(pastLimit ? ['--override-limit'] : []),
         ...(reason ? ['--reason', reason] : []),
       ]}
-      send={async ({reason, key, waits}) => {
+      send={async ({reason, write}) => {
         const overrides = {override_freeze: plan.freeze ? true : undefined, override_limit: pastLimit || undefined}
-        const run = await write<Run>('POST', '/runs', {...request, reason: reason || undefined, ...overrides}, key, waits)
+        const run = await write<Run>('POST', '/runs', {...request, reason: reason || undefined, ...overrides})
         go('/runs/' + run.id)
       }}
       close={close}

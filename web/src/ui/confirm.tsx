@@ -1,14 +1,16 @@
 import type {ComponentChildren, JSX} from 'preact'
-import {useMemo, useState} from 'preact/hooks'
-import {newKey, problemFrom, type Problem} from '../api/client'
+import {useLayoutEffect, useMemo, useRef, useState} from 'preact/hooks'
+import {problemFrom, type Problem} from '../api/client'
+import {patience, Sending} from '../api/sending'
 import {CommandLine} from './command_line'
 import {Dialog} from './dialog'
+import {notice} from './notice'
+import {span} from './time'
 
 export interface Confirmed {
   reason: string
-  /** The request's Idempotency-Key. It is made when the dialog opens: whatever is pressed how often, it takes effect once. */
-  key: string
-  waits: (problem: Problem) => void
+  /** The only way in which the page changes anything. */
+  write: Sending['write']
 }
 
 interface Props {
@@ -27,27 +29,43 @@ interface Props {
   children?: ComponentChildren
 }
 
-/** Confirm asks before anything is changed. */
+/** Confirm asks before anything is changed. However it is closed, nothing is sent afterwards. */
 export function Confirm({title, facts, consequence, action, danger, reason: wanted = 'optional', line, send, close, children}: Props): JSX.Element {
-  const key = useMemo(newKey, [])
+  const command = useMemo(() => new Sending(), [])
   const [reason, setReason] = useState('')
   const [sending, setSending] = useState(false)
-  const [waiting, setWaiting] = useState('')
   const [problem, setProblem] = useState<Problem>()
+  /** The title of a command that was confirmed, and is neither done nor refused. */
+  const unanswered = useRef('')
+  const fate = (): string => (command.inDoubt ? 'It may have arrived: check the state before you repeat it.' : 'It was not sent, so nothing has changed.')
+  useLayoutEffect(
+    () => () => {
+      command.stop()
+      if (unanswered.current) notice.value = {warns: command.inDoubt, text: `Taken back: “${unanswered.current}” is no longer tried. ${fate()}`}
+    },
+    [],
+  )
 
+  const write: Sending['write'] = async <T,>(method: string, path: string, body?: unknown) => {
+    const answer = await command.write<T>(method, path, body)
+    unanswered.current = '' // before its sender leaves the screen
+    return answer
+  }
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault()
     if (sending) return
     setSending(true)
     setProblem(undefined)
+    notice.value = undefined
+    unanswered.current = title.replace(/\?$/, '')
     try {
-      await send({reason: reason.trim(), key, waits: (problem) => setWaiting(problem.message)})
+      await send({reason: reason.trim(), write})
       close()
     } catch (error) {
       setProblem(problemFrom(error))
+      if (!command.inDoubt) unanswered.current = ''
     }
     setSending(false)
-    setWaiting('')
   }
 
   return (
@@ -76,12 +94,12 @@ export function Confirm({title, facts, consequence, action, danger, reason: want
         <CommandLine args={line(reason.trim())} />
         {problem && (
           <p class="problem" role="alert">
-            {problem.message}
+            {problem.passes ? `Given up after ${span(patience)}: ${problem.message}. ${fate()}` : problem.message}
           </p>
         )}
-        {waiting && (
+        {command.delay.value && (
           <p class="soft" role="status">
-            Trying again: {waiting}
+            Trying again: {command.delay.value}. Back stops that.
           </p>
         )}
         <div class="buttons">
