@@ -35,13 +35,16 @@ export function Time({ts}: {ts: string | number | undefined}): JSX.Element | nul
   )
 }
 
+/** age is a duration as exact as an age has to be: 23 min, 2 h 5 min. */
+export const age = (ms: number): string => span(ms < 60_000 ? ms : Math.floor(ms / 60_000) * 60_000)
+
 /** Ago is how long ago something was, or in how long it will be. */
 export function Ago({ts}: {ts: string | number | undefined}): JSX.Element | null {
   if (!ts) return null
   const past = now.value - new Date(ts).getTime()
   return (
     <time dateTime={new Date(ts).toISOString()} title={both(ts)}>
-      {past < -1000 ? 'in ' + span(-past) : span(past) + ' ago'}
+      {past < -1000 ? 'in ' + age(-past) : age(past) + ' ago'}
     </time>
   )
 }
