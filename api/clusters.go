@@ -39,6 +39,9 @@ func (r *fleetRoutes) listClusters(ctx context.Context, in *clustersInput) (*lis
 	if err != nil {
 		return nil, err
 	}
+	if err := r.clusters.AddFreezes(ctx, clusters, record.Now()); err != nil {
+		return nil, err
+	}
 	for _, term := range terms {
 		if err := term.check(clusters); err != nil {
 			return nil, err

@@ -34,7 +34,7 @@ func TestAClusterIsDescribedSelectedAndDeleted(t *testing.T) {
 			t.Errorf("want revision 1 of a Cluster, without warnings; got %+v", got)
 		}
 	}
-	const coming, demo, plain = "{{coming 0 0 0  0} map[engine:redis] about coming 1}", "{{demo 3 3 0  0} map[engine:redis env:production] about demo 1}", "{{plain 1 1 0  0} map[]  0}"
+	const coming, demo, plain = "{{coming 0 0 0  0} map[engine:redis] about coming 1 []}", "{{demo 3 3 0  0} map[engine:redis env:production] about demo 1 []}", "{{plain 1 1 0  0} map[]  0 []}"
 	for selector, want := range map[string][]string{
 		"": {coming, demo, plain}, "engine=redis": {coming, demo}, "engine==redis, env = production": {demo},
 		"env!=production": {coming, plain}, "engine=": {plain}, "env=a,env=production": nil,
@@ -57,6 +57,26 @@ func TestAClusterIsDescribedSelectedAndDeleted(t *testing.T) {
 	ok(t, call(t, h, "DELETE", "/api/v1/clusters/demo", ""), 204)
 	if got := rejected(t, call(t, h, "DELETE", "/api/v1/clusters/demo", ""), 404, "not_found"); got.Detail != `there is no document of cluster "demo"` {
 		t.Error(got.Detail)
+	}
+}
+
+func frozen(name, spec string) string {
+	return "---\napiVersion: replicante.io/v1\nkind: Freeze\nmetadata: {name: " + name + "}\nspec: {" + spec + "}\n"
+}
+
+func TestAClusterListsTheFreezesInEffectForIt(t *testing.T) {
+	_, h := leading(t)
+	ok(t, call(t, h, "POST", "/api/v1/apply", described("demo", "env: live")+described("shop-1", "env: live")+described("shop-2", "")+
+		frozen("a-sale", "clusters: ['shop-?'], selector: {env: live}, from: 2020-01-01T00:00:00Z, to: 2100-01-01T00:00:00Z, reason: peak")+
+		frozen("incident", "clusters: [shop-1, shop-2], from: 2020-01-01T00:00:00Z")+
+		frozen("later", "clusters: ['*'], from: 2100-01-01T00:00:00Z")), 200)
+	var got []string
+	for _, cluster := range into[items[api.Cluster]](t, ok(t, call(t, h, "GET", "/api/v1/clusters", ""), 200)).Items {
+		got = append(got, fmt.Sprint(cluster.ClusterID, cluster.Freezes))
+	}
+	want := []string{"demo[]", "shop-1[{incident  <nil>} {a-sale peak 2100-01-01 00:00:00 +0000 UTC}]", "shop-2[{incident  <nil>}]"}
+	if !slices.Equal(got, want) {
+		t.Errorf("want %q; got %q", want, got)
 	}
 }
 

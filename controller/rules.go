@@ -62,7 +62,7 @@ func (r *rules) of(cluster string) choose.Rules {
 		of.Freezes = append(of.Freezes, choose.NewFreeze(record.Freeze{Name: cluster, Spec: record.FreezeSpec{Reason: "this leader cannot read the document of the cluster"}}))
 	}
 	for _, freeze := range r.freezes {
-		if record.MatchesCluster(freeze.Spec.Clusters, cluster) && freeze.Spec.Selector.Selects(labels) {
+		if freeze.IsFor(cluster, labels) {
 			of.Freezes = append(of.Freezes, freeze)
 		}
 	}

@@ -65,7 +65,7 @@ var allowed = map[string][]string{
 	"api/internal/problem":  {"internal/transport", "record", "store", "text"},
 	"api/internal/stream":   {"access", "agent/wire", "api/internal/auth", "api/internal/limit", "api/internal/problem", "api/internal/view", "api/live", "election", "internal/retry", "playbook", "record", "store", "text"},
 	"api/internal/upload":   {"access", "api/internal/auth", "api/internal/limit", "api/internal/problem", "api/internal/view", "internal/spelling", "playbook", "record", "store", "text"},
-	"api/internal/view":     {"access", "api/internal/auth", "api/internal/limit", "api/internal/problem", "playbook", "record", "store"},
+	"api/internal/view":     {"access", "api/internal/auth", "api/internal/limit", "api/internal/problem", "controller/policy/choose", "playbook", "record", "store"},
 	"api/live":              {"record", "store"},
 	"api/client":            {"access", "internal/retry", "internal/transport", "record"},
 	"internal/command":      {"record"},

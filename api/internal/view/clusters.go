@@ -16,6 +16,7 @@ type Cluster struct {
 	Labels      map[string]string `json:"labels,omitempty"`
 	Description string            `json:"description,omitempty"`
 	Revision    int64             `json:"revision,omitempty" doc:"Of its document; absent if it has none."`
+	Freezes     []ClusterFreeze   `json:"freezes,omitempty" doc:"Those in effect now, at most 10. The first ends last."`
 }
 
 // Clusters lists the clusters that a caller may see.

@@ -25,6 +25,11 @@ func NewFreeze(stored record.Freeze) Freeze {
 	return Freeze{stored, period}
 }
 
+// IsFor reports whether the freeze applies to a cluster with these labels.
+func (f *Freeze) IsFor(cluster string, labels map[string]string) bool {
+	return record.MatchesCluster(f.Spec.Clusters, cluster) && f.Spec.Selector.Selects(labels)
+}
+
 // Freezes are all freezes of a cluster.
 type Freezes []Freeze
 

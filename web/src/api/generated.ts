@@ -339,6 +339,8 @@ export interface Cluster {
   description?: string
   disabled?: number
   first_unhealthy?: string
+  /** Those in effect now, at most 10. The first ends last. */
+  freezes?: ClusterFreeze[]
   labels?: {
     [k: string]: string
   }
@@ -347,6 +349,13 @@ export interface Cluster {
   /** Of its document; absent if it has none. */
   revision?: number
   unhealthy?: number
+}
+
+export interface ClusterFreeze {
+  name: string
+  reason?: string
+  /** Absent if it lasts until it is deleted. */
+  until_ts?: string
 }
 
 export interface ClusterDocument {

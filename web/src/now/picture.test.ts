@@ -21,9 +21,8 @@ test('runs are divided by what they do, and queued ones stand in their order', (
 })
 
 test('tiles come by urgency, with the freezes that hold there', () => {
-  const clusters = [{cluster_id: 'shop-0'}, {cluster_id: 'shop-1', labels: {env: 'live'}}, {cluster_id: 'a', labels: {env: 'live'}}, {cluster_id: 'z', unhealthy: 1}]
-  const freezes = [{spec: {clusters: ['s*p-?'], selector: {env: 'live'}}, now: {holds: true}}, {spec: {clusters: ['*']}, now: {holds: false}}]
-  const tiles = tilesOf(clusters, freezes, [run('1', 'PENDING'), run('2', 'RUNNING')])
+  const clusters = [{cluster_id: 'shop-0'}, {cluster_id: 'shop-1', freezes: [{name: 'sale'}]}, {cluster_id: 'a'}, {cluster_id: 'z', unhealthy: 1}]
+  const tiles = tilesOf(clusters, [run('1', 'PENDING'), run('2', 'RUNNING')])
   assert.deepEqual(tiles.map((tile) => [tile.cluster.cluster_id, tile.freezes.length, ids(tile.runs)]), [['z', 0, ''], ['a', 0, '2 1'], ['shop-1', 1, ''], ['shop-0', 0, '']])
 })
 

@@ -1,5 +1,4 @@
-import type {Cluster, Freeze, Run, Schedule} from '../api/types'
-import {matches} from '../clusters/selector'
+import type {Cluster, ClusterFreeze, Freeze, Run, Schedule} from '../api/types'
 import {needsApproval} from '../data/runs'
 
 // What Now shows, and in which order.
@@ -31,8 +30,8 @@ export function sorted(open: Run[], ended: Run[]): {person: Run[]; running: Run[
 /** Tile is a cluster with all that happens there. */
 export interface Tile {
   cluster: Cluster
-  /** The freezes that hold now. */
-  freezes: Freeze[]
+  /** The freezes in effect now. */
+  freezes: ClusterFreeze[]
   /** Its open runs, those that have begun first. */
   runs: Run[]
 }
@@ -46,21 +45,15 @@ export const kinds = {
 }
 
 /** tilesOf returns a tile for each cluster, the most urgent first. Otherwise they keep their order. */
-export function tilesOf(clusters: Cluster[], freezes: Freeze[], open: Run[]): Tile[] {
-  const holding = freezes.filter((freeze) => freeze.now?.holds)
+export function tilesOf(clusters: Cluster[], open: Run[]): Tile[] {
   const runs = new Map<string, Run[]>()
   for (const run of open.toSorted((a, b) => +isQueued(a) - +isQueued(b) || inLine(a, b))) {
     if (!run.campaign) runs.get(run.cluster)?.push(run) ?? runs.set(run.cluster, [run])
   }
   const rank = (tile: Tile): number => (kinds.unhealthy(tile) ? 0 : tile.runs.some(needsPerson) ? 1 : kinds.busy(tile) ? 2 : kinds.frozen(tile) ? 3 : 4)
   return clusters
-    .map((cluster) => ({cluster, freezes: holding.filter((freeze) => isFor(freeze, cluster)), runs: runs.get(cluster.cluster_id) ?? []}))
+    .map((cluster) => ({cluster, freezes: cluster.freezes ?? [], runs: runs.get(cluster.cluster_id) ?? []}))
     .sort((a, b) => rank(a) - rank(b) || (b.cluster.unhealthy ?? 0) - (a.cluster.unhealthy ?? 0))
-}
-
-/** isFor tells whether a freeze concerns a cluster. */
-export function isFor({spec}: Freeze, {cluster_id, labels}: Cluster): boolean {
-  return matches(spec.clusters, cluster_id) && Object.entries(spec.selector ?? {}).every(([name, value]) => (labels?.[name] ?? '') === value)
 }
 
 /** Coming is a start by a schedule, or the beginning or the end of a freeze. */

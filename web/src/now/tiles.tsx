@@ -74,8 +74,8 @@ function ClusterTile({tile}: {tile: Tile}): JSX.Element {
           </a>
         )}
       </div>
-      {freezes.slice(0, 1).map(({name, spec, now}) => (
-        <div key={name} title={spec.reason}>
+      {freezes.slice(0, 1).map(({name, reason, until_ts}) => (
+        <div key={name} title={reason}>
           <span class="state warn">
             <Sign state="PAUSED" />
             frozen
@@ -84,9 +84,9 @@ function ClusterTile({tile}: {tile: Tile}): JSX.Element {
           {freezes.length > 1 ? (
             <span class="soft">and {freezes.length - 1} more</span>
           ) : (
-            now?.until_ts && (
+            until_ts && (
               <span class="soft">
-                until <Time ts={now.until_ts} />
+                until <Time ts={until_ts} />
               </span>
             )
           )}

@@ -1,21 +1,18 @@
 import type {JSX} from 'preact'
 import {read} from '../api/client'
-import type {Cluster, Freeze, List, Run} from '../api/types'
-import {useAll} from '../data/all'
+import type {Cluster, List, Run} from '../api/types'
 import {useLoaded} from '../data/load'
-import {isFor} from '../now/picture'
 import {Time} from '../ui/time'
 
 /** Frozen warns of the freezes that will hold a run if it goes on now. */
 export function Frozen({run}: {run: Run}): JSX.Element {
-  const freezes = useAll<Freeze>('/freezes', {}, 10_000).value.value ?? []
   const cluster = useLoaded('clusters', () => read<List<Cluster>>('/clusters'), 0).value.value?.items.find(({cluster_id}) => cluster_id === run.cluster)
-  const holding = cluster && !run.override_freeze ? freezes.filter((freeze) => freeze.now?.holds && isFor(freeze, cluster)) : []
+  const holding = run.override_freeze ? [] : (cluster?.freezes ?? [])
   return (
     <>
-      {holding.map(({name, spec, now}) => (
+      {holding.map(({name, reason, until_ts}) => (
         <p key={name} class="warning">
-          Freeze {name} is in effect{spec.reason && ` (${spec.reason})`}. The run waits until {now?.until_ts ? <Time ts={now.until_ts} /> : 'it is deleted'}, and then goes on by itself.
+          Freeze {name} is in effect{reason && ` (${reason})`}. The run waits until {until_ts ? <Time ts={until_ts} /> : 'it is deleted'}, and then goes on by itself.
         </p>
       ))}
     </>

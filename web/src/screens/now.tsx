@@ -28,7 +28,7 @@ function Now(): JSX.Element {
   const open = current.value.value
   const past = ended.value.value?.items ?? []
   useMemo(() => knowRuns(open ?? []), [open])
-  const tiles = useMemo(() => clusters.value.value && tilesOf(clusters.value.value, freezes.value.value ?? [], open ?? []), [clusters.value.value, freezes.value.value, open])
+  const tiles = useMemo(() => clusters.value.value && tilesOf(clusters.value.value, open ?? []), [clusters.value.value, open])
   const {person, running, queued} = sorted(open ?? [], [...new Map([...(unknown.value.value ?? []), ...past].map((run) => [run.id, run])).values()]) // past is more recent
   const working = person.filter((run) => !isFinal(run) && run.counts.RUNNING && run.state !== 'PAUSED').length // on other nodes
   const failed = past.filter((run) => Date.now() - Date.parse(run.end_ts ?? '') < day)

@@ -1,0 +1,50 @@
+package view
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/store"
+)
+
+// ClusterFreeze is a freeze that is in effect for a cluster.
+type ClusterFreeze struct {
+	Name    string     `json:"name"`
+	Reason  string     `json:"reason,omitempty"`
+	UntilTS *time.Time `json:"until_ts,omitempty" doc:"Absent if it lasts until it is deleted."`
+}
+
+// maxClusterFreezes is how many freezes a cluster lists.
+const maxClusterFreezes = 10
+
+// AddFreezes tells each cluster which freezes are in effect for it.
+func (c *Clusters) AddFreezes(ctx context.Context, clusters []Cluster, now time.Time) error {
+	stored, _, err := store.Freezes(ctx, c.Store, store.Page{})
+	if err != nil {
+		return err
+	}
+	type inEffect struct {
+		*choose.Freeze
+		until *time.Time
+	}
+	var freezes []inEffect
+	for i := range stored {
+		if freeze, until := (choose.Freezes{choose.NewFreeze(stored[i])}).Holding(now); freeze != nil {
+			freezes = append(freezes, inEffect{freeze, until})
+		}
+	}
+	never := time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
+	slices.SortStableFunc(freezes, func(a, b inEffect) int { return cmp.Or(b.until, &never).Compare(*cmp.Or(a.until, &never)) })
+	for i := range clusters {
+		cluster := &clusters[i]
+		for _, freeze := range freezes {
+			if len(cluster.Freezes) < maxClusterFreezes && freeze.IsFor(cluster.ClusterID, cluster.Labels) {
+				cluster.Freezes = append(cluster.Freezes, ClusterFreeze{freeze.Name, freeze.Spec.Reason, freeze.until})
+			}
+		}
+	}
+	return nil
+}
