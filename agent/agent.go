@@ -62,6 +62,8 @@ type Config struct {
 	// ShutdownFile is where systemd-logind describes a scheduled shutdown of the machine, during which no node is HEALTHY. By default it is
 	// that of this machine; a simulated node (no DataDir) has none.
 	ShutdownFile string
+	// NoMachine makes a node with a DataDir a simulated one: its agent reports nothing about the machine that it runs on.
+	NoMachine bool
 	// OnInfo is called with the facts of the node when they have changed. Calls follow each other and must be short.
 	OnInfo func(Info)
 	// Warning is what is wrong with the agent, for the status_reason of its node; "" for nothing. It must be short. It may be nil.
@@ -77,6 +79,8 @@ type Config struct {
 	Reaper *Reaper
 	Log    hclog.Logger
 }
+
+func (c *Config) hasMachine() bool { return c.DataDir != "" && !c.NoMachine }
 
 // Command is a configured command. It is run without a shell.
 type Command struct {
@@ -155,16 +159,16 @@ func New(cfg Config) *Agent {
 	if cfg.KillGrace <= 0 {
 		cfg.KillGrace = defaultKillGrace
 	}
-	if cfg.DataDir != "" && cfg.BootID == "" {
+	if cfg.hasMachine() && cfg.BootID == "" {
 		cfg.BootID = machine.BootID()
 	}
-	if cfg.DataDir != "" && cfg.ShutdownFile == "" {
+	if cfg.hasMachine() && cfg.ShutdownFile == "" {
 		cfg.ShutdownFile = shutdownFile
 	}
 	a := &Agent{cfg: cfg, log: cfg.Log, closing: make(chan struct{}), ready: make(chan struct{})}
 	a.setup.Store(&Setup{cfg.Actions, cfg.Secrets, cfg.Probe, cfg.ProbeInterval, cfg.ProbeTimeout})
 	a.facts = &facts{agent: a, reloaded: make(chan struct{}, 1)}
-	if cfg.DataDir != "" {
+	if cfg.hasMachine() {
 		a.facts.machine = &machine.Watch{}
 	}
 	return a
@@ -202,7 +206,7 @@ func (a *Agent) Open(ctx context.Context) error {
 	} else if a.journal, err = openBoltJournal(a.cfg.DataDir); err != nil {
 		return err
 	}
-	if a.cfg.DataDir != "" && a.cfg.MachineID == "" {
+	if a.cfg.hasMachine() && a.cfg.MachineID == "" {
 		if a.cfg.MachineID, err = machineID("/", filepath.Join(a.cfg.DataDir, journalFile)); err != nil {
 			a.log.Warn("this machine cannot be told from a clone of it", "error", err)
 		}

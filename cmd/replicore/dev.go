@@ -24,6 +24,8 @@ func devCommand() *cobra.Command {
 and agents of demo nodes (node-1, node-2 … of cluster demo, in zones a, b and c; node-1 is the primary). The agents know
 the actions agent.replicante.io/test.success, test.fail and test.loop.
 
+--fleet adds six clusters on which the built-in playbooks run. Their datastores and machines are simulated in memory.
+
 The first start stores example playbooks for these nodes. replictl playbook list shows them, and you may change them.
 
 All connections use TLS, with certificates from a private authority, and callers need a token. The context replicore-dev
@@ -34,6 +36,7 @@ you have chosen another context.`,
 	var log config.Log
 	flags := cmd.Flags()
 	flags.IntVar(&c.Agents, "agents", 3, "number of nodes")
+	flags.BoolVar(&c.Fleet, "fleet", false, "add simulated clusters")
 	flags.StringVar(&c.Data, "data", "", "`directory` for all data; without it nothing is kept")
 	flags.StringVar(&c.Listen, "listen", devListen, "`address` to serve on; port 0 chooses a free one")
 	flags.StringVar(&c.Store, "store", "", "`URL` of a primary store to use instead of the embedded one, such as mongodb://…: a new one, or one that dev created")
@@ -102,6 +105,9 @@ func printReady(w io.Writer, c dev.Config, url, page, replictl string) {
 		fmt.Fprintf(&b, "  node-1 in cluster %s\n", dev.Cluster)
 	default:
 		fmt.Fprintf(&b, "  node-1 … node-%d in cluster %s; node-1 is the primary\n", c.Agents, dev.Cluster)
+	}
+	if c.Fleet {
+		fmt.Fprintf(&b, "  simulated clusters, for the built-in playbooks; %s cluster list shows them\n", replictl)
 	}
 	if c.Etcd != "" {
 		fmt.Fprintf(&b, "  agents of your own can join with etcd: {endpoints: [http://%s]}\n", c.Etcd)

@@ -3,6 +3,7 @@
 package page_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -18,6 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/membership"
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
@@ -30,12 +32,34 @@ type simulated struct {
 	unhealthy string
 	// journal is the directory of the agent's journal; "" keeps it in memory.
 	journal string
+	version string // of the datastore; 7.2.4 by default
+	zone    string
+	// shards give the node its role, if there are any.
+	shards []agent.Shard
+	upkeep *record.Upkeep // the driver, and what the node needs
+}
+
+// primaryOf returns a shard whose writes a node takes.
+func primaryOf(shard string) agent.Shard { return agent.Shard{ID: shard, Role: record.RolePrimary} }
+
+// copyOf returns a shard that a node copies, so many seconds behind.
+func copyOf(shard string, lag float64) agent.Shard {
+	return agent.Shard{ID: shard, Role: "SECONDARY", Lag: &agent.Lag{Value: lag, Unit: "seconds"}}
 }
 
 func (n simulated) info() agent.Info {
-	info := agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StoreID: n.name, StoreVersion: "7.2.4"}
+	info := agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StoreID: n.name, StoreVersion: cmp.Or(n.version, "7.2.4"), Shards: n.shards, Upkeep: n.upkeep}
 	if n.primary {
 		info.Role = "PRIMARY"
+	}
+	if len(n.shards) > 0 {
+		info.Role = n.shards[0].Role
+		if slices.ContainsFunc(n.shards, func(s agent.Shard) bool { return s.Role != info.Role }) {
+			info.Role = ""
+		}
+	}
+	if n.zone != "" {
+		info.Attributes = map[string]any{"zone": n.zone}
 	}
 	if n.unhealthy != "" {
 		info.Status, info.Reason = wire.StatusUnhealthy, n.unhealthy
@@ -45,8 +69,10 @@ func (n simulated) info() agent.Info {
 
 // agents are those of simulated nodes. Unlike the nodes of replibench, these can have any name and health.
 type agents struct {
-	t     *testing.T
-	nodes []simulated
+	t *testing.T
+
+	changing sync.Mutex // guards nodes; it is taken after mu
+	nodes    []simulated
 
 	mu      sync.Mutex
 	running map[string]*agent.Agent // by the index of the node
@@ -57,7 +83,7 @@ func installWith(t *testing.T, nodes []simulated, flags ...string) (*installatio
 	t.Helper()
 	endpoint := testenv.FreeAddress(t)
 	in := install(t, append(flags, "--etcd-listen", endpoint)...)
-	a := &agents{t: t, nodes: nodes, running: map[string]*agent.Agent{}}
+	a := &agents{t: t, nodes: slices.Clone(nodes), running: map[string]*agent.Agent{}}
 	mux := http.NewServeMux()
 	agent.Mount(mux, "/{agent}", func(r *http.Request) *agent.Agent {
 		a.mu.Lock()
@@ -85,8 +111,12 @@ func installWith(t *testing.T, nodes []simulated, flags ...string) (*installatio
 	var puts []clientv3.Op
 	for i, node := range nodes {
 		started, info := a.start(i), node.info()
+		var shards []membership.Shard
+		for _, s := range info.Shards {
+			shards = append(shards, membership.Shard{ID: s.ID, Role: s.Role, Lag: (*membership.Lag)(s.Lag), MinHealthyCopies: s.MinHealthyCopies})
+		}
 		key, _ := json.Marshal(membership.Node{NodeID: node.name, ClusterID: node.cluster, AgentURL: server.URL + "/" + strconv.Itoa(i), // of our own
-			JournalID: started.JournalID(), Kinds: started.Kinds(), StartTS: time.Now().UTC(),
+			JournalID: started.JournalID(), Kinds: started.Kinds(), StartTS: time.Now().UTC(), Shards: shards, Attributes: info.Attributes, Upkeep: info.Upkeep,
 			Status: info.Status, StatusReason: info.Reason, Role: info.Role, StoreID: info.StoreID, StoreVersion: info.StoreVersion})
 		puts = append(puts, clientv3.OpPut("/replicante/clusters/"+node.cluster+"/nodes/"+node.name, string(key), clientv3.WithLease(lease.ID)))
 	}
@@ -114,17 +144,30 @@ func installWith(t *testing.T, nodes []simulated, flags ...string) (*installatio
 	return in, a
 }
 
+func (a *agents) node(i int) simulated {
+	a.changing.Lock()
+	defer a.changing.Unlock()
+	return a.nodes[i]
+}
+
+// change changes what the agent of a node answers. Its key stays, as it does for minutes when only the lag changes.
+func (a *agents) change(i int, change func(*simulated)) {
+	a.changing.Lock()
+	defer a.changing.Unlock()
+	change(&a.nodes[i])
+}
+
 // start starts the agent of a node. One that runs already is stopped first, with its actions.
 func (a *agents) start(i int) *agent.Agent {
 	a.t.Helper()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	node, id := a.nodes[i], strconv.Itoa(i)
+	node, id := a.node(i), strconv.Itoa(i)
 	if earlier := a.running[id]; earlier != nil {
 		_ = earlier.Close()
 	}
 	started := agent.New(agent.Config{NodeID: node.name, ClusterID: node.cluster, DataDir: node.journal,
-		Probe: func(context.Context) (agent.Info, error) { return node.info(), nil }})
+		Probe: func(context.Context) (agent.Info, error) { return a.node(i).info(), nil }})
 	if err := started.Open(a.t.Context()); err != nil {
 		a.t.Fatal(err)
 	}

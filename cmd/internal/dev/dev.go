@@ -12,6 +12,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	agentclient "github.com/replicante-io/playbooks/agent/client"
+	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/internal/replica"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/etcd/embedded"
@@ -43,6 +45,7 @@ const (
 // Config says what the installation consists of.
 type Config struct {
 	Agents int
+	Fleet  bool   // adds the simulated clusters
 	Data   string // the data directory; "": a temporary one
 	Listen string // loopback
 	Store  string // URL of a primary store; "" for an embedded one
@@ -204,17 +207,12 @@ func (c Config) await(ctx context.Context, serving <-chan string) error {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		present := 0
-		if c.Agents > 0 { // else there is no such cluster
-			nodes, _ := plane.Nodes(ctx, Cluster)
-			for i := range nodes {
-				if nodes[i].Present {
-					present++
-				}
+		if _, err := plane.Leader(ctx); err == nil && c.allPresent(ctx, plane) {
+			err := storeExamples(ctx, plane, c.Data)
+			if err == nil && c.Fleet {
+				err = storeLabels(ctx, plane, c.Data)
 			}
-		}
-		if _, err := plane.Leader(ctx); err == nil && present >= c.Agents {
-			if err := storeExamples(ctx, plane, c.Data); err != nil {
+			if err != nil {
 				if ctx.Err() != nil {
 					return nil
 				}
@@ -228,6 +226,24 @@ func (c Config) await(ctx context.Context, serving <-chan string) error {
 			return nil
 		}
 	}
+}
+
+// allPresent reports whether the control plane knows all agents of this process.
+func (c Config) allPresent(ctx context.Context, plane *client.Client) bool {
+	sizes := map[string]int{Cluster: c.Agents}
+	for _, cluster := range c.simulated() {
+		sizes[cluster.name] = len(cluster.members)
+	}
+	for cluster, size := range sizes {
+		if size == 0 { // there is no such cluster
+			continue
+		}
+		nodes, _ := plane.Nodes(ctx, cluster)
+		if len(slices.DeleteFunc(nodes, func(n record.Node) bool { return !n.Present })) < size {
+			return false
+		}
+	}
+	return true
 }
 
 // lock makes the data directory and keeps others out of it.

@@ -44,6 +44,29 @@ func storeExamples(ctx context.Context, plane *client.Client, data string) error
 	return nil
 }
 
+// labelsFile in the data directory marks that the documents of the simulated clusters now belong to the user.
+const labelsFile = "fleet-stored"
+
+// storeLabels stores the documents of the simulated clusters, once.
+func storeLabels(ctx context.Context, plane *client.Client, data string) error {
+	done := filepath.Join(data, labelsFile)
+	if _, err := os.Stat(done); err == nil {
+		return nil
+	}
+	var files []client.File
+	for _, c := range simulatedFleet() {
+		files = append(files, client.File{Name: c.name + ".yaml", Data: fmt.Appendf(nil, "apiVersion: replicante.io/v1\nkind: Cluster\n"+
+			"metadata: {name: %s, labels: {engine: %s, env: %s}}\nspec: {description: Simulated by replicore dev}\n", c.name, c.driver, c.env)})
+	}
+	if _, err := plane.Apply(ctx, files); err != nil {
+		return fmt.Errorf("store the labels of the simulated clusters: %w", err)
+	}
+	if err := os.WriteFile(done, nil, 0o600); err != nil {
+		return fmt.Errorf("note that the labels of the simulated clusters are stored: %w", err)
+	}
+	return nil
+}
+
 // exampleFiles returns the playbooks that need no datastore.
 func exampleFiles() ([]client.File, error) {
 	names, err := fs.Glob(playbooks.Documents, "examples/*.yaml")

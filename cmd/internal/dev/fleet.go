@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -19,48 +21,72 @@ import (
 	"github.com/replicante-io/playbooks/cmd/internal/node"
 	"github.com/replicante-io/playbooks/cmd/internal/replica"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
 // fleet is the agents, each with a port and a certificate of its own.
 type fleet struct {
-	agents []served
+	agents []*served
 	client *clientv3.Client
 	log    hclog.Logger
 }
 
 type served struct {
-	*node.Node
 	listener net.Listener
 	tls      *transport.Credentials
+	config   node.Config
+	// reboots has a token when the node's simulated machine reboots; nil if it has none.
+	reboots <-chan struct{}
+	running atomic.Pointer[node.Node]
 }
 
-// newFleet makes the agents node-1, node-2 and so on. They are in the zones a, b and c in turn, and the first is the primary.
+// newFleet makes the agents node-1, node-2 and so on. They are in the zones a, b and c in turn, and the first is the primary. With
+// Config.Fleet it adds those of the simulated clusters.
 func newFleet(c Config, issuing authority, where config.Etcd, toEtcd *transport.Credentials) (*fleet, error) {
 	client, err := replica.Connect(where, toEtcd, nil)
 	if err != nil {
 		return nil, err
 	}
 	f := &fleet{client: client, log: c.Log}
-	for i := range c.Agents {
-		if err := f.add(c, issuing, i); err != nil {
-			f.Close()
-			return nil, err
+	for i := 0; i < c.Agents && err == nil; i++ {
+		err = f.add(c, issuing, demoAgent(c.Data, i), nil)
+	}
+	for _, cluster := range c.simulated() {
+		for _, m := range cluster.members {
+			if err == nil {
+				err = f.add(c, issuing, m.agent(c.Data), m.reboots)
+			}
 		}
+	}
+	if err != nil {
+		f.Close()
+		return nil, err
 	}
 	return f, nil
 }
 
-func (f *fleet) add(c Config, issuing authority, i int) error {
+func demoAgent(data string, i int) agent.Config {
 	id, role := "node-"+strconv.Itoa(i+1), "SECONDARY"
 	if i == 0 {
 		role = "PRIMARY"
 	}
-	dir := filepath.Join(c.Data, "agents", id)
+	return agent.Config{
+		NodeID: id, ClusterID: Cluster, DataDir: filepath.Join(data, "agents", id),
+		Attributes: map[string]any{"zone": string("abc"[i%3])},
+		Probe: func(context.Context) (agent.Info, error) {
+			return agent.Info{Status: wire.StatusHealthy, Role: role, StoreID: id, StoreVersion: "1.0.0"}, nil
+		},
+	}
+}
+
+func (f *fleet) add(c Config, issuing authority, own agent.Config, reboots <-chan struct{}) error {
+	dir := own.DataDir
+	own.Log = c.Log.Named("agent").With("node", own.NodeID)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("make a directory for an agent: %w", err)
 	}
-	self := transport.Peer{Installation: installation, Cluster: Cluster, Node: id}
+	self := transport.Peer{Installation: installation, Cluster: own.ClusterID, Node: own.NodeID}
 	files, err := issuing.issue(self, dir)
 	if err != nil {
 		return err
@@ -73,27 +99,53 @@ func (f *fleet) add(c Config, issuing authority, i int) error {
 	if err != nil {
 		return err
 	}
-	f.agents = append(f.agents, served{listener: listener, tls: tls, Node: node.New(node.Config{
-		Agent: agent.Config{
-			NodeID: id, ClusterID: Cluster, DataDir: dir,
-			Attributes: map[string]any{"zone": string("abc"[i%3])},
-			Probe: func(context.Context) (agent.Info, error) {
-				return agent.Info{Status: wire.StatusHealthy, Role: role, StoreID: id, StoreVersion: "1.0.0"}, nil
-			},
-			Log: c.Log.Named("agent").With("node", id),
-		},
-		URL: "https://" + listener.Addr().String(), TLS: tls, Version: c.Version,
+	a := &served{listener: listener, tls: tls, reboots: reboots, config: node.Config{
+		Agent: own, URL: "https://" + listener.Addr().String(), TLS: tls, Version: c.Version,
 		Etcd: f.client, Prefix: prefix, TTL: leaseTTL, Log: c.Log,
-	})})
+	}}
+	a.boot()
+	f.agents = append(f.agents, a)
 	return nil
+}
+
+// boot makes the agent anew.
+func (s *served) boot() {
+	if s.reboots != nil {
+		s.config.Agent.BootID = strconv.FormatUint(rand.Uint64(), 16)
+	}
+	s.running.Store(node.New(s.config))
+}
+
+func (s *served) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.running.Load().Handler().ServeHTTP(w, r)
+}
+
+// run runs the agent until ctx ends. In a simulated reboot it ends, and comes back with a new boot id.
+func (s *served) run(ctx context.Context) error {
+	for {
+		up, shutDown := context.WithCancel(ctx)
+		ended := make(chan error, 1)
+		go func() { ended <- s.running.Load().Run(up) }()
+		select {
+		case err := <-ended:
+			shutDown()
+			return err
+		case <-s.reboots:
+			shutDown()
+		}
+		if err := <-ended; err != nil || !retry.Sleep(ctx, downtime) {
+			return err
+		}
+		s.boot()
+	}
 }
 
 // Run serves the agents until ctx ends.
 func (f *fleet) Run(ctx context.Context) error {
 	work, ctx := errgroup.WithContext(ctx)
 	for _, a := range f.agents {
-		work.Go(func() error { return node.Serve(ctx, a.listener, a.Handler(), 1, nil, a.tls, f.log) })
-		work.Go(func() error { return a.Node.Run(ctx) })
+		work.Go(func() error { return node.Serve(ctx, a.listener, a, 1, nil, a.tls, f.log) })
+		work.Go(func() error { return a.run(ctx) })
 	}
 	return work.Wait()
 }

@@ -1,0 +1,172 @@
+package dev
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// downtime is how long a simulated restart or reboot takes.
+const downtime = 4 * time.Second
+
+// datastore is a simulated cluster. It exists only in memory, and has no data: its members have roles, versions and needs, which the built-in
+// actions change.
+type datastore struct {
+	name, driver, env string
+	members           []*member
+	shards            []*shard
+
+	mu sync.Mutex // guards what changes in members and shards
+}
+
+type shard struct {
+	id      string
+	primary *member
+	copies  []*member // with the primary
+}
+
+type member struct {
+	*datastore
+	id, zone string
+	reboots  chan struct{}
+
+	version                   string
+	unhealthy                 string  // why; a restart cures it
+	behind                    float64 // seconds; a restart cures it
+	needsRestart, needsReboot string
+	started                   time.Time // in the future while it is down
+}
+
+// agent returns the configuration of the member's agent.
+func (m *member) agent(data string) agent.Config {
+	nothing := func(context.Context, *agent.Call) error { return nil }
+	return agent.Config{
+		NodeID: m.id, ClusterID: m.name, DataDir: filepath.Join(data, "agents", m.id), NoMachine: true,
+		Attributes: map[string]any{"zone": m.zone}, Probe: m.probe, ProbeInterval: time.Second,
+		Builtins: map[string]agent.Builtin{
+			record.ActionHandOver:       {Effect: record.EffectNone, Run: m.handOver},
+			record.ActionLeave:          {Effect: record.EffectStop, Run: m.handOver},
+			record.ActionRejoin:         {Effect: record.EffectNone, Run: nothing},
+			record.ActionRestart:        {Effect: record.EffectRestart, Run: m.restart},
+			record.ActionReboot:         {Effect: record.EffectReboot, Run: m.reboot},
+			record.ActionPrepareUpgrade: {Effect: record.EffectNone, Run: m.prepareUpgrade},
+			record.ActionUpgrade:        {Effect: record.EffectRestart, Run: m.upgrade},
+			record.ActionPreparePatch:   {Effect: record.EffectNone, Run: m.preparePatch},
+			record.ActionPatch:          {Effect: record.EffectNone, Run: nothing},
+		},
+	}
+}
+
+func (m *member) down() bool { return time.Now().Before(m.started) }
+
+func (m *member) probe(context.Context) (agent.Info, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	upkeep := &record.Upkeep{Driver: m.driver, NeedsRestart: m.needsRestart, NeedsReboot: m.needsReboot}
+	if m.down() {
+		return agent.Info{Status: wire.StatusUnavailable, Reason: "it is starting", Upkeep: upkeep}, nil
+	}
+	info := agent.Info{Status: wire.StatusHealthy, StoreID: m.id, StoreVersion: m.version, StartID: fmt.Sprint(m.started.Unix()), Upkeep: upkeep}
+	if m.unhealthy != "" {
+		info.Status, info.Reason = wire.StatusUnhealthy, m.unhealthy
+	}
+	for _, s := range m.shards {
+		switch {
+		case s.primary == m:
+			info.Shards = append(info.Shards, agent.Shard{ID: s.id, Role: record.RolePrimary})
+		case slices.Contains(s.copies, m):
+			lag := &agent.Lag{Value: m.behind + float64(rand.IntN(4))/10, Unit: "seconds"}
+			info.Shards = append(info.Shards, agent.Shard{ID: s.id, Role: "SECONDARY", Lag: lag})
+		}
+	}
+	return info, nil
+}
+
+// handOver gives each shard of which the member is the primary to a copy that is well.
+func (m *member) handOver(_ context.Context, call *agent.Call) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range m.shards {
+		if s.primary != m {
+			continue
+		}
+		next := slices.IndexFunc(s.copies, func(c *member) bool { return c != m && !c.down() && c.unhealthy == "" && c.behind == 0 })
+		if next < 0 {
+			return fmt.Errorf("no copy of shard %s can take over", s.id)
+		}
+		s.primary = s.copies[next]
+		call.Say("simulated: %s is now the primary of %s", s.primary.id, s.id)
+	}
+	return nil
+}
+
+// stop takes the member down for a while, and makes a change meanwhile.
+func (m *member) stop(ctx context.Context, call *agent.Call, change func()) error {
+	if err := m.handOver(ctx, call); err != nil {
+		return err
+	}
+	call.Say("simulated: stopping %s", m.id)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.started, m.needsRestart, m.unhealthy, m.behind = time.Now().Add(downtime), "", "", 0
+	change()
+	return nil
+}
+
+// cycle is stop, and returns when the member is back.
+func (m *member) cycle(ctx context.Context, call *agent.Call, change func()) error {
+	if err := m.stop(ctx, call, change); err != nil {
+		return err
+	}
+	if !retry.Sleep(ctx, downtime) {
+		return ctx.Err()
+	}
+	call.Say("simulated: %s is back", m.id)
+	return nil
+}
+
+func (m *member) restart(ctx context.Context, call *agent.Call) error {
+	return m.cycle(ctx, call, func() {})
+}
+
+// reboot ends as a real one may: the agent stops before it can report.
+func (m *member) reboot(ctx context.Context, call *agent.Call) error {
+	if err := m.stop(ctx, call, func() { m.needsReboot = "" }); err != nil {
+		return err
+	}
+	m.reboots <- struct{}{} // the action lasts until the token has been taken, so there is room
+	<-call.Closing()
+	return nil
+}
+
+// wanted returns the version that an upgrade is asked for.
+func (m *member) wanted(call *agent.Call) string {
+	var args struct{ Version string }
+	_ = json.Unmarshal(call.Args(), &args) // without arguments it is the newest
+	return cmp.Or(args.Version, newest[m.driver])
+}
+
+func (m *member) prepareUpgrade(_ context.Context, call *agent.Call) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return call.SetPayload(map[string]any{"needed": m.version != m.wanted(call), "versions": map[string]string{m.driver: m.wanted(call)}})
+}
+
+func (m *member) upgrade(ctx context.Context, call *agent.Call) error {
+	return m.cycle(ctx, call, func() { m.version = m.wanted(call) })
+}
+
+func (m *member) preparePatch(_ context.Context, call *agent.Call) error {
+	return call.SetPayload(map[string]any{"needed": true})
+}

@@ -1,0 +1,72 @@
+package dev
+
+import (
+	"fmt"
+	"strconv"
+)
+
+// newest has the version that an upgrade installs, by driver.
+var newest = map[string]string{"redis": "7.2.7", "patroni": "16.6", "mongodb": "7.0.15", "kafka": "3.9.0"}
+
+// simulated returns the simulated clusters that the installation has, as they are at its start.
+func (c Config) simulated() []*datastore {
+	if !c.Fleet {
+		return nil
+	}
+	return simulatedFleet()
+}
+
+// simulatedFleet returns clusters of several shapes, most of which need some work.
+func simulatedFleet() []*datastore {
+	const library, kernel = "libssl.so.3 has been replaced", "a newer kernel is installed"
+
+	sessions := newDatastore("sessions", "redis", "production", "7.2.7", 6)
+	for i, slots := range []string{"0-5460", "5461-10922", "10923-16383"} {
+		sessions.addShard(slots, i, 3+(i+1)%3)
+	}
+	for _, m := range sessions.members {
+		m.needsRestart = library
+	}
+	sessions.members[2].version, sessions.members[5].version = "7.2.4", "7.2.4"
+
+	staging := newDatastore("sessions-staging", "redis", "staging", "7.2.4", 3)
+	staging.addShard("data", 0, 1, 2)
+
+	orders := newDatastore("orders", "patroni", "production", "16.4", 3)
+	orders.addShard("orders", 0, 1, 2)
+	orders.members[0].needsReboot, orders.members[1].needsReboot, orders.members[2].behind = kernel, kernel, 412
+
+	billing := newDatastore("billing", "patroni", "production", "16.6", 3)
+	billing.addShard("billing", 1, 0, 2)
+
+	catalog := newDatastore("catalog", "mongodb", "production", "7.0.15", 3)
+	catalog.addShard("rs0", 0, 1, 2)
+	catalog.members[2].unhealthy = "it has not reached the primary for 5 minutes"
+
+	events := newDatastore("events", "kafka", "production", "3.9.0", 4)
+	for i := range 12 {
+		events.addShard("clicks-"+strconv.Itoa(i), i%4, (i+1)%4, (i+2)%4)
+	}
+	events.members[3].needsReboot = kernel
+
+	return []*datastore{sessions, staging, orders, billing, catalog, events}
+}
+
+// newDatastore returns a cluster whose members are in the zones a, b and c in turn.
+func newDatastore(name, driver, env, version string, size int) *datastore {
+	d := &datastore{name: name, driver: driver, env: env}
+	for i := range size {
+		d.members = append(d.members, &member{datastore: d, id: fmt.Sprintf("%s-%d", name, i+1), zone: string("abc"[i%3]), version: version,
+			reboots: make(chan struct{}, 1)})
+	}
+	return d
+}
+
+// addShard gives a shard to members, by their index. The first is its primary.
+func (d *datastore) addShard(id string, members ...int) {
+	s := &shard{id: id, primary: d.members[members[0]]}
+	for _, i := range members {
+		s.copies = append(s.copies, d.members[i])
+	}
+	d.shards = append(d.shards, s)
+}
