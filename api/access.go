@@ -85,14 +85,38 @@ type canAnswer struct {
 	Allowed bool `json:"allowed"`
 	// Roles are the roles that have the permission.
 	Roles []record.Role `json:"roles"`
+	Ask   []string      `json:"ask,omitempty" doc:"If it is not allowed: up to three admins who can give such a role."`
 }
 
 func (r *accessRoutes) canI(ctx context.Context, in *canInput) (*oneOutput[canAnswer], error) {
-	caller := auth.CallerOf(ctx)
-	return &oneOutput[canAnswer]{Body: canAnswer{
-		Allowed: access.Can(caller, r.rights.Bindings(ctx), in.Permission, access.Target{Cluster: in.Cluster, Playbook: in.Playbook}),
-		Roles:   access.RolesWith(in.Permission),
-	}}, nil
+	bindings, target := r.rights.Bindings(ctx), access.Target{Cluster: in.Cluster, Playbook: in.Playbook}
+	answer := canAnswer{Allowed: access.Can(auth.CallerOf(ctx), bindings, in.Permission, target), Roles: access.RolesWith(in.Permission)}
+	if !answer.Allowed {
+		answer.Ask = admins(bindings, target)
+	}
+	return &oneOutput[canAnswer]{Body: answer}, nil
+}
+
+const maxAdmins = 3
+
+// admins names a few who may give roles for a target. It names tokens only if no person may: they can belong to programs.
+func admins(bindings []record.Binding, target access.Target) []string {
+	var people, tokens []string
+	for i := range bindings {
+		caller, names, name := record.Caller{Kind: record.CallerUser, Name: bindings[i].User}, &people, bindings[i].User
+		if group := bindings[i].Group; group != "" {
+			caller.Name, caller.Groups, name = group, []string{group}, "the group "+group
+		} else if token := bindings[i].Token; token != "" {
+			caller, names, name = record.Caller{Kind: record.CallerToken, Name: token}, &tokens, "whoever has the token "+token
+		}
+		if len(*names) < maxAdmins && !slices.Contains(*names, name) && access.Can(caller, bindings[i:i+1], access.Grant, target) {
+			*names = append(*names, name)
+		}
+	}
+	if len(people) == 0 {
+		return tokens
+	}
+	return people
 }
 
 func (r *accessRoutes) tokens(ctx context.Context, in *PageInput) (*listOutput[record.Token], error) {

@@ -461,6 +461,8 @@ func TestATokenThatIsCreatedLetsItsBearerIn(t *testing.T) {
 	for query, allowed := range map[string]bool{"start&cluster=demo": true, "start&cluster=other": false, "start": false, "approve&cluster=demo": false, "read": true} {
 		if a := ok(t, s.as(t, id, "GET", "/api/v1/can-i?permission="+query, ""), 200); strings.Contains(a.body, `"allowed":true`) != allowed {
 			t.Errorf("%s: %s", query, a.body)
+		} else if strings.Contains(a.body, `"ask":[`) == allowed {
+			t.Errorf("whom to ask for %s: %s", query, a.body)
 		}
 	}
 	ok(t, s.as(t, "wide-admin", "DELETE", "/api/v1/bindings/"+bound.ID, ""), 204)

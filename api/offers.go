@@ -39,6 +39,7 @@ type offer struct {
 	Latest        bool          `json:"latest,omitempty" doc:"The command with latest: a new run of the latest revision does what is left. A campaign continues with the latest revisions."`
 	Failed        bool          `json:"failed,omitempty" doc:"The command with failed: it retries only the nodes that have failed."`
 	Nodes         int           `json:"nodes" doc:"How many nodes it concerns; in a campaign, how many clusters."`
+	Label         string        `json:"label,omitempty" doc:"What to call an override, for people."`
 	// Consequence is for people.
 	Consequence string `json:"consequence"`
 }
@@ -72,6 +73,9 @@ func (s *server) offers(ctx context.Context, in *offersInput) (*listOutput[offer
 			o := offer{Verb: c.Verb, Stage: c.Stage, Kill: c.Kill, State: c.State, OverrideLimit: c.OverrideLimit, Override: c.Override,
 				All: c.All, Latest: c.Latest, Failed: c.Failed}
 			o.Nodes, o.Consequence = text.Consequence(run, c)
+			if len(c.Override) > 0 {
+				o.Label = text.Override(c.Override[0])
+			}
 			offers = append(offers, o)
 		}
 	}

@@ -50,7 +50,7 @@ func (t *term) start(ctx context.Context, request record.Request, start launch, 
 		create.Add(policy.Overridden(start.Override, record.Document{"reason": start.Reason}), request.Actor)
 	}
 	create.Requests = []record.RequestRecord{*written.About(record.AuditTarget{
-		Cluster: create.Run.Cluster, Playbook: create.Run.Playbook.Name, RunID: create.Run.ID,
+		Cluster: create.Run.Cluster, Playbook: create.Run.Playbook.Name, RunID: create.Run.ID, Reason: start.Reason,
 		Node: cmp.Or(start.hold, &record.Hold{}).Node, Objects: record.OverrideObjects(start.Override, start.OverrideLimit, start.OverrideFreeze),
 	})}
 	if by := t.enter(&create.Run, start.IfBusy == "fail"); by != "" {

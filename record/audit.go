@@ -28,6 +28,8 @@ type AuditTarget struct {
 	RunID    string `json:"run_id,omitempty"`
 	Stage    string `json:"stage,omitempty"`
 	Node     string `json:"node,omitempty"`
+	// Reason is why the caller has started a run, or given it a command.
+	Reason string `json:"reason,omitempty"`
 	// Objects are other things, with their kinds: schedule/nightly, token/01jd…. At most MaxAuditObjects.
 	Objects []string `json:"objects,omitempty"`
 }

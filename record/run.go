@@ -83,6 +83,10 @@ type RunStage struct {
 
 	// Total is how many nodes the stage is for in this pass.
 	Total int `json:"total"`
+	// Pick is how many of them it has to pick in this pass; 0 if it takes all.
+	Pick int `json:"pick,omitempty"`
+	// Progress is empty in the store: the API fills it in by Counted.
+	Progress *Progress `json:"progress,omitempty"`
 	// AcceptedFailures is how many failures an operator has accepted by resuming a run that paused on failure.
 	AcceptedFailures int `json:"accepted_failures,omitempty"`
 	// Resolved is how many nodes have failed in the stage, and were then accepted as done by an operator.
@@ -177,6 +181,11 @@ type Run struct {
 	// expired is counted from FinishTS.
 	EndTS    *time.Time `json:"end_ts,omitempty"`
 	FinishTS *time.Time `json:"finish_ts,omitempty"`
+
+	// Activity, Progress and NeedsPerson are empty in the store: the API fills them in by Doing, Counted and AwaitsPerson.
+	Activity    Activity  `json:"activity,omitempty"`
+	Progress    *Progress `json:"progress,omitempty"`
+	NeedsPerson bool      `json:"needs_person,omitempty"`
 
 	// Warnings are what may surprise whoever has started the run, as of its creation; only CodeRanDifferently comes later. The API makes their messages.
 	Warnings []Error `json:"warnings,omitempty"`

@@ -116,6 +116,8 @@ type Wait struct {
 	Node    string     `json:"node,omitempty"`
 	Data    Document   `json:"data,omitempty"`
 	Message string     `json:"message,omitempty"`
+	// Brief is Message without its command lines, if it has any.
+	Brief string `json:"brief,omitempty"`
 }
 
 // IsConfirmation reports whether a wait, which may be nil, is for a confirmation.

@@ -77,7 +77,7 @@ func clustersFailedText(v values) string {
 	if v.text("stage") == "" {
 		return text
 	}
-	return "stage " + v.text("stage") + ": " + text + "; max_failures is " + v.text("max_failures")
+	return "stage " + v.text("stage") + ": " + text + "; " + budgetText(v)
 }
 
 func notForCampaignText(v values) string {
@@ -153,8 +153,7 @@ func childWaitText(w *record.Wait, v values) string {
 	}
 	switch then := v.text("then"); {
 	case v.text("needs") != "" && v.text("max_failures") != "":
-		return run + " " + needsText(v) + more + ", which uses up max_failures of " + v.text("max_failures") +
-			": no further cluster begins until somebody decides"
+		return run + " " + needsText(v) + more + ", and may still fail: no further cluster begins until somebody decides"
 	case v.text("needs") != "":
 		return run + " " + needsText(v) + more + ": somebody has to decide"
 	case then == string(record.RunPaused):
@@ -207,7 +206,7 @@ func ruleText(v values) string {
 	if v[clusterRule] != true {
 		return ""
 	}
-	return "; this is a rule of the cluster, which --override-limit --reason WHY overrides"
+	return "; this is a rule of the cluster"
 }
 
 // guardOf names the guard that holds a stage.

@@ -8,7 +8,7 @@ import (
 )
 
 func TestTextsSpeakOfClustersAndTheirRules(t *testing.T) {
-	const override = "a rule of the cluster, which --override-limit --reason WHY overrides"
+	const override = "a rule of the cluster"
 	rule := record.Document{"cluster_rule": true}
 	refusal := map[string]any{"code": record.CodeNoRight, "data": map[string]any{"caller": "alice", "playbook": "p", "cluster": "c"}}
 	for _, c := range [][2]string{

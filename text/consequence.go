@@ -2,6 +2,7 @@ package text
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/replicante-io/playbooks/internal/command"
 	"github.com/replicante-io/playbooks/record"
@@ -41,15 +42,15 @@ func forRun(run command.Run, c record.Command, left, working int) (int, string) 
 	case c.OverrideLimit:
 		return left + working, pastLimit(run)
 	case len(c.Override) > 0:
-		return left + working, "the run goes on, although the rule " + string(c.Override[0]) + " blocks it; that can lose writes"
+		return left + working, pastRule(c.Override[0])
 	case c.Verb == record.VerbResume:
-		return left + working, "the run continues where each node was: " + Plural(left+working, "node") + " left" + withoutFailed(run)
+		return left + working, "the run continues where each node was" + leftText(run) + withoutFailed(run)
 	case c.Verb == record.VerbPause:
 		return working, forPause(run, working)
 	case c.Kill:
 		return left + working, "the run ends for good" + ifAny(working, "node", "; actions on %s are stopped in the middle: look at those nodes afterwards")
 	case c.Verb == record.VerbCancel:
-		return left + working, "the run ends for good: nothing begins on " + Plural(left, "waiting node") + ifAny(working, "node", "; actions on %s end first")
+		return left + working, "the run ends for good" + leftText(run) + ifAny(working, "node", "; actions on %s end first")
 	}
 	return 0, ""
 }
@@ -61,6 +62,8 @@ func forRetry(run command.Run, c record.Command) (int, string) {
 	switch {
 	case c.OverrideLimit:
 		return nodes, pastLimit(run)
+	case len(c.Override) > 0:
+		return nodes, pastRule(c.Override[0])
 	case nodes == 0:
 		return 0, "the run tries again to exit maintenance"
 	case c.Latest:
@@ -72,6 +75,40 @@ func forRetry(run command.Run, c record.Command) (int, string) {
 			Plural(all-nodes, "other node") + ", which a further retry can take" + unknown
 	}
 	return nodes, Plural(nodes, "node") + " will begin again where each stopped, in this same run; nodes that are done are left alone" + unknown
+}
+
+// leftText says how much is left, by the run's progress. Between two stages it is "": the next one has not chosen its nodes.
+func leftText(run command.Run) string {
+	progress, noun := run.Counted(), "node"
+	if run.Campaign != nil {
+		noun = "cluster"
+	}
+	switch later := slices.ContainsFunc(run.Stages, func(st record.RunStage) bool { return st.State == record.StagePending }); {
+	case progress.Stage == "" && run.StartTS != nil:
+		return ""
+	case progress.Stage != "" && later:
+		return ", with " + Plural(progress.Left, noun) + " left in stage " + progress.Stage + ", and the later stages"
+	}
+	return ", with " + Plural(progress.Left, noun) + " left"
+}
+
+// overrides say for each rule what to call the command that lifts it, and what the run does then.
+var overrides = map[record.Rule]struct{ name, does string }{
+	record.RuleLimit:         {"Ignore the limit", "takes nodes out of service however many are down, which can stop the datastore"},
+	record.RuleCopies:        {"Ignore missing copies", "takes nodes out of service although their shards lack copies, which can lose writes"},
+	record.RuleFailover:      {"Ignore the failover", "does not wait for the failover of a primary that is down, which can lose writes"},
+	record.RuleUnsafeToStop:  {"Ignore objections", "stops nodes that object to it, which can lose writes"},
+	record.RuleGuard:         {"Ignore the guard", "goes on although the guard of the cluster is not true"},
+	record.RuleWindow:        {"Ignore the window", "goes on outside the windows of the cluster"},
+	record.RuleDataLoss:      {"Accept the loss of data", "stops nodes that lose their data by it"},
+	record.RuleSharedMachine: {"Ignore shared machines", "works on machines that also serve other nodes"},
+}
+
+// Override names the command that lifts a rule, such as "Ignore the window".
+func Override(rule record.Rule) string { return overrides[rule].name }
+
+func pastRule(rule record.Rule) string {
+	return "from now until its end, the run " + overrides[rule].does + "; no other rule is lifted"
 }
 
 func pastLimit(run command.Run) string {
@@ -146,7 +183,7 @@ func forCampaign(run command.Run, c record.Command, left, open int) (int, string
 	case c.Verb == record.VerbResume && c.All:
 		return children.PausedWith, "the campaign continues" + ifAny(children.PausedWith, "run", ", and resumes the %s paused with it")
 	case c.Verb == record.VerbResume:
-		return left + open, "the campaign continues: " + Plural(left+open, "cluster") + " left" + withoutFailed(run) +
+		return left + open, "the campaign continues" + leftText(run) + withoutFailed(run) +
 			ifAny(children.PausedWith, "run", "; it does not resume the %s paused with it")
 	case c.All:
 		return children.Moving, paused + ifAny(children.Moving, "run", "; it pauses %s too")
@@ -155,7 +192,7 @@ func forCampaign(run command.Run, c record.Command, left, open int) (int, string
 	case c.Kill:
 		return left + open, "the campaign ends" + ifAny(open, "run", "; actions of %s are stopped in the middle: look at those clusters afterwards")
 	case c.Verb == record.VerbCancel:
-		return left + open, "the campaign ends: nothing begins in " + Plural(left, "waiting cluster") + ifAny(open, "run", "; it cancels %s, whose actions end first")
+		return left + open, "the campaign ends" + leftText(run) + ifAny(open, "run", "; it cancels %s, whose actions end first")
 	}
 	return 0, ""
 }

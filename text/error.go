@@ -244,7 +244,7 @@ func init() {
 			return "stage " + v.text("stage") + " sets min_healthy_copies, but no node reports shards: add them to the probes, or remove the key"
 		},
 		record.CodeMaxFailures: func(v values) string {
-			return "stage " + v.text("stage") + ": " + failuresText(v) + "; max_failures is " + v.text("max_failures")
+			return "stage " + v.text("stage") + ": " + failuresText(v) + "; " + budgetText(v)
 		},
 		record.CodePickTooFew: func(v values) string {
 			return fmt.Sprintf("stage %s has to pick at least %d of its %s, and can pick %d", v.text("stage"), v.number("at_least"), Plural(v.number("nodes"), "node"),
@@ -492,4 +492,12 @@ func statusText(v values) string {
 		return ""
 	}
 	return " (it is " + v.text("status") + optional(": ", v.text("status_reason")) + ")"
+}
+
+// budgetText says how many failures a stage allows.
+func budgetText(v values) string {
+	if v.number("max_failures") == 0 {
+		return "the stage allows no failure"
+	}
+	return "the stage allows " + Plural(v.number("max_failures"), "failure")
 }

@@ -1,6 +1,7 @@
 package text
 
 import (
+	"maps"
 	"strconv"
 
 	"github.com/replicante-io/playbooks/record"
@@ -39,22 +40,45 @@ func holdText(h values) string {
 		if h.text("overdue") == "" {
 			return holder + " has released " + node + ", which is not healthy and settled yet"
 		}
-		return holder + " has released " + node + ", which has not become healthy; repair it, or give up with: replictl run cancel --kill " + h.text("run")
+		return holder + " has released " + node + ", which has not become healthy; repair it, or give up" + h.typed(" with: replictl run cancel --kill "+h.text("run"), "")
 	}
 	text := node + " is held by " + holder
 	if since := h.time("granted_ts"); since != nil {
 		text += " since " + Time(*since)
 	}
-	release := "replictl node release " + h.text("node") + " -c " + h.text("cluster")
+	release := h.typed("run: replictl node release "+h.text("node")+" -c "+h.text("cluster"), "release the node")
 	switch {
 	case h.text("overdue") == string(record.OverdueSilent):
-		return text + ", and the holder is gone, but its command may still be running; make sure that it has ended, then run: " + release
+		return text + ", and the holder is gone, but its command may still be running; make sure that it has ended, then " + release
 	case h.text("overdue") != "":
-		return text + ", and the hold has expired; make sure that its work has ended, then run: " + release
+		return text + ", and the hold has expired; make sure that its work has ended, then " + release
 	case h["reboot"] == true:
 		text += ", until its machine has rebooted"
 	}
-	return text + "; if the holder is gone, run: " + release + " --force --reason WHY"
+	return text + h.typed("; if the holder is gone, "+release+" --force --reason WHY", "")
+}
+
+// typed returns the part of a text that has a command line, or in a brief text the other one.
+func (v values) typed(line, brief string) string {
+	if v["brief"] == true {
+		return brief
+	}
+	return line
+}
+
+// briefText returns the message of a wait without its command lines, or "" if it has none. Only holds bring them in.
+func briefText(w *record.Wait) string {
+	hold := maps.Clone(values(w.Data).hold())
+	if hold == nil {
+		return ""
+	}
+	brief := *w
+	brief.Data = maps.Clone(w.Data)
+	hold["brief"], brief.Data["hold"] = true, map[string]any(hold)
+	if text := waitText(&brief); text != w.Message {
+		return text
+	}
+	return ""
 }
 
 // ownHoldText is the wait of a hold.

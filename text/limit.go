@@ -23,9 +23,9 @@ func limitText(v values) string {
 	if v.number("out") == 1 {
 		is = "is"
 	}
-	most := fmt.Sprintf("max_unavailable is %d of %s", v.number("max_unavailable"), Plural(v.number("nodes"), "node"))
+	most := fmt.Sprintf("at most %d of %s may be out", v.number("max_unavailable"), Plural(v.number("nodes"), "node"))
 	if v[clusterRule] == true {
-		most = "the cluster's " + most
+		most = "in this cluster, " + most
 	} else if v["default"] == true {
 		most = fmt.Sprintf("at most %d%s may be down", v.number("max_unavailable"), optional(" of group ", v.text("group")))
 	}

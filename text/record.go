@@ -33,6 +33,7 @@ func ForWait(w *record.Wait) *record.Wait {
 	}
 	text := *w
 	text.Message = waitText(w)
+	text.Brief = briefText(&text)
 	if w.For == record.WaitGate {
 		text.Data = namedWithTexts(w.Data)
 	}
@@ -59,8 +60,9 @@ func namedWithTexts(data record.Document) record.Document {
 	return data
 }
 
-// ForRun returns the run with the texts of its errors and waits.
+// ForRun returns the run with the texts of its errors and waits, and with its activity and progress.
 func ForRun(run record.Run) record.Run {
+	run.Activity, run.Progress, run.NeedsPerson = run.Doing(), run.Counted(), run.AwaitsPerson()
 	run.Error, run.Waiting = ForError(run.Error), ForWait(run.Waiting)
 	run.Warnings = slices.Clone(run.Warnings)
 	for i := range run.Warnings {
@@ -74,7 +76,7 @@ func ForRun(run record.Run) record.Run {
 	run.Stages = slices.Clone(run.Stages)
 	for i := range run.Stages {
 		st := &run.Stages[i]
-		st.Error, st.Waiting = ForError(st.Error), ForWait(st.Waiting)
+		st.Error, st.Waiting, st.Progress = ForError(st.Error), ForWait(st.Waiting), st.Counted()
 		st.Groups = slices.Clone(st.Groups)
 		for j := range st.Groups {
 			st.Groups[j].Waiting = ForWait(st.Groups[j].Waiting)

@@ -115,7 +115,7 @@ func TestTexts(t *testing.T) {
 			Code: record.CodePlanUndecided, Data: record.Document{"stage": "s", "undecided": int64(1)}}),
 		"stage s has to pick at least 2 of its 1 node, and can pick 1": Error(&record.Error{Code: record.CodePickTooFew,
 			Data: record.Document{"stage": "s", "nodes": int64(1), "at_least": int64(2), "picked": int64(1)}}),
-		`stage s: 1 of 3 nodes failed: node-1 (step stop failed: exit code 3: "could not connect to 10.0.0.1"); max_failures is 0`: Error(&record.Error{Code: record.CodeMaxFailures,
+		`stage s: 1 of 3 nodes failed: node-1 (step stop failed: exit code 3: "could not connect to 10.0.0.1"); the stage allows no failure`: Error(&record.Error{Code: record.CodeMaxFailures,
 			Data: record.Document{"stage": "s", "failed": int64(1), "nodes": int64(3), "named": []any{failed}, "max_failures": int64(0)}}),
 		`3 of 9 nodes failed: node-1 (step stop failed: exit code 3: "could not connect to 10.0.0.1"); and 2 more`: Error(&record.Error{Code: record.CodeNodesFailed,
 			Data: record.Document{"failed": int64(3), "nodes": int64(9), "named": []any{failed}}}),
@@ -224,7 +224,7 @@ func TestTexts(t *testing.T) {
 			"the run continues by itself once it is true, and pauses at 2026-01-01T00:01:00Z": waitText(&record.Wait{For: record.WaitGuard, Stage: "s", Until: &until,
 			Data: record.Document{"on_timeout": "pause", "error": map[string]any{"code": "check_false", "data": othersFail}}}),
 		"a (UNREACHABLE), b (UNHEALTHY; run r has it locked for a batch), c (an action of run q may still be running), and 1 more are out of service, " +
-			"so no other node may be taken out of service (max_unavailable is 1 of 12 nodes); the run continues by itself once that has changed": waitText(&record.Wait{
+			"so no other node may be taken out of service (at most 1 of 12 nodes may be out); the run continues by itself once that has changed": waitText(&record.Wait{
 			For: record.WaitNode, Stage: "s", Data: record.Document{"code": record.CauseMaxUnavailable, "max_unavailable": int64(1), "nodes": int64(12), "out": int64(4),
 				"named": []any{map[string]any{"node": "a", "status": "UNREACHABLE"}, map[string]any{"node": "b", "status": "UNHEALTHY", "run": "r", "unsettled": false},
 					map[string]any{"node": "c", "run": "q", "unsettled": true}}}}),

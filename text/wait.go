@@ -93,7 +93,7 @@ func reasonText(w *record.Wait, v values) string {
 	case record.WaitChild:
 		return childWaitText(w, v)
 	case record.WaitAfter:
-		return "stage " + w.Stage + " begins " + v.text("wait_after") + " after stage " + v.text("after") + " (wait_after)" + until(w)
+		return "stage " + w.Stage + " begins " + v.text("wait_after") + " after stage " + v.text("after") + until(w)
 	case record.WaitStore:
 		text := "the primary store has not answered since " + Time(w.Since)
 		return text + optional(": ", Shorten(v.text("error"))) + "; work continues by itself when it answers again"

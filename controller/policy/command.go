@@ -36,7 +36,7 @@ func (e *Engine) onCommand(c Command) *record.RejectedError {
 func (c Command) Audit(l *ledger.Ledger) {
 	if run := &l.Run; c.Request != nil {
 		l.AddRequest(*c.Request.About(record.AuditTarget{Cluster: run.Cluster, Playbook: run.Playbook.Name, RunID: run.ID, Stage: c.Stage, Node: c.Node,
-			Objects: record.OverrideObjects(c.Override, c.OverrideLimit, false)}))
+			Reason: c.Reason, Objects: record.OverrideObjects(c.Override, c.OverrideLimit, false)}))
 	}
 }
 

@@ -27,11 +27,13 @@ func TestARunOffersTheCommandsThatItTakes(t *testing.T) {
 		{"is queued", record.Run{State: record.RunPending}, "cancel"},
 		{"works", record.Run{State: record.RunRunning, Counts: counts}, "pause cancel cancel!"},
 		{"waits for the approval of a stage", record.Run{State: record.RunRunning, Stages: []record.RunStage{{Name: "work", Waiting: &record.Wait{For: record.WaitApproval}}}}, "approve reject pause cancel"},
-		{"waits because nodes are down", record.Run{State: record.RunRunning, Waiting: down}, "resume+ pause cancel"},
-		{"has paused because nodes are down", record.Run{State: record.RunPaused, Error: tooLong, Waiting: &record.Wait{For: record.WaitPause}}, "resume resume+ cancel"},
-		{"has failed because nodes are down", record.Run{State: record.RunFailed, Error: tooLong, StartTS: &begun, Counts: counts}, "retry retry+"},
+		{"waits because nodes are down", record.Run{State: record.RunRunning, Waiting: down}, "resume+ resume[limit] pause cancel"},
+		{"has paused because nodes are down", record.Run{State: record.RunPaused, Error: tooLong, Waiting: &record.Wait{For: record.WaitPause}}, "resume resume+ resume[limit] cancel"},
+		{"has failed because nodes are down", record.Run{State: record.RunFailed, Error: tooLong, StartTS: &begun, Counts: counts}, "retry retry+ retry[limit]"},
 		{"waits for a failover", record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitNode, Until: &begun,
-			Data: record.Document{"code": record.CauseFailover}}}, "resume pause cancel"},
+			Data: record.Document{"code": record.CauseFailover}}}, "resume[failover] pause cancel"},
+		{"waits for a window of its cluster", record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitWindow, Data: record.Document{"cluster_rule": true}}},
+			"resume+ resume[window] pause cancel"},
 		{"waits for another batch", record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitNode, Data: down.Data}}, "pause cancel"},
 		{"waits for a limit of its playbook", record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitNode, Until: &begun,
 			Data: record.Document{"code": record.CauseMaxUnavailable}}}, "pause cancel"},
@@ -57,6 +59,9 @@ func TestARunOffersTheCommandsThatItTakes(t *testing.T) {
 				}
 				if o.OverrideLimit {
 					verb += "+"
+				}
+				for _, rule := range o.Override {
+					verb += "[" + string(rule) + "]"
 				}
 				got = append(got, verb)
 				if _, sentence := text.Consequence(command.With(&c.run), o); sentence == "" {
@@ -107,5 +112,16 @@ func TestANodeOffersTheCommandsThatItTakes(t *testing.T) {
 		if got != c.want {
 			t.Errorf("a node %s of a run %s offers %q, not %q", c.node.State, c.run.State, got, c.want)
 		}
+	}
+}
+
+func TestEachRuleHasAnOverrideThatSaysWhatItLifts(t *testing.T) {
+	said := map[string]bool{}
+	for _, rule := range record.Rules {
+		_, sentence := text.Consequence(command.With(&record.Run{}), record.Command{Verb: record.VerbResume, Override: []record.Rule{rule}})
+		if text.Override(rule) == "" || said[sentence] {
+			t.Errorf("the override of %s is called %q, and says: %s", rule, text.Override(rule), sentence)
+		}
+		said[sentence] = true
 	}
 }

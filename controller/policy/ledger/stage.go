@@ -139,6 +139,9 @@ func (l *Ledger) OpenStage(total int, targets []*Node, keys map[*Node]string) {
 		st.Counts[record.NodePending] = total
 	}
 	l.RecountPicked()
+	if pick := l.StageSpec().Pick; pick != nil && (l.Pass.Kind == record.PassMain || l.Pass.Kind == record.PassRetry) {
+		st.Pick = max(0, pick.Count-l.pickedBefore)
+	}
 	members := map[string][]*Node{}
 	for _, n := range targets {
 		members[keys[n]] = append(members[keys[n]], n)

@@ -118,6 +118,7 @@ export interface AuditTarget {
   node?: string
   objects?: string[]
   playbook?: string
+  reason?: string
   run_id?: string
   stage?: string
 }
@@ -182,6 +183,8 @@ export interface Campaign {
 
 export interface CanAnswer {
   allowed: boolean
+  /** If it is not allowed: up to three admins who can give such a role. */
+  ask?: string[]
   roles: string[]
 }
 
@@ -761,6 +764,7 @@ export interface HoldStatus {
 }
 
 export interface Wait {
+  brief?: string
   data?: {
     [k: string]: unknown
   }
@@ -1067,6 +1071,8 @@ export interface Offer {
   failed?: boolean
   /** The command with kill: actions in flight are stopped. */
   kill?: boolean
+  /** What to call an override, for people. */
+  label?: string
   /** The command with latest: a new run of the latest revision does what is left. A campaign continues with the latest revisions. */
   latest?: boolean
   /** How many nodes it concerns; in a campaign, how many clusters. */
@@ -1115,6 +1121,7 @@ export interface ListRun {
 }
 
 export interface Run {
+  activity?: string
   after_together?: boolean
   also_requested_by?: string[]
   approval_until?: string
@@ -1137,6 +1144,7 @@ export interface Run {
   kill?: boolean
   last_command?: LastCommand
   maintenance?: Maintenance
+  needs_person?: boolean
   nodes?: string[]
   outcome?: string
   override?: string[]
@@ -1149,6 +1157,7 @@ export interface Run {
   pass?: string
   pass_number?: number
   playbook: PlaybookCopy
+  progress?: Progress
   put_back?: string[]
   queued_ts?: string
   reason?: string
@@ -1202,6 +1211,16 @@ export interface PlaybookCopy {
   version?: string
 }
 
+export interface Progress {
+  counts: {
+    [k: string]: number
+  }
+  done: number
+  left: number
+  stage?: string
+  total: number
+}
+
 export interface RunRollback {
   failed: number
   number: number
@@ -1228,6 +1247,8 @@ export interface RunStage {
   name: string
   pass: string
   pass_number: number
+  pick?: number
+  progress?: Progress
   resolved?: number
   start_ts?: string
   state: string

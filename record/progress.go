@@ -1,0 +1,105 @@
+package record
+
+import (
+	"maps"
+	"slices"
+)
+
+// Activity says what a run does, if its state alone would mislead.
+type Activity string
+
+// The activities.
+const (
+	ActivityNeedsApproval     Activity = "NEEDS_APPROVAL"     // the run, or a stage of it
+	ActivityNeedsConfirmation Activity = "NEEDS_CONFIRMATION" // likewise
+	ActivityWaiting           Activity = "WAITING"            // nothing moves until what it waits for has changed
+	ActivityFailing           Activity = "FAILING"            // it will end FAILED, once actions in flight and its cleanup have ended
+	ActivityHolding           Activity = "HOLDING"            // its hold is granted
+	ActivityOverdue           Activity = "OVERDUE"            // its hold is overdue
+)
+
+// Progress is how far a stage or a whole run is, as everything that shows it has to count.
+type Progress struct {
+	// Stage is empty if these are the counts of the whole run.
+	Stage  string            `json:"stage,omitempty"`
+	Counts map[NodeState]int `json:"counts"`
+	Done   int               `json:"done"`
+	Left   int               `json:"left"` // with those at work
+	Total  int               `json:"total"`
+}
+
+func newProgress(stage string, counts map[NodeState]int) *Progress {
+	p := &Progress{Stage: stage, Counts: map[NodeState]int{}, Done: counts[NodeDone]}
+	for state, n := range counts {
+		if n > 0 {
+			p.Counts[state], p.Total = n, p.Total+n
+		}
+	}
+	p.Left = counts[NodePending] + counts[NodeAdded] + counts[NodeWaiting] + counts[NodeRunning]
+	return p
+}
+
+// Counted returns the progress of a stage, or nil if it has not begun. A pick leaves out the nodes that it will not need.
+func (st *RunStage) Counted() *Progress {
+	if st.StartTS == nil && st.State != StageRunning {
+		return nil
+	}
+	counts := st.Counts
+	if st.Pick > 0 && counts[NodePending] > 0 {
+		counts = maps.Clone(counts)
+		counts[NodePending] = min(counts[NodePending], max(0, st.Pick-counts[NodeDone]-counts[NodeRunning]))
+	}
+	return newProgress(st.Name, counts)
+}
+
+// Counted returns the progress of the open stage, and otherwise that of the run. The run counts no node as done before its last stage.
+func (r *Run) Counted() *Progress {
+	if st := r.OpenStage(); st != nil && !r.State.Final() {
+		return st.Counted()
+	}
+	return newProgress("", r.Counts)
+}
+
+// Doing returns the run's activity, or "" if its state says enough.
+func (r *Run) Doing() Activity {
+	w := r.Waiting
+	switch {
+	case r.State != RunRunning && r.State != RunPendingApprove:
+		return ""
+	case r.Outcome == RunFailed:
+		return ActivityFailing
+	case w.IsConfirmation():
+		return ActivityNeedsConfirmation
+	case r.State == RunPendingApprove, w != nil && w.For == WaitApproval:
+		return ActivityNeedsApproval
+	case r.Hold != nil && r.Hold.Overdue != "":
+		return ActivityOverdue
+	case r.Hold.Is(HoldGranted):
+		return ActivityHolding
+	case w != nil && r.stoppedBy(w):
+		return ActivityWaiting
+	}
+	return ""
+}
+
+// stoppedBy reports whether a wait stops the run. Some waits are a part of its work, and some stop only one group.
+func (r *Run) stoppedBy(w *Wait) bool {
+	switch w.For {
+	case WaitAgent, WaitStore, WaitLeader, WaitUnsettled, WaitFacts:
+		return true
+	case WaitGate, WaitEffect, WaitSleep, WaitRetry, WaitAction, WaitTogether:
+		return false
+	case WaitMaintenance:
+		return w.Node != "" // it is down, or a step has failed on it
+	}
+	st := r.OpenStage()
+	return st == nil || !slices.ContainsFunc(st.Groups, func(g StageGroup) bool {
+		return g.State == GroupChecking || g.State == GroupOpen && g.Waiting == nil && w.Data["step"] == nil
+	})
+}
+
+// AwaitsPerson reports whether somebody has to decide, or to look at a node whose action may not have ended.
+func (r *Run) AwaitsPerson() bool {
+	return slices.Contains([]Activity{ActivityNeedsApproval, ActivityNeedsConfirmation, ActivityOverdue}, r.Doing()) || r.State == RunPaused ||
+		r.Campaign != nil && r.Campaign.AttentionTotal > 0 || r.Unsettled+r.Counts[NodeUnknown] > 0
+}
