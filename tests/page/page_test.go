@@ -116,7 +116,7 @@ func TestAStageIsApprovedAndANodeRetriedFromThePage(t *testing.T) {
 	tab.click("Now")
 	tab.awaitText("Failed in the last 24 hours")
 	tab.click("failing-node")
-	tab.awaitText("Needs a person")
+	tab.awaitText("What failed")
 	tab.click("failed\tnode-2")
 	tab.awaitText("this action always fails")
 	tab.click("Retry this node")
@@ -136,7 +136,7 @@ func TestThePageIsLiveAgainAfterItsReplicaWasKilled(t *testing.T) {
 	in.Kill()
 	tab.awaitText("Reconnecting")
 	in.Start()
-	tab.await("the page has connected again", "!document.body.innerText.includes('Reconnecting') && document.querySelector('.currency').innerText.includes('term 2')")
+	tab.await("the page has connected again", "!document.body.innerText.includes('Reconnecting') && document.querySelector('.settings').textContent.includes('term 2')")
 	tab.await("the run is done", state("done"))
 }
 
@@ -151,7 +151,7 @@ func TestAxeFindsNothing(t *testing.T) {
 	tab := openTab(t, openBrowser(t), in.link())
 	tab.awaitText("Failed in the last 24 hours")
 	tab.click("failing-node")
-	tab.awaitText("Needs a person")
+	tab.awaitText("What failed")
 	run := eval[string](tab, "location.pathname")
 	for _, dark := range []bool{false, true} {
 		tab.dark(dark)

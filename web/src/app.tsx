@@ -1,9 +1,11 @@
 import {useSignal} from '@preact/signals'
 import type {JSX} from 'preact'
 import {useEffect, useLayoutEffect, useRef} from 'preact/hooks'
+import {NoRole} from './access/missing'
+import {useMaySomewhere} from './data/rights'
 import {Header} from './header'
 import {LinkForOther, Login} from './login'
-import {isIn, login} from './data/status'
+import {isIn, login, unreachableSince} from './data/status'
 import {Jump, jumped} from './jump/jump'
 import {path, visits} from './router'
 import {screenFor} from './screens'
@@ -35,7 +37,7 @@ export function App(): JSX.Element {
       <Header help={help} jump={jump} />
       {isIn.value && <LinkForOther />}
       <main id="main" tabIndex={-1} ref={main}>
-        {!isIn.value ? login.value && <Login /> : found ? <found.screen.view key={path.value + ' ' + jumped.value} named={found.named} /> : <p>There is nothing at {path.value}.</p>}
+        {isIn.value ? <Shown /> : login.value ? <Login /> : unreachableSince.value && <p class="empty">There is nothing to show until the server answers.</p>}
       </main>
       <Notice />
       {jumps.value && <Jump help={help} close={() => (jumps.value = false)} />}
@@ -60,4 +62,12 @@ export function App(): JSX.Element {
       )}
     </>
   )
+}
+
+/** Shown is the screen of the address. */
+function Shown(): JSX.Element {
+  const found = screenFor(path.value)
+  const reads = useMaySomewhere({permission: 'read'}, 5000)
+  if (!found) return <p>There is nothing at {path.value}.</p>
+  return reads === false && found.screen.path !== '/access' ? <NoRole /> : <found.screen.view key={path.value + ' ' + jumped.value} named={found.named} />
 }

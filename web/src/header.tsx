@@ -10,13 +10,13 @@ import {path} from './router'
 import {screenFor, screens} from './screens'
 import {span, Time} from './ui/time'
 
-/** Header says where the reader is, and always how current the page is and who leads. */
+/** Header says where the reader is, and always how current the page is. */
 export function Header({help, jump}: {help: () => void; jump: () => void}): JSX.Element {
   return (
     <>
       <header>
         <a class="home" href="/">
-          <img src="/assets/icon.svg" alt="" width="16" height="16" /> Playbooks
+          <img src="/assets/icon.svg" alt="" width="16" height="16" /> Replicante
         </a>
         {isIn.value ? <Screens /> : <nav />}
         {isIn.value && (
@@ -50,20 +50,18 @@ function Screens(): JSX.Element {
             {screen.title}
           </a>
         ))}
-      <a href="/docs/">Documentation</a>
+      <a href="/docs/">Docs</a>
     </nav>
   )
 }
 
-/** Currency is who leads, in which term, and how old the data on the screen is if it is not live. */
+/** Currency is how old the data on the screen is, if it is not live. */
 function Currency(): JSX.Element {
-  const leader = status.value?.leader
   const age = staleness.value
+  const trouble = unreachableSince.value ? 'reconnecting' : age ? span(age) + ' old' : ''
   return (
-    <p class="currency" title="The leader, its term, and whether the data on this screen is current">
-      <span class="leader">{leader ? `${leader.name} leads` : 'nobody leads'}</span>
-      {leader && <span class="wide">term {leader.term}</span>}
-      {unreachableSince.value ? <span class="bad">reconnecting</span> : age !== undefined && <span class={age ? 'bad' : undefined}>{age ? span(age) + ' old' : 'live'}</span>}
+    <p class={trouble ? 'currency bad' : 'currency good'} title="Whether the data on this screen is current">
+      {trouble || 'live'}
     </p>
   )
 }
@@ -131,7 +129,7 @@ function Settings({help}: {help: () => void}): JSX.Element {
         )}
         {status.value && (
           <p class="soft">
-            {status.value.replica}, version {status.value.version}
+            Replica {status.value.replica}, version {status.value.version}. {status.value.leader ? `${status.value.leader.name} leads in term ${status.value.leader.term}.` : 'Nobody leads.'}
           </p>
         )}
       </div>

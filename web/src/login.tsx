@@ -43,7 +43,7 @@ export function Login(): JSX.Element {
     }
   }
   return (
-    <section class="login">
+    <section class="login card">
       <h1>Log in</h1>
       {linkCode.value && (
         <p>

@@ -3,7 +3,7 @@ import {useEffect, useMemo} from 'preact/hooks'
 import {pathWith, problemFrom, read, type Problem, type Query} from '../api/client'
 import type {List} from '../api/types'
 import {onZoneChange} from './clock'
-import {current, gone} from './freshness'
+import {current, gone, isGone} from './freshness'
 import type {Loaded} from './load'
 
 const pageSize = 1000
@@ -26,6 +26,7 @@ class All<T> implements Loaded<T[]> {
   ) {}
 
   again = (): void => {
+    if (isGone(this)) return
     clearTimeout(this.timer)
     void this.readAll(++this.round)
   }

@@ -2,7 +2,7 @@ import {signal, type ReadonlySignal, type Signal} from '@preact/signals'
 import {useEffect, useMemo, useRef} from 'preact/hooks'
 import {problemFrom, type Problem} from '../api/client'
 import {onZoneChange} from './clock'
-import {current, gone} from './freshness'
+import {current, gone, isGone} from './freshness'
 
 export interface Loaded<T> {
   value: ReadonlySignal<T | undefined>
@@ -24,6 +24,7 @@ class Poll<T> implements Loaded<T> {
   ) {}
 
   again = (): void => {
+    if (isGone(this)) return
     clearTimeout(this.timer)
     const round = ++this.round
     this.get().then(
@@ -47,7 +48,7 @@ class Poll<T> implements Loaded<T> {
   }
 
   private next(pause: number): void {
-    if (this.every > 0 && !document.hidden) this.timer = window.setTimeout(this.again, pause)
+    if (pause > 0 && !document.hidden) this.timer = window.setTimeout(this.again, pause)
   }
 
   start(): () => void {
@@ -68,7 +69,7 @@ class Poll<T> implements Loaded<T> {
   }
 }
 
-/** useLoaded reads something now, and again every so many milliseconds while the page is visible; 0: only once. what says what is read. */
+/** useLoaded reads something now, and again every so many milliseconds while the page is visible; 0: until it has succeeded once. what says what is read. */
 export function useLoaded<T>(what: string, get: () => Promise<T>, every: number): Loaded<T> {
   const poll = useMemo(() => new Poll(get, every), [what])
   useEffect(() => poll.start(), [poll])

@@ -21,8 +21,8 @@ export function useMay(...rights: Right[]): boolean | undefined {
 }
 
 /** useMaySomewhere tells whether the caller has a right for one cluster and playbook at least, of those that it does not name; undefined until that is known. */
-export function useMaySomewhere(right: Right): boolean | undefined {
-  return useLoaded('somewhere ' + pathWith('', {...right}), () => maySomewhere(right), 0).value.value
+export function useMaySomewhere(right: Right, every = 0): boolean | undefined {
+  return useLoaded('somewhere ' + pathWith('', {...right}), () => maySomewhere(right), every).value.value
 }
 
 export async function maySomewhere(right: Right): Promise<boolean> {

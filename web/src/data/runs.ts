@@ -39,12 +39,10 @@ export const capital = (word: string): string => word[0]!.toUpperCase() + word.s
 export const placeOf = (run: Run): string => (run.campaign ? scopeOf([run.cluster], run.campaign.selector) : run.cluster)
 
 /** needsApproval: the run, or a stage of it, waits for somebody's decision. */
-export function needsApproval(run: Run): boolean {
-  return run.state === 'PENDING_APPROVE' || (!isFinal(run) && run.waiting?.for === 'approval')
-}
+export const needsApproval = (run: Run): boolean => run.activity === 'NEEDS_APPROVAL' || needsConfirmation(run)
 
 /** needsConfirmation: that decision is one which an operator makes, even the requester. */
-export const needsConfirmation = (run: Run): boolean => needsApproval(run) && run.waiting?.data?.confirmation === true
+export const needsConfirmation = (run: Run): boolean => run.activity === 'NEEDS_CONFIRMATION'
 
 /** openStage is the stage that the run is in. */
 export function openStage(run: Run): Run['stages'][number] | undefined {
@@ -53,13 +51,14 @@ export function openStage(run: Run): Run['stages'][number] | undefined {
 
 /** sentence says what a run does, or waits for, or how it ended. */
 export function sentence(run: Run): string {
+  if (run.activity === 'FAILING' && run.error?.message) return [run.error.message, run.waiting?.message].filter(Boolean).join('; ')
   if (run.waiting?.message) return run.waiting.message
   if (run.error?.message) return run.error.message
   if (isFinal(run)) return outcome(run.counts, unitOf(run))
   const stage = openStage(run)
   const main = run.stages.filter(({pass}) => pass === 'main')
   const which = stage?.pass === 'main' && main.length > 1 ? ` (${main.indexOf(stage) + 1} of ${main.length})` : ''
-  return stage ? `stage ${stage.name}${which}, ${run.campaign ? outcome(stage.counts ?? {}, 'cluster') : batches(stage)}` : ''
+  return stage ? `stage ${stage.name}${which}${run.campaign ? ', ' + outcome(run.progress?.counts ?? {}, 'cluster') : stage.batch ? ', batch ' + stage.batch : ''}` : ''
 }
 
 /** outcome says how the nodes of a run ended. */
@@ -67,9 +66,4 @@ function outcome(counts: Counts, unit: string): string {
   const done = counts.DONE ?? 0
   const all = total(counts)
   return done === all ? `${count(all, unit)} done` : `${done.toLocaleString('en')} of ${count(all, unit)} done`
-}
-
-/** batches says how far a stage is. */
-export function batches(stage: Run['stages'][number]): string {
-  return stage.batch ? `batch ${stage.batch} of ${Math.max(stage.batch, stage.batches)}` : 'no batch yet'
 }

@@ -14,3 +14,8 @@ test('what people wrote stays as it is', () => {
   const answer = {args: {message: 'at 2020-01-02T20:00:00Z'}, message: 'no 2020-01-02T20:00:00Z.tar, "2020-01-02T20:00:00Z" or 2020-99-02T20:00:00Z'}
   assert.deepEqual(restamp(structuredClone(answer), false), answer)
 })
+
+test('durations are written as on the page, and a sentence without its command line wins', () => {
+  assert.equal(restamp({message: 'not within 2m0s: 1h30m0s, 45s; k8s, 1.5s and "30s" stay'}, true).message, 'not within 2 min: 1 h 30 min, 45 s; k8s, 1.5s and "30s" stay')
+  assert.equal(restamp({message: 'held; run: replictl node release', brief: 'held'}, true).message, 'held')
+})

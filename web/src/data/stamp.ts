@@ -22,11 +22,18 @@ function zone(at: Date, inUTC: boolean): string {
 
 /** A time as the server writes it, between words. One in quotes or in a file name is somebody's own text. */
 const serverTime = /(?<=^|[\s(])\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ(?=$|[\s)]|[,;:.](?:\s|$))/g
+/** A duration as the server writes it, between words. */
+const serverSpan = /(?<=^|\s)(?:(\d+)h(?=\d+m))?(?:(\d+)m)?(\d+)s(?=$|[\s)]|[,;:.](?:\s|$))/g
+
+/** spans rewrites durations such as 2m0s as the page shows all others: 2 min. */
+export const spans = (text: string): string =>
+  text.replace(serverSpan, (_, h, m, s) => [+h && h + ' h', +m && m + ' min', +s && s + ' s'].filter(Boolean).join(' ') || '0 s')
+
 const sentences = new Set(['message', 'consequence', 'detail'])
 /** Below these keys is what people or agents wrote. */
 const verbatim = new Set(['spec', 'args', 'params', 'payload', 'attributes', 'labels', 'approval'])
 
-/** restamp rewrites the times in the sentences of an answer as the page shows all others. It changes the answer in place. */
+/** restamp rewrites the times in the sentences of an answer as the page shows all others, and prefers sentences without command lines. It changes the answer in place. */
 export function restamp<T>(answer: T, inUTC: boolean): T {
   if (typeof answer !== 'object' || answer === null) return answer
   if (Array.isArray(answer)) {
@@ -34,11 +41,12 @@ export function restamp<T>(answer: T, inUTC: boolean): T {
     return answer
   }
   const fields = answer as Record<string, unknown>
+  if (fields.brief && fields.message) fields.message = fields.brief
   for (const key in fields) {
     const value = fields[key]
     if (typeof value !== 'string') {
       if (!verbatim.has(key)) restamp(value, inUTC)
-    } else if (sentences.has(key)) fields[key] = value.replace(serverTime, (ts) => (Number.isNaN(Date.parse(ts)) ? ts : stamp(ts, inUTC)))
+    } else if (sentences.has(key)) fields[key] = spans(value).replace(serverTime, (ts) => (Number.isNaN(Date.parse(ts)) ? ts : stamp(ts, inUTC)))
   }
   return answer
 }

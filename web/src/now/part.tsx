@@ -5,6 +5,8 @@ import {useState} from 'preact/hooks'
 const shown = 8
 
 interface Props<T> {
+  /** Of a list of runs: the summary links to it. */
+  id?: string
   title: string
   rows: T[]
   /** The key n goes through its rows. */
@@ -13,10 +15,10 @@ interface Props<T> {
 }
 
 /** Part is a titled list of Now. */
-export function Part<T>({title, rows, needs, children}: Props<T>): JSX.Element {
+export function Part<T>({id, title, rows, needs, children}: Props<T>): JSX.Element {
   const [all, setAll] = useState(false)
   return (
-    <section data-needs={needs && ''}>
+    <section id={id} class={id && 'runs'} data-needs={needs && ''}>
       <h2>
         {title} {rows.length > 0 && <span class="soft">{rows.length.toLocaleString('en')}</span>}
       </h2>

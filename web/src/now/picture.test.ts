@@ -6,18 +6,21 @@ const run = (id, state, more = {}) => ({id, state, cluster: 'a', counts: {}, cre
 const ids = (runs) => runs.map((one) => one.id).join(' ')
 
 test('runs are divided by what they do, and queued ones stand in their order', () => {
-  const {person, running, queued} = sorted(
+  const {person, failed, running, waiting, queued} = sorted(
     [
       run('retried', 'PENDING', {queued_ts: '2026-01-02T00:00:00Z'}),
       run('waits', 'PENDING'),
       run('campaign', 'RUNNING', {campaign: {}}),
       run('child', 'RUNNING', {parent: {run_id: 'campaign'}}),
       run('orphan', 'RUNNING', {parent: {run_id: 'hidden'}}),
-      run('paused', 'PAUSED'),
+      run('paused', 'PAUSED', {needs_person: true}),
+      run('window', 'RUNNING', {activity: 'WAITING'}),
+      run('doomed', 'RUNNING', {activity: 'FAILING'}),
     ],
-    [run('unknown', 'FAILED', {counts: {UNKNOWN: 1}}), run('failed', 'FAILED'), run('paused', 'FAILED', {unsettled: 1})],
+    [run('unknown', 'FAILED', {needs_person: true}), run('failed', 'FAILED', {end_ts: '2026-01-03'}), run('old', 'FAILED', {end_ts: '2026-01-01'}), run('paused', 'FAILED', {needs_person: true})],
+    Date.parse('2026-01-02'),
   )
-  assert.deepEqual([person, running, queued].map(ids), ['paused unknown', 'campaign orphan', 'waits retried'])
+  assert.deepEqual([person, failed, running, waiting, queued].map(ids), ['paused unknown', 'doomed failed', 'campaign orphan', 'window', 'waits retried'])
 })
 
 test('tiles come by urgency, with the freezes that hold there', () => {

@@ -1,30 +1,29 @@
 import type {Cluster, ClusterFreeze, Freeze, Run, Schedule} from '../api/types'
-import {needsApproval} from '../data/runs'
 
 // What Now shows, and in which order.
 
 /** unknownOf is on how many nodes of a run a step has ended in an unknown way, or may still be running. */
 export const unknownOf = (run: Run): number => Math.max(run.unsettled ?? 0, run.counts.UNKNOWN ?? 0)
 
-export function needsPerson(run: Run): boolean {
-  return needsApproval(run) || Boolean(run.campaign?.attention_total) || unknownOf(run) > 0 || run.state === 'PAUSED'
-}
+export const needsPerson = (run: Run): boolean => Boolean(run.needs_person)
 
 const isQueued = (run: Run): boolean => run.state === 'PENDING'
 
 /** inLine orders runs as the queue of a cluster does. */
 const inLine = (a: Run, b: Run): number => Date.parse(a.queued_ts ?? a.created_ts) - Date.parse(b.queued_ts ?? b.created_ts) || (a.id < b.id ? -1 : 1)
 
-/** sorted divides runs that have not ended, or need a person, by what they do. A campaign in the list stands for its open children. */
-export function sorted(open: Run[], ended: Run[]): {person: Run[]; running: Run[]; queued: Run[]} {
+export type Sorted = Record<'person' | 'failed' | 'running' | 'waiting' | 'queued', Run[]>
+
+/** sorted divides runs by what they do; each is in one list at most. A campaign in the list stands for its open children. Failures count since a time. */
+export function sorted(open: Run[], ended: Run[], since: number): Sorted {
   const ids = new Set(open.map((run) => run.id))
   const own = open.filter((run) => !run.parent || !ids.has(run.parent.run_id) || unknownOf(run) > 0).sort(inLine)
-  const others = own.filter((run) => !needsPerson(run))
-  return {
-    person: [...own, ...ended.filter((run) => !ids.has(run.id))].filter(needsPerson),
-    running: others.filter((run) => !isQueued(run)),
-    queued: others.filter(isQueued),
+  const past = ended.filter((run) => !ids.has(run.id) && (needsPerson(run) || Date.parse(run.end_ts ?? '') > since))
+  const lists: Sorted = {person: [], failed: [], running: [], waiting: [], queued: []}
+  for (const run of [...own, ...past]) {
+    lists[needsPerson(run) ? 'person' : run.activity === 'FAILING' || !ids.has(run.id) ? 'failed' : run.activity === 'WAITING' ? 'waiting' : isQueued(run) ? 'queued' : 'running'].push(run)
   }
+  return lists
 }
 
 /** Tile is a cluster with all that happens there. */

@@ -1,11 +1,15 @@
 import type {JSX} from 'preact'
 import type {Run} from '../api/types'
-import {isFinal, openStage} from '../data/runs'
+import {total} from '../data/runs'
 import {countsOf} from '../run/figures'
 import {Bar} from '../ui/progress'
 
-/** StageBar follows the stage that runs. The counts of the run would show no node as done before its last stage. */
+/** StageBar is how far a run is: in its open stage, or else as a whole. */
 export function StageBar({run}: {run: Run}): JSX.Element {
-  const stage = isFinal(run) ? undefined : openStage(run)
-  return <Bar counts={stage?.counts ? countsOf(run, stage, undefined) : run.counts} />
+  const counts = countsOf(run)
+  return (
+    <span class="counted">
+      <Bar counts={counts} /> {(counts.DONE ?? 0).toLocaleString('en')}/{total(counts).toLocaleString('en')}
+    </span>
+  )
 }

@@ -1,12 +1,14 @@
-import type {ComponentChildren, JSX} from 'preact'
+import type {JSX} from 'preact'
 import {pathWith, read} from '../api/client'
 import type {List, Run, RunNode} from '../api/types'
 import {RunLink} from '../campaigns/mark'
+import {pathOf} from '../clusters/links'
 import {useLoaded} from '../data/load'
 import {count, isFinal, needsApproval, needsConfirmation, placeOf, sentence, unitOf} from '../data/runs'
 import {isOwn} from '../data/status'
 import {go} from '../router'
 import {shownState} from '../run/figures'
+import {Fold} from '../ui/fold'
 import {Said} from '../ui/said'
 import {State} from '../ui/state'
 import {Table} from '../ui/table'
@@ -18,34 +20,24 @@ import {StageBar} from './progress'
 /** maxNamed is up to how many runs their unknown nodes are named: that takes a request for each. */
 const maxNamed = 20
 
-interface Props {
-  title: string
-  runs: Run[]
-  /** The names of the columns that say why, and when. */
-  why: string
-  when: string
-  needs?: boolean
-  empty?: ComponentChildren
-}
-
-/** Runs is one list of runs on Now. */
-export function Runs({title, runs, why, when, needs, empty}: Props): JSX.Element {
+/** Runs is one list of runs on Now. All have the same columns, so that they line up. */
+export function Runs({id, title, runs}: {id: string; title: string; runs: Run[]}): JSX.Element | null {
+  const needs = id === 'person'
+  if (runs.length === 0) return null
   return (
-    <Part title={title} rows={runs} needs={needs}>
+    <Part id={id} title={title} rows={runs} needs={needs}>
       {(rows) => (
         <Table
           label={title}
           rows={rows}
           id={(run) => run.id}
           open={(run) => go('/runs/' + run.id)}
-          empty={empty}
           columns={[
-            {name: 'State', cell: (run) => <State of={shownState(run)} />, width: 154},
-            {name: 'Run', cell: (run) => <RunLink run={run} />, width: 130},
-            {name: 'Cluster', cell: placeOf, width: 100},
-            {name: why, cell: (run) => <Why run={run} needs={needs} named={rows.length <= maxNamed} />, grows: true},
-            {name: 'Progress', cell: (run) => <StageBar run={run} />, wide: true, width: 92},
-            {name: when, cell: (run) => <Ago ts={sinceOf(run)} />, when: true, width: 120},
+            {name: 'State', cell: (run) => <State of={shownState(run)} />},
+            {name: 'Run', cell: (run) => <><RunLink run={run} /> <span class="place">{placeOf(run)}</span></>},
+            {name: needs ? 'What to do' : 'Why', cell: (run) => <Why run={run} needs={needs} named={rows.length <= maxNamed} />, grows: true},
+            {name: 'Progress', cell: (run) => <StageBar run={run} />, wide: true},
+            {name: 'When', cell: (run) => <Ago ts={sinceOf(run)} />, when: true},
           ]}
         />
       )}
@@ -55,7 +47,7 @@ export function Runs({title, runs, why, when, needs, empty}: Props): JSX.Element
 
 function sinceOf(run: Run): string {
   if (isFinal(run) && run.end_ts) return run.end_ts
-  return (needsPerson(run) ? run.waiting?.since : run.state === 'PENDING' ? run.queued_ts : run.start_ts) ?? run.created_ts
+  return (needsPerson(run) || run.activity === 'WAITING' ? run.waiting?.since : run.state === 'PENDING' ? run.queued_ts : run.start_ts) ?? run.created_ts
 }
 
 function Why({run, needs, named}: {run: Run; needs: boolean | undefined; named: boolean}): JSX.Element {
@@ -66,7 +58,9 @@ function Why({run, needs, named}: {run: Run; needs: boolean | undefined; named: 
           <ToDo run={run} named={named} />
         </div>
       )}
-      <Said text={sentence(run)} />
+      <Fold>
+        <Said text={sentence(run)} />
+      </Fold>
     </>
   )
 }
@@ -74,6 +68,7 @@ function Why({run, needs, named}: {run: Run; needs: boolean | undefined; named: 
 function ToDo({run, named}: {run: Run; named: boolean}): JSX.Element {
   if (needsConfirmation(run)) return <>Confirm or cancel it</>
   if (needsApproval(run)) return <>{isOwn(run) ? 'Have somebody else approve it' : 'Approve or reject it'}</>
+  if (run.activity === 'OVERDUE') return <>Look at <a class="in-text" href={pathWith(pathOf(run.cluster), {node: run.hold!.node})}>{run.hold!.node}</a></>
   if (run.campaign?.attention_total) return <>Look at {count(run.campaign.attention_total, 'waiting run')}</>
   if (unknownOf(run) === 0) return <>Resume or cancel it</>
   return (

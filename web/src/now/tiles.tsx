@@ -27,7 +27,7 @@ export function Tiles({tiles}: {tiles: Tile[]}): JSX.Element {
   const all = showsAllTiles()
   const more = (all || fitting.length > shown) && <More all={all} of={fitting.length} set={(all) => setQuery({all: all ? 'clusters' : ''})} />
   return (
-    <section>
+    <section id="clusters">
       <h2>
         Clusters {tiles.length > 0 && <span class="soft">{tiles.length.toLocaleString('en')}</span>} {more}
       </h2>
@@ -59,7 +59,7 @@ export function Tiles({tiles}: {tiles: Tile[]}): JSX.Element {
 function ClusterTile({tile}: {tile: Tile}): JSX.Element {
   const {cluster, freezes, runs} = tile
   const path = pathOf(cluster.cluster_id)
-  const tone = kinds.unhealthy(tile) ? 'bad' : runs.some(needsPerson) ? 'warn' : kinds.busy(tile) ? 'busy' : kinds.frozen(tile) ? 'warn' : ''
+  const tone = kinds.unhealthy(tile) ? 'bad' : runs.some(needsPerson) ? 'warn' : ''
   return (
     <li class={'tile ' + tone}>
       <h3>
@@ -100,7 +100,7 @@ function ClusterTile({tile}: {tile: Tile}): JSX.Element {
             <a href={'/runs/' + run.id} title={run.playbook.name}>
               {run.playbook.name}
             </a>
-            <span class="soft">{state === 'PENDING' ? 'queued' : wordsOf(state)}</span>
+            <span class="soft">{wordsOf(state)}</span>
             {state === 'RUNNING' && <StageBar run={run} />}
           </div>
         )

@@ -4,12 +4,34 @@ import type {Event, List, Run} from '../api/types'
 import {useLoaded} from '../data/load'
 import {isFinal} from '../data/runs'
 import {StartLink} from '../playbooks/start_link'
+import {pairs} from '../ui/facts'
+import {Fold} from '../ui/fold'
 import {Ago, Lasting, Time} from '../ui/time'
+
+/** Byline says who has asked for the run, when, why, and with what. */
+export function Byline({run}: {run: Run}): JSX.Element {
+  const overridden = [...(run.override ?? []), run.override_limit && 'limits', run.override_freeze && 'freezes'].filter(Boolean) as string[]
+  return (
+    <p class="byline">
+      <Fold>
+        {run.requested_by ? `Requested by ${run.requested_by} ` : 'Requested '}
+        <Ago ts={run.created_ts} />
+        {run.reason && <>: <q>{run.reason}</q></>}
+        {overridden.map((rule) => (
+          <span key={rule}> <span class="chip warn">ignores {rule.replaceAll('_', ' ')}</span></span>
+        ))}
+        {Object.entries(run.params ?? {}).map(([name, value]) => value !== '' && value !== false && (
+          <span key={name}> <code>{pairs({[name]: value})}</code></span>
+        ))}
+      </Fold>
+    </p>
+  )
+}
 
 /** About says how the run was started, by whom, and how long it has taken. */
 export function About({run}: {run: Run}): JSX.Element {
   return (
-    <dl class="facts about">
+    <dl class="facts card">
       <Fact name="run">
         <code>{run.id}</code>
       </Fact>
@@ -42,7 +64,6 @@ export function About({run}: {run: Run}): JSX.Element {
       )}
       {run.nodes && <Fact name="only">{run.nodes.join(', ')}</Fact>}
       <LeftOut run={run} />
-      {run.override_limit && <Fact name="limit">overridden: it goes on however many nodes are down</Fact>}
       <Fact name="requested">
         {run.requested_by && `by ${run.requested_by}, `}
         <Time ts={run.created_ts} />

@@ -13,7 +13,7 @@ import type {Ahead} from './plan'
 export function WhatWillHappen({run, ahead: {plan, problem, request}}: {run: Run; ahead: Ahead}): JSX.Element | null {
   if (plan ? isEmpty(plan) : !problem && !request) return null
   return (
-    <section class="run-ahead">
+    <section class="run-ahead card">
       <h2>
         What will happen{' '}
         {plan && (

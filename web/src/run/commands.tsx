@@ -4,11 +4,11 @@ import type {Cancel, Offer, Resume, Retry, Run} from '../api/types'
 import {flagsOf, isVariant, Variant} from '../campaigns/variant'
 import type {Live} from '../data/live'
 import {useLast} from '../data/load'
-import {count, isFinal, placeOf, unitOf, unwellStates} from '../data/runs'
+import {count, isFinal, placeOf, sentence, unitOf, unwellStates} from '../data/runs'
 import {useAsked} from '../jump/asked'
 import {go} from '../router'
 import {Confirm} from '../ui/confirm'
-import {PastLimit} from '../ui/past_limit'
+import {Said} from '../ui/said'
 import {State} from '../ui/state'
 import {Approval} from './approval'
 import {mostChosen, type Choice} from './choice'
@@ -26,12 +26,9 @@ const titles: Record<string, string> = {
   cancel: 'Cancel',
 }
 
-/** overrides: it lifts a rule, and needs a reason. */
-const overrides = (offer: Offer): boolean => Boolean(offer.override_limit || offer.override)
-
 function nameOf(offer: Offer): string {
   if (offer.all) return `${titles[offer.verb]} the open runs`
-  if (overrides(offer)) return offer.verb === 'retry' ? 'Retry' : 'Go on'
+  if (offer.label) return offer.verb === 'retry' ? offer.label + ' and retry' : offer.label
   return offer.kill ? 'Stop and cancel' : (titles[offer.verb] ?? offer.verb)
 }
 
@@ -44,12 +41,12 @@ const answers = (offer: Offer): boolean => offer.verb === 'approve' || offer.ver
 /** goesOn: it is what the run waits for. */
 const goesOn = (offer: Offer): boolean => ['approve', 'confirm', 'resume', 'retry'].includes(offer.verb) && !offer.override
 
-/** plain is the same command without an override or a variant, if the run takes it. */
-const plain = (offers: Offer[], override: Offer): Offer | undefined => offers.find((offer) => offer.verb === override.verb && !offer.override_limit && !offer.failed && !isVariant(offer))
+/** plain is the same command without a variant, if the run takes it. */
+const plain = (offers: Offer[], variant: Offer): Offer | undefined => offers.find((offer) => offer.verb === variant.verb && !offer.override && !offer.failed && !isVariant(offer))
 
 /** buttonOf is the text of a button. A retry says how many nodes it takes. */
 function buttonOf(offer: Offer, run: Run): string {
-  if (offer.verb !== 'retry' || offer.nodes === 0) return nameOf(offer)
+  if (offer.verb !== 'retry' || offer.nodes === 0 || offer.override) return nameOf(offer)
   const n = offer.nodes.toLocaleString('en')
   const failed = unwellStates.reduce((sum, state) => sum + (run.counts[state] ?? 0), 0)
   return offer.failed || offer.nodes === failed || (!isFinal(run) && !run.campaign) ? `Retry ${n} failed` : offer.nodes === 1 ? `Retry 1 ${unitOf(run)}` : `Retry all ${n}`
@@ -63,10 +60,10 @@ interface Props {
   ahead: Ahead
 }
 
-/** Commands are the buttons for the commands that the server offers. The smaller of two retries comes first. */
+/** Commands are the buttons for the commands that the server offers. The smaller of two retries comes first, and an override last. */
 export function Commands({live, run, offers, choice, ahead}: Props): JSX.Element {
   const [chosen, setChosen] = useState<{offer: Offer; nodes?: string[]}>()
-  const buttons = offers.filter((offer) => !offer.kill && (!(offer.override_limit || isVariant(offer)) || !plain(offers, offer)))
+  const buttons = offers.filter((offer) => !offer.kill && !offer.override && (!isVariant(offer) || !plain(offers, offer)))
   const failed = buttons.findIndex((offer) => offer.failed)
   if (failed > 0) buttons.splice(buttons.findIndex((offer) => offer.verb === 'retry'), 0, ...buttons.splice(failed, 1))
   useAsked(buttons.map(({verb}) => verb), (verb) => setChosen({offer: buttons.find((offer) => offer.verb === verb)!}))
@@ -89,6 +86,13 @@ export function Commands({live, run, offers, choice, ahead}: Props): JSX.Element
             Stop actions…
           </button>
         )}
+        {offers
+          .filter((offer) => offer.override)
+          .map((offer) => (
+            <button key={offer.verb} type="button" class="override" onClick={() => setChosen({offer})}>
+              {nameOf(offer)}…
+            </button>
+          ))}
       </div>
       {choice.names.size > 0 && (
         <div class="run-chosen">
@@ -120,28 +124,27 @@ const shownNames = 10
 
 function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandProps): JSX.Element {
   const [kills, setKills] = useState(false)
-  const [pastLimit, setPastLimit] = useState(false)
   const [varies, setVaries] = useState(false)
   const fresh = useAhead(run, {fresh: true, needed: answers(offer)})
   const kill = offer.kill ? undefined : offers.find((other) => other.kill)
-  const past = offers.find((other) => other.override_limit && other.verb === offer.verb)
-  const variant = useLast(offers.find((other) => isVariant(other) && other.verb === offer.verb)) // a choice that was made must not vanish
-  const given = kills && kill ? kill : pastLimit && past ? past : varies && variant ? variant : offer
+  const variant = useLast(offers.find((other) => isVariant(other) && other.verb === offer.verb && !offer.override)) // a choice that was made must not vanish
+  const given = kills && kill ? kill : varies && variant ? variant : offer
   const some = offer.failed || nodes !== undefined // the other offers are for all nodes
   const concerned = count((some ? offer : given).nodes, unitOf(run))
   return (
     <Confirm
-      title={`${titles[offer.verb] ?? offer.verb}${given.stage ? ` stage ${given.stage} of` : ''} ${run.campaign ? 'the campaign ' + run.playbook.name : `${run.playbook.name} on ${run.cluster}`}?`}
+      title={`${offer.label ? offer.label + ' for' : (titles[offer.verb] ?? offer.verb)}${given.stage ? ` stage ${given.stage} of` : ''} ${run.campaign ? 'the campaign ' + run.playbook.name : `${run.playbook.name} on ${run.cluster}`}?`}
       facts={[
         [run.campaign ? 'selects from' : 'cluster', <b>{placeOf(run)}</b>],
         ['state', <State of={shownState(run)} />],
         ...(given.stage ? ([['stage', given.stage]] as [string, string][]) : []),
-        ['concerns', nodes ? `${concerned}: ${nodes.slice(0, shownNames).join(', ')}${nodes.length > shownNames ? ' …' : ''}` : plannedFor(given, run, fresh.plan ? fresh : ahead) ?? concerned],
+        ...(offer.override ? ([['blocked by', <Said text={sentence(run)} />]] as [string, JSX.Element][]) : []),
+        ['concerns', !answers(offer) && offer.verb !== 'retry' ? undefined : nodes ? `${concerned}: ${nodes.slice(0, shownNames).join(', ')}${nodes.length > shownNames ? ' …' : ''}` : plannedFor(given, run, fresh.plan ? fresh : ahead) ?? concerned],
       ]}
       consequence={some && given.latest ? withLatest(run, concerned) : given.consequence}
       action={given.kill || given.verb !== 'cancel' ? nameOf(given) : `Cancel the ${run.campaign ? 'campaign' : 'run'}`}
-      danger={endsSomething(offer) || overrides(given)}
-      reason={overrides(given) ? 'required' : 'optional'}
+      danger={endsSomething(offer) || Boolean(offer.override)}
+      reason={offer.override ? 'required' : 'optional'}
       line={(reason) => [
         'run',
         offer.verb,
@@ -150,15 +153,14 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
         ...(offer.failed ? ['--failed'] : []),
         ...(nodes ?? []).flatMap((node) => ['--node', node]),
         ...(given.kill ? ['--kill'] : []),
-        ...(given.override_limit ? ['--override-limit'] : []),
         ...(given.override ?? []).flatMap((rule) => ['--override', rule]),
         ...flagsOf(given),
         ...(reason ? ['--reason', reason] : []),
       ]}
       send={async ({reason, write}) => {
-        const {stage, kill, override_limit, override, all, latest} = given
+        const {stage, kill, override, all, latest} = given
         try {
-          const answer = await write<Run>('POST', `/runs/${run.id}/${offer.verb}`, {stage, kill, override_limit, override, all, latest, failed: offer.failed, nodes, reason: reason || undefined} satisfies Cancel & Resume & Retry)
+          const answer = await write<Run>('POST', `/runs/${run.id}/${offer.verb}`, {stage, kill, override, all, latest, failed: offer.failed, nodes, reason: reason || undefined} satisfies Cancel & Resume & Retry)
           sent()
           if (answer.id !== run.id) go('/runs/' + answer.id)
         } finally {
@@ -168,8 +170,7 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
       close={close}
     >
       {answers(offer) && <Approval run={run} live={live} fresh={fresh} known={ahead} />}
-      {goesOn(offer) && !run.campaign && <Frozen run={run} />}
-      {past && !offer.override_limit && <PastLimit rules={(run.waiting ?? run.error)?.data?.cluster_rule === true} checked={pastLimit} set={setPastLimit} />}
+      {(goesOn(offer) || offer.override) && !run.campaign && <Frozen run={run} />}
       {variant && !isVariant(offer) && <Variant of={variant} checked={varies} set={setVaries} />}
       {kill && offer.verb === 'cancel' && (
         <label class="check">

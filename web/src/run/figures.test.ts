@@ -7,12 +7,21 @@ const stage = {name: 'restart', pass: 'main', state: 'RUNNING', batch: 29, batch
 
 test('time in which a stage stood still does not count for its estimate', () => {
   const paused = {...stage, held_ms: 600_000, held_since: at(100 + 600 + 29 * 3.2)}
-  const time = timeLeft({state: 'PAUSED', update_ts: at(5000)}, paused)
+  const time = timeLeft({state: 'PAUSED', update_ts: at(5000)}, paused, 40, 9e9)
   assert.equal(progressOf(paused.counts, 'restarted', time).join(', '), '29 of 40 restarted, 11 left, about 35 s')
 })
 
 test('there is no estimate before a batch has ended', () => {
-  assert.equal(timeLeft({update_ts: at(200)}, {...stage, batch: 1, groups: [{state: 'OPEN'}]}), undefined)
+  assert.equal(timeLeft({update_ts: at(200)}, {...stage, batch: 1, groups: [{state: 'OPEN'}]}, 40, 200_000), undefined)
+})
+
+test('there is no estimate for a run that waits, fails or hangs', () => {
+  const left = (run: object, seconds: number): number | undefined => timeLeft({update_ts: at(200), ...run}, {...stage, groups: [{state: 'OPEN'}]}, 40, seconds * 1000)
+  assert.ok(left({}, 203))
+  assert.equal(left({}, 260), undefined)
+  assert.equal(left({update_ts: at(259), waiting: {for: 'gate', since: at(200)}}, 260), undefined)
+  assert.equal(left({activity: 'WAITING', waiting: {for: 'window', since: at(200)}}, 203), undefined)
+  assert.equal(left({activity: 'FAILING', outcome: 'FAILED'}, 203), undefined)
 })
 
 test('an estimate is rounded', () => {
@@ -27,6 +36,6 @@ test('nodes are called after what was done to all of them', () => {
   assert.equal(participleOf({name: 'upgrade', pass: 'rollback'}, undefined), 'rolled back')
 })
 
-test('a pick counts only the nodes that it needs', () => {
-  assert.deepEqual(countsOf({state: 'PAUSED'}, {...stage, counts: {RUNNING: 1, PENDING: 39}}, {pick: 2}), {PAUSED: 1, PENDING: 1})
+test('nothing runs in a pause', () => {
+  assert.deepEqual(countsOf({state: 'PAUSED', progress: {counts: {RUNNING: 1, PENDING: 1}}}), {PAUSED: 1, PENDING: 1})
 })

@@ -18,11 +18,14 @@ export const hasBegun = (stage: Stage): boolean => Boolean(stage.start_ts) || st
 
 export const awaitsApproval = (stage: Stage): boolean => stage.waiting?.for === 'approval'
 
-/** awaited is the state that the page shows for an approval or a confirmation. */
-export const awaited = (wait: Stage['waiting']): string => (wait?.data?.confirmation ? 'NEEDS_CONFIRMATION' : 'PENDING_APPROVE')
+const shown: Record<string, string> = {WAITING: 'STALLED', PENDING: 'QUEUED'} // the same words mean something else for a node
 
-/** shownState is the state of a run, but says so if one of its stages waits for an approval. */
-export const shownState = (run: Run): string => (['RUNNING', 'PENDING_APPROVE'].includes(run.state) && run.waiting?.for === 'approval' ? awaited(run.waiting) : run.state)
+/** shownState is what a run does, as the server says. */
+export const shownState = (run: Run): string => shown[run.activity ?? run.state] ?? run.activity ?? run.state
+
+/** retryOf is the later pass that has taken up what a stage left undone. */
+export const retryOf = (run: Run, stage: Stage): Stage | undefined =>
+  stage.pass === 'rollback' ? undefined : run.stages.slice(run.stages.indexOf(stage) + 1).findLast((later) => later.name === stage.name && later.pass === 'retry' && hasBegun(later))
 
 /** failuresOf counts the nodes that have failed in a stage. */
 export const failuresOf = ({counts = {}}: Stage): number => (counts.FAILED ?? 0) + (counts.UNKNOWN ?? 0)
@@ -49,11 +52,9 @@ export function participleOf(stage: Named, spec: StageSpec | undefined): string 
   return of([stage.name]) ?? of((spec?.steps ?? []).filter((step) => !step.when).map((step) => step.name)) ?? 'done'
 }
 
-/** countsOf returns the counts of a stage as people mean them: a pick leaves out the nodes that it will not need, and nothing runs in a pause. */
-export function countsOf(run: Run, stage: Stage, spec: StageSpec | undefined): Counts {
-  const counts = {...stage.counts}
-  const pick = typeof spec?.pick === 'number' ? spec.pick : spec?.pick?.count
-  if (pick && counts.PENDING && stage.pass === 'main') counts.PENDING = Math.min(counts.PENDING, Math.max(0, pick - (counts.DONE ?? 0) - (counts.RUNNING ?? 0)))
+/** countsOf returns the server's counts of a stage, or without one of what the run is at. Nothing runs in a pause. */
+export function countsOf(run: Run, stage?: Stage): Counts {
+  const counts: Counts = {...((stage ?? run).progress ?? stage ?? run).counts}
   if (standsStill(run) && counts.RUNNING) {
     counts.PAUSED = counts.RUNNING
     delete counts.RUNNING
@@ -64,23 +65,29 @@ export function countsOf(run: Run, stage: Stage, spec: StageSpec | undefined): C
 /** standsStill tells whether nothing is in flight. The children of a paused campaign may go on. */
 export const standsStill = (run: Run): boolean => run.state === 'PAUSED' && !run.campaign
 
-/** timeLeft estimates the milliseconds that the open stage still needs, from the batches that have ended. Time in which it stood still does not count. */
-export function timeLeft(run: Run, stage: Stage): number | undefined {
-  if (run.campaign || stage.state !== 'RUNNING' || !stage.start_ts || !run.update_ts) return undefined
+/**
+ * timeLeft estimates the milliseconds that the open stage needs for its batches, from those that have ended. Time in which it stood still does not count.
+ * There is no estimate for a run that fails, waits for more than a pause, or whose batch takes much longer than the others.
+ */
+export function timeLeft(run: Run, stage: Stage, batches: number, now: number): number | undefined {
+  if (run.campaign || run.outcome || (run.activity && run.waiting?.for !== 'pause') || stage.state !== 'RUNNING' || !stage.start_ts || !run.update_ts) return undefined
   const open = (stage.groups ?? []).filter((group) => group.state !== 'IDLE').length
   const worked = Date.parse(stage.held_since ?? run.update_ts) - Date.parse(stage.start_ts) - (stage.held_ms ?? 0)
   const behind = stage.batch - open / 2
-  if (stage.batch <= open || worked <= 0 || stage.batches <= behind) return undefined
-  return Math.max((worked / behind) * (stage.batches - behind), pausesLeft(stage, Date.parse(run.update_ts)))
+  if (stage.batch <= open || worked <= 0 || batches <= behind) return undefined
+  const still = now - Date.parse(run.waiting?.since ?? run.update_ts)
+  const before = worked - (run.waiting ? Date.parse(run.update_ts) - Date.parse(run.waiting.since) : 0)
+  if (open > 0 && !stage.held_since && still > 15_000 + (2 * before * open) / (stage.batch - open)) return undefined
+  return Math.max((worked / behind) * (batches - behind), pausesLeft(stage, batches, Date.parse(run.update_ts)))
 }
 
 /** pausesLeft is the least time that the pauses between the further batches take, while groups are in such a pause. */
-function pausesLeft(stage: Stage, now: number): number {
+function pausesLeft(stage: Stage, batches: number, now: number): number {
   const groups = (stage.groups ?? []).filter((group) => group.state !== 'IDLE' || group.waiting)
   const pause = groups.find(({waiting}) => waiting?.for === 'pause' && waiting.until)?.waiting
   if (!pause) return 0
   const end = Date.parse(pause.until!)
-  return Math.max(0, end - now) + (Math.ceil((stage.batches - stage.batch) / groups.length) - 1) * (end - Date.parse(pause.since))
+  return Math.max(0, end - now) + (Math.ceil((batches - stage.batch) / groups.length) - 1) * (end - Date.parse(pause.since))
 }
 
 /** roughly is a duration, no more exact than an estimate can be. */

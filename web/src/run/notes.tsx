@@ -1,8 +1,9 @@
 import type {JSX} from 'preact'
+import {Missing} from '../access/missing'
+import {pathWith} from '../api/client'
 import type {Run} from '../api/types'
 import {pathOf} from '../clusters/links'
-import {useMay} from '../data/rights'
-import {needsApproval, needsConfirmation} from '../data/runs'
+import {isFinal, needsApproval, needsConfirmation} from '../data/runs'
 import {isOwn} from '../data/status'
 import {Ago} from '../ui/time'
 import {Maintenance} from './maintenance'
@@ -13,7 +14,13 @@ export function Notes({run}: {run: Run}): JSX.Element {
     <>
       {(run.waiting ?? run.error)?.data?.cluster_rule === true && (
         <p class="soft">
-          This is due to a <a href={pathOf(run.cluster)}>rule of the cluster</a>, not of the playbook.
+          <a href={pathOf(run.cluster)}>See the rules of {run.cluster}</a>
+        </p>
+      )}
+      {run.activity === 'WAITING' && <Waits wait={run.waiting} />}
+      {run.hold && !isFinal(run) && (
+        <p class="soft">
+          <a href={pathWith(pathOf(run.cluster), {node: run.hold.node})}>See or release node {run.hold.node}</a>
         </p>
       )}
       {run.parent && (
@@ -29,14 +36,23 @@ export function Notes({run}: {run: Run}): JSX.Element {
           </p>
         ))}
       <Hint run={run} />
+      {run.state !== 'DONE' && run.activity !== 'NEEDS_APPROVAL' && <Missing to={isFinal(run) ? 'retry it' : 'pause, resume or cancel it'} permission="control" cluster={run.cluster} playbook={run.playbook.name} />}
       <Maintenance run={run} />
     </>
   )
 }
 
+/** Waits says for how long a run has waited, and that nobody has to push it. */
+function Waits({wait}: {wait: Run['waiting']}): JSX.Element {
+  return (
+    <p class="soft">
+      The wait began <Ago ts={wait?.since} />. The run goes on by itself once its cause is gone.
+    </p>
+  )
+}
+
 /** Hint is what the reader has to know to go on: who paused the run, or who has to approve it. */
 function Hint({run}: {run: Run}): JSX.Element | null {
-  const may = useMay({permission: 'approve', cluster: run.cluster, playbook: run.playbook.name})
   const last = run.last_command
   if (run.state.startsWith('PAUS') && last?.verb === 'pause')
     return (
@@ -45,11 +61,11 @@ function Hint({run}: {run: Run}): JSX.Element | null {
         {last.reason && `: ${last.reason}`}
       </p>
     )
-  if (!needsApproval(run) || needsConfirmation(run) || (may !== false && !isOwn(run))) return null
+  if (!needsApproval(run) || needsConfirmation(run)) return null
+  if (!isOwn(run)) return <Missing to="approve it" permission="approve" cluster={run.cluster} playbook={run.playbook.name} />
   return (
     <p class="warning">
-      {isOwn(run) ? 'You requested this run, so somebody else has to approve it' : 'Somebody else has to approve it'}. That person needs the{' '}
-      <a href="/access">role</a> approver or admin.
+      You requested this run, so somebody else has to approve it. That person needs the <a href="/access">role</a> approver or admin.
     </p>
   )
 }

@@ -58,6 +58,10 @@ export function plannedBatches(plan: Plan | undefined, stage: Stage): {label: st
   return batches.map(({group, batch, nodes}) => ({label: `${group ? group + ', ' : ''}batch ${batch}, planned`, names: nodes.map(({node}) => node)}))
 }
 
+/** batchesOf is how many batches a stage takes in all. Only the plan knows: primaries and limits split batches. */
+export const batchesOf = (plan: Plan | undefined, stage: Stage): number | undefined =>
+  stage.state !== 'RUNNING' ? stage.batch : plan && stage.batch + plannedBatches(plan, stage).length
+
 export const plannedNodes = (plan: Plan | undefined, stage: Stage): number => plannedBatches(plan, stage).reduce((sum, {names}) => sum + names.length, 0)
 
 /** followedStage is the stage that runs or, between two stages, the next one. There is none before the run begins and after it has ended. */

@@ -1,10 +1,11 @@
 import type {JSX} from 'preact'
 import type {Plan, Run, Stage, StageSpec} from '../api/types'
+import {now} from '../data/clock'
 import {isFinal} from '../data/runs'
 import {setQuery} from '../router'
 import {Bar, Numbers} from '../ui/progress'
-import {countsOf, hasBegun, nameOf, participleOf, progressOf, timeLeft} from './figures'
-import {plannedNodes} from './plan'
+import {countsOf, hasBegun, nameOf, participleOf, progressOf, retryOf, timeLeft} from './figures'
+import {batchesOf, plannedNodes} from './plan'
 
 /** wholeRun stands in the address in the place of a stage. */
 export const wholeRun = '*'
@@ -22,8 +23,8 @@ interface Props {
 
 /** Progress says how far a stage is, or the whole run. */
 export function Progress({run, stage, spec, plan, pinned, states}: Props): JSX.Element {
-  const counts = !stage ? run.counts : hasBegun(stage) ? countsOf(run, stage, spec) : {PENDING: plannedNodes(plan, stage)}
-  const [first, ...rest] = progressOf(counts, stage ? participleOf(stage, spec) : 'done', stage && timeLeft(run, stage))
+  const counts = !stage ? run.counts : hasBegun(stage) ? countsOf(run, stage) : {PENDING: plannedNodes(plan, stage)}
+  const [first, ...rest] = progressOf(counts, stage ? participleOf(stage, spec) : 'done', stage && timeLeft(run, stage, batchesOf(plan, stage) ?? stage.batches, now.value))
   const unknown = stage && !hasBegun(stage) && !counts.PENDING
   const show = (what: string | undefined) => () => setQuery({stage: what, state: undefined})
   return (
@@ -34,6 +35,7 @@ export function Progress({run, stage, spec, plan, pinned, states}: Props): JSX.E
             <span class="soft">{stage ? `Stage ${nameOf(stage)}: ` : 'Whole run: '}</span>
             <b>{unknown ? (isFinal(run) ? 'not reached' : 'not begun') : first}</b>
             {!unknown && rest.map((part) => ', ' + part).join('')}
+            {stage && retryOf(run, stage) && <span class="soft"> before the retry</span>}
           </p>
           <span>
             {pinned && !isFinal(run) && (

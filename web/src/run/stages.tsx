@@ -1,15 +1,16 @@
 import type {JSX} from 'preact'
 import type {Plan, Run, Stage, StageSpec} from '../api/types'
-import {batches, capital, count, total, unitOf} from '../data/runs'
+import {capital, count, total, unitOf} from '../data/runs'
 import {setQuery} from '../router'
 import {batchesText} from '../start/stage'
+import {Fold} from '../ui/fold'
 import {Bar} from '../ui/progress'
 import {Said} from '../ui/said'
 import {Sign, State} from '../ui/state'
 import {Table} from '../ui/table'
 import {Lasting} from '../ui/time'
-import {awaited, awaitsApproval, countsOf, failuresOf, hasBegun, keyOf, nameOf} from './figures'
-import {plannedBatches, plannedNodes} from './plan'
+import {awaitsApproval, countsOf, failuresOf, hasBegun, keyOf, nameOf, retryOf, shownState} from './figures'
+import {batchesOf, plannedBatches, plannedNodes} from './plan'
 
 const shownGroups = 12
 
@@ -26,7 +27,8 @@ interface Props {
 export function Stages({run, said, shown, plan, specOf}: Props): JSX.Element {
   const nodes = (stage: Stage): JSX.Element | null => {
     if (!hasBegun(stage)) return null
-    const counts = countsOf(run, stage, specOf(stage.name))
+    const counts = countsOf(run, stage)
+    if (retryOf(run, stage) && total(counts) > (counts.DONE ?? 0)) return <>{(counts.DONE ?? 0).toLocaleString('en')} done before the retry</>
     return (
       <>
         <Bar counts={counts} /> {(counts.DONE ?? 0).toLocaleString('en')} of {total(counts).toLocaleString('en')} done
@@ -46,7 +48,7 @@ export function Stages({run, said, shown, plan, specOf}: Props): JSX.Element {
           {name: 'State', cell: (stage) => <StageState run={run} stage={stage} />},
           {name: 'Stage', cell: (stage) => <b>{nameOf(stage)}</b>},
           {name: 'What it does or waits for', cell: (stage) => <Doing run={run} stage={stage} said={said} plan={plan} spec={specOf(stage.name)} />, grows: true},
-          ...(run.campaign ? [] : [{name: 'Batch', cell: (stage: Stage) => (stage.batch ? batches(stage).replace('batch ', '') : ''), wide: true, number: true}]),
+          ...(run.campaign ? [] : [{name: 'Batch', cell: (stage: Stage) => (stage.batch ? [stage.batch, !run.outcome && batchesOf(plan, stage)].filter(Boolean).join(' of ') : ''), wide: true, number: true}]),
           {name: capital(unitOf(run)) + 's', cell: nodes},
           {name: 'Took', cell: (stage) => <Lasting from={stage.start_ts} to={stage.end_ts} />, wide: true, number: true},
         ]}
@@ -57,8 +59,8 @@ export function Stages({run, said, shown, plan, specOf}: Props): JSX.Element {
 
 /** StageState is green only if nothing has failed in the stage. */
 export function StageState({run, stage}: {run: Run; stage: Stage}): JSX.Element {
-  if (awaitsApproval(stage)) return <State of={awaited(stage.waiting)} />
-  if (stage.state === 'RUNNING' && run.state.startsWith('PAUS')) return <State of={run.state} />
+  if (awaitsApproval(stage) || (stage.state === 'RUNNING' && !run.pass?.match(/cleanup|rollback/))) return <State of={shownState(run)} />
+  if (retryOf(run, stage) && (stage.state !== 'DONE' || failuresOf(stage) > 0)) return <State of="RETRIED" />
   if (stage.state !== 'DONE' || failuresOf(stage) + (stage.resolved ?? 0) === 0) return <State of={stage.state} />
   return (
     <span class="state warn" title="DONE">
@@ -69,18 +71,22 @@ export function StageState({run, stage}: {run: Run; stage: Stage}): JSX.Element 
 }
 
 function Doing({run, stage, said, plan, spec}: Pick<Props, 'run' | 'said' | 'plan'> & {stage: Stage; spec: StageSpec | undefined}): JSX.Element {
+  const retry = retryOf(run, stage)
+  if (retry && (stage.state !== 'DONE' || failuresOf(stage) > 0)) return <span class="soft">continued in {nameOf(retry)}</span>
   const why = stage.waiting?.message ?? stage.error?.message
   const groups = (stage.groups ?? []).filter((group) => group.state !== 'IDLE' || group.waiting)
   const failed = failuresOf(stage)
   const parts = [
-    why !== said && why,
+    why && !said.includes(why) && why,
     stage.state === 'PENDING' && toCome(run, stage, plan, spec),
-    failed > 0 && (!why || why === said) && `${count(failed, unitOf(run))} failed${stage.accepted_failures ? `, ${stage.accepted_failures} accepted` : stage.state === 'DONE' ? ', which max_failures allows' : ''}`,
+    failed > 0 && (!why || said.includes(why)) && `${count(failed, unitOf(run))} failed${stage.accepted_failures ? `, ${stage.accepted_failures} accepted` : stage.state === 'DONE' ? ', which the stage allows' : ''}`,
     stage.resolved && `${count(stage.resolved, unitOf(run))} failed, and accepted as done`,
   ]
   return (
     <>
-      <Said text={parts.filter(Boolean).join('; ')} />
+      <Fold>
+        <Said text={parts.filter(Boolean).join('; ')} />
+      </Fold>
       {groups.slice(0, shownGroups).map((group) => (
         <div key={group.key}>
           {group.key && <b>{group.key} </b>}

@@ -3,6 +3,7 @@ import {read} from '../api/client'
 import type {List, Run, RunNode} from '../api/types'
 import {useLoaded} from '../data/load'
 import {capital, count, unitOf, unwellStates} from '../data/runs'
+import {Fold} from '../ui/fold'
 import {State} from '../ui/state'
 import {Table} from '../ui/table'
 import {useBoxes, type Choice} from './choice'
@@ -31,7 +32,7 @@ function UnwellNodes({run, number, choice, open, selected}: Props & {number: num
   return (
     <section data-needs>
       <h2>
-        Needs a person <span class="soft">{number}</span>
+        {run.needs_person ? 'Needs a person' : 'What failed'} <span class="soft">{number}</span>
       </h2>
       {rows && (
         <Table
@@ -44,7 +45,7 @@ function UnwellNodes({run, number, choice, open, selected}: Props & {number: num
             ...boxes,
             {name: 'State', cell: (node) => <State of={node.state} />},
             {name: capital(unitOf(run)), cell: (node) => <b>{node.node}</b>},
-            {name: 'Why', cell: (node) => node.error?.message, grows: true},
+            {name: 'Why', cell: (node) => <Fold>{node.error?.message}</Fold>, grows: true},
           ]}
         />
       )}

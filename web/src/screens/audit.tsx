@@ -97,14 +97,23 @@ function ResultOf({result, code}: AuditEntry): JSX.Element {
   )
 }
 
-function About({run_id, playbook, cluster, node, stage, objects}: AuditEntry['target']): JSX.Element {
-  const parts = [stage && 'stage ' + stage, node && 'node ' + node, objects?.join(', ')].filter(Boolean)
+const isOverride = (object: string): boolean => object.startsWith('override/')
+
+function About({run_id, playbook, cluster, node, stage, objects = [], reason}: AuditEntry['target']): JSX.Element {
+  const parts = [stage && 'stage ' + stage, node && 'node ' + node, objects.filter((one) => !isOverride(one)).join(', ')].filter(Boolean)
   return (
     <>
       {run_id ? <a class="in-text" href={'/runs/' + run_id}>{playbook ?? 'run'}</a> : playbook}
       {(run_id || playbook) && parts.length > 0 && ', '}
       {parts.join(', ')}
       {cluster && ` on ${cluster}`}
+      {objects.filter(isOverride).map((one) => (
+        <span key={one}>
+          {' '}
+          <span class="chip warn">{one.replace('/', ': ').replaceAll('_', ' ')}</span>
+        </span>
+      ))}
+      {reason && <> <q class="soft">{reason}</q></>}
     </>
   )
 }
@@ -130,6 +139,7 @@ function Entry({of, close}: {of: AuditEntry; close: () => void}): JSX.Element {
           ['playbook', target.playbook && <a href={'/playbooks/' + encodeURIComponent(target.playbook)}>{target.playbook}</a>],
           ['cluster', target.cluster && <a href={'/clusters/' + encodeURIComponent(target.cluster)}>{target.cluster}</a>],
           ['objects', target.objects?.join(', ')],
+          ['reason', target.reason],
           ['request', of.call && <code>{of.call}</code>],
           ['request id', of.request_id && <code>{of.request_id}</code>],
         ]}

@@ -9,7 +9,7 @@ import {placeOf, sentence} from '../data/runs'
 import {Usually} from '../history/usually'
 import {BatchOutput} from '../output/batch'
 import {query, setQuery} from '../router'
-import {About} from '../run/about'
+import {About, Byline} from '../run/about'
 import {WhatWillHappen} from '../run/ahead'
 import {useChoice} from '../run/choice'
 import {Commands} from '../run/commands'
@@ -23,17 +23,20 @@ import {followedStage, useAhead, useSpecs} from '../run/plan'
 import {Progress, wholeRun} from '../run/progress'
 import {Stages} from '../run/stages'
 import {Unwell} from '../run/unwell'
+import {Problems} from '../ui/problems'
 import {Said} from '../ui/said'
-import {State} from '../ui/state'
+import {lookOf, State} from '../ui/state'
 import {useSubject} from '../ui/title'
 import type {Screen} from './screen'
+
+const views = [['', 'Overview'], ['timeline', 'Timeline'], ['details', 'Details']] as const
 
 function RunScreen({named}: {named: Record<string, string>}): JSX.Element {
   const live = useMemo(() => new Live(named.id!), [named.id])
   useLayoutEffect(() => live.start(), [live]) // before the first paint, which takes as long as the server does
   const run = live.run.value
   const problem = live.problem.value
-  if (!run) return problem ? <p class="problem">{problem.message}</p> : <p class="soft">Reading the run…</p>
+  if (!run) return problem ? <Problems of={[{value: live.run, problem: live.problem, again: live.look}]} /> : <p class="soft">Reading the run…</p>
   return <Shown key={run.id} live={live} run={run} />
 }
 
@@ -49,31 +52,50 @@ function Shown({live, run}: {live: Live; run: Run}): JSX.Element {
   const asked = query.value.get('stage')
   const pinned = run.stages.find((stage) => keyOf(stage) === asked)
   const stage = asked === wholeRun ? undefined : (pinned ?? followedStage(run, ahead.plan))
+  const view = views.find(([name]) => name === query.value.get('view'))?.[0] ?? ''
   const open = (name: string): void => setQuery({node: name})
   return (
     <div class={node ? 'run beside' : 'run'}>
       <div class="content">
         <div class="title">
-          <h1>
-            {run.playbook.name} <span class="soft">on</span> <Scope patterns={[run.cluster]} selector={run.campaign?.selector} /> {run.campaign && <CampaignMark />}
-          </h1>
-          <Commands live={live} run={run} offers={offers} choice={choice} ahead={ahead} />
+          <div>
+            <h1>
+              {run.playbook.name} <span class="soft">on</span> <Scope patterns={[run.cluster]} selector={run.campaign?.selector} /> {run.campaign && <CampaignMark />}
+            </h1>
+            <Byline run={run} />
+          </div>
         </div>
-        <p class="sentence">
-          <State of={shownState(run)} /> <span><Said text={sentence(run)} /></span>
-        </p>
-        <Usually run={run} />
-        <Notes run={run} />
-        <Progress run={run} stage={stage} spec={stage && specOf(stage.name)} plan={ahead.plan} pinned={asked === wholeRun || pinned !== undefined} states={states} />
+        <div class={'card run-lead ' + lookOf(shownState(run)).tone}>
+          <div class="run-reason">
+            <p class="sentence">
+              <State of={shownState(run)} /> <span><Said text={sentence(run)} /></span>
+            </p>
+            <Notes run={run} />
+          </div>
+          <Commands live={live} run={run} offers={offers} choice={choice} ahead={ahead} />
+          <Progress run={run} stage={stage} spec={stage && specOf(stage.name)} plan={ahead.plan} pinned={asked === wholeRun || pinned !== undefined} states={states} />
+          {!run.activity && <Usually run={run} />}
+        </div>
         {problem && problem.status > 0 && <p class="problem">{problem.message}</p>}
-        <Attention run={run} />
-        <Unwell run={run} choice={choice} open={open} selected={node} />
-        <Stages run={run} said={sentence(run)} shown={stage} plan={ahead.plan} specOf={specOf} />
-        <Nodes live={live} run={run} stage={stage} plan={ahead.plan} choice={choice} states={states} open={open} selected={node} />
-        <BatchOutput live={live} run={run} />
-        <WhatWillHappen run={run} ahead={ahead} />
-        <Happened run={run} />
-        <About run={run} />
+        <div class="tabs">
+          {views.map(([name, title]) => (
+            <button key={name} type="button" aria-pressed={name === view} onClick={() => setQuery({view: name})}>
+              {title}
+            </button>
+          ))}
+        </div>
+        {view === 'timeline' && <Happened run={run} />}
+        {view === 'details' && <About run={run} />}
+        {view === '' && (
+          <>
+            <Attention run={run} />
+            <Unwell run={run} choice={choice} open={open} selected={node} />
+            <Nodes live={live} run={run} stage={stage} plan={ahead.plan} choice={choice} states={states} open={open} selected={node} />
+            <Stages run={run} said={sentence(run)} shown={stage} plan={ahead.plan} specOf={specOf} />
+            <BatchOutput live={live} run={run} />
+            <WhatWillHappen run={run} ahead={ahead} />
+          </>
+        )}
       </div>
       {node && <NodePanel key={node} live={live} run={run} node={node} close={() => setQuery({node: undefined})} />}
     </div>

@@ -1,4 +1,5 @@
 import type {JSX} from 'preact'
+import {Missing} from '../access/missing'
 import {pathWith} from '../api/client'
 import type {Run} from '../api/types'
 import {RunLink} from '../campaigns/mark'
@@ -8,12 +9,12 @@ import {usePages} from '../data/pages'
 import {placeOf, sentence} from '../data/runs'
 import {argsOf, filterInAddress, forAPI, RunFilter, type Filter} from '../history/filter'
 import {When} from '../history/when'
+import {StageBar} from '../now/progress'
 import {StartLink} from '../playbooks/start_link'
 import {go} from '../router'
 import {shownState} from '../run/figures'
 import {CommandLine} from '../ui/command_line'
 import {Problems} from '../ui/problems'
-import {Bar} from '../ui/progress'
 import {Said} from '../ui/said'
 import {State} from '../ui/state'
 import {Table} from '../ui/table'
@@ -30,6 +31,7 @@ function Runs(): JSX.Element {
   return (
     <>
       <h1>Runs</h1>
+      <Missing to="start a run" permission="start" />
       <RunFilter filter={filter} />
       {filter.campaign && (
         <p>
@@ -66,7 +68,7 @@ function Runs(): JSX.Element {
               {name: 'Cluster', cell: (run) => <Place run={run} filter={filter} />},
               {name: 'Created', cell: (run) => <When ts={run.created_ts} />},
               {name: 'What it does, or how it ended', cell: (run) => <Outcome run={run} />, grows: true},
-              {name: 'Progress', cell: (run) => <Bar counts={run.counts} />, wide: true},
+              {name: 'Progress', cell: (run) => <StageBar run={run} />, wide: true},
               {name: 'Took', cell: (run) => <Lasting from={run.start_ts} to={run.end_ts} />, wide: true, number: true},
               {name: 'By', cell: (run) => <span title={run.requested_by}>{run.requested_by}</span>, wide: true},
             ]}

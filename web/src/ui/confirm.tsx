@@ -4,6 +4,7 @@ import {problemFrom, type Problem} from '../api/client'
 import {patience, Sending} from '../api/sending'
 import {CommandLine} from './command_line'
 import {Dialog} from './dialog'
+import {Facts} from './facts'
 import {notice} from './notice'
 import {span} from './time'
 
@@ -71,18 +72,7 @@ export function Confirm({title, facts, consequence, action, danger, reason: want
   return (
     <Dialog title={title} close={close}>
       <form onSubmit={submit} onInput={() => problem?.status !== 409 && setProblem(undefined)}>
-        <dl class="facts">
-          <div>
-            <dt>server</dt>
-            <dd>{location.host}</dd>
-          </div>
-          {facts.map(([name, value]) => (
-            <div key={name}>
-              <dt>{name}</dt>
-              <dd>{value}</dd>
-            </div>
-          ))}
-        </dl>
+        <Facts of={[['server', location.host], ...facts]} />
         <p class="consequence">{consequence}</p>
         {children}
         {wanted !== 'none' && (

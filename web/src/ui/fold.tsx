@@ -13,7 +13,7 @@ export function Fold({children}: {children: ComponentChildren}): JSX.Element {
     return () => sizes.disconnect()
   }, [children])
   return (
-    <>
+    <span class="fold">
       <span ref={text} class={open ? undefined : 'folded'}>
         {children}
       </span>
@@ -22,6 +22,6 @@ export function Fold({children}: {children: ComponentChildren}): JSX.Element {
           {open ? 'less' : 'more'}
         </button>
       )}
-    </>
+    </span>
   )
 }

@@ -5,10 +5,11 @@ import {lookOf, Sign, wordsOf} from './state'
 
 /** inOrder are the states that nodes are in, with their numbers. */
 function inOrder(counts: Counts): [string, number][] {
-  const place = (state: string): number => nodeStates.indexOf(state === 'PAUSED' ? 'RUNNING' : state)
+  const ahead = ['WAITING', 'ADDED', 'PENDING', 'NOT_REACHED']
+  const place = (state: string): number => (ahead.includes(state) ? -2 - ahead.indexOf(state) : ['RUNNING', 'PAUSED'].includes(state) ? -1 : nodeStates.indexOf(state))
   return Object.entries(counts)
     .filter(([, n]) => n > 0)
-    .sort(([a], [b]) => place(b) - place(a)) // done is on the left
+    .sort(([a], [b]) => place(b) - place(a)) // what has ended, what is at work, what is to come
 }
 
 /** Bar is how far something is, as one line without numbers. */

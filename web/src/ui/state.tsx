@@ -42,6 +42,12 @@ const looks: Record<string, Look> = {
   PAUSING: {tone: 'warn', sign: 'bars'},
   PAUSED: {tone: 'warn', sign: 'bars'},
   PENDING_APPROVE: {tone: 'warn', sign: 'bang'},
+  NEEDS_APPROVAL: {tone: 'warn', sign: 'bang'},
+  OVERDUE: {tone: 'bad', sign: 'bang'},
+  HOLDING: {tone: 'odd', sign: 'bars'},
+  STALLED: {tone: 'warn', sign: 'clock'},
+  FAILING: {tone: 'bad', sign: 'bang'},
+  RETRIED: {tone: 'idle', sign: 'back'},
   NEEDS_CONFIRMATION: {tone: 'warn', sign: 'bang'},
   CANCELLING: {tone: 'warn', sign: 'slash'},
   FAILED: {tone: 'bad', sign: 'cross'},
@@ -70,7 +76,7 @@ export function lookOf(state: string): Look {
 
 /** wordsOf is the name of a state as people read it. */
 export function wordsOf(state: string): string {
-  return state === 'PENDING_APPROVE' ? 'needs approval' : state.toLowerCase().replaceAll('_', ' ')
+  return {PENDING_APPROVE: 'needs approval', STALLED: 'waiting'}[state] ?? state.toLowerCase().replaceAll('_', ' ')
 }
 
 export function Sign({state}: {state: string}): JSX.Element {

@@ -1,0 +1,37 @@
+import type {JSX} from 'preact'
+import {lookOf, Sign} from '../ui/state'
+import {kinds, type Sorted, type Tile} from './picture'
+
+/** Summary is the whole screen in a few numbers. Each counts the list that it links to; only trouble has a colour. */
+export function Summary({lists, tiles}: {lists: Sorted; tiles: Tile[]}): JSX.Element {
+  const unhealthy = tiles.reduce((sum, tile) => sum + (tile.cluster.unhealthy ?? 0), 0)
+  const numbers: [id: string, like: string, n: number, one: string, many?: string][] = [
+    ['person', 'NEEDS_APPROVAL', lists.person.length, 'run needs a person', 'runs need a person'],
+    ['failed', 'FAILED', lists.failed.length, 'failed run', 'failed runs'],
+    ['clusters', 'UNHEALTHY', unhealthy, 'unhealthy node', 'unhealthy nodes'],
+    ['waiting', 'WAITING', lists.waiting.length, 'waiting'],
+    ['running', 'RUNNING', lists.running.length, 'running'],
+    ['queued', 'QUEUED', lists.queued.length, 'queued'],
+    ['clusters', 'CANCELLED', tiles.filter(kinds.frozen).length, 'frozen cluster', 'frozen clusters'],
+  ]
+  return (
+    <ul class="glance">
+      {numbers.map(([id, like, n, one, many], i) => {
+        const text = (
+          <>
+            <b>{n.toLocaleString('en')}</b> <span>{n === 1 ? one : (many ?? one)}</span>
+          </>
+        )
+        if (n === 0) return i < 3 && <li key={one} class="none">{text}</li>
+        return (
+          <li key={one} class={i < 3 ? lookOf(like).tone : undefined}>
+            <a href={'#' + id} onClick={(event) => (event.preventDefault(), document.getElementById(id)?.scrollIntoView())}>
+              {text}
+              <Sign state={like} />
+            </a>
+          </li>
+        )
+      })}
+    </ul>
+  )
+}
