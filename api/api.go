@@ -258,6 +258,7 @@ func (s *server) registerRoutes() {
 	grids.registerGrids(s)
 	fleet.registerClusters(s)
 	fleet.registerNodes(s)
+	fleet.registerBehind(s)
 	(&holdRoutes{shared}).registerHolds(s)
 	grants.registerAccess(s)
 	grants.registerEnrolment(s)

@@ -47,15 +47,18 @@ func (r *fleetRoutes) listClusters(ctx context.Context, in *clustersInput) (*lis
 			return nil, err
 		}
 	}
-	return list(slices.DeleteFunc(clusters, func(c Cluster) bool {
-		return slices.ContainsFunc(terms, func(t labelTerm) bool { return (c.Labels[t.name] == t.value) == t.negated })
-	}), "", nil)
+	return list(slices.DeleteFunc(clusters, func(c Cluster) bool { return !selects(terms, c.Labels) }), "", nil)
 }
 
 // labelTerm is one condition of a selector.
 type labelTerm struct {
 	name, value string
 	negated     bool
+}
+
+// selects reports whether all terms hold for labels.
+func selects(terms []labelTerm, labels map[string]string) bool {
+	return !slices.ContainsFunc(terms, func(t labelTerm) bool { return (labels[t.name] == t.value) == t.negated })
 }
 
 // check refuses a term in the syntax of another tool. A label may contain any character, so it accepts a term that names a label of a cluster.

@@ -32,6 +32,8 @@ func (s *server) registerConsequences(documents *documentRoutes, fleet *fleetRou
 	foresee(s, "enable-node", "/clusters/{id}/nodes/{node}/enable", onKnown(access.Forget, (*nodeInput).target), fleet.ifEnabled)
 	foresee(s, "create-enroll-token", "/clusters/{id}/enroll-tokens",
 		onKnown(access.Enroll, func(in *ifEnrolsInput) access.Target { return access.Target{Cluster: in.Cluster} }), grants.ifNodeEnrols)
+	foresee(s, "invite", "/clusters/{id}/invitations",
+		onKnown(access.Enroll, func(in *ifEnrolsInput) access.Target { return access.Target{Cluster: in.Cluster} }), grants.ifInvited)
 	foresee(s, "create-token", "/tokens", onKnown(access.Grant, all[ifTokenInput]), grants.ifTokenCreated)
 	foresee(s, "revoke-token", "/tokens/{id}", onKnown(access.Grant, all[idInput]), grants.ifTokenRevoked)
 	foresee(s, "bind", "/bindings", somewhere[bindInput](access.Grant), grants.ifBound)

@@ -75,14 +75,23 @@ func (r *accessRoutes) createEnrollToken(ctx context.Context, in *enrollTokenInp
 	return r.saveTokenForNodes(ctx, record.Token{Kind: record.TokenEnroll, Cluster: in.Cluster}, in.Body.EnrollTokenBody)
 }
 
-// saveTokenForNodes completes a token from the body of a request, and stores it.
-func (r *accessRoutes) saveTokenForNodes(ctx context.Context, token record.Token, body EnrollTokenBody) (*oneOutput[enrollToken], error) {
+// authorityFor returns the authority, if it can issue certificates for a node of a cluster. An empty node is any.
+func (r *accessRoutes) authorityFor(cluster, node string) (*ca.Authority, error) {
 	authority, err := r.authority()
 	if err != nil {
 		return nil, err
 	}
-	if err := (transport.Peer{Installation: authority.Installation(), Cluster: token.Cluster, Node: cmp.Or(body.Node, "any")}).Check(); err != nil {
+	if err := (transport.Peer{Installation: authority.Installation(), Cluster: cluster, Node: cmp.Or(node, "any")}).Check(); err != nil {
 		return nil, problem.BadValue(err.Error())
+	}
+	return authority, nil
+}
+
+// saveTokenForNodes completes a token from the body of a request, and stores it.
+func (r *accessRoutes) saveTokenForNodes(ctx context.Context, token record.Token, body EnrollTokenBody) (*oneOutput[enrollToken], error) {
+	authority, err := r.authorityFor(token.Cluster, body.Node)
+	if err != nil {
+		return nil, err
 	}
 	token.Hash, token.Node = body.Hash, body.Node
 	if token.ExpireTS, err = checkExpiry(body.ExpireTS, maxEnrollLife); err != nil {

@@ -58,6 +58,17 @@ func (r *accessRoutes) invite(ctx context.Context, in *inviteInput) (*oneOutput[
 	return r.saveTokenForNodes(ctx, token, in.Body.EnrollTokenBody)
 }
 
+// ifInvited says whom an invitation admits. It refuses what invite would.
+func (r *accessRoutes) ifInvited(ctx context.Context, in *ifEnrolsInput) (string, error) {
+	if _, err := r.authorityFor(in.Cluster, in.Body.Node); err != nil {
+		return "", err
+	}
+	if in.Body.Node != "" {
+		return r.ifNodeEnrols(ctx, in)
+	}
+	return fmt.Sprintf("whoever has the line can add up to %d new nodes to the cluster", defaultUses), nil
+}
+
 type invitationInput struct {
 	Cluster string `path:"id"`
 	Token   string `path:"token" doc:"The id of the invitation."`

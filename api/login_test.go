@@ -104,7 +104,7 @@ var needs = map[string]access.Permission{
 	"get-run-grid": access.Read, "get-stage-grid": access.Read, "plan-run": access.Read, "show-run-live": access.Read,
 	"pause-run": access.Control, "resume-run": access.Control, "cancel-run": access.Control, "retry-run": access.Control, "resolve-node": access.Control,
 	"approve-run": access.Approve, "reject-run": access.Reject, "confirm-run": access.Control, "list-run-commands": access.Read,
-	"checkup": access.Read, "checkup-replica": access.Read, "find-nodes": access.Read, "get-cluster": access.Read, "delete-cluster": access.Describe,
+	"checkup": access.Read, "checkup-replica": access.Read, "find-nodes": access.Read, "get-behind": access.Read, "get-cluster": access.Read, "delete-cluster": access.Describe,
 	"list-clusters": access.Read, "list-nodes": access.Read, "get-node": access.Read, "forget-node": access.Forget, "disable-node": access.Forget, "enable-node": access.Forget,
 	"hold-node": access.Start, "renew-hold": access.Start, "release-node": access.Control, "leader": access.Known, "list-replicas": access.Known, "status": access.Known,
 	"create-login-code": access.Known, "whoami": access.Known, "can-i": access.Known, "create-own-token": access.Known, "revoke-own-token": access.Known, "list-audit": access.Audit,
@@ -163,7 +163,7 @@ func TestEveryOperationIsForThoseWithItsPermission(t *testing.T) {
 				"create-token": createToken("x", time.Hour), "renew": `{"request":""}`, "hold-node": `{}`, "release-node": `{}`, "exec": `{"action":"version"}`,
 				"create-enroll-token": strings.Replace(createToken("x", time.Hour), `"name":"ci",`, "", 1),
 				"invite":              strings.Replace(createToken("y", time.Hour), `"name":"ci",`, "", 1),
-				"foresee-apply":       apitest.Playbook, "foresee-create-token": `{"name":"ci"}`, "foresee-create-enroll-token": `{}`,
+				"foresee-apply":       apitest.Playbook, "foresee-create-token": `{"name":"ci"}`, "foresee-create-enroll-token": `{}`, "foresee-invite": `{}`,
 				"foresee-bind": `{"user":"alice","role":"viewer","clusters":["demo"],"playbooks":["restart"]}`}[operation.OperationID]
 			method := strings.ToUpper(method)
 			from := fmt.Sprintf("10.0.0.%d:1", addresses)

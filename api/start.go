@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/api/internal/limit"
 	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/api/internal/upload"
+	"github.com/replicante-io/playbooks/api/internal/view"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/text"
@@ -45,10 +46,7 @@ type startInput struct {
 
 func (in *startInput) request() *record.RunRequest { return &in.Body }
 
-const (
-	maxWhere      = 16 << 10 // bytes
-	maxStartNodes = 1000     // nodes that a request may name
-)
+const maxWhere = 16 << 10 // bytes
 
 // checkStart rejects a request for a run or a plan that is incomplete or too large.
 func (r *startRoutes) checkStart(ctx context.Context, start *record.RunRequest) error {
@@ -64,8 +62,8 @@ func (r *startRoutes) checkStart(ctx context.Context, start *record.RunRequest) 
 		return problem.BadRequest("body.if_busy must be queue or fail")
 	case len(start.Where) > maxWhere:
 		return problem.BadRequest(fmt.Sprintf("body.where must be at most %d bytes", maxWhere))
-	case len(start.Nodes) > maxStartNodes:
-		return problem.BadRequest(fmt.Sprintf("body.nodes must be at most %d; use where to select more", maxStartNodes))
+	case len(start.Nodes) > view.MaxNamed:
+		return problem.BadRequest(fmt.Sprintf("body.nodes must be at most %d; use where to select more", view.MaxNamed))
 	}
 	if err := checkReason(start.Reason); err != nil {
 		return err

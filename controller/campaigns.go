@@ -33,19 +33,22 @@ type launch struct {
 	warnings []record.Error
 }
 
-// spreads reports whether a schedule starts its playbook in several clusters.
-func (l *launch) spreads(request *record.Request) bool {
-	return request.Caller.Kind == record.CallerSchedule && (len(l.selector) > 0 || record.IsPattern(l.Cluster))
-}
-
-// prepareCampaign makes the run of a campaign, or of a playbook that a schedule starts in several clusters.
+// prepareCampaign makes the run of a campaign, or of a playbook that is started in several clusters.
 func (t *term) prepareCampaign(ctx context.Context, request record.Request, start launch, applied record.Playbook, spec *playbook.Spec, params record.Document) (*prepared, error) {
 	about := record.Campaign{Selector: start.selector, Implicit: !spec.IsCampaign()}
-	var err error
+	err := t.checkClusters(start.RunRequest)
+	var shares map[string]share
 	switch {
+	case err != nil:
 	case about.Implicit:
 		about.Revisions, about.StartBy = map[string]int64{applied.Name: applied.Revision}, start.startBy
 		applied.Spec = playbook.Everywhere(applied.Name)
+		if request.Caller.Kind != record.CallerSchedule {
+			if shares, err = t.shares(start.RunRequest, spec, params); err != nil {
+				return nil, err
+			}
+			applied.Spec, start.Nodes = canaryFirst(applied.Name), slices.SortedFunc(maps.Keys(shares), record.CompareIDs)
+		}
 		if spec, err = playbook.Load(applied.Spec); err == nil {
 			err = t.children.Prepare(ctx, about.Revisions)
 		}
@@ -53,9 +56,6 @@ func (t *term) prepareCampaign(ctx context.Context, request record.Request, star
 		err = notForCampaign("where", true)
 	default:
 		about.Revisions, err = t.latestRevisions(ctx, spec.Children())
-	}
-	if err == nil {
-		err = t.checkClusters(start.RunRequest)
 	}
 	if err != nil {
 		return nil, err
@@ -73,7 +73,9 @@ func (t *term) prepareCampaign(ctx context.Context, request record.Request, star
 	p.plan, p.planError = campaign.Create(create, spec, t.children)
 	create.Events[0].Data["nodes"] = int64(create.Run.Counts[record.NodePending])
 	policy.AwaitApproval(create, spec, nil)
-	return p, t.checkChildParams(ctx, &request, p.plan)
+	err = t.checkChildParams(ctx, &request, p.plan)
+	addShares(p.plan, shares)
+	return p, err
 }
 
 func notForCampaign(what string, isCampaign bool) error {
@@ -143,7 +145,7 @@ func campaignPlan(p *prepared) record.Plan {
 	r := &p.create.Run
 	return record.Plan{
 		Cluster: r.Cluster, Playbook: record.PlanPlaybook{Name: r.Playbook.Name, Version: r.Playbook.Version, Revision: r.Playbook.Revision},
-		Params: r.Params, Only: r.Nodes, ObservedTS: r.CreatedTS, Stages: []record.PlanStage{}, Campaign: p.plan, Error: p.planError,
+		Params: r.Params, Where: r.Where, Only: r.Nodes, ObservedTS: r.CreatedTS, Stages: []record.PlanStage{}, Campaign: p.plan, Error: p.planError,
 		Warnings: r.Warnings,
 		Approval: p.spec.Approval.Planned(playbook.Vars{"params": r.Params}),
 	}

@@ -62,12 +62,10 @@ func (t *term) selectNodes(ctx context.Context, spec *playbook.Spec, params reco
 	run.Playbook.Name = start.Playbook
 	selected, undecided, err := policy.SelectNodes(run, t.rules.of(start.Cluster).Document, where, known)
 	if err != nil {
-		return nil, nil, &record.RejectedError{Code: record.CodeBadWhere, Problems: record.Problems{{
-			Path: "where", Code: record.CodeExpression, Message: "where: " + err.Error()}}}
+		return nil, nil, badWhere(err)
 	}
 	if len(undecided) > 0 {
-		return nil, nil, &record.RejectedError{Code: record.CodeNodesUndecided, Data: record.Document{"cluster": start.Cluster,
-			"where": start.Where, "undecided": undecidedNodes(undecided), "count": int64(len(undecided))}}
+		return nil, nil, nodesUndecided(start, undecided)
 	}
 	if len(selected) == 0 {
 		return nil, nil, &record.RejectedError{Code: record.CodeNoneSelected, Data: record.Document{
@@ -99,13 +97,18 @@ func unknownNodes(asked []string, known []record.Node) []any {
 	return unknown
 }
 
-func undecidedNodes(undecided []policy.Undecided) []any {
+func badWhere(err error) error {
+	return &record.RejectedError{Code: record.CodeBadWhere, Problems: record.Problems{{Path: "where", Code: record.CodeExpression, Message: "where: " + err.Error()}}}
+}
+
+func nodesUndecided(start record.RunRequest, undecided []policy.Undecided) *record.RejectedError {
 	var list []any
 	for _, u := range undecided[:min(len(undecided), maxNamed)] {
 		list = append(list, map[string]any{"node": u.Node.NodeID, "error": u.Err.Error(), "status": string(u.Node.Status),
 			"status_reason": u.Node.StatusReason})
 	}
-	return list
+	return &record.RejectedError{Code: record.CodeNodesUndecided, Data: record.Document{"cluster": start.Cluster,
+		"where": start.Where, "undecided": list, "count": int64(len(undecided))}}
 }
 
 func selectedOf(known []record.Node, selected map[string]bool) []record.Node {

@@ -24,7 +24,7 @@ type Campaign struct {
 	Revisions map[string]int64 `json:"revisions"`
 	// Selector limits the campaign to clusters with these labels.
 	Selector Selector `json:"selector,omitempty"`
-	// Implicit is true if a schedule starts a playbook in the clusters of its selector. Children then get the run's own params and where.
+	// Implicit is true if a schedule or a request starts a playbook in several clusters. Children then get the run's own params and where.
 	Implicit bool `json:"implicit,omitempty"`
 	// StartBy is the latest time at which a child may start, unless it is retried; nil: any.
 	StartBy *time.Time `json:"start_by,omitempty"`
@@ -173,7 +173,10 @@ type PlanCluster struct {
 	Waiting *Wait `json:"waiting,omitempty"`
 	// Last is true if a child could begin, but not open a batch. Waiting is then what that child would wait for, and the cluster goes last.
 	Last bool `json:"last,omitempty"`
-	// Error is why its params cannot be made.
+	// Selected counts the nodes that the where of the request selects now, and Nodes names the first of them.
+	Selected int      `json:"selected,omitempty"`
+	Nodes    []string `json:"nodes,omitempty"`
+	// Error is why its params cannot be made, or why its child would be refused.
 	Error *Error `json:"error,omitempty"`
 }
 

@@ -18,6 +18,7 @@ const (
 
 	CauseUnselected   = "unselected"    // No stage of the campaign is for the cluster.
 	CauseRelabelled   = "relabelled"    // A stage was for the cluster, but its labels changed before its turn. Data: stage.
+	CauseNoneLeft     = "none_left"     // Its `where` no longer selects a node.
 	CauseWithoutNodes = "without_nodes" // The cluster has no nodes, or only disabled ones.
 	CauseTooLate      = "too_late"      // The cluster could not begin within the `start_within` of the schedule. Data: for.
 	CauseChildWaits   = "child_waits"   // The campaign ended while the cluster's run waited for a person. Data: run, needs.

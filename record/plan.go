@@ -20,6 +20,8 @@ type Plan struct {
 	Behind string `json:"behind,omitempty"`
 	// WouldWait is what the run would wait for before its first action, if it began now.
 	WouldWait *Wait `json:"would_wait,omitempty"`
+	// Override is the one that would end WouldWait, if a start can have one. The API adds it.
+	Override *PlanOverride `json:"override,omitempty"`
 	// Freeze is a freeze that holds in the cluster now: the start would be refused.
 	Freeze   *PlanFreeze   `json:"freeze,omitempty"`
 	Approval *PlanApproval `json:"approval,omitempty"`
@@ -42,6 +44,13 @@ type Plan struct {
 	Warnings []Error `json:"warnings,omitempty"`
 	// Error is why the run would not get to its end, or why the plan does not.
 	Error *Error `json:"error,omitempty"`
+}
+
+// PlanOverride is a rule that a start can lift. Label and Consequence are for people.
+type PlanOverride struct {
+	Rule        Rule   `json:"rule"`
+	Label       string `json:"label"`
+	Consequence string `json:"consequence"`
 }
 
 // PlanRules are the rules of a cluster. Overridden is true if the request overrides them.

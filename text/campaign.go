@@ -52,6 +52,7 @@ func campaignTexts() map[string]func(values) string {
 		record.CauseRelabelled: func(v values) string {
 			return "stage " + v.text("stage") + " was for it, but its labels have changed"
 		},
+		record.CauseNoneLeft:     fixed("none of its nodes is selected any more"),
 		record.CauseWithoutNodes: fixed("it has no nodes, or only disabled ones"),
 		record.CauseTooLate: func(v values) string {
 			return "it could not begin within the start_within of the schedule: " + obstacleText(v.text("for"), nil)

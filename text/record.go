@@ -89,6 +89,9 @@ func ForRun(run record.Run) record.Run {
 func ForPlan(plan record.Plan) record.Plan {
 	plan.Error, plan.Campaign = ForError(plan.Error), forCampaignPlan(plan.Campaign)
 	plan.Changes, plan.WouldWait = forChanges(plan.Changes), ForWait(plan.WouldWait)
+	if rule, _ := (&record.Run{Waiting: plan.WouldWait}).HeldBy(); rule != "" {
+		plan.Override = &record.PlanOverride{Rule: rule, Label: Override(rule), Consequence: pastRule(rule)}
+	}
 	if plan.Rules != nil && plan.Rules.Guard != nil {
 		rules, guard := *plan.Rules, *plan.Rules.Guard
 		guard.Error, rules.Guard, plan.Rules = ForError(guard.Error), &guard, &rules

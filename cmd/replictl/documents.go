@@ -192,7 +192,7 @@ func (t *tool) cluster() *cobra.Command {
 	list, remove := k.listCommand(t), k.deleteCommand(t)
 	yesFlag(remove, &yes)
 	list.Flags().StringArrayVarP(&selector, "selector", "l", nil, "only clusters with these `labels`, such as engine=redis,env!=staging; repeatable")
-	return group("cluster", "Show clusters, and delete their documents", list, k.getCommand(t), remove)
+	return group("cluster", "Show clusters, and delete their documents", list, k.getCommand(t), clusterBehind(t), remove)
 }
 
 // confirmClusterDelete says what deleting the document of a cluster changes and leaves. On a terminal, it asks unless yes is true.

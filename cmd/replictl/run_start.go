@@ -142,7 +142,7 @@ func readParams(given []string) (map[string]any, error) {
 // confirm shows a person what would start, and asks.
 func (t *tool) confirm(ctx context.Context, c *client.Client, applied *record.Playbook, start *render.Start) error {
 	plan, err := c.Plan(ctx, start.RunRequest)
-	if record.IsCampaign(applied.Spec) {
+	if record.IsCampaign(applied.Spec) || record.IsPattern(start.Cluster) && start.Where != "" && start.At.IsZero() {
 		if err != nil || plan.Campaign == nil || plan.Error != nil { // the start is refused with the plan's error
 			return err
 		}

@@ -136,6 +136,13 @@ func (e *Engine) onResult(result Result) {
 		}
 		e.passCluster(n, nil)
 		return
+	case result.Refusal.Code == record.CodeNoneSelected && e.ledger.Run.Campaign.StartedBy != nil: // its nodes were mended since the start
+		why := &record.Error{Code: record.CauseNoneLeft}
+		e.ledger.DropChild(n)
+		e.ledger.SetWave(n, n.LastEntry(), 0)
+		e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageSkipped, why)
+		e.ledger.SetNode(n, record.NodeSkipped, why)
+		return
 	case run == nil || run.State.Final() && run.State != record.RunDone:
 		e.failCluster(n, &record.Error{Code: record.CodeChildRefused, Data: record.Document{"playbook": child.Playbook, "error": ledger.ErrorData(result.Refusal)}})
 		return

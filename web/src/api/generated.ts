@@ -131,6 +131,85 @@ export interface Batch {
   stage: string
 }
 
+export interface Behind {
+  clusters: BehindCluster[]
+  needs: {
+    [k: string]: number
+  }
+  nodes: BehindNode[]
+  read_ts: string
+  remedies: Remedy[]
+  total: number
+  versions: VersionUse[]
+}
+
+export interface BehindCluster {
+  cluster_id: string
+  needs?: {
+    [k: string]: number
+  }
+  primaries?: number
+  primary?: string
+  versions?: VersionUse[]
+}
+
+export interface VersionUse {
+  clusters?: number
+  datastore?: string
+  nodes: number
+  older?: number
+  version: string
+}
+
+export interface BehindNode {
+  cluster_id: string
+  datastore?: string
+  lag?: Lag
+  needs_reboot?: string
+  needs_restart?: string
+  newest?: string
+  node_id: string
+  not_allowed?: string[]
+  observed_ts?: string
+  primary?: boolean
+  version?: string
+}
+
+export interface Lag {
+  unit: string
+  value: number
+}
+
+export interface Remedy {
+  action: string
+  clusters: number
+  datastore?: string
+  later?: number
+  need: string
+  nodes: number
+  not_allowed?: number
+  start?: RunRequest
+  version?: string
+}
+
+export interface RunRequest {
+  /** Required for a playbook. For a campaign it is a pattern, by default *. */
+  cluster?: string
+  if_busy?: string
+  /** @minItems 1 */
+  nodes?: string[]
+  override?: string[]
+  override_freeze?: boolean
+  override_limit?: boolean
+  params?: {
+    [k: string]: unknown
+  }
+  playbook: string
+  reason?: string
+  revision?: number
+  where?: string
+}
+
 export interface BindInputBody {
   /**
    * Patterns: * stands for any characters, ? for one. Default: all.
@@ -850,11 +929,6 @@ export interface KnownAction {
   nodes: number
 }
 
-export interface Lag {
-  unit: string
-  value: number
-}
-
 export interface LastCommand {
   actor?: string
   reason?: string
@@ -1517,6 +1591,7 @@ export interface Plan {
   no_probe?: string[]
   nodes?: string[]
   observed_ts: string
+  override?: PlanOverride
   params: {
     [k: string]: unknown
   }
@@ -1561,9 +1636,11 @@ export interface PlanCluster {
   cluster: string
   error?: Error
   last?: boolean
+  nodes?: string[]
   params?: {
     [k: string]: unknown
   }
+  selected?: number
   waiting?: Wait
 }
 
@@ -1621,6 +1698,12 @@ export interface PlanStep {
   timeout: string
   wait_for?: string
   when?: string
+}
+
+export interface PlanOverride {
+  consequence: string
+  label: string
+  rule: string
 }
 
 export interface PlanPlaybook {
@@ -1801,24 +1884,6 @@ export interface RunPlanRequest {
   brief?: boolean
   /** Ask all agents first. It needs the right to approve or to start the run. */
   fresh?: boolean
-}
-
-export interface RunRequest {
-  /** Required for a playbook. For a campaign it is a pattern, by default *. */
-  cluster?: string
-  if_busy?: string
-  /** @minItems 1 */
-  nodes?: string[]
-  override?: string[]
-  override_freeze?: boolean
-  override_limit?: boolean
-  params?: {
-    [k: string]: unknown
-  }
-  playbook: string
-  reason?: string
-  revision?: number
-  where?: string
 }
 
 export interface RunSuggestions {

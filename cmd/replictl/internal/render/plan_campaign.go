@@ -51,6 +51,12 @@ func campaignStageLines(st *record.PlanCampaignStage, width int) []string {
 		case i >= maxPlanRows: // after the first rows, show only the clusters that cannot begin
 			continue
 		}
+		if cluster.Selected > 0 {
+			now += "; for " + strings.Join(cluster.Nodes, ", ")
+		}
+		if more := cluster.Selected - len(cluster.Nodes); more > 0 {
+			now += fmt.Sprintf(" and %d more", more)
+		}
 		if len(cluster.Params) > 0 {
 			params = layout.JSON(cluster.Params)
 		}

@@ -88,6 +88,9 @@ func (s *Start) OfCampaign(plan *record.Plan) (lines []string) {
 	if len(plan.Params) > 0 {
 		add("params:    %s", layout.JSON(plan.Params))
 	}
+	if plan.Where != "" {
+		add("where:     %s", plan.Where)
+	}
 	for _, stage := range plan.Campaign.Stages {
 		names := make([]string, len(stage.Clusters))
 		for i := range names {

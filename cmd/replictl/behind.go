@@ -1,0 +1,48 @@
+package main
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// maxBehind is the most nodes that the server lists.
+const maxBehind = 10_000
+
+func clusterBehind(t *tool) *cobra.Command {
+	var selector []string
+	var need string
+	cmd := &cobra.Command{Use: "behind", Short: "List the nodes that are behind, and what helps", Args: usage.Needs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !slices.Contains([]record.Need{"", record.NeedVersion, record.NeedRestart, record.NeedReboot, record.NeedLag}, record.Need(need)) {
+				return exit.Usagef("%q is not a valid --need: use version, restart, reboot or lag", need)
+			}
+			c, err := t.conn.Client()
+			if err != nil {
+				return err
+			}
+			behind, err := c.Behind(cmd.Context(), strings.Join(selector, ","), record.Need(need), maxBehind)
+			if err != nil {
+				return err
+			}
+			if err := t.List(behind, render.Behind(behind.Nodes)); err != nil {
+				return err
+			}
+			if behind.Total > len(behind.Nodes) {
+				t.Note("replictl: these are the first %d of %d nodes; --need or --selector lists others", len(behind.Nodes), behind.Total)
+			}
+			if t.ForPeople() && !t.OnlyNames() {
+				t.NoteLines(render.Remedies(behind.Remedies))
+			}
+			return nil
+		}}
+	cmd.Flags().StringArrayVarP(&selector, "selector", "l", nil, "only clusters with these `labels`; repeatable")
+	cmd.Flags().StringVar(&need, "need", "", "only this `need`: version, restart, reboot or lag")
+	return cmd
+}
