@@ -5,11 +5,13 @@ package page_test
 import (
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/page"
@@ -111,10 +113,12 @@ func eval[T any](tab *tab, expression string) T {
 	}
 }
 
+var patience = flag.Duration("patience", time.Minute, "how long to wait for the page; a short one makes a test fail sooner")
+
 // await waits until a JavaScript expression is true. what says what is waited for.
 func (tab *tab) await(what, expression string) {
 	tab.t.Helper()
-	wait.Until(tab.t, what, func() bool {
+	wait.Within(*patience).Until(tab.t, what, func() bool {
 		return eval[bool](tab, "(() => { try { return !!("+expression+") } catch { return false } })()") // the page may not be there yet
 	})
 }
