@@ -78,7 +78,7 @@ func TestARequesterConfirmsFromThePageAndSeesTheRunSleep(t *testing.T) {
 	bob.click("Confirm")
 	bob.awaitText("gets its place in the queue")
 	bob.click("Confirm")
-	bob.awaitText("and 2 more nodes sleeps for 1h")
+	bob.awaitText("and 2 more nodes sleeps for 1 h")
 }
 
 func TestAStageIsApprovedAndANodeRetriedFromThePage(t *testing.T) {

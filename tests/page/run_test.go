@@ -154,7 +154,7 @@ func pauseLookResume(in *installation, tab *tab) {
 
 	tab.click("Resume")
 	tab.click("Resume")
-	tab.await("the run goes on", state("running"))
+	tab.await("the run goes on with the pause between its batches", state("waiting"))
 	in.Do("run", "cancel", id)
 	tab.await("the run has ended", state("cancelled"))
 

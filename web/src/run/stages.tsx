@@ -90,7 +90,7 @@ function Doing({run, stage, said, plan, spec}: Pick<Props, 'run' | 'said' | 'pla
       {groups.slice(0, shownGroups).map((group) => (
         <div key={group.key}>
           {group.key && <b>{group.key} </b>}
-          batch {group.batch}
+          {group.batch ? 'batch ' + group.batch : 'no batch yet'}
           {group.state === 'OPEN' && group.size ? ` with ${count(group.size, 'node')}` : ''}
           {group.state === 'CHECKING' && run.state !== 'PAUSED' ? ', health is checked' : ''}
           {group.waiting?.message && group.waiting.message !== said ? <Said text={`: ${group.waiting.message}`} /> : ''}
