@@ -135,7 +135,7 @@ func installWith(t *testing.T, nodes []simulated, flags ...string) (*installatio
 		}
 		known := 0
 		for _, cluster := range clusters {
-			if cluster.Name != "demo" {
+			if slices.ContainsFunc(nodes, func(n simulated) bool { return n.cluster == cluster.Name }) {
 				known += cluster.Nodes
 			}
 		}

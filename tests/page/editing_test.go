@@ -85,7 +85,7 @@ func TestDocumentsAreWrittenAndStartedFromThePage(t *testing.T) {
 
 	t.Run("a run is started with params, whose problems are at their fields", func(t *testing.T) {
 		tab := openTab(t, browser, in.url("/playbooks/"+upgrade))
-		tab.inClicks(5, func() {
+		tab.inClicks(4, func() {
 			tab.click("Start a run")
 			tab.await("the required param is marked", found("label", "version required"))
 			tab.awaitText("The version to install. A text that matches")
@@ -100,9 +100,8 @@ func TestDocumentsAreWrittenAndStartedFromThePage(t *testing.T) {
 			tab.await("a problem goes when its value changes", "!"+problemAt("keep")+" && "+problemAt("version"))
 			tab.fill("mode", "fast")
 			tab.fill("version", "7.2")
-			tab.click("Plan")
 			tab.click("Start this run")
-			tab.awaitText("-p version=7.2 -p mode=fast -p keep=3")
+			tab.awaitIn("dialog", "-p version=7.2 -p mode=fast -p keep=3")
 			tab.click("Start")
 		})
 		tab.await("the run is shown", "location.pathname.startsWith('/runs/')")

@@ -57,7 +57,7 @@ func TestAnInstallationIsManagedFromThePage(t *testing.T) {
 		tab.awaitText("DELETE /api/v1/tokens/")
 	})
 
-	t.Run("a node is disabled, enabled and enrolled", func(t *testing.T) {
+	t.Run("a node is disabled, enabled and invited", func(t *testing.T) {
 		tab := openTab(t, browser, in.url("/clusters"))
 		tab.click("demo")
 		tab.click("healthy\tnode-3")
@@ -71,10 +71,11 @@ func TestAnInstallationIsManagedFromThePage(t *testing.T) {
 		tab.awaitText("dev (token) had disabled it: its disk is replaced")
 		tab.click("Enable")
 		tab.await("the node is listed as healthy", found("tr", "healthy\tnode-3"))
-		tab.click("Enrol a node")
+		tab.click("Add a node")
 		tab.fill("Node", "node-13")
-		tab.click("Make a token")
-		tab.awaitText("Token for node-13 of demo")
+		tab.click("Get the line")
+		tab.awaitText("Add node-13 to demo")
+		tab.awaitText("repliagent join https://")
 		knows(t, "node node-13 of demo", "auth", "token", "list")
 	})
 
@@ -160,7 +161,7 @@ func TestAnInstallationIsManagedFromThePage(t *testing.T) {
 		tab.click("Log in with the token")
 		tab.awaitText("Actions that it can carry out")
 		tab.await("what may be done is known", "performance.getEntriesByType('resource').filter((e) => e.name.includes('/can-i?')).length > 1 && !document.querySelector('.commands:empty')")
-		for _, command := range []string{"Disable", "Enrol"} {
+		for _, command := range []string{"Disable", "Add a node"} {
 			if eval[bool](tab, "!!("+found("button", command)+")") {
 				t.Errorf("a viewer is offered to %s", command)
 			}

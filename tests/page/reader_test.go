@@ -67,7 +67,6 @@ func TestNobodyStartsAnotherPlanThanTheySaw(t *testing.T) {
 	tab.awaitText("Nothing waits for a decision")
 	tab.visit(in.url("/start?playbook=rolling-restart")) // there is one cluster only
 	tab.awaitText("ticks")
-	tab.click("Plan")
 	tab.awaitText("Plan: 12 nodes")
 	in.Do("node", "disable", "node-7", "--reason", "its disk is replaced")
 	tab.click("Start this run")
@@ -76,7 +75,7 @@ func TestNobodyStartsAnotherPlanThanTheySaw(t *testing.T) {
 		t.Error("the run could be started without a look at the new plan")
 	}
 	tab.click("Start this run")
-	tab.awaitText("replictl run start rolling-restart")
+	tab.awaitIn("dialog", "replictl run start rolling-restart")
 }
 
 // history is a control plane with many runs.

@@ -160,7 +160,6 @@ func pauseLookResume(in *installation, tab *tab) {
 
 	tab.visit(in.url("/start?playbook=restart&cluster=demo"))
 	tab.awaitText("Revision 1")
-	tab.click("Plan")
 	tab.awaitText("Plan: 40 nodes")
 	tab.lookAtRun("plan")
 }

@@ -41,7 +41,7 @@ func addUpkeep(node map[string]any, u *record.Upkeep) {
 	if u.StoreStartTS != nil || u.NeedsRestart != "" {
 		node["needs_restart"] = u.NeedsRestart != ""
 	}
-	if u.BootTS != nil {
+	if u.BootTS != nil || u.NeedsReboot != "" {
 		node["needs_reboot"] = u.NeedsReboot != ""
 	}
 	var codes []any

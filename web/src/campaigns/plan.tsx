@@ -6,8 +6,14 @@ import {pairs} from '../ui/facts'
 import {Table} from '../ui/table'
 
 /** taken is how many clusters get a run. */
-export function taken(campaign: CampaignPlan): number {
+function taken(campaign: CampaignPlan): number {
   return new Set(campaign.stages.flatMap((stage) => stage.clusters.map((one) => one.cluster))).size
+}
+
+/** concerned counts the clusters of a campaign, and its nodes if the request selects some. */
+export function concerned(campaign: CampaignPlan): string {
+  const nodes = campaign.stages.flatMap((stage) => stage.clusters).reduce((sum, one) => sum + (one.selected ?? 0), 0)
+  return (nodes ? count(nodes, 'node') + ' in ' : '') + count(taken(campaign), 'cluster')
 }
 
 /** CampaignPlanView is what a campaign would do; children are what to do about it. */
@@ -16,11 +22,15 @@ export function CampaignPlanView({plan, campaign, children}: {plan: Plan; campai
     <section class="plan">
       <div class="title">
         <h2>
-          Plan: {count(taken(campaign), 'cluster')} in {count(campaign.stages.length, 'stage')}
+          Plan: {plan.where ? concerned(campaign) : `${count(taken(campaign), 'cluster')} in ${count(campaign.stages.length, 'stage')}`}
         </h2>
         {children}
       </div>
-      <p class="soft">The plan uses the labels that the clusters have now, and assumes that every run succeeds.</p>
+      <p class="soft">
+        {plan.where
+          ? 'These nodes fit now. At its turn, each of these clusters takes those that fit then. The first failure ends the campaign.'
+          : 'The plan uses the labels that the clusters have now, and assumes that every run succeeds.'}
+      </p>
       {[plan.error, ...(plan.warnings ?? [])].map((one, i) => one && <p key={i} class="warning">{one.message}</p>)}
       <LeftOut why="No stage selects" clusters={campaign.unselected} />
       <LeftOut why="Without nodes, and so skipped:" clusters={campaign.without_nodes} />
@@ -58,7 +68,7 @@ export function PlannedClusters({stage}: {stage: CampaignStage}): JSX.Element {
         {stage.name}{' '}
         <span class="soft">
           {count(stage.clusters.length, 'cluster')}
-          {stage.approval && (stage.approval.confirmation ? ', after a confirmation' : ', after an approval')}, {stage.at_once.join(', then ')} at once
+          {stage.approval && (stage.approval.confirmation ? ', after a confirmation' : ', after an approval')}, {stage.at_once.filter((n, i) => n !== stage.at_once[i - 1]).join(', then ')} at once
           {stage.max_failures > 0 && `, at most ${stage.max_failures} may fail`}
         </span>
       </h3>
@@ -73,7 +83,9 @@ export function PlannedClusters({stage}: {stage: CampaignStage}): JSX.Element {
         empty="It selects no cluster."
         columns={[
           {name: 'Cluster', cell: (one) => <a href={pathOf(one.cluster)}>{one.cluster}</a>, width: 240},
-          {name: 'Params', cell: (one) => pairs(one.params), wide: true},
+          stage.clusters.some((one) => one.nodes)
+            ? {name: 'Nodes', cell: ({nodes = [], selected = 0}) => nodes.join(', ') + (selected > nodes.length ? ` and ${selected - nodes.length} more` : ''), grows: true}
+            : {name: 'Params', cell: (one) => pairs(one.params), wide: true},
           {name: 'Could it begin now?', cell: (one) => (one.error ? <span class="problem">{one.error.message}</span> : one.waiting ? (one.waiting.message ?? 'no: ' + one.waiting.for) : 'yes'), grows: true},
         ]}
       />

@@ -61,7 +61,7 @@ export function Jump({help, close}: {help: () => void; close: () => void}): JSX.
         aria-autocomplete="list"
         aria-controls="jump-targets"
         aria-activedescendant={targets.length ? 'jump-' + at : undefined}
-        placeholder="A node, cluster, playbook, run or command"
+        placeholder="A node, cluster, version, playbook, run or command"
         autocomplete="off"
         autocapitalize="off"
         spellcheck={false}

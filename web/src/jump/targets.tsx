@@ -1,7 +1,7 @@
 import type {ComponentChildren} from 'preact'
 import {useEffect, useMemo, useState} from 'preact/hooks'
 import {pathWith, read} from '../api/client'
-import type {Cluster, FoundNodes, List, Offer, Playbook, Run} from '../api/types'
+import type {Behind, Cluster, FoundNodes, List, Offer, Playbook, Run} from '../api/types'
 import {Health} from '../clusters/health'
 import {pathOf} from '../clusters/links'
 import {selectorText} from '../clusters/selector'
@@ -9,9 +9,10 @@ import {useAll} from '../data/all'
 import {utc} from '../data/clock'
 import {useLast, useLoaded} from '../data/load'
 import {maySomewhere} from '../data/rights'
-import {capital, isFinal, needsApproval, openStates, placeOf} from '../data/runs'
+import {capital, count, isFinal, needsApproval, openStates, placeOf} from '../data/runs'
 import {theme, themes} from '../data/theme'
 import {newPath} from '../editor/subject'
+import {nameOf} from '../fleet/behind'
 import {match, path} from '../router'
 import {screens} from '../screens'
 import {State} from '../ui/state'
@@ -67,6 +68,8 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
   const [first = '', ...others] = settled.split(' ')
   const hasVerb = first.length >= 3 && verbs.some((verb) => verb.startsWith(first))
   const older = useLoaded('runs ' + settled, () => findRuns(settled), 0)
+  const hasNumber = /(^| )v?\d/.test(settled)
+  const versions = useLoaded('versions ' + hasNumber, async () => (hasNumber ? (await read<Behind>('/behind', {limit: 1})).versions : []), 0)
   const foundNodes = useLast(nodes.value.value)
   const foundRuns = useLast(older.value.value)
   const runs = useMemo(
@@ -112,6 +115,12 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
       (one) => ({name: one.cluster_id, about: <Health of={one} />, to: pathOf(one.cluster_id)}),
     ),
     group(
+      'Versions',
+      versions.value.value ?? [],
+      (one) => rankOf(words, one.version, one.datastore),
+      ({datastore, version, nodes, older}) => ({name: nameOf({datastore, version}), about: count(nodes, 'node') + (older ? ', older' : ''), to: pathWith('/clusters', {datastore, version})}),
+    ),
+    group(
       'Playbooks',
       typed ? books : [],
       (one) => rankOf(words, one.name, one.spec.description),
@@ -154,7 +163,7 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
     .sort((a, b) => a.targets[0]!.rank - b.targets[0]!.rank)
   if (typed) groups.push({title: 'Documentation', targets: [{id: 'docs', name: `Search for “${typed}”`, rank: elsewhere, act: () => location.assign(pathWith('/docs/', {q: typed}))}]})
 
-  const sources = [clusters, playbooks, open, recent, nodes, older, offers, rights]
+  const sources = [clusters, playbooks, open, recent, nodes, versions, older, offers, rights]
   return {
     groups,
     pending: typed !== settled || sources.some((source) => !source.value.value && !source.problem.value),

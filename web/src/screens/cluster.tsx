@@ -2,7 +2,7 @@ import type {JSX} from 'preact'
 import {useMemo} from 'preact/hooks'
 import {problemFrom, read} from '../api/client'
 import type {ClusterDocument, Counts, Node} from '../api/types'
-import {EnrolButton} from '../clusters/enrol'
+import {InviteButton} from '../fleet/invite'
 import {LastSeen} from '../clusters/last_seen'
 import {LabelLinks, pathOf} from '../clusters/links'
 import {NodePanel} from '../clusters/node_panel'
@@ -57,7 +57,7 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
             Runs
           </a>
           <StartLink cluster={cluster} />
-          <EnrolButton cluster={cluster} />
+          <InviteButton cluster={cluster} />
         </div>
       </div>
       {(labels || spec.description) && (

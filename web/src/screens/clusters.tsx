@@ -1,19 +1,22 @@
 import type {JSX} from 'preact'
 import {useMemo} from 'preact/hooks'
 import {pathWith, read} from '../api/client'
-import type {Cluster, List, Run} from '../api/types'
+import type {Behind, BehindCluster, Cluster, List, Run} from '../api/types'
 import {RunLink} from '../campaigns/mark'
 import {Health} from '../clusters/health'
 import {LabelLinks, pathOf} from '../clusters/links'
 import {selects, termsOf} from '../clusters/selector'
-import {useLoaded} from '../data/load'
-import {openStates} from '../data/runs'
+import {useLast, useLoaded} from '../data/load'
+import {count, openStates} from '../data/runs'
 import {NewLink} from '../editor/links'
+import {needs, Nodes, Overview, Versions} from '../fleet/behind'
+import {awaitsFirstNode, FirstNode, InviteButton} from '../fleet/invite'
 import {go, query, setQuery} from '../router'
 import {shownState} from '../run/figures'
 import {Problems} from '../ui/problems'
 import {State} from '../ui/state'
 import {isLong, Table} from '../ui/table'
+import {Ago} from '../ui/time'
 import type {Screen} from './screen'
 
 const shownRuns = 3
@@ -29,18 +32,28 @@ function Clusters(): JSX.Element {
     const wanted = text.toLowerCase()
     return all?.filter((one) => selects(selector ?? [], one.labels) && `${one.cluster_id} ${one.description ?? ''}`.toLowerCase().includes(wanted))
   }, [all, text, labels])
+  const asked = Object.fromEntries(['need', 'datastore', 'version'].map((name) => [name, query.value.get(name) ?? undefined]))
+  const listsNodes = Boolean(asked.need || asked.version)
+  const question = {...asked, find: text, selector: selector?.length ? labels.replace(/,[\s,]*$/, '') : '', limit: listsNodes ? 1000 : 1}
+  const answer = useLoaded(pathWith('behind', question), () => read<Behind>('/behind', question), 10_000)
+  const behind = useLast(answer.value.value)
+  const facts = useMemo(() => new Map(behind?.clusters.map((one) => [one.cluster_id, one])), [behind])
   const open = runs.value.value?.items.filter((run) => !run.campaign) ?? []
   const described = useMemo(() => all?.some((one) => one.description || one.labels), [all])
   const anyGone = useMemo(() => all?.some((one) => one.present < one.nodes), [all])
+  const empty = awaitsFirstNode(all)
   return (
     <>
       <div class="title">
         <h1>
           Clusters {all && rows && <span class="soft">{(rows.length < all.length ? rows.length.toLocaleString('en') + ' of ' : '') + all.length.toLocaleString('en')}</span>}
         </h1>
-        <NewLink />
+        <div class="commands">
+          {!empty && <InviteButton />}
+          <NewLink />
+        </div>
       </div>
-      <form class="filter" onSubmit={(event) => event.preventDefault()}>
+      <form class="filter" hidden={empty} onSubmit={(event) => event.preventDefault()}>
         <label>
           find
           <input type="search" data-find value={text} placeholder="name or description" onInput={(event) => setQuery({find: event.currentTarget.value})} />
@@ -49,35 +62,60 @@ function Clusters(): JSX.Element {
           labels
           <input type="search" size={32} value={labels} placeholder="engine=redis,env=staging" onInput={(event) => setQuery({selector: event.currentTarget.value})} />
         </label>
+        {behind && <span class="soft read">read <Ago ts={behind.read_ts} /></span>}
       </form>
       {!selector && <p class="soft" role="status">Write labels as name=value or name!=value, separated by commas. Until then they do not filter.</p>}
-      <Problems of={[clusters, runs]} />
-      {rows && (
-        <Table
-          label="Clusters"
-          rows={rows}
-          id={(cluster) => cluster.cluster_id}
-          open={(cluster) => go(pathOf(cluster.cluster_id))}
-          empty={
-            all!.length ? (
-              'No cluster fits.'
-            ) : (
-              <>
-                No node has registered yet. See <a href="/docs/install">how to install agents</a>.
-              </>
-            )
-          }
-          columns={[
-            {name: 'Cluster', cell: (cluster) => <a href={pathOf(cluster.cluster_id)}>{cluster.cluster_id}</a>, width: 240},
-            {name: 'Nodes', cell: (cluster) => cluster.nodes.toLocaleString('en'), number: true, width: 70},
-            {name: 'Health', cell: (cluster) => <Health of={cluster} />, width: 150},
-            ...(anyGone ? [{name: 'Agents gone', cell: (cluster: Cluster) => cluster.nodes - cluster.present || '', number: true, wide: true}] : []),
-            ...(described ? [{name: 'Labels and description', cell: (cluster: Cluster) => <><LabelLinks of={cluster.labels} within={selector} /> {cluster.description}</>, grows: true}] : []),
-            {name: 'Runs in progress', cell: (cluster) => <Runs of={open.filter((run) => run.cluster === cluster.cluster_id)} shown={isLong(rows) ? 1 : shownRuns} />, grows: !described},
-          ]}
-        />
-      )}
+      {empty ? <FirstNode /> : behind && <Overview of={behind} asked={asked} />}
+      <Problems of={[clusters, runs, ...(listsNodes || answer.problem.value ? [answer] : [])]} />
+      {listsNodes
+        ? answer.value.value && <Nodes of={answer.value.value} asked={asked} />
+        : rows && all!.length > 0 && (
+            <div class="fleet">
+              <Table
+                label="Clusters"
+                rows={rows}
+                id={(cluster) => cluster.cluster_id}
+                open={(cluster) => go(pathOf(cluster.cluster_id))}
+                empty="No cluster fits."
+                columns={[
+                  {name: 'Cluster', cell: ({cluster_id}) => <a href={pathOf(cluster_id)}>{cluster_id}</a>},
+                  {name: 'Nodes', cell: (cluster) => cluster.nodes.toLocaleString('en'), number: true},
+                  {name: 'Health', cell: (cluster) => <Health of={cluster} />},
+                  ...(anyGone ? [{name: 'Agents gone', cell: (cluster: Cluster) => cluster.nodes - cluster.present || '', number: true, wide: true}] : []),
+                  {name: 'Datastore', cell: ({cluster_id}) => <Versions of={facts.get(cluster_id)?.versions ?? []} />, wide: isLong(rows)},
+                  {name: 'Primary', cell: ({cluster_id}) => primaryOf(facts.get(cluster_id)), wide: true},
+                  {name: 'Needs and runs', grows: true, cell: (cluster) => (
+                    <>
+                      {Object.entries(needs).map(([need, words]) => {
+                        const n = facts.get(cluster.cluster_id)?.needs?.[need]
+                        return n && <><span class="chip warn">{n.toLocaleString('en')} {words[2]}</span> </>
+                      })}
+                      <Frozen of={cluster} />
+                      <Runs of={open.filter((run) => run.cluster === cluster.cluster_id)} shown={isLong(rows) ? 1 : shownRuns} />
+                    </>
+                  )},
+                  ...(described ? [{name: 'Labels and description', cell: (cluster: Cluster) => <><LabelLinks of={cluster.labels} within={selector} /> <span class="soft">{cluster.description}</span></>, grows: true}] : []),
+                ]}
+              />
+            </div>
+          )}
     </>
+  )
+}
+
+const primaryOf = ({primary, primaries = 0}: Partial<BehindCluster> = {}): string | undefined => (primaries > 1 ? count(primaries, 'node') : primary)
+
+function Frozen({of}: {of: Cluster}): JSX.Element | null {
+  const freeze = of.freezes?.[0]
+  if (!freeze) return null
+  return (
+    <div>
+      <span class="chip busy">frozen</span>{' '}
+      <span class="soft">
+        {freeze.reason ?? freeze.name}
+        {freeze.until_ts && <>, ends <Ago ts={freeze.until_ts} /></>}
+      </span>
+    </div>
   )
 }
 

@@ -5,6 +5,7 @@ import type {Cluster, Freeze, List, Run, Schedule} from '../api/types'
 import {useAll} from '../data/all'
 import {useLoaded} from '../data/load'
 import {openStates} from '../data/runs'
+import {awaitsFirstNode, FirstNode} from '../fleet/invite'
 import {NextHours} from '../now/coming'
 import {sorted, tilesOf} from '../now/picture'
 import {Runs} from '../now/runs'
@@ -30,6 +31,7 @@ function Now(): JSX.Element {
   useMemo(() => knowRuns(open ?? []), [open])
   const tiles = useMemo(() => clusters.value.value && tilesOf(clusters.value.value, open ?? []), [clusters.value.value, open])
   const lists = sorted(open ?? [], [...new Map([...(unknown.value.value ?? []), ...past].map((run) => [run.id, run])).values()], Date.now() - day) // past is more recent
+  if (awaitsFirstNode(clusters.value.value) && !open?.length && !past.length) return <><h1>Now</h1><FirstNode /></>
   return (
     <>
       <h1>Now</h1>

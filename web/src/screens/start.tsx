@@ -1,17 +1,17 @@
 import type {JSX} from 'preact'
-import {useState} from 'preact/hooks'
-import {ask, problemFrom, read} from '../api/client'
-import type {CampaignPlan, Cluster, List, Plan, Playbook, Run, RunRequest} from '../api/types'
-import {CampaignPlanView, taken} from '../campaigns/plan'
+import {useEffect, useRef, useState} from 'preact/hooks'
+import {ask, Problem, problemFrom, read} from '../api/client'
+import type {CampaignPlan, Cluster, List, Plan, PlanOverride, Playbook, Run, RunRequest} from '../api/types'
+import {CampaignPlanView, concerned} from '../campaigns/plan'
 import {isPattern, scopeOf} from '../clusters/selector'
 import {useLoaded} from '../data/load'
 import {count, isCampaign} from '../data/runs'
 import {atField, givenParams, paramArgs, ParamFields, Refused, type Refusal} from '../playbooks/params'
 import {Field, useFocusOnProblem} from '../playbooks/field'
 import {go, query, setQuery} from '../router'
-import {mayWait, PlanView, touched} from '../start/plan'
+import {PlanView, touched} from '../start/plan'
+import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
-import {PastLimit} from '../ui/past_limit'
 import {Problems} from '../ui/problems'
 import {Said} from '../ui/said'
 import {Time} from '../ui/time'
@@ -30,20 +30,32 @@ async function startable(): Promise<{items: Playbook[]}> {
   return {items: lists.flatMap((list) => list.items)}
 }
 
+/** A plan asks the agents of its nodes. Up to this many, it is made as soon as the form is complete. */
+const fewNodes = 200
+const typingPause = 400
+
+/** Lifted is what a start overrides: the freeze of its plan, the rule of its plan, both or nothing. */
+interface Lifted {
+  freeze?: boolean
+  rule?: PlanOverride
+}
+
 function Start(): JSX.Element {
   const playbooks = useLoaded('playbooks to start', startable, 0)
   const clusters = useLoaded('clusters', () => read<List<Cluster>>('/clusters'), 0)
   const [planned, setPlanned] = useState<{of: string; plan: Plan; changed?: boolean}>()
   const [refusal, setRefusal] = useState<Refusal>()
-  const [tries, setTries] = useState(0) // to plan without a playbook or a cluster
+  const [tries, setTries] = useState(0) // presses of Plan that made none
   const [planning, setPlanning] = useState(false)
-  const [starting, setStarting] = useState(false)
+  const [starting, setStarting] = useState<Lifted>()
 
   const given = new URLSearchParams(query.value)
   const only = clusters.value.value?.items
   const playbook = playbooks.value.value?.items.find((one) => one.name === given.get('playbook'))
   const campaign = playbook !== undefined && isCampaign(playbook)
   if (!campaign && !given.get('cluster') && only?.length === 1) given.set('cluster', only[0]!.cluster_id)
+  const several = campaign || isPattern(given.get('cluster') ?? '')
+  const [hadPattern] = useState(isPattern(given.get('cluster') ?? '')) // its field stays while it is edited
   const params = playbook?.spec.params ?? []
   const request = playbook && requestOf(playbook, given)
   const what = JSON.stringify(request ?? null)
@@ -51,39 +63,41 @@ function Start(): JSX.Element {
   const refused = refusal?.of === what ? refusal.problem : undefined
   const badWhere = refused?.code === 'bad_where' ? refused : undefined
   const [isPartial] = useState(given.has('where') || given.has('nodes'))
-  const form = useFocusOnProblem(refusal ?? tries)
+  const form = useFocusOnProblem(tries)
+  const asks = useRef(0)
+
+  /** makePlan returns nothing if the request is refused, or if a later plan was asked for meanwhile. */
+  const makePlan = async (before?: Plan): Promise<{changed?: boolean} | undefined> => {
+    const own = ++asks.current
+    setPlanning(true)
+    const answer = await ask<Plan>('/plan', request).catch(problemFrom)
+    if (own !== asks.current) return undefined
+    setPlanning(false)
+    if (answer instanceof Problem) return void setRefusal({of: what, params: request!.params, problem: answer})
+    const made = {of: what, plan: answer, changed: before && workOf(answer) !== workOf(before)}
+    setPlanned(made)
+    setRefusal(undefined)
+    return made
+  }
 
   /** begin asks whether to start, once it is known that the plan is still what would happen. */
-  const begin = async (): Promise<void> => {
-    setPlanning(true)
-    try {
-      const latest = await ask<Plan>('/plan', request)
-      const isSame = workOf(latest) === workOf(plan!)
-      setPlanned({of: what, plan: latest, changed: !isSame})
-      setStarting(isSame)
-      setRefusal(undefined)
-    } catch (error) {
-      setRefusal({of: what, params: request!.params, problem: problemFrom(error)})
-    }
-    setPlanning(false)
+  const begin = async (lifted: Lifted): Promise<void> => {
+    if ((await makePlan(plan))?.changed === false) setStarting(lifted)
   }
 
-  const makePlan = async (event: Event): Promise<void> => {
+  const submit = async (event: Event): Promise<void> => {
     event.preventDefault()
-    if (!request?.cluster) {
-      setRefusal(undefined)
-      setTries(tries + 1)
-      return
-    }
-    setPlanning(true)
-    try {
-      setPlanned({of: what, plan: await ask<Plan>('/plan', request)})
-      setRefusal(undefined)
-    } catch (error) {
-      setRefusal({of: what, params: request!.params, problem: problemFrom(error)})
-    }
-    setPlanning(false)
+    if (!request?.cluster || !(await makePlan())) setTries(tries + 1)
   }
+
+  // A link to some nodes is followed for its plan, however many they are.
+  const nodes = only?.reduce((sum, one) => sum + (several || one.cluster_id === request?.cluster ? one.nodes : 0), 0) ?? Infinity
+  const isCheap = nodes <= fewNodes || (isPartial && asks.current === 0)
+  const isDue = Boolean(request?.cluster) && params.every((one) => !one.required || request!.params[one.name]) && isCheap && !plan && !refused && !planning
+  useEffect(() => {
+    const timer = isDue ? setTimeout(makePlan, asks.current && typingPause) : undefined
+    return () => clearTimeout(timer)
+  }, [what, isDue])
 
   const choose = (name: string): void => {
     const next = playbooks.value.value?.items.find((one) => one.name === name)
@@ -92,16 +106,23 @@ function Start(): JSX.Element {
     setQuery({playbook: name, ...(otherKind ? {nodes: undefined, where: undefined, cluster: isPattern(given.get('cluster') ?? '') ? undefined : query.value.get('cluster') ?? undefined} : {})})
   }
 
+  const rule = plan?.override
+  const freeze = plan?.freeze !== undefined
+  const button = (lifted: Lifted, text: string, look?: string): JSX.Element => (
+    <button type="button" class={look} disabled={planning} onClick={() => void begin(lifted)}>
+      {text}…
+    </button>
+  )
   const actions = (
     <>
-      <button type="button" class="main" disabled={planning} onClick={() => void begin()}>
-        Start this {campaign ? 'campaign' : 'run'}…
-      </button>
+      {freeze ? button({freeze}, 'Ignore the freeze and start', 'override') : button({}, `Start this ${several ? 'campaign' : 'run'}`, 'main')}
+      {rule && !freeze && button({rule}, rule.label + ' and start', 'override')}
       {planned?.changed && (
         <p class="warning" role="status">
-          {campaign ? 'The clusters have' : 'The cluster has'} changed since you saw the plan. This is what would happen now.
+          {several ? 'The clusters have' : 'The cluster has'} changed since you saw the plan. This is what would happen now.
         </p>
       )}
+      {request && !freeze && <CommandLine args={argsOf(request)} />}
     </>
   )
 
@@ -109,63 +130,70 @@ function Start(): JSX.Element {
     <>
       <h1>Start a run</h1>
       <Problems of={[playbooks, clusters]} />
-      <form class="start" noValidate ref={form} onSubmit={makePlan}>
-        <Field
-          label="Playbook"
-          value={playbook?.name ?? ''}
-          set={choose}
-          choices={[['', ''], ...(playbooks.value.value?.items ?? []).map((one): [string, string] => [one.name, one.name + (isCampaign(one) ? ' (campaign)' : '')])]}
-          problem={tries && !playbook ? 'Choose a playbook.' : undefined}
-          hint={
-            playbook && (
-              <>
-                {playbook.spec.description} Revision {playbook.revision}, stored <Time ts={playbook.created_ts} />.
-              </>
-            )
-          }
-        />
-        {campaign ? (
-          <Field label="Clusters" hint="A pattern of their names, such as shop-*." placeholder="*" value={given.get('cluster') ?? ''} set={(cluster) => setQuery({cluster: cluster.trim()})} />
-        ) : (
+      <div class="starting">
+        <form class="start card" noValidate ref={form} onSubmit={submit}>
           <Field
-            label="Cluster"
-            value={given.get('cluster') ?? ''}
-            set={(cluster) => setQuery({cluster})}
-            choices={[['', ''], ...(only ?? []).map((one): [string, string] => [one.cluster_id, `${one.cluster_id} (${count(one.nodes, 'node')})`])]}
-            problem={tries && !given.get('cluster') ? 'Choose a cluster.' : undefined}
+            label="Playbook"
+            value={playbook?.name ?? ''}
+            set={choose}
+            choices={[['', ''], ...(playbooks.value.value?.items ?? []).map((one): [string, string] => [one.name, one.name + (isCampaign(one) ? ' (campaign)' : '')])]}
+            problem={tries && !playbook ? 'Choose a playbook.' : undefined}
+            hint={
+              playbook && (
+                <>
+                  {playbook.spec.description} {playbook.name.startsWith('builtin.') || <>Revision {playbook.revision}, stored <Time ts={playbook.created_ts} />.</>}
+                </>
+              )
+            }
           />
-        )}
-        <ParamFields of={params} values={request?.params ?? {}} set={(name, value) => setQuery({['p.' + name]: value})} refusal={refusal} />
-        {playbook && (
-          <details key={campaign} open={isPartial}>
-            <summary>{campaign ? 'Only some clusters' : 'Only a part of the cluster'}</summary>
-            <Field label={`${campaign ? 'Names' : 'Nodes'}, separated by commas`} value={given.get('nodes') ?? ''} set={(nodes) => setQuery({nodes})} />
-            {!campaign && (
-              <Field
-                label="Nodes for which this is true"
-                value={given.get('where') ?? ''}
-                set={(where) => setQuery({where})}
-                placeholder={'node.attributes.zone == "a"'}
-                problem={badWhere && atField(badWhere.details[0]?.message ?? badWhere.message)}
-              />
-            )}
-          </details>
-        )}
-        <button class={plan ? undefined : 'main'} disabled={planning}>
-          {planning ? 'Planning…' : plan ? 'Plan again' : 'Plan'}
-        </button>
-        {!plan && <p class="soft">A plan says which {campaign ? 'clusters' : 'nodes'} would do what, in which order. It changes nothing.</p>}
-      </form>
-      {refused && !badWhere && <Refused by={refused} params={params} />}
-      {plan && (plan.campaign ? <CampaignPlanView plan={plan} campaign={plan.campaign}>{actions}</CampaignPlanView> : <PlanView plan={plan}>{actions}</PlanView>)}
-      {starting && plan && request && <StartDialog plan={plan} request={request} close={() => setStarting(false)} />}
+          {several || hadPattern ? (
+            <Field label="Clusters" hint="A pattern of their names, such as shop-*." placeholder="*" value={given.get('cluster') ?? ''} set={(cluster) => setQuery({cluster: cluster.trim()})} />
+          ) : (
+            <Field
+              label="Cluster"
+              value={given.get('cluster') ?? ''}
+              set={(cluster) => setQuery({cluster})}
+              choices={[['', ''], ...(only ?? []).map((one): [string, string] => [one.cluster_id, `${one.cluster_id} (${count(one.nodes, 'node')})`])]}
+              problem={tries && !given.get('cluster') ? 'Choose a cluster.' : undefined}
+            />
+          )}
+          <ParamFields of={params} values={request?.params ?? {}} set={(name, value) => setQuery({['p.' + name]: value})} refusal={refusal} />
+          {playbook && (
+            <details key={campaign} open={isPartial}>
+              <summary>{several ? 'Only some clusters' : 'Only a part of the cluster'}</summary>
+              <Field label={`${several ? 'Names' : 'Nodes'}, separated by commas`} value={given.get('nodes') ?? ''} set={(nodes) => setQuery({nodes})} />
+              {!campaign && (
+                <Field
+                  label="Nodes for which this is true"
+                  value={given.get('where') ?? ''}
+                  set={(where) => setQuery({where})}
+                  placeholder={'node.attributes.zone == "a"'}
+                  problem={badWhere && atField(badWhere.details[0]?.message ?? badWhere.message)}
+                />
+              )}
+            </details>
+          )}
+          <button class={plan ? undefined : 'main'} disabled={planning}>
+            {planning ? 'Planning…' : plan ? 'Plan again' : 'Plan'}
+          </button>
+        </form>
+        <section class={plan || refused ? 'card' : 'card unplanned'}>
+          {refused && !badWhere && <Refused by={refused} params={params} />}
+          {plan ? (
+            plan.campaign ? <CampaignPlanView plan={plan} campaign={plan.campaign}>{actions}</CampaignPlanView> : <PlanView plan={plan}>{actions}</PlanView>
+          ) : (
+            <p class="soft">{planning || isDue ? 'Planning…' : refused ? 'There is no plan.' : `A plan says which ${several ? 'clusters' : 'nodes'} would do what, in which order. It changes nothing.`}</p>
+          )}
+        </section>
+      </div>
+      {starting && plan && request && <StartDialog plan={plan} request={request} lifted={starting} close={() => setStarting(undefined)} />}
     </>
   )
 }
 
-/** workOf is the part of a plan that must not change between reading it and starting. What a cluster waits for may change. */
-function workOf({stages, campaign}: Plan): string {
-  return JSON.stringify(campaign?.stages.map((stage) => ({...stage, clusters: stage.clusters.map((one) => [one.cluster, one.params])})) ?? stages)
+/** workOf is the part of a plan that must not change between reading it and starting. What a cluster waits for may change, unless a start could override it. */
+function workOf({stages, campaign, freeze, override}: Plan): string {
+  return JSON.stringify([freeze?.name, override?.rule, campaign?.stages.map((stage) => ({...stage, clusters: stage.clusters.map((one) => [one.cluster, one.params, one.nodes, one.selected])})) ?? stages])
 }
 
 function requestOf(playbook: Playbook, given: URLSearchParams): Request {
@@ -183,6 +211,15 @@ function requestOf(playbook: Playbook, given: URLSearchParams): Request {
   }
 }
 
+function argsOf({playbook, cluster, revision, params, where, nodes = []}: Request): string[] {
+  return [
+    'run', 'start', playbook, ...(cluster === '*' && !where ? [] : ['--cluster', cluster]), '--revision', String(revision),
+    ...paramArgs(params),
+    ...(where ? ['--where', where] : []),
+    ...nodes.flatMap((node) => ['--node', node]),
+  ]
+}
+
 function beginningOf({stages}: CampaignPlan): string {
   const first = stages.find((stage) => stage.clusters.length > 0)
   if (!first) return 'No cluster would get a run.'
@@ -191,49 +228,39 @@ function beginningOf({stages}: CampaignPlan): string {
   return `The campaign begins with ${count(Math.min(first.at_once[0] ?? 1, first.clusters.length), 'cluster')} of stage ${first.name}.`
 }
 
-function StartDialog({plan, request, close}: {plan: Plan; request: Request; close: () => void}): JSX.Element {
+function StartDialog({plan, request, lifted: {freeze, rule}, close}: {plan: Plan; request: Request; lifted: Lifted; close: () => void}): JSX.Element {
   const {campaign} = plan
-  const [pastLimit, setPastLimit] = useState(false)
+  const lifts = freeze ? 'Ignore the freeze' : rule?.label
   return (
     <Confirm
-      title={`Start ${request.playbook}?`}
+      title={`${lifts ? lifts + ' and start' : 'Start'} ${request.playbook}?`}
       facts={[
         [campaign ? 'selects from' : 'cluster', <b>{scopeOf([request.cluster])}</b>],
         [campaign ? 'campaign' : 'playbook', `${request.playbook} revision ${request.revision}`],
-        ['concerns', campaign ? count(taken(campaign), 'cluster') : count(touched(plan), 'node')],
+        ['concerns', campaign ? concerned(campaign) : count(touched(plan), 'node')],
+        [rule ? 'blocked by' : 'would wait', plan.would_wait?.message],
       ]}
       consequence={
-        plan.freeze
-          ? `The cluster is frozen${plan.freeze.reason ? ` (${plan.freeze.reason})` : ''}: the run starts anyway, and no freeze blocks it later.`
+        rule ? rule.consequence
+          : freeze ? `The cluster is frozen (${plan.freeze!.reason ?? plan.freeze!.name}): the run starts anyway, and no freeze blocks it later. No other rule is lifted.`
           : plan.behind
             ? <Said text={`The run waits in the queue until run ${plan.behind} has ended.`} />
             : plan.approval
               ? `Nothing happens on a node before ${plan.approval.confirmation ? 'you, or another operator, have confirmed' : 'somebody else has approved'} the run.`
               : campaign
                 ? beginningOf(campaign)
-                : `The run begins at once with ${count(plan.stages[0]?.batches[0]?.nodes.length ?? 0, 'node')} of stage ${plan.stages[0]?.name}.`
+                : `The run begins ${plan.would_wait ? 'after that wait' : 'at once'} with ${count(plan.stages[0]?.batches[0]?.nodes.length ?? 0, 'node')} of stage ${plan.stages[0]?.name}.`
       }
-      action="Start"
-      danger={plan.freeze !== undefined || pastLimit}
-      reason={plan.freeze || pastLimit ? 'required' : 'optional'}
-      line={(reason) => [
-        'run', 'start', request.playbook, ...(request.cluster === '*' ? [] : ['--cluster', request.cluster]), '--revision', String(request.revision),
-        ...paramArgs(request.params),
-        ...(request.where ? ['--where', request.where] : []),
-        ...(request.nodes ?? []).flatMap((node) => ['--node', node]),
-        ...(plan.freeze ? ['--override-freeze'] : []),
-        ...(pastLimit ? ['--override-limit'] : []),
-        ...(reason ? ['--reason', reason] : []),
-      ]}
+      action={lifts ?? 'Start'}
+      danger={Boolean(lifts)}
+      reason={lifts ? 'required' : 'optional'}
+      line={(reason) => [...argsOf(request), ...(freeze ? ['--override-freeze'] : []), ...(rule ? ['--override', rule.rule] : []), ...(reason ? ['--reason', reason] : [])]}
       send={async ({reason, write}) => {
-        const overrides = {override_freeze: plan.freeze ? true : undefined, override_limit: pastLimit || undefined}
-        const run = await write<Run>('POST', '/runs', {...request, reason: reason || undefined, ...overrides})
+        const run = await write<Run>('POST', '/runs', {...request, reason: reason || undefined, override_freeze: freeze, override: rule && [rule.rule]})
         go('/runs/' + run.id)
       }}
       close={close}
-    >
-      {mayWait(plan) && <PastLimit rules={plan.cluster_rules !== undefined} checked={pastLimit} set={setPastLimit} />}
-    </Confirm>
+    />
   )
 }
 

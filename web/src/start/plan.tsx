@@ -12,11 +12,6 @@ function namesOf(names: string[]): string {
   return names.slice(0, shown).join(', ') + (names.length > shown ? ` and ${names.length - shown} more` : '')
 }
 
-/** mayWait: nodes are down now that a stage needs, so that it may wait for them, or rules of the cluster may hold it. */
-export function mayWait(plan: Plan): boolean {
-  return plan.cluster_rules !== undefined || plan.stages.some((stage) => stage.health?.holds === false && (stage.default_limit || stage.keeps_copies))
-}
-
 /** touched is how many nodes a plan does something on. */
 export function touched(plan: Plan): number {
   return new Set(plan.stages.flatMap((stage) => stage.batches.flatMap((batch) => batch.nodes.map((node) => node.node)))).size
