@@ -134,7 +134,8 @@ func ownHold(holds []*record.Hold, actor, holder string) *record.Hold {
 	return nil
 }
 
-// RenewHold says that the holder is still there, and returns the hold's run. Only this grants a hold. For anybody but its holder, it only reads.
+// RenewHold says that the holder is still there, and returns the hold's run. A hold is granted only while its holder asks, by this or by
+// Hold. For anybody but its holder, it only reads.
 func (c *Controller) RenewHold(ctx context.Context, actor string, node record.NodeKey, runID string) (record.Run, error) {
 	t, err := c.current()
 	if err != nil {

@@ -45,6 +45,8 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer(map[string]bool{"logged_in": true})
 	case "/api/v1/whoami":
 		answer(map[string]string{"name": "alice", "kind": "user"})
+	case "/api/v1/can-i":
+		answer(map[string]any{"allowed": true, "roles": []string{"admin"}})
 	case "/api/v1/status":
 		answer(map[string]any{"replica": "core-1", "version": "test", "ts": time.Now(), "leader": map[string]any{"name": "core-1", "term": 1}})
 	case "/api/v1/clusters":

@@ -207,7 +207,7 @@ func (p *wideRun) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	of[0], of[1] = 0, 1
 	first, second, now := numbered("canary", 1), numbered("others", 2), time.Now()
 	waits := object{"for": "approval", "stage": second, "since": now, "message": "stage " + second + " waits for its approval"}
-	run := object{"id": largeRun, "cluster": numbered("cluster", 1), "state": "RUNNING", "seq": 1, "created_ts": now, "start_ts": now, "waiting": waits,
+	run := object{"id": largeRun, "cluster": numbered("cluster", 1), "state": "RUNNING", "seq": 1, "created_ts": now, "start_ts": now, "waiting": waits, "activity": "NEEDS_APPROVAL",
 		"playbook": object{"name": numbered("playbook", 1), "revision": 1}, "counts": object{"FAILED": 1, "WAITING": 1, "PENDING": 1000},
 		"maintenance": object{"state": "OFF", "already_on": true, "since": now},
 		"stages": []object{
