@@ -53,6 +53,8 @@ type controller interface {
 	Plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error)
 	// PlanRun returns what a run will still do. With fresh, it asks all agents first. It changes nothing.
 	PlanRun(ctx context.Context, runID string, fresh bool) (record.Plan, error)
+	// Turns returns what the clusters of a campaign wait for whose children are still to come.
+	Turns(ctx context.Context, runID string) (map[string]record.Turn, error)
 	// Exec runs a read-only action on nodes, and audits that.
 	Exec(ctx context.Context, request record.Request, exec record.ExecRequest) (record.Exec, error)
 	// Apply stores documents as store.Apply does. They are in force when it returns. The caller must look up the idempotency key first.
@@ -251,6 +253,7 @@ func (s *server) registerRoutes() {
 	s.registerCommands()
 	s.registerOffers()
 	s.registerRunPlan()
+	s.registerRecaps()
 	s.registerStreams()
 	s.registerNotifications()
 	s.registerHealth()

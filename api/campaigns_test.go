@@ -190,13 +190,13 @@ func TestACampaignQuotesAChildOnlyToThoseWhoMayReadIt(t *testing.T) {
 	s.Move(id, apitest.Change{State: record.RunFailed, Event: record.EventRunFinished, Error: failed})
 	for path, quotes := range map[string]bool{
 		run: false, "/api/v1/runs": false, run + "/live": false, run + "/nodes": true, run + "/nodes/demo": true, run + "/events": true,
-		run + "/events?stream": true, "/api/v1/playbooks/everywhere/stats": true,
+		run + "/events?stream": true, "/api/v1/playbooks/everywhere/stats": true, run + "/clusters": true, run + "/timeline": true, run + "/report": true,
 	} {
 		var accept []string
 		if strings.HasSuffix(path, "?stream") {
 			path, accept = run+"/events", []string{"Accept", "text/event-stream"}
 		}
-		if got := ok(t, s.as(t, "bare", "GET", path, "", accept...), 200).body; strings.Contains(got, printed) || !strings.Contains(got, record.CodeChildFailed) {
+		if got := ok(t, s.as(t, "bare", "GET", path, "", accept...), 200).body; strings.Contains(got, printed) || !strings.Contains(got, record.CodeChildFailed) && !strings.Contains(got, "run child ended FAILED") {
 			t.Errorf("%s: want the failure without what the child has printed; got %s", path, got)
 		}
 		if got := s.as(t, "wide-viewer", "GET", path, "", accept...).body; quotes && !strings.Contains(got, printed) {

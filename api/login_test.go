@@ -108,6 +108,7 @@ var needs = map[string]access.Permission{
 	"list-clusters": access.Read, "list-nodes": access.Read, "get-node": access.Read, "forget-node": access.Forget, "disable-node": access.Forget, "enable-node": access.Forget,
 	"hold-node": access.Start, "renew-hold": access.Start, "release-node": access.Control, "leader": access.Known, "list-replicas": access.Known, "status": access.Known,
 	"create-login-code": access.Known, "whoami": access.Known, "can-i": access.Known, "create-own-token": access.Known, "revoke-own-token": access.Known, "list-audit": access.Audit,
+	"list-campaign-clusters": access.Read, "get-run-timeline": access.Read, "get-run-report": access.Read,
 	"stream-output": access.Read, "download-output": access.Read,
 	"list-notifications": access.Read, "retry-notification": access.Control,
 	"list-tokens": access.Grant, "create-token": access.Grant, "revoke-token": access.Grant,

@@ -196,6 +196,39 @@ func (t *term) comesTo(other *run.Runner, clusters map[string]bool) record.Docum
 	return record.Document{"campaign": head.Playbook.Name, "run": head.ID, "stage": engine.Ahead(ahead[0]), "named": named, "clusters": int64(len(ahead))}
 }
 
+// Turns returns what the clusters of a campaign wait for whose children are still to come. It changes nothing.
+func (c *Controller) Turns(ctx context.Context, runID string) (map[string]record.Turn, error) {
+	return inTerm(ctx, c, func(ctx context.Context, t *term) (map[string]record.Turn, error) { return t.turns(ctx, runID) })
+}
+
+func (t *term) turns(ctx context.Context, runID string) (map[string]record.Turn, error) {
+	p, err := t.progress(ctx, runID)
+	if err != nil || p.Run.Campaign == nil || p.Run.State.Final() {
+		return nil, err
+	}
+	spec, err := playbook.Load(p.Run.Playbook.Spec)
+	if err != nil {
+		return nil, fmt.Errorf("load the campaign of run %s: %w", runID, err)
+	}
+	if err := t.children.Prepare(ctx, p.Run.Campaign.Revisions); err != nil {
+		return nil, err
+	}
+	engine, err := campaign.Load(p.Run, spec, p.Nodes, t.children)
+	if err != nil {
+		return nil, err
+	}
+	turns := engine.Turns(p.Now)
+	for _, turn := range turns {
+		if turn.Wait == nil || turn.Wait.For != record.WaitQueue {
+			continue
+		}
+		if other, _ := t.runnerOf(fmt.Sprint(turn.Wait.Data["run"])); other != nil {
+			turn.Wait.Data["needs"] = string(new(other.Committed()).NeedsOperator())
+		}
+	}
+	return turns, nil
+}
+
 // childCommitted tells a campaign that one of its children has changed.
 func (t *term) childCommitted(child record.Run) {
 	if parent, _ := t.runnerOf(child.Parent.RunID); parent != nil {

@@ -201,3 +201,27 @@ func (n *RunNode) Watched() bool {
 func (n *RunNode) Worse() bool {
 	return n.Watched() && (len(n.Watch.Lost) > 0 || n.Watch.SinceTS != nil)
 }
+
+// CampaignCluster is how one cluster stands in its campaign. The API makes it; it is never stored.
+type CampaignCluster struct {
+	Cluster string    `json:"cluster"`
+	State   NodeState `json:"state"` // of its record
+	// Activity says more than State: also WAITING or FAILING, or the state of a child that does not run.
+	Activity string `json:"activity"`
+	// Obstacle is true if the cluster has failed, waits for more than its turn, or takes much longer than the others did.
+	Obstacle bool   `json:"obstacle,omitempty"`
+	Message  string `json:"message,omitempty"` // why
+	Stage    string `json:"stage,omitempty"`
+	// StartTS and EndTS are of its last turn.
+	StartTS *time.Time `json:"start_ts,omitempty"`
+	EndTS   *time.Time `json:"end_ts,omitempty"`
+	// Run is its latest child, without the spec. It is nil if there is none, or the caller may not read it.
+	Run *Run `json:"run,omitempty"`
+}
+
+// Turn is what stands between a cluster and its next child.
+type Turn struct {
+	Stage string
+	Open  bool  // the stage has begun
+	Wait  *Wait // why the child could not begin now; nil if it could, or the stage has not begun
+}

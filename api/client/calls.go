@@ -223,6 +223,21 @@ func (c *Client) RunNodes(ctx context.Context, runID string, states []string, li
 	return all[record.RunNode](ctx, c, join("runs", runID, "nodes"), query, limit)
 }
 
+// CampaignClusters lists how the clusters of a campaign stand, the obstacles first. If states are given, it lists only clusters in them.
+func (c *Client) CampaignClusters(ctx context.Context, runID string, states []string) ([]record.CampaignCluster, error) {
+	return all[record.CampaignCluster](ctx, c, join("runs", runID, "clusters"), queryOf(map[string]string{"state": strings.Join(states, ",")}), 0)
+}
+
+// Report is the report of a run.
+type Report struct {
+	Markdown string `json:"markdown"`
+}
+
+// Report reads the report of a run.
+func (c *Client) Report(ctx context.Context, runID string) (Report, error) {
+	return get[Report](ctx, c, join("runs", runID, "report"), nil, "markdown")
+}
+
 // RunNode reads the record of one node of a run.
 func (c *Client) RunNode(ctx context.Context, runID, node string) (record.RunNode, error) {
 	return get[record.RunNode](ctx, c, join("runs", runID, "nodes", node), nil, "node", "state")

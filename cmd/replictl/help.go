@@ -54,6 +54,7 @@ var examples = map[string][]string{
 	"run plan":    {"last"},
 	"run nodes":   {"last --state FAILED"},
 	"run events":  {"last"},
+	"run report":  {"last"},
 	"run logs":    {"last", "last db-1 --follow"},
 	"run watch":   {"last", "last -c orders --wait-timeout 10m"},
 	"run pause":   {"last --reason 'peak traffic'"},

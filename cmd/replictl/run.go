@@ -21,7 +21,7 @@ import (
 
 func (t *tool) run() *cobra.Command {
 	cmd := group("run", "Start, watch and control runs", t.runStart(), t.runList(), t.runGet(), t.runPlan(), t.runNodes(), t.runEvents(),
-		t.runLogs(), t.runWatch(), t.runPause(), t.runResume(), t.runCancel(), t.runApprove(), t.runReject(), runConfirm(t),
+		runReport(t), t.runLogs(), t.runWatch(), t.runPause(), t.runResume(), t.runCancel(), t.runApprove(), t.runReject(), runConfirm(t),
 		t.runRetry(), t.runResolve())
 	cmd.Long = `Start, watch and control runs.
 
@@ -110,8 +110,9 @@ func (t *tool) runNodes() *cobra.Command {
 				}
 				items = cutList(t, items, limit, render.Noun(&run)+"s")
 				if run.Campaign != nil {
-					render.SortClusters(items)
-					return t.List(items, render.RunClusters(items))
+					standings := clusterStandings(cmd.Context(), c, runID, upper(states))
+					render.SortClusters(items, standings)
+					return t.List(items, render.RunClusters(items, standings))
 				}
 				slices.SortFunc(items, func(a, b record.RunNode) int { return record.CompareIDs(a.Node, b.Node) })
 				return t.List(items, render.RunNodes(items, &run))
@@ -119,6 +120,27 @@ func (t *tool) runNodes() *cobra.Command {
 		}}
 	cmd.Flags().StringSliceVar(&states, "state", nil, "only nodes in these `states`, separated by commas")
 	cmd.Flags().IntVar(&limit, "limit", 0, "the maximum `number` of nodes to list; 0 lists all")
+	return t.complete.Args(cmd, lookup.Runs)
+}
+
+// clusterStandings returns how the clusters of a campaign stand. It returns none if the server is too old for that, or its store does not
+// answer: the records of the clusters then have to do.
+func clusterStandings(ctx context.Context, c *client.Client, runID string, states []string) []record.CampaignCluster {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	standings, _ := c.CampaignClusters(ctx, runID, states)
+	return standings
+}
+
+func runReport(t *tool) *cobra.Command {
+	cmd := &cobra.Command{Use: "report RUN", Short: "Print a report in Markdown, for a ticket", Args: usage.Needs("RUN"),
+		RunE: t.onRun(func(ctx context.Context, c *client.Client, runID string) error {
+			report, err := c.Report(ctx, runID)
+			if err != nil {
+				return err
+			}
+			return t.Show(report, report.Markdown)
+		})}
 	return t.complete.Args(cmd, lookup.Runs)
 }
 

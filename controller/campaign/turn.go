@@ -200,3 +200,23 @@ func (e *Engine) waitForClusters(held []*ledger.Node) {
 	e.wakeAt(e.ledger.After(recheck))
 	e.wakeAt(e.ledger.Run.Campaign.StartBy)
 }
+
+// Turns returns what each cluster waits for whose next child is still to come, as of now. Unlike Apply, it also looks at clusters for which there
+// is no room.
+func (e *Engine) Turns(now time.Time) map[string]record.Turn {
+	e.ledger.AlignClock(now)
+	e.ledger.SetNow(now)
+	turns := map[string]record.Turn{}
+	for _, n := range e.ledger.Nodes {
+		turn := record.Turn{Stage: e.Ahead(n.ID())}
+		if turn.Stage == "" || n.Followed() {
+			continue
+		}
+		turn.Open = e.ledger.StageOpen() && e.ledger.StageSpec().Name == turn.Stage
+		if turn.Open {
+			turn.Wait = e.hold(e.ledger.StageSpec(), n)
+		}
+		turns[n.ID()] = turn
+	}
+	return turns
+}

@@ -62,6 +62,7 @@ type Plane struct {
 	starts   []record.RunRequest
 	commands []record.Command
 	failure  error
+	turns    map[string]record.Turn
 	planned  record.Plan
 	executed []record.ExecGroup
 	delayed  string // message of the runs' wait for the store; "" where they do not wait
@@ -342,6 +343,20 @@ func (p *Plane) PlanRun(_ context.Context, runID string, _ bool) (record.Plan, e
 	plan := p.planned
 	plan.RunID = runID
 	return plan, p.failure
+}
+
+// Wait makes the controller say that the clusters of any campaign wait for this.
+func (p *Plane) Wait(turns map[string]record.Turn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.turns = turns
+}
+
+// Turns is the answer to Wait.
+func (p *Plane) Turns(context.Context, string) (map[string]record.Turn, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.turns, nil
 }
 
 // Executed makes the controller give these answers to an exec.

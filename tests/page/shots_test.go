@@ -42,6 +42,7 @@ func TestScreensForTheDocuments(t *testing.T) {
 	failed := in.begin("upgrade", "-p", "ticks=1", "-p", "broken=node-17")
 	wait.Until(in.T, "the run has failed", func() bool { return in.run(failed).State == "FAILED" })
 	show("/runs/"+failed+"?node=node-17", "node", "Attempts")
+	show("/runs/"+failed+"?view=timeline", "timeline", "run created")
 	tab.visit(in.url("/start?playbook=upgrade&cluster=demo"))
 	tab.awaitText("The version to install")
 	tab.awaitText("Plan: 40 nodes")
@@ -77,6 +78,11 @@ func TestScreensForTheDocuments(t *testing.T) {
 	show("/schedules?schedule=nightly", "schedules", "Suspend")
 	show("/audit", "audit", "start-run")
 	show("/access", "access", "Create a token", "Revoke")
+
+	in, campaign := startBlockedCampaign(t)
+	tab.visit(in.link())
+	tab.awaitText("patch-all")
+	show("/runs/"+campaign, "campaign", "takes much longer")
 }
 
 // installForPictures starts an installation with a few clusters, a history of runs, and an approval that somebody waits for.

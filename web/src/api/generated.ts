@@ -260,6 +260,216 @@ export interface Campaign {
   }
 }
 
+export interface CampaignCluster {
+  activity: string
+  cluster: string
+  end_ts?: string
+  message?: string
+  obstacle?: boolean
+  run?: Run
+  stage?: string
+  start_ts?: string
+  state: string
+}
+
+export interface Run {
+  activity?: string
+  after_together?: boolean
+  also_requested_by?: string[]
+  approval_until?: string
+  campaign?: Campaign
+  cluster: string
+  commit_id?: string
+  concurrency?: string
+  counts: {
+    [k: string]: number
+  }
+  created_ts: string
+  end_ts?: string
+  error?: Error
+  finish_ts?: string
+  has_primaries?: boolean
+  hold?: Hold
+  id: string
+  idempotency_key?: string
+  kept?: boolean
+  kill?: boolean
+  last_command?: LastCommand
+  maintenance?: Maintenance
+  needs_person?: boolean
+  nodes?: string[]
+  outcome?: string
+  override?: string[]
+  override_freeze?: boolean
+  override_limit?: boolean
+  params: {
+    [k: string]: unknown
+  }
+  parent?: Parent
+  pass?: string
+  pass_number?: number
+  playbook: PlaybookCopy
+  progress?: Progress
+  put_back?: string[]
+  queued_ts?: string
+  reason?: string
+  requested_by?: string
+  restored_ts?: string
+  rev: number
+  rollback?: RunRollback
+  seq: number
+  stage_index: number
+  stages: RunStage[]
+  stamped?: boolean
+  start_ts?: string
+  state: string
+  term: number
+  timeout_since?: string
+  timeout_spent_ms?: number
+  unsettled?: number
+  update_ts: string
+  waiting?: Wait
+  warnings?: Error[]
+  where?: string
+}
+
+export interface Hold {
+  actor: string
+  boot_id?: string
+  by_node?: boolean
+  cluster: string
+  command?: boolean
+  expires_ts?: string
+  for_ms: number
+  granted_ts?: string
+  handed_over?: boolean
+  holder: string
+  node: string
+  overdue?: string
+  reason?: string
+  run_id: string
+  state: string
+}
+
+export interface LastCommand {
+  actor?: string
+  reason?: string
+  ts: string
+  verb: string
+}
+
+export interface Maintenance {
+  already_on?: boolean
+  error?: Error
+  failed_on?: string
+  failure?: Error
+  lost?: string[]
+  lost_ts?: string
+  next_ts?: string
+  released?: string[]
+  rounds?: number
+  since: string
+  state: string
+}
+
+export interface Parent {
+  campaign: string
+  run_id: string
+  stage: string
+}
+
+export interface PlaybookCopy {
+  name: string
+  revision: number
+  source?: Source
+  spec?: {
+    [k: string]: unknown
+  }
+  version?: string
+}
+
+export interface Source {
+  commit?: string
+  path?: string
+  repository?: string
+}
+
+export interface Progress {
+  counts: {
+    [k: string]: number
+  }
+  done: number
+  left: number
+  stage?: string
+  total: number
+}
+
+export interface RunRollback {
+  failed: number
+  number: number
+  rolled_back: number
+  stage: string
+  stages: string[]
+  state: string
+}
+
+export interface RunStage {
+  accepted_failures?: number
+  approved?: boolean
+  batch: number
+  batches: number
+  counts?: {
+    [k: string]: number
+  }
+  delay_ms?: number
+  end_ts?: string
+  error?: Error
+  groups?: StageGroup[]
+  held_ms?: number
+  held_since?: string
+  name: string
+  pass: string
+  pass_number: number
+  pick?: number
+  progress?: Progress
+  resolved?: number
+  start_ts?: string
+  state: string
+  total: number
+  unseen?: number
+  waiting?: Wait
+}
+
+export interface StageGroup {
+  acted?: number
+  batch: number
+  key?: string
+  ladder_from?: number
+  size?: number
+  state: string
+  waiting?: Wait
+}
+
+export interface Wait {
+  brief?: string
+  data?: {
+    [k: string]: unknown
+  }
+  for: string
+  message?: string
+  node?: string
+  since: string
+  stage?: string
+  until?: string
+}
+
+export interface CampaignClusters {
+  items: CampaignCluster[]
+  next_cursor: string
+  /** How many clusters the query selects. */
+  total: number
+}
+
 export interface CanAnswer {
   allowed: boolean
   /** If it is not allowed: up to three admins who can give such a role. */
@@ -541,12 +751,6 @@ export interface ManifestMetadata {
   version?: string
 }
 
-export interface Source {
-  commit?: string
-  path?: string
-  repository?: string
-}
-
 export interface Disable {
   reason?: string
 }
@@ -796,24 +1000,6 @@ export interface Health {
   version?: string
 }
 
-export interface Hold {
-  actor: string
-  boot_id?: string
-  by_node?: boolean
-  cluster: string
-  command?: boolean
-  expires_ts?: string
-  for_ms: number
-  granted_ts?: string
-  handed_over?: boolean
-  holder: string
-  node: string
-  overdue?: string
-  reason?: string
-  run_id: string
-  state: string
-}
-
 export interface HoldRequest {
   /** The node asks for itself, which its cluster has to allow. A node's certificate implies it. */
   by_node?: boolean
@@ -840,19 +1026,6 @@ export interface HoldStatus {
   state: string
   waiting?: Wait
   warnings?: Error[]
-}
-
-export interface Wait {
-  brief?: string
-  data?: {
-    [k: string]: unknown
-  }
-  for: string
-  message?: string
-  node?: string
-  since: string
-  stage?: string
-  until?: string
 }
 
 export interface IfEnrolsInputBody {
@@ -927,13 +1100,6 @@ export interface KnownAction {
   clusters: number
   /** How many nodes know it. */
   nodes: number
-}
-
-export interface LastCommand {
-  actor?: string
-  reason?: string
-  ts: string
-  verb: string
 }
 
 export interface LaterRun {
@@ -1192,153 +1358,6 @@ export interface ListRun {
   next_cursor: string
   /** The primary store does not answer: only unfinished runs are listed. */
   partial?: boolean
-}
-
-export interface Run {
-  activity?: string
-  after_together?: boolean
-  also_requested_by?: string[]
-  approval_until?: string
-  campaign?: Campaign
-  cluster: string
-  commit_id?: string
-  concurrency?: string
-  counts: {
-    [k: string]: number
-  }
-  created_ts: string
-  end_ts?: string
-  error?: Error
-  finish_ts?: string
-  has_primaries?: boolean
-  hold?: Hold
-  id: string
-  idempotency_key?: string
-  kept?: boolean
-  kill?: boolean
-  last_command?: LastCommand
-  maintenance?: Maintenance
-  needs_person?: boolean
-  nodes?: string[]
-  outcome?: string
-  override?: string[]
-  override_freeze?: boolean
-  override_limit?: boolean
-  params: {
-    [k: string]: unknown
-  }
-  parent?: Parent
-  pass?: string
-  pass_number?: number
-  playbook: PlaybookCopy
-  progress?: Progress
-  put_back?: string[]
-  queued_ts?: string
-  reason?: string
-  requested_by?: string
-  restored_ts?: string
-  rev: number
-  rollback?: RunRollback
-  seq: number
-  stage_index: number
-  stages: RunStage[]
-  stamped?: boolean
-  start_ts?: string
-  state: string
-  term: number
-  timeout_since?: string
-  timeout_spent_ms?: number
-  unsettled?: number
-  update_ts: string
-  waiting?: Wait
-  warnings?: Error[]
-  where?: string
-}
-
-export interface Maintenance {
-  already_on?: boolean
-  error?: Error
-  failed_on?: string
-  failure?: Error
-  lost?: string[]
-  lost_ts?: string
-  next_ts?: string
-  released?: string[]
-  rounds?: number
-  since: string
-  state: string
-}
-
-export interface Parent {
-  campaign: string
-  run_id: string
-  stage: string
-}
-
-export interface PlaybookCopy {
-  name: string
-  revision: number
-  source?: Source
-  spec?: {
-    [k: string]: unknown
-  }
-  version?: string
-}
-
-export interface Progress {
-  counts: {
-    [k: string]: number
-  }
-  done: number
-  left: number
-  stage?: string
-  total: number
-}
-
-export interface RunRollback {
-  failed: number
-  number: number
-  rolled_back: number
-  stage: string
-  stages: string[]
-  state: string
-}
-
-export interface RunStage {
-  accepted_failures?: number
-  approved?: boolean
-  batch: number
-  batches: number
-  counts?: {
-    [k: string]: number
-  }
-  delay_ms?: number
-  end_ts?: string
-  error?: Error
-  groups?: StageGroup[]
-  held_ms?: number
-  held_since?: string
-  name: string
-  pass: string
-  pass_number: number
-  pick?: number
-  progress?: Progress
-  resolved?: number
-  start_ts?: string
-  state: string
-  total: number
-  unseen?: number
-  waiting?: Wait
-}
-
-export interface StageGroup {
-  acted?: number
-  batch: number
-  key?: string
-  ladder_from?: number
-  size?: number
-  state: string
-  waiting?: Wait
 }
 
 export interface ListRunNode {
@@ -1842,6 +1861,10 @@ export interface RenewInputBody {
   request: string
 }
 
+export interface Report {
+  markdown: string
+}
+
 export interface Resolve {
   reason: string
   state: 'DONE' | 'FAILED'
@@ -1911,6 +1934,45 @@ export interface Status {
 export interface StoreUnavailable {
   reason?: string
   since: string
+}
+
+export interface Timeline {
+  /** The last 200. */
+  commands: TimelineSpan[]
+  /** Long times without an event, which the axis shortens. */
+  cuts: TimelineSpan[]
+  /** Failed and slow nodes first, then the others as they began. */
+  lanes: TimelineLane[]
+  stages: TimelineSpan[]
+  /** The times that get a label. */
+  ticks: TimelineSpan[]
+  /** How many lanes the query selects. */
+  total: number
+  /** Of a run with many, the longest. */
+  waits: TimelineSpan[]
+}
+
+export interface TimelineSpan {
+  actor?: string
+  at: number
+  label?: string
+  message?: string
+  ms: number
+  /** Of an action, a stage or a node; WAITING for a wait, and IDLE between the steps of a node. */
+  state?: string
+  ts: string
+  width: number
+}
+
+export interface TimelineLane {
+  node: string
+  /** That is much longer than the others took. */
+  slow?: boolean
+  /** Later ones lie over earlier ones. */
+  spans: TimelineSpan[]
+  state: string
+  /** How long it was at work. */
+  took_ms: number
 }
 
 export interface WarnedPlaybook {

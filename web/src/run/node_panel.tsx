@@ -3,6 +3,7 @@ import {useLayoutEffect, useState} from 'preact/hooks'
 import {read} from '../api/client'
 import type {Action, List, Offer, Resolve, Retry, Run, RunNode} from '../api/types'
 import {Children} from '../campaigns/children'
+import {Standing} from '../campaigns/table'
 import {flagsOf, Variant} from '../campaigns/variant'
 import {LabelLinks} from '../clusters/links'
 import type {Live} from '../data/live'
@@ -30,15 +31,19 @@ export function NodePanel({live, run, node, close}: {live: Live; run: Run; node:
       <Problems of={[record]} />
       {n && (
         <>
-          <p>
-            <State of={n.state} /> {stage && `in stage ${stage.name}${run.campaign ? '' : ', batch ' + stage.batch}${stage.group ? ' of ' + stage.group : ''}`}
-          </p>
+          {run.campaign ? (
+            <Standing run={run} cluster={node} />
+          ) : (
+            <p>
+              <State of={n.state} /> {stage && `in stage ${stage.name}, batch ${stage.batch}${stage.group ? ' of ' + stage.group : ''}`}
+            </p>
+          )}
           {n.labels && (
             <p>
               <LabelLinks of={n.labels} />
             </p>
           )}
-          {(n.error?.message ?? stage?.waiting?.message) && <p class={n.error ? 'problem' : undefined}>{n.error?.message ?? stage?.waiting?.message}</p>}
+          {!run.campaign && (n.error?.message ?? stage?.waiting?.message) && <p class={n.error ? 'problem' : undefined}>{n.error?.message ?? stage?.waiting?.message}</p>}
           <div class="commands">
             {offers.value.value?.items.filter((offer) => !offer.latest).map((offer) => (
               <button key={offer.verb} type="button" class={offer.state ? undefined : 'main'} onClick={() => setChosen(offer)}>

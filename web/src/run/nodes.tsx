@@ -99,7 +99,7 @@ function All(props: Props & {all: RunNodes; view: View; version: number}): JSX.E
         <label>
           order
           <select onChange={(event) => setQuery({order: event.currentTarget.value})}>
-            {[['', 'by name'], ['state', 'by state'], ...(run.campaign ? [] : [['batch', 'by batch']]), ...Object.keys(attributes).map((name) => ['attribute.' + name, 'by ' + name])].map(([value, name]) => (
+            {[['', 'by name'], ['state', 'by state'], ['batch', 'by batch'], ...Object.keys(attributes).map((name) => ['attribute.' + name, 'by ' + name])].map(([value, name]) => (
               <option key={value} value={value} selected={value === order}>
                 {name}
               </option>

@@ -1,8 +1,8 @@
 import type {JSX} from 'preact'
 import {useLayoutEffect, useMemo} from 'preact/hooks'
 import type {Run} from '../api/types'
-import {Attention} from '../campaigns/children'
 import {CampaignMark} from '../campaigns/mark'
+import {CampaignTable} from '../campaigns/table'
 import {Scope} from '../clusters/links'
 import {Live} from '../data/live'
 import {placeOf, sentence} from '../data/runs'
@@ -14,7 +14,6 @@ import {WhatWillHappen} from '../run/ahead'
 import {useChoice} from '../run/choice'
 import {Commands} from '../run/commands'
 import {keyOf, shownState} from '../run/figures'
-import {Happened} from '../run/happened'
 import {Nodes} from '../run/nodes'
 import {NodePanel} from '../run/node_panel'
 import {Notes} from '../run/notes'
@@ -23,6 +22,8 @@ import {followedStage, useAhead, useSpecs} from '../run/plan'
 import {Progress, wholeRun} from '../run/progress'
 import {Stages} from '../run/stages'
 import {Unwell} from '../run/unwell'
+import {CopyReport} from '../timeline/report'
+import {Timeline} from '../timeline/timeline'
 import {Problems} from '../ui/problems'
 import {Said} from '../ui/said'
 import {lookOf, State} from '../ui/state'
@@ -64,6 +65,7 @@ function Shown({live, run}: {live: Live; run: Run}): JSX.Element {
             </h1>
             <Byline run={run} />
           </div>
+          <CopyReport run={run} />
         </div>
         <div class={'card run-lead ' + lookOf(shownState(run)).tone}>
           <div class="run-reason">
@@ -84,13 +86,13 @@ function Shown({live, run}: {live: Live; run: Run}): JSX.Element {
             </button>
           ))}
         </div>
-        {view === 'timeline' && <Happened run={run} />}
+        {view === 'timeline' && <Timeline run={run} open={open} />}
         {view === 'details' && <About run={run} />}
         {view === '' && (
           <>
-            <Attention run={run} />
-            <Unwell run={run} choice={choice} open={open} selected={node} />
-            <Nodes live={live} run={run} stage={stage} plan={ahead.plan} choice={choice} states={states} open={open} selected={node} />
+            {run.campaign && <CampaignTable run={run} stage={stage?.name} states={states} choice={choice} open={open} selected={node} />}
+            {!run.campaign && <Unwell run={run} choice={choice} open={open} selected={node} />}
+            {!run.campaign && <Nodes live={live} run={run} stage={stage} plan={ahead.plan} choice={choice} states={states} open={open} selected={node} />}
             <Stages run={run} said={sentence(run)} shown={stage} plan={ahead.plan} specOf={specOf} />
             <BatchOutput live={live} run={run} />
             <WhatWillHappen run={run} ahead={ahead} />

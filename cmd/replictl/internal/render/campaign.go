@@ -81,16 +81,27 @@ func needsPerson(n *record.RunNode) bool {
 	return n.State == record.NodeRunning && n.Child() != nil && n.Child().Needs != ""
 }
 
-// SortClusters puts the clusters of a campaign that need a person first, and then those that have failed.
-func SortClusters(clusters []record.RunNode) {
+// SortClusters puts the clusters of a campaign in the order of their standings. Without those, clusters that need a person come first, and then
+// those that have failed.
+func SortClusters(clusters []record.RunNode, standings []record.CampaignCluster) {
+	places := map[string]int{}
+	for i := range standings {
+		places[standings[i].Cluster] = i
+	}
 	rank := func(n *record.RunNode) int {
 		return slices.Index([]bool{needsPerson(n), slices.Contains(record.UnwellStates[:], n.State), true}, true)
 	}
-	slices.SortFunc(clusters, func(a, b record.RunNode) int { return cmp.Or(rank(&a)-rank(&b), record.CompareIDs(a.Node, b.Node)) })
+	slices.SortFunc(clusters, func(a, b record.RunNode) int {
+		return cmp.Or(places[a.Node]-places[b.Node], rank(&a)-rank(&b), record.CompareIDs(a.Node, b.Node))
+	})
 }
 
-// RunClusters lists the clusters of a campaign.
-func RunClusters(items []record.RunNode) layout.Listing {
+// RunClusters lists the clusters of a campaign, with the reasons of their standings if it has them.
+func RunClusters(items []record.RunNode, standings []record.CampaignCluster) layout.Listing {
+	reasons := map[string]string{}
+	for i := range standings {
+		reasons[standings[i].Cluster] = standings[i].Message
+	}
 	as := layout.Table{Columns: "CLUSTER\tSTATE\tSTAGE\tRUN\tREASON", Text: "REASON", Spare: []string{"STAGE"}}
 	return layout.List(as, items, func(n *record.RunNode) []string {
 		id, reason := "", nodeReason(n)
@@ -100,6 +111,6 @@ func RunClusters(items []record.RunNode) layout.Listing {
 		if needsPerson(n) {
 			reason = "its run " + needsText(n.Child().Needs)
 		}
-		return []string{n.Node, string(n.State), layout.Dash(lastStage(n)), layout.Dash(id), layout.Dash(layout.OneLine(reason))}
+		return []string{n.Node, string(n.State), layout.Dash(lastStage(n)), layout.Dash(id), layout.Dash(layout.OneLine(cmp.Or(reasons[n.Node], reason)))}
 	})
 }

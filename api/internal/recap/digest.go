@@ -1,0 +1,211 @@
+package recap
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/replicante-io/playbooks/api/internal/limit"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	maxDigests   = 16   // runs whose digests a replica keeps
+	eventsAtOnce = 2000 // per read of the store
+	// A digest keeps the last commands, the longest waits, and the longest times without an event.
+	maxCommands = 200
+	maxWaits    = 200
+	maxLulls    = 32
+)
+
+// digest is what the events of a run add up to. Its size depends on the number of nodes, not on that of events.
+type digest struct {
+	seq  int64
+	last time.Time // of the event seq
+
+	nodes  []*effort // in the natural order of their ids, then those that came later
+	byName map[string]*effort
+
+	commands     []record.Event
+	commandCount int
+	waits        []wait        // that have ended
+	waiting      *record.Event // that began the wait which goes on
+	ended        bool
+	lulls        []lull
+}
+
+// effort is how long a node has been at work.
+type effort struct {
+	name    string
+	state   record.NodeState
+	first   time.Time     // when it first worked, if begun
+	since   time.Time     // when it got its state
+	busy    time.Duration // before since
+	begun   bool
+	stumble bool // an attempt has failed, or the node has
+}
+
+func (e *effort) took(now time.Time) time.Duration {
+	if e.state == record.NodeRunning {
+		return e.busy + max(0, now.Sub(e.since))
+	}
+	return e.busy
+}
+
+// period is a time from one moment to a later one.
+type period struct{ from, to time.Time }
+
+func (p period) length() time.Duration { return p.to.Sub(p.from) }
+
+// wait is a wait of the run, with the event that began it.
+type wait struct {
+	period
+	event record.Event
+}
+
+// lull is a time without an event. Idle is true if the run waited then, or had ended.
+type lull struct {
+	period
+	idle bool
+}
+
+func longestFirst[T interface{ length() time.Duration }](a, b T) int {
+	return cmp.Compare(b.length(), a.length())
+}
+
+// keepLongest appends an item. It drops the shorter half when there are twice as many as must be kept.
+func keepLongest[T interface{ length() time.Duration }](items []T, item T, keep int) []T {
+	if items = append(items, item); len(items) < 2*keep {
+		return items
+	}
+	slices.SortFunc(items, longestFirst)
+	return items[:keep]
+}
+
+func (d *digest) node(name string) *effort {
+	if d.byName[name] == nil {
+		if d.byName == nil {
+			d.byName = map[string]*effort{}
+		}
+		d.byName[name] = &effort{name: name, state: record.NodePending}
+		d.nodes = append(d.nodes, d.byName[name])
+	}
+	return d.byName[name]
+}
+
+// lullUntil returns the time from the last event to a later moment.
+func (d *digest) lullUntil(to time.Time) lull {
+	return lull{period{d.last, to}, d.waiting != nil || d.ended}
+}
+
+// add takes the next event.
+func (d *digest) add(e record.Event) {
+	if d.seq > 0 && e.TS.Sub(d.last) >= minIdleCut {
+		d.lulls = keepLongest(d.lulls, d.lullUntil(e.TS), maxLulls)
+	}
+	d.seq, d.last = e.Seq, e.TS
+	if e.Actor != "" {
+		d.commandCount++
+		if d.commands = append(d.commands, e); len(d.commands) > maxCommands {
+			d.commands = slices.Delete(d.commands, 0, 1)
+		}
+	}
+	state, _ := e.Data["state"].(string)
+	switch e.Type {
+	case record.EventRunWaiting, record.EventRunFinished:
+		if d.waiting != nil {
+			d.waits = keepLongest(d.waits, wait{period{d.waiting.TS, e.TS}, *d.waiting}, maxWaits)
+		}
+		d.waiting, d.ended = nil, d.ended || e.Type == record.EventRunFinished
+		if e.Data["for"] != nil {
+			d.waiting = &e
+		}
+	case record.EventRunRetried:
+		d.ended = false
+	case record.EventNodeState, record.EventNodeResolved:
+		d.node(e.Node).become(record.NodeState(state), e.TS)
+	case record.EventNodesState:
+		names, _ := e.Data["nodes"].([]any)
+		for _, name := range names {
+			d.node(fmt.Sprint(name)).become(record.NodeState(state), e.TS)
+		}
+	case record.EventNodeAdded:
+		d.node(e.Node)
+	case record.EventActionRetry, record.EventActionFailed, record.EventActionUnknown:
+		d.node(e.Node).stumble = true
+	}
+}
+
+func (e *effort) become(state record.NodeState, at time.Time) {
+	e.busy, e.state, e.since, e.stumble = e.took(at), state, at, e.stumble || state.Failed()
+	if state == record.NodeRunning && !e.begun {
+		e.begun, e.first = true, at
+	}
+}
+
+// digests are those of the runs that were last asked for.
+type digests struct {
+	mu     sync.Mutex
+	recent []*keptDigest // the latest last
+}
+
+type keptDigest struct {
+	key    string
+	turn   limit.Places // its one place guards digest
+	digest *digest      // nil until the nodes have been read
+}
+
+func (all *digests) of(run *record.Run) *keptDigest {
+	key := fmt.Sprint(run.ID, run.RestoredTS) // after a restore, other events have the same numbers
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	kept := &keptDigest{key: key, turn: make(limit.Places, 1)}
+	if at := slices.IndexFunc(all.recent, func(d *keptDigest) bool { return d.key == key }); at >= 0 {
+		kept = all.recent[at]
+		all.recent = slices.Delete(all.recent, at, at+1)
+	} else if len(all.recent) == maxDigests {
+		all.recent = slices.Delete(all.recent, 0, 1)
+	}
+	all.recent = append(all.recent, kept)
+	return kept
+}
+
+// withDigest reads the events that the digest of a run lacks, and calls use, which must not keep it. If time runs out, the next call
+// continues where this one stopped.
+func (r *Reader) withDigest(ctx context.Context, run *record.Run, use func(*digest)) error {
+	kept := r.digests.of(run)
+	if !kept.turn.Take(ctx) {
+		return ctx.Err()
+	}
+	defer kept.turn.Leave()
+	if kept.digest == nil {
+		heads, err := r.Store.RunNodeHeads(ctx, run.ID)
+		if err != nil {
+			return fmt.Errorf("read the nodes of run %s: %w", run.ID, err)
+		}
+		slices.SortFunc(heads, func(a, b record.RunNode) int { return record.CompareIDs(a.Node, b.Node) })
+		kept.digest = &digest{}
+		for i := range heads {
+			if e := kept.digest.node(heads[i].Node); heads[i].State.Final() { // a node that is left out at the start has no event
+				e.state = heads[i].State
+			}
+		}
+	}
+	for d := kept.digest; d.seq < run.Seq; {
+		events, err := r.Store.Events(ctx, run.ID, d.seq, eventsAtOnce)
+		if err != nil {
+			return fmt.Errorf("read the events of run %s: %w", run.ID, err)
+		}
+		if len(events) == 0 {
+			break
+		}
+		for _, e := range events {
+			d.add(e)
+		}
+	}
+	use(kept.digest)
+	return nil
+}

@@ -1,0 +1,213 @@
+package recap
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
+)
+
+// Timeline is a run on one axis of time. Places on the axis are from 0 to 100.
+type Timeline struct {
+	Ticks    []TimelineSpan `json:"ticks" doc:"The times that get a label."`
+	Cuts     []TimelineSpan `json:"cuts" doc:"Long times without an event, which the axis shortens."`
+	Stages   []TimelineSpan `json:"stages"`
+	Waits    []TimelineSpan `json:"waits" doc:"Of a run with many, the longest."`
+	Commands []TimelineSpan `json:"commands" doc:"The last 200."`
+	Lanes    []TimelineLane `json:"lanes" doc:"Failed and slow nodes first, then the others as they began."`
+	Total    int            `json:"total" doc:"How many lanes the query selects."`
+}
+
+// TimelineLane is what a node, or a cluster of a campaign, has done.
+type TimelineLane struct {
+	Node   string           `json:"node"`
+	State  record.NodeState `json:"state"`
+	TookMS int64            `json:"took_ms" doc:"How long it was at work."`
+	Slow   bool             `json:"slow,omitempty" doc:"That is much longer than the others took."`
+	Spans  []TimelineSpan   `json:"spans" doc:"Later ones lie over earlier ones."`
+}
+
+// TimelineSpan is something that took time, or happened at a moment.
+type TimelineSpan struct {
+	At      float64   `json:"at"`
+	Width   float64   `json:"width"`
+	TS      time.Time `json:"ts"`
+	MS      int64     `json:"ms"`
+	State   string    `json:"state,omitempty" doc:"Of an action, a stage or a node; WAITING for a wait, and IDLE between the steps of a node."`
+	Label   string    `json:"label,omitempty"`
+	Message string    `json:"message,omitempty"`
+	Actor   string    `json:"actor,omitempty"`
+}
+
+func (s *TimelineSpan) end() time.Time { return s.TS.Add(time.Duration(s.MS) * time.Millisecond) }
+
+func spanOf[S ~string](p period, state S, label, message string) TimelineSpan {
+	return TimelineSpan{TS: p.from, MS: max(0, p.length().Milliseconds()), State: string(state), Label: label, Message: message}
+}
+
+// maxLaneActions bounds the attempts in a lane; the last ones stay.
+const maxLaneActions = 100
+
+// LaneQuery selects lanes. Find is a part of their names.
+type LaneQuery struct {
+	Find          string
+	Offset, Limit int
+}
+
+// Timeline returns the timeline of a run. It reads only new events, and the records of the lanes that it returns.
+func (r *Reader) Timeline(ctx context.Context, run *record.Run, query LaneQuery) (Timeline, error) {
+	whole := period{run.CreatedTS, record.Now()}
+	t := Timeline{Ticks: []TimelineSpan{}, Cuts: []TimelineSpan{}, Stages: []TimelineSpan{}, Waits: []TimelineSpan{}, Commands: []TimelineSpan{}}
+	var lulls []lull
+	var waits []wait
+	var commands []record.Event
+	err := r.withDigest(ctx, run, func(d *digest) {
+		if run.State.Final() || whole.to.Before(d.last) {
+			whole.to = d.last
+		}
+		lulls, waits, commands = append(slices.Clone(d.lulls), d.lullUntil(whole.to)), slices.Clone(d.waits), slices.Clone(d.commands)
+		if d.waiting != nil {
+			waits = append(waits, wait{period{d.waiting.TS, whole.to}, *d.waiting})
+		}
+		t.Lanes, t.Total = d.lanes(query, whole.to)
+	})
+	if err != nil {
+		return t, err
+	}
+	waitsOf := map[string][]TimelineSpan{}
+	for _, w := range waits {
+		message, _ := r.shownEvent(ctx, run, w.event).Data["message"].(string)
+		span := spanOf(w.period, record.ActivityWaiting, strings.ReplaceAll(fmt.Sprint(w.event.Data["for"]), "_", " "), message)
+		t.Waits, waitsOf[w.event.Node] = append(t.Waits, span), append(waitsOf[w.event.Node], span)
+	}
+	for _, e := range commands {
+		t.Commands = append(t.Commands, TimelineSpan{TS: e.TS, Message: r.shownEvent(ctx, run, e).Text, Actor: e.Actor})
+	}
+	for _, st := range text.ForRun(*run).Stages {
+		if st.StartTS != nil {
+			t.Stages = append(t.Stages, spanOf(period{*st.StartTS, *cmp.Or(st.EndTS, &whole.to)}, st.State, stageName(&st), messageOf(st.Error)))
+		}
+	}
+	for i := range t.Lanes {
+		lane := &t.Lanes[i]
+		n, err := r.Store.RunNode(ctx, run.ID, lane.Node)
+		if err != nil && !errors.Is(err, store.ErrNotFound) {
+			return t, fmt.Errorf("read node %s of run %s: %w", lane.Node, run.ID, err)
+		}
+		lane.Spans = laneSpans(text.ForNode(r.Rights.VisibleNode(ctx, n)), waitsOf[lane.Node], whole.to)
+	}
+	t.place(whole, lulls)
+	return t, nil
+}
+
+func (r *Reader) shownEvent(ctx context.Context, run *record.Run, e record.Event) record.Event {
+	return text.ForListedEvent(r.Rights.VisibleEvent(ctx, e), run.Campaign != nil)
+}
+
+func stageName(st *record.RunStage) string {
+	if st.Pass == record.PassMain {
+		return st.Name
+	}
+	return st.Name + " (" + string(st.Pass) + ")"
+}
+
+func messageOf(err *record.Error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Message
+}
+
+// lanes returns a page of the lanes, without their spans, and how many the query selects.
+func (d *digest) lanes(query LaneQuery, now time.Time) ([]TimelineLane, int) {
+	var took []time.Duration
+	var selected []*effort
+	for _, e := range d.nodes {
+		if e.begun && e.state == record.NodeDone {
+			took = append(took, e.busy)
+		}
+		if has(e.name, query.Find) {
+			selected = append(selected, e)
+		}
+	}
+	usual := median(took)
+	rank := func(e *effort) int {
+		atWork := e.state == record.NodeRunning && len(selected) > query.Limit // it would be on the last page
+		return slices.Index([]bool{e.state.Failed(), e.stumble, isSlow(e.took(now), usual), atWork, e.begun, true}, true)
+	}
+	slices.SortStableFunc(selected, func(a, b *effort) int { return cmp.Or(rank(a)-rank(b), a.first.Compare(b.first)) })
+	lanes := []TimelineLane{}
+	for _, e := range page(selected, query.Offset, query.Limit) {
+		lanes = append(lanes, TimelineLane{Node: e.name, State: e.state, TookMS: e.took(now).Milliseconds(), Slow: isSlow(e.took(now), usual)})
+	}
+	return lanes, len(selected)
+}
+
+// laneSpans returns the turns of a node, the waits that name it, its attempts and its failures. N must have its texts.
+func laneSpans(n record.RunNode, waits []TimelineSpan, now time.Time) []TimelineSpan {
+	spans := []TimelineSpan{}
+	for _, turn := range turnsOf(&n) {
+		end := cmp.Or(turn.end, &record.NodeChange{State: record.NodeRunning, TS: now})
+		span := spanOf(period{turn.start, end.TS}, "IDLE", "", "in its batch: it waits for its next step, the other nodes or the health check")
+		if len(n.Children) > 0 {
+			span.State, span.Label, span.Message = string(end.State), "run", end.Reason
+			if end.State == record.NodeWaiting {
+				span.State = string(record.NodeDone)
+			}
+		}
+		spans = append(spans, span)
+	}
+	spans = append(spans, waits...)
+	for _, a := range n.Actions[max(0, len(n.Actions)-maxLaneActions):] {
+		label, state := a.Step, a.State
+		if a.Attempt > 1 {
+			label += ", attempt " + strconv.Itoa(a.Attempt)
+		}
+		if state.InFlight() {
+			state = record.ActionRunning
+		}
+		spans = append(spans, spanOf(period{a.StartTS, *cmp.Or(a.FinishTS, &now)}, state, label, messageOf(a.Error)))
+	}
+	for _, change := range n.History {
+		if change.State.Failed() {
+			spans = append(spans, spanOf(period{change.TS, change.TS}, change.State, "", change.Reason))
+		}
+	}
+	return spans
+}
+
+// place makes the axis, and puts all spans on it.
+func (t *Timeline) place(whole period, lulls []lull) {
+	var edges []time.Time
+	for _, lane := range t.Lanes {
+		for i := range lane.Spans {
+			edges = append(edges, lane.Spans[i].TS, lane.Spans[i].end())
+		}
+	}
+	a := newAxis(whole, lulls, edges)
+	for _, tick := range a.ticks() {
+		t.Ticks = append(t.Ticks, TimelineSpan{TS: tick})
+	}
+	for _, cut := range a.cuts {
+		t.Cuts = append(t.Cuts, spanOf(cut, "", "", ""))
+	}
+	all := [][]TimelineSpan{t.Ticks, t.Cuts, t.Stages, t.Waits, t.Commands}
+	for _, lane := range t.Lanes {
+		all = append(all, lane.Spans)
+	}
+	for _, spans := range all {
+		for i := range spans {
+			s := &spans[i]
+			s.At = a.at(s.TS)
+			s.Width = float64(int(100*(a.at(s.end())-s.At)+0.5)) / 100
+		}
+	}
+}

@@ -1,0 +1,42 @@
+package text
+
+import (
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Turn says why a cluster of a campaign has no child yet.
+func Turn(turn record.Turn, campaign record.RunState) string {
+	switch w := turn.Wait; {
+	case w != nil && w.For == record.WaitQueue:
+		return queueText(values(w.Data))
+	case w != nil:
+		return obstacleText(string(w.For), values(w.Data)) + until(w)
+	case !turn.Open:
+		return "waits for stage " + turn.Stage
+	case campaign == record.RunPaused || campaign == record.RunPausing:
+		return "waits until the campaign is resumed"
+	}
+	return "waits for its turn"
+}
+
+// ChildNeeds says what a child needs a person for.
+func ChildNeeds(needs record.WaitReason) string {
+	return "its run " + needsText(values{"needs": string(needs)})
+}
+
+// Worse says what a watched cluster has lost since its child ended.
+func Worse(w *record.Watch) string {
+	if len(w.Lost) == 0 {
+		return "it got worse after stage " + w.Stage + "; its nodes are healthy again, and have to settle"
+	}
+	return "it got worse after stage " + w.Stage + "; no longer healthy: " + List(w.Lost)
+}
+
+// InFlight says which action a node is busy with. Nodes is how many are at work.
+func InFlight(node string, a *record.Action, nodes int) string {
+	text := "step " + a.Step + " has been running on node " + node + " since " + Time(a.StartTS) + ", and times out at " + Time(a.DeadlineTS)
+	if nodes > 1 {
+		text += "; " + Plural(nodes, "node") + " are at work"
+	}
+	return text
+}

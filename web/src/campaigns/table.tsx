@@ -1,0 +1,78 @@
+import type {JSX} from 'preact'
+import {pathWith, read, type Query} from '../api/client'
+import type {CampaignCluster, CampaignClusters, Run} from '../api/types'
+import {useLast, useLoaded, type Loaded} from '../data/load'
+import {isFinal} from '../data/runs'
+import {StageBar} from '../now/progress'
+import {query} from '../router'
+import {useBoxes, type Choice} from '../run/choice'
+import {firstOf, Paged, pageSize} from '../run/paging'
+import {Fold} from '../ui/fold'
+import {Problems} from '../ui/problems'
+import {Said} from '../ui/said'
+import {State} from '../ui/state'
+import {Table} from '../ui/table'
+import {Lasting} from '../ui/time'
+
+function useClusters(run: Run, asked: Query): Loaded<CampaignClusters> {
+  const path = pathWith(`/runs/${run.id}/clusters`, asked)
+  return useLoaded(path + run.state + (isFinal(run) && run.seq), () => read<CampaignClusters>(path), isFinal(run) ? 30_000 : 2000)
+}
+
+const stateOf = ({activity}: CampaignCluster): JSX.Element => <State of={activity === 'WAITING' ? 'STALLED' : activity} />
+
+interface Props {
+  run: Run
+  /** The stage whose counts are shown above. */
+  stage: string | undefined
+  states: string[]
+  choice: Choice
+  open: (cluster: string) => void
+  selected: string | undefined
+}
+
+/** CampaignTable has the clusters of a campaign in the server's order: the obstacles first. */
+export function CampaignTable({run, stage, states, choice, open, selected}: Props): JSX.Element {
+  const first = firstOf('from')
+  const ofStage = states.length > 0 || query.value.has('stage') ? stage : undefined
+  const loaded = useClusters(run, {find: query.value.get('find') ?? '', stage: ofStage, state: states.join(), cursor: first, limit: pageSize})
+  const page = useLast(loaded.value.value)
+  const rows = page?.items ?? []
+  const nodeOf = ({cluster, state}: CampaignCluster) => ({node: cluster, state})
+  const boxes = useBoxes(run, choice, rows, nodeOf)
+  return (
+    <section data-needs={rows[0]?.obstacle}>
+      <Paged title={ofStage ? 'Clusters of stage ' + ofStage : 'Clusters'} total={page?.total ?? 0} name="from" first={first} finds />
+      {(!page || loaded.problem.value) && <Problems of={[loaded]} />}
+      {page && (
+        <Table
+          label="Clusters"
+          rows={rows}
+          id={(row) => row.cluster}
+          open={(row) => open(row.cluster)}
+          selected={selected}
+          empty="No cluster fits."
+          columns={[
+            ...boxes,
+            {name: 'State', cell: stateOf},
+            {name: 'Cluster', cell: (row) => (row.run ? <a href={'/runs/' + row.run.id}>{row.cluster}</a> : row.cluster)},
+            {name: 'Why', cell: (row) => row.message && <div class={row.obstacle ? undefined : 'soft'}><Fold><Said text={row.message} /></Fold></div>, grows: true},
+            {name: 'Stage', cell: (row) => row.stage, wide: true},
+            {name: 'Nodes', cell: (row) => row.run && <StageBar run={row.run} />},
+            {name: 'Time', cell: (row) => <Lasting from={row.start_ts} to={row.end_ts} />, number: true},
+          ]}
+        />
+      )}
+    </section>
+  )
+}
+
+/** Standing says of one cluster what its row says. */
+export function Standing({run, cluster}: {run: Run; cluster: string}): JSX.Element {
+  const row = useLast(useClusters(run, {cluster}).value.value?.items[0])
+  return (
+    <p>
+      {row && stateOf(row)} <Said text={row?.message} />
+    </p>
+  )
+}

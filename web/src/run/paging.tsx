@@ -1,0 +1,39 @@
+import type {JSX} from 'preact'
+import {query, setQuery} from '../router'
+
+/** pageSize is how many clusters, lanes or events are shown at a time. */
+export const pageSize = 100
+
+/** firstOf is how many rows the address passes over, under a name. */
+export const firstOf = (name: string, otherwise = 0): number => Math.max(0, parseInt(query.value.get(name) ?? `${otherwise}`) || 0)
+
+interface Props {
+  title: string
+  total: number
+  /** The name of first in the address. */
+  name: string
+  first: number
+  finds?: boolean
+}
+
+/** Paged is the heading of a long list, with the choice of its page. */
+export function Paged({title, total, name, first, finds}: Props): JSX.Element {
+  const find = query.value.get('find') ?? ''
+  return (
+    <div class="title">
+      <h2>
+        {title} <span class="soft">{total.toLocaleString('en')}</span>
+      </h2>
+      <div class="commands">
+        {finds && <input type="search" data-find aria-label="find" value={find} placeholder="a part of the name" onInput={(event) => setQuery({find: event.currentTarget.value, [name]: ''})} />}
+        {(total > pageSize || first > 0) && (
+          <label class="check">
+            page
+            <input type="number" min={1} max={Math.ceil(total / pageSize)} value={Math.floor(first / pageSize) + 1} onChange={(event) => setQuery({[name]: `${(+event.currentTarget.value - 1) * pageSize}`})} />
+            of {Math.ceil(total / pageSize)}
+          </label>
+        )}
+      </div>
+    </div>
+  )
+}
