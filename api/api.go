@@ -55,6 +55,8 @@ type controller interface {
 	PlanRun(ctx context.Context, runID string, fresh bool) (record.Plan, error)
 	// Turns returns what the clusters of a campaign wait for whose children are still to come.
 	Turns(ctx context.Context, runID string) (map[string]record.Turn, error)
+	// Glance returns the known nodes of a cluster with their newest facts, and why agents have not answered. It changes nothing.
+	Glance(ctx context.Context, cluster, first string) (nodes []record.Node, silent map[string]string, err error)
 	// Exec runs a read-only action on nodes, and audits that.
 	Exec(ctx context.Context, request record.Request, exec record.ExecRequest) (record.Exec, error)
 	// Apply stores documents as store.Apply does. They are in force when it returns. The caller must look up the idempotency key first.
@@ -240,7 +242,7 @@ func (s *server) registerRoutes() {
 	shared := backend{Store: s.Store, Log: s.Log, rights: s.rights, leader: s.leader, clusters: s.clusters, uploads: s.leader.uploads}
 	s.starts = &startRoutes{backend: shared, plans: make(limit.Places, maxPlans)}
 	documents := &documentRoutes{backend: shared, starts: s.starts}
-	fleet := &fleetRoutes{backend: shared, Hub: s.Hub, TLS: s.TLS}
+	fleet := &fleetRoutes{backend: shared, Hub: s.Hub, TLS: s.TLS, surveyor: view.NewSurveyor(s.Store)}
 	grants := &accessRoutes{backend: shared, gate: s.gate, browser: s.browser, Authority: s.Authority}
 	grids := &gridRoutes{backend: shared, runs: s.runs, streams: s.streams}
 	documents.registerPlaybooks(s)
@@ -254,6 +256,7 @@ func (s *server) registerRoutes() {
 	s.registerOffers()
 	s.registerRunPlan()
 	s.registerRecaps()
+	s.registerPictures(fleet)
 	s.registerStreams()
 	s.registerNotifications()
 	s.registerHealth()

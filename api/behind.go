@@ -23,7 +23,6 @@ type behindInput struct {
 }
 
 func (r *fleetRoutes) registerBehind(s *server) {
-	surveyor := view.NewSurveyor(r.Store)
 	register(s, huma.Operation{OperationID: "get-behind", Method: http.MethodGet, Path: "/behind", Metadata: map[string]any{patience: view.SurveyTimeout},
 		Summary: "Get versions, needs and their remedies"}, somewhere[behindInput](access.Read),
 		func(ctx context.Context, in *behindInput) (*oneOutput[record.Behind], error) {
@@ -34,7 +33,7 @@ func (r *fleetRoutes) registerBehind(s *server) {
 			if q.Asks, err = r.askedClusters(ctx, in, q.Sees); err != nil {
 				return nil, err
 			}
-			survey, err := surveyor.Survey(ctx)
+			survey, err := r.surveyor.Survey(ctx)
 			if err != nil {
 				return nil, err
 			}

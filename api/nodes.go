@@ -29,6 +29,8 @@ type fleetRoutes struct {
 	backend
 	Hub hub
 	TLS *transport.Credentials
+
+	surveyor *view.Surveyor
 }
 
 func (r *fleetRoutes) registerNodes(s *server) {

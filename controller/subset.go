@@ -74,6 +74,16 @@ func (t *term) selectNodes(ctx context.Context, spec *playbook.Spec, params reco
 	return selected, known, nil
 }
 
+// Glance returns the known nodes of a cluster for somebody who looks at it, as cluster.Glances.Look does.
+func (c *Controller) Glance(ctx context.Context, cluster, first string) (nodes []record.Node, silent map[string]string, err error) {
+	t, err := c.current()
+	if err != nil {
+		return nil, nil, err
+	}
+	nodes, silent = t.glances.Look(ctx, cluster, first)
+	return nodes, silent, nil
+}
+
 // look asks the agents of known nodes what they are like now. Those that do not answer in time are UNREACHABLE.
 func (t *term) look(ctx context.Context, id string, known []record.Node) []record.Node {
 	names := make([]string, len(known))

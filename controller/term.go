@@ -26,6 +26,7 @@ type term struct {
 	agents  agents
 	shared  run.Shared
 	grace   time.Duration
+	glances *cluster.Glances
 	watch   func(ctx context.Context) error
 	log     hclog.Logger
 	keys    store.OpenKeys // of the requests that are being carried out
@@ -100,6 +101,7 @@ func newTerm(config Config, of record.Term) *term {
 	for _, node := range config.SetAside {
 		t.setAside[node] = false
 	}
+	t.glances = cluster.NewGlances(t.shared.Inventory, t.spawn)
 	t.watch = func(ctx context.Context) error { return config.Watch(ctx, t.shared.Inventory.Deliver) }
 	return t
 }

@@ -9,7 +9,7 @@ dir=$(mktemp -d)
 log=$dir/log
 unset RCTL_SERVER RCTL_CLUSTER RCTL_CA_FILE RCTL_TOKEN RCTL_CONTEXT # of another control plane
 export RCTL_CONFIG=$dir/contexts.yaml
-"$bin/replicore" dev --agents 5 --listen 127.0.0.1:0 >"$log" 2>&1 &
+"$bin/replicore" dev --agents 5 --fleet --listen 127.0.0.1:0 >"$log" 2>&1 &
 pid=$!
 finish() {
   kill "$pid" 2>/dev/null || true
@@ -19,7 +19,7 @@ finish() {
 trap finish EXIT
 trap 'exit 130' INT TERM
 
-echo "Starting an etcd, a control plane, a store and five agents, all in one process…"
+echo "Starting an etcd, a control plane, a store and simulated nodes, all in one process…"
 for ((i = 0; ; i++)); do
   if grep -q '^replicore dev is ready' "$log"; then break; fi
   if ! kill -0 "$pid" 2>/dev/null || ((i == 1200)); then
@@ -38,6 +38,7 @@ show() {
 
 echo "Watch it in a browser, too. It will warn that it does not know the certificate; the link logs in once:"
 show page
+show cluster list
 show node list
 show playbook list
 code=0
@@ -45,13 +46,33 @@ show run start rolling-restart --yes --wait || code=$?
 show run list
 
 if [[ -t 0 && -t 1 ]]; then
+  quietly() { "$bin/replictl" "$@" >"$dir/output" 2>&1 || { cat "$dir/output" >&2 && return 1; }; }
+  "$bin/replictl" run start failing-node --yes --wait >"$dir/output" 2>&1 || true # it is meant to fail
   # Nobody approves a run that they have requested: bob requests one.
-  "$bin/replictl" auth bind operator --user bob >"$dir/bound"
+  quietly auth bind operator --user bob
   token=$("$bin/replictl" auth token create bob --user bob 2>"$dir/created" | grep -o 'rpl_[^ ]*')
-  RCTL_TOKEN=$token "$bin/replictl" run start approved-stage --yes >"$dir/started"
-  "$bin/replictl" run start failing-node --yes >"$dir/started"
-  echo
-  echo "Two more runs need you now: one waits for your approval, and in the other a node will fail. You can do all of it from the page:"
+  RCTL_TOKEN=$token quietly run start approved-stage --yes
+  sed 's/version: 1.0.0/version: 1.1.0/; s/settle: 1s/settle: 2s/' examples/rolling-restart.yaml >"$dir/revision.yaml"
+  thaw=$(date -u -d '+3 days' +%F 2>/dev/null || date -u -v+3d +%F)
+  cat >"$dir/freeze.yaml" <<FREEZE
+apiVersion: replicante.io/v1
+kind: Freeze
+metadata: {name: month-end}
+spec: {clusters: [billing], to: ${thaw}T18:00:00Z, reason: invoices are being sent}
+FREEZE
+  quietly apply -f examples/demo/fleet.yaml -f "$dir/freeze.yaml" -f "$dir/revision.yaml"
+  quietly run start monthly-patches --cluster '*' --yes --reason "security updates"
+  quietly node hold catalog-3 --cluster catalog --holder repairs --reason "a new disk"
+  quietly run start builtin.restart --cluster sessions --yes --reason "a new libssl"
+  cat <<SCENE
+
+Now each screen has something to show. All datastores are simulated.
+  Now        One run waits for your approval, and in another a node has failed.
+  Clusters   A rolling restart moves through sessions. A copy of orders lags, and a node of catalog is held.
+  Runs       A campaign patches four clusters, of which one is frozen.
+  Schedules  Two collide with a freeze or a window.
+  Playbooks  rolling-restart has two revisions.
+SCENE
   show page
   read -rp "Press Enter to stop everything. " || true
 fi
@@ -60,7 +81,7 @@ cat <<NEXT
 
 The demo is over, and replicore dev stops now. To continue by hand:
 
-  $bin/replicore dev --agents 5 --data /tmp/replicante-demo       # in one terminal; it prints the address of the web page
+  $bin/replicore dev --fleet --data /tmp/replicante-demo          # in one terminal; it prints the address of the web page
   $bin/replictl run start failing-node --wait                     # in another: one node fails, exit code 3
   $bin/replictl run nodes last                                    # shows why
   $bin/replictl run start rolling-restart -p ticks=20 --wait      # kill -9 replicore dev during this, and start it again: the run continues

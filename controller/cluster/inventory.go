@@ -114,6 +114,17 @@ func (v *Inventory) Known(cluster string) []record.Node {
 	return known
 }
 
+// unsorted is Known in any order. It keeps the lock for a shorter time.
+func (v *Inventory) unsorted(cluster string) []record.Node {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	known := make([]record.Node, 0, len(v.nodes[cluster]))
+	for _, n := range v.nodes[cluster] {
+		known = append(known, *n)
+	}
+	return known
+}
+
 // WithPresent calls do with the nodes of a cluster that have a live key. Changed is not called meanwhile, so that no change is
 // missed between the two.
 func (v *Inventory) WithPresent(cluster string, do func(present []record.Node)) {

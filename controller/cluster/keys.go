@@ -93,8 +93,34 @@ func takeFacts(n *record.Node, attributes map[string]any) error {
 	if err != nil {
 		return fmt.Errorf("attributes: %w", err)
 	}
-	n.Attributes, _ = normal.(map[string]any)
+	n.Attributes, _ = uncoloured(normal).(map[string]any)
+	n.StatusReason, n.UnsafeToStop, n.StoreVersion = plain(n.StatusReason), plain(n.UnsafeToStop), plain(n.StoreVersion)
 	return n.CheckFacts()
+}
+
+// plain returns a text that was printed for a terminal as one line, without colour codes. Any other text stays as it is.
+func plain(text string) string {
+	if !strings.Contains(text, "\x1b[") {
+		return text
+	}
+	return record.FirstLine(strings.Join(strings.Fields(text), " "), len(text))
+}
+
+// uncoloured makes all texts in a value plain, in place.
+func uncoloured(value any) any {
+	switch value := value.(type) {
+	case string:
+		return plain(value)
+	case []any:
+		for i := range value {
+			value[i] = uncoloured(value[i])
+		}
+	case map[string]any:
+		for key := range value {
+			value[key] = uncoloured(value[key])
+		}
+	}
+	return value
 }
 
 // checkAddress says why nothing can be sent to the agent of a node by what its key says.

@@ -359,6 +359,12 @@ func (p *Plane) Turns(context.Context, string) (map[string]record.Turn, error) {
 	return p.turns, nil
 }
 
+// Glance returns the stored nodes: there are no agents.
+func (p *Plane) Glance(ctx context.Context, cluster, _ string) ([]record.Node, map[string]string, error) {
+	nodes, _, err := p.Memory.Nodes(ctx, cluster, store.Page{})
+	return nodes, nil, err
+}
+
 // Executed makes the controller give these answers to an exec.
 func (p *Plane) Executed(answers ...record.ExecGroup) {
 	p.mu.Lock()

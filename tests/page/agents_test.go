@@ -34,6 +34,7 @@ type simulated struct {
 	journal string
 	version string // of the datastore; 7.2.4 by default
 	zone    string
+	silent  bool // its agent refuses every request
 	// shards give the node its role, if there are any.
 	shards []agent.Shard
 	upkeep *record.Upkeep // the driver, and what the node needs
@@ -88,6 +89,9 @@ func installWith(t *testing.T, nodes []simulated, flags ...string) (*installatio
 	agent.Mount(mux, "/{agent}", func(r *http.Request) *agent.Agent {
 		a.mu.Lock()
 		defer a.mu.Unlock()
+		if i, err := strconv.Atoi(r.PathValue("agent")); err != nil || a.node(i).silent {
+			return nil
+		}
 		return a.running[r.PathValue("agent")]
 	})
 	server := httptest.NewServer(mux)

@@ -85,6 +85,24 @@ func TestScreensForTheDocuments(t *testing.T) {
 	show("/runs/"+campaign, "campaign", "takes much longer")
 }
 
+// TestScreensForTheDocumentsShowARollingRestart takes the picture of the README.
+func TestScreensForTheDocumentsShowARollingRestart(t *testing.T) {
+	dir := os.Getenv("SHOTS")
+	if dir == "" {
+		t.Skip("make page-shots takes pictures")
+	}
+	in := install(t, "--fleet")
+	tab := openTab(t, openBrowser(t), in.link())
+	tab.size(1360, 618)
+	tab.awaitText("sessions")
+	in.begin("builtin.restart", "--cluster", "sessions")
+	tab.visit(in.url("/clusters/sessions"))
+	tab.awaitCard("sessions-4", "done")
+	tab.awaitCard("sessions-1", "step restart", "it is starting")
+	tab.awaitCard("sessions-2", "next")
+	tab.shoot(filepath.Join(dir, "picture.png"))
+}
+
 // installForPictures starts an installation with a few clusters, a history of runs, and an approval that somebody waits for.
 func installForPictures(t *testing.T) *installation {
 	t.Helper()

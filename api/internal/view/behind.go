@@ -26,6 +26,19 @@ func (q *Question) selects(n *record.BehindNode, needs []record.Need) bool {
 	return slices.Contains(needs, q.Need) || q.Need == "" && (q.Version != "" || len(needs) > 0)
 }
 
+// Newest returns the newest version of each datastore with a driver, in the clusters that a caller may see.
+func (s *Survey) Newest(sees func(cluster string) bool) Newest {
+	newest := Newest{}
+	for _, cluster := range s.clusters {
+		for r := range cluster.releases {
+			if r.datastore != "" && sees(cluster.id) {
+				newest.Add(r.datastore, r.version)
+			}
+		}
+	}
+	return newest
+}
+
 // Behind answers a question.
 func (s *Survey) Behind(q Question) record.Behind {
 	answer := record.Behind{ReadTS: s.readTS, Needs: map[record.Need]int{}, Clusters: []record.BehindCluster{}, Nodes: []record.BehindNode{}}

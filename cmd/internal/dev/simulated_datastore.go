@@ -34,6 +34,7 @@ type shard struct {
 	id      string
 	primary *member
 	copies  []*member // with the primary
+	needs   int       // healthy copies; 0 is the default
 }
 
 type member struct {
@@ -84,10 +85,10 @@ func (m *member) probe(context.Context) (agent.Info, error) {
 	for _, s := range m.shards {
 		switch {
 		case s.primary == m:
-			info.Shards = append(info.Shards, agent.Shard{ID: s.id, Role: record.RolePrimary})
+			info.Shards = append(info.Shards, agent.Shard{ID: s.id, Role: record.RolePrimary, MinHealthyCopies: s.needs})
 		case slices.Contains(s.copies, m):
 			lag := &agent.Lag{Value: m.behind + float64(rand.IntN(4))/10, Unit: "seconds"}
-			info.Shards = append(info.Shards, agent.Shard{ID: s.id, Role: "SECONDARY", Lag: lag})
+			info.Shards = append(info.Shards, agent.Shard{ID: s.id, Role: "SECONDARY", Lag: lag, MinHealthyCopies: s.needs})
 		}
 	}
 	return info, nil

@@ -41,6 +41,7 @@ func simulatedFleet() []*datastore {
 
 	catalog := newDatastore("catalog", "mongodb", "production", "7.0.15", 3)
 	catalog.addShard("rs0", 0, 1, 2)
+	catalog.shards[0].needs = 2
 	catalog.members[2].unhealthy = "it has not reached the primary for 5 minutes"
 
 	events := newDatastore("events", "kafka", "production", "3.9.0", 4)

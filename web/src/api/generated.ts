@@ -1595,6 +1595,134 @@ export interface Pause {
   stage?: string
 }
 
+export interface Picture {
+  datastores?: Tally[]
+  /** Of a summary: at most 12 nodes that stand out, the worst first. */
+  exceptions?: string[]
+  freezes?: ClusterFreeze[]
+  /** How many nodes are behind, held, unsafe to stop or silent, or need a restart or a reboot. */
+  needs?: {
+    [k: string]: number
+  }
+  /** By name. Of more than 200, only the exceptions, and the node of the request. */
+  nodes: PictureNode[]
+  /** Of the oldest facts of a node that is present. */
+  observed_ts?: string
+  roles?: Tally[]
+  /** The run that marks the nodes. */
+  run_id?: string
+  shape: 'trees' | 'matrix' | 'nodes' | 'summary'
+  shard_count: number
+  /** Of trees all. Of a matrix at most 24: those with a copy that is behind or not healthy come first. */
+  shards?: PictureShard[]
+  /** Its nodes. */
+  total: number
+  /** Of a summary: how many nodes stand out. */
+  unusual?: number
+  versions?: Tally[]
+  zones?: Tally[]
+}
+
+export interface Tally {
+  nodes: number
+  older?: boolean
+  value: string
+}
+
+export interface PictureNode {
+  agent_url: string
+  agent_version?: string
+  attributes?: {
+    [k: string]: unknown
+  }
+  /** That lag is worth a look. */
+  behind?: boolean
+  boot_id?: string
+  certificate?: Certificate
+  cluster_id: string
+  /** How many other shards it has. */
+  copies?: number
+  disabled?: boolean
+  effects?: {
+    [k: string]: string
+  }
+  gone_ts?: string
+  hangs?: boolean
+  hold?: Hold
+  in_run?: RunMark
+  journal_id?: string
+  kinds?: string[]
+  lag?: Lag
+  last_role?: string
+  last_shards?: Shard[]
+  /** Of how many shards it is the primary. */
+  leads?: number
+  machine?: string
+  machine_id?: string
+  min_healthy_copies?: number
+  never_healthy?: boolean
+  no_lease?: boolean
+  no_probe?: boolean
+  node_id: string
+  observed_ts?: string
+  /** Another node that the caller may see runs a newer version of its datastore. */
+  older?: boolean
+  present: boolean
+  probe_timeout?: string
+  refused?: RefusedAgent[]
+  renamed_to?: string
+  replica?: string
+  role?: string
+  shards?: Shard[]
+  /** Why its agent has not answered. */
+  silent?: string
+  /** Its facts are older than 15 s, or its agent has not answered the last question. */
+  stale?: boolean
+  start_id?: string
+  start_ts?: string
+  status: string
+  status_reason?: string
+  store_id?: string
+  store_version?: string
+  unsafe_to_stop?: string
+  upkeep?: Upkeep
+  /** Its attribute zone. */
+  zone?: string
+}
+
+export interface RunMark {
+  /** While it is RUNNING. */
+  phase?: string
+  state: string
+  /** The step whose action it is busy with. */
+  step?: string
+}
+
+export interface PictureShard {
+  copies: PictureCopy[]
+  id: string
+  /** The zone of all its copies, although the cluster has others. */
+  one_zone?: string
+}
+
+export interface PictureCopy {
+  behind?: boolean
+  lag?: Lag
+  /** The node does not say now what it has. This is what it said last. */
+  last?: boolean
+  node: string
+  role?: string
+  /** The node that it copies from, if the facts tell. */
+  source?: string
+}
+
+export interface PictureRequest {
+  /** A node that is asked and listed even if the cluster is large. */
+  node?: string
+  /** The run that marks the nodes. By default it is the oldest that is under way. */
+  run_id?: string
+}
+
 export interface Plan {
   approval?: PlanApproval
   behind?: string

@@ -1,49 +1,67 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import type {Node} from '../api/types'
+import {read} from '../api/client'
+import type {Node, PictureNode} from '../api/types'
+import {useLoaded} from '../data/load'
 import {useMay} from '../data/rights'
 import {NodeHistory} from '../history/node'
+import {Banner} from '../ui/banner'
 import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
 import {Facts, pairs} from '../ui/facts'
 import {Foreseen} from '../ui/foreseen'
-import {Mark} from '../ui/mark'
 import {Panel} from '../ui/panel'
 import {State} from '../ui/state'
 import {Table} from '../ui/table'
-import {Time} from '../ui/time'
-import {LastSeen} from './last_seen'
+import {Ago, Time} from '../ui/time'
+import {HoldBanner} from './hold'
+import {pathOf} from './links'
+import {Lag, roleOf, Version} from './node_card'
 import {lagOf, statusOf} from './statuses'
 
 interface Props {
-  node: Node
+  node: PictureNode
   again: () => void
   close: () => void
 }
 
+const pathOfNode = (node: Node): string => `${pathOf(node.cluster_id)}/nodes/${encodeURIComponent(node.node_id)}`
+
 /** NodePanel is what is known of a node, and what can be done about it. */
 export function NodePanel({node, again, close}: Props): JSX.Element {
   const args = ['--cluster', node.cluster_id]
+  const {upkeep, present} = node
+  const renamed = useLoaded('new name ' + present, async () => (present ? undefined : (await read<Node>(pathOfNode(node))).renamed_to), 0).value.value
   return (
     <Panel kind="Node" name={node.node_id} close={close}>
       <p>
         <State of={statusOf(node)} /> {node.disabled && node.status !== 'UNREACHABLE' && <State of={node.status} />}
       </p>
       {node.status_reason && <p>{node.status_reason}</p>}
+      {renamed && (
+        <Banner like="ADDED">
+          Its agent has come back as <a href={`${pathOf(node.cluster_id)}?node=${encodeURIComponent(renamed)}`}>{renamed}</a>.
+        </Banner>
+      )}
+      {node.silent && <Banner like="UNKNOWN">These facts are old. Its agent does not answer: {node.silent}</Banner>}
+      {node.hold && <HoldBanner hold={node.hold} again={again} />}
       <Commands node={node} again={again} />
       <Facts
         of={[
-          ['cluster', node.cluster_id],
-          ['role', node.role?.toLowerCase()],
+          ['observed', node.observed_ts && <Ago ts={node.observed_ts} />],
+          ['role', roleOf(node)],
+          ['lag', node.lag && <Lag of={node} />],
+          ['version', node.store_version && <Version of={node.store_version} older={node.older} />],
+          ['unsafe to stop', node.unsafe_to_stop],
+          ['restart due', upkeep?.needs_restart],
+          ['reboot due', upkeep?.needs_reboot],
           ['attributes', pairs(node.attributes)],
-          ['datastore', [node.store_id, node.store_version && 'version ' + node.store_version].filter(Boolean).join(', ')],
+          ['datastore', [upkeep?.driver, node.store_id].filter(Boolean).join(', ')],
           ['probe', node.no_probe && 'none: nothing says whether the datastore is healthy'],
-          ['last seen', <LastSeen of={node} />],
-          ['agent', <Mark like={node.present ? 'HEALTHY' : 'UNREACHABLE'}>{node.present ? 'there' : 'gone'}</Mark>],
           ['gone since', !node.present && node.gone_ts && <Time ts={node.gone_ts} />],
-          node.agent_url === 'http://dials-out.invalid' ? ['port', 'none: it dials out'] : ['at', <code>{node.agent_url}</code>],
-          ['version', node.agent_version],
-          ['started', node.start_ts && <Time ts={node.start_ts} />],
+          node.agent_url === 'http://dials-out.invalid' ? ['agent', 'it dials out, and has no port'] : ['agent', <code>{node.agent_url}</code>],
+          ['agent version', node.agent_version],
+          ['agent started', node.start_ts && <Time ts={node.start_ts} />],
         ]}
       />
       <NodeHistory cluster={node.cluster_id} node={node.node_id} />
@@ -100,7 +118,7 @@ function Commands({node, again}: {node: Node; again: () => void}): JSX.Element |
   const may = useMay({permission: 'forget', cluster: node.cluster_id})
   const [chosen, setChosen] = useState<Command>()
   if (!may) return may === undefined ? <div class="commands" /> : null
-  const path = `/clusters/${encodeURIComponent(node.cluster_id)}/nodes/${encodeURIComponent(node.node_id)}`
+  const path = pathOfNode(node)
   return (
     <div class="commands">
       {commandsFor(node).map((command) => (

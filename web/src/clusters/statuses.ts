@@ -5,8 +5,10 @@ export function statusOf(node: Node): string {
   return node.disabled ? 'DISABLED' : node.status
 }
 
-export function lagOf({lag}: Shard): string {
-  return lag ? `${lag.value.toLocaleString('en', {maximumFractionDigits: 1})} ${lag.unit}` : ''
+const symbols: Record<string, string> = {seconds: 's', milliseconds: 'ms'}
+
+export function lagOf({lag}: Pick<Shard, 'lag'>): string {
+  return lag ? `${lag.value.toLocaleString('en', {maximumFractionDigits: lag.value < 100 ? 1 : 0})} ${symbols[lag.unit] ?? lag.unit}` : ''
 }
 
 /** greatestLag is that of the shard which is furthest behind; with several units, that of the first one. */

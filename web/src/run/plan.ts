@@ -51,11 +51,11 @@ function notBegun(plan: Plan, run: Run): Plan {
 }
 
 /** plannedBatches are the names in each batch that a stage will still open. A campaign has all its clusters in one. */
-export function plannedBatches(plan: Plan | undefined, stage: Stage): {label: string; names: string[]}[] {
+export function plannedBatches(plan: Plan | undefined, stage: Stage): {label: string; group?: string | undefined; names: string[]}[] {
   const clusters = plan?.campaign?.stages.find(({name}) => name === stage.name)?.clusters
   if (clusters?.length) return [{label: 'planned', names: clusters.map(({cluster}) => cluster)}]
   const batches = plan?.stages.find((one) => keyOf(one) === keyOf(stage))?.batches ?? []
-  return batches.map(({group, batch, nodes}) => ({label: `${group ? group + ', ' : ''}batch ${batch}, planned`, names: nodes.map(({node}) => node)}))
+  return batches.map(({group, batch, nodes}) => ({label: `${group ? group + ', ' : ''}batch ${batch}, planned`, group, names: nodes.map(({node}) => node)}))
 }
 
 /** batchesOf is how many batches a stage takes in all. Only the plan knows: primaries and limits split batches. */

@@ -1,59 +1,52 @@
 import type {JSX} from 'preact'
-import {useMemo} from 'preact/hooks'
+import {useMemo, useState} from 'preact/hooks'
 import {problemFrom, read} from '../api/client'
-import type {ClusterDocument, Counts, Node} from '../api/types'
-import {InviteButton} from '../fleet/invite'
-import {LastSeen} from '../clusters/last_seen'
+import type {ClusterDocument, PictureNode} from '../api/types'
 import {LabelLinks, pathOf} from '../clusters/links'
 import {NodePanel} from '../clusters/node_panel'
-import {byName, byStatus} from '../clusters/order'
+import {NodeTable} from '../clusters/node_table'
+import {Drawing, usePicture} from '../clusters/picture'
 import {hasRules, Rules} from '../clusters/rules'
-import {greatestLag, statusOf} from '../clusters/statuses'
+import {RunLine} from '../clusters/run_in_picture'
 import {useAll} from '../data/all'
 import {useLoaded} from '../data/load'
+import {InviteButton} from '../fleet/invite'
 import {StartLink} from '../playbooks/start_link'
 import {query, setQuery} from '../router'
-import {pairs} from '../ui/facts'
+import {Banner} from '../ui/banner'
 import {WithPanel} from '../ui/panel'
 import {Problems} from '../ui/problems'
-import {Bar, Numbers} from '../ui/progress'
-import {State} from '../ui/state'
-import {Table} from '../ui/table'
+import {isLong} from '../ui/table'
+import {Time} from '../ui/time'
 import type {Screen} from './screen'
 
 function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
   const cluster = named.cluster!
-  const path = `/clusters/${encodeURIComponent(cluster)}/nodes`
-  const all = useAll<Node>(path)
+  const all = useAll<PictureNode>(pathOf(cluster) + '/nodes')
   const described = useLoaded('document of ' + cluster, () => readDocument(cluster), 10_000)
   const {labels, spec = {}} = described.value.value ?? {}
-  const nodes = all.value.value
-  const inOrderOfNames = query.value.get('order') === 'name'
-  const text = query.value.get('find') ?? ''
-  const statuses = query.value.get('status') ?? ''
   const open = query.value.get('node') ?? undefined
+  const stored = all.value.value
+  const large = isLong(stored ?? [])
+  const [picture, drawn] = usePicture(cluster, large && open ? {node: open} : {}, large ? 10_000 : undefined)
+  const [next, setNext] = useState<string[]>([])
+  // Any replica lists the stored nodes. Their fresh facts need the leader.
+  const fresh = drawn.problem.value ? undefined : picture
+  const nodes = useMemo(() => {
+    const newer = new Map(fresh?.nodes.map((node) => [node.node_id, node]))
+    return stored?.map((node) => newer.get(node.node_id) ?? node)
+  }, [stored, fresh])
+  const again = (): void => [all, drawn].forEach((loaded) => loaded.again())
 
-  const ordered = useMemo(() => byName(nodes ?? []), [nodes])
-  const groups = useMemo(() => byStatus(ordered), [ordered])
-  const sorted = useMemo(() => (inOrderOfNames ? ordered : groups.flatMap(([, group]) => group)), [groups, inOrderOfNames])
-  const rows = useMemo(() => {
-    const wanted = text.toLowerCase().split(' ').filter(Boolean)
-    const chosen = statuses.split(',').filter(Boolean)
-    return sorted.filter((node) => (chosen.length === 0 || chosen.includes(statusOf(node))) && wanted.every((word) => textOf(node).includes(word)))
-  }, [sorted, text, statuses])
-  const counts: Counts = Object.fromEntries(groups.map(([status, group]) => [status, group.length]))
-  const hasLag = useMemo(() => sorted.some(greatestLag), [sorted])
-
-  const encoded = encodeURIComponent(cluster)
-  const shown = open === undefined ? undefined : sorted.find((node) => node.node_id === open)
+  const shown = open === undefined ? undefined : nodes?.find((node) => node.node_id === open)
   return (
-    <WithPanel panel={shown && <NodePanel key={open} node={shown} again={all.again} close={() => setQuery({node: undefined})} />}>
+    <WithPanel panel={shown && <NodePanel key={open} node={shown} again={again} close={() => setQuery({node: undefined})} />}>
       <div class="title">
         <h1>
           <a href="/clusters">Clusters</a> <span class="soft">/</span> {cluster}
         </h1>
         <div class="commands">
-          <a class="button" href={'/runs?cluster=' + encoded}>
+          <a class="button" href={'/runs?cluster=' + encodeURIComponent(cluster)}>
             Runs
           </a>
           <StartLink cluster={cluster} />
@@ -65,6 +58,18 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
           <LabelLinks of={labels} /> {spec.description}
         </p>
       )}
+      {picture?.freezes?.map(({name, reason, until_ts}) => (
+        <Banner key={name} like="PAUSED">
+          <b>Frozen until {until_ts ? <Time ts={until_ts} /> : 'somebody lifts the freeze'}</b>
+          {reason && `: ${reason}`}. Runs wait for the end of <a href="/schedules">{name}</a>.
+        </Banner>
+      ))}
+      <Problems of={stored && !fresh ? [all, described, drawn] : [all, described]} />
+      {picture && picture.total > 0 && (
+        <Drawing picture={picture} next={next} selected={open} open={(node) => setQuery({node})}>
+          {picture.run_id && <RunLine key={picture.run_id} id={picture.run_id} again={picture.shape === 'summary' ? undefined : drawn.again} setNext={setNext} />}
+        </Drawing>
+      )}
       {hasRules(spec) && (
         <section>
           <h2>
@@ -73,45 +78,7 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
           <Rules of={spec} />
         </section>
       )}
-      <Problems of={[all, described]} />
-      {nodes && (
-        <>
-          <Bar counts={counts} big />
-          <Numbers counts={counts} chosen={statuses.split(',').filter(Boolean)} choose={(chosen) => setQuery({status: chosen.join()})} />
-          <form class="filter" onSubmit={(event) => event.preventDefault()}>
-            <label>
-              find
-              <input type="search" data-find value={text} placeholder="name, zone=a, reason…" onInput={(event) => setQuery({find: event.currentTarget.value})} />
-            </label>
-            <label>
-              order
-              <select value={inOrderOfNames ? 'name' : ''} onChange={(event) => setQuery({order: event.currentTarget.value})}>
-                <option value="">by status</option>
-                <option value="name">by name</option>
-              </select>
-            </label>
-            {all.partial.value && <span class="soft">Reading the other nodes…</span>}
-          </form>
-          <Table
-            label={'Nodes of ' + cluster}
-            rows={rows}
-            id={(node) => node.node_id}
-            open={(node) => setQuery({node: node.node_id})}
-            selected={open}
-            empty={nodes.length ? 'No node fits.' : 'The cluster has no nodes.'}
-            columns={[
-              {name: 'Status', cell: (node) => <State of={statusOf(node)} />, width: 130},
-              {name: 'Node', cell: (node) => <b>{node.node_id}</b>, width: 160},
-              {name: 'Why', cell: (node) => node.status_reason, grows: true},
-              {name: 'Role', cell: (node) => node.role?.toLowerCase(), wide: true},
-              ...(hasLag ? [{name: 'Lag', cell: greatestLag, wide: true, number: true}] : []),
-              {name: 'Attributes', cell: (node) => pairs(node.attributes), wide: true},
-              {name: 'Version', cell: (node) => node.store_version, wide: true},
-              {name: 'Last seen', cell: (node) => <LastSeen of={node} />, when: true, number: true, width: 110},
-            ]}
-          />
-        </>
-      )}
+      {nodes && (picture || drawn.problem.value) && <NodeTable cluster={cluster} nodes={nodes} versions={picture?.versions} partial={all.partial.value} selected={open} />}
     </WithPanel>
   )
 }
@@ -124,18 +91,6 @@ async function readDocument(cluster: string): Promise<Pick<ClusterDocument, 'lab
     if (problemFrom(error).status === 404) return {spec: {}}
     throw error
   }
-}
-
-const texts = new WeakMap<Node, string>()
-
-/** textOf is what is searched of a node. */
-function textOf(node: Node): string {
-  let text = texts.get(node)
-  if (text === undefined) {
-    text = [node.node_id, node.role, node.store_version, pairs(node.attributes), node.status_reason].join(' ').toLowerCase()
-    texts.set(node, text)
-  }
-  return text
 }
 
 export const cluster: Screen = {path: '/clusters/:cluster', title: 'Cluster', view: ClusterScreen}

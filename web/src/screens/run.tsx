@@ -4,6 +4,7 @@ import type {Run} from '../api/types'
 import {CampaignMark} from '../campaigns/mark'
 import {CampaignTable} from '../campaigns/table'
 import {Scope} from '../clusters/links'
+import {RunPicture} from '../clusters/run_in_picture'
 import {Live} from '../data/live'
 import {placeOf, sentence} from '../data/runs'
 import {Usually} from '../history/usually'
@@ -92,6 +93,7 @@ function Shown({live, run}: {live: Live; run: Run}): JSX.Element {
           <>
             {run.campaign && <CampaignTable run={run} stage={stage?.name} states={states} choice={choice} open={open} selected={node} />}
             {!run.campaign && <Unwell run={run} choice={choice} open={open} selected={node} />}
+            <RunPicture run={run} plan={ahead.plan} open={open} selected={node} />
             {!run.campaign && <Nodes live={live} run={run} stage={stage} plan={ahead.plan} choice={choice} states={states} open={open} selected={node} />}
             <Stages run={run} said={sentence(run)} shown={stage} plan={ahead.plan} specOf={specOf} />
             <BatchOutput live={live} run={run} />
