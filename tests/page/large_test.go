@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/replicante-io/playbooks/record"
 )
 
 // large is a control plane with one run of many nodes, whose states change all the time.
@@ -50,12 +52,20 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/api/v1/status":
 		answer(map[string]any{"replica": "core-1", "version": "test", "ts": time.Now(), "leader": map[string]any{"name": "core-1", "term": 1}})
 	case "/api/v1/clusters":
-		clusters := make([]any, l.clusters)
+		clusters := make([]any, max(1, l.clusters)) // without any, the page would ask for the first node
 		for i := range clusters {
 			clusters[i] = map[string]any{"cluster_id": fmt.Sprintf("shop-%04d", i), "nodes": 5, "present": 5, "unhealthy": i % 250 / 249, "description": "orders of a web shop",
 				"labels": map[string]string{"engine": []string{"redis", "postgres"}[i%2], "env": "production", "tier": fmt.Sprint(i % 5)}}
 		}
 		answer(map[string]any{"items": clusters, "next_cursor": ""})
+	case "/api/v1/behind":
+		old := record.VersionUse{Datastore: "redis", Version: "7.2.4", Nodes: 5, Older: 5}
+		behind := record.Behind{ReadTS: time.Now(), Needs: map[record.Need]int{record.NeedVersion: 5 * l.clusters}, Versions: []record.VersionUse{old}}
+		for i := range max(1, l.clusters) {
+			behind.Clusters = append(behind.Clusters, record.BehindCluster{ClusterID: fmt.Sprintf("shop-%04d", i), Versions: behind.Versions,
+				Needs: map[record.Need]int{record.NeedVersion: 5}, Primaries: 1, Primary: "db-1"})
+		}
+		answer(behind)
 	case "/api/v1/runs/" + largeRun:
 		answer(l.head())
 	case "/api/v1/runs/" + largeRun + "/grid":
@@ -140,6 +150,8 @@ func TestThePageFilters5000Clusters(t *testing.T) {
 	t.Cleanup(server.Close)
 	tab := openTab(t, openBrowser(t), server.URL+"/clusters")
 	tab.awaitText("Clusters 5,000")
+	tab.awaitText("25,000 nodes")
+	tab.checkWidths("5,000 clusters")
 	if elements := eval[int](tab, "document.querySelectorAll('*').length"); elements > 2000 {
 		t.Errorf("the page has %d elements", elements)
 	}

@@ -79,7 +79,7 @@ function Clusters(): JSX.Element {
                 empty="No cluster fits."
                 columns={[
                   {name: 'Cluster', cell: ({cluster_id}) => <a href={pathOf(cluster_id)}>{cluster_id}</a>},
-                  {name: 'Nodes', cell: (cluster) => cluster.nodes.toLocaleString('en'), number: true},
+                  {name: 'Nodes', cell: (cluster) => cluster.nodes.toLocaleString('en'), number: true, wide: isLong(rows)},
                   {name: 'Health', cell: (cluster) => <Health of={cluster} />},
                   ...(anyGone ? [{name: 'Agents gone', cell: (cluster: Cluster) => cluster.nodes - cluster.present || '', number: true, wide: true}] : []),
                   {name: 'Datastore', cell: ({cluster_id}) => <Versions of={facts.get(cluster_id)?.versions ?? []} />, wide: isLong(rows)},
@@ -94,7 +94,7 @@ function Clusters(): JSX.Element {
                       <Runs of={open.filter((run) => run.cluster === cluster.cluster_id)} shown={isLong(rows) ? 1 : shownRuns} />
                     </>
                   )},
-                  ...(described ? [{name: 'Labels and description', cell: (cluster: Cluster) => <><LabelLinks of={cluster.labels} within={selector} /> <span class="soft">{cluster.description}</span></>, grows: true}] : []),
+                  ...(described ? [{name: 'Labels and description', cell: (cluster: Cluster) => <><LabelLinks of={cluster.labels} within={selector} /> <span class="described">{cluster.description}</span></>, grows: true, wide: isLong(rows)}] : []),
                 ]}
               />
             </div>
