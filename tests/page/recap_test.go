@@ -95,9 +95,11 @@ func TestAnOperatorFindsWhatBlocksACampaignAndReportsAFailure(t *testing.T) {
 		failed = in.begin("failing-node", "-p", "node=node-30", "--reason", "a | b\n# c \x1b[31mred")
 		tab.move("/runs/" + failed + "?view=timeline&event=0")
 		tab.await("the failed node is first", "document.querySelector('button.lane').innerText.includes('node-30') && document.querySelector('button.lane .bad[title^=break]')")
+		hasFailed := func() bool { return in.run(failed).State == "FAILED" }
+		wait.Until(t, "the run has failed", hasFailed)
 		in.Do("run", "retry", failed, "--override", "limit", "--reason", "the disk was replaced")
 		tab.await("the second attempt", "document.querySelector('button.lane [title^=\"break, attempt 2\"]')")
-		tab.await("the run has failed again", state("failed"))
+		wait.Until(t, "the run has failed again", hasFailed)
 		tab.await("who has overridden what, and why", rowsOf("Commands")+".some((row) => /dev .token. overridden: limit: the disk was replaced/.test(row))")
 		events := strings.Count(in.Do("run", "events", failed, "-o", "json"), `"seq"`)
 		tab.await("the first events", rowsOf("Events")+".length === 100 && "+rowsOf("Events")+"[0].includes('run created')")
@@ -114,7 +116,7 @@ func TestAnOperatorFindsWhatBlocksACampaignAndReportsAFailure(t *testing.T) {
 	task("write the report of a failed run", func(t *testing.T) {
 		printed := in.Do("run", "report", failed)
 		for _, want := range []string{"# failing-node on demo: failed\n", "| Requested by | dev (token) |", `| Reason | a \| b # c red |`, "| Param node | node-30 |", "| Overrides | limit |",
-			"### node-30: failed", "this action always fails", "| dev (token) | overridden: limit: the disk was replaced |", "run created"} {
+			"### node-30: failed", "this action always fails", "| dev (token) | overridden: limit: the disk was replaced |", `| run created: a \| b # c red |`} {
 			if !strings.Contains(printed, want) || !regexp.MustCompile(`Why \|\n[-|]+\n\| node-30 \| failed`).MatchString(printed) {
 				t.Fatalf("want %q, and the failed node first; got\n%s", want, printed)
 			}

@@ -283,7 +283,7 @@ func (p *report) failure(prefix string, n *record.RunNode) {
 func (p *report) commands(ctx context.Context, commands []record.Event, total int) {
 	var rows [][]string
 	for _, e := range commands {
-		rows = append(rows, []string{text.Time(e.TS), e.Actor, p.shownEvent(ctx, &p.run, e).Text})
+		rows = append(rows, []string{text.Time(e.TS), e.Actor, p.commandText(ctx, &p.run, e)})
 	}
 	if len(rows) > 0 {
 		p.heading(2, "Commands and overrides")

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/record"
@@ -85,11 +84,12 @@ func (r *Reader) Timeline(ctx context.Context, run *record.Run, query LaneQuery)
 	waitsOf := map[string][]TimelineSpan{}
 	for _, w := range waits {
 		message, _ := r.shownEvent(ctx, run, w.event).Data["message"].(string)
-		span := spanOf(w.period, record.ActivityWaiting, strings.ReplaceAll(fmt.Sprint(w.event.Data["for"]), "_", " "), message)
+		reason := fmt.Sprint(w.event.Data["for"])
+		span := spanOf(w.period, record.ActivityWaiting, cmp.Or(waitLabels[record.WaitReason(reason)], reason), message)
 		t.Waits, waitsOf[w.event.Node] = append(t.Waits, span), append(waitsOf[w.event.Node], span)
 	}
 	for _, e := range commands {
-		t.Commands = append(t.Commands, TimelineSpan{TS: e.TS, Message: r.shownEvent(ctx, run, e).Text, Actor: e.Actor})
+		t.Commands = append(t.Commands, TimelineSpan{TS: e.TS, Message: r.commandText(ctx, run, e), Actor: e.Actor})
 	}
 	for _, st := range text.ForRun(*run).Stages {
 		if st.StartTS != nil {
@@ -111,6 +111,19 @@ func (r *Reader) Timeline(ctx context.Context, run *record.Run, query LaneQuery)
 func (r *Reader) shownEvent(ctx context.Context, run *record.Run, e record.Event) record.Event {
 	return text.ForListedEvent(r.Rights.VisibleEvent(ctx, e), run.Campaign != nil)
 }
+
+// commandText says what a command was, and why it was given. Only the run has the reason of its start.
+func (r *Reader) commandText(ctx context.Context, run *record.Run, e record.Event) string {
+	said := r.shownEvent(ctx, run, e).Text
+	if e.Type == record.EventRunCreated && run.Reason != "" && e.Data["reason"] == nil {
+		said += ": " + run.Reason
+	}
+	return said
+}
+
+// waitLabels name the waits whose codes would say little.
+var waitLabels = map[record.WaitReason]string{record.WaitGate: "health check", record.WaitRetry: "next attempt", record.WaitAfter: "next stage",
+	record.WaitChild: "a cluster's run", record.WaitQueue: "another run"}
 
 func stageName(st *record.RunStage) string {
 	if st.Pass == record.PassMain {

@@ -6,6 +6,7 @@ import {utc} from '../data/clock'
 import {useLast, useLoaded} from '../data/load'
 import {isFinal} from '../data/runs'
 import {restamp, stamp} from '../data/stamp'
+import {plain} from '../output/log'
 import {query} from '../router'
 import {firstOf, Paged, pageSize} from '../run/paging'
 import {Fold} from '../ui/fold'
@@ -103,7 +104,7 @@ function Lines({label, rows}: {label: string; rows: Line[]}): JSX.Element {
         {name: 'No.', cell: (row) => <span class="soft">{row.label}</span>, width: 64},
         {name: 'When', cell: (row) => <Time ts={row.ts} />, when: true, width: 96},
         {name: 'By', cell: (row) => row.actor, width: 110},
-        {name: 'What', cell: (row) => <Fold><Said text={row.message} /></Fold>, grows: true},
+        {name: 'What', cell: (row) => <Fold><Said text={plain(row.message ?? '')} /></Fold>, grows: true},
       ]}
     />
   )
