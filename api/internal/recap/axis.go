@@ -42,7 +42,8 @@ func newAxis(whole period, lulls []lull, edges []time.Time) *axis {
 	a := &axis{period: whole, rest: whole.length()}
 	rest := a.rest
 	for i, p := range long[:min(len(long), maxCuts)] {
-		if rest -= p.length(); p.length() > rest/2 {
+		rest -= p.length()
+		if p.length() > rest/2 {
 			a.cuts, a.rest = long[:i+1], rest
 		}
 	}

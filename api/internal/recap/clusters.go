@@ -90,11 +90,13 @@ type ClusterQuery struct {
 func (q *ClusterQuery) selects(s *standing) bool {
 	state := s.State
 	if at := slices.IndexFunc(s.node.Stages, func(e record.NodeStage) bool { return e.Name == q.Stage }); at >= 0 {
-		if state = record.NodeState(s.node.Stages[at].State); s.node.Stages[at].State.InBatch() {
+		state = record.NodeState(s.node.Stages[at].State)
+		if s.node.Stages[at].State.InBatch() {
 			state = record.NodeRunning
 		}
 	} else if q.Stage != "" {
-		if state = record.NodePending; s.turn.Stage != q.Stage {
+		state = record.NodePending
+		if s.turn.Stage != q.Stage {
 			return false
 		}
 	}

@@ -78,7 +78,8 @@ func longestFirst[T interface{ length() time.Duration }](a, b T) int {
 
 // keepLongest appends an item. It drops the shorter half when there are twice as many as must be kept.
 func keepLongest[T interface{ length() time.Duration }](items []T, item T, keep int) []T {
-	if items = append(items, item); len(items) < 2*keep {
+	items = append(items, item)
+	if len(items) < 2*keep {
 		return items
 	}
 	slices.SortFunc(items, longestFirst)
@@ -109,7 +110,8 @@ func (d *digest) add(e record.Event) {
 	d.seq, d.last = e.Seq, e.TS
 	if e.Actor != "" {
 		d.commandCount++
-		if d.commands = append(d.commands, e); len(d.commands) > maxCommands {
+		d.commands = append(d.commands, e)
+		if len(d.commands) > maxCommands {
 			d.commands = slices.Delete(d.commands, 0, 1)
 		}
 	}

@@ -90,7 +90,8 @@ func (m *markdown) block(lines []string) {
 
 // lastLines returns the last lines of an output. Of a line that is written again after a carriage return, the last state stays.
 func lastLines(output string, most int) (lines []string) {
-	if output = strings.TrimRight(output, " \t\r\n"); output == "" {
+	output = strings.TrimRight(output, " \t\r\n")
+	if output == "" {
 		return nil
 	}
 	for line := range strings.SplitSeq(output, "\n") {
