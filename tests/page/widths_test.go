@@ -90,7 +90,7 @@ func TestNoScreenIsWiderThanItsWindow(t *testing.T) {
 		{"/runs", "CAMPAIGN"},
 		{"/runs/" + run, "What will happen", "Approve", "replictl run approve"},
 		{"/runs/" + run + "?as=table&node=NODE", "this action always fails"},
-		{"/runs/" + run + "?view=timeline", "run created"},
+		{"/runs/" + run + "?view=timeline&event=0", "run created"},
 		{"/runs/" + queued, "has to end first", "Cancel", "replictl run cancel"},
 		{"/runs/" + campaign, "STAGE", "Approve", "replictl run approve"},
 		{"/start?playbook=PLAYBOOK&cluster=CLUSTER", "PARAM", "Plan", "Plan: 502 nodes", "Start this run", "replictl run start"},
