@@ -47,7 +47,7 @@ function Start(): JSX.Element {
   const [refusal, setRefusal] = useState<Refusal>()
   const [tries, setTries] = useState(0) // presses of Plan that made none
   const [planning, setPlanning] = useState(false)
-  const [starting, setStarting] = useState<Lifted>()
+  const [starting, setStarting] = useState<{plan: Plan; lifted: Lifted}>() // only while that plan is shown
 
   const given = new URLSearchParams(query.value)
   const only = clusters.value.value?.items
@@ -67,7 +67,7 @@ function Start(): JSX.Element {
   const asks = useRef(0)
 
   /** makePlan returns nothing if the request is refused, or if a later plan was asked for meanwhile. */
-  const makePlan = async (before?: Plan): Promise<{changed?: boolean} | undefined> => {
+  const makePlan = async (before?: Plan): Promise<typeof planned> => {
     const own = ++asks.current
     setPlanning(true)
     const answer = await ask<Plan>('/plan', request).catch(problemFrom)
@@ -82,7 +82,8 @@ function Start(): JSX.Element {
 
   /** begin asks whether to start, once it is known that the plan is still what would happen. */
   const begin = async (lifted: Lifted): Promise<void> => {
-    if ((await makePlan(plan))?.changed === false) setStarting(lifted)
+    const made = await makePlan(plan)
+    if (made && !made.changed) setStarting({plan: made.plan, lifted})
   }
 
   const submit = async (event: Event): Promise<void> => {
@@ -186,7 +187,7 @@ function Start(): JSX.Element {
           )}
         </section>
       </div>
-      {starting && plan && request && <StartDialog plan={plan} request={request} lifted={starting} close={() => setStarting(undefined)} />}
+      {plan && request && starting?.plan === plan && <StartDialog plan={plan} request={request} lifted={starting.lifted} close={() => setStarting(undefined)} />}
     </>
   )
 }
