@@ -241,13 +241,14 @@ func newServer(config Config, controller func() controller) *server {
 func (s *server) registerRoutes() {
 	shared := backend{Store: s.Store, Log: s.Log, rights: s.rights, leader: s.leader, clusters: s.clusters, uploads: s.leader.uploads}
 	s.starts = &startRoutes{backend: shared, plans: make(limit.Places, maxPlans)}
-	documents := &documentRoutes{backend: shared, starts: s.starts}
 	fleet := &fleetRoutes{backend: shared, Hub: s.Hub, TLS: s.TLS, surveyor: view.NewSurveyor(s.Store)}
+	documents := &documentRoutes{backend: shared, starts: s.starts, forecasts: view.NewForecasts(s.Store, s.rights)}
 	grants := &accessRoutes{backend: shared, gate: s.gate, browser: s.browser, Authority: s.Authority}
 	grids := &gridRoutes{backend: shared, runs: s.runs, streams: s.streams}
 	documents.registerPlaybooks(s)
 	documents.registerDrafts(s)
 	documents.registerSchedules(s)
+	documents.registerAgenda(s)
 	s.starts.registerStarts(s)
 	s.starts.registerExec(s)
 	s.registerRuns()

@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/api/internal/upload"
 	"github.com/replicante-io/playbooks/api/internal/view"
+	"github.com/replicante-io/playbooks/controller/agenda"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -51,12 +52,13 @@ type CheckedDraft struct {
 
 // DraftDocument is a valid document of a draft.
 type DraftDocument struct {
-	Kind     string           `json:"kind"`
-	Name     string           `json:"name"`
-	Warnings []record.Problem `json:"warnings,omitempty"`
-	Text     string           `json:"text,omitempty" doc:"Of a playbook or campaign: the text that apply would store."`
-	Spec     record.Document  `json:"spec,omitempty" doc:"Of a playbook or campaign: the spec that apply would store."`
-	NextTS   []time.Time      `json:"next_ts,omitempty" doc:"Of a schedule: its next due times."`
+	Kind       string             `json:"kind"`
+	Name       string             `json:"name"`
+	Warnings   []record.Problem   `json:"warnings,omitempty"`
+	Text       string             `json:"text,omitempty" doc:"Of a playbook or campaign: the text that apply would store."`
+	Spec       record.Document    `json:"spec,omitempty" doc:"Of a playbook or campaign: the spec that apply would store."`
+	NextTS     []time.Time        `json:"next_ts,omitempty" doc:"Of a schedule: its next due times."`
+	Collisions []agenda.Collision `json:"collisions,omitempty" doc:"Of a schedule: what its next start would collide with."`
 }
 
 type checkDraftInput struct {
@@ -84,10 +86,19 @@ func (r *documentRoutes) checkDraft(ctx context.Context, in *checkDraftInput) (*
 	for _, schedule := range up.ParsedSchedules {
 		next[playbook.DocumentName{Kind: upload.KindSchedule, Name: schedule.Name}] = nextTimes(&schedule.Spec, record.Now())
 	}
+	var collisions map[string][]agenda.Collision
+	if len(up.Schedules) > 0 {
+		if collisions, err = r.forecasts.Next(ctx, up.Documents); err != nil {
+			return nil, err
+		}
+	}
 	for _, name := range up.Order {
 		document := DraftDocument{Kind: up.Kind(name), Name: name.Name, Warnings: up.Warnings[name], NextTS: next[name]}
 		if name.Kind == upload.KindPlaybook {
 			document.Text, document.Spec = up.Parsed[name.Name].Text, up.Parsed[name.Name].Document
+		}
+		if name.Kind == upload.KindSchedule {
+			document.Collisions = collisions[name.Name]
 		}
 		checked.Documents = append(checked.Documents, document)
 	}

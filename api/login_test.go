@@ -96,7 +96,7 @@ func (s *secured) as(t *testing.T, id, method, path, body string, headers ...str
 // needs is what each operation needs. One that is missing here fails the test.
 var needs = map[string]access.Permission{
 	"apply": access.Write, "validate": access.Read, "list-playbooks": access.Read, "get-playbook": access.Read, "list-revisions": access.Read,
-	"check-draft": access.Read, "plan-draft": access.Write, "list-actions": access.Read,
+	"get-agenda": access.Read, "explain-cron": access.Read, "check-draft": access.Read, "plan-draft": access.Write, "list-actions": access.Read,
 	"list-schedules": access.Read, "start-run-later": access.Start, "get-schedule": access.Read, "delete-schedule": access.Write, "suspend-schedule": access.Write, "resume-schedule": access.Write,
 	"exec": access.Start, "diff": access.Read, "list-freezes": access.Read, "get-freeze": access.Read, "delete-freeze": access.Write,
 	"start-run": access.Start, "plan": access.Start, "list-runs": access.Read, "get-run": access.Read, "list-run-nodes": access.Read, "get-run-node": access.Read, "list-events": access.Read,

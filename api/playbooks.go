@@ -24,10 +24,11 @@ import (
 // documentRoutes apply and show playbooks, schedules and freezes, and delete the last two.
 type documentRoutes struct {
 	backend
-	starts  *startRoutes
-	keys    store.OpenKeys
-	naming  sync.Mutex // held while a schedule gets a name and is stored under it
-	actions actionIndex
+	starts    *startRoutes
+	keys      store.OpenKeys
+	naming    sync.Mutex // held while a schedule gets a name and is stored under it
+	actions   actionIndex
+	forecasts *view.Forecasts
 }
 
 // once calls do once under the request's key. do must store its answer as JSON; a repeated request gets that answer.

@@ -68,7 +68,7 @@ func (r *documentRoutes) schedules(ctx context.Context, in *PageInput) (*listOut
 	}
 	var warned []upload.WarnedSchedule
 	if err == nil {
-		warned, err = r.uploads.WarnedSchedules(ctx, withTexts(items, scheduleWithTexts))
+		warned, err = r.warnedSchedules(ctx, items)
 	}
 	return list(warned, next, err)
 }
@@ -120,7 +120,7 @@ func (r *documentRoutes) schedule(ctx context.Context, in *nameInput) (*oneOutpu
 	if err := r.addRunStates(ctx, one, true); err != nil {
 		return nil, err
 	}
-	warned, err := r.uploads.WarnedSchedules(ctx, withTexts(one, scheduleWithTexts))
+	warned, err := r.warnedSchedules(ctx, one)
 	if err != nil {
 		return nil, err
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// covers reports whether a cluster is among those that the run of a campaign was started for.
-func covers(run *record.Run, fleet Fleet, cluster string) bool {
+// Covers reports whether a cluster is among those that the run of a campaign was started for.
+func Covers(run *record.Run, fleet Fleet, cluster string) bool {
 	return record.MatchesCluster([]string{run.Cluster}, cluster) && (len(run.Nodes) == 0 || slices.Contains(run.Nodes, cluster)) &&
 		run.Campaign.Selector.Selects(fleet.Labels(cluster))
 }
@@ -90,7 +90,7 @@ func (e *Engine) nextStage(n *ledger.Node, from int) int {
 // Ahead returns the first stage that has a child open in a cluster or, by the labels of now, will start one there. It is "" if there is none.
 func (e *Engine) Ahead(cluster string) string {
 	run, n := &e.ledger.Run, e.ledger.Node(cluster)
-	if n == nil && covers(run, e.fleet, cluster) {
+	if n == nil && Covers(run, e.fleet, cluster) {
 		n = &ledger.Node{RunNode: record.RunNode{Node: cluster}}
 	}
 	if n == nil || e.ledger.Ended() || run.Outcome != "" || n.State.Final() && n.State != record.NodeSkipped {
@@ -147,7 +147,7 @@ func (e *Engine) selectClusters() (s selection, err *record.Error) {
 		}
 	}
 	for _, cluster := range e.fleet.Clusters() {
-		if !first || e.ledger.Node(cluster) != nil || !covers(&e.ledger.Run, e.fleet, cluster) {
+		if !first || e.ledger.Node(cluster) != nil || !Covers(&e.ledger.Run, e.fleet, cluster) {
 			continue
 		}
 		if matches, err := e.targets(stage, cluster, e.fleet.Labels(cluster)); err != nil {
@@ -204,7 +204,7 @@ const maxParams = 16 << 10
 // Create completes the commit that creates the run of a campaign: it gets a record for each cluster that it covers.
 // It also returns what the campaign would do if nothing failed or changed, or why it could not get to its end.
 func Create(create *record.Commit, spec *playbook.Spec, fleet Fleet) (*record.PlanCampaign, *record.Error) {
-	clusters := slices.DeleteFunc(fleet.Clusters(), func(cluster string) bool { return !covers(&create.Run, fleet, cluster) })
+	clusters := slices.DeleteFunc(fleet.Clusters(), func(cluster string) bool { return !Covers(&create.Run, fleet, cluster) })
 	trial := *create
 	ledger.CreateCampaign(&trial, spec, clusters, func(string) string { return spec.Stages[0].Name })
 	e, _ := Load(trial.Run, spec, trial.Nodes, fleet) // each stage has its record

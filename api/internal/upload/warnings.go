@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/replicante-io/playbooks/controller/agenda"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -87,7 +88,9 @@ func (c *Checker) brokenSchedules(ctx context.Context, up *Upload, warnings map[
 // WarnedSchedule is a schedule with the warnings about the revision that it starts.
 type WarnedSchedule struct {
 	record.Schedule
-	Warnings []record.Error `json:"warnings,omitempty"`
+	Warnings   []record.Error     `json:"warnings,omitempty"`
+	Words      string             `json:"words,omitempty" doc:"Its cron expression in words; absent if that is too odd."`
+	Collisions []agenda.Collision `json:"collisions,omitempty" doc:"Of its next start. Each is also a warning with the code collision."`
 }
 
 // advice has the findings about a revision. They never change.
@@ -178,7 +181,7 @@ func (c *Checker) WarnedSchedules(ctx context.Context, schedules []record.Schedu
 			}
 			found[key] = warnings
 		}
-		warned[i] = WarnedSchedule{schedules[i], slices.Concat(warnings, eitherDay(spec))}
+		warned[i] = WarnedSchedule{Schedule: schedules[i], Warnings: slices.Concat(warnings, eitherDay(spec))}
 	}
 	return warned, nil
 }

@@ -25,6 +25,9 @@ func NewFreeze(stored record.Freeze) Freeze {
 	return Freeze{stored, period}
 }
 
+// Period returns when the freeze is in effect.
+func (f *Freeze) Period() calendar.Period { return f.period }
+
 // IsFor reports whether the freeze applies to a cluster with these labels.
 func (f *Freeze) IsFor(cluster string, labels map[string]string) bool {
 	return record.MatchesCluster(f.Spec.Clusters, cluster) && f.Spec.Selector.Selects(labels)

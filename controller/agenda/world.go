@@ -1,0 +1,271 @@
+package agenda
+
+import (
+	"container/heap"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/controller/campaign"
+	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/internal/calendar"
+	"github.com/replicante-io/playbooks/playbook"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// World is what is stored, as far as a reader may see it.
+type World struct {
+	Now       time.Time
+	Schedules []record.Schedule
+	Clusters  []Cluster // sorted by name
+	// Freezes are all freezes. One that applies to none of Clusters gets lines only if SeesFreeze says so.
+	Freezes    choose.Freezes
+	SeesFreeze func(*record.Freeze) bool
+	// Playbook returns a revision, or the latest for 0. It returns nil if there is none that can be read.
+	Playbook func(name string, revision int64) *playbook.Spec
+	// Waits are what the last runs of schedules are waiting for, by the id of the run.
+	Waits map[string]*record.Wait
+}
+
+// Cluster is a cluster with its document, if it has one.
+type Cluster struct {
+	record.Cluster
+	HasNodes bool // that are not disabled
+}
+
+// names are some clusters: how many, and the first of them.
+type names struct {
+	first []string
+	total int
+}
+
+func (n *names) add(name string) { n.join(names{[]string{name}, 1}) }
+
+func (n *names) join(more names) {
+	n.total += more.total
+	if len(n.first) < maxNamed || more.first[0] < n.first[maxNamed-1] {
+		n.first = slices.Concat(n.first, more.first)
+		slices.Sort(n.first)
+		n.first = n.first[:min(len(n.first), maxNamed)]
+	}
+}
+
+// sharedWindows are the windows of all clusters that have the same.
+type sharedWindows struct {
+	document *playbook.Cluster // it has only windows
+	clusters names
+}
+
+// class is some clusters that have the same windows, freezes and schedules. What holds for one of them holds for all.
+type class struct {
+	rules    *rules
+	clusters names
+	queue    []place // the runs that have not begun before the current time
+}
+
+// target is a playbook that a schedule starts in a class of clusters.
+type target struct {
+	class    *class
+	playbook string
+	spec     *playbook.Spec
+	later    bool // in a later stage of a campaign: nobody knows when
+}
+
+// mode is how a schedule starts its playbook.
+type mode int
+
+const (
+	single  mode = iota // as a run in one cluster
+	spreads             // in all its clusters at once, by a campaign that is made for that
+	staged              // it is a campaign
+)
+
+// schedule is a schedule during a forecast.
+type schedule struct {
+	*record.Schedule
+	mode     mode
+	spec     *playbook.Spec
+	times    calendar.Times
+	next     time.Time
+	targets  []target
+	clusters names
+	// waitsUntil is when its last run begins its work, at the earliest.
+	waitsUntil time.Time
+}
+
+// forecast goes through the due times of all schedules.
+type forecast struct {
+	*World
+	schedules []*schedule
+	due       dueFirst
+	windows   map[string]*sharedWindows
+	frozen    []names // the clusters of each freeze
+	steps     int
+}
+
+func newForecast(w *World) *forecast {
+	f := &forecast{World: w, windows: map[string]*sharedWindows{}, frozen: make([]names, len(w.Freezes))}
+	all := &fleet{byName: map[string]*Cluster{}}
+	for i := range w.Clusters {
+		all.add(&w.Clusters[i])
+	}
+	type use struct {
+		schedule *schedule
+		target
+	}
+	uses, keys := map[string][]use{}, map[string][]byte{} // by cluster
+	for i := range w.Schedules {
+		s := f.addSchedule(&w.Schedules[i])
+		if s == nil {
+			continue
+		}
+		if s.mode == single && all.byName[s.Spec.Cluster] == nil { // its nodes may join before it is due
+			all.add(&Cluster{Cluster: record.Cluster{Name: s.Spec.Cluster}})
+		}
+		f.eachTarget(s, all, func(cluster string, t target) {
+			if known := uses[cluster]; len(known) == 0 || known[len(known)-1].schedule != s { // a cluster begins with its first stage
+				s.clusters.add(cluster)
+				uses[cluster], keys[cluster] = append(known, use{s, t}), fmt.Append(keys[cluster], s.Name, " ", t.playbook, t.later, ",")
+			}
+		})
+	}
+	classes, known := map[string]*class{}, map[string]*rules{}
+	for _, name := range all.names {
+		r := f.rulesOf(all.byName[name], known)
+		key := fmt.Sprintf("%p%s", r, keys[name])
+		if classes[key] == nil {
+			classes[key] = &class{rules: r}
+			for _, u := range uses[name] {
+				u.class = classes[key]
+				u.schedule.targets = append(u.schedule.targets, u.target)
+			}
+		}
+		classes[key].clusters.add(name)
+	}
+	for _, s := range f.schedules {
+		s.recall(w.Waits[s.LastRunID])
+	}
+	heap.Init(&f.due)
+	return f
+}
+
+// addSchedule returns nil for a schedule that starts nothing.
+func (f *forecast) addSchedule(stored *record.Schedule) *schedule {
+	times, err := playbook.TimesOf(&stored.Spec)
+	if err != nil || stored.Spec.Suspended {
+		return nil
+	}
+	s := &schedule{Schedule: stored, times: times, spec: f.playbook(stored.Spec.Playbook, stored.Spec.Revision)}
+	if s.spec.IsCampaign() {
+		s.mode = staged
+	} else if len(s.Spec.Selector) > 0 || record.IsPattern(s.Spec.Cluster) {
+		s.mode = spreads
+	}
+	var comes bool
+	if s.next, comes = times.Next(latest(f.Now, s.SinceTS)); comes {
+		f.due = append(f.due, s)
+	}
+	f.schedules = append(f.schedules, s)
+	return s
+}
+
+// playbook returns an empty playbook in the place of a missing one, which may be applied before it is due.
+func (f *forecast) playbook(name string, revision int64) *playbook.Spec {
+	if spec := f.Playbook(name, revision); spec != nil {
+		return spec
+	}
+	return &playbook.Spec{}
+}
+
+// eachTarget calls found for each cluster in which a schedule starts a playbook.
+func (f *forecast) eachTarget(s *schedule, all *fleet, found func(cluster string, t target)) {
+	if s.mode == single {
+		found(s.Spec.Cluster, target{playbook: s.Spec.Playbook, spec: s.spec})
+		return
+	}
+	create := &record.Commit{Run: record.Run{Cluster: s.Spec.Cluster, CreatedTS: f.Now, Campaign: &record.Campaign{Selector: s.Spec.Selector}}}
+	if s.mode == spreads {
+		for _, name := range all.names {
+			if all.HasNodes(name) && campaign.Covers(&create.Run, all, name) {
+				found(name, target{playbook: s.Spec.Playbook, spec: s.spec})
+			}
+		}
+		return
+	}
+	create.Run.Params, _ = s.spec.BindParams(s.Spec.Params) // apply has checked them
+	// A stage for clusters that the reader may not see ends the plan. The stages before it are still true.
+	plan, _ := campaign.Create(create, s.spec.WithParams(create.Run.Params), all)
+	for i, stage := range plan.Stages {
+		spec := f.playbook(stage.Playbook, 0)
+		for _, cluster := range stage.Clusters {
+			found(cluster.Cluster, target{playbook: stage.Playbook, spec: spec, later: i > 0})
+		}
+	}
+}
+
+// rulesOf returns the rules of a cluster, and counts it among those of its windows and freezes. Clusters with the same rules share them.
+func (f *forecast) rulesOf(c *Cluster, known map[string]*rules) *rules {
+	var of choose.Rules
+	key := ""
+	if written := c.Spec["windows"]; written != nil {
+		key = fmt.Sprint(written)
+		if f.windows[key] == nil {
+			document, _ := playbook.LoadCluster(record.Cluster{Spec: record.Document{"windows": written}}) // on an error it has no windows
+			f.windows[key] = &sharedWindows{document: document}
+		}
+		f.windows[key].clusters.add(c.Name)
+		of.Document = f.windows[key].document
+	}
+	for i := range f.Freezes {
+		if freeze := &f.Freezes[i]; freeze.IsFor(c.Name, c.Labels) {
+			f.frozen[i].add(c.Name)
+			of.Freezes, key = append(of.Freezes, *freeze), key+" "+freeze.Name
+		}
+	}
+	if known[key] == nil {
+		known[key] = &rules{Rules: of, openings: map[[2]*playbook.Spec]opening{}}
+	}
+	return known[key]
+}
+
+// fleet is a campaign.Fleet in which nothing holds a cluster.
+type fleet struct {
+	names  []string
+	byName map[string]*Cluster
+}
+
+func (f *fleet) add(c *Cluster) { f.names, f.byName[c.Name] = append(f.names, c.Name), c }
+
+func (f *fleet) Clusters() []string                          { return slices.Sorted(slices.Values(f.names)) }
+func (f *fleet) Labels(cluster string) map[string]string     { return f.byName[cluster].Labels }
+func (f *fleet) HasNodes(cluster string) bool                { return f.byName[cluster].HasNodes }
+func (*fleet) Hold(string, campaign.Start) *record.Wait      { return nil }
+func (*fleet) WouldWait(string, campaign.Start) *record.Wait { return nil }
+func (*fleet) Unwell(string) []campaign.Unwell               { return nil }
+
+// dueFirst is a heap of schedules, in the order in which they are decided.
+type dueFirst []*schedule
+
+func (d dueFirst) Len() int      { return len(d) }
+func (d dueFirst) Swap(i, j int) { d[i], d[j] = d[j], d[i] }
+func (d *dueFirst) Push(s any)   { *d = append(*d, s.(*schedule)) }
+
+func (d dueFirst) Less(i, j int) bool {
+	if !d[i].next.Equal(d[j].next) {
+		return d[i].next.Before(d[j].next)
+	}
+	return d[i].Name < d[j].Name
+}
+
+func (d *dueFirst) Pop() any {
+	last := (*d)[len(*d)-1]
+	*d = (*d)[:len(*d)-1]
+	return last
+}
+
+func latest(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
