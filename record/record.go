@@ -40,6 +40,8 @@ type Playbook struct {
 	// Digest is the SHA-256 of the document as applied, in hex: applying the same again makes no revision.
 	Digest    string    `json:"digest"`
 	CreatedTS time.Time `json:"created_ts"`
+	// AppliedBy is who applied the revision first. Revisions that earlier versions have stored do not say.
+	AppliedBy string `json:"applied_by,omitempty"`
 	// Text is the document as it was last applied, with its comments. Revisions that earlier versions have stored have none, and lists leave it out.
 	Text string `json:"text,omitempty"`
 }

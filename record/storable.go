@@ -137,8 +137,8 @@ func printedLine(lines iter.Seq2[int, string], most int) string {
 	return ""
 }
 
-// terminalSequence is a control sequence of ECMA-48.
-var terminalSequence = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]`)
+// terminalSequence is a control sequence of ECMA-48, a string such as a link, or another escape sequence.
+var terminalSequence = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]|\x1b[\]PX^_][^\a\x1b\n]*\a?|\x1b[ -/]*[0-~]`)
 
 // CleanText is a text from outside as it can be stored: at most so many bytes, and without what cannot be.
 func CleanText(text string, most int) string {

@@ -44,9 +44,10 @@ func TestTheLastLineOfAnOutputIsTheOneThatSaysSomething(t *testing.T) {
 		"starting\nredis: cannot stop\n\n":       "redis: cannot stop",
 		"10%\r50%\rno space left":                "no space left",
 		"\x1b[31;1merror:\x1b[0m\tbad\x00 key\n": "error: bad key",
-		"\x1b]0;title\x07done":                   "]0;title done",
-		"raw \xff bytes":                         "raw \uFFFD bytes",
-		"a line that is too long for a record":   "a line that is too l…",
+		"\x1b]0;title\x07done":                   "done",
+		"see \x1b]8;;http://a\x1b\\it\x1b]8;;\x1b\\\x1b(B": "see it",
+		"raw \xff bytes":                       "raw \uFFFD bytes",
+		"a line that is too long for a record": "a line that is too l…",
 	} {
 		if got := record.LastLine(output, 20); got != want {
 			t.Errorf("%q: %q, wanted %q", output, got, want)

@@ -92,6 +92,9 @@ func (r *rules) opening(campaign, spec *playbook.Spec, due time.Time) opening {
 		return known
 	}
 	o := opening{at: due}
+	if r.Document == nil && len(r.Freezes)+len(spec.Windows) == 0 && campaign == nil { // nothing to ask about
+		return o
+	}
 	for waits := 0; o.at != never; waits++ {
 		wait, whose := choose.ClosedAtStart(r.Rules, spec, false, false, o.at), "playbook"
 		if wait == nil && campaign != nil {

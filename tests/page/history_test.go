@@ -123,5 +123,5 @@ func TestHistoryIsFoundAndTeaches(t *testing.T) {
 	// A run under way is compared with the earlier ones.
 	apply(strings.Replace(historyPlaybook, "      health: none\n", "      health: none\n      approval: {message: wait}\n", 1))
 	tab.visit(in.url("/runs/" + start(name)))
-	tab.await("the usual duration", `/usually [\d.]+ \w+; now \d+.* from 1 earlier run/.test(document.body.innerText)`)
+	tab.await("the usual duration", `/\d+ \w+ so far; it usually takes [\d.]+ \w+\. See 1 earlier run/.test(document.body.innerText)`)
 }

@@ -102,7 +102,7 @@ func TestAnInstallationIsManagedFromThePage(t *testing.T) {
 
 	t.Run("documents are applied, after what is wrong with them was said", func(t *testing.T) {
 		tab := openTab(t, browser, in.url("/playbooks"))
-		tab.click("Write or upload")
+		tab.click("New playbook")
 		tab.awaitInEditor("name: my-playbook")
 		file := filepath.Join(t.TempDir(), "playbook.yaml")
 		document := "apiVersion: replicante.io/v1\r\nkind: Playbook\r\nmetadata: {name: written-here}\r\nspec:\r\n  stage:\r\n    - {name: one, steps: [{name: one, action: agent.replicante.io/test.success}]}\r\n"

@@ -114,7 +114,7 @@ func TestANightOnThePage(t *testing.T) {
 		tab.awaitPart("Running", "compact demo stage compact")
 		tab.awaitPart("Queued", "rolling-restart demo run compact of the same cluster has to end first.*failing-node demo")
 		tab.awaitPart("Clusters", "orders 2 nodes 1 unhealthy pg-2 demo 3 nodes all healthy compact running .* payments 1 node all healthy frozen peak")
-		tab.awaitPart("Next 12 hours", "in 2 h .* tonight starts compact on sessions .* freeze peak ends")
+		tab.awaitPart("Next 12 hours", "in 2 h.* tonight starts compact on sessions .* Freeze peak ends")
 		tab.await("the data is called live", "document.querySelector('.currency').innerText.endsWith('live')")
 		if headings := eval[string](tab, "[...document.querySelectorAll('h2')].filter((e) => e.parentNode.getBoundingClientRect().bottom < innerHeight).map((e) => e.firstChild.data.trim()).join()"); !strings.HasPrefix(headings, "Needs a person,Running,Queued,Clusters,Next 12 hours") {
 			t.Errorf("without scrolling, the reader sees %s", headings)

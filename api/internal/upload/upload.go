@@ -166,7 +166,7 @@ func (up *Upload) add(file string, parsed playbook.Documents, now time.Time, by 
 	for _, p := range parsed.Playbooks {
 		if first(KindPlaybook, p.Name) {
 			r := RevisionOf(p)
-			r.CreatedTS = now
+			r.CreatedTS, r.AppliedBy = now, by
 			up.Parsed[p.Name] = p
 			up.Playbooks = append(up.Playbooks, r)
 		}

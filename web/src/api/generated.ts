@@ -55,6 +55,69 @@ export interface SecretRef {
   path: string
 }
 
+export interface Agenda {
+  /** How many of the starts have a collision. */
+  colliding: number
+  /** There are too many starts to foresee, so it ends earlier than asked. */
+  cut?: boolean
+  days: AgendaDay[]
+  starts: number
+  /** How many freezes and kinds of windows have no lines. Collisions with them are found. */
+  unlisted?: number
+  until_ts: string
+}
+
+export interface AgendaDay {
+  colliding: number
+  /** Such as 2026-12-31. */
+  date: string
+  /** Those in effect during any part of the day. */
+  freezes?: string[]
+  lines: AgendaLine[]
+  /** How many lines are left out. Those with collisions are kept first. */
+  more?: number
+  starts: number
+}
+
+export interface AgendaLine {
+  /** The first of them. */
+  clusters?: string[]
+  /** How many of its starts have a collision. */
+  colliding?: number
+  /** The first of each kind. */
+  collisions?: Collision[]
+  /** When a window or freeze ends, or when the last of several starts is due. */
+  end_ts?: string
+  kind: 'start' | 'window' | 'freeze'
+  /** Of the schedule or the freeze. */
+  name?: string
+  /** It has begun already. */
+  ongoing?: boolean
+  playbook?: string
+  /** Of a freeze. */
+  reason?: string
+  /** How many starts or openings of the day the line stands for. */
+  times: number
+  /** How many clusters it concerns. */
+  total: number
+  ts: string
+}
+
+export interface Collision {
+  cause: 'freeze' | 'window' | 'schedule'
+  /** In how many clusters. */
+  clusters: number
+  message: string
+  /** first: it starts, and another one has to wait. */
+  outcome: 'skipped' | 'waits' | 'queued' | 'first'
+  /** How many starts of a line collide in this way. The other fields are those of the first. */
+  starts: number
+  /** When that is out of the way in all clusters, if it is known. */
+  until_ts?: string
+  /** The freeze, or the schedule, in its way. */
+  with?: string
+}
+
 export interface Applied {
   created: boolean
   gained?: Error[]
@@ -525,6 +588,8 @@ export interface CheckedDraft {
 }
 
 export interface DraftDocument {
+  /** Of a schedule: what its next start would collide with. */
+  collisions?: Collision[]
   kind: string
   name: string
   /** Of a schedule: its next due times. */
@@ -893,6 +958,16 @@ export interface ExecInputBody {
   /** How long the action may take on a node: 10s by default, at most 20s. */
   timeout?: string
   where?: string
+}
+
+export interface ExplainedCron {
+  /** Only of a window that is open now. */
+  closes_ts?: string
+  /** Such as: 1 h 30 min. */
+  for?: string
+  next_ts?: string
+  /** Such as: Monday to Friday at 22:00 Europe/Rome. Absent if the expression is too odd for words. */
+  words?: string
 }
 
 export interface FailingNode {
@@ -1336,6 +1411,7 @@ export interface ListPlaybook {
 }
 
 export interface Playbook {
+  applied_by?: string
   created_ts: string
   digest: string
   /** Playbook or Campaign. */
@@ -1494,6 +1570,8 @@ export interface ListWarnedSchedule {
 export interface WarnedSchedule {
   applied_by?: string
   applied_through?: string
+  /** Of its next start. Each is also a warning with the code collision. */
+  collisions?: Collision[]
   created_ts: string
   labels?: {
     [k: string]: string
@@ -1513,6 +1591,8 @@ export interface WarnedSchedule {
   update_ts: string
   waiting?: ScheduleWait
   warnings?: Error[]
+  /** Its cron expression in words; absent if that is too odd. */
+  words?: string
 }
 
 export interface ScheduleResult {
@@ -2104,6 +2184,7 @@ export interface TimelineLane {
 }
 
 export interface WarnedPlaybook {
+  applied_by?: string
   created_ts: string
   digest: string
   /** Playbook or Campaign. */

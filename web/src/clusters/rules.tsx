@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import type {ClusterSpec} from '../api/types'
-import {Cron} from '../schedules/schedule_panel'
+import {Window} from '../schedules/times'
 import {Facts} from '../ui/facts'
 
 /** checksOf returns the expressions of a guard, as a document or a plan has them. */
@@ -14,11 +14,7 @@ function checksOf(guard: unknown): string[] {
 
 /** Rules are those of a cluster, from its document or from a plan. */
 export function Rules({of: {windows = [], max_unavailable: limit, guard}}: {of: ClusterSpec}): JSX.Element {
-  const opening = windows.map((window, i) => (
-    <div key={i}>
-      <Cron cron={window.cron} time_zone={window.time_zone ?? 'UTC'} /> for {window.for}
-    </div>
-  ))
+  const opening = windows.map((window, i) => <Window key={i} of={window} opening />)
   const checks = checksOf(guard).map((check, i) => (
     <div key={i}>
       <code>{check}</code>

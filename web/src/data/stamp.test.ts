@@ -19,3 +19,8 @@ test('durations are written as on the page, and a sentence without its command l
   assert.equal(restamp({message: 'not within 2m0s: 1h30m0s, 45s; k8s, 1.5s and "30s" stay'}, true).message, 'not within 2 min: 1 h 30 min, 45 s; k8s, 1.5s and "30s" stay')
   assert.equal(restamp({message: 'held; run: replictl node release', brief: 'held'}, true).message, 'held')
 })
+
+test('colours are dropped, except from what is edited', () => {
+  const red = '\x1b[31mlate\x1b[0m'
+  assert.deepEqual(restamp({attributes: {state: [red]}, reason: red, text: red}, true), {attributes: {state: ['late']}, reason: 'late', text: red})
+})

@@ -1,3 +1,5 @@
+import {withoutCodes} from './terminal'
+
 const pad = (n: number): string => String(n).padStart(2, '0')
 
 /** stamp is a time with its date, if that is not today's. With full, it always has its date and its zone. */
@@ -31,22 +33,24 @@ export const spans = (text: string): string =>
 
 const sentences = new Set(['message', 'consequence', 'detail'])
 /** Below these keys is what people or agents wrote. */
-const verbatim = new Set(['spec', 'args', 'params', 'payload', 'attributes', 'labels', 'approval'])
+const verbatim = new Set(['args', 'payload', 'attributes', 'approval'])
+/** What is below these keys is edited, or sent back: each of its characters counts. */
+const exact = new Set(['spec', 'text', 'params', 'labels'])
 
-/** restamp rewrites the times in the sentences of an answer as the page shows all others, and prefers sentences without command lines. It changes the answer in place. */
-export function restamp<T>(answer: T, inUTC: boolean): T {
+/**
+ * restamp rewrites the times in the sentences of an answer as the page shows all others, and prefers sentences without command lines.
+ * It drops the colours and links that programs print for terminals. It changes the answer in place.
+ */
+export function restamp<T>(answer: T, inUTC: boolean, isOurs = true): T {
   if (typeof answer !== 'object' || answer === null) return answer
-  if (Array.isArray(answer)) {
-    for (const item of answer) restamp(item, inUTC)
-    return answer
-  }
   const fields = answer as Record<string, unknown>
-  if (fields.brief && fields.message) fields.message = fields.brief
-  for (const key in fields) {
+  if (isOurs && fields.brief && fields.message) fields.message = fields.brief
+  for (const key of (Array.isArray(answer) ? answer.keys() : Object.keys(answer)) as Iterable<string>) {
     const value = fields[key]
-    if (typeof value !== 'string') {
-      if (!verbatim.has(key)) restamp(value, inUTC)
-    } else if (sentences.has(key)) fields[key] = spans(value).replace(serverTime, (ts) => (Number.isNaN(Date.parse(ts)) ? ts : stamp(ts, inUTC)))
+    if (exact.has(key)) continue
+    if (typeof value !== 'string') restamp(value, inUTC, isOurs && !verbatim.has(key))
+    else if (isOurs && sentences.has(key)) fields[key] = spans(withoutCodes(value)).replace(serverTime, (ts) => (Number.isNaN(Date.parse(ts)) ? ts : stamp(ts, inUTC)))
+    else if (value.includes('\x1b')) fields[key] = withoutCodes(value)
   }
   return answer
 }

@@ -56,6 +56,7 @@ export function mount(host: HTMLElement, {text, label, knows, changed, saved}: O
       search({top: true}),
       autocompletion({override: [completions(knows)], icons: false, activateOnCompletion: ({apply}) => apply !== undefined}),
       keymap.of([{key: 'Tab', run: acceptCompletion}, indentWithTab, {key: 'Mod-s', run: () => (saved(), true)}, ...defaultKeymap, ...historyKeymap, ...searchKeymap]),
+      EditorView.domEventHandlers({beforeinput: typeOverSelection}),
       notes,
       theme,
       EditorView.lineWrapping,
@@ -80,6 +81,13 @@ export function mount(host: HTMLElement, {text, label, knows, changed, saved}: O
     },
     destroy: () => view.destroy(),
   }
+}
+
+/** typeOverSelection does not leave that to Chromium, which would keep the colour of the old text in a style attribute. The Content-Security-Policy refuses those. */
+function typeOverSelection({inputType, data}: InputEvent, view: EditorView): boolean {
+  if (inputType !== 'insertText' || data === null || view.state.selection.main.empty) return false
+  view.dispatch(view.state.replaceSelection(data), {userEvent: 'input.type', scrollIntoView: true})
+  return true
 }
 
 function completions(knows: Knowledge): CompletionSource {

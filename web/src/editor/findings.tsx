@@ -1,6 +1,7 @@
 import type {JSX} from 'preact'
 import type {CheckedDraft, Finding} from '../api/types'
 import {count} from '../data/runs'
+import {Collisions} from '../schedules/times'
 import {CommandLine} from '../ui/command_line'
 import {Mark} from '../ui/mark'
 import {Time} from '../ui/time'
@@ -42,10 +43,11 @@ export function Findings({check: {checked, problem}, goTo}: {check: Check; goTo:
               </span>
             </li>
           ))}
-          {checked.documents.map(({kind, name, next_ts}) => (
+          {checked.documents.map(({kind, name, next_ts, collisions}) => (
             <li key={kind + name} class="good">
               <span>
                 {kind} <b>{name}</b> is valid. <NextTimes of={next_ts} />
+                <Collisions of={collisions} />
               </span>
             </li>
           ))}

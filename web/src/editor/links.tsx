@@ -22,11 +22,11 @@ export function EditPlaybook({name}: {name: string}): JSX.Element | null {
 }
 
 /** NewLink leads to the editor for new documents of any kind, for who may apply some. */
-export function NewLink(): JSX.Element | null {
+export function NewLink({label = 'Open the editor'}: {label?: string}): JSX.Element | null {
   if (!useMaySomewhere({permission: 'write'})) return null
   return (
     <a class="button" href={newPath}>
-      Write or upload <Unapplied what="new" />
+      {label} <Unapplied what="new" />
     </a>
   )
 }

@@ -8,10 +8,10 @@ test('a duration has one unit', () => {
   assert.deepEqual([0, 420, 45_000, minutes(12.2), minutes(150)].map(roughly), ['0.1 s', '0.4 s', '45 s', '12 min', '2.5 h'])
 })
 
-test('the time so far names its unit only if that is another one', () => {
-  assert.equal(comparison(minutes(12), minutes(19)), 'usually 12 min; now 19')
-  assert.equal(comparison(minutes(12), 20_000), 'usually 12 min; now 20 s')
-  assert.equal(comparison(minutes(12), -500), 'usually 12 min; now 1 s')
+test('the time so far stands beside the usual one', () => {
+  assert.equal(comparison(minutes(12), minutes(19)), '19 min so far; it usually takes 12 min')
+  assert.equal(comparison(minutes(12), 20_000), '20 s so far; it usually takes 12 min')
+  assert.equal(comparison(minutes(12), -500), '1 s so far; it usually takes 12 min')
 })
 
 test('a run is late when it takes half as long again, and more than a moment', () => {

@@ -12,11 +12,8 @@ function rounded(ms: number): [number, string] {
 /** roughly is a duration such as 12 min. */
 export const roughly = (ms: number): string => rounded(ms).join(' ')
 
-/** comparison sets the time so far beside the usual one: usually 12 min; now 19. */
-export function comparison(usualMs: number, nowMs: number): string {
-  const [amount, unit] = rounded(Math.max(1000, nowMs))
-  return `usually ${roughly(usualMs)}; now ${amount}${unit === rounded(usualMs)[1] ? '' : ' ' + unit}`
-}
+/** comparison sets the time so far beside the usual one. */
+export const comparison = (usualMs: number, nowMs: number): string => `${roughly(Math.max(1000, nowMs))} so far; it usually takes ${roughly(usualMs)}`
 
 /** isLate tells whether a run takes clearly longer than usual. A few seconds are no reason to worry. */
 export const isLate = (usualMs: number, nowMs: number): boolean => nowMs > 1.5 * usualMs && nowMs > usualMs + 10_000

@@ -22,13 +22,13 @@ function Compared({run, since}: {run: Run; since: number}): JSX.Element | null {
   return (
     <p class="usually">
       <span class={late ? 'late' : undefined}>
-        {comparison(usual.median_ms, past)}
-        {late && ', longer than usual'}
+        {late && 'Longer than usual: '}
+        {comparison(usual.median_ms, past)}.
       </span>{' '}
       <a href={pathWith(path, {cluster: run.campaign ? undefined : run.cluster})} title={`They took from ${roughly(usual.shortest_ms)} to ${roughly(usual.longest_ms)}.`}>
-        from {count(usual.runs, 'earlier run')}
+        See {count(usual.runs, 'earlier run')}
       </a>
-      {isSubset && '; this one is for some nodes only'}
+      {isSubset && '. This one is for some nodes only.'}
     </p>
   )
 }

@@ -1,47 +1,36 @@
 import type {JSX} from 'preact'
 import {pathWith} from '../api/client'
-import type {Freeze, Schedule} from '../api/types'
-import {scopeOf} from '../clusters/selector'
-import {Said} from '../ui/said'
-import {Ago, Time} from '../ui/time'
+import type {Agenda, AgendaLine} from '../api/types'
+import {Line, useAgenda, whereOf} from '../schedules/agenda'
+import {Problems} from '../ui/problems'
+import {Ago} from '../ui/time'
 import {Part} from './part'
-import {comingUntil} from './picture'
 
 const hours = 12
 
 /** NextHours are the starts by schedules that are due soon, and the freezes that begin or end meanwhile. */
-export function NextHours({schedules, freezes}: {schedules: Schedule[]; freezes: Freeze[]}): JSX.Element {
+export function NextHours(): JSX.Element {
+  const agenda = useAgenda(hours)
+  if (!agenda.value.value) return agenda.problem.value ? <Problems of={[agenda]} /> : <></>
   return (
-    <Part title={`Next ${hours} hours`} rows={comingUntil(Date.now() + hours * 3_600_000, schedules, freezes)}>
+    <Part title={`Next ${hours} hours`} rows={comingOf(agenda.value.value)}>
       {(rows) =>
         rows.length === 0 ? (
           <p class="empty">No schedule is due.</p>
         ) : (
           <ol class="coming">
-            {rows.map(({ts, schedule, freeze}) => (
-              <li key={schedule?.name ?? 'freeze ' + freeze!.name}>
-                <div>
-                  <Ago ts={ts} />
-                  <div class="soft">
-                    <Time ts={ts} />
-                  </div>
-                </div>
-                {schedule ? (
-                  <p>
-                    <a href={pathWith('/schedules', {schedule: schedule.name})}>{schedule.name}</a> starts {schedule.spec.playbook} on{' '}
-                    {scopeOf([schedule.spec.cluster], schedule.spec.selector)}
-                    {schedule.waiting && (
-                      <span class="soft">
-                        : <Said text={schedule.waiting.message} />
-                      </span>
-                    )}
-                  </p>
-                ) : (
-                  <p>
-                    freeze <a href={pathWith('/schedules', {freeze: freeze.name})}>{freeze.name}</a> {freeze.now!.holds ? 'ends' : 'begins'} for{' '}
-                    {scopeOf(freeze.spec.clusters, freeze.spec.selector)}
-                  </p>
-                )}
+            {rows.map((line) => (
+              <li key={line.kind + line.name + line.ts}>
+                <Ago ts={line.ts} />
+                <p>
+                  {line.ongoing ? (
+                    <>
+                      Freeze <a href={pathWith('/schedules', {freeze: line.name})}>{line.name}</a> ends for {whereOf(line)}
+                    </>
+                  ) : (
+                    <Line of={line} />
+                  )}
+                </p>
               </li>
             ))}
           </ol>
@@ -49,4 +38,13 @@ export function NextHours({schedules, freezes}: {schedules: Schedule[]; freezes:
       }
     </Part>
   )
+}
+
+/** comingOf leaves the windows out. A freeze that is in effect stands at its end. */
+function comingOf({days, until_ts}: Agenda): AgendaLine[] {
+  return days
+    .flatMap((day) => day.lines)
+    .map((line) => (line.ongoing ? {...line, ts: line.end_ts ?? ''} : line))
+    .filter(({kind, ts}) => kind !== 'window' && Date.parse(ts) < Date.parse(until_ts))
+    .sort((a, b) => Date.parse(a.ts) - Date.parse(b.ts))
 }

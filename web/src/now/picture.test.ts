@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import {test} from 'node:test'
-import {comingUntil, sorted, tilesOf} from './picture'
+import {sorted, tilesOf} from './picture'
 
 const run = (id, state, more = {}) => ({id, state, cluster: 'a', counts: {}, created_ts: '2026-01-01T00:00:00Z', ...more})
 const ids = (runs) => runs.map((one) => one.id).join(' ')
@@ -27,10 +27,4 @@ test('tiles come by urgency, with the freezes that hold there', () => {
   const clusters = [{cluster_id: 'shop-0'}, {cluster_id: 'shop-1', freezes: [{name: 'sale'}]}, {cluster_id: 'a'}, {cluster_id: 'z', unhealthy: 1}]
   const tiles = tilesOf(clusters, [run('1', 'PENDING'), run('2', 'RUNNING')])
   assert.deepEqual(tiles.map((tile) => [tile.cluster.cluster_id, tile.freezes.length, ids(tile.runs)]), [['z', 0, ''], ['a', 0, '2 1'], ['shop-1', 1, ''], ['shop-0', 0, '']])
-})
-
-test('what comes later, or never, is left out', () => {
-  const schedules = [{next_ts: '2026-01-01T03:00:00Z'}, {next_ts: '2026-01-03T00:00:00Z'}, {}]
-  const coming = comingUntil(Date.parse('2026-01-02'), schedules, [{now: {holds: true, until_ts: '2026-01-01T02:00:00Z'}}, {now: {holds: true}}])
-  assert.deepEqual(coming.map(({ts}) => ts), ['2026-01-01T02:00:00Z', '2026-01-01T03:00:00Z'])
 })

@@ -1,4 +1,4 @@
-import type {Cluster, ClusterFreeze, Freeze, Run, Schedule} from '../api/types'
+import type {Cluster, ClusterFreeze, Run} from '../api/types'
 
 // What Now shows, and in which order.
 
@@ -53,17 +53,4 @@ export function tilesOf(clusters: Cluster[], open: Run[]): Tile[] {
   return clusters
     .map((cluster) => ({cluster, freezes: cluster.freezes ?? [], runs: runs.get(cluster.cluster_id) ?? []}))
     .sort((a, b) => rank(a) - rank(b) || (b.cluster.unhealthy ?? 0) - (a.cluster.unhealthy ?? 0))
-}
-
-/** Coming is a start by a schedule, or the beginning or the end of a freeze. */
-export type Coming = {ts: string} & ({schedule: Schedule; freeze?: undefined} | {freeze: Freeze; schedule?: undefined})
-
-/** comingUntil returns what is due before a time, the earliest first. Each schedule and freeze appears once. */
-export function comingUntil(end: number, schedules: Schedule[], freezes: Freeze[]): Coming[] {
-  return [
-    ...schedules.map((schedule) => ({ts: schedule.waiting?.due_ts ?? schedule.next_ts ?? '', schedule})),
-    ...freezes.map((freeze) => ({ts: freeze.now?.until_ts ?? freeze.now?.next_ts ?? '', freeze})),
-  ]
-    .filter(({ts}) => Date.parse(ts) <= end)
-    .sort((a, b) => Date.parse(a.ts) - Date.parse(b.ts))
 }

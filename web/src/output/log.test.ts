@@ -26,3 +26,8 @@ test('only the end of a long output stays', () => {
 test('colours are dropped, and a progress bar has its last state', () => {
   assert.equal(plain('\x1b[1;31mred\x1b[0m\tx\r\n10%\r20%\r\n30%\r'), 'red\tx\n20%\n30%')
 })
+
+test('of a link only its text stays, and no other code shows', () => {
+  assert.equal(plain('see \x1b]8;;https://a.example/x\x1b\\the guide\x1b]8;;\x1b\\, \x1b]8;id=1;file:///x\x07x\x1b]8;;\x07'), 'see the guide, x')
+  assert.equal(plain('\x1b]0;title\x07\x1b(B\x1b7a\x1b8\x1b[?25l\x1bP1$r\x1b\\b\x1b]8;;never ended\nc\x1b[3'), 'ab\nc')
+})

@@ -1,5 +1,7 @@
 // The text of an output, in blocks: only the last one changes, and the browser lays out only those in sight.
 
+import {withoutCodes} from '../data/terminal'
+
 /** Kind is a stream of the command, or a line of ours: the name of an attempt, or a remark. */
 export type Kind = 'stdout' | 'stderr' | 'heading' | 'remark'
 
@@ -72,12 +74,9 @@ function isFull({pieces, lines, size}: Block): boolean {
   return size >= 2 * blockSize || ((lines >= blockLines || size >= blockSize) && pieces.at(-1)!.text.endsWith('\n'))
 }
 
-/** Sequences for terminals, and characters that control or turn text. */
-const controls = /\x1b\[[0-?]*[ -/]*[@-~]|[\0-\x08\x0b\x0c\x0e-\x1f\x7f\u202a-\u202e\u2066-\u2069]/g
-
 /** plain is a text without control characters. Of a line that is written again after a carriage return, the last state stays. */
 export function plain(text: string): string {
-  text = text.replace(controls, '')
+  text = withoutCodes(text)
   if (!text.includes('\r')) return text
   return text.split('\n').map((line) => line.split('\r').findLast(Boolean) ?? '').join('\n')
 }

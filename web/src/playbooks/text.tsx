@@ -36,7 +36,7 @@ export function RevisionText({of, before}: {of: Playbook; before: Playbook | und
       {before ? (
         <Difference key={`${before.revision} ${of.revision}`} before={write(before)} after={write(of)} between={`from revision ${before.revision} to ${of.revision}`} />
       ) : (
-        <pre class="lines numbered whole">
+        <pre class="lines numbered whole" tabIndex={0}>
           {write(of).map((text, i) => (
             <LineOf key={i} sign="" text={text} number={i + 1} />
           ))}
@@ -61,7 +61,7 @@ export function Difference({before, after, between}: {before: string[]; after: s
       <p class="soft">
         {added} added and {removed} removed lines {between}
       </p>
-      <pre class="lines numbered">
+      <pre class="lines numbered" tabIndex={0}>
         {parts(all).map(({from, to, changed}) =>
           changed || opened.has(from) ? (
             all.slice(from, to).map((line, i) => <LineOf key={from + i} {...line} />)

@@ -5,7 +5,7 @@ import type {Cluster, Finding, List, Param, Playbook} from '../api/types'
 import {matches} from '../clusters/selector'
 import {utc} from '../data/clock'
 import {useLoaded} from '../data/load'
-import {count} from '../data/runs'
+import {capital, count} from '../data/runs'
 import {useCheck, type Check} from '../editor/check'
 import {NextTimes} from '../editor/findings'
 import {keep, kept, useKept} from '../editor/kept'
@@ -15,6 +15,7 @@ import {atField, givenParams, ParamFields} from '../playbooks/params'
 import {go} from '../router'
 import {Confirm} from '../ui/confirm'
 import {Time} from '../ui/time'
+import {Collisions, shownZone, useExplained} from './times'
 
 // Forms that write a freeze or a schedule. What is typed into them is kept until it is applied.
 
@@ -49,7 +50,7 @@ export function FreezeForm({taken, applied, close}: Props): JSX.Element {
     'metadata.name': taken.includes(name) && 'A freeze has this name already.',
   })
   const field = (key: keyof FreezeInput, path: string) => ({value: input[key] ?? '', set: (value: string) => setInput({...input, [key]: value}), problem: form.problemAt(path, input[key])})
-  const zone = utc.value ? 'UTC' : localZone()
+  const zone = shownZone()
   return (
     <DocumentForm
       title="Freeze clusters"
@@ -98,7 +99,7 @@ export function ScheduleForm({taken, applied, close}: Props): JSX.Element {
   const [input = {}, setInput] = useKept<ScheduleInput>('form/schedule')
   const known = useClusters()
   const playbooks = useLoaded('playbooks', () => read<List<Playbook>>('/playbooks', {limit: 1000}), 0).value.value?.items ?? []
-  const {playbook = '', cron = usualTimes[0]![0], zone = utc.value ? 'UTC' : localZone(), cluster = known.length === 1 ? known[0]!.cluster_id : ''} = input
+  const {playbook = '', cron = usualTimes[0]![0], zone = shownZone(), cluster = known.length === 1 ? known[0]!.cluster_id : ''} = input
   const declared: Param[] = playbooks.find((one) => one.name === playbook)?.spec.params ?? []
   const params = givenParams(declared, input.params ?? {})
   const initial = freeName(playbook ? `${playbook} ${cluster}` : 'schedule', taken)
@@ -111,6 +112,8 @@ export function ScheduleForm({taken, applied, close}: Props): JSX.Element {
     'metadata.name': taken.includes(name) && 'A schedule has this name already.',
   })
   const field = (key: keyof ScheduleInput, path: string, value: string) => ({value, set: (value: string) => setInput({...input, [key]: value}), problem: form.problemAt(path, value)})
+  const words = useExplained({cron: cron.trim(), time_zone: zone.trim()}, 0)?.words
+  const checked = form.check.checked?.documents[0]
   const details = form.problems.filter(({path}) => form.isTried || declared.some(({name}) => path === 'spec.params.' + name && Object.hasOwn(params, name)))
   return (
     <DocumentForm
@@ -121,7 +124,8 @@ export function ScheduleForm({taken, applied, close}: Props): JSX.Element {
       consequence={
         <>
           At each due time, {playbook || 'the playbook'} starts in {cluster.trim() ? concerned(known, [cluster.trim()]) : 'the cluster that you name'}.{' '}
-          <NextTimes of={form.check.checked?.documents[0]?.next_ts} />
+          <NextTimes of={checked?.next_ts} />
+          <Collisions of={checked?.collisions} />
         </>
       }
       done={() => (setInput(undefined), applied(name))}
@@ -132,7 +136,7 @@ export function ScheduleForm({taken, applied, close}: Props): JSX.Element {
       <Field
         label="When"
         required
-        hint={`${usualTimes.find(([known]) => known === cron.trim())?.[1] ?? 'minute, hour, day of the month, month, day of the week'}, in ${zone}`.replace(/^./, (first) => first.toUpperCase())}
+        hint={capital(words ?? `minute, hour, day of the month, month, day of the week, in ${zone}`)}
         offers={usualTimes}
         {...field('cron', 'spec.cron', cron)}
       />
@@ -257,8 +261,6 @@ function concerned(known: Cluster[], patterns: string[]): string {
   const found = known.filter((one) => matches(patterns, one.cluster_id))
   return `${count(found.length, 'cluster')} with ${count(found.reduce((sum, one) => sum + one.nodes, 0), 'node')}`
 }
-
-const localZone = (): string => Intl.DateTimeFormat().resolvedOptions().timeZone
 
 /** momentOf is the value of a field for a time, in UTC. The field is in the zone in which the page shows times. */
 function momentOf(typed: string | undefined): string | undefined {

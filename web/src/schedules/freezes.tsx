@@ -12,7 +12,7 @@ import {Foreseen} from '../ui/foreseen'
 import {Mark} from '../ui/mark'
 import {Panel} from '../ui/panel'
 import {Ago, Time} from '../ui/time'
-import {Cron} from './schedule_panel'
+import {Clock, Window} from './times'
 
 /** Holds says whether a freeze holds now, and when that changes. */
 export function Holds({now}: Freeze): JSX.Element | null {
@@ -43,30 +43,23 @@ function Change({word, ts}: {word: string; ts: string}): JSX.Element {
 
 /** Period is when a freeze holds. */
 export function Period({spec}: Freeze): JSX.Element {
-  const parts: ComponentChildren[] = (spec.windows ?? []).map((window) => (
-    <div key={window.cron}>
-      <Cron {...window} /> for {window.for}
-    </div>
-  ))
+  const parts: ComponentChildren[] = (spec.windows ?? []).map((window, i) => <Window key={i} of={window} />)
   if (spec.from || spec.to)
     parts.push(
       <div>
         {spec.from && (
           <>
-            from <Time ts={spec.from} />{' '}
+            From <Clock ts={spec.from} />{' '}
           </>
         )}
         {spec.to && (
           <>
-            until <Time ts={spec.to} />{' '}
-            <span class="soft">
-              (<Ago ts={spec.to} />)
-            </span>
+            until <Clock ts={spec.to} />
           </>
         )}
       </div>,
     )
-  return <>{parts.length ? parts : 'until it is deleted'}</>
+  return <>{parts.length ? parts : <div>until it is deleted</div>}</>
 }
 
 interface Props {

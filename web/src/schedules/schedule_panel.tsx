@@ -18,6 +18,7 @@ import {Said} from '../ui/said'
 import {Table} from '../ui/table'
 import {Ago, Time} from '../ui/time'
 import {Result} from './results'
+import {Collisions, Cron} from './times'
 
 interface Props {
   schedule: Schedule
@@ -42,13 +43,14 @@ export function SchedulePanel({schedule, again, close}: Props): JSX.Element {
           ['params', pairs(spec.params)],
           ['where', spec.where && <code>{spec.where}</code>],
           ['reason', spec.reason],
-          ['when', <Cron {...spec} />],
+          ['when', <Cron {...spec} words={schedule.words} />],
+          ['cron', schedule.words && <code>{spec.cron}</code>],
           ['if late', `starts within ${spec.start_within}, or not at all`],
           ['if running', spec.if_running === 'queue' ? 'waits for the run before it' : 'is skipped'],
           [
             'applied',
             <>
-              <Time ts={schedule.update_ts} />, revision {schedule.revision}
+              <Time ts={schedule.update_ts} />{schedule.applied_by && ` by ${schedule.applied_by}`}, revision {schedule.revision}
             </>,
           ],
         ]}
@@ -82,28 +84,15 @@ function Next({of}: {of: Schedule}): JSX.Element {
     )
   return of.next_ts ? (
     <>
-      The next run starts{' '}
+      {of.collisions ? 'It is next due' : 'The next run starts'}{' '}
       <b>
         <Ago ts={of.next_ts} />
       </b>
       , at <Time ts={of.next_ts} />.
+      <Collisions of={of.collisions} />
     </>
   ) : (
     <>It is never due again.</>
-  )
-}
-
-export function Cron({cron, at, time_zone}: {cron?: string; at?: string; time_zone: string}): JSX.Element {
-  if (at)
-    return (
-      <>
-        once, at <Time ts={at} />
-      </>
-    )
-  return (
-    <>
-      <code>{cron}</code> <span class="soft">{time_zone}</span>
-    </>
   )
 }
 
@@ -128,7 +117,7 @@ function Commands({schedule, again}: {schedule: Schedule; again: () => void}): J
           </button>
         )
       ) : (
-        <button type="button" class="main" onClick={() => setVerb('suspend')}>
+        <button type="button" onClick={() => setVerb('suspend')}>
           Suspend…
         </button>
       )}

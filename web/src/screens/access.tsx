@@ -30,7 +30,7 @@ function Access(): JSX.Element {
       <h1>Access</h1>
       <Problems of={[self]} />
       {self.value.value && (
-        <section>
+        <section class="card">
           <h2>You</h2>
           <You {...self.value.value} />
         </section>

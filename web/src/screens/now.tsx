@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import {useMemo} from 'preact/hooks'
 import {read} from '../api/client'
-import type {Cluster, Freeze, List, Run, Schedule} from '../api/types'
+import type {Cluster, List, Run} from '../api/types'
 import {useAll} from '../data/all'
 import {useLoaded} from '../data/load'
 import {openStates} from '../data/runs'
@@ -24,8 +24,6 @@ function Now(): JSX.Element {
   const ended = useLoaded('ended', () => read<List<Run>>('/runs', {state: 'FAILED', limit: 100}), 5000)
   const unknown = useAll<Run>('/runs', {state: 'FAILED,CANCELLED', unknown: 'true', children: 'true'}, 15_000)
   const clusters = useLoaded('clusters', async () => (await read<List<Cluster>>('/clusters')).items, 5000)
-  const freezes = useAll<Freeze>('/freezes', {}, 10_000)
-  const schedules = useAll<Schedule>('/schedules', {}, 10_000)
   const open = current.value.value
   const past = ended.value.value?.items ?? []
   useMemo(() => knowRuns(open ?? []), [open])
@@ -36,7 +34,7 @@ function Now(): JSX.Element {
     <>
       <h1>Now</h1>
       {open && tiles && ended.value.value && <Summary lists={lists} tiles={tiles} />}
-      {open ? <Problems of={[current, ended, unknown, clusters, freezes, schedules].filter((one) => one.problem.value)} /> : <Problems of={[current]} />}
+      {open ? <Problems of={[current, ended, unknown, clusters].filter((one) => one.problem.value)} /> : <Problems of={[current]} />}
       {open && (
         <div class={showsAllTiles() ? 'now stacked' : 'now'}>
           <div>
@@ -54,7 +52,7 @@ function Now(): JSX.Element {
           </div>
           <div class="around">
             {tiles && <Tiles tiles={tiles} />}
-            {schedules.value.value && <NextHours schedules={schedules.value.value} freezes={freezes.value.value ?? []} />}
+            <NextHours />
           </div>
         </div>
       )}

@@ -1,4 +1,5 @@
 import type {JSX} from 'preact'
+import {useState} from 'preact/hooks'
 import {read} from '../api/client'
 import type {Playbook} from '../api/types'
 import {CampaignMark} from '../campaigns/mark'
@@ -15,7 +16,7 @@ import {CommandLine} from '../ui/command_line'
 import {pairs} from '../ui/facts'
 import {Problems} from '../ui/problems'
 import {Table} from '../ui/table'
-import {Ago} from '../ui/time'
+import {Ago, Time} from '../ui/time'
 import type {Screen} from './screen'
 
 function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
@@ -23,14 +24,16 @@ function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
   const revisions = usePages<Playbook>(`/playbooks/${encodeURIComponent(name)}/revisions`, {limit: 20}, (one) => String(one.revision), 10_000)
   const newest = revisions.rows?.[0]
   const number = Number(query.value.get('revision')) || newest?.revision || 0
-  const against = Number(query.value.get('against'))
+  const against = Number(query.value.get('against') ?? (query.value.has('revision') ? 0 : Math.max(0, number - 1))) // at first, the latest change
+  const [historyFirst] = useState(query.value.has('cluster')) // a link to the history of a cluster
   const shown = useRevision(name, number)
   const before = useRevision(name, against)
   if (!newest) return revisions.newest.problem.value ? <Problems of={[revisions.newest]} /> : <p class="soft">Reading the playbook…</p>
 
-  const choose = (revision: number, against: number): void => setQuery({revision: String(revision), against: against > 0 ? String(against) : undefined})
+  const choose = (revision: number, against: number): void => setQuery({revision: String(revision), against: against > 0 && against !== revision ? String(against) : undefined})
   const builtin = name.startsWith('builtin.')
   const all = Array.from({length: newest.revision}, (_, i) => newest.revision - i)
+  const history = <PlaybookHistory name={name} campaign={isCampaign(newest)} />
   return (
     <>
       <div class="title">
@@ -42,59 +45,80 @@ function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
           <StartLink playbook={name} />
         </div>
       </div>
-      {newest.spec.description && <p>{newest.spec.description}</p>}
-      <PlaybookHistory name={name} campaign={isCampaign(newest)} />
-      <section>
-        <h2>Revisions</h2>
-        <Problems of={[revisions.newest]} />
-        <Table
-          label="Revisions, newest first"
-          rows={revisions.rows!}
-          id={(one) => String(one.revision)}
-          open={(one) => choose(one.revision, one.revision - 1)}
-          selected={String(number)}
-          columns={[
-            {name: 'Revision', cell: (one) => one.revision, number: true, width: 70},
-            {name: 'Version', cell: (one) => one.version, wide: true, width: 120},
-            {name: 'Source', cell: (one) => <SourceLink of={one.source} />, grows: true},
-            {name: 'Labels', cell: (one) => pairs(one.labels), wide: true},
-            {name: 'Applied', cell: (one) => (builtin ? 'built in' : <Ago ts={one.created_ts} />), number: true, width: 110},
-          ]}
-        />
-        {revisions.older && (
-          <button type="button" onClick={() => void revisions.older!()}>
-            Older revisions
-          </button>
-        )}
-        {revisions.problem && <p class="problem">{revisions.problem}</p>}
-      </section>
-      <section>
-        <form class="filter" onSubmit={(event) => event.preventDefault()}>
-          <label>
-            revision
-            <select value={number} onChange={(event) => choose(Number(event.currentTarget.value), against)}>
-              {all.map((one) => (
-                <option key={one}>{one}</option>
-              ))}
-            </select>
-          </label>
-          <label>
-            compared with
-            <select value={against} onChange={(event) => choose(number, Number(event.currentTarget.value))}>
-              <option value={0}>nothing: the whole text</option>
-              {all
-                .filter((one) => one !== number)
-                .map((one) => (
-                  <option key={one}>{one}</option>
-                ))}
-            </select>
-          </label>
-        </form>
-        <Problems of={against ? [shown, before] : [shown]} />
-        {shown.value.value && (!against || before.value.value) && <RevisionText of={shown.value.value} before={before.value.value} />}
-        <CommandLine args={['playbook', 'get', name, '--revision', String(number)]} />
-      </section>
+      {newest.spec.description && <p class="lead">{newest.spec.description}</p>}
+      {historyFirst && history}
+      <div class="revisions">
+        <section class="card">
+          <div class="title">
+            <div>
+              <h2>
+                Revision {number} {number === newest.revision && <span class="chip">latest</span>}
+              </h2>
+              {!builtin && shown.value.value && <Applied {...shown.value.value} />}
+            </div>
+            {all.length > 1 && (
+              <form class="filter" onSubmit={(event) => event.preventDefault()}>
+                <label>
+                  revision
+                  <select value={number} onChange={(event) => choose(Number(event.currentTarget.value), against)}>
+                    {all.map((one) => (
+                      <option key={one}>{one}</option>
+                    ))}
+                  </select>
+                </label>
+                <label>
+                  compared with
+                  <select value={against} onChange={(event) => choose(number, Number(event.currentTarget.value))}>
+                    <option value={0}>nothing: the whole text</option>
+                    {all
+                      .filter((one) => one !== number)
+                      .map((one) => (
+                        <option key={one}>{one}</option>
+                      ))}
+                  </select>
+                </label>
+              </form>
+            )}
+          </div>
+          <Problems of={against ? [shown, before] : [shown]} />
+          {shown.value.value && (!against || before.value.value) && <RevisionText of={shown.value.value} before={before.value.value} />}
+          <CommandLine args={['playbook', 'get', name, '--revision', String(number)]} />
+        </section>
+        <section aria-label="Revisions">
+          <Problems of={[revisions.newest].filter((one) => one.problem.value)} />
+          <Table
+            label="Revisions, newest first"
+            rows={revisions.rows!}
+            id={(one) => String(one.revision)}
+            open={(one) => choose(one.revision, one.revision - 1)}
+            selected={String(number)}
+            columns={[
+              {name: 'Revision', cell: (one) => one.revision, number: true, width: 70},
+              {name: 'Version', cell: (one) => one.version, wide: true},
+              {name: 'Applied', cell: (one) => (builtin ? 'built in' : <><Ago ts={one.created_ts} /> <div class="soft">{one.applied_by}</div></>), grows: true},
+            ]}
+          />
+          {revisions.older && (
+            <button type="button" onClick={() => void revisions.older!()}>
+              Older revisions
+            </button>
+          )}
+          {revisions.problem && <p class="problem">{revisions.problem}</p>}
+        </section>
+      </div>
+      {!historyFirst && history}
     </>
+  )
+}
+
+/** Applied says who applied a revision, when, and from where. Earlier versions did not store who. */
+function Applied({applied_by, created_ts, source, labels}: Playbook): JSX.Element {
+  return (
+    <p class="soft">
+      Applied {applied_by && <>by <b>{applied_by}</b></>} <Ago ts={created_ts} />, at <Time ts={created_ts} />
+      {source && <>, from <SourceLink of={source} /></>}
+      {labels && ' · ' + pairs(labels)}
+    </p>
   )
 }
 

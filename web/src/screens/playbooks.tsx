@@ -24,14 +24,11 @@ function Playbooks(): JSX.Element {
     <>
       <div class="title">
         <h1>Playbooks</h1>
-        <NewLink />
+        <div class="commands">
+          <input type="search" aria-label="find" data-find value={text} placeholder="Find by name or description" size={28} onInput={(event) => setQuery({find: event.currentTarget.value})} />
+          <NewLink label="New playbook" />
+        </div>
       </div>
-      <form class="filter" onSubmit={(event) => event.preventDefault()}>
-        <label>
-          find
-          <input type="search" data-find value={text} placeholder="name or description" onInput={(event) => setQuery({find: event.currentTarget.value})} />
-        </label>
-      </form>
       <Problems of={[all]} />
       {rows && (
         <Table
@@ -50,10 +47,11 @@ function Playbooks(): JSX.Element {
           }
           columns={[
             {name: 'Playbook', cell: (playbook) => <><a href={pathOf(playbook)}>{playbook.name}</a> {isCampaign(playbook) && <CampaignMark />}</>},
-            {name: 'What it does', cell: (playbook) => playbook.spec.description, grows: true},
+            {name: 'What it does', cell: (playbook) => <span class="soft">{playbook.spec.description}</span>, grows: true},
             {name: 'Revision', cell: (playbook) => playbook.revision, number: true},
-            {name: 'Version', cell: (playbook) => playbook.version, wide: true},
-            {name: 'Source', cell: (playbook) => <SourceLink of={playbook.source} />, wide: true},
+            ...(rows.some((one) => one.version) ? [{name: 'Version', cell: (playbook: Playbook) => playbook.version, wide: true}] : []),
+            ...(rows.some((one) => one.source) ? [{name: 'Source', cell: (playbook: Playbook) => <SourceLink of={playbook.source} />, wide: true}] : []),
+            {name: 'By', cell: (playbook) => playbook.applied_by, wide: true},
             {name: 'Applied', cell: (playbook) => <Ago ts={playbook.created_ts} />, when: true, number: true, width: 110},
             ...(mayEditAll ? [{name: 'Change', cell: (playbook: Playbook) => <EditLink kind="playbook" name={playbook.name} />, wide: true, number: true}] : []),
           ]}

@@ -1,5 +1,5 @@
 import type {JSX} from 'preact'
-import {useState} from 'preact/hooks'
+import {useEffect, useRef, useState} from 'preact/hooks'
 import type {Freeze, Schedule} from '../api/types'
 import {scopeOf} from '../clusters/selector'
 import {useAll} from '../data/all'
@@ -8,21 +8,31 @@ import {caller} from '../data/status'
 import {NewLink} from '../editor/links'
 import {useAsked} from '../jump/asked'
 import {query, setQuery} from '../router'
+import {Days, Overview, useAgenda} from '../schedules/agenda'
 import {FreezeForm, ScheduleForm} from '../schedules/forms'
 import {FreezePanel, Holds, Period} from '../schedules/freezes'
 import {LastRun} from '../schedules/results'
-import {Cron, SchedulePanel} from '../schedules/schedule_panel'
+import {SchedulePanel} from '../schedules/schedule_panel'
+import {Collisions, Cron, lookOfAll} from '../schedules/times'
+import {Fold} from '../ui/fold'
 import {Mark} from '../ui/mark'
 import {WithPanel} from '../ui/panel'
 import {Problems} from '../ui/problems'
 import {Said} from '../ui/said'
-import {Table} from '../ui/table'
+import {isLong, Table} from '../ui/table'
 import {Ago} from '../ui/time'
 import type {Screen} from './screen'
 
 function Schedules(): JSX.Element {
   const schedules = useAll<Schedule>('/schedules')
   const freezes = useAll<Freeze>('/freezes')
+  const agenda = useAgenda()
+  const applied = schedules.value.value && freezes.value.value && [...schedules.value.value.map((one) => one.name + one.rev), ...freezes.value.value.map((one) => one.name + one.revision)].join()
+  const foreseen = useRef(applied)
+  useEffect(() => {
+    if (foreseen.current !== undefined) agenda.again()
+    foreseen.current = applied
+  }, [applied])
   const schedule = schedules.value.value?.find((one) => one.name === query.value.get('schedule'))
   const freeze = freezes.value.value?.find((one) => one.name === query.value.get('freeze'))
   const open = (chosen: {schedule?: string; freeze?: string}): void => setQuery({schedule: undefined, freeze: undefined, ...chosen})
@@ -53,88 +63,110 @@ function Schedules(): JSX.Element {
               New schedule…
             </button>
           )}
-          <NewLink />
+          <NewLink label="Editor" />
         </div>
       </div>
       {form && (
         <Form
           taken={ofForm.value.value?.map((one) => one.name) ?? []}
           applied={(name) => {
-            ofForm.again()
+            schedules.again() // a freeze changes their collisions
+            freezes.again()
             open({[form]: name})
           }}
           close={() => setForm(undefined)}
         />
       )}
-      <Problems of={[schedules, freezes]} />
-      <section>
-        <h2>Schedules</h2>
-        {schedules.value.value && (
-          <Table
-            label="Schedules"
-            rows={schedules.value.value}
-            id={(one) => one.name}
-            open={(one) => open({schedule: one.name})}
-            selected={schedule?.name}
-            empty={<Empty what="schedule" />}
-            columns={[
-              {name: 'Last run', cell: (one) => <LastRun {...one} />, width: 120},
-              {name: 'Schedule', cell: (one) => <Starts {...one} />, grows: true},
-              {name: 'When', cell: (one) => <Cron {...one.spec} />, when: true},
-              {name: 'Next', cell: (one) => <NextStart {...one} />, number: true, width: 120},
-            ]}
-          />
-        )}
-      </section>
-      <section>
-        <h2>Freezes</h2>
-        {freezes.value.value && (
-          <Table
-            label="Freezes"
-            rows={freezes.value.value}
-            id={(one) => one.name}
-            open={(one) => open({freeze: one.name})}
-            selected={freeze?.name}
-            empty={<Empty what="freeze" />}
-            columns={[
-              {name: 'Now', cell: (one) => <Holds {...one} />, width: 150},
-              {
-                name: 'Freeze',
-                cell: (one) => (
-                  <>
-                    <b>{one.name}</b>
-                    {one.spec.reason && `: ${one.spec.reason}`}
-                  </>
-                ),
-                grows: true,
-              },
-              {name: 'Clusters', cell: (one) => scopeOf(one.spec.clusters, one.spec.selector)},
-              {name: 'When', cell: (one) => <Period {...one} />, when: true},
-            ]}
-          />
-        )}
-      </section>
+      <Problems of={[schedules, freezes, agenda]} />
+      <div class="calendar">
+        {agenda.value.value && <Overview of={agenda.value.value} />}
+        <div class="calendar-parts">
+          {agenda.value.value ? <Days of={agenda.value.value} /> : <div />}
+          <div>
+            <section>
+              <h2>Schedules</h2>
+              {schedules.value.value && (
+                <Table
+                  label="Schedules"
+                  rows={schedules.value.value}
+                  id={(one) => one.name}
+                  open={(one) => open({schedule: one.name})}
+                  selected={schedule?.name}
+                  empty={<Empty what="schedule" />}
+                  columns={[
+                    ...(!panel && schedules.value.value.some((one) => one.results || one.last_run_id) ? [{name: 'Last run', cell: (one: Schedule) => <LastRun {...one} />, width: 120}] : []),
+                    {name: 'Schedule', cell: (one) => <Starts of={one} brief={isLong(schedules.value.value!)} />, grows: true},
+                    {name: 'Next', cell: (one) => <NextStart {...one} />, number: true, width: 120},
+                  ]}
+                />
+              )}
+            </section>
+            <section>
+              <h2>Freezes</h2>
+              {freezes.value.value && (
+                <Table
+                  label="Freezes"
+                  rows={freezes.value.value}
+                  id={(one) => one.name}
+                  open={(one) => open({freeze: one.name})}
+                  selected={freeze?.name}
+                  empty={<Empty what="freeze" />}
+                  columns={[
+                    {name: 'Now', cell: (one) => <Holds {...one} />, width: 150},
+                    {name: 'Freeze', cell: (one) => <Freezes of={one} brief={isLong(freezes.value.value!)} />, grows: true},
+                  ]}
+                />
+              )}
+            </section>
+          </div>
+        </div>
+      </div>
     </WithPanel>
   )
 }
 
 function NextStart({spec, waiting, next_ts}: Schedule): JSX.Element {
   if (spec.suspended) return <Mark like="PAUSED">suspended</Mark>
-  return waiting ? <Mark like="PENDING">waits</Mark> : <Ago ts={next_ts} />
+  if (waiting) return <Mark like="PENDING">waits</Mark>
+  return <Ago ts={next_ts} />
 }
 
-/** Starts is what a schedule starts, and why it has not done so the last time. */
-function Starts({name, spec, results, waiting, warnings}: Schedule): JSX.Element {
-  const reason = waiting ? waiting.message : results?.[0]?.reason?.message
+/** Starts is what a schedule starts and when, what is in the way of its next start, and why the last one has not happened. Brief is one line. */
+function Starts({of: {name, spec, words, results, waiting, warnings = [], collisions}, brief}: {of: Schedule; brief: boolean}): JSX.Element {
+  const notes = [waiting ? waiting.message : results?.[0]?.reason?.message, ...warnings.filter(({code}) => code !== 'collision').map(({message}) => message)]
   return (
     <>
+      {brief && collisions && <Mark like={lookOfAll(collisions)}>collides&nbsp;</Mark>}
       <b>{name}</b> starts {spec.playbook} on {scopeOf([spec.cluster], spec.selector)}
-      {reason && <div class="soft"><Said text={reason} /></div>}
-      {warnings?.map(({message}) => (
-        <div key={message} class="soft">
-          {message}
+      {!brief && (
+        <div class="soft">
+          <Cron {...spec} words={words} />
+          <Collisions of={collisions} />
+          {notes.filter(Boolean).map((note) => (
+            <div key={note}>
+              <Fold>
+                <Said text={note} />
+              </Fold>
+            </div>
+          ))}
         </div>
-      ))}
+      )}
+    </>
+  )
+}
+
+function Freezes({of, brief}: {of: Freeze; brief: boolean}): JSX.Element {
+  const {reason, clusters, selector} = of.spec
+  return (
+    <>
+      <b>{of.name}</b>
+      {reason && `: ${reason}`}
+      {!brief && (
+        <div class="soft">
+          For {scopeOf(clusters, selector)}
+          <Period {...of} />
+        </div>
+      )}
     </>
   )
 }
@@ -142,7 +174,7 @@ function Starts({name, spec, results, waiting, warnings}: Schedule): JSX.Element
 function Empty({what}: {what: string}): JSX.Element {
   return (
     <>
-      There is no {what}. <a href="/docs/playbooks">The guide</a> shows how to write one; <code>replictl apply -f FILE</code> stores it.
+      There is no {what}. <a href="/docs/playbooks">The guide</a> shows how to write one.
     </>
   )
 }
