@@ -75,6 +75,8 @@ func TestScreensForTheDocuments(t *testing.T) {
 	shoot("editor", "did you mean")
 	show("/clusters/sessions?node=redis-3", "cluster", "What was done to it")
 	show("/clusters", "clusters", "an older version")
+	in.applyText(nextWeek())
+	show("/schedules", "agenda", "Only collisions")
 	show("/schedules?schedule=nightly", "schedules", "Suspend")
 	show("/audit", "audit", "start-run")
 	show("/access", "access", "Create a token", "Revoke")
