@@ -59,7 +59,7 @@ func (r *documentRoutes) agenda(ctx context.Context, in *agendaInput) (*oneOutpu
 
 type cronInput struct {
 	ZoneInput
-	Cron string `query:"cron" required:"true" maxLength:"1024"`
+	Cron string `query:"cron" maxLength:"1024"`
 	For  string `query:"for" maxLength:"64" doc:"Of a window: how long it stays open."`
 }
 

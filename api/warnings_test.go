@@ -13,7 +13,7 @@ func TestWhoStartsARevisionWithEarlierDefaultsIsToldWhatItLacks(t *testing.T) {
 	p, h := leading(t)
 	p.StoreOld(apitest.Playbook)
 	p.Planned(record.Plan{Cluster: "demo", Playbook: record.PlanPlaybook{Name: "restart", Revision: 1}})
-	ok(t, call(t, h, "POST", "/api/v1/apply", schedule+strings.Replace(schedule, "name: nightly", "name: pinned", 1)+"  revision: 1\n"), 200)
+	ok(t, call(t, h, "POST", "/api/v1/apply", schedule+strings.NewReplacer("name: nightly", "name: pinned", "0 2 ", "0 3 ").Replace(schedule)+"  revision: 1\n"), 200)
 	const cure = "playbook restart revision 1 keeps the defaults with which it was applied (stage restart: batches open however many nodes are down; "
 	told := func(when string, warnings []record.Error, want string) {
 		t.Helper()

@@ -243,7 +243,8 @@ func (b *builder) finish() []AgendaDay {
 				day.Starts, day.Colliding = day.Starts+line.Times, day.Colliding+line.Colliding
 			}
 		}
-		if day.More = max(0, len(day.Lines)-maxLines); day.More > 0 {
+		day.More = max(0, len(day.Lines)-maxLines)
+		if day.More > 0 {
 			slices.SortFunc(day.Lines, func(a, b AgendaLine) int { return cmp.Or(rank(&a)-rank(&b), byTime(a, b)) })
 			day.Lines = day.Lines[:maxLines]
 		}

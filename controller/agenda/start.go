@@ -111,7 +111,8 @@ func (r *rules) opening(campaign, spec *playbook.Spec, due time.Time) opening {
 		} else {
 			o.window = cmp.Or(o.window, whose)
 		}
-		if o.at = *cmp.Or(wait.Until, &never); waits == maxWaits {
+		o.at = *cmp.Or(wait.Until, &never)
+		if waits == maxWaits {
 			o.at = never
 		}
 	}

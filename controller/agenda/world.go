@@ -161,9 +161,8 @@ func (f *forecast) addSchedule(stored *record.Schedule) *schedule {
 	} else if len(s.Spec.Selector) > 0 || record.IsPattern(s.Spec.Cluster) {
 		s.mode = spreads
 	}
-	var comes bool
-	if s.next, comes = times.Next(latest(f.Now, s.SinceTS)); comes {
-		f.due = append(f.due, s)
+	if next, comes := times.Next(latest(f.Now, s.SinceTS)); comes {
+		s.next, f.due = next, append(f.due, s)
 	}
 	f.schedules = append(f.schedules, s)
 	return s

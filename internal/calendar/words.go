@@ -54,7 +54,8 @@ func (c *Cron) daysInWords() string {
 		return c.daysOfWeek() + " of " + months
 	case len(weekdays) < 7:
 		parts := ranges(weekdays, func(day int) string { return time.Weekday(day % 7).String() })
-		if days = and(parts); len(parts) == len(weekdays) {
+		days = and(parts)
+		if len(parts) == len(weekdays) {
 			days = "every " + days
 		}
 	}
