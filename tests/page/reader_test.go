@@ -88,6 +88,8 @@ func (h *history) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	switch r.URL.Path {
 	case "/api/v1/runs":
+	case "/api/v1/agenda":
+		_, _ = io.WriteString(w, `{"days": []}`)
 	case "/api/v1/schedules":
 		_, _ = io.WriteString(w, schedules)
 		return

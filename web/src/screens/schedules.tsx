@@ -63,7 +63,7 @@ function Schedules(): JSX.Element {
               New schedule…
             </button>
           )}
-          <NewLink label="Editor" />
+          <NewLink />
         </div>
       </div>
       {form && (
