@@ -10,8 +10,12 @@ if (process.argv.includes('--test')) {
 } else {
   const dist = process.env.WEB_DIST ?? 'dist'
   await mkdir(dist, {recursive: true})
-  const {metafile} = await build({...options, entryPoints: {app: 'src/main.tsx', editor: 'src/editor/codemirror.ts', style: 'src/style.css'}, outdir: dist, minify: true, legalComments: 'none', metafile: true})
-  await writeFile(dist + '/licenses.txt', await licenses(Object.keys(metafile.inputs)))
+  const minified = {...options, outdir: dist, minify: true, legalComments: 'none', metafile: true}
+  const results = await Promise.all([
+    build({...minified, entryPoints: {app: 'src/main.tsx'}, splitting: true, chunkNames: '[name]', publicPath: '/assets'}), // also rare.js, and chunk.js with what both use
+    build({...minified, entryPoints: {editor: 'src/editor/codemirror.ts', style: 'src/style.css'}}),
+  ])
+  await writeFile(dist + '/licenses.txt', await licenses(results.flatMap(({metafile}) => Object.keys(metafile.inputs))))
   for (const name of ['index.html', 'icon.svg']) await copyFile('src/' + name, dist + '/' + name)
 }
 

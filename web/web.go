@@ -11,6 +11,7 @@ import (
 	"mime"
 	"net/http"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,10 +22,12 @@ var dist embed.FS
 
 const (
 	index = "index.html"
-	app   = "app.js"
 	// AssetPath is where the files are that the page consists of.
 	AssetPath = "/assets/"
 )
+
+// importers are the scripts that name other files, each after those that it names.
+var importers = []string{"rare.js", "app.js"}
 
 // policy lets the page load and call nothing but its own server, and run no script that is not a file of it.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'self'; " +
@@ -55,11 +58,13 @@ func newHandler() http.Handler {
 		names = append(names, AssetPath+name, AssetPath+hashed(name, files[name].hash))
 	}
 	for _, entry := range entries {
-		if entry.Name() != index && entry.Name() != app {
+		if entry.Name() != index && !slices.Contains(importers, entry.Name()) {
 			add(entry.Name(), strings.NewReplacer())
 		}
 	}
-	add(app, strings.NewReplacer(names...)) // it names the editor, which it loads when that is needed
+	for _, name := range importers {
+		add(name, strings.NewReplacer(names...))
+	}
 	page := read(index, strings.NewReplacer(names...))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asset, isAsset := strings.CutPrefix(r.URL.Path, AssetPath)

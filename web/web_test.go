@@ -55,7 +55,7 @@ func TestTheEditorIsAFileOfItsOwnThatIsKept(t *testing.T) {
 	if page := body(t, get(t, "/")); strings.Contains(page, "editor") {
 		t.Errorf("the first load includes the editor:\n%s", page)
 	}
-	app := body(t, get(t, "/assets/app.js"))
+	app := body(t, get(t, regexp.MustCompile(`/assets/rare-\w+\.js`).FindString(body(t, get(t, "/assets/app.js")))))
 	editor := regexp.MustCompile(`/assets/editor-\w+\.js`).FindString(app)
 	if editor == "" || strings.Contains(app, "cm-scroller") {
 		t.Fatal("the page does not load the editor as a file of its own: make web builds it")
@@ -65,6 +65,15 @@ func TestTheEditorIsAFileOfItsOwnThatIsKept(t *testing.T) {
 	}
 	if !strings.Contains(body(t, get(t, "/assets/licenses.txt")), "@codemirror/view") {
 		t.Error("the licence of the editor is missing")
+	}
+}
+
+// TestScriptsNameEachOtherByTheirHashes: under two names, a browser would run a script twice.
+func TestScriptsNameEachOtherByTheirHashes(t *testing.T) {
+	for _, name := range []string{"app", "chunk", "rare", "editor"} {
+		if plain := regexp.MustCompile(`/assets/\w+\.js`).FindString(body(t, get(t, "/assets/"+name+".js"))); plain != "" {
+			t.Errorf("%s.js names %s", name, plain)
+		}
 	}
 }
 

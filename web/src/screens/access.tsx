@@ -10,7 +10,6 @@ import {useLoaded} from '../data/load'
 import {CommandLine} from '../ui/command_line'
 import {Facts} from '../ui/facts'
 import {Problems} from '../ui/problems'
-import type {Screen} from './screen'
 
 interface Self {
   who: Who
@@ -22,7 +21,7 @@ async function readSelf(): Promise<Self> {
   return {who, held: await readHeld(who.bindings)}
 }
 
-function Access(): JSX.Element {
+export function Access(): JSX.Element {
   const self = useLoaded('self', readSelf, 10_000)
   const grants = self.value.value?.held.find((one) => one.permission === 'grant')
   return (
@@ -78,5 +77,3 @@ function Others({tokens}: {tokens: boolean}): JSX.Element {
     </>
   )
 }
-
-export const access: Screen = {path: '/access', title: 'Access', listed: true, view: Access}

@@ -13,12 +13,11 @@ import {Panel, WithPanel} from '../ui/panel'
 import {Problems} from '../ui/problems'
 import {Table} from '../ui/table'
 import {Time} from '../ui/time'
-import type {Screen} from './screen'
 
 const results: Record<string, string> = {done: 'DONE', rejected: 'INCOMPLETE', denied: 'FAILED'}
 const texts = ['caller', 'operation', 'cluster', 'run']
 
-function Audit(): JSX.Element {
+export function Audit(): JSX.Element {
   const given = (name: string): string => query.value.get(name) ?? ''
   const filter = Object.fromEntries([...texts, 'result', 'since', 'until'].map((name) => [name, given(name)]))
   const entries = usePages<AuditEntry>('/audit', {...filter, limit: 100}, (entry) => placeAt(entry.ts, entry.id), 10_000)
@@ -148,5 +147,3 @@ function Entry({of, close}: {of: AuditEntry; close: () => void}): JSX.Element {
     </Panel>
   )
 }
-
-export const audit: Screen = {path: '/audit', title: 'Audit', listed: true, needs: 'audit', view: Audit}

@@ -1,9 +1,7 @@
 import {match} from '../router'
-import {access} from './access'
-import {audit} from './audit'
 import {cluster} from './cluster'
 import {clusters} from './clusters'
-import {editors} from './edit'
+import {laterScreens} from './later'
 import {now} from './now'
 import {playbook} from './playbook'
 import {playbooks} from './playbooks'
@@ -14,7 +12,7 @@ import type {Screen} from './screen'
 import {start} from './start'
 
 /** All screens, in the order of the navigation. A new one is a file, and a line here. */
-export const screens: Screen[] = [now, runs, run, start, clusters, cluster, playbooks, playbook, ...editors, schedules, audit, access]
+export const screens: Screen[] = [now, runs, run, start, clusters, cluster, playbooks, playbook, schedules, ...laterScreens]
 
 export function screenFor(path: string): {screen: Screen; named: Record<string, string>} | undefined {
   for (const screen of screens) {
