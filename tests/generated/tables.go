@@ -62,8 +62,8 @@ func commands(t testing.TB, cmd *cobra.Command, keys func(*pflag.FlagSet), descr
 	text := ""
 	if len(rows) > 1 || len(shared) > 0 || !cmd.HasSubCommands() {
 		text = "### " + cmd.CommandPath() + "\n\n" + Plain(cmd.Short) + "."
-		if usage := strings.TrimSuffix(cmd.UseLine(), " [flags]"); usage != cmd.CommandPath() {
-			text += "\n\nUsage: `" + usage + "`"
+		if usage := strings.TrimPrefix(strings.TrimSuffix(cmd.UseLine(), " [flags]"), cmd.CommandPath()); usage != "" {
+			text += "\n\nArguments: `" + strings.TrimSpace(usage) + "`"
 		}
 		text += "\n\n"
 	}

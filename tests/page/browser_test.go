@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/page"
@@ -113,7 +112,7 @@ func eval[T any](tab *tab, expression string) T {
 	}
 }
 
-var patience = flag.Duration("patience", time.Minute, "how long to wait for the page; a short one makes a test fail sooner")
+var patience = flag.Duration("patience", wait.Patience, "how long to wait for the page; a short one makes a test fail sooner")
 
 // await waits until a JavaScript expression is true. what says what is waited for.
 func (tab *tab) await(what, expression string) {
