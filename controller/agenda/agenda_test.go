@@ -73,6 +73,17 @@ func TestTooManyStartsShortenTheAgenda(t *testing.T) {
 	}
 }
 
+func TestTooManySchedulesOfAllClustersEndTheAgendaAtTheFirstStart(t *testing.T) {
+	w := world(t)
+	for i := range 1100 {
+		w.Schedules = append(w.Schedules, schedule(fmt.Sprint("s", i), "none-*", "0 13 * * *", "UTC"))
+		w.Clusters = append(w.Clusters, nightly(fmt.Sprintf("c%04d", i)))
+	}
+	if a := foresee(t, w, time.UTC); !a.Cut || !a.UntilTS.Equal(w.Now.Add(time.Hour)) || a.Starts > 0 {
+		t.Errorf("want it cut at 13:00; got %+v", a)
+	}
+}
+
 func TestAFreezeWithoutAGapIsOneLineAndMarksEachDay(t *testing.T) {
 	w := world(t, schedule("a", "c", "0 0 1 1 *", "UTC"), schedule("b", "d", "* * * * *", "UTC"))
 	always := []record.Window{{Cron: "* * * * *", For: "1m", TimeZone: "UTC"}}

@@ -140,7 +140,7 @@ func (s *schedule) recall(wait *record.Wait) {
 		return
 	}
 	s.waitsUntil = *cmp.Or(wait.Until, &never)
-	if s.mode == single {
+	if s.mode == single && len(s.targets) > 0 {
 		t := &s.targets[0]
 		t.class.queue = append(t.class.queue, place{&start{schedule: s}, t, s.waitsUntil})
 	}

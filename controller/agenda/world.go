@@ -103,6 +103,9 @@ type forecast struct {
 	steps     int
 }
 
+// maxMatches bounds how often a forecast asks whether a schedule, or a stage of its campaign, is for a cluster.
+const maxMatches = 1_000_000
+
 func newForecast(w *World) *forecast {
 	f := &forecast{World: w, windows: map[string]*sharedWindows{}, frozen: make([]names, len(w.Freezes))}
 	all := &fleet{byName: map[string]*Cluster{}}
@@ -114,9 +117,17 @@ func newForecast(w *World) *forecast {
 		target
 	}
 	uses, keys := map[string][]use{}, map[string][]byte{} // by cluster
+	matches := 0
 	for i := range w.Schedules {
 		s := f.addSchedule(&w.Schedules[i])
 		if s == nil {
+			continue
+		}
+		if s.mode != single {
+			matches += len(all.names) * max(1, len(s.spec.Stages))
+		}
+		if matches > maxMatches {
+			f.steps = maxSteps + 1 // the forecast gives up at the first due time
 			continue
 		}
 		if s.mode == single && all.byName[s.Spec.Cluster] == nil { // its nodes may join before it is due

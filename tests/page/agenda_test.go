@@ -75,6 +75,12 @@ func TestNextWeekAndARevisionAreReviewed(t *testing.T) {
 		tab.look("revision")
 	})
 
+	t.Run("the output of a node has room", func(t *testing.T) {
+		id := in.begin("backup")
+		tab := openTab(t, browser, in.url("/runs/"+id+"?node=node-1"))
+		tab.await("it has half of the width", "document.querySelector('aside .output').clientWidth > innerWidth / 2")
+	})
+
 	// The tab fails the test if the browser has refused anything.
 	t.Run("typing over a selection stays within the content security policy", func(t *testing.T) {
 		tab := openTab(t, browser, in.url("/playbooks/rolling-restart/edit"))

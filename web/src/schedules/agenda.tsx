@@ -122,7 +122,7 @@ export function Line({of}: {of: AgendaLine}): JSX.Element {
   const {kind, ts, end_ts, name, times, reason} = of
   const end = end_ts && <Clock ts={end_ts} on={ts} />
   const often = times > 1 && `, ${times.toLocaleString('en')} times`
-  const where = <span title={of.clusters?.join(', ') + (of.total > (of.clusters?.length ?? 0) ? ', …' : '')}>{whereOf(of)}</span>
+  const where = <span title={of.clusters && of.total > of.clusters.length ? of.clusters.join(', ') + ', …' : undefined}>{whereOf(of)}</span>
   const link = <a href={pathWith('/schedules', {[kind === 'start' ? 'schedule' : 'freeze']: name, collisions: query.value.get('collisions') ?? ''})}>{name}</a>
   if (kind === 'start')
     return (
