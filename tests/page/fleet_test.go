@@ -62,12 +62,10 @@ func TestThePageShowsAFleetAsReplictlDoes(t *testing.T) {
 	t.Logf("at the follower, the first grid of %d nodes came after %.0f ms", nodes, tab.visitRun(follower.URL+"/runs/"+run+"?stage=*"))
 
 	tab.await("nodes have been worked on", "document.querySelector('.numbers').innerText.includes('failed')")
-	before := eval[string](tab, "document.querySelector('.currency').innerText")
 	leader.Kill()
 	killed := time.Now()
-	tab.await("another replica leads", "/^core-. leads/.test(document.querySelector('.currency').innerText) && !document.querySelector('.currency').innerText.includes('"+leader.Name+"')")
-	t.Logf("the page was live again %d ms after the leader was killed (%q, before: %q)", time.Since(killed).Milliseconds(),
-		eval[string](tab, "document.querySelector('.currency').innerText"), before)
+	tab.await("another replica leads", "/(core-.) leads/.exec(document.querySelector('.settings').textContent)[1] !== "+quote(leader.Name)+" && document.querySelector('.currency').innerText === 'live'")
+	t.Logf("the page was live again %d ms after the leader was killed", time.Since(killed).Milliseconds())
 
 	compare := func(when string, counts map[string]int) {
 		t.Helper()

@@ -47,6 +47,7 @@ type member struct {
 	behind                    float64 // seconds; a restart cures it
 	needsRestart, needsReboot string
 	started                   time.Time // in the future while it is down
+	booted                    time.Time
 }
 
 // agent returns the configuration of the member's agent.
@@ -74,7 +75,8 @@ func (m *member) down() bool { return time.Now().Before(m.started) }
 func (m *member) probe(context.Context) (agent.Info, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	upkeep := &record.Upkeep{Driver: m.driver, NeedsRestart: m.needsRestart, NeedsReboot: m.needsReboot}
+	upkeep := &record.Upkeep{Driver: m.driver, NeedsRestart: m.needsRestart, NeedsReboot: m.needsReboot,
+		StoreStartTS: new(m.started), BootTS: new(m.booted)} // without these, having no need would be an absent fact
 	if m.down() {
 		return agent.Info{Status: wire.StatusUnavailable, Reason: "it is starting", Upkeep: upkeep}, nil
 	}
@@ -143,7 +145,7 @@ func (m *member) restart(ctx context.Context, call *agent.Call) error {
 
 // reboot ends as a real one may: the agent stops before it can report.
 func (m *member) reboot(ctx context.Context, call *agent.Call) error {
-	if err := m.stop(ctx, call, func() { m.needsReboot = "" }); err != nil {
+	if err := m.stop(ctx, call, func() { m.needsReboot, m.booted = "", time.Now() }); err != nil {
 		return err
 	}
 	m.reboots <- struct{}{} // the action lasts until the token has been taken, so there is room

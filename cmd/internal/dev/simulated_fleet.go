@@ -3,6 +3,7 @@ package dev
 import (
 	"fmt"
 	"strconv"
+	"time"
 )
 
 // newest has the version that an upgrade installs, by driver.
@@ -57,7 +58,8 @@ func simulatedFleet() []*datastore {
 func newDatastore(name, driver, env, version string, size int) *datastore {
 	d := &datastore{name: name, driver: driver, env: env}
 	for i := range size {
-		d.members = append(d.members, &member{datastore: d, id: fmt.Sprintf("%s-%d", name, i+1), zone: string("abc"[i%3]), version: version,
+		booted := time.Now().AddDate(0, 0, -30).Truncate(24 * time.Hour)
+		d.members = append(d.members, &member{datastore: d, started: booted, booted: booted, id: fmt.Sprintf("%s-%d", name, i+1), zone: string("abc"[i%3]), version: version,
 			reboots: make(chan struct{}, 1)})
 	}
 	return d

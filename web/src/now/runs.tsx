@@ -21,7 +21,7 @@ import {StageBar} from './progress'
 const maxNamed = 20
 
 /** Runs is one list of runs on Now. All have the same columns, so that they line up. */
-export function Runs({id, title, runs}: {id: string; title: string; runs: Run[]}): JSX.Element | null {
+export function Runs({id, title, runs, open = []}: {id: string; title: string; runs: Run[]; open?: Run[]}): JSX.Element | null {
   const needs = id === 'person'
   if (runs.length === 0) return null
   return (
@@ -35,7 +35,7 @@ export function Runs({id, title, runs}: {id: string; title: string; runs: Run[]}
           columns={[
             {name: 'State', cell: (run) => <State of={shownState(run)} />},
             {name: 'Run', cell: (run) => <><RunLink run={run} /> <span class="place">{placeOf(run)}</span></>},
-            {name: needs ? 'What to do' : 'Why', cell: (run) => <Why run={run} needs={needs} named={rows.length <= maxNamed} />, grows: true},
+            {name: needs ? 'What to do' : 'Why', cell: (run) => <Why run={run} open={open} needs={needs} named={rows.length <= maxNamed} />, grows: true},
             {name: 'Progress', cell: (run) => <StageBar run={run} />, wide: true},
             {name: 'When', cell: (run) => <Ago ts={sinceOf(run)} />, when: true},
           ]}
@@ -50,7 +50,8 @@ function sinceOf(run: Run): string {
   return (needsPerson(run) || run.activity === 'WAITING' ? run.waiting?.since : run.state === 'PENDING' ? run.queued_ts : run.start_ts) ?? run.created_ts
 }
 
-function Why({run, needs, named}: {run: Run; needs: boolean | undefined; named: boolean}): JSX.Element {
+function Why({run, open, needs, named}: {run: Run; open: Run[]; needs: boolean | undefined; named: boolean}): JSX.Element {
+  const waiting = run.campaign ? open.filter((child) => child.parent?.run_id === run.id && child.activity === 'WAITING').length : 0
   return (
     <>
       {needs && (
@@ -60,6 +61,7 @@ function Why({run, needs, named}: {run: Run; needs: boolean | undefined; named: 
       )}
       <Fold>
         <Said text={sentence(run)} />
+        {waiting > 0 && `; ${waiting} of its runs ${waiting === 1 ? 'waits' : 'wait'}`}
       </Fold>
     </>
   )

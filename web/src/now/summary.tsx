@@ -12,7 +12,7 @@ export function Summary({lists, tiles}: {lists: Sorted; tiles: Tile[]}): JSX.Ele
     ['waiting', 'WAITING', lists.waiting.length, 'waiting'],
     ['running', 'RUNNING', lists.running.length, 'running'],
     ['queued', 'QUEUED', lists.queued.length, 'queued'],
-    ['clusters', 'CANCELLED', tiles.filter(kinds.frozen).length, 'frozen cluster', 'frozen clusters'],
+    ['clusters', 'FROZEN', tiles.filter(kinds.frozen).length, 'frozen cluster', 'frozen clusters'],
   ]
   return (
     <ul class="glance">

@@ -5,7 +5,7 @@ import {pathOf} from '../clusters/links'
 import {count} from '../data/runs'
 import {query, setQuery} from '../router'
 import {shownState} from '../run/figures'
-import {Sign, wordsOf} from '../ui/state'
+import {Sign, State, wordsOf} from '../ui/state'
 import {Time} from '../ui/time'
 import {More} from './part'
 import {kinds, needsPerson, type Tile} from './picture'
@@ -15,7 +15,7 @@ import {StageBar} from './progress'
 const shown = 10
 const shownRuns = 2
 
-const signs: Record<string, string> = {unhealthy: 'UNHEALTHY', busy: 'RUNNING', frozen: 'PAUSED', quiet: 'HEALTHY'}
+const signs: Record<string, string> = {unhealthy: 'UNHEALTHY', busy: 'RUNNING', frozen: 'FROZEN', quiet: 'HEALTHY'}
 
 export const showsAllTiles = (): boolean => query.value.has('all')
 
@@ -76,10 +76,7 @@ function ClusterTile({tile}: {tile: Tile}): JSX.Element {
       </div>
       {freezes.slice(0, 1).map(({name, reason, until_ts}) => (
         <div key={name} title={reason}>
-          <span class="state warn">
-            <Sign state="PAUSED" />
-            frozen
-          </span>
+          <State of="FROZEN" />
           <a href={pathWith('/schedules', {freeze: name})}>{name}</a>
           {freezes.length > 1 ? (
             <span class="soft">and {freezes.length - 1} more</span>

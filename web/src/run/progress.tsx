@@ -10,6 +10,9 @@ import {batchesOf, plannedNodes} from './plan'
 /** wholeRun stands in the address in the place of a stage. */
 export const wholeRun = '*'
 
+/** A cluster in either state may be waiting, which its row says. */
+const ofClusters = {RUNNING: 'begun', PENDING: 'not begun'}
+
 interface Props {
   run: Run
   /** Undefined for the whole run. */
@@ -52,7 +55,7 @@ export function Progress({run, stage, spec, plan, pinned, states}: Props): JSX.E
         </div>
       )}
       <Bar counts={counts} big />
-      {!unknown && <Numbers counts={counts} chosen={states} choose={(chosen) => setQuery({state: chosen.join()})} />}
+      {!unknown && <Numbers counts={counts} words={run.campaign && ofClusters} chosen={states} choose={(chosen) => setQuery({state: chosen.join()})} />}
     </section>
   )
 }

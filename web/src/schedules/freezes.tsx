@@ -20,7 +20,7 @@ export function Holds({now}: Freeze): JSX.Element | null {
   if (now.holds)
     return (
       <>
-        <Mark like="PAUSED">frozen now</Mark>
+        <Mark like="FROZEN">frozen now</Mark>
         {now.until_ts && <Change word="ends" ts={now.until_ts} />}
       </>
     )

@@ -59,7 +59,7 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
         </p>
       )}
       {picture?.freezes?.map(({name, reason, until_ts}) => (
-        <Banner key={name} like="PAUSED">
+        <Banner key={name} like="FROZEN">
           <b>Frozen until {until_ts ? <Time ts={until_ts} /> : 'somebody lifts the freeze'}</b>
           {reason && `: ${reason}`}. Runs wait for the end of <a href="/schedules">{name}</a>.
         </Banner>

@@ -42,7 +42,7 @@ function Now(): JSX.Element {
             <Runs id="failed" title="Failed in the last 24 hours" runs={lists.failed} />
             <Undelivered />
             <Runs id="waiting" title="Waiting" runs={lists.waiting} />
-            <Runs id="running" title="Running" runs={lists.running} />
+            <Runs id="running" title="Running" runs={lists.running} open={open} />
             <Runs id="queued" title="Queued" runs={lists.queued} />
             {lists.person.length === 0 && (
               <p class="card empty">

@@ -82,7 +82,7 @@ export function PlanWarnings({plan}: {plan: Plan}): JSX.Element {
       )}
       {warnings.slice(0, 20).map((text) => (
         <p key={text} class="warning">
-          {text}
+          <Said text={text} />
         </p>
       ))}
       {warnings.length > 20 && <p class="warning">and {warnings.length - 20} more</p>}

@@ -27,12 +27,14 @@ export function Bar({counts, big}: {counts: Counts; big?: boolean}): JSX.Element
 
 interface NumbersProps {
   counts: Counts
+  /** Other words for some states. */
+  words?: Record<string, string> | undefined
   chosen: string[]
   choose: (states: string[]) => void
 }
 
 /** Numbers are how many nodes are in which state; each chooses the nodes in it. */
-export function Numbers({counts, chosen, choose}: NumbersProps): JSX.Element {
+export function Numbers({counts, words, chosen, choose}: NumbersProps): JSX.Element {
   return (
     <p class="numbers">
       {inOrder(counts).map(([state, n]) => (
@@ -44,7 +46,7 @@ export function Numbers({counts, chosen, choose}: NumbersProps): JSX.Element {
           onClick={() => choose(chosen.includes(state) ? chosen.filter((one) => one !== state) : [...chosen, state])}
         >
           <Sign state={state} />
-          <b>{n.toLocaleString('en')}</b> {wordsOf(state)}
+          <b>{n.toLocaleString('en')}</b> {words?.[state] ?? wordsOf(state)}
         </button>
       ))}
       <span class="soft">of {total(counts).toLocaleString('en')}</span>

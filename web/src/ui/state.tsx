@@ -47,6 +47,7 @@ const looks: Record<string, Look> = {
   HOLDING: {tone: 'odd', sign: 'bars'},
   STALLED: {tone: 'warn', sign: 'clock'},
   FAILING: {tone: 'bad', sign: 'bang'},
+  FROZEN: {tone: 'busy', sign: 'bars'},
   RETRIED: {tone: 'idle', sign: 'back'},
   NEEDS_CONFIRMATION: {tone: 'warn', sign: 'bang'},
   CANCELLING: {tone: 'warn', sign: 'slash'},
