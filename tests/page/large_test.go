@@ -58,6 +58,8 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				"labels": map[string]string{"engine": []string{"redis", "postgres"}[i%2], "env": "production", "tier": fmt.Sprint(i % 5)}}
 		}
 		answer(map[string]any{"items": clusters, "next_cursor": ""})
+	case "/api/v1/agenda":
+		answer(map[string]any{"days": []any{}, "until_ts": time.Now()})
 	case "/api/v1/behind":
 		old := record.VersionUse{Datastore: "redis", Version: "7.2.4", Nodes: 5, Older: 5}
 		behind := record.Behind{ReadTS: time.Now(), Needs: map[record.Need]int{record.NeedVersion: 5 * l.clusters}, Versions: []record.VersionUse{old}}

@@ -35,6 +35,7 @@ func TestAClusterIsAPicture(t *testing.T) {
 		{cluster: "queue", name: "broker-2", shards: []agent.Shard{copyOf("clicks", 0), primaryOf("views")}, zone: "\x1b[31mred\x1b[0m", unhealthy: "\x1b[31mdisk\x1b[0m full"},
 	}
 	in, agents := installWith(t, nodes, "--agents", "0", "--fleet")
+	in.Do("plan", "builtin.patch", "--cluster", "billing", "--where", "!node.needs_reboot && !node.needs_restart") // simulated nodes know that they need nothing
 	tab := openTab(t, openBrowser(t), in.link())
 	tab.awaitText("shop")
 

@@ -35,6 +35,8 @@ func markOf(run *record.Run, n *record.RunNode) *RunMark {
 		return nil
 	case !entry.State.InBatch():
 		return &RunMark{State: record.NodeState(entry.State)} // they have the same names
+	case run.State == record.RunPaused: // nothing is at work
+		return &RunMark{State: record.NodeState(run.State)}
 	}
 	mark := &RunMark{State: record.NodeRunning, Phase: entry.State}
 	acting := []record.NodeStageState{record.NodeStageActing, record.NodeStageBackoff, record.NodeStageSettling, record.NodeStageVerifying}

@@ -28,7 +28,7 @@ export const forAPI = (filter: Filter): Filter => (filter.since === 'today' ? {.
 
 /** argsOf is the command that lists the same runs. */
 export function argsOf(filter: Filter): string[] {
-  return ['run', 'list', ...names.flatMap((name) => (!filter[name] ? [] : name === 'children' ? ['--children'] : ['--' + name.replace('_', '-'), filter[name]]))]
+  return ['run', 'list', ...names.flatMap((name) => (!filter[name] ? [] : name === 'children' ? ['--children'] : ['--' + name.replace('_', '-'), filter[name]])), ...(filter.cluster ? [] : ['--all-clusters'])]
 }
 
 const periods = [

@@ -1,5 +1,6 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
+import {Missing} from '../access/missing'
 import {nameOf} from '../api/access'
 import type {AuditEntry} from '../api/types'
 import {placeAt} from '../data/history'
@@ -54,7 +55,7 @@ export function Audit(): JSX.Element {
           <Moment key={name} name={name} value={given(name)} set={(value) => setQuery({[name]: value})} />
         ))}
       </form>
-      <Problems of={[entries.newest]} />
+      {entries.newest.problem.value?.status === 403 ? <Missing to="read the audit" permission="audit" /> : <Problems of={[entries.newest]} />}
       {entries.newer && (
         <button type="button" onClick={entries.newer}>
           Newer entries

@@ -77,7 +77,7 @@ function Shown({live, run}: {live: Live; run: Run}): JSX.Element {
           </div>
           <Commands live={live} run={run} offers={offers} choice={choice} ahead={ahead} />
           <Progress run={run} stage={stage} spec={stage && specOf(stage.name)} plan={ahead.plan} pinned={asked === wholeRun || pinned !== undefined} states={states} />
-          {!run.activity && <Usually run={run} />}
+          <Usually run={run} />
         </div>
         {problem && problem.status > 0 && <p class="problem">{problem.message}</p>}
         <div class="tabs">
