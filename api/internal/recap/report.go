@@ -197,6 +197,9 @@ func (p *report) nodes(ctx context.Context, lanes []TimelineLane, total int) err
 	var nodes []record.RunNode
 	for _, lane := range lanes {
 		n, err := p.Store.RunNode(ctx, p.run.ID, lane.Node)
+		if errors.Is(err, store.ErrNotFound) { // only an event names it
+			continue
+		}
 		if err != nil {
 			return fmt.Errorf("read node %s of run %s: %w", lane.Node, p.run.ID, err)
 		}
