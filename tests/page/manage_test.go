@@ -166,6 +166,7 @@ func TestAnInstallationIsManagedFromThePage(t *testing.T) {
 				t.Errorf("a viewer is offered to %s", command)
 			}
 		}
+		tab.awaitText("To disable or forget it, you need the role admin for demo")
 		tab.await("only screens of use are in the navigation", "!['Start', 'Audit'].some((name) => document.querySelector('nav').innerText.includes(name))")
 		if eval[bool](tab, "!!("+found("a", "Start")+")") {
 			t.Error("a viewer is offered to start a run")

@@ -1,5 +1,6 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
+import {Missing} from '../access/missing'
 import {read} from '../api/client'
 import type {Node, PictureNode} from '../api/types'
 import {useLoaded} from '../data/load'
@@ -117,7 +118,7 @@ const commandsFor = (node: Node): Command[] => [node.disabled ? enable : disable
 function Commands({node, again}: {node: Node; again: () => void}): JSX.Element | null {
   const may = useMay({permission: 'forget', cluster: node.cluster_id})
   const [chosen, setChosen] = useState<Command>()
-  if (!may) return may === undefined ? <div class="commands" /> : null
+  if (!may) return may === undefined ? <div class="commands" /> : <Missing to="disable or forget it" permission="forget" cluster={node.cluster_id} />
   const path = pathOfNode(node)
   return (
     <div class="commands">

@@ -102,7 +102,7 @@ function Attempt({run, node, action, latest}: {run: string; node: string; action
       <summary>
         <State of={action.state} /> {action.stage} / {action.step}, attempt {action.attempt}{' '}
         <span class="soft">
-          <Lasting from={action.start_ts} to={action.finish_ts} />
+          · <Lasting from={action.start_ts} to={action.finish_ts} />
         </span>
       </summary>
       <dl class="facts">

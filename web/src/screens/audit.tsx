@@ -55,7 +55,8 @@ export function Audit(): JSX.Element {
           <Moment key={name} name={name} value={given(name)} set={(value) => setQuery({[name]: value})} />
         ))}
       </form>
-      {entries.newest.problem.value?.status === 403 ? <Missing to="read the audit" permission="audit" /> : <Problems of={[entries.newest]} />}
+      <Problems of={[entries.newest]} />
+      <Missing to="read the audit" permission="audit" />
       {entries.newer && (
         <button type="button" onClick={entries.newer}>
           Newer entries

@@ -1,5 +1,6 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
+import {Missing} from '../access/missing'
 import {read} from '../api/client'
 import type {Playbook} from '../api/types'
 import {CampaignMark} from '../campaigns/mark'
@@ -46,6 +47,8 @@ function PlaybookScreen({named}: {named: Record<string, string>}): JSX.Element {
         </div>
       </div>
       {newest.spec.description && <p class="lead">{newest.spec.description}</p>}
+      <Missing to="start it" permission="start" playbook={name} />
+      {!builtin && <Missing to="edit it" permission="write" playbook={name} />}
       {historyFirst && history}
       <div class="revisions">
         <section class="card">

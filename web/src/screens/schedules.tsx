@@ -1,5 +1,6 @@
 import type {JSX} from 'preact'
 import {useEffect, useRef, useState} from 'preact/hooks'
+import {Missing} from '../access/missing'
 import type {Freeze, Schedule} from '../api/types'
 import {scopeOf} from '../clusters/selector'
 import {useAll} from '../data/all'
@@ -66,6 +67,7 @@ function Schedules(): JSX.Element {
           <NewLink />
         </div>
       </div>
+      <Missing to="change schedules and freezes" permission="write" />
       {form && (
         <Form
           taken={ofForm.value.value?.map((one) => one.name) ?? []}
