@@ -125,6 +125,17 @@ func compareCounts(in *installation, tab *tab, id string) {
 }
 
 func takeBackAResume(in *installation, tab *tab, id string) {
+	// A later attempt that is turned away says nothing about an earlier one.
+	eval[bool](tab, `(window.realFetch = fetch, window.sent = 0, window.fetch = (path, how) => !path.endsWith('/resume') ? realFetch(path, how) :
+		sent++ ? Promise.resolve(Response.json({detail: 'too many requests'}, {status: 429})) : Promise.reject(new TypeError()), true)`)
+	tab.click("Resume")
+	tab.click("Resume")
+	tab.awaitIn("dialog", "too many requests")
+	tab.click("Back")
+	tab.awaitIn(".notice", "It may have arrived")
+	tab.click("Dismiss")
+	eval[bool](tab, "(window.fetch = realFetch, true)")
+
 	// The network loses the command, or its answer: the page cannot know which. The look at the run afterwards is answered late.
 	eval[bool](tab, `(window.realFetch = fetch, window.late = Promise.withResolvers(), window.fetch = (path, how) => path.endsWith('/resume') ? Promise.reject(new TypeError()) :
 		path.endsWith(`+quote(id)+`) ? (window.asked = true, late.promise.then(() => realFetch(path, how)).finally(() => window.answered = true)) : realFetch(path, how), true)`)

@@ -45,6 +45,7 @@ export class Sending {
     const {signal: stop} = this.stopping
     const {leader} = await call<Status>('GET', '/api/v1/status', readTimeout, undefined, {}, stop)
     if (!leader) throw new Problem(503, 'no_leader', 'no replica leads at the moment')
+    const doubtBefore = this.inDoubt
     this.inDoubt = true
     try {
       const answer = await call<T>(method, '/api/v1' + path, writeTimeout, body, {'Idempotency-Key': this.key}, stop)
@@ -52,7 +53,7 @@ export class Sending {
       return answer
     } catch (error) {
       const {status} = problemFrom(error)
-      if (status >= 400 && status < 500) this.inDoubt = false
+      if (status >= 400 && status < 500) this.inDoubt = doubtBefore // only this attempt was refused
       throw error
     }
   }
