@@ -6,6 +6,7 @@ import {isFinal} from '../data/runs'
 import {StageBar} from '../now/progress'
 import {query} from '../router'
 import {useBoxes, type Choice} from '../run/choice'
+import {shownActivity} from '../run/figures'
 import {firstOf, Paged, pageSize} from '../run/paging'
 import {Fold} from '../ui/fold'
 import {Problems} from '../ui/problems'
@@ -19,7 +20,7 @@ function useClusters(run: Run, asked: Query): Loaded<CampaignClusters> {
   return useLoaded(path + run.state + (isFinal(run) && run.seq), () => read<CampaignClusters>(path), isFinal(run) ? 30_000 : 2000)
 }
 
-const stateOf = ({activity}: CampaignCluster): JSX.Element => <State of={activity === 'WAITING' ? 'STALLED' : activity} />
+const stateOf = ({activity}: CampaignCluster): JSX.Element => <State of={shownActivity(activity)} />
 
 interface Props {
   run: Run

@@ -18,10 +18,11 @@ export const hasBegun = (stage: Stage): boolean => Boolean(stage.start_ts) || st
 
 export const awaitsApproval = (stage: Stage): boolean => stage.waiting?.for === 'approval'
 
-const shown: Record<string, string> = {WAITING: 'STALLED', PENDING: 'QUEUED'} // the same words mean something else for a node
+/** shownActivity tells a run or a cluster that is blocked from a node that waits for its next stage. The server calls both WAITING. */
+export const shownActivity = (activity: string): string => (activity === 'WAITING' ? 'STALLED' : activity)
 
 /** shownState is what a run does, as the server says. */
-export const shownState = (run: Run): string => shown[run.activity ?? run.state] ?? run.activity ?? run.state
+export const shownState = (run: Run): string => (run.state === 'PENDING' ? 'QUEUED' : shownActivity(run.activity ?? run.state))
 
 /** retryOf is the later pass that has taken up what a stage left undone. */
 export const retryOf = (run: Run, stage: Stage): Stage | undefined =>

@@ -57,10 +57,13 @@ export function Stages({run, said, shown, plan, specOf}: Props): JSX.Element {
   )
 }
 
+/** continuedIn is the retry of a stage that did not end well. */
+const continuedIn = (run: Run, stage: Stage): Stage | undefined => (stage.state !== 'DONE' || failuresOf(stage) > 0 ? retryOf(run, stage) : undefined)
+
 /** StageState is green only if nothing has failed in the stage. */
 export function StageState({run, stage}: {run: Run; stage: Stage}): JSX.Element {
   if (awaitsApproval(stage) || (stage.state === 'RUNNING' && !run.pass?.match(/cleanup|rollback/))) return <State of={shownState(run)} />
-  if (retryOf(run, stage) && (stage.state !== 'DONE' || failuresOf(stage) > 0)) return <State of="RETRIED" />
+  if (continuedIn(run, stage)) return <State of="RETRIED" />
   if (stage.state !== 'DONE' || failuresOf(stage) + (stage.resolved ?? 0) === 0) return <State of={stage.state} />
   return (
     <span class="state warn" title="DONE">
@@ -71,8 +74,8 @@ export function StageState({run, stage}: {run: Run; stage: Stage}): JSX.Element 
 }
 
 function Doing({run, stage, said, plan, spec}: Pick<Props, 'run' | 'said' | 'plan'> & {stage: Stage; spec: StageSpec | undefined}): JSX.Element {
-  const retry = retryOf(run, stage)
-  if (retry && (stage.state !== 'DONE' || failuresOf(stage) > 0)) return <span class="soft">continued in {nameOf(retry)}</span>
+  const retry = continuedIn(run, stage)
+  if (retry) return <span class="soft">continued in {nameOf(retry)}</span>
   const why = stage.waiting?.message ?? stage.error?.message
   const groups = (stage.groups ?? []).filter((group) => group.state !== 'IDLE' || group.waiting)
   const failed = failuresOf(stage)

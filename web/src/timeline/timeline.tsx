@@ -8,6 +8,7 @@ import {isFinal} from '../data/runs'
 import {restamp, stamp} from '../data/stamp'
 import {plain} from '../output/log'
 import {query} from '../router'
+import {shownActivity} from '../run/figures'
 import {firstOf, Paged, pageSize} from '../run/paging'
 import {Fold} from '../ui/fold'
 import {Problems} from '../ui/problems'
@@ -78,7 +79,7 @@ function Track({spans, cuts}: {spans: TimelineSpan[]; cuts: TimelineSpan[]}): JS
     <span class="track">
       {spans.map((one) => (
         <i
-          class={one.state ? lookOf(one.state === 'WAITING' ? 'STALLED' : one.state).tone : 'given'}
+          class={one.state ? lookOf(shownActivity(one.state)).tone : 'given'}
           style={place(one)}
           title={[one.actor, one.label, stamp(one.ts, utc.value), one.ms && took(one.ms), one.message].filter(Boolean).join(' · ')}
         >
