@@ -164,9 +164,14 @@ func takeBackAResume(in *installation, tab *tab, id string) {
 	tab.awaitIn("#person", "paused two-stages")
 	tab.clickOn("Runs", found("nav a", "Runs"))
 	tab.awaitText("failing-node")
-	eval[bool](tab, "(window.realNow = Date.now, Date.now = () => realNow() + 60000, true)") // whatever is not read again is late
+	// The next read is held while a minute passes. It comes later than a retry would.
+	eval[bool](tab, `(window.realFetch = fetch, window.late = Promise.withResolvers(), window.asked = false, window.fetch = (path, how) =>
+		how.method === 'GET' && path.includes('/runs') ? (window.asked = true, late.promise.then(() => realFetch(path, how))) : realFetch(path, how), true)`)
+	tab.await("the next read", "window.asked")
+	eval[bool](tab, "(window.realNow = Date.now, Date.now = () => realNow() + 60000, true)")
 	tab.awaitIn(".currency", "old")
-	tab.awaitIn(".currency", "live") // with the next read, which comes later than a retry would
+	eval[bool](tab, "(window.fetch = realFetch, late.resolve(), true)")
+	tab.awaitIn(".currency", "live")
 	var entries []record.AuditEntry
 	if err := json.Unmarshal([]byte(in.Do("audit", "--run", id, "--operation", "resume-run", "-o", "json")), &entries); err != nil || len(entries) > 0 || in.run(id).State != "PAUSED" {
 		tab.t.Errorf("the run is %s after %+v (%v)", in.run(id).State, entries, err)
