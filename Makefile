@@ -57,7 +57,7 @@ LANES := integration,outside,lab,soak
 
 .PHONY: help build install packages packagers demo test test-loaded test-deps integration race installations page-test outside soak \
 	versions upgrade-test upgrade-lab lab drills histories whole-race chaos long-chaos machines fuzz same-histories \
-	check check-go compat snapshot generated web page-shots bench
+	check check-go compat snapshot generated web page-shots bench figures
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
@@ -233,6 +233,9 @@ upgrade-test: ## upgrade an installation from each released version during a run
 upgrade-lab: ## upgrade by the packages of an earlier version, in the lab (needs root)
 	packages=$$(tools/previous packages) && PREVIOUS_PACKAGES=$$packages $(MAKE) lab LAB_PARTS=upgrade
 
-bench: build ## measure runs over a simulated fleet: against the bare fan-out, and with limits; NODES="1000 10000" STORES="mongodb://…"
+bench: build ## measure runs over a simulated fleet: against the floor, and with limits; NODES="1000 10000" STORES="mongodb://…"
 	@for store in $(STORES); do for n in $(NODES); do \
-		bin/replibench run --limits --nodes $$n $${store:+--store "$$store"} || exit; done; done
+		bin/replibench run --limits --pairs 3 --nodes $$n $${store:+--store "$$store"} || exit; done; done
+
+figures: ## measure the table of docs/performance.md on a quiet machine with 16 GiB (tools/test-deps mongo redis ansible); ARGS="-run Takeover"
+	@tools/figures $(ARGS)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"maps"
 	"os"
@@ -62,7 +63,7 @@ func TestClustersHaveTheirRunsAtTheSameTime(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it does what other tests do, with more data or time")
 	}
-	out, err := execute(t, "run", "--nodes", "60", "--clusters", "20", "--fan-outs", "1", "-o", "json")
+	out, err := execute(t, "run", "--nodes", "60", "--clusters", "20", "--pairs", "3", "-o", "json")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,6 +73,10 @@ func TestClustersHaveTheirRunsAtTheSameTime(t *testing.T) {
 	}
 	if got.Clusters != 20 || got.Starts != 60 {
 		t.Errorf("want 20 clusters and 60 starts; got %+v", got)
+	}
+	slices.SortFunc(got.Pairs, func(a, b bench.Pair) int { return cmp.Compare(a.RunS, b.RunS) })
+	if len(got.Pairs) != 3 || got.RunS != got.Pairs[1].RunS || got.Pairs[1].FloorS <= 0 || got.Ratio != got.RunS/got.FloorPostS {
+		t.Errorf("want the median of three pairs, and its ratio to one POST; got %+v", got)
 	}
 }
 
@@ -106,6 +111,7 @@ func TestInvalidFlagsAreRejected(t *testing.T) {
 		{"failover --nodes 40 --replicas 1", "--replicas must be at least 2"},
 		{"idle --replicas 3", "--store is missing"},
 		{"run --fan-outs 0", "--fan-outs must be at least 1"},
+		{"run --pairs -1", "--pairs must not be negative"},
 		{"fleet --nodes -1", "--nodes must be at least 1"},
 	} {
 		if _, err := execute(t, strings.Fields(c.args)...); err == nil || !strings.Contains(err.Error(), c.want) {

@@ -31,6 +31,9 @@ func runCommand(log *config.Log) *cobra.Command {
     The result is the median of five (--fan-outs), before and after the run. The ratio is the run's time divided by it;
   - the same with one POST per node, whose answer the agent holds until the action has ended (POST /action?wait=20ms).
 
+With --pairs, measure that many runs, each after a fan-out of one POST. That is the floor: no tool can do less. The result has
+medians, and the ratio to that floor. --log-level info shows the progress.
+
 With --ansible, also measure how long Ansible takes to run the same command on as many hosts. All hosts are this machine,
 without SSH (connection local). Ansible runs once with its module command, and once with raw, which needs no Python.
 
@@ -54,6 +57,7 @@ The memory figures are the peak of this process, which holds the control plane, 
 		"default: SQLite in a temporary directory")
 	flags.BoolVar(&fleet.TLS, "tls", true, "use mutual TLS between the control plane and each agent, in the run and in the bare fan-out")
 	flags.IntVar(&c.FanOuts, "fan-outs", 5, "number of times that each kind of bare fan-out is measured")
+	flags.IntVar(&c.Pairs, "pairs", 0, "number of runs to measure, each after a fan-out of one POST; replaces --fan-outs")
 	flags.StringVar(&fleet.Command, "command", "", "`program` that each agent runs; default: an action that does nothing")
 	flags.BoolVar(&c.Ansible, "ansible", false, "also measure Ansible, which has to be installed: the same command (true without --command) on as many hosts")
 	flags.BoolVar(&c.Limits, "limits", false, "also measure a run in about 100 batches with groups, order_by, guard and max_unavailable")
@@ -70,6 +74,8 @@ The memory figures are the peak of this process, which holds the control plane, 
 			return errors.New("--clusters must be at least 1, and at most --nodes")
 		case c.FanOuts < 1:
 			return errors.New("--fan-outs must be at least 1")
+		case c.Pairs < 0:
+			return errors.New("--pairs must not be negative")
 		case replicas.Replicas < 0:
 			return errors.New("--replicas must not be negative")
 		case replicas.Replicas > 1 && c.Store == "":
@@ -171,8 +177,12 @@ func show(w io.Writer, output string, r bench.Result) error {
 			return err
 		}
 	}
-	if _, err := fmt.Fprintf(w, "%d nodes: run %.3f s, %.3f s of processor time; bare fan-out %.3f s by POST and GET, ratio %.2f; %.3f s by POST with a wait; %d starts; %d MiB, %.1f KiB a node\n",
-		r.Nodes, r.RunS, r.ProcessorS, r.FloorS, r.Ratio, r.FloorPostS, r.Starts, r.RSSMB, r.NodeKiB); err != nil {
+	floors := fmt.Sprintf("bare fan-out %.3f s by POST and GET, ratio %.2f; %.3f s by POST with a wait", r.FloorS, r.Ratio, r.FloorPostS)
+	if len(r.Pairs) > 0 {
+		floors = fmt.Sprintf("floor %.3f s, ratio %.2f; medians of %d pairs", r.FloorS, r.Ratio, len(r.Pairs))
+	}
+	if _, err := fmt.Fprintf(w, "%d nodes: run %.3f s, %.3f s of processor time; %s; %d starts; %d MiB, %.1f KiB a node\n",
+		r.Nodes, r.RunS, r.ProcessorS, floors, r.Starts, r.RSSMB, r.NodeKiB); err != nil {
 		return err
 	}
 	if s := r.Replicas; s != nil {

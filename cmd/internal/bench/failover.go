@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/installation"
 	"github.com/replicante-io/playbooks/record"
@@ -62,7 +64,7 @@ func Failover(ctx context.Context, c FailoverConfig) (FailoverResult, error) {
 	if err != nil {
 		return FailoverResult{}, err
 	}
-	if err := c.Fleet.awaitKnown(ctx, api); err != nil {
+	if err := c.Fleet.awaitKnown(ctx, api, hclog.NewNullLogger()); err != nil {
 		return FailoverResult{}, err
 	}
 	if _, err := api.Apply(ctx, []client.File{{Name: "failover", Data: []byte(failoverPlaybook)}}); err != nil {

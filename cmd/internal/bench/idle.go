@@ -84,7 +84,7 @@ func Idle(ctx context.Context, c IdleConfig) (result IdleResult, err error) {
 	if err != nil {
 		return result, err
 	}
-	if err := fleet.awaitKnown(ctx, api); err != nil {
+	if err := fleet.awaitKnown(ctx, api, c.Log); err != nil {
 		return result, err
 	}
 	return c.measure(ctx, in)

@@ -41,21 +41,18 @@ const checkedBatches = `      batch: "1%"
       health: {settle: 0s}
 `
 
-// measureLimits runs the same step on all nodes again, with limits. Plain is what the run without limits took.
-func (c Config) measureLimits(ctx context.Context, api *client.Client, plain spent) (*Limits, error) {
+// measureLimits runs the same step on all nodes again, with limits. PlainS is the processor time of the run without limits.
+func (c Config) measureLimits(ctx context.Context, api *client.Client, plainS float64) (*Limits, error) {
 	before, err := c.Fleet.count(ctx)
 	if err != nil {
 		return nil, err
 	}
-	limited, err := c.profiled(true, func() (spent, error) { return c.run(ctx, api, "limits", limitedBatches) })
+	limited, err := c.run(ctx, api, "limits", limitedBatches, true)
 	if err != nil {
 		return nil, err
 	}
 	after, err := c.Fleet.count(ctx)
 	if err != nil {
-		return nil, err
-	}
-	if err := c.awaitIdle(ctx); err != nil {
 		return nil, err
 	}
 	used := c.plane.processorTime()
@@ -68,15 +65,12 @@ func (c Config) measureLimits(ctx context.Context, api *client.Client, plain spe
 	}
 	question := c.Fleet.perNode(c.plane.processorTime() - used)
 	result := &Limits{
-		PlainMS: c.Fleet.perNode(plain.processor), LimitsMS: c.Fleet.perNode(limited.processor),
+		PlainMS: plainS * 1000 / float64(c.Fleet.Nodes), LimitsMS: c.Fleet.perNode(limited.processor),
 		Asked: float64(after.Asked-before.Asked) / float64(c.Fleet.Nodes),
 	}
 	result.AskingMS = result.Asked * question
 	result.Ratio = result.LimitsMS / result.PlainMS
-	if err := c.awaitIdle(ctx); err != nil {
-		return nil, err
-	}
-	checked, err := c.run(ctx, api, "checked", checkedBatches)
+	checked, err := c.run(ctx, api, "checked", checkedBatches, false)
 	if err != nil {
 		return nil, err
 	}

@@ -118,7 +118,7 @@ func RunReplicas(ctx context.Context, c Config, r ReplicasConfig) (result Result
 	if err != nil {
 		return result, err
 	}
-	if err := errors.Join(c.Fleet.awaitKnown(ctx, api), c.awaitIdle(ctx)); err != nil {
+	if err := errors.Join(c.Fleet.awaitKnown(ctx, api, c.Log), c.awaitIdle(ctx)); err != nil {
 		return result, err
 	}
 	connected, err := c.plane.memory("VmRSS")
