@@ -24,8 +24,8 @@ func (t *term) chooseNodes(ctx context.Context, request *record.Request, spec *p
 	if len(known) == 0 {
 		return nil, nil, nil, &record.RejectedError{Code: record.CodeNoNodes, Data: record.Document{"cluster": start.Cluster}}
 	}
-	if !stored(request) {
-		if _, wrong := spec.ParseWhere(start.Where); start.Where != "" && len(wrong) > 0 {
+	if !stored(request) && start.Where != "" {
+		if _, wrong := spec.ParseWhere(start.Where); len(wrong) > 0 {
 			return nil, nil, nil, &record.RejectedError{Code: record.CodeBadWhere, Problems: wrong}
 		}
 	}
@@ -122,6 +122,9 @@ func nodesUndecided(start record.RunRequest, undecided []policy.Undecided) *reco
 }
 
 func selectedOf(known []record.Node, selected map[string]bool) []record.Node {
+	if len(selected) == len(known) {
+		return known
+	}
 	of := make([]record.Node, 0, len(selected))
 	for i := range known {
 		if selected[known[i].NodeID] {

@@ -31,7 +31,7 @@ type refusals struct {
 type cycle struct {
 	effects  Effects
 	entries  int // nodes that entered a batch, plus steps that start
-	starts   []start
+	starts   []*start
 	reserved int            // bytes that starts will add to the commit
 	steps    playbook.Steps // bounds when and args
 	looking  bool           // a decision waits for a look at all nodes

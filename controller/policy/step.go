@@ -113,7 +113,10 @@ func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 			return false
 		}
 	}
-	vars := e.view.Vars(n, seen)
+	var vars playbook.Vars
+	if step.When != nil || step.Args != nil {
+		vars = e.view.Vars(n, seen)
+	}
 	if runs, err := e.when(n, step, vars); err != nil {
 		e.awaitFact(n, "when", err)
 		return false
@@ -262,12 +265,13 @@ func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []r
 	if !n.Changed() {
 		e.cycle.reserved += n.Size()
 	}
-	e.cycle.starts = append(e.cycle.starts, start{n, step, action})
+	e.cycle.starts = append(e.cycle.starts, &start{n, step, action})
 	return nil
 }
 
 // startPrepared saves the prepared actions that may still start, and orders them sent. It reports whether nodes need attention again.
 func (e *stepper) startPrepared() bool {
+	e.cycle.effects.StartActions = slices.Grow(e.cycle.effects.StartActions, len(e.cycle.starts))
 	for _, s := range e.cycle.starts {
 		n := s.node
 		*e.agenda.starting.At(n) = false

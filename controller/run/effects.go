@@ -75,13 +75,12 @@ func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, st
 	r.stopDispatch(order.Node)
 	actionCtx, stop := context.WithCancel(ctx)
 	r.dispatch[order.Node] = dispatched{order.Action.ID, stop}
+	node := record.NodeKey{Cluster: r.cluster, Node: order.Node}
 	d := &dispatcher{
 		ActionOrder: order, stopCode: stopCode, agents: r.Agents, limiter: r.Limiter, cluster: r.cluster, runID: r.id, term: r.Term.Term,
 		installation: r.Term.Installation, patience: r.engine.Grace(), sent: resumed || before.actionID == order.Action.ID,
 		replaces: before.actionID == order.Action.ID,
-		higherTerm: func(term int64) bool {
-			return r.HigherTerm(record.NodeKey{Cluster: r.cluster, Node: order.Node}, term)
-		},
+		higherTerm: func(term int64) bool { return r.HigherTerm(node, term) },
 		report: func(input policy.Input) bool {
 			if _, ended := input.(policy.Ended); ended {
 				r.Inventory.Acted()

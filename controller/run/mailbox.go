@@ -44,7 +44,7 @@ type mailbox struct {
 type merged struct {
 	any      bool
 	complete bool
-	present  map[string]record.Node
+	present  map[string]*record.Node
 	gone     map[string]struct{}
 	unlocked map[string]struct{}
 	rules    *choose.Rules
@@ -100,16 +100,16 @@ func (m *mailbox) merge(change func(*merged)) {
 	m.signal()
 }
 
-// Members reports which nodes have a live key.
+// Members reports which nodes have a live key. The caller must not change present afterwards.
 func (m *mailbox) Members(complete bool, present []record.Node, gone []string) {
 	m.merge(func(w *merged) {
 		if complete || w.present == nil {
-			w.present, w.gone = map[string]record.Node{}, map[string]struct{}{}
+			w.present, w.gone = make(map[string]*record.Node, len(present)), map[string]struct{}{}
 			w.complete = w.complete || complete
 		}
-		for _, n := range present {
-			w.present[n.NodeID] = n
-			delete(w.gone, n.NodeID)
+		for i := range present {
+			w.present[present[i].NodeID] = &present[i]
+			delete(w.gone, present[i].NodeID)
 		}
 		for _, name := range gone {
 			delete(w.present, name)
@@ -145,9 +145,9 @@ func (w *merged) take() []post {
 	}
 	var posts []post
 	if w.present != nil {
-		members := policy.Members{Complete: w.complete}
+		members := policy.Members{Complete: w.complete, Present: make([]record.Node, 0, len(w.present))}
 		for _, n := range w.present {
-			members.Present = append(members.Present, n)
+			members.Present = append(members.Present, *n)
 		}
 		for name := range w.gone {
 			members.Gone = append(members.Gone, name)

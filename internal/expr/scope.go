@@ -42,8 +42,8 @@ type Scope struct {
 	shapes  map[string]*shape
 	stages  []Stage
 	node    *cel.Env // for expressions that are evaluated for one node
-	ended   *cel.Env // for expect; nil until it is needed
-	changed *cel.Env // for wait_for; nil until it is needed
+	ended   *cel.Env // for expect
+	changed *cel.Env // for wait_for
 	cluster *cel.Env // for expressions that are evaluated for the cluster
 	left    int      // how many more expressions are allowed
 	bytes   int      // how many more bytes of expressions are allowed
@@ -90,13 +90,15 @@ func NewScope(params []Param, stages []Stage) *Scope {
 		s.shapes[typeStage+stage.Name] = steps
 		results.always(stage.Name, cel.ObjectType(typeStage+stage.Name), noObject, plainObject)
 	}
-	s.cluster = must(language().Extend(cel.CustomTypeProvider(&provider{scope: s, Provider: language().CELTypeProvider()})))
-	s.node = must(s.cluster.Extend(cel.Variable("node", cel.ObjectType(typeNode))))
 	return s
 }
 
-// env returns the environment in which expressions of a kind are compiled.
+// env returns the environment in which expressions of a kind are compiled. Each is made when it is first needed, because that is slow.
 func (s *Scope) env(k Kind) *cel.Env {
+	if s.cluster == nil {
+		s.cluster = must(language().Extend(cel.CustomTypeProvider(&provider{scope: s, Provider: language().CELTypeProvider()})))
+		s.node = must(s.cluster.Extend(cel.Variable("node", cel.ObjectType(typeNode))))
+	}
 	switch k {
 	case ForGuard, forMessage:
 		return s.cluster

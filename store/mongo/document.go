@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+	"sync"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -106,19 +107,33 @@ func belongsTo(run, after string) bson.E {
 
 func byID(id any) bson.D { return bson.D{{Key: "_id", Value: id}} }
 
+// encoder has grown buffers, which is why it is used again.
+type encoder struct {
+	*bson.Encoder
+	out bytes.Buffer
+}
+
+var encoders = sync.Pool{New: func() any {
+	e := new(encoder)
+	e.Encoder = bson.NewEncoder(bson.NewDocumentWriter(&e.out))
+	e.SetRegistry(registry)
+	e.UseJSONStructTags()
+	return e
+}}
+
 // encode returns the document to store. An error is ErrNotStorable, and calls the document what.
 func encode(what string, value any) (bson.Raw, error) {
-	buffer := new(bytes.Buffer)
-	encoder := bson.NewEncoder(bson.NewDocumentWriter(buffer))
-	encoder.SetRegistry(registry)
-	encoder.UseJSONStructTags()
-	if err := encoder.Encode(value); err != nil {
+	e := encoders.Get().(*encoder)
+	if err := e.Encode(value); err != nil { // e is left in the middle of a document
 		return nil, fmt.Errorf("%s: %w: %w", what, store.ErrNotStorable, err)
 	}
-	if buffer.Len() > maxDocument {
-		return nil, fmt.Errorf("%s: %w: it takes %d bytes; MongoDB's documents hold at most 16 MiB", what, store.ErrNotStorable, buffer.Len())
+	raw := e.out.Bytes()
+	if len(raw) > maxDocument {
+		return nil, fmt.Errorf("%s: %w: it takes %d bytes; MongoDB's documents hold at most 16 MiB", what, store.ErrNotStorable, len(raw))
 	}
-	return buffer.Bytes(), nil
+	e.out = bytes.Buffer{}
+	encoders.Put(e)
+	return raw, nil
 }
 
 // nesting returns how deep a document is nested.
@@ -144,9 +159,14 @@ func runUpdate(run record.Run) (bson.Raw, error) {
 	if err != nil {
 		return nil, err
 	}
+	fields, _ := raw.Elements() // it has just been encoded
+	values := make(map[string]bson.RawValue, len(fields))
+	for _, field := range fields {
+		values[field.Key()] = field.Value()
+	}
 	set, unset := bson.D{{Key: "open", Value: true}}, bson.D{}
 	for _, name := range mutableRunFields {
-		if value, err := raw.LookupErr(name); err == nil {
+		if value, ok := values[name]; ok {
 			set = append(set, bson.E{Key: name, Value: value})
 		} else {
 			unset = append(unset, bson.E{Key: name, Value: ""})

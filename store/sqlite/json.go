@@ -1,10 +1,10 @@
 package sqlite
 
 import (
-	"bytes"
 	"database/sql"
 	"encoding/json"
 	"runtime"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -26,18 +26,14 @@ func (e *itemError) Unwrap() []error { return []error{store.ErrNotStorable, e.er
 func encode[T any](items []T) ([]string, error) {
 	docs := make([]string, len(items))
 	err := parallel(len(items), func(from, to int) error {
-		var all bytes.Buffer
-		encoder := json.NewEncoder(&all)
-		ends := make([]int, 0, to-from)
+		var doc strings.Builder
+		encoder := json.NewEncoder(&doc)
 		for i := from; i < to; i++ {
+			doc.Reset()
 			if err := encoder.Encode(&items[i]); err != nil {
 				return &itemError{i, err}
 			}
-			ends = append(ends, all.Len())
-		}
-		text, start := all.String(), 0
-		for i, end := range ends {
-			docs[from+i], start = text[start:end-1], end // without the encoder's newline
+			docs[i] = strings.TrimSuffix(doc.String(), "\n")
 		}
 		return nil
 	})
