@@ -19,13 +19,11 @@ const (
 type keyValue struct {
 	mu      sync.Mutex // no other lock is taken under it
 	node    Node
-	since   time.Time     // when node was changed
-	next    *Node         // what node becomes at the next change, or once the quiet period is over; nil: it stays
-	timer   *time.Timer   // ends the quiet period; nil while nothing waits for it
-	updated chan struct{} // holds one token after a change of node
+	since   time.Time   // when node was changed
+	next    *Node       // what node becomes at the next change, or once the quiet period is over; nil: it stays
+	timer   *time.Timer // ends the quiet period; nil while nothing waits for it
+	updated func()      // is called under mu after a change of node
 }
-
-func newKeyValue(n Node) *keyValue { return &keyValue{node: n, updated: make(chan struct{}, 1)} }
 
 // urgent reports whether a node differs from what its key says in its status, its role, the marks or the start of its datastore, its boot,
 // or in whether it hangs, may be stopped or needs maintenance. Another reason not to stop it can wait: that may be a progress report.
@@ -89,7 +87,7 @@ func (v *keyValue) change() {
 		v.timer.Stop()
 		v.timer = nil
 	}
-	signal(v.updated)
+	v.updated()
 }
 
 // value returns what the key is to have, in at most limit bytes.

@@ -20,7 +20,7 @@ func TestAChangingFactCostsNoWritePerProbe(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			select {
-			case <-r.updated:
+			case <-r.changed:
 				writes++
 			default:
 			}

@@ -38,13 +38,14 @@ type RegistrarConfig struct {
 
 // Registrar keeps the key of one node alive.
 type Registrar struct {
-	client *clientv3.Client
-	self   Node // as configured; its ids and journal are final
-	key    string
-	ttl    time.Duration
-	log    hclog.Logger
-	report func(problem string, away bool)
-	shared *shared // with other registrars; nil: it has a lease and a watch of its own
+	client  *clientv3.Client
+	self    Node // as configured; its ids and journal are final
+	key     string
+	ttl     time.Duration
+	log     hclog.Logger
+	report  func(problem string, away bool)
+	shared  *shared       // of a relayedKey; nil: it has a lease and a watch of its own
+	changed chan struct{} // holds one token after a change of the key or of its value; for Run
 	*keyValue
 
 	registration registration // is Run's
@@ -52,6 +53,13 @@ type Registrar struct {
 
 // NewRegistrar returns a Registrar that does not register yet.
 func NewRegistrar(c RegistrarConfig) *Registrar {
+	changed := make(chan struct{}, 1)
+	r := newRegistrar(c, func() { signal(changed) })
+	r.changed = changed
+	return r
+}
+
+func newRegistrar(c RegistrarConfig, updated func()) *Registrar {
 	if c.Report == nil {
 		c.Report = func(string, bool) {}
 	}
@@ -62,9 +70,9 @@ func NewRegistrar(c RegistrarConfig) *Registrar {
 		ttl:      c.TTL,
 		log:      c.Log.Named("membership").With("node", c.Node.NodeID, "cluster", c.Node.ClusterID),
 		report:   c.Report,
-		keyValue: newKeyValue(c.Node),
+		keyValue: &keyValue{node: c.Node, updated: updated},
 	}
-	r.registration = registration{registrar: r, changed: make(chan struct{}, 1), leases: map[clientv3.LeaseID]bool{},
+	r.registration = registration{registrar: r, leases: map[clientv3.LeaseID]bool{},
 		outage: etcd.OutageLog{Log: r.log, Down: "cannot register the node; trying again", Up: "registers the node again"}}
 	return r
 }
@@ -88,6 +96,28 @@ func (r *Registrar) update(n Node, atOnce bool) {
 // overwritten, nor is one that was put over ours: Run logs that, announces this agent as refused, and waits until the key
 // has been gone for a while (see inheritsAt). Run returns an error only for a node that cannot have a key.
 func (r *Registrar) Run(ctx context.Context) error {
+	if err := r.check(); err != nil {
+		return err
+	}
+	defer follow(etcd.Follower{Client: r.client, Key: r.key, Log: r.log}, func(etcd.Batch) { signal(r.changed) })()
+	backoff := etcd.NewBackoff()
+	for ctx.Err() == nil {
+		began := time.Now()
+		err := etcd.Hold(ctx, r.client, r.ttl, r.keep)
+		if ctx.Err() != nil {
+			break
+		}
+		r.registration.failed(err)
+		if time.Since(began) > 2*r.ttl {
+			backoff.Reset()
+		}
+		backoff.Wait(ctx)
+	}
+	return nil
+}
+
+// check fails for a node that cannot have a key.
+func (r *Registrar) check() error {
 	if err := checkID(r.self.NodeID); err != nil {
 		return fmt.Errorf("register node: the node id %w", err)
 	}
@@ -97,44 +127,26 @@ func (r *Registrar) Run(ctx context.Context) error {
 	if _, err := r.value(maxValue); err != nil {
 		return fmt.Errorf("register node: %w", err)
 	}
-
-	defer r.follow()()
-	g := &r.registration
-	backoff := etcd.NewBackoff()
-	for ctx.Err() == nil {
-		began := time.Now()
-		err := r.hold(ctx, g.keep)
-		if ctx.Err() != nil {
-			break
-		}
-		g.failed(err)
-		if time.Since(began) > 2*r.ttl {
-			backoff.Reset()
-		}
-		backoff.Wait(ctx)
-	}
-	if r.shared != nil && !errors.Is(context.Cause(ctx), etcd.ErrLeaseLeft) {
-		removing, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout) // Serve goes on with it
-		defer cancel()
-		r.Remove(removing)
-	}
 	return nil
 }
 
-// hold calls work with a lease.
-func (r *Registrar) hold(ctx context.Context, work func(context.Context, clientv3.LeaseID) error) error {
-	if r.shared != nil {
-		return r.shared.hold(ctx, max(r.ttl, minSharedLease), work)
+// keep keeps the key on this lease until ctx ends.
+func (r *Registrar) keep(ctx context.Context, lease clientv3.LeaseID) error {
+	for g := &r.registration; ; {
+		if err := g.settle(ctx, lease); err != nil {
+			return err
+		}
+		var inherits <-chan time.Time
+		if !g.vacant.IsZero() {
+			inherits = time.After(time.Until(g.inheritsAt()))
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-r.changed:
+		case <-inherits:
+		}
 	}
-	return etcd.Hold(ctx, r.client, r.ttl, work)
-}
-
-// follow has the registration look at its key whenever that may have changed, until stop is called.
-func (r *Registrar) follow() (stop func()) {
-	if r.shared != nil {
-		return r.shared.follow(r.key, r.registration.changed)
-	}
-	return follow(etcd.Follower{Client: r.client, Key: r.key, Log: r.log}, func(etcd.Batch) { signal(r.registration.changed) })
 }
 
 // follow runs f until stop is called.
@@ -170,7 +182,6 @@ func signal(c chan struct{}) {
 // registration is what a Registrar knows of its key while it runs.
 type registration struct {
 	registrar *Registrar
-	changed   chan struct{} // holds one token after a change of the key
 	leases    map[clientv3.LeaseID]bool
 	sent      []byte       // the value that was put last
 	revision  int64        // with which it was put; 0: not known, as etcd did not answer
@@ -195,8 +206,8 @@ func (g *registration) failed(err error) {
 	g.registrar.report(err.Error(), true)
 }
 
-// keep keeps the key on this lease until ctx ends.
-func (g *registration) keep(ctx context.Context, lease clientv3.LeaseID) error {
+// settle returns once the key is on this lease, or is known to be another agent's. It fails if ctx ends, or the lease is gone.
+func (g *registration) settle(ctx context.Context, lease clientv3.LeaseID) error {
 	g.leases[lease] = true
 	backoff := etcd.NewBackoff()
 	for {
@@ -212,23 +223,11 @@ func (g *registration) keep(ctx context.Context, lease clientv3.LeaseID) error {
 		} else {
 			g.outage.Succeeded()
 		}
-		if err != nil || again {
-			if !backoff.Wait(ctx) {
-				return context.Cause(ctx)
-			}
-			continue
+		if err == nil && !again {
+			return nil
 		}
-		backoff.Reset()
-		var inherits <-chan time.Time
-		if !g.vacant.IsZero() {
-			inherits = time.After(time.Until(g.inheritsAt()))
-		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Wait(ctx) {
 			return context.Cause(ctx)
-		case <-g.changed:
-		case <-g.registrar.updated:
-		case <-inherits:
 		}
 	}
 }

@@ -14,8 +14,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	clientv3 "go.etcd.io/etcd/client/v3"
-
-	"github.com/replicante-io/playbooks/internal/etcd"
 )
 
 // An agent that does not use etcd itself has a replica of the control plane keep its node's key. It holds one connection to that relay, on
@@ -156,13 +154,17 @@ func (r *Relay) serve(ctx context.Context, s *relaySession, tunnel *Connection, 
 		s.write(s.next())
 	}
 
-	keeping, stop := context.WithCancelCause(context.WithoutCancel(ctx))
-	registrar := NewRegistrar(RegistrarConfig{Client: r.shared.client, Prefix: r.shared.prefix, TTL: ttl, Node: node, Log: r.log, Report: s.report})
-	registrar.shared = r.shared
-	var running sync.WaitGroup
+	registrar, err := r.shared.keep(RegistrarConfig{Client: r.shared.client, Prefix: r.shared.prefix, TTL: ttl, Node: node, Log: r.log, Report: s.report})
+	if err != nil {
+		return s.refuse(err)
+	}
 	defer func() {
-		stop(etcd.ErrLeaseLeft)
-		running.Wait()
+		registrar.stop()
+		if s.left { // the agent waits for it
+			removing, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
+			registrar.Remove(removing)
+			cancel()
+		}
 		_ = conn.Close()
 		if !s.left {
 			select {
@@ -173,11 +175,6 @@ func (r *Relay) serve(ctx context.Context, s *relaySession, tunnel *Connection, 
 		}
 		registrar.Remove(ctx) // other agents keep the lease
 	}()
-	running.Go(func() {
-		if err := registrar.Run(keeping); err != nil {
-			_ = s.refuse(err)
-		}
-	})
 	for {
 		request, err := s.read()
 		if err != nil {
@@ -185,7 +182,6 @@ func (r *Relay) serve(ctx context.Context, s *relaySession, tunnel *Connection, 
 		}
 		if request.Leave {
 			s.left = true
-			stop(nil)
 			return nil
 		}
 		if request.Node != nil {

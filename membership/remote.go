@@ -32,14 +32,16 @@ var ErrMoved = errors.New("the agent moves to another replica")
 
 // Remote has relays keep the key of one node. It is used as a Registrar.
 type Remote struct {
-	config RemoteConfig
-	log    hclog.Logger
+	config  RemoteConfig
+	log     hclog.Logger
+	changed chan struct{} // holds one token after a change of the value
 	*keyValue
 }
 
 // NewRemote returns a Remote that does not register yet.
 func NewRemote(config RemoteConfig) *Remote {
-	return &Remote{config: config, keyValue: newKeyValue(config.Node),
+	changed := make(chan struct{}, 1)
+	return &Remote{config: config, changed: changed, keyValue: &keyValue{node: config.Node, updated: func() { signal(changed) }},
 		log: config.Log.Named("membership").With("node", config.Node.NodeID, "cluster", config.Node.ClusterID)}
 }
 
@@ -107,7 +109,7 @@ func (r *Remote) attempt(ctx context.Context, registered func()) error {
 			return nil
 		case <-s.next.C:
 			err = s.send(relayRequest{})
-		case <-r.updated:
+		case <-r.changed:
 			err = s.sendNode(r.keyValue, relayRequest{})
 		case answer := <-answers:
 			switch {

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -25,12 +26,13 @@ type shared struct {
 
 	mu       sync.Mutex // no other lock is taken under it
 	leases   map[time.Duration]*sharedLease
-	changed  map[string]map[chan struct{}]bool // those to tell of a key's changes
-	unfollow func()                            // ends the watch and waits for it; nil: there is none
+	keys     map[string][]*relayedKey // those to wake at a change of a key
+	unfollow func()                   // ends the watch and waits for it; nil: there is none
 }
 
 // sharedLease is held while anybody uses it, and then left to expire.
 type sharedLease struct {
+	ttl   time.Duration
 	users int
 	end   context.CancelCauseFunc
 	begun chan struct{} // closed once the rest is known
@@ -42,13 +44,11 @@ type sharedLease struct {
 
 func newShared(client *clientv3.Client, prefix string, log hclog.Logger) *shared {
 	return &shared{client: client, prefix: prefix, log: log.Named("membership"), calls: make(chan struct{}, maxCalls),
-		leases: map[time.Duration]*sharedLease{}, changed: map[string]map[chan struct{}]bool{}}
+		leases: map[time.Duration]*sharedLease{}, keys: map[string][]*relayedKey{}}
 }
 
-// hold is etcd.Hold with a lease that others use too, so that keys stay on it when work returns.
-func (s *shared) hold(ctx context.Context, ttl time.Duration, work func(context.Context, clientv3.LeaseID) error) error {
-	lease := s.join(ttl)
-	defer s.leave(ttl, lease)
+// use calls work once the lease is granted, with a context that also ends when the lease is lost.
+func (lease *sharedLease) use(ctx context.Context, work func(context.Context, clientv3.LeaseID) error) error {
 	select {
 	case <-lease.begun:
 	case <-ctx.Done():
@@ -57,59 +57,63 @@ func (s *shared) hold(ctx context.Context, ttl time.Duration, work func(context.
 	if lease.err != nil {
 		return lease.err
 	}
+	if lost := context.Cause(lease.held); lost != nil {
+		return lost
+	}
 	working, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	defer context.AfterFunc(lease.held, func() { stop(context.Cause(lease.held)) })()
 	return work(working, lease.id)
 }
 
+// join returns the lease of this length. It is held until all who have joined have left, and keys stay on it then.
 func (s *shared) join(ttl time.Duration) *sharedLease {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	lease := s.leases[ttl]
 	if lease == nil {
 		keeping, end := context.WithCancelCause(context.Background())
-		lease = &sharedLease{end: end, begun: make(chan struct{}), over: make(chan struct{})}
+		lease = &sharedLease{ttl: ttl, end: end, begun: make(chan struct{}), over: make(chan struct{})}
 		s.leases[ttl] = lease
-		go s.keep(keeping, ttl, lease)
+		go s.hold(keeping, lease)
 	}
 	lease.users++
 	return lease
 }
 
-// keep holds a lease until it is lost or nobody uses it.
-func (s *shared) keep(ctx context.Context, ttl time.Duration, lease *sharedLease) {
+// hold holds a lease until it is lost or nobody uses it.
+func (s *shared) hold(ctx context.Context, lease *sharedLease) {
 	defer close(lease.over)
-	err := etcd.Hold(ctx, s.client, ttl, func(held context.Context, id clientv3.LeaseID) error {
+	err := etcd.Hold(ctx, s.client, lease.ttl, func(held context.Context, id clientv3.LeaseID) error {
 		lease.id, lease.held = id, held
 		close(lease.begun)
 		<-held.Done()
-		s.forget(ttl, lease)
+		s.forget(lease)
 		lease.end(etcd.ErrLeaseLeft) // if it was not renewed in time, its keys can move to the next one before it ends
 		return context.Cause(held)
 	})
 	if lease.held == nil {
-		s.forget(ttl, lease)
+		s.forget(lease)
 		lease.err = err
 		close(lease.begun)
 	}
 }
 
 // forget has the next registrar get a new lease.
-func (s *shared) forget(ttl time.Duration, lease *sharedLease) {
+func (s *shared) forget(lease *sharedLease) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.leases[ttl] == lease {
-		delete(s.leases, ttl)
+	if s.leases[lease.ttl] == lease {
+		delete(s.leases, lease.ttl)
 	}
 }
 
-func (s *shared) leave(ttl time.Duration, lease *sharedLease) {
+func (s *shared) leave(lease *sharedLease) {
 	s.mu.Lock()
 	lease.users--
 	last := lease.users == 0
-	if last && s.leases[ttl] == lease {
-		delete(s.leases, ttl)
+	if last && s.leases[lease.ttl] == lease {
+		delete(s.leases, lease.ttl)
 	}
 	s.mu.Unlock()
 	if last {
@@ -118,25 +122,22 @@ func (s *shared) leave(ttl time.Duration, lease *sharedLease) {
 	}
 }
 
-// follow puts a token into changed whenever a key may have changed, until stop is called.
-func (s *shared) follow(key string, changed chan struct{}) (stop func()) {
+// follow wakes k whenever its key may have changed, until stop is called.
+func (s *shared) follow(k *relayedKey) (stop func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.changed[key] == nil {
-		s.changed[key] = map[chan struct{}]bool{}
-	}
-	s.changed[key][changed] = true
+	s.keys[k.key] = append(s.keys[k.key], k)
 	if s.unfollow == nil {
 		s.unfollow = follow(etcd.Follower{Client: s.client, Key: keysPrefix(s.prefix), Prefix: true, Log: s.log}, s.tell)
 	}
 	return func() {
 		unfollow := func() {}
 		s.mu.Lock()
-		delete(s.changed[key], changed)
-		if len(s.changed[key]) == 0 {
-			delete(s.changed, key)
+		s.keys[k.key] = slices.DeleteFunc(s.keys[k.key], func(other *relayedKey) bool { return other == k })
+		if len(s.keys[k.key]) == 0 {
+			delete(s.keys, k.key)
 		}
-		if len(s.changed) == 0 {
+		if len(s.keys) == 0 {
 			unfollow, s.unfollow = s.unfollow, nil
 		}
 		s.mu.Unlock()
@@ -148,15 +149,15 @@ func (s *shared) tell(batch etcd.Batch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if batch.Complete {
-		for _, followers := range s.changed {
-			for changed := range followers {
-				signal(changed)
+		for _, followers := range s.keys {
+			for _, k := range followers {
+				k.wake()
 			}
 		}
 	}
 	for _, event := range batch.Events {
-		for changed := range s.changed[string(event.Kv.Key)] {
-			signal(changed)
+		for _, k := range s.keys[string(event.Kv.Key)] {
+			k.wake()
 		}
 	}
 }
