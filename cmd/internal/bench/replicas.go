@@ -19,6 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/etcd/embedded"
 	"github.com/replicante-io/playbooks/internal/installation"
+	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/membership"
 )
@@ -37,7 +38,7 @@ type ReplicasConfig struct {
 // Replicas has the figures that exist only with several processes.
 type Replicas struct {
 	Replicas int `json:"replicas"`
-	// AgentKiB is the memory that each connected agent adds to all replicas together.
+	// AgentKiB is the memory that each connected agent adds to all replicas together. Without Pairs, that includes garbage.
 	AgentKiB float64 `json:"agent_kib"`
 	// LeaderS, FollowersS and AgentsS are the processor time that these used during the run.
 	LeaderS    float64 `json:"leader_s"`
@@ -47,6 +48,9 @@ type Replicas struct {
 	Moved  int     `json:"moved,omitempty"`
 	MovedS float64 `json:"moved_s,omitempty"`
 }
+
+// garbageKept is how long replicas may keep the garbage of their agents' arrival.
+const garbageKept = 15 * time.Second
 
 // prefix is the default prefix of an installation's keys in etcd.
 const prefix = "/replicante"
@@ -120,6 +124,9 @@ func RunReplicas(ctx context.Context, c Config, r ReplicasConfig) (result Result
 	}
 	if err := errors.Join(c.Fleet.awaitKnown(ctx, api, c.Log), c.awaitIdle(ctx)); err != nil {
 		return result, err
+	}
+	if c.Pairs > 0 && !retry.Sleep(ctx, garbageKept) {
+		return result, context.Cause(ctx)
 	}
 	connected, err := c.plane.memory("VmRSS")
 	if err != nil {

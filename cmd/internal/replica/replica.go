@@ -135,9 +135,8 @@ func (c Config) openStore() (store.Store, error) {
 }
 
 // Run serves and campaigns until ctx ends, and then returns nil. It fails only if waiting cannot help. While etcd or the store is unavailable,
-// or nobody leads, the replica waits, and /readyz says why. Run also sets how often this process collects garbage.
+// or nobody leads, the replica waits, and /readyz says why.
 func (r *Replica) Run(ctx context.Context) (err error) {
-	collectOften()
 	if err := r.start(ctx); err != nil {
 		return err
 	}
@@ -158,6 +157,10 @@ func (r *Replica) Run(ctx context.Context) (err error) {
 	}
 	parts.Go(func() error { return r.monitor.Run(background) })
 	parts.Go(func() error { return r.maintainStore(background) })
+	parts.Go(func() error {
+		r.tendMemory(background)
+		return nil
+	})
 	parts.Go(func() error {
 		r.directory.Run(background)
 		return nil
