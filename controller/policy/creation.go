@@ -85,14 +85,17 @@ type Undecided struct {
 func SelectNodes(run record.Run, cluster *playbook.Cluster, where *playbook.Expr, known []record.Node) (selected map[string]bool, undecided []Undecided, err error) {
 	view, seen := choose.NewView(&ledger.New(run, &playbook.Spec{}).Records), choose.NewFacts(0, known)
 	view.SetCluster(cluster)
-	selected, n := make(map[string]bool, len(known)), new(ledger.Node)
+	selected = make(map[string]bool, len(known))
 	for i := range known {
 		id := known[i].NodeID
 		if !inNodeList(&run, id) {
 			continue
 		}
-		n.Node = id
-		switch matches, err := view.Matches(where, n, seen); {
+		if where == nil {
+			selected[id] = true
+			continue
+		}
+		switch matches, err := view.Matches(where, &ledger.Node{RunNode: record.RunNode{Node: id}}, seen); {
 		case errors.Is(err, playbook.ErrAbsent):
 			undecided = append(undecided, Undecided{known[i], err})
 		case err != nil:

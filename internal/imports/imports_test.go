@@ -130,6 +130,7 @@ var allowed = map[string][]string{
 	"tests/etcdtest":            {},
 	"tests/transporttest":       {"internal/transport"},
 	"tests/keystest":            {"internal/keys"},
+	"tests/figures":             {},
 	"tests/golden":              {},
 	"tests/generated":           {},
 	"tests/robustness":          everything,
