@@ -54,13 +54,26 @@ type Fleet struct {
 	Agents map[string]*cluster.Member // by the name of the server, which is the id of its node
 
 	manager *httptest.Server
+	timing  string // keys of each agent's datastore, each after a comma
 }
 
 // Attach starts a control plane, and an agent for each server that has a Datastore. It returns when their nodes are known.
 func (l *Lab) Attach() *Fleet {
 	l.Helper()
-	f := &Fleet{Lab: l, Agents: map[string]*cluster.Member{}, Installation: testenv.Start(l.T, cluster.Config{
-		Store: testenv.SQLite, Programs: testenv.Programs(l, "failpoints"), Cluster: ClusterID, LeaseTTL: 10 * time.Second})}
+	return l.attach(cluster.Config{Programs: testenv.Programs(l, "failpoints"), LeaseTTL: 10 * time.Second}, fmt.Sprintf(", max_lag: %s, interval: 1s", MaxLag))
+}
+
+// AttachAsInstalled is Attach for measurements. The programs have no failpoints, all times are the defaults, and the agents dial out with TLS,
+// as after repliagent join.
+func (l *Lab) AttachAsInstalled() *Fleet {
+	l.Helper()
+	return l.attach(cluster.Config{TLS: true, NoPort: func(string, string) bool { return true }, LeaseTTL: 5 * time.Second}, "")
+}
+
+func (l *Lab) attach(config cluster.Config, timing string) *Fleet {
+	l.Helper()
+	config.Store, config.Cluster = testenv.SQLite, ClusterID
+	f := &Fleet{Lab: l, Agents: map[string]*cluster.Member{}, Installation: testenv.Start(l.T, config), timing: timing}
 	f.manager = httptest.NewServer(http.HandlerFunc(f.restart))
 	l.Cleanup(f.manager.Close)
 	for _, s := range l.Servers {
@@ -69,13 +82,27 @@ func (l *Lab) Attach() *Fleet {
 		}
 	}
 	f.AwaitNodes(ClusterID, len(f.Agents))
+	f.CopyRestart(Quick, time.Second)
+	return f
+}
+
+// CopyRestart stores a copy of builtin.restart that has another time to settle.
+func (f *Fleet) CopyRestart(name string, settle time.Duration) {
+	f.T.Helper()
 	for _, p := range builtin.All() {
 		if p.Name == "builtin.restart" {
-			f.Apply(strings.NewReplacer(p.Name, Quick, "settle: [30s, 5s]", "settle: 1s").Replace(p.Text))
-			break
+			f.Apply(strings.NewReplacer(p.Name, name, "settle: [30s, 5s]", "settle: "+settle.String()).Replace(p.Text))
+			return
 		}
 	}
-	return f
+}
+
+// RestartCommand returns the command by which the agent of a server restarts it.
+func (f *Fleet) RestartCommand(s *Server) []string {
+	f.T.Helper()
+	self, err := os.Executable()
+	f.Must(err)
+	return []string{self, "restart", f.manager.URL + "/" + s.Name}
 }
 
 // StartAgentOf starts the agent of a server with its Datastore as that is now. It first kills the one that runs.
@@ -84,15 +111,13 @@ func (f *Fleet) StartAgentOf(s *Server) {
 	if running := f.Agents[s.Name]; running != nil {
 		running.Kill()
 	}
-	self, err := os.Executable()
-	f.Must(err)
 	replace := ", replace: {restart: restart" + s.Replace + "}"
 	if s.OwnRestart {
 		replace = ""
 	}
 	agent, err := f.StartAgent(f.T.Context(), ClusterID, s.Name, "a", fmt.Sprintf(
-		"actions: {restart: {command: [%s, restart, '%s/%s']}%s}\ndatastore: {%s, max_lag: %s, interval: 1s, allow: [restart%s]%s}\n%s",
-		self, f.manager.URL, s.Name, s.Actions, s.Datastore, MaxLag, s.Allow, replace, s.More))
+		"actions: {restart: {command: ['%s']}%s}\ndatastore: {%s%s, allow: [restart%s]%s}\n%s",
+		strings.Join(f.RestartCommand(s), "', '"), s.Actions, s.Datastore, f.timing, s.Allow, replace, s.More))
 	f.Must(err)
 	f.Agents[s.Name] = agent
 	f.Lab.Cleanup(func() {

@@ -1,0 +1,292 @@
+//go:build integration && soak
+
+package redis
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/figures"
+	programs "github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+const (
+	// unsettled is builtin.restart with settle: 0s. Like the play, it goes on as soon as a node is well.
+	unsettled = "restart-without-settle"
+	// restartSec is that of deploy/systemd. The person who runs the play again is as quick.
+	restartSec = 2 * time.Second
+)
+
+// bench is one Redis Cluster that both its agents and Ansible can restart.
+type bench struct {
+	*drivertest.Fleet
+	redis     *lab
+	ansible   string
+	inventory string
+}
+
+func TestFiguresOfARedisClusterBesideAnsible(t *testing.T) {
+	figures.Wanted(t)
+	b := startBench(t)
+	defer b.ShowIfFailed()
+
+	var ours, theirs outcomes
+	for pair := range figures.Pairs {
+		b.measure(&ours, fmt.Sprintf("pair %d, run", pair+1), func() { b.AwaitDone(b.startRun(unsettled)) })
+		b.measure(&theirs, fmt.Sprintf("pair %d, play", pair+1), func() { b.awaitPlay(b.startPlay()) })
+	}
+	figures.Add(t,
+		figures.Compared("restart of a Redis Cluster of 6 nodes, without `settle`; beside Ansible", "s", ours.seconds, theirs.seconds, ""),
+		figures.Compared("its longest pause of writes to a shard", "ms", ours.pauses, theirs.pauses, ""),
+		figures.Row{What: "its acknowledged writes that were lost", Ours: ours.losses(), Other: theirs.losses()})
+
+	ours, theirs = outcomes{}, outcomes{}
+	b.measure(&ours, "run, killed", b.killRun)
+	b.measure(&theirs, "play, killed", b.killPlay)
+	killed := func(how string, o outcomes) string {
+		return fmt.Sprintf("%s: %d restarts, %s, %s writes lost", how, o.restarts, figures.Spread("s", o.seconds...), o.losses())
+	}
+	figures.Add(t, figures.Row{What: "the same once, with `kill -9` of the controlling process after 3 restarts",
+		Ours: killed("continues by itself", ours), Other: killed("is run again", theirs)})
+
+	ours = outcomes{}
+	var delays []float64
+	for range 3 {
+		b.measure(&ours, "builtin.restart", func() { delays = append(delays, b.delays()...) })
+	}
+	figures.Add(t,
+		figures.Row{What: "the same by `builtin.restart` as it is, with 55 s of `settle`", Ours: figures.Spread("s", ours.seconds...) + ", " + ours.losses() + " writes lost"},
+		figures.Row{What: "in it, from a node being well to the next action, `settle` apart", Ours: figures.Spread("ms", delays...), Goal: "250 ms"})
+
+	figures.Add(t, b.idle()...)
+}
+
+func startBench(t *testing.T) *bench {
+	b := &bench{ansible: testenv.Program(t, "ansible", "ansible-playbook")}
+	l := drivertest.NewLab(t)
+	b.redis = clustered(l, testenv.Redis(t), "", "", "")
+	b.Fleet = l.AttachAsInstalled()
+	b.CopyRestart(unsettled, 0)
+	hosts := "[redis]\n"
+	for i, s := range l.Servers {
+		hosts += fmt.Sprintf("%s redis_port=%d restart_command=%q\n", s.Name, b.redis.ports[i], strings.Join(b.RestartCommand(s), " "))
+	}
+	b.inventory = l.WriteFile("hosts", hosts+fmt.Sprintf(`[redis:vars]
+ansible_connection=local
+ansible_python_interpreter=/usr/bin/python3
+redis_options=--user replicante --tls --cacert %s --cert %s --key %s
+redis_password_file=%s
+`, l.TLS.CAFile, l.TLS.CertFile, l.TLS.KeyFile, l.PasswordFile))
+	return b
+}
+
+func (b *bench) startRun(playbook string) string {
+	return b.StartRun(record.RunRequest{Playbook: playbook, Cluster: drivertest.ClusterID}).ID
+}
+
+func (b *bench) startPlay() *programs.Process {
+	play, err := programs.StartProcess(filepath.Join(b.T.TempDir(), "play.log"), []string{"ANSIBLE_HOME=" + b.Lab.Dir, "ANSIBLE_PIPELINING=1", "LC_ALL=C.UTF-8"},
+		b.ansible, "--inventory", b.inventory, "testdata/ansible/restart.yml")
+	b.Must(err)
+	b.T.Cleanup(play.Kill)
+	return play
+}
+
+func (b *bench) awaitPlay(play *programs.Process) {
+	wait.Until(b.T, "the play has ended", func() bool { return !play.Running() })
+	if play.ExitCode() != 0 {
+		b.T.Fatalf("want the play to succeed; got:\n%s", play.LogTail())
+	}
+}
+
+// killRun gives the run no command after its start.
+func (b *bench) killRun() {
+	before, run := b.starts(), b.startRun(unsettled)
+	b.killHalfWay(before, b.Replicas[0].Kill)
+	b.Must(b.Replicas[0].Start(b.T.Context()))
+	b.AwaitDone(run)
+}
+
+func (b *bench) killPlay() {
+	b.killHalfWay(b.starts(), b.startPlay().Kill)
+	b.awaitPlay(b.startPlay())
+}
+
+// killHalfWay returns when it is time to start the process again.
+func (b *bench) killHalfWay(startsBefore int, kill func()) {
+	wait.Until(b.T, "half of the servers have restarted", func() bool { return b.starts()-startsBefore >= len(b.redis.servers)/2 })
+	kill()
+	time.Sleep(restartSec)
+}
+
+// starts returns how often servers have started, by their own logs.
+func (b *bench) starts() (count int) {
+	for _, s := range b.redis.servers {
+		count += strings.Count(s.Log(), "Ready to accept connections")
+	}
+	return count
+}
+
+// outcomes are what rolling restarts of one kind have cost.
+type outcomes struct {
+	seconds, pauses        []float64 // of each; pauses in milliseconds
+	restarts, lost, writes int       // of all
+}
+
+func (o *outcomes) losses() string { return fmt.Sprintf("%d of %d", o.lost, o.writes) }
+
+// shard writes numbers to one set. A writer of all shards would hide the pause of one behind its writes to the others.
+type shard struct {
+	*lab
+	key string
+}
+
+func (s shard) Write(ctx context.Context, n int) error {
+	err := s.slots.SAdd(ctx, s.key, n).Err()
+	if err != nil {
+		s.slots.ReloadState(ctx)
+	}
+	return err
+}
+
+// measure adds a rolling restart under a writer for each shard.
+func (b *bench) measure(to *outcomes, name string, restart func()) {
+	b.AwaitWell()
+	ctx, writers := b.T.Context(), map[string]*drivertest.Writer{}
+	for _, key := range []string{"b", "c", "a"} { // in the slots 3300, 7365 and 15495
+		b.Must(b.redis.slots.Del(ctx, key).Err())
+		writers[key] = drivertest.StartWriter(shard{b.redis, key}, 10*time.Millisecond)
+		defer writers[key].Stop()
+	}
+	writeOn := func() { // a pause counts only between two writes
+		for _, w := range writers {
+			count := w.Count()
+			wait.Until(b.T, "a shard takes writes", func() bool { return w.Count() > count+10 })
+		}
+	}
+	writeOn()
+	before, began := b.starts(), time.Now()
+	restart()
+	took, restarts, pause := time.Since(began), b.starts()-before, time.Duration(0)
+	writeOn()
+	for key, w := range writers {
+		w.Stop()
+		var numbers []int
+		b.Must(b.redis.slots.SMembers(ctx, key).ScanSlice(&numbers))
+		stored := map[int]bool{}
+		for _, n := range numbers {
+			stored[n] = true
+		}
+		to.lost, to.writes, pause = to.lost+len(w.Lost(stored, func(time.Time) bool { return false })), to.writes+w.Count(), max(pause, w.LongestPause())
+	}
+	to.seconds, to.pauses, to.restarts = append(to.seconds, took.Seconds()), append(to.pauses, pause.Seconds()*1000), to.restarts+restarts
+	b.T.Logf("%s: %d restarts in %.1f s; longest pause %d ms", name, restarts, took.Seconds(), pause.Milliseconds())
+	if restarts < len(b.redis.servers) {
+		b.T.Fatalf("want each server restarted; got %d restarts", restarts)
+	}
+}
+
+// delays runs builtin.restart. For each node but the last, it returns the milliseconds from its being well to the next action, less settle.
+func (b *bench) delays() (delays []float64) {
+	type recovery struct{ stopped, well time.Time }
+	recoveries := make(chan recovery, len(b.redis.servers))
+	for i, s := range b.redis.servers {
+		s.OnStop(func() {
+			stopped := time.Now()
+			go func() {
+				for b.T.Context().Err() == nil && !isWell(b.T.Context(), b.redis.clients[i]) {
+					time.Sleep(5 * time.Millisecond)
+				}
+				recoveries <- recovery{stopped, time.Now()}
+			}()
+		})
+	}
+	b.AwaitDone(b.startRun("builtin.restart"))
+	actions, settle := b.actionStarts(), 30*time.Second
+	for range len(b.redis.servers) - 1 {
+		r := <-recoveries
+		next := actions[slices.IndexFunc(actions, r.stopped.Before)]
+		delays, settle = append(delays, (next.Sub(r.well)-settle).Seconds()*1000), 5*time.Second
+	}
+	<-recoveries
+	b.T.Logf("from well to the next action: %.0f ms", delays)
+	return delays
+}
+
+// isWell reports whether a restarted replica has the data of its primary, and serves.
+func isWell(ctx context.Context, client *goredis.Client) bool {
+	conn, err := net.Dial("tcp", client.Options().Addr) // the client would sleep after a refusal
+	if err != nil {
+		return false
+	}
+	_ = conn.Close()
+	return strings.Contains(client.Info(ctx, "replication").Val(), "master_link_status:up") && strings.Contains(client.ClusterInfo(ctx).Val(), "cluster_state:ok")
+}
+
+// actionStarts returns in order when the agents have started actions, by their logs.
+func (b *bench) actionStarts() (starts []time.Time) {
+	for _, agent := range b.Agents {
+		log, err := agent.Output()
+		b.Must(err)
+		for _, line := range regexp.MustCompile(`(?m)^(\S+) .*: action starts:`).FindAllStringSubmatch(log, -1) {
+			at, err := time.Parse("2006-01-02T15:04:05.000Z0700", line[1])
+			b.Must(err)
+			starts = append(starts, at)
+		}
+	}
+	slices.SortFunc(starts, time.Time.Compare)
+	return starts
+}
+
+// idle returns what the agents cost while nothing runs. They have worked before, so their memory is not that of a fresh start.
+func (b *bench) idle() []figures.Row {
+	const window = 2 * time.Minute // Go collects garbage at least this often
+	b.T.Logf("leaving the agents idle for %s", window)
+	const onCore, resident, anonymous = `^(\d+)`, `VmRSS:\s+(\d+)`, `RssAnon:\s+(\d+)` // in ns, KiB and KiB
+	before := map[string]float64{}
+	for name, agent := range b.Agents {
+		before[name] = b.sumOfProc(agent, "task/*/schedstat", onCore)
+	}
+	time.Sleep(window)
+	var shares, all, own []float64
+	for name, agent := range b.Agents {
+		shares = append(shares, 100*(b.sumOfProc(agent, "task/*/schedstat", onCore)-before[name])/float64(window))
+		all, own = append(all, b.sumOfProc(agent, "status", resident)/1024), append(own, b.sumOfProc(agent, "status", anonymous)/1024)
+	}
+	return []figures.Row{
+		{What: "an idle agent with the driver `redis`: share of a core", Ours: figures.Spread("%", shares...), Goal: "0.5 %"},
+		{What: "its resident memory", Ours: figures.Spread("MiB", all...), Goal: "30 MiB"},
+		{What: "of that anonymous; the rest is the mapped program file", Ours: figures.Spread("MiB", own...)},
+	}
+}
+
+// sumOfProc adds up the number that a pattern finds in each of some files of a process.
+func (b *bench) sumOfProc(m *programs.Member, files, pattern string) (sum float64) {
+	paths, _ := filepath.Glob(fmt.Sprintf("/proc/%d/%s", m.Pid(), files)) // the pattern is valid
+	if len(paths) == 0 {
+		b.T.Fatalf("want %s of %s in /proc; got none", files, m.Name)
+	}
+	for _, path := range paths {
+		text, err := os.ReadFile(path)
+		b.Must(err)
+		n, err := strconv.ParseFloat(regexp.MustCompile(pattern).FindStringSubmatch(string(text))[1], 64)
+		b.Must(err)
+		sum += n
+	}
+	return sum
+}
