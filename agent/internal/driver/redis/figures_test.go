@@ -5,7 +5,6 @@ package redis
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,8 +13,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
@@ -30,7 +27,12 @@ const (
 	unsettled = "restart-without-settle"
 	// restartSec is that of deploy/systemd. The person who runs the play again is as quick.
 	restartSec = 2 * time.Second
+	// started is what Redis logs once for each start.
+	started = "Ready to accept connections"
 )
+
+// shardKeys has a key of each shard: their slots are 3300, 7365 and 15495.
+var shardKeys = []string{"b", "c", "a"}
 
 // bench is one Redis Cluster that both its agents and Ansible can restart.
 type bench struct {
@@ -66,8 +68,9 @@ func TestFiguresOfARedisClusterBesideAnsible(t *testing.T) {
 
 	ours = outcomes{}
 	var delays []float64
-	for range 3 {
-		b.measure(&ours, "builtin.restart", func() { delays = append(delays, b.delays()...) })
+	for range 2 {
+		b.measure(&ours, "builtin.restart", func() { b.AwaitDone(b.startRun("builtin.restart")) })
+		delays = append(delays, b.delays()...)
 	}
 	figures.Add(t,
 		figures.Row{What: "the same by `builtin.restart` as it is, with 55 s of `settle`", Ours: figures.Spread("s", ours.seconds...) + ", " + ours.losses() + " writes lost"},
@@ -80,6 +83,11 @@ func startBench(t *testing.T) *bench {
 	b := &bench{ansible: testenv.Program(t, "ansible", "ansible-playbook")}
 	l := drivertest.NewLab(t)
 	b.redis = clustered(l, testenv.Redis(t), "", "", "")
+	// An empty server would be well at the first look after its restart, however rare the looks are. A long script would cause a failover.
+	const fill = "for i = 1, 50000 do redis.call('SET', '{' .. KEYS[1] .. '}' .. ARGV[1] .. ':' .. i, i) end return 0"
+	for i, key := range slices.Repeat(shardKeys, 10) {
+		l.Must(b.redis.slots.Eval(t.Context(), fill, []string{key}, i).Err())
+	}
 	b.Fleet = l.AttachAsInstalled()
 	b.CopyRestart(unsettled, 0)
 	hosts := "[redis]\n"
@@ -137,7 +145,7 @@ func (b *bench) killHalfWay(startsBefore int, kill func()) {
 // starts returns how often servers have started, by their own logs.
 func (b *bench) starts() (count int) {
 	for _, s := range b.redis.servers {
-		count += strings.Count(s.Log(), "Ready to accept connections")
+		count += strings.Count(s.Log(), started)
 	}
 	return count
 }
@@ -168,7 +176,7 @@ func (s shard) Write(ctx context.Context, n int) error {
 func (b *bench) measure(to *outcomes, name string, restart func()) {
 	b.AwaitWell()
 	ctx, writers := b.T.Context(), map[string]*drivertest.Writer{}
-	for _, key := range []string{"b", "c", "a"} { // in the slots 3300, 7365 and 15495
+	for _, key := range shardKeys {
 		b.Must(b.redis.slots.Del(ctx, key).Err())
 		writers[key] = drivertest.StartWriter(shard{b.redis, key}, 10*time.Millisecond)
 		defer writers[key].Stop()
@@ -201,56 +209,43 @@ func (b *bench) measure(to *outcomes, name string, restart func()) {
 	}
 }
 
-// delays runs builtin.restart. For each node but the last, it returns the milliseconds from its being well to the next action, less settle.
+// delays is for after a run of builtin.restart. For each node but the last, it returns the milliseconds from its being well to the next action,
+// less settle. Redis and the agents log both moments. An observer that asks would see the first one late, which would flatter the figure.
 func (b *bench) delays() (delays []float64) {
-	type recovery struct{ stopped, well time.Time }
-	recoveries := make(chan recovery, len(b.redis.servers))
-	for i, s := range b.redis.servers {
-		s.OnStop(func() {
-			stopped := time.Now()
-			go func() {
-				for b.T.Context().Err() == nil && !isWell(b.T.Context(), b.redis.clients[i]) {
-					time.Sleep(5 * time.Millisecond)
-				}
-				recoveries <- recovery{stopped, time.Now()}
-			}()
-		})
+	var wells, actions []time.Time
+	for _, s := range b.redis.servers {
+		log := s.Log()
+		first := func(message string) time.Time {
+			return b.logged(log[strings.LastIndex(log, started):], `\d+:\w (.*?) [*#] `+message, "02 Jan 2006 15:04:05.000")[0]
+		}
+		synced, joined := first("MASTER <-> REPLICA sync: (Finished with success|Master accepted a Partial)"), first("Cluster state changed: ok")
+		wells = append(wells, slices.MaxFunc([]time.Time{synced, joined}, time.Time.Compare))
+		log, err := b.Agents[s.Name].Output()
+		b.Must(err)
+		actions = append(actions, b.logged(log, `(\S+) .*: action starts:`, "2006-01-02T15:04:05.000Z0700")...)
 	}
-	b.AwaitDone(b.startRun("builtin.restart"))
-	actions, settle := b.actionStarts(), 30*time.Second
-	for range len(b.redis.servers) - 1 {
-		r := <-recoveries
-		next := actions[slices.IndexFunc(actions, r.stopped.Before)]
-		delays, settle = append(delays, (next.Sub(r.well)-settle).Seconds()*1000), 5*time.Second
+	slices.SortFunc(wells, time.Time.Compare)
+	slices.SortFunc(actions, time.Time.Compare)
+	settle := 30 * time.Second
+	for _, well := range wells[:len(wells)-1] {
+		next := actions[slices.IndexFunc(actions, well.Before)]
+		delays, settle = append(delays, (next.Sub(well)-settle).Seconds()*1000), 5*time.Second
 	}
-	<-recoveries
 	b.T.Logf("from well to the next action: %.0f ms", delays)
 	return delays
 }
 
-// isWell reports whether a restarted replica has the data of its primary, and serves.
-func isWell(ctx context.Context, client *goredis.Client) bool {
-	conn, err := net.Dial("tcp", client.Options().Addr) // the client would sleep after a refusal
-	if err != nil {
-		return false
-	}
-	_ = conn.Close()
-	return strings.Contains(client.Info(ctx, "replication").Val(), "master_link_status:up") && strings.Contains(client.ClusterInfo(ctx).Val(), "cluster_state:ok")
-}
-
-// actionStarts returns in order when the agents have started actions, by their logs.
-func (b *bench) actionStarts() (starts []time.Time) {
-	for _, agent := range b.Agents {
-		log, err := agent.Output()
+// logged returns the times of the lines that begin with a pattern, whose first group is the time. There has to be one.
+func (b *bench) logged(log, pattern, layout string) (times []time.Time) {
+	for _, line := range regexp.MustCompile("(?m)^"+pattern).FindAllStringSubmatch(log, -1) {
+		at, err := time.ParseInLocation(layout, line[1], time.Local)
 		b.Must(err)
-		for _, line := range regexp.MustCompile(`(?m)^(\S+) .*: action starts:`).FindAllStringSubmatch(log, -1) {
-			at, err := time.Parse("2006-01-02T15:04:05.000Z0700", line[1])
-			b.Must(err)
-			starts = append(starts, at)
-		}
+		times = append(times, at)
 	}
-	slices.SortFunc(starts, time.Time.Compare)
-	return starts
+	if len(times) == 0 {
+		b.T.Fatalf("want a line like %q; got:\n%s", pattern, log)
+	}
+	return times
 }
 
 // idle returns what the agents cost while nothing runs. They have worked before, so their memory is not that of a fresh start.
