@@ -129,6 +129,11 @@ func (r *redis) judgeCluster(ctx context.Context, f *driver.Facts) (missing int,
 	} else if c.state != "ok" {
 		f.Unwell(wire.StatusUnhealthy, "cluster_state is %s, so clients get CLUSTERDOWN", c.state)
 	}
+	if f.Role == record.RolePrimary && c.self.has("slave") { // INFO calls a replica a master until the first tick after its start
+		f.Role, f.Duty, f.Loss = roleSecondary, driver.None, ""
+		f.Shards[0].Role, f.Shards[0].Lag = roleSecondary, nil
+		f.Unwell(wire.StatusUnhealthy, "it is not connected to its primary yet")
+	}
 	owners := c.where(func(m *member) bool { return m.firstSlot >= 0 && (m.id == c.self.id || m.id == c.self.primary) })
 	if len(owners) == 0 {
 		f.Shards, f.Duty, f.Loss = []agent.Shard{}, driver.None, ""
