@@ -73,7 +73,8 @@ func TestFiguresOfARedisClusterBesideAnsible(t *testing.T) {
 		delays = append(delays, b.delays()...)
 	}
 	figures.Add(t,
-		figures.Row{What: "the same by `builtin.restart` as it is, with 55 s of `settle`", Ours: figures.Spread("s", ours.seconds...) + ", " + ours.losses() + " writes lost"},
+		figures.Row{What: "the same by `builtin.restart` as it is, with 55 s of `settle`",
+			Ours: figures.Spread("s", ours.seconds...) + ", " + ours.losses() + " writes lost"},
 		figures.Row{What: "in it, from a node being well to the next action, `settle` apart", Ours: figures.Spread("ms", delays...), Goal: "250 ms"})
 
 	figures.Add(t, b.idle()...)
