@@ -72,7 +72,10 @@ func TestFiguresOfRuns(t *testing.T) {
 			}
 			figures.Add(t, figures.Compared(c.what, "s", runs, floors, c.goal))
 			if result.Replicas != nil {
-				figures.Add(t, figures.Row{What: "memory of each of these agents in its replica", Ours: figures.Spread("KiB", result.Replicas.AgentKiB), Goal: "60 KiB"})
+				figures.Add(t, figures.Row{What: "memory of each of these agents in its replica", Goal: "60 KiB",
+					Ours: figures.Spread("KiB", result.Replicas.AgentKiB) + "; " + figures.Spread("KiB", result.NodeKiB) + " at the peak of runs"})
+			} else if !strings.Contains(c.flags, "MONGO") {
+				figures.Add(t, figures.Row{What: "memory of its replica, at the peak", Ours: figures.Spread("MiB", float64(result.RSSMB))})
 			}
 		})
 	}
