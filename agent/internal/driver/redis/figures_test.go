@@ -25,8 +25,8 @@ import (
 const (
 	// unsettled is builtin.restart with settle: 0s. Like the play, it goes on as soon as a node is well.
 	unsettled = "restart-without-settle"
-	// restartSec is that of deploy/systemd. The person who runs the play again is as quick.
-	restartSec = 2 * time.Second
+	// comeback is RestartSec of deploy/systemd. The person who runs the play again is as quick.
+	comeback = 2 * time.Second
 	// started is what Redis logs once for each start.
 	started = "Ready to accept connections"
 )
@@ -140,7 +140,7 @@ func (b *bench) killPlay() {
 func (b *bench) killHalfWay(startsBefore int, kill func()) {
 	wait.Until(b.T, "half of the servers have restarted", func() bool { return b.starts()-startsBefore >= len(b.redis.servers)/2 })
 	kill()
-	time.Sleep(restartSec)
+	time.Sleep(comeback)
 }
 
 // starts returns how often servers have started, by their own logs.
