@@ -40,3 +40,20 @@ func TestWhatManyNodesNeedOfTheClusterIsAskedOnceForAll(t *testing.T) {
 		})
 	}
 }
+
+func TestAHealthCheckTakesNoFactsThatAreOlderThanItsInterval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newInstallation(t, 1, "  stages: [{name: s, health: {interval: 100ms, settle: 2s}, steps: [{name: a, action: x/a}]}]\n")
+		h.lead()
+		defer h.kill()
+		run := h.start(record.Request{}, record.RunRequest{})
+		time.Sleep(time.Second)
+		h.fleet.mu.Lock()
+		age := h.fleet.maxAge
+		h.fleet.mu.Unlock()
+		if age != 100*time.Millisecond {
+			t.Errorf("want facts of at most 100ms during settle; got %s", age)
+		}
+		h.await(run.ID, record.RunDone)
+	})
+}

@@ -158,7 +158,7 @@ func (v *Inventory) nodeInfo(ctx context.Context, agent wire.Agent, timeout time
 		now := time.Now()
 		called.CompareAndSwap(nil, &now)
 		call, cancel := context.WithTimeout(ctx, timeout)
-		if acted := v.acted.Load(); acted != nil && now.Sub(*acted) < wire.MaxFactAge {
+		if acted := v.acted.Load(); acted != nil && now.Sub(*acted) < wire.MaxAge(ctx) {
 			call = wire.WithMaxAge(call, now.Sub(*acted))
 		}
 		info, err := v.Agents.NodeInfo(call, agent)

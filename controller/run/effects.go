@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/policy/choose"
@@ -99,8 +100,9 @@ func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, st
 
 // askForFacts asks agents until the engine needs their answers no longer.
 func (r *Runner) askForFacts(ctx context.Context, request policy.FactRequest) {
-	round := r.Inventory.NewLook(r.cluster).See
-	look := func() cluster.Seen { return round(ctx, request.Nodes) }
+	round, every := r.Inventory.NewLook(r.cluster).See, max(request.Every, 100*time.Millisecond)
+	asking := wire.WithMaxAge(ctx, every) // else a short interval would get the same cached facts several times
+	look := func() cluster.Seen { return round(asking, request.Nodes) }
 	if request.All {
 		share := r.Inventory.Share(r.cluster)
 		defer share.Leave()
@@ -118,7 +120,7 @@ func (r *Runner) askForFacts(ctx context.Context, request policy.FactRequest) {
 		if ctx.Err() != nil || r.mailbox.Put(ctx, post{input: facts}) != nil {
 			return
 		}
-		if !retry.Sleep(ctx, max(request.Every, 100*time.Millisecond)) {
+		if !retry.Sleep(ctx, every) {
 			return
 		}
 	}

@@ -25,6 +25,5 @@ spec:
           args: {even_unknown: "${params.even_unknown}"}
           timeout: 1h
           on_unknown: retry
-      # An agent keeps its facts for 250ms, so the datastore is asked less often than the interval says.
       health: {timeout: 1h, interval: 100ms, settle: [30s, 5s]}    # the first node is watched longer
   defaults: 2

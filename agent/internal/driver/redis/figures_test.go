@@ -65,8 +65,14 @@ func TestFiguresOfARedisClusterBesideAnsible(t *testing.T) {
 	}
 	figures.Add(t, figures.Row{What: "the same once, with `kill -9` of the controlling process after 3 restarts",
 		Ours: killed("continues by itself", ours), Other: killed("is run again", theirs)})
+}
 
-	ours = outcomes{}
+func TestFiguresOfTheWaitBetweenNodesAndOfIdleAgents(t *testing.T) {
+	figures.Wanted(t)
+	b := startBench(t)
+	defer b.ShowIfFailed()
+
+	var ours outcomes
 	var delays []float64
 	for range 2 {
 		b.measure(&ours, "builtin.restart", func() { b.AwaitDone(b.startRun("builtin.restart")) })
