@@ -20,7 +20,7 @@ const (
 	arrivingPercent = 50
 	// A replica is calm if it has allocated less than 1/calmShare of its heap since the last look. It was busy if it has allocated
 	// 1/busyShare since it last returned memory.
-	calmShare = 64
+	calmShare = 256
 	busyShare = 4
 )
 
