@@ -237,5 +237,5 @@ bench: build ## measure runs over a simulated fleet: against the floor, and with
 	@for store in $(STORES); do for n in $(NODES); do \
 		bin/replibench run --limits --pairs 3 --nodes $$n $${store:+--store "$$store"} || exit; done; done
 
-figures: ## measure the table of docs/performance.md on a quiet machine with 16 GiB (tools/test-deps mongo redis ansible); ARGS="-run Takeover"
+figures: ## measure the table of docs/performance.md in 35 minutes on a quiet machine with 16 GiB (tools/test-deps mongo redis ansible); ARGS="-run Takeover"
 	@tools/figures $(ARGS)
