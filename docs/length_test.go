@@ -15,6 +15,7 @@ const (
 var (
 	heading       = regexp.MustCompile(`(?m)^#+ .*$`)
 	generatedPart = regexp.MustCompile(`(?s)<!-- generated.*?<!-- end.*?-->`)
+	tableRow      = regexp.MustCompile(`(?m)^\|.*$`)
 	word          = regexp.MustCompile(`\S*[\p{L}\p{N}]\S*`)
 )
 
@@ -28,6 +29,9 @@ func TestPagesAndSectionsAreShort(t *testing.T) {
 			continue // its sections are tables to look things up in
 		}
 		text = unfenced(text)
+		if file == "performance.md" { // make figures writes its one table
+			text = tableRow.ReplaceAllString(text, "")
+		}
 		headings := heading.FindAllString(text, -1)
 		for i, section := range heading.Split(text, -1)[1:] {
 			if words := len(word.FindAllString(section, -1)); words > maxSectionWords {
