@@ -48,10 +48,9 @@ func (r Run) Refusal(c record.Command) *record.RejectedError {
 	switch {
 	case refuse == nil:
 		return &record.RejectedError{Code: record.CodeNotSupported, Data: record.Document{"verb": string(c.Verb)}}
-	case r.Hold != nil && (c.Verb == record.VerbPause || c.Verb == record.VerbRetry || c.Verb == record.VerbCancel && r.Hold.Is(record.HoldGranted) && r.Running()):
-		if !r.Running() {
-			return r.Rejection(record.CodeNoHolder, record.Document{"playbook": r.Playbook.Name})
-		}
+	case r.Hold != nil && c.Verb == record.VerbRetry && !r.Running():
+		return r.Rejection(record.CodeNoHolder, record.Document{"playbook": r.Playbook.Name})
+	case r.Hold != nil && r.Running() && (c.Verb == record.VerbPause || c.Verb == record.VerbRetry || c.Verb == record.VerbCancel && r.Hold.Is(record.HoldGranted)):
 		return r.Rejection(record.CodeHeld, record.Document{"hold": r.Hold.Data(), "verb": string(c.Verb)})
 	case !campaign && c.All:
 		return r.Rejection(record.CodeNotForCampaign, record.Document{"what": "all", "campaign": false})
