@@ -48,7 +48,7 @@ type Registrar struct {
 	changed chan struct{} // holds one token after a change of the key or of its value; for Run
 	*keyValue
 
-	registration registration // is Run's
+	registration registration // only Run, or the work of a relayedKey, uses it
 }
 
 // NewRegistrar returns a Registrar that does not register yet.

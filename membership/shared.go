@@ -81,7 +81,7 @@ func (s *shared) join(ttl time.Duration) *sharedLease {
 	return lease
 }
 
-// hold holds a lease until it is lost or nobody uses it.
+// hold renews a lease until it is lost or nobody uses it.
 func (s *shared) hold(ctx context.Context, lease *sharedLease) {
 	defer close(lease.over)
 	err := etcd.Hold(ctx, s.client, lease.ttl, func(held context.Context, id clientv3.LeaseID) error {
