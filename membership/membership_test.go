@@ -57,6 +57,7 @@ func TestMembership(t *testing.T) {
 		{"ANodeWithTooManyFactsHasAKeyThatSaysSo", largeFacts},
 		{"ARelaySaysWhyItRefuses", relayRefuses},
 		{"TheNodesOfARelayShareALease", relayedTogether},
+		{"AQuietNodeCostsItsRelayOneGoroutine", relayedQuietly},
 		{"ARelayAllowsRareLinesOnlyWhereAnAgentHasSetKeepalive", relayedRarely},
 	}
 	for i, c := range cases {

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"regexp"
+	"runtime/pprof"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -140,6 +142,25 @@ func relayRefuses(t *testing.T, k *nodeKeys) {
 	if _, _, there := k.value("a"); there {
 		t.Error("the node is registered")
 	}
+}
+
+// relayedQuietly has a relay keep a key with no goroutine but the one that serves the connection.
+func relayedQuietly(t *testing.T, k *nodeKeys) {
+	relay := k.relay()()
+	k.registerAt(func() *membership.Relay { return relay }, 3*time.Second, node("first"), everyNode) // starts what all nodes share
+	k.registered(node("first"))
+	k.registerAt(func() *membership.Relay {
+		pprof.SetGoroutineLabels(pprof.WithLabels(t.Context(), pprof.Labels("serves", k.prefix))) // and all that this goroutine starts
+		return relay
+	}, 3*time.Second, node("second"), everyNode)
+	k.registered(node("second"))
+	labelled := regexp.MustCompile(`(?m)^(\d+) @.*\n# labels: \{"serves":"` + regexp.QuoteMeta(k.prefix) + `"\}`)
+	wait.Until(t, "one goroutine serves the second node", func() bool {
+		var profile strings.Builder
+		_ = pprof.Lookup("goroutine").WriteTo(&profile, 1)
+		stacks := labelled.FindAllStringSubmatch(profile.String(), -1)
+		return len(stacks) == 1 && stacks[0][1] == "1"
+	})
 }
 
 // relayedTogether has the nodes of one relay share a lease, on which each of them has its key as long as its agent is there.
