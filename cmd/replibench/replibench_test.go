@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"maps"
 	"os"
@@ -75,8 +76,30 @@ func TestClustersHaveTheirRunsAtTheSameTime(t *testing.T) {
 		t.Errorf("want 20 clusters and 60 starts; got %+v", got)
 	}
 	slices.SortFunc(got.Pairs, func(a, b bench.Pair) int { return cmp.Compare(a.RunS, b.RunS) })
-	if len(got.Pairs) != 3 || got.RunS != got.Pairs[1].RunS || got.Pairs[1].FloorS <= 0 || got.Ratio != got.RunS/got.FloorPostS {
-		t.Errorf("want the median of three pairs, and its ratio to one POST; got %+v", got)
+	if len(got.Pairs) != 3 || got.RunS != got.Pairs[1].RunS || got.Pairs[1].FloorS <= 0 {
+		t.Fatalf("want the median of three pairs; got %+v", got)
+	}
+	slices.SortFunc(got.Pairs, func(a, b bench.Pair) int { return cmp.Compare(a.RunS/a.FloorS, b.RunS/b.FloorS) })
+	if got.Ratio != got.Pairs[1].RunS/got.Pairs[1].FloorS {
+		t.Errorf("want the median of the pairs' ratios; got %+v", got)
+	}
+}
+
+func TestAnInterruptedFleetLeavesNoFiles(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("TMPDIR", dir)
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	_, end, err := startFleet(ctx, bench.FleetConfig{Nodes: 1, Clusters: 1, TLS: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	interrupt()
+	if err := end(); err != nil {
+		t.Error(err)
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("it left %v (%v)", left, err)
 	}
 }
 

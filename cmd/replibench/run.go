@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"runtime/pprof"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -32,7 +33,7 @@ func runCommand(log *config.Log) *cobra.Command {
   - the same with one POST per node, whose answer the agent holds until the action has ended (POST /action?wait=20ms).
 
 With --pairs, measure that many runs, each after a fan-out of one POST. That is the floor: no tool can do less. The result has
-medians, and the ratio to that floor. --log-level info shows the progress.
+the medians of the times and of each pair's ratio. --log-level info shows the progress.
 
 With --ansible, also measure how long Ansible takes to run the same command on as many hosts. All hosts are this machine,
 without SSH (connection local). Ansible runs once with its module command, and once with raw, which needs no Python.
@@ -134,6 +135,7 @@ func startFleet(ctx context.Context, config bench.FleetConfig) (fleet bench.Flee
 	if err != nil {
 		return fleet, nil, fmt.Errorf("start the fleet: %w", err)
 	}
+	child.Cancel, child.WaitDelay = input.Close, 30*time.Second // a fleet that is killed leaves its directory
 	out, err := child.StdoutPipe()
 	if err != nil {
 		return fleet, nil, fmt.Errorf("start the fleet: %w", err)

@@ -41,7 +41,7 @@ func (c Config) measure(ctx context.Context, api *client.Client, initial int) (r
 	if err != nil {
 		return result, err
 	}
-	result.Nodes, result.Clusters, result.Starts, result.Ratio = c.Fleet.Nodes, c.Fleet.Clusters, c.Fleet.Nodes, result.RunS/result.FloorS
+	result.Nodes, result.Clusters, result.Starts = c.Fleet.Nodes, c.Fleet.Clusters, c.Fleet.Nodes
 	result.RSSMB, result.NodeKiB = rss>>10, float64(rss-initial)/float64(c.Fleet.Nodes)
 	if c.Limits {
 		if result.Limits, err = c.measureLimits(ctx, api, result.ProcessorS); err != nil {
@@ -72,12 +72,13 @@ func (c Config) measureOnce(ctx context.Context, api *client.Client) (Result, er
 		}
 		postAndGet, post = append(postAndGet, two.Seconds()), append(post, one.Seconds())
 	}
-	return Result{FloorS: median(postAndGet), FloorPostS: median(post), RunS: run.time.Seconds(), ProcessorS: run.processor.Seconds()}, nil
+	floor, took := median(postAndGet), run.time.Seconds()
+	return Result{FloorS: floor, FloorPostS: median(post), RunS: took, ProcessorS: run.processor.Seconds(), Ratio: took / floor}, nil
 }
 
 // measurePairs measures floors and runs in turn, so that a machine whose speed drifts slows both.
 func (c Config) measurePairs(ctx context.Context, api *client.Client) (result Result, err error) {
-	var floors, runs, used []float64
+	var floors, runs, used, ratios []float64
 	for i := range c.Pairs {
 		floor, err := c.floor(ctx, postWait)
 		if err != nil {
@@ -89,7 +90,10 @@ func (c Config) measurePairs(ctx context.Context, api *client.Client) (result Re
 		}
 		pair := Pair{RunS: run.time.Seconds(), FloorS: floor.Seconds(), ProcessorS: run.processor.Seconds()}
 		result.Pairs, floors, runs, used = append(result.Pairs, pair), append(floors, pair.FloorS), append(runs, pair.RunS), append(used, pair.ProcessorS)
+		ratios = append(ratios, pair.RunS/pair.FloorS)
+		c.Log.Info(fmt.Sprintf("pair %d of %d", i+1, c.Pairs), "floor", floor, "run", run.time)
 	}
+	result.Ratio = median(ratios)
 	result.FloorS, result.FloorPostS, result.RunS, result.ProcessorS = median(floors), median(floors), median(runs), median(used)
 	return result, nil
 }

@@ -55,7 +55,7 @@ type Result struct {
 	FloorPostS float64 `json:"floor_post_s"`
 	// RunS is how long the runs take, from the first request to the answer that the last one is DONE, both by HTTP.
 	RunS float64 `json:"run_s"`
-	// Ratio is RunS divided by FloorS.
+	// Ratio is RunS divided by FloorS. With Pairs, it is the median of their ratios.
 	Ratio float64 `json:"ratio"`
 	// ProcessorS is the processor time that the process of the control plane used meanwhile.
 	ProcessorS float64 `json:"processor_s"`
