@@ -83,6 +83,10 @@ func TestClustersHaveTheirRunsAtTheSameTime(t *testing.T) {
 	if got.Ratio != got.Pairs[1].RunS/got.Pairs[1].FloorS {
 		t.Errorf("want the median of the pairs' ratios; got %+v", got)
 	}
+	slices.SortFunc(got.Pairs, func(a, b bench.Pair) int { return cmp.Compare(a.FloorS, b.FloorS) })
+	if got.FloorS != got.Pairs[1].FloorS || got.FloorPostS != got.FloorS {
+		t.Errorf("want the median of the pairs' fan-outs of one POST as both floors; got %+v", got)
+	}
 }
 
 func TestAnInterruptedFleetLeavesNoFiles(t *testing.T) {
