@@ -42,18 +42,32 @@ func TestWhatManyNodesNeedOfTheClusterIsAskedOnceForAll(t *testing.T) {
 }
 
 func TestAHealthCheckTakesNoFactsThatAreOlderThanItsInterval(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h := newInstallation(t, 1, "  stages: [{name: s, health: {interval: 100ms, settle: 2s}, steps: [{name: a, action: x/a}]}]\n")
-		h.lead()
-		defer h.kill()
-		run := h.start(record.Request{}, record.RunRequest{})
-		time.Sleep(time.Second)
-		h.fleet.mu.Lock()
-		age := h.fleet.maxAge
-		h.fleet.mu.Unlock()
-		if age != 100*time.Millisecond {
-			t.Errorf("want facts of at most 100ms during settle; got %s", age)
-		}
-		h.await(run.ID, record.RunDone)
-	})
+	for name, check := range map[string]string{
+		"of its own node": `node.status == "HEALTHY"`,
+		"of all nodes":    `nodes.all(n, n.status == "HEALTHY")`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h := newInstallation(t, 1, "  stages: [{name: s, health: {check: '"+check+"', interval: 100ms, settle: 4s}, steps: [{name: a, action: x/a}]}]\n")
+				h.lead()
+				defer h.kill()
+				run := h.start(record.Request{}, record.RunRequest{})
+				time.Sleep(2 * time.Second) // a new leader also asks each agent, in its first second
+				h.fleet.takeMaxAge()
+				time.Sleep(time.Second)
+				if age := h.fleet.takeMaxAge(); age != 100*time.Millisecond {
+					t.Errorf("want facts of at most 100ms during settle; got %s", age)
+				}
+				h.await(run.ID, record.RunDone)
+			})
+		})
+	}
+}
+
+// takeMaxAge returns the age of the oldest facts that were good enough for a question since the last call.
+func (f *fleet) takeMaxAge() (age time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	age, f.maxAge = f.maxAge, 0
+	return age
 }

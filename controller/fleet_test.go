@@ -41,7 +41,7 @@ type fleet struct {
 	reports    map[string]wire.NodeInfo // in place of the usual answer
 	kindsAsked int
 	infosAsked int
-	maxAge     time.Duration // of the last question for facts
+	maxAge     time.Duration // the highest of all questions for facts
 
 	downtime   time.Duration        // how long a node is UNHEALTHY after an action on it has ended; 0: it never is
 	latency    func() time.Duration // of answers about nodes; nil: none
@@ -207,7 +207,7 @@ func (f *fleet) NodeInfo(ctx context.Context, at wire.Agent) (wire.NodeInfo, err
 		return wire.NodeInfo{}, err
 	}
 	f.infosAsked++
-	f.maxAge = wire.MaxAge(ctx)
+	f.maxAge = max(f.maxAge, wire.MaxAge(ctx))
 	if info, given := f.reports[url]; given {
 		return info, nil
 	}

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -42,9 +43,10 @@ type sharedLook struct {
 
 // sharedRound is one round. Its fields are written before done is closed.
 type sharedRound struct {
-	since time.Time // since when the last one needs facts that waits for it
-	done  chan struct{}
-	seen  Seen
+	since  time.Time     // since when the last one needs facts that waits for it
+	maxAge time.Duration // the lowest wire.MaxAge of those who wait for it
+	done   chan struct{}
+	seen   Seen
 }
 
 // Share is one user's part in the looks at a cluster. It is for one goroutine.
@@ -96,9 +98,10 @@ func (s *Share) Round(ctx context.Context) Seen {
 	}
 	s.mu.Lock()
 	if s.next == nil {
-		s.next = &sharedRound{done: make(chan struct{})}
+		s.next = &sharedRound{maxAge: wire.MaxFactAge, done: make(chan struct{})}
 	}
 	round := s.next
+	round.maxAge = min(round.maxAge, wire.MaxAge(ctx))
 	if round.since.Before(s.since) {
 		round.since = s.since
 	}
@@ -127,7 +130,7 @@ func (l *sharedLook) run(v *Inventory) {
 		if !wanted {
 			return
 		}
-		round.seen = l.look.round(l.ctx, v.Enabled(l.look.cluster), round.since)
+		round.seen = l.look.round(wire.WithMaxAge(l.ctx, round.maxAge), v.Enabled(l.look.cluster), round.since)
 		round.seen.Round = v.shared.rounds.Add(1)
 		close(round.done)
 	}

@@ -101,8 +101,8 @@ func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, st
 // askForFacts asks agents until the engine needs their answers no longer.
 func (r *Runner) askForFacts(ctx context.Context, request policy.FactRequest) {
 	round, every := r.Inventory.NewLook(r.cluster).See, max(request.Every, 100*time.Millisecond)
-	asking := wire.WithMaxAge(ctx, every) // else a short interval would get the same cached facts several times
-	look := func() cluster.Seen { return round(asking, request.Nodes) }
+	ctx = wire.WithMaxAge(ctx, every) // else a short interval would get the same cached facts several times
+	look := func() cluster.Seen { return round(ctx, request.Nodes) }
 	if request.All {
 		share := r.Inventory.Share(r.cluster)
 		defer share.Leave()
@@ -145,6 +145,12 @@ func (r *Runner) Post(ctx context.Context, input policy.Input) (wait func(ctx co
 		}
 		return p.wait(ctx)
 	}
+}
+
+// AwaitEffects returns once the effects of all earlier commits have been carried out, or the runner or ctx has ended. Others learn of a commit
+// before its effects: a run can have ended, and still have its place in the queue.
+func (r *Runner) AwaitEffects(ctx context.Context) {
+	_, _ = r.Post(ctx, policy.Tick{})(ctx) // an error means that the runner or ctx has ended
 }
 
 // Forget tells the run that an operator forgets a node, and returns once that is committed. ErrClosed
