@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
@@ -148,6 +151,32 @@ func TestAClusterThatFailsBeforeItsNextStageStillGetsThatStage(t *testing.T) {
 		h.tell(h.run, record.Command{Verb: record.VerbRetry})
 		h.want(time.Hour, "DONE: DONE DONE")
 		h.wantStartedTwice("k1.1", "k1.2", "k2.1", "k2.2")
+	})
+}
+
+// slowLog takes a moment to log the end of the first run that ends. That delays the runner between its last commit and the effects.
+type slowLog struct {
+	hclog.Logger
+	delayed *atomic.Bool
+}
+
+func (l slowLog) With(...any) hclog.Logger { return l }
+
+func (l slowLog) Info(_ string, args ...any) {
+	if slices.Contains(args, any(string(record.EventRunFinished))) && !l.delayed.Swap(true) {
+		time.Sleep(moment)
+	}
+}
+
+func TestAClusterDoesNotLoseItsTurnToItsOwnEndedChild(t *testing.T) {
+	withCampaigns(t, 2, func(t *testing.T, h *campaigns) {
+		h.kill()
+		h.log = slowLog{h.log, new(atomic.Bool)}
+		h.lead()
+		h.document("Playbook", "second", watched)
+		h.begin(`stages: [{name: a, targets: 'cluster.id == "k1"', run: {playbook: test}}, {name: b, run: {playbook: second}}]`)
+		h.want(3*time.Minute, "RUNNING: RUNNING PENDING")
+		h.want(time.Hour, "DONE: DONE DONE")
 	})
 }
 

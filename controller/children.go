@@ -78,8 +78,12 @@ func (c *children) Unwell(cluster string) (unwell []campaign.Unwell) {
 	return unwell
 }
 
-// Review reads what an ended child has done. One that is gone from the store has done nothing.
+// Review reads what an ended child has done. One that is gone from the store has done nothing. It first waits until the child has given up its
+// place in the queue and its locks, or the cluster would look busy to the campaign and lose its turn.
 func (c *children) Review(ctx context.Context, review campaign.Review) (campaign.Findings, error) {
+	if child, _ := c.term.runnerOf(review.Child.RunID); child != nil {
+		child.AwaitEffects(ctx)
+	}
 	spec, err := c.spec(ctx, review.Child.Playbook, review.Child.Revision)
 	if err != nil {
 		return campaign.Findings{}, err
