@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -109,6 +110,9 @@ func (p ProbeCommand) run(ctx context.Context, environment []string) (Printed, e
 	command.Cancel = func() error { return killSession(command.Process.Pid) }
 	command.WaitDelay = drainDelay
 	err := p.Reaper.RunCommand(command)
+	if deadline, _ := ctx.Deadline(); command.Process != nil {
+		killLeftovers(command.Process.Pid, deadline)
+	}
 	exit, ended := errors.AsType[*exec.ExitError](err)
 	switch {
 	case ctx.Err() != nil:
@@ -117,6 +121,20 @@ func (p ProbeCommand) run(ctx context.Context, environment []string) (Printed, e
 		return Printed{}, err
 	}
 	return Printed{stdout.buffer.String(), stdout.over, stderr.String(), exit}, nil
+}
+
+// killLeftovers has the processes killed at a deadline that a command, which has ended, has left in its session. It does not block. They get
+// that time because they may do short work for the next probe, such as refreshing a file.
+func killLeftovers(session int, deadline time.Time) {
+	all, err := processes()
+	if err == nil && !slices.ContainsFunc(all, func(s status) bool { return s.session == session }) {
+		return
+	}
+	time.AfterFunc(time.Until(deadline), func() {
+		if _, err := readStatus(session); err != nil { // else they have all ended, and the number is that of a new process
+			_ = killSession(session) // it fails only without /proc
+		}
+	})
 }
 
 type probeTimeoutError struct{ limit time.Duration }

@@ -125,6 +125,37 @@ func TestAProbeThatIsStoppedLeavesNoClientBehind(t *testing.T) {
 	wait.Until(t, "the client has ended", func() bool { return !alive(pids(t, file)[0]) })
 }
 
+func TestWhatAProbeLeavesInTheBackgroundEndsAtItsTimeout(t *testing.T) {
+	for name, start := range map[string]string{
+		"it keeps the output open":    "sleep 1000 &",
+		"it has closed the output":    "sleep 1000 >/dev/null 2>&1 &",
+		"it has a group of its own":   "timeout 1000 sleep 1000 >/dev/null 2>&1 &",
+		"the probe ends with failure": "trap 'exit 1' EXIT; sleep 1000 >/dev/null 2>&1 &",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			file := filepath.Join(t.TempDir(), "pid")
+			wait.Until(t, "the probe has started its client in time", func() bool {
+				_, _ = probeWithin(700*time.Millisecond, start+" echo $! >"+file+"; echo {}")(t.Context())
+				return fileHolds(file, "\n")()
+			})
+			wait.Until(t, "the client has ended", func() bool { return !alive(pids(t, file)[0]) })
+		})
+	}
+}
+
+func TestWhatAProbeLeavesInTheBackgroundMayWorkUntilItsTimeout(t *testing.T) {
+	dir := t.TempDir()
+	script := "cd " + dir + "; (until [ -e ended ]; do sleep 0.01; done; echo fresh >cache) >/dev/null 2>&1 & echo {}"
+	if _, err := probe(script)(t.Context()); err != nil {
+		t.Error(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "ended"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "the work is done", fileHolds(filepath.Join(dir, "cache"), "fresh"))
+}
+
 func TestAByteOrderMarkBeforeTheOutputOfAProbeIsIgnored(t *testing.T) {
 	for name, script := range map[string]string{
 		"alone":             `printf '\357\273\277{"status": "HEALTHY"}'`,
