@@ -147,6 +147,39 @@ func TestAReadingThatFailsIsNeitherHealthyNorSafe(t *testing.T) {
 	}
 }
 
+func TestAFileThatWouldBeMisreadObjectsToAStop(t *testing.T) {
+	const wide, pattern, busy = "UTF-16", "no pattern or variable", "busy"
+	for _, c := range []struct{ file, content, read, want string }{
+		{"state", "\xff\xfeb\x00u\x00s\x00y\x00", "state", wide},
+		{"state", "\xfe\xff\x00b\x00u\x00s\x00y", "state", wide},
+		{"state", "b\x00u\x00s\x00y\x00", "state", wide},
+		{"state", "\x00b\x00u\x00s\x00y", "state", wide},
+		{"state", "\x00\x00\xfe\xff\x00\x00\x00b", "state", wide},
+		{"state", "1\x00", "state", wide},
+		{"state", "\xef\xbb\xbfbusy", "state", busy},
+		{"cmdline", "sh\x00-c\x00busy\x00", "cmdline", busy},
+		{"a.lock", "busy", "*.lock", pattern},
+		{"a.lock", "busy", "{a,b}.lock", pattern},
+		{"a.lock", "busy", "$NAME.lock", pattern},
+		{"a[1].lock", "busy", "a[1].lock", busy},
+	} {
+		dir := t.TempDir()
+		must(t, os.WriteFile(filepath.Join(dir, c.file), []byte(c.content), 0o600))
+		got := probe(t, `health: {readings: {f: {file: '`+dir+"/"+c.read+`'}}, status: 'true', unsafe_to_stop: 'f.exists && f.text.contains("busy") ? "busy" : ""'}`)
+		if !strings.Contains(got.UnsafeToStop, c.want) {
+			t.Errorf("%s with %q: want an objection with %q; got %q", c.read, c.content, c.want, got.UnsafeToStop)
+		}
+	}
+}
+
+func TestALockFileExistsWhateverItsEncoding(t *testing.T) {
+	lock := filepath.Join(t.TempDir(), "lock")
+	must(t, os.WriteFile(lock, []byte("\xff\xfe1\x00"), 0o600))
+	if got := probe(t, "health: {readings: {f: {file: "+lock+"}}, status: f.exists}"); got.Status != "HEALTHY" {
+		t.Errorf("want the file found; got %+v", got)
+	}
+}
+
 func TestWhatIsNotCertainIsAbsent(t *testing.T) {
 	url := serve(t)
 	for part, want := range map[string]string{

@@ -15,6 +15,10 @@ import (
 
 // parse puts a text into values, in the forms that expressions use.
 func (r *reading) parse(text string, values map[string]any) (err error) {
+	if isWide(text) {
+		delete(values, "text")
+		return errors.New("its text is in UTF-16 or UTF-32, and readings take only UTF-8; convert it, for example with iconv in a command")
+	}
 	text = strings.TrimSpace(strings.TrimPrefix(text, "\uFEFF"))
 	values["text"] = text
 	if r.fields {
@@ -26,6 +30,14 @@ func (r *reading) parse(text string, values map[string]any) (err error) {
 		}
 	}
 	return nil
+}
+
+// isWide reports whether a text is in UTF-16 or UTF-32: it begins with a byte order mark, or every second byte of its beginning is NUL. Other NUL
+// bytes are allowed, because they separate the words of /proc/PID/cmdline.
+func isWide(text string) bool {
+	nul := func(i int) bool { return i < len(text) && text[i] == 0 }
+	return strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") || strings.HasPrefix(text, "\x00\x00\xfe\xff") ||
+		nul(0) && nul(2) || nul(1) && nul(3) || len(text) == 2 && nul(0) != nul(1)
 }
 
 // parseJSON reads one value. As in the output of a probe, a key whose value is null is absent.

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -175,9 +176,12 @@ func (r *reading) read(ctx context.Context) (map[string]any, error) {
 
 func readFile(path string) (map[string]any, error) {
 	info, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) {
+	switch missing := errors.Is(err, fs.ErrNotExist); {
+	case missing && strings.ContainsAny(path, "*?[{$"): // the files that were meant may exist
+		return nil, errors.New("file takes one path, and no pattern or variable as in " + path + "; use a command such as find instead")
+	case missing:
 		return map[string]any{"exists": false}, errors.New("there is no file " + path)
-	} else if err != nil {
+	case err != nil:
 		return nil, err
 	}
 	values := map[string]any{"exists": true, "age": time.Since(info.ModTime()).Truncate(time.Second)}
