@@ -31,9 +31,9 @@ func (r *accessRoutes) ifNodeEnrols(ctx context.Context, in *ifEnrolsInput) (str
 	case err != nil:
 		return "", err
 	case node.Present:
-		return message + "; its agent is present, and its current certificate stays valid", nil
+		return message + "; its agent is present, and its current certificate is refused from then on", nil
 	}
-	return message + ", which is gone now", nil
+	return message + ", which is gone now; its earlier certificates are refused from then on", nil
 }
 
 type ifTokenInput struct {

@@ -132,8 +132,7 @@ func (r *accessRoutes) enroll(ctx context.Context, in *enrollInput) (*oneOutput[
 		return nil, auth.ErrManyLogins
 	}
 	node := record.NodeKey{Cluster: in.Body.Cluster, Node: in.Body.Node}
-	certificate, err := issueForNode(authority, node, in.Body.Request)
-	if err != nil {
+	if err := checkRequest(authority, node, in.Body.Request); err != nil {
 		return nil, err
 	}
 	c, err := r.leader.leading()
@@ -154,11 +153,36 @@ func (r *accessRoutes) enroll(ctx context.Context, in *enrollInput) (*oneOutput[
 		return nil, r.leader.problemOfWrite(ctx, err)
 	}
 	r.rights.Changed()
+	certificate, err := r.issueForEnrolled(ctx, authority, node, id, in.Body.Request)
+	if err != nil {
+		return nil, err
+	}
 	return &oneOutput[issued]{Body: issued{string(certificate)}}, nil
 }
 
+// checkRequest fails if no certificate could be issued for a request, so that such a request uses no token up.
+func checkRequest(authority *ca.Authority, node record.NodeKey, der []byte) error {
+	_, err := issueForNode(authority, node, time.Now(), der)
+	return err
+}
+
+// issueForEnrolled issues the certificate of a node that has enrolled with a token. It takes the time from the stored enrolment: a request
+// that is repeated after the node was replaced must not get a certificate that looks new.
+func (r *accessRoutes) issueForEnrolled(ctx context.Context, authority *ca.Authority, node record.NodeKey, tokenID string, der []byte) ([]byte, error) {
+	enrolment, err := store.Enrolment(ctx, r.Store, node)
+	switch {
+	case err != nil:
+		return nil, err
+	case enrolment == nil: // an earlier version has carried this request out
+		return issueForNode(authority, node, time.Now(), der)
+	case enrolment.TokenID != tokenID:
+		return nil, errNotEnrolled
+	}
+	return issueForNode(authority, node, enrolment.EnrolledTS, der)
+}
+
 // issueForNode issues the certificate of a node, for a request in DER.
-func issueForNode(authority *ca.Authority, node record.NodeKey, der []byte) ([]byte, error) {
+func issueForNode(authority *ca.Authority, node record.NodeKey, enrolled time.Time, der []byte) ([]byte, error) {
 	request, err := parseRequest(der)
 	if err != nil {
 		return nil, err
@@ -167,7 +191,7 @@ func issueForNode(authority *ca.Authority, node record.NodeKey, der []byte) ([]b
 	if peer.Cluster == "" || peer.Node == "" || peer.Check() != nil {
 		return nil, problem.BadValue("body.cluster and body.node must be the ids of a node and its cluster")
 	}
-	certificate, err := authority.Issue(request, ca.Subject{Path: peer.URI().Path}, ca.Life, time.Now())
+	certificate, err := authority.Issue(request, ca.Subject{Path: peer.URI().Path, Enrolled: enrolled}, ca.Life, time.Now())
 	if err != nil {
 		return nil, problem.BadValue(err.Error())
 	}
@@ -191,7 +215,7 @@ type renewInput struct {
 	}
 }
 
-// renew issues a new certificate to the holder of the current one, if that node is known and not disabled.
+// renew issues a new certificate to the holder of the current one, if that node is known, and neither disabled nor replaced.
 func (r *accessRoutes) renew(ctx context.Context, in *renewInput) (*oneOutput[issued], error) {
 	authority, err := r.authority()
 	if err != nil {
@@ -205,8 +229,8 @@ func (r *accessRoutes) renew(ctx context.Context, in *renewInput) (*oneOutput[is
 	if !r.gate.Directory.Read(ctx) { // another replica may have disabled the node just now
 		return nil, fmt.Errorf("read which nodes are disabled: %w", store.ErrUnavailable)
 	}
-	if r.gate.Disabled(peer) {
-		return nil, auth.ErrDisabled
+	if failure := r.gate.RefusesNode(ctx); failure != nil {
+		return nil, failure
 	}
 	if _, err := r.Store.Node(ctx, record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}); errors.Is(err, store.ErrNotFound) {
 		return nil, problem.New(http.StatusForbidden, problem.CodeNotKnown, fmt.Sprintf("%s is not known: its certificate is not renewed; start its agent, or enrol it again", peer))

@@ -48,6 +48,10 @@ func TestANodeEnrolsOnceWithATokenForIt(t *testing.T) {
 		}
 	}
 	rejected(t, enroll(text, "node-9", "c"), 401, "unauthenticated", "was used")
+	if err := store.ReplaceNode(t.Context(), plane.Memory, must(plane.Memory.Term(t.Context())).Term, record.NodeKey{Cluster: "demo", Node: "node-9"}, time.Now(), nil); err != nil {
+		t.Fatal(err)
+	}
+	rejected(t, enroll(text, "node-9", "b"), 401, "unauthenticated", "was used") // the replaced machine repeats its request
 	for i := range 40 {
 		if a := enroll("rpl_guessed", "node-9", fmt.Sprint("guess-", i)); a.status == 429 {
 			return

@@ -135,8 +135,7 @@ func (r *accessRoutes) join(ctx context.Context, in *joinInput) (*oneOutput[reco
 	if err != nil {
 		return nil, err
 	}
-	certificate, err := issueForNode(authority, a.Node, in.Body.Request)
-	if err != nil {
+	if err := checkRequest(authority, a.Node, in.Body.Request); err != nil {
 		return nil, err
 	}
 	others, _, err := r.Store.Nodes(ctx, a.Node.Cluster, store.Page{Limit: maxWitnesses})
@@ -165,6 +164,10 @@ func (r *accessRoutes) join(ctx context.Context, in *joinInput) (*oneOutput[reco
 		return nil, r.leader.problemOfWrite(ctx, err)
 	}
 	r.rights.Changed()
+	certificate, err := r.issueForEnrolled(ctx, authority, a.Node, id, in.Body.Request)
+	if err != nil {
+		return nil, err
+	}
 	answer := answerTo(&joined)
 	answer.Certificate = string(certificate)
 	return &oneOutput[record.JoinAnswer]{Body: answer}, nil
@@ -219,7 +222,8 @@ func (r *accessRoutes) problemOfJoin(ctx context.Context, a *store.Admission, er
 			"node %s was disabled or forgotten after the invitation was made; make another one: replictl node invite -c %s --node %[1]s", a.Node.Node, a.Node.Cluster))
 	case errors.Is(err, store.ErrNameTaken):
 		return problem.New(http.StatusConflict, problem.CodeExists, fmt.Sprintf(
-			"cluster %s has a node %s already; choose another name with --node, or replace that node: %s --node %[2]s", a.Node.Cluster, a.Node.Node, another))
+			"cluster %s has a node %s already; choose another name with --node, or replace that node: replictl node invite -c %[1]s --node %[2]s",
+			a.Node.Cluster, a.Node.Node))
 	}
 	return err
 }

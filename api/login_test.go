@@ -105,7 +105,7 @@ var needs = map[string]access.Permission{
 	"pause-run": access.Control, "resume-run": access.Control, "cancel-run": access.Control, "retry-run": access.Control, "resolve-node": access.Control,
 	"approve-run": access.Approve, "reject-run": access.Reject, "confirm-run": access.Control, "list-run-commands": access.Read,
 	"checkup": access.Read, "checkup-replica": access.Read, "find-nodes": access.Read, "get-behind": access.Read, "get-cluster": access.Read, "delete-cluster": access.Describe,
-	"list-clusters": access.Read, "list-nodes": access.Read, "draw-cluster": access.Read, "get-node": access.Read, "forget-node": access.Forget, "disable-node": access.Forget, "enable-node": access.Forget,
+	"list-clusters": access.Read, "list-nodes": access.Read, "draw-cluster": access.Read, "get-node": access.Read, "forget-node": access.Forget, "disable-node": access.Forget, "enable-node": access.Forget, "replace-node": access.Forget,
 	"hold-node": access.Start, "renew-hold": access.Start, "release-node": access.Control, "leader": access.Known, "list-replicas": access.Known, "status": access.Known,
 	"create-login-code": access.Known, "whoami": access.Known, "can-i": access.Known, "create-own-token": access.Known, "revoke-own-token": access.Known, "list-audit": access.Audit,
 	"list-campaign-clusters": access.Read, "get-run-timeline": access.Read, "get-run-report": access.Read,
@@ -117,7 +117,7 @@ var needs = map[string]access.Permission{
 }
 
 // forAll are operations that are for no single cluster or no single playbook.
-var forAll = []string{"exec", "apply", "plan-draft", "delete-cluster", "forget-node", "disable-node", "enable-node", "hold-node", "renew-hold", "release-node", "list-audit", "create-enroll-token", "invite", "revoke-invitation", "list-tokens", "create-token", "revoke-token", "unbind"}
+var forAll = []string{"exec", "apply", "plan-draft", "delete-cluster", "forget-node", "disable-node", "enable-node", "replace-node", "hold-node", "renew-hold", "release-node", "list-audit", "create-enroll-token", "invite", "revoke-invitation", "list-tokens", "create-token", "revoke-token", "unbind"}
 
 func createToken(text string, life time.Duration) string {
 	return fmt.Sprintf(`{"name":"ci","hash":%q,"expire_ts":%q}`, access.HashToken(text), time.Now().Add(life).UTC().Format(time.RFC3339))
@@ -161,7 +161,7 @@ func TestEveryOperationIsForThoseWithItsPermission(t *testing.T) {
 			body := map[string]string{"start-run": startDemo, "plan": startDemo, "start-run-later": later(time.Now().Add(time.Hour), ""), "apply": apitest.Playbook, "validate": apitest.Playbook, "diff": apitest.Playbook,
 				"resolve-node": `{"state":"DONE","reason":"x"}`, "bind": `{"user":"alice","role":"viewer","clusters":["demo"],"playbooks":["restart"]}`,
 				"check-draft": draft(apitest.Playbook, "", ""), "plan-draft": draft(apitest.Playbook, "restart", "demo"),
-				"create-token": createToken("x", time.Hour), "renew": `{"request":""}`, "hold-node": `{}`, "release-node": `{}`, "exec": `{"action":"version"}`,
+				"create-token": createToken("x", time.Hour), "renew": `{"request":""}`, "replace-node": `{"certificate":""}`, "hold-node": `{}`, "release-node": `{}`, "exec": `{"action":"version"}`,
 				"create-enroll-token": strings.Replace(createToken("x", time.Hour), `"name":"ci",`, "", 1),
 				"invite":              strings.Replace(createToken("y", time.Hour), `"name":"ci",`, "", 1),
 				"foresee-apply":       apitest.Playbook, "foresee-create-token": `{"name":"ci"}`, "foresee-create-enroll-token": `{}`, "foresee-invite": `{}`,

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/api/internal/checkup"
 	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/api/internal/view"
+	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -46,6 +48,9 @@ func (r *fleetRoutes) registerNodes(s *server) {
 		onKnown(access.Forget, func(in *disableInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.disable)
 	register(s, write(huma.Operation{OperationID: "enable-node", Method: http.MethodPost, Path: "/clusters/{id}/nodes/{node}/enable",
 		Summary: "Enable a node that was disabled or forgotten"}), onKnown(access.Forget, (*nodeInput).target), r.enable)
+	register(s, write(huma.Operation{OperationID: "replace-node", Method: http.MethodPost, Path: "/clusters/{id}/nodes/{node}/replace",
+		Summary: "Enable a node for a certificate and later ones, and refuse its older ones"}),
+		onKnown(access.Forget, func(in *replaceInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.replace)
 	register(s, huma.Operation{OperationID: "find-nodes", Method: http.MethodGet, Path: "/nodes",
 		Summary: "Find nodes of all clusters by parts of their names, the shortest names first"}, somewhere[findNodesInput](access.Read), r.findNodes)
 }
@@ -178,6 +183,35 @@ func (r *fleetRoutes) enable(ctx context.Context, in *nodeInput) (*struct{}, err
 			return problem.NotFound(fmt.Sprintf("node %q of cluster %q is not disabled", in.Node, in.Cluster))
 		}
 		return err
+	})
+}
+
+type replaceInput struct {
+	Cluster string `path:"id"`
+	Node    string `path:"node"`
+	Body    struct {
+		Certificate string `json:"certificate" maxLength:"65536" doc:"The node's new certificate, as PEM."`
+	} `nameHint:"Replace"`
+}
+
+// replace does for a certificate that was issued elsewhere what a join does for its own. It does not check who has signed the certificate,
+// because each connection does.
+func (r *fleetRoutes) replace(ctx context.Context, in *replaceInput) (*struct{}, error) {
+	chain, err := ca.ParseCertificates([]byte(in.Body.Certificate))
+	if err != nil {
+		return nil, problem.BadValue("body.certificate: " + err.Error())
+	}
+	switch peer, err := transport.PeerIn(chain[0]); {
+	case err != nil:
+		return nil, problem.BadValue(err.Error())
+	case peer.Cluster != in.Cluster || peer.Node != in.Node:
+		return nil, problem.BadValue(fmt.Sprintf("the certificate is for %s; give the new certificate of node %s of cluster %s", peer, in.Node, in.Cluster))
+	case time.Now().Before(chain[0].NotBefore) || time.Now().After(chain[0].NotAfter):
+		return nil, problem.BadValue(fmt.Sprintf("the certificate is valid only from %s to %s; give one that is valid now",
+			chain[0].NotBefore.Format(time.RFC3339), chain[0].NotAfter.Format(time.RFC3339)))
+	}
+	return nil, r.leader.save(ctx, record.AuditTarget{Cluster: in.Cluster, Node: in.Node}, func(ctx context.Context, term int64, written *record.RequestRecord) error {
+		return store.ReplaceNode(ctx, r.Store, term, record.NodeKey{Cluster: in.Cluster, Node: in.Node}, ca.Enrolled(chain[0]), written)
 	})
 }
 

@@ -32,10 +32,10 @@ func (s *server) relay(w http.ResponseWriter, r *http.Request) {
 		failure.Write(w)
 		return
 	}
-	peer, _ := transport.PeerOf(r.Context())
+	whenRefused := s.gate.WatchNode(r.Context())
 	if err := transport.Upgrade(w, r, protocol, func(ctx context.Context, conn net.Conn, received io.Reader) {
 		upgraded := transport.NewUpgraded(conn, received)
-		defer s.gate.WhenDisabled(peer, upgraded)()
+		defer whenRefused(upgraded)()
 		if err := serve(ctx, upgraded); err != nil && protocol == transport.ProtocolSecond {
 			s.Log.Warn("the output of a command cannot be read", "caller", caller.Actor(), "address", caller.Address, "error", err)
 		} else if err != nil {

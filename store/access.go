@@ -64,8 +64,8 @@ func SaveToken(ctx context.Context, s Store, term int64, token record.Token, req
 	})
 }
 
-// UseToken uses up the token with which a node enrols, enables the node, and returns the token. Only one of several calls succeeds.
-// It returns ErrConflict if the token does not enrol that node at that time, or was made before the node was disabled.
+// UseToken uses up the token with which a node enrols, records the enrolment, enables the node, and returns the token.
+// Only one of several calls succeeds. It returns ErrConflict if the token does not enrol that node at that time, or was made before the node was disabled.
 func UseToken(ctx context.Context, s Store, term int64, id string, node record.NodeKey, at time.Time, request *record.RequestRecord) (record.Token, error) {
 	at = record.Time(at)
 	var token record.Token
@@ -77,7 +77,17 @@ func UseToken(ctx context.Context, s Store, term int64, id string, node record.N
 		if !token.Enrols(node, at) {
 			return fmt.Errorf("it cannot be used: %w", ErrConflict)
 		}
-		if err := enableByToken(tx, node, &token); err != nil {
+		standing, err := standingIn(tx, node)
+		if err != nil {
+			return err
+		}
+		if standing.distrusts(&token) {
+			return fmt.Errorf("it was made before the node was disabled: %w", ErrConflict)
+		}
+		if err := standing.enrol(tx, &token, at); err != nil {
+			return err
+		}
+		if err := standing.enable(tx); err != nil {
 			return err
 		}
 		token.LastUseTS = &at
@@ -87,16 +97,6 @@ func UseToken(ctx context.Context, s Store, term int64, id string, node record.N
 		return record.Token{}, err
 	}
 	return token, nil
-}
-
-func enableByToken(tx Tx, node record.NodeKey, token *record.Token) error {
-	switch disabled, err := find[record.DisabledNode](tx, disabledKey(node)); {
-	case err != nil || disabled == nil:
-		return err
-	case !disabled.Admits(token):
-		return fmt.Errorf("it was made before the node was disabled: %w", ErrConflict)
-	}
-	return tx.Delete(disabledKey(node))
 }
 
 // RevokeToken revokes a token, or returns ErrNotFound. A token that is revoked already keeps its time.
@@ -133,10 +133,13 @@ func EnableNode(ctx context.Context, s Store, term int64, node record.NodeKey, r
 	return changeAccess(ctx, s, "EnableNode", term, request, disabledKey(node), Tx.Delete)
 }
 
-// ForgetNode deletes a node, or returns ErrNotFound. It also disables the node, unless disabled is nil.
+// ForgetNode deletes a node and frees its name, or returns ErrNotFound. It also disables the node, unless disabled is nil.
 func ForgetNode(ctx context.Context, s Store, term int64, node record.NodeKey, disabled *record.DisabledNode, request *record.RequestRecord) error {
 	return changeAccess(ctx, s, "ForgetNode", term, request, TableNodes.key(node.Cluster, node.Node), func(tx Tx, key Key) error {
-		if err := tx.Delete(key); err != nil || disabled == nil {
+		if err := tx.Delete(key); err != nil {
+			return err
+		}
+		if err := freeName(tx, node); err != nil || disabled == nil {
 			return err
 		}
 		return tx.Put(disabledKey(node), *disabled)

@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -24,17 +23,17 @@ var (
 // Admission is what an invitation does for a guest.
 type Admission struct {
 	Invitation record.Token
-	Node       record.NodeKey // which the guest becomes
-	Repeated   bool           // the guest has joined with it before
-	Known      *record.Node   // nil if the cluster has no such node
-	Disabled   *record.DisabledNode
+	Repeated   bool // the guest has joined with it before
+	Standing        // of the node that the guest becomes
 }
 
 // refusal returns why the guest is not admitted, or nil.
 func (a *Admission) refusal(at time.Time) error {
 	token := &a.Invitation
 	switch {
-	case a.Disabled != nil && !a.Disabled.Admits(token) && !(a.Repeated && a.Disabled.AtJoin):
+	case a.Repeated && a.Disabled == nil && a.Enrolment != nil && a.Enrolment.TokenID != token.ID: // the guest was replaced
+		return ErrNameTaken
+	case a.distrusts(token) && !(a.Repeated && a.stillGuest()):
 		return ErrDisabledNode
 	case token.RevokedTS != nil:
 		return ErrRevoked
@@ -44,10 +43,15 @@ func (a *Admission) refusal(at time.Time) error {
 		return nil
 	case token.UsedUp():
 		return ErrUsedUp
-	case token.Node == "" && (a.Known != nil || slices.ContainsFunc(token.Guests, func(g record.Guest) bool { return g.Node == a.Node.Node })):
+	case token.Node == "" && (a.taken() || slices.ContainsFunc(token.Guests, func(g record.Guest) bool { return g.Node == a.Node.Node })):
 		return ErrNameTaken
 	}
 	return nil
+}
+
+// stillGuest reports whether a repeated guest has been neither disabled by an operator nor replaced since it joined.
+func (a *Admission) stillGuest() bool {
+	return (a.Disabled == nil || a.Disabled.AtJoin) && (a.Enrolment == nil || a.Enrolment.TokenID == a.Invitation.ID)
 }
 
 // admissionBy begins the admission of a guest. An invitation for one node makes each guest that node.
@@ -55,7 +59,7 @@ func admissionBy(token record.Token, hash string, guest record.Guest) (Admission
 	if token.Kind != record.TokenInvite || token.Hash != hash {
 		return Admission{}, ErrNotFound
 	}
-	a := Admission{Invitation: token, Node: record.NodeKey{Cluster: token.Cluster, Node: guest.Node}}
+	a := Admission{Invitation: token, Standing: Standing{Node: record.NodeKey{Cluster: token.Cluster, Node: guest.Node}}}
 	if token.Node != "" {
 		a.Node.Node = token.Node
 	}
@@ -74,17 +78,8 @@ func CheckInvitation(ctx context.Context, s Store, id, hash string, guest record
 	if err != nil {
 		return a, err
 	}
-	if known, err := s.Node(ctx, a.Node); err == nil {
-		a.Known = &known
-	} else if !errors.Is(err, ErrNotFound) {
+	if a.Standing, err = readStanding(ctx, s, a.Node); err != nil {
 		return a, err
-	}
-	disabled, err := list[record.DisabledNode](ctx, s, Query{Call: "Access", Table: TableDisabled})
-	if err != nil {
-		return a, err
-	}
-	if i := slices.IndexFunc(disabled, func(d record.DisabledNode) bool { return d.Key() == a.Node }); i >= 0 {
-		a.Disabled = &disabled[i]
 	}
 	return a, a.refusal(at)
 }
@@ -102,10 +97,7 @@ func Join(ctx context.Context, s Store, term int64, id, hash string, guest recor
 		if a, err = admissionBy(token, hash, guest); err != nil {
 			return err
 		}
-		if a.Known, err = find[record.Node](tx, TableNodes.key(a.Node.Cluster, a.Node.Node)); err != nil {
-			return err
-		}
-		if a.Disabled, err = find[record.DisabledNode](tx, disabledKey(a.Node)); err != nil {
+		if a.Standing, err = standingIn(tx, a.Node); err != nil {
 			return err
 		}
 		if err := a.refusal(at); err != nil {
@@ -113,6 +105,9 @@ func Join(ctx context.Context, s Store, term int64, id, hash string, guest recor
 		}
 		if token.Node == "" && a.Known != nil && a.Known.Present { // a clone of a guest's machine looks like that guest
 			return ErrNameTaken
+		}
+		if err := a.enrol(tx, &token, at); err != nil {
+			return err
 		}
 		guest.Node = a.Node.Node
 		if guest.Foreign, err = a.disableIf(tx, foreign(&a), at); err != nil {
@@ -127,15 +122,11 @@ func Join(ctx context.Context, s Store, term int64, id, hash string, guest recor
 
 // disableIf disables the node if there is a reason, and else enables it.
 func (a *Admission) disableIf(tx Tx, reason string, at time.Time) (disabled bool, err error) {
-	switch {
-	case reason != "":
-		a.Disabled = &record.DisabledNode{ClusterID: a.Node.Cluster, NodeID: a.Node.Node, Reason: reason, DisabledTS: at, AtJoin: true}
-		return true, tx.Put(disabledKey(a.Node), *a.Disabled)
-	case a.Disabled != nil:
-		a.Disabled = nil
-		return false, tx.Delete(disabledKey(a.Node))
+	if reason == "" {
+		return false, a.enable(tx)
 	}
-	return false, nil
+	a.Disabled = &record.DisabledNode{ClusterID: a.Node.Cluster, NodeID: a.Node.Node, Reason: reason, DisabledTS: at, AtJoin: true}
+	return true, tx.Put(disabledKey(a.Node), *a.Disabled)
 }
 
 // Invitation reads an invitation to a cluster, or returns ErrNotFound.

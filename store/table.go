@@ -15,13 +15,14 @@ type Table string
 
 // The tables, under the names that they have in each database.
 const (
-	TableSchedules Table = "schedules"
-	TableFreezes   Table = "freezes"
-	TableClusters  Table = "clusters"
-	TableTokens    Table = "tokens"
-	TableBindings  Table = "bindings"
-	TableDisabled  Table = "disabled_nodes"
-	TableNodes     Table = "nodes" // only SaveNodes puts them
+	TableSchedules  Table = "schedules"
+	TableFreezes    Table = "freezes"
+	TableClusters   Table = "clusters"
+	TableTokens     Table = "tokens"
+	TableBindings   Table = "bindings"
+	TableDisabled   Table = "disabled_nodes"
+	TableEnrolments Table = "enrolments"
+	TableNodes      Table = "nodes" // only SaveNodes puts them
 )
 
 // Key names one record. Its parts are a name or id, or the cluster and the id of a node.

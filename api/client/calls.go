@@ -296,6 +296,11 @@ func (c *Client) Enable(ctx context.Context, cluster, node string) error {
 	return c.post(ctx, join("clusters", cluster, "nodes", node, "enable"), nil)
 }
 
+// Replace enables a node for a certificate, which is PEM, and for later ones. The node's older certificates are refused from then on.
+func (c *Client) Replace(ctx context.Context, cluster, node string, certificate []byte) error {
+	return c.post(ctx, join("clusters", cluster, "nodes", node, "replace"), map[string]string{"certificate": string(certificate)})
+}
+
 func (c *Client) post(ctx context.Context, path string, body any) error {
 	_, err := post[any](ctx, c, request{}, path, body)
 	return err

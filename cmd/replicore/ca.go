@@ -136,7 +136,11 @@ the key on the node, and the key never leaves it.`,
 			if len(hosts) == 0 && !node { // replicas know an agent by its node, and it may have no address
 				return errors.New("--host is missing: the names and addresses under which others call it")
 			}
-			certificate, key, err := issuing.IssuePair(ca.Subject{Path: peer.URI().Path, Hosts: hosts}, ttl, time.Now())
+			subject := ca.Subject{Path: peer.URI().Path, Hosts: hosts}
+			if node {
+				subject.Enrolled = time.Now()
+			}
+			certificate, key, err := issuing.IssuePair(subject, ttl, time.Now())
 			if err != nil {
 				return err
 			}

@@ -2,6 +2,9 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"io"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/internal/ca"
 )
 
 func (t *tool) node() *cobra.Command {
@@ -122,13 +126,40 @@ The node comes back after replictl node enable, or when it enrols with a token t
 }
 
 func (t *tool) nodeEnable() *cobra.Command {
+	var file string
 	cmd := &cobra.Command{Use: "enable NODE [--cluster C]", Short: "Enable a node that was disabled or forgotten", Args: usage.Needs("NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return t.changeNode(cmd.Context(), args[0], "enabled", func(c *client.Client, cluster string) error {
-				return c.Enable(cmd.Context(), cluster, args[0])
+				if !cmd.Flags().Changed("certificate") {
+					return c.Enable(cmd.Context(), cluster, args[0])
+				}
+				certificate, err := readCertificate(file)
+				if err != nil {
+					return exit.Usagef("--certificate: %v", err)
+				}
+				return c.Replace(cmd.Context(), cluster, args[0], certificate)
 			})
 		}}
+	cmd.Flags().StringVar(&file, "certificate", "", "the `file` with the node's new certificate; older ones are refused from then on")
 	return t.complete.Args(cmd, lookup.Nodes)
+}
+
+// readCertificate returns only the first certificate of a PEM file, because the file may also have a key.
+func readCertificate(path string) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	text, err := io.ReadAll(io.LimitReader(file, 1<<20))
+	if err != nil {
+		return nil, err
+	}
+	chain, err := ca.ParseCertificates(text)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	return ca.EncodeCertificates(chain[0]), nil
 }
 
 // changeNode changes a node, and prints its new state.

@@ -42,6 +42,8 @@ type Subject struct {
 	Path string
 	// Hosts are the host names and addresses under which it is reached.
 	Hosts []string
+	// Enrolled is when the machine became the node that Path names: see the function Enrolled. It is zero for a replica.
+	Enrolled time.Time
 }
 
 // New makes a root and an issuing authority below it, valid from now.
@@ -111,6 +113,9 @@ func (a *Authority) Issue(request *x509.CertificateRequest, subject Subject, lif
 	}
 	if subject.Path != "" {
 		template.URIs = []*url.URL{{Scheme: scheme, Host: a.Installation(), Path: subject.Path}}
+	}
+	if !subject.Enrolled.IsZero() {
+		template.Subject.SerialNumber = subject.Enrolled.UTC().Format(enrolledFormat)
 	}
 	for _, host := range subject.Hosts {
 		if ip := net.ParseIP(host); ip != nil {

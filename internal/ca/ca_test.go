@@ -186,3 +186,36 @@ func TestFilesOfAnAuthorityAreNotReplacedByMistake(t *testing.T) {
 		t.Error("a certificate was loaded with another's key")
 	}
 }
+
+func TestARenewalDoesNotMakeTheCertificateOfAReplacedMachineNew(t *testing.T) {
+	_, issuing := authority(t)
+	_, otherKey, err := ca.NewRequest()
+	if err != nil {
+		t.Fatal(err)
+	}
+	replaced := time.Now().Truncate(time.Millisecond)
+	for name, test := range map[string]struct {
+		enrolled time.Time
+		refused  bool
+	}{
+		"of an earlier version": {time.Time{}, true},
+		"of the old machine":    {replaced.Add(-time.Millisecond), true},
+		"of the new machine":    {replaced, false},
+	} {
+		file, _ := issue(t, issuing, ca.Subject{Path: "/node/orders/db-1", Enrolled: test.enrolled})
+		first := read(t, file)
+		text, err := issuing.Renew(first, nil, otherKey, replaced.Add(time.Hour))
+		if err != nil {
+			t.Fatal(err)
+		}
+		renewed, err := ca.ParseCertificates(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, certificate := range []*x509.Certificate{first, renewed[0]} {
+			if err := ca.CheckNotReplaced(certificate, replaced); (err != nil) != test.refused {
+				t.Errorf("a certificate %s, valid from %s: want it refused: %t; got %v", name, certificate.NotBefore, test.refused, err)
+			}
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -137,6 +138,9 @@ func subjectOf(c *x509.Certificate) Subject {
 		if name.Scheme == scheme {
 			subject.Path = name.Path
 		}
+	}
+	if strings.HasPrefix(subject.Path, "/node/") { // a renewal must not make a replaced machine look new
+		subject.Enrolled = Enrolled(c)
 	}
 	return subject
 }

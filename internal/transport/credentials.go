@@ -40,10 +40,11 @@ const (
 // Credentials are what a program proves itself with and trusts: what is in its files now. If these change, each new request is
 // sent over a new connection. Nil is for a program without such files.
 type Credentials struct {
-	files   TLSFiles
-	log     hclog.Logger
-	current atomic.Pointer[material]
-	expired *lru.Cache[Peer, Expired]
+	files    TLSFiles
+	log      hclog.Logger
+	current  atomic.Pointer[material]
+	expired  *lru.Cache[Peer, Expired]
+	replaced atomic.Pointer[func(cluster, node string) time.Time] // see RefuseReplaced
 
 	mu     sync.Mutex // held while the files are read
 	failed string     // why they could not be used when they were read last

@@ -12,6 +12,8 @@ import (
 	"net/http"
 	"syscall"
 	"time"
+
+	"github.com/replicante-io/playbooks/internal/ca"
 )
 
 // errNobodyExpected is a mistake in the program: nothing says whom a request is for.
@@ -74,6 +76,14 @@ func ExpectAnother(ctx context.Context) context.Context {
 	return context.WithValue(ctx, anyServerKey{}, true)
 }
 
+// RefuseReplaced keeps clients with these credentials from calling an agent whose certificate is from before its node was replaced, also over
+// a connection that is open already. The function returns that time, or zero for a node that was never replaced. C may be nil.
+func (c *Credentials) RefuseReplaced(replaced func(cluster, node string) time.Time) {
+	if c != nil {
+		c.replaced.Store(&replaced)
+	}
+}
+
 const anyController = "*"
 
 // peerTransport sends requests to peers, each over a connection that was proven for whom the request is for. With Optional in its
@@ -90,7 +100,8 @@ type target struct {
 	address  string
 	expected Peer
 	material *material
-	plain    bool // if there is no TLS
+	plain    bool      // if there is no TLS
+	replaced time.Time // when the expected node was, if ever
 }
 
 func (t *target) String() string {
@@ -107,11 +118,14 @@ func (t *peerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	to := &target{address: addressOf(r), expected: expected, material: t.credentials.current.Load()}
 	to.plain = t.credentials.files.Optional && r.URL.Scheme == "http"
+	if replaced := t.credentials.replaced.Load(); replaced != nil {
+		to.replaced = (*replaced)(expected.Cluster, expected.Node)
+	}
 	sent := r.WithContext(context.WithValue(r.Context(), targetKey{}, to))
 	sent.Host = cmp.Or(r.Host, r.URL.Host)
 	url := *r.URL
 	url.Scheme = "http" // to the library: dialPeer adds TLS
-	url.Host = fmt.Sprintf("%d/%t/%s", to.material.generation, to.plain, to)
+	url.Host = fmt.Sprintf("%d/%t/%d/%s", to.material.generation, to.plain, to.replaced.UnixMilli(), to)
 	sent.URL = &url
 	response, err := t.http.RoundTrip(sent)
 	if response != nil {
@@ -225,7 +239,7 @@ func (t *target) config() *tls.Config {
 				return err
 			}
 			if found == peer || peer.Controller == anyController && found.IsController() {
-				return nil
+				return ca.CheckNotReplaced(state.PeerCertificates[0], t.replaced)
 			}
 			if peer.Controller == anyController {
 				return fmt.Errorf("%s answers, and not a replica of the control plane", found)

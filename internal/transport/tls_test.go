@@ -438,3 +438,23 @@ func TestFilesForTLSMayBeginWithAByteOrderMark(t *testing.T) {
 		t.Errorf("roots in UTF-16: %v", err)
 	}
 }
+
+func TestTheAgentOfAReplacedNodeIsNotCalledEvenOverAnOpenConnection(t *testing.T) {
+	prod := transporttest.NewAuthority(t, "prod")
+	address := listen(t, transport.ServerConfig{TLS: prod.Credentials(t, prod.Node("orders", "redis-1"))})
+	own := prod.Credentials(t, prod.Controller("core-1"))
+	client := clientOf(t, transport.ClientConfig{TLS: own, IdlePerHost: 8})
+	for _, test := range []struct {
+		replaced time.Time
+		want     string
+	}{
+		{time.Time{}, "/controller/core-1 from "},
+		{time.Now().Add(-30 * 24 * time.Hour), "/controller/core-1 from "},
+		{time.Now().Add(time.Second), "the node was replaced at "},
+	} {
+		own.RefuseReplaced(func(string, string) time.Time { return test.replaced })
+		if got := ask(transport.ExpectNode(t.Context(), "orders", "redis-1"), client, "https://"+address); !strings.Contains(got, test.want) {
+			t.Errorf("replaced at %s: want %q; got %q", test.replaced, test.want, got)
+		}
+	}
+}

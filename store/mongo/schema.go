@@ -71,6 +71,7 @@ func (s *database) schema(term record.Term) []collectionSchema {
 		{s.tokens, []index{{name: "expiry", keys: bson.D{{Key: "expire_ts", Value: 1}}, expires: int32(store.TokenKept / time.Second)}}},
 		{s.bindings, nil},
 		{s.disabled, nil},
+		{s.table(store.TableEnrolments), nil},
 		{s.terms, nil},
 		{s.keys, []index{expiry, {name: "of_run", keys: bson.D{{Key: "run_id", Value: 1}}, partial: bson.D{{Key: "run_id", Value: bson.D{{Key: "$exists", Value: true}}}}}}},
 	}

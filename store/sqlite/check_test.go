@@ -349,6 +349,12 @@ func TestAFileThatLacksATableSaysHowToAddIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
+	if _, err := db.Exec("DROP VIEW enrolments; DROP TABLE enrolments_data"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := store.Replacements(t.Context(), s); err != nil {
+		t.Errorf("want no node replaced in a file without enrolments; got %v", err)
+	}
 	if _, err := db.Exec("DROP VIEW tokens; DROP TABLE tokens_data"); err != nil { // the first version had no tokens
 		t.Fatal(err)
 	}

@@ -47,7 +47,7 @@ func translate(path string, err error) error {
 	}
 	switch sqliteErr.Code() & 0xff {
 	case codes.SQLITE_ERROR:
-		if strings.Contains(sqliteErr.Error(), "no such table") {
+		if lacksTable(err) {
 			return fmt.Errorf("%s lacks a table of this version, run `replicore store init`: %w", path, err)
 		}
 	case codes.SQLITE_FULL:
@@ -75,4 +75,10 @@ func translate(path string, err error) error {
 		return fmt.Errorf("%s cannot be opened for writing, let this user write it and its directory: %w: %w", path, store.ErrUnusable, err)
 	}
 	return err
+}
+
+// lacksTable reports whether a statement has failed because an earlier version has made the file, and Init has not run since.
+func lacksTable(err error) bool {
+	var sqliteErr *driver.Error
+	return errors.As(err, &sqliteErr) && strings.Contains(sqliteErr.Error(), "no such table")
 }

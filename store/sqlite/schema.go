@@ -70,6 +70,7 @@ var tables = []table{
 	{name: "clusters", keys: "name TEXT", primary: "name", fields: store.FieldNames[record.Cluster](), options: "WITHOUT ROWID"},
 	{name: "bindings", keys: "id TEXT", primary: "id", fields: store.FieldNames[record.Binding](), options: "WITHOUT ROWID"},
 	{name: "disabled_nodes", keys: "cluster_id TEXT, node_id TEXT", primary: "cluster_id, node_id", fields: store.FieldNames[record.DisabledNode](), options: "WITHOUT ROWID"},
+	{name: "enrolments", keys: "id TEXT", primary: "id", fields: store.FieldNames[record.Enrolment](), options: "WITHOUT ROWID"},
 	{name: "tokens", keys: "id TEXT, expire_ms INTEGER", primary: "id", fields: store.FieldNames[record.Token](), options: "WITHOUT ROWID"},
 	{name: "audit", keys: "id TEXT, ts_ms INTEGER, expire_ms INTEGER", primary: "id", fields: store.FieldNames[record.AuditEntry]()},
 	// The key of a run is deleted with the run; any other one has finish_ms.

@@ -26,9 +26,13 @@ func (s *Store) List(ctx context.Context, query store.Query, each func(store.Dec
 		where.and("expire_ms > ?", query.ExpiresAfter.UnixMilli())
 	}
 	statement := fmt.Sprintf("SELECT doc FROM %s_data WHERE %s ORDER BY %s LIMIT ?", query.Table, &where, key)
-	return s.read(ctx, "query", statement, append(where.args, cmp.Or(query.Limit, -1)), func(row *sql.Rows) error {
+	err := s.read(ctx, "query", statement, append(where.args, cmp.Or(query.Limit, -1)), func(row *sql.Rows) error {
 		return each(func(into any) error { return scanJSON(row, into) })
 	})
+	if query.Table == store.TableEnrolments && lacksTable(err) { // an upgraded replica checks its callers before it has run Init
+		return nil
+	}
+	return err
 }
 
 // Write implements store.Store.

@@ -134,6 +134,8 @@ var tests = []struct {
 	{"an invitation admits each name once, and no more than its uses", invitationAdmitsItsUses},
 	{"a token that enrols is used once", singleUseTokenIsUsedOnce},
 	{"a disabled node is enabled, or enrols with a newer token", disabledNodeComesBack},
+	{"a node that has joined has its name until it is forgotten", joinedNameIsTaken},
+	{"a replaced machine cannot come back by its invitations", replacedMachineStaysOut},
 
 	{"only a stamped run expires, with all its records", stampedRunExpires},
 	{"audit entries and tokens expire", oldAccessExpires},

@@ -31,13 +31,14 @@ const (
 	maxWaitingAudit = 1000
 )
 
-// Directory keeps the tokens, bindings and disabled nodes of an installation in memory, so it answers while the store is away. It also stores
-// the last use of tokens, and the refused requests.
+// Directory keeps the tokens, the bindings, and the disabled and replaced nodes of an installation in memory, so it answers while the store is
+// away. It also stores the last use of tokens, and the refused requests.
 type Directory struct {
 	store    store.Store
 	log      hclog.Logger
 	own      record.Access // in addition to what the store has
 	current  atomic.Pointer[accessList]
+	tried    atomic.Bool   // a read of the store has ended, well or not
 	changed  chan struct{} // this replica has stored a change
 	refusals chan record.AuditEntry
 	lost     atomic.Int64 // refusals that were not stored
@@ -46,8 +47,8 @@ type Directory struct {
 	readAt, failedAt time.Time  // when the last successful read began, and when the last read failed
 
 	mu        sync.Mutex
-	used      map[string]time.Time         // last uses that are not stored yet, by token id
-	connected map[io.Closer]record.NodeKey // the lasting connections of agents
+	used      map[string]time.Time     // last uses that are not stored yet, by token id
+	connected map[io.Closer]nodeCaller // the lasting connections of agents
 }
 
 type accessList struct {
@@ -56,6 +57,7 @@ type accessList struct {
 	byID     map[string]*record.Token
 	bindings []record.Binding
 	disabled map[record.NodeKey]*record.DisabledNode
+	replaced map[record.NodeKey]time.Time
 	// others is closed when the set of disabled nodes changes.
 	others chan struct{}
 }
@@ -63,8 +65,8 @@ type accessList struct {
 // NewDirectory makes a directory that knows only its own tokens and bindings until Run has read the store. Later it knows both.
 func NewDirectory(s store.Store, own record.Access, log hclog.Logger) *Directory {
 	d := &Directory{store: s, log: log, own: own, changed: make(chan struct{}, 1), refusals: make(chan record.AuditEntry, maxWaitingAudit), used: map[string]time.Time{},
-		connected: map[io.Closer]record.NodeKey{}}
-	d.current.Store(d.list(record.Access{Revision: -1}))
+		connected: map[io.Closer]nodeCaller{}}
+	d.current.Store(d.list(record.Access{Revision: -1}, nil))
 	return d
 }
 
@@ -99,33 +101,42 @@ func (d *Directory) refresh(ctx context.Context) error {
 		return err
 	}
 	read, err := store.Access(ctx, d.store)
+	var replacements []record.Enrolment
+	if err == nil {
+		replacements, err = store.Replacements(ctx, d.store)
+	}
 	if err != nil {
 		d.log.Warn("tokens and bindings cannot be read; those that were read before count", "error", err)
 		return err
 	}
-	before, list := d.current.Load(), d.list(read)
-	if reflect.DeepEqual(list.disabled, before.disabled) {
+	before, list := d.current.Load(), d.list(read, replacements)
+	sameDisabled := reflect.DeepEqual(list.disabled, before.disabled)
+	if sameDisabled {
 		list.others = before.others
-		d.current.Store(list)
-		return nil
 	}
 	d.current.Store(list)
-	close(before.others)
-	d.disconnect(list.disabled)
+	if !sameDisabled {
+		close(before.others)
+	}
+	d.disconnect(list)
 	return nil
 }
 
 // list adds our own tokens and bindings to those that were read.
-func (d *Directory) list(read record.Access) *accessList {
+func (d *Directory) list(read record.Access, replacements []record.Enrolment) *accessList {
 	tokens := slices.Concat(read.Tokens, d.own.Tokens)
 	list := &accessList{revision: read.Revision, tokens: make(map[string]*record.Token, len(tokens)),
 		byID: make(map[string]*record.Token, len(tokens)), bindings: slices.Concat(read.Bindings, d.own.Bindings),
-		disabled: make(map[record.NodeKey]*record.DisabledNode, len(read.Disabled)), others: make(chan struct{})}
+		disabled: make(map[record.NodeKey]*record.DisabledNode, len(read.Disabled)), others: make(chan struct{}),
+		replaced: make(map[record.NodeKey]time.Time, len(replacements))}
 	for i := range tokens {
 		list.tokens[tokens[i].Hash], list.byID[tokens[i].ID] = &tokens[i], &tokens[i]
 	}
 	for i := range read.Disabled {
 		list.disabled[read.Disabled[i].Key()] = &read.Disabled[i]
+	}
+	for i := range replacements {
+		list.replaced[replacements[i].Key()] = replacements[i].EnrolledTS
 	}
 	return list
 }
@@ -136,32 +147,9 @@ func (d *Directory) Disabled() (nodes map[record.NodeKey]*record.DisabledNode, o
 	return list.disabled, list.others
 }
 
-// whenDisabled closes conn once a node is disabled, unless stop was called before.
-func (d *Directory) whenDisabled(node record.NodeKey, conn io.Closer) (stop func()) {
-	d.mu.Lock()
-	d.connected[conn] = node
-	d.mu.Unlock()
-	if nodes, _ := d.Disabled(); nodes[node] != nil {
-		_ = conn.Close()
-	}
-	return func() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		delete(d.connected, conn)
-	}
-}
-
-// disconnect closes the connections of disabled nodes.
-func (d *Directory) disconnect(disabled map[record.NodeKey]*record.DisabledNode) {
-	var closing sync.WaitGroup
-	defer closing.Wait()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for conn, node := range d.connected {
-		if disabled[node] != nil {
-			closing.Go(func() { _ = conn.Close() })
-		}
-	}
+// Replaced returns when a node was replaced last, as of the last read. It returns the zero time if the node never was.
+func (d *Directory) Replaced(cluster, node string) time.Time {
+	return d.current.Load().replaced[record.NodeKey{Cluster: cluster, Node: node}]
 }
 
 // reread makes Run read the store again soon.
@@ -226,6 +214,7 @@ func (d *Directory) Read(ctx context.Context) bool {
 		return false
 	}
 	begun := time.Now()
+	defer d.tried.Store(true)
 	if err := d.refresh(ctx); err != nil {
 		if ctx.Err() == nil { // or callers who hang up could block all reads, and keep revoked tokens valid
 			d.failedAt = time.Now()

@@ -8,7 +8,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
-	"io"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -53,8 +52,6 @@ var (
 		"this replica does not know the token, and the primary store does not answer: try again in a moment, or at another replica")
 	ErrManyLogins = problem.New(http.StatusTooManyRequests, problem.CodeTooManyRequests,
 		"the login is not valid, and too many such requests came from this address: try again in a minute")
-	ErrDisabled = problem.New(http.StatusForbidden, problem.CodeNodeDisabled,
-		"the certificate is of a node that is disabled, or was forgotten: enrol it again with a new token, or run replictl node enable")
 	errBadCaller = problem.New(http.StatusBadRequest, problem.CodeBadCaller, "the header "+HeaderOnBehalf+" must be given once, with the name of a user: 1 to 200 bytes of text; leave it out to ask for the program itself")
 )
 
@@ -147,9 +144,9 @@ func (g *Gate) identify(r *http.Request) (record.Caller, *problem.Failure) {
 	bearer, given := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	bearer = strings.TrimSpace(bearer)
 	session, unread := g.session(r)
-	if g.Disabled(peer) {
+	if failure := g.RefusesNode(r.Context()); failure != nil {
 		caller.Name, caller.Kind, caller.How = peer.Cluster+"/"+peer.Node, record.CallerNode, "certificate"
-		return caller, ErrDisabled
+		return caller, failure
 	}
 	switch {
 	case proven && peer.IsController():
@@ -207,23 +204,6 @@ func withToken(caller record.Caller, token *record.Token) record.Caller {
 		caller.How = record.HowLogin
 	}
 	return caller
-}
-
-// Disabled reports whether a peer is a node that is disabled.
-func (g *Gate) Disabled(peer transport.Peer) bool {
-	if peer.Node == "" || g.Directory == nil {
-		return false
-	}
-	nodes, _ := g.Directory.Disabled()
-	return nodes[record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}] != nil
-}
-
-// WhenDisabled closes conn when the peer's node is disabled, unless stop was called before. It ignores a peer that is no node.
-func (g *Gate) WhenDisabled(peer transport.Peer, conn io.Closer) (stop func()) {
-	if peer.Node == "" || g.Directory == nil {
-		return func() {}
-	}
-	return g.Directory.whenDisabled(record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}, conn)
 }
 
 // TurnsAway reports whether to refuse an enrolment at once: its address has had too many refusals, and its token cannot be used. A valid token

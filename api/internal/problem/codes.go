@@ -30,6 +30,7 @@ const (
 	CodeLoginRefused        = "login_refused"        // The browser's login was refused, or took too long. The replica's log says why.
 	CodeNoAuthority         = "no_authority"         // The replica has no `ca`, or cannot read it.
 	CodeNodeDisabled        = "node_disabled"        // The certificate belongs to a node that is disabled or forgotten.
+	CodeNodeReplaced        = "node_replaced"        // The certificate is from before its node was replaced.
 	CodeNotKnown            = "not_known"            // The certificate is not renewed, because its node is not known.
 
 	CodeBusy              = "busy"               // The replica has reached a limit. Try again after `Retry-After`, or at another replica.

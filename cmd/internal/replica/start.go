@@ -58,6 +58,7 @@ func (r *Replica) start(ctx context.Context) (err error) {
 		own.Tokens = []record.Token{r.config.Alone.Token}
 	}
 	r.directory = api.NewDirectory(r.store, own, r.config.Log.Named("api"))
+	r.config.Credentials.Peers.RefuseReplaced(r.directory.Replaced)
 	if r.provider, r.programs, err = logins(r.config.Auth, r.url+api.CallbackPath); err != nil {
 		return err
 	}

@@ -106,7 +106,7 @@ func (j *joiner) check(ctx context.Context) (record.JoinAnswer, error) {
 // withNewFile asks for the agent's file, and writes it. A certificate from an earlier join is used if the invitation admits no more.
 func (j *joiner) withNewFile(ctx context.Context) error {
 	file := &draft{place: j.place, service: j.place.HasUnit(ctx), replicas: j.plane.Servers}
-	earlier := j.plane.ownerOf(file.tls())
+	earlier := j.plane.ownerOf(ctx, file.tls())
 	j.replacesFile = earlier.Node != ""
 	if j.Node == "" && earlier.Node != "" {
 		j.asked.Node = earlier.Node
@@ -158,7 +158,7 @@ func (j *joiner) withExistingFile(ctx context.Context) error {
 		return fmt.Errorf("%s exists, and its datastore block says something else than the flags; edit it. %s", path, again)
 	}
 	j.asked.Node = c.Node.ID
-	certified := j.plane.ownerOf(c.TLS) == record.NodeKey{Cluster: c.Node.Cluster, Node: c.Node.ID}
+	certified := j.plane.ownerOf(ctx, c.TLS) == record.NodeKey{Cluster: c.Node.Cluster, Node: c.Node.ID}
 	invited, err := j.check(ctx)
 	switch {
 	case err == nil && invited.Cluster != c.Node.Cluster:

@@ -28,10 +28,12 @@ import (
 // plane is the control plane that an invitation is from.
 type plane struct {
 	*client.Client
-	token string // without the pin
-	root  *x509.Certificate
-	close func()
+	token    string // without the pin
+	root     *x509.Certificate
+	rootFile string // a temporary file with root
 }
+
+func (p *plane) close() { _ = os.Remove(p.rootFile) }
 
 // wholeToken finds a token with its pin, also in the whole line of an invitation.
 var wholeToken = regexp.MustCompile(`\b` + access.TokenPrefix + `[\w-]{43}\.[\w-]{43}(?:[^\w-]|$)`)
@@ -96,7 +98,7 @@ func reach(ctx context.Context, args []string, token string) (*plane, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.close = func() { _ = os.Remove(roots.Name()) }
+	p.rootFile = roots.Name()
 	_, err = roots.Write(ca.EncodeCertificates(p.root))
 	var trusted *transport.Credentials
 	if err = errors.Join(err, roots.Close()); err == nil {
@@ -163,8 +165,9 @@ func FindRoot(ctx context.Context, replicas []string, pin string) (*x509.Certifi
 	return nil, failed
 }
 
-// ownerOf returns the node whose valid certificate of this installation the files have, or the zero key.
-func (p *plane) ownerOf(files config.TLS) record.NodeKey {
+// ownerOf returns the node whose valid certificate of this installation the files have, or the zero key. The certificate of a replaced
+// machine is not valid.
+func (p *plane) ownerOf(ctx context.Context, files config.TLS) record.NodeKey {
 	pair, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
 	if err != nil {
 		return record.NodeKey{}
@@ -177,10 +180,24 @@ func (p *plane) ownerOf(files config.TLS) record.NodeKey {
 		}
 	}
 	peer, err := transport.PeerIn(pair.Leaf)
-	if _, untrusted := pair.Leaf.Verify(trusted); err != nil || untrusted != nil {
+	if _, untrusted := pair.Leaf.Verify(trusted); err != nil || untrusted != nil || p.isReplaced(ctx, files) {
 		return record.NodeKey{}
 	}
 	return record.NodeKey{Cluster: peer.Cluster, Node: peer.Node}
+}
+
+// isReplaced reports whether the control plane refuses the certificate in the files, because its node was replaced.
+func (p *plane) isReplaced(ctx context.Context, files config.TLS) bool {
+	own, err := transport.NewCredentials(transport.TLSFiles{CertFile: files.CertFile, KeyFile: files.KeyFile, CAFile: p.rootFile}, nil)
+	if err != nil {
+		return false
+	}
+	asNode, err := client.New(client.Config{Servers: p.Servers, TLS: own, Version: version.Text(), Direct: true})
+	if err == nil {
+		_, err = asNode.WhoAmI(ctx)
+	}
+	var refusal *client.Error
+	return errors.As(err, &refusal) && refusal.Code == "node_replaced"
 }
 
 // machineProof returns what only this machine can say again, for one invitation and one directory. It needs no file of its own.
