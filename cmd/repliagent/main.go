@@ -20,6 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/cmd/internal/flags"
 	"github.com/replicante-io/playbooks/cmd/internal/node"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/etcd"
@@ -66,6 +67,7 @@ Exit: 0 stopped by a signal, 1 error.`,
 		return run(cmd.Context(), func() (config.Agent, error) { return config.LoadAgent(*file, cmd.Flags()) }, hangups)
 	}
 	cmd.AddCommand(joinCommand(), checkCommand(), holdCommand(), releaseCommand(), enrollCommand())
+	flags.AcceptSpaces(cmd)
 	return cmd
 }
 

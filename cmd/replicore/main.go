@@ -64,5 +64,6 @@ Exit: 0 done, 1 error, 2 usage.`,
 		return err
 	})
 	flags.AcceptDays(root)
+	flags.AcceptSpaces(root)
 	return root, entered
 }

@@ -85,7 +85,7 @@ func TestRulesAreOverriddenByNameAndWithAReason(t *testing.T) {
 		d.fails(exit.Usage, "--override requires --reason", append(args, "--override", "copies")...)
 		d.fails(exit.Usage, "the rules are limit, copies", append(args, "--override", "all")...)
 	}
-	d.ok("run", "resume", id, "--override", "limit,copies", "--override", "guard", "--reason", "spare nodes")
+	d.ok("run", "resume", id, "--override", "limit, copies", "--override", "guard", "--reason", "spare nodes")
 	_, starts, commands := d.Received()
 	if !slices.Equal(starts[0].Override, []record.Rule{record.RuleFailover}) || len(commands) != 1 || len(commands[0].Override) != 3 {
 		t.Errorf("want the rules sent with the start and with the command; got %+v, %+v", starts, commands)

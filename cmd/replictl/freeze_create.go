@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/internal/flags"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
@@ -33,7 +34,7 @@ the freeze lasts until it is deleted. For one that begins later or repeats, appl
 				if err != nil {
 					return err
 				}
-				spec.Clusters = strings.Split(cluster, ",")
+				spec.Clusters = flags.Split(cluster)
 			}
 			return createFreeze(cmd.Context(), t, &record.Freeze{Name: args[0], Spec: spec})
 		}}

@@ -95,6 +95,10 @@ func TestAFreezeIsCreatedWithFlags(t *testing.T) {
 	if left := time.Until(*all.Spec.To); all.Spec.Clusters[0] != "*" || left < 47*time.Hour || left > 48*time.Hour {
 		t.Errorf("want all clusters for two days; got %+v", all.Spec)
 	}
+	some := read[record.Freeze](t, d.ok("freeze", "create", "some", "-c", "demo, other-*", "-l", "env=live, tier=1", "-o", "json")).Spec
+	if len(some.Clusters) != 2 || some.Clusters[1] != "other-*" || some.Selector["tier"] != "1" {
+		t.Errorf("want lists without their spaces; got %+v", some)
+	}
 	d.fails(exit.Error, "exists already", "freeze", "create", "incident", "--for", "1h")
 	d.fails(exit.Usage, "not a valid name", "freeze", "create", "Big One")
 	d.fails(exit.Usage, "give a later end", "freeze", "create", "x", "--for", "0")

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/internal/flags"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
@@ -69,7 +70,7 @@ func (l *ruleList) String() string { return strings.Join(record.RuleNames(*l), "
 func (l *ruleList) Type() string { return "rules" }
 
 func (l *ruleList) Set(given string) error {
-	for name := range strings.SplitSeq(given, ",") {
+	for _, name := range flags.Split(given) {
 		if !slices.Contains(record.Rules, record.Rule(name)) {
 			return fmt.Errorf("the rules are %s", strings.Join(record.RuleNames(record.Rules), ", "))
 		}
