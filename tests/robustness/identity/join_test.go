@@ -58,6 +58,7 @@ func TestFromNothingToARestartWithoutRootOrSystemd(t *testing.T) {
 	u.awaits("replictl plan builtin.restart -c orders", "stage restart: 2 nodes")
 	u.does(second, "has joined before")
 	u.fails(line+" --node db-2 --allow restart,patch", "says something else than the flags")
+	u.does(line+" --node db-2 --allow 'restart, restart'  \r\n", "has joined before") // as pasted from a mail
 	u.fails(line+" --node db-3 --driver none", "is used up", "replictl node invite -c orders")
 
 	u.awaits("replictl node list -c orders", `db-1 +HEALTHY +PRIMARY.*\ndb-2 +HEALTHY +SECONDARY`)

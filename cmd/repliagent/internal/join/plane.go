@@ -14,6 +14,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"unicode"
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api/client"
@@ -114,9 +115,10 @@ func reach(ctx context.Context, args []string, token string) (*plane, error) {
 	return p, nil
 }
 
-// replicaURLs returns the URLs in args, which may be separated by commas. A bare host gets the usual scheme and port.
+// replicaURLs returns the URLs in args, which commas or spaces may separate. A pasted line may leave its CR as an argument.
+// A bare host gets the usual scheme and port.
 func replicaURLs(args []string) (urls []string, err error) {
-	for _, text := range strings.FieldsFunc(strings.Join(args, ","), func(r rune) bool { return r == ',' }) {
+	for _, text := range strings.FieldsFunc(strings.Join(args, ","), func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
 		if strings.Contains(text, access.TokenPrefix) {
 			return nil, errors.New("write --token before the token")
 		}
