@@ -12,8 +12,6 @@ import (
 
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.etcd.io/etcd/server/v3/storage/wal"
-	"go.uber.org/zap"
-	"go.uber.org/zap/zapcore"
 )
 
 // startTimeout is how long the embedded etcd may take to start, on a busy machine.
@@ -50,11 +48,14 @@ func startAt(ctx context.Context, dir string, address url.URL, c *embed.Config) 
 
 // init makes the files of etcd's log small: it allocates two in advance, by default of 64 MB each. Every etcd in the process reads the
 // variable without a lock, so it is set before any can run.
-func init() { wal.SegmentSizeBytes = 4 << 20 }
+func init() { wal.SegmentSizeBytes = logFileSize }
 
 func start(ctx context.Context, dir string, c *embed.Config) (*embed.Etcd, error) {
 	if err := os.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("clear the embedded etcd: %w", err)
+	}
+	if err := checkDisk(dir); err != nil {
+		return nil, err
 	}
 	c.Name, c.Dir = "embedded", dir
 	c.AdvertisePeerUrls = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}} // there are no peers, and nothing listens for them
@@ -69,8 +70,7 @@ func start(ctx context.Context, dir string, c *embed.Config) (*embed.Etcd, error
 	c.AutoCompactionMode, c.AutoCompactionRetention = "periodic", "1m"
 	c.SnapshotCount, c.SnapshotCatchUpEntries, c.MaxSnapFiles, c.MaxWalFiles = 1000, 100, 1, 1
 	c.QuotaBackendBytes = -1 // none: nobody could clear its alarm
-	fatal := zapcore.NewCore(zapcore.NewConsoleEncoder(zap.NewProductionEncoderConfig()), os.Stderr, zap.PanicLevel)
-	c.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.New(fatal).Named("etcd")) // only why it ends the process, such as a full disk
+	c.ZapLoggerBuilder = embed.NewZapLoggerBuilder(fatalLogger(dir))
 	server, err := embed.StartEtcd(c)
 	if err != nil {
 		return nil, fmt.Errorf("start the embedded etcd: %w", err)

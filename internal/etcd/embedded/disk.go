@@ -1,0 +1,56 @@
+package embedded
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+)
+
+const (
+	// logFileSize is the size of each file of etcd's log. It allocates two when it starts.
+	logFileSize = 4 << 20
+	// minFreeDisk is what etcd needs to start.
+	minFreeDisk = 2*logFileSize + 1<<20
+)
+
+// checkDisk fails if the disk has too little room for an etcd in dir, which need not exist.
+func checkDisk(dir string) error {
+	parent := filepath.Dir(dir)
+	var disk syscall.Statfs_t
+	if syscall.Statfs(parent, &disk) != nil || disk.Blocks == 0 { // some file systems report no size
+		return nil
+	}
+	free := disk.Bavail
+	if os.Geteuid() == 0 { // root may use the reserved blocks
+		free = disk.Bfree
+	}
+	if free *= uint64(disk.Bsize); free < minFreeDisk {
+		return fmt.Errorf("the disk of %s is full: it has %d MB left, and the embedded etcd needs %d MB; make room on it, and start again",
+			parent, free>>20, minFreeDisk>>20)
+	}
+	return nil
+}
+
+// fatalLogger returns a logger that writes only why etcd ends the process. It does that whenever it cannot write to dir.
+func fatalLogger(dir string) *zap.Logger {
+	core := zapcore.NewCore(zapcore.NewConsoleEncoder(zap.NewProductionEncoderConfig()), os.Stderr, zap.PanicLevel)
+	return zap.New(core, zap.WithPanicHook(diskHook{dir, zapcore.WriteThenPanic}), zap.WithFatalHook(diskHook{dir, zapcore.WriteThenFatal})).Named("etcd")
+}
+
+// diskHook ends the process with a plain message if the disk is full. Otherwise next ends it.
+type diskHook struct {
+	dir  string
+	next zapcore.CheckWriteHook
+}
+
+func (h diskHook) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field) {
+	if err := checkDisk(h.dir); err != nil {
+		fmt.Fprintf(os.Stderr, "%s: %v\n", filepath.Base(os.Args[0]), err)
+		os.Exit(1)
+	}
+	h.next.OnWrite(entry, fields)
+}
