@@ -215,6 +215,8 @@ type Config struct {
 	Steps    []Step // nil: those of this version
 	// Shared lets an embedded store be opened while a replica uses it.
 	Shared bool
+	// Afresh lets Init set up an embedded store in the place of one that has vanished.
+	Afresh bool
 }
 
 // NewTerm is the terms record of a store that Init creates.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/store/sqlite"
 )
 
 // bootstrapName is of the tokens that this command makes, and of the binding for them.
@@ -69,7 +71,7 @@ func existing(load func(string, *pflag.FlagSet) (config.Core, error)) func(strin
 		core, err := load(file, flags)
 		if embedded := core.Store.File(); err == nil && embedded != "" {
 			if _, missing := os.Stat(embedded); errors.Is(missing, fs.ErrNotExist) {
-				err = fmt.Errorf("%s does not exist: %w", embedded, errEmptyStore)
+				err = cmp.Or(sqlite.CheckNotVanished(embedded), fmt.Errorf("%s does not exist: %w", embedded, errEmptyStore))
 			}
 		}
 		return core, err

@@ -14,11 +14,11 @@ import (
 func storeInitCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "init", Short: "Create the collections and indexes that are missing in the primary store",
 		Long: `Create the collections and indexes that are missing in the primary store. A new leader does the same; use this command
-to see errors earlier.
+to see errors earlier. Unlike a leader, it also makes an empty store in the place of an SQLite file that has vanished.
 
 The store records how long finished runs are kept. It takes runs.finished_ttl from the configuration when it is created,
 and again with --set-finished-ttl.`}
-	options := &store.Config{}
+	options := &store.Config{Afresh: true}
 	cmd.Flags().BoolVar(&options.SetFinishedTTL, "set-finished-ttl", false, "store runs.finished_ttl of the configuration as the time to keep finished runs")
 	return onStore(cmd, config.LoadStore, options, func(ctx context.Context, core config.Core, s store.Store) error {
 		if err := s.Init(ctx); err != nil {

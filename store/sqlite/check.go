@@ -43,6 +43,9 @@ func (s *Store) Check(ctx context.Context) ([]string, error) {
 	if err := syscall.Statfs(dir, &disk); err == nil && disk.Bavail*uint64(disk.Bsize) < minFreeDisk {
 		problems = append(problems, fmt.Sprintf("the disk of %s has only %d MB left: make room on it", dir, disk.Bavail*uint64(disk.Bsize)>>20))
 	}
+	if err := CheckNotVanished(s.path); err != nil {
+		return append(problems, err.Error()), nil
+	}
 	switch info, err := os.Stat(s.path); {
 	case errors.Is(err, os.ErrNotExist):
 		return append(problems, fmt.Sprintf("%s does not exist yet: run `replicore store init`", s.path)), nil

@@ -37,7 +37,8 @@ type file struct {
 	ready     atomic.Bool
 }
 
-// openFile takes the lock and opens what is there, or a new file. It changes nothing, and refuses a file of another program.
+// openFile takes the lock and opens what is there, or a new file. It changes nothing. It refuses a file of another program, and a new one in
+// the place of a store that has vanished.
 func openFile(ctx context.Context, path string, settings store.Config) (opened *file, err error) {
 	f := &file{path: path, writeLock: make(chan struct{}, 1), closed: make(chan struct{})}
 	f.writeLock <- struct{}{}
@@ -49,6 +50,9 @@ func openFile(ctx context.Context, path string, settings store.Config) (opened *
 	}()
 	if problem := checkDirectory(path); problem != "" {
 		return nil, fmt.Errorf("%s: %w", problem, store.ErrUnusable)
+	}
+	if err := CheckNotVanished(path); err != nil && !settings.Afresh {
+		return nil, err
 	}
 	if f.lock, err = lock(path); err != nil && !(settings.Shared && errors.Is(err, errInUse)) {
 		return nil, err
@@ -72,6 +76,11 @@ func openFile(ctx context.Context, path string, settings store.Config) (opened *
 	f.readers.SetMaxIdleConns(maxReaders)
 	if err := f.checkContent(ctx, settings.Schema()); err != nil {
 		return nil, err
+	}
+	if !f.ready.Load() && !settings.Afresh {
+		if err := checkNeverUsed(path, "empty"); err != nil {
+			return nil, err
+		}
 	}
 	return f, nil
 }

@@ -15,8 +15,16 @@ import (
 // Init creates the tables and the installation, unless they exist, and settles the TTL.
 func (s *Store) Init(ctx context.Context) error {
 	f, err := s.connect(ctx)
+	if err == nil && !f.ready.Load() && checkNeverUsed(s.path, "empty") != nil {
+		s.log.Warn("the store has vanished, and an empty one takes its place; if you have a backup, restore it instead", "file", s.path)
+	}
 	if err == nil {
 		err = f.exclusively(ctx, func() error { return f.init(ctx, s.settings) })
+	}
+	if err == nil {
+		if err := markUsed(s.path); err != nil { // the store works without it, and the next Init tries again
+			s.log.Warn("cannot note that the store is in use, so its loss may go unnoticed", "error", err)
+		}
 	}
 	return s.wrap("set up the store", err)
 }

@@ -30,6 +30,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/tracing"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/store/sqlite"
 )
 
 // Config configures a replica.
@@ -110,7 +111,7 @@ func New(config Config) *Replica {
 		config.Log = hclog.NewNullLogger()
 	}
 	if config.EmbedsEtcd() {
-		config.Alone = &Alone{LastCommitFile: config.Store.File() + ".last-commit"}
+		config.Alone = &Alone{LastCommitFile: config.Store.File() + sqlite.LastCommitSuffix}
 	}
 	r := &Replica{
 		config: config, open: config.openStore,

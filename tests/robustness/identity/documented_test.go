@@ -54,6 +54,7 @@ func TestOneControlMachineGrowsToThreeReplicasAndNoNodeJoinsAgain(t *testing.T) 
 	s.shell("core-1", "replicore init --host core-1.example --dir /etc/replicante")
 	alone := s.launch("core-1", "replicore", "server --config /etc/replicante/replicore.yaml")
 	s.join("core-1")
+	s.write(walkthrough.Admin, ".config/replictl/config.yaml", s.read(s.path("core-1", ".config/replictl/config.yaml"))) // the old login
 	certificate := s.read(s.path("db-1", "/etc/replicante/tls/node.crt"))
 
 	grow, available := s.steps("install/grow.md"), s.steps("install/high-availability.md")

@@ -137,7 +137,13 @@ func (u *user) starts(printed string) (end func(os.Signal)) {
 	if found == nil {
 		u.t.Fatalf("want a command to start; got:\n%s", printed)
 	}
-	command, log := u.command("echo $$ >last.pid; exec "+found[1]), &transcript{}
+	return u.runs(found[1])
+}
+
+// runs is starts for a command line.
+func (u *user) runs(line string) (end func(os.Signal)) {
+	u.t.Helper()
+	command, log := u.command("echo $$ >last.pid; exec "+line), &transcript{}
 	command.Stderr = log
 	if err := command.Start(); err != nil {
 		u.t.Fatal(err)
@@ -148,7 +154,7 @@ func (u *user) starts(printed string) (end func(os.Signal)) {
 	}
 	u.t.Cleanup(func() {
 		if end(os.Kill); u.t.Failed() {
-			u.t.Logf("$ %s\n%s", found[1], log)
+			u.t.Logf("$ %s\n%s", line, log)
 		}
 	})
 	return end
