@@ -28,7 +28,8 @@ func checkDisk(dir string) error {
 	if os.Geteuid() == 0 { // root may use the reserved blocks
 		free = disk.Bfree
 	}
-	if free *= uint64(disk.Bsize); free < minFreeDisk {
+	free *= uint64(disk.Bsize)
+	if free < minFreeDisk {
 		return fmt.Errorf("the disk of %s is full: it has %d MB left, and the embedded etcd needs %d MB; make room on it, and start again",
 			parent, free>>20, minFreeDisk>>20)
 	}

@@ -2069,6 +2069,11 @@ export interface RenewInputBody {
   request: string
 }
 
+export interface Replace {
+  /** The node's new certificate, as PEM. */
+  certificate: string
+}
+
 export interface Report {
   markdown: string
 }
