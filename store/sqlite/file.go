@@ -177,6 +177,9 @@ func (f *file) close() error {
 		errs = append(errs, f.readers.Close())
 	}
 	if f.conn != nil {
+		for _, statement := range f.writer.prepared { // with an open one, SQLite would not move its log into the file
+			errs = append(errs, statement.Close())
+		}
 		errs = append(errs, f.conn.Close())
 	}
 	if f.writing != nil {

@@ -82,3 +82,15 @@ func TestACrashDuringTheFirstStartIsNotTakenForAVanishedStore(t *testing.T) {
 		})
 	}
 }
+
+func TestTheFileAloneIsTheWholeStoreAfterItIsClosed(t *testing.T) {
+	path, moved := filepath.Join(t.TempDir(), "core.db"), filepath.Join(t.TempDir(), "core.db")
+	s := setUp(t, path)
+	begun, err := s.BeginTerm(t.Context(), 0)
+	if err := errors.Join(err, s.Close(), os.Rename(path, moved)); err != nil {
+		t.Fatal(err)
+	}
+	if found, err := open(t, address("sqlite", moved)).Term(t.Context()); err != nil || found.Term != begun.Term {
+		t.Errorf("want term %d in the moved file; got %d, %v", begun.Term, found.Term, err)
+	}
+}
