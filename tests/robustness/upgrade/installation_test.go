@@ -44,7 +44,7 @@ type installation struct {
 
 // released returns the versions whose data and commands have to keep working. $PREVIOUS names others: tags or commits.
 func released() []string {
-	return strings.Fields(cmp.Or(os.Getenv("PREVIOUS"), "23920b0 6ba8d61 bfc36b1"))
+	return strings.Fields(cmp.Or(os.Getenv("PREVIOUS"), "23920b0 6ba8d61 bfc36b1 0630310"))
 }
 
 // build returns the directory of the programs of a version.

@@ -65,7 +65,7 @@ func TestDataIsWrittenByThePreviousVersion(t *testing.T) {
 		t.Skip("it only writes test data, with make upgrade-test UPDATE=1 PREVIOUS=VERSION")
 	}
 	previous := build(t, released()[len(released())-1])
-	to := filepath.Join("..", "..", "..", "internal", "replica", "testdata", "written-by-"+filepath.Base(previous))
+	to := filepath.Join("..", "..", "..", "cmd", "internal", "replica", "testdata", "written-by-"+filepath.Base(previous))
 	file := filepath.Join(t.TempDir(), "core.db")
 	url, database := testenv.Mongo(t), "written-"+uuid.NewString()
 	for _, store := range []string{"sqlite://" + file, url} {

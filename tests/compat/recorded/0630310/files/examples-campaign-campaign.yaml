@@ -1,0 +1,22 @@
+# Runs the playbook redis-upgrade in all Redis clusters: staging first, then production.
+apiVersion: replicante.io/v1
+kind: Campaign
+metadata:
+  name: upgrade-redis
+  labels: {example: "true", store: redis}
+spec:
+  description: Upgrade Redis everywhere, staging first.
+  params:
+    - {name: version, type: string, required: true}
+  stages:
+    - name: staging
+      targets: 'cluster.labels.engine == "redis" && cluster.labels.env == "staging"'
+      at_once: "100%"
+      run: {playbook: redis-upgrade, params: {version: "${params.version}"}}
+      wait_after: 1s                                      # for real clusters: 24h, and approval: required in the next stage
+    - name: production
+      targets: 'cluster.labels.engine == "redis" && cluster.labels.env == "production"'
+      order_by: '-int(cluster.labels.tier)'               # tier 1 is the last
+      at_once: [1, 3]                                     # one alone, then three at a time
+      max_failures: 1
+      run: {playbook: redis-upgrade, params: {version: "${params.version}"}}
