@@ -17,7 +17,8 @@ func (l *Lab) makeBridge(ctx context.Context) error {
 	return errors.Join(
 		os.MkdirAll("/run/netns", 0o755),
 		run(ctx, "ip", "link", "set", "lo", "up"),
-		run(ctx, "ip", "link", "add", bridge, "type", "bridge"),
+		// Without a MAC address of its own, the bridge would take the lowest of its ports, and be unreachable for a while when that changes.
+		run(ctx, "ip", "link", "add", bridge, "address", "02:00:0a:4d:00:01", "type", "bridge"),
 		run(ctx, "ip", "addr", "add", gateway, "dev", bridge),
 		run(ctx, "ip", "link", "set", bridge, "up"))
 }
