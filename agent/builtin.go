@@ -18,6 +18,8 @@ type Builtin struct {
 	Effect record.Effect
 	// Commands name the actions that Run may use, each at a fixed place; "" for a place without one. They are part of its digest.
 	Commands []string
+	// Feature is reported among the agent's kinds, unless it is "". See record.FeaturePrefix.
+	Feature string
 	// Run does the work. The action lasts until it returns, even if ctx has ended.
 	Run func(ctx context.Context, call *Call) error
 }
@@ -28,6 +30,8 @@ type Call struct {
 	task   *task
 	action wire.Action
 	files  *files
+
+	waiting, warning string
 }
 
 // prepareBuiltin returns the execution of a built-in action.
@@ -37,10 +41,11 @@ func (a *Agent) prepareBuiltin(builtin Builtin, request wire.ActionRequest, limi
 	}
 	run := func(ctx context.Context, t *task) wire.State {
 		return a.withFiles(ctx, t, nil, func(action wire.Action, f *files) wire.State {
-			err := builtin.Run(ctx, &Call{a, t, action, f})
+			call := &Call{agent: a, task: t, action: action, files: f}
+			err := builtin.Run(ctx, call)
 			switch {
 			case err == nil:
-				return wire.State{Phase: wire.PhaseDone}
+				return wire.State{Phase: wire.PhaseDone, Warning: call.warning}
 			case ctx.Err() != nil:
 				return wire.State{Phase: wire.PhaseFailed, Error: failure(errorOf(stopped(ctx)).Code, context.Cause(ctx).Error()+": "+validReason(err))}
 			}
@@ -87,11 +92,41 @@ func (c *Call) WasLost(id string) bool {
 // Closing is closed when the agent stops.
 func (c *Call) Closing() <-chan struct{} { return c.agent.closing }
 
+// Outlast returns a context that outlasts a cancel or a timeout of the action, but not the agent.
+func (c *Call) Outlast(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	go func() {
+		defer cancel()
+		select {
+		case <-c.Closing():
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
+}
+
 // Write implements io.Writer.
 func (c *Call) Write(p []byte) (int, error) { return c.files.stdout.file.Write(p) }
 
 // Say prints a line.
 func (c *Call) Say(format string, args ...any) { fmt.Fprintf(c, format+"\n", args...) }
+
+// Wait prints what the action waits for, and lets the run show it. An empty text ends the wait.
+func (c *Call) Wait(why string) {
+	if why == c.waiting {
+		return
+	}
+	if c.waiting = why; why != "" {
+		c.Say("waiting: %s", why)
+	}
+	_ = c.agent.update(c.task, false, func(e *entry) { e.Action.State.Waiting = why }) // only a durable update can fail
+}
+
+// Warn prints what the action has left out or could not check. If the action succeeds, its run shows the warning.
+func (c *Call) Warn(message string) {
+	c.Say("warning: %s", message)
+	c.warning = JoinReasons(c.warning, message)
+}
 
 // LastError returns the last line that a command of this action has printed to standard error, without secrets.
 func (c *Call) LastError() string {

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -86,9 +85,13 @@ func (a *Agent) Kinds() []string {
 			kinds = append(kinds, wire.FeatureArgsPrefix+name)
 		}
 	}
-	kinds = slices.AppendSeq(kinds, maps.Keys(a.cfg.Builtins))
+	for kind, builtin := range a.cfg.Builtins {
+		if kinds = append(kinds, kind); builtin.Feature != "" {
+			kinds = append(kinds, builtin.Feature)
+		}
+	}
 	slices.Sort(kinds)
-	return kinds
+	return slices.Compact(kinds)
 }
 
 // arguments returns the declared arguments of the commands that have any, by kind.

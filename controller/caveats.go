@@ -12,7 +12,7 @@ import (
 
 // checkCaveats refuses a new run that a caveat of one of its nodes forbids. It adds the other caveats to the run's warnings.
 func (t *term) checkCaveats(create *record.Commit, spec *playbook.Spec, known []record.Node) error {
-	known = t.withNeighbours(spec, known)
+	known = withOldAgents(t.withNeighbours(spec, known))
 	if !anyCaveat(known) {
 		return nil
 	}
@@ -83,14 +83,35 @@ func (t *term) withNeighbours(spec *playbook.Spec, known []record.Node) []record
 		for c := range caveats {
 			caveats[c].Message = "the machine also has " + strings.Join(names, ", ")
 		}
-		upkeep := record.Upkeep{}
-		if n.Upkeep != nil {
-			upkeep = *n.Upkeep
-		}
-		upkeep.Caveats = append(caveats, upkeep.Caveats...)
-		known[i].Upkeep = &upkeep
+		addCaveats(&known[i], caveats...)
 	}
 	return known
+}
+
+// withOldAgents returns the nodes with a caveat for each whose agent hides failures of apt.
+func withOldAgents(known []record.Node) []record.Node {
+	isOld := func(n record.Node) bool { return slices.ContainsFunc(record.AptActions, n.HidesAptFailures) }
+	if !slices.ContainsFunc(known, isOld) {
+		return known
+	}
+	known = slices.Clone(known)
+	for i := range known {
+		if isOld(known[i]) {
+			addCaveats(&known[i], record.Caveat{Code: record.CodeHidesAptFailures, Actions: record.AptActions,
+				Message: "the run can end DONE although apt has failed there; upgrade the agent first"})
+		}
+	}
+	return known
+}
+
+// addCaveats gives a copy of a node more caveats. Its Upkeep is shared with the inventory, so it is replaced.
+func addCaveats(n *record.Node, caveats ...record.Caveat) {
+	upkeep := record.Upkeep{}
+	if n.Upkeep != nil {
+		upkeep = *n.Upkeep
+	}
+	upkeep.Caveats = slices.Concat(caveats, upkeep.Caveats)
+	n.Upkeep = &upkeep
 }
 
 // machineCaveats returns the caveats, without their messages, that the steps of a playbook would have if a node shared its machine.

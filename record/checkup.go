@@ -128,6 +128,7 @@ const (
 	FindingNodeDisabled       FindingCode = "node_disabled"
 	FindingHoldOverdue        FindingCode = "hold_overdue"
 	FindingNodeWarns          FindingCode = "node_warns"
+	FindingUnfinishedPackages FindingCode = "unfinished_packages"
 	FindingNodeTwice          FindingCode = "node_claimed_twice"
 	FindingNodeForeign        FindingCode = "node_foreign"
 	FindingSeveralDatastores  FindingCode = "several_datastores"

@@ -128,6 +128,11 @@ const (
 	CodeNodesDiffer = "nodes_differ"
 	// Attempts of one step had different digests. A run gets this warning while it works. Data: stage, step, part, node, digest, other_node, other_digest.
 	CodeRanDifferently = "ran_differently"
+	// An agent is so old that its built-in actions take a failure of apt for success. Data: node, why, others (some more nodes), count.
+	CodeHidesAptFailures = "hides_apt_failures"
+	// An action has succeeded, but has left something out or could not check it. A run gets this warning while it works.
+	// Data: node, why, others (some more nodes), count.
+	CodeActionWarns = "action_warns"
 	// A revision keeps the earlier defaults that it was applied with.
 	// Data: playbook, revision, lacks (each with `message`, `code`, `stages`), pinned (if a schedule names the revision).
 	CodeOldDefaults = "old_defaults"

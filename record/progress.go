@@ -87,7 +87,7 @@ func (r *Run) stoppedBy(w *Wait) bool {
 	switch w.For {
 	case WaitAgent, WaitStore, WaitLeader, WaitUnsettled, WaitFacts:
 		return true
-	case WaitGate, WaitEffect, WaitSleep, WaitRetry, WaitAction, WaitTogether:
+	case WaitGate, WaitStep, WaitEffect, WaitSleep, WaitRetry, WaitAction, WaitTogether:
 		return false
 	case WaitMaintenance:
 		return w.Node != "" // it is down, or a step has failed on it

@@ -187,7 +187,7 @@ type Run struct {
 	Progress    *Progress `json:"progress,omitempty"`
 	NeedsPerson bool      `json:"needs_person,omitempty"`
 
-	// Warnings are what may surprise whoever has started the run, as of its creation; only CodeRanDifferently comes later. The API makes their messages.
+	// Warnings are what may surprise whoever has started the run, as of its creation; only CodeRanDifferently and CodeActionWarns come later. The API makes their messages.
 	Warnings []Error `json:"warnings,omitempty"`
 	// HasPrimaries is true once the run has seen a primary in its cluster. A shard without one is then taken to have lost it.
 	HasPrimaries bool `json:"has_primaries,omitempty"`

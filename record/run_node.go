@@ -292,6 +292,8 @@ type Action struct {
 	Replayed bool `json:"replayed,omitempty"`
 	// Effect is what the agent declared for a command when the action was saved; "" if it declared none.
 	Effect Effect `json:"effect,omitempty"`
+	// Warning is what the action has left out or could not check, in its agent's words.
+	Warning string `json:"warning,omitempty"`
 	// Digest is what the agent has run. It is known once the action has ended, unless the agent does not report it.
 	Digest Digest `json:"digest,omitzero"`
 }

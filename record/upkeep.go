@@ -43,6 +43,8 @@ type Upkeep struct {
 	NeedsRestart string     `json:"needs_restart,omitempty"`  // why the datastore needs a restart; "" if it does not
 	NeedsReboot  string     `json:"needs_reboot,omitempty"`   // why the machine needs a reboot; "" if it does not
 	Caveats      []Caveat   `json:"caveats,omitempty"`
+	// UnfinishedPackages says what dpkg has left half done; "" if nothing is known.
+	UnfinishedPackages string `json:"unfinished_packages,omitempty"`
 	// Marks identify the datastore that the node is a member of: its members share at least one. There are none if that is in doubt.
 	Marks []string `json:"marks,omitempty"`
 	// MemberID is the node's id among the members of its datastore; "" if it is not known.
@@ -125,6 +127,9 @@ func (u *Upkeep) Urgency() (urgency string) {
 	if u.NeedsReboot != "" {
 		urgency += "reboot "
 	}
+	if u.UnfinishedPackages != "" {
+		urgency += "packages "
+	}
 	return urgency
 }
 
@@ -137,7 +142,7 @@ func (u *Upkeep) Storable() *Upkeep {
 		return nil
 	}
 	clean := func(text string) string { return CleanText(text, MaxName) }
-	stored := &Upkeep{Driver: clean(u.Driver), NeedsRestart: clean(u.NeedsRestart), NeedsReboot: clean(u.NeedsReboot)}
+	stored := &Upkeep{Driver: clean(u.Driver), NeedsRestart: clean(u.NeedsRestart), NeedsReboot: clean(u.NeedsReboot), UnfinishedPackages: clean(u.UnfinishedPackages)}
 	const maxID = 300 // a host's name and a port
 	stored.MemberID, stored.MemberCount = CleanText(u.MemberID, maxID), min(max(u.MemberCount, 0), 1<<20)
 	for _, mark := range u.Marks[:min(len(u.Marks), MaxMarks)] {

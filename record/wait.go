@@ -64,6 +64,10 @@ const (
 	// its change is the cause.
 	// Data: nodes (how many), restarted, campaign (then also the following), clusters (how many), node, status, status_reason.
 	WaitHealth WaitReason = "health"
+	// An action is running on `node`, and its agent says that it waits for something there, such as dpkg's lock.
+	// Cure: Let the process that it names end. The action goes on by itself.
+	// Data: step, why, nodes (how many).
+	WaitStep WaitReason = "step"
 	// The next attempt of a step is not due yet.
 	// Cure: Wait. `run logs` shows the last failure.
 	// Data: attempt (the failed one, with its error), attempts (the last possible one).

@@ -34,6 +34,27 @@ var eventPhrases = map[string]func(event) string{
 	"next_attempt":  event.nextAttempt,
 	"settled":       event.settled,
 	"child_started": event.childStarted,
+	"why_skipped":   event.whySkipped,
+}
+
+// whySkipped says why a step was skipped. Only the events of built-in playbooks name their action: the user has not written their conditions.
+func (e event) whySkipped() string {
+	switch e.text("action") {
+	case record.ActionHandOver:
+		if e.text("role") == record.RolePrimary {
+			return "the primary does not have to stop"
+		}
+		return "not the primary"
+	case record.ActionPatch, record.ActionUpgrade:
+		return "nothing to install"
+	case record.ActionRestart:
+		return "no restart is needed"
+	case record.ActionReboot:
+		return "no reboot is needed"
+	case record.ActionLeave:
+		return "the node is down already"
+	}
+	return "its when is false"
 }
 
 // about returns the data of the event's code or wait.

@@ -83,6 +83,8 @@ var findings = map[record.FindingCode]finding{
 		"Look at the node, and do what the hold says. Nothing frees it by itself."},
 	record.FindingNodeWarns: {record.SeverityWarning, "a healthy node reports a problem", "%d healthy nodes report problems",
 		"Do what it says. The log of its agent has more."},
+	record.FindingUnfinishedPackages: {record.SeverityWarning, "a node has an unfinished installation of packages", "%d nodes have unfinished installations of packages",
+		"Run dpkg --configure -a and apt-get -f install there. That can restart the datastore, so take one node at a time."},
 	record.FindingNodeTwice: {record.SeverityWarning, "two agents want to be one node", "%d nodes are each claimed by two agents",
 		"Stop the agent that is refused, or give it another node id. Its machine may be a clone."},
 	record.FindingNodeForeign: {record.SeverityWarning, "a node is a member of another datastore than the rest of its cluster",

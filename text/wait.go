@@ -79,6 +79,8 @@ func reasonText(w *record.Wait, v values) string {
 		return retryText(w, v)
 	case record.WaitEffect:
 		return effectWaitText(w, v)
+	case record.WaitStep:
+		return "step " + v.text("step") + " waits on node " + w.Node + others(v) + ": " + v.text("why")
 	case record.WaitSleep:
 		return "step " + v.text("step") + " on node " + w.Node + others(v) + " sleeps for " + v.text("sleep") + until(w)
 	case record.WaitHealth:

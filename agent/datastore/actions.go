@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/apt"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -33,7 +34,7 @@ func (d *Datastore) Builtins() map[string]agent.Builtin {
 		record.ActionPatch:          {record.EffectNone, (*work).patch},
 	} {
 		if d.allows(kind) {
-			builtins[kind] = agent.Builtin{Effect: action.effect, Commands: d.commandsOf(kind), Run: d.working(kind, action.run)}
+			builtins[kind] = agent.Builtin{Effect: action.effect, Commands: d.commandsOf(kind), Feature: record.FeatureOf(kind), Run: d.working(kind, action.run)}
 		}
 	}
 	if d.file.AfterStart != "" {
@@ -74,10 +75,12 @@ type work struct {
 	*Datastore
 	call *agent.Call
 	kind string
+	apt  apt.Apt // that of the Datastore, for this attempt
 	args struct {
-		EvenUnknown bool              `json:"even_unknown"`
-		Version     string            `json:"version"`
-		Versions    map[string]string `json:"versions"`
+		EvenUnknown       bool              `json:"even_unknown"`
+		Version           string            `json:"version"`
+		Versions          map[string]string `json:"versions"`
+		SkipFailedSources bool              `json:"skip_failed_sources"`
 	}
 }
 
@@ -88,9 +91,11 @@ func (d *Datastore) working(kind string, run func(*work, context.Context) error)
 			decoder := json.NewDecoder(bytes.NewReader(args))
 			decoder.DisallowUnknownFields()
 			if err := decoder.Decode(&w.args); err != nil {
-				return fmt.Errorf("the arguments can be even_unknown, version and versions: %w", err)
+				return fmt.Errorf("the arguments can be even_unknown, skip_failed_sources, version and versions: %w", err)
 			}
 		}
+		w.apt = *d.apt
+		w.apt.Action, w.apt.SkipFailedSources = call, w.args.SkipFailedSources
 		d.acting.Lock()
 		defer d.acting.Unlock()
 		return run(w, ctx)
@@ -178,7 +183,7 @@ func (w *work) restartServer(ctx context.Context) error {
 
 // reboot ends when the reboot has been ordered. The next agent does what is owed.
 func (w *work) reboot(ctx context.Context) error {
-	if err := w.apt.AwaitIdle(ctx, w.call); err != nil {
+	if err := w.apt.AwaitIdle(ctx); err != nil {
 		return err
 	}
 	if _, err := w.leave(ctx); err != nil {

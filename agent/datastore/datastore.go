@@ -46,6 +46,7 @@ type Datastore struct {
 	log     hclog.Logger
 	systemd *units.Manager
 	apt     *apt.Apt
+	dpkg    *apt.Audit
 	server  *server
 	setting *setting
 	debts   *debts
@@ -70,6 +71,7 @@ func New(c Config) (*Datastore, error) {
 	}
 	d := &Datastore{file: c.File, kind: kind, log: c.Log, systemd: &units.Manager{}, debts: newDebts(c.DataDir)}
 	d.apt = &apt.Apt{Systemd: d.systemd, Dir: c.DataDir, Run: c.Reaper.RunCommand}
+	d.dpkg = &apt.Audit{Apt: d.apt}
 	d.setting = &setting{file: &d.file, systemd: d.systemd}
 	if c.Probe != nil {
 		d.ReplaceProbe(c.Probe)

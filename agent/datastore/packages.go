@@ -2,6 +2,7 @@ package datastore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/replicante-io/playbooks/agent/internal/apt"
@@ -34,54 +35,42 @@ func (w *work) prepareUpgrade(ctx context.Context) error {
 	if w.file.Replace.Upgrade != "" {
 		return w.call.SetPayload(map[string]any{"needed": true, "versions": map[string]string{}})
 	}
-	plan, err := w.download(ctx, w.planUpgrade)
+	plan, payload, err := w.download(ctx, w.planUpgrade)
 	if err != nil {
 		return err
 	}
 	seen, _ := w.server.look(ctx) // the sight has the error
-	return w.call.SetPayload(map[string]any{"needed": len(plan.Changes) > 0 || runsOldProgram(&seen), "versions": plan.Versions, "changes": listed(plan.Changes)})
+	payload["needed"], payload["versions"] = len(plan.Changes) > 0 || runsOldProgram(&seen), plan.Versions
+	return w.call.SetPayload(payload)
 }
 
-// download makes a plan from fresh lists of packages, and downloads what it needs.
-func (w *work) download(ctx context.Context, makePlan func(context.Context) (apt.Plan, error)) (apt.Plan, error) {
-	lasting, cancel := w.untilClosing(ctx)
-	defer cancel()
-	if err := w.apt.Update(lasting, w.call); err != nil {
-		return apt.Plan{}, err
+// download makes a plan from fresh lists of packages, and downloads what it needs. It returns the plan, and the payload that describes it.
+func (w *work) download(ctx context.Context, makePlan func(context.Context) (apt.Plan, error)) (apt.Plan, map[string]any, error) {
+	skipped, err := w.apt.Update(ctx)
+	if err != nil {
+		return apt.Plan{}, nil, err
 	}
 	plan, err := makePlan(ctx)
-	if err != nil || len(plan.Changes) == 0 {
-		return plan, err
+	if err != nil {
+		return plan, nil, err
 	}
-	return plan, w.apt.Download(lasting, w.call, plan)
+	payload := map[string]any{"needed": len(plan.Changes) > 0, "changes": listed(plan.Changes)}
+	if len(skipped) > 0 {
+		payload["skipped_sources"] = skipped
+	}
+	return plan, payload, w.apt.Download(ctx, plan)
 }
 
-// install waits for the end of apt, even after a cancel: the node must get no other work meanwhile.
+// install carries a plan out. Its payload lists what has changed, also after a failure.
 func (w *work) install(ctx context.Context, plan apt.Plan) error {
-	if len(plan.Changes) == 0 {
-		return nil
-	}
-	lasting, cancel := w.untilClosing(ctx)
-	defer cancel()
-	if err := w.apt.Install(lasting, w.call, plan); err != nil {
-		return err
-	}
-	return w.call.SetPayload(map[string]any{"changes": listed(plan.Changes)})
+	changes, err := w.apt.Install(ctx, plan)
+	return errors.Join(err, w.call.SetPayload(map[string]any{"changes": listed(changes)}))
 }
 
 // upgrade installs the datastore's packages. It restarts the datastore unless their scripts have done that.
 func (w *work) upgrade(ctx context.Context) error {
 	if name := w.file.Replace.Upgrade; name != "" {
-		_, err := w.cycle(ctx, func(ctx context.Context, before *sight) error {
-			if err := w.call.Command(ctx, name); err != nil {
-				return err
-			}
-			return w.restartOnce(ctx, before)
-		})
-		return err
-	}
-	if err := w.apt.AwaitIdle(ctx, w.call); err != nil {
-		return err
+		return w.upgradeByCommand(ctx, name)
 	}
 	plan, err := w.planUpgrade(ctx)
 	if err != nil {
@@ -90,7 +79,10 @@ func (w *work) upgrade(ctx context.Context) error {
 	before, _ := w.server.look(ctx)
 	if owes, _ := w.debts.read(); len(plan.Changes) == 0 && !runsOldProgram(&before) && !w.continues(owes.Stop) {
 		w.call.Say("there is nothing to install")
-		return nil
+		return w.install(ctx, plan) // for its payload
+	}
+	if err := w.apt.Download(ctx, plan); err != nil { // somebody may have cleaned apt's cache since prepare_upgrade, and the node still serves
+		return err
 	}
 	if len(plan.Changes) > 0 { // whatever an earlier attempt has restarted, it was not these packages
 		if err := w.forgetStop(); err != nil {
@@ -109,6 +101,23 @@ func (w *work) upgrade(ctx context.Context) error {
 	return checkVersion(plan, &before, &after)
 }
 
+// upgradeByCommand runs the command that replaces apt. Only the command knows what its version means, so another one is no failure.
+func (w *work) upgradeByCommand(ctx context.Context, name string) error {
+	after, err := w.cycle(ctx, func(ctx context.Context, before *sight) error {
+		if err := w.call.Command(ctx, name); err != nil {
+			return err
+		}
+		return w.restartOnce(ctx, before)
+	})
+	if err != nil {
+		return err
+	}
+	if asked, runs := w.args.Version, after.StoreVersion; asked != "" && runs != "" && !apt.IsVersion(runs, asked) && !apt.IsVersion(asked, runs) {
+		w.call.Warn("the run has asked for version " + asked + ", but the datastore reports " + runs)
+	}
+	return checkVersion(apt.Plan{}, &after, &after)
+}
+
 // restartOnce restarts the datastore after an installation, unless that has restarted it with the new program.
 func (w *work) restartOnce(ctx context.Context, before *sight) error {
 	seen, err := w.await(ctx, func(seen *sight) (string, error) {
@@ -120,7 +129,7 @@ func (w *work) restartOnce(ctx context.Context, before *sight) error {
 		}
 		return "the packages have restarted the datastore, and it does not answer yet", nil
 	})
-	if err != nil || seen.StartID != "" && seen.StartID != before.StartID && !runsOldProgram(&seen) {
+	if err != nil || seen.StartID != "" && seen.StartID != before.last.startID && !runsOldProgram(&seen) {
 		return err
 	}
 	if !w.stopsInPlace(&seen) { // an installation takes long, and a failover may have made it the primary
@@ -161,20 +170,17 @@ func (w *work) preparePatch(ctx context.Context) error {
 	if w.file.Replace.Patch != "" {
 		return w.call.SetPayload(map[string]any{"needed": true})
 	}
-	plan, err := w.download(ctx, w.planPatch)
+	_, payload, err := w.download(ctx, w.planPatch)
 	if err != nil {
 		return err
 	}
-	return w.call.SetPayload(map[string]any{"needed": len(plan.Changes) > 0, "changes": listed(plan.Changes)})
+	return w.call.SetPayload(payload)
 }
 
 // patch installs the system's updates. The datastore goes on serving.
 func (w *work) patch(ctx context.Context) error {
 	if name := w.file.Replace.Patch; name != "" {
 		return w.call.Command(ctx, name)
-	}
-	if err := w.apt.AwaitIdle(ctx, w.call); err != nil {
-		return err
 	}
 	plan, err := w.planPatch(ctx)
 	if err != nil {

@@ -25,7 +25,8 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		seen = d.settle(ctx, seen, began)
 	}
 	seen.Upkeep = &record.Upkeep{Driver: d.kind.Name, NeedsRestart: seen.PendingRestart, Caveats: d.caveats(ctx, &seen),
-		Marks: d.marks(&seen), MemberID: seen.MemberID, Members: neighbours(seen.MemberID, seen.Members), MemberCount: len(seen.Members)}
+		Marks: d.marks(&seen), MemberID: seen.MemberID, Members: neighbours(seen.MemberID, seen.Members), MemberCount: len(seen.Members),
+		UnfinishedPackages: d.dpkg.Unfinished(ctx)}
 	if seen.Loss != "" && !d.stopsInPlace(&seen) { // a hand-over cures it, whoever makes that
 		seen.Object("%s", seen.Loss)
 	}

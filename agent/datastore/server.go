@@ -38,6 +38,7 @@ type server struct {
 	led     time.Time  // when it was last seen as a primary with replicas; zero if it has been seen without that role since
 	ledAs   driver.Duty
 	process process
+	last    start // when it last answered
 	marks   recentMarks
 }
 
@@ -46,6 +47,23 @@ type process struct {
 	startID string
 	pid     int  // 0: not known
 	remote  bool // nothing on this machine listens at its address
+}
+
+// start tells one start of the server from another. A probe may give only one of the two, or neither.
+type start struct {
+	startID string
+	pid     int
+}
+
+// follows reports whether s is known to be a later start than before. A probe that identifies no start is believed, since nothing can be checked.
+func (s start) follows(before start, probed bool) bool {
+	switch {
+	case before.startID != "" || !probed:
+		return s.startID != "" && s.startID != before.startID
+	case before.pid != 0:
+		return s.pid != before.pid
+	}
+	return true
 }
 
 // sight is the result of one look.
@@ -57,6 +75,8 @@ type sight struct {
 	led   time.Time
 	ledAs driver.Duty
 	hangs bool
+	// last is the start in which it has last answered. A server that hangs, or refuses the driver, is still in that start.
+	last start
 }
 
 // answers reports whether the datastore has told how it is.
@@ -141,10 +161,12 @@ func (s *server) look(ctx context.Context) (seen sight, err error) {
 			s.led, s.ledAs = time.Now(), seen.Duty
 		}
 		s.findProcess(&seen)
+		s.last = start{seen.StartID, seen.PID}
 		seen.Marks = s.marks.with(seen.Marks, time.Now())
 	}
 	s.down = seen.Status == wire.StatusUnavailable
 	seen.led, seen.ledAs, seen.hangs = s.led, s.ledAs, errors.Is(err, context.DeadlineExceeded)
+	seen.last = s.last
 	if s.down {
 		s.askOthers(ctx, &seen)
 	}

@@ -58,31 +58,34 @@ func (w *work) moveRole(ctx context.Context) error {
 	} else {
 		err = w.server.with(func(d driver.Driver) error { return d.HandOver(ctx, w.debts) })
 	}
-	undoing, cancel := w.untilClosing(ctx)
+	undoing, cancel := w.call.Outlast(ctx)
 	defer cancel()
 	if err := errors.Join(err, driver.Await(undoing, finishPatience, w.finish)); err != nil {
 		return fmt.Errorf("the hand-over has failed, and nothing was stopped: %w", err)
 	}
-	return driver.Await(ctx, finishPatience, func(ctx context.Context) error {
-		seen, err := w.server.look(ctx)
-		if err == nil && seen.Duty != driver.None {
-			return errors.New("it is still the primary after the hand-over; nothing was stopped")
-		}
-		return err
-	})
+	return w.checkRoleMoved(ctx)
 }
 
-// untilClosing returns a context that outlasts a cancel or a timeout of the action, but not the agent.
-func (w *work) untilClosing(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	go func() {
-		defer cancel()
-		select {
-		case <-w.call.Closing():
-		case <-ctx.Done():
+// checkRoleMoved waits until the server says that it is no longer the primary. A driver has seen the successor in its role. A command may
+// only have stopped the server, so the run is warned if that does not answer again.
+func (w *work) checkRoleMoved(ctx context.Context) error {
+	down := errors.New("the server is down after the hand-over, so nobody has checked that its role has moved")
+	err := driver.Await(ctx, finishPatience, func(ctx context.Context) error {
+		switch seen, err := w.server.look(ctx); {
+		case err != nil:
+			return err
+		case seen.Duty != driver.None:
+			return errors.New("it is still the primary after the hand-over; nothing was stopped")
+		case !seen.answers() && w.file.Replace.HandOver != "":
+			return down
 		}
-	}()
-	return ctx, cancel
+		return nil
+	})
+	if errors.Is(err, down) && ctx.Err() == nil {
+		w.call.Warn(down.Error())
+		return nil
+	}
+	return err
 }
 
 // refusal returns why this action must not stop a datastore, or nil. A run has asked the same, but earlier, and not every step of it does.
@@ -198,12 +201,12 @@ func (w *work) cycle(ctx context.Context, do func(ctx context.Context, before *s
 	if err != nil {
 		return after, err
 	}
-	order := &stop{Step: w.call.Step(), StartID: before.StartID, Until: time.Now().Add(stopPatience)}
+	order := &stop{Step: w.call.Step(), StartID: before.last.startID, Until: time.Now().Add(stopPatience)}
 	if err := w.debts.change(func(o *owed) { o.Stop = order }); err != nil {
 		return after, err
 	}
 	if err = do(ctx, &before); err == nil {
-		after, err = w.awaitStart(ctx, before.StartID)
+		after, err = w.awaitStart(ctx, before.last)
 	}
 	if ctx.Err() != nil { // systemd goes on with it
 		return after, cmp.Or(err, ctx.Err())
@@ -258,21 +261,21 @@ func (w *work) restartedBefore(ctx context.Context) (bool, error) {
 	return seen.StartID != "" && seen.StartID != owes.Stop.StartID, nil
 }
 
-// awaitStart waits until the datastore answers with another start id than before. It gives up if its unit has stopped for good.
-func (w *work) awaitStart(ctx context.Context, before string) (sight, error) {
+// awaitStart waits until the datastore answers from another start than before. It gives up if its unit has stopped for good.
+func (w *work) awaitStart(ctx context.Context, before start) (sight, error) {
 	began := time.Now()
 	return w.await(ctx, func(seen *sight) (string, error) {
 		switch {
 		case seen.Unsupported != "":
 			return "", errors.New(seen.Unsupported)
-		case seen.answers() && (seen.StartID != before && seen.StartID != "" || w.server.probe != nil && before == ""):
+		case seen.answers() && seen.last.follows(before, w.server.probe != nil):
 			w.call.Say("it has started")
 			return "", nil
-		case seen.answers() && seen.StartID == before && time.Since(began) > stopPatience:
+		case seen.answers() && seen.StartID == before.startID && time.Since(began) > stopPatience:
 			return "", fmt.Errorf("the datastore has not restarted within %s", stopPatience)
 		case w.file.Unit != "" && w.file.Replace.Restart == "":
 			if unit, err := w.systemd.Unit(ctx, w.file.Unit); err == nil && unit.Stopped() {
-				return "", fmt.Errorf("unit %s is %s (%s); see journalctl -u %[1]s", w.file.Unit, unit.Active, unit.Result)
+				return "", unit.NotStarted(w.file.Unit)
 			}
 		}
 		return agent.JoinReasons("the datastore has not started again", seen.Reason), nil

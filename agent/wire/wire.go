@@ -174,7 +174,7 @@ type Action struct {
 }
 
 // State is the state of an action. Error is null unless the phase is FAILED; ours is an Error, that of other agents can be
-// anything. ExitCode, the tails and Waiting are ours too, for kinds that run a command.
+// anything. ExitCode, the tails and Waiting are ours too.
 type State struct {
 	Phase      Phase           `json:"phase"`
 	Payload    json.RawMessage `json:"payload"`
@@ -182,8 +182,10 @@ type State struct {
 	ExitCode   *int            `json:"exit_code,omitempty"`
 	StdoutTail string          `json:"stdout_tail,omitempty"`
 	StderrTail string          `json:"stderr_tail,omitempty"`
-	// Waiting is why an action is still RUNNING although its command has exited.
+	// Waiting is what keeps a RUNNING action from going on, such as a lock, or a process that its command has left behind.
 	Waiting string `json:"waiting,omitempty"`
+	// Warning is ours: what an action that is DONE has left out, or could not check.
+	Warning string `json:"warning,omitempty"`
 	// Digest is ours: what the action was when it started.
 	Digest Digest `json:"digest,omitzero"`
 }

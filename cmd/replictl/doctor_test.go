@@ -203,6 +203,9 @@ func TestTheDoctorFindsEachProblemAndSaysWhatToDo(t *testing.T) {
 		{"a reload has failed", "node_warns", 1, "the last reload has failed", func(p *patient) {
 			p.nodes(func(n *record.Node) { n.StatusReason = "the last reload has failed" })
 		}},
+		{"dpkg has not finished", "unfinished_packages", 1, "orders/db-1: package a is not configured", func(p *patient) {
+			p.nodes(func(n *record.Node) { n.Upkeep = &record.Upkeep{UnfinishedPackages: "package a is not configured"} })
+		}},
 		{"a node is in another datastore", "node_foreign", 1, "orders/db-1: it is not in the datastore of db-2", func(p *patient) {
 			p.nodes(memberOf("y", "x", "z"), memberOf("m", "a", "b"), memberOf("m", "b", "a"))
 		}},

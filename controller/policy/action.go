@@ -41,6 +41,14 @@ func (e *stepper) onSilent(in AgentSilent) {
 	}
 }
 
+func (e *stepper) onActionWaits(in ActionWaits) {
+	if n := e.nodeOfAction(in.Node, in.ActionID); n != nil && n.Acts() && in.Why != "" {
+		e.view.Blocked[n] = in.Why
+	} else {
+		delete(e.view.Blocked, n)
+	}
+}
+
 func (e *stepper) onCannotStop(in CannotStop) {
 	n := e.nodeOfAction(in.Node, in.ActionID)
 	if n != nil && !n.LastAction().CannotStop && (n.LastAction().State == record.ActionCancelling || n.Unsettled()) {
@@ -132,6 +140,7 @@ func (e *stepper) cancelled(n *ledger.Node) bool {
 }
 
 func (e *stepper) recordEnd(n *ledger.Node, end Ended) {
+	delete(e.view.Blocked, n)
 	e.ledger.EndAction(n, ledger.ActionEnd(e.expect(n, end)), e.refusal(n))
 }
 

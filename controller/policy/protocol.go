@@ -77,6 +77,9 @@ type AgentSilent struct{ Node, Reason string }
 // AgentAnswers reports that a silent agent answers again.
 type AgentAnswers struct{ Node string }
 
+// ActionWaits reports what a running action waits for on its node. Why is "" if it no longer waits.
+type ActionWaits struct{ Node, ActionID, Why string }
+
 // CannotStop reports that an agent cannot stop an action, which has to end by itself.
 type CannotStop struct{ Node, ActionID string }
 
@@ -135,6 +138,7 @@ func (Accepted) input()     {}
 func (Ended) input()        {}
 func (AgentSilent) input()  {}
 func (AgentAnswers) input() {}
+func (ActionWaits) input()  {}
 func (CannotStop) input()   {}
 func (Forgotten) input()    {}
 func (LockAnswer) input()   {}
@@ -172,6 +176,8 @@ func (e *Engine) take(input Input) *record.RejectedError {
 		e.onSilent(in)
 	case AgentAnswers:
 		delete(e.view.Silent, e.ledger.Node(in.Node))
+	case ActionWaits:
+		e.onActionWaits(in)
 	case CannotStop:
 		e.onCannotStop(in)
 	case Forgotten:

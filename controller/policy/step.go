@@ -89,7 +89,7 @@ func (e *stepper) awaitSettled(n *ledger.Node) {
 
 // tryStep prepares the start of a node's step. It returns true if the node has passed the step instead.
 func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
-	entry, key := n.LastEntry(), nodeKey(ForStep, n)
+	key := nodeKey(ForStep, n)
 	seen, known := e.stepFacts(n, step)
 	if !known {
 		return false
@@ -123,7 +123,7 @@ func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 	} else if !runs {
 		e.facts.cancel(key)
 		if !choose.LacksAction(e.Records(), n, step) {
-			e.ledger.AddEvent(record.Event{Type: record.EventStepSkipped, Node: n.ID(), Stage: entry.Name, Step: step.Name})
+			e.reportSkip(n, step, seen)
 		}
 		e.passStep(n)
 		return true
@@ -134,6 +134,15 @@ func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 		e.failNode(n, failure)
 	}
 	return false
+}
+
+// reportSkip adds the event of a step whose when is false. For a built-in playbook, it has the data from which text says why.
+func (e *stepper) reportSkip(n *ledger.Node, step *playbook.Step, seen *choose.Facts) {
+	event := record.Event{Type: record.EventStepSkipped, Node: n.ID(), Stage: n.LastEntry().Name, Step: step.Name}
+	if record.IsBuiltin(e.ledger.Run.Playbook.Name) {
+		event.Data = record.Document{"action": step.Action, "role": cmp.Or(seen.Node(n.ID()), &n.Fact).Role}
+	}
+	e.ledger.AddEvent(event)
 }
 
 // stepFacts returns the fresh facts that a node's step needs, which may be none. Known is false until they have come.

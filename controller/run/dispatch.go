@@ -81,6 +81,7 @@ type dispatcher struct {
 	held    time.Duration // for how long it may hold its answer
 	failing time.Time     // since when the agent has not answered
 	silent  bool
+	waiting string // what the action waits for, as last reported
 	// replaces is true until the first answer if an earlier dispatcher of the action may have reported its agent silent.
 	replaces bool
 	backoff  *retry.Backoff
@@ -385,8 +386,12 @@ func (d *dispatcher) stopRefused(ctx context.Context, fenced *wire.Fenced) bool 
 	return d.fenced(fenced)
 }
 
-// reportEnd reports an end that the agent knows. It is false while there is none.
+// reportEnd reports an end that the agent knows. While there is none, it reports what the action waits for, and returns false.
 func (d *dispatcher) reportEnd(action wire.Action) bool {
+	if why := action.State.Waiting; !action.State.Phase.Ended() && (why != d.waiting || d.replaces) {
+		d.waiting = why
+		d.report(policy.ActionWaits{Node: d.Node, ActionID: d.Action.ID, Why: record.CleanText(why, record.MaxName)})
+	}
 	d.answered()
 	if action.Kind != d.Action.Kind {
 		d.end(record.ActionFailed, record.CodeConflict, false, record.Document{"kind": record.CleanText(action.Kind, maxCode)})
@@ -401,7 +406,7 @@ func (d *dispatcher) reportEnd(action wire.Action) bool {
 		Node: d.Node, ActionID: d.Action.ID, State: record.ActionDone, Payload: content,
 		ExitCode: action.State.ExitCode, StdoutTail: record.CleanText(action.State.StdoutTail, maxTail),
 		StderrTail: record.CleanText(action.State.StderrTail, maxTail), Replayed: d.replayed(&action),
-		Digest: record.Digest(action.State.Digest).Storable(),
+		Digest: record.Digest(action.State.Digest).Storable(), Warning: record.CleanText(action.State.Warning, record.MaxName),
 	}
 	if action.State.Phase == wire.PhaseFailed {
 		ended.State, ended.Error = record.ActionFailed, failure(action.State.Error)

@@ -1,12 +1,26 @@
 package builtin_test
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"strings"
 	"testing"
 
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/playbook/builtin"
 )
+
+func TestAReleasedRevisionNeverChanges(t *testing.T) {
+	digest := sha256.New()
+	for _, p := range builtin.All() {
+		if p.Revision == 1 {
+			digest.Write([]byte(p.Text))
+		}
+	}
+	if got := hex.EncodeToString(digest.Sum(nil)); got != "7eb2fafec00e0721961273d710e1f58bb00aa2493848a25d3de368894da82179" {
+		t.Errorf("want the files of revision 1 as released; got the digest %s. Change a copy in the next folder", got)
+	}
+}
 
 func TestACopyOfABuiltInPlaybookNeedsOnlyAnotherName(t *testing.T) {
 	if len(builtin.All()) < 4 {

@@ -32,40 +32,15 @@ func (c Change) String() string {
 	return c.Package + " " + c.From + " -> " + c.To
 }
 
-// installed is a package that is installed.
-type installed struct {
-	version, source string
-	held            bool
-}
-
-// installedPackages returns them by name. It refuses a machine on which dpkg has been interrupted.
-func (a *Apt) installedPackages(ctx context.Context) (map[string]installed, error) {
-	lines, err := a.ask(ctx, "dpkg-query", "-W", "-f", "${db:Status-Abbrev}\t${Package}\t${Version}\t${source:Package}\n")
-	if err != nil {
-		return nil, fmt.Errorf("%w; without apt, name commands in datastore.replace", err)
-	}
-	all := map[string]installed{}
-	for _, line := range lines {
-		fields := strings.Split(line, "\t")
-		switch {
-		case len(fields) != 4 || len(fields[0]) < 2 || fields[0][1] == 'n' || fields[0][1] == 'c':
-		case strings.ContainsAny(fields[0][1:2], "HUF"):
-			return nil, fmt.Errorf("package %s is only half installed; run dpkg --configure -a, or wait until dpkg has ended", fields[1])
-		default:
-			all[fields[1]] = installed{fields[2], fields[3], fields[0][0] == 'h'}
-		}
-	}
-	return all, nil
-}
-
 // PlanUpgrade plans the upgrade of the datastore's packages. Each gets its version in chosen; else the newest that is version, if that is not "";
 // else the one that apt prefers. Only versions that apt's lists have are passed on to it.
 func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string, chosen map[string]string) (Plan, error) {
-	have, err := a.installedPackages(ctx)
+	have, err := a.soundPackages(ctx)
 	if err != nil {
 		return Plan{}, err
 	}
-	plan := Plan{Versions: map[string]string{}, args: []string{"--only-upgrade", "install"}}
+	plan := Plan{Versions: map[string]string{}, args: append(a.listOptions(), "--only-upgrade", "install")}
+	differs := false
 	for _, name := range packages {
 		now, known := have[name]
 		if !known {
@@ -81,12 +56,12 @@ func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string
 		case now.held:
 			return Plan{}, fmt.Errorf("package %s is held at %s; to get %s, run apt-mark unhold %[1]s", name, now.version, target)
 		}
-		plan.args = append(plan.args, name+"="+target)
+		plan.args, differs = append(plan.args, name+"="+target), true
 	}
 	if version != "" && !slices.ContainsFunc(slices.Collect(maps.Values(plan.Versions)), func(v string) bool { return IsVersion(v, version) }) {
 		return Plan{}, fmt.Errorf("apt has no version %s of %s", version, strings.Join(packages, " or "))
 	}
-	if len(plan.args) == 2 {
+	if !differs {
 		return plan, nil
 	}
 	return plan, a.simulate(ctx, &plan, packages)
@@ -94,7 +69,7 @@ func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string
 
 // target returns the version that a package gets: see PlanUpgrade.
 func (a *Apt) target(ctx context.Context, name, now, version, chosen string) (string, error) {
-	lines, err := a.ask(ctx, "apt-cache", "policy", name)
+	lines, err := a.ask(ctx, "apt-cache", append(a.listOptions(), "policy", name)...)
 	if err != nil {
 		return "", err
 	}
@@ -128,30 +103,20 @@ func readPolicy(lines []string) (candidate string, available []string) {
 }
 
 // ownerOf returns the package that has a unit, or "".
-func (a *Apt) ownerOf(ctx context.Context, unit string) string {
+func (a *Apt) ownerOf(ctx context.Context, unit string) (string, error) {
 	if template, _, instance := strings.Cut(unit, "@"); instance {
 		unit = template + "@.service"
 	}
 	if unit == "" {
-		return ""
+		return "", nil
 	}
 	return a.search(ctx, "*/systemd/system/"+unit)
-}
-
-// search returns the package that has a file, or "".
-func (a *Apt) search(ctx context.Context, pattern string) string {
-	lines, err := a.ask(ctx, "dpkg-query", "--search", pattern)
-	if err != nil {
-		return ""
-	}
-	owner, _, _ := strings.Cut(lines[len(lines)-1], ":") // diversions come first
-	return owner
 }
 
 // PlanPatch plans all updates except those of the datastore's packages, of what is built from the same sources, and of this project.
 // The package of the datastore's unit counts as one of them, because its scripts would restart that.
 func (a *Apt) PlanPatch(ctx context.Context, packages []string, unit string) (Plan, error) {
-	have, err := a.installedPackages(ctx)
+	have, err := a.soundPackages(ctx)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -161,7 +126,9 @@ func (a *Apt) PlanPatch(ctx context.Context, packages []string, unit string) (Pl
 			return Plan{}, fmt.Errorf("package %s is not installed; correct datastore.packages", name)
 		}
 	}
-	if owner := a.ownerOf(ctx, unit); have[owner].source != "" {
+	if owner, err := a.ownerOf(ctx, unit); err != nil {
+		return Plan{}, err
+	} else if have[owner].source != "" {
 		packages = append(slices.Clone(packages), owner)
 	}
 	for _, name := range slices.Sorted(maps.Keys(have)) {
@@ -173,7 +140,7 @@ func (a *Apt) PlanPatch(ctx context.Context, packages []string, unit string) (Pl
 	if err != nil {
 		return Plan{}, fmt.Errorf("write the pins of apt: %w", err)
 	}
-	plan := Plan{args: []string{"-o", "Dir::Etc::Preferences=" + pins, "--with-new-pkgs", "upgrade"}}
+	plan := Plan{args: append(a.listOptions(), "-o", "Dir::Etc::Preferences="+pins, "--with-new-pkgs", "upgrade")}
 	if err := a.simulate(ctx, &plan, []string{"base-files"}); err != nil { // its series is the release of the system
 		return Plan{}, err
 	}
@@ -185,13 +152,13 @@ func (a *Apt) PlanPatch(ctx context.Context, packages []string, unit string) (Pl
 
 // pin writes preferences that keep packages at their versions, and returns the file. Unlike a hold, nothing of it stays after a crash.
 // The machine's own preferences follow in it, because it takes the place of their main file.
-func (a *Apt) pin(packages []string, have map[string]installed) (string, error) {
+func (a *Apt) pin(kept []string, have database) (string, error) {
 	own, err := os.ReadFile("/etc/apt/preferences")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
 	var pins strings.Builder
-	for _, name := range packages {
+	for _, name := range kept {
 		fmt.Fprintf(&pins, "Package: %s\nPin: version %s\nPin-Priority: 1001\n\n", name, have[name].version)
 	}
 	file := filepath.Join(a.Dir, "apt.pins")
@@ -234,13 +201,17 @@ func (a *Apt) simulate(ctx context.Context, plan *Plan, keepSeries []string) err
 // Family returns the installed packages that are built from the same sources as the packages of some files, except libraries. It returns nil
 // if dpkg cannot say, and an empty list if no package has the files.
 func (a *Apt) Family(ctx context.Context, paths ...string) []string {
-	have, err := a.installedPackages(ctx)
+	have, err := a.packages(ctx)
 	if err != nil {
 		return nil
 	}
 	family := []string{}
 	for _, path := range slices.DeleteFunc(paths, func(path string) bool { return !filepath.IsAbs(path) }) {
-		owner, known := have[a.search(ctx, path)]
+		name, err := a.search(ctx, path)
+		if err != nil {
+			return nil
+		}
+		owner, known := have[name]
 		for name, other := range have {
 			if known && other.source == owner.source && !strings.HasPrefix(name, "lib") {
 				family = append(family, name)

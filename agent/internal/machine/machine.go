@@ -91,11 +91,11 @@ func outdated(files []string) string {
 	if len(files) == 0 {
 		return ""
 	}
-	return "the process is older than " + some(files)
+	return "the process is older than " + Some(files)
 }
 
-// some names the first few of a list.
-func some(names []string) string {
+// Some names the first few of a list.
+func Some(names []string) string {
 	const most = 3
 	if len(names) > most {
 		return strings.Join(names[:most], ", ") + " and more"
@@ -129,7 +129,7 @@ func needsReboot(root, running string, booted time.Time) string {
 	listed, _ := os.ReadFile(filepath.Join(root, "run/reboot-required.pkgs"))
 	if packages := strings.Fields(string(listed)); len(packages) > 0 {
 		slices.Sort(packages)
-		return "packages ask for it: " + some(slices.Compact(packages))
+		return "packages ask for it: " + Some(slices.Compact(packages))
 	}
 	return "/run/reboot-required exists"
 }

@@ -69,7 +69,25 @@ type Unit struct {
 	Group        string // its control group; "" while it has none
 	PID          int    // of its main process; 0 while it has none
 	Result       string // success, or how it has failed
-	ExitStatus   int    // of its main process
+	ExitStatus   int    // of its main process; the number of the signal if one has ended it
+}
+
+// End says how the main process of a failed service has ended, such as "exited with status 1".
+func (u Unit) End() string {
+	switch u.Result {
+	case "exit-code", "success":
+		return fmt.Sprintf("exited with status %d", u.ExitStatus)
+	case "signal", "core-dump":
+		return fmt.Sprintf("been ended by signal %d", u.ExitStatus)
+	case "oom-kill":
+		return "been killed for lack of memory"
+	}
+	return "failed (" + u.Result + ")"
+}
+
+// NotStarted returns the error for a service that should run and does not. systemd calls it "activating" if it will try again.
+func (u Unit) NotStarted(name string) error {
+	return fmt.Errorf("the server of unit %s has %s; see journalctl -u %[1]s", name, u.End())
 }
 
 // Stopped reports whether the unit is down, and stays so.
@@ -137,7 +155,7 @@ func (m *Manager) Restart(ctx context.Context, name string) error {
 	}
 	u, err := m.Await(ctx, name, func(u Unit) bool { return !u.Busy })
 	if err == nil && u.Active != "active" {
-		return fmt.Errorf("unit %s is %s after its restart (%s); see journalctl -u %s", name, u.Active, u.Result, name)
+		return u.NotStarted(name)
 	}
 	return err
 }
@@ -166,13 +184,14 @@ func (m *Manager) Reboot(ctx context.Context) error {
 // Launch starts a command as a new service, outside the agent's own unit and its restrictions. The command appends to the file log. The service
 // stays after its end, so that its result can be read, until Remove. A shutdown waits for the command, and only then kills it.
 func (m *Manager) Launch(ctx context.Context, name, description, log string, argv, environment []string) error {
-	const shutdownPatience = 30 * time.Minute
+	const shutdownTimeout = 30 * time.Minute
+	const ignoreFailure = false // go-systemd names this argument uncleanIsFailure, but systemd reads it as the "-" before a command
 	value := func(name string, v any) dbus.Property { return dbus.Property{Name: name, Value: godbus.MakeVariant(v)} }
 	return m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		_, err := conn.StartTransientUnitContext(ctx, name, "fail", []dbus.Property{
-			dbus.PropDescription(description), dbus.PropExecStart(argv, true), dbus.PropType("oneshot"), dbus.PropRemainAfterExit(true),
+			dbus.PropDescription(description), dbus.PropExecStart(argv, ignoreFailure), dbus.PropType("oneshot"), dbus.PropRemainAfterExit(true),
 			value("Environment", environment), value("StandardOutputFileToAppend", log), value("StandardErrorFileToAppend", log),
-			value("KillSignal", int32(syscall.SIGCONT)), value("TimeoutStopUSec", uint64(shutdownPatience.Microseconds())), value("KillMode", "process"),
+			value("KillSignal", int32(syscall.SIGCONT)), value("TimeoutStopUSec", uint64(shutdownTimeout.Microseconds())), value("KillMode", "process"),
 		}, nil)
 		return err
 	})

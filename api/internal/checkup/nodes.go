@@ -106,6 +106,9 @@ func (x *exam) judgeNode(n *record.Node) {
 	case n.StatusReason != "":
 		add(record.FindingNodeWarns, n.StatusReason)
 	}
+	if n.Upkeep != nil && n.Upkeep.UnfinishedPackages != "" {
+		add(record.FindingUnfinishedPackages, n.Upkeep.UnfinishedPackages)
+	}
 	if n.NoProbe {
 		add(record.FindingNodeWithoutHealth, "")
 	}

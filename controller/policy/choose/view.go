@@ -75,6 +75,7 @@ type View struct {
 	Locked     map[*ledger.Node]bool         // by this run
 	Holders    map[string]reservation.Holder // other runs, by node
 	Silent     map[*ledger.Node]Silence      // agents of actions that do not answer
+	Blocked    map[*ledger.Node]string       // what running actions wait for, as their agents say
 	// LookedAfter is how many batches had opened when all agents were last asked whether their nodes are still well, or NotLooked.
 	LookedAfter int
 
@@ -101,7 +102,8 @@ type Silence struct {
 func NewView(r *ledger.Records) *View {
 	v := &View{
 		Records: r, Locked: map[*ledger.Node]bool{}, Holders: map[string]reservation.Holder{}, Silent: map[*ledger.Node]Silence{},
-		runVar: map[string]any{"id": r.Run.ID, "cluster": r.Run.Cluster, "playbook": r.Run.Playbook.Name, "requested_by": r.Run.RequestedBy},
+		Blocked: map[*ledger.Node]string{},
+		runVar:  map[string]any{"id": r.Run.ID, "cluster": r.Run.Cluster, "playbook": r.Run.Playbook.Name, "requested_by": r.Run.RequestedBy},
 	}
 	v.LookedAfter = NotLooked
 	v.SetCluster(nil)

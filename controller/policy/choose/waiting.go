@@ -50,6 +50,10 @@ func mostImportantWait(v *View, queue Queue) *record.Wait {
 		return togetherWait(v.Records)
 	case v.ActionsInFlight > 0 && (v.Run.State == record.RunPausing && !v.Run.AfterTogether || v.Ending()):
 		return actionsWait(v)
+	case len(v.Blocked) > 0:
+		n := nodeToName(v.Records, record.WaitStep, maps.Keys(v.Blocked))
+		return &record.Wait{For: record.WaitStep, Since: v.Now, Node: n.ID(),
+			Data: record.Document{"step": n.LastAction().Step, "why": v.Blocked[n], "nodes": int64(len(v.Blocked))}}
 	}
 	if wait := stageWait(v.Records); wait != nil {
 		return wait

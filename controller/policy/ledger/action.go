@@ -41,6 +41,7 @@ type ActionEnd struct {
 	Unsettled      bool // it is UNKNOWN, and may still be running
 	Replayed       bool // see record.Action
 	Digest         record.Digest
+	Warning        string
 }
 
 // LastAction returns the node's latest action, or nil. No other action can be in flight or unsettled.
@@ -102,7 +103,7 @@ func (r *Records) nextAction(n *Node, entry *record.NodeStage, step *playbook.St
 	}
 	next := record.Action{
 		Stage: entry.Name, Pass: entry.Pass, PassNumber: entry.PassNumber, Step: step.Name, Attempt: 1,
-		Kind: step.Action, Args: args, Secrets: secrets, AgentURL: n.Fact.AgentURL, JournalID: n.Fact.JournalID, Effect: declaredEffect(n, step.Action),
+		Kind: step.Action, Args: n.Fact.KnownArgs(step.Action, args), Secrets: secrets, AgentURL: n.Fact.AgentURL, JournalID: n.Fact.JournalID, Effect: declaredEffect(n, step.Action),
 		Term: r.Run.Term, State: record.ActionSaved, StartTS: r.Now, Timeout: step.Timeout.String(), DeadlineTS: r.Now.Add(step.Timeout),
 	}
 	then := n.RunNode
@@ -201,12 +202,49 @@ func (l *Ledger) EndAction(n *Node, end ActionEnd, refused string) {
 	} else if larger(&n.RunNode, record.MaxRecord-endReserve) {
 		dropOutput(a, tooLarge("the payload", a.Step))
 	}
+	if a.State == record.ActionDone && end.Warning != "" {
+		l.setWarning(n, end.Warning)
+	}
 	if end.Unsettled {
 		a.Unsettled = true
 		l.change().Unsettled++
 	}
 	l.mark(n)
 	l.addResult(n, a)
+}
+
+// maxActionWarnings bounds the different warnings of actions that a run shows, and maxWarned the nodes that each names.
+const (
+	maxActionWarnings = 10
+	maxWarned         = 4
+)
+
+// setWarning records the warning of a node's latest action. The run has each warning once, with the nodes that have reported it.
+func (l *Ledger) setWarning(n *Node, why string) {
+	counted := slices.ContainsFunc(n.Actions, func(a record.Action) bool { return a.Warning == why })
+	if n.LastAction().Warning = why; counted {
+		return
+	}
+	warnings, count := slices.Clone(l.Run.Warnings), 0
+	for i, w := range warnings {
+		if w.Code != record.CodeActionWarns {
+			continue
+		}
+		if count++; w.Data["why"] != why {
+			continue
+		}
+		nodes, _ := w.Data["count"].(int64)
+		others, _ := w.Data["others"].([]any)
+		warnings[i].Data = maps.Clone(w.Data)
+		if warnings[i].Data["count"] = nodes + 1; nodes < maxWarned {
+			warnings[i].Data["others"] = append(slices.Clone(others), n.ID())
+		}
+		l.change().Warnings = warnings
+		return
+	}
+	if count < maxActionWarnings {
+		l.change().Warnings = append(warnings, record.Error{Code: record.CodeActionWarns, Data: record.Document{"node": n.ID(), "why": why, "count": int64(1)}})
+	}
 }
 
 // actionError returns the error of an action with its step, exit code and both ends of its standard error.

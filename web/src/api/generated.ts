@@ -34,6 +34,7 @@ export interface Action {
   term: number
   timeout: string
   unsettled?: boolean
+  warning?: string
 }
 
 export interface Digest {
@@ -898,6 +899,7 @@ export interface Upkeep {
   needs_reboot?: string
   needs_restart?: string
   store_start_ts?: string
+  unfinished_packages?: string
 }
 
 export interface Member {

@@ -29,7 +29,7 @@ export function Notes({run}: {run: Run}): JSX.Element {
         </p>
       )}
       {run.warnings
-        ?.filter(({code}) => code === 'ran_differently')
+        ?.filter(({code}) => code === 'ran_differently' || code === 'action_warns')
         .map(({message}) => (
           <p key={message} class="warning">
             {message}

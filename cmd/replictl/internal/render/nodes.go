@@ -143,7 +143,8 @@ func upkeepLines(u *record.Upkeep) (lines [][]string) {
 		return nil
 	}
 	for _, line := range [][]string{{"Driver:", u.Driver}, {"Started:", layout.When(u.StoreStartTS)}, {"Booted:", layout.When(u.BootTS)},
-		{"Needs restart:", layout.OneLine(u.NeedsRestart)}, {"Needs reboot:", layout.OneLine(u.NeedsReboot)}} {
+		{"Needs restart:", layout.OneLine(u.NeedsRestart)}, {"Needs reboot:", layout.OneLine(u.NeedsReboot)},
+		{"Packages:", layout.OneLine(u.UnfinishedPackages)}} {
 		if line[1] != "" && line[1] != "-" {
 			lines = append(lines, line)
 		}

@@ -104,7 +104,7 @@ func headLines(v View, now time.Time) []string {
 		lines = append(lines, "error: "+headError(v))
 	}
 	for _, w := range run.Warnings {
-		if w.Code == record.CodeRanDifferently { // the start has shown the others
+		if w.Code == record.CodeRanDifferently || w.Code == record.CodeActionWarns { // the start has shown the others
 			lines = append(lines, "warning: "+w.Message)
 		}
 	}

@@ -87,6 +87,9 @@ func (w *watcher) wait(ctx context.Context, stream *connection.Stream) error {
 	case err != nil:
 		return err
 	}
+	if w.live == nil { // the picture has them
+		w.Warn(slices.DeleteFunc(slices.Clone(run.Warnings), func(e record.Error) bool { return e.Code != record.CodeActionWarns }))
+	}
 	if !w.ForPeople() || w.OnlyNames() {
 		if err := w.Show(run, ""); err != nil {
 			return err

@@ -1,0 +1,93 @@
+package apt
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// tests/robustness/apt lets the real apt fail. These tests are for what it prints more rarely.
+
+func TestOnlySourcesThatAnErrorNamesHaveFailed(t *testing.T) {
+	lists := []list{
+		{source: "http://a.example/debian bookworm", url: "http://a.example/debian/dists/bookworm/"},
+		{source: "http://a.example/debian bookworm-updates", url: "http://a.example/debian/dists/bookworm-updates/"},
+		{source: "http://b.example ", url: "http://b.example/"},
+		{source: "http://b.example/more ./", url: "http://b.example/more/./"},
+	}
+	const summary = "\nE: Some index files failed to download. They have been ignored, or old ones used instead."
+	for _, c := range []struct{ printed, want string }{
+		{"E: Failed to fetch http://a.example/debian/dists/bookworm-updates/InRelease  404" + summary, lists[1].source},
+		{"W: Failed to fetch http://a.example/debian/dists/bookworm/InRelease  Could not connect", lists[0].source},
+		{"E: Release file for http://a.example/debian/dists/bookworm/InRelease is expired (invalid since 3d).", lists[0].source},
+		{"E: Repository 'http://a.example/debian bookworm-updates InRelease' changed its 'Label' value", lists[1].source},
+		{"E: Failed to fetch http://b.example/more/./Packages  404" + summary, lists[3].source},
+		{"W: http://b.example/InRelease: Key is stored in legacy keyring\nE: The repository 'http://b.example/more ./ Release' is not signed.", lists[3].source},
+		{"E: Failed to fetch http://b.example/InRelease  404\nE: Write error - write (28: No space left on device)", ""},
+	} {
+		if failed, _ := failedSources(c.printed, lists); strings.Join(failed, ",") != c.want {
+			t.Errorf("%s: want %q; got %q", c.printed, c.want, failed)
+		}
+	}
+}
+
+func TestAFailureQuotesAptWithoutPasswords(t *testing.T) {
+	for printed, want := range map[string]string{
+		"": "exit status 100",
+		"Get:1 a\nE: Failed to fetch http://me:secret@a.example/a.deb  401\n":               "Failed to fetch http://***@a.example/a.deb 401",
+		"dpkg: error processing archive a.deb (--unpack):\n no space left\nE: dpkg failed.": "dpkg: error processing archive a.deb (--unpack): no space left; dpkg failed",
+		"E: 1\nE: 1\nE: 2\nE: 3\nE: 4": "1; 2; 3",
+	} {
+		if got := (&failure{errors.New("exit status 100"), printed}).Error(); got != want {
+			t.Errorf("want %q; got %q", want, got)
+		}
+	}
+}
+
+func TestAPackageCountsAsInstalledOnlyIfItIsConfiguredInItsVersion(t *testing.T) {
+	before := readPackages([]string{"ii \ta\t1\ta"})
+	plan := Plan{Changes: []Change{{"a", "1", "2"}}}
+	for _, c := range []struct {
+		lines                []string
+		installed, isChanged bool
+		unfinished           string
+	}{
+		{[]string{"ii \ta\t2\ta", "rc \tb\t1\tb"}, true, true, ""},
+		{[]string{"it \ta\t2\ta"}, true, true, ""},
+		{[]string{"ii \ta\t1\ta"}, false, false, ""},
+		{[]string{"ii \ta\t3\ta"}, false, true, ""},
+		{[]string{"rc \ta\t2\ta"}, false, false, ""},
+		{[]string{"iF \ta\t2\ta"}, false, false, "package a is not configured"},
+		{[]string{"iU \ta\t2\ta", "ii \ta\t2\ta", "iHR\tb\t1\tb"}, false, false, "packages a, b are not configured"},
+	} {
+		after := readPackages(c.lines)
+		err, changes, unfinished := checkInstalled(plan, after), changed(before, after), after.unfinished(t.TempDir())
+		if (err == nil) != c.installed || (len(changes) == 1) != c.isChanged || unfinished != c.unfinished {
+			t.Errorf("want %+v; got %v, %v, %q", c, err, changes, unfinished)
+		}
+	}
+}
+
+func TestALockIsHeldOnlyWhileSomebodyHoldsIt(t *testing.T) {
+	files := []lockFile{{filepath.Join(t.TempDir(), "absent"), "no lock"}, {filepath.Join(t.TempDir(), "lock"), "the lock"}}
+	file, err := os.Create(files[1].path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := []string{heldLock(files)}
+	if err := unix.FcntlFlock(file.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err != nil { // this kind also excludes its own process
+		t.Fatal(err)
+	}
+	got = append(got, heldLock(files))
+	if err := file.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if got = append(got, heldLock(files)); !slices.Equal(got, []string{"", "another process holds the lock", ""}) {
+		t.Errorf("want it free, held and free; got %q", got)
+	}
+}

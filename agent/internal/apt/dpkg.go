@@ -1,0 +1,172 @@
+package apt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+)
+
+// dpkgDir has dpkg's database.
+const dpkgDir = "/var/lib/dpkg"
+
+// installed is a package that dpkg has unpacked. The zero value is one that it has not.
+type installed struct {
+	version, source  string
+	held, configured bool
+}
+
+func (p installed) String() string {
+	switch {
+	case p.version == "":
+		return "no such package"
+	case !p.configured:
+		return p.version + ", not configured"
+	}
+	return p.version
+}
+
+// database has the packages of a machine, by name.
+type database map[string]installed
+
+func (a *Apt) packages(ctx context.Context) (database, error) {
+	lines, err := a.ask(ctx, "dpkg-query", "-W", "-f", "${db:Status-Abbrev}\t${Package}\t${Version}\t${source:Package}\n")
+	return readPackages(lines), err
+}
+
+// readPackages reads the output of dpkg-query. A status has a letter for the wish, such as h for a hold, and one for the state.
+func readPackages(lines []string) database {
+	all := database{}
+	for _, line := range lines {
+		fields := strings.Split(line, "\t")
+		if len(fields) != 4 || len(fields[0]) < 2 || strings.ContainsAny(fields[0][1:2], "nc") { // not installed, or only its configuration files
+			continue
+		}
+		status, name := fields[0], fields[1]
+		if other, twice := all[name]; !twice || other.configured { // of two architectures, the one that is not configured counts
+			all[name] = installed{fields[2], fields[3], status[0] == 'h', strings.ContainsAny(status[1:2], "iWt")} // W and t only wait for triggers
+		}
+	}
+	return all
+}
+
+// unfinished returns what dpkg has left half done, or "". The answer means nothing while dpkg works.
+func (all database) unfinished(dir string) string {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return all[name].configured })
+	journal, _ := filepath.Glob(filepath.Join(dir, "updates/[0-9]*")) // dpkg empties it when it ends
+	switch {
+	case len(names) == 1:
+		return "package " + names[0] + " is not configured"
+	case len(names) > 1:
+		return "packages " + machine.Some(names) + " are not configured"
+	case len(journal) > 0:
+		return "dpkg was interrupted"
+	}
+	return ""
+}
+
+// soundPackages waits until no apt or dpkg works, and returns the packages. It refuses a machine on which dpkg has left something half done.
+func (a *Apt) soundPackages(ctx context.Context) (database, error) {
+	for {
+		if err := a.AwaitIdle(ctx); err != nil {
+			return nil, err
+		}
+		all, err := a.packages(ctx)
+		if err != nil {
+			return nil, err
+		}
+		unfinished := all.unfinished(dpkgDir)
+		if unfinished == "" {
+			return all, nil
+		}
+		if heldLock(locks) == "" { // otherwise another dpkg has begun meanwhile
+			return nil, fmt.Errorf("an earlier installation is not finished: %s. Run dpkg --configure -a and apt-get -f install on the node, and retry the run",
+				unfinished)
+		}
+	}
+}
+
+// search returns the package that has a file, or "".
+func (a *Apt) search(ctx context.Context, pattern string) (string, error) {
+	lines, err := a.ask(ctx, "dpkg-query", "--search", pattern)
+	if exit := new(exec.ExitError); errors.As(err, &exit) && exit.ExitCode() == 1 { // no package matches
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	owner, _, _ := strings.Cut(lines[len(lines)-1], ":") // diversions come first
+	return owner, nil
+}
+
+// lockFile is a file that apt or dpkg lock while they work.
+type lockFile struct{ path, name string }
+
+var locks = []lockFile{
+	{dpkgDir + "/lock-frontend", "dpkg's lock"}, {dpkgDir + "/lock", "dpkg's lock"},
+	{"/var/lib/apt/lists/lock", "the lock of apt's lists"}, {"/var/cache/apt/archives/lock", "the lock of apt's downloads"},
+}
+
+// heldLock says who holds the first of these locks that is held, or returns "". A lock that cannot be read counts as free.
+func heldLock(files []lockFile) string {
+	for _, lock := range files {
+		file, err := os.Open(lock.path)
+		if err != nil {
+			continue
+		}
+		holder := syscall.Flock_t{Type: syscall.F_WRLCK}
+		err = syscall.FcntlFlock(file.Fd(), syscall.F_GETLK, &holder)
+		_ = file.Close()
+		switch pid := int(holder.Pid); {
+		case err != nil || holder.Type == syscall.F_UNLCK:
+		case pid > 0:
+			return fmt.Sprintf("process %d (%s) holds %s", pid, machine.Name(pid), lock.name)
+		default:
+			return "another process holds " + lock.name
+		}
+	}
+	return ""
+}
+
+// Audit tells whether dpkg has left something half done. It asks dpkg only after the database has changed.
+type Audit struct {
+	Apt *Apt
+
+	mu         sync.Mutex // no other lock is taken under it
+	changed    [2]time.Time
+	unfinished string
+}
+
+// Unfinished returns what dpkg has left half done, or "". While dpkg works or cannot be asked, it repeats its last answer.
+func (w *Audit) Unfinished(ctx context.Context) string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	changed := lastChanges()
+	if changed == w.changed || heldLock(locks) != "" {
+		return w.unfinished
+	}
+	all, err := w.Apt.packages(ctx)
+	if unfinished := all.unfinished(dpkgDir); err == nil && heldLock(locks) == "" && lastChanges() == changed {
+		w.changed, w.unfinished = changed, unfinished
+	}
+	return w.unfinished
+}
+
+// lastChanges returns when dpkg's database and its journal were last changed. Both are zero on a machine without dpkg.
+func lastChanges() (times [2]time.Time) {
+	for i, name := range []string{"status", "updates"} {
+		if info, err := os.Stat(filepath.Join(dpkgDir, name)); err == nil {
+			times[i] = info.ModTime()
+		}
+	}
+	return times
+}

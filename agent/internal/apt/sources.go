@@ -1,0 +1,127 @@
+package apt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// list is the list of packages of one source, component and architecture.
+type list struct {
+	source string // as apt names it, such as "https://apt.example/debian bookworm"
+	url    string // of the source's Release file, without that name and without a login
+	file   string // without the ending of a compression
+}
+
+// Update refreshes the lists of packages. It fails if a source cannot be refreshed, because a stale list would hide updates. With
+// SkipFailedSources it warns of such sources instead, and returns them.
+func (a *Apt) Update(ctx context.Context) (skipped []string, err error) {
+	if err := os.RemoveAll(a.workingLists()); err != nil {
+		return nil, err
+	}
+	printed, err := a.changeAndRead(ctx, "-q", "-o", "APT::Update::Error-Mode=any", "update")
+	if err == nil && strings.Contains(printed, "\nW: Failed to fetch ") { // apt before 2.1.16 has no Error-Mode
+		err = &failure{errors.New("some lists were not downloaded"), printed}
+	}
+	if !errors.As(err, new(*failure)) {
+		return nil, err
+	}
+	lists, _ := a.lists(ctx) // apt cannot name them if its configuration is wrong; the error of the update says so too
+	failed, reasons := failedSources(printed, lists)
+	switch {
+	case len(failed) == 0:
+		return nil, fmt.Errorf("apt cannot refresh its lists: %w. Correct the cause, and retry the run", err)
+	case !a.SkipFailedSources:
+		return nil, fmt.Errorf("apt cannot refresh a source: %s. Correct the source and retry the run, or start a run with -p skip_failed_sources=true", quote(reasons))
+	}
+	a.Action.Warn("apt cannot refresh " + strings.Join(failed, ", ") + ", so the run has left out the updates from there")
+	return failed, a.leaveOut(lists, failed)
+}
+
+var login = regexp.MustCompile(`://[^/]*@`)
+
+// lists returns all lists of packages that the sources may have.
+func (a *Apt) lists(ctx context.Context) (lists []list, err error) {
+	lines, err := a.ask(ctx, "apt-get", "indextargets", "--no-release-info", "--format", "$(SITE) $(RELEASE)\t$(BASE_URI)\t$(FILENAME)", "Created-By: Packages")
+	for _, line := range lines {
+		if fields := strings.Split(line, "\t"); len(fields) == 3 {
+			lists = append(lists, list{fields[0], login.ReplaceAllString(fields[1], "://"), fields[2]})
+		}
+	}
+	return lists, err
+}
+
+// failedSources returns the sources that the errors of an update name, and what apt has said about them. It returns none if some error is
+// about something else, such as a full disk.
+func failedSources(printed string, lists []list) (failed, reasons []string) {
+	lines := strings.Split(printed, "\n")
+	for _, line := range lines {
+		isError := strings.HasPrefix(line, "E: ") || strings.HasPrefix(line, "W: Failed to fetch ")
+		if !isError || strings.HasPrefix(line, "E: Some index files failed") {
+			continue
+		}
+		source := sourceOf(line, lists)
+		if source == "" {
+			return nil, nil
+		}
+		if !slices.Contains(failed, source) {
+			failed = append(failed, source)
+		}
+	}
+	for _, line := range lines { // only a warning names the key that is missing
+		if (strings.HasPrefix(line, "E: ") || strings.HasPrefix(line, "W: ")) && slices.Contains(failed, sourceOf(line, lists)) {
+			reasons = append(reasons, line)
+		}
+	}
+	return failed, reasons
+}
+
+// sourceOf returns the source that a line of apt's names, or "". The URL of one source can begin with that of another, so the longest counts.
+func sourceOf(line string, lists []list) (source string) {
+	longest := 0
+	for _, l := range lists {
+		if len(l.url) > longest && (strings.Contains(line, l.url) || strings.Contains(line, l.source+" ")) {
+			source, longest = l.source, len(l.url)
+		}
+	}
+	return source
+}
+
+// workingLists is a directory with links to apt's lists, except those of skipped sources. It exists if the last Update has skipped any.
+func (a *Apt) workingLists() string { return filepath.Join(a.Dir, "apt.lists") }
+
+// leaveOut makes the directory workingLists. apt keeps the old lists of a source that has failed, and would try to download from it.
+// The machine's own lists stay as they are.
+func (a *Apt) leaveOut(lists []list, failed []string) error {
+	own := filepath.Dir(lists[0].file)
+	files, err := os.ReadDir(own)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Join(a.workingLists(), "partial"), 0o700); err != nil {
+		return err
+	}
+	for _, file := range files {
+		path := filepath.Join(own, file.Name())
+		if file.IsDir() || slices.ContainsFunc(lists, func(l list) bool { return slices.Contains(failed, l.source) && strings.HasPrefix(path, l.file) }) {
+			continue
+		}
+		if err := os.Symlink(path, filepath.Join(a.workingLists(), file.Name())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// listOptions returns the options by which apt reads only the lists of the sources that work, if it has to.
+func (a *Apt) listOptions() []string {
+	if _, err := os.Stat(a.workingLists()); err != nil || !a.SkipFailedSources {
+		return nil
+	}
+	return []string{"-o", "Dir::State::Lists=" + a.workingLists(), "-o", "Dir::Cache::pkgcache=", "-o", "Dir::Cache::srcpkgcache="}
+}
