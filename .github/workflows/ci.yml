@@ -23,6 +23,7 @@ jobs:
           - {targets: compat bench NODES=1000, deps: ""}
           - {targets: race, deps: mongo}
           - {targets: installations, deps: mongo redis etcd}
+          - {targets: installations PKG=./tests/robustness/apt, deps: machine, as: sudo -E env "PATH=$PATH"} # only root can boot machines
           - {targets: page-test, deps: mongo chromium npm} # the runner has Chromium
     env:
       REQUIRE: all
@@ -31,11 +32,13 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the version counts commits
+      - if: matrix.as
+        run: sudo apt-get update -qq && sudo apt-get install -y -qq debian-archive-keyring && sudo git config --system --add safe.directory '*'
       - uses: ./.github/actions/setup
         with:
           deps: ${{ matrix.deps }}
           cache: ${{ matrix.targets }}
-      - run: mkdir "$KEEP_LOGS" && make ${{ matrix.targets }}
+      - run: mkdir "$KEEP_LOGS" && ${{ matrix.as }} make ${{ matrix.targets }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -36,7 +36,11 @@ func MachineRoot(t testing.TB, script string, args ...string) string {
 	}
 	out, err := exec.Command(script, args...).Output()
 	if err != nil {
-		Absent(t, "machine", "there is no machine to boot")
+		name := "machine"
+		if len(args) > 0 {
+			name = "other-machines"
+		}
+		Absent(t, name, "there is no machine to boot")
 	}
 	return strings.TrimSpace(string(out))
 }

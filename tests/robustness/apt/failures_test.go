@@ -1,0 +1,262 @@
+//go:build integration && outside
+
+package apt
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/robustness/lab"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+const (
+	patch   = "run start builtin.patch -c orders --yes"
+	upgrade = "run start builtin.upgrade -c orders --yes"
+	retry   = "run retry last"
+)
+
+// failsUntouched checks that a command ends FAILED with some texts, and changes nothing on any node.
+func (s *site) failsUntouched(t *testing.T, command string, texts ...string) {
+	t.Helper()
+	before := s.states(t)
+	wantTexts(t, s.follow(t, record.RunFailed, command), texts...)
+	if len(s.touched(t, before)) > 0 {
+		t.Fatalf("want no node touched; got %+v, and before %+v", s.states(t), before)
+	}
+}
+
+func (s *site) setRefusal(refuse func(node, path string) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refuse = refuse
+}
+
+// publishRedis offers Debian's Redis with a higher number, which it returns. More is a command that may change the package before it is built.
+func (s *site) publishRedis(t *testing.T, more string) string {
+	t.Helper()
+	const ask = `redis-server --version | sed 's/.* v=\([0-9.]*\).*/\1/'`
+	first, now := run(t, s.core, ask), run(t, s.nodes[0], ask)
+	var major, minor, level int
+	_, err := fmt.Sscanf(now, "%d.%d.%d", &major, &minor, &level)
+	must(t, err)
+	next := fmt.Sprintf("%d.%d.%d", major, minor, level+1)
+	s.publish(t, "main", fmt.Sprintf("again redis-tools %s %s\nbefore_build() { %s; }\nagain redis-server %[1]s %[2]s", first, next, more))
+	return next
+}
+
+func (s *site) wantRedis(t *testing.T, version string) {
+	t.Helper()
+	for _, m := range s.nodes {
+		wantTexts(t, run(t, m, "redis-cli info server; dpkg-query -W -f '${db:Status-Status} ${Version}' redis-server"), "redis_version:"+version, "installed 5:"+version)
+	}
+}
+
+// addSource gives a node one more source, until the test ends.
+func addSource(t *testing.T, m *lab.Machine, line string) {
+	t.Helper()
+	const file = "/etc/apt/sources.list.d/more.list"
+	must(t, m.Write(file, line+"\n", 0o644))
+	t.Cleanup(func() { must(t, os.Remove(filepath.Join(m.Root(), file))) })
+}
+
+func TestADownloadThatFailsOnOneNodeStopsNoServer(t *testing.T) {
+	s := theSite(t)
+	next := s.publishRedis(t, "true")
+	s.publishTool(t, "true")
+	s.setRefusal(func(node, path string) bool { return node == "redis-3" && strings.HasSuffix(path, ".deb") })
+	s.failsUntouched(t, patch, "redis-3", "apt cannot download", "404 Not Found")
+	s.failsUntouched(t, upgrade, "redis-3", "apt cannot download", "404 Not Found")
+	s.setRefusal(nil)
+	s.follow(t, record.RunDone, retry)
+	s.wantRedis(t, next)
+	wantTexts(t, s.changes(t, record.ActionUpgrade)["redis-3"], "redis-server 5:", "-> 5:"+next, "redis-tools 5:")
+}
+
+func TestAnInstallScriptThatFailsStopsTheUpgradeAtItsNode(t *testing.T) {
+	s := theSite(t)
+	mended := s.Shared() + "/redis-is-mended"
+	next := s.publishRedis(t, "sed -i '1a test -e "+mended+" || exit 1' /root/package/DEBIAN/postinst")
+	before := s.states(t)
+	wantTexts(t, s.follow(t, record.RunFailed, upgrade), "error processing package redis-server", "run dpkg --configure -a")
+	touched := s.touched(t, before)
+	if changes := s.changes(t, record.ActionUpgrade); len(touched) != 1 || len(changes) != 1 || strings.Contains(changes[touched[0].Name], "redis-server") {
+		t.Fatalf("want one node touched, and redis-server not listed as changed; got %+v and %v", s.states(t), changes)
+	}
+	run(t, touched[0], "touch "+mended+" && dpkg --configure -a")
+	s.follow(t, record.RunDone, retry)
+	s.wantRedis(t, next)
+}
+
+func TestAnInterruptedDpkgStopsTheRunWhileAllNodesServe(t *testing.T) {
+	s := theSite(t)
+	m := s.nodes[2]
+	next := s.publishRedis(t, "true")
+	s.publish(t, "local", `own victim 1 'test -e /killed || { touch /killed; kill -KILL $PPID; }'`)
+	run(t, m, "! dpkg -i "+s.Shared()+"/local/victim_1_all.deb")
+	s.failsUntouched(t, patch, m.Name, "package victim is not configured", "Run dpkg --configure -a")
+	run(t, m, "dpkg --configure -a && touch /var/lib/dpkg/updates/0000") // what is left if it dies between two packages
+	s.failsUntouched(t, upgrade, m.Name, "dpkg was interrupted", "Run dpkg --configure -a")
+	run(t, m, "dpkg --configure -a")
+	s.follow(t, record.RunDone, retry)
+	s.wantRedis(t, next)
+}
+
+func TestASourceWhoseKeyIsUnknownStopsTheRun(t *testing.T) {
+	s := theSite(t)
+	gpg := testenv.Program(t, "gpg", "gpg")
+	s.publish(t, "signed", "own other 1 true")
+	sign := exec.Command("bash", "-euc", `
+		export GNUPGHOME=$(mktemp -d)
+		trap 'gpgconf --kill all' EXIT
+		$0 --batch --passphrase '' --quick-generate-key test@example.org ed25519 sign
+		printf 'Date: %s\nSHA256:\n %s %s Packages\n' "$(date -Ru)" $(sha256sum <Packages | cut -d' ' -f1) $(stat -c %s Packages) | $0 --clearsign >InRelease
+		$0 --export >key.gpg`, gpg)
+	sign.Dir = s.Shared() + "/signed"
+	if printed, err := sign.CombinedOutput(); err != nil {
+		t.Fatalf("sign the repository: %v\n%s", err, printed)
+	}
+	m := s.nodes[1]
+	addSource(t, m, "deb http://10.77.0.1/signed ./")
+	s.publishTool(t, "true")
+	s.failsUntouched(t, patch, m.Name, "apt cannot refresh a source", "NO_PUBKEY", "skip_failed_sources=true")
+	run(t, m, "cp "+sign.Dir+"/key.gpg /etc/apt/trusted.gpg.d")
+	s.follow(t, record.RunDone, retry)
+	s.wantPatched(t)
+}
+
+// TestASourceThatIsAwayStopsTheRunUnlessItMayBeSkipped has a source whose old list still offers an update.
+func TestASourceThatIsAwayStopsTheRunUnlessItMayBeSkipped(t *testing.T) {
+	s := theSite(t)
+	s.publish(t, "away", "own extra 1 true && own extra 2 true")
+	for _, m := range s.nodes[1:] {
+		addSource(t, m, "deb [trusted=yes] http://user:secret@10.77.0.1/away ./")
+		run(t, m, "apt-get -qq update && apt-get -qq -y install extra=1")
+	}
+	s.publishTool(t, "true")
+	s.setRefusal(func(_, path string) bool { return strings.HasPrefix(path, "/away/") })
+	s.failsUntouched(t, upgrade, "apt cannot refresh a source", "http://10.77.0.1/away")
+	s.failsUntouched(t, patch, "apt cannot refresh a source", "http://10.77.0.1/away")
+	failed := s.last(t).ID
+
+	const warning = "apt cannot refresh http://10.77.0.1/away ./, so the run has left out"
+	wantTexts(t, s.follow(t, record.RunDone, upgrade+" -p skip_failed_sources=true"), warning, "skipped: nothing to install", "skipped: not the primary")
+	wantTexts(t, s.follow(t, record.RunDone, patch+" -p skip_failed_sources=true"), warning)
+	s.wantPatched(t)
+	shown := oneLine(run(t, s.core, "replictl run get last; replictl run nodes last -o json"))
+	if wantTexts(t, shown, warning, "redis-2", "redis-3"); strings.Contains(shown, "secret") {
+		t.Errorf("want no password of a source; got %s", shown)
+	}
+	extra := func() string { return run(t, s.nodes[1], "dpkg-query -W -f '${Version}' extra; apt-cache policy extra") }
+	if got := extra(); !strings.HasPrefix(got, "1") || !strings.Contains(got, "Candidate: 2") {
+		t.Fatalf("want the old version, and the machine's own lists kept; got %s", got)
+	}
+
+	s.setRefusal(nil)
+	run(t, s.core, "replictl run retry "+failed+" --wait")
+	if got := extra(); !strings.HasPrefix(got, "2") {
+		t.Errorf("want the update of the source that is back; got %s", got)
+	}
+}
+
+func TestAnAptThatIsKilledOrOnlyPretendsStopsTheRun(t *testing.T) {
+	s := theSite(t)
+	s.publishTool(t, "true")
+	configure := func(setting string) {
+		for _, m := range s.nodes {
+			must(t, m.Write("/etc/apt/apt.conf.d/99test", setting+"\n", 0o644))
+		}
+	}
+	configure(`APT::Update::Pre-Invoke { "systemctl kill --kill-whom=main -s KILL replicante-apt"; };`)
+	s.failsUntouched(t, upgrade, "apt cannot refresh its lists: apt-get has been ended by signal 9")
+	configure(`APT::Update::Pre-Invoke { "false"; };`) // no source is to blame, so nothing can be skipped
+	s.failsUntouched(t, patch+" -p skip_failed_sources=true", "apt cannot refresh its lists", "Problem executing scripts")
+	configure(`APT::Get::Download-Only "true";`)
+	s.failsUntouched(t, patch, fmt.Sprintf("apt has reported success, but tool %d is not installed", s.version))
+	configure("")
+	s.follow(t, record.RunDone, retry)
+	s.wantPatched(t)
+}
+
+func TestAWaitForTheLockOfDpkgIsShownAndCanBeCancelled(t *testing.T) {
+	s := theSite(t)
+	m := s.nodes[1]
+	s.publishTool(t, "true")
+	s.publish(t, "local", `own slow 1 'touch /installing; until test -e /go-on; do sleep 0.1; done'`)
+	run(t, m, "systemd-run -q dpkg -i "+s.Shared()+"/local/slow_1_all.deb && until test -e /installing; do sleep 0.1; done")
+	awaitWait := func() {
+		wait.For(t, "the wait for the lock", func() error {
+			if w := s.last(t).Waiting; w == nil || w.Node != m.Name || !strings.Contains(w.Message, "(dpkg) holds dpkg's lock") {
+				return fmt.Errorf("the run waits for %+v", w)
+			}
+			return nil
+		})
+	}
+	run(t, s.core, "replictl "+patch)
+	awaitWait()
+	if doctor := run(t, s.core, "replictl doctor || true"); strings.Contains(doctor, "unfinished") {
+		t.Errorf("want no finding while dpkg works; got %s", doctor)
+	}
+	run(t, s.core, "replictl run cancel last --kill")
+	s.follow(t, record.RunCancelled, "run watch last")
+
+	run(t, s.core, "replictl "+patch)
+	awaitWait()
+	run(t, m, "touch /go-on")
+	s.follow(t, record.RunDone, "run watch last")
+	s.wantPatched(t)
+}
+
+func TestAgentsOf0630310AreWarnedOfAndNotSentTheNewArgument(t *testing.T) {
+	s := theSite(t)
+	build := exec.Command("../../../tools/previous")
+	build.Env, build.Stderr = append(os.Environ(), "PREVIOUS=0630310"), t.Output()
+	dir, err := build.Output()
+	must(t, err)
+	must(t, exec.Command("cp", strings.TrimSpace(string(dir))+"/repliagent", s.Shared()).Run())
+	const warning = "the agent of node redis-2 hides failures of apt"
+	use := func(program string, warned bool) {
+		run(t, s.nodes[1], "install "+program+" /usr/bin && systemctl restart repliagent")
+		wait.Until(t, "the plan knows the agent", func() bool {
+			return strings.Contains(oneLine(run(t, s.core, "replictl plan builtin.upgrade -c orders")), warning) == warned
+		})
+		s.awaitHealthy(t)
+	}
+	use(s.Shared()+"/repliagent", true)
+	if plan := run(t, s.core, "replictl plan builtin.restart -c orders"); strings.Contains(plan, "apt") {
+		t.Errorf("want no warning for a playbook without apt; got %s", plan)
+	}
+	s.publishTool(t, "true")
+	wantTexts(t, s.follow(t, record.RunDone, patch+" -p skip_failed_sources=true"), warning)
+	s.wantPatched(t)
+	use("/srv/replicante/repliagent", false)
+}
+
+func TestWhatSystemdRefusesOrCannotStartFailsTheRun(t *testing.T) {
+	s := theSite(t)
+	m := s.nodes[2]
+	if s.states(t)[2].Role == "master" {
+		m = s.nodes[1]
+	}
+	only := " -c orders --yes --node " + m.Name
+
+	run(t, m, "systemctl -q mask --runtime reboot.target replicante-apt.service")
+	s.failsUntouched(t, "run start builtin.reboot"+only, "reboot.target is masked")
+	s.failsUntouched(t, "run start builtin.patch"+only, "start apt in replicante-apt.service")
+	run(t, m, "systemctl -q unmask --runtime reboot.target replicante-apt.service")
+
+	const dropIn = "/run/systemd/system/redis-server.service.d/refuse.conf"
+	must(t, m.Write("/root/refuse.conf", "[Unit]\nRefuseManualStop=yes\n", 0o644))
+	run(t, m, "install -D refuse.conf "+dropIn+" && systemctl daemon-reload")
+	s.failsUntouched(t, "run start builtin.restart"+only, "restart unit redis-server.service", "refused")
+	run(t, m, "rm "+dropIn+" && systemctl daemon-reload && echo no-such-setting >>/etc/redis/redis.conf")
+	wantTexts(t, s.follow(t, record.RunFailed, retry), "the server of unit redis-server.service has exited with status 1")
+	run(t, m, "sed -i /no-such-setting/d /etc/redis/redis.conf")
+	s.follow(t, record.RunDone, retry)
+}

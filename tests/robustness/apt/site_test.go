@@ -1,0 +1,245 @@
+//go:build integration
+
+package apt
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/robustness/lab"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+func TestMain(m *testing.M) {
+	if lab.Inside() || os.Geteuid() != 0 {
+		os.Exit(testenv.Main(m))
+	}
+	code, err := lab.Enter()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		code = 1
+	}
+	os.Exit(code)
+}
+
+// timeout bounds what takes a minute on an idle machine.
+const timeout = 6 * time.Minute
+
+// site is a control machine, and the cluster orders: three machines with Redis and Sentinel. This process serves their apt repositories.
+type site struct {
+	*lab.Lab
+	core    *lab.Machine
+	nodes   []*lab.Machine
+	version int // of the newest package "tool"
+
+	mu     sync.Mutex
+	refuse func(node, path string) bool // which requests get a 404; nil: none
+}
+
+// installed is shared by all tests, which run one after the other.
+var installed struct {
+	sync.Once
+	site *site
+}
+
+func theSite(t *testing.T) *site {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("only root can boot machines")
+	}
+	root := testenv.MachineRoot(t, "../../../tools/machine")
+	installed.Do(func() { installed.site = install(t, root) })
+	if installed.site == nil {
+		t.Fatal("an earlier test has failed, and may have left the machines broken")
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			installed.site = nil
+		}
+	})
+	return installed.site
+}
+
+func install(t *testing.T, root string) *site {
+	made, err := lab.New(t.Context(), root, testenv.Programs(t), nil)
+	must(t, err)
+	s := &site{Lab: made}
+	must(t, exec.Command("cp", "-r", "../../../deploy", "testdata/machine.sh", "../../systemd/testdata/root/publish.sh", s.Shared()).Run())
+	listener, err := net.Listen("tcp", "10.77.0.1:80") // the lab's own network
+	must(t, err)
+	go func() { _ = http.Serve(listener, s) }() // it ends with the lab
+
+	setUp := s.Shared() + "/machine.sh " + s.Shared() + "/deploy "
+	for i, name := range []string{"core", "redis-1", "redis-2", "redis-3"} {
+		m, err := s.Add(t.Context(), name, fmt.Sprintf("10.77.1.%d", i))
+		must(t, err)
+		must(t, m.PowerOn(t.Context()))
+		if i > 0 {
+			run(t, m, setUp+"10.77.1.1")
+			s.nodes = append(s.nodes, m)
+			continue
+		}
+		s.core = m
+		run(t, m, setUp+"&& replicore init --host "+m.Address)
+		s.publishTool(t, "true")
+	}
+	join := regexp.MustCompile(`(?m)^repliagent join .*`).FindString(run(t, s.core, "replictl node invite -c orders"))
+	for _, m := range s.nodes {
+		wait.For(t, "join of "+m.Name, func() error {
+			_, err := m.Run(t.Context(), join+" --driver redis --address 127.0.0.1:6379 --allow restart,upgrade,patch,reboot")
+			return err
+		})
+	}
+	s.awaitHealthy(t)
+	return s
+}
+
+// ServeHTTP serves the shared directory. It names no times, because apt would miss a change within the same second.
+func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	at := slices.IndexFunc([]string{"10.77.1.1:", "10.77.1.2:", "10.77.1.3:"}, func(from string) bool { return strings.HasPrefix(r.RemoteAddr, from) })
+	s.mu.Lock()
+	refused := s.refuse != nil && s.refuse(fmt.Sprint("redis-", at+1), r.URL.Path)
+	s.mu.Unlock()
+	if content, err := os.ReadFile(filepath.Join(s.Shared(), filepath.Clean(r.URL.Path))); err != nil || refused {
+		http.NotFound(w, r)
+	} else {
+		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(content))
+	}
+}
+
+// publish calls functions of publish.sh for a repository. The control machine has the same packages as the nodes had at first.
+func (s *site) publish(t *testing.T, repository, commands string) {
+	t.Helper()
+	must(t, s.core.Write("/root/now.sh", fmt.Sprintf("mkdir -p %[1]s/%[2]s\nln -sfn %[1]s/%[2]s /srv/repository\n. %[1]s/publish.sh\n%[3]s\n", s.Shared(), repository, commands), 0o644))
+	run(t, s.core, "bash now.sh")
+}
+
+// publishTool offers the next version of the package "tool", with an install script.
+func (s *site) publishTool(t *testing.T, script string) {
+	t.Helper()
+	s.version++
+	s.publish(t, "main", fmt.Sprintf("own tool %d '%s'", s.version, script))
+}
+
+func (s *site) awaitHealthy(t *testing.T) {
+	t.Helper()
+	wait.Within(timeout).For(t, "three healthy nodes", func() error {
+		if list := run(t, s.core, "replictl node list -c orders"); strings.Count(list, " HEALTHY") != 3 {
+			return errors.New(list)
+		}
+		return nil
+	})
+}
+
+// follow runs a replictl command until its run has ended, and returns what it has printed, on one line. The run has to end in a state.
+func (s *site) follow(t *testing.T, want record.RunState, command string) string {
+	t.Helper()
+	if !strings.HasPrefix(command, "run watch") {
+		command += " --wait"
+	}
+	printed := run(t, s.core, "replictl "+command+" || true")
+	t.Logf("replictl %s\n%s", command, printed)
+	if got := s.last(t).State; got != want {
+		t.Fatalf("want the run %s; got %s", want, got)
+	}
+	return oneLine(printed)
+}
+
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+func (s *site) last(t *testing.T) (last record.Run) {
+	t.Helper()
+	must(t, json.Unmarshal([]byte(run(t, s.core, "replictl run get last -o json")), &last))
+	return last
+}
+
+// changes returns what the last attempt of an action in the last run lists as changed, by node.
+func (s *site) changes(t *testing.T, action string) map[string]string {
+	t.Helper()
+	var nodes []record.RunNode
+	must(t, json.Unmarshal([]byte(run(t, s.core, "replictl run nodes last -o json")), &nodes))
+	changes := map[string]string{}
+	for _, n := range nodes {
+		for _, a := range n.Actions {
+			if a.Kind == action {
+				changes[n.Node] = fmt.Sprint(a.Payload["changes"])
+			}
+		}
+	}
+	return changes
+}
+
+// state is what a node says about itself, without the agent.
+type state struct{ Tool, Redis, Process, Role string }
+
+func (s *site) states(t *testing.T) (states []state) {
+	t.Helper()
+	const version = "dpkg-query -W -f '${Version} ${db:Status-Status}' "
+	for _, m := range s.nodes {
+		states = append(states, state{run(t, m, version+"tool"), run(t, m, version+"redis-server"),
+			run(t, m, "systemctl show -p MainPID --value redis-server"), run(t, m, "redis-cli role | head -n 1")})
+	}
+	return states
+}
+
+// touched returns the nodes whose packages, process or role have changed since before.
+func (s *site) touched(t *testing.T, before []state) (nodes []*lab.Machine) {
+	t.Helper()
+	for i, now := range s.states(t) {
+		if now != before[i] {
+			nodes = append(nodes, s.nodes[i])
+		}
+	}
+	return nodes
+}
+
+// wantPatched checks that all nodes have the newest "tool".
+func (s *site) wantPatched(t *testing.T) {
+	t.Helper()
+	for i, now := range s.states(t) {
+		if want := fmt.Sprint(s.version, " installed"); now.Tool != want {
+			t.Fatalf("want tool %s on %s; got %s", want, s.nodes[i].Name, now.Tool)
+		}
+	}
+}
+
+func wantTexts(t *testing.T, printed string, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if !strings.Contains(printed, text) {
+			t.Fatalf("want %q; got %s", text, printed)
+		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func run(t *testing.T, m *lab.Machine, command string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	printed, err := m.Run(ctx, command)
+	must(t, err)
+	return strings.TrimSpace(printed)
+}
