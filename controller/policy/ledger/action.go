@@ -213,40 +213,6 @@ func (l *Ledger) EndAction(n *Node, end ActionEnd, refused string) {
 	l.addResult(n, a)
 }
 
-// maxActionWarnings bounds the different warnings of actions that a run shows, and maxWarned the nodes that each names.
-const (
-	maxActionWarnings = 10
-	maxWarned         = 4
-)
-
-// setWarning records the warning of a node's latest action. The run has each warning once, with the nodes that have reported it.
-func (l *Ledger) setWarning(n *Node, why string) {
-	counted := slices.ContainsFunc(n.Actions, func(a record.Action) bool { return a.Warning == why })
-	if n.LastAction().Warning = why; counted {
-		return
-	}
-	warnings, count := slices.Clone(l.Run.Warnings), 0
-	for i, w := range warnings {
-		if w.Code != record.CodeActionWarns {
-			continue
-		}
-		if count++; w.Data["why"] != why {
-			continue
-		}
-		nodes, _ := w.Data["count"].(int64)
-		others, _ := w.Data["others"].([]any)
-		warnings[i].Data = maps.Clone(w.Data)
-		if warnings[i].Data["count"] = nodes + 1; nodes < maxWarned {
-			warnings[i].Data["others"] = append(slices.Clone(others), n.ID())
-		}
-		l.change().Warnings = warnings
-		return
-	}
-	if count < maxActionWarnings {
-		l.change().Warnings = append(warnings, record.Error{Code: record.CodeActionWarns, Data: record.Document{"node": n.ID(), "why": why, "count": int64(1)}})
-	}
-}
-
 // actionError returns the error of an action with its step, exit code and both ends of its standard error.
 func actionError(a *record.Action) *record.Error {
 	err := *cmp.Or(a.Error, &record.Error{Code: record.CodeFailed})
