@@ -3,11 +3,13 @@
 package identity
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
@@ -99,6 +101,9 @@ func TestAReplacedAgentWithAPortIsNotCalled(t *testing.T) {
 	in.trust(in.read(in.Peers.Roots()) + in.read(next.Roots()))
 	in.adopt(next, name, name)
 	in.Agents[0].Reload()
-	wait.For(t, "the node is healthy with the certificate of another authority", func() error { return in.healthy(node) })
+	wait.For(t, "the node is healthy with the certificate of another authority", func() error {
+		_, err := in.client().Plan(t.Context(), record.RunRequest{Playbook: "work", Cluster: in.Cluster}) // it asks the agent
+		return errors.Join(err, in.healthy(node))
+	})
 	in.done(in.begin("0").ID)
 }
