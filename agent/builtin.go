@@ -116,7 +116,8 @@ func (c *Call) Wait(why string) {
 	if why == c.waiting {
 		return
 	}
-	if c.waiting = why; why != "" {
+	c.waiting = why
+	if why != "" {
 		c.Say("waiting: %s", why)
 	}
 	_ = c.agent.update(c.task, false, func(e *entry) { e.Action.State.Waiting = why }) // only a durable update can fail

@@ -86,7 +86,8 @@ func (a *Agent) Kinds() []string {
 		}
 	}
 	for kind, builtin := range a.cfg.Builtins {
-		if kinds = append(kinds, kind); builtin.Feature != "" {
+		kinds = append(kinds, kind)
+		if builtin.Feature != "" {
 			kinds = append(kinds, builtin.Feature)
 		}
 	}

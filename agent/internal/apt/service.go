@@ -56,7 +56,8 @@ func (a *Apt) lock(ctx context.Context) (unlock func(), err error) {
 	}
 	for errors.Is(syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
 		const why = "another agent of this machine uses apt"
-		if a.Action.Wait(why); !retry.Sleep(ctx, time.Second) {
+		a.Action.Wait(why)
+		if !retry.Sleep(ctx, time.Second) {
 			return nil, errors.Join(errors.New(why), file.Close())
 		}
 	}
@@ -83,7 +84,8 @@ func (a *Apt) awaitLocks(ctx context.Context, deadline time.Time) error {
 		if held == "" {
 			return nil
 		}
-		if a.Action.Wait(held); time.Now().After(deadline) || !retry.Sleep(ctx, time.Second) {
+		a.Action.Wait(held)
+		if time.Now().After(deadline) || !retry.Sleep(ctx, time.Second) {
 			return fmt.Errorf("%s. Let that process end, and retry the run", held)
 		}
 	}
@@ -146,7 +148,8 @@ func (a *Apt) launch(ctx context.Context, args []string) (printed string, err er
 		return "", fmt.Errorf("apt goes on in %s: %w", unit, err)
 	}
 	output, err := os.ReadFile(log.Name())
-	switch printed = string(output); {
+	printed = string(output)
+	switch {
 	case !u.Loaded:
 		err = &failure{errors.New("somebody has stopped " + unit), printed}
 	case u.Result != "success":

@@ -194,6 +194,7 @@ func (l *Ledger) EndAction(n *Node, end ActionEnd, refused string) {
 	a.State, a.FinishTS, a.CancelUntil, a.Replayed = end.State, new(l.Now), nil, end.Replayed
 	a.Payload, a.ExitCode, a.StdoutTail, a.StderrTail, a.Error = end.Payload, end.ExitCode, end.StdoutTail, end.StderrTail, end.Error
 	l.setDigest(n, end.Digest)
+	l.setWarning(n, end.Warning)
 	if a.State != record.ActionDone {
 		a.Error = actionError(a)
 	}
@@ -201,9 +202,6 @@ func (l *Ledger) EndAction(n *Node, end ActionEnd, refused string) {
 		dropOutput(a, &record.Error{Code: record.CodeNotStorable, Data: record.Document{"step": a.Step, "error": refused}})
 	} else if larger(&n.RunNode, record.MaxRecord-endReserve) {
 		dropOutput(a, tooLarge("the payload", a.Step))
-	}
-	if a.State == record.ActionDone && end.Warning != "" {
-		l.setWarning(n, end.Warning)
 	}
 	if end.Unsettled {
 		a.Unsettled = true
@@ -257,49 +255,6 @@ func (l *runWriter) RecountUnsettled() {
 	if unsettled := len(l.Filter((*Node).Unsettled)); unsettled != l.Run.Unsettled {
 		l.change().Unsettled = unsettled
 	}
-}
-
-// Results returns the variable results.<stage>.<step>[node] of expressions. It is built at the first call, and then kept up to date.
-func (r *Records) Results() any {
-	if r.results != nil {
-		return r.results
-	}
-	r.results = map[string]any{}
-	for _, stage := range r.Spec.Stages {
-		steps := map[string]any{}
-		for _, step := range slices.Concat(stage.Steps, stage.Rollback) {
-			steps[step.Name] = map[string]any{}
-		}
-		r.results[stage.Name] = steps
-	}
-	for _, n := range r.Nodes {
-		for i := range n.Actions {
-			r.addResult(n, &n.Actions[i])
-		}
-	}
-	return r.results
-}
-
-func (r *Records) addResult(n *Node, a *record.Action) {
-	steps, _ := r.results[a.Stage].(map[string]any)
-	if nodes, _ := steps[a.Step].(map[string]any); nodes != nil && !a.State.InFlight() {
-		result := ResultVar(a.Payload, a.Error)
-		result["state"] = string(a.State)
-		nodes[n.ID()] = result
-	}
-}
-
-// ResultVar returns the payload and the error of an action as expressions see them.
-func ResultVar(payload record.Document, err *record.Error) map[string]any {
-	result := map[string]any{}
-	if payload != nil {
-		result["payload"] = map[string]any(payload)
-	}
-	if err != nil {
-		message, _ := err.Data["message"].(string) // the agent's
-		result["error"] = map[string]any{"code": err.Code, "message": message}
-	}
-	return result
 }
 
 // Size returns roughly how many bytes the node's record takes.

@@ -16,6 +16,9 @@ const (
 
 // setWarning records the warning of a node's latest action. The run has each warning once, with the nodes that have reported it.
 func (l *Ledger) setWarning(n *Node, why string) {
+	if why == "" {
+		return
+	}
 	counted := slices.ContainsFunc(n.Actions, func(a record.Action) bool { return a.Warning == why })
 	n.LastAction().Warning = why
 	if counted {
