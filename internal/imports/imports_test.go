@@ -37,7 +37,7 @@ var allowed = map[string][]string{
 	"agent":                         {"agent/internal/machine", "agent/wire", "internal/cmdline", "internal/failpoint", "internal/jsonkeys", "internal/retry", "membership", "record"},
 	"agent/datastore":               {"agent", "agent/internal/apt", drivers + "*", "agent/internal/driver", "agent/internal/machine", "agent/internal/units", "agent/wire", "internal/atomicfile", "internal/config", "internal/failpoint", "internal/retry", "internal/spelling", "record"},
 	"agent/health":                  {"agent", "agent/wire", "internal/config", "internal/expr", "internal/jsonkeys", "internal/transport", "internal/yamltree", "record"},
-	"agent/internal/apt":            {"agent/internal/units", "internal/retry"},
+	"agent/internal/apt":            {"agent/internal/machine", "agent/internal/units", "internal/retry", "record"},
 	"agent/internal/driver":         {"agent", "agent/internal/units", "agent/wire", "internal/failpoint", "internal/retry", "record"}, // and so each driver
 	drivers + "etcd":                {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
 	drivers + "kafka":               {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "record"},
