@@ -37,18 +37,6 @@ spec:
 `, version)}
 }
 
-// campaignFiles returns the campaigns and what they need. The last cluster gets no labels, so no campaign selects it: nothing may fail there.
-func (o *Operators) campaignFiles() []client.File {
-	files := []client.File{revised(0), {Name: "campaigns.yaml", Data: campaigns}}
-	env := "staging"
-	for _, cluster := range o.clusters[:len(o.clusters)-1] {
-		files = append(files, client.File{Name: cluster + ".yaml", Data: fmt.Appendf(nil,
-			"apiVersion: replicante.io/v1\nkind: Cluster\nmetadata: {name: %s, labels: {env: %s}}\nspec: {description: for campaigns}\n", cluster, env)})
-		env = "production"
-	}
-	return files
-}
-
 // campaigns returns the runs of campaigns that are in one of these states.
 func (o *Operators) campaigns(ctx context.Context, states ...string) ([]record.Run, error) {
 	var all []record.Run

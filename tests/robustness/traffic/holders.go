@@ -15,7 +15,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/harm"
@@ -42,15 +41,6 @@ type holder struct {
 	patience      string        // the flag that says how long it waits
 	diesAfter     time.Duration // 0: it is not killed for its age
 	diesAtWork    bool
-}
-
-// holderFiles let the nodes of all clusters hold themselves.
-func (o *Operators) holderFiles() (files []client.File) {
-	for _, name := range o.clusters {
-		files = append(files, client.File{Name: name + ".yaml",
-			Data: fmt.Appendf(nil, "{apiVersion: replicante.io/v1, kind: Cluster, metadata: {name: %s}, spec: {nodes_may_hold: true}}", name)})
-	}
-	return files
 }
 
 // holdNodes starts one holder after the other. Of ten, two give up soon, one is killed soon, and two are killed at their work.

@@ -89,19 +89,36 @@ func NewOperators(in *cluster.Installation, datastores *Datastores, clusters []s
 	return o, nil
 }
 
-// Apply applies the playbooks whose runs are started, and the schedules. Where callers log in, it makes one who approves.
+// Apply applies the operators' Documents. Where callers log in, it makes one who approves.
 func (o *Operators) Apply(ctx context.Context) error {
 	if err := o.makeApprover(ctx); err != nil {
 		return fmt.Errorf("make the approver: %w", err)
 	}
-	files := append(slices.Concat(Playbooks(), o.holderFiles()), client.File{Name: "schedules.yaml", Data: schedules})
-	if o.Campaigns {
-		files = append(files, o.campaignFiles()...)
-	}
-	if _, err := o.clients[o.clusters[0]].Apply(ctx, files); err != nil {
-		return fmt.Errorf("apply the playbooks and schedules: %w", err)
+	if _, err := o.clients[o.clusters[0]].Apply(ctx, Documents(o.clusters, o.Campaigns)); err != nil {
+		return fmt.Errorf("apply the documents of the operators: %w", err)
 	}
 	return nil
+}
+
+// Documents returns what the operators of these clusters apply in one request. The nodes of each cluster may hold themselves. The last
+// cluster gets no labels, so no campaign selects it: nothing may fail there.
+func Documents(clusters []string, withCampaigns bool) []client.File {
+	files := append(Playbooks(), client.File{Name: "schedules.yaml", Data: schedules})
+	for i, name := range clusters {
+		labels := "{env: production}"
+		switch i {
+		case len(clusters) - 1:
+			labels = "{}"
+		case 0:
+			labels = "{env: staging}"
+		}
+		files = append(files, client.File{Name: name + ".yaml", Data: fmt.Appendf(nil,
+			"{apiVersion: replicante.io/v1, kind: Cluster, metadata: {name: %s, labels: %s}, spec: {nodes_may_hold: true}}", name, labels)})
+	}
+	if withCampaigns {
+		files = append(files, revised(0), client.File{Name: "campaigns.yaml", Data: campaigns})
+	}
+	return files
 }
 
 func (o *Operators) makeApprover(ctx context.Context) (err error) {
