@@ -167,6 +167,7 @@ check-go: $(STATICCHECK) $(GOVULNCHECK) ## format, vet, lint, import rules, know
 	$(COMPILING) $(STATICCHECK) -tags $(LANES) ./...
 	$(COMPILING) $(STATICCHECK) -tags failpoints,manpages $(TAGGED)
 	cd tests/page && $(COMPILING) go vet -tags $(LANES) . && $(COMPILING) ../../$(STATICCHECK) -tags $(LANES) .
+	cd tools && $(COMPILING) go vet ./...
 	tools/gotest ./internal/imports -- -count=1 # the cache of go test does not see what it reads
 	$(COMPILING) tools/vulncheck
 
