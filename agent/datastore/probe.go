@@ -56,7 +56,7 @@ func (d *Datastore) settle(ctx context.Context, seen sight, began time.Time) sig
 		case owes.Stop.pending(seen.StartID):
 			seen.Unwell(wire.StatusUnhealthy, "a restart or reboot has been ordered, and has not happened yet")
 		case owes.Finish:
-			if err := d.finish(ctx); err != nil {
+			if err := d.finishNotes(ctx, func(text string) { d.log.Warn(text) }); err != nil {
 				seen.Unwell(wire.StatusUnhealthy, "%s", err)
 			} else {
 				seen, _ = d.server.look(ctx) // the sight has the error
@@ -77,12 +77,18 @@ func (d *Datastore) settle(ctx context.Context, seen sight, began time.Time) sig
 	return seen
 }
 
-// finish lets the driver complete or undo what it has noted. The caller holds acting.
-func (d *Datastore) finish(ctx context.Context) error {
+// finish is finishNotes within an action, which gets the driver's warning.
+func (w *work) finish(ctx context.Context) error { return w.finishNotes(ctx, w.call.Warn) }
+
+// finishNotes lets the driver complete or undo what it has noted. The caller holds acting.
+func (d *Datastore) finishNotes(ctx context.Context, warn func(string)) error {
 	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 	defer cancel()
 	if err := d.server.with(func(dr driver.Driver) error { return dr.Finish(ctx, d.debts) }); err != nil {
 		return err
+	}
+	if text := d.debts.Get(driver.NoteWarning); text != "" {
+		warn(text)
 	}
 	return d.debts.change(func(o *owed) { o.Finish, o.Notes = false, nil })
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -68,6 +69,19 @@ type Notes interface {
 	Get(key string) string
 	// Set returns when the note is on the disk.
 	Set(key, value string) error
+}
+
+// NoteWarning is the note that Warn writes.
+const NoteWarning = "warning"
+
+// Warn notes a failure that waiting does not cure, and that leaves the server fit to serve. Once Finish has succeeded, it becomes a warning of the
+// action at work. Without one, the agent logs it. A text that is repeated is noted once.
+func Warn(notes Notes, format string, args ...any) error {
+	noted, text := notes.Get(NoteWarning), fmt.Sprintf(format, args...)
+	if strings.Contains(noted, text) {
+		return nil
+	}
+	return notes.Set(NoteWarning, agent.JoinReasons(noted, text))
 }
 
 // Facts are what a driver sees. Texts are parts of sentences for operators, such as "it is the only copy".

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
@@ -84,15 +85,6 @@ func (l *lab) probe(id int) string {
 	return string(printed)
 }
 
-type notes map[string]string
-
-func (n notes) Get(key string) string { return n[key] }
-
-func (n notes) Set(key, value string) error {
-	n[key] = value
-	return nil
-}
-
 // The cases share a cluster, which takes long to start.
 func TestABrokerIsJudgedByItsPartitionsAndTheQuorum(t *testing.T) {
 	l := start(drivertest.NewLab(t), newest, combined, combined, combined)
@@ -136,7 +128,7 @@ func TestABrokerIsJudgedByItsPartitionsAndTheQuorum(t *testing.T) {
 	if count := leads(t.Context()); count != 0 {
 		t.Errorf("want it to lead nothing before Finish; got %d partitions", count)
 	}
-	l.until("the start is finished", func(ctx context.Context) error { return third.Finish(ctx, notes{}) })
+	l.until("the start is finished", func(ctx context.Context) error { return third.Finish(ctx, looktest.Notes{}) })
 	l.until("it leads its partitions", func(ctx context.Context) error {
 		if count := leads(ctx); count != 2 {
 			return fmt.Errorf("it leads %d", count)

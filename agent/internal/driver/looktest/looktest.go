@@ -69,6 +69,14 @@ func hasAll(text string, parts []string) bool {
 	return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(text, part) })
 }
 
+// Fails checks that a call has failed, and that its error has all of these texts.
+func Fails(t *testing.T, err error, texts ...string) {
+	t.Helper()
+	if err == nil || !hasAll(err.Error(), texts) {
+		t.Fatalf("want a failure with %q; got %v", texts, err)
+	}
+}
+
 // Free reports whether a server is HEALTHY, and nothing speaks against its stop.
 func Free(f driver.Facts) bool {
 	return f.Status == wire.StatusHealthy && f.UnsafeToStop == "" && f.Downtime == ""
@@ -84,4 +92,12 @@ func (n Notes) Get(key string) string { return n[key] }
 func (n Notes) Set(key, value string) error {
 	n[key] = value
 	return nil
+}
+
+// Warned checks that the driver has noted a warning with all of these texts. Without texts, it must have noted none.
+func (n Notes) Warned(t *testing.T, texts ...string) {
+	t.Helper()
+	if noted := n[driver.NoteWarning]; (noted == "") != (len(texts) == 0) || !hasAll(noted, texts) {
+		t.Fatalf("want a warning with %q; got %q", texts, noted)
+	}
 }
