@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
@@ -129,6 +130,9 @@ func (r *redis) Look(ctx context.Context) (f driver.Facts, err error) {
 		missing = r.judgeSentinel(ctx, own, primary, &f)
 	case own.watched:
 		f.Unsupported = NoSentinel
+	case own.watchUnknown != nil && f.Duty == driver.CannotHandOver:
+		f.Loss = agent.JoinReasons(f.Loss,
+			fmt.Sprintf("nobody knows whether a Sentinel would replace this primary (%s); allow PUBSUB NUMSUB for the driver", own.watchUnknown))
 	}
 	if primary != nil && !own.isPrimary() && f.Status == wire.StatusHealthy {
 		primary.judgeSpare(&f, missing, r.config.MaxLag)
@@ -190,19 +194,49 @@ func (r *redis) Finish(ctx context.Context, notes driver.Notes) error {
 		return err
 	}
 	if primary := notes.Get(noteFollows); primary != "" && len(own.replicas()) == 0 { // with replicas, somebody has promoted it since
-		if theirs, err := readInfo(ctx, r.servers.Get(primary)); err != nil || theirs.is("loading") {
-			return fmt.Errorf("it has started as a primary, and %s, which it followed, cannot be followed now; add replicaof to its file", primary)
-		}
-		return follow(ctx, r.own(), primary)
-	}
-	ctx, cancel := driver.PeerContext(ctx)
-	defer cancel()
-	return errors.Join(driver.Each(strings.Fields(notes.Get(noteReplicas)), func(address string) error {
-		if theirs, err := readInfo(ctx, r.servers.Get(address)); err == nil && theirs.isPrimary() {
-			return fmt.Errorf("its replica %s has become a primary too; make one of the two a replica of the other", address)
+		if err := r.followAgain(ctx, primary); err != nil {
+			return fmt.Errorf("it has started as a primary; add replicaof to its file: %w", err)
 		}
 		return nil
-	})...)
+	}
+	return r.checkOnlyPrimary(ctx, own, notes)
+}
+
+// followAgain makes the server a replica of a primary that has loaded its data.
+func (r *redis) followAgain(ctx context.Context, primary string) error {
+	switch theirs, err := readInfo(ctx, r.servers.Get(primary)); {
+	case err != nil:
+		return fmt.Errorf("%s, which it followed, cannot be asked: %w", primary, err)
+	case theirs.is("loading"):
+		return fmt.Errorf("%s, which it followed, is loading its data", primary)
+	}
+	return follow(ctx, r.own(), primary)
+}
+
+// checkOnlyPrimary returns an error if one of the noted replicas has become a primary. It warns of those that may have.
+func (r *redis) checkOnlyPrimary(ctx context.Context, own *server, notes driver.Notes) error {
+	ctx, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	addresses := strings.Fields(notes.Get(noteReplicas))
+	twoPrimaries := errors.New("make one of the two a replica of the other")
+	for i, err := range driver.Each(addresses, func(address string) error {
+		theirs, err := readInfo(ctx, r.servers.Get(address))
+		if err == nil && theirs.isPrimary() {
+			return twoPrimaries
+		}
+		return err
+	}) {
+		switch {
+		case errors.Is(err, twoPrimaries):
+			return fmt.Errorf("its replica %s has become a primary too; %w", addresses[i], err)
+		case err == nil, errors.Is(err, syscall.ECONNREFUSED), slices.Contains(own.replicaAddresses(), addresses[i]): // it is down, or follows
+		default:
+			if err := driver.Warn(notes, "its replica %s cannot be asked (%s); check that it has not become a primary", addresses[i], err); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func follow(ctx context.Context, client *goredis.Client, primary string) error {

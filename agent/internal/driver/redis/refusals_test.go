@@ -208,7 +208,7 @@ func TestSentinelHasToBeNamedAndAFailedHandOverLeavesNothingPaused(t *testing.T)
 	primary, named := l.runID(0), l.servers[0].Datastore
 	l.Must(l.sentinels[0].Do(t.Context(), "ACL", "SETUSER", "watcher", "-sentinel|failover").Err())
 	f.Apply(once("restart"))
-	says(f, 3, "run start once --node redis-1 --yes --wait", "the hand-over has failed, and nothing was stopped")
+	says(f, 3, "run start once --node redis-1 --yes --wait", "the hand-over has failed, and nothing was stopped", "NOPERM")
 	if err := l.Paused(t.Context()); err != nil || l.runID(0) != primary || l.Write(t.Context(), 0) != nil {
 		t.Fatalf("want the same primary, which takes writes; got %v", err)
 	}
@@ -226,6 +226,12 @@ func TestSentinelHasToBeNamedAndAFailedHandOverLeavesNothingPaused(t *testing.T)
 	if now := l.Primaries(t.Context()); len(now) != 1 || now[0] != l.servers[2] {
 		t.Fatalf("want the replica promoted whose priority is not 0; got %v", now)
 	}
+
+	f.AwaitWell()
+	f.AwaitNode(l.servers[2], "may hand its role over", func(n record.Node) bool { return n.Role == record.RolePrimary && n.UnsafeToStop == "" })
+	l.allow(2, "-config|rewrite")
+	f.Apply(once("hand_over"))
+	says(f, 0, "run start once --node redis-3 --yes --wait", "CONFIG REWRITE has failed", "NOPERM")
 }
 
 func TestAClusterKeepsPrioritiesAndKnowsOfServersWithoutAnAgent(t *testing.T) {

@@ -175,6 +175,9 @@ func (r *redis) handOverBySentinel(ctx context.Context, own *server, notes drive
 	if err := cmp.Or(g.obstacle(), r.allFit(ctx, own, candidates)); err != nil {
 		return err
 	}
+	if err := r.mayEndPause(ctx); err != nil {
+		return fmt.Errorf("a pause of writes could not be ended, so none was begun; repliagent check prints the rights: %w", err)
+	}
 	downAfter := time.Duration(g.number("down-after-milliseconds")) * time.Millisecond
 	for _, note := range [][2]string{{noteWary, time.Now().Add(downAfter + 15*time.Second).Format(time.RFC3339)}, {noteRunID, own.text("run_id")}, {notePaused, g.address()}} {
 		if err := notes.Set(note[0], note[1]); err != nil {
@@ -197,6 +200,16 @@ func (r *redis) handOverBySentinel(ctx context.Context, own *server, notes drive
 		return err
 	}
 	return r.sentinel.failOver(ctx, g)
+}
+
+// mayEndPause tries the commands that endPause needs. The server checks the right to REPLICAOF first, and then refuses the port.
+func (r *redis) mayEndPause(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	if err := r.own().Do(ctx, "REPLICAOF", "localhost", "no-port").Err(); goredis.HasErrorPrefix(err, "NOPERM") || goredis.HasErrorPrefix(err, "unknown command") {
+		return err
+	}
+	return r.own().Do(ctx, "CLIENT", "UNPAUSE").Err()
 }
 
 // allFit returns why any of the replicas lacks something that the primary had. Sentinel chooses among them by priority, not by what they have.
@@ -269,7 +282,10 @@ func (r *redis) takeRole(ctx context.Context, notes driver.Notes) error {
 		if err := follow(ctx, r.own(), named); err != nil {
 			return err
 		}
-		_ = r.own().ConfigRewrite(ctx).Err() // if its file cannot be written, Sentinel tells it its role after each start
+		if err := r.own().ConfigRewrite(ctx).Err(); err != nil {
+			return driver.Warn(notes, "CONFIG REWRITE has failed (%s), so the server starts as a second primary until Sentinel corrects that; "+
+				"add replicaof to its file", err)
+		}
 	case flagged(g.fields, "failover_in_progress"), flagged(g.fields, "s_down", "o_down") && time.Now().Before(wary):
 		return errors.New("the Sentinels are failing over")
 	}

@@ -45,10 +45,11 @@ func (f fields) address() string { return net.JoinHostPort(f["ip"], f["port"]) }
 
 // server is what a server says about itself.
 type server struct {
-	fields          // of INFO
-	settings fields // nil if CONFIG is not allowed, or was not asked
-	watched  bool   // by a Sentinel
-	askedAt  string // its address; only readServer sets it
+	fields              // of INFO
+	settings     fields // nil if CONFIG is not allowed, or was not asked
+	watched      bool   // by a Sentinel
+	watchUnknown error  // why watched could not be found out
+	askedAt      string // its address; only readServer sets it
 }
 
 func readInfo(ctx context.Context, client *goredis.Client) (*server, error) {
@@ -71,7 +72,7 @@ func readServer(ctx context.Context, client *goredis.Client) (*server, error) {
 	if _, err := pipe.Exec(ctx); info.Err() != nil || info.Val() == "" {
 		return nil, withKeys(cmp.Or(info.Err(), err, errors.New("INFO is empty")), "datastore")
 	}
-	s := &server{fields: parseFields(info.Val(), "\n", ":"), watched: listeners.Val()[hello] > 0, askedAt: client.Options().Addr}
+	s := &server{fields: parseFields(info.Val(), "\n", ":"), watched: listeners.Val()[hello] > 0, watchUnknown: listeners.Err(), askedAt: client.Options().Addr}
 	if settings[0].Err() == nil {
 		s.settings = fields{}
 		for _, setting := range settings {
