@@ -201,9 +201,23 @@ func (e *etcd) HandOver(ctx context.Context, _ driver.Notes) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	own, _, err := e.own.status(ctx)
-	if err != nil || !leads(own) {
+	if err == nil && leads(own) {
+		err = e.moveLeader(ctx, own)
+	}
+	if err != nil {
 		return err
 	}
+	return driver.Await(ctx, patience, func(ctx context.Context) error { // it may have lost the role by itself, with the quorum
+		now, _, err := e.own.status(ctx)
+		if err == nil && (now.Leader == 0 || leads(now)) {
+			return errors.New("no other member has taken over; see the logs of the voters")
+		}
+		return err
+	})
+}
+
+// moveLeader also returns nil if the member has just lost its role.
+func (e *etcd) moveLeader(ctx context.Context, own *pb.StatusResponse) error {
 	c, err := e.readCluster(ctx, own)
 	if err != nil {
 		return err

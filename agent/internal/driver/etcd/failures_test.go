@@ -1,0 +1,55 @@
+//go:build outside
+
+package etcd
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
+	"github.com/replicante-io/playbooks/tests/drivertest"
+)
+
+func TestAMoveOfTheLeaderThatFailsIsReported(t *testing.T) {
+	eachVersion(t, func(t *testing.T, program string) {
+		l := start(drivertest.NewLab(t), program, 2)
+		leading := func() (d driver.Driver, other *drivertest.Server) {
+			leader, others := l.roles()
+			d = l.open(leader)
+			l.await(d, "the leader may hand over", func(f driver.Facts) bool { return free(f) && f.Duty == driver.CanHandOver })
+			return d, others[0]
+		}
+
+		if !strings.Contains(l.Command(program, "--version"), "etcd Version: 3.4.") { // that lets every user move the leader
+			t.Log("the user lacks the role root")
+			d, other := leading()
+			l.control("user revoke-role replicante root")
+			looktest.Fails(t, d.HandOver(t.Context(), nil), "permission denied")
+			if _, others := l.roles(); others[0] != other {
+				t.Fatal("want the same leader")
+			}
+			l.control("user grant-role replicante root")
+		}
+
+		t.Log("the successor answers its clients, and hears nothing from the leader")
+		d, other := leading()
+		lift := l.Lag(other)
+		looktest.Fails(t, d.HandOver(t.Context(), nil), "move the leader to "+other.Name)
+
+		t.Log("the leader has lost its role, and nobody has got it")
+		l.await(d, "it has no quorum", unwell("no leader"))
+		soon, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		looktest.Fails(t, d.HandOver(soon, nil), "no other member has taken over")
+
+		lift()
+		d, other = leading()
+		l.Must(d.HandOver(t.Context(), nil))
+		if now := l.Primaries(t.Context()); len(now) != 1 || now[0] != other {
+			t.Fatalf("want %s as the leader; got %v", other.Name, now)
+		}
+	})
+}
