@@ -30,6 +30,12 @@ func hasCode(err error, codes ...int32) bool {
 	return errors.As(err, &refusal) && slices.Contains(codes, refusal.Code)
 }
 
+// isRefusal reports whether the server has answered with an error. The client reports a broken connection in the same type, without a code.
+func isRefusal(err error) bool {
+	refusal, answered := errors.AsType[mongo.CommandError](err)
+	return answered && refusal.Code != 0
+}
+
 // client runs commands on one server. MongoDB's own client waits for a server that is down, and remembers failures; this one does neither.
 type client struct {
 	config  driver.Config

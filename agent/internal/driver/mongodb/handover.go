@@ -9,6 +9,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
@@ -29,7 +30,8 @@ const (
 	noteSteppedDown = "stepped_down"
 	noteStopping    = "stopping" // of a member that may take the role back
 	noteReturnBy    = "return_by"
-	noteHandedBack  = "handed_back" // it is tried only once, because a step-down holds writes
+	noteHandedBack  = "handed_back"  // it is tried only once, because a step-down holds writes
+	noteNotReturned = "not_returned" // why that try has failed
 )
 
 func (m *mongodb) readOwn(ctx context.Context) (*hello, *set, error) {
@@ -47,24 +49,17 @@ func (m *mongodb) HandOver(ctx context.Context, notes driver.Notes) error {
 	ctx, cancel := context.WithTimeout(ctx, m.config.MaxLag+catchUpSeconds*time.Second+2*electionPatience)
 	defer cancel()
 	own, s, err := m.readOwn(ctx)
-	if err != nil || s == nil || !own.leads() {
-		return err
+	if err == nil && s != nil && own.leads() {
+		err = m.resign(ctx, own, s, notes)
 	}
-	if err := m.awaitSuccessor(ctx, own, s); err != nil {
-		return err
-	}
-	if err := notes.Set(noteSteppedDown, own.startID()); err != nil {
-		return err
-	}
-	err = m.own().stepDown(ctx, stepDownSeconds, catchUpSeconds)
-	failpoint.Point(failpoint.HandingOver)
 	if err != nil {
-		if now, unknown := m.hello(ctx, m.config.Address); unknown != nil || now.leads() {
-			return fmt.Errorf("replSetStepDown: %w", err)
-		}
+		return err
 	}
-	return driver.Await(ctx, electionPatience, func(ctx context.Context) error {
+	return driver.Await(ctx, electionPatience, func(ctx context.Context) error { // it may have lost the role by itself, with the majority
 		now, err := m.hello(ctx, m.config.Address)
+		if err == nil && now.leads() {
+			err = errors.New("it is the primary again")
+		}
 		if err == nil {
 			_, err = m.askPrimary(ctx, now)
 		}
@@ -73,6 +68,24 @@ func (m *mongodb) HandOver(ctx context.Context, notes driver.Notes) error {
 		}
 		return nil
 	})
+}
+
+// resign returns nil once the member is no longer the primary.
+func (m *mongodb) resign(ctx context.Context, own *hello, s *set, notes driver.Notes) error {
+	if err := m.awaitSuccessor(ctx, own, s); err != nil {
+		return err
+	}
+	if err := notes.Set(noteSteppedDown, own.startID()); err != nil {
+		return err
+	}
+	err := m.own().stepDown(ctx, stepDownSeconds, catchUpSeconds)
+	failpoint.Point(failpoint.HandingOver)
+	if err != nil {
+		if now, unknown := m.hello(ctx, m.config.Address); unknown != nil || now.leads() {
+			return fmt.Errorf("replSetStepDown: %w", err)
+		}
+	}
+	return nil
 }
 
 // awaitSuccessor checks that a step-down can work, since one that cannot holds all writes until it fails.
@@ -119,6 +132,9 @@ func (m *mongodb) Prepare(ctx context.Context, notes driver.Notes) error {
 		return err
 	}
 	if err := m.own().run(ctx, nil, "replSetFreeze", freezeSeconds); err != nil {
+		if isRefusal(err) { // nothing is frozen, and a thaw would be refused too
+			err = errors.Join(err, notes.Set(noteStopping, ""))
+		}
 		return fmt.Errorf("replSetFreeze: %w", err)
 	}
 	return nil
@@ -155,19 +171,25 @@ func (m *mongodb) Finish(ctx context.Context, notes driver.Notes) error {
 		}
 	}
 	if time.Now().After(by) {
-		return nil
+		return driver.Warn(notes, "%s", agent.JoinReasons("it has not become the primary again, although it has the higher priority", notes.Get(noteNotReturned)))
 	}
 	if s != nil && own.Secondary && notes.Get(noteHandedBack) == "" {
-		if err := m.handBack(ctx, own, s, notes); err != nil {
-			return fmt.Errorf("its priority makes it the primary again; waiting for that election: %w", err)
+		err = m.handBack(ctx, own, s, notes)
+		if err != nil && notes.Get(noteHandedBack) != "" {
+			err = notes.Set(noteNotReturned, err.Error())
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", awaitsElection, err)
 		}
 	}
-	return errors.New("its priority makes it the primary again; waiting for that election")
+	return errors.New(agent.JoinReasons(awaitsElection, notes.Get(noteNotReturned)))
 }
+
+const awaitsElection = "its priority makes it the primary again; waiting for that election"
 
 // handBack gives this member the role by a step-down of the primary, before MongoDB does so in its own way. That way is an election while the
 // primary takes writes. Under load the candidate often loses it, and the set then has no primary for an election timeout.
-func (m *mongodb) handBack(ctx context.Context, own *hello, s *set, notes driver.Notes) error {
+func (m *mongodb) handBack(ctx context.Context, own *hello, s *set, notes driver.Notes) (err error) {
 	const asideSeconds, holdSeconds = 10, 2 // the others stand aside, and writes wait, for at most this long
 	ctx, cancel := context.WithTimeout(ctx, asideSeconds*time.Second)
 	defer cancel()
@@ -190,13 +212,10 @@ func (m *mongodb) handBack(ctx context.Context, own *hello, s *set, notes driver
 	if err := notes.Set(noteHandedBack, "tried"); err != nil || slices.ContainsFunc(rivals, func(other member) bool { return other.Priority > s.self.Priority }) {
 		return err
 	}
-	freeze := func(seconds int) { // the primary refuses it, and a member that is down needs none
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-		defer cancel()
-		driver.Each(rivals, func(other member) error { return m.loggedIn.Get(other.Host).run(ctx, nil, "replSetFreeze", seconds) })
+	defer func() { err = errors.Join(err, m.freeze(ctx, rivals, 0, notes)) }()
+	if err := m.freeze(ctx, rivals, asideSeconds, notes); err != nil {
+		return err
 	}
-	freeze(asideSeconds)
-	defer freeze(0)
 	if err := m.loggedIn.Get(own.Primary).stepDown(ctx, asideSeconds, holdSeconds); err != nil {
 		return fmt.Errorf("replSetStepDown on %s: %w", own.Primary, err)
 	}
@@ -204,8 +223,31 @@ func (m *mongodb) handBack(ctx context.Context, own *hello, s *set, notes driver
 		if now, err := m.hello(ctx, m.config.Address); err != nil || now.leads() {
 			return err
 		}
-		return m.own().run(ctx, nil, "replSetStepUp", 1)
+		if err := m.own().run(ctx, nil, "replSetStepUp", 1); err != nil {
+			return fmt.Errorf("replSetStepUp: %w", err)
+		}
+		return nil
 	})
+}
+
+// freeze keeps other members from standing for election, or with 0 lets them again, even after ctx has ended. A failure is only a warning: it
+// costs an election at most, and a freeze ends by itself.
+func (m *mongodb) freeze(ctx context.Context, members []member, seconds int, notes driver.Notes) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	verb := "freeze"
+	if seconds == 0 {
+		verb = "thaw"
+	}
+	for i, err := range driver.Each(members, func(other member) error { return m.loggedIn.Get(other.Host).run(ctx, nil, "replSetFreeze", seconds) }) {
+		if err == nil || hasCode(err, codeNotSecondary) { // the primary refuses it
+			continue
+		}
+		if err := driver.Warn(notes, "the driver could not %s %s for the return of the role: %s", verb, members[i].Host, err); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *client) stepDown(ctx context.Context, asideSeconds, holdSeconds int) error {

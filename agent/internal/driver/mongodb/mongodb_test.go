@@ -17,6 +17,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
@@ -76,15 +77,6 @@ func objects(text string) func(driver.Facts) bool {
 	return func(f driver.Facts) bool { return strings.Contains(f.UnsafeToStop, text) }
 }
 
-type notes map[string]string
-
-func (n notes) Get(key string) string { return n[key] }
-
-func (n notes) Set(key, value string) error {
-	n[key] = value
-	return nil
-}
-
 func (l *lab) failPoint(s *drivertest.Server, name, mode string) {
 	l.do(s, &root, "configureFailPoint", name, bson.M{"mode": mode})
 }
@@ -100,7 +92,7 @@ func TestAMemberWithoutAnAgentCountsForTheMajority(t *testing.T) {
 	l.Must(l.Write(t.Context(), 1))
 	l.await(d, "it objects while another lags", objects("majority writes need 2 members, and cannot count on "+l.address(sick)))
 	l.await(primary, "the primary objects too", objects(l.address(sick)))
-	if err := primary.HandOver(t.Context(), notes{}); err == nil || !strings.Contains(err.Error(), l.address(sick)) {
+	if err := primary.HandOver(t.Context(), looktest.Notes{}); err == nil || !strings.Contains(err.Error(), l.address(sick)) {
 		t.Errorf("want no hand-over while the only electable member lags; got %v", err)
 	}
 	lift()
@@ -145,7 +137,7 @@ func TestAHigherPriorityTakesTheRoleBackOnlyAfterTheRestart(t *testing.T) {
 		}
 	}
 	handOver := func() {
-		noted := notes{}
+		noted := looktest.Notes{}
 		l.Must(d.HandOver(ctx, noted))
 		l.Must(d.Finish(ctx, noted))
 	}
@@ -153,14 +145,14 @@ func TestAHigherPriorityTakesTheRoleBackOnlyAfterTheRestart(t *testing.T) {
 	handOver()
 	staysSecondary()
 	l.do(s, &root, "replSetFreeze", 1, nil) // as if the period of the step-down were about to end
-	noted := notes{}
+	noted := looktest.Notes{}
 	l.Must(d.Prepare(ctx, noted))
 	staysSecondary()
 	l.Must(d.Finish(ctx, noted))
 	l.await(d, "it leads again, since it was not stopped", leading)
 
 	handOver()
-	noted = notes{}
+	noted = looktest.Notes{}
 	l.Must(d.Prepare(ctx, noted))
 	l.Must(s.Stop())
 	l.Must(s.Start())
@@ -269,7 +261,7 @@ func TestAStandaloneIsAlone(t *testing.T) {
 	if before.Duty != driver.Alone || before.StoreVersion == "" {
 		t.Errorf("want it alone, and its version; got %+v", before)
 	}
-	l.Must(d.Prepare(t.Context(), notes{}))
+	l.Must(d.Prepare(t.Context(), looktest.Notes{}))
 	l.Must(s.Stop())
 	l.Must(s.Start())
 	l.do(s, nil, "hello", 1, nil)

@@ -1,0 +1,161 @@
+//go:build outside
+
+package mongodb
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
+	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+// refusedByServer is in the message of each command that refuse fails.
+const refusedByServer = "failCommand"
+
+// refuse makes a server refuse a command of the driver, after it has obeyed it so many times, until lift is called.
+func (l *lab) refuse(s *drivertest.Server, command string, obeyed int) (lift func()) {
+	const commandFailed = 125
+	l.do(s, &root, "configureFailPoint", "failCommand", bson.M{"mode": bson.M{"skip": obeyed},
+		"data": bson.M{"failCommands": bson.A{command}, "errorCode": commandFailed, "appName": "repliagent"}})
+	return func() { l.failPoint(s, "failCommand", "off") }
+}
+
+func (l *lab) awaitPrimary(s *drivertest.Server) {
+	l.Helper()
+	wait.Until(l, s.Name+" is the only primary", func() bool {
+		now := l.Primaries(l.Context())
+		return len(now) == 1 && now[0] == s
+	})
+}
+
+func TestAStepDownOrAFreezeThatFailsIsReported(t *testing.T) {
+	l, ctx := replicated(drivertest.NewLab(t), bson.M{"priority": 2}, nil, arbiter), t.Context()
+	s, other := l.Servers[0], l.Servers[1]
+	d := l.open(s)
+	l.await(d, "it leads", leading)
+
+	t.Log("the user lacks the right to step down")
+	right := bson.M{"privileges": bson.A{bson.M{"resource": bson.M{"cluster": true}, "actions": bson.A{"replSetStateChange"}}}}
+	l.do(s, &root, "revokePrivilegesFromRole", "replicante", right)
+	notes := looktest.Notes{}
+	looktest.Fails(t, d.HandOver(ctx, notes), "replSetStepDown", "not authorized")
+	l.Must(d.Finish(ctx, notes))
+	l.Must(l.Write(ctx, 1))
+	l.do(s, &root, "grantPrivilegesToRole", "replicante", right)
+
+	t.Log("somebody has frozen the only successor")
+	l.do(other, &root, "replSetFreeze", 600, nil)
+	l.await(d, "it leads", leading)
+	time.Sleep(2 * time.Second) // the primary learns of a freeze by a heartbeat, and does not show that
+	looktest.Fails(t, d.HandOver(ctx, notes), "replSetStepDown", "No electable secondaries")
+	l.Must(l.Write(ctx, 2))
+
+	t.Log("it has lost its role, and nobody has got it")
+	l.do(s, &root, "replSetStepDown", 600, bson.M{"force": true, "secondaryCatchUpPeriodSecs": 0})
+	soon, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	looktest.Fails(t, d.HandOver(soon, notes), "no other member has taken over")
+	lift := l.refuse(s, "replSetFreeze", 0)
+	looktest.Fails(t, d.Finish(ctx, notes), "stand for election again", refusedByServer)
+	lift()
+	l.Must(d.Finish(ctx, notes))
+	l.awaitPrimary(s)
+	l.do(other, &root, "replSetFreeze", 0, nil)
+	l.await(d, "it leads", leading)
+	l.Must(d.HandOver(ctx, looktest.Notes{}))
+	l.awaitPrimary(other)
+
+	t.Log("the freeze before the stop is refused")
+	lift = l.refuse(s, "replSetFreeze", 0)
+	notes = looktest.Notes{}
+	looktest.Fails(t, d.Prepare(ctx, notes), "replSetFreeze", refusedByServer)
+	l.Must(d.Finish(ctx, notes)) // nothing is frozen
+	lift()
+	l.Must(d.Prepare(ctx, notes))
+	l.Must(d.Finish(ctx, notes))
+	l.awaitPrimary(s)
+}
+
+// MongoDB's own takeover would end these cases early. It comes after an election timeout, so the set has a long one.
+func TestAReturnOfTheRoleThatFailsIsReported(t *testing.T) {
+	l, ctx := replicated(drivertest.NewLab(t), bson.M{"priority": 2}, nil, nil), t.Context()
+	s := l.Servers[0]
+	d := l.open(s)
+	l.await(d, "it leads", leading)
+	var current struct{ Config bson.M }
+	l.Must(bson.Unmarshal(l.do(s, &root, "replSetGetConfig", 1, nil), &current))
+	current.Config["version"], current.Config["settings"] = 100, bson.M{"electionTimeoutMillis": 600_000, "heartbeatIntervalMillis": 500}
+	l.do(s, &root, "replSetReconfig", current.Config, nil)
+
+	// restarted makes mongo-2 the primary, and returns the notes that mongo-1 has after its restart.
+	primary, rival := l.Servers[1], l.Servers[2]
+	restarted := func() looktest.Notes {
+		for _, member := range l.Servers {
+			_, _ = l.try(member, &root, 5*time.Second, bson.D{{Key: "replSetFreeze", Value: 0}}) // a primary refuses it
+			l.Must(d.(*mongodb).loggedIn.Get(l.address(member)).run(ctx, nil, "ping", 1))        // a freeze has a second, and a login may take longer
+		}
+		l.do(primary, &root, "replSetStepUp", 1, nil)
+		l.awaitPrimary(primary)
+		l.await(d, "it follows", func(f driver.Facts) bool { return free(f) && f.Role == roleSecondary })
+		return looktest.Notes{noteStopping: "an earlier start"}
+	}
+	finishSays := func(notes looktest.Notes, texts ...string) {
+		t.Helper()
+		wait.For(t, "the role is asked for", func() error {
+			if err := d.Finish(ctx, notes); notes[noteHandedBack] == "" {
+				return fmt.Errorf("the driver says %v", err)
+			}
+			return nil
+		})
+		looktest.Fails(t, d.Finish(ctx, notes), texts...) // as at a later look
+	}
+
+	t.Log("the primary refuses to step down, until the driver gives up")
+	notes := restarted()
+	lift := l.refuse(primary, "replSetStepDown", 0)
+	finishSays(notes, "replSetStepDown on "+l.address(primary), refusedByServer)
+	l.Must(l.Write(ctx, 1))
+	notes[noteReturnBy] = time.Now().Add(-time.Second).Format(time.RFC3339)
+	l.Must(d.Finish(ctx, notes))
+	notes.Warned(t, "has not become the primary again", refusedByServer)
+	lift()
+
+	for _, refused := range []struct {
+		what   string
+		obeyed int
+	}{{"freeze", 0}, {"thaw", 1}} {
+		t.Log("a rival refuses its", refused.what)
+		notes = restarted()
+		lift = l.refuse(rival, "replSetFreeze", refused.obeyed)
+		wait.For(t, "the start is finished", func() error { return d.Finish(ctx, notes) })
+		l.awaitPrimary(s)
+		notes.Warned(t, refused.what+" "+l.address(rival), refusedByServer)
+		lift()
+	}
+
+	t.Log("the member refuses to call an election")
+	notes = restarted()
+	lift = l.refuse(s, "replSetStepUp", 0)
+	l.do(s, &root, "replSetFreeze", 600, nil) // or the call of the primary would elect it
+	finishSays(notes, "replSetStepUp", refusedByServer)
+	lift()
+	if !strings.Contains(primary.Log(), "Handing off election") {
+		t.Fatal("want the primary to have stepped down")
+	}
+	for _, member := range l.Servers[1:] {
+		l.do(member, &root, "replSetStepUp", 1, nil) // neither is left frozen
+	}
+
+	notes = restarted()
+	wait.For(t, "the start is finished", func() error { return d.Finish(ctx, notes) })
+	l.awaitPrimary(s)
+	notes.Warned(t)
+}
