@@ -153,7 +153,9 @@ func TestASourceThatIsAwayStopsTheRunUnlessItMayBeSkipped(t *testing.T) {
 	if wantTexts(t, shown, warning, "redis-2", "redis-3"); strings.Contains(shown, "secret") {
 		t.Errorf("want no password of a source; got %s", shown)
 	}
-	extra := func() string { return run(t, s.nodes[1], "dpkg-query -W -f '${Version}' extra; apt-cache policy extra") }
+	extra := func() string {
+		return run(t, s.nodes[1], "dpkg-query -W -f '${Version}' extra; apt-cache policy extra")
+	}
 	if got := extra(); !strings.HasPrefix(got, "1") || !strings.Contains(got, "Candidate: 2") {
 		t.Fatalf("want the old version, and the machine's own lists kept; got %s", got)
 	}
