@@ -120,7 +120,7 @@ func (c *Call) Wait(why string) {
 	if why != "" {
 		c.Say("waiting: %s", why)
 	}
-	_ = c.agent.update(c.task, false, func(e *entry) { e.Action.State.Waiting = why }) // only a durable update can fail
+	c.agent.showWait(c.task, why)
 }
 
 // Warn prints what the action has left out or could not check. If the action succeeds, its run shows the warning.

@@ -199,9 +199,7 @@ func (a *Agent) waitForRest(ctx context.Context, t *task, e *runningCommand) boo
 		}
 		if e.left == "" {
 			a.log.Info("command of an action has exited, but what it started is still running", "action", t.id, "processes", text)
-			_ = a.update(t, false, func(e *entry) {
-				e.Action.State.Waiting = "the command has exited, but what it started is still running: " + text
-			})
+			a.showWait(t, "the command has exited, but what it started is still running: "+text)
 		}
 		e.left = text
 		if !retry.Sleep(ctx, wait) {

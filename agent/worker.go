@@ -53,10 +53,11 @@ func (a *Agent) next() (*task, context.Context) {
 			return t, ctx
 		}
 		a.log.Error("action cannot start: the journal cannot be written", "error", err)
-		a.waitForJournal()
+		a.waitForJournal(t, err)
 	}
 }
 
+// start is one try of next. With an error, it returns the action that could not start.
 func (a *Agent) start() (*task, context.Context, error) {
 	a.change.Lock()
 	defer a.change.Unlock()
@@ -69,9 +70,9 @@ func (a *Agent) start() (*task, context.Context, error) {
 	t := a.queue[0]
 	a.mu.Unlock()
 	e := *t.entry
-	e.Action.State.Phase = wire.PhaseRunning
+	e.Action.State.Phase, e.Action.State.Waiting = wire.PhaseRunning, ""
 	if err := a.journal.write(change{put: &e}); err != nil {
-		return nil, nil, fmt.Errorf("write the start of action %s to the journal: %w", e.Action.ID, err)
+		return t, nil, fmt.Errorf("write the start of action %s to the journal: %w", e.Action.ID, err)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -97,6 +98,11 @@ func (a *Agent) update(t *task, durable bool, modify func(*entry)) error {
 	return nil
 }
 
+// showWait sets the reason why an action does not go on. The reason is not written to the journal.
+func (a *Agent) showWait(t *task, why string) {
+	_ = a.update(t, false, func(e *entry) { e.Action.State.Waiting = why }) // only a durable update can fail
+}
+
 // finish writes the end of an action to the journal, and only then shows it. It repeats that until the agent is closed.
 func (a *Agent) finish(t *task, state wire.State) {
 	for {
@@ -105,7 +111,7 @@ func (a *Agent) finish(t *task, state wire.State) {
 			return
 		}
 		a.log.Error("end of an action cannot be written to the journal", "action", t.id, "error", err)
-		if !a.waitForJournal() {
+		if !a.waitForJournal(t, err) {
 			return // the next process finds it started, and reports it as lost
 		}
 	}
@@ -118,7 +124,7 @@ func (a *Agent) tryFinish(t *task, state wire.State) error {
 	e.Process = nil
 	e.end(state)
 	if err := a.journal.write(change{put: &e}); err != nil {
-		return err
+		return fmt.Errorf("write the end of action %s to the journal: %w", t.id, err)
 	}
 	t.stop(nil)
 	a.conclude(t, &e)
@@ -144,8 +150,10 @@ func (a *Agent) conclude(t *task, e *entry) {
 	close(t.ended)
 }
 
-// waitForJournal waits before a write to the journal is repeated. It returns false if the agent is closed.
-func (a *Agent) waitForJournal() bool {
+// waitForJournal waits before a failed write to the journal is repeated, and lets the action's run show the failure. It returns false if the
+// agent is closed.
+func (a *Agent) waitForJournal(t *task, failed error) bool {
+	a.showWait(t, "the agent cannot "+validReason(failed))
 	timer := time.NewTimer(journalInterval)
 	defer timer.Stop()
 	select {

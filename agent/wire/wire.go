@@ -182,7 +182,7 @@ type State struct {
 	ExitCode   *int            `json:"exit_code,omitempty"`
 	StdoutTail string          `json:"stdout_tail,omitempty"`
 	StderrTail string          `json:"stderr_tail,omitempty"`
-	// Waiting is what keeps a RUNNING action from going on, such as a lock, or a process that its command has left behind.
+	// Waiting is what keeps an action from going on, such as a lock, a full disk, or a process that its command has left behind.
 	Waiting string `json:"waiting,omitempty"`
 	// Warning is ours: what an action that is DONE has left out, or could not check.
 	Warning string `json:"warning,omitempty"`
