@@ -70,8 +70,8 @@ func (d *debts) load() (owed, error) {
 	}
 	var stored owed
 	text, err := os.ReadFile(d.path)
-	if err == nil {
-		err = json.Unmarshal(text, &stored)
+	if err == nil && json.Unmarshal(text, &stored) != nil {
+		return owed{}, fmt.Errorf("%s is damaged; check that no hand-over has left writes or failover paused, then remove the file", d.path)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return owed{}, fmt.Errorf("read what is left to do from %s: %w", d.path, err)

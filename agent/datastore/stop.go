@@ -17,12 +17,16 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-const (
+// Tests shorten these timeouts.
+var (
 	// stopPatience and rebootPatience are how long after its order a stop may still begin, if the agent has lost sight of it.
 	stopPatience   = 5 * time.Minute
 	rebootPatience = 30 * time.Minute
 	// finishPatience is how long an action waits for the driver's Finish. Later looks go on with it.
 	finishPatience = time.Minute
+)
+
+const (
 	// justNow is how long before an action the run may have seen a primary up, and failoverTime how long that primary then stays down.
 	justNow      = 5 * time.Second
 	failoverTime = time.Minute
