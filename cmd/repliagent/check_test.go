@@ -2,7 +2,9 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -91,5 +93,21 @@ func TestCheckNamesTheDeclaredEffects(t *testing.T) {
 	check.SetOut(output)
 	if err := check.Execute(); err != nil || output.String() != "action bounce has the effect restart\nthe configuration has no problems\n" {
 		t.Errorf("want the one effect and the verdict; got %q, %v", output, err)
+	}
+}
+
+func TestCheckEscapesWhatCouldControlATerminal(t *testing.T) {
+	dir := t.TempDir()
+	reading, file := filepath.Join(dir, "reading"), filepath.Join(dir, "agent.yaml")
+	config := "node: {id: n1, cluster: c}\netcd: {endpoints: ['http://127.0.0.1:1']}\nhealth: {readings: {a: {file: " + reading + "}}, status: 'true'}\n"
+	if err := errors.Join(os.WriteFile(reading, []byte("grün\x1b[2J\u202eup"), 0o600), os.WriteFile(file, []byte(config), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for file, want := range map[string]string{file: `grün\x1b[2J\u202eup` + "\n", dir + "/missing\x1b[2J.yaml": `missing\x1b[2J.yaml`} {
+		check := exec.Command(os.Args[0], "check", "--config", file)
+		check.Env = append(os.Environ(), asProgram+"=1")
+		if printed, _ := check.CombinedOutput(); !strings.Contains(string(printed), want) || strings.ContainsAny(string(printed), "\x1b\u202e") {
+			t.Errorf("want %q, and no control character; got %q", want, printed)
+		}
 	}
 }

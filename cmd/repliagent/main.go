@@ -23,6 +23,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/internal/flags"
 	"github.com/replicante-io/playbooks/cmd/internal/node"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/systemd"
 	"github.com/replicante-io/playbooks/internal/transport"
@@ -33,11 +34,14 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal kills the program
-	if err := command(config.Hangups()).ExecuteContext(ctx); err != nil {
+	root := command(config.Hangups())
+	root.SetOut(escape.Writer(os.Stdout)) // commands print what datastores, readings and replicas have said
+	root.SetErr(escape.Writer(os.Stderr))
+	if err := root.ExecuteContext(ctx); err != nil {
 		status := &exitError{1, err}
 		errors.As(err, &status)
 		if status.err != nil {
-			fmt.Fprintln(os.Stderr, "repliagent:", err)
+			fmt.Fprintln(root.ErrOrStderr(), "repliagent:", err)
 		}
 		os.Exit(status.code)
 	}

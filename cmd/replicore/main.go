@@ -14,6 +14,7 @@ import (
 
 	"github.com/replicante-io/playbooks/cmd/internal/flags"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/version"
 )
 
@@ -28,8 +29,10 @@ func main() {
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal kills the program
 	root, entered := command(config.Hangups())
+	root.SetOut(escape.Writer(os.Stdout)) // commands print what certificates, etcd and the store have said
+	root.SetErr(escape.Writer(os.Stderr))
 	if err := root.ExecuteContext(ctx); err != nil {
-		fmt.Fprintln(os.Stderr, "replicore:", err)
+		fmt.Fprintln(root.ErrOrStderr(), "replicore:", err)
 		if !*entered {
 			fmt.Fprintln(os.Stderr, "See replicore --help.")
 			os.Exit(exitUsage)

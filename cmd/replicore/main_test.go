@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"crypto/tls"
 	"fmt"
 	"net/http"
@@ -72,5 +73,16 @@ func launch(t *testing.T, url string, args ...string) (process *os.Process, awai
 			}
 			return ready()
 		})
+	}
+}
+
+func TestResultsAndErrorsEscapeWhatCouldControlATerminal(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "ca\x1b[2J")
+	for _, what := range []string{"result", "error"} { // the second time, the authority exists
+		command := exec.Command(os.Args[0], "ca", "init", "--dir", dir)
+		command.Env = append(os.Environ(), asProgram+"=1")
+		if printed, _ := command.CombinedOutput(); !bytes.Contains(printed, []byte(`ca\x1b[2J`)) || bytes.ContainsRune(printed, '\x1b') {
+			t.Errorf("want the %s escaped; got %q", what, printed)
+		}
 	}
 }

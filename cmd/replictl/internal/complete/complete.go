@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/replicante-io/playbooks/cmd/internal/contexts"
-	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/settings"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -150,7 +150,7 @@ func (c *Completer) read(cmd *cobra.Command, args []string, source lookup.Source
 		return nil, nothing
 	}
 	for i := range found {
-		found[i] = layout.EscapedColumns(found[i])
+		found[i] = escape.Columns(found[i])
 	}
 	return found, nothing
 }

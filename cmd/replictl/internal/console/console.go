@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -104,7 +105,7 @@ func (c *Console) Show(item any, text string) error {
 	if run, isRun := item.(record.Run); isRun && c.OnlyNames() {
 		text = run.ID + "\n"
 	}
-	_, err := io.WriteString(c.Out, layout.EscapedLines(text))
+	_, err := io.WriteString(c.Out, escape.Lines(text))
 	return err
 }
 
@@ -135,12 +136,12 @@ func (c *Console) PrintDocument(manifest record.Manifest, source string) error {
 
 // Printf prints a line of output, escaped.
 func (c *Console) Printf(format string, args ...any) {
-	_, _ = io.WriteString(c.Out, layout.EscapedLines(fmt.Sprintf(format+"\n", args...)))
+	_, _ = io.WriteString(c.Out, escape.Lines(fmt.Sprintf(format+"\n", args...)))
 }
 
 // Note prints a line beside the output.
 func (c *Console) Note(format string, args ...any) {
-	_, _ = io.WriteString(c.Err, layout.EscapedLines(fmt.Sprintf(format+"\n", args...)))
+	_, _ = io.WriteString(c.Err, escape.Lines(fmt.Sprintf(format+"\n", args...)))
 }
 
 // NoteWrapped prints text beside the output, in lines that fit a terminal.

@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
-	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/spelling"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/playbook"
@@ -209,7 +209,7 @@ func (s *Set) add(name string, from io.Reader) error {
 
 // sentName returns a path as the API accepts it. It escapes the path, and cuts off the beginning if it is too long.
 func sentName(path string) string {
-	path = layout.Escaped(path)
+	path = escape.Text(path)
 	if len(path) <= maxFileName {
 		return path
 	}

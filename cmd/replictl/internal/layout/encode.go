@@ -9,6 +9,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
@@ -33,13 +34,13 @@ func WriteJSON(w io.Writer, value any) error {
 
 // EscapedJSON escapes the unprintable characters in JSON text. It keeps line breaks, the only such characters outside strings.
 func EscapedJSON(text string) string {
-	if !strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && notPrinted(r) }) {
+	if !strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && escape.Needed(r) }) {
 		return text
 	}
 	var out strings.Builder
 	for _, r := range text {
 		switch {
-		case r == '\n' || !notPrinted(r):
+		case r == '\n' || !escape.Needed(r):
 			out.WriteRune(r)
 		case r < 0x10000:
 			fmt.Fprintf(&out, `\u%04x`, r)
@@ -122,7 +123,7 @@ func yamlString(text string) *yaml.Node {
 }
 
 // NotPrintedInYAML reports whether r is unprintable. Line breaks and tabs count as printable.
-func NotPrintedInYAML(r rune) bool { return r != '\n' && r != '\t' && notPrinted(r) }
+func NotPrintedInYAML(r rune) bool { return r != '\n' && r != '\t' && escape.Needed(r) }
 
 // escapedYAML escapes the unprintable characters in the output of WriteYAML. They occur only in double-quoted strings.
 func escapedYAML(text string) string {

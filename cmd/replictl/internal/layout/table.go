@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/mattn/go-runewidth"
+
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // Table describes the columns of a list, and how they give way on a narrow terminal.
@@ -87,7 +89,7 @@ func (t Table) Fitted(cells [][]string, width int) string {
 func escapeCells(lines [][]string) {
 	for _, line := range lines {
 		for i := range line {
-			line[i] = Escaped(line[i])
+			line[i] = escape.Text(line[i])
 		}
 	}
 }

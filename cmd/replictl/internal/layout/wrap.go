@@ -6,11 +6,13 @@ import (
 	"unicode"
 
 	"github.com/mattn/go-runewidth"
+
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // Cut returns text as one escaped line of at most width columns.
 func Cut(text string, width int) string {
-	text = Escaped(strings.Map(func(r rune) rune {
+	text = escape.Text(strings.Map(func(r rune) rune {
 		if unicode.IsSpace(r) {
 			return ' '
 		}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/connection"
-	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -125,7 +125,7 @@ func namesInRun(ctx context.Context, f *Finder, c *client.Client, args []string,
 func Suggested(values func(record.RunSuggestions) []string) Source {
 	return func(ctx context.Context, f *Finder, c *client.Client, _ []string) ([]string, error) {
 		suggestions, err := c.RunSuggestions(ctx, f.Settings.Cluster, "")
-		return slices.DeleteFunc(values(suggestions), func(value string) bool { return layout.Escaped(value) != value }), err
+		return slices.DeleteFunc(values(suggestions), func(value string) bool { return escape.Text(value) != value }), err
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -112,7 +113,7 @@ func (p *logPrinter) write(output string) error {
 	p.returned = strings.HasSuffix(output, "\r")
 	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(output), "\n")
 	for i := range lines {
-		lines[i] = layout.EscapedColumns(lines[i])
+		lines[i] = escape.Columns(lines[i])
 	}
 	p.openLine = lines[len(lines)-1] != ""
 	_, err := io.WriteString(p.Out, strings.Join(lines, "\n"))

@@ -1,0 +1,61 @@
+// Package escape makes foreign text safe to print on a terminal.
+package escape
+
+import (
+	"io"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Text escapes the characters that could move a terminal's cursor, or hide or reverse its text. It writes them as Go does, such as \x1b.
+func Text(text string) string {
+	if !strings.ContainsFunc(text, Needed) && utf8.ValidString(text) {
+		return text
+	}
+	var out strings.Builder
+	for text != "" {
+		r, size := utf8.DecodeRuneInString(text)
+		switch {
+		case r == utf8.RuneError && size == 1:
+			out.WriteString(`\x` + strconv.FormatUint(uint64(text[0]), 16))
+		case Needed(r):
+			quoted := strconv.QuoteRuneToASCII(r)
+			out.WriteString(quoted[1 : len(quoted)-1])
+		default:
+			out.WriteRune(r)
+		}
+		text = text[size:]
+	}
+	return out.String()
+}
+
+// Needed reports whether a character has to be escaped.
+func Needed(r rune) bool { return !unicode.IsPrint(r) }
+
+// Lines is Text that keeps line breaks.
+func Lines(text string) string { return between(text, "\n", Text) }
+
+// Columns is Text that keeps tabs.
+func Columns(text string) string { return between(text, "\t", Text) }
+
+func between(text, separator string, escape func(string) string) string {
+	parts := strings.Split(text, separator)
+	for i := range parts {
+		parts[i] = escape(parts[i])
+	}
+	return strings.Join(parts, separator)
+}
+
+// Writer escapes what is written to out. It keeps line breaks and tabs. A character that is split over two writes is escaped byte by byte.
+func Writer(out io.Writer) io.Writer { return writer{out} }
+
+type writer struct{ out io.Writer }
+
+func (w writer) Write(data []byte) (int, error) {
+	if _, err := io.WriteString(w.out, between(string(data), "\n", Columns)); err != nil {
+		return 0, err
+	}
+	return len(data), nil
+}
