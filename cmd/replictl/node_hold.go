@@ -71,12 +71,11 @@ Repeat the command to extend the hold.`,
 				return err
 			}
 			ask.Reason, ask.For = f.reason, lasts.String()
-			status, err := h.Acquire(cmd.Context(), ask, f.timeout, f.noWait)
-			if err != nil {
-				return holdExit(err)
-			}
-			defer t.Suggest(render.ReleaseSuggestion(status.Hold))
-			return t.Show(status, "node "+h.Node+" of cluster "+h.Cluster+" is held (run "+status.RunID+"); the hold expires at "+layout.When(status.Hold.ExpiresTS)+"\n")
+			_, err = h.Acquire(cmd.Context(), ask, f.timeout, f.noWait, func(status record.HoldStatus) error {
+				defer t.Suggest(render.ReleaseSuggestion(status.Hold))
+				return t.Show(status, "node "+h.Node+" of cluster "+h.Cluster+" is held (run "+status.RunID+"); the hold expires at "+layout.When(status.Hold.ExpiresTS)+"\n")
+			})
+			return holdExit(err)
 		}}
 	f.add(cmd, "the grant")
 	cmd.Flags().DurationVar(&lasts, "for", record.DefaultHoldFor, "the `duration` after which the hold calls a person; that frees nothing")

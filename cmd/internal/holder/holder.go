@@ -36,6 +36,9 @@ const (
 	withdrawPatience = 10 * time.Second
 	// releasePatience is how long a release is repeated. If it never arrives, a person has to free the node.
 	releasePatience = 5 * time.Minute
+	// grantLasts is how long after its question a holder may act on a grant. A released node has to be healthy for longer than that before
+	// the next node is granted.
+	grantLasts = 3 * time.Second
 )
 
 // Holder holds one node. It is for one goroutine at a time.
@@ -48,12 +51,47 @@ type Holder struct {
 
 	said       string
 	quietUntil time.Time
+	asked      time.Time // when the last question was sent
 }
 
 // Acquire asks for a hold, and returns it once it is granted. Timeout is 0 for none. With noWait, it gives up as soon as something is in the way.
-// After an error the holder has nothing that it did not have before.
-func (h *Holder) Acquire(ctx context.Context, ask record.HoldRequest, timeout time.Duration, noWait bool) (record.HoldStatus, error) {
+//
+// Announce prints a grant. The caller must print nothing between the return and its work, because a stopped terminal can block that for any time.
+// If the grant is old by then, Acquire asks again: it gets the same hold, or waits for a new one if somebody has released the first.
+//
+// After an error the holder has nothing that it did not have before, unless Acquire has warned of that.
+func (h *Holder) Acquire(ctx context.Context, ask record.HoldRequest, timeout time.Duration, noWait bool, announce func(record.HoldStatus) error) (record.HoldStatus, error) {
 	ask.Holder = h.Name
+	var last record.HoldStatus
+	for lasts := grantLasts; ; lasts *= 2 { // a slow control plane must not keep the holder asking for ever
+		status, err := h.acquire(ctx, ask, timeout, noWait)
+		if err == nil && status.RunID != last.RunID {
+			err = announce(status)
+		} else if err != nil && granted(&last) && !last.Inside && status.RunID == "" {
+			h.WarnStillHeld(err)
+		}
+		if err != nil || elapsed(h.asked) <= lasts {
+			return status, err
+		}
+		h.Say("the grant is %s old, so it may have been released; asking again", elapsed(h.asked).Round(time.Second))
+		last = status
+	}
+}
+
+// elapsed is time.Since, but includes a sleep of the machine, which only the wall clock counts.
+func elapsed(since time.Time) time.Duration {
+	return max(time.Since(since), time.Since(since.Round(0)))
+}
+
+// WarnStillHeld says why the holder could not end its hold, and how a person can.
+func (h *Holder) WarnStillHeld(cause error) {
+	if errors.Is(cause, context.Canceled) {
+		cause = errors.New("interrupted")
+	}
+	h.Say("warning: node %s may still be held (%s); to free it: replictl node release %[1]s -c %[3]s", h.Node, cause, h.Cluster)
+}
+
+func (h *Holder) acquire(ctx context.Context, ask record.HoldRequest, timeout time.Duration, noWait bool) (record.HoldStatus, error) {
 	if timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, timeout, ErrTimeout)
@@ -100,6 +138,7 @@ func (h *Holder) ask(ctx context.Context, ask record.HoldRequest, noWait bool) (
 	defer cancel()
 	cause := client.ErrNoServer
 	for {
+		h.asked = time.Now()
 		status, err := h.Client.Hold(calls, h.Cluster, h.Node, ask)
 		if errors.Is(err, client.ErrNoServer) {
 			cause = err
@@ -167,6 +206,7 @@ func (h *Holder) follow(ctx context.Context, status record.HoldStatus, done func
 func (h *Holder) renew(ctx context.Context, runID string) (record.HoldStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	h.asked = time.Now()
 	return h.Client.RenewHold(ctx, h.Cluster, h.Node, runID)
 }
 

@@ -4,6 +4,7 @@ package identity
 
 import (
 	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/internal/transport"
@@ -110,6 +113,36 @@ func TestACommandOnANodeRunsOnlyWhileTheNodeIsHeld(t *testing.T) {
 		replica.Kill()
 	}
 	in.on(2, "hold", append([]string{"--no-wait"}, touch...)...).exits(69, "no server")
+}
+
+// TestAHolderThatWasSuspendedAfterItsGrantAsksAgain gives the holder a full pipe for its messages, which blocks it as Ctrl-S does.
+func TestAHolderThatWasSuspendedAfterItsGrantAsksAgain(t *testing.T) {
+	t.Parallel()
+	in := start(t, cluster.Config{Agents: 2, TLS: true, Relayed: []string{"test"}})
+	in.Apply(mayHold)
+	screen, terminal, err := os.Pipe()
+	in.Must(err)
+	defer screen.Close()
+	size, err := unix.FcntlInt(terminal.Fd(), unix.F_GETPIPE_SZ, 0)
+	in.Must(err)
+	_, err = terminal.Write(make([]byte, size))
+	in.Must(err)
+	agent := in.Agents[0]
+	suspended := exec.CommandContext(t.Context(), agent.Program, "hold", "--config", configOf(agent), "--no-wait", "--", "echo", "TOUCHED")
+	suspended.Stdout, suspended.Stderr = terminal, terminal
+	in.Must(errors.Join(suspended.Start(), terminal.Close()))
+	wait.Until(t, "the hold is granted", func() bool {
+		return slices.ContainsFunc(in.openRuns(), func(r record.Run) bool { return r.Hold.Is(record.HoldGranted) })
+	})
+	in.Do("node", "release", in.Nodes[0], "-c", "test", "--force", "--reason", "no command runs")
+	in.Do("node", "hold", in.Nodes[1], "-c", "test")
+
+	printed, err := io.ReadAll(screen)
+	in.Must(err)
+	_ = suspended.Wait() // the code is checked
+	if got := string(printed[size:]); suspended.ProcessState.ExitCode() != 75 || !strings.Contains(got, "asking again") || strings.Contains(got, "TOUCHED") {
+		t.Fatalf("want no command while another node is held, and exit code 75; got %d:\n%s", suspended.ProcessState.ExitCode(), got)
+	}
 }
 
 // wantOnlyItself checks that the certificate of an agent neither holds nor releases another node, and overrides nothing.

@@ -4,7 +4,6 @@ package held
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -49,15 +48,14 @@ func Run(ctx context.Context, h *holder.Holder, r Request) (code int, err error)
 	waiting, stop := signal.NotifyContext(ctx, syscall.SIGHUP)
 	defer stop()
 	r.Hold.Command, r.Hold.Inside = len(r.Command) > 0, enclosingRun()
-	status, err := h.Acquire(waiting, r.Hold, r.Timeout, r.NoWait)
-	if err != nil {
+	status, err := h.Acquire(waiting, r.Hold, r.Timeout, r.NoWait, func(status record.HoldStatus) error {
+		if !status.Inside {
+			h.Say("node %s is held (run %s)", h.Node, status.RunID)
+		}
+		return nil
+	})
+	if err != nil || len(r.Command) == 0 {
 		return 0, err
-	}
-	if !status.Inside {
-		h.Say("node %s is held (run %s)", h.Node, status.RunID)
-	}
-	if len(r.Command) == 0 {
-		return 0, nil
 	}
 	ctx = context.WithoutCancel(ctx) // a signal now is for the command
 	alive, dead := context.WithCancel(ctx)
@@ -118,11 +116,8 @@ func release(ctx context.Context, h *holder.Holder, runID string, code int, kill
 	if err == nil {
 		_, err = h.Release(ctx, record.ReleaseRequest{RunID: runID})
 	}
-	if errors.Is(err, context.Canceled) {
-		err = errors.New("interrupted")
-	}
 	if err != nil {
-		h.Say("warning: node %s may still be held (%s); to free it: replictl node release %[1]s -c %[3]s", h.Node, err, h.Cluster)
+		h.WarnStillHeld(err)
 		return
 	}
 	h.Say("node %s is released; its hold ends when it is healthy", h.Node)

@@ -90,12 +90,12 @@ class ActionModule(ActionBase):
         if code != 0:
             hint = "\nThis play has left node %s held, or is running twice. Run it with --limit for that host first." % own[1] if own else ""
             return {"failed": True, "rc": code, "msg": "the node is not held: " + printed + hint}
-        granted = re.search(r"^node \S+ is held \(run (\S+)\)$", printed, re.MULTILINE)
+        granted = re.findall(r"^node \S+ is held \(run (\S+)\)$", printed, re.MULTILINE)  # a holder that was suspended may get a second hold
         if not granted:  # repliagent is inside a run that has the node; that may be this play's own hold
             run = self.task_vars.get("replicante_hold_granted", {}).get("run", "")
             return {"changed": False, "run": run, "inside": not run}
         self.say("if the play fails, the node stays held; to free it, " + self.cure)
-        return {"changed": True, "run": granted[1], "inside": False}
+        return {"changed": True, "run": granted[-1], "inside": False}
 
     def release(self):
         code, released = None, False
