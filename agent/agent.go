@@ -124,6 +124,9 @@ type Agent struct {
 	outputReaders atomic.Int32
 	execs         atomic.Int32 // read-only commands that have a process
 
+	wasHealthy  atomic.Bool
+	servedSaved bool // servedFile is on the disk; one probe after the other writes it
+
 	// change is held by whoever changes an action or a term: the change is in the journal before anyone sees it. It is taken
 	// before mu.
 	change    sync.Mutex
@@ -214,6 +217,7 @@ func (a *Agent) Open(ctx context.Context) error {
 	if err := a.recover(ctx); err != nil {
 		return errors.Join(err, a.journal.close())
 	}
+	a.readServed()
 	a.outputs = openOutputStore(a.cfg.DataDir, a.cfg.Output, a.log)
 	a.mu.Lock()
 	a.state = stateOpen

@@ -159,6 +159,9 @@ func (f *facts) startProbe() bool {
 
 // publish calls OnInfo if something has changed. The next probe starts after it, so that calls follow each other.
 func (f *facts) publish(info Info) {
+	if info.Status == wire.StatusHealthy {
+		f.agent.noteServed()
+	}
 	if f.published != nil && reflect.DeepEqual(*f.published, info) {
 		return
 	}

@@ -359,6 +359,22 @@ func TestANodeThatBecomesThePrimaryAfterItHasLeftHandsOverBeforeTheGrant(t *test
 	}
 }
 
+func TestANodeThatOnlyItsAgentHasSeenHealthyCountsWhileItIsDown(t *testing.T) {
+	withHolds(t, 2, restarts, func(t *testing.T, h *holds) {
+		h.report("node-3", "UNAVAILABLE", "", "")
+		h.free(h.granted("ann", "node-1")) // node-3 has just joined, and has never served
+		h.pass(10 * time.Second)
+		key := h.key("node-3")
+		key.Node.Status, key.Node.WasHealthy = "UNAVAILABLE", true
+		h.join <- membership.Update{Changes: []membership.Change{key}}
+		synctest.Wait()
+		one, run := h.hold("bo", "node-2"), h.start(record.Request{}, record.RunRequest{Nodes: []string{"node-1"}})
+		h.pass(30 * time.Second)
+		h.want(one, record.HoldWaiting, "node-3 (UNAVAILABLE")
+		h.wantRun(run.ID, record.RunRunning, "node-3 (UNAVAILABLE")
+	})
+}
+
 func TestTheNextHolderMayRepairANodeThatAHoldHasLeftDown(t *testing.T) {
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 		broke := h.granted("ann", "node-1")

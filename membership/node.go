@@ -49,6 +49,8 @@ type Node struct {
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
 	// Hangs is true if the last two probes have timed out.
 	Hangs bool `json:"hangs,omitempty"`
+	// WasHealthy is true if the agent has ever seen the node HEALTHY.
+	WasHealthy bool `json:"was_healthy,omitempty"`
 	// Upkeep says what maintenance the node needs; nil: not known.
 	Upkeep *record.Upkeep `json:"upkeep,omitempty"`
 	// Certificate is that of the agent; nil: not known.

@@ -99,7 +99,7 @@ type Node struct {
 	BootID       string     `json:"boot_id,omitempty"`       // changes with each boot of the machine; "" when the agent does not report it
 	NoProbe      bool       `json:"no_probe,omitempty"`      // the agent has no probe: HEALTHY says only that the agent answers
 	NoLease      bool       `json:"no_lease,omitempty"`      // the node's key in etcd has no lease: the node stays present when its agent ends
-	NeverHealthy bool       `json:"never_healthy,omitempty"` // the node has not been HEALTHY since it was first seen
+	NeverHealthy bool       `json:"never_healthy,omitempty"` // neither the control plane nor its agent has ever seen the node HEALTHY
 	AgentVersion string     `json:"agent_version,omitempty"`
 	StartTS      *time.Time `json:"start_ts,omitempty"`    // of the agent
 	ObservedTS   *time.Time `json:"observed_ts,omitempty"` // of the facts

@@ -23,7 +23,7 @@ func nodeOf(n *membership.Node) record.Node {
 		StartID: record.CleanText(n.StartID, record.MaxName), BootID: record.CleanText(n.BootID, record.MaxName), NoProbe: n.NoProbe,
 		MachineID: record.CleanText(n.MachineID, record.MaxName), Machine: record.CleanText(n.Machine, record.MaxName),
 	}
-	node.Effects, node.Upkeep = effectsOf(n), n.Upkeep.Storable()
+	node.Effects, node.Upkeep, node.NeverHealthy = effectsOf(n), n.Upkeep.Storable(), !n.WasHealthy
 	takeSafety(&node, n.UnsafeToStop, n.MinHealthyCopies, n.Hangs)
 	if _, err := time.ParseDuration(n.ProbeTimeout); err == nil {
 		node.ProbeTimeout = n.ProbeTimeout
@@ -212,7 +212,7 @@ func (v *Inventory) vanish(key record.NodeKey, now time.Time) {
 }
 
 // disable notes that a node is disabled. One that has no key is not made known by that. Of what its key says, only its role and what it
-// holds count, and that it is HEALTHY for the first time. The caller holds mu.
+// holds count, and that it is or has been HEALTHY. The caller holds mu.
 func (v *Inventory) disable(fresh *record.Node, reason string, gone bool, now time.Time) {
 	key := fresh.Key()
 	if gone && v.nodes[key.Cluster][key.Node] == nil {
@@ -221,7 +221,7 @@ func (v *Inventory) disable(fresh *record.Node, reason string, gone bool, now ti
 	v.setAside(key, reason, now)
 	known := v.nodes[key.Cluster][key.Node]
 	known.Disabled = true
-	known.NeverHealthy = known.NeverHealthy && fresh.Status != record.StatusHealthy
+	known.NeverHealthy = neverHealthy(fresh, known)
 	if fresh.Shards != nil {
 		known.LastShards = withoutLags(fresh.Shards)
 	}

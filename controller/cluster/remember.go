@@ -10,7 +10,7 @@ import (
 // remember completes what is known of a node now by what was known before: the node's role and what it held while those are not
 // known, which start of its datastore was the last one while the datastore does not answer, and whether the node has ever been HEALTHY.
 func remember(now, before *record.Node) {
-	now.NeverHealthy = before.NeverHealthy && now.Status != record.StatusHealthy
+	now.NeverHealthy = neverHealthy(now, before)
 	if now.StartID == "" && isSilent(now.Status) {
 		now.StartID = before.StartID
 	}
@@ -23,6 +23,11 @@ func remember(now, before *record.Node) {
 		now.LastShards = before.LastShards
 	}
 	now.LastRole, now.MinHealthyCopies = lastRole(now, before), clusterNeed(now, before)
+}
+
+// neverHealthy reports whether neither the control plane nor the agent has seen a node HEALTHY. Either may have lost its data.
+func neverHealthy(now, before *record.Node) bool {
+	return before.NeverHealthy && now.NeverHealthy && now.Status != record.StatusHealthy
 }
 
 // lastRole returns the role that a node had before, unless its role is known. A node that is HEALTHY without a role, or whose shards

@@ -127,6 +127,17 @@ func TestANodeWasNeverHealthyUntilItsKeyOrItsAgentSaysSo(t *testing.T) {
 			deliver(t, v, keyOf("HEALTHY"))
 			return deliver(t, v, keyOf("UNHEALTHY"))
 		}, false},
+		"by its agent's memory, in a new store": {func(v *Inventory) record.Node {
+			down := keyOf("UNAVAILABLE")
+			down.Node.WasHealthy = true
+			deliver(t, v, down)
+			return deliver(t, v, keyOf("UNAVAILABLE")) // its agent has lost its data since
+		}, false},
+		"by its agent's memory, disabled": {func(v *Inventory) record.Node {
+			down := keyOf("UNAVAILABLE")
+			down.Node.WasHealthy, down.Disabled = true, "in repair"
+			return deliver(t, v, down)
+		}, false},
 		"by its key, disabled": {func(v *Inventory) record.Node {
 			disabled := keyOf("HEALTHY")
 			disabled.Disabled = "in repair"

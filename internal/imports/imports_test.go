@@ -34,7 +34,7 @@ var allowed = map[string][]string{
 	"store":                         {"internal/retry", "record"},
 	"store/mongo":                   {"internal/failpoint", "internal/retry", "record", "store"},
 	"store/sqlite":                  {"record", "store"},
-	"agent":                         {"agent/internal/machine", "agent/wire", "internal/cmdline", "internal/failpoint", "internal/jsonkeys", "internal/retry", "membership", "record"},
+	"agent":                         {"agent/internal/machine", "agent/wire", "internal/atomicfile", "internal/cmdline", "internal/failpoint", "internal/jsonkeys", "internal/retry", "membership", "record"},
 	"agent/datastore":               {"agent", "agent/internal/apt", drivers + "*", "agent/internal/driver", "agent/internal/machine", "agent/internal/units", "agent/wire", "internal/atomicfile", "internal/config", "internal/failpoint", "internal/retry", "internal/spelling", "record"},
 	"agent/health":                  {"agent", "agent/wire", "internal/config", "internal/expr", "internal/jsonkeys", "internal/transport", "internal/yamltree", "record"},
 	"agent/internal/apt":            {"agent/internal/machine", "agent/internal/units", "internal/retry", "record"},

@@ -147,7 +147,7 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) register(dialer *tunnel.Dialer) registrar {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.reported.JournalID, n.reported.MachineID = n.agent.JournalID(), n.agent.MachineID()
+	n.reported.JournalID, n.reported.MachineID, n.reported.WasHealthy = n.agent.JournalID(), n.agent.MachineID(), n.agent.WasHealthy()
 	if n.reported.MachineID != "" {
 		n.reported.Machine = machine()
 	}
@@ -190,7 +190,7 @@ func (n *Node) publish(info agent.Info) {
 	defer n.mu.Unlock()
 	n.reason = info.StatusReason()
 	n.reported.Status, n.reported.StatusReason = info.Status, agent.JoinReasons(n.warned, n.stale, n.reason)
-	n.reported.Role, n.reported.Attributes = info.Role, info.Attributes
+	n.reported.Role, n.reported.Attributes, n.reported.WasHealthy = info.Role, info.Attributes, n.agent.WasHealthy()
 	n.reported.StoreID, n.reported.StoreVersion, n.reported.StartID = info.StoreID, info.StoreVersion, info.StartID
 	n.reported.Shards, n.reported.MinHealthyCopies = shards(info.Shards), info.MinHealthyCopies
 	n.reported.UnsafeToStop, n.reported.Hangs, n.reported.Upkeep = info.UnsafeToStop, info.Hangs, info.Upkeep
