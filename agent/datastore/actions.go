@@ -151,9 +151,10 @@ func (w *work) leaveForHold(ctx context.Context) error {
 	return w.debts.change(func(o *owed) { o.Stop = &stop{Held: true, Until: time.Now().Add(record.MaxHoldFor)} })
 }
 
-// rejoin ends what leaveForHold has begun. Later looks do what is owed.
+// rejoin ends a hold, and later looks do what follows a stop. It does not rely on what leaveForHold has saved, because the agent may have lost that.
 func (w *work) rejoin(context.Context) error {
 	return w.debts.change(func(o *owed) {
+		o.Finish, o.AfterStart = true, w.file.AfterStart != ""
 		if o.Stop != nil && o.Stop.Held {
 			o.Stop = nil
 		}

@@ -15,6 +15,13 @@ import (
 // again. ledger.ForgiveAbsence extends a deadline that is nearly due, and begins the settle time again.
 func (e *stager) checkHealth(g *group) bool {
 	members := g.PassedNodes()
+	if n := members[0]; choose.ForgotRejoin(e.Records(), n) {
+		e.facts.cancel(e.stageKey(ForGate, g))
+		e.ledger.SetGroupWait(g.Group, nil)
+		e.ledger.SkipTo(n, n.LastEntry().Step-1)
+		e.agenda.add(n)
+		return true
+	}
 	if rec := e.ledger.GroupRecord(g.Group); rec.State != record.GroupChecking || rec.Waiting == nil {
 		e.ledger.OpenGate(g.Group, members)
 		g.looked, g.verdict = false, nil

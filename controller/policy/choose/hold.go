@@ -73,6 +73,12 @@ func MayLeaveAgain(r *ledger.Records, n *ledger.Node) bool {
 	return r.Run.Hold != nil && r.Step(n).IsHold() && (entry.Held || len(stepsRun(n, entry, r.StageSpec().Steps[:1])) == 0)
 }
 
+// ForgotRejoin reports whether the agent of a hold has a new journal since its last step. It has then forgotten what that step left it to do.
+func ForgotRejoin(r *ledger.Records, n *ledger.Node) bool {
+	a := n.LastAction()
+	return r.Run.Hold != nil && a != nil && a.Kind == record.ActionRejoin && a.JournalID != "" && n.Fact.JournalID != "" && a.JournalID != n.Fact.JournalID
+}
+
 // HandedOver reports whether a hold has run its first step, which is only for a primary, and its node has another role now.
 func HandedOver(r *ledger.Records) bool {
 	n := r.Node(r.Run.Hold.Node)
