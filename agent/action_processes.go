@@ -115,8 +115,10 @@ func (p *actionProcesses) signalGroup(sig syscall.Signal) {
 	}
 }
 
-// stop sends SIGTERM to the processes, and SIGKILL after the grace, until none is left or ctx ends.
-func (a *Agent) stop(ctx context.Context, id string, p *actionProcesses) error {
+// stop sends SIGTERM to the processes, and SIGKILL after the grace, until none is left or ctx ends. If they survive that, it logs a warning,
+// and the task shows the wait. The task is nil for an exec, and for an action of an earlier agent.
+func (a *Agent) stop(ctx context.Context, id string, t *task, p *actionProcesses) error {
+	const killTimeout = 2 * time.Second
 	start, warned := time.Now(), false
 	sig := syscall.SIGTERM
 	terminated := map[int]uint64{}
@@ -141,10 +143,13 @@ func (a *Agent) stop(ctx context.Context, id string, p *actionProcesses) error {
 				s.signal(sig)
 			}
 		}
-		if !warned && (err != nil || time.Since(start) > a.cfg.KillGrace+30*time.Second) {
+		if !warned && (err != nil || time.Since(start) > a.cfg.KillGrace+killTimeout) {
 			warned = true
 			a.log.Warn("processes of an action do not end; the action is not over before they have", "action", id,
 				"processes", describe(left), "error", err)
+			if t != nil {
+				a.showWait(t, "its processes do not end, although they were killed: "+describe(left))
+			}
 		}
 		if !retry.Sleep(ctx, wait) {
 			return ctx.Err()

@@ -320,7 +320,7 @@ func (a *Agent) stopRemaining(ctx context.Context, e *entry) error {
 	if e.Process != nil && e.Process.Cgroup != "" {
 		group = &cgroup{dir: e.Process.Cgroup}
 	}
-	if err := a.stop(ctx, e.Action.ID, newActionProcesses(e.Action.ID, e.Process, group, nil)); err != nil {
+	if err := a.stop(ctx, e.Action.ID, nil, newActionProcesses(e.Action.ID, e.Process, group, nil)); err != nil {
 		return err
 	}
 	group.remove()

@@ -181,7 +181,7 @@ func (a *Agent) waitForProcesses(ctx context.Context, t *task, e *runningCommand
 		}
 	case <-ctx.Done():
 	}
-	_ = a.stop(context.Background(), t.id, e.processes)
+	_ = a.stop(context.Background(), t.id, t, e.processes)
 	<-e.exited
 	return true
 }

@@ -2,17 +2,22 @@ package agent_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 	"unicode/utf8"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sys/unix"
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -242,6 +247,43 @@ func TestAKillStopsTheRunningActionAndTheNextOneStarts(t *testing.T) {
 	}
 	if state := s.end(next); state.Phase != wire.PhaseDone {
 		t.Errorf("the next action: %+v", state)
+	}
+}
+
+// A tracer holds a process at its exit even after SIGKILL, as a dead disk would.
+func TestAnActionWhoseProcessSurvivesAKillShowsThatAndDoesNotEnd(t *testing.T) {
+	t.Parallel()
+	runtime.LockOSThread() // the tracer is a thread, which ends with this goroutine
+	file := filepath.Join(t.TempDir(), "pid")
+	s := serve(t, agent.Config{DataDir: t.TempDir(), KillGrace: time.Millisecond, Actions: map[string]agent.Command{
+		"hang": sh(`trap '' TERM; sleep 1000 & echo $! >` + file + `; wait`)}})
+	id := s.post(external+"hang", "", nil)
+	wait.Until(t, "the command runs", fileHolds(file, "\n"))
+	pid, _ := strconv.Atoi(pids(t, file)[0])
+	if _, _, errno := unix.Syscall6(unix.SYS_PTRACE, unix.PTRACE_SEIZE, uintptr(pid), 0, unix.PTRACE_O_TRACEEXIT, 0, 0); errno != 0 {
+		t.Skipf("this machine does not allow ptrace: %v", errno)
+	}
+	ctx, giveUp := context.WithCancel(t.Context())
+	var killing sync.WaitGroup
+	killing.Go(func() { _, _ = s.Cancel(ctx, wire.Agent{URL: s.url}, id, wire.CancelRequest{Kill: true}) })
+	var action wire.Action
+	wait.Until(t, "the action shows a wait, or the process has ended", func() bool {
+		action, _ = s.Get(t.Context(), wire.Agent{URL: s.url}, id, 0)
+		return strings.Contains(action.State.Waiting, "although they were killed") || !alive(strconv.Itoa(pid))
+	})
+	giveUp()
+	killing.Wait()
+	if !alive(strconv.Itoa(pid)) {
+		t.Skip("this kernel lets a second SIGKILL end a traced process")
+	}
+	if state := action.State; state.Phase != wire.PhaseRunning || !strings.Contains(state.Waiting, fmt.Sprintf("(%d)", pid)) {
+		t.Errorf("want the action RUNNING, and the process named; got %+v", state)
+	}
+	if err := unix.PtraceDetach(pid); err != nil {
+		t.Fatal(err)
+	}
+	if state := s.end(id); code(state) != wire.CodeCancelled {
+		t.Errorf("want the action cancelled once its process is gone; got %+v", state)
 	}
 }
 

@@ -116,7 +116,7 @@ func (a *Agent) endExec(id string, e *runningCommand) {
 	go func() {
 		defer close(gone)
 		defer a.execs.Add(-1)
-		_ = a.stop(context.Background(), id, e.processes)
+		_ = a.stop(context.Background(), id, nil, e.processes)
 		if e.command.ProcessState == nil {
 			_ = a.cfg.Reaper.wait(e.command)
 		}
