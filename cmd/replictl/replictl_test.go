@@ -441,9 +441,13 @@ func TestOnATerminalAStartHasToBeConfirmed(t *testing.T) {
 		requests, _, _ := d.Received()
 		return slices.DeleteFunc(requests, func(r record.Request) bool { return !strings.HasSuffix(r.Call, "/runs") })
 	}
-	d.Planned(record.Plan{Cluster: "demo", Playbook: record.PlanPlaybook{Name: "restart"}, Stages: []record.PlanStage{}, Warnings: []record.Error{{Code: record.CodePrimaryDown}}})
+	stage := record.PlanStage{Name: "restart", Total: 3, Steps: []record.PlanStep{{Name: "first", Action: record.ActionHandOver}}, Batches: []record.PlanBatch{
+		{Nodes: []record.PlanNode{{Node: "node-2", Steps: []record.PlanNodeStep{{Step: "first", Skipped: true}}}, {Node: "node-3"}}},
+		{Nodes: []record.PlanNode{{Node: "node-1", Role: record.RolePrimary, Steps: []record.PlanNodeStep{{Step: "first"}}}}}}}
+	d.Planned(record.Plan{Cluster: "demo", Playbook: record.PlanPlaybook{Name: "restart"}, Stages: []record.PlanStage{stage}, Warnings: []record.Error{{Code: record.CodePrimaryDown}}})
 	s := ask("\n")
-	for _, want := range []string{d.url, "demo", "3: node-1, node-2, node-3", "revision 1", "warning: a primary is down", "Start it?", "not started"} {
+	for _, want := range []string{d.url, "demo", "3: node-1, node-2, node-3", "restart: node-2, node-3; then node-1\n", "hand-over of the primary role on node-1\n",
+		"revision 1", "warning: a primary is down", "Start it?", "not started"} {
 		if !strings.Contains(s.err, want) {
 			t.Errorf("no %q in %q", want, s.err)
 		}

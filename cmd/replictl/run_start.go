@@ -159,7 +159,7 @@ func (t *tool) confirm(ctx context.Context, c *client.Client, applied *record.Pl
 		if err != nil {
 			return err
 		}
-		t.NoteLines(start.OfPlaybook(applied, nodes, open))
+		t.NoteLines(start.OfPlaybook(applied, nodes, plan.Stages, open))
 	}
 	if start.At.IsZero() {
 		return t.Ask(ctx, "Start it? [y/N] ", "not started")

@@ -112,16 +112,12 @@ func planBatchLines(st *record.PlanStage, width int) []string {
 	var nodes [][]string
 	for i := range st.Batches[:min(len(st.Batches), maxPlanRows)] {
 		b := &st.Batches[i]
-		names := make([]string, len(b.Nodes))
-		for j := range b.Nodes {
-			names[j] = b.Nodes[j].Node
-		}
 		row := []string{fmt.Sprintf("  %d", i+1)}
 		if len(st.Groups) > 0 {
 			row = append(row, b.Group)
 		}
 		table = append(table, append(row, fmt.Sprint(len(b.Nodes)), rolesOf(b), ""))
-		nodes = append(nodes, names)
+		nodes = append(nodes, batchNames(b))
 	}
 	left := width - runewidth.StringWidth(strings.Split(layout.Rows(table), "\n")[0]) + len("NODES")
 	for i, names := range nodes {
@@ -136,6 +132,14 @@ func planBatchLines(st *record.PlanStage, width int) []string {
 		lines = append(lines, fmt.Sprintf("  … and %s; -o json has all", batches))
 	}
 	return lines
+}
+
+func batchNames(b *record.PlanBatch) []string {
+	names := make([]string, len(b.Nodes))
+	for i := range b.Nodes {
+		names[i] = b.Nodes[i].Node
+	}
+	return names
 }
 
 // rolesOf lists the current roles of the nodes in a batch.

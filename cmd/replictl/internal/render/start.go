@@ -19,8 +19,9 @@ type Start struct {
 	At          time.Time // zero if the run starts at once
 }
 
-// OfPlaybook shows what would start on which of the cluster's nodes, and which open runs may be in the way.
-func (s *Start) OfPlaybook(applied *record.Playbook, nodes []record.Node, open []record.Run) (lines []string) {
+// OfPlaybook shows what would start on which of the cluster's nodes, in which order, and which open runs may be in the way. Stages are those of
+// the plan, or nil if there is none.
+func (s *Start) OfPlaybook(applied *record.Playbook, nodes []record.Node, stages []record.PlanStage, open []record.Run) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	names, disabled, unreachable, noted := []string{}, []string{}, []string{}, []string{}
 	for _, node := range nodes {
@@ -57,6 +58,14 @@ func (s *Start) OfPlaybook(applied *record.Playbook, nodes []record.Node, open [
 	if len(noted) > 0 {
 		add("           %d of them with a warning: %s", len(noted), text.List(noted))
 	}
+	for i := range stages {
+		if stage := &stages[i]; stage.Total > 0 || len(stage.AtRunTime) > 0 {
+			add("stage:     %s: %s", stage.Name, order(stage))
+			if primaries := handingOver(stage); len(primaries) > 0 {
+				add("           with a hand-over of the primary role on %s", text.List(primaries))
+			}
+		}
+	}
 	if s.OverrideFreeze {
 		add("freezes:   are overridden")
 	}
@@ -78,6 +87,40 @@ func (s *Start) OfPlaybook(applied *record.Playbook, nodes []record.Node, open [
 		add("           the new run waits in the queue while one of them is in the way")
 	}
 	return lines
+}
+
+// order lists the first batches of a stage, in the order in which they open.
+func order(stage *record.PlanStage) string {
+	const maxBatches, batchWidth = 8, 40
+	if len(stage.Batches) == 0 || slices.Contains(stage.AtRunTime, "order_by") {
+		return "the order of its nodes is known at run time"
+	}
+	var batches []string
+	for _, batch := range stage.Batches[:min(len(stage.Batches), maxBatches)] {
+		batches = append(batches, fitting(batchNames(&batch), batchWidth))
+	}
+	if more := len(stage.Batches) - len(batches); more > 0 {
+		batches = append(batches, fmt.Sprintf("%d more", more))
+	}
+	if stage.AtOnce > 1 {
+		return fmt.Sprintf("%s (%d groups at a time)", strings.Join(batches, "; "), stage.AtOnce)
+	}
+	return strings.Join(batches, "; then ")
+}
+
+// handingOver returns the primaries on which a stage runs the built-in hand-over.
+func handingOver(stage *record.PlanStage) (nodes []string) {
+	runs := func(on record.PlanNodeStep) bool {
+		return !on.Skipped && slices.ContainsFunc(stage.Steps, func(s record.PlanStep) bool { return s.Name == on.Step && s.Action == record.ActionHandOver })
+	}
+	for _, batch := range stage.Batches {
+		for _, n := range batch.Nodes {
+			if n.Role == record.RolePrimary && slices.ContainsFunc(n.Steps, runs) {
+				nodes = append(nodes, n.Node)
+			}
+		}
+	}
+	return nodes
 }
 
 // OfCampaign shows which clusters a campaign would take.
