@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/spelling"
+	"github.com/replicante-io/playbooks/internal/version"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -128,9 +129,22 @@ func refuseUnknown(uses []actionUse, latest []record.Node, answers map[string][]
 			actions[i] = unknown[i]
 		}
 		return &record.RejectedError{Code: record.CodeUnknownAction, Data: record.Document{
-			"cluster": latest[0].ClusterID, "unknown": actions, "known": knownActions(answers)}}
+			"cluster": latest[0].ClusterID, "unknown": actions, "known": knownActions(answers), "too_old": beforeBuiltins(latest)}}
 	}
 	return nil
+}
+
+// beforeBuiltins names a few nodes whose agents are too old for built-in actions, each with its version. Later agents report their upkeep
+// with their first status, unless they are simulated, and simulated ones have the version of the replica.
+func beforeBuiltins(nodes []record.Node) []any {
+	old := []any{}
+	for i := 0; i < len(nodes) && len(old) < maxNamed; i++ {
+		n := &nodes[i]
+		if n.Present && n.Upkeep == nil && n.Status != record.StatusUnknown && n.AgentVersion != "" && n.AgentVersion != version.Text() {
+			old = append(old, n.NodeID+" ("+n.AgentVersion+")")
+		}
+	}
+	return old
 }
 
 // doubtfulNodes are those to ask: that lack an action by their keys, if that could be a reason to refuse it, and then those whose keys

@@ -45,7 +45,7 @@ func checkAllowed(create *record.Commit, spec *playbook.Spec, known []record.Nod
 			for _, id := range nodes[:min(len(nodes), maxNamed)] {
 				named = append(named, id)
 			}
-			return &record.RejectedError{Code: record.CodeUnknownAction, Data: record.Document{"cluster": known[0].ClusterID, "known": []any{},
+			return &record.RejectedError{Code: record.CodeUnknownAction, Data: record.Document{"cluster": known[0].ClusterID, "known": []any{}, "too_old": beforeBuiltins(known),
 				"unknown": []any{map[string]any{"action": step.Action, "stage": stage.Name, "step": step.Name, "nodes": named, "count": int64(len(nodes)), "of": int64(len(known))}}}}
 		}
 	}

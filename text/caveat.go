@@ -49,6 +49,10 @@ func notAllowedText(v values) string {
 	if first == nil {
 		return ""
 	}
+	if old := v.list("too_old", "and"); old != "" {
+		return "in cluster " + v.text("cluster") + ", repliagent is too old for built-in actions on " + old +
+			"; nothing was started: upgrade the agents, and then add " + strings.Join(words, " and ") + " to datastore.allow in their configuration"
+	}
 	return "in cluster " + v.text("cluster") + ", the agents of " + first.names("nodes", first.number("count")) + " do not allow " + strings.Join(words, " or ") +
 		"; nothing was started: add " + strings.Join(words, " and ") + " to datastore.allow in their configuration, and restart them"
 }

@@ -37,6 +37,7 @@ type Error struct {
 	Code     string    `json:"code"`
 	Message  string    `json:"detail"`
 	Problems []Problem `json:"problems"`
+	TooOld   bool      `json:"-"` // the replica is of a version that does not know the call
 }
 
 func (e *Error) Error() string { return e.Message }
@@ -280,6 +281,10 @@ func errorOf(answer *http.Response, body []byte) error {
 				"not that of an agent or another server", answer.Request.URL.Host)
 		}
 	}
+	e.TooOld = lacksCall(answer.Request.URL.Path, e)
+	if e.TooOld {
+		e.Message = fmt.Sprintf("replicore at %s is too old for this command; upgrade all replicas (it answered: %s)", answer.Request.URL.Host, e.Message)
+	}
 	if answer.StatusCode < 400 {
 		e.Message = fmt.Sprintf("%s answered %d %s, which is no answer of a control plane; nothing was changed",
 			answer.Request.URL.Host, answer.StatusCode, http.StatusText(answer.StatusCode))
@@ -294,6 +299,14 @@ func errorOf(answer *http.Response, body []byte) error {
 		return retryableError{e}
 	}
 	return e
+}
+
+// lacksCall reports whether an error means that the control plane does not know a call, or a field of it. A join needs no login, so only a
+// version without joins asks for one.
+func lacksCall(path string, e *Error) bool {
+	return strings.HasPrefix(path, basePath+"/") && (e.Code == "no_such_path" || e.Code == "method_not_allowed" ||
+		strings.HasSuffix(e.Message, ": unknown query parameter") || strings.HasSuffix(e.Message, ": unexpected property") ||
+		strings.HasPrefix(path, basePath+"/join") && strings.HasPrefix(e.Message, "log in first"))
 }
 
 // repeat tries servers in turn, from the one that answered last, until one answers or patience ends. If no server accepts

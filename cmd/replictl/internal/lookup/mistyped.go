@@ -56,6 +56,12 @@ func (f *Finder) correctPlaybook(ctx context.Context, name string) Correction {
 	if slices.Contains(known, name) {
 		return Correction{Next: []render.Suggestion{render.Suggest("see its revisions", "playbook revisions "+name)}}
 	}
+	if record.IsBuiltin(name) {
+		var answer *client.Error
+		if _, err := f.Connected.BuiltinPlaybooks(ctx); errors.As(err, &answer) && answer.TooOld {
+			return Correction{hint: ": replicore is too old for built-in playbooks; upgrade all replicas", Next: []render.Suggestion{}}
+		}
+	}
 	if slices.Contains(known, record.BuiltinPrefix+name) {
 		return Correction{hint: "; apply it first, or use " + record.BuiltinPrefix + name}
 	}

@@ -1,0 +1,38 @@
+//go:build outside
+
+package upgrade
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+func TestTheProgramThatIsTooOldForACommandIsNamed(t *testing.T) {
+	in := start(t, "bfc36b1")
+	fails := func(line, want string) {
+		t.Helper()
+		printed, exit, err := in.Replictl(t.Context(), in.Cluster, "", strings.Fields(line)...)
+		if printed = strings.Join(strings.Fields(printed), " "); err != nil || exit != 1 || !strings.Contains(printed, want) || strings.Contains(printed, "apply") {
+			t.Errorf("replictl %s: want exit code 1 and %q; got %d, %q (%v)", line, want, exit, printed, err)
+		}
+	}
+	for _, line := range []string{"node hold node-01", "node invite", "playbook list --builtin"} {
+		fails(line, "is too old for this command; upgrade all replicas")
+	}
+	for _, line := range []string{"plan builtin.restart", "run start builtin.restart"} {
+		fails(line, "replicore is too old for built-in playbooks")
+	}
+	if _, err := in.Client.CheckJoin(t.Context(), record.JoinRequest{}); err == nil || !strings.Contains(err.Error(), "too old") {
+		t.Errorf("want a join told that replicore is too old; got %v", err)
+	}
+
+	in.upgradeReplicas()
+	fails("run start builtin.restart", "repliagent is too old for built-in actions on node-01 (bfc36b1)")
+	fails("run start builtin.restrat", "did you mean")
+	for _, agent := range in.Agents {
+		in.replace(agent, in.this)
+	}
+	fails("run start builtin.restart", "do not allow restart")
+}
