@@ -37,23 +37,30 @@ func (p *patroni) HandOver(ctx context.Context, notes driver.Notes) error {
 	if said, ok := errors.AsType[*refusal](err); ok && !strings.Contains(said.text, "status unknown") { // that only means that it takes long
 		return errors.Join(fmt.Errorf("switch over to %s: %w", to, err), notes.Set(noteAsked, ""))
 	}
-	return driver.Await(ctx, returnPatience, func(ctx context.Context) error { return p.Finish(ctx, notes) })
+	unfinished := driver.Await(ctx, returnPatience, func(ctx context.Context) error { return p.Finish(ctx, notes) })
+	if own, _ := p.api.ownStatus(ctx); err != nil && own != nil && own.isPrimary() { // otherwise only the answer was lost
+		return fmt.Errorf("switch over to %s: %w", to, err)
+	}
+	return unfinished
 }
 
-// choose returns the name of this member, and that of the best one to take over. The latter is "" if this one no longer is the primary.
+// choose returns the name of this member, and that of the best one to take over. The latter is "" if another member has taken over.
 func (p *patroni) choose(ctx context.Context) (from, to string, err error) {
 	const patience = 10 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	own, err := p.api.ownStatus(ctx)
-	if err != nil || own.runs() && !own.isPrimary() {
+	if err != nil {
 		return "", "", err
 	}
 	c, err := p.api.survey(ctx, own, settings{})
 	if err != nil {
 		return "", "", err
 	}
-	if err := cmp.Or(c.leaderless(), c.busy()); err != nil {
+	if err := c.leaderless(); err != nil || own.runs() && !own.isPrimary() {
+		return "", "", err
+	}
+	if err := c.busy(); err != nil {
 		return "", "", err
 	}
 	if c.leader != c.self {
