@@ -28,7 +28,8 @@ type before struct {
 	Primary  bool     `json:"primary,omitempty"`
 	Replicas []member `json:"replicas,omitempty"`
 	ReadOnly []string `json:"read_only,omitempty"`
-	// Threads are the threads of its replication that ran.
+	// Source is the address of its source, and Threads are the threads of its replication that ran.
+	Source  string   `json:"source,omitempty"`
 	Threads []string `json:"threads,omitempty"`
 }
 
@@ -63,6 +64,8 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 				was.ReadOnly = append(was.ReadOnly, a.ID)
 			}
 		}
+	} else {
+		was.Source = own.sourceAddress()
 	}
 	was.Threads = own.threads()
 	if err := own.order(ctx, "START", was.Threads); err != nil {
@@ -82,14 +85,17 @@ func (m *mysql) Finish(ctx context.Context, notes driver.Notes) error {
 		return fmt.Errorf("read the notes about its stop: %w", err)
 	}
 	own, err := m.read(ctx, m.config.Address)
-	if err != nil || own.startID() == was.StartID || was.Primary != (own.link == nil) { // in the last case, somebody has given it another role
+	switch {
+	case err != nil || own.startID() == was.StartID:
 		return err
+	case was.Source != "" && own.link == nil:
+		return m.checkPromoted(ctx, own, was.Source, notes)
+	case was.Primary != (own.link == nil): // somebody has given it another role
+		return nil
 	}
-	for _, name := range own.names {
-		if guard := newWords.Replace(name); slices.Contains(was.On, guard) && !own.is(guard) {
-			if err := own.exec(ctx, "SET GLOBAL "+name+" = ON"); err != nil {
-				return fmt.Errorf("turn %s on again: %w", name, err)
-			}
+	for _, guard := range was.On {
+		if err := own.turnOn(ctx, guard, notes); err != nil {
+			return err
 		}
 	}
 	if was.Primary && !slices.Contains(was.On, "read_only") {
@@ -107,6 +113,34 @@ func (m *mysql) Finish(ctx context.Context, notes driver.Notes) error {
 		return fmt.Errorf("start its replication again: %w", err)
 	}
 	return nil
+}
+
+// turnOn turns a guard on again. A guard whose plugin is missing is only a warning, because an operator may have removed the plugin on purpose.
+func (s *server) turnOn(ctx context.Context, guard string, notes driver.Notes) error {
+	at := slices.IndexFunc(s.names, func(name string) bool { return newWords.Replace(name) == guard })
+	switch {
+	case at < 0:
+		return driver.Warn(notes, "%s was on before the restart, and the server no longer knows it; load its plugin, and turn it on", guard)
+	case s.is(guard):
+		return nil
+	}
+	if err := s.exec(ctx, "SET GLOBAL "+s.names[at]+" = ON"); err != nil {
+		return fmt.Errorf("turn %s on again: %w", s.names[at], err)
+	}
+	return nil
+}
+
+// checkPromoted judges a replica that has started without a source. Either somebody has promoted it, or it has lost its settings.
+func (m *mysql) checkPromoted(ctx context.Context, own *server, address string, notes driver.Notes) error {
+	ctx, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	switch source, err := m.read(ctx, address); {
+	case err == nil && source.follows(own.id()):
+		return nil
+	case err == nil && !source.is("read_only"):
+		return fmt.Errorf("it was a replica of %s, which is still writable, and has started without a source; make one of the two a replica of the other", address)
+	}
+	return driver.Warn(notes, "it was a replica of %s, and has started without a source; unless it was promoted, make it a replica again", address)
 }
 
 // lead makes a primary writable again, unless one of its replicas may have taken its place. If the server is writable already, by its file or by an
