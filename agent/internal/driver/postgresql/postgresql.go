@@ -166,7 +166,7 @@ func (p *postgresql) Prepare(ctx context.Context, notes driver.Notes) error {
 }
 
 // Finish checks that a server which has started as a primary is the only one. A standby that streams from it again is none, even if it cannot
-// be asked. One that does neither may be dead, so it is not awaited for long.
+// be asked. One that does neither may be dead, so after a while it is only a warning.
 func (p *postgresql) Finish(ctx context.Context, notes driver.Notes) error {
 	const patience = 30 * time.Second
 	members := strings.Fields(notes.Get(noteMembers))
@@ -191,10 +191,14 @@ func (p *postgresql) Finish(ctx context.Context, notes driver.Notes) error {
 	if wasStandby := notes.Get(noteStandbys) == ""; wasStandby && unknown != nil && len(own.standbys()) == 0 { // with standbys, it has been promoted
 		return fmt.Errorf("it was a standby and has started as a primary, and %w", unknown)
 	}
-	if back := len(own.standbys()); back < had && own.Uptime < patience.Seconds() {
+	switch back := len(own.standbys()); {
+	case back >= had:
+		return nil
+	case own.Uptime < patience.Seconds():
 		return fmt.Errorf("%d of its %d standbys have connected again", back, had)
+	default:
+		return driver.Warn(notes, "only %d of its %d standbys have connected again; check that the others are neither down nor promoted", back, had)
 	}
-	return nil
 }
 
 func (p *postgresql) Peers(ctx context.Context) (map[string]error, error) {

@@ -1,0 +1,44 @@
+//go:build outside
+
+package postgresql
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
+	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+func TestACheckpointThatFailsPreventsTheStop(t *testing.T) {
+	l := newLab(drivertest.NewLab(t), debian(t), "")
+	primary := l.members[0]
+	seen, folder := primary.driver(), primary.data+"/pg_logical/snapshots" // each checkpoint reads it
+	l.Must(os.Chmod(folder, 0))
+	looktest.Fails(t, seen.Prepare(t.Context(), looktest.Notes{}), "write a checkpoint", "checkpoint request failed")
+	l.Must(os.Chmod(folder, 0o700))
+	l.Must(seen.Prepare(t.Context(), looktest.Notes{}))
+}
+
+// The restart happens inside a hold, so no action is at work when the driver gives up.
+func TestAStandbyThatDoesNotReturnToItsPrimaryIsLogged(t *testing.T) {
+	l := newLab(drivertest.NewLab(t), debian(t), "")
+	primary := l.members[0]
+	standby := l.standby(primary.address, false, "")
+	l.withAgents(", primary: in_place")
+	standby.Datastore = ""
+	fleet := l.Attach()
+	fleet.AwaitWell()
+
+	fleet.Do("node", "hold", primary.Name)
+	primary.stop()
+	standby.stop()
+	primary.startAgain()
+	fleet.Do("node", "release", primary.Name)
+	fleet.AwaitWell()
+	wait.Until(t, "the agent logs a warning", func() bool {
+		return strings.Contains(fleet.Agents[primary.Name].LogTail(), "only 0 of its 1 standbys have connected again")
+	})
+}
