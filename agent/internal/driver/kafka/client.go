@@ -88,7 +88,7 @@ func (c *client) Request(ctx context.Context, request kmsg.Request) (kmsg.Respon
 	}
 }
 
-// refusal returns the first error among the codes of an answer, or nil.
+// refusal returns the first error among the codes of an answer, or nil. It leaves out the server's message, which can be a dump of the request.
 func refusal(what string, codes ...int16) error {
 	for _, code := range codes {
 		if code != 0 {

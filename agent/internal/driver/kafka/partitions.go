@@ -179,8 +179,8 @@ func join(ids []int32, separator string) string {
 	return strings.Join(texts, separator)
 }
 
-// Finish gives a broker back the lead of the partitions whose preferred replica it is, once it is in sync in all that it has. It gives up after
-// half an hour, because an unfinished start prevents the next one.
+// Finish gives a broker back the lead of the partitions whose preferred replica it is, once it is in sync in all that it has. After half an
+// hour it only warns, because an unfinished start prevents the next one.
 func (k *kafka) Finish(ctx context.Context, notes driver.Notes) error {
 	const noteBy, patience = "elect_by", 30 * time.Minute
 	by, err := time.Parse(time.RFC3339, notes.Get(noteBy))
@@ -191,18 +191,19 @@ func (k *kafka) Finish(ctx context.Context, notes driver.Notes) error {
 		}
 	}
 	n, err := k.identify(ctx)
-	if time.Now().After(by) || err == nil && !n.broker {
-		return nil
-	}
-	if err == nil {
+	if err == nil && n.broker {
 		err = k.elect(ctx, n.id)
 	}
-	if err != nil {
-		return fmt.Errorf("it does not lead its partitions again yet: %w", err)
+	switch {
+	case err == nil:
+		return nil
+	case time.Now().After(by):
+		return driver.Warn(notes, "it does not lead its partitions again after %s: %s; run a preferred election once it is in sync", patience, err)
 	}
-	return nil
+	return fmt.Errorf("it does not lead its partitions again yet: %w", err)
 }
 
+// elect asks for the elections that a broker still needs. It returns nil only if it has found none to ask for.
 func (k *kafka) elect(ctx context.Context, id int32) error {
 	const most = 1000 // in one request; the controller refuses very large ones
 	held, err := k.readPartitions(ctx, id)
@@ -247,8 +248,8 @@ func (k *kafka) elect(ctx context.Context, id int32) error {
 			}
 		}
 	}
-	if err := refusal("ElectLeaders", codes...); err != nil || wanted <= most {
+	if err := refusal("ElectLeaders", codes...); err != nil {
 		return err
 	}
-	return fmt.Errorf("%d elections are left", wanted-most)
+	return fmt.Errorf("waiting for the result of %d elections", wanted)
 }
