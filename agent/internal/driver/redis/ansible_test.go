@@ -125,11 +125,37 @@ func (p plays) wantHeld(want ...string) {
 	}
 }
 
+// free runs the first command to release a node that a play has printed, and checks that no hold is left.
+func (p plays) free(printed string) {
+	p.T.Helper()
+	cure := exec.Command("sh", "-c", regexp.MustCompile(`(?m)repliagent release .*\.yaml$`).FindString(printed))
+	cure.Env = p.env
+	if printed, err := cure.CombinedOutput(); err != nil {
+		p.T.Fatalf("want the printed command to free the node; got %v: %s", err, printed)
+	}
+	p.wantHeld()
+}
+
 // The exit codes of ansible-playbook.
 const (
 	playFailed  = 2
 	playLostOne = 4
 )
+
+func TestAnAnsiblePlayNamesTheHostThatItLeavesHeld(t *testing.T) {
+	p := startPlays(t)
+	defer p.ShowIfFailed()
+	p.Apply("{apiVersion: replicante.io/v1, kind: Cluster, metadata: {name: test}, spec: {nodes_may_hold: true}}")
+	const still = " is still held"
+	if printed := p.start("patch.yml", p.text, "--limit", "redis-2")(0); strings.Contains(printed, still) {
+		t.Errorf("want no warning of a host that is released; got %s", printed)
+	}
+	for trouble, code := range map[string]int{"end_host": 0, "end_play": 0, "fail": playFailed} {
+		printed := p.start("patch.yml", p.text, "--limit", "redis-2", "-e", "trouble="+trouble)(code, "redis-2"+still)
+		p.wantHeld("redis-2 GRANTED")
+		p.free(printed[strings.LastIndex(printed, still):])
+	}
+}
 
 func TestAnsiblePlaysHoldTheirNodes(t *testing.T) {
 	p := startPlays(t)
@@ -170,12 +196,7 @@ func TestAnsiblePlaysHoldTheirNodes(t *testing.T) {
 	printed := p.start("patch.yml", p.text, "-e", "trouble=unreachable")(playLostOne, "No route to host", "The node may be held")
 	p.wantHeld("redis-1 GRANTED")
 	p.Must(os.Remove(filepath.Join(p.Lab.Dir, "unreachable")))
-	cure := exec.Command("sh", "-c", regexp.MustCompile(`(?m)repliagent release .*\.yaml$`).FindString(printed))
-	cure.Env = p.env
-	if printed, err := cure.CombinedOutput(); err != nil {
-		t.Fatalf("want the printed command to free the node; got %v: %s", err, printed)
-	}
-	p.wantHeld()
+	p.free(printed)
 	p.start("patch.yml", p.text, "--limit", "redis-1", "--start-at-task", "Fail")(0, "this holder has no hold", "changed=0")
 
 	writer.Stop()

@@ -1,6 +1,7 @@
 """Runs repliagent hold or repliagent release on a host.
 
 Plain tasks could not see serial or the file of their play, and could say nothing while they wait.
+The key release of a result is for the role's callback: it has the command that releases the node, and is empty once the node is released.
 """
 
 import getpass
@@ -73,7 +74,8 @@ class ActionModule(ActionBase):
         self.task_vars, self.host = task_vars, task_vars["inventory_hostname"]
         self.holder = args["holder"] or default_holder(play)
         self.flags = ["--holder", self.holder] + (["--config", args["config"]] if args["config"] else [])
-        self.cure = "run the play again with --limit %s, or run as root on that host: %s" % (self.host, shlex.join(["repliagent", "release"] + self.flags))
+        self.release_command = shlex.join(["repliagent", "release"] + self.flags)
+        self.cure = "run the play again with --limit %s, or run as root on that host: %s" % (self.host, self.release_command)
         self.deadline = time.monotonic() + args["timeout"] if args["timeout"] else math.inf
         self.seconds, self.said = FIRST_CALL, None
         try:
@@ -95,7 +97,7 @@ class ActionModule(ActionBase):
             run = self.task_vars.get("replicante_hold_granted", {}).get("run", "")
             return {"changed": False, "run": run, "inside": not run}
         self.say("if the play fails, the node stays held; to free it, " + self.cure)
-        return {"changed": True, "run": granted[-1], "inside": False}
+        return {"changed": True, "run": granted[-1], "inside": False, "release": self.release_command}
 
     def release(self):
         code, released = None, False
@@ -106,10 +108,11 @@ class ActionModule(ActionBase):
         if code == 0:
             if not released:
                 self.say("warning: " + printed)
-            return {"changed": released}
+            return {"changed": released, "release": ""}
         if released:
-            return {"failed": True, "changed": True, "rc": code, "msg": "the node is released, but counts as down until it is healthy: " + printed}
-        return {"failed": True, "rc": code, "msg": "the node is not released: %s\nIf this play still holds it, %s" % (printed, self.cure)}
+            return {"failed": True, "changed": True, "release": "", "rc": code, "msg": "the node is released, but counts as down until it is healthy: " + printed}
+        cure = "" if "run: replictl" in printed else "\nIf this play still holds it, " + self.cure
+        return {"failed": True, "rc": code, "msg": "the node is not released: " + printed + cure}
 
     def call(self, command):
         """Runs repliagent, and returns its exit code and its messages. The code is None if it has to be called again."""

@@ -7,6 +7,14 @@
   ansible.builtin.fail:
   when: trouble | default('') == 'fail'
 
+- name: End the host
+  ansible.builtin.meta: end_host
+  when: trouble | default('') == 'end_host'
+
+- name: End the play
+  ansible.builtin.meta: end_play
+  when: trouble | default('') == 'end_play'
+
 - name: Lose the host
   ansible.builtin.shell: touch "$LAB/unreachable"
   when: trouble | default('') == 'unreachable'
