@@ -80,6 +80,9 @@ func (c *Call) Step() string {
 	return ""
 }
 
+// RunID identifies the run that the attempt belongs to, or is "".
+func (c *Call) RunID() string { return c.action.Metadata[wire.MetaRun] }
+
 // ID identifies the attempt.
 func (c *Call) ID() string { return c.action.ID }
 

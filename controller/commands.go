@@ -21,6 +21,9 @@ func (t *term) command(ctx context.Context, request record.Request, runID string
 	if command.Verb == record.VerbRetry && (command.Latest || command.Revision > 0) {
 		return t.retryWith(ctx, request, runID, command, written)
 	}
+	if err := t.rejoinAfterResolve(ctx, runID, command); err != nil {
+		return record.Run{}, err
+	}
 	return t.tell(ctx, runID, commandInput(request, command, written))
 }
 

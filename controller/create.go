@@ -154,6 +154,9 @@ func (t *term) prepare(ctx context.Context, request record.Request, start launch
 	} else {
 		applied, spec, err = t.playbook(ctx, start.RunRequest)
 	}
+	if err == nil && start.hold.IsReplacement() {
+		applied, spec, err = afterGrant(applied, spec)
+	}
 	if err != nil {
 		return nil, err
 	}

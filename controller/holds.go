@@ -27,6 +27,9 @@ const (
 // that run. The holder has to call RenewHold until the hold is granted.
 func (c *Controller) Hold(ctx context.Context, request record.Request, node record.NodeKey, ask record.HoldRequest, lasts time.Duration) (record.Run, error) {
 	return c.write(ctx, request, func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error) {
+		if err := t.replaceStranded(ctx, node); err != nil {
+			return record.Run{}, err
+		}
 		done, err := t.holding.Lock(ctx, node.Cluster+"/"+node.Node)
 		if err != nil {
 			return record.Run{}, err
@@ -186,9 +189,15 @@ func (t *term) supersede(ctx context.Context, node record.NodeKey) error {
 // person holds from elsewhere.
 func (c *Controller) Release(ctx context.Context, request record.Request, node record.NodeKey, release record.ReleaseRequest) (record.Run, error) {
 	return c.write(ctx, request, func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error) {
+		if err := t.replaceStranded(ctx, node); err != nil {
+			return record.Run{}, err
+		}
 		open := t.holdsOn(node)
 		if own := ownHold(open, request.Actor, cmp.Or(release.Holder, request.Actor)); own != nil {
 			release.RunID = cmp.Or(release.RunID, own.RunID)
+		}
+		if h := t.strandedFor(node, open, release); h != nil {
+			return record.Run{}, &record.RejectedError{Code: record.CodeHeld, Data: record.Document{"hold": h.Data(), "verb": "release"}}
 		}
 		if at := slices.IndexFunc(open, func(h *record.Hold) bool { return !h.Is(record.HoldWaiting) }); at >= 0 && !release.Own {
 			release.RunID = cmp.Or(release.RunID, open[at].RunID)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -372,6 +373,109 @@ func TestANodeThatOnlyItsAgentHasSeenHealthyCountsWhileItIsDown(t *testing.T) {
 		h.pass(30 * time.Second)
 		h.want(one, record.HoldWaiting, "node-3 (UNAVAILABLE")
 		h.wantRun(run.ID, record.RunRunning, "node-3 (UNAVAILABLE")
+	})
+}
+
+// leaveFor lets a node's agent and its key say that it has left service for the hold of a run. With "", it has rejoined.
+func (h *holds) leaveFor(node, run string) {
+	key := h.key(node)
+	key.Node.Status, key.Node.Upkeep = "UNHEALTHY", &record.Upkeep{LeftFor: run}
+	if run == "" {
+		key.Node.Status = "HEALTHY"
+	}
+	h.fleet.mu.Lock()
+	h.fleet.reports["http://"+node] = wire.NodeInfo{NodeID: node, NodeStatus: wire.FormatStatus(key.Node.Status, ""), Upkeep: []byte(`{"left_for": "` + run + `"}`)}
+	h.fleet.mu.Unlock()
+	h.join <- membership.Update{Changes: []membership.Change{key}}
+	synctest.Wait()
+}
+
+// wantHolds checks what each hold that has its node replaces.
+func (h *holds) wantHolds(want map[string]string) {
+	h.t.Helper()
+	open, err := store.Holds(h.t.Context(), h.store, "c")
+	got := map[string]string{}
+	for key, hold := range open {
+		got[key.Node] = hold.Replaces
+	}
+	if err != nil || !maps.Equal(got, want) {
+		h.t.Fatalf("want the holds %v; got %v, %v", want, got, err)
+	}
+}
+
+func TestAHoldThatOnlyItsAgentRemembersKeepsItsNodeUntilAPersonReleasesIt(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		const lost = "has left service for a hold that the control plane has lost; make sure that its work has ended, then run: replictl node release"
+		h.leaveFor("node-1", "lost-1")
+		h.leaveFor("node-2", "lost-2") // no limit keeps a hold from a node that is out already
+		h.pass(5 * time.Second)
+		h.kill()
+		h.lead()
+		h.leaveFor("node-1", "lost-1")
+		h.leaveFor("node-2", "lost-2")
+		same, other := h.hold("ann", "node-1"), h.hold("bo", "node-3")
+		run := h.start(record.Request{}, record.RunRequest{Nodes: []string{"node-2"}})
+		h.pass(30 * time.Second)
+		h.wantHolds(map[string]string{"node-1": "lost-1", "node-2": "lost-2"})
+		h.want(same, record.HoldWaiting, lost)
+		h.want(other, record.HoldWaiting, lost)
+		h.wantRun(run.ID, record.RunRunning, lost)
+
+		h.wantRefusal(h.release("cy", same, record.ReleaseRequest{Holder: "a play", Own: true}), lost)
+		h.wantRefusal(h.release("cy", same, record.ReleaseRequest{RunID: "lost-1"}), lost)
+		_, err := h.current.Release(t.Context(), record.Request{Actor: "node-1", Caller: record.Caller{Kind: record.CallerNode}}, same.node, record.ReleaseRequest{})
+		h.wantRefusal(err, lost)
+		h.free(same)
+		for _, node := range []string{"node-1", "node-2"} {
+			if err := h.release("cy", &holding{node: record.NodeKey{Cluster: "c", Node: node}}); err != nil {
+				t.Fatal(err)
+			}
+			h.pass(5 * time.Second)
+			h.leaveFor(node, "")
+		}
+		h.pass(30 * time.Second)
+		h.want(other, record.HoldGranted)
+		h.wantHolds(map[string]string{"node-3": ""})
+	})
+}
+
+func TestAHoldIsReplacedOnlyIfItsNodeHasLeftForALaterOne(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		restored := h.granted("ann", "node-1")
+		for _, run := range []string{restored.run.ID, "0-earlier"} {
+			h.leaveFor("node-1", run)
+			h.pass(10 * time.Second)
+			h.wantHolds(map[string]string{"node-1": ""})
+		}
+		h.leaveFor("node-1", "later")
+		h.pass(10 * time.Second)
+		h.want(restored, record.RunCancelled)
+		h.wantHolds(map[string]string{"node-1": "later"})
+	})
+}
+
+func TestARestoredHoldThatMayHaveBeenGrantedSinceDoesNotLetItsNodeRejoin(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		h.kill()
+		h.witness, h.keys = &notebook{}, map[string][]string{"node-1": {record.ActionLeave, record.ActionRejoin}}
+		h.lead()
+		waiting := h.hold("ann", "node-1")
+		waiting.dead = true // it has its grant, which the backup lacks
+		h.pass(5 * time.Second)
+		later := h.hold("bo", "node-2")
+		later.dead = true
+		h.pass(time.Second)
+		h.kill()
+		h.memory.Delete(later.run.ID)
+		h.lead()
+		h.leaveFor("node-1", waiting.run.ID)
+		h.pass(30 * time.Second)
+		h.want(waiting, record.RunCancelled)
+		nodes, _, err := h.store.RunNodes(t.Context(), waiting.run.ID, nil, store.Page{})
+		if err != nil || len(nodes[0].Actions) != 1 || nodes[0].Actions[0].Kind != record.ActionLeave {
+			t.Fatalf("want the node to have left, and not to have rejoined; got %+v, %v", nodes, err)
+		}
+		h.wantHolds(map[string]string{"node-1": waiting.run.ID})
 	})
 }
 

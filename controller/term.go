@@ -32,6 +32,8 @@ type term struct {
 	keys    store.OpenKeys // of the requests that are being carried out
 	holding store.OpenKeys // the nodes for which a hold is being made: a holder that asks twice gets one
 
+	nodeLeft chan struct{} // has one token after an agent has reported that it has left service for a hold
+
 	knownToOthers  func(ctx context.Context, documents record.Documents) error
 	notifier       *notify.Notifier
 	witness        *witness
@@ -74,6 +76,7 @@ func newTerm(config Config, of record.Term) *term {
 		left:      map[string]error{},
 		campaigns: map[string]bool{},
 		setAside:  map[record.NodeKey]bool{},
+		nodeLeft:  make(chan struct{}, 1),
 		reviving:  make(chan struct{}, 1),
 		retrying:  make(chan struct{}, 1),
 		changing:  make(chan struct{}, 1), scheduleResult: config.ScheduleResult, knownToOthers: config.KnownToOthers,
@@ -129,6 +132,7 @@ func (t *term) run(ctx context.Context, ready func(open int)) error {
 			return err
 		}
 		group.Go(func() error { return t.scheduler.Run(groupCtx) })
+		group.Go(func() error { t.watchStranded(groupCtx); return nil })
 		return inventory.Expire(groupCtx, t.shared.Capacity)
 	})
 	group.Go(func() error {
@@ -300,6 +304,12 @@ func (t *term) runner(c claimed, refused policy.Refused) *run.Runner {
 
 // members tells the runs of a cluster which of its nodes have a live key.
 func (t *term) members(cluster string, complete bool, present []record.Node, gone []string) {
+	if slices.ContainsFunc(present, func(n record.Node) bool { return n.LeftFor() != "" }) {
+		select {
+		case t.nodeLeft <- struct{}{}:
+		default:
+		}
+	}
 	for _, r := range t.all() {
 		if r.Cluster() == cluster && !r.IsCampaign() {
 			r.Members(complete, present, gone)

@@ -29,6 +29,8 @@ const (
 	OverdueExpired Overdue = "expired" // It was not released in time.
 	OverdueSilent  Overdue = "silent"  // Its holder ran a command, and has stopped asking.
 	OverdueUnwell  Overdue = "unwell"  // It was released, and the node has not become healthy in time.
+	// Nobody knows whether one of its actions has ended, as after the agent has lost its journal.
+	OverdueUnsettled Overdue = "unsettled"
 )
 
 // Hold is a node that somebody outside takes out of service. It is part of a run of HoldPlaybook, and is replaced, never changed.
@@ -49,6 +51,8 @@ type Hold struct {
 	// ExpiresTS is when it becomes overdue: before the release for its holder, after that for its node.
 	ExpiresTS *time.Time `json:"expires_ts,omitempty"`
 	Overdue   Overdue    `json:"overdue,omitempty"`
+	// Replaces is set if the leader has made the hold. It is the run of a hold that the store has lost, or that has ended before its last step.
+	Replaces string `json:"replaces,omitempty"`
 }
 
 // HoldTerms are what a holder can change by asking again.
@@ -63,10 +67,31 @@ type HoldTerms struct {
 // Is reports whether the hold, which may be nil, is in a state.
 func (h *Hold) Is(state HoldState) bool { return h != nil && h.State == state }
 
+// IsReplacement reports whether the hold, which may be nil, replaces another one.
+func (h *Hold) IsReplacement() bool { return h != nil && h.Replaces != "" }
+
+// LeftFor returns the run of the hold for which the node has left service, or "". It is "" too while the agent is silent.
+func (n *Node) LeftFor() string {
+	if n.Upkeep == nil || !n.Present || n.Status == StatusUnreachable {
+		return ""
+	}
+	return n.Upkeep.LeftFor
+}
+
+// UnsettledHold returns the hold of the run if the run has an unsettled action, and otherwise nil. That action keeps the node even after the run has ended.
+func (r *Run) UnsettledHold() *Hold {
+	if r.Hold == nil || r.Unsettled == 0 {
+		return nil
+	}
+	h := *r.Hold
+	h.Overdue = OverdueUnsettled
+	return &h
+}
+
 // Data describes the hold in a wait or an error.
 func (h *Hold) Data() map[string]any {
 	data := map[string]any{"run": h.RunID, "cluster": h.Cluster, "node": h.Node, "holder": h.Holder, "state": string(h.State)}
-	for key, value := range map[string]string{"reason": h.Reason, "overdue": string(h.Overdue)} {
+	for key, value := range map[string]string{"reason": h.Reason, "overdue": string(h.Overdue), "replaces": h.Replaces} {
 		if value != "" {
 			data[key] = value
 		}

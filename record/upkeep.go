@@ -45,6 +45,8 @@ type Upkeep struct {
 	Caveats      []Caveat   `json:"caveats,omitempty"`
 	// UnfinishedPackages says what dpkg has left half done; "" if nothing is known.
 	UnfinishedPackages string `json:"unfinished_packages,omitempty"`
+	// LeftFor is the run of the hold for which the node has left service; "" once it has rejoined.
+	LeftFor string `json:"left_for,omitempty"`
 	// Marks identify the datastore that the node is a member of: its members share at least one. There are none if that is in doubt.
 	Marks []string `json:"marks,omitempty"`
 	// MemberID is the node's id among the members of its datastore; "" if it is not known.
@@ -130,7 +132,7 @@ func (u *Upkeep) Urgency() (urgency string) {
 	if u.UnfinishedPackages != "" {
 		urgency += "packages "
 	}
-	return urgency
+	return urgency + u.LeftFor
 }
 
 // maxCaveats bounds the caveats of a node, and the actions of each.
@@ -145,6 +147,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored := &Upkeep{Driver: clean(u.Driver), NeedsRestart: clean(u.NeedsRestart), NeedsReboot: clean(u.NeedsReboot), UnfinishedPackages: clean(u.UnfinishedPackages)}
 	const maxID = 300 // a host's name and a port
 	stored.MemberID, stored.MemberCount = CleanText(u.MemberID, maxID), min(max(u.MemberCount, 0), 1<<20)
+	stored.LeftFor = CleanText(u.LeftFor, maxID)
 	for _, mark := range u.Marks[:min(len(u.Marks), MaxMarks)] {
 		stored.Marks = append(stored.Marks, CleanText(mark, maxID))
 	}

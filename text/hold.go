@@ -15,7 +15,34 @@ func ForHold(run record.Run) record.HoldStatus {
 		run.Error = ForError(run.Error)
 	}
 	shown := ForRun(record.Run{Waiting: run.Waiting, Warnings: run.Warnings})
+	if h := run.UnsettledHold(); h != nil && run.Error != nil {
+		run.Error.Message += "; " + Hold(h)
+	} else if h != nil && shown.Waiting != nil {
+		shown.Waiting.Message = Hold(h)
+	} else if shown.Waiting != nil {
+		shown.Waiting.Message += besideUnsettled(shown.Waiting)
+	}
 	return record.HoldStatus{RunID: run.ID, State: run.State, Hold: run.Hold, Waiting: shown.Waiting, Error: run.Error, Warnings: shown.Warnings}
+}
+
+// besideUnsettled tells a holder how to free a node that an unsettled action of another run keeps. It is "" if the wait names no such node.
+func besideUnsettled(w *record.Wait) string {
+	if run := values(w.Data).text("run"); w.For == record.WaitUnsettled && run != "" {
+		return "; " + resolveText(values{"run": run, "node": w.Node})
+	}
+	named, _ := w.Data["named"].([]any)
+	for _, item := range named {
+		if one, _ := item.(map[string]any); one["unsettled"] == true {
+			return "; " + resolveText(one)
+		}
+	}
+	return ""
+}
+
+// resolveText says how to write off the unsettled action of a run on a node. With FAILED, an open run repeats the step.
+func resolveText(v values) string {
+	return "make sure that the action has ended, then " +
+		v.typed("run: replictl run resolve "+v.text("run")+" "+v.text("node")+" FAILED --reason WHY", "resolve the node as FAILED")
 }
 
 // Hold says who holds a node, how the hold ends, and what to do if it does not.
@@ -33,6 +60,13 @@ func holdText(h values) string {
 	if reason := h.text("reason"); reason != "" {
 		holder += " (" + strconv.Quote(Shorten(reason)) + ")"
 	}
+	release := h.typed("run: replictl node release "+h.text("node")+" -c "+h.text("cluster"), "release the node")
+	switch {
+	case h.text("overdue") == string(record.OverdueUnsettled):
+		return "an action of the hold of " + holder + " may still be running on " + node + ", whose agent is gone or has lost its journal; " + resolveText(h)
+	case h.text("replaces") != "" && h.text("state") == string(record.HoldGranted):
+		return node + " has left service for a hold that the control plane has lost; make sure that its work has ended, then " + release
+	}
 	switch record.HoldState(h.text("state")) {
 	case record.HoldWaiting:
 		return holder + " is about to hold " + node
@@ -46,7 +80,6 @@ func holdText(h values) string {
 	if since := h.time("granted_ts"); since != nil {
 		text += " since " + Time(*since)
 	}
-	release := h.typed("run: replictl node release "+h.text("node")+" -c "+h.text("cluster"), "release the node")
 	switch {
 	case h.text("overdue") == string(record.OverdueSilent):
 		return text + ", and the holder is gone, but its command may still be running; make sure that it has ended, then " + release
@@ -122,6 +155,8 @@ func holdRejection(code string, v values) string {
 			optional(" (", v.text("status")+optional(": ", Shorten(v.text("status_reason")))+")") + "; start or upgrade the agent"
 	case v.number("count") > 0:
 		return "node " + v.hold().text("node") + " already has " + Plural(v.number("count"), "hold") + "; " + holdText(v.hold())
+	case v.text("verb") == "release" && (v.hold().text("replaces") != "" || v.hold().text("overdue") == string(record.OverdueUnsettled)):
+		return holdText(v.hold())
 	case v.text("verb") == "release":
 		return "only its holder releases a hold: " + holdText(v.hold())
 	}

@@ -148,7 +148,9 @@ func (w *work) leaveForHold(ctx context.Context) error {
 	if _, err := w.leave(ctx); err != nil {
 		return err
 	}
-	return w.debts.change(func(o *owed) { o.Stop = &stop{Held: true, Until: time.Now().Add(record.MaxHoldFor)} })
+	return w.debts.change(func(o *owed) {
+		o.Stop = &stop{Held: true, RunID: w.call.RunID(), Until: time.Now().Add(record.MaxHoldFor)}
+	})
 }
 
 // rejoin ends a hold, and later looks do what follows a stop. It does not rely on what leaveForHold has saved, because the agent may have lost that.

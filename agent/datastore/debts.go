@@ -30,6 +30,7 @@ type stop struct {
 	StartID string    `json:"start_id,omitempty"` // of the datastore before it
 	BootID  string    `json:"boot_id,omitempty"`  // of the machine before it, if it is a reboot
 	Held    bool      `json:"held,omitempty"`     // somebody else stops it, until the action rejoin
+	RunID   string    `json:"run_id,omitempty"`   // of that hold
 	Until   time.Time `json:"until"`              // after this, it is taken never to happen
 	SeenBy  string    `json:"seen_by,omitempty"`  // the attempt that has seen how it went
 }

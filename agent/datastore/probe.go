@@ -27,6 +27,9 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	seen.Upkeep = &record.Upkeep{Driver: d.kind.Name, NeedsRestart: seen.PendingRestart, Caveats: d.caveats(ctx, &seen),
 		Marks: d.marks(&seen), MemberID: seen.MemberID, Members: neighbours(seen.MemberID, seen.Members), MemberCount: len(seen.Members),
 		UnfinishedPackages: d.dpkg.Unfinished(ctx)}
+	if owes, _ := d.debts.read(); owes.Stop.pending(seen.StartID) { // settle reports the error
+		seen.Upkeep.LeftFor = owes.Stop.RunID
+	}
 	if seen.Loss != "" && !d.stopsInPlace(&seen) { // a hand-over cures it, whoever makes that
 		seen.Object("%s", seen.Loss)
 	}

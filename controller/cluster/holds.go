@@ -18,7 +18,7 @@ const turnLasts = 5 * time.Second
 // precedes reports whether a run has to go before another one's next batch, because one of them is a hold.
 func (one *capacity) precedes(other, p *place) bool {
 	if p.hold != nil {
-		return other.unbroken
+		return other.unbroken && !p.hold.IsReplacement()
 	}
 	return other.hold != nil && (other.turn && p.request.Yields && !p.unbroken || p.request.Unbroken && one.has(other))
 }

@@ -114,6 +114,20 @@ func (v *Inventory) Known(cluster string) []record.Node {
 	return known
 }
 
+// LeftForHolds returns the nodes whose agents report that they have left service for a hold.
+func (v *Inventory) LeftForHolds() (left []record.NodeKey) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, nodes := range v.nodes {
+		for _, n := range nodes {
+			if n.LeftFor() != "" {
+				left = append(left, n.Key())
+			}
+		}
+	}
+	return left
+}
+
 // unsorted is Known in any order. It keeps the lock for a shorter time.
 func (v *Inventory) unsorted(cluster string) []record.Node {
 	v.mu.Lock()

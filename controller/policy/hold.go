@@ -69,6 +69,9 @@ func (e *stepper) clearHold(n *ledger.Node, fact *record.Node) {
 	switch {
 	case e.view.Simulated:
 		e.passStep(n)
+	case e.ledger.Run.Hold.IsReplacement(): // it begins after the grant
+		e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageAwaiting, nil)
+		e.agenda.add(n)
 	case fact.Status == record.StatusUnreachable && !choose.NeedsNoAgent(e.Records(), n):
 		e.holder.cleared = time.Time{}
 		if n.LastEntry().Waiting == nil {
@@ -94,9 +97,10 @@ func (e *Engine) onRelease(in Release) {
 	}
 }
 
-// onSuperseded ends a hold whose node has not recovered, so that another holder can repair it.
+// onSuperseded ends a hold whose node has not recovered, so that another holder can repair it. It also ends a hold that a restore has brought back,
+// if the node has left service for a later one.
 func (e *Engine) onSuperseded() {
-	if e.ledger.Run.Hold.Is(record.HoldReleased) && !e.ledger.Ended() && !e.ledger.Run.Kill {
+	if e.ledger.Run.Hold != nil && !e.ledger.Ended() && !e.ledger.Run.Kill {
 		e.ledger.SetKill(true)
 		e.withdraw("superseded", "")
 		e.attendMembers()
@@ -150,11 +154,14 @@ func (e *stepper) watchHolder() bool {
 			h.HandedOver = true
 			e.ledger.SetHold(h)
 		}
-		gone := e.ledger.Due(choose.HolderDeadline(e.Records(), e.holder.heard))
-		if gone {
+		if e.ledger.Due(choose.HolderDeadline(e.Records(), e.holder.heard)) {
+			if e.ledger.Run.RestoredTS != nil { // it may have been granted since the backup, so its node must not rejoin
+				e.ledger.SetKill(true)
+				e.attendMembers()
+			}
 			e.withdraw("silent", "")
+			return true
 		}
-		return gone
 	}
 	before := h.Overdue
 	h.Overdue = choose.HoldOverdue(e.Records(), e.holder.heard)

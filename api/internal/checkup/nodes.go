@@ -41,7 +41,7 @@ func (x *exam) judgeNodes(ctx context.Context) error {
 	var cluster string
 	var visible bool
 	var members []member
-	holds, err := store.Holds(ctx, x.with.Store, "")
+	holds, err := x.holds(ctx)
 	if err != nil {
 		return err
 	}
@@ -70,6 +70,21 @@ func (x *exam) judgeNodes(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// holds returns the holds that have their nodes, also those that keep a node only by an unsettled action.
+func (x *exam) holds(ctx context.Context) (map[record.NodeKey]*record.Hold, error) {
+	holds, err := store.Holds(ctx, x.with.Store, "")
+	if err != nil {
+		return nil, err
+	}
+	doubtful, _, err := x.with.Store.Runs(ctx, store.RunFilter{Playbook: record.HoldPlaybook, Unknown: true}, store.Page{Limit: 1000})
+	for i := range doubtful {
+		if h := doubtful[i].UnsettledHold(); h != nil {
+			holds[record.NodeKey{Cluster: h.Cluster, Node: h.Node}] = h
+		}
+	}
+	return holds, err
 }
 
 func (x *exam) judgeNode(n *record.Node) {

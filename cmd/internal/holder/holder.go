@@ -88,7 +88,11 @@ func (h *Holder) WarnStillHeld(cause error) {
 	if errors.Is(cause, context.Canceled) {
 		cause = errors.New("interrupted")
 	}
-	h.Say("warning: node %s may still be held (%s); to free it: replictl node release %[1]s -c %[3]s", h.Node, cause, h.Cluster)
+	h.Say("warning: node %s may still be held (%s); to free it: %s", h.Node, cause, h.releaseCommand())
+}
+
+func (h *Holder) releaseCommand() string {
+	return "replictl node release " + h.Node + " -c " + h.Cluster
 }
 
 func (h *Holder) acquire(ctx context.Context, ask record.HoldRequest, timeout time.Duration, noWait bool) (record.HoldStatus, error) {
@@ -239,11 +243,12 @@ func (h *Holder) withdraw(ctx context.Context, runID string) {
 func (h *Holder) KeepAlive(ctx context.Context, runID string) {
 	for retry.Sleep(ctx, aliveEvery) {
 		switch status, err := h.renew(ctx, runID); {
+		case err == nil && status.State == record.RunRunning && status.Hold.Is(record.HoldWaiting): // a restored store grants it again
 		case err == nil && !granted(&status):
 			h.Say("warning: somebody has released the hold (run %s); other nodes may now leave service", runID)
 			return
 		case refused(err):
-			h.Say("warning: the hold cannot be renewed: %s", err)
+			h.Say("warning: the hold cannot be renewed (%s), so other nodes may leave service; when the work has ended, run: %s", err, h.releaseCommand())
 			return
 		}
 	}
@@ -252,7 +257,8 @@ func (h *Holder) KeepAlive(ctx context.Context, runID string) {
 // AwaitsReboot reports whether a reboot is going to release a hold. A command inside the hold may have asked for that.
 func (h *Holder) AwaitsReboot(ctx context.Context, runID string) (reboot bool, err error) {
 	status, err := h.persist(ctx, func(ctx context.Context) (record.HoldStatus, error) { return h.renew(ctx, runID) })
-	return err == nil && granted(&status) && status.Hold.BootID != "", err
+	kept := granted(&status) || status.State == record.RunRunning && status.Hold.Is(record.HoldWaiting) // as in KeepAlive
+	return err == nil && kept && status.Hold.BootID != "", err
 }
 
 // Release ends a hold. It outlasts a control plane that is away for some minutes. With force it does not: if an answer was lost, a new request

@@ -142,7 +142,7 @@ func NextSearch(v *View) *time.Time {
 // CalendarAllows reports whether freezes and windows let a batch open. They never hold a rollback or a cleanup, nor stages that run
 // together once their first batch has opened, nor the hold of a node that is known not to serve.
 func CalendarAllows(v *View) bool {
-	return v.closed() == nil || holdsNode(v.Records, inert) || v.Pass.AfterOutcome() || v.LaterTogether() || v.Together() != nil && v.Stage().Batch > 0
+	return v.closed() == nil || holdsNode(v.Records, inert) || !mayHold(v.Records) || v.Together() != nil && v.Stage().Batch > 0
 }
 
 // CalendarWait returns the wait of a group while CalendarAllows is false.

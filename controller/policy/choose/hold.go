@@ -37,9 +37,11 @@ func HolderDeadline(r *ledger.Records, heard time.Time) *time.Time {
 	return new(heard.Add(holderPatience))
 }
 
-// HoldOverdue returns why a hold that has been granted needs a person now, or "". Only its holder can end OverdueSilent.
+// HoldOverdue returns why a hold needs a person now, or "". Only its holder can end OverdueSilent.
 func HoldOverdue(r *ledger.Records, heard time.Time) record.Overdue {
 	switch h := r.Run.Hold; {
+	case r.Run.Unsettled > 0:
+		return record.OverdueUnsettled
 	case h.Overdue == record.OverdueSilent || r.Due(HolderDeadline(r, heard)):
 		return record.OverdueSilent
 	case !r.Due(h.ExpiresTS):
@@ -114,7 +116,7 @@ func heldSuccessor(r *ledger.Records, primary *ledger.Node) bool {
 // ownHoldWait returns the wait of a hold for its holder or for its node's agent, or of one that is overdue. Otherwise it returns nil.
 func ownHoldWait(r *ledger.Records) *record.Wait {
 	h := r.Run.Hold
-	if h == nil || h.Is(record.HoldWaiting) || r.Ending() || h.Overdue == "" && r.Node(h.Node).LastEntry().State != record.NodeStageAwaiting {
+	if h == nil || h.Is(record.HoldWaiting) || r.Ending() || h.Overdue == "" && !holdsNode(r, awaits) {
 		return nil
 	}
 	wait := record.Wait{For: record.WaitHold, Since: r.Now, Node: h.Node, Data: record.Document{"hold": h.Data()}}
@@ -124,6 +126,10 @@ func ownHoldWait(r *ledger.Records) *record.Wait {
 		WithStatus(wait.Data, currentStatus(r.Node(h.Node)))
 	}
 	return &wait
+}
+
+func awaits(n *ledger.Node) bool {
+	return n.BatchEntry() != nil && n.LastEntry().State == record.NodeStageAwaiting
 }
 
 // besideHolds returns a wait, which may be nil, as people have to read it while the run is Patient: without a deadline that means nothing, and

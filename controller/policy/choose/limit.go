@@ -72,8 +72,10 @@ func Disrupts(r *ledger.Records) bool {
 }
 
 // mayHold reports whether anything may hold the current stage for the cluster's sake. Nothing holds a rollback, a cleanup, or a stage
-// that runs together with the one before it.
-func mayHold(r *ledger.Records) bool { return !r.Pass.AfterOutcome() && !r.LaterTogether() }
+// that runs together with the one before it. Nor the replacement of a stranded hold, whose node is out already.
+func mayHold(r *ledger.Records) bool {
+	return !r.Pass.AfterOutcome() && !r.LaterTogether() && !r.Run.Hold.IsReplacement()
+}
 
 // protects reports whether the default limit and the copies of shards may hold a batch.
 func protects(r *ledger.Records) bool {

@@ -411,6 +411,7 @@ export interface Hold {
   node: string
   overdue?: string
   reason?: string
+  replaces?: string
   run_id: string
   state: string
 }
@@ -892,6 +893,7 @@ export interface Upkeep {
   boot_ts?: string
   caveats?: Caveat[]
   driver?: string
+  left_for?: string
   marks?: string[]
   member_count?: number
   member_id?: string

@@ -5,12 +5,17 @@ package redis
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
+	programs "github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
@@ -70,4 +75,121 @@ func TestAfterStartFollowsAHoldAlthoughTheAgentHasLostItsData(t *testing.T) {
 	b.Must(b.server.Start())
 	b.AwaitDone(released.RunID)
 	b.wantCalls("out in out in")
+}
+
+// holder runs repliagent hold on redis-2, with a command that lasts until the file work is removed.
+func (b balanced) holder() (holder *programs.Process, work string) {
+	b.T.Helper()
+	b.Apply("{apiVersion: replicante.io/v1, kind: Cluster, metadata: {name: test}, spec: {nodes_may_hold: true}}")
+	work = b.Lab.WriteFile("work", "")
+	holder, err := programs.StartProcess(filepath.Join(b.T.TempDir(), "holder.log"), []string{"REPLIAGENT_REPLICAS=" + b.Servers()[0]},
+		filepath.Join(b.Programs, "repliagent"), "hold", "--config", filepath.Join(b.Dir, b.Agents[b.server.Name].Name+".yaml"), "--",
+		"sh", "-c", `echo working; while [ -e "$0" ]; do sleep 0.1; done`, work)
+	b.Must(err)
+	b.T.Cleanup(holder.Kill)
+	return holder, work
+}
+
+var printedCure = regexp.MustCompile(`run: replictl (node release \S+ -c test|run resolve \S+ \S+ FAILED --reason WHY)`)
+
+// cure waits until the holder, doctor and a caller that wants another node all print the same command, and returns its arguments.
+func (b balanced) cure(holder *programs.Process) (cure string) {
+	b.T.Helper()
+	replictl := func(args ...string) string {
+		printed := b.Try("", nil, args...)
+		return printed.Stdout + printed.Stderr
+	}
+	b.Patience.For(b.T, "everybody prints the same command", func() error {
+		cure = ""
+		for _, ask := range []func() string{
+			holder.LogTail,
+			func() string { return replictl("doctor") },
+			func() string { return replictl("node", "hold", "redis-3", "--no-wait") },
+		} {
+			printed := ask()
+			found := printedCure.FindStringSubmatch(strings.Join(strings.Fields(printed), " "))
+			if found == nil || cure != "" && found[1] != cure {
+				return fmt.Errorf("after %q comes: %s", cure, printed)
+			}
+			cure = found[1]
+		}
+		return nil
+	})
+	return cure
+}
+
+// awaitReturn waits until no hold is open any more, and checks that redis-2 is back in the balancer and that another node may leave.
+func (b balanced) awaitReturn(calls string) {
+	b.T.Helper()
+	b.AwaitNode(b.server, "is back", func(n record.Node) bool {
+		return n.Status == record.StatusHealthy && n.Hold == nil && strings.HasSuffix(b.calls(), "in")
+	})
+	b.wantCalls(calls)
+	says(b.Fleet, 0, "node hold redis-3", "is held")
+	says(b.Fleet, 0, "node release redis-3", "is healthy")
+	b.Must(os.Remove(b.log))
+}
+
+func (b balanced) awaitPrinted(p *programs.Process, words string) {
+	b.T.Helper()
+	b.Patience.For(b.T, "the holder says "+words, func() error { return p.Printed(words) })
+}
+
+func TestAHoldThatALostJournalStrandsEndsByThePrintedCommand(t *testing.T) {
+	t.Parallel()
+	b := startBalanced(t)
+	defer b.ShowIfFailed()
+	for _, givesUp := range []bool{false, true} {
+		b.Must(os.WriteFile(b.stall, nil, 0o600))
+		holder, work := b.holder()
+		b.Patience.Until(t, "before_stop runs", func() bool { return b.calls() == "out" })
+		b.loseData()
+		b.Must(os.Remove(b.stall))
+		b.Must(os.Remove(work))
+		cure, calls := b.cure(holder), "out out in" // the holder goes on, and begins with before_stop
+		if givesUp {
+			b.Must(holder.Cmd.Process.Signal(syscall.SIGINT))
+			b.awaitPrinted(holder, "interrupted")
+			says(b.Fleet, 1, "node release redis-2", cure)
+			cure, calls = b.cure(holder), "out in"
+		}
+		says(b.Fleet, 0, cure)
+		b.awaitReturn(calls)
+	}
+}
+
+func TestAHoldThatTheStoreHasLostEndsByThePrintedCommand(t *testing.T) {
+	t.Parallel()
+	b := startBalanced(t)
+	defer b.ShowIfFailed()
+	replica := b.Replicas[0]
+	stopped := func(script string) {
+		t.Helper()
+		b.Must(replica.Terminate(time.Minute))
+		sh := exec.Command("sh", "-ec", script, "sh", replica.Program, filepath.Join(b.Dir, replica.Name+".yaml"))
+		sh.Dir = b.Dir
+		if printed, err := sh.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", script, err, printed)
+		}
+		b.Must(replica.Start(t.Context()))
+		b.AwaitLeader()
+		b.AwaitNodes(drivertest.ClusterID, 3)
+	}
+	b.AwaitWell()
+	stopped("mkdir backup; cp core.db* backup")
+	for _, loss := range []string{
+		"rm core.db*; cp backup/* .",
+		`rm core.db*; "$1" store init --config "$2"; "$1" store adopt-etcd --config "$2"`,
+	} {
+		holder, work := b.holder()
+		b.awaitPrinted(holder, "working")
+		stopped(loss)
+		cure := b.cure(holder)
+		b.Must(os.Remove(work))
+		b.awaitPrinted(holder, "may still be held")
+		says(b.Fleet, 1, "node release redis-2 --holder another", cure)
+		b.wantCalls("out")
+		says(b.Fleet, 0, cure, "is healthy")
+		b.awaitReturn("out in")
+	}
 }
