@@ -379,7 +379,7 @@ func TestANodeThatOnlyItsAgentHasSeenHealthyCountsWhileItIsDown(t *testing.T) {
 // leaveFor lets a node's agent and its key say that it has left service for the hold of a run. With "", it has rejoined.
 func (h *holds) leaveFor(node, run string) {
 	key := h.key(node)
-	key.Node.Status, key.Node.Upkeep = "UNHEALTHY", &record.Upkeep{LeftFor: run}
+	key.Node.Status, key.Node.WasHealthy, key.Node.Upkeep = "UNHEALTHY", true, &record.Upkeep{LeftFor: run}
 	if run == "" {
 		key.Node.Status = "HEALTHY"
 	}
