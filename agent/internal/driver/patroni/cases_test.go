@@ -111,7 +111,7 @@ func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
 		failsWith(t, "paused Patroni", handOver(top))
 
 		l.Must(syscall.Kill(l.members[1].postmaster(), syscall.SIGINT))
-		below.AwaitStatus(wire.StatusUnavailable, "Patroni reports")
+		below.AwaitStatus(wire.StatusUnavailable, "Patroni reports PostgreSQL as stopped") // until then it is unknown, and may only hang
 		failsWith(t, "while it is paused", below.Driver.(driver.Restarter).Restart)
 		if l.Paused(t.Context()) == nil {
 			t.Error("want the pause to stay")
