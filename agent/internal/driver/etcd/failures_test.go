@@ -4,6 +4,7 @@ package etcd
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -43,7 +44,10 @@ func TestAMoveOfTheLeaderThatFailsIsReported(t *testing.T) {
 		l.await(d, "it has no quorum", unwell("no leader"))
 		soon, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		looktest.Fails(t, d.HandOver(soon, nil), "no other member has taken over")
+		// Newer versions want a login for the status. The driver has none if the failed move has cost it its connection.
+		if err := d.HandOver(soon, nil); !errors.As(err, new(loginError)) {
+			looktest.Fails(t, err, "no other member has taken over")
+		}
 
 		lift()
 		d, other = leading()
