@@ -115,7 +115,9 @@ func (n *node) await() {
 
 func (n *node) do(statements string, args ...any) {
 	n.lab.Helper()
-	_, err := n.root.ExecContext(n.lab.Context(), fmt.Sprintf(statements, args...))
+	ctx, cancel := context.WithTimeout(n.lab.Context(), 5*time.Minute) // a statement that hangs must not use up the time of the other tests
+	defer cancel()
+	_, err := n.root.ExecContext(ctx, fmt.Sprintf(statements, args...))
 	n.lab.Must(err)
 }
 
@@ -190,6 +192,12 @@ func replicated(in *drivertest.Lab, f flavor, gtid bool, primary string, replica
 	for _, n := range l.nodes[1:] {
 		n.follow(first, gtid, "")
 	}
+	// While CREATE USER waits for an acknowledgement, no replica can log in to give it.
+	wait.Until(l, "all replicas are connected", func() bool {
+		connected := 0
+		l.Must(first.root.QueryRowContext(l.Context(), "SELECT count(*) FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'").Scan(&connected))
+		return connected == len(replicas)
+	})
 	first.furnish(f.choose(mariaRights, mysqlRights))
 	for _, n := range l.nodes[1:] {
 		wait.For(l, n.Name+" has all users", func() error {
