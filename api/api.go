@@ -45,9 +45,10 @@ type controller interface {
 	Start(ctx context.Context, request record.Request, start record.RunRequest) (record.Run, error)
 	Command(ctx context.Context, request record.Request, runID string, command record.Command) (record.Run, error)
 	Forget(ctx context.Context, request record.Request, node record.NodeKey) error
-	// Hold, RenewHold and Release return the run of a hold.
+	// Hold, RenewHold, ReplaceLostHold and Release return the run of a hold.
 	Hold(ctx context.Context, request record.Request, node record.NodeKey, ask record.HoldRequest, lasts time.Duration) (record.Run, error)
 	RenewHold(ctx context.Context, actor string, node record.NodeKey, runID string) (record.Run, error)
+	ReplaceLostHold(ctx context.Context, node record.NodeKey, runID string) (record.Run, error)
 	Release(ctx context.Context, request record.Request, node record.NodeKey, release record.ReleaseRequest) (record.Run, error)
 	// Plan returns what Start would do. It changes nothing.
 	Plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error)

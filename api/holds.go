@@ -2,12 +2,14 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
 	"unicode"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/google/uuid"
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api/internal/auth"
@@ -38,7 +40,8 @@ type (
 	}
 	renewHoldInput struct {
 		HeldNode
-		Run string `path:"run"`
+		Run     string `path:"run"`
+		Granted bool   `query:"granted" doc:"The hold was granted. If the store has lost it, the answer is a hold that replaces it."`
 	}
 	releaseInput struct {
 		HeldNode
@@ -98,6 +101,9 @@ func (r *holdRoutes) hold(ctx context.Context, in *holdInput) (*holdOutput, erro
 func (r *holdRoutes) renew(ctx context.Context, in *renewHoldInput) (*holdOutput, error) {
 	return r.answer(ctx, "renew the hold of", in.HeldNode, func(c controller) (record.Run, error) {
 		run, err := c.RenewHold(ctx, requestOf(ctx).Actor, in.key(), in.Run)
+		if in.Granted && errors.Is(err, store.ErrNotFound) && uuid.Validate(in.Run) == nil {
+			run, err = c.ReplaceLostHold(ctx, in.key(), in.Run)
+		}
 		return run, problem.Missing("hold", in.Run, err)
 	})
 }

@@ -454,6 +454,31 @@ func TestAHoldIsReplacedOnlyIfItsNodeHasLeftForALaterOne(t *testing.T) {
 	})
 }
 
+func TestAHoldThatOnlyItsHolderRemembersIsReplacedOnceAndEndsNoOtherHold(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		replace := func(node string) (record.Run, error) {
+			defer h.pass(time.Minute)
+			return h.current.ReplaceLostHold(t.Context(), record.NodeKey{Cluster: "c", Node: node}, "lost")
+		}
+		other := h.granted("ann", "node-1")
+		for _, node := range []string{"node-1", "unknown"} {
+			if _, err := replace(node); err == nil {
+				t.Errorf("want no new hold on %s", node)
+			}
+		}
+		h.want(other, record.HoldGranted)
+
+		h.join <- membership.Update{Changes: []membership.Change{{Gone: true, Node: h.key("node-3").Node}}}
+		for _, node := range []string{"node-2", "node-3"} {
+			first, err := replace(node)
+			if again, _ := replace(node); err != nil || again.ID != first.ID {
+				t.Errorf("want one hold on %s; got %q and %q, %v", node, first.ID, again.ID, err)
+			}
+		}
+		h.wantHolds(map[string]string{"node-1": "", "node-2": "lost", "node-3": "lost"})
+	})
+}
+
 func TestARestoredHoldThatMayHaveBeenGrantedSinceDoesNotLetItsNodeRejoin(t *testing.T) {
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 		h.kill()

@@ -73,8 +73,41 @@ func (t *term) replaceStranded(ctx context.Context, node record.NodeKey) error {
 			return err
 		}
 	}
+	return t.replaceLost(ctx, node, lost, "only its agent remembers the hold")
+}
+
+// ReplaceLostHold returns the run that replaces a hold which was granted, and which the store has lost. It is for the holder, who may be the last to
+// remember it: an agent reports no hold if it has no driver, or has lost its data. It returns store.ErrNotFound if the node has another hold.
+func (c *Controller) ReplaceLostHold(ctx context.Context, node record.NodeKey, lost string) (record.Run, error) {
+	t, err := c.current()
+	if err != nil {
+		return record.Run{}, err
+	}
+	if err := t.replaceStranded(ctx, node); err != nil {
+		return record.Run{}, err
+	}
+	done, err := t.holding.Lock(ctx, node.Cluster+"/"+node.Node)
+	if err != nil {
+		return record.Run{}, err
+	}
+	defer done()
+	if !slices.ContainsFunc(t.holdsOn(node), func(h *record.Hold) bool { return !h.Is(record.HoldWaiting) }) {
+		if err := t.replaceLost(ctx, node, lost, "only its holder remembers the hold"); err != nil {
+			return record.Run{}, err
+		}
+	}
+	for _, h := range t.holdsOn(node) {
+		if h.Replaces == lost {
+			return t.holdRun(ctx, node, h.RunID)
+		}
+	}
+	return record.Run{}, store.ErrNotFound
+}
+
+// replaceLost starts a hold that is granted and overdue.
+func (t *term) replaceLost(ctx context.Context, node record.NodeKey, lost, reason string) error {
 	now := t.shared.Clock.Now()
-	return t.replaceHold(ctx, node, record.Hold{Replaces: lost, Holder: "an unknown holder", Reason: "only its agent remembers the hold",
+	return t.replaceHold(ctx, node, record.Hold{Replaces: lost, Holder: "an unknown holder", Reason: reason,
 		State: record.HoldGranted, GrantedTS: &now, ExpiresTS: &now, Overdue: record.OverdueExpired})
 }
 

@@ -574,6 +574,11 @@ func (p *Plane) RenewHold(context.Context, string, record.NodeKey, string) (reco
 	return record.Run{}, errNoHolds
 }
 
+// ReplaceLostHold refuses too.
+func (p *Plane) ReplaceLostHold(context.Context, record.NodeKey, string) (record.Run, error) {
+	return record.Run{}, errNoHolds
+}
+
 // Release refuses too.
 func (p *Plane) Release(context.Context, record.Request, record.NodeKey, record.ReleaseRequest) (record.Run, error) {
 	return record.Run{}, errNoHolds

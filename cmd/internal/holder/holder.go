@@ -52,6 +52,7 @@ type Holder struct {
 	said       string
 	quietUntil time.Time
 	asked      time.Time // when the last question was sent
+	replaced   string    // the run that the store has lost, once another one has replaced it
 }
 
 // Acquire asks for a hold, and returns it once it is granted. Timeout is 0 for none. With noWait, it gives up as soon as something is in the way.
@@ -239,24 +240,48 @@ func (h *Holder) withdraw(ctx context.Context, runID string) {
 	}
 }
 
-// KeepAlive renews a granted hold until ctx ends. It warns once if the hold is lost, because it cannot stop what the holder is doing.
+// errReplaced is the refusal of a hold that the store has lost, if another hold now keeps its node.
+var errReplaced = &client.Error{Status: http.StatusNotFound, Message: "the control plane had lost the hold, and has replaced it"}
+
+// renewGranted renews a hold that has been granted. If the store has lost it, the leader is asked to replace it.
+func (h *Holder) renewGranted(ctx context.Context, runID string) (record.HoldStatus, error) {
+	if h.replaced == runID { // a person may have released the replacement since
+		return record.HoldStatus{}, errReplaced
+	}
+	status, err := h.renew(ctx, runID)
+	if answer := new(client.Error); !errors.As(err, &answer) || answer.Status != http.StatusNotFound {
+		return status, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if _, failed := h.Client.ReplaceLostHold(ctx, h.Cluster, h.Node, runID); failed != nil {
+		return status, err
+	}
+	h.replaced = runID
+	return status, errReplaced
+}
+
+// KeepAlive renews a granted hold until ctx ends. It only warns if the hold is lost, because it cannot stop what the holder is doing.
 func (h *Holder) KeepAlive(ctx context.Context, runID string) {
-	for retry.Sleep(ctx, aliveEvery) {
-		switch status, err := h.renew(ctx, runID); {
+	for warned := false; retry.Sleep(ctx, aliveEvery); {
+		switch status, err := h.renewGranted(ctx, runID); {
 		case err == nil && status.State == record.RunRunning && status.Hold.Is(record.HoldWaiting): // a restored store grants it again
 		case err == nil && !granted(&status):
 			h.Say("warning: somebody has released the hold (run %s); other nodes may now leave service", runID)
 			return
-		case refused(err):
-			h.Say("warning: the hold cannot be renewed (%s), so other nodes may leave service; when the work has ended, run: %s", err, h.releaseCommand())
+		case errors.Is(err, errReplaced):
+			h.Say("warning: %s; when the work has ended, run: %s", err, h.releaseCommand())
 			return
+		case refused(err) && !warned: // it goes on asking: a new store may not know the node yet
+			h.Say("warning: the hold cannot be renewed (%s), so other nodes may leave service; to hold the node again, run: replictl node hold %s -c %s", err, h.Node, h.Cluster)
+			warned = true
 		}
 	}
 }
 
 // AwaitsReboot reports whether a reboot is going to release a hold. A command inside the hold may have asked for that.
 func (h *Holder) AwaitsReboot(ctx context.Context, runID string) (reboot bool, err error) {
-	status, err := h.persist(ctx, func(ctx context.Context) (record.HoldStatus, error) { return h.renew(ctx, runID) })
+	status, err := h.persist(ctx, func(ctx context.Context) (record.HoldStatus, error) { return h.renewGranted(ctx, runID) })
 	kept := granted(&status) || status.State == record.RunRunning && status.Hold.Is(record.HoldWaiting) // as in KeepAlive
 	return err == nil && kept && status.Hold.BootID != "", err
 }

@@ -177,13 +177,15 @@ func TestAHoldThatTheStoreHasLostEndsByThePrintedCommand(t *testing.T) {
 	}
 	b.AwaitWell()
 	stopped("mkdir backup; cp core.db* backup")
-	for _, loss := range []string{
-		"rm core.db*; cp backup/* .",
-		`rm core.db*; "$1" store init --config "$2"; "$1" store adopt-etcd --config "$2"`,
+	const restore = "rm core.db*; cp backup/* ."
+	for _, lose := range []func(){
+		func() { stopped(restore) },
+		func() { b.loseData(); stopped(restore) }, // only the holder remembers the hold
+		func() { stopped(`rm core.db*; "$1" store init --config "$2"; "$1" store adopt-etcd --config "$2"`) },
 	} {
 		holder, work := b.holder()
 		b.awaitPrinted(holder, "working")
-		stopped(loss)
+		lose()
 		cure := b.cure(holder)
 		b.Must(os.Remove(work))
 		b.awaitPrinted(holder, "may still be held")
