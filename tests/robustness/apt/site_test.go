@@ -158,6 +158,9 @@ func (s *site) follow(t *testing.T, want record.RunState, command string) string
 	if got := s.last(t).State; got != want {
 		t.Fatalf("want the run %s; got %s", want, got)
 	}
+	if line := oneLine(printed); strings.Contains(line, "apt cannot") && want == record.RunFailed && strings.Contains(line, "in fact healthy") {
+		t.Error("want no advice to accept a node on which apt has failed")
+	}
 	return oneLine(printed)
 }
 

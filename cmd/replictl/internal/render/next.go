@@ -96,7 +96,7 @@ func nodeToAccept(v View) string {
 	}
 	name := ""
 	for i := range v.Unwell {
-		if n := &v.Unwell[i]; n.State == record.NodeFailed && len(n.Actions) > 0 && !n.Unsettled() {
+		if n := &v.Unwell[i]; n.State == record.NodeFailed && len(n.Actions) > 0 && !n.Unsettled() && !failedInApt(n) {
 			if name != "" {
 				return "NODE"
 			}
@@ -104,6 +104,12 @@ func nodeToAccept(v View) string {
 		}
 	}
 	return name
+}
+
+// failedInApt reports whether the last action of a node has failed to download or install packages. The node's health is no cure for that.
+func failedInApt(n *record.RunNode) bool {
+	last := &n.Actions[len(n.Actions)-1]
+	return last.State == record.ActionFailed && slices.Contains(record.AptActions, last.Kind)
 }
 
 // afterApproval suggests what to type if a run waits for an approval.
