@@ -78,7 +78,8 @@ var findings = map[record.FindingCode]finding{
 		"%d nodes have neither a driver nor a probe, so runs cannot tell whether they are healthy",
 		"Add datastore or probe to the agent's file, and restart the agent."},
 	record.FindingNodeDisabled: {record.SeverityWarning, "a node is disabled, so runs leave it out", "%d nodes are disabled, so runs leave them out",
-		"Run replictl node enable NODE -c CLUSTER. If it does not belong there, stop its agent and run replictl node forget NODE -c CLUSTER."},
+		"If its key may have been copied, join it again with replictl node invite -c CLUSTER --node NODE. Otherwise run replictl node enable NODE -c CLUSTER. " +
+			"If it does not belong there, stop its agent and run replictl node forget NODE -c CLUSTER."},
 	record.FindingHoldOverdue: {record.SeverityError, "a hold is overdue, and blocks its cluster", "%d holds are overdue, and block their clusters",
 		"Look at the node, and do what the hold says. Nothing frees it by itself."},
 	record.FindingNodeWarns: {record.SeverityWarning, "a healthy node reports a problem", "%d healthy nodes report problems",

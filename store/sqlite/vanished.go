@@ -66,5 +66,6 @@ func (e *vanishedError) Unwrap() error { return store.ErrUnusable }
 func (e *vanishedError) Error() string {
 	return fmt.Sprintf(`%s is %s, but a store was in use there.
 Put the file back, or restore a backup: see "Restore the store" in docs/operations/backup.md.
-To begin afresh, without the old runs, holds, tokens and disabled nodes, remove %s`, filepath.Base(e.path), e.state, strings.Join(e.signs, " "))
+A new store lacks the old runs, holds, logins, documents and disabled nodes: see "Start with an empty store" on that page.
+To begin afresh, remove %s`, filepath.Base(e.path), e.state, strings.Join(e.signs, " "))
 }
