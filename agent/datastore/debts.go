@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/apt"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/internal/atomicfile"
 )
@@ -22,6 +23,8 @@ type owed struct {
 	AfterStart bool              `json:"after_start,omitempty"`
 	// Stop is the last stop that was ordered.
 	Stop *stop `json:"stop,omitempty"`
+	// Upgrade has the changes of the last upgrade that had any. A later attempt finds nothing to install, and still has to check that they took effect.
+	Upgrade []apt.Change `json:"upgrade,omitempty"`
 }
 
 // stop is an order to restart the datastore or to reboot the machine, or a hold.

@@ -40,7 +40,7 @@ func (w *work) prepareUpgrade(ctx context.Context) error {
 		return err
 	}
 	seen, _ := w.server.look(ctx) // the sight has the error
-	payload["needed"], payload["versions"] = len(plan.Changes) > 0 || runsOldProgram(&seen), plan.Versions
+	payload["needed"], payload["versions"] = len(plan.Changes) > 0 || w.checkVersion(plan, &seen, &seen) != nil, plan.Versions
 	return w.call.SetPayload(payload)
 }
 
@@ -77,7 +77,7 @@ func (w *work) upgrade(ctx context.Context) error {
 		return err
 	}
 	before, _ := w.server.look(ctx)
-	if owes, _ := w.debts.read(); len(plan.Changes) == 0 && !runsOldProgram(&before) && !w.continues(owes.Stop) {
+	if owes, _ := w.debts.read(); len(plan.Changes) == 0 && w.checkVersion(plan, &before, &before) == nil && !w.continues(owes.Stop) {
 		w.call.Say("there is nothing to install")
 		return w.install(ctx, plan) // for its payload
 	}
@@ -85,7 +85,7 @@ func (w *work) upgrade(ctx context.Context) error {
 		return err
 	}
 	if len(plan.Changes) > 0 { // whatever an earlier attempt has restarted, it was not these packages
-		if err := w.forgetStop(); err != nil {
+		if err := w.debts.change(func(o *owed) { o.Stop, o.Upgrade = nil, plan.Changes }); err != nil {
 			return err
 		}
 	}
@@ -98,7 +98,7 @@ func (w *work) upgrade(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return checkVersion(plan, &before, &after)
+	return w.checkVersion(plan, &before, &after)
 }
 
 // upgradeByCommand runs the command that replaces apt. Only the command knows what its version means, so another one is no failure.
@@ -115,7 +115,7 @@ func (w *work) upgradeByCommand(ctx context.Context, name string) error {
 	if asked, runs := w.args.Version, after.StoreVersion; asked != "" && runs != "" && !apt.IsVersion(runs, asked) && !apt.IsVersion(asked, runs) {
 		w.call.Warn("the run has asked for version " + asked + ", but the datastore reports " + runs)
 	}
-	return checkVersion(apt.Plan{}, &after, &after)
+	return w.checkVersion(apt.Plan{}, &after, &after)
 }
 
 // restartOnce restarts the datastore after an installation, unless that has restarted it with the new program.
@@ -140,14 +140,19 @@ func (w *work) restartOnce(ctx context.Context, before *sight) error {
 	return w.restartServer(ctx)
 }
 
-// checkVersion checks that the datastore runs what has been installed. Its own package is the one whose version it reported before.
-func checkVersion(plan apt.Plan, before, after *sight) error {
+// checkVersion checks that the datastore runs the versions of a plan, which this attempt or an earlier one has installed. Its own package is the
+// one whose version it reported before.
+func (w *work) checkVersion(plan apt.Plan, before, after *sight) error {
 	if runsOldProgram(after) {
 		return fmt.Errorf("process %d still runs the old program", after.PID)
 	}
+	owes, err := w.debts.read()
+	if err != nil {
+		return err
+	}
 	var wanted *apt.Change
-	for _, change := range plan.Changes {
-		if plan.Versions[change.Package] == "" || !apt.IsVersion(change.From, before.StoreVersion) {
+	for _, change := range owes.Upgrade {
+		if plan.Versions[change.Package] != change.To || !apt.IsVersion(change.From, before.StoreVersion) {
 			continue
 		}
 		if after.StoreVersion == "" || apt.IsVersion(change.To, after.StoreVersion) {

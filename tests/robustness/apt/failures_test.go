@@ -94,6 +94,29 @@ func TestAnInstallScriptThatFailsStopsTheUpgradeAtItsNode(t *testing.T) {
 	s.wantRedis(t, next)
 }
 
+func TestAUnitThatStartsAnotherProgramFailsTheUpgradeAlsoInARetry(t *testing.T) {
+	s := theSite(t)
+	const dropIn = "/run/systemd/system/redis-server.service.d/copy.conf"
+	for _, m := range s.nodes {
+		must(t, m.Write("/root/copy.conf", "[Service]\nExecPaths=/usr/local/bin\nExecStart=\n"+
+			"ExecStart=/usr/local/bin/redis-server /etc/redis/redis.conf --supervised systemd --daemonize no\n", 0o644))
+		run(t, m, "cp /usr/bin/redis-server /usr/local/bin && install -D copy.conf "+dropIn+" && systemctl daemon-reload")
+	}
+	next := s.publishRedis(t, "true")
+	before := s.states(t)
+	for _, command := range []string{upgrade, retry} {
+		wantTexts(t, s.follow(t, record.RunFailed, command), "is installed, but the datastore runs version", "its unit may start another program")
+		if len(s.touched(t, before)) != 1 {
+			t.Fatalf("want one node touched; got %+v, and before %+v", s.states(t), before)
+		}
+	}
+	for _, m := range s.nodes {
+		run(t, m, "rm /usr/local/bin/redis-server "+dropIn+" && systemctl daemon-reload")
+	}
+	s.follow(t, record.RunDone, retry)
+	s.wantRedis(t, next)
+}
+
 func TestAnInterruptedDpkgStopsTheRunWhileAllNodesServe(t *testing.T) {
 	s := theSite(t)
 	m := s.nodes[2]
