@@ -38,14 +38,14 @@ func start(t *testing.T, broken string) *installation {
 	}
 	t.Cleanup(datastores.Close)
 	in := &installation{Installation: testenv.Start(t, config)}
-	in.leader = in.AwaitLeader()
-	in.follower = in.Replicas[0]
-	if in.follower == in.leader {
-		in.follower = in.Replicas[1]
-	}
+	in.AwaitLeader()
 	_, err = in.Client.Apply(t.Context(), traffic.Playbooks())
 	in.Must(err)
 	in.run = in.StartRun(record.RunRequest{Playbook: "rolling", Cluster: in.Cluster, Reason: "one"})
+	in.leader, in.follower = in.AwaitLeader(), in.Replicas[0] // only now: on a busy machine, the first leader may have lost its lease meanwhile
+	if in.follower == in.leader {
+		in.follower = in.Replicas[1]
+	}
 	return in
 }
 
