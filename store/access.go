@@ -77,17 +77,17 @@ func UseToken(ctx context.Context, s Store, term int64, id string, node record.N
 		if !token.Enrols(node, at) {
 			return fmt.Errorf("it cannot be used: %w", ErrConflict)
 		}
-		standing, err := standingIn(tx, node)
-		if err != nil {
+		a := Admission{Node: node}
+		if err := a.readIn(tx); err != nil {
 			return err
 		}
-		if standing.distrusts(&token) {
+		if a.distrusts(&token) {
 			return fmt.Errorf("it was made before the node was disabled: %w", ErrConflict)
 		}
-		if err := standing.enrol(tx, &token, at); err != nil {
+		if err := a.enrol(tx, &token, at); err != nil {
 			return err
 		}
-		if err := standing.enable(tx); err != nil {
+		if err := a.enable(tx); err != nil {
 			return err
 		}
 		token.LastUseTS = &at

@@ -32,108 +32,101 @@ func Replacements(ctx context.Context, s Store) ([]record.Enrolment, error) {
 	return slices.DeleteFunc(all, func(e record.Enrolment) bool { return !e.Replaces }), err
 }
 
-// Standing is what the store knows about the name of a node. Each pointer is nil if there is no such record.
-type Standing struct {
-	Node      record.NodeKey
-	Known     *record.Node
-	Disabled  *record.DisabledNode
-	Enrolment *record.Enrolment
+// readIn reads what the store knows about the name of the node.
+func (a *Admission) readIn(tx Tx) (err error) {
+	node := a.Node
+	if a.Known, err = find[record.Node](tx, TableNodes.key(node.Cluster, node.Node)); err != nil {
+		return err
+	}
+	if a.Disabled, err = find[record.DisabledNode](tx, disabledKey(node)); err != nil {
+		return err
+	}
+	a.Enrolment, err = find[record.Enrolment](tx, enrolmentKey(node))
+	return err
 }
 
-func standingIn(tx Tx, node record.NodeKey) (s Standing, err error) {
-	s.Node = node
-	if s.Known, err = find[record.Node](tx, TableNodes.key(node.Cluster, node.Node)); err != nil {
-		return s, err
-	}
-	if s.Disabled, err = find[record.DisabledNode](tx, disabledKey(node)); err != nil {
-		return s, err
-	}
-	s.Enrolment, err = find[record.Enrolment](tx, enrolmentKey(node))
-	return s, err
-}
-
-// readStanding is standingIn without a transaction.
-func readStanding(ctx context.Context, from Store, node record.NodeKey) (s Standing, err error) {
-	s.Node = node
+// read is readIn without a transaction.
+func (a *Admission) read(ctx context.Context, from Store) error {
+	node := a.Node
 	if known, err := from.Node(ctx, node); err == nil {
-		s.Known = &known
+		a.Known = &known
 	} else if !errors.Is(err, ErrNotFound) {
-		return s, err
+		return err
 	}
 	disabled, err := list[record.DisabledNode](ctx, from, Query{Call: "Access", Table: TableDisabled})
 	if err != nil {
-		return s, err
+		return err
 	}
 	if i := slices.IndexFunc(disabled, func(d record.DisabledNode) bool { return d.Key() == node }); i >= 0 {
-		s.Disabled = &disabled[i]
+		a.Disabled = &disabled[i]
 	}
-	s.Enrolment, err = Enrolment(ctx, from, node)
-	return s, err
+	a.Enrolment, err = Enrolment(ctx, from, node)
+	return err
 }
 
 // disabledTS returns when the node, or a machine that it has replaced, was disabled last. It returns nil if none was.
-func (s *Standing) disabledTS() *time.Time {
+func (a *Admission) disabledTS() *time.Time {
 	switch {
-	case s.Disabled != nil:
-		return &s.Disabled.DisabledTS
-	case s.Enrolment != nil:
-		return s.Enrolment.DisabledTS
+	case a.Disabled != nil:
+		return &a.Disabled.DisabledTS
+	case a.Enrolment != nil:
+		return a.Enrolment.DisabledTS
 	}
 	return nil
 }
 
 // distrusts reports whether a token was made before the node was disabled. It may then have been stolen with the machine.
-func (s *Standing) distrusts(token *record.Token) bool {
-	at := s.disabledTS()
+func (a *Admission) distrusts(token *record.Token) bool {
+	at := a.disabledTS()
 	return at != nil && !(&record.DisabledNode{DisabledTS: *at}).Admits(token)
 }
 
 // taken reports whether a machine has the name, even if its agent has never started.
-func (s *Standing) taken() bool {
-	return s.Known != nil || s.Enrolment != nil && !s.Enrolment.Forgotten
+func (a *Admission) taken() bool {
+	return a.Known != nil || a.Enrolment != nil && !a.Enrolment.Forgotten
 }
 
 // enrol records that the bearer of a token is the node now.
-func (s *Standing) enrol(tx Tx, token *record.Token, at time.Time) error {
-	before := s.Enrolment
+func (a *Admission) enrol(tx Tx, token *record.Token, at time.Time) error {
+	before := a.Enrolment
 	if before != nil && before.TokenID == token.ID { // the same machine again: its first certificate stays valid
 		before.Forgotten = false
-		return tx.Put(enrolmentKey(s.Node), *before)
+		return tx.Put(enrolmentKey(a.Node), *before)
 	}
 	if before != nil && !at.After(before.EnrolledTS) { // the clocks of replicas need not agree
 		at = before.EnrolledTS.Add(time.Millisecond)
 	}
 	// A token for one node also replaces a machine that this store does not know, as after a restore.
-	replaces := token.Node != "" || before != nil || s.Known != nil || s.Disabled != nil
-	return s.putEnrolment(tx, record.Enrolment{TokenID: token.ID, EnrolledTS: at, Replaces: replaces})
+	replaces := token.Node != "" || before != nil || a.Known != nil || a.Disabled != nil
+	return a.putEnrolment(tx, record.Enrolment{TokenID: token.ID, EnrolledTS: at, Replaces: replaces})
 }
 
-func (s *Standing) putEnrolment(tx Tx, next record.Enrolment) error {
-	next.ClusterID, next.NodeID, next.DisabledTS = s.Node.Cluster, s.Node.Node, s.disabledTS()
-	s.Enrolment = &next
-	return tx.Put(enrolmentKey(s.Node), next)
+func (a *Admission) putEnrolment(tx Tx, next record.Enrolment) error {
+	next.ClusterID, next.NodeID, next.DisabledTS = a.Node.Cluster, a.Node.Node, a.disabledTS()
+	a.Enrolment = &next
+	return tx.Put(enrolmentKey(a.Node), next)
 }
 
 // enable enables the node if it is disabled.
-func (s *Standing) enable(tx Tx) error {
-	if s.Disabled == nil {
+func (a *Admission) enable(tx Tx) error {
+	if a.Disabled == nil {
 		return nil
 	}
-	s.Disabled = nil
-	return tx.Delete(disabledKey(s.Node))
+	a.Disabled = nil
+	return tx.Delete(disabledKey(a.Node))
 }
 
 // ReplaceNode enables a node, known or not, and has its certificates from before a time refused.
 func ReplaceNode(ctx context.Context, s Store, term int64, node record.NodeKey, since time.Time, request *record.RequestRecord) error {
 	return changeAccess(ctx, s, "EnableNode", term, request, enrolmentKey(node), func(tx Tx, _ Key) error {
-		standing, err := standingIn(tx, node)
-		if err != nil {
+		a := Admission{Node: node}
+		if err := a.readIn(tx); err != nil {
 			return err
 		}
-		if err := standing.putEnrolment(tx, record.Enrolment{EnrolledTS: record.Time(since), Replaces: true}); err != nil {
+		if err := a.putEnrolment(tx, record.Enrolment{EnrolledTS: record.Time(since), Replaces: true}); err != nil {
 			return err
 		}
-		return standing.enable(tx)
+		return a.enable(tx)
 	})
 }
 

@@ -20,11 +20,15 @@ var (
 	ErrDisabledNode = fmt.Errorf("the node was disabled after the invitation was made: %w", ErrConflict)
 )
 
-// Admission is what an invitation does for a guest.
+// Admission is how a machine becomes a node. Invitation and Repeated are set only for the guest of an invitation.
 type Admission struct {
 	Invitation record.Token
-	Repeated   bool // the guest has joined with it before
-	Standing        // of the node that the guest becomes
+	Node       record.NodeKey // which the guest becomes
+	Repeated   bool           // the guest has joined with it before
+	// What the store knows about that node. Each is nil if there is no such record.
+	Known     *record.Node
+	Disabled  *record.DisabledNode
+	Enrolment *record.Enrolment
 }
 
 // refusal returns why the guest is not admitted, or nil.
@@ -59,7 +63,7 @@ func admissionBy(token record.Token, hash string, guest record.Guest) (Admission
 	if token.Kind != record.TokenInvite || token.Hash != hash {
 		return Admission{}, ErrNotFound
 	}
-	a := Admission{Invitation: token, Standing: Standing{Node: record.NodeKey{Cluster: token.Cluster, Node: guest.Node}}}
+	a := Admission{Invitation: token, Node: record.NodeKey{Cluster: token.Cluster, Node: guest.Node}}
 	if token.Node != "" {
 		a.Node.Node = token.Node
 	}
@@ -78,7 +82,7 @@ func CheckInvitation(ctx context.Context, s Store, id, hash string, guest record
 	if err != nil {
 		return a, err
 	}
-	if a.Standing, err = readStanding(ctx, s, a.Node); err != nil {
+	if err := a.read(ctx, s); err != nil {
 		return a, err
 	}
 	return a, a.refusal(at)
@@ -97,7 +101,7 @@ func Join(ctx context.Context, s Store, term int64, id, hash string, guest recor
 		if a, err = admissionBy(token, hash, guest); err != nil {
 			return err
 		}
-		if a.Standing, err = standingIn(tx, a.Node); err != nil {
+		if err := a.readIn(tx); err != nil {
 			return err
 		}
 		if err := a.refusal(at); err != nil {
