@@ -65,11 +65,12 @@ func AcceptSpaces(cmd *cobra.Command) {
 		if kind := flag.Value.Type(); kind != "stringSlice" && kind != "stringToString" {
 			return
 		}
-		if list, ok := flag.Value.(pflag.SliceValue); ok {
-			flag.Value = spacedList{spaced{flag.Value}, list}
-		} else {
+		list, ok := flag.Value.(pflag.SliceValue)
+		if !ok {
 			flag.Value = spaced{flag.Value}
+			return
 		}
+		flag.Value = spacedList{spaced{flag.Value}, list}
 		if flag.DefValue == "[]" { // help hides it only for pflag's own type
 			flag.DefValue = ""
 		}
