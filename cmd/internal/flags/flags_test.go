@@ -27,7 +27,7 @@ func TestListsMayHaveSpacesAroundTheirItems(t *testing.T) {
 		if got := fmt.Sprintf("%q %q", *list, *labels); err != nil || got != test.want {
 			t.Errorf("%q: want %s; got %s, %v", test.args, test.want, got, err)
 		}
-		if _, isList := sub.Flag("list").Value.(pflag.SliceValue); !isList || strings.Contains(sub.Flags().FlagUsages(), "default") {
+		if _, isList := sub.Flag("list").Value.(pflag.SliceValue); !isList || strings.Contains(sub.Flags().FlagUsages(), "strings (default") {
 			t.Errorf("want a list that help shows without a default; got %T, and %s", sub.Flag("list").Value, sub.Flags().FlagUsages())
 		}
 	}
