@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/replicante-io/playbooks/internal/etcd"
@@ -321,7 +322,8 @@ func tenThousand(t *testing.T, k *nodeKeys) {
 	late.until("all nodes", func() bool { return len(late.nodes) == nodes })
 
 	began := time.Now()
-	if _, err := k.etcd.Revoke(ctx, lease.ID); err != nil {
+	// On a busy machine the call times out, and the client's next try finds the lease gone.
+	if _, err := k.etcd.Revoke(ctx, lease.ID); err != nil && !errors.Is(err, rpctypes.ErrLeaseNotFound) {
 		t.Fatal(err)
 	}
 	for _, p := range []struct {
