@@ -261,12 +261,16 @@ func (h *Holder) renewGranted(ctx context.Context, runID string) (record.HoldSta
 	return status, errReplaced
 }
 
+// kept reports whether a holder still has a hold that was granted. In a restored store the hold may be waiting, and is granted again.
+func kept(status *record.HoldStatus) bool {
+	return granted(status) || status.State == record.RunRunning && status.Hold.Is(record.HoldWaiting)
+}
+
 // KeepAlive renews a granted hold until ctx ends. It only warns if the hold is lost, because it cannot stop what the holder is doing.
 func (h *Holder) KeepAlive(ctx context.Context, runID string) {
 	for warned := false; retry.Sleep(ctx, aliveEvery); {
 		switch status, err := h.renewGranted(ctx, runID); {
-		case err == nil && status.State == record.RunRunning && status.Hold.Is(record.HoldWaiting): // a restored store grants it again
-		case err == nil && !granted(&status):
+		case err == nil && !kept(&status):
 			h.Say("warning: somebody has released the hold (run %s); other nodes may now leave service", runID)
 			return
 		case errors.Is(err, errReplaced):
@@ -282,8 +286,7 @@ func (h *Holder) KeepAlive(ctx context.Context, runID string) {
 // AwaitsReboot reports whether a reboot is going to release a hold. A command inside the hold may have asked for that.
 func (h *Holder) AwaitsReboot(ctx context.Context, runID string) (reboot bool, err error) {
 	status, err := h.persist(ctx, func(ctx context.Context) (record.HoldStatus, error) { return h.renewGranted(ctx, runID) })
-	kept := granted(&status) || status.State == record.RunRunning && status.Hold.Is(record.HoldWaiting) // as in KeepAlive
-	return err == nil && kept && status.Hold.BootID != "", err
+	return err == nil && kept(&status) && status.Hold.BootID != "", err
 }
 
 // Release ends a hold. It outlasts a control plane that is away for some minutes. With force it does not: if an answer was lost, a new request
