@@ -1,0 +1,52 @@
+package holder_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/internal/holder"
+)
+
+func TestAHolderWarnsOnceOfAHoldThatCannotBeReplacedAndKeepsAsking(t *testing.T) {
+	var replacements atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("granted") {
+			replacements.Add(1)
+		}
+		w.Header().Set("Connection", "close") // an idle connection would stop the clock of synctest
+		w.Header().Set("Content-Type", "application/problem+json")
+		w.WriteHeader(http.StatusNotFound)
+		fmt.Fprint(w, `{"status": 404, "title": "Not Found", "detail": "no such hold"}`)
+	}))
+	defer server.Close()
+
+	synctest.Test(t, func(t *testing.T) {
+		api, err := client.New(client.Config{Servers: []string{server.URL}, Direct: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var said []string
+		h := holder.Holder{Client: api, Cluster: "cache", Node: "r1", Say: func(format string, args ...any) {
+			said = append(said, fmt.Sprintf(format, args...))
+		}}
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		h.KeepAlive(ctx, "lost")
+
+		const cure = "replictl node hold r1 -c cache"
+		if len(said) != 1 || !strings.Contains(said[0], cure) {
+			t.Errorf("want one warning with %q; got %q", cure, said)
+		}
+		if n := replacements.Load(); n < 2 {
+			t.Errorf("want the holder to keep asking for a replacement; got %d requests", n)
+		}
+	})
+}
