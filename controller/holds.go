@@ -127,6 +127,11 @@ func (t *term) holdsOn(node record.NodeKey) (holds []*record.Hold) {
 	return holds
 }
 
+// withoutWaiting returns the holds that have been granted, including those that have been released since.
+func withoutWaiting(holds []*record.Hold) []*record.Hold {
+	return slices.DeleteFunc(slices.Clone(holds), func(h *record.Hold) bool { return h.Is(record.HoldWaiting) })
+}
+
 // ownHold returns the newest hold of a holder, or nil.
 func ownHold(holds []*record.Hold, actor, holder string) *record.Hold {
 	for _, h := range slices.Backward(holds) {
@@ -199,8 +204,8 @@ func (c *Controller) Release(ctx context.Context, request record.Request, node r
 		if h := t.strandedFor(node, open, release); h != nil {
 			return record.Run{}, &record.RejectedError{Code: record.CodeHeld, Data: record.Document{"hold": h.Data(), "verb": "release"}}
 		}
-		if at := slices.IndexFunc(open, func(h *record.Hold) bool { return !h.Is(record.HoldWaiting) }); at >= 0 && !release.Own {
-			release.RunID = cmp.Or(release.RunID, open[at].RunID)
+		if granted := withoutWaiting(open); len(granted) > 0 && !release.Own {
+			release.RunID = cmp.Or(release.RunID, granted[0].RunID)
 		}
 		if release.RunID == "" {
 			return record.Run{}, &record.RejectedError{Code: record.CodeNotHeld, Data: record.Document{"cluster": node.Cluster, "node": node.Node, "own": release.Own}}

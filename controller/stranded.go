@@ -63,7 +63,7 @@ func (t *term) replaceStranded(ctx context.Context, node record.NodeKey) error {
 	case err != nil || !run.State.Final() || run.Unsettled > 0:
 		return err
 	}
-	earlier := slices.DeleteFunc(t.holdsOn(node), func(h *record.Hold) bool { return h.Is(record.HoldWaiting) })
+	earlier := withoutWaiting(t.holdsOn(node))
 	if slices.ContainsFunc(earlier, func(h *record.Hold) bool { return cmp.Or(h.Replaces, h.RunID) >= lost }) || // ids of runs sort by time
 		t.look(ctx, node.Cluster, known)[0].LeftFor() != lost { // it has just rejoined
 		return nil
@@ -91,7 +91,7 @@ func (c *Controller) ReplaceLostHold(ctx context.Context, node record.NodeKey, l
 		return record.Run{}, err
 	}
 	defer done()
-	if !slices.ContainsFunc(t.holdsOn(node), func(h *record.Hold) bool { return !h.Is(record.HoldWaiting) }) {
+	if len(withoutWaiting(t.holdsOn(node))) == 0 {
 		if err := t.replaceLost(ctx, node, lost, "only its holder remembers the hold"); err != nil {
 			return record.Run{}, err
 		}
