@@ -5,6 +5,7 @@ import (
 	"math"
 	"reflect"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -89,7 +90,8 @@ func typeOf(field reflect.StructField, value reflect.Value) keys.Type {
 		if pattern == nil && field.Tag.Get("need") != "" {
 			pattern = notEmpty
 		}
-		return keys.Text{Pattern: pattern}
+		most, _ := strconv.Atoi(field.Tag.Get("most")) // 0 without the tag
+		return keys.Text{Pattern: pattern, Most: most}
 	case Count:
 		return keys.OneOf{keys.Int{Least: math.MinInt, Most: math.MaxInt}, keys.Text{}}
 	case map[string]any:

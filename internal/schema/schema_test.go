@@ -16,6 +16,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"pgregory.net/rapid"
 
+	"github.com/replicante-io/playbooks/internal/cmdline"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/keys"
 	"github.com/replicante-io/playbooks/internal/schema"
@@ -140,6 +141,22 @@ func TestTheParserAndTheSchemaAgreeOnRandomDocuments(t *testing.T) {
 			}
 			t.Logf("both accept %d documents, both refuse %d, only the parser refuses %d", accepted, refused, further)
 		})
+	}
+}
+
+func TestTheSchemaBoundsThePatternOfAnArgumentAsTheParserDoes(t *testing.T) {
+	compiled := compile(t, "repliagent")
+	for _, length := range []int{1024, 1025} {
+		pattern := strings.Repeat("x", length)
+		document := samplesOf(t, "repliagent")[0].(map[string]any)
+		document["actions"] = map[string]any{"set": map[string]any{
+			"command": []any{"/bin/set", "${args.size}"},
+			"args":    map[string]any{"size": map[string]any{"pattern": pattern}},
+		}}
+		parsed := cmdline.Arguments{"size": {Pattern: pattern}}.Check([]string{"/bin/set", "${args.size}"})
+		if invalid := compiled.Validate(document); (invalid == nil) != (parsed == nil) {
+			t.Errorf("want the same verdict on a pattern of %d bytes; got %v from the parser and %.200v from the schema", length, parsed, invalid)
+		}
 	}
 }
 
