@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,9 +17,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/apitest"
+	"github.com/replicante-io/playbooks/web"
 )
 
-// FuzzRequests: whatever is sent, no mistake is the server's own, and nobody without the text of a token gets anything but health.
+// openToStrangers are the paths that a caller without a login may use.
+var openToStrangers = []string{"/healthz", "/readyz", "/metrics", "/login", "/login/callback", "/login/replictl", "/login/accepted", "/login/state", "/login/token", "/logout"}
+
+// FuzzRequests checks that no request causes an internal error, and that a caller without a token gets only the open paths and the static files
+// of the web page.
 func FuzzRequests(f *testing.F) {
 	const token = access.TokenPrefix + "0123456789012345678901234567890123456789012"
 	plane := apitest.New(f)
@@ -44,6 +50,7 @@ func FuzzRequests(f *testing.F) {
 		<-ended
 	})
 	handler := plane.Replica("core-1", func(c *api.Config) { c.Directory, c.Login = directory, api.LoginRequired })
+	page := web.Handler()
 
 	login := "Authorization: Bearer " + token
 	for _, request := range []string{
@@ -53,6 +60,9 @@ func FuzzRequests(f *testing.F) {
 		"GET /api/v1/can-i?permission=read HTTP/1.1\n" + login + "\nReplicante-On-Behalf-Of: me\n\n",
 		"GET /api/v1/runs HTTP/1.1\nAuthorization: Bearer rpl_\nReplicante-Caller: eyJraW5kIjoidXNlciJ9\n\n",
 		"GET /readyz HTTP/1.1\n\n",
+		"GET / HTTP/1.1\n\n",
+		"GET /runs HTTP/1.1\nAccept: text/html\n\n",
+		"GET /login/state HTTP/1.1\n\n",
 	} {
 		f.Add(request)
 	}
@@ -70,8 +80,12 @@ func FuzzRequests(f *testing.F) {
 		if w.Code == http.StatusInternalServerError {
 			t.Errorf("%q: %s", text, w.Body)
 		}
-		open := r.URL.Path == "/healthz" || r.URL.Path == "/readyz" || r.URL.Path == "/metrics"
-		if w.Code/100 == 2 && !open && !strings.Contains(head, token) {
+		if w.Code/100 != 2 || slices.Contains(openToStrangers, r.URL.Path) || strings.Contains(head, token) {
+			return
+		}
+		static := httptest.NewRecorder()
+		page.ServeHTTP(static, r)
+		if w.Code != static.Code || w.Body.String() != static.Body.String() {
 			t.Errorf("a stranger gets %d %.200s for %q", w.Code, w.Body, text)
 		}
 	})
