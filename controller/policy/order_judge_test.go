@@ -57,7 +57,9 @@ func (w *world) checkOrder(e record.Event, before map[string]record.RunNode) {
 			later := byRole && facts[other].Role == "PRIMARY" && fact.Role != "PRIMARY"
 			equal := !byRole || !strings.Contains(spec.OrderBy.String(), "zone") && (facts[other].Role == "PRIMARY") == (fact.Role == "PRIMARY")
 			oneByOne := spec.Groups == nil || spec.Groups.AtOnce.Count == 1
-			if later && (sameGroup || oneByOne) || equal && sameGroup && spec.MaxUnavailable == nil && record.CompareIDs(name, other) < 0 {
+			// A limit lets a node that is already out overtake its equals, which the cluster cannot spare beside it.
+			overtakes := spec.MaxUnavailable != nil || w.spec.Defaults >= 2 && facts[other].Status == record.StatusUnreachable
+			if later && (sameGroup || oneByOne) || equal && sameGroup && !overtakes && record.CompareIDs(name, other) < 0 {
 				w.t.Fatalf("batch %v of stage %s takes %s (%s) before %s (%s)\n%s", e.Data["batch"], e.Stage, other, facts[other].Role, name, fact.Role, w.story())
 			}
 		}
