@@ -249,6 +249,8 @@ func (e *stager) awaitLimit(g *group, in LockAnswer) {
 	case len(in.Out) > 0:
 		e.refusals.refusedOn = e.facts.open[key].ID
 		e.ledger.SetGroupWait(g.Group, choose.OverLimit(e.view, g.Group, in.Limit, in.Out))
+	case !choose.SparedBesideOwn(e.view, g.Group, e.ledger.Named(in.Nodes)):
+		// Another group has locked nodes since this one chose. The next try may find other nodes that the cluster can spare.
 	default:
 		if _, wait := choose.Spare(e.view, g.Group, e.ledger.Named(in.Nodes), in.Beside); wait != nil {
 			e.ledger.SetGroupWait(g.Group, wait)

@@ -280,6 +280,8 @@ func TestNoShardLosesACopyThatItNeeds(t *testing.T) {
 		{everything, 2, []string{"r", "r", "r"}, "node-2", []string{"node-2"}},
 		{strings.Replace(hasty, "      steps", "      batch: \"100%\"\n      min_healthy_copies: 2\n      steps", 1), 0, []string{"a", "a", "a"}, "", []string{"node-1"}},
 		{strings.Replace(hasty, "      steps", "      groups: {by: 'node.shards[0].id', at_once: \"100%\"}\n      steps", 1), 0, []string{"ab", "bc", "ca"}, "", []string{"node-1"}},
+		// Zone a takes node-3. Zone b chooses node-1 at the same moment, is refused, and takes its other node.
+		{strings.Replace(hasty, "      steps", "      groups: {by: node.attributes.zone, at_once: 2}\n      health: {check: 'true'}\n      steps", 1), 0, []string{"a", "b", "a", "b"}, "", []string{"node-3", "node-4"}},
 	} {
 		w := newWorld(t, len(test.held), test.spec)
 		w.shards(test.least, test.held...)

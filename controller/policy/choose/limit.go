@@ -115,6 +115,12 @@ func Spare(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]res
 	return nil, &wait
 }
 
+// SparedBesideOwn reports whether the cluster can spare the first of the nodes beside those that this run has locked.
+func SparedBesideOwn(v *View, g *ledger.Group, nodes []*ledger.Node) bool {
+	_, wait := Spare(v, g, nodes, v.ownLocks())
+	return wait == nil
+}
+
 // wait returns the wait of a group for a shortage, without a deadline.
 func (why *shortage) wait(v *View, g *ledger.Group, locked map[string]reservation.Holder) record.Wait {
 	wait := newLimitWait(v.Records, g)
