@@ -30,7 +30,8 @@ port $port
 dir "$server"
 logfile "$server/redis.log"
 pidfile "$server/redis.pid"
-save 3600 1 300 100
+save 3600 1
+save 300 100
 repl-diskless-sync-delay 0
 CONF
     [ "$port" = "$primary" ] || echo "replicaof 127.0.0.1 $primary" >>"$server/redis.conf"

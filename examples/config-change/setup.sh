@@ -21,7 +21,8 @@ for number in 1 2 3 4; do
 bind 127.0.0.1
 port $port
 dir "$server"
-save 3600 1 300 100
+save 3600 1
+save 300 100
 repl-diskless-sync-delay 0
 CONF
   [ "$number" = 1 ] || echo "replicaof 127.0.0.1 $(word 1 "$PORTS")" >>"$server/redis.conf"
