@@ -30,8 +30,8 @@ MACHINES ?=
 CAMPAIGNS ?=
 # Which parts make outside and make soak run; by default all.
 PARTS ?=
-# Which tests make lab runs.
-CASES ?= .
+# Which tests make lab runs, as a regular expression; by default all.
+CASES ?=
 # How often make lab LAB_PARTS=patching patches and reboots its machines.
 ROUNDS ?= 10
 # The packages of make test and make integration, and more flags for go test.
@@ -205,7 +205,7 @@ chaos: $(if $(MACHINES),lab-files) ## break replicas, etcd, MongoDB and agents a
 	$(if $(MACHINES),$(LAB) MACHINE_ROOT=$$(tools/machine lab)) go run ./tests/robustness/chaos $(if $(MACHINES),--machines) $(if $(CAMPAIGNS),--campaigns) --duration $(DURATION) --seed $(SEED)
 
 lab: lab-files ## follow docs/install.md and docs/install/high-availability.md on machines; take away their power, network, space and memory, and restore MongoDB (needs root; make test-deps)
-	REQUIRE=all ROUNDS=$(ROUNDS) $(LAB) tools/gotest -v -lane lab -parts '$(LAB_PARTS)' -- -count=1 -p 1 -timeout 30m -run '$(CASES)'
+	REQUIRE=all ROUNDS=$(ROUNDS) $(LAB) tools/gotest -v -lane lab -parts '$(LAB_PARTS)' -- -count=1 -p 1 -timeout 30m $(if $(CASES),-run '$(CASES)')
 
 # What lab-files has prepared, for the programs that use it.
 LAB = PACKAGES=$(CURDIR)/.cache/lab/dist PROGRAMS=$(CURDIR)/.cache/packages/$(shell go env GOARCH) TOOLS=$(CURDIR)/.cache/lab

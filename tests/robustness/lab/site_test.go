@@ -61,12 +61,13 @@ func TestTheGuidesNodesWorkBehindAFirewall(t *testing.T) {
 	must(s.AwaitHealthy(ctx))
 
 	must(os.WriteFile(filepath.Join(s.home(), "wait.yaml"), []byte(waiting), 0o600))
-	must(runAll(ctx, s.Admin, []string{"replictl apply -f wait.yaml", "replictl run start wait --yes"}))
+	// The run is not always "last": the test of clocks can leave a run that was created two hours from now.
+	must(runAll(ctx, s.Admin, []string{"replictl apply -f wait.yaml", "replictl run start wait --yes -o name >wait.id"}))
 	const sleepers = "echo $(cat /proc/[0-9]*/comm 2>/dev/null | grep -cx sleep) sleep"
 	must(eventually(ctx, m.Run, sleepers, "1 sleep"))
-	must(runAll(ctx, s.Admin, []string{"replictl run cancel last --kill"}))
+	must(runAll(ctx, s.Admin, []string{"replictl run cancel $(cat wait.id) --kill"}))
 	must(eventually(ctx, m.Run, sleepers, "0 sleep"))
-	must(eventually(ctx, s.Admin, "replictl run get last", "CANCELLED"))
+	must(eventually(ctx, s.Admin, "replictl run get $(cat wait.id)", "CANCELLED"))
 
 	for _, m := range s.Nodes {
 		if m.wasDialled(t) {
