@@ -155,6 +155,7 @@ func keyRows(t *testing.T, prefix string, table *keys.Mapping, flags *pflag.Flag
 			t.Errorf("the key %s has no usage", path)
 		}
 		if choices, ok := key.Type.(keys.Choice); ok {
+			choices = slices.DeleteFunc(slices.Clone(choices), func(choice string) bool { return choice == "" })
 			about = regexp.MustCompile(`(?i)\b(`+strings.Join(choices, "|")+`)\b`).ReplaceAllStringFunc(about, func(choice string) string {
 				return "`" + strings.ToLower(choice) + "`"
 			})

@@ -151,7 +151,7 @@ type Command struct {
 	Command []string      `key:"command" need:"write for example command: [/path/to/program, argument]" usage:"the program, with its arguments"`
 	Timeout time.Duration `key:"timeout" usage:"how long it may take (default: the timeout of the step)"`                                                                                                                                                                         // 0: the timeout of the request
 	User    string        `key:"user" usage:"the user that it runs as, by name or number; the agent must then run as root. Only /etc/passwd and /etc/group are read: for users and groups from LDAP or SSSD, begin the command with runuser instead (default: the agent's user)"` // "": the agent's own user
-	Effect  string        `key:"effect" choices:"none restart reboot stop" usage:"what it does to the node's service: none, restart (the datastore), reboot (the machine) or stop (the datastore stays down). Without it, runs guess from the action's name"`
+	Effect  string        `key:"effect" choices:"none restart reboot stop" empty:"unset" usage:"what it does to the node's service: none, restart (the datastore), reboot (the machine) or stop (the datastore stays down). Without it, runs guess from the action's name"`
 	Daemon  bool          `key:"daemon" usage:"the command starts a server: the action ends with the command, and the server stays"`
 
 	Args     cmdline.Arguments `key:"args" pattern:"argument" usage:"the arguments that the command has as ${args.NAME}"`

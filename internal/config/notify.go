@@ -14,7 +14,7 @@ import (
 // Hook is where events of runs are sent.
 type Hook struct {
 	Name       string `key:"name" need:"write for example name: dba-chat" pattern:"id" usage:"name of the hook, as logs, metrics and replictl show it"`
-	Format     string `key:"format" choices:"cloudevents slack pagerduty alertmanager" usage:"cloudevents, slack, pagerduty or alertmanager (default: cloudevents)"`
+	Format     string `key:"format" choices:"cloudevents slack pagerduty alertmanager" empty:"unset" usage:"cloudevents, slack, pagerduty or alertmanager (default: cloudevents)"`
 	URLFile    string `key:"url_file" need:"write the path of a file with the URL of the receiver" usage:"file with the receiver's URL and nothing else; it is read for each message"`
 	SecretFile string `key:"secret_file" usage:"file with the signing secret for cloudevents, or the integration key for pagerduty"`
 	CAFile     string `key:"ca_file" usage:"file with the root certificates that verify the receiver (default: those of the system)"`

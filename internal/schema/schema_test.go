@@ -27,24 +27,30 @@ import (
 )
 
 // parsers parse a document of each kind.
-var parsers = map[string]func(t *rapid.T, document []byte) error{
+var parsers = map[string]func(t tester, document []byte) error{
 	"playbook": parse, "schedule": parse, "freeze": parse, "cluster": parse, "campaign": parse,
-	"replicore": func(t *rapid.T, document []byte) error {
+	"replicore": func(t tester, document []byte) error {
 		_, err := config.LoadCore(written(t, document), nil)
 		return err
 	},
-	"repliagent": func(t *rapid.T, document []byte) error {
+	"repliagent": func(t tester, document []byte) error {
 		_, err := config.LoadAgent(written(t, document), nil)
 		return err
 	},
 }
 
-func parse(_ *rapid.T, document []byte) error {
+// tester is what *testing.T and *rapid.T have in common.
+type tester interface {
+	Fatal(...any)
+	Cleanup(func())
+}
+
+func parse(_ tester, document []byte) error {
 	_, err := playbook.ParseDocuments("x.yaml", document)
 	return err
 }
 
-func written(t *rapid.T, document []byte) string {
+func written(t tester, document []byte) string {
 	dir, err := os.MkdirTemp("", "schema")
 	if err != nil {
 		t.Fatal(err)
@@ -156,6 +162,43 @@ func TestTheSchemaBoundsThePatternOfAnArgumentAsTheParserDoes(t *testing.T) {
 		parsed := cmdline.Arguments{"size": {Pattern: pattern}}.Check([]string{"/bin/set", "${args.size}"})
 		if invalid := compiled.Validate(document); (invalid == nil) != (parsed == nil) {
 			t.Errorf("want the same verdict on a pattern of %d bytes; got %v from the parser and %.200v from the schema", length, parsed, invalid)
+		}
+	}
+}
+
+// A template that has no value for a key often writes "".
+func TestTheSchemaAcceptsEveryEmptyStringThatTheParserAccepts(t *testing.T) {
+	for _, kind := range []string{"replicore", "repliagent"} {
+		compiled := compile(t, kind)
+		for _, document := range samplesOf(t, kind) {
+			emptyEachString(document, func() {
+				text, err := json.Marshal(document)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if invalid := compiled.Validate(document); invalid != nil && parsers[kind](t, text) == nil {
+					t.Errorf("want the schema to accept what the parser accepts; got %v", invalid)
+				}
+			})
+		}
+	}
+}
+
+// emptyEachString calls check once for each string in the mappings of a document, while that string is empty.
+func emptyEachString(document any, check func()) {
+	switch document := document.(type) {
+	case []any:
+		for _, item := range document {
+			emptyEachString(item, check)
+		}
+	case map[string]any:
+		for key, value := range document {
+			if _, isString := value.(string); isString {
+				document[key] = ""
+				check()
+				document[key] = value
+			}
+			emptyEachString(value, check)
 		}
 	}
 }
