@@ -30,7 +30,7 @@ var (
 // Argument declares the values that an argument may have. Its tags are for package config.
 type Argument struct {
 	Choices []string `key:"choices" usage:"the allowed values"`
-	Pattern string   `key:"pattern" most:"1024" usage:"or a regular expression for the whole value"`
+	Pattern string   `key:"pattern" usage:"or a regular expression for the whole value"`
 }
 
 // Arguments are the declarations of one command, by name. A command without any has no placeholders: its words stay as they are.

@@ -5,7 +5,6 @@ import (
 	"math"
 	"reflect"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -93,8 +92,7 @@ func typeOf(field reflect.StructField, value reflect.Value) keys.Type {
 		if pattern == nil && field.Tag.Get("need") != "" {
 			pattern = notEmpty
 		}
-		most, _ := strconv.Atoi(field.Tag.Get("most")) // 0 without the tag
-		return keys.Text{Pattern: pattern, Most: most}
+		return keys.Text{Pattern: pattern}
 	case Count:
 		return keys.OneOf{keys.Int{Least: math.MinInt, Most: math.MaxInt}, keys.Text{}}
 	case map[string]any:
