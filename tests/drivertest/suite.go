@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"reflect"
@@ -151,7 +152,8 @@ func (tr *trial) look() {
 		for range looks {
 			answer, err := http.Get(agent.URL + "/api/unstable/info/node?max_age=0s")
 			tr.Must(err)
-			tr.Must(answer.Body.Close())
+			_, err = io.Copy(io.Discard, answer.Body) // so that the connection is used again, as the leader's is
+			tr.Must(errors.Join(err, answer.Body.Close()))
 		}
 		cost := (processorTime(agent.Pid()) - before) / looks
 		worst = max(worst, cost)
