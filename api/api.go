@@ -13,6 +13,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/netip"
+	"sync"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -204,14 +205,16 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 	s.registerRoutes()
 	s.browser.Register(mux)
 	complete(s.api.OpenAPI())
-	// Encode the description now. huma would do it during the first request, which is a data race.
-	description, err := json.Marshal(s.api.OpenAPI())
-	if err != nil {
-		panic(err) // the types are ours, so this is a bug
-	}
-	mux.Handle("GET /openapi.json", constant("application/openapi+json", description))
+	// huma's own route for the description has a data race between its first requests.
+	mux.Handle("GET /openapi.json", constant("application/openapi+json", func() []byte {
+		description, err := json.Marshal(s.api.OpenAPI())
+		if err != nil {
+			panic(err) // the types are ours, so this is a bug
+		}
+		return description
+	}))
 	for _, kind := range schema.Kinds {
-		mux.Handle("GET /schemas/"+kind+".json", constant("application/schema+json", schema.JSON(kind, playbook.Keys)))
+		mux.Handle("GET /schemas/"+kind+".json", constant("application/schema+json", func() []byte { return schema.JSON(kind, playbook.Keys) }))
 	}
 	mux.Handle("GET /{$}", s.files)
 	mux.Handle("GET "+web.AssetPath, s.files)
@@ -274,10 +277,11 @@ func (s *server) registerRoutes() {
 	s.registerConsequences(documents, fleet, grants)
 }
 
-// constant serves a text that never changes.
-func constant(mediaType string, text []byte) http.Handler {
+// constant serves a text that never changes. It calls build once, during the first request.
+func constant(mediaType string, build func() []byte) http.Handler {
+	text := sync.OnceValue(build)
 	return compressed(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", mediaType)
-		_, _ = w.Write(text)
+		_, _ = w.Write(text())
 	}))
 }
