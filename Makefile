@@ -55,7 +55,7 @@ COMPILING := GOGC=400 GOMEMLIMIT=8GiB
 PROCESSORS := $(shell getconf _NPROCESSORS_ONLN)
 LANES := integration,outside,lab,soak
 
-.PHONY: help build install packages packagers demo test test-loaded test-deps integration race installations page-test outside soak \
+.PHONY: help build install packages packagers demo test test-long test-loaded test-deps integration race installations page-test outside soak \
 	versions upgrade-test upgrade-lab lab drills histories whole-race chaos long-chaos machines fuzz same-histories \
 	check check-go compat snapshot generated web page-shots bench figures
 help: ## list the targets
@@ -107,7 +107,10 @@ demo: ## run playbooks on a simulated fleet, all on this machine
 
 # The three lanes. More packages at once than there are processors: many tests wait for leases and timeouts.
 test: ## run the tests that need only Go; PKG=./controller/policy ARGS="-run Batch"
-	@tools/gotest $(PKG) -- -p $$(($(PROCESSORS) + 4)) -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
+	@tools/gotest $(PKG) -- -short -p $$(($(PROCESSORS) + 4)) -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
+
+test-long: ## run in full what make test shortens or skips: more random inputs, large data
+	@tools/gotest -lane long $(PKG) -- -timeout 30m $(ARGS)
 
 integration: race installations ## make race and make installations
 

@@ -52,9 +52,12 @@ type fleet struct {
 // outNow are the nodes that are acted on, or not HEALTHY yet after it. The caller holds mu.
 func (f *fleet) outNow() map[string]bool {
 	out := map[string]bool{}
+	if f.downtime <= 0 {
+		return out
+	}
 	for url, a := range f.agents {
 		for _, action := range a.actions {
-			if f.downtime > 0 && time.Now().Before(action.ends.Add(f.downtime)) {
+			if time.Now().Before(action.ends.Add(f.downtime)) {
 				out[url] = true
 			}
 		}

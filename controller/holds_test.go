@@ -49,7 +49,7 @@ type holding struct {
 // skipIfShort skips a test in which an hour passes.
 func skipIfShort(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it does what other tests do, with more data or time")
+		t.Skip("make test-long runs this long test")
 	}
 }
 

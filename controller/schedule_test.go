@@ -485,7 +485,7 @@ func TestAStartThatIsRejectedIsRecordedWithItsReason(t *testing.T) {
 // 02:00 at 01:00 UTC on October 29.
 func TestDueTimesFollowDaylightSaving(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it does what other tests do, with more data or time")
+		t.Skip("make test-long runs this long test")
 	}
 	for _, c := range []struct {
 		from time.Time

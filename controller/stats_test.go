@@ -10,7 +10,7 @@ import (
 
 func TestStatsCountRunsNodesAndWork(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it does what other tests do, with more data or time")
+		t.Skip("make test-long runs this long test")
 	}
 	const nodes = 10_000
 	synctest.Test(t, func(t *testing.T) {

@@ -105,7 +105,7 @@ const largeDeclared = `
 // which part of it went too far.
 func TestNoExpressionTakesMuchMemory(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it is long, and has one goroutine")
+		t.Skip("make test-long runs this long test")
 	}
 	vars := largeParams()
 	for _, text := range greedy {

@@ -145,7 +145,7 @@ func TestAnAbsentFactIsNamed(t *testing.T) {
 
 func TestMistakesAreReportedAndAreNotAbsentFacts(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it is long, and has one goroutine")
+		t.Skip("make test-long runs this long test")
 	}
 	vars := facts()
 	delete(vars["params"].(record.Document), "text")
@@ -176,7 +176,7 @@ func TestMistakesAreReportedAndAreNotAbsentFacts(t *testing.T) {
 // build values that take many minutes or all memory.
 func TestExpressionsThatNeedTooMuchTimeOrMemoryFail(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it is long, and has one goroutine")
+		t.Skip("make test-long runs this long test")
 	}
 	vars := facts()
 	vars["nodes"] = fleet(2_000)

@@ -10,7 +10,7 @@ import (
 // FuzzExpressions evaluates whatever is an expression. What it costs is bounded, and its result can be sent.
 func FuzzExpressions(f *testing.F) {
 	if testing.Short() {
-		f.Skip("it is long, and has one goroutine")
+		f.Skip("make test-long runs this long test")
 	}
 	for _, text := range []string{
 		`node.role == "PRIMARY" && nodes.exists(n, n.status != "HEALTHY")`, `params.items.map(i, string(i)).join("-")`, `{'a': [1u, 2.5, duration("1h"), null]}`,

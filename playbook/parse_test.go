@@ -226,7 +226,7 @@ func TestTextThatIsNotUTF8IsRefusedAtItsFirstBadByte(t *testing.T) {
 
 func TestProblemsAreBounded(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it is long, and has one goroutine")
+		t.Skip("make test-long runs this long test")
 	}
 	_, err := playbook.Parse("x.yaml", []byte(expand("STEP\n          args: ["+strings.Repeat("!x y, ", 20_000)+"z]\n")))
 	var problems record.Problems
@@ -237,7 +237,7 @@ func TestProblemsAreBounded(t *testing.T) {
 
 func TestManyProblemsInsideOneLineCostWhatTheyAreReportedFor(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it is long, and has one goroutine")
+		t.Skip("make test-long runs this long test")
 	}
 	text := expand("STEP\n          args: {q: [" + strings.Repeat(`"${params.nosuch}", `, 20_000) + "z]}\n")
 	_, err := playbook.Parse("x.yaml", []byte(text))

@@ -62,7 +62,7 @@ func TestRunStartsOneActionPerNodeAndPrintsWhatTheContractNames(t *testing.T) {
 
 func TestClustersHaveTheirRunsAtTheSameTime(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it does what other tests do, with more data or time")
+		t.Skip("make test-long runs this long test")
 	}
 	out, err := execute(t, "run", "--nodes", "60", "--clusters", "20", "--pairs", "3", "-o", "json")
 	if err != nil {
@@ -109,7 +109,7 @@ func TestAnInterruptedFleetLeavesNoFiles(t *testing.T) {
 
 func TestRunWithLimitsAsksEachAgentOnceForEachBatch(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it does what other tests do, with more data or time")
+		t.Skip("make test-long runs this long test")
 	}
 	out, err := execute(t, "run", "--nodes", "60", "--limits", "-o", "json")
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestMain has each test judge 300 histories, unless -rapid.checks says how many. They are always the same, unless RAPID_SEED is given.
+// TestMain has each test judge 300 histories, unless -rapid.checks says how many. With -short, rapid takes a fifth of them.
+// The histories are always the same, unless RAPID_SEED is given.
 func TestMain(m *testing.M) {
 	if err := errors.Join(flag.Set("rapid.checks", "300"), flag.Set("rapid.seed", cmp.Or(os.Getenv("RAPID_SEED"), "1"))); err != nil {
 		panic(err)

@@ -183,7 +183,19 @@ type pkg struct {
 	Dir            string
 }
 
+// listings caches the results of list by their patterns. The tests do not run in parallel.
+var listings = map[string][]pkg{}
+
 func list(t *testing.T, patterns ...string) []pkg {
+	t.Helper()
+	key := strings.Join(patterns, " ")
+	if listings[key] == nil {
+		listings[key] = goList(t, patterns)
+	}
+	return slices.Clone(listings[key])
+}
+
+func goList(t *testing.T, patterns []string) []pkg {
 	t.Helper()
 	command := exec.Command("go", append([]string{"list", "-json=ImportPath,Imports,TestImports,XTestImports,Standard,GoFiles,IgnoredGoFiles,Dir"}, patterns...)...)
 	command.Dir = "../.."

@@ -9,6 +9,7 @@ import (
 	"go/build/constraint"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"maps"
 	"os"
 	"os/exec"
@@ -23,6 +24,8 @@ const (
 	integration = "integration"
 	// race is no lane of its own. It repeats the unit tests of packages with goroutines, and takes their integration tests with it.
 	race = "race"
+	// long is no lane of its own either. It repeats the unit tests of packages that do less under -short, which make test passes.
+	long = "long"
 )
 
 // tags put the tests of a file into a lane. The last one that the file names decides, so `integration && soak` can use the helpers of both.
@@ -30,10 +33,12 @@ var tags = []string{integration, "outside", "lab", "soak"}
 
 // targets say how each lane is run.
 var targets = map[string]string{
-	unit: "make test", race: "make race", integration: "make installations", "outside": "make outside", "lab": "make lab", "soak": "make soak",
+	unit: "make test", long: "make test-long", race: "make race", integration: "make installations",
+	"outside": "make outside", "lab": "make lab", "soak": "make soak",
 }
 
-var laneNames = unit + " (no build tag), " + strings.Join(tags, ", ") + "; or " + race + ", for the packages with goroutines"
+var laneNames = unit + " (no build tag), " + strings.Join(tags, ", ") + "; " + race + ", for the packages with goroutines; or " +
+	long + ", for the packages that do less under -short"
 
 // test is a function that go test runs.
 type test struct {
@@ -41,16 +46,19 @@ type test struct {
 	file      string // from the working directory
 	lane      string
 	raced     bool // its package is for the race detector
+	shortened bool // its package does less under -short
 	waits     bool // its package spends time without a processor
 }
 
 // compiledIn reports whether go test finds the test when it runs a lane.
 func (t test) compiledIn(lane string) bool {
-	return t.lane == unit || t.lane == lane || t.lane == integration && lane != unit
+	return t.lane == unit || t.lane == lane || t.lane == integration && lane != unit && lane != long
 }
 
 func (t test) belongsTo(lane string) bool {
 	switch lane {
+	case long:
+		return t.shortened && t.lane == unit
 	case race:
 		return t.raced && t.compiledIn(race)
 	case integration:
@@ -153,7 +161,7 @@ func readPackage(pkg, dir string) ([]test, error) {
 		return nil, err
 	}
 	var found []test
-	concurrent, waits := false, false
+	concurrent, waits, shortened := false, false, false
 	for _, entry := range entries {
 		path := filepath.Join(dir, entry.Name())
 		if !strings.HasSuffix(path, ".go") {
@@ -164,6 +172,7 @@ func readPackage(pkg, dir string) ([]test, error) {
 			return nil, err
 		}
 		waits = waits || imports(file, "/tests/wait")
+		shortened = shortened || obeysShort(file)
 		concurrent = concurrent || !strings.HasSuffix(path, "_test.go") && isConcurrent(file)
 		for _, declaration := range file.Decls {
 			f, ok := declaration.(*ast.FuncDecl)
@@ -178,7 +187,7 @@ func readPackage(pkg, dir string) ([]test, error) {
 		}
 	}
 	for i := range found {
-		found[i].raced, found[i].waits = concurrent && !drivers.MatchString(pkg), waits
+		found[i].raced, found[i].waits, found[i].shortened = concurrent && !drivers.MatchString(pkg), waits, shortened
 	}
 	return found, nil
 }
@@ -203,6 +212,17 @@ func laneOf(file *ast.File) (string, error) {
 // imports reports whether a file imports a package whose path ends so.
 func imports(file *ast.File, suffix string) bool {
 	return slices.ContainsFunc(file.Imports, func(i *ast.ImportSpec) bool { return strings.HasSuffix(i.Path.Value, suffix+`"`) })
+}
+
+// obeysShort reports whether a file asks testing.Short, or has property tests: rapid tries fewer inputs under -short.
+// The suite of the stores has property tests too.
+func obeysShort(file *ast.File) bool {
+	for node := range ast.Preorder(file) {
+		if selector, ok := node.(*ast.SelectorExpr); ok && slices.Contains([]string{"testing.Short", "storetest.Run"}, types.ExprString(selector)) {
+			return true
+		}
+	}
+	return imports(file, "pgregory.net/rapid")
 }
 
 // isConcurrent reports whether a file starts goroutines, or is prepared for those of others.

@@ -30,7 +30,7 @@ func testFile(tag, name, body string) string {
 
 func TestTagsAndGoroutinesSayWhereATestRuns(t *testing.T) {
 	module(t, map[string]string{
-		"plain/a_test.go":             testFile("", "TestPlain", ""),
+		"plain/a_test.go":             testFile("", "TestPlain", "_ = testing.Short()"),
 		"busy/busy.go":                "package p\n\nfunc f() { go f() }\n",
 		"busy/a_test.go":              testFile("", "TestBusy", ""),
 		"busy/b_test.go":              testFile("integration", "TestBusyServer", ""),
@@ -46,6 +46,7 @@ func TestTagsAndGoroutinesSayWhereATestRuns(t *testing.T) {
 	}
 	for _, c := range []struct{ lane, parts, want string }{
 		{"unit", "", "TestBusy TestPlain"},
+		{"long", "", "TestPlain"},
 		{"race", "", "TestBusy TestBusyServer"},
 		{"integration", "", "TestKills"},
 		{"soak", "", "TestLong"},

@@ -76,11 +76,12 @@ func goCommand(lane, verb string, args ...string) *exec.Cmd {
 	flags := []string{verb, "-ldflags=-s -w", "-toolexec=env GOGC=400 nice -n 5"}
 	env := os.Environ()
 	switch lane {
-	case unit:
+	case unit, long:
+		env = append(env, "GOGC=400") // the tests have small heaps, and would spend a quarter of their time collecting garbage
 	case race:
 		// -race needs cgo, and compiles everything again. It also checks each use of unsafe, of which SQLite, translated from C, consists.
 		flags = append(flags, "-race", "-gcflags=all=-dwarf=false", "-gcflags=modernc.org/...=-dwarf=false -d=checkptr=0", "-tags="+integration)
-		env = append(env, "CGO_ENABLED=1")
+		env = append(env, "CGO_ENABLED=1", "GOGC=200")
 	case integration:
 		flags = append(flags, "-tags="+integration)
 	default:
