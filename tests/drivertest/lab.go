@@ -32,6 +32,8 @@ type Topology struct {
 	Elections int
 	// FailsOver is true if another server takes the place of a primary that is killed.
 	FailsOver bool
+	// WritesNeedAllCopies is true if the new primary acknowledges no write until the killed server is back.
+	WritesNeedAllCopies bool
 	// HandOverPoints is how often one hand-over passes failpoint.HandingOver. The agent is killed at each. With 0, it is killed at a restart.
 	HandOverPoints int
 	// HandOverRestarts is true if the datastore cannot demote a primary without starting it again. That start comes on top of the run's.

@@ -324,7 +324,9 @@ func (tr *trial) killPrimary() {
 	})
 	if tr.topology.FailsOver {
 		tr.Patience.Until(tr.T, "another server has taken over", func() bool { return len(tr.cluster.Primaries(tr.ctx())) == len(tr.primaries) })
-		tr.awaitWrites()
+		if !tr.topology.WritesNeedAllCopies {
+			tr.awaitWrites()
+		}
 	} else {
 		tr.awaitWaiting(victim)
 	}

@@ -37,7 +37,8 @@ func TestMongoDBIsRestartedWithoutALoss(t *testing.T) {
 	} {
 		t.Run(set.name, func(t *testing.T) {
 			drivertest.Run(t, drivertest.Topology{Name: "MongoDB, " + set.name, Elections: set.elections, FailsOver: true, HandOverPoints: 1,
-				Start: func(l *drivertest.Lab) drivertest.Cluster { return replicated(l, set.members...) }})
+				WritesNeedAllCopies: set.name == "arbiter", // the client asks for a majority, and an arbiter stores nothing
+				Start:               func(l *drivertest.Lab) drivertest.Cluster { return replicated(l, set.members...) }})
 		})
 	}
 }
