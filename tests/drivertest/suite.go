@@ -49,13 +49,14 @@ func Run(t *testing.T, topology Topology) {
 		if len(topology.Only) > 0 && !slices.Contains(topology.Only, one.name) {
 			continue
 		}
-		if !t.Run(one.name, func(t *testing.T) {
+		passed := t.Run(one.name, func(t *testing.T) {
 			own := *fleet
 			own.Installation = fleet.With(t)
 			own.AwaitWell()
 			defer own.ShowIfFailed()
 			one.try(&trial{Fleet: &own, topology: topology, cluster: cluster})
-		}) {
+		})
+		if !passed && one.name != "look" { // that trial changes nothing, so the later ones still find a sound cluster
 			return
 		}
 	}
