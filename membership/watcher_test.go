@@ -201,13 +201,16 @@ func brokenConnections(t *testing.T, k *nodeKeys) {
 	}
 }
 
-// dialAll waits for a connection to each member: what begins earlier is on the first one only.
+// dialAll waits until each member has answered. The client uses a connection only after its handshake, so earlier calls may all go to one member.
 func dialAll(t *testing.T, k *nodeKeys) (*clientv3.Client, *etcdtest.Link) {
 	t.Helper()
 	client, link := etcdtest.Dial(t, k.cluster)
-	wait.Until(t, "there is a connection to each member", func() bool {
-		_, err := client.Get(t.Context(), k.prefix)
-		return err == nil && link.Connections() == 3
+	answered := map[uint64]bool{}
+	wait.Until(t, "each member has answered", func() bool {
+		if response, err := client.Get(t.Context(), k.prefix); err == nil {
+			answered[response.Header.MemberId] = true
+		}
+		return len(answered) == 3
 	})
 	return client, link
 }

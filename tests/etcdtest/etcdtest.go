@@ -121,13 +121,6 @@ func (l *Link) Stall() {
 	oldest.stalled.Store(true)
 }
 
-// Connections is how many were made since the last Drop.
-func (l *Link) Connections() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return len(l.conns)
-}
-
 func (l *Link) works() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
