@@ -3,6 +3,7 @@ package policy
 import (
 	"cmp"
 	"maps"
+	"slices"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
@@ -74,7 +75,7 @@ func (e *stager) tryBatch(g *group) bool {
 	// A pause or a window ends the wait for a limit. Another try then begins it again.
 	limited := g.refusedAt == e.refusals.changes && choose.LimitWait(e.Records(), g.Group) != nil
 	b := choose.Batch(e.view, g.Group, choose.Try{
-		Wanted: e.wanted(), Locking: g.locking > 0, Refused: e.view.AnyHeld(g.blocked) || limited,
+		Wanted: e.wanted(), Locking: g.locking > 0, Refused: e.isBlocked(g) || limited,
 		NotAfter: g.notAfter, Seen: e.facts.answers[key],
 	})
 	e.noteMet(g, key, &b)
@@ -190,6 +191,13 @@ func (e *stager) awaitHolders(g *group, ids []string, holders map[string]reserva
 		e.facts.cancel(e.selectionKey(g))
 		e.ledger.SetGroupWait(g.Group, wait)
 	}
+}
+
+// isBlocked reports whether another run still stands in the way of the batch that the group has chosen. The choice is void once one of its
+// nodes has left the stage, for example because an operator has forgotten the node.
+func (e *stager) isBlocked(g *group) bool {
+	hasLeft := func(n *ledger.Node) bool { return e.Records().PendingIn(n) != g.Group }
+	return e.view.AnyHeld(g.blocked) && !slices.ContainsFunc(e.ledger.Named(g.blocked), hasLeft)
 }
 
 func (e *stager) dropLimitWaits(groups ...*group) {

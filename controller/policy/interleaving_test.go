@@ -401,3 +401,18 @@ func TestAgentsAreNotAskedWhileARunWaitsForALock(t *testing.T) {
 		t.Errorf("agents were asked %d times in 10 minutes; waiting %+v", answers, w.run.Waiting)
 	}
 }
+
+func TestABatchDoesNotWaitForALockedNodeThatWasForgotten(t *testing.T) {
+	w := newWorld(t, 2, oneStep)
+	w.others["node-1"] = reservation.Holder{RunID: "run-0"}
+	w.apply(policy.Admit{})
+	w.observe()
+	if w.run.Waiting == nil || w.run.Waiting.Node != "node-1" {
+		t.Fatalf("want a wait for node-1; got %+v", w.run.Waiting)
+	}
+	w.apply(policy.Forgotten{Node: "node-1", Actor: "op"})
+	w.observe()
+	if state := w.nodes["node-2"].State; state != record.NodeRunning {
+		t.Errorf("want node-2 RUNNING; got %s, and the run waits for %+v", state, w.run.Waiting)
+	}
+}

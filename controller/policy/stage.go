@@ -203,7 +203,7 @@ func (e *stager) advanceGroups() bool {
 
 // hasPlace reports whether a group has an open batch, pauses after one, or waits for the locks of the next.
 func (e *stager) hasPlace(g *group) bool {
-	return e.ledger.GroupRecord(g.Group).State != record.GroupIdle || choose.BatchPause(e.Records(), g.Group) != nil || g.locking > 0 || e.view.AnyHeld(g.blocked)
+	return e.ledger.GroupRecord(g.Group).State != record.GroupIdle || choose.BatchPause(e.Records(), g.Group) != nil || g.locking > 0 || e.isBlocked(g)
 }
 
 // followCalendar begins or ends the waits of idle groups for the calendar. No agent is asked while it is closed, and other waits begin again after it.
