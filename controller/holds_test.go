@@ -654,7 +654,9 @@ func TestNeverTwoNodesAreOutWhateverHoldersAndLeadersDo(t *testing.T) {
 		}
 		withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 			random, grants := rand.New(rand.NewPCG(seed, 40)), map[string]bool{}
+			h.fleet.mu.Lock()
 			h.fleet.downtime = 2 * time.Second
+			h.fleet.mu.Unlock()
 			for second := range 600 {
 				switch dice := random.IntN(100); {
 				case second > 300:
