@@ -416,3 +416,37 @@ func TestABatchDoesNotWaitForALockedNodeThatWasForgotten(t *testing.T) {
 		t.Errorf("want node-2 RUNNING; got %s, and the run waits for %+v", state, w.run.Waiting)
 	}
 }
+
+func TestANewcomerThatLeavesAndReturnsBeforeItsPassGetsEveryStage(t *testing.T) {
+	for name, stepsBefore := range map[string][]string{
+		"during the main pass":                      nil,
+		"during the last stage of another newcomer": {"node-1", "node-1", "node-8"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1, twoStages)
+			w.apply(policy.Admit{})
+			if stepsBefore != nil {
+				w.known["node-8"] = w.alive("node-8")
+				w.members(true)
+			}
+			for _, node := range stepsBefore {
+				w.end(node, record.ActionDone, "")
+			}
+			newcomer := w.alive("node-9")
+			w.apply(policy.Members{Present: []record.Node{newcomer}})
+			w.members(false, "node-9")
+			w.pass(21 * time.Second)
+			w.observe()
+			w.want("node-9", record.NodeRemoved)
+
+			w.known["node-9"] = newcomer
+			w.members(true)
+			w.crash()
+			w.work()
+			w.ended(record.RunDone)
+			if n := w.nodes["node-9"]; n.State != record.NodeDone || len(n.Actions) != 2 {
+				t.Errorf("want node-9 DONE after both stages; got %s with %d actions\n%s", n.State, len(n.Actions), w.story())
+			}
+		})
+	}
+}

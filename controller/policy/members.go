@@ -190,6 +190,10 @@ func (e *Engine) returned(n *ledger.Node) {
 	if e.ledger.Pass.AfterOutcome() { // its stages are over, so only a retry can take it
 		return
 	}
+	if awaitedItsPass(n) { // only admitNewcomers lets a newcomer into a pass
+		e.ledger.SetNode(n, record.NodeAdded, &record.Error{Code: record.CauseReturned})
+		return
+	}
 	state := record.NodePending
 	if len(n.PassedStages()) > 0 {
 		state = record.NodeWaiting
@@ -199,6 +203,12 @@ func (e *Engine) returned(n *ledger.Node) {
 		e.ledger.SetEntry(n, entry, record.NodeStagePending, nil)
 	}
 	e.ledger.AddPending(e.ledger.PendingIn(n), n)
+}
+
+// awaitedItsPass reports whether a REMOVED node was still ADDED when it was removed.
+func awaitedItsPass(n *ledger.Node) bool {
+	before := len(n.History) - 2
+	return before >= 0 && n.History[before].State == record.NodeAdded
 }
 
 // missedStage reports whether a stage of the node's pass has opened since the node was removed.
