@@ -108,8 +108,10 @@ func (e *core) reportPause(err *record.Error, data record.Document) {
 	e.ledger.AddEvent(record.Event{Type: record.EventRunPausing, Data: ledger.WithCause(data, err)})
 }
 
-// stopAsking takes back all requests for locks and facts. Until the run has ended, it still finds out whether nodes are gone.
+// stopAsking takes back all requests for locks and facts, and unlocks the nodes that have not entered their batch.
+// Until the run has ended, it still finds out whether nodes are gone.
 func (e *core) stopAsking() {
+	e.giveBack(e.ledger.DropChosen())
 	e.cycle.effects.WithdrawLocks = true
 	clear(e.view.Holders) // the cluster no longer reports when they are free
 	e.ledger.DropStageWait(record.WaitGuard)

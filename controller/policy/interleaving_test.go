@@ -450,3 +450,26 @@ func TestANewcomerThatLeavesAndReturnsBeforeItsPassGetsEveryStage(t *testing.T) 
 		})
 	}
 }
+
+func TestARunThatIsPausingKeepsNoNodeThatHasNotEnteredItsBatch(t *testing.T) {
+	w := newWorld(t, 3, strings.Replace(oneStep, "      steps", "      groups: {by: node.id, at_once: 2}\n      health: none\n      steps", 1))
+	w.apply(policy.Admit{})
+	w.observe()
+	w.meanwhile = func(locksAnswered bool) []policy.Input { // the pause arrives together with the lock of node-3
+		if !locksAnswered {
+			return nil
+		}
+		return []policy.Input{command(record.VerbPause)}
+	}
+	w.end("node-1", record.ActionDone, "")
+	w.observe()
+	if w.run.State != record.RunPausing || w.locked["node-3"] {
+		t.Fatalf("want the run PAUSING, and node-3 free; got %s with the locks %v", w.run.State, w.locked)
+	}
+	w.meanwhile = nil
+	w.end("node-2", record.ActionDone, "")
+	w.apply(command(record.VerbResume))
+	w.work()
+	w.ended(record.RunDone)
+	w.want("node-3", record.NodeDone)
+}

@@ -28,7 +28,6 @@ func (e *Engine) advanceRun() bool {
 	case choose.Pause:
 		e.recountFailures()
 		e.ledger.SetState(record.RunPaused)
-		e.giveBack(e.ledger.DropChosen())
 		e.ledger.DropStageWait(record.WaitApproval)
 		e.ledger.AddEvent(record.Event{Type: record.EventRunPaused})
 	case choose.WorkOnStage:
