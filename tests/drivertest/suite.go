@@ -27,8 +27,8 @@ const (
 	trickle = 25 * time.Millisecond
 )
 
-// Run starts a topology, and takes it through all trials, one after the other. It stops at the first that fails. With -v it prints the figures of
-// docs/datastores.md.
+// Run starts a topology, and takes it through all trials, one after the other. It stops after a failed trial that may have damaged the cluster.
+// With -v it prints the figures of docs/datastores.md.
 func Run(t *testing.T, topology Topology) {
 	lab := NewLab(t)
 	cluster := topology.Start(lab)
