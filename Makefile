@@ -34,7 +34,7 @@ PARTS ?=
 CASES ?=
 # How often make lab LAB_PARTS=patching patches and reboots its machines.
 ROUNDS ?= 10
-# The packages of make test and make integration, and more flags for go test.
+# The packages of make test, make test-long and make integration, and more flags for go test.
 PKG ?= ./...
 ARGS ?=
 # How often make test-loaded runs the tests.
