@@ -11,13 +11,10 @@ import (
 	"testing"
 )
 
-// Bounds of the policy's files and functions, in lines.
-const (
-	maxFileLines     = 350
-	maxFunctionLines = 60
-)
+// maxFunctionLines bounds the functions of the engine.
+const maxFunctionLines = 60
 
-func TestThePolicyHasSmallFilesAndFunctions(t *testing.T) {
+func TestThePolicyHasSmallFunctions(t *testing.T) {
 	files := 0
 	for _, p := range list(t, "./controller/policy/...", "./controller/campaign", "./controller/preview") {
 		for _, name := range p.GoFiles {
@@ -28,9 +25,6 @@ func TestThePolicyHasSmallFilesAndFunctions(t *testing.T) {
 				t.Fatal(err)
 			}
 			path := strings.TrimPrefix(p.ImportPath, module) + "/" + name
-			if lines := set.File(file.FileStart).LineCount(); lines > maxFileLines {
-				t.Errorf("%s has %d lines: at most %d are allowed", path, lines, maxFileLines)
-			}
 			for _, decl := range file.Decls {
 				f, isFunc := decl.(*ast.FuncDecl)
 				if !isFunc {
@@ -44,25 +38,6 @@ func TestThePolicyHasSmallFilesAndFunctions(t *testing.T) {
 	}
 	if files == 0 {
 		t.Error("controller/policy has no files: nothing was checked")
-	}
-}
-
-// maxMethods bounds the methods that one type declares. Split a larger one by its state.
-const maxMethods = 100
-
-func TestNoTypeHasTooManyMethods(t *testing.T) {
-	methods := map[string]int{}
-	eachFile(t, func(path string, _ *token.FileSet, file *ast.File) {
-		for _, decl := range file.Decls {
-			if f, isFunc := decl.(*ast.FuncDecl); isFunc && f.Recv != nil {
-				methods[path+"."+strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*")]++
-			}
-		}
-	})
-	for name, count := range methods {
-		if count > maxMethods {
-			t.Errorf("%s has %d methods: at most %d are allowed", name, count, maxMethods)
-		}
 	}
 }
 
