@@ -27,7 +27,7 @@ func (i Info) withUpkeep(watch *machine.Watch) Info {
 	if i.Upkeep != nil {
 		upkeep = *i.Upkeep
 	}
-	seen := watch.Look(i.PID)
+	seen := watch.Status(i.PID)
 	upkeep.BootTS, upkeep.StoreStartTS = seen.Booted, seen.Started
 	upkeep.NeedsReboot, upkeep.NeedsRestart = seen.NeedsReboot, JoinReasons(upkeep.NeedsRestart, seen.Outdated)
 	i.Upkeep = &upkeep

@@ -86,7 +86,7 @@ func describe(seen *sight, line func(name, value string)) {
 		line("Attribute", fmt.Sprintf("%s=%v", name, seen.Attributes[name]))
 	}
 	line("Unsafe to stop", seen.UnsafeToStop)
-	facts := new(machine.Watch).Look(seen.PID)
+	facts := new(machine.Watch).Status(seen.PID)
 	if seen.PID != 0 {
 		line("Process", strings.TrimSpace(fmt.Sprintf("%d %s %s", seen.PID, machine.Name(seen.PID), machine.Service(seen.PID))))
 	}

@@ -104,7 +104,7 @@ func newServer(c Config, kind driver.Kind, systemd *units.Manager) (*server, err
 // probed stands for the driver of a node whose facts come from a probe.
 type probed struct{ driver.Plain }
 
-func (probed) Look(context.Context) (driver.Facts, error) {
+func (probed) Status(context.Context) (driver.Facts, error) {
 	return driver.Facts{Info: agent.Info{Status: wire.StatusHealthy}}, nil
 }
 func (probed) Peers(context.Context) (map[string]error, error) { return nil, nil }
@@ -202,7 +202,7 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 			return s.unavailable(), nil
 		}
 		err = s.with(func(d driver.Driver) (err error) {
-			f, err = d.Look(ctx)
+			f, err = d.Status(ctx)
 			return err
 		})
 		if err == nil {
@@ -223,7 +223,7 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 func (s *server) askProbe(ctx context.Context) (f driver.Facts, err error) {
 	asking, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	if f, err = s.driver.Look(asking); err != nil || f.Status != wire.StatusHealthy { // beside a probe, the driver is never replaced
+	if f, err = s.driver.Status(asking); err != nil || f.Status != wire.StatusHealthy { // beside a probe, the driver is never replaced
 		return f, err
 	}
 	if f.Info, err = s.probe(ctx); err != nil {

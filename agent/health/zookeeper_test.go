@@ -161,7 +161,7 @@ func TestZooKeeperIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
 	defer writer.Stop()
 	awaitWrites := func() {
 		before := writer.Count()
-		f.Patience.Until(t, "writes are acknowledged", func() bool { return writer.Count() >= before+20 })
+		f.Timeout.Until(t, "writes are acknowledged", func() bool { return writer.Count() >= before+20 })
 	}
 	awaitWrites()
 	epoch := e.epoch()
@@ -172,7 +172,7 @@ func TestZooKeeperIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
 	f.AwaitNode(leader, "objects", func(n record.Node) bool { return strings.Contains(n.UnsafeToStop, "no quorum") })
 	run := f.StartRun(record.RunRequest{Playbook: drivertest.Quick, Cluster: drivertest.ClusterID, Nodes: []string{followers[1].Name},
 		Override: []record.Rule{record.RuleLimit}, Reason: "only the quorum is to protect it"})
-	f.Patience.For(t, "the run waits for the copies", func() error {
+	f.Timeout.For(t, "the run waits for the copies", func() error {
 		if waiting := fmt.Sprint(f.Run(run.ID).Waiting); !strings.Contains(waiting, record.CauseCopies) {
 			return errors.New("it waits for " + waiting)
 		}
@@ -195,7 +195,7 @@ func TestZooKeeperIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
 	}
 	for member, s := range e.lab.Servers {
 		f.AwaitNode(s, "has restarted", func(n record.Node) bool { return n.StartID != starts[s.Name] })
-		f.Patience.For(t, s.Name+" has all acknowledged writes", func() error {
+		f.Timeout.For(t, s.Name+" has all acknowledged writes", func() error {
 			stored, err := e.written(member)
 			if lost := writer.Lost(stored, func(time.Time) bool { return false }); len(lost) > 0 {
 				return errors.Join(err, fmt.Errorf("it lacks %v", lost))

@@ -2,9 +2,9 @@
 package cmdtest
 
 import (
+	"github.com/replicante-io/playbooks/agent/tunnel"
 	"github.com/replicante-io/playbooks/cmd/internal/bench"
 	"github.com/replicante-io/playbooks/cmd/internal/node"
-	"github.com/replicante-io/playbooks/cmd/internal/tunnel"
 )
 
 // The types of the functions below.

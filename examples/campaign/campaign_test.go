@@ -49,7 +49,7 @@ func TestTenClustersAreUpgradedAndNoAcknowledgedWriteIsLost(t *testing.T) {
 	awaitWrites := func() {
 		for i := range writers {
 			from := writers[i].acknowledged.Load()
-			x.Patience.Until(t, "a further write", func() bool { return writers[i].acknowledged.Load() > from })
+			x.Timeout.Until(t, "a further write", func() bool { return writers[i].acknowledged.Load() > from })
 		}
 	}
 	awaitWrites()
@@ -58,7 +58,7 @@ func TestTenClustersAreUpgradedAndNoAcknowledgedWriteIsLost(t *testing.T) {
 		Playbook: "upgrade-redis", Cluster: record.AllClusters, Params: record.Document{"version": info(t, x.ports[0])["redis_version"]},
 	})
 	must(t, err)
-	x.Patience.Until(t, "the end of the campaign", func() bool {
+	x.Timeout.Until(t, "the end of the campaign", func() bool {
 		run, err = x.Client.Run(t.Context(), run.ID)
 		must(t, err)
 		return run.State.Final()
@@ -80,7 +80,7 @@ func TestTenClustersAreUpgradedAndNoAcknowledgedWriteIsLost(t *testing.T) {
 			t.Errorf("the primary on port %d has not handed over to its replica", w.ports[0])
 		}
 		written, _ := strconv.Atoi(info(t, w.ports[1])["master_repl_offset"])
-		x.Patience.Until(t, "the replica to catch up", func() bool {
+		x.Timeout.Until(t, "the replica to catch up", func() bool {
 			copied, _ := strconv.Atoi(info(t, w.ports[0])["slave_repl_offset"])
 			return copied >= written
 		})

@@ -65,7 +65,7 @@ func (m member) awaitAnswer(t *testing.T, want string, command ...string) {
 // awaitFacts waits until the probe reports this status, role, and shards with the copies that they need.
 func (m member) awaitFacts(t *testing.T, want string) {
 	t.Helper()
-	probe := agent.CommandProbe([]string{"env", "REDIS_PORT=" + m.port, "../probes/redis-probe"}, wait.Patience, nil)
+	probe := agent.CommandProbe([]string{"env", "REDIS_PORT=" + m.port, "../probes/redis-probe"}, wait.Timeout, nil)
 	awaitText(t, want, func() string {
 		info, err := probe(t.Context())
 		if err != nil {

@@ -42,7 +42,7 @@ var allowed = map[string][]string{
 	drivers + "etcd":                {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
 	drivers + "kafka":               {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "record"},
 	drivers + "patroni":             {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
-	drivers + "looktest":            {"agent/internal/driver", "agent/wire", "tests/wait"},
+	drivers + "statustest":          {"agent/internal/driver", "agent/wire", "tests/wait"},
 	"agent/internal/machine":        {"record"},
 	"agent/internal/units":          {"internal/retry"},
 	"agent/wire":                    {},
@@ -99,8 +99,8 @@ var allowed = map[string][]string{
 	"internal/manual":       {},
 	"internal/transport":    {"internal/ca", "internal/failpoint"},
 	"internal/version":      {},
-	"cmd/internal/node":     {"agent", "agent/client", "agent/wire", "internal/failpoint", "internal/retry", "internal/transport", "cmd/internal/tunnel", "membership", "record"},
-	"cmd/internal/tunnel":   {"agent/wire", "election", "internal/failpoint", "internal/retry", "internal/transport", "membership"},
+	"cmd/internal/node":     {"agent", "agent/client", "agent/wire", "internal/failpoint", "internal/retry", "internal/transport", "agent/tunnel", "membership", "record"},
+	"agent/tunnel":          {"agent/wire", "election", "internal/failpoint", "internal/retry", "internal/transport", "membership"},
 	"cmd":                   everything,
 	"examples":              everything,
 	"docs":                  everything,
@@ -304,12 +304,12 @@ func TestNoImportRunsUpward(t *testing.T) {
 }
 
 func TestWhatOnlyTestsUseStandsUnderTests(t *testing.T) {
-	const looktest = drivers + "looktest" // Go does not let a package under tests import a driver
+	const statustest = drivers + "statustest" // Go does not let a package under tests import a driver
 	for _, p := range list(t, "./...") {
 		path := strings.TrimPrefix(p.ImportPath, module)
 		for _, imported := range p.Imports {
-			forTests := imported == "testing" || imported == module+"cmd/cmdtest" || imported == module+looktest || strings.HasPrefix(imported, module+"tests/")
-			if forTests && !under(path, []string{"tests", looktest}) {
+			forTests := imported == "testing" || imported == module+"cmd/cmdtest" || imported == module+statustest || strings.HasPrefix(imported, module+"tests/")
+			if forTests && !under(path, []string{"tests", statustest}) {
 				t.Errorf("%s imports %s outside its tests", path, imported)
 			}
 		}

@@ -162,7 +162,7 @@ func (f *Fleet) Nodes() []record.Node {
 // AwaitNode waits until the control plane knows a node as check wants it, and returns the node.
 func (f *Fleet) AwaitNode(s *Server, what string, check func(record.Node) bool) (n record.Node) {
 	f.T.Helper()
-	f.Patience.For(f.T, s.Name+" "+what, func() error {
+	f.Timeout.For(f.T, s.Name+" "+what, func() error {
 		nodes := f.Nodes()
 		n = nodes[slices.IndexFunc(nodes, func(n record.Node) bool { return n.NodeID == s.Name })]
 		if check(n) {
@@ -177,7 +177,7 @@ func (f *Fleet) AwaitNode(s *Server, what string, check func(record.Node) bool) 
 // AwaitWell waits until all nodes are HEALTHY.
 func (f *Fleet) AwaitWell() {
 	f.T.Helper()
-	f.Patience.For(f.T, "all nodes are HEALTHY", func() error {
+	f.Timeout.For(f.T, "all nodes are HEALTHY", func() error {
 		for _, n := range f.Nodes() {
 			if n.Status != record.StatusHealthy {
 				return fmt.Errorf("%s is %s: %s", n.NodeID, n.Status, n.StatusReason)
@@ -189,7 +189,7 @@ func (f *Fleet) AwaitWell() {
 
 // Check runs repliagent check with the file of a server's agent, and returns what it printed, and whether it succeeded.
 func (f *Fleet) Check(s *Server) (printed string, ok bool) {
-	ctx, cancel := context.WithTimeout(f.T.Context(), wait.Patience)
+	ctx, cancel := context.WithTimeout(f.T.Context(), wait.Timeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, filepath.Join(f.Programs, "repliagent"), "check", "--config", filepath.Join(f.Dir, f.Agents[s.Name].Name+".yaml")).CombinedOutput()
 	return string(out), err == nil
@@ -199,7 +199,7 @@ func (f *Fleet) Check(s *Server) (printed string, ok bool) {
 func (f *Fleet) AwaitDone(id string) {
 	f.T.Helper()
 	patient := f.Plane
-	patient.Patience = 2 * f.Patience // for all nodes
+	patient.Timeout = 2 * f.Timeout // for all nodes
 	patient.AwaitState(id, record.RunDone)
 }
 

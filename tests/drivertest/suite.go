@@ -108,7 +108,7 @@ func (tr *trial) identity() {
 		}
 		return byNode
 	}
-	tr.Patience.For(tr.T, "the nodes know their datastore and each other", func() error {
+	tr.Timeout.For(tr.T, "the nodes know their datastore and each other", func() error {
 		all, claimed, most := upkeeps(), map[string]bool{"": true}, 0
 		for name, u := range all {
 			if len(u.Marks) == 0 || claimed[u.MemberID] || u.MemberCount < 2 {
@@ -182,7 +182,7 @@ func (tr *trial) write(pause time.Duration) {
 
 func (tr *trial) awaitWrites() {
 	before := tr.writer.Count()
-	tr.Patience.Until(tr.T, "writes are acknowledged", func() bool { return tr.writer.Count() >= before+20 })
+	tr.Timeout.Until(tr.T, "writes are acknowledged", func() bool { return tr.writer.Count() >= before+20 })
 }
 
 // note keeps what judge compares with.
@@ -200,7 +200,7 @@ func (tr *trial) start(playbook string) {
 }
 
 func (tr *trial) countElections() (count int) {
-	tr.Patience.For(tr.T, "the elections can be counted", func() (err error) {
+	tr.Timeout.For(tr.T, "the elections can be counted", func() (err error) {
 		count, err = tr.cluster.Elections(tr.ctx())
 		return err
 	})
@@ -243,7 +243,7 @@ func (tr *trial) judge(excused func(time.Time) bool) {
 	tr.awaitWrites()
 	tr.writer.Stop()
 	var stored map[int]bool
-	tr.Patience.For(tr.T, "the writes can be read", func() (err error) {
+	tr.Timeout.For(tr.T, "the writes can be read", func() (err error) {
 		stored, err = tr.cluster.Written(tr.ctx())
 		return err
 	})
@@ -258,7 +258,7 @@ func never(time.Time) bool { return false }
 func (tr *trial) undisturbed(playbook string) {
 	tr.start(playbook)
 	seen := map[string][]string{} // the start ids of each node
-	patient := 2 * tr.Patience
+	patient := 2 * tr.Timeout
 	patient.Until(tr.T, "the run ends", func() bool {
 		for _, n := range tr.Nodes() {
 			if n.StartID != "" && n.StartID != tr.starts[n.NodeID] && !slices.Contains(seen[n.NodeID], n.StartID) {
@@ -297,7 +297,7 @@ func (tr *trial) afterFirst(fault func(first *Server)) {
 	tr.write(trickle)
 	tr.start(Quick)
 	var first string
-	tr.Patience.Until(tr.T, "the first node is restarted", func() bool {
+	tr.Timeout.Until(tr.T, "the first node is restarted", func() bool {
 		for first = range tr.restarts() {
 		}
 		return first != ""
@@ -324,7 +324,7 @@ func (tr *trial) killPrimary() {
 		tr.goOn()
 	})
 	if tr.topology.FailsOver {
-		tr.Patience.Until(tr.T, "another server has taken over", func() bool { return len(tr.cluster.Primaries(tr.ctx())) == len(tr.primaries) })
+		tr.Timeout.Until(tr.T, "another server has taken over", func() bool { return len(tr.cluster.Primaries(tr.ctx())) == len(tr.primaries) })
 		if !tr.topology.WritesNeedAllCopies {
 			tr.awaitWrites()
 		}
@@ -346,7 +346,7 @@ var addressKey = regexp.MustCompile(`address: '?([^',]+)`)
 // awaitWaiting waits until the run says that it waits because of a server. If it waits for a replica of that server, the reason has only its address.
 func (tr *trial) awaitWaiting(s *Server) {
 	address := addressKey.FindStringSubmatch(s.Datastore)[1]
-	tr.Patience.For(tr.T, "the run waits, and names "+s.Name, func() error {
+	tr.Timeout.For(tr.T, "the run waits, and names "+s.Name, func() error {
 		run := tr.Run(tr.run)
 		if run.State.Final() {
 			tr.T.Fatalf("want the run to wait for %s; got %s", s.Name, run.State)
@@ -392,7 +392,7 @@ func (tr *trial) killAgent(point int) {
 		victim.OnStop(agent.Kill)
 	}
 	tr.start(Quick)
-	(2 * tr.Patience).Until(tr.T, "the agent is killed", func() bool { return !agent.Running() })
+	(2 * tr.Timeout).Until(tr.T, "the agent is killed", func() bool { return !agent.Running() })
 	time.Sleep(2 * time.Second) // as RestartSec of its unit
 	tr.Must(agent.Start(tr.ctx()))
 	tr.finish(never)

@@ -46,7 +46,7 @@ func New(t *testing.T, clusterID string, nodes int, env ...string) *Example {
 func NewIn(t *testing.T, folder, clusterID string, nodes int, env ...string) *Example {
 	etcd := testenv.FreeAddress(t)
 	x := &Example{Dev: testenv.StartDev(t, "--agents", "0", "--log-level", "info", "--etcd-listen", etcd), folder: folder, cluster: clusterID, dir: t.TempDir()}
-	x.Patience = wait.Within(patience)
+	x.Timeout = wait.Within(patience)
 	if err := os.Chmod(x.dir, 0o755); err != nil { // servers may run as another user
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func (x *Example) StartPlane() {
 // Await is wait.For with the patience of examples.
 func (x *Example) Await(what string, try func() error) {
 	x.T.Helper()
-	x.Patience.For(x.T, what, try)
+	x.Timeout.For(x.T, what, try)
 }
 
 // Start applies the playbook in a file of the example and starts it.

@@ -26,7 +26,7 @@ func openBrowser(t *testing.T) context.Context {
 	t.Helper()
 	path := testenv.Program(t, "chromium", "chromium")
 	allocator, stop := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), chromedp.ExecPath(path), chromedp.Headless, chromedp.NoSandbox, chromedp.DisableGPU,
-		chromedp.IgnoreCertErrors, chromedp.NoFirstRun, chromedp.WindowSize(1280, 900), chromedp.StartTimeout(wait.Patience), chromedp.WSURLReadTimeout(wait.Patience),
+		chromedp.IgnoreCertErrors, chromedp.NoFirstRun, chromedp.WindowSize(1280, 900), chromedp.StartTimeout(wait.Timeout), chromedp.WSURLReadTimeout(wait.Timeout),
 		chromedp.Flag("disable-dev-shm-usage", true), chromedp.Flag("hide-scrollbars", true), chromedp.UserDataDir(t.TempDir()))
 	t.Cleanup(stop)
 	browser, end := chromedp.NewContext(allocator)
@@ -89,7 +89,7 @@ func (tab *tab) visitRun(url string) float64 {
 
 func (tab *tab) do(actions ...chromedp.Action[chromedp.Void]) {
 	tab.t.Helper()
-	ctx, cancel := context.WithTimeout(tab.ctx, wait.Patience)
+	ctx, cancel := context.WithTimeout(tab.ctx, wait.Timeout)
 	defer cancel()
 	if err := chromedp.Do(ctx, actions...); err != nil {
 		tab.t.Fatal(err)
@@ -99,7 +99,7 @@ func (tab *tab) do(actions ...chromedp.Action[chromedp.Void]) {
 // eval is the value of a JavaScript expression.
 func eval[T any](tab *tab, expression string) T {
 	tab.t.Helper()
-	ctx, cancel := context.WithTimeout(tab.ctx, wait.Patience)
+	ctx, cancel := context.WithTimeout(tab.ctx, wait.Timeout)
 	defer cancel()
 	for {
 		value, err := chromedp.Run(ctx, chromedp.Evaluate[T](expression, chromedp.EvalAwaitPromise))
@@ -112,7 +112,7 @@ func eval[T any](tab *tab, expression string) T {
 	}
 }
 
-var patience = flag.Duration("patience", wait.Patience, "how long to wait for the page; a short one makes a test fail sooner")
+var patience = flag.Duration("patience", wait.Timeout, "how long to wait for the page; a short one makes a test fail sooner")
 
 // await waits until a JavaScript expression is true. what says what is waited for.
 func (tab *tab) await(what, expression string) {
@@ -177,7 +177,7 @@ func (tab *tab) press(key string) {
 // shoot writes a picture of what the tab shows.
 func (tab *tab) shoot(path string) {
 	tab.t.Helper()
-	ctx, cancel := context.WithTimeout(tab.ctx, wait.Patience)
+	ctx, cancel := context.WithTimeout(tab.ctx, wait.Timeout)
 	defer cancel()
 	picture, err := chromedp.Run(ctx, chromedp.CaptureScreenshot())
 	if err == nil {

@@ -32,7 +32,7 @@ func StartDev(t *testing.T, flags ...string) *Dev {
 	t.Helper()
 	home, listen := t.TempDir(), FreeAddress(t)
 	d := &Dev{
-		Plane: Plane{T: t, Patience: wait.Within(wait.Patience)}, Programs: Programs(t), Data: filepath.Join(home, "data"), URL: "https://" + listen,
+		Plane: Plane{T: t, Timeout: wait.Within(wait.Timeout)}, Programs: Programs(t), Data: filepath.Join(home, "data"), URL: "https://" + listen,
 		Env: []string{"RCTL_CONFIG=" + filepath.Join(home, "contexts.yaml")}, log: filepath.Join(home, "log"),
 	}
 	d.CAFile, d.flags = filepath.Join(d.Data, "ca.crt"), append([]string{"dev", "--data", d.Data, "--listen", listen}, flags...)
@@ -56,7 +56,7 @@ func (d *Dev) Start() {
 	var err error
 	d.process, err = cluster.StartProcess(d.log, d.Env, filepath.Join(d.Programs, "replicore"), d.flags...)
 	d.Must(err)
-	d.Patience.For(d.T, "replicore dev is ready", func() error {
+	d.Timeout.For(d.T, "replicore dev is ready", func() error {
 		select {
 		case <-d.process.Done():
 			d.T.Fatal("replicore dev has ended")

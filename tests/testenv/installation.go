@@ -52,7 +52,7 @@ func Start(t *testing.T, config cluster.Config) Installation {
 	}
 	config.Replicas, config.LeaseTTL = cmp.Or(config.Replicas, 1), cmp.Or(config.LeaseTTL, 2*time.Second)
 
-	in := Installation{Plane: Plane{T: t, Patience: wait.Within(wait.Patience)}}
+	in := Installation{Plane: Plane{T: t, Timeout: wait.Within(wait.Timeout)}}
 	var err error
 	in.Installation, err = cluster.Start(t.Context(), config)
 	in.Must(err)

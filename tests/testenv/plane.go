@@ -22,8 +22,8 @@ import (
 type Plane struct {
 	T      *testing.T
 	Client *client.Client
-	// Patience bounds each wait, and each call of replictl.
-	Patience wait.Within
+	// Timeout bounds each wait, and each call of replictl.
+	Timeout wait.Within
 
 	replictl func(ctx context.Context, args ...string) *exec.Cmd
 }
@@ -39,7 +39,7 @@ func (p Plane) Must(err error) {
 // newClient returns a client of some replicas. It trusts the roots in caFile, if there is one.
 func (p Plane) newClient(servers []string, token, caFile string) *client.Client {
 	p.T.Helper()
-	config := client.Config{Servers: servers, Token: token, Patience: wait.Patience / 2}
+	config := client.Config{Servers: servers, Token: token, Patience: wait.Timeout / 2}
 	if caFile != "" {
 		roots, err := transport.NewCredentials(transport.TLSFiles{CAFile: caFile}, nil)
 		p.Must(err)
@@ -92,7 +92,7 @@ func (p Plane) Events(id string) []record.Event {
 // AwaitRun waits until something holds of a run, and returns the run. The test ends at once if the run has finished for good without it.
 func (p Plane) AwaitRun(id, what string, holds func(record.Run) bool) (run record.Run) {
 	p.T.Helper()
-	p.Patience.For(p.T, what, func() (err error) {
+	p.Timeout.For(p.T, what, func() (err error) {
 		if run, err = p.Client.Run(p.T.Context(), id); err != nil || holds(run) {
 			return err
 		}
@@ -114,7 +114,7 @@ func (p Plane) AwaitState(id string, state record.RunState) record.Run {
 // AwaitNodes waits until a cluster has so many nodes, all of them in one of the statuses if any are given.
 func (p Plane) AwaitNodes(cluster string, count int, status ...record.Status) {
 	p.T.Helper()
-	p.Patience.For(p.T, fmt.Sprintf("cluster %s has %d nodes", cluster, count), func() error {
+	p.Timeout.For(p.T, fmt.Sprintf("cluster %s has %d nodes", cluster, count), func() error {
 		nodes, err := p.Client.Nodes(p.T.Context(), cluster)
 		if err == nil && len(nodes) != count {
 			return fmt.Errorf("it has %d", len(nodes))
@@ -137,7 +137,7 @@ type Printed struct {
 // Try runs replictl with a text as its input and more variables in its environment. It may fail.
 func (p Plane) Try(input string, env []string, args ...string) Printed {
 	p.T.Helper()
-	ctx, cancel := context.WithTimeout(p.T.Context(), time.Duration(p.Patience))
+	ctx, cancel := context.WithTimeout(p.T.Context(), time.Duration(p.Timeout))
 	defer cancel()
 	var stdout, stderr bytes.Buffer
 	command := p.replictl(ctx, args...)

@@ -9,22 +9,22 @@ import (
 	"time"
 )
 
-// Patience bounds a wait for something that takes seconds on an idle machine. It judges nothing: the machine may be busy.
-const Patience = 3 * time.Minute
+// Timeout bounds a wait for something that takes seconds on an idle machine. It judges nothing: the machine may be busy.
+const Timeout = 3 * time.Minute
 
-// Within is another bound than Patience: for what takes minutes, or what has to happen in time.
+// Within is another bound than Timeout: for what takes minutes, or what has to happen in time.
 type Within time.Duration
 
 // For repeats try until it succeeds. If that does not happen, the test ends with what was waited for, and the last error.
 func For(t testing.TB, what string, try func() error) {
 	t.Helper()
-	Within(Patience).For(t, what, try)
+	Within(Timeout).For(t, what, try)
 }
 
 // Until is For with a condition that has no reason to give.
 func Until(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	Within(Patience).Until(t, what, holds)
+	Within(Timeout).Until(t, what, holds)
 }
 
 // ForText waits until what read returns contains a part, and returns it.

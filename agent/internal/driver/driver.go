@@ -21,12 +21,12 @@ import (
 
 // Driver is the connection to one server, and through it to the other members. It keeps its connections, and makes new ones when they break.
 //
-// Look is never called twice at once, but it is called while another method runs. All methods return when their context ends.
+// Status is never called twice at once, but it is called while another method runs. All methods return when their context ends.
 // No error or fact may contain a password.
 type Driver interface {
-	// Look reports how the server is now. It returns an error, without waiting or trying again, if the server cannot be asked. A member that
+	// Status reports how the server is now. It returns an error, without waiting or trying again, if the server cannot be asked. A member that
 	// does not answer is a fact, not an error: see PeerContext.
-	Look(ctx context.Context) (Facts, error)
+	Status(ctx context.Context) (Facts, error)
 	// HandOver makes another member the primary, and loses no acknowledged write. It is called only after a look with CanHandOver.
 	// It never forces anything: if no member is fit, it returns an error. Whatever it pauses, it first writes into notes for Finish.
 	HandOver(ctx context.Context, notes Notes) error
@@ -48,7 +48,7 @@ type Restarter interface {
 
 // Joiner is a Driver whose server does not listen while it copies its data.
 type Joiner interface {
-	// Joining returns what the server is doing although nothing listens at its address, or "" if it may be down. It counts as a Look.
+	// Joining returns what the server is doing although nothing listens at its address, or "" if it may be down. It counts as a Status.
 	Joining(ctx context.Context) string
 }
 
@@ -136,7 +136,7 @@ type Kind struct {
 	Options []string
 	// Restarts is true if its Driver is a Restarter.
 	Restarts bool
-	// Manager is true if the address is that of a manager, without which the server may still serve. Look then has to tell whether it is down.
+	// Manager is true if the address is that of a manager, without which the server may still serve. Status then has to tell whether it is down.
 	Manager bool
 	// Rights returns the commands that give a user the least rights that the driver needs. They have PASSWORD for the password.
 	Rights func(c Config) string

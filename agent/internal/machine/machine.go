@@ -67,8 +67,8 @@ func (w *Watch) Forget() {
 	}
 }
 
-// Look returns the facts of the machine, and of a process unless pid is 0.
-func (w *Watch) Look(pid int) Facts {
+// Status returns the facts of the machine, and of a process unless pid is 0.
+func (w *Watch) Status(pid int) Facts {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if pid == w.pid && time.Since(w.read) < keepFor {

@@ -65,14 +65,14 @@ func TestAProcessIsFoundBesideItsTwinAndOutdatedOnceItsProgramIsReplaced(t *test
 	if got := Instances(pids[0]); !slices.Equal(got, pids[1:]) {
 		t.Errorf("want the other instance %v; got %v", pids[1:], got)
 	}
-	if facts := new(Watch).Look(pids[0]); facts.Outdated != "" || facts.Started == nil || facts.Started.Before(*facts.Booted) {
+	if facts := new(Watch).Status(pids[0]); facts.Outdated != "" || facts.Started == nil || facts.Started.Before(*facts.Booted) {
 		t.Errorf("want a current process that started after the boot; got %+v", facts)
 	}
 	must(t, os.Remove(program))
 	if _, replaced := Program(pids[0]); !replaced {
 		t.Error("want its program replaced")
 	}
-	if facts := new(Watch).Look(pids[0]); strings.Contains(facts.Outdated, program) != isInstalled(program) {
+	if facts := new(Watch).Status(pids[0]); strings.Contains(facts.Outdated, program) != isInstalled(program) {
 		t.Errorf("want it older than %s; got %+v", program, facts)
 	}
 }

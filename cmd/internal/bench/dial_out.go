@@ -18,9 +18,9 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/tunnel"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/cmd/internal/node"
-	"github.com/replicante-io/playbooks/cmd/internal/tunnel"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/membership"

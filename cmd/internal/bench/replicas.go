@@ -13,8 +13,8 @@ import (
 	"github.com/google/uuid"
 
 	agentclient "github.com/replicante-io/playbooks/agent/client"
+	"github.com/replicante-io/playbooks/agent/tunnel"
 	"github.com/replicante-io/playbooks/api/client"
-	"github.com/replicante-io/playbooks/cmd/internal/tunnel"
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/etcd/embedded"

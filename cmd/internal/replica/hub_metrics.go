@@ -3,7 +3,7 @@ package replica
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/replicante-io/playbooks/cmd/internal/tunnel"
+	"github.com/replicante-io/playbooks/agent/tunnel"
 )
 
 // hubCollector reports the connections of agents. hub returns nil before the replica has started.

@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	agentclient "github.com/replicante-io/playbooks/agent/client"
+	"github.com/replicante-io/playbooks/agent/tunnel"
 	"github.com/replicante-io/playbooks/api"
-	"github.com/replicante-io/playbooks/cmd/internal/tunnel"
 	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/config"

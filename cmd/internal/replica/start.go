@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	agentclient "github.com/replicante-io/playbooks/agent/client"
+	"github.com/replicante-io/playbooks/agent/tunnel"
 	"github.com/replicante-io/playbooks/api"
-	"github.com/replicante-io/playbooks/cmd/internal/tunnel"
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/failpoint"
@@ -84,8 +84,8 @@ func (r *Replica) newHub() *tunnel.Hub {
 		Name: r.config.Name, Instance: r.instance, URL: r.url, Replicas: r.candidate.All, MaxAgents: agents,
 		Relay: membership.NewRelay(r.etcd, r.config.Etcd.Prefix, r.config.Log),
 		// A leader that has died is silent too, until its lease ends.
-		Patience: max(tunnel.Patience, r.config.Etcd.LeaseTTL+tunnel.Patience/2),
-		TLS:      r.config.Credentials.Peers, Log: r.config.Log.Named("tunnel"),
+		CutOffTimeout: max(tunnel.CutOffTimeout, r.config.Etcd.LeaseTTL+tunnel.CutOffTimeout/2),
+		TLS:           r.config.Credentials.Peers, Log: r.config.Log.Named("tunnel"),
 	})
 }
 

@@ -126,7 +126,7 @@ func TestACampaignOverHundredsOfClustersSurvivesFiveLeadersAndStopsAtItsBudget(t
 	broken := []int{40, 100, 160, 220}
 	lastBroken := broken[len(broken)-1]
 	in := start(t, cluster.Config{Replicas: 2, Agents: 1})
-	in.Patience = wait.Within(campaignPatience)
+	in.Timeout = wait.Within(campaignPatience)
 
 	// The third node of each broken cluster needs a command that fails until the repair.
 	command := filepath.Join(t.TempDir(), "convert")
@@ -224,7 +224,7 @@ func TestAWindowAndAFreezeHoldUpNoOtherCluster(t *testing.T) {
 	const clusters, size = 5, 2
 	const document = "apiVersion: replicante.io/v1\nkind: Cluster\nmetadata: {name: %s}\nspec: {%s}\n"
 	in := start(t, cluster.Config{Replicas: 1, Agents: 1})
-	in.Patience = wait.Within(campaignPatience)
+	in.Timeout = wait.Within(campaignPatience)
 	fleet := in.startShops(clusters, size, "/bin/true", func(string) {})
 	in.apply(upgradeShops, `"none"`, "1")
 	// The held clusters come first, and there is only one slot.

@@ -234,7 +234,7 @@ func (in *installation) awaitDone(id string, within time.Duration) record.Run {
 func (in *installation) awaitEnd(id string, within time.Duration) record.Run {
 	in.T.Helper()
 	plane := in.Plane
-	plane.Patience = wait.Within(within)
+	plane.Timeout = wait.Within(within)
 	run := plane.AwaitRun(id, "the run ends", func(run record.Run) bool { return !run.Open() })
 	times := map[string]int{}
 	for _, s := range in.starts(id) {

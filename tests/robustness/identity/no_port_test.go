@@ -299,7 +299,7 @@ func (in dialling) startShortLived() (renewed, expired *cluster.Member) {
 		agents = append(agents, agent)
 	}
 	renewed, expired = agents[0], agents[1]
-	in.Must(renewed.Terminate(wait.Patience))
+	in.Must(renewed.Terminate(wait.Timeout))
 	in.Must(renewed.Start(in.T.Context()))
 	wait.For(in.T, "the certificate is renewed", func() error { return renewed.Printed("certificate renewed") })
 

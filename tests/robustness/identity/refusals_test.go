@@ -104,7 +104,7 @@ func (in installation) agent(node string) *cluster.Member {
 func (in installation) change(m *cluster.Member, from, to string) {
 	in.T.Helper()
 	if m.Running() {
-		if err := m.Terminate(wait.Patience); err != nil {
+		if err := m.Terminate(wait.Timeout); err != nil {
 			in.T.Fatal(err)
 		}
 	}

@@ -51,7 +51,7 @@ func TestAgentsWithoutEtcdStayRegisteredWhileReplicasAreKilled(t *testing.T) {
 	// One that stops is gone at once.
 	stopped := time.Now()
 	for _, i := range []int{0, 2} {
-		if err := in.Agents[i].Terminate(wait.Patience); err != nil {
+		if err := in.Agents[i].Terminate(wait.Timeout); err != nil {
 			t.Fatal(err)
 		}
 		in.awaitPresent(in.Cluster, in.Nodes[i], false)

@@ -58,7 +58,7 @@ func removedNode(policy string) func(*datastore) {
 		d.mark("held", "node-1")
 		run := d.startRun(d.cluster)
 		d.awaitBegun(1)
-		d.Must(agent.Terminate(wait.Patience))
+		d.Must(agent.Terminate(wait.Timeout))
 		wait.For(d.T, "node-3 to be removed", func() error {
 			return d.errUnless(d.records(run)["node-3"].Membership == record.MemberRemoved, "it is %s", d.records(run)["node-3"].Membership)
 		})

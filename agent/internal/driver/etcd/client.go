@@ -39,7 +39,7 @@ type client struct {
 type session struct {
 	conn    *grpc.ClientConn
 	token   atomic.Pointer[string] // nil before a login; "" if authentication is off
-	startID string                 // only for Look
+	startID string                 // only for Status
 }
 
 // loginError says that the member answers, but wants a login that is not possible now.

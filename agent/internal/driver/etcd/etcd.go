@@ -48,7 +48,7 @@ type etcd struct {
 	config driver.Config
 	own    *client
 	peers  driver.Pool[*client]
-	trails map[uint64]*driver.Trail[uint64] // by member; only for Look
+	trails map[uint64]*driver.Trail[uint64] // by member; only for Status
 }
 
 func open(c driver.Config) (driver.Driver, error) {
@@ -78,7 +78,7 @@ func (e *etcd) Close() {
 	e.peers.CloseAll()
 }
 
-func (e *etcd) Look(ctx context.Context) (f driver.Facts, err error) {
+func (e *etcd) Status(ctx context.Context) (f driver.Facts, err error) {
 	asked := time.Now()
 	own, err := e.identify(ctx, &f)
 	if errors.As(err, new(loginError)) {

@@ -45,7 +45,7 @@ func (l *lab) await(d driver.Driver, what string, holds func(driver.Facts) bool)
 	wait.For(l, what, func() (err error) {
 		ctx, cancel := context.WithTimeout(l.Context(), 5*time.Second)
 		defer cancel()
-		if f, err = d.Look(ctx); err == nil && !holds(f) {
+		if f, err = d.Status(ctx); err == nil && !holds(f) {
 			err = fmt.Errorf("the facts are %+v", f)
 		}
 		return err

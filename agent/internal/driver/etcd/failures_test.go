@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
+	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 )
 
@@ -28,7 +28,7 @@ func TestAMoveOfTheLeaderThatFailsIsReported(t *testing.T) {
 			t.Log("the user lacks the role root")
 			d, other := leading()
 			l.control("user revoke-role replicante root")
-			looktest.Fails(t, d.HandOver(t.Context(), nil), "permission denied")
+			statustest.Fails(t, d.HandOver(t.Context(), nil), "permission denied")
 			if _, others := l.roles(); others[0] != other {
 				t.Fatal("want the same leader")
 			}
@@ -38,7 +38,7 @@ func TestAMoveOfTheLeaderThatFailsIsReported(t *testing.T) {
 		t.Log("the successor answers its clients, and hears nothing from the leader")
 		d, other := leading()
 		lift := l.Lag(other)
-		looktest.Fails(t, d.HandOver(t.Context(), nil), "move the leader to "+other.Name)
+		statustest.Fails(t, d.HandOver(t.Context(), nil), "move the leader to "+other.Name)
 
 		t.Log("the leader has lost its role, and nobody has got it")
 		l.await(d, "it has no quorum", unwell("no leader"))
@@ -46,7 +46,7 @@ func TestAMoveOfTheLeaderThatFailsIsReported(t *testing.T) {
 		defer cancel()
 		// Newer versions want a login for the status. The driver has none if the failed move has cost it its connection.
 		if err := d.HandOver(soon, nil); !errors.As(err, new(loginError)) {
-			looktest.Fails(t, err, "no other member has taken over")
+			statustest.Fails(t, err, "no other member has taken over")
 		}
 
 		lift()

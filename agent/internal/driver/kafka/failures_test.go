@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
+	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 )
 
@@ -25,7 +25,7 @@ func TestAnElectionThatIsRefusedIsReported(t *testing.T) {
 	l.Must(l.Servers[1].Start())
 
 	const refused = "ElectLeaders: CLUSTER_AUTHORIZATION_FAILED"
-	notes := looktest.Notes{}
+	notes := statustest.Notes{}
 	l.until("the election is refused", func(ctx context.Context) error {
 		if err := d.Finish(ctx, notes); err == nil || !strings.Contains(err.Error(), refused) {
 			return fmt.Errorf("the driver says %v", err)
@@ -42,7 +42,7 @@ func TestAnElectionThatIsRefusedIsReported(t *testing.T) {
 	t.Log("the right is back")
 	_, err := l.admin.DeleteACLs(t.Context(), denial)
 	l.Must(err)
-	notes = looktest.Notes{}
+	notes = statustest.Notes{}
 	l.until("the start is finished", func(ctx context.Context) error { return d.Finish(ctx, notes) })
 	notes.Warned(t)
 	held, err := d.(*kafka).readPartitions(t.Context(), 2)

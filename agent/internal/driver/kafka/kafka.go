@@ -152,7 +152,7 @@ func versionOf(pid int) string {
 	return ""
 }
 
-func (k *kafka) Look(ctx context.Context) (f driver.Facts, err error) {
+func (k *kafka) Status(ctx context.Context) (f driver.Facts, err error) {
 	n, err := k.identify(ctx)
 	if errors.As(err, new(unsupported)) {
 		return driver.Facts{Unsupported: err.Error()}, nil

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
+	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
@@ -55,7 +55,7 @@ func (l *lab) await(d driver.Driver, what string, holds func(driver.Facts) bool)
 	l.until(what, func(ctx context.Context) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
-		if f, err = d.Look(ctx); err == nil && !holds(f) {
+		if f, err = d.Status(ctx); err == nil && !holds(f) {
 			err = fmt.Errorf("the facts are %+v", f)
 		}
 		return err
@@ -95,7 +95,7 @@ func TestABrokerIsJudgedByItsPartitionsAndTheQuorum(t *testing.T) {
 	}
 
 	t.Log("a user who sees no topics, and the wrong listener")
-	if _, err := l.open(l.brokers[0], "blind").Look(t.Context()); err == nil || !strings.Contains(err.Error(), "all topics") {
+	if _, err := l.open(l.brokers[0], "blind").Status(t.Context()); err == nil || !strings.Contains(err.Error(), "all topics") {
 		t.Errorf("want an error about the rights; got %v", err)
 	}
 	l.await(l.open(l.controllers[0], "replicante"), "it is refused", func(f driver.Facts) bool { return strings.Contains(f.Unsupported, "broker's listener") })
@@ -128,7 +128,7 @@ func TestABrokerIsJudgedByItsPartitionsAndTheQuorum(t *testing.T) {
 	if count := leads(t.Context()); count != 0 {
 		t.Errorf("want it to lead nothing before Finish; got %d partitions", count)
 	}
-	l.until("the start is finished", func(ctx context.Context) error { return third.Finish(ctx, looktest.Notes{}) })
+	l.until("the start is finished", func(ctx context.Context) error { return third.Finish(ctx, statustest.Notes{}) })
 	l.until("it leads its partitions", func(ctx context.Context) error {
 		if count := leads(ctx); count != 2 {
 			return fmt.Errorf("it leads %d", count)

@@ -12,7 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
+	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
@@ -45,8 +45,8 @@ func TestAStepDownOrAFreezeThatFailsIsReported(t *testing.T) {
 	t.Log("the user lacks the right to step down")
 	right := bson.M{"privileges": bson.A{bson.M{"resource": bson.M{"cluster": true}, "actions": bson.A{"replSetStateChange"}}}}
 	l.do(s, &root, "revokePrivilegesFromRole", "replicante", right)
-	notes := looktest.Notes{}
-	looktest.Fails(t, d.HandOver(ctx, notes), "replSetStepDown", "not authorized")
+	notes := statustest.Notes{}
+	statustest.Fails(t, d.HandOver(ctx, notes), "replSetStepDown", "not authorized")
 	l.Must(d.Finish(ctx, notes))
 	l.Must(l.Write(ctx, 1))
 	l.do(s, &root, "grantPrivilegesToRole", "replicante", right)
@@ -55,28 +55,28 @@ func TestAStepDownOrAFreezeThatFailsIsReported(t *testing.T) {
 	l.do(other, &root, "replSetFreeze", 600, nil)
 	l.await(d, "it leads", leading)
 	time.Sleep(2 * time.Second) // the primary learns of a freeze by a heartbeat, and does not show that
-	looktest.Fails(t, d.HandOver(ctx, notes), "replSetStepDown", "No electable secondaries")
+	statustest.Fails(t, d.HandOver(ctx, notes), "replSetStepDown", "No electable secondaries")
 	l.Must(l.Write(ctx, 2))
 
 	t.Log("it has lost its role, and nobody has got it")
 	l.do(s, &root, "replSetStepDown", 600, bson.M{"force": true, "secondaryCatchUpPeriodSecs": 0})
 	soon, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	looktest.Fails(t, d.HandOver(soon, notes), "no other member has taken over")
+	statustest.Fails(t, d.HandOver(soon, notes), "no other member has taken over")
 	lift := l.refuse(s, "replSetFreeze", 0)
-	looktest.Fails(t, d.Finish(ctx, notes), "stand for election again", refusedByServer)
+	statustest.Fails(t, d.Finish(ctx, notes), "stand for election again", refusedByServer)
 	lift()
 	l.Must(d.Finish(ctx, notes))
 	l.awaitPrimary(s)
 	l.do(other, &root, "replSetFreeze", 0, nil)
 	l.await(d, "it leads", leading)
-	l.Must(d.HandOver(ctx, looktest.Notes{}))
+	l.Must(d.HandOver(ctx, statustest.Notes{}))
 	l.awaitPrimary(other)
 
 	t.Log("the freeze before the stop is refused")
 	lift = l.refuse(s, "replSetFreeze", 0)
-	notes = looktest.Notes{}
-	looktest.Fails(t, d.Prepare(ctx, notes), "replSetFreeze", refusedByServer)
+	notes = statustest.Notes{}
+	statustest.Fails(t, d.Prepare(ctx, notes), "replSetFreeze", refusedByServer)
 	l.Must(d.Finish(ctx, notes)) // nothing is frozen
 	lift()
 	l.Must(d.Prepare(ctx, notes))
@@ -97,7 +97,7 @@ func TestAReturnOfTheRoleThatFailsIsReported(t *testing.T) {
 
 	// restarted makes mongo-2 the primary, and returns the notes that mongo-1 has after its restart.
 	primary, rival := l.Servers[1], l.Servers[2]
-	restarted := func() looktest.Notes {
+	restarted := func() statustest.Notes {
 		for _, member := range l.Servers {
 			_, _ = l.try(member, &root, 5*time.Second, bson.D{{Key: "replSetFreeze", Value: 0}}) // a primary refuses it
 			l.Must(d.(*mongodb).loggedIn.Get(l.address(member)).run(ctx, nil, "ping", 1))        // a freeze has a second, and a login may take longer
@@ -105,9 +105,9 @@ func TestAReturnOfTheRoleThatFailsIsReported(t *testing.T) {
 		l.do(primary, &root, "replSetStepUp", 1, nil)
 		l.awaitPrimary(primary)
 		l.await(d, "it follows", func(f driver.Facts) bool { return free(f) && f.Role == roleSecondary })
-		return looktest.Notes{noteStopping: "an earlier start"}
+		return statustest.Notes{noteStopping: "an earlier start"}
 	}
-	finishSays := func(notes looktest.Notes, texts ...string) {
+	finishSays := func(notes statustest.Notes, texts ...string) {
 		t.Helper()
 		wait.For(t, "the role is asked for", func() error {
 			if err := d.Finish(ctx, notes); notes[noteHandedBack] == "" {
@@ -115,7 +115,7 @@ func TestAReturnOfTheRoleThatFailsIsReported(t *testing.T) {
 			}
 			return nil
 		})
-		looktest.Fails(t, d.Finish(ctx, notes), texts...) // as at a later look
+		statustest.Fails(t, d.Finish(ctx, notes), texts...) // as at a later look
 	}
 
 	t.Log("the primary refuses to step down, until the driver gives up")

@@ -39,7 +39,7 @@ type mongodb struct {
 	config driver.Config
 	// An arbiter has no users, and neither has a new member. So hello, which is all that the driver needs of most members, goes without a login.
 	anonymous, loggedIn driver.Pool[*client]
-	trails              map[string]*driver.Trail[position] // by member; only for Look
+	trails              map[string]*driver.Trail[position] // by member; only for Status
 }
 
 func open(c driver.Config) (driver.Driver, error) {
@@ -64,7 +64,7 @@ func sharded(what string) driver.Facts {
 	return driver.Facts{Unsupported: "this is " + what + " of a sharded cluster, and the driver knows only replica sets and standalone servers"}
 }
 
-func (m *mongodb) Look(ctx context.Context) (f driver.Facts, err error) {
+func (m *mongodb) Status(ctx context.Context) (f driver.Facts, err error) {
 	asked := time.Now()
 	own, err := m.hello(ctx, m.config.Address)
 	switch {

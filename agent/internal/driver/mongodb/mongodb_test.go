@@ -17,7 +17,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
+	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
@@ -54,7 +54,7 @@ func (l *lab) open(s *drivertest.Server) driver.Driver {
 func (l *lab) look(d driver.Driver) (driver.Facts, error) {
 	ctx, cancel := context.WithTimeout(l.Context(), 5*time.Second)
 	defer cancel()
-	return d.Look(ctx)
+	return d.Status(ctx)
 }
 
 // await looks until the facts are as wanted.
@@ -93,7 +93,7 @@ func TestAMemberWithoutAnAgentCountsForTheMajority(t *testing.T) {
 	l.Must(l.Write(t.Context(), 1))
 	l.await(d, "it objects while another lags", objects("majority writes need 2 members, and cannot count on "+l.address(sick)))
 	l.await(primary, "the primary objects too", objects(l.address(sick)))
-	if err := primary.HandOver(t.Context(), looktest.Notes{}); err == nil || !strings.Contains(err.Error(), l.address(sick)) {
+	if err := primary.HandOver(t.Context(), statustest.Notes{}); err == nil || !strings.Contains(err.Error(), l.address(sick)) {
 		t.Errorf("want no hand-over while the only electable member lags; got %v", err)
 	}
 	lift()
@@ -110,7 +110,7 @@ func TestAMemberWithoutAnAgentCountsForTheMajority(t *testing.T) {
 	sick.Kill()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if _, err := ownOfSick.Look(ctx); err == nil || ctx.Err() != nil {
+	if _, err := ownOfSick.Status(ctx); err == nil || ctx.Err() != nil {
 		t.Errorf("want an error without waiting; got %v", err)
 	}
 	l.await(d, "it objects while another is down", objects("connection refused"))
@@ -138,7 +138,7 @@ func TestAHigherPriorityTakesTheRoleBackOnlyAfterTheRestart(t *testing.T) {
 		}
 	}
 	handOver := func() {
-		noted := looktest.Notes{}
+		noted := statustest.Notes{}
 		l.Must(d.HandOver(ctx, noted))
 		l.Must(d.Finish(ctx, noted))
 	}
@@ -146,14 +146,14 @@ func TestAHigherPriorityTakesTheRoleBackOnlyAfterTheRestart(t *testing.T) {
 	handOver()
 	staysSecondary()
 	l.do(s, &root, "replSetFreeze", 1, nil) // as if the period of the step-down were about to end
-	noted := looktest.Notes{}
+	noted := statustest.Notes{}
 	l.Must(d.Prepare(ctx, noted))
 	staysSecondary()
 	l.Must(d.Finish(ctx, noted))
 	l.await(d, "it leads again, since it was not stopped", leading)
 
 	handOver()
-	noted = looktest.Notes{}
+	noted = statustest.Notes{}
 	l.Must(d.Prepare(ctx, noted))
 	l.Must(s.Stop())
 	l.Must(s.Start())
@@ -262,7 +262,7 @@ func TestAStandaloneIsAlone(t *testing.T) {
 	if before.Duty != driver.Alone || before.StoreVersion == "" {
 		t.Errorf("want it alone, and its version; got %+v", before)
 	}
-	l.Must(d.Prepare(t.Context(), looktest.Notes{}))
+	l.Must(d.Prepare(t.Context(), statustest.Notes{}))
 	l.Must(s.Stop())
 	l.Must(s.Start())
 	l.do(s, nil, "hello", 1, nil)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
+	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
@@ -20,7 +20,7 @@ func (w *watcher) finishWithout(right, text string) {
 	n := w.node
 	n.lab.Helper()
 	n.do("SET sql_log_bin = 0; REVOKE %s ON *.* FROM replicante; SET sql_log_bin = 1", right)
-	looktest.Fails(n.lab.T, n.watch().Finish(n.lab.Context(), w), text, right)
+	statustest.Fails(n.lab.T, n.watch().Finish(n.lab.Context(), w), text, right)
 	n.do("SET sql_log_bin = 0; GRANT %s ON *.* TO replicante; SET sql_log_bin = 1", right)
 }
 
@@ -28,7 +28,7 @@ func (w *watcher) finishWithout(right, text string) {
 func (w *watcher) warned(texts ...string) {
 	l := w.node.lab
 	l.Helper()
-	looktest.Notes{driver.NoteWarning: w.Get(driver.NoteWarning)}.Warned(l.T, texts...)
+	statustest.Notes{driver.NoteWarning: w.Get(driver.NoteWarning)}.Warned(l.T, texts...)
 	w.notes.Delete(driver.NoteWarning)
 }
 

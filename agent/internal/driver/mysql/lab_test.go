@@ -330,7 +330,7 @@ func (w *watcher) sees(texts ...string) (f driver.Facts) {
 	wait.For(w.node.lab, fmt.Sprintf("the driver of %s sees %q", w.node.Name, texts), func() (err error) {
 		ctx, cancel := context.WithTimeout(w.node.lab.Context(), 4*time.Second)
 		defer cancel()
-		if f, err = w.Look(ctx); err != nil {
+		if f, err = w.Status(ctx); err != nil {
 			return err
 		}
 		if slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(describe(f), text) }) {

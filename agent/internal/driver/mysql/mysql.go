@@ -46,7 +46,7 @@ type mysql struct {
 	size    int // of a Galera cluster; 0: the file does not say
 	clients driver.Pool[*sql.DB]
 
-	// Only Look uses the rest.
+	// Only Status uses the rest.
 	trails      [longestChain]driver.Trail[position] // of this server, of its source, and so on
 	galeraTrail driver.Trail[int64]
 	component   component
@@ -77,7 +77,7 @@ func open(c driver.Config) (driver.Driver, error) {
 
 func (m *mysql) Close() { m.clients.CloseAll() }
 
-func (m *mysql) Look(ctx context.Context) (f driver.Facts, err error) {
+func (m *mysql) Status(ctx context.Context) (f driver.Facts, err error) {
 	own, err := m.read(ctx, m.config.Address)
 	if err != nil {
 		return f, err

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
 	"github.com/replicante-io/playbooks/agent/internal/driver/postgresql"
+	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
@@ -32,7 +32,7 @@ func (n *node) config() driver.Config {
 	return driver.Config{Login: driver.Login{Address: n.api, User: "patroni", Password: drivertest.Password}, TLS: n.lab.ClientTLS(), MaxLag: 2 * time.Second}
 }
 
-func (n *node) driver() looktest.Watcher { return looktest.Open(n.lab.T, Kind, n.config()) }
+func (n *node) driver() statustest.Watcher { return statustest.Open(n.lab.T, Kind, n.config()) }
 
 func (n *node) configure(change string) { n.command(http.MethodPatch, "/config", change) }
 
@@ -53,8 +53,8 @@ func failsWith(t *testing.T, text string, call func(context.Context) error) {
 	})
 }
 
-func handOver(w looktest.Watcher) func(context.Context) error {
-	return func(ctx context.Context) error { return w.HandOver(ctx, looktest.Notes{}) }
+func handOver(w statustest.Watcher) func(context.Context) error {
+	return func(ctx context.Context) error { return w.HandOver(ctx, statustest.Notes{}) }
 }
 
 func TestTheBestCandidateTakesOverAndOnlyIfItIsFit(t *testing.T) {
@@ -62,8 +62,8 @@ func TestTheBestCandidateTakesOverAndOnlyIfItIsFit(t *testing.T) {
 		l := newLab(drivertest.NewLab(t), major, "", "", "nofailover: true, replicatefrom: pg-3", "", "failover_priority: 2")
 		leader, cascaded, plain, preferred := l.members[0], l.members[1], l.members[2], l.members[3]
 		top := leader.driver()
-		cascaded.driver().Await("is well", looktest.Free)
-		top.Await("may stop", func(f driver.Facts) bool { return looktest.Free(f) && f.Duty == driver.CanHandOver })
+		cascaded.driver().Await("is well", statustest.Free)
+		top.Await("may stop", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.CanHandOver })
 		failsWith(t, "hand its role over", top.Driver.(driver.Restarter).Restart)
 
 		lift, liftOther := l.Lag(plain.Server), l.Lag(preferred.Server)
@@ -74,8 +74,8 @@ func TestTheBestCandidateTakesOverAndOnlyIfItIsFit(t *testing.T) {
 		plain.driver().AwaitObjection("the leader needs it", "pg-4")
 		liftOther()
 
-		preferred.driver().Await("is well", looktest.Free)
-		l.Must(top.HandOver(t.Context(), looktest.Notes{}))
+		preferred.driver().Await("is well", statustest.Free)
+		l.Must(top.HandOver(t.Context(), statustest.Notes{}))
 		if now := l.Primaries(t.Context()); len(now) != 1 || now[0] != preferred.Server {
 			t.Errorf("want pg-4 as the only primary; got %v", now)
 		}
@@ -87,7 +87,7 @@ func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
 		l := newLab(drivertest.NewLab(t), major, "", "", "")
 		leader := l.members[0]
 		top, below := leader.driver(), l.members[1].driver()
-		before := below.Await("is well", looktest.Free)
+		before := below.Await("is well", statustest.Free)
 
 		leader.command(http.MethodPost, "/switchover", `{"leader": "pg-1", "scheduled_at": "2999-01-01T00:00:00+00:00"}`)
 		top.AwaitObjection("scheduled a switchover")
@@ -100,7 +100,7 @@ func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
 		}
 		l.Must(below.Driver.(driver.Restarter).Restart(t.Context()))
 		below.Await("has restarted", func(f driver.Facts) bool {
-			return looktest.Free(f) && f.PendingRestart == "" && f.StartID != before.StartID
+			return statustest.Free(f) && f.PendingRestart == "" && f.StartID != before.StartID
 		})
 
 		leader.configure(`{"pause": true}`)
@@ -127,7 +127,7 @@ func TestStrictModeNeedsASynchronousStandby(t *testing.T) {
 		below.Await("announces downtime", func(f driver.Facts) bool { return f.Downtime != "" && f.UnsafeToStop == "" })
 		third := l.add("")
 		third.awaitAPI("/replica")
-		below.Await("may stop", looktest.Free)
+		below.Await("may stop", statustest.Free)
 		l.Must(third.Stop())
 		below.AwaitObjection("commits would wait", "pg-3")
 		l.Must(l.members[1].Stop())
@@ -140,7 +140,7 @@ func TestAServerWithoutItsPatroniIsNotDown(t *testing.T) {
 	only := l.members[0]
 	fleet := l.Attach()
 	fleet.AwaitWell()
-	direct := looktest.Open(t, postgresql.Kind, driver.Config{TLS: l.ClientTLS(),
+	direct := statustest.Open(t, postgresql.Kind, driver.Config{TLS: l.ClientTLS(),
 		Login: driver.Login{Address: fmt.Sprintf("127.0.0.1:%d", only.port), User: "postgres", Password: adminPassword}})
 	direct.AwaitRefusal("use the driver patroni")
 
@@ -156,12 +156,12 @@ func TestAServerWithoutItsPatroniIsNotDown(t *testing.T) {
 
 	only.Kill()
 	fleet.AwaitNode(only.Server, "is UNAVAILABLE", func(n record.Node) bool { return n.Status == record.StatusUnavailable })
-	if _, err := only.driver().Look(t.Context()); err == nil || !strings.Contains(err.Error(), "options.postgresql") {
+	if _, err := only.driver().Status(t.Context()); err == nil || !strings.Contains(err.Error(), "options.postgresql") {
 		t.Errorf("want a new agent not to know whether it is down; got %v", err)
 	}
 	told := only.config()
 	told.Options = map[string]string{"postgresql": fmt.Sprintf("127.0.0.1:%d", only.port)}
-	looktest.Open(t, Kind, told).AwaitStatus(wire.StatusUnavailable, "Patroni is down")
+	statustest.Open(t, Kind, told).AwaitStatus(wire.StatusUnavailable, "Patroni is down")
 }
 
 func TestALoneLeaderRestartsInPlaceAndNeedsItsStore(t *testing.T) {
@@ -170,10 +170,10 @@ func TestALoneLeaderRestartsInPlaceAndNeedsItsStore(t *testing.T) {
 		other := l.members[0].config()
 		other.Address = strings.Replace(other.Address, "127.0.0.1", "localhost", 1) // not its connect_address
 		other.TLS.ServerName = ""
-		seen := looktest.Open(t, Kind, other)
-		before := seen.Await("is alone", func(f driver.Facts) bool { return looktest.Free(f) && f.Duty == driver.Alone && f.StoreID == "pg-1" })
+		seen := statustest.Open(t, Kind, other)
+		before := seen.Await("is alone", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.Alone && f.StoreID == "pg-1" })
 		l.Must(seen.Driver.(driver.Restarter).Restart(t.Context()))
-		seen.Await("has restarted", func(f driver.Facts) bool { return looktest.Free(f) && f.StartID != before.StartID })
+		seen.Await("has restarted", func(f driver.Facts) bool { return statustest.Free(f) && f.StartID != before.StartID })
 		l.store.Kill()
 		if f := seen.AwaitStatus(wire.StatusUnhealthy, "its store"); f.UnsafeToStop == "" {
 			t.Errorf("want an objection; got %+v", f)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
+	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 )
 
@@ -28,17 +28,17 @@ func (l line) RoundTrip(request *http.Request) (*http.Response, error) {
 }
 
 // driverBehind returns a driver whose commands go through carry.
-func (n *node) driverBehind(carry func(send func() (*http.Response, error)) (*http.Response, error)) looktest.Watcher {
+func (n *node) driverBehind(carry func(send func() (*http.Response, error)) (*http.Response, error)) statustest.Watcher {
 	w := n.driver()
 	client := w.Driver.(*patroni).api.client
 	client.Transport = line{client.Transport, carry}
 	return w
 }
 
-func (n *node) driverWithWrongPassword() looktest.Watcher {
+func (n *node) driverWithWrongPassword() statustest.Watcher {
 	c := n.config()
 	c.Password = "wrong"
-	return looktest.Open(n.lab.T, Kind, c)
+	return statustest.Open(n.lab.T, Kind, c)
 }
 
 func (l *lab) wantPrimary(n *node) {
@@ -54,19 +54,19 @@ func TestASwitchoverThatFailsIsReported(t *testing.T) {
 		first, second := l.members[0], l.members[1]
 
 		t.Log("the password is wrong")
-		notes := looktest.Notes{}
-		looktest.Fails(t, first.driverWithWrongPassword().HandOver(ctx, notes), "switch over to pg-2", "401")
+		notes := statustest.Notes{}
+		statustest.Fails(t, first.driverWithWrongPassword().HandOver(ctx, notes), "switch over to pg-2", "401")
 		l.Must(first.driver().Finish(ctx, notes))
 
 		t.Log("the candidate hangs after it was chosen")
-		looktest.Fails(t, first.driverBehind(func(send func() (*http.Response, error)) (*http.Response, error) {
+		statustest.Fails(t, first.driverBehind(func(send func() (*http.Response, error)) (*http.Response, error) {
 			defer second.Freeze()()
 			return send()
 		}).HandOver(ctx, notes), "switch over to pg-2", "no good candidates")
 		l.wantPrimary(first)
 
 		t.Log("the request is lost, and the time for a switchover to begin passes")
-		looktest.Fails(t, first.driverBehind(func(func() (*http.Response, error)) (*http.Response, error) {
+		statustest.Fails(t, first.driverBehind(func(func() (*http.Response, error)) (*http.Response, error) {
 			notes[noteAsked] = time.Now().Add(-time.Hour).Format(time.RFC3339)
 			return nil, io.ErrUnexpectedEOF
 		}).HandOver(ctx, notes), "switch over to pg-2", "unexpected EOF")
@@ -87,14 +87,14 @@ func TestALeaderThatHasLostItsStoreHasNotHandedOver(t *testing.T) {
 	inVersions(t, func(t *testing.T, major int) {
 		l := newLab(drivertest.NewLab(t), major, "", "", "")
 		top := l.members[0].driver()
-		top.Await("may hand over", func(f driver.Facts) bool { return looktest.Free(f) && f.Duty == driver.CanHandOver })
+		top.Await("may hand over", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.CanHandOver })
 		l.store.Kill()
 		top.Await("is demoted", func(f driver.Facts) bool { return f.Role == "SECONDARY" })
 		failsWith(t, "its store", handOver(top))
 
 		l.Must(l.store.Start())
-		l.members[1].driver().Await("has a leader again", looktest.Free)
-		l.Must(top.HandOver(t.Context(), looktest.Notes{})) // whichever of the two was elected
+		l.members[1].driver().Await("has a leader again", statustest.Free)
+		l.Must(top.HandOver(t.Context(), statustest.Notes{})) // whichever of the two was elected
 		l.wantPrimary(l.members[1])
 	})
 }
@@ -104,16 +104,16 @@ func TestARestartThatFailsIsReported(t *testing.T) {
 		l := newLab(drivertest.NewLab(t), major, "", "")
 		only := l.members[0]
 		seen := only.driver()
-		restart := func(w looktest.Watcher) error { return w.Driver.(driver.Restarter).Restart(t.Context()) }
-		seen.Await("is well", looktest.Free)
-		looktest.Fails(t, restart(only.driverWithWrongPassword()), "restart by Patroni", "401")
-		looktest.Fails(t, restart(only.driverBehind(func(func() (*http.Response, error)) (*http.Response, error) {
+		restart := func(w statustest.Watcher) error { return w.Driver.(driver.Restarter).Restart(t.Context()) }
+		seen.Await("is well", statustest.Free)
+		statustest.Fails(t, restart(only.driverWithWrongPassword()), "restart by Patroni", "401")
+		statustest.Fails(t, restart(only.driverBehind(func(func() (*http.Response, error)) (*http.Response, error) {
 			return nil, io.ErrUnexpectedEOF
 		})), "restart by Patroni", "unexpected EOF")
 
 		t.Log("PostgreSQL does not start again")
 		only.configure(`{"postgresql": {"parameters": {"shared_preload_libraries": "no_such_library"}}}`)
 		seen.Await("needs a restart", func(f driver.Facts) bool { return f.PendingRestart != "" })
-		looktest.Fails(t, restart(seen), "restart by Patroni", "restart failed")
+		statustest.Fails(t, restart(seen), "restart by Patroni", "restart failed")
 	})
 }

@@ -40,7 +40,7 @@ type patroni struct {
 	config driver.Config
 	api    *api
 
-	// Only Look uses the rest.
+	// Only Status uses the rest.
 	settings settings
 	known    map[string]*known // by name
 	listens  string            // the address of PostgreSQL; "" until it is known
@@ -64,7 +64,7 @@ func open(c driver.Config) (driver.Driver, error) {
 
 func (p *patroni) Close() { p.api.client.CloseIdleConnections() }
 
-func (p *patroni) Look(ctx context.Context) (f driver.Facts, err error) {
+func (p *patroni) Status(ctx context.Context) (f driver.Facts, err error) {
 	own, err := p.api.ownStatus(ctx)
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return p.unmanaged(ctx, "Patroni is down")

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
+	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
@@ -37,8 +37,8 @@ func inVersions(t *testing.T, test func(t *testing.T, l *lab, primary *member)) 
 	}
 }
 
-func (m *member) driver() looktest.Watcher {
-	return looktest.Open(m.lab.T, Kind, m.lab.config(m.address, "replicante", drivertest.Password))
+func (m *member) driver() statustest.Watcher {
+	return statustest.Open(m.lab.T, Kind, m.lab.config(m.address, "replicante", drivertest.Password))
 }
 
 func (m *member) write() {
@@ -51,19 +51,19 @@ func TestASynchronousStandbyIsKeptWhileAnotherIsAwaited(t *testing.T) {
 		first, top := one.driver(), primary.driver()
 		for _, names := range []string{`"PG-2", "pg-3"`, `FIRST 1 ("pg-3", "pg-2")`, "ANY 1 (*)"} {
 			primary.set("synchronous_standby_names", names)
-			first.Await("may stop", func(f driver.Facts) bool { return looktest.Free(f) && f.Attributes["synchronous"] == true })
+			first.Await("may stop", func(f driver.Facts) bool { return statustest.Free(f) && f.Attributes["synchronous"] == true })
 			two.stop()
 			first.AwaitObjection("commits would wait", "3")
 			two.startAgain()
 		}
 
-		first.Await("may stop", looktest.Free)
+		first.Await("may stop", statustest.Free)
 		thaw := two.Freeze()
 		primary.write()
 		first.AwaitObjection("commits would wait", "pg-3")
 		top.AwaitObjection("pg-3", "a shutdown would wait")
 		thaw()
-		top.Await("may stop", looktest.Free)
+		top.Await("may stop", statustest.Free)
 
 		primary.set("synchronous_standby_names", `2 ("pg-2", "pg-3")`)
 		first.Await("announces downtime", func(f driver.Facts) bool { return f.Downtime != "" && f.UnsafeToStop == "" })
@@ -74,7 +74,7 @@ func TestASynchronousStandbyIsKeptWhileAnotherIsAwaited(t *testing.T) {
 
 func TestASlotShowsAMemberThatIsAway(t *testing.T) {
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
-		primary.driver().Await("is alone", func(f driver.Facts) bool { return looktest.Free(f) && f.Duty == driver.Alone })
+		primary.driver().Await("is alone", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.Alone })
 		one, two := l.standby(primary.address, false, ""), l.standby(primary.address, true, "")
 		two.stop()
 		one.driver().AwaitObjection("last standby", "pg_3")
@@ -128,7 +128,7 @@ func TestAStandbyOnADeadLineIsNotHealthy(t *testing.T) {
 		line := newLine(l, primary.address)
 		standby := l.standby(line.address, false, "")
 		seen := standby.driver()
-		seen.Await("is well", looktest.Free)
+		seen.Await("is well", statustest.Free)
 
 		line.dead.Store(1 << 30)
 		if f := seen.AwaitStatus(wire.StatusUnhealthy, "cannot be asked"); f.Shards[0].Lag != nil || f.UnsafeToStop == "" {
@@ -144,7 +144,7 @@ func TestAStandbyOnADeadLineIsNotHealthy(t *testing.T) {
 			t.Errorf("want a new agent to know no lag; got %+v", f.Shards[0].Lag)
 		}
 		line.dead.Store(0)
-		seen.Await("is well", looktest.Free)
+		seen.Await("is well", statustest.Free)
 	})
 }
 
@@ -157,7 +157,7 @@ func TestHalfARecordIsNoLag(t *testing.T) {
 			time.Sleep(time.Second) // for the writer of the log
 			return standby.sql("SELECT pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn()") == "t"
 		})
-		if f, err := standby.driver().Look(t.Context()); err != nil || f.Status != wire.StatusHealthy {
+		if f, err := standby.driver().Status(t.Context()); err != nil || f.Status != wire.StatusHealthy {
 			t.Errorf("want it HEALTHY; got %+v, %v", f, err)
 		}
 	})
@@ -167,7 +167,7 @@ func TestADelayIsNoLagButAPauseIs(t *testing.T) {
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		standby := l.standby(primary.address, false, "recovery_min_apply_delay = 1h")
 		primary.write()
-		delayed := func(f driver.Facts) bool { return looktest.Free(f) && f.Shards[0].Lag.Value >= 3600 }
+		delayed := func(f driver.Facts) bool { return statustest.Free(f) && f.Shards[0].Lag.Value >= 3600 }
 		standby.driver().Await("is well, an hour behind", delayed)
 		standby.stop()
 		standby.startAgain()
@@ -177,7 +177,7 @@ func TestADelayIsNoLagButAPauseIs(t *testing.T) {
 		standby.stop()
 		standby.startAgain()
 		seen := standby.driver()
-		seen.Await("is well", looktest.Free)
+		seen.Await("is well", statustest.Free)
 		standby.sql("SELECT pg_wal_replay_pause()")
 		primary.write()
 		primary.write()
@@ -189,10 +189,10 @@ func TestADelayIsNoLagButAPauseIs(t *testing.T) {
 func TestAStandbyObjectsWhileItsPrimaryIsDown(t *testing.T) {
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		seen := l.standby(l.standby(primary.address, false, "").address, false, "").driver()
-		seen.Await("knows the primary", func(f driver.Facts) bool { return looktest.Free(f) && f.Attributes["primary"] == primary.address })
+		seen.Await("knows the primary", func(f driver.Facts) bool { return statustest.Free(f) && f.Attributes["primary"] == primary.address })
 		primary.stop()
 		primary.startAgain()
-		if f, err := seen.Look(t.Context()); err != nil || f.UnsafeToStop != "" {
+		if f, err := seen.Status(t.Context()); err != nil || f.UnsafeToStop != "" {
 			t.Errorf("want a stale connection to cause no objection; got %+v, %v", f, err)
 		}
 		primary.Kill()
@@ -210,11 +210,11 @@ func TestABaseBackupAndPendingSettingsAreSeen(t *testing.T) {
 		backup := testenv.NewProgram(t, l.Dir+"/backup.log", slow[0], slow[1:]...)
 		seen.AwaitObjection("base backup")
 		backup.Kill()
-		seen.Await("is alone", func(f driver.Facts) bool { return looktest.Free(f) && f.Duty == driver.Alone })
+		seen.Await("is alone", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.Alone })
 
 		primary.set("shared_preload_libraries", "pg_stat_statements")
 		seen.Await("needs a restart", func(f driver.Facts) bool { return strings.Contains(f.PendingRestart, "shared_preload_libraries") })
-		l.Must(seen.Prepare(t.Context(), looktest.Notes{})) // also without the right to a checkpoint
+		l.Must(seen.Prepare(t.Context(), statustest.Notes{})) // also without the right to a checkpoint
 	})
 }
 
@@ -224,11 +224,11 @@ func TestASecondPrimaryIsFoundAfterARestart(t *testing.T) {
 	l := newLabAt(in, debian(t), fmt.Sprintf("127.0.0.2:%d", port), "") // its standby comes from 127.0.0.1, and has the same port
 	primary := l.members[0]
 	standby := l.standbyAt(fmt.Sprintf("127.0.0.1:%d", port), primary.address, true, "")
-	top, notes := primary.driver(), looktest.Notes{}
+	top, notes := primary.driver(), statustest.Notes{}
 	itsConfig := l.config(primary.address, "replicante", drivertest.Password)
 	itsConfig.Address = standby.address
-	below, itsNotes := looktest.Open(t, Kind, itsConfig), looktest.Notes{}
-	below.Await("is well", looktest.Free)
+	below, itsNotes := statustest.Open(t, Kind, itsConfig), statustest.Notes{}
+	below.Await("is well", statustest.Free)
 	l.Must(top.Prepare(t.Context(), notes))
 	l.Must(below.Prepare(t.Context(), itsNotes))
 	primary.stop()
@@ -303,10 +303,10 @@ func TestOnlyTheFileSaysHowToLogIn(t *testing.T) {
 		t.Setenv(name, value)
 	}
 	_, port, _ := strings.Cut(primary.address, ":")
-	looktest.Open(t, Kind, l.config(joinAddress(primary.data, port), "replicante", drivertest.Password)).Await("answers at its socket", looktest.Free)
+	statustest.Open(t, Kind, l.config(joinAddress(primary.data, port), "replicante", drivertest.Password)).Await("answers at its socket", statustest.Free)
 	fails := func(password, text string) {
 		t.Helper()
-		if _, err := looktest.Open(t, Kind, l.config(primary.address, "replicante", password)).Look(context.Background()); err == nil || !strings.Contains(err.Error(), text) {
+		if _, err := statustest.Open(t, Kind, l.config(primary.address, "replicante", password)).Status(context.Background()); err == nil || !strings.Contains(err.Error(), text) {
 			t.Errorf("want an error with %q; got %v", text, err)
 		}
 	}

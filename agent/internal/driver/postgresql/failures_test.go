@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
+	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
@@ -17,9 +17,9 @@ func TestACheckpointThatFailsPreventsTheStop(t *testing.T) {
 	primary := l.members[0]
 	seen, folder := primary.driver(), primary.data+"/pg_logical/snapshots" // each checkpoint reads it
 	l.Must(os.Chmod(folder, 0))
-	looktest.Fails(t, seen.Prepare(t.Context(), looktest.Notes{}), "write a checkpoint", "checkpoint request failed")
+	statustest.Fails(t, seen.Prepare(t.Context(), statustest.Notes{}), "write a checkpoint", "checkpoint request failed")
 	l.Must(os.Chmod(folder, 0o700))
-	l.Must(seen.Prepare(t.Context(), looktest.Notes{}))
+	l.Must(seen.Prepare(t.Context(), statustest.Notes{}))
 }
 
 // The restart happens inside a hold, so no action is at work when the driver gives up.

@@ -36,7 +36,7 @@ type postgresql struct {
 	peers   []string // of the option
 	servers driver.Pool[*client]
 
-	// Only Look uses the rest.
+	// Only Status uses the rest.
 	trail        driver.Trail[int64]
 	senderTrails map[int]*driver.Trail[int64] // by the sender's process
 	followed     time.Time                    // when it was last seen as a primary with a standby
@@ -58,7 +58,7 @@ func (p *postgresql) own() *client { return p.servers.Get(p.config.Address) }
 
 func (p *postgresql) Close() { p.servers.CloseAll() }
 
-func (p *postgresql) Look(ctx context.Context) (f driver.Facts, err error) {
+func (p *postgresql) Status(ctx context.Context) (f driver.Facts, err error) {
 	asked := time.Now()
 	own, err := readServer(ctx, p.own())
 	if said := withCode(err, cannotConnectNow); said != nil {

@@ -9,20 +9,20 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/driver/looktest"
+	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // driver opens the driver of a server, with its Sentinel if it has one.
-func (l *lab) driver(i int) looktest.Watcher {
+func (l *lab) driver(i int) statustest.Watcher {
 	c := driver.Config{TLS: l.ClientTLS(), MaxLag: 5 * time.Second,
 		Login: driver.Login{Address: l.clients[i].Options().Addr, User: "replicante", Password: drivertest.Password}}
 	if l.sentinels != nil {
 		c.Sentinel = driver.Login{Address: l.sentinels[i].Options().Addr, User: "watcher", Password: "sentinel-password"}
 	}
-	return looktest.Open(l.T, Kind, c)
+	return statustest.Open(l.T, Kind, c)
 }
 
 // allow gives the driver's user on a server its usual rights, with one change such as -replicaof, or "".
@@ -35,7 +35,7 @@ func (l *lab) leads(i int) bool {
 	return strings.Contains(l.clients[i].Info(l.Context()).Val(), "role:master")
 }
 
-func mayHandOver(f driver.Facts) bool { return looktest.Free(f) && f.Duty == driver.CanHandOver }
+func mayHandOver(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.CanHandOver }
 
 func TestEachRefusedCommandOfAHandOverBySentinelIsReported(t *testing.T) {
 	t.Parallel()
@@ -47,8 +47,8 @@ func TestEachRefusedCommandOfAHandOverBySentinelIsReported(t *testing.T) {
 		t.Log("the driver lacks the right", refused.right)
 		d.Await("may hand its role over", mayHandOver)
 		l.allow(0, "-"+refused.right)
-		notes := looktest.Notes{}
-		looktest.Fails(t, d.HandOver(ctx, notes), "NOPERM", refused.named)
+		notes := statustest.Notes{}
+		statustest.Fails(t, d.HandOver(ctx, notes), "NOPERM", refused.named)
 		l.Must(d.Finish(ctx, notes))
 		if err := l.Paused(ctx); err != nil || !l.leads(0) || l.leads(1) {
 			t.Fatalf("want the same primary, and no pause; got %v", err)
@@ -58,17 +58,17 @@ func TestEachRefusedCommandOfAHandOverBySentinelIsReported(t *testing.T) {
 	t.Log("the rights are taken away in the middle of the hand-over")
 	l.allow(0, "")
 	d.Await("may hand its role over", mayHandOver)
-	notes := looktest.Notes{}
+	notes := statustest.Notes{}
 	l.Must(d.HandOver(ctx, notes))
 	l.allow(0, "-replicaof")
-	looktest.Fails(t, d.Finish(ctx, notes), "writes are paused", "NOPERM", "replicaof")
+	statustest.Fails(t, d.Finish(ctx, notes), "writes are paused", "NOPERM", "replicaof")
 	soon, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 	defer cancel()
 	if l.Write(soon, 1) == nil {
 		t.Fatal("want the old primary to acknowledge no write")
 	}
 	l.allow(0, "-client|unpause -config|rewrite")
-	looktest.Fails(t, d.Finish(ctx, notes), "end the pause of writes", "NOPERM", "client|unpause")
+	statustest.Fails(t, d.Finish(ctx, notes), "end the pause of writes", "NOPERM", "client|unpause")
 	l.allow(0, "-config|rewrite")
 	l.Must(d.Finish(ctx, notes))
 	notes.Warned(t, "NOPERM", "config|rewrite", "add replicaof")
@@ -82,13 +82,13 @@ func TestAFailoverOfTheClusterThatIsRefusedOrGetsNoVotesIsReported(t *testing.T)
 	l, ctx := clustered(drivertest.NewLab(t), testenv.Redis(t), ""), t.Context()
 	d := l.driver(0)
 	d.Await("may hand its role over", mayHandOver)
-	l.driver(3).Await("is well", looktest.Free)
+	l.driver(3).Await("is well", statustest.Free)
 	l.allow(3, "-cluster|failover")
-	looktest.Fails(t, d.HandOver(ctx, looktest.Notes{}), "NOPERM", "cluster|failover")
+	statustest.Fails(t, d.HandOver(ctx, statustest.Notes{}), "NOPERM", "cluster|failover")
 	l.allow(3, "")
 
 	thaw, thawOther := l.servers[1].Freeze(), l.servers[2].Freeze()
-	looktest.Fails(t, d.HandOver(ctx, looktest.Notes{}), "has not taken over")
+	statustest.Fails(t, d.HandOver(ctx, statustest.Notes{}), "has not taken over")
 	thaw()
 	thawOther()
 	wait.For(t, "the pause has ended", func() error { return l.Paused(ctx) })
@@ -97,7 +97,7 @@ func TestAFailoverOfTheClusterThatIsRefusedOrGetsNoVotesIsReported(t *testing.T)
 	}
 
 	d.Await("may hand its role over", mayHandOver)
-	wait.For(t, "the hand-over succeeds", func() error { return d.HandOver(ctx, looktest.Notes{}) })
+	wait.For(t, "the hand-over succeeds", func() error { return d.HandOver(ctx, statustest.Notes{}) })
 	if l.leads(0) || !l.leads(3) {
 		t.Fatal("want the replica as the only primary of the shard")
 	}
@@ -110,14 +110,14 @@ func TestWhatCannotBeDoneOrCheckedInPlainReplicationIsReported(t *testing.T) {
 
 	t.Log("the driver may not ask whether Sentinel watches the primary")
 	l.allow(0, "-pubsub|numsub")
-	if f, err := primary.Look(ctx); err != nil || !strings.Contains(f.Loss, "PUBSUB NUMSUB") {
+	if f, err := primary.Status(ctx); err != nil || !strings.Contains(f.Loss, "PUBSUB NUMSUB") {
 		t.Errorf("want no stop in place; got %+v, %v", f, err)
 	}
 	l.allow(0, "")
 	primary.Await("would lose nothing", func(f driver.Facts) bool { return f.Loss == "" })
 
 	t.Log("a replica cannot be asked after the start of its primary")
-	notes := looktest.Notes{}
+	notes := statustest.Notes{}
 	l.Must(primary.Prepare(ctx, notes))
 	l.Must(l.clients[1].Do(ctx, "REPLICAOF", "NO", "ONE").Err())
 	l.allow(1, "-info")
@@ -128,16 +128,16 @@ func TestWhatCannotBeDoneOrCheckedInPlainReplicationIsReported(t *testing.T) {
 
 	t.Log("a replica has started as a primary, and may not follow")
 	l.Must(l.clients[1].Do(ctx, "REPLICAOF", "127.0.0.1", l.ports[0]).Err())
-	notes = looktest.Notes{}
+	notes = statustest.Notes{}
 	l.Must(replica.Prepare(ctx, notes))
 	l.Must(l.clients[1].Do(ctx, "REPLICAOF", "NO", "ONE").Err())
 	l.allow(0, "-info")
-	looktest.Fails(t, replica.Finish(ctx, notes), "it has started as a primary", "NOPERM")
+	statustest.Fails(t, replica.Finish(ctx, notes), "it has started as a primary", "NOPERM")
 	l.allow(0, "")
 	l.allow(1, "-replicaof")
-	looktest.Fails(t, replica.Finish(ctx, notes), "it has started as a primary", "NOPERM", "replicaof")
+	statustest.Fails(t, replica.Finish(ctx, notes), "it has started as a primary", "NOPERM", "replicaof")
 	l.allow(1, "")
 	l.Must(replica.Finish(ctx, notes))
 	notes.Warned(t)
-	replica.Await("follows again", func(f driver.Facts) bool { return looktest.Free(f) && f.Role == roleSecondary })
+	replica.Await("follows again", func(f driver.Facts) bool { return statustest.Free(f) && f.Role == roleSecondary })
 }

@@ -99,7 +99,7 @@ func (b balanced) cure(holder *programs.Process) (cure string) {
 		printed := b.Try("", nil, args...)
 		return printed.Stdout + printed.Stderr
 	}
-	b.Patience.For(b.T, "everybody prints the same command", func() error {
+	b.Timeout.For(b.T, "everybody prints the same command", func() error {
 		cure = ""
 		for _, ask := range []func() string{
 			holder.LogTail,
@@ -132,7 +132,7 @@ func (b balanced) awaitReturn(calls string) {
 
 func (b balanced) awaitPrinted(p *programs.Process, words string) {
 	b.T.Helper()
-	b.Patience.For(b.T, "the holder says "+words, func() error { return p.Printed(words) })
+	b.Timeout.For(b.T, "the holder says "+words, func() error { return p.Printed(words) })
 }
 
 func TestAHoldThatALostJournalStrandsEndsByThePrintedCommand(t *testing.T) {
@@ -142,7 +142,7 @@ func TestAHoldThatALostJournalStrandsEndsByThePrintedCommand(t *testing.T) {
 	for _, givesUp := range []bool{false, true} {
 		b.Must(os.WriteFile(b.stall, nil, 0o600))
 		holder, work := b.holder()
-		b.Patience.Until(t, "before_stop runs", func() bool { return b.calls() == "out" })
+		b.Timeout.Until(t, "before_stop runs", func() bool { return b.calls() == "out" })
 		b.loseData()
 		b.Must(os.Remove(b.stall))
 		b.Must(os.Remove(work))

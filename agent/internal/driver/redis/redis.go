@@ -92,7 +92,7 @@ func (r *redis) Close() {
 	}
 }
 
-func (r *redis) Look(ctx context.Context) (f driver.Facts, err error) {
+func (r *redis) Status(ctx context.Context) (f driver.Facts, err error) {
 	own, err := readServer(ctx, r.own())
 	if err != nil {
 		return f, err

@@ -100,7 +100,7 @@ func TestALossOfDataRefusesTheStartUntilItIsOverridden(t *testing.T) {
 	f.AwaitNode(l.servers[0], "would lose data", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) == 2 })
 	f.Refuses("CONFIG SET appendonly yes")
 	l.appendToFile(0, "appendonly no\ninclude "+l.WriteFile("more.conf", "replicaof 127.0.0.1 "+strconv.Itoa(l.ports[1])))
-	f.Patience.Until(t, "its file counts", func() bool {
+	f.Timeout.Until(t, "its file counts", func() bool {
 		return strings.Contains(f.Try("", nil, "plan", "builtin.restart").Stderr, "its file makes it a replica")
 	})
 	l.WriteFile("more.conf", "")
@@ -178,7 +178,7 @@ func TestAfterStartIsOwedUntilItHasSucceeded(t *testing.T) {
 	f := l.attach()
 	l.Must(f.Agents[s.Name].Arm(t.Context(), failpoint.Restarted, 1, "kill"))
 	run := f.StartRun(record.RunRequest{Playbook: drivertest.Quick, Cluster: drivertest.ClusterID})
-	f.Patience.Until(t, "the agent dies between the restart and the end of its action", func() bool { return !f.Agents[s.Name].Running() })
+	f.Timeout.Until(t, "the agent dies between the restart and the end of its action", func() bool { return !f.Agents[s.Name].Running() })
 	f.StartAgentOf(s) // the log shows at the end that the next attempt has not stopped the server again
 	f.AwaitNode(s, "owes after_start", func(n record.Node) bool {
 		return strings.Contains(n.StatusReason, "after_start is owed, and is tried again") && n.Status == record.StatusUnhealthy
@@ -190,7 +190,7 @@ func TestAfterStartIsOwedUntilItHasSucceeded(t *testing.T) {
 
 	before := l.runID(1)
 	says(f, 3, quickly, "before_stop has failed, and nothing was stopped")
-	f.Patience.Until(t, "it is back in the balancer", func() bool {
+	f.Timeout.Until(t, "it is back in the balancer", func() bool {
 		text, _ := os.ReadFile(log)
 		return string(text) == "out\nin\nout\nin\n"
 	})
@@ -271,7 +271,7 @@ func TestBuiltInPlaybooksAreListedAndWorkInSchedulesAndCampaigns(t *testing.T) {
 {apiVersion: replicante.io/v1, kind: Schedule, metadata: {name: often},
   spec: {playbook: builtin.restart, cluster: test, params: {only_needed: true}, cron: "* * * * *"}}`)
 	f.AwaitDone(f.StartRun(record.RunRequest{Playbook: "all", Cluster: "*"}).ID)
-	f.Patience.Until(t, "the schedule has started its run", func() bool {
+	f.Timeout.Until(t, "the schedule has started its run", func() bool {
 		return strings.Count(f.Do("run", "list", "--playbook", "builtin.restart", "--state", "DONE"), "builtin.restart") >= 2
 	})
 	if l.runID(1) != before {

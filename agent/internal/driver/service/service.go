@@ -27,7 +27,7 @@ type service struct {
 	config driver.Config
 }
 
-func (s *service) Look(ctx context.Context) (f driver.Facts, err error) {
+func (s *service) Status(ctx context.Context) (f driver.Facts, err error) {
 	name := s.config.Unit
 	unit, err := s.config.Systemd.Unit(ctx, name)
 	if err != nil {

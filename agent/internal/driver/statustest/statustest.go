@@ -1,5 +1,5 @@
-// Package looktest lets a test ask a driver directly, without an agent or a control plane.
-package looktest
+// Package statustest lets a test ask a driver directly, without an agent or a control plane.
+package statustest
 
 import (
 	"context"
@@ -38,7 +38,7 @@ func (w Watcher) Await(what string, check func(driver.Facts) bool) (f driver.Fac
 	wait.For(w.t, w.address+" "+what, func() (err error) {
 		ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
 		defer cancel()
-		if f, err = w.Look(ctx); err != nil || check(f) {
+		if f, err = w.Status(ctx); err != nil || check(f) {
 			return err
 		}
 		time.Sleep(100 * time.Millisecond) // it only spares the processors

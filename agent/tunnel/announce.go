@@ -44,7 +44,7 @@ func (a *audience) outdated(h *Hub, replicas []election.Leader) bool {
 		outdated = true
 	}
 	// Agents need their whole spread to leave, and an announcement begins it anew.
-	if h.cutOff.Load() && time.Since(a.left) > h.config.Patience+spread(agents) {
+	if h.cutOff.Load() && time.Since(a.left) > h.config.CutOffTimeout+spread(agents) {
 		outdated, a.left = true, time.Now()
 	}
 	if outdated || agents < a.agents {

@@ -82,7 +82,7 @@ func (h *Hub) keepLinks(replicas []election.Leader) {
 func (l *link) keep(ctx context.Context) {
 	tried := sync.OnceFunc(func() { close(l.tried) })
 	defer tried()
-	backoff := retry.New(50*time.Millisecond, l.hub.config.Patience/10)
+	backoff := retry.New(50*time.Millisecond, l.hub.config.CutOffTimeout/10)
 	for {
 		conn, err := l.dial(ctx)
 		if err == nil {
@@ -110,14 +110,14 @@ func (l *link) dial(ctx context.Context) (*transport.Upgraded, error) {
 
 // use carries requests on conn until it fails. It calls up once they can be sent.
 func (l *link) use(ctx context.Context, conn *transport.Upgraded, up func()) error {
-	c := newChannel(conn, l.hub.config.Patience/2)
+	c := newChannel(conn, l.hub.config.CutOffTimeout/2)
 	trust := l.hub.config.TLS.TrustServer(conn)
 	var pinging sync.WaitGroup
 	defer pinging.Wait()
 	var answered atomic.Bool
 	pinging.Go(func() {
 		// Send a ping only after an answer. The other side then misses the pings, whichever direction hangs.
-		ticker := time.NewTicker(l.hub.config.Patience / 5)
+		ticker := time.NewTicker(l.hub.config.CutOffTimeout / 5)
 		defer ticker.Stop()
 		c.send(&message{Ping: true})
 		for {
@@ -230,7 +230,7 @@ func (h *Hub) AcceptLink(header http.Header) (transport.ServeUpgraded, error) {
 
 // serveLink passes requests on to agents, and sends each answer as soon as it comes.
 func (h *Hub) serveLink(serving context.Context, conn *transport.Upgraded, from string) {
-	c := newChannel(conn, h.config.Patience)
+	c := newChannel(conn, h.config.CutOffTimeout)
 	trust := h.config.TLS.TrustClient(conn)
 	defer context.AfterFunc(serving, c.close)()
 	var calling sync.WaitGroup

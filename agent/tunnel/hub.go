@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// Patience is how long the leader may fail to reach a replica before that replica sends its agents elsewhere.
-	Patience = 10 * time.Second
+	// CutOffTimeout is how long the leader may fail to reach a replica before that replica sends its agents elsewhere.
+	CutOffTimeout = 10 * time.Second
 	// maxArriving bounds the agents that wait for their keys. Further ones are refused, and try again.
 	maxArriving = 2048
 	// maxLinks bounds the links that other replicas have open.
@@ -36,10 +36,10 @@ type HubConfig struct {
 	Relay    *membership.Relay
 	// MaxAgents bounds the connections of agents, with or without a port.
 	MaxAgents int
-	// Patience overrides the constant Patience, unless it is 0.
-	Patience time.Duration
-	TLS      *transport.Credentials // nil: none
-	Log      hclog.Logger
+	// CutOffTimeout overrides the constant CutOffTimeout, unless it is 0.
+	CutOffTimeout time.Duration
+	TLS           *transport.Credentials // nil: none
+	Log           hclog.Logger
 }
 
 // Hub is a replica's side of all tunnels. It holds the tunnels of its own agents. As an http.RoundTripper, it reaches any agent without a
@@ -66,7 +66,7 @@ type Hub struct {
 
 // NewHub returns a Hub that does nothing yet.
 func NewHub(c HubConfig) *Hub {
-	c.Patience = cmp.Or(c.Patience, Patience)
+	c.CutOffTimeout = cmp.Or(c.CutOffTimeout, CutOffTimeout)
 	h := &Hub{config: c, client: newClient(c.TLS), tunnels: map[address]*tunnel{}, links: map[string]*link{},
 		invited: map[string]chan *transport.Upgraded{}}
 	h.life, h.end = context.WithCancel(context.Background())
@@ -139,7 +139,7 @@ func (c *countedConn) Close() error {
 func (h *Hub) Run(ctx context.Context) {
 	announce := make(chan struct{}, 1)
 	h.start(func() { h.announceAll(announce) })
-	ticker := time.NewTicker(h.config.Patience / 10)
+	ticker := time.NewTicker(h.config.CutOffTimeout / 10)
 	defer ticker.Stop()
 	var told audience
 	for ctx.Err() == nil {
@@ -185,7 +185,7 @@ func (h *Hub) judgeLeader(replicas []election.Leader) {
 	if leader.Instance != h.leader || leader.Instance == "" || leader.Instance == h.config.Instance {
 		h.leader, h.heard = leader.Instance, time.Now()
 	}
-	cutOff, held := time.Since(h.heard) > h.config.Patience, len(h.tunnels)
+	cutOff, held := time.Since(h.heard) > h.config.CutOffTimeout, len(h.tunnels)
 	h.mu.Unlock()
 	switch was := h.cutOff.Swap(cutOff); {
 	case was == cutOff:

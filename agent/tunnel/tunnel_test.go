@@ -15,8 +15,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/replicante-io/playbooks/agent/tunnel"
 	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/cmd/internal/tunnel"
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/membership"
@@ -116,7 +116,7 @@ func TestTheDeathOfAReplicaIsNotBlamedOnItsAgentsWhichGoToOneThatTheyLearnedOf(t
 
 func TestAReplicaThatTheLeaderDoesNotHearSendsItsAgentsElsewhere(t *testing.T) {
 	p := newPlane(t)
-	p.patience = time.Second
+	p.cutOffTimeout = time.Second
 	leader, holder := p.replica("leader"), p.replica("holder")
 	a := p.agent("n", false, holder.url)
 	wait.Until(p.t, "the node is registered", func() bool { return p.holder(a) != "" })
@@ -134,7 +134,7 @@ func TestAnAgentThatIsSentElsewhereDialsItsLoadBalancerAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	p.patience, p.balancer = time.Second, listener.Addr().String()
+	p.cutOffTimeout, p.balancer = time.Second, listener.Addr().String()
 	leader, holder := p.replica("leader"), p.replica("holder")
 	go balance(listener, holder, holder, leader)
 	a := p.agent("n", false, "https://"+p.balancer)
@@ -186,7 +186,7 @@ func TestAnAgentLeavesAReplicaThatHangsLongBeforeAPingIsDue(t *testing.T) {
 
 func TestAgentsSpreadOverReplicasThatComeWithoutLosingARequest(t *testing.T) {
 	p := newPlane(t)
-	p.patience = 5 * time.Second
+	p.cutOffTimeout = 5 * time.Second
 	first := p.replica("first")
 	var agents []*agent
 	var ends []<-chan error

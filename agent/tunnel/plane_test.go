@@ -18,8 +18,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/replicante-io/playbooks/agent/client"
+	"github.com/replicante-io/playbooks/agent/tunnel"
 	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/cmd/internal/tunnel"
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/membership"
@@ -30,12 +30,12 @@ import (
 
 // plane is a control plane that has nothing but hubs. The first replica leads.
 type plane struct {
-	t         *testing.T
-	etcd      *clientv3.Client
-	authority *transporttest.Authority
-	patience  time.Duration
-	maxAgents int
-	balancer  string // if it is set, agents reach replicas only through this address
+	t             *testing.T
+	etcd          *clientv3.Client
+	authority     *transporttest.Authority
+	cutOffTimeout time.Duration
+	maxAgents     int
+	balancer      string // if it is set, agents reach replicas only through this address
 
 	mu       sync.Mutex
 	election []election.Leader
@@ -82,7 +82,7 @@ func (p *plane) replicaWith(name string, credentials *transport.Credentials) *re
 	r := &replica{name: name, balancer: p.balancer, url: "https://" + listener.Addr().String()}
 	log := etcdtest.Log(t, name)
 	r.Hub = tunnel.NewHub(tunnel.HubConfig{Name: name, Instance: name, URL: r.url, Replicas: p.replicas, MaxAgents: p.maxAgents,
-		Relay: membership.NewRelay(p.etcd, "/test", log), Patience: p.patience, TLS: credentials, Log: log})
+		Relay: membership.NewRelay(p.etcd, "/test", log), CutOffTimeout: p.cutOffTimeout, TLS: credentials, Log: log})
 	r.agents = client.New(client.Config{TLS: credentials}).Through(r.Hub)
 	p.elect(func(all []election.Leader) []election.Leader {
 		return append(all, election.Leader{Name: name, Instance: name, Advertise: r.url, Tunnels: true})
