@@ -31,7 +31,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		seen.Upkeep.LeftFor = owes.Stop.RunID
 	}
 	if seen.Loss != "" && !d.stopsInPlace(&seen) { // a hand-over cures it, whoever makes that
-		seen.Object("%s", seen.Loss)
+		seen.MarkUnsafe("%s", seen.Loss)
 	}
 	if seen.hangs {
 		return seen.Info, err
@@ -53,14 +53,14 @@ func (d *Datastore) settle(ctx context.Context, seen sight, began time.Time) sig
 		defer d.acting.Unlock()
 		switch owes, err := d.debts.read(); {
 		case err != nil:
-			seen.Unwell(wire.StatusUnhealthy, "%s", err)
+			seen.Degrade(wire.StatusUnhealthy, "%s", err)
 		case owes.Stop.pending(seen.StartID) && owes.Stop.Held:
-			seen.Unwell(wire.StatusUnhealthy, "it has left service for a hold")
+			seen.Degrade(wire.StatusUnhealthy, "it has left service for a hold")
 		case owes.Stop.pending(seen.StartID):
-			seen.Unwell(wire.StatusUnhealthy, "a restart or reboot has been ordered, and has not happened yet")
+			seen.Degrade(wire.StatusUnhealthy, "a restart or reboot has been ordered, and has not happened yet")
 		case owes.Finish:
 			if err := d.finishNotes(ctx, func(text string) { d.log.Warn(text) }); err != nil {
-				seen.Unwell(wire.StatusUnhealthy, "%s", err)
+				seen.Degrade(wire.StatusUnhealthy, "%s", err)
 			} else {
 				seen, _ = d.server.look(ctx) // the sight has the error
 			}
@@ -69,9 +69,9 @@ func (d *Datastore) settle(ctx context.Context, seen sight, began time.Time) sig
 	if owes, _ := d.debts.read(); owes.AfterStart && d.file.AfterStart != "" && seen.Status == wire.StatusHealthy {
 		last := d.failure.Load()
 		if last == nil {
-			seen.Unwell(wire.StatusUnhealthy, "action %s (after_start) has not run yet", d.file.AfterStart)
+			seen.Degrade(wire.StatusUnhealthy, "action %s (after_start) has not run yet", d.file.AfterStart)
 		} else {
-			seen.Unwell(wire.StatusUnhealthy, "after_start is owed, and is tried again: %s", last.err)
+			seen.Degrade(wire.StatusUnhealthy, "after_start is owed, and is tried again: %s", last.err)
 		}
 		if last == nil || began.Sub(last.at) > afterStartPause {
 			seen.Owed = record.ActionAfterStart

@@ -42,6 +42,7 @@ var allowed = map[string][]string{
 	drivers + "etcd":                {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
 	drivers + "kafka":               {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "record"},
 	drivers + "patroni":             {"agent", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
+	drivers + "recorded":            {"agent/internal/driver", "agent/wire"},
 	drivers + "statustest":          {"agent/internal/driver", "agent/wire", "tests/wait"},
 	"agent/internal/machine":        {"record"},
 	"agent/internal/units":          {"internal/retry"},
@@ -304,12 +305,13 @@ func TestNoImportRunsUpward(t *testing.T) {
 }
 
 func TestWhatOnlyTestsUseStandsUnderTests(t *testing.T) {
-	const statustest = drivers + "statustest" // Go does not let a package under tests import a driver
+	const statustest, recorded = drivers + "statustest", drivers + "recorded" // Go does not let a package under tests import a driver
 	for _, p := range list(t, "./...") {
 		path := strings.TrimPrefix(p.ImportPath, module)
 		for _, imported := range p.Imports {
-			forTests := imported == "testing" || imported == module+"cmd/cmdtest" || imported == module+statustest || strings.HasPrefix(imported, module+"tests/")
-			if forTests && !under(path, []string{"tests", statustest}) {
+			forTests := imported == "testing" || imported == module+"cmd/cmdtest" || imported == module+statustest || imported == module+recorded ||
+				strings.HasPrefix(imported, module+"tests/")
+			if forTests && !under(path, []string{"tests", statustest, recorded}) {
 				t.Errorf("%s imports %s outside its tests", path, imported)
 			}
 		}

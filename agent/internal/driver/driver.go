@@ -102,7 +102,7 @@ type Facts struct {
 	Listens string
 	// Companions are addresses of processes that run the same program and belong to this node, such as its Sentinel.
 	Companions []string
-	// Product names the datastore for people, such as "Redis 7.0 Cluster". See Name.
+	// Product names the datastore for people, such as "Redis 7.0 Cluster". See SetProduct.
 	Product string
 	// Marks identify the datastore. All its members have to share one; in doubt, give none. The agent keeps those of earlier looks for a while.
 	Marks []string
@@ -215,15 +215,15 @@ func Await(ctx context.Context, patience time.Duration, try func(context.Context
 	}
 }
 
-// Unwell gives the facts a status other than HEALTHY, with its reason. The first status stays, and later reasons are added.
-func (f *Facts) Unwell(status, format string, args ...any) {
+// Degrade gives the facts a status other than HEALTHY, with its reason. The first status stays, and later reasons are added.
+func (f *Facts) Degrade(status, format string, args ...any) {
 	if f.Status == "" || f.Status == wire.StatusHealthy {
 		f.Status = status
 	}
 	f.Reason = agent.JoinReasons(f.Reason, fmt.Sprintf(format, args...))
 }
 
-// Object adds a reason why the server must not be stopped now.
-func (f *Facts) Object(format string, args ...any) {
+// MarkUnsafe adds a reason why the server must not be stopped now.
+func (f *Facts) MarkUnsafe(format string, args ...any) {
 	f.UnsafeToStop = agent.JoinReasons(f.UnsafeToStop, fmt.Sprintf(format, args...))
 }

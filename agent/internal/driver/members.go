@@ -18,8 +18,8 @@ func Release(version string) string {
 	return strings.Join(parts[:min(len(parts), 2)], ".")
 }
 
-// Name sets Product from its words. It leaves out those that are empty, such as a version that is not known.
-func (f *Facts) Name(words ...string) {
+// SetProduct sets Product from its words. It leaves out those that are empty, such as a version that is not known.
+func (f *Facts) SetProduct(words ...string) {
 	f.Product = strings.Join(slices.DeleteFunc(words, func(word string) bool { return word == "" }), " ")
 }
 

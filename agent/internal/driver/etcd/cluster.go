@@ -140,13 +140,13 @@ func (e *etcd) askLeader(ctx context.Context, c *cluster) (*pb.StatusResponse, e
 func (e *etcd) judge(ctx context.Context, c *cluster, asked time.Time, f *driver.Facts) {
 	leader, err := e.askLeader(ctx, c)
 	if err != nil {
-		f.Unwell(wire.StatusUnhealthy, "%s", err)
-		f.Object("%s", err)
+		f.Degrade(wire.StatusUnhealthy, "%s", err)
+		f.MarkUnsafe("%s", err)
 		return
 	}
-	trails := map[uint64]*driver.Trail[uint64]{}
+	trails := map[uint64]*driver.LagTracker[uint64]{}
 	for _, m := range append(c.others, c.self) {
-		trails[m.ID] = cmp.Or(e.trails[m.ID], new(driver.Trail[uint64]))
+		trails[m.ID] = cmp.Or(e.trails[m.ID], new(driver.LagTracker[uint64]))
 	}
 	e.trails = trails
 	measure := func(m *pb.Member, read func(context.Context) (*pb.StatusResponse, error)) (*agent.Lag, error) {
@@ -170,7 +170,7 @@ func (e *etcd) judge(ctx context.Context, c *cluster, asked time.Time, f *driver
 			return now, err
 		})
 		if err != nil {
-			f.Unwell(wire.StatusUnhealthy, "%s", err)
+			f.Degrade(wire.StatusUnhealthy, "%s", err)
 		}
 	}
 	if c.own.IsLearner {
@@ -191,7 +191,7 @@ func (e *etcd) judge(ctx context.Context, c *cluster, asked time.Time, f *driver
 		return ""
 	}), func(why string) bool { return why == "" })
 	if len(c.others)-len(unfit) < min(c.quorum(), len(c.others)) {
-		f.Object("the quorum needs %d of %d voters, and cannot count on %s", c.quorum(), c.voters, strings.Join(unfit, ", "))
+		f.MarkUnsafe("the quorum needs %d of %d voters, and cannot count on %s", c.quorum(), c.voters, strings.Join(unfit, ", "))
 	}
 }
 

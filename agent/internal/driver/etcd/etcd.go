@@ -48,7 +48,7 @@ type etcd struct {
 	config driver.Config
 	own    *client
 	peers  driver.Pool[*client]
-	trails map[uint64]*driver.Trail[uint64] // by member; only for Status
+	trails map[uint64]*driver.LagTracker[uint64] // by member; only for Status
 }
 
 func open(c driver.Config) (driver.Driver, error) {
@@ -82,8 +82,8 @@ func (e *etcd) Status(ctx context.Context) (f driver.Facts, err error) {
 	asked := time.Now()
 	own, err := e.identify(ctx, &f)
 	if errors.As(err, new(loginError)) {
-		f.Unwell(wire.StatusUnhealthy, "%s", err)
-		f.Object("the other members cannot be asked without a login")
+		f.Degrade(wire.StatusUnhealthy, "%s", err)
+		f.MarkUnsafe("the other members cannot be asked without a login")
 		return f, nil
 	}
 	if err != nil {
@@ -99,11 +99,11 @@ func (e *etcd) Status(ctx context.Context) (f driver.Facts, err error) {
 	c, err := e.readCluster(peers, own)
 	switch {
 	case err != nil && own.IsLearner:
-		f.Unwell(wire.StatusUnhealthy, "its lag cannot be measured: %s", err)
+		f.Degrade(wire.StatusUnhealthy, "its lag cannot be measured: %s", err)
 	case err != nil:
 		return f, err
 	case c.self == nil:
-		f.Unwell(wire.StatusNotInCluster, "it is not in the list of members")
+		f.Degrade(wire.StatusNotInCluster, "it is not in the list of members")
 	default:
 		c.describe(&f)
 		for _, m := range c.all {
@@ -148,7 +148,7 @@ func (e *etcd) identify(ctx context.Context, f *driver.Facts) (*pb.StatusRespons
 // describe adds what a member says about itself.
 func describe(own *pb.StatusResponse, f *driver.Facts) {
 	f.Status, f.Role, f.StoreID, f.StoreVersion = wire.StatusHealthy, roleSecondary, hex(own.Header.GetMemberId()), own.Version
-	f.Name("etcd", driver.Release(own.Version))
+	f.SetProduct("etcd", driver.Release(own.Version))
 	f.MemberID, f.Marks = f.StoreID, []string{hex(own.Header.GetClusterId())}
 	switch {
 	case own.IsLearner:
@@ -159,7 +159,7 @@ func describe(own *pb.StatusResponse, f *driver.Facts) {
 	f.Shards = []agent.Shard{{ID: "raft", Role: f.Role}}
 	f.Attributes = map[string]any{"cluster_id": hex(own.Header.GetClusterId()), "db_bytes": own.DbSize, "has_leader": own.Leader != 0}
 	if own.Leader == 0 {
-		f.Unwell(wire.StatusUnhealthy, "it has no leader")
+		f.Degrade(wire.StatusUnhealthy, "it has no leader")
 	}
 	var alarms []string
 	for _, text := range own.Errors {
@@ -169,7 +169,7 @@ func describe(own *pb.StatusResponse, f *driver.Facts) {
 	}
 	slices.Sort(alarms)
 	for _, alarm := range slices.Compact(alarms) {
-		f.Unwell(wire.StatusUnhealthy, "the cluster has the alarm %s, and refuses writes; see etcdctl alarm list", alarm)
+		f.Degrade(wire.StatusUnhealthy, "the cluster has the alarm %s, and refuses writes; see etcdctl alarm list", alarm)
 	}
 }
 

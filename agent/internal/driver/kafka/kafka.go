@@ -166,7 +166,7 @@ func (k *kafka) Status(ctx context.Context) (f driver.Facts, err error) {
 	}
 	f.Info = agent.Info{Status: wire.StatusHealthy, StoreID: strconv.Itoa(int(n.id)), StoreVersion: n.version, StartID: n.startID, PID: n.pid,
 		Attributes: map[string]any{"cluster_id": cluster.ClusterID, "broker": n.broker}}
-	f.Name("Kafka", driver.Release(n.version), map[bool]string{true: "broker", false: "controller"}[n.broker])
+	f.SetProduct("Kafka", driver.Release(n.version), map[bool]string{true: "broker", false: "controller"}[n.broker])
 	f.MemberID, f.Marks = f.StoreID, []string{cluster.ClusterID}
 	var held []partition
 	if n.broker {
@@ -174,7 +174,7 @@ func (k *kafka) Status(ctx context.Context) (f driver.Facts, err error) {
 			return f, err
 		}
 		if addressOf(cluster, n.id) == "" {
-			f.Unwell(wire.StatusUnhealthy, "it is fenced")
+			f.Degrade(wire.StatusUnhealthy, "it is fenced")
 		}
 	}
 
@@ -185,8 +185,8 @@ func (k *kafka) Status(ctx context.Context) (f driver.Facts, err error) {
 		err = k.readMoves(ctx, held)
 	}
 	if err != nil {
-		f.Unwell(wire.StatusUnhealthy, "the active controller cannot be asked: %s", err)
-		f.Object("no active controller answers")
+		f.Degrade(wire.StatusUnhealthy, "the active controller cannot be asked: %s", err)
+		f.MarkUnsafe("no active controller answers")
 		return f, nil
 	}
 	f.Shards = judgePartitions(held, n.id, q, len(cluster.Brokers), &f)

@@ -150,13 +150,13 @@ func judgePartitions(held []partition, id int32, q *quorum, brokers int, f *driv
 	}
 	f.Attributes["partitions"], f.Attributes["out_of_sync"] = len(held), len(behind)
 	if len(behind) > 0 {
-		f.Unwell(wire.StatusUnhealthy, "it is not in sync in %s", some(behind))
+		f.Degrade(wire.StatusUnhealthy, "it is not in sync in %s", some(behind))
 	}
 	if len(thin) > 0 {
-		f.Object("%s would have too few replicas in sync; waiting for node %s", some(thin), join(slices.Sorted(maps.Keys(missing)), ", "))
+		f.MarkUnsafe("%s would have too few replicas in sync; waiting for node %s", some(thin), join(slices.Sorted(maps.Keys(missing)), ", "))
 	}
 	if len(moving) > 0 {
-		f.Object("a reassignment is moving %s", some(moving))
+		f.MarkUnsafe("a reassignment is moving %s", some(moving))
 	}
 	if len(tight) > 0 {
 		f.Downtime = fmt.Sprintf("without it, %s would be offline or below min.insync.replicas", some(tight))

@@ -123,7 +123,7 @@ func (q *quorum) measure(id int32) (*agent.Lag, error) {
 func (q *quorum) judge(n *node, f *driver.Facts) {
 	lag, err := q.measure(n.id)
 	if err != nil {
-		f.Unwell(wire.StatusUnhealthy, "it %s", err)
+		f.Degrade(wire.StatusUnhealthy, "it %s", err)
 	}
 	votes := slices.Contains(q.voters, n.id)
 	f.Attributes["voter"], f.Attributes["active_controller"] = votes, q.leader
@@ -151,6 +151,6 @@ func (q *quorum) judge(n *node, f *driver.Facts) {
 		f.Downtime = agent.JoinReasons(f.Downtime, "without it the controllers have no majority, so no leader of a partition can change")
 	}
 	if others-len(problems) < min(majority, others) {
-		f.Object("the controllers need %d of %d voters, and %s", majority, len(q.voters), strings.Join(problems, ", and "))
+		f.MarkUnsafe("the controllers need %d of %d voters, and %s", majority, len(q.voters), strings.Join(problems, ", and "))
 	}
 }

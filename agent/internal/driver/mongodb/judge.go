@@ -50,17 +50,17 @@ func (v *view) describe(own *hello, f *driver.Facts) {
 	switch {
 	case own.serves():
 	case v.status.State == stateInitialSync:
-		f.Unwell(wire.StatusJoining, "it is starting, or copying the data of the set")
-		f.Object("an initial sync would begin again")
+		f.Degrade(wire.StatusJoining, "it is starting, or copying the data of the set")
+		f.MarkUnsafe("an initial sync would begin again")
 	case v.status.State == stateRollback:
-		f.Unwell(wire.StatusUnhealthy, "it is rolling back writes that the primary lacks")
-		f.Object("it is rolling back")
+		f.Degrade(wire.StatusUnhealthy, "it is rolling back writes that the primary lacks")
+		f.MarkUnsafe("it is rolling back")
 	default:
-		f.Unwell(wire.StatusUnhealthy, "it is RECOVERING, and serves no reads")
+		f.Degrade(wire.StatusUnhealthy, "it is RECOVERING, and serves no reads")
 	}
 	for _, other := range v.status.Members {
 		if other.State == stateInitialSync && other.SyncSource == own.Me {
-			f.Object("%s is copying its data from this member", other.Name)
+			f.MarkUnsafe("%s is copying its data from this member", other.Name)
 		}
 	}
 }
@@ -80,17 +80,17 @@ func (s *set) downtime() string {
 
 // judge measures this member and all other voters against the primary. Asked is a time before the member's own hello.
 func (m *mongodb) judge(ctx context.Context, own *hello, s *set, asked time.Time, f *driver.Facts) {
-	trails := map[string]*driver.Trail[position]{}
+	trails := map[string]*driver.LagTracker[position]{}
 	for _, one := range s.all {
-		trails[one.Host] = cmp.Or(m.trails[one.Host], new(driver.Trail[position]))
+		trails[one.Host] = cmp.Or(m.trails[one.Host], new(driver.LagTracker[position]))
 	}
 	m.trails = trails
 
 	primary, err := m.askPrimary(ctx, own)
 	if err != nil {
-		f.Unwell(wire.StatusUnhealthy, "%s", err)
+		f.Degrade(wire.StatusUnhealthy, "%s", err)
 		if own.Primary != "" {
-			f.Object("%s", err)
+			f.MarkUnsafe("%s", err)
 			return
 		}
 	} else if own.Writable {
@@ -98,7 +98,7 @@ func (m *mongodb) judge(ctx context.Context, own *hello, s *set, asked time.Time
 	} else if own.Secondary {
 		f.Shards[0].Lag, err = m.measure(ctx, s.self, primary, asked, func(ctx context.Context) (*hello, error) { return m.hello(ctx, m.config.Address) })
 		if err != nil {
-			f.Unwell(wire.StatusUnhealthy, "%s", err)
+			f.Degrade(wire.StatusUnhealthy, "%s", err)
 		}
 	}
 	if !s.self.votes() {
@@ -172,10 +172,10 @@ func (s *set) object(own *hello, f *driver.Facts, healths []health) {
 	}
 	switch names := strings.Join(problems, ", "); {
 	case lacks(voting, s.majority(), member.votes):
-		f.Object("a primary needs %d votes, and cannot count on %s", s.majority(), names)
+		f.MarkUnsafe("a primary needs %d votes, and cannot count on %s", s.majority(), names)
 	case s.self.acknowledges() && lacks(well, s.writeMajority(), member.acknowledges):
-		f.Object("majority writes need %d members, and cannot count on %s", s.writeMajority(), names)
+		f.MarkUnsafe("majority writes need %d members, and cannot count on %s", s.writeMajority(), names)
 	case own.leads() && lacks(well, 1, member.electable):
-		f.Object("no member can take its role: %s", names)
+		f.MarkUnsafe("no member can take its role: %s", names)
 	}
 }

@@ -39,7 +39,7 @@ type mongodb struct {
 	config driver.Config
 	// An arbiter has no users, and neither has a new member. So hello, which is all that the driver needs of most members, goes without a login.
 	anonymous, loggedIn driver.Pool[*client]
-	trails              map[string]*driver.Trail[position] // by member; only for Status
+	trails              map[string]*driver.LagTracker[position] // by member; only for Status
 }
 
 func open(c driver.Config) (driver.Driver, error) {
@@ -98,9 +98,9 @@ func (m *mongodb) Status(ctx context.Context) (f driver.Facts, err error) {
 		return sharded(map[bool]string{true: "a config server", false: "a shard server"}[seen.clusterRole == "configsvr"]), nil
 	}
 	f.StoreVersion = m.version(peers, own)
-	f.Name("MongoDB", driver.Release(f.StoreVersion))
+	f.SetProduct("MongoDB", driver.Release(f.StoreVersion))
 	if !own.standalone() {
-		f.Name(f.Product, "replica set", own.SetName)
+		f.SetProduct(f.Product, "replica set", own.SetName)
 	}
 	switch {
 	case err != nil:
@@ -143,15 +143,15 @@ func (m *mongodb) version(ctx context.Context, own *hello) string {
 func explain(own *hello, err error, f *driver.Facts) {
 	switch {
 	case own.Arbiter:
-		f.Unwell(wire.StatusUnhealthy, "%s", err)
-		f.Object("%s", err)
+		f.Degrade(wire.StatusUnhealthy, "%s", err)
+		f.MarkUnsafe("%s", err)
 	case hasCode(err, codeRemoved):
-		f.Unwell(wire.StatusNotInCluster, "it is not in the configuration of its set")
+		f.Degrade(wire.StatusNotInCluster, "it is not in the configuration of its set")
 	case own.WithoutConfig:
-		f.Unwell(wire.StatusJoining, "it has no configuration of a replica set yet")
+		f.Degrade(wire.StatusJoining, "it has no configuration of a replica set yet")
 	default:
-		f.Unwell(wire.StatusJoining, "it is copying data or recovering, and may have no users yet: %s", err)
-		f.Object("it is copying data or recovering")
+		f.Degrade(wire.StatusJoining, "it is copying data or recovering, and may have no users yet: %s", err)
+		f.MarkUnsafe("it is copying data or recovering")
 	}
 }
 

@@ -45,20 +45,20 @@ func (m *mysql) judgeGalera(ctx context.Context, own *server, f *driver.Facts) e
 
 	switch state := own.fields["wsrep_local_state_comment"]; {
 	case own.fields["wsrep_cluster_status"] != "Primary":
-		f.Unwell(wire.StatusUnhealthy, "it is not in the primary component")
-		f.Object("it is not in the primary component, so there may be none that it could join again")
+		f.Degrade(wire.StatusUnhealthy, "it is not in the primary component")
+		f.MarkUnsafe("it is not in the primary component, so there may be none that it could join again")
 		return nil
 	case strings.HasPrefix(state, "Join"):
-		f.Unwell(wire.StatusJoining, "it is catching up with the cluster (%s)", state)
-		f.Object("it is catching up with the cluster")
+		f.Degrade(wire.StatusJoining, "it is catching up with the cluster (%s)", state)
+		f.MarkUnsafe("it is catching up with the cluster")
 	case own.is("wsrep_desync"):
-		f.Unwell(wire.StatusUnhealthy, "it is desynced (wsrep_desync)")
-		f.Object("somebody has desynced it, perhaps for a backup")
+		f.Degrade(wire.StatusUnhealthy, "it is desynced (wsrep_desync)")
+		f.MarkUnsafe("somebody has desynced it, perhaps for a backup")
 	case strings.HasPrefix(state, "Donor"):
-		f.Unwell(wire.StatusUnhealthy, "it is a donor, or is locked for a backup")
-		f.Object("a joining node or a backup is copying its data")
+		f.Degrade(wire.StatusUnhealthy, "it is a donor, or is locked for a backup")
+		f.MarkUnsafe("a joining node or a backup is copying its data")
 	case !own.isSynced():
-		f.Unwell(wire.StatusUnhealthy, "it does not serve: its state is %s, and wsrep_reject_queries is %s", state, own.fields["wsrep_reject_queries"])
+		f.Degrade(wire.StatusUnhealthy, "it does not serve: its state is %s, and wsrep_reject_queries is %s", state, own.fields["wsrep_reject_queries"])
 	}
 
 	m.component.peers, _ = own.galeraPeers()
@@ -70,12 +70,12 @@ func (m *mysql) judgeGalera(ctx context.Context, own *server, f *driver.Facts) e
 	needed := min(size/2+1, size-1)
 	switch {
 	case own.isLastNode():
-		f.Object(lastNode)
+		f.MarkUnsafe(lastNode)
 	case listed > 0 && others.well < needed:
-		f.Object("the cluster of %d needs %d other synced nodes, and has %d%s", size, needed, others.well, strings.Join(others.faults, ""))
+		f.MarkUnsafe("the cluster of %d needs %d other synced nodes, and has %d%s", size, needed, others.well, strings.Join(others.faults, ""))
 	}
 	if others.cutOff {
-		f.Unwell(wire.StatusUnhealthy, "its lag cannot be measured%s", strings.Join(others.faults, ""))
+		f.Degrade(wire.StatusUnhealthy, "its lag cannot be measured%s", strings.Join(others.faults, ""))
 		return nil
 	}
 	lag, behind, err := m.galeraTrail.Measure(ctx, m.config.MaxLag, driver.Measurement[int64]{
@@ -87,14 +87,14 @@ func (m *mysql) judgeGalera(ctx context.Context, own *server, f *driver.Facts) e
 		}})
 	f.Shards[0].Lag = lag
 	if behind != "" {
-		f.Unwell(wire.StatusUnhealthy, "%s", strings.Replace(behind, "its primary", "the cluster", 1))
+		f.Degrade(wire.StatusUnhealthy, "%s", strings.Replace(behind, "its primary", "the cluster", 1))
 	}
 	return err
 }
 
 // identifyInGalera names the cluster and its members. Those are known by their addresses, and an arbitrator is none.
 func (s *server) identifyInGalera(f *driver.Facts) {
-	f.Name(f.Product, "with Galera")
+	f.SetProduct(f.Product, "with Galera")
 	f.MemberID, f.Marks = "", []string{s.galeraMark()}
 	for i, address := range s.galeraMembers() {
 		switch address {

@@ -47,8 +47,8 @@ type mysql struct {
 	clients driver.Pool[*sql.DB]
 
 	// Only Status uses the rest.
-	trails      [longestChain]driver.Trail[position] // of this server, of its source, and so on
-	galeraTrail driver.Trail[int64]
+	trails      [longestChain]driver.LagTracker[position] // of this server, of its source, and so on
+	galeraTrail driver.LagTracker[int64]
 	component   component
 	siblings    siblings
 	hadReplicas time.Time
@@ -91,7 +91,7 @@ func (m *mysql) Status(ctx context.Context) (f driver.Facts, err error) {
 	if own.isMaria() {
 		f.Attributes["flavor"] = "mariadb"
 	}
-	f.Name(own.choose("MariaDB", "MySQL"), driver.Release(own.version()))
+	f.SetProduct(own.choose("MariaDB", "MySQL"), driver.Release(own.version()))
 	f.MemberID = own.id()
 	switch {
 	case own.isGalera():

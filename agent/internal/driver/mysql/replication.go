@@ -44,7 +44,7 @@ func (m *mysql) judgePrimary(ctx context.Context, own *server, f *driver.Facts) 
 		f.Attributes["semi_sync"] = own.is("rpl_semi_sync_source_status")
 	}
 	if own.is("read_only") { // such as after a crash, or a failover that has left it behind
-		f.Unwell(wire.StatusUnhealthy, "it is read-only and replicates from no source; make it writable, or a replica")
+		f.Degrade(wire.StatusUnhealthy, "it is read-only and replicates from no source; make it writable, or a replica")
 		return nil
 	}
 	f.Shards[0].Lag = driver.Seconds(0)
@@ -56,13 +56,13 @@ func (m *mysql) judgeReplica(ctx context.Context, own *server, f *driver.Facts) 
 	f.Role, f.Attributes["primary"], f.Attributes["delay"] = roleSecondary, own.sourceAddress(), own.link.number("sql_delay")
 	f.Attributes["semi_sync"] = own.is("rpl_semi_sync_replica_status")
 	if fault := linkFault(own.link); fault != "" {
-		f.Unwell(wire.StatusUnhealthy, "%s", fault)
+		f.Degrade(wire.StatusUnhealthy, "%s", fault)
 	}
 	if stopped(own.link, "io") || stopped(own.link, "sql") {
-		f.Object("somebody has stopped its replication, or has not started it")
+		f.MarkUnsafe("somebody has stopped its replication, or has not started it")
 	}
 	if own.number("replica_open_temp_tables") > 0 {
-		f.Object("its replication has temporary tables open, which a restart would drop")
+		f.MarkUnsafe("its replication has temporary tables open, which a restart would drop")
 	}
 
 	ctx, cancel := driver.PeerContext(ctx)
@@ -72,8 +72,8 @@ func (m *mysql) judgeReplica(ctx context.Context, own *server, f *driver.Facts) 
 		source, err := m.sourceOf(ctx, last)
 		switch {
 		case err != nil:
-			f.Unwell(wire.StatusUnhealthy, "its source %s cannot be asked: %s", last.sourceAddress(), err)
-			f.Object("its primary does not answer, so it may have writes that no other server has")
+			f.Degrade(wire.StatusUnhealthy, "its source %s cannot be asked: %s", last.sourceAddress(), err)
+			f.MarkUnsafe("its primary does not answer, so it may have writes that no other server has")
 			return
 		case source.unsupported != "":
 			f.Unsupported = "its source " + last.sourceAddress() + " " + source.unsupported
@@ -152,7 +152,7 @@ func (m *mysql) judgeLag(ctx context.Context, chain []*server, f *driver.Facts) 
 			behind = "its source " + chain[i-1].sourceAddress() + " is not well: " + behind
 		}
 		if behind != "" {
-			f.Unwell(wire.StatusUnhealthy, "%s", behind)
+			f.Degrade(wire.StatusUnhealthy, "%s", behind)
 		}
 		if lag == nil {
 			return
@@ -166,7 +166,7 @@ func (m *mysql) judgeLag(ctx context.Context, chain []*server, f *driver.Facts) 
 //
 // Of a delayed replica it measures what has been received, and adds the age of what is being applied. Else a new agent would have to watch it for
 // the whole delay. That age alone proves nothing: it is 0 on a dead line.
-func (m *mysql) measure(ctx context.Context, trail *driver.Trail[position], replica, source *server) (lag *time.Duration, behind string, err error) {
+func (m *mysql) measure(ctx context.Context, trail *driver.LagTracker[position], replica, source *server) (lag *time.Duration, behind string, err error) {
 	link := replica.link
 	if fault := linkFault(link); fault != "" {
 		return nil, fault, nil

@@ -67,7 +67,7 @@ func (m *mysql) judgeSpare(ctx context.Context, own, source *server, f *driver.F
 	}
 	connected, err := source.replicas(ctx)
 	if err != nil {
-		f.Object("the other replicas of its source cannot be listed: %s", err)
+		f.MarkUnsafe("the other replicas of its source cannot be listed: %s", err)
 		return
 	}
 	connected = slices.DeleteFunc(connected, func(r member) bool { return r.ID == own.id() })
@@ -88,7 +88,7 @@ func (m *mysql) judgeSpare(ctx context.Context, own, source *server, f *driver.F
 	}
 	if !semiSync {
 		if well == 0 && len(missed) > 0 {
-			f.Object("it is the last replica that is well; waiting for %s", strings.Join(missed, ", "))
+			f.MarkUnsafe("it is the last replica that is well; waiting for %s", strings.Join(missed, ", "))
 		}
 		return
 	}
@@ -99,7 +99,7 @@ func (m *mysql) judgeSpare(ctx context.Context, own, source *server, f *driver.F
 	switch {
 	case well >= needed:
 	case well+int64(len(missed)) >= needed:
-		f.Object("its primary needs it to acknowledge commits; waiting for replica %s", strings.Join(missed, ", "))
+		f.MarkUnsafe("its primary needs it to acknowledge commits; waiting for replica %s", strings.Join(missed, ", "))
 	default:
 		f.Downtime = "its primary needs it to acknowledge commits; without it, " + source.withoutAcknowledgement()
 	}

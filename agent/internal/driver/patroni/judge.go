@@ -22,7 +22,7 @@ const rememberFor = 15 * time.Minute
 type known struct {
 	member *member
 	at     time.Time
-	trail  driver.Trail[int64]
+	trail  driver.LagTracker[int64]
 }
 
 // remember notes the members, and returns those that have vanished.
@@ -90,15 +90,15 @@ func (p *patroni) allFail(ctx context.Context, c *cluster, replicas []*member, c
 // judgePrimary judges a member that runs as a primary. Others has the other members, also those that are away.
 func (p *patroni) judgePrimary(ctx context.Context, c *cluster, others []*member, f *driver.Facts) {
 	if c.leader != c.self {
-		f.Unwell(wire.StatusUnhealthy, "it is a primary without the leader lock")
-		f.Object("Patroni is about to demote it")
+		f.Degrade(wire.StatusUnhealthy, "it is a primary without the leader lock")
+		f.MarkUnsafe("Patroni is about to demote it")
 		return
 	}
 	if c.settings.strict() && !slices.ContainsFunc(c.self.status.Streams, stream.confirmsCommits) {
-		f.Unwell(wire.StatusUnhealthy, "commits wait: synchronous_mode_strict is on, and there is no synchronous standby")
+		f.Degrade(wire.StatusUnhealthy, "commits wait: synchronous_mode_strict is on, and there is no synchronous standby")
 	}
 	if err := c.busy(); err != nil {
-		f.Object("%s", err)
+		f.MarkUnsafe("%s", err)
 	}
 	switch heirs := c.heirs(others); {
 	case len(others) == 0:
@@ -107,7 +107,7 @@ func (p *patroni) judgePrimary(ctx context.Context, c *cluster, others []*member
 		f.Duty = driver.CannotHandOver
 	default:
 		if why := p.allFail(ctx, c, heirs, c.unfit); why != "" {
-			f.Object("no member can take over now: %s", why)
+			f.MarkUnsafe("no member can take over now: %s", why)
 		}
 	}
 }
@@ -123,17 +123,17 @@ func (c *cluster) heirs(members []*member) []*member {
 // judgeReplica measures how far a replica is behind, and judges whether the cluster can spare it. Others has the other replicas.
 func (p *patroni) judgeReplica(ctx context.Context, c *cluster, others []*member, f *driver.Facts) {
 	if c.Pause {
-		f.Object(paused)
+		f.MarkUnsafe(paused)
 	}
 	if err := c.self.status.backup(); err != nil {
-		f.Object("%s", err)
+		f.MarkUnsafe("%s", err)
 	}
 	if c.self.status.Log.Paused {
-		f.Object("somebody has paused its replay, and a restart would resume it")
+		f.MarkUnsafe("somebody has paused its replay, and a restart would resume it")
 	}
 	if err := c.leaderless(); err != nil {
-		f.Unwell(wire.StatusUnhealthy, "%s", err)
-		f.Object("no leader serves, so it may have writes that no other member has")
+		f.Degrade(wire.StatusUnhealthy, "%s", err)
+		f.MarkUnsafe("no leader serves, so it may have writes that no other member has")
 		return
 	}
 	toSelf := c.leader.status.streamTo(c.self.Name)
@@ -143,7 +143,7 @@ func (p *patroni) judgeReplica(ctx context.Context, c *cluster, others []*member
 		f.Shards[0].Lag, err = p.measure(ctx, c, c.self)
 	}
 	if err != nil {
-		f.Unwell(wire.StatusUnhealthy, "%s", err)
+		f.Degrade(wire.StatusUnhealthy, "%s", err)
 	}
 
 	if c.settings.strict() && toSelf.Name != "" && c.self.maySync() {
@@ -151,7 +151,7 @@ func (p *patroni) judgeReplica(ctx context.Context, c *cluster, others []*member
 		if len(standIns) == 0 {
 			f.Downtime = "commits wait while it is down, because synchronous_mode_strict is on and no other member can be synchronous"
 		} else if why := p.allFail(ctx, c, standIns, c.detached); why != "" {
-			f.Object("commits would wait without it: %s", why)
+			f.MarkUnsafe("commits would wait without it: %s", why)
 			return
 		}
 	}
@@ -162,6 +162,6 @@ func (p *patroni) judgeReplica(ctx context.Context, c *cluster, others []*member
 		others = heirs // without one of them, nothing could fail over
 	}
 	if why := p.allFail(ctx, c, others, c.detached); why != "" {
-		f.Object("the leader needs it: %s", why)
+		f.MarkUnsafe("the leader needs it: %s", why)
 	}
 }

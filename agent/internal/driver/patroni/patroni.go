@@ -84,8 +84,8 @@ func (p *patroni) Status(ctx context.Context) (f driver.Facts, err error) {
 	f = p.describe(own)
 	c, err := p.api.survey(ctx, own, p.settings)
 	if err != nil {
-		f.Unwell(wire.StatusUnhealthy, "%s", err)
-		f.Object("nobody knows how the other members are")
+		f.Degrade(wire.StatusUnhealthy, "%s", err)
+		f.MarkUnsafe("nobody knows how the other members are")
 		return f, nil
 	}
 	p.settings = c.settings
@@ -125,7 +125,7 @@ func (p *patroni) describe(own *status) (f driver.Facts) {
 	f.Info = agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StartID: own.Started, StoreID: own.Patroni.Name,
 		StoreVersion: fmt.Sprintf("%d.%d", own.Version/10000, own.Version%10000), Shards: []agent.Shard{{ID: own.Patroni.Scope}},
 		Attributes: map[string]any{"patroni_version": own.Patroni.Version, "paused": own.Pause, "pending_restart": own.Pending, "sync": false}}
-	f.Name("Patroni", driver.Release(own.Patroni.Version), "with PostgreSQL", strconv.Itoa(own.Version/10000))
+	f.SetProduct("Patroni", driver.Release(own.Patroni.Version), "with PostgreSQL", strconv.Itoa(own.Version/10000))
 	f.Marks = []string{own.System}
 	if own.isPrimary() {
 		f.Role, f.Duty, f.Shards[0].Lag = record.RolePrimary, driver.CanHandOver, driver.Seconds(0)
@@ -146,13 +146,13 @@ func (p *patroni) notRunning(ctx context.Context, own *status) (f driver.Facts, 
 	case own.State == stateUnknown || own.State == "stop failed":
 		return p.unmanaged(ctx, "Patroni reports PostgreSQL as "+own.State)
 	case slices.Contains([]string{"starting", "creating replica", "initializing new cluster", "running custom bootstrap script"}, own.State):
-		f.Unwell(wire.StatusJoining, "Patroni reports PostgreSQL as %s", own.State)
-		f.Object("it is starting or copying its data")
+		f.Degrade(wire.StatusJoining, "Patroni reports PostgreSQL as %s", own.State)
+		f.MarkUnsafe("it is starting or copying its data")
 	default:
-		f.Unwell(wire.StatusUnavailable, "Patroni reports PostgreSQL as %s", own.State)
+		f.Degrade(wire.StatusUnavailable, "Patroni reports PostgreSQL as %s", own.State)
 	}
 	if own.Pause {
-		f.Object(paused)
+		f.MarkUnsafe(paused)
 	}
 	return f, nil
 }
@@ -170,7 +170,7 @@ func (p *patroni) unmanaged(ctx context.Context, why string) (f driver.Facts, er
 	case !errors.Is(err, syscall.ECONNREFUSED) && !errors.Is(err, syscall.ENOENT):
 		return f, fmt.Errorf("%s, and PostgreSQL may still serve: %w", why, err)
 	}
-	f.Unwell(wire.StatusUnavailable, "%s, and nothing listens at %s", why, p.listens)
+	f.Degrade(wire.StatusUnavailable, "%s, and nothing listens at %s", why, p.listens)
 	return f, nil
 }
 

@@ -37,8 +37,8 @@ type postgresql struct {
 	servers driver.Pool[*client]
 
 	// Only Status uses the rest.
-	trail        driver.Trail[int64]
-	senderTrails map[int]*driver.Trail[int64] // by the sender's process
+	trail        driver.LagTracker[int64]
+	senderTrails map[int]*driver.LagTracker[int64] // by the sender's process
 	followed     time.Time                    // when it was last seen as a primary with a standby
 }
 
@@ -73,14 +73,14 @@ func (p *postgresql) Status(ctx context.Context) (f driver.Facts, err error) {
 	f.Info = agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StartID: own.Started, StoreID: p.config.Address, StoreVersion: own.Version,
 		Shards:     []agent.Shard{{ID: cmp.Or(p.config.Options["shard"], "data")}},
 		Attributes: map[string]any{"replicas": len(own.standbys()), "wal_bytes": own.Flushed}}
-	f.Name("PostgreSQL", strconv.Itoa(own.Major))
+	f.SetProduct("PostgreSQL", strconv.Itoa(own.Major))
 	f.Marks = []string{own.System}
 	if own.Pending != "" {
 		f.PendingRestart = "these settings wait for a restart: " + own.Pending
 	}
 	for _, to := range own.Senders {
 		if to.State == "backup" {
-			f.Object("%s is taking a base backup from it", to)
+			f.MarkUnsafe("%s is taking a base backup from it", to)
 		}
 	}
 	if own.Standby {
@@ -98,12 +98,12 @@ func (p *postgresql) Status(ctx context.Context) (f driver.Facts, err error) {
 func closed(message, detail string) (f driver.Facts) {
 	switch {
 	case strings.Contains(message, "shutting down"):
-		f.Unwell(wire.StatusUnavailable, "%s", message)
+		f.Degrade(wire.StatusUnavailable, "%s", message)
 	case strings.Contains(detail, "Hot standby mode is disabled"):
 		f.Unsupported = "it is a standby that takes no connections; set hot_standby = on"
 	default:
-		f.Unwell(wire.StatusJoining, "%s", message)
-		f.Object("it is starting or recovering, and its role is not known")
+		f.Degrade(wire.StatusJoining, "%s", message)
+		f.MarkUnsafe("it is starting or recovering, and its role is not known")
 	}
 	return f
 }

@@ -31,23 +31,23 @@ func (p *postgresql) judgePrimary(ctx context.Context, own *server, asked time.T
 		}
 	}
 	if confirming < needed {
-		f.Unwell(wire.StatusUnhealthy, "commits wait: %d of the %d synchronous standbys that they need are connected", confirming, needed)
-		f.Object("it has commits that no standby has confirmed")
+		f.Degrade(wire.StatusUnhealthy, "commits wait: %d of the %d synchronous standbys that they need are connected", confirming, needed)
+		f.MarkUnsafe("it has commits that no standby has confirmed")
 	}
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	_, behind := p.sortSenders(ctx, own, asked, standbys)
 	for _, to := range behind {
-		f.Object("standby %s is behind or silent, and a shutdown would wait for it", to)
+		f.MarkUnsafe("standby %s is behind or silent, and a shutdown would wait for it", to)
 	}
 }
 
 // sortSenders tells the senders of a primary whose other end has received what the primary had max_lag ago from the rest. A member that hangs
 // stays in pg_stat_replication until wal_sender_timeout, with the lag that it last reported.
 func (p *postgresql) sortSenders(ctx context.Context, primary *server, asked time.Time, senders []sender) (well, behind []sender) {
-	trails := map[int]*driver.Trail[int64]{}
+	trails := map[int]*driver.LagTracker[int64]{}
 	for _, to := range senders {
-		trails[to.PID] = cmp.Or(p.senderTrails[to.PID], new(driver.Trail[int64]))
+		trails[to.PID] = cmp.Or(p.senderTrails[to.PID], new(driver.LagTracker[int64]))
 	}
 	p.senderTrails = trails
 	keepsUp := driver.Each(senders, func(to sender) bool {
@@ -89,7 +89,7 @@ func (p *postgresql) judgeSpare(ctx context.Context, own, primary *server, asked
 	} else if at := primary.find(own, behind); at >= 0 {
 		self, behind = behind[at], slices.Delete(slices.Clone(behind), at, at+1)
 	} else {
-		f.Unwell(wire.StatusUnhealthy, "its primary does not list it as %s in pg_stat_replication", own.name())
+		f.Degrade(wire.StatusUnhealthy, "its primary does not list it as %s in pg_stat_replication", own.name())
 		return
 	}
 	f.Attributes["synchronous"] = self.Priority > 0
@@ -100,7 +100,7 @@ func (p *postgresql) judgeSpare(ctx context.Context, own, primary *server, asked
 		switch needed := primary.synchronous().needed; {
 		case confirming >= needed:
 		case confirming+len(awaited) >= needed:
-			f.Object("commits would wait without it, because these synchronous standbys are away or behind: %s", strings.Join(awaited, ", "))
+			f.MarkUnsafe("commits would wait without it, because these synchronous standbys are away or behind: %s", strings.Join(awaited, ", "))
 			return
 		default:
 			f.Downtime = "commits wait while it is down, because synchronous_standby_names has no standby to spare"
@@ -113,7 +113,7 @@ func (p *postgresql) judgeSpare(ctx context.Context, own, primary *server, asked
 		}
 	}
 	if f.Status == wire.StatusHealthy && len(missing) > 0 && !slices.ContainsFunc(well, func(to sender) bool { return to.Replays }) {
-		f.Object("it is the last standby that keeps up; away or behind: %s", strings.Join(missing, ", "))
+		f.MarkUnsafe("it is the last standby that keeps up; away or behind: %s", strings.Join(missing, ", "))
 	}
 }
 

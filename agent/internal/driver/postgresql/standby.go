@@ -21,15 +21,15 @@ func (p *postgresql) judgeStandby(ctx context.Context, own *server, f *driver.Fa
 		f.Attributes["delay_seconds"] = own.delay().Seconds()
 	}
 	if own.Paused {
-		f.Object("somebody has paused its replay, and a restart would resume it")
+		f.MarkUnsafe("somebody has paused its replay, and a restart would resume it")
 	}
 	asking, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	asked := time.Now()
 	chain, err := p.chainAbove(asking, own)
 	if err != nil {
-		f.Unwell(wire.StatusUnhealthy, "%s", err)
-		f.Object("its primary does not answer, so it may have writes that no other server has")
+		f.Degrade(wire.StatusUnhealthy, "%s", err)
+		f.MarkUnsafe("its primary does not answer, so it may have writes that no other server has")
 		return
 	}
 	upstream, primary := chain[0], chain[len(chain)-1]
@@ -41,10 +41,10 @@ func (p *postgresql) judgeStandby(ctx context.Context, own *server, f *driver.Fa
 		f.Shards[0].Lag = driver.Seconds(own.delay())
 		return
 	case own.Receiver == nil:
-		f.Unwell(wire.StatusUnhealthy, "it does not stream from %s", upstream.address)
+		f.Degrade(wire.StatusUnhealthy, "it does not stream from %s", upstream.address)
 		return
 	case own.Receiver.Timeline != primary.Timeline:
-		f.Unwell(wire.StatusUnhealthy, "it is on timeline %d, and its primary on %d", own.Receiver.Timeline, primary.Timeline)
+		f.Degrade(wire.StatusUnhealthy, "it is on timeline %d, and its primary on %d", own.Receiver.Timeline, primary.Timeline)
 	default:
 		p.measure(ctx, own, primary, asked, f)
 	}
@@ -108,7 +108,7 @@ func (p *postgresql) measure(ctx context.Context, own, primary *server, asked ti
 	}
 	f.Shards[0].Lag = lag
 	if behind != "" {
-		f.Unwell(wire.StatusUnhealthy, "%s", behind)
+		f.Degrade(wire.StatusUnhealthy, "%s", behind)
 	}
 }
 

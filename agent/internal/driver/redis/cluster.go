@@ -125,14 +125,14 @@ func (r *redis) judgeCluster(ctx context.Context, f *driver.Facts) (missing int,
 	f.StoreID, f.Attributes["cluster_state"] = c.self.address, c.state
 	c.identify(f)
 	if len(c.members) == 1 && c.self.firstSlot < 0 {
-		f.Unwell(wire.StatusNotInCluster, "it has met no other server, and has no slots")
+		f.Degrade(wire.StatusNotInCluster, "it has met no other server, and has no slots")
 	} else if c.state != "ok" {
-		f.Unwell(wire.StatusUnhealthy, "cluster_state is %s, so clients get CLUSTERDOWN", c.state)
+		f.Degrade(wire.StatusUnhealthy, "cluster_state is %s, so clients get CLUSTERDOWN", c.state)
 	}
 	if f.Role == record.RolePrimary && c.self.has("slave") { // INFO calls a replica a master until the first tick after its start
 		f.Role, f.Duty, f.Loss = roleSecondary, driver.None, ""
 		f.Shards[0].Role, f.Shards[0].Lag = roleSecondary, nil
-		f.Unwell(wire.StatusUnhealthy, "it is not connected to its primary yet")
+		f.Degrade(wire.StatusUnhealthy, "it is not connected to its primary yet")
 	}
 	owners := c.where(func(m *member) bool { return m.firstSlot >= 0 && (m.id == c.self.id || m.id == c.self.primary) })
 	if len(owners) == 0 {
@@ -156,7 +156,7 @@ func (r *redis) judgeOwner(ctx context.Context, c *cluster, f *driver.Facts) {
 		f.Shards = append(f.Shards, agent.Shard{ID: "votes", Role: f.Role, Lag: driver.Seconds(0), MinHealthyCopies: len(voters)/2 + 1})
 	}
 	if err := c.obstacle(); err != nil {
-		f.Object("%s", err)
+		f.MarkUnsafe("%s", err)
 	}
 	f.Duty = driver.Alone
 	if len(c.where(func(m *member) bool { return m.primary == c.self.id })) > 0 {

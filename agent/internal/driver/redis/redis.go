@@ -55,7 +55,7 @@ type redis struct {
 	config   driver.Config
 	servers  driver.Pool[*goredis.Client]
 	sentinel *sentinel // nil: the file names none
-	trail    driver.Trail[int64]
+	trail    driver.LagTracker[int64]
 }
 
 func open(c driver.Config) (driver.Driver, error) {
@@ -109,7 +109,7 @@ func (r *redis) Status(ctx context.Context) (f driver.Facts, err error) {
 	}
 	f.Shards[0].Role = f.Role
 	if own.is("loading") {
-		f.Unwell(wire.StatusJoining, "it is loading its data")
+		f.Degrade(wire.StatusJoining, "it is loading its data")
 	}
 	own.judgePersistence(&f)
 

@@ -20,11 +20,11 @@ func (s *server) judgePrimary(f *driver.Facts) {
 	}
 	for _, replica := range s.replicas() {
 		if replica["state"] != "online" {
-			f.Object("replica %s is copying all data from it", replica.address())
+			f.MarkUnsafe("replica %s is copying all data from it", replica.address())
 		}
 	}
 	if state := s.text("master_failover_state"); state != "" && state != "no-failover" {
-		f.Object("somebody's FAILOVER is under way")
+		f.MarkUnsafe("somebody's FAILOVER is under way")
 	}
 }
 
@@ -35,14 +35,14 @@ func (r *redis) judgeReplica(ctx context.Context, own *server, f *driver.Facts) 
 	primary, err := r.primaryOf(ctx, own)
 	switch {
 	case err != nil:
-		f.Unwell(wire.StatusUnhealthy, "%s", err)
-		f.Object("its primary does not answer, so it may have writes that no other server has")
+		f.Degrade(wire.StatusUnhealthy, "%s", err)
+		f.MarkUnsafe("its primary does not answer, so it may have writes that no other server has")
 		return nil
 	case own.is("master_sync_in_progress"):
-		f.Unwell(wire.StatusJoining, "it is copying all data from %s", own.upstream())
+		f.Degrade(wire.StatusJoining, "it is copying all data from %s", own.upstream())
 		return primary
 	case own.text("master_link_status") != "up":
-		f.Unwell(wire.StatusUnhealthy, "it is not connected to its primary %s", own.upstream())
+		f.Degrade(wire.StatusUnhealthy, "it is not connected to its primary %s", own.upstream())
 		return primary
 	}
 	history := primary.text("master_replid")
@@ -59,7 +59,7 @@ func (r *redis) judgeReplica(ctx context.Context, own *server, f *driver.Facts) 
 	}
 	f.Shards[0].Lag = lag
 	if behind != "" {
-		f.Unwell(wire.StatusUnhealthy, "%s", behind)
+		f.Degrade(wire.StatusUnhealthy, "%s", behind)
 	}
 	return primary
 }
@@ -94,7 +94,7 @@ func (s *server) judgeSpare(f *driver.Facts, missing int, maxLag time.Duration) 
 	needed := int(s.settings.number("min-replicas-to-write"))
 	switch {
 	case missing > 0 && others < max(needed, 1):
-		f.Object("its primary needs it: of its other replicas %d are well, and %d are down or behind", others, missing)
+		f.MarkUnsafe("its primary needs it: of its other replicas %d are well, and %d are down or behind", others, missing)
 	case others < needed:
 		f.Downtime = fmt.Sprintf("its primary has min-replicas-to-write %d, and refuses writes without it", needed)
 	}
@@ -134,12 +134,12 @@ func (r *redis) identify(own, primary *server, f *driver.Facts) {
 	}
 	switch {
 	case own.is("cluster_enabled"):
-		f.Name(product, driver.Release(f.StoreVersion), "Cluster")
+		f.SetProduct(product, driver.Release(f.StoreVersion), "Cluster")
 		return
 	case r.sentinel != nil || own.watched:
-		f.Name(product, driver.Release(f.StoreVersion), "with Sentinel")
+		f.SetProduct(product, driver.Release(f.StoreVersion), "with Sentinel")
 	default:
-		f.Name(product, driver.Release(f.StoreVersion))
+		f.SetProduct(product, driver.Release(f.StoreVersion))
 	}
 	if primary == nil || len(primary.replicas()) == 0 { // a primary gets a new id with its first replica
 		return

@@ -101,13 +101,13 @@ func (r *redis) judgeSentinel(ctx context.Context, own, primary *server, f *driv
 	}
 	g, err := s.group(ctx)
 	if err != nil {
-		f.Unwell(wire.StatusUnhealthy, "%s", err)
-		f.Object("nobody knows whether Sentinel could fail over")
+		f.Degrade(wire.StatusUnhealthy, "%s", err)
+		f.MarkUnsafe("nobody knows whether Sentinel could fail over")
 		return 0
 	}
 	f.Shards[0].ID, f.Attributes["sentinel_primary"] = g.text("name"), g.address()
 	if err := g.obstacle(); err != nil {
-		f.Object("%s", err)
+		f.MarkUnsafe("%s", err)
 	}
 	entries := append([]fields{g.fields}, g.replicas...)
 	listed := r.find(ctx, entries, own)
@@ -121,13 +121,13 @@ func (r *redis) judgeSentinel(ctx context.Context, own, primary *server, f *driv
 	switch {
 	case own.isPrimary() && listed > 0: // it has come back after its failover, or is being promoted: clients do not know it as the primary
 		f.Role, f.Shards[0].Role, f.Shards[0].Lag, f.Duty, f.Loss = "RECOVERING", "RECOVERING", nil, driver.None, ""
-		f.Unwell(wire.StatusUnhealthy, "it takes itself for the primary, but Sentinel names %s", g.address())
-		f.Object("its role is not settled")
+		f.Degrade(wire.StatusUnhealthy, "it takes itself for the primary, but Sentinel names %s", g.address())
+		f.MarkUnsafe("its role is not settled")
 	case f.Status != wire.StatusHealthy && !own.isPrimary(): // it has a better reason
 	case primary != nil && r.find(ctx, entries[:1], primary) < 0:
-		f.Unwell(wire.StatusUnhealthy, "Sentinel does not yet agree on the primary: it names %s", g.address())
+		f.Degrade(wire.StatusUnhealthy, "Sentinel does not yet agree on the primary: it names %s", g.address())
 	case !own.isPrimary() && (listed <= 0 || isDown(entries[listed])):
-		f.Unwell(wire.StatusUnhealthy, "Sentinel does not yet count it as a replica that is up")
+		f.Degrade(wire.StatusUnhealthy, "Sentinel does not yet count it as a replica that is up")
 	case own.isPrimary() && len(g.replicas)+len(own.replicas()) == 0:
 		f.Duty = driver.Alone
 	case own.isPrimary() && len(g.replicas) > 0 && len(g.promotable()) == 0:

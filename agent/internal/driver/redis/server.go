@@ -129,11 +129,11 @@ func (s *server) persistence() string {
 
 func (s *server) judgePersistence(f *driver.Facts) {
 	if s.text("aof_last_write_status") == "err" || s.text("rdb_last_bgsave_status") == "err" && s.persistence() == "rdb" {
-		f.Unwell(wire.StatusUnhealthy, "it cannot write its data to the disk; see its log")
-		f.Object("its data is not on the disk")
+		f.Degrade(wire.StatusUnhealthy, "it cannot write its data to the disk; see its log")
+		f.MarkUnsafe("its data is not on the disk")
 	}
 	if err := s.refusesToExit(); err != nil {
-		f.Object("%s", err)
+		f.MarkUnsafe("%s", err)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 
 // pair is a primary and its replica, looked at every five seconds.
 type pair struct {
-	trail   Trail[int]
+	trail   LagTracker[int]
 	history string
 }
 

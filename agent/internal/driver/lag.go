@@ -18,11 +18,11 @@ const (
 	catchUp = 250 * time.Millisecond
 )
 
-// Trail measures how far a replica is behind, in time. It remembers where the primary was at each look. If the replica has applied a position that
+// LagTracker measures how far a replica is behind, in time. It remembers where the primary was at each look. If the replica has applied a position that
 // the primary had 3 s ago, it is at most 3 s behind. That needs no clock on the other machine, and holds when idle, under load, and on a dead line.
 //
-// P is a position in the log. A Trail is for one goroutine at a time.
-type Trail[P any] struct {
+// P is a position in the log. A LagTracker is for one goroutine at a time.
+type LagTracker[P any] struct {
 	history string
 	marks   []mark[P] // the oldest first
 }
@@ -44,7 +44,7 @@ type Measurement[P any] struct {
 }
 
 // Measure returns at most how far the replica is behind, or nil if that is not known. Behind is "" if it is within limit, and else says how far it is.
-func (t *Trail[P]) Measure(ctx context.Context, limit time.Duration, m Measurement[P]) (lag *agent.Lag, behind string, err error) {
+func (t *LagTracker[P]) Measure(ctx context.Context, limit time.Duration, m Measurement[P]) (lag *agent.Lag, behind string, err error) {
 	t.add(m)
 	for patience := time.Now().Add(catchUp); ; {
 		applied, err := m.Applied(ctx)
@@ -69,7 +69,7 @@ func (t *Trail[P]) Measure(ctx context.Context, limit time.Duration, m Measureme
 	}
 }
 
-func (t *Trail[P]) add(m Measurement[P]) {
+func (t *LagTracker[P]) add(m Measurement[P]) {
 	if m.History != t.history {
 		t.history, t.marks = m.History, nil
 	}

@@ -1,0 +1,84 @@
+package recorded
+
+import (
+	"cmp"
+	"strings"
+	"testing"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+)
+
+// Want describes the facts that a table row expects. The zero value is a HEALTHY server that has no duty and is safe to stop.
+type Want struct {
+	Status string // HEALTHY if empty
+	Duty   driver.Duty
+	// These fields are patterns for Text, so a fact that the row leaves out must be empty.
+	Reason, UnsafeToStop, Downtime, Loss, PendingRestart string
+	// Unsupported is a pattern too. If it is set, Check ignores the other facts, as the agent does.
+	Unsupported string
+	// Role is checked only if it is set. It is compared with the role of the node or, if the node has no role, of its first shard.
+	Role string
+}
+
+// Check reports each fact that differs from w.
+func (w Want) Check(t testing.TB, f driver.Facts) {
+	t.Helper()
+	Text(t, "Unsupported", f.Unsupported, w.Unsupported)
+	if w.Unsupported != "" {
+		return
+	}
+	if status := cmp.Or(w.Status, wire.StatusHealthy); f.Status != status {
+		t.Errorf("want Status %s; got %q", status, f.Status)
+	}
+	if f.Duty != w.Duty {
+		t.Errorf("want Duty %s; got %s", dutyNames[w.Duty], dutyNames[f.Duty])
+	}
+	role := f.Role
+	if role == "" && len(f.Shards) > 0 {
+		role = f.Shards[0].Role
+	}
+	if w.Role != "" && role != w.Role {
+		t.Errorf("want Role %s; got %q", w.Role, role)
+	}
+	Text(t, "Reason", f.Reason, w.Reason)
+	Text(t, "UnsafeToStop", f.UnsafeToStop, w.UnsafeToStop)
+	Text(t, "Downtime", f.Downtime, w.Downtime)
+	Text(t, "Loss", f.Loss, w.Loss)
+	Text(t, "PendingRestart", f.PendingRestart, w.PendingRestart)
+}
+
+var dutyNames = map[driver.Duty]string{
+	driver.None: "None", driver.CanHandOver: "CanHandOver", driver.CannotHandOver: "CannotHandOver", driver.Alone: "Alone",
+}
+
+// Text checks that got contains the pattern, in which "…" matches any text. An empty pattern matches only the empty string.
+func Text(t testing.TB, name, got, pattern string) {
+	t.Helper()
+	if !matches(got, pattern) {
+		t.Errorf("want %s %q; got %q", name, pattern, got)
+	}
+}
+
+// Error checks that the message of err contains the pattern, in which "…" matches any text. An empty pattern expects no error.
+func Error(t testing.TB, err error, pattern string) {
+	t.Helper()
+	message := ""
+	if err != nil {
+		message = err.Error()
+	}
+	Text(t, "the error", message, pattern)
+}
+
+func matches(text, pattern string) bool {
+	if pattern == "" || text == "" {
+		return text == pattern
+	}
+	for part := range strings.SplitSeq(pattern, "…") {
+		var found bool
+		if _, text, found = strings.Cut(text, part); !found {
+			return false
+		}
+	}
+	return true
+}
