@@ -2,18 +2,18 @@ package record
 
 import "time"
 
-// Access is what decides who may do what: the tokens that can be used, and all bindings.
+// Access holds the data for authorization: the usable tokens and all role bindings.
 type Access struct {
-	// Revision grows with every change of tokens and bindings, except of when a token was last used.
+	// Revision increases whenever a token or a binding changes. Recording the last use of a token does not increase it.
 	Revision int64
 	Tokens   []Token
 	Bindings []Binding
-	// Disabled are all nodes that are disabled, by cluster and node.
+	// Disabled lists all disabled nodes, sorted by cluster and node.
 	Disabled []DisabledNode
 }
 
-// DisabledNode is a node whose certificate is refused, and that counts as gone whatever its key in etcd says: until it is enabled, or
-// enrols with a token that was made later.
+// DisabledNode records that a node is disabled. Its certificate is refused, and it counts as gone even if it has a key in etcd. The
+// node stays disabled until an operator enables it, or until it enrols with a token created after DisabledTS.
 type DisabledNode struct {
 	ClusterID  string    `json:"cluster_id"`
 	NodeID     string    `json:"node_id"`
@@ -27,7 +27,8 @@ type DisabledNode struct {
 // Key names the node.
 func (d *DisabledNode) Key() NodeKey { return NodeKey{Cluster: d.ClusterID, Node: d.NodeID} }
 
-// Admits reports whether the node is enabled by enrolling with a token: one that was made before may have been stolen with the node.
+// Admits reports whether enrolling with token enables the node again. A token created before the node was disabled does not enable
+// it, because that token may have been stolen along with the node.
 func (d *DisabledNode) Admits(token *Token) bool { return token.CreatedTS.After(d.DisabledTS) }
 
 func (d *DisabledNode) String() string {
@@ -41,25 +42,25 @@ func (d *DisabledNode) String() string {
 	return text
 }
 
-// Token lets its bearer in. The token itself is not stored.
+// Token describes a bearer token. Only the hash of its secret is stored.
 type Token struct {
 	ID   string `json:"id"`
-	Name string `json:"name,omitempty"` // which bindings name; several tokens may have one name
+	Name string `json:"name,omitempty"` // bindings refer to this name; several tokens may share it
 	// Hash is the SHA-256 of the token, in hex.
 	Hash string    `json:"hash,omitempty"`
 	Kind TokenKind `json:"kind"`
-	// User is whose token it is, with the groups that the user had; "" for a program's.
+	// User owns the token, and Groups are the user's groups when the token was created. User is empty for a program's token.
 	User      string    `json:"user,omitempty"`
 	Groups    []string  `json:"groups,omitempty"`
-	Cluster   string    `json:"cluster,omitempty"` // of the nodes that may enrol with it
-	Node      string    `json:"node,omitempty"`    // "": any node of the cluster
+	Cluster   string    `json:"cluster,omitempty"` // the cluster whose nodes may enrol with the token
+	Node      string    `json:"node,omitempty"`    // empty if any node of the cluster may enrol
 	CreatedBy string    `json:"created_by,omitempty"`
 	CreatedTS time.Time `json:"created_ts"`
 	ExpireTS  time.Time `json:"expire_ts"`
-	// LastUseTS is about when it was last used; a token that enrols can be used once.
+	// LastUseTS is the approximate time of the last use. An enrolment token can be used only once.
 	LastUseTS *time.Time `json:"last_use_ts,omitempty"`
 	RevokedTS *time.Time `json:"revoked_ts,omitempty"`
-	// Uses is how many nodes may join with an invitation, and Guests are those that have.
+	// Uses is how many nodes may join with an invitation. Guests lists the nodes that have joined.
 	Uses   int     `json:"uses,omitempty"`
 	Guests []Guest `json:"guests,omitempty"`
 }
@@ -70,12 +71,12 @@ type TokenKind string
 // The kinds of token.
 const (
 	TokenAPI     TokenKind = "api"
-	TokenEnroll  TokenKind = "enroll"  // a node gets its certificate with it
-	TokenInvite  TokenKind = "invite"  // nodes join with it; only one for a single node may replace that
-	TokenSession TokenKind = "session" // of a browser
+	TokenEnroll  TokenKind = "enroll"  // a node exchanges it for a certificate
+	TokenInvite  TokenKind = "invite"  // lets nodes join; only an invitation that names a node may replace that node
+	TokenSession TokenKind = "session" // a browser session
 )
 
-// Usable reports whether the token lets anybody in at a time.
+// Usable reports whether the token is valid at the given time.
 func (t *Token) Usable(at time.Time) bool {
 	return t.RevokedTS == nil && !t.UsedUp() && at.Before(t.ExpireTS)
 }
@@ -83,12 +84,12 @@ func (t *Token) Usable(at time.Time) bool {
 // ForNodes reports whether nodes get their certificates with the token.
 func (t *Token) ForNodes() bool { return t.Kind == TokenEnroll || t.Kind == TokenInvite }
 
-// UsedUp reports whether as many nodes have used the token as may.
+// UsedUp reports whether the token has reached its maximum number of uses.
 func (t *Token) UsedUp() bool {
 	return t.Kind == TokenEnroll && t.LastUseTS != nil || t.Kind == TokenInvite && len(t.Guests) >= t.Uses
 }
 
-// Enrols reports whether a node gets its certificate with the token at a time.
+// Enrols reports whether node may exchange the token for a certificate at the given time.
 func (t *Token) Enrols(node NodeKey, at time.Time) bool {
 	return t.Kind == TokenEnroll && t.Usable(at) && t.Cluster == node.Cluster && (t.Node == "" || t.Node == node.Node)
 }
@@ -103,13 +104,13 @@ const (
 	RoleApprover Role = "approver"
 	RoleAuthor   Role = "author"
 	RoleAdmin    Role = "admin"
-	RoleDelegate Role = "delegate" // asks on behalf of users
+	RoleDelegate Role = "delegate" // makes requests on behalf of users
 )
 
 // Roles are all roles.
 var Roles = []Role{RoleViewer, RoleOperator, RoleApprover, RoleAuthor, RoleAdmin, RoleDelegate}
 
-// Binding gives a role to a user, a group, or the tokens of a name, for clusters and playbooks.
+// Binding grants a role to a user, a group, or all tokens with a given name. It applies to the matching clusters and playbooks.
 type Binding struct {
 	ID    string `json:"id"`
 	User  string `json:"user,omitempty"`

@@ -7,63 +7,63 @@ import (
 	"github.com/google/uuid"
 )
 
-// AuditEntry is a line of the audit: one request that wrote something, or was refused.
+// AuditEntry is an entry of the audit log. It records one request that wrote something or was refused.
 type AuditEntry struct {
 	ID        string      `json:"id"`
 	TS        time.Time   `json:"ts"`
 	Caller    Caller      `json:"caller"`
-	Call      string      `json:"call,omitempty"` // method and path; none if a schedule asks
-	Operation string      `json:"operation"`      // of the API
+	Call      string      `json:"call,omitempty"` // HTTP method and path; empty if a schedule made the request
+	Operation string      `json:"operation"`      // name of the API operation
 	Target    AuditTarget `json:"target"`
 	Result    AuditResult `json:"result"`
-	Status    int         `json:"status,omitempty"` // of HTTP, if it was refused
-	Code      string      `json:"code,omitempty"`   // why it was refused
+	Status    int         `json:"status,omitempty"` // HTTP status of a refused request
+	Code      string      `json:"code,omitempty"`   // error code of a refused request
 	RequestID string      `json:"request_id,omitempty"`
 }
 
-// AuditTarget is what a request was about, as far as that is known.
+// AuditTarget identifies the objects that a request concerned. Unknown fields are empty.
 type AuditTarget struct {
 	Cluster  string `json:"cluster,omitempty"`
 	Playbook string `json:"playbook,omitempty"`
 	RunID    string `json:"run_id,omitempty"`
 	Stage    string `json:"stage,omitempty"`
 	Node     string `json:"node,omitempty"`
-	// Reason is why the caller has started a run, or given it a command.
+	// Reason is the caller's reason for starting the run or sending the command.
 	Reason string `json:"reason,omitempty"`
-	// Objects are other things, with their kinds: schedule/nightly, token/01jd…. At most MaxAuditObjects.
+	// Objects lists up to MaxAuditObjects other objects as kind/name, such as schedule/nightly or token/01jd….
 	Objects []string `json:"objects,omitempty"`
 }
 
-// MaxAuditObjects is how many objects an entry names.
+// MaxAuditObjects is the maximum number of objects in an audit entry.
 const MaxAuditObjects = 100
 
-// AuditResult is what became of a request.
+// AuditResult is the outcome of a request.
 type AuditResult string
 
 // The results.
 const (
 	AuditDone     AuditResult = "done"
-	AuditRejected AuditResult = "rejected" // the caller may do it; it was not possible
-	AuditDenied   AuditResult = "denied"   // the caller may not do it, or is unknown
+	AuditRejected AuditResult = "rejected" // the caller was authorized, but the request could not be carried out
+	AuditDenied   AuditResult = "denied"   // the caller was not authorized, or not authenticated
 )
 
-// Request is who asks for a write, and how a repetition is recognised.
+// Request holds the metadata of a write request: who made it, and its idempotency key.
 type Request struct {
 	Actor     string   // the caller as runs and events show it
-	AlsoBy    []string // who else asks, if a schedule does: see Schedule.RequestedBy
+	AlsoBy    []string // the people behind a schedule's request: see Schedule.RequestedBy
 	Caller    Caller
 	Call      string // method and path
-	Operation string // of the API
+	Operation string // name of the API operation
 	RequestID string
 	Key       string // Idempotency-Key; "" for none
-	Digest    string // of the request
-	// Placed asks Start to answer once the run has begun, or knows what it waits for.
+	Digest    string // hash of the request
+	// Placed makes Start return only after the run has begun or has recorded what it waits for.
 	Placed bool
-	// Draft asks Plan to take this playbook, which has not been applied, in place of a stored revision.
+	// Draft is a playbook that has not been applied. If it is set, Plan uses it instead of a stored revision.
 	Draft *Playbook
 }
 
-// Also are all who ask beside Actor: AlsoBy, and the program that asks on behalf of Actor.
+// Also returns the requesters other than Actor: AlsoBy, and any program that acts on Actor's behalf.
 func (r *Request) Also() []string {
 	if program := r.Caller.Program(); program != "" {
 		return append(slices.Clone(r.AlsoBy), program)
@@ -71,7 +71,7 @@ func (r *Request) Also() []string {
 	return r.AlsoBy
 }
 
-// AuditEntry is the entry of the request, with this result.
+// AuditEntry returns an audit entry for the request with the given result.
 func (r *Request) AuditEntry(result AuditResult) AuditEntry {
 	return AuditEntry{
 		ID: uuid.Must(uuid.NewV7()).String(), TS: Now(), Caller: r.Caller, Call: r.Call, Operation: r.Operation,
@@ -79,7 +79,7 @@ func (r *Request) AuditEntry(result AuditResult) AuditEntry {
 	}
 }
 
-// Record is what is stored about the request once it is carried out.
+// Record returns the records to store when the request succeeds.
 func (r *Request) Record() *RequestRecord {
 	entry := r.AuditEntry(AuditDone)
 	stored := &RequestRecord{Audit: &entry}
@@ -89,14 +89,14 @@ func (r *Request) Record() *RequestRecord {
 	return stored
 }
 
-// RequestRecord is what is stored about a request, in the same commit as what the request does: neither is there without the
-// other.
+// RequestRecord holds the idempotency record and the audit entry of a request. They are stored atomically with the changes that the
+// request makes.
 type RequestRecord struct {
 	Idempotency *IdempotencyRecord // nil if the request has no key
 	Audit       *AuditEntry
 }
 
-// About is the record once it is known what the request is about.
+// About returns a copy of the record with its target filled in.
 func (r *RequestRecord) About(target AuditTarget) *RequestRecord {
 	about := *r
 	if r.Idempotency != nil {

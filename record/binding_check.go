@@ -26,7 +26,7 @@ func CheckCallerName(name string) error {
 
 var patternForm = regexp.MustCompile(`^[A-Za-z0-9._*?-]{1,253}$`)
 
-// Check returns what is wrong with a requested binding.
+// Check validates a requested binding.
 func (b *Binding) Check() error {
 	subjects := slices.DeleteFunc([]string{b.User, b.Group, b.Token}, func(name string) bool { return name == "" })
 	switch {

@@ -1,30 +1,30 @@
 package record
 
-// Caller is who made a request, as it was authenticated.
+// Caller is the authenticated identity behind a request.
 type Caller struct {
 	Name string     `json:"name"`
 	Kind CallerKind `json:"kind"`
-	// How is how the caller was authenticated, such as "token" or "certificate".
+	// How is the authentication method, such as "token" or "certificate".
 	How     string   `json:"how,omitempty"`
-	TokenID string   `json:"token_id,omitempty"` // of the token or the session that it was done with
-	Address string   `json:"address,omitempty"`  // of the client, without its port
+	TokenID string   `json:"token_id,omitempty"` // the token or session that authenticated the request
+	Address string   `json:"address,omitempty"`  // the client's address, without the port
 	Groups  []string `json:"groups,omitempty"`
-	// OnBehalfOf is the user for whom the caller asks, if that is another one.
+	// OnBehalfOf names the user for whom a program makes the request. It is empty if the caller acts for itself.
 	OnBehalfOf string `json:"on_behalf_of,omitempty"`
 }
 
-// LoginName is the name of the tokens that replictl login makes, and HowLogin how their callers are authenticated.
+// LoginName is the name of the tokens that replictl login creates. HowLogin is the value of Caller.How for those tokens.
 const (
 	LoginName = "login"
 	HowLogin  = "login"
 )
 
-// CallerKind is what a caller is.
+// CallerKind is the type of a caller.
 type CallerKind string
 
 // The kinds of caller.
 const (
-	CallerToken      CallerKind = "token" // of a program; who uses a personal token is a user
+	CallerToken      CallerKind = "token" // a program; a caller with a personal token is a CallerUser
 	CallerUser       CallerKind = "user"
 	CallerNode       CallerKind = "node"
 	CallerController CallerKind = "controller"
@@ -33,7 +33,7 @@ const (
 	CallerAnonymous  CallerKind = "anonymous" // the installation has no login
 )
 
-// Actor is the caller as runs and events show it: alice, ci (token).
+// Actor returns the caller's name as runs and events show it, such as "alice" or "ci (token)".
 func (c Caller) Actor() string {
 	switch {
 	case c.OnBehalfOf != "":
@@ -44,7 +44,7 @@ func (c Caller) Actor() string {
 	return c.Name
 }
 
-// Program is the program that asks on behalf of a user, as Actor shows it if it asks for itself; "" if nobody asks for another.
+// Program returns the name of the program that acts on behalf of a user, such as "ci (token)". It returns "" if the caller acts for itself.
 func (c Caller) Program() string {
 	if c.OnBehalfOf == "" {
 		return ""

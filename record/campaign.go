@@ -5,41 +5,43 @@ import (
 	"time"
 )
 
-// A campaign is stored as a revision of a playbook, and its run as a run. The node records of that run stand for clusters, and its Cluster
-// is a pattern of them. Each cluster gets an ordinary run: a child.
+// Campaigns reuse the records of playbooks and runs. A campaign is stored as a playbook revision, and executes as a Run. In that Run, each
+// node record represents a cluster, and Cluster is a pattern. The campaign starts an ordinary run, called a child, in each cluster.
 
 const (
-	// KindCampaign is the value of the key kind in the stored spec of a campaign. A version that lacks campaigns refuses that key.
+	// KindCampaign is the value of "kind" in the stored spec of a campaign. Versions that predate campaigns reject that key.
 	KindCampaign = "Campaign"
-	// AllClusters is the Cluster of a campaign's run that may take any cluster.
+	// AllClusters is the value of Run.Cluster for a campaign that may select any cluster.
 	AllClusters = "*"
 )
 
-// IsCampaign reports whether a stored spec is that of a campaign.
+// IsCampaign reports whether a stored spec describes a campaign.
 func IsCampaign(spec Document) bool { return spec["kind"] == KindCampaign }
 
-// Campaign is what only the run of a campaign has. It is replaced, never changed.
+// Campaign holds the campaign-specific state of a run. Treat it as immutable: to change it, replace it with a copy.
 type Campaign struct {
-	// Revisions has the revision that children get, by playbook. Only a retry changes it.
+	// Revisions maps each playbook to the revision that child runs use. Only a retry changes it.
 	Revisions map[string]int64 `json:"revisions"`
 	// Selector limits the campaign to clusters with these labels.
 	Selector Selector `json:"selector,omitempty"`
-	// Implicit is true if a schedule or a request starts a playbook in several clusters. Children then get the run's own params and where.
+	// Implicit is true if there is no campaign document, because a schedule or a request starts a playbook in several clusters. The
+	// child runs then inherit Run.Params and Run.Where.
 	Implicit bool `json:"implicit,omitempty"`
-	// StartBy is the latest time at which a child may start, unless it is retried; nil: any.
+	// StartBy is the deadline for starting child runs, or nil if there is none. A retry clears it.
 	StartBy *time.Time `json:"start_by,omitempty"`
-	// Waves has, by stage, how many entries of at_once were used before the last retry.
+	// Waves maps each stage to the number of at_once entries that it had used before the last retry.
 	Waves map[string]int `json:"waves,omitempty"`
-	// StartedBy is the caller whose rights each child needs; nil if a schedule has started the campaign. The API omits it.
+	// StartedBy is the caller who started the campaign, or nil if a schedule did. Each child run is authorized against this caller.
+	// The API omits the field.
 	StartedBy *Caller `json:"started_by,omitempty"`
-	// Approvals are those that people have given. The API omits them.
+	// Approvals lists the approvals given so far. The API omits the field.
 	Approvals []Approval `json:"approvals,omitempty"`
 	// Attention names the first clusters whose children wait for a person, and AttentionTotal counts them all.
 	Attention      []Attention `json:"attention,omitempty"`
 	AttentionTotal int         `json:"attention_total,omitempty"`
 }
 
-// Approval says who has approved a stage of a campaign or, without a Stage, all of it.
+// Approval records who approved a stage of a campaign. If Stage is empty, the approval is for the whole campaign.
 type Approval struct {
 	Stage string `json:"stage,omitempty"`
 	By    Caller `json:"by"`
@@ -52,21 +54,22 @@ type Attention struct {
 	Needs   WaitReason `json:"needs"` // pause or approval
 }
 
-// Parent is the run of a campaign that has started a child, and the stage that did.
+// Parent identifies the campaign run and the stage that started a child run.
 type Parent struct {
 	RunID    string `json:"run_id"`
 	Campaign string `json:"campaign"`
 	Stage    string `json:"stage"`
 }
 
-// Child is what a campaign knows of one of its runs. All above State is stored before the run is created, and never changes once it may exist.
+// Child is a campaign's record of one of its runs. The fields above State are stored before the run is created. They never change
+// once the run may exist.
 type Child struct {
 	RunID    string   `json:"run_id"`
 	Stage    string   `json:"stage"`
 	Playbook string   `json:"playbook"`
 	Revision int64    `json:"revision"`
 	Params   Document `json:"params,omitempty"`
-	// From is an earlier child: this one is only for the nodes that it has not finished.
+	// From is the ID of an earlier child run. If it is set, this run takes only the nodes that the earlier run did not finish.
 	From string `json:"from,omitempty"`
 	// Down are the nodes that were not HEALTHY before the run, sorted; nil if that is not known.
 	Down []string `json:"down,omitzero"`
@@ -77,38 +80,40 @@ type Child struct {
 	Begun bool `json:"begun,omitempty"`
 	// Needs is pause or approval while the run waits for a person.
 	Needs WaitReason `json:"needs,omitempty"`
-	// Order is what the run still has to be told, and Then what follows it. Orders counts them, so that each takes effect once.
+	// Order is the next command to send to the run, and Then is the command after it. Orders counts the commands, so that each
+	// takes effect only once.
 	Order  ChildOrder `json:"order,omitempty"`
 	Then   ChildOrder `json:"then,omitempty"`
 	Orders int        `json:"orders,omitempty"`
-	// PausedWith is true while the run is paused because its campaign is.
+	// PausedWith is true while the run is paused together with its campaign.
 	PausedWith bool `json:"paused_with,omitempty"`
-	// Replaced is true if the run is cancelled to make room for one of another revision.
+	// Replaced is true if the run is cancelled so that a run of another revision can replace it.
 	Replaced bool `json:"replaced,omitempty"`
-	// Canary says whether the ended run has put its playbook to the test: it ran an action with an effect, or else every step.
-	// It is nil until the campaign has read the run's records.
+	// Canary is true if the ended run really exercised its playbook: it ran an action with an effect, or it ran every step. It is
+	// nil until the campaign has read the run's records.
 	Canary *bool `json:"canary,omitempty"`
 }
 
-// Watch is what a campaign expects of a cluster whose child has ended. It is replaced, never changed. Its lists of nodes are sorted.
+// Watch tracks the health of a cluster after its child run has ended. Its node lists are sorted. Treat it as immutable: to change
+// it, replace it with a copy.
 type Watch struct {
 	// Stage is the stage of the campaign after which the cluster is watched.
 	Stage string `json:"stage"`
-	// TimeoutMS and SettleMS are the longest of the child's health checks, in milliseconds.
+	// TimeoutMS and SettleMS are the longest timeout and settle time among the child run's health checks, in milliseconds.
 	TimeoutMS int64 `json:"timeout_ms"`
 	SettleMS  int64 `json:"settle_ms,omitempty"`
-	// Stopped are the nodes that the child has stopped on purpose. Down are those that it found down, or passed although they were, and that have
-	// not been HEALTHY since. Neither count.
+	// Stopped and Down list the nodes that the watch ignores. The child run stopped the Stopped nodes on purpose. The Down nodes
+	// were down when the child run found or passed them, and have not been HEALTHY since.
 	Stopped []string `json:"stopped,omitempty"`
 	Down    []string `json:"down,omitempty"`
-	// Lost are the other nodes that are not HEALTHY, unless they went down in a batch that is still open.
+	// Lost lists all other nodes that are not HEALTHY, except nodes that went down in a batch that is still open.
 	Lost []string `json:"lost,omitempty"`
-	// SinceTS is when the cluster's time to recover began, and WellTS since when it has had no lost node.
+	// SinceTS is when the cluster's recovery timeout started. WellTS is when its last lost node recovered.
 	SinceTS *time.Time `json:"since_ts,omitempty"`
 	WellTS  *time.Time `json:"well_ts,omitempty"`
 }
 
-// ChildOrder is what a campaign tells a child.
+// ChildOrder is a command that a campaign sends to a child run.
 type ChildOrder string
 
 // The orders.
@@ -140,13 +145,13 @@ func (r *Run) NeedsOperator() WaitReason {
 	return ""
 }
 
-// Rests reports whether a child has ended, and only its campaign keeps it from being finished. It needs no runner then.
+// Rests reports whether r is a child run that has ended and stays open only for its campaign. Such a run needs no runner.
 func (r *Run) Rests() bool { return r.Parent != nil && r.Kept && r.State.Final() && r.Unsettled == 0 }
 
-// PlanCampaign is what a campaign would do, by the labels of now.
+// PlanCampaign describes what a campaign would do, given the current labels of the clusters.
 type PlanCampaign struct {
 	Stages []PlanCampaignStage `json:"stages"`
-	// Unselected are the clusters that no stage is for.
+	// Unselected lists the clusters that no stage selects.
 	Unselected []string `json:"unselected,omitempty"`
 	// WithoutNodes are selected clusters that have no nodes, or only disabled ones. They are skipped.
 	WithoutNodes []string `json:"without_nodes,omitempty"`
@@ -158,35 +163,36 @@ type PlanCampaignStage struct {
 	Playbook    string        `json:"playbook"`
 	Revision    int64         `json:"revision"`
 	Approval    *PlanApproval `json:"approval,omitempty"`
-	AtOnce      []int         `json:"at_once"` // the last entry holds for all further clusters
+	AtOnce      []int         `json:"at_once"` // the last entry applies to all remaining clusters
 	MaxFailures int           `json:"max_failures"`
 	OnFailure   string        `json:"on_failure"`
 	WaitAfter   string        `json:"wait_after,omitempty"`
-	Clusters    []PlanCluster `json:"clusters"` // in their order
+	Clusters    []PlanCluster `json:"clusters"` // in the order in which they would start
 }
 
 // PlanCluster is a cluster in the plan of a campaign.
 type PlanCluster struct {
 	Cluster string   `json:"cluster"`
 	Params  Document `json:"params,omitempty"`
-	// Waiting is why a child could not begin there now; others would be taken first.
+	// Waiting says why a child run could not begin in this cluster now. The campaign would take other clusters first.
 	Waiting *Wait `json:"waiting,omitempty"`
-	// Last is true if a child could begin, but not open a batch. Waiting is then what that child would wait for, and the cluster goes last.
+	// Last is true if the cluster goes last, because a child run could begin but could not open a batch. Waiting then says what
+	// that run would wait for.
 	Last bool `json:"last,omitempty"`
-	// Selected counts the nodes that the where of the request selects now, and Nodes names the first of them.
+	// Selected counts the nodes that currently match the request's where expression. Nodes lists the first few.
 	Selected int      `json:"selected,omitempty"`
 	Nodes    []string `json:"nodes,omitempty"`
-	// Error is why its params cannot be made, or why its child would be refused.
+	// Error says why the params for this cluster cannot be evaluated, or why its child run would be refused.
 	Error *Error `json:"error,omitempty"`
 }
 
-// Followed reports whether a cluster has an open child in its campaign.
+// Followed reports whether the campaign has an open child run in this cluster.
 func (n *RunNode) Followed() bool {
 	entry := n.LastEntry()
 	return entry != nil && entry.State == NodeStageActing
 }
 
-// NeedsPerson reports whether a cluster's open child does not go on without a person.
+// NeedsPerson reports whether the cluster's open child run is waiting for an operator.
 func (n *RunNode) NeedsPerson() bool {
 	return n.Followed() && n.Child().Order == "" && n.Child().Needs != ""
 }
@@ -197,29 +203,30 @@ func (n *RunNode) Watched() bool {
 		slices.ContainsFunc(n.Stages, func(entry NodeStage) bool { return entry.Name == n.Watch.Stage && entry.State == NodeStageDone })
 }
 
-// Worse reports whether a watched cluster has got worse.
+// Worse reports whether a watched cluster has lost a healthy node and has not settled since.
 func (n *RunNode) Worse() bool {
 	return n.Watched() && (len(n.Watch.Lost) > 0 || n.Watch.SinceTS != nil)
 }
 
-// CampaignCluster is how one cluster stands in its campaign. The API makes it; it is never stored.
+// CampaignCluster is the status of one cluster in a campaign. The API computes it, and it is never stored.
 type CampaignCluster struct {
 	Cluster string    `json:"cluster"`
-	State   NodeState `json:"state"` // of its record
-	// Activity says more than State: also WAITING or FAILING, or the state of a child that does not run.
+	State   NodeState `json:"state"` // the state of the cluster's record in the campaign
+	// Activity refines State. It can also be WAITING, FAILING, or the state of a child run that is not running.
 	Activity string `json:"activity"`
-	// Obstacle is true if the cluster has failed, waits for more than its turn, or takes much longer than the others did.
+	// Obstacle is true if the cluster delays the campaign: it has failed, is blocked, or takes much longer than the other clusters
+	// did. Waiting for its turn does not count.
 	Obstacle bool   `json:"obstacle,omitempty"`
-	Message  string `json:"message,omitempty"` // why
+	Message  string `json:"message,omitempty"` // explains the status
 	Stage    string `json:"stage,omitempty"`
-	// StartTS and EndTS are of its last turn.
+	// StartTS and EndTS are the start and end of the cluster's last turn.
 	StartTS *time.Time `json:"start_ts,omitempty"`
 	EndTS   *time.Time `json:"end_ts,omitempty"`
-	// Run is its latest child, without the spec. It is nil if there is none, or the caller may not read it.
+	// Run is the cluster's latest child run, without the spec. It is nil if there is none, or if the caller may not read it.
 	Run *Run `json:"run,omitempty"`
 }
 
-// Turn is what stands between a cluster and its next child.
+// Turn says what a cluster waits for before its next child run starts.
 type Turn struct {
 	Stage string
 	Open  bool  // the stage has begun

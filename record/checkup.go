@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// Checkup is what a replica finds when it examines its installation. It has no secrets, and nothing of clusters that the caller may not read.
+// Checkup is a replica's diagnostic report on its installation. It contains no secrets, and omits clusters that the caller may not read.
 type Checkup struct {
 	TS       time.Time      `json:"ts"`
-	Replica  string         `json:"replica,omitempty"` // that has made it
+	Replica  string         `json:"replica,omitempty"` // the replica that produced the report
 	Replicas []ReplicaState `json:"replicas,omitempty"`
 	Store    *StoreState    `json:"store,omitempty"`
 	Etcd     *EtcdState     `json:"etcd,omitempty"`
@@ -23,16 +23,16 @@ type ReplicaState struct {
 	Version      string        `json:"version,omitempty"`
 	Platform     string        `json:"platform,omitempty"` // such as linux/amd64
 	Leading      bool          `json:"leading,omitempty"`
-	TS           time.Time     `json:"ts,omitzero"`            // by its clock
+	TS           time.Time     `json:"ts,omitzero"`            // the current time on the replica's clock
 	NotReady     []string      `json:"not_ready,omitempty"`    // why it is not ready
-	Certificates []Certificate `json:"certificates,omitempty"` // that it uses or trusts
-	// AuthorityError is why it cannot read its certificate authority.
+	Certificates []Certificate `json:"certificates,omitempty"` // the certificates that the replica uses or trusts
+	// AuthorityError says why the replica cannot read its certificate authority.
 	AuthorityError string `json:"authority_error,omitempty"`
 }
 
 // Certificate says when a certificate is valid.
 type Certificate struct {
-	Name      string    `json:"name,omitempty"` // for people
+	Name      string    `json:"name,omitempty"` // display name
 	Authority bool      `json:"authority,omitempty"`
 	NotBefore time.Time `json:"not_before"`
 	NotAfter  time.Time `json:"not_after"`
@@ -49,11 +49,11 @@ type StoreState struct {
 type EtcdState struct {
 	Embedded bool         `json:"embedded"`
 	Members  []EtcdMember `json:"members,omitempty"`
-	// Uncompacted is how many revisions it has, if it has never been compacted.
+	// Uncompacted is the number of etcd revisions. It is set only if etcd has never been compacted.
 	Uncompacted int64 `json:"uncompacted,omitempty"`
 }
 
-// EtcdMember is the answer of one endpoint of etcd.
+// EtcdMember is the status reported by one etcd endpoint.
 type EtcdMember struct {
 	Endpoint    string       `json:"endpoint"`
 	Error       string       `json:"error,omitempty"` // why it does not answer
@@ -64,7 +64,7 @@ type EtcdMember struct {
 	Certificate *Certificate `json:"certificate,omitempty"`
 }
 
-// FleetState counts what the caller may read.
+// FleetState counts the clusters, nodes and schedules that the caller may read.
 type FleetState struct {
 	Clusters  int `json:"clusters"`
 	Nodes     int `json:"nodes"`
@@ -78,7 +78,7 @@ type FleetState struct {
 // Counts counts things by name.
 type Counts map[string]int
 
-// Add counts one. Agents choose the names, so after 50 different ones the rest is counted as "other".
+// Add increments the count for name. Agents choose the names, so their number is capped: after 50, new names count as "other".
 func (c Counts) Add(name string) {
 	name = CleanText(name, 100)
 	if c[name] == 0 && len(c) >= 50 {
@@ -87,7 +87,7 @@ func (c Counts) Add(name string) {
 	c[name]++
 }
 
-// Severity says how bad a finding is. A note is no problem.
+// Severity says how serious a finding is. A note is only informational.
 type Severity string
 
 // The severities, the worst first.
@@ -97,7 +97,7 @@ const (
 	SeverityNote    Severity = "note"
 )
 
-// FindingCode names a kind of finding. Package text has its severity and its sentences.
+// FindingCode identifies a kind of finding. Package text defines the severity and the messages for each code.
 type FindingCode string
 
 // The findings of a replica.
@@ -145,24 +145,24 @@ const (
 	FindingLoginRefused      FindingCode = "login_refused"
 )
 
-// Finding is all that is wrong in one way.
+// Finding groups all occurrences of one kind of problem.
 type Finding struct {
 	Code     FindingCode `json:"code"`
 	Severity Severity    `json:"severity"`
 	Message  string      `json:"message"`
 	Advice   string      `json:"advice"` // what to do
-	Count    int         `json:"count"`  // of the cases
+	Count    int         `json:"count"`  // total number of cases
 	Cases    []Case      `json:"cases"`  // the first ten
 }
 
-// Case is one thing that a finding is about.
+// Case is one occurrence of a finding.
 type Case struct {
 	Cluster string `json:"cluster,omitempty"`
 	Name    string `json:"name,omitempty"` // of the node, replica, schedule or file
 	Detail  string `json:"detail,omitempty"`
 }
 
-// Findings have each code once.
+// Findings is a list with at most one finding per code.
 type Findings []Finding
 
 var loginInURL = regexp.MustCompile(`://\S*@`)
@@ -170,7 +170,7 @@ var loginInURL = regexp.MustCompile(`://\S*@`)
 // WithoutLogins hides the user and the password of each URL in a text.
 func WithoutLogins(text string) string { return loginInURL.ReplaceAllString(text, "://***@") }
 
-// Add adds a case to the finding with this code. It bounds the cases and their texts, and hides logins in URLs.
+// Add adds a case to the finding with this code. It limits the number and length of cases, and redacts credentials in URLs.
 func (f *Findings) Add(code FindingCode, c Case) {
 	const maxCases, maxDetail = 10, 600
 	if !f.Has(code) {
@@ -191,7 +191,7 @@ func (f Findings) index(code FindingCode) int {
 	return slices.IndexFunc(f, func(one Finding) bool { return one.Code == code })
 }
 
-// Problems counts the findings that are more than a note.
+// Problems counts the errors and warnings.
 func (f Findings) Problems() (count int) {
 	for i := range f {
 		if f[i].Severity != SeverityNote {
@@ -204,8 +204,8 @@ func (f Findings) Problems() (count int) {
 // ClockTolerance is how far two clocks may be apart without a finding. Certificates and signed events allow five minutes.
 const ClockTolerance = 30 * time.Second
 
-// ClockOffset returns how far a clock is at least ahead of ours, which is negative if it is behind. It has shown theirs at some moment
-// between asked and answered.
+// ClockOffset returns the minimum offset of a remote clock from the local clock. The result is negative if the remote clock is
+// behind. The argument theirs is the remote time, read between the local times asked and answered.
 func ClockOffset(theirs, asked, answered time.Time) time.Duration {
 	return max(theirs.Sub(answered), 0) + min(theirs.Sub(asked), 0)
 }

@@ -5,18 +5,18 @@ import "time"
 // wall reads the wall clock.
 var wall = time.Now
 
-// Now is the present as records hold it: UTC, whole milliseconds.
+// Now returns the current time in the form that records use: UTC, truncated to milliseconds.
 func Now() time.Time { return Time(wall()) }
 
-// Clock is the wall clock as it was when the Clock was started, continued by the monotonic clock: it never goes back, and a step of
-// the wall clock does not change it.
+// Clock reads the wall clock once, when it starts, and then advances with the monotonic clock. It never goes back, even if the
+// system time is changed.
 type Clock struct {
 	wall  time.Time
-	start time.Time // by the monotonic clock
+	start time.Time // monotonic reading at the start
 }
 
 // StartClock starts a Clock.
 func StartClock() Clock { return Clock{wall: wall().Round(0), start: time.Now()} }
 
-// Now is the present as records hold it.
+// Now returns the clock's current time in UTC, truncated to milliseconds.
 func (c Clock) Now() time.Time { return Time(c.wall.Add(time.Since(c.start))) }

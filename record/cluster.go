@@ -2,15 +2,15 @@ package record
 
 import "time"
 
-// Cluster is a document of kind Cluster: the labels of a cluster, and the rules that hold for every run in it.
+// Cluster is a document of kind Cluster. It holds a cluster's labels, and the rules that apply to all its runs.
 type Cluster struct {
 	Name     string            `json:"name"`     // the id of the cluster
-	Revision int64             `json:"revision"` // from 1; it grows with every change of what was applied
+	Revision int64             `json:"revision"` // starts at 1, and increases whenever a changed document is applied
 	Labels   map[string]string `json:"labels,omitempty"`
 	// Spec is the spec as it was written.
 	Spec      Document  `json:"spec"`
 	CreatedTS time.Time `json:"created_ts"`
-	UpdateTS  time.Time `json:"update_ts"` // of the last revision
+	UpdateTS  time.Time `json:"update_ts"` // when the latest revision was applied
 }
 
 // Selector selects the clusters that have all these labels. A missing label counts as an empty text. An empty selector selects all.

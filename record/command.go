@@ -8,18 +8,18 @@ import (
 // RunRequest asks for a run.
 type RunRequest struct {
 	Playbook string   `json:"playbook"`
-	Revision int64    `json:"revision,omitempty"` // 0: the latest
+	Revision int64    `json:"revision,omitempty"` // 0 means the latest revision
 	Cluster  string   `json:"cluster"`
 	Params   Document `json:"params,omitempty"`
-	Where    string   `json:"where,omitempty" minLength:"1"` // an expression of a node: only the nodes for which it is true
+	Where    string   `json:"where,omitempty" minLength:"1"` // limits the run to the nodes that match this expression
 	Nodes    []string `json:"nodes,omitempty" minItems:"1"`  // only these nodes
 	Reason   string   `json:"reason,omitempty"`
 	IfBusy   string   `json:"if_busy,omitempty"` // queue (default) | fail
-	// OverrideFreeze starts the run also in a cluster that is frozen; it needs a Reason.
+	// OverrideFreeze starts the run even if the cluster is frozen. It requires a Reason.
 	OverrideFreeze bool `json:"override_freeze,omitempty"`
-	// OverrideLimit has the run go on however many nodes are down, and whatever copies are missing; it needs a Reason.
+	// OverrideLimit lets the run continue regardless of how many nodes are down or copies are missing. It requires a Reason.
 	OverrideLimit bool `json:"override_limit,omitempty"`
-	// Override lifts these rules, and no others; it needs a Reason.
+	// Override lists the safety rules to lift. It requires a Reason.
 	Override []Rule `json:"override,omitempty"`
 }
 
@@ -38,24 +38,24 @@ const (
 	VerbResolve Verb = "resolve"
 )
 
-// Command is what an operator tells a run.
+// Command is an operator's instruction to a run.
 type Command struct {
 	Verb   Verb      `json:"verb"`
 	Stage  string    `json:"stage,omitempty"`
 	Reason string    `json:"reason,omitempty"`
-	Kill   bool      `json:"kill,omitempty"`  // of cancel: stop what is in flight
-	Nodes  []string  `json:"nodes,omitempty"` // of retry
-	Node   string    `json:"node,omitempty"`  // of resolve
-	State  NodeState `json:"state,omitempty"` // of resolve: DONE or FAILED
-	// OverrideLimit and Override are of resume and retry: see RunRequest. They need a Reason.
+	Kill   bool      `json:"kill,omitempty"`  // for cancel: also stop the actions in flight
+	Nodes  []string  `json:"nodes,omitempty"` // for retry: the nodes to retry
+	Node   string    `json:"node,omitempty"`  // for resolve: the node to resolve
+	State  NodeState `json:"state,omitempty"` // for resolve: DONE or FAILED
+	// OverrideLimit and Override apply to resume and retry. They work as in RunRequest, and require a Reason.
 	OverrideLimit bool   `json:"override_limit,omitempty"`
 	Override      []Rule `json:"override,omitempty"`
-	// Failed is of retry: only the nodes that have failed, not those that the run did not reach. It excludes Nodes.
+	// Failed limits a retry to the failed nodes, leaving out nodes that the run did not reach. It cannot be combined with Nodes.
 	Failed bool `json:"failed,omitempty"`
-	// All is of pause and resume of a campaign: it pauses the open children too, or resumes those that were paused so.
+	// All applies to campaigns. With pause, it also pauses the open child runs. With resume, it resumes the runs paused that way.
 	All bool `json:"all,omitempty"`
-	// Latest and Revision are of retry: a new run of that revision does the nodes that are not done. A campaign takes only Latest, and
-	// starts new children.
+	// Latest and Revision make a retry use another revision: a new run of that revision takes the unfinished nodes. A campaign
+	// accepts only Latest, and starts new child runs.
 	Latest   bool  `json:"latest,omitempty"`
 	Revision int64 `json:"revision,omitempty"`
 }
@@ -68,12 +68,12 @@ type LastCommand struct {
 	TS     time.Time `json:"ts"`
 }
 
-// RejectedError refuses what an operator asked for: nothing was written. Code is stable; its HTTP status and its text are made
-// by the API, from Code and Data.
+// RejectedError means that an operator's request was refused and nothing was written. Code is stable. The API derives the HTTP
+// status and the message from Code and Data.
 type RejectedError struct {
 	Code string
 	Data Document
-	// Problems says where in what was sent, if it has places.
+	// Problems locates the errors in the submitted text, if they have positions.
 	Problems []Problem
 }
 

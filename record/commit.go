@@ -2,25 +2,25 @@ package record
 
 import "time"
 
-// Commit is one decision about one run: everything in it lands together or not at all.
+// Commit is an atomic change to the records of one run.
 //
-// The run's Rev and CommitID are those after the commit; Rev-1 and After are those it was decided on. A commit whose
-// ID is already the run's CommitID has landed: repeating it is harmless.
+// Run.Rev and Run.CommitID hold the values after the commit. The commit expects the stored run to have revision Run.Rev-1 and
+// commit ID After. Commits are idempotent: if the stored run already has this commit's ID, repeating the commit does nothing.
 type Commit struct {
 	ID    string
 	After string
 	// Run is the whole run after the commit. Its immutable parts (Playbook, Params, Cluster, Concurrency, Reason,
 	// RequestedBy, IdempotencyKey, CreatedTS) are not written again.
 	Run Run
-	// Nodes are the records that change, whole, after the commit; new ones are inserted.
+	// Nodes holds the full new value of each changed node record. Records that do not exist yet are inserted.
 	Nodes []RunNode
 	// Events continue the run's sequence; Run.Seq is the last one's number.
 	Events []Event
 	// Requests are the records of the commands that the commit carries out.
 	Requests []RequestRecord
-	// Deliveries are what hooks have to be told of the events. Of one that exists only Until changes, and only grows.
+	// Deliveries queue the events for notification hooks. If a delivery already exists, the commit can only increase its Until.
 	Deliveries []Delivery
-	// Fence is set when the commit admits or reopens a run: it then changes the terms record too.
+	// Fence is set if the commit admits or reopens a run. Such a commit also writes the Term record.
 	Fence bool
 }
 
@@ -34,34 +34,34 @@ func (c *Commit) Add(e Event, actor string) {
 	c.Events = append(c.Events, e)
 }
 
-// IdempotencyRecord is what a write with an Idempotency-Key did. It is kept with what it did.
+// IdempotencyRecord holds the result of a write that had an Idempotency-Key. It is stored together with the write.
 type IdempotencyRecord struct {
 	Key string `json:"key"`
-	// Digest is of the request: the same key with another one is refused.
+	// Digest is the hash of the request. Reusing the key for a different request is refused.
 	Digest string `json:"digest"`
-	// RunID is the run it was about, if any: the key then lives as long as the run.
+	// RunID is the run that the request concerned, if any. The key is then kept as long as the run.
 	RunID string `json:"run_id,omitempty"`
-	// Answer is the JSON that was answered if the run does not tell it.
+	// Answer is the JSON response. It is stored only if it cannot be rebuilt from the run.
 	Answer string `json:"answer,omitempty"`
 }
 
-// Term is the record of who may lead. It only grows.
+// Term records the current leadership term, which only increases, and the metadata of the store.
 type Term struct {
 	Term         int64  `json:"term"`
-	Installation string `json:"installation"` // random, made with the store
+	Installation string `json:"installation"` // random ID, generated when the store is created
 	Schema       int    `json:"schema"`
-	// Upgrading is true while records may still be those of the schema before.
+	// Upgrading is true while some records may still use the previous schema.
 	Upgrading bool `json:"upgrading,omitempty"`
-	// CreatedBy is the program that made the store if it is only for that program: CreatedByDev, else "".
+	// CreatedBy is CreatedByDev if replicore dev created the store for its own use. Otherwise it is empty.
 	CreatedBy string `json:"created_by,omitempty"`
-	// FinishedTTLSeconds is how long finished runs of the installation are kept; 0: not decided.
+	// FinishedTTLSeconds is how long finished runs are kept. It is 0 if that has not been set yet.
 	FinishedTTLSeconds int64 `json:"finished_ttl_seconds,omitempty"`
-	// AccessRevision is Access.Revision.
+	// AccessRevision is the current revision of tokens and bindings: see Access.Revision.
 	AccessRevision int64 `json:"access_revision,omitempty"`
 }
 
 // CreatedByDev marks the stores of replicore dev.
 const CreatedByDev = "dev"
 
-// FinishedTTL is how long finished runs of the installation are kept; 0: not decided.
+// FinishedTTL returns how long finished runs are kept, or 0 if that has not been set yet.
 func (t *Term) FinishedTTL() time.Duration { return time.Duration(t.FinishedTTLSeconds) * time.Second }

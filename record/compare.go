@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// CompareIDs is the natural order of ids: digits in them are compared as numbers, so that node-2 comes before node-10. Only equal ids are 0.
+// CompareIDs compares two IDs in natural order, so that node-2 comes before node-10. It returns 0 only for identical IDs.
 func CompareIDs(a, b string) int {
 	restA, restB := a, b
 	for restA != "" && restB != "" {

@@ -2,8 +2,8 @@ package record
 
 import "time"
 
-// Delivery is what a hook still has to be told about a run: its events after Seq, up to Until. A commit that has events for the hook makes
-// it, and it is deleted once nothing is left.
+// Delivery tracks the events of a run that still have to be sent to a hook: numbers Seq+1 through Until. It is created by a commit
+// with events for the hook, and deleted when nothing is left to send.
 type Delivery struct {
 	Hook     string `json:"hook"`
 	RunID    string `json:"run_id"`
@@ -11,17 +11,17 @@ type Delivery struct {
 	Playbook string `json:"playbook"`
 	Seq      int64  `json:"seq"`
 	Until    int64  `json:"until"`
-	// SinceTS is since when the next event has been waiting; Attempts counts those for it that failed, the last one for Reason.
+	// SinceTS is when the next event started waiting. Attempts counts the failed attempts to send it, and Reason is the last error.
 	SinceTS  time.Time `json:"since_ts"`
 	Attempts int       `json:"attempts,omitempty"`
 	Reason   string    `json:"reason,omitempty"`
-	// Undelivered are events that were given up; nil: none.
+	// Undelivered describes the events on which the sender has given up. It is nil if there are none.
 	Undelivered *Undelivered `json:"undelivered,omitempty"`
 	// Rev grows by one whenever the delivery is saved.
 	Rev int64 `json:"rev"`
 }
 
-// Undelivered are the events of a run, from one to another, of which a hook was given up: some of them it may have received.
+// Undelivered is a range of a run's events on which the sender has given up. The hook may still have received some of them.
 type Undelivered struct {
 	From     int64     `json:"from"`
 	To       int64     `json:"to"`
@@ -31,10 +31,10 @@ type Undelivered struct {
 	Reason   string    `json:"reason"`
 }
 
-// Pending reports whether events wait for being sent.
+// Pending reports whether any events are waiting to be sent.
 func (d *Delivery) Pending() bool { return d.Seq < d.Until }
 
-// GiveUp adds the events that are waiting to those that are undelivered.
+// GiveUp marks all pending events as undelivered.
 func (d *Delivery) GiveUp(now time.Time) {
 	given := Undelivered{From: d.Seq + 1, To: d.Until, SinceTS: d.SinceTS, GiveUpTS: now, Attempts: d.Attempts, Reason: d.Reason}
 	if before := d.Undelivered; before != nil {
@@ -44,7 +44,7 @@ func (d *Delivery) GiveUp(now time.Time) {
 	d.Seq, d.Attempts, d.Reason = d.Until, 0, ""
 }
 
-// Retry has what is undelivered sent again, and with it, in their order, the events after it.
+// Retry queues the undelivered events again. All later events are resent after them, in order.
 func (d *Delivery) Retry(now time.Time) {
 	if d.Undelivered != nil {
 		d.Seq, d.Undelivered = min(d.Seq, d.Undelivered.From-1), nil

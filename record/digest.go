@@ -4,13 +4,13 @@ import "regexp"
 
 // Digest identifies what an attempt runs. Each part is the beginning of a SHA-256 in hex, or "" if it is not known.
 type Digest struct {
-	// Action is of the command and its settings in the agent's configuration.
+	// Action is the hash of the command and its settings in the agent's configuration.
 	Action string `json:"action,omitempty"`
-	// Program is of the content of the files that the command runs. For a built-in action, it is also of the agent's version.
+	// Program is the hash of the files that the command runs. For a built-in action, it also covers the agent's version.
 	Program string `json:"program,omitempty"`
 }
 
-// DigestParts name the parts of a Digest. A difference in an earlier one matters more.
+// DigestParts names the parts of a Digest, the most significant first.
 var DigestParts = []string{"program", "action"}
 
 // Part returns the part with a name from DigestParts.
@@ -23,7 +23,7 @@ func (d Digest) Part(name string) string {
 
 var digestPart = regexp.MustCompile(`^[0-9a-f]{0,64}$`)
 
-// Storable returns a digest that an agent has reported, or the zero Digest if it is not valid.
+// Storable validates a digest reported by an agent. It returns d if it is valid, and the zero Digest otherwise.
 func (d Digest) Storable() Digest {
 	if d == (Digest{}) || !digestPart.MatchString(d.Action) || !digestPart.MatchString(d.Program) {
 		return Digest{}

@@ -10,9 +10,8 @@ import (
 	"strconv"
 )
 
-// Document is a JSON object held generically: a playbook's spec as written, a run's params, an action's arguments.
-// Its values are nil, bool, string, int64, float64, []any and map[string]any, whether it was read from YAML, JSON or
-// BSON, so that a whole number stays a whole number wherever it was kept.
+// Document is a generic JSON object, such as a playbook's spec, a run's params or an action's arguments. Its values are always nil, bool,
+// string, int64, float64, []any or map[string]any. Integers therefore stay integers, whether the document was read from YAML, JSON or BSON.
 type Document map[string]any
 
 // UnmarshalJSON reads an object and keeps whole numbers as int64.
@@ -31,8 +30,8 @@ func (d *Document) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// MarshalJSON writes an object, its keys in order, so that UnmarshalJSON reads the same values again: a float64 that is a
-// whole number is written as 2.0, not 2.
+// MarshalJSON writes the object with sorted keys. It writes a whole float64 as 2.0 rather than 2, so that UnmarshalJSON restores
+// the same types.
 func (d Document) MarshalJSON() ([]byte, error) {
 	if d == nil {
 		return []byte("null"), nil

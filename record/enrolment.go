@@ -2,17 +2,18 @@ package record
 
 import "time"
 
-// Enrolment says which machine has become a node last. It is never deleted, because an earlier machine's certificate may be valid for years.
+// Enrolment records which machine most recently enrolled as a node. It is never deleted, because an earlier machine's certificate
+// may stay valid for years.
 type Enrolment struct {
 	ClusterID string `json:"cluster_id"`
 	NodeID    string `json:"node_id"`
 	// TokenID is the invitation or token that the machine has used. It is empty if an operator has named the machine's certificate.
 	TokenID string `json:"token_id,omitempty"`
-	// EnrolledTS also stands in the machine's certificates.
+	// EnrolledTS is the time of enrolment. The machine's certificates contain it too.
 	EnrolledTS time.Time `json:"enrolled_ts"`
-	// Replaces is true if another machine may have been the node before. Certificates from before EnrolledTS are then refused.
+	// Replaces is true if another machine may have enrolled as this node before. Certificates from before EnrolledTS are then refused.
 	Replaces bool `json:"replaces,omitempty"`
-	// DisabledTS is when the latest of the replaced machines was disabled, if any was.
+	// DisabledTS is the last time that a replaced machine was disabled, or nil if none was.
 	DisabledTS *time.Time `json:"disabled_ts,omitempty"`
 	// Forgotten is true if the node was forgotten afterwards, so that its name is free.
 	Forgotten bool `json:"forgotten,omitempty"`

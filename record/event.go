@@ -14,7 +14,8 @@ const (
 	EventRunCreated EventType = "run.created"
 	// The run began.
 	EventRunStarted EventType = "run.started"
-	// The run waits. Empty data means that it continues, and `state` alone that an ended run has nothing unsettled left.
+	// The run started or stopped waiting. If the data is empty, the run continues. If the data has only `state`, the run had
+	// already ended, and none of its actions can still be running.
 	// Data: for, since, until, message, about (the `data` of the wait), state.
 	EventRunWaiting EventType = "run.waiting"
 	// The run is going to pause. Data: reason, code and message (if it pauses by itself), together (the stages that end first).
@@ -23,19 +24,23 @@ const (
 	EventRunPaused EventType = "run.paused"
 	// The run was resumed. Data: reason.
 	EventRunResumed EventType = "run.resumed"
-	// The start overrides freezes. Data: reason, freeze and why and until (of the freeze in force, if any).
+	// The run was started with an override of freezes.
+	// Data: reason, freeze and why and until (of the freeze in force, if any).
 	EventFreezeOverridden EventType = "run.freeze_overridden"
-	// From here on, the run continues however many nodes are down. Data: reason.
+	// An operator overrode the limit. From now on, the run continues no matter how many nodes are down.
+	// Data: reason.
 	EventLimitOverridden EventType = "run.limit_overridden"
-	// From here on, these rules do not block the run. Data: rules, reason.
+	// An operator overrode safety rules. From now on, the listed rules do not block the run.
+	// Data: rules, reason.
 	EventOverridden EventType = "run.overridden"
-	// The primary store was restored from a backup, so the run may have forgotten what it has done or was told.
+	// The primary store was restored from a backup. The run's record may be missing recent actions and commands.
 	EventRunRestored EventType = "run.restored"
 	// An operator retried nodes. Data: nodes (how many), named (the first 100), reason, pass and pass_number (if the run had ended).
 	EventRunRetried EventType = "run.retried"
 	// The run is being cancelled. Data: reason, together (the stages that end first).
 	EventRunCancelling EventType = "run.cancelling"
-	// `stage` failed, and a rollback begins. Data: stages (to roll back), nodes (how many).
+	// The stage named in `stage` failed, and a rollback begins.
+	// Data: stages (to roll back), nodes (how many).
 	EventRunRollingBack EventType = "run.rolling_back"
 	// All nodes are rolled back. Data: state, rolled_back.
 	EventRunRolledBack EventType = "run.rolled_back"
@@ -81,15 +86,18 @@ const (
 	EventNodeRemoved EventType = "node.removed"
 	// A removed node came back.
 	EventNodeReturned EventType = "node.returned"
-	// An operator decided how the node ended. Data: state, reason.
+	// An operator set the node's outcome with `run resolve`.
+	// Data: state, reason.
 	EventNodeResolved EventType = "node.resolved"
 
-	// A campaign started or retried its run in the cluster `node`. Data: run, playbook, revision, retried.
+	// A campaign started or retried a run in the cluster named in `node`.
+	// Data: run, playbook, revision, retried.
 	EventChildStarted EventType = "child.started"
-	// The run of a campaign in the cluster `node` waits for a person. Data: run, needs (`pause` or `approval`).
+	// A campaign's run in the cluster named in `node` is waiting for an operator.
+	// Data: run, needs (`pause` or `approval`).
 	EventChildWaiting EventType = "child.waiting"
 
-	// The step's `when` was false.
+	// The step was skipped, because its `when` condition was false.
 	EventStepSkipped EventType = "step.skipped"
 	// An attempt failed, and another follows. Data: action, attempt, code, message, next_ts, attempts (the last possible one).
 	EventActionRetry EventType = "action.retry"
@@ -97,20 +105,22 @@ const (
 	EventActionFailed EventType = "action.failed"
 	// It is unknown how the action ended. Data: action, attempt, code, message.
 	EventActionUnknown EventType = "action.unknown"
-	// The agent was told to stop the action, after a timeout or `run cancel --kill`. It cannot stop actions. Data: action.
+	// The agent was asked to stop the action after a timeout or `run cancel --kill`, but does not support stopping actions.
+	// Data: action.
 	EventActionCannotStop EventType = "action.cannot_stop"
-	// The agent reported the end of an `UNKNOWN` action, or its node was forgotten or has rebooted.
+	// An `UNKNOWN` action no longer counts as running. Its agent reported its end, or its node rebooted or was forgotten.
 	// Data: action, state, rebooted, code (such as `lost` or `node_forgotten`, unless it is `DONE`).
 	EventActionSettled EventType = "action.settled"
 
-	// The holder may take `node` out of service. Data: holder.
+	// The hold was granted, so the holder may take `node` out of service.
+	// Data: holder.
 	EventHoldGranted EventType = "hold.granted"
 	// The hold was released. Data: reason, rebooted.
 	EventHoldReleased EventType = "hold.released"
 
-	// The run is entering maintenance. Data: already_on (if the run did not begin it).
+	// The run is entering maintenance. Data: already_on (if maintenance was on before).
 	EventMaintenanceEntering EventType = "maintenance.entering"
-	// Maintenance is on. Data: already_on (if the run did not begin it).
+	// Maintenance is on. Data: already_on (if somebody else had switched it on).
 	EventMaintenanceEntered EventType = "maintenance.entered"
 	// The run is leaving maintenance.
 	// Data: message, why (`done`; `stopping` with `then`; `waiting` with `for`; `node_down` with `node`; or none).
@@ -119,15 +129,17 @@ const (
 	EventMaintenanceExited EventType = "maintenance.exited"
 	// Somebody else has ended maintenance. The run enters it again before its next step.
 	EventMaintenanceSwitchedOff EventType = "maintenance.switched_off"
-	// The node was disabled or forgotten, so `exit` does not run on it. Maintenance may still be on there.
+	// The node was disabled or forgotten, so the `exit` steps do not run on it. The node may still be in maintenance.
 	EventMaintenanceReleased EventType = "maintenance.released"
-	// `exit` keeps failing, and the run keeps trying. Data: rounds, node, error, message.
+	// The `exit` steps of maintenance keep failing. The run keeps retrying them.
+	// Data: rounds, node, error, message.
 	EventMaintenanceStuck EventType = "maintenance.stuck"
-	// The run has given up leaving maintenance. Data: code, message.
+	// The run has stopped trying to switch maintenance off.
+	// Data: code, message.
 	EventMaintenanceLeftOn EventType = "maintenance.left_on"
 )
 
-// MaxEventNodes bounds how many nodes one event is about.
+// MaxEventNodes is the maximum number of nodes that one event lists.
 const MaxEventNodes = 1000
 
 // EventTypes are all types of event.
@@ -154,5 +166,5 @@ type Event struct {
 	Data     Document   `json:"data,omitempty"`
 	Actor    string     `json:"actor,omitempty"`
 	FinishTS *time.Time `json:"finish_ts,omitempty"`
-	Text     string     `json:"text,omitempty"` // the event in one line, for people; the API adds it, and it is never stored
+	Text     string     `json:"text,omitempty"` // a readable one-line summary; added by the API, never stored
 }

@@ -2,13 +2,13 @@ package record
 
 import "time"
 
-// The time that a command of an exec may take.
+// The default and the maximum timeout of an exec command.
 const (
 	DefaultExecTimeout = 10 * time.Second
 	MaxExecTimeout     = 20 * time.Second
 )
 
-// ExecRequest asks for a read-only action on nodes of a cluster. Where and Nodes choose them as in a RunRequest.
+// ExecRequest asks to run a read-only action on nodes of a cluster. Where and Nodes select the nodes, as in a RunRequest.
 type ExecRequest struct {
 	Cluster, Action string
 	Where           string
@@ -16,11 +16,11 @@ type ExecRequest struct {
 	Timeout         time.Duration
 }
 
-// Exec is what the nodes have answered to an ExecRequest. It is not stored.
+// Exec holds the nodes' responses to an ExecRequest. It is not stored.
 type Exec struct {
 	Cluster string `json:"cluster"`
 	Action  string `json:"action"`
-	// Answers has each chosen node once. The most common answer comes first.
+	// Answers groups the selected nodes by their response, the most common response first.
 	Answers []ExecGroup `json:"answers"`
 	// Disabled are the nodes that were left out because they are disabled.
 	Disabled []string `json:"disabled,omitempty"`
@@ -30,16 +30,16 @@ type Exec struct {
 type ExecGroup struct {
 	Nodes    []string   `json:"nodes"`
 	Result   ExecResult `json:"result"`
-	ExitCode *int       `json:"exit_code,omitempty"` // only of a command that has ended by itself
+	ExitCode *int       `json:"exit_code,omitempty"` // set only if the command exited by itself
 	Stdout   string     `json:"stdout,omitempty"`
 	Stderr   string     `json:"stderr,omitempty"`
-	// Truncated is true if the command has printed more than is here. The nodes may differ in the rest.
+	// Truncated is true if the output was cut short. The omitted part may differ between the nodes.
 	Truncated bool `json:"truncated,omitempty"`
-	// Reason explains a result that no exit code does.
+	// Reason explains the result if there is no exit code to explain it.
 	Reason string `json:"reason,omitempty"`
 }
 
-// ExecResult is how an exec has ended on a node.
+// ExecResult is the outcome of an exec on one node.
 type ExecResult string
 
 // The results.
@@ -47,8 +47,8 @@ const (
 	ExecDone        ExecResult = "DONE"
 	ExecFailed      ExecResult = "FAILED"
 	ExecTimeout     ExecResult = "TIMEOUT"
-	ExecRefused     ExecResult = "REFUSED"     // by the agent
-	ExecUnsupported ExecResult = "UNSUPPORTED" // the agent is older, or not ours
+	ExecRefused     ExecResult = "REFUSED"     // the agent refused the action
+	ExecUnsupported ExecResult = "UNSUPPORTED" // an older or third-party agent that does not support exec
 	ExecUnreachable ExecResult = "UNREACHABLE"
-	ExecNotAsked    ExecResult = "NOT_ASKED" // the time was over before its turn
+	ExecNotAsked    ExecResult = "NOT_ASKED" // the request timed out before the node's turn
 )

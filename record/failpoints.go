@@ -4,5 +4,5 @@ package record
 
 import "time"
 
-// ReplaceWallClock has Now and StartClock read another wall clock. It is for init functions.
+// ReplaceWallClock replaces the wall clock that Now and StartClock read. Call it only from an init function.
 func ReplaceWallClock(now func() time.Time) { wall = now }

@@ -7,20 +7,20 @@ import (
 )
 
 const (
-	// CommandPrefix is what the actions begin with that are commands of an agent's configuration.
+	// CommandPrefix is the prefix of actions that run a command from the agent's configuration.
 	CommandPrefix = "external.agent.replicante.io/"
-	// FeaturePrefix is what the features of agents begin with, which stand among the kinds of their actions.
+	// FeaturePrefix is the prefix of agent features. An agent reports its features in the same list as its action kinds.
 	FeaturePrefix = "feature.agent.replicante.io/"
-	// FeatureSecrets is of agents that resolve the secrets that arguments name.
+	// FeatureSecrets means that the agent resolves references to secrets in arguments.
 	FeatureSecrets = FeaturePrefix + "secrets"
-	// FeatureAptFailures is of agents whose built-in actions fail if apt does. They also know the argument skip_failed_sources.
+	// FeatureAptFailures means that the agent's built-in actions fail if apt fails, and accept the argument skip_failed_sources.
 	FeatureAptFailures = FeaturePrefix + "apt_failures"
 )
 
 // AptActions are the built-in actions that use apt.
 var AptActions = []string{ActionPrepareUpgrade, ActionUpgrade, ActionPreparePatch, ActionPatch}
 
-// FeatureOf returns the feature that today's agents report with a built-in action, or "".
+// FeatureOf returns the feature that a current agent reports if it offers the given built-in action, or "" if there is none.
 func FeatureOf(kind string) string {
 	if slices.Contains(AptActions, kind) {
 		return FeatureAptFailures
@@ -28,12 +28,12 @@ func FeatureOf(kind string) string {
 	return ""
 }
 
-// HidesAptFailures reports whether the node's agent has a built-in action in its first version, which takes a failure of apt for success.
+// HidesAptFailures reports whether the node's agent has an old version of the action, which succeeds even if apt fails.
 func (n *Node) HidesAptFailures(kind string) bool {
 	return slices.Contains(AptActions, kind) && slices.Contains(n.Kinds, kind) && !slices.Contains(n.Kinds, FeatureAptFailures)
 }
 
-// KnownArgs returns the arguments of an action without those that the node's agent is too old for, and would refuse. It does not change args.
+// KnownArgs returns args without the arguments that the node's agent is too old to accept. It does not modify args.
 func (n *Node) KnownArgs(kind string, args Document) Document {
 	if !n.HidesAptFailures(kind) {
 		return args
@@ -45,7 +45,7 @@ func (n *Node) KnownArgs(kind string, args Document) Document {
 
 func isFeature(kind string) bool { return strings.HasPrefix(kind, FeaturePrefix) }
 
-// ActionKinds are the kinds of actions among kinds, without the features of agents. It does not change kinds.
+// ActionKinds returns kinds without the agent features. It does not modify kinds.
 func ActionKinds(kinds []string) []string {
 	if !slices.ContainsFunc(kinds, isFeature) {
 		return kinds

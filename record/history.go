@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// RunSummary is what statistics need of a run. Unlike the run, it does not grow with the number of nodes.
+// RunSummary holds the fields of a run that statistics need. Unlike Run, its size does not depend on the number of nodes.
 type RunSummary struct {
 	ID          string            `json:"id"`
 	Cluster     string            `json:"cluster"`
@@ -45,7 +45,7 @@ func (r *RunSummary) Duration() (time.Duration, bool) {
 // FailedStates are the states in which a node counts as failed.
 var FailedStates = []NodeState{NodeFailed, NodeUnknown, NodeRollbackFailed}
 
-// NodeFailure is the first failure of a node in a run. Step is empty if no step failed: the health check did, for example.
+// NodeFailure is the first failure of a node in a run. Step is empty if the node failed outside a step, as in a health check.
 type NodeFailure struct {
 	Node  string
 	Stage string
@@ -54,7 +54,7 @@ type NodeFailure struct {
 }
 
 // FirstFailure returns where the node first failed, even if a retry has succeeded since. It returns false if the node never failed.
-// It reads Node, History, and of Stages and Actions only what names a stage, a step, a state or a start.
+// It reads only Node, History, and the stage names, step names, states and start times in Stages and Actions.
 func (n *RunNode) FirstFailure() (NodeFailure, bool) {
 	at := slices.IndexFunc(n.History, func(change NodeChange) bool { return slices.Contains(FailedStates, change.State) })
 	if at < 0 {
@@ -75,7 +75,7 @@ func (n *RunNode) FirstFailure() (NodeFailure, bool) {
 	return failure, true
 }
 
-// failedStage returns the first stage that the node has failed in. The retry of a paused run erases that.
+// failedStage returns the first stage in which the node failed. Retrying a paused run erases this information.
 func (n *RunNode) failedStage() string {
 	for i := range n.Stages {
 		if state := n.Stages[i].State; state == NodeStageFailed || state == NodeStageUnknown {
@@ -85,7 +85,7 @@ func (n *RunNode) failedStage() string {
 	return ""
 }
 
-// stageAt returns the stage of the last action until ts. If step is set, only actions of that step count.
+// stageAt returns the stage of the last action that started at or before ts. If step is set, only that step's actions count.
 func (n *RunNode) stageAt(ts time.Time, step string) string {
 	for i := range slices.Backward(n.Actions) {
 		if a := &n.Actions[i]; !a.StartTS.After(ts) && (step == "" || a.Step == step) {
@@ -95,32 +95,30 @@ func (n *RunNode) stageAt(ts time.Time, step string) string {
 	return ""
 }
 
-// PlaybookStats are the figures of the last runs of a playbook that have ended.
+// PlaybookStats holds statistics on the most recent ended runs of a playbook.
 type PlaybookStats struct {
-	Playbook string `json:"playbook"`
-	Cluster  string `json:"cluster,omitempty" doc:"Only runs on this cluster count."`
-	// Runs are those that the figures are made of.
-	Runs      []RunSummary `json:"runs" doc:"The runs that the figures are made of, newest first."`
+	Playbook  string       `json:"playbook"`
+	Cluster   string       `json:"cluster,omitempty" doc:"If set, the statistics cover only runs on this cluster."`
+	Runs      []RunSummary `json:"runs" doc:"The runs that the statistics cover, newest first."`
 	Done      int          `json:"done"`
 	Failed    int          `json:"failed"`
 	Cancelled int          `json:"cancelled"`
 	// FailedShare is Failed divided by the number of Runs.
 	FailedShare float64 `json:"failed_share" doc:"The share of the runs that failed, from 0 to 1."`
 	// Usual is nil if no run is DONE.
-	Usual *UsualDuration `json:"usual,omitempty" doc:"How long a run takes. It is absent if no run is DONE."`
-	// Steps and Nodes are those that failed in most runs.
-	Steps []FailingStep `json:"steps" doc:"The steps that failed in most runs."`
-	Nodes []FailingNode `json:"nodes" doc:"The nodes that failed in most runs. Those of a campaign are clusters."`
-	// Truncated is true if a run had more failed nodes than Steps and Nodes count.
-	Truncated bool `json:"truncated,omitempty" doc:"A run had more failed nodes than steps and nodes count."`
+	Usual     *UsualDuration `json:"usual,omitempty" doc:"How long a run takes. It is absent if no run is DONE."`
+	Steps     []FailingStep  `json:"steps" doc:"The steps that failed in the largest number of runs."`
+	Nodes     []FailingNode  `json:"nodes" doc:"The nodes that failed in the largest number of runs. For a campaign, these are clusters."`
+	Truncated bool           `json:"truncated,omitempty" doc:"True if steps and nodes are incomplete, because a run had too many failed nodes to count."`
 }
 
-// UsualDuration is how long the runs took that are DONE. Retried runs and those for some nodes only count if there are no others.
+// UsualDuration summarizes the durations of successful runs. Retried runs and runs on a subset of nodes are included only if there
+// are no other runs.
 type UsualDuration struct {
 	MedianMS   int64 `json:"median_ms"`
 	ShortestMS int64 `json:"shortest_ms"`
 	LongestMS  int64 `json:"longest_ms"`
-	Runs       int   `json:"runs" doc:"The number of runs that count."`
+	Runs       int   `json:"runs" doc:"The number of runs that these durations are based on."`
 }
 
 // FailingStep is a step at which nodes have failed. Failures outside a step are grouped by their Code instead.
@@ -138,7 +136,7 @@ type FailingStep struct {
 type FailingNode struct {
 	Cluster string      `json:"cluster"`
 	Node    string      `json:"node"`
-	Runs    int         `json:"runs" doc:"The number of runs in which it failed."`
+	Runs    int         `json:"runs" doc:"The number of runs in which the node failed."`
 	Last    LastFailure `json:"last"`
 }
 
@@ -160,7 +158,7 @@ type NodeRun struct {
 	CreatedTS   time.Time `json:"created_ts" doc:"When the run was created."`
 	State       NodeState `json:"state" doc:"The state of the node in the run."`
 	Error       *Error    `json:"error,omitempty"`
-	// StartTS is the start of the node's first action. EndTS is the end of its last one, once the node has a final state.
+	// StartTS is when the node's first action started. EndTS is when its last action ended, and is set once the node's state is final.
 	StartTS *time.Time `json:"start_ts,omitempty"`
 	EndTS   *time.Time `json:"end_ts,omitempty"`
 	// Steps are the last MaxNodeSteps steps, in order. StepsTotal counts them all.
@@ -171,7 +169,7 @@ type NodeRun struct {
 // MaxNodeSteps bounds NodeRun.Steps.
 const MaxNodeSteps = 20
 
-// NodeStep is a step that ran on a node. State is that of its last attempt.
+// NodeStep is a step that ran on a node. State is the state of the last attempt.
 type NodeStep struct {
 	Stage    string      `json:"stage"`
 	Step     string      `json:"step"`

@@ -2,19 +2,19 @@ package record
 
 import "time"
 
-// HoldPlaybook is the built-in playbook of all holds.
+// HoldPlaybook is the built-in playbook that every hold runs.
 const HoldPlaybook = BuiltinPrefix + "hold"
 
-// The time after its grant at which a hold expires, unless its holder says otherwise, and at most.
+// The default and the maximum time from the grant of a hold until it expires.
 const (
 	DefaultHoldFor = time.Hour
 	MaxHoldFor     = 7 * 24 * time.Hour
 )
 
-// HoldState says how far a hold is.
+// HoldState is the state of a hold.
 type HoldState string
 
-// The states of a hold. It keeps its last one when its run ends.
+// The states of a hold. A hold keeps its last state after its run ends.
 const (
 	HoldWaiting  HoldState = "WAITING"  // The holder may not touch the node yet.
 	HoldGranted  HoldState = "GRANTED"  // The holder may take the node out of service.
@@ -24,53 +24,57 @@ const (
 // Overdue says why a hold needs a person.
 type Overdue string
 
-// The reasons. None of them frees the node.
+// The reasons why a hold is overdue. An overdue hold still keeps its node.
 const (
-	OverdueExpired Overdue = "expired" // It was not released in time.
-	OverdueSilent  Overdue = "silent"  // Its holder ran a command, and has stopped asking.
-	OverdueUnwell  Overdue = "unwell"  // It was released, and the node has not become healthy in time.
-	// Nobody knows whether one of its actions has ended, as after the agent has lost its journal.
+	OverdueExpired Overdue = "expired" // The hold was not released in time.
+	OverdueSilent  Overdue = "silent"  // The holder was running a command, and stopped renewing the hold.
+	OverdueUnwell  Overdue = "unwell"  // The hold was released, but the node did not become healthy in time.
+	// An action of the hold may still be running, for example because the agent lost its journal.
 	OverdueUnsettled Overdue = "unsettled"
 )
 
-// Hold is a node that somebody outside takes out of service. It is part of a run of HoldPlaybook, and is replaced, never changed.
+// Hold lets a person or an external tool take a node out of service. It belongs to a run of HoldPlaybook. Treat it as immutable: to
+// change it, replace it with a copy.
 type Hold struct {
 	RunID   string `json:"run_id"`
 	Cluster string `json:"cluster"`
 	Node    string `json:"node"`
-	// Actor and Holder together identify the holder. Holder is its name for people.
+	// Actor and Holder together identify the holder. Holder is the display name.
 	Actor     string `json:"actor"`
 	Holder    string `json:"holder"`
 	Reason    string `json:"reason,omitempty"`
-	ByNode    bool   `json:"by_node,omitempty"` // it was asked for on the node itself
+	ByNode    bool   `json:"by_node,omitempty"` // the request came from the node itself
 	HoldTerms `bson:",inline"`
 	State     HoldState `json:"state"`
-	// HandedOver is true once the hold has moved the role of its node to another one.
+	// HandedOver is true once the hold has moved the primary role to another node.
 	HandedOver bool       `json:"handed_over,omitempty"`
 	GrantedTS  *time.Time `json:"granted_ts,omitempty"`
-	// ExpiresTS is when it becomes overdue: before the release for its holder, after that for its node.
+	// ExpiresTS is when the hold becomes overdue. At first it is the holder's deadline to release the node. After the release, it
+	// is the node's deadline to become healthy.
 	ExpiresTS *time.Time `json:"expires_ts,omitempty"`
 	Overdue   Overdue    `json:"overdue,omitempty"`
-	// Replaces is set if the leader has made the hold. It is the run of a hold that the store has lost, or that has ended before its last step.
+	// Replaces is the run ID of an earlier hold that the store lost, or that ended before its last step. It is set only in a hold
+	// that the leader created as a replacement.
 	Replaces string `json:"replaces,omitempty"`
 }
 
-// HoldTerms are what a holder can change by asking again.
+// HoldTerms are the settings that a holder can change by repeating its request.
 type HoldTerms struct {
-	ForMS int64 `json:"for_ms"` // from the grant until it expires
-	// Command is true if the hold is for one command. Its holder keeps asking until that has ended.
+	ForMS int64 `json:"for_ms"` // milliseconds from the grant until the hold expires
+	// Command is true if the hold wraps one command. The holder renews the hold until the command ends.
 	Command bool `json:"command,omitempty"`
-	// BootID is set if a reboot releases the hold: it is the boot before that one.
+	// BootID is the machine's boot ID before the reboot. It is set only if a reboot releases the hold.
 	BootID string `json:"boot_id,omitempty"`
 }
 
-// Is reports whether the hold, which may be nil, is in a state.
+// Is reports whether the hold is in the given state. The receiver may be nil.
 func (h *Hold) Is(state HoldState) bool { return h != nil && h.State == state }
 
 // IsReplacement reports whether the hold, which may be nil, replaces another one.
 func (h *Hold) IsReplacement() bool { return h != nil && h.Replaces != "" }
 
-// LeftFor returns the run of the hold for which the node has left service, or "". It is "" too while the agent is silent.
+// LeftFor returns the run ID of the hold that took the node out of service. It returns "" if there is no such hold, or if the agent
+// is unreachable.
 func (n *Node) LeftFor() string {
 	if n.Upkeep == nil || !n.Present || n.Status == StatusUnreachable {
 		return ""
@@ -78,7 +82,8 @@ func (n *Node) LeftFor() string {
 	return n.Upkeep.LeftFor
 }
 
-// UnsettledHold returns the hold of the run if the run has an unsettled action, and otherwise nil. That action keeps the node even after the run has ended.
+// UnsettledHold returns the run's hold if one of its actions may still be running, and nil otherwise. Such an action blocks the
+// node even after the run has ended.
 func (r *Run) UnsettledHold() *Hold {
 	if r.Hold == nil || r.Unsettled == 0 {
 		return nil
@@ -105,15 +110,15 @@ func (h *Hold) Data() map[string]any {
 	return data
 }
 
-// HoldRequest asks for a hold. If its holder already has one on the node, it changes the terms of that one.
+// HoldRequest asks for a hold. If the holder already has a hold on the node, the request updates that hold's terms.
 type HoldRequest struct {
 	Holder  string `json:"holder,omitempty" maxLength:"200" doc:"The holder's name. By default it is the caller's."`
 	Reason  string `json:"reason,omitempty"`
-	For     string `json:"for,omitempty" maxLength:"32" doc:"When it expires after its grant, such as 2h. By default it is 1h."`
-	Command bool   `json:"command,omitempty" doc:"The holder renews the hold until it releases it. If it stops, the hold is overdue."`
+	For     string `json:"for,omitempty" maxLength:"32" doc:"How long the hold lasts after it is granted, such as 2h. The default is 1h."`
+	Command bool   `json:"command,omitempty" doc:"The holder promises to renew the hold until the release. If the renewals stop, the hold becomes overdue."`
 	Reboot  bool   `json:"reboot,omitempty" doc:"The next boot of the machine releases the hold."`
-	ByNode  bool   `json:"by_node,omitempty" doc:"The node asks for itself, which its cluster has to allow. A node's certificate implies it."`
-	Inside  string `json:"inside,omitempty" maxLength:"64" doc:"The run in whose action or hold the caller runs. If that run has the node, no hold is made."`
+	ByNode  bool   `json:"by_node,omitempty" doc:"The node requests the hold for itself, which requires nodes_may_hold in the cluster's document. Always true if the caller uses a node certificate."`
+	Inside  string `json:"inside,omitempty" maxLength:"64" doc:"The ID of a run, if the caller is running inside that run's action or hold. If that run already has the node, no new hold is created."`
 	// OverrideFreeze and Override are as in RunRequest. A node may use neither.
 	OverrideFreeze bool   `json:"override_freeze,omitempty"`
 	Override       []Rule `json:"override,omitempty"`
@@ -121,18 +126,18 @@ type HoldRequest struct {
 
 // ReleaseRequest ends a hold, or withdraws one that is not granted yet.
 type ReleaseRequest struct {
-	RunID  string `json:"run_id,omitempty" maxLength:"64" doc:"The hold. By default it is the holder's, or else the one that has the node."`
-	Holder string `json:"holder,omitempty" maxLength:"200" doc:"As in the request for the hold."`
-	Own    bool   `json:"own,omitempty" doc:"Release only the hold of this holder, and never an overdue one of another."`
+	RunID  string `json:"run_id,omitempty" maxLength:"64" doc:"The run ID of the hold to release. The default is the holder's own hold, or else the hold that currently has the node."`
+	Holder string `json:"holder,omitempty" maxLength:"200" doc:"The holder's name, as given when the hold was requested."`
+	Own    bool   `json:"own,omitempty" doc:"Release only this holder's own hold, never another holder's overdue hold."`
 	Force  bool   `json:"force,omitempty" doc:"Release somebody else's hold although it is not overdue. It needs a reason."`
 	Reason string `json:"reason,omitempty"`
 }
 
-// HoldStatus is what a holder learns of a run.
+// HoldStatus is the view of a run that the API returns to a holder.
 type HoldStatus struct {
 	RunID string   `json:"run_id"`
 	State RunState `json:"state"`
-	// Inside is true if the caller is part of that run, which has the node. The run may then be no hold.
+	// Inside is true if the caller is running inside this run, which already has the node. The run is then not necessarily a hold.
 	Inside   bool    `json:"inside,omitempty"`
 	Hold     *Hold   `json:"hold,omitempty"`
 	Waiting  *Wait   `json:"waiting,omitempty"`

@@ -10,10 +10,10 @@ const (
 	MaintenanceOff       MaintenanceState = "OFF"
 	MaintenanceEntering  MaintenanceState = "ENTERING"
 	MaintenanceOn        MaintenanceState = "ON"
-	MaintenanceAlreadyOn MaintenanceState = "ALREADY_ON" // somebody else began it, so the run does not end it
+	MaintenanceAlreadyOn MaintenanceState = "ALREADY_ON" // somebody else switched maintenance on, so the run does not switch it off
 	MaintenanceExiting   MaintenanceState = "EXITING"
-	MaintenanceUnsure    MaintenanceState = "UNSURE"  // it may be on or off, so enter or exit runs again
-	MaintenanceLeftOn    MaintenanceState = "LEFT_ON" // the run has given up: an operator has to end it
+	MaintenanceUnsure    MaintenanceState = "UNSURE"  // maintenance may be on or off, so the enter or exit steps run again
+	MaintenanceLeftOn    MaintenanceState = "LEFT_ON" // the run has given up, and an operator must switch maintenance off
 )
 
 // The stage names of actions in PassMaintenance. No stage of a playbook can have them.
@@ -22,36 +22,37 @@ const (
 	StageExit  = "maintenance.exit"
 )
 
-// Maintenance is the state of spec.maintenance in a run. It is replaced, never changed.
+// Maintenance is the state of spec.maintenance in a run. Treat it as immutable: to change it, replace it with a copy.
 type Maintenance struct {
 	State MaintenanceState `json:"state"`
 	Since time.Time        `json:"since"`
-	// AlreadyOn is true if the run found maintenance on, and has not switched it since. With OFF, it has left it as it was.
+	// AlreadyOn is true if the run found maintenance on and has not switched it since. If State is OFF, the run has left
+	// maintenance on, as it found it.
 	AlreadyOn bool `json:"already_on,omitempty"`
-	// Rounds counts the failed rounds of exit. NextTS is when the next one begins; nil during a round.
+	// Rounds counts the failed rounds of the exit steps. NextTS is when the next round begins, or nil during a round.
 	Rounds int        `json:"rounds,omitempty"`
 	NextTS *time.Time `json:"next_ts,omitempty"`
 	// FailedOn and Failure are the node and the error of the last failed step.
 	FailedOn string `json:"failed_on,omitempty"`
 	Failure  *Error `json:"failure,omitempty"`
-	// Error is why the run does not enter again before a retry: CodeMaintenanceFailed or CodeMaintenanceLeftOn.
+	// Error keeps the run from entering maintenance again until it is retried. Its code is CodeMaintenanceFailed or CodeMaintenanceLeftOn.
 	Error *Error `json:"error,omitempty"`
-	// Lost are up to 100 nodes that went down during maintenance, at LostTS. The run enters again once they are back.
+	// Lost lists up to 100 nodes that went down during maintenance, at LostTS. The run re-enters maintenance once they are back.
 	Lost   []string   `json:"lost,omitempty"`
 	LostTS *time.Time `json:"lost_ts,omitempty"`
-	// Released are up to 100 nodes that were disabled or forgotten before exit had run on them.
+	// Released lists up to 100 nodes that were disabled or forgotten before the exit steps ran on them.
 	Released []string `json:"released,omitempty"`
 }
 
-// TaskState says how far a node is with the steps of enter or exit. It is empty if the node has none to do.
+// TaskState is a node's progress through the steps that enter or exit maintenance. It is empty if the node has no steps to run.
 type TaskState string
 
 // The states of a task.
 const (
-	TaskChecking TaskState = "CHECKING" // whether the steps of enter are needed
-	TaskReady    TaskState = "READY"    // its step starts, not before Until
+	TaskChecking TaskState = "CHECKING" // checking whether the enter steps are needed
+	TaskReady    TaskState = "READY"    // the next step may start once Until has passed
 	TaskActing   TaskState = "ACTING"
-	TaskAwaiting TaskState = "AWAITING" // the wait_for of its step, until Until
+	TaskAwaiting TaskState = "AWAITING" // waiting for the step's wait_for, with Until as the deadline
 	TaskDone     TaskState = "DONE"
 	TaskFailed   TaskState = "FAILED"
 )
@@ -59,13 +60,14 @@ const (
 // Open reports whether a node in this state still has steps to do.
 func (s TaskState) Open() bool { return s != "" && s != TaskDone && s != TaskFailed }
 
-// NodeMaintenance is a node's part in the maintenance of a run. It is replaced, never changed.
+// NodeMaintenance is the maintenance state of one node in a run. Treat it as immutable: to change it, replace it with a copy.
 type NodeMaintenance struct {
-	// Entered is true from when an action of enter is saved for the node until exit has undone it.
+	// Entered is set when an enter action is saved for the node, and cleared when the exit steps have undone it.
 	Entered bool `json:"entered,omitempty"`
-	// On is true if the node's task has seen the wait_for of enter hold. It is asked again before a node is taken out of service.
+	// On is true if the wait_for condition of the enter steps was seen to be true on this node. The run checks the condition again
+	// before it takes a node out of service.
 	On bool `json:"on,omitempty"`
-	// WasDown is true while a node stays down that was already down when maintenance began.
+	// WasDown is true if the node was already down when maintenance began, and has not recovered since.
 	WasDown        bool       `json:"was_down,omitempty"`
 	Task           TaskState  `json:"task,omitempty"`
 	Step           int        `json:"step,omitempty"`

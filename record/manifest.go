@@ -10,7 +10,7 @@ type Manifest struct {
 	Spec       any              `json:"spec"`
 }
 
-// ManifestMetadata is what a document says about itself.
+// ManifestMetadata is the metadata section of a document.
 type ManifestMetadata struct {
 	Name    string            `json:"name"`
 	Version string            `json:"version,omitempty"`
@@ -40,7 +40,7 @@ func (c *Cluster) Manifest() Manifest {
 // Manifest is the schedule as it was applied, with its defaults.
 func (s *Schedule) Manifest() Manifest {
 	var spec any = s.Spec
-	if s.Spec.Cron == "" { // answers always have cron, but a document with at must not
+	if s.Spec.Cron == "" { // API responses always include "cron", but a document that has "at" must omit it
 		spec = struct {
 			ScheduleSpec
 			Cron string `json:"cron,omitempty"`
@@ -54,7 +54,7 @@ func (f *Freeze) Manifest() Manifest {
 	return manifest("Freeze", ManifestMetadata{Name: f.Name, Labels: f.Labels}, f.Spec)
 }
 
-// Manifests are all documents.
+// Manifests returns all documents in the form that can be applied.
 func (d *Documents) Manifests() []Manifest {
 	var all []Manifest
 	for i := range d.Playbooks {

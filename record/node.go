@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Status is how a node is, as its agent says.
+// Status is the health of a node, as reported by its agent.
 type Status string
 
 // The statuses of a node.
@@ -18,17 +18,17 @@ const (
 	StatusLeaving      Status = "LEAVING"
 	StatusNotInCluster Status = "NOT_IN_CLUSTER"
 	StatusUnknown      Status = "UNKNOWN"
-	StatusUnreachable  Status = "UNREACHABLE" // it does not answer, or has no key
+	StatusUnreachable  Status = "UNREACHABLE" // the agent does not answer, or has no key in etcd
 )
 
-// Effect is what an action does to the service of its node.
+// Effect says how an action affects the availability of its node.
 type Effect string
 
-// The effects that an agent's file can declare. The empty effect says that it declares none.
+// The effects that an agent's config file can declare for an action. An empty Effect means that the file does not declare one.
 const (
 	EffectNone    Effect = "none"    // the node stays in service
 	EffectRestart Effect = "restart" // the datastore stops, and starts again
-	EffectReboot  Effect = "reboot"  // the machine does
+	EffectReboot  Effect = "reboot"  // the machine reboots
 	EffectStop    Effect = "stop"    // the datastore stops, and stays down
 )
 
@@ -48,7 +48,7 @@ type Shard struct {
 	ID   string `json:"id"`
 	Role string `json:"role,omitempty"`
 	Lag  *Lag   `json:"lag,omitempty"`
-	// MinHealthyCopies is how many healthy copies the shard needs, as the probe says; 0: the probe does not say.
+	// MinHealthyCopies is how many healthy copies the shard needs, or 0 if the probe does not report it.
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
 }
 
@@ -64,7 +64,7 @@ type Lag struct {
 	Unit  string  `json:"unit"`
 }
 
-// Node is a node that was once seen: what its key and its agent last reported. It stays until it is forgotten.
+// Node holds the last known state of a node, from its etcd key and its agent. The record stays until the node is forgotten.
 type Node struct {
 	NodeID       string   `json:"node_id"`
 	ClusterID    string   `json:"cluster_id"`
@@ -74,57 +74,60 @@ type Node struct {
 	StoreID      string   `json:"store_id,omitempty"`
 	StoreVersion string   `json:"store_version,omitempty"`
 	Status       Status   `json:"status"`
-	StatusReason string   `json:"status_reason,omitempty"` // why it is not HEALTHY, or what is wrong with how it was reported
+	StatusReason string   `json:"status_reason,omitempty"` // why the node is not HEALTHY, or why its report is invalid
 	Role         string   `json:"role,omitempty"`          // PRIMARY, SECONDARY, RECOVERING or the agent's own; "" when unknown
 	Shards       []Shard  `json:"shards,omitzero"`         // nil when unknown
 	ProbeTimeout string   `json:"probe_timeout,omitempty"` // how long the agent's probe may take, such as 30s
-	Kinds        []string `json:"kinds,omitempty"`         // of the actions that its agent knows; nil when unknown
-	// Effects has the kinds of actions whose effect the agent declares.
+	Kinds        []string `json:"kinds,omitempty"`         // the action kinds that the agent supports; nil when unknown
+	// Effects maps action kinds to the effects that the agent declares for them.
 	Effects map[string]Effect `json:"effects,omitempty"`
 	// UnsafeToStop is why the node must not be stopped now, as its probe says; "" if the probe does not object.
 	UnsafeToStop string `json:"unsafe_to_stop,omitempty"`
-	// MinHealthyCopies is how many healthy nodes the cluster needs, as a probe without shards says or last said; 0: it does not say.
+	// MinHealthyCopies is how many healthy nodes the cluster needs, as last reported by a probe without shards. It is 0 if the
+	// probe does not report it.
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
 	// Hangs is true while the last two probes have timed out. Status is UNKNOWN then, and the node counts as down.
 	Hangs bool `json:"hangs,omitempty"`
 	// Upkeep is nil if the agent does not report it.
 	Upkeep *Upkeep `json:"upkeep,omitempty"`
-	// Certificate is that of its agent, as last reported; nil if it has none, or does not report it.
+	// Certificate is the agent's certificate as last reported. It is nil if the agent has none or does not report it.
 	Certificate *Certificate `json:"certificate,omitempty"`
-	// LastRole is the role that the node had when that was last known, while Role is not known.
+	// LastRole is the last known role. It is set while Role is unknown.
 	LastRole string `json:"last_role,omitempty"`
-	// LastShards is what the node held when that was last known, while Shards is not known.
+	// LastShards lists the last known shards. It is set while Shards is unknown.
 	LastShards   []Shard    `json:"last_shards,omitzero"`
 	StartID      string     `json:"start_id,omitempty"`      // changes with each start of the datastore; "" when the probe does not report it
 	BootID       string     `json:"boot_id,omitempty"`       // changes with each boot of the machine; "" when the agent does not report it
 	NoProbe      bool       `json:"no_probe,omitempty"`      // the agent has no probe: HEALTHY says only that the agent answers
-	NoLease      bool       `json:"no_lease,omitempty"`      // the node's key in etcd has no lease: the node stays present when its agent ends
+	NoLease      bool       `json:"no_lease,omitempty"`      // the node's etcd key has no lease, so the node stays present after its agent exits
 	NeverHealthy bool       `json:"never_healthy,omitempty"` // neither the control plane nor its agent has ever seen the node HEALTHY
 	AgentVersion string     `json:"agent_version,omitempty"`
-	StartTS      *time.Time `json:"start_ts,omitempty"`    // of the agent
-	ObservedTS   *time.Time `json:"observed_ts,omitempty"` // of the facts
-	// Present is true while the node has a live key; GoneTS is since when it has none.
+	StartTS      *time.Time `json:"start_ts,omitempty"`    // when the agent started
+	ObservedTS   *time.Time `json:"observed_ts,omitempty"` // when the facts were observed
+	// Present is true while the node has a live key in etcd. GoneTS is when the key disappeared.
 	Present bool       `json:"present"`
 	GoneTS  *time.Time `json:"gone_ts,omitempty"`
-	// Disabled is true while an operator keeps the node out: see DisabledNode.
+	// Disabled is true while the node is disabled: see DisabledNode.
 	Disabled bool `json:"disabled,omitempty"`
-	// MachineID identifies the machine and the agent's journal on it, and Machine has its name and addresses; "" if they are not known.
+	// MachineID identifies the machine together with the agent's journal. Machine holds the host name and addresses. Both are empty
+	// if unknown.
 	MachineID string `json:"machine_id,omitempty"`
 	Machine   string `json:"machine,omitempty"`
-	// Refused are agents that are not registered as this node because another one is, such as that of a cloned machine.
+	// Refused lists the agents that tried to register as this node while another agent was registered, as a cloned machine does.
 	Refused []RefusedAgent `json:"refused,omitempty"`
-	// Replica is the name of the replica to which an agent without a port is connected. It is not stored: only the answer about one node has it.
+	// Replica names the replica that the agent is connected to, if the agent has no port. It is not stored. The API sets it only in
+	// the response for a single node.
 	Replica string `json:"replica,omitempty"`
-	// RenamedTo is the present node that has the machine and the journal of this one, which is gone. It is not stored either.
+	// RenamedTo is set if this node is gone, and a present node has the same machine and journal. It names that node, and is not stored.
 	RenamedTo string `json:"renamed_to,omitempty"`
-	// Hold is the hold that has the node: it is granted, or released and not over. Only the API adds it.
+	// Hold is the hold that currently has the node, from its grant until its run ends. It is added by the API.
 	Hold *Hold `json:"hold,omitempty"`
 }
 
-// noPort is wire.NoPort, which this package may not import.
+// noPort duplicates wire.NoPort, because this package may not import wire.
 const noPort = "http://dials-out.invalid"
 
-// AgentAddress returns an agent_url for people: "" if the agent has no port. Such an agent dials out, and its URL leads nowhere.
+// AgentAddress returns an agent_url for display, or "" if the agent has no port. Such an agent dials out, and its URL is a placeholder.
 func AgentAddress(url string) string {
 	if url == noPort {
 		return ""
@@ -132,22 +135,23 @@ func AgentAddress(url string) string {
 	return url
 }
 
-// RefusedAgent is an agent that wants to be a node for which another agent is registered.
+// RefusedAgent is an agent that could not register, because another agent is registered as the same node.
 type RefusedAgent struct {
-	ID        string `json:"id"` // of the refusal
+	ID        string `json:"id"` // identifies the refusal
 	AgentURL  string `json:"agent_url,omitempty"`
 	JournalID string `json:"journal_id,omitempty"`
 	MachineID string `json:"machine_id,omitempty"`
 	Machine   string `json:"machine,omitempty"`
 }
 
-// HoldsCopy reports whether the node holds a copy of a shard or of the whole cluster, or held one when that was last known.
-// Only a person may forget such a node: its copies count as missing until then.
+// HoldsCopy reports whether the node was last known to hold a copy of a shard or of the whole cluster's data. Only an operator may
+// forget such a node. Until then, its copies count as missing while it is gone.
 func (n *Node) HoldsCopy() bool {
 	return n.MinHealthyCopies > 0 || slices.ContainsFunc(n.Shards, Shard.IsCopy) || slices.ContainsFunc(n.LastShards, Shard.IsCopy)
 }
 
-// MachineKey is the same for all nodes on one machine, and "" if that is not known. Containers share the boot id of their host, but not its name.
+// MachineKey returns a key that all nodes on one machine share, or "" if the machine is unknown. The key includes the host name,
+// because containers share the boot ID of their host.
 func (n *Node) MachineKey() string {
 	name, _, _ := strings.Cut(n.Machine, " ")
 	if n.BootID == "" || name == "" {

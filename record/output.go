@@ -8,41 +8,41 @@ import (
 	"github.com/google/uuid"
 )
 
-// OutputType says what a message of the stream of output holds.
+// OutputType is the type of a message in the output stream.
 type OutputType string
 
 // The types of Output.
 const (
 	OutputBegin OutputType = "begin" // An attempt begins.
-	OutputText  OutputType = "text"  // It has printed Text.
-	OutputGap   OutputType = "gap"   // So many bytes are Missing here.
-	OutputWait  OutputType = "wait"  // Its output cannot be read now; Note says why. Without a Note, it can be read again.
-	OutputEnd   OutputType = "end"   // It has ended. With a Note, its stored tails stand in for output that cannot be read.
+	OutputText  OutputType = "text"  // The attempt printed Text.
+	OutputGap   OutputType = "gap"   // Output was lost here. Missing is the number of bytes.
+	OutputWait  OutputType = "wait"  // The output cannot be read now, and Note says why. If Note is nil, the output is readable again.
+	OutputEnd   OutputType = "end"   // The attempt ended. If Note is set, the output is unreadable and the stored tails replace it.
 )
 
 // The codes of Output.Note.
 const (
 	OutputUnsupported = "output_unsupported" // The agent does not serve output.
-	OutputNotKept     = "output_not_kept"    // The agent does not have this output, or not its end.
-	OutputMissing     = "output_missing"     // Of a gap: the bytes are not kept, or were skipped.
+	OutputNotKept     = "output_not_kept"    // The agent has not kept this output, or has not kept its end.
+	OutputMissing     = "output_missing"     // The bytes of a gap were not kept, or were skipped.
 	OutputUnreachable = "output_unreachable" // The agent does not answer. Data: error.
 )
 
-// Output is a message of the stream of what the actions of a node print. It is never stored.
+// Output is one message in the stream of a node's action output. It is never stored.
 type Output struct {
 	Type   OutputType `json:"type"`
 	Node   string     `json:"node"`
-	Action string     `json:"action"` // its id
-	// Cursor continues the output of the node after this message.
+	Action string     `json:"action"` // the action's ID
+	// Cursor lets a client resume the node's stream after this message.
 	Cursor  string         `json:"cursor"`
-	Attempt *OutputAttempt `json:"attempt,omitempty"` // of begin and end
+	Attempt *OutputAttempt `json:"attempt,omitempty"` // set for OutputBegin and OutputEnd
 	Stream  string         `json:"stream,omitempty"`  // stdout or stderr
 	Text    string         `json:"text,omitempty"`
 	Missing int64          `json:"missing,omitempty"`
 	Note    *Error         `json:"note,omitempty"`
 }
 
-// OutputAttempt is what the stream of output says about an Action.
+// OutputAttempt describes an Action in the output stream.
 type OutputAttempt struct {
 	Stage      string      `json:"stage"`
 	Pass       PassKind    `json:"pass"`
@@ -55,7 +55,7 @@ type OutputAttempt struct {
 	StderrTail string      `json:"stderr_tail,omitempty"`
 }
 
-// OutputCursor is a place in the output of a node: an offset in that of an action, or after the action's end.
+// OutputCursor is a position in a node's output stream. It is either a byte offset in an action's output, or the end of that action.
 type OutputCursor struct {
 	Action string
 	Offset int64
@@ -69,7 +69,7 @@ func (c OutputCursor) String() string {
 	return c.Action + ":" + strconv.FormatInt(c.Offset, 10)
 }
 
-// ParseOutputCursor reads what String has written.
+// ParseOutputCursor parses the result of OutputCursor.String.
 func ParseOutputCursor(text string) (OutputCursor, error) {
 	action, place, _ := strings.Cut(text, ":")
 	offset, err := strconv.ParseUint(place, 10, 53)

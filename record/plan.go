@@ -2,51 +2,53 @@ package record
 
 import "time"
 
-// Plan is what a run would do, as far as can be known before it starts: on the facts of one look, where every step succeeds, every gate
-// holds and every approval is given.
+// Plan predicts what a run would do. It is based on one status check of the nodes. It assumes that every step succeeds, every
+// health check passes and every approval is given.
 type Plan struct {
 	Cluster  string       `json:"cluster"`
 	Playbook PlanPlaybook `json:"playbook"`
 	Params   Document     `json:"params"`
 	Where    string       `json:"where,omitempty"`
-	Only     []string     `json:"nodes,omitempty"` // that the request names
-	// RunID is set in the plan of an existing run. That has only the stages which have not ended, and the batches which have not opened.
+	Only     []string     `json:"nodes,omitempty"` // the nodes that the request names
+	// RunID is set if the plan is for an existing run. Such a plan omits the stages that have ended and the batches that have opened.
 	RunID string `json:"run_id,omitempty"`
 	// Changes are set in the plan of a run that has not ended.
 	Changes *Changes `json:"changes,omitempty"`
-	// ObservedTS is when the nodes were asked what they are like.
+	// ObservedTS is when the status of the nodes was checked.
 	ObservedTS time.Time `json:"observed_ts"`
-	// Behind is a run that keeps this one in the queue of the cluster now.
+	// Behind is the ID of a run that this run would have to wait for in the cluster's queue.
 	Behind string `json:"behind,omitempty"`
 	// WouldWait is what the run would wait for before its first action, if it began now.
 	WouldWait *Wait `json:"would_wait,omitempty"`
-	// Override is the one that would end WouldWait, if a start can have one. The API adds it.
+	// Override describes the override that would avoid WouldWait, if there is one. The API adds it.
 	Override *PlanOverride `json:"override,omitempty"`
-	// Freeze is a freeze that holds in the cluster now: the start would be refused.
+	// Freeze is set if the cluster is frozen now, so that the run would be refused.
 	Freeze   *PlanFreeze   `json:"freeze,omitempty"`
 	Approval *PlanApproval `json:"approval,omitempty"`
 	Together [][]string    `json:"together,omitempty"`
-	Windows  *PlanWindows  `json:"windows,omitempty"` // nil: batches open at any time
+	Windows  *PlanWindows  `json:"windows,omitempty"` // nil if batches may open at any time
 	Stages   []PlanStage   `json:"stages"`
-	// Rules come from the document of the cluster; nil if it has none. They hold in addition, in stages that have a health check.
+	// Rules come from the cluster's document, and are nil if it has none. They apply on top of the playbook's own rules, in stages
+	// that have a health check.
 	Rules *PlanRules `json:"cluster_rules,omitempty"`
 	// Campaign is set in the plan of a campaign. Stages is empty then.
 	Campaign *PlanCampaign `json:"campaign,omitempty"`
 	// Maintenance is nil if the playbook has none.
 	Maintenance *PlanMaintenance `json:"maintenance,omitempty"`
-	// Undecided are nodes about which it cannot be decided now. A run waits for them at their turn; if it cannot be decided then either, they fail.
+	// Undecided lists the nodes for which an expression cannot be evaluated now. A run waits for such a node when its turn comes,
+	// and fails the node if the expression still cannot be evaluated.
 	Undecided []PlanUndecided `json:"undecided,omitempty"`
-	LeftOut   []string        `json:"left_out,omitempty"`  // by where or nodes of the request
-	Untouched []string        `json:"untouched,omitempty"` // no stage is for them
+	LeftOut   []string        `json:"left_out,omitempty"`  // nodes excluded by the request's Where or Nodes
+	Untouched []string        `json:"untouched,omitempty"` // nodes that no stage selects
 	Disabled  []DisabledNode  `json:"disabled,omitempty"`  // the run leaves them out, and no guard, check or limit counts them
-	NoProbe   []string        `json:"no_probe,omitempty"`  // nothing says whether they are healthy
-	// Warnings are what may surprise whoever starts the run: codes and data, with messages that the API makes.
+	NoProbe   []string        `json:"no_probe,omitempty"`  // nodes without a probe, whose health is unknown
+	// Warnings are for the operator who starts the run. The API builds their messages from code and data.
 	Warnings []Error `json:"warnings,omitempty"`
-	// Error is why the run would not get to its end, or why the plan does not.
+	// Error says why the run would not complete, or why the plan is incomplete.
 	Error *Error `json:"error,omitempty"`
 }
 
-// PlanOverride is a rule that a start can lift. Label and Consequence are for people.
+// PlanOverride describes a rule that can be overridden when the run starts. Label and Consequence are display texts.
 type PlanOverride struct {
 	Rule        Rule   `json:"rule"`
 	Label       string `json:"label"`
@@ -67,20 +69,21 @@ type PlanMaintenance struct {
 	Exit  PlanSwitch `json:"exit"`
 }
 
-// PlanSwitch is one direction of a PlanMaintenance.
+// PlanSwitch describes the steps that enter maintenance, or the steps that exit it.
 type PlanSwitch struct {
 	Steps []PlanStep `json:"steps"`
-	Pick  int        `json:"pick,omitempty"` // on how many nodes the steps run; 0: on each node
+	Pick  int        `json:"pick,omitempty"` // the number of nodes that run the steps; 0 means all nodes
 }
 
-// PlanFreeze is a freeze, and until when it holds; without an end, it is not known or never.
+// PlanFreeze describes an active freeze. Until is nil if the freeze has no known end.
 type PlanFreeze struct {
 	Name   string     `json:"name"`
 	Reason string     `json:"reason,omitempty"`
 	Until  *time.Time `json:"until,omitempty"`
 }
 
-// PlanWindows are the windows of a playbook. OpensTS is when the next one opens, if none is open now; ClosesTS is until when one is.
+// PlanWindows describes the windows of a playbook. If a window is open now, ClosesTS is when it closes. Otherwise OpensTS is when
+// the next window opens.
 type PlanWindows struct {
 	Windows  []Window   `json:"windows"`
 	OpensTS  *time.Time `json:"opens_ts,omitempty"`
@@ -94,31 +97,31 @@ type PlanPlaybook struct {
 	Revision int64  `json:"revision"`
 }
 
-// PlanApproval is an approval that stands before a run or a stage.
+// PlanApproval is an approval that a run or a stage needs before it begins.
 type PlanApproval struct {
 	Message   string `json:"message,omitempty"`
 	Timeout   string `json:"timeout,omitempty"`
 	OnTimeout string `json:"on_timeout,omitempty"`
-	// Confirmation is true if the requester may answer.
+	// Confirmation is true if the requester may give the approval.
 	Confirmation bool `json:"confirmation,omitempty"`
 }
 
-// PlanStage is what a stage would do, in one pass. Its batches are in the order in which they open. The stages are in the order in which they
-// run: those of the cleanup (pass) come last, whatever happened before.
+// PlanStage describes what a stage would do in one pass. Stages and their batches are listed in execution order. Cleanup stages
+// come last, and run regardless of the outcome.
 type PlanStage struct {
 	Name       string        `json:"name"`
 	Pass       PassKind      `json:"pass"`
 	PassNumber int           `json:"pass_number,omitempty"` // only in the plan of an existing run
-	Total      int           `json:"total"`                 // how many nodes it is for
+	Total      int           `json:"total"`                 // the number of nodes that the stage selects
 	Approval   *PlanApproval `json:"approval,omitempty"`
-	Guard      *PlanGuard    `json:"guard,omitempty"`  // before each batch
-	Health     *PlanHealth   `json:"health,omitempty"` // the gate after each batch
+	Guard      *PlanGuard    `json:"guard,omitempty"`  // checked before each batch
+	Health     *PlanHealth   `json:"health,omitempty"` // checked after each batch
 	Steps      []PlanStep    `json:"steps"`
 	Rollback   []PlanStep    `json:"rollback,omitempty"` // the steps that undo the stage
-	Groups     []string      `json:"groups,omitempty"`   // their keys, if the stage has groups
-	AtOnce     int           `json:"at_once,omitempty"`  // how many of them have an open batch at a time
+	Groups     []string      `json:"groups,omitempty"`   // the group keys, if the stage has groups
+	AtOnce     int           `json:"at_once,omitempty"`  // how many groups may have an open batch at the same time
 	BatchPause string        `json:"batch_pause,omitempty"`
-	Pick       *PlanPick     `json:"pick,omitempty"` // nil: all of its nodes
+	Pick       *PlanPick     `json:"pick,omitempty"` // nil if the stage takes all nodes that it selects
 	// MaxUnavailable is how many nodes of the cluster may be out when a batch opens; 0: no limit.
 	MaxUnavailable int `json:"max_unavailable,omitempty"`
 	// DefaultLimit is how many nodes of each group may be down if the playbook sets no max_unavailable; 0: no limit.
@@ -127,12 +130,12 @@ type PlanStage struct {
 	KeepsCopies bool   `json:"keeps_copies,omitempty"`
 	MaxFailures int    `json:"max_failures"`
 	OnFailure   string `json:"on_failure"`
-	// AtRunTime is what of targets, groups and order_by is known at run time. Without targets or groups there are no batches; without
-	// order_by the batches are by node id.
+	// AtRunTime lists which of targets, groups and order_by can be evaluated only at run time. If it lists targets or groups, the
+	// plan has no batches. If it lists order_by, the batches are ordered by node ID.
 	AtRunTime []string    `json:"at_run_time,omitempty"`
 	Batches   []PlanBatch `json:"batches"`
-	// Undecided is how many nodes could not be decided about in the stage; Stops is true if those are more failures than it allows, and no
-	// guard keeps the run waiting before they fail.
+	// Undecided counts the nodes for which the stage's expressions cannot be evaluated. Stops is true if failing these nodes would
+	// exceed max_failures, and no guard would make the run wait first.
 	Undecided int    `json:"undecided,omitempty"`
 	Stops     bool   `json:"stops,omitempty"`
 	Error     *Error `json:"error,omitempty"`
@@ -144,7 +147,8 @@ type PlanPick struct {
 	AtLeast int `json:"at_least"`
 }
 
-// PlanGuard is the guard of a stage. Holds is whether it holds now, and Error why not; it is absent if that is known at run time.
+// PlanGuard describes the guard of a stage. Holds says whether the guard is true now, and is nil if that is known only at run time.
+// Error says why the guard is not true.
 type PlanGuard struct {
 	Checks    []PlanCheck `json:"checks"`
 	Timeout   string      `json:"timeout"`
@@ -153,14 +157,16 @@ type PlanGuard struct {
 	Error     *Error      `json:"error,omitempty"`
 }
 
-// PlanHealth is the health gate of a stage. Checks is empty if the nodes that were HEALTHY before have to be so again.
+// PlanHealth describes the health check of a stage. If Checks is empty, the default applies: nodes that were HEALTHY before must
+// become HEALTHY again.
 type PlanHealth struct {
 	Checks  []PlanCheck `json:"checks,omitempty"`
 	Timeout string      `json:"timeout"`
 	Settle  string      `json:"settle,omitempty"`
-	// LaterSettles are those of the batches after the first that acts. The last one repeats.
+	// LaterSettles lists the settle times that follow the first batch with an action. The last entry repeats.
 	LaterSettles []string `json:"later_settles,omitempty"`
-	// Holds is whether the check holds now for every node that the stage is for, and Error why not; absent if that is known at run time.
+	// Holds says whether the check is true now for all nodes of the stage, and is nil if that is known only at run time. Error says
+	// why the check is not true.
 	Holds *bool  `json:"holds,omitempty"`
 	Error *Error `json:"error,omitempty"`
 }
@@ -180,38 +186,39 @@ type PlanStep struct {
 	Sleep     string `json:"sleep,omitempty"`
 	Timeout   string `json:"timeout"`
 	Always    bool   `json:"always,omitempty"`
-	LostAfter string `json:"lost_after,omitempty"` // empty: the default
-	// Effect is how the step takes a node out of service; empty if it is not known to. Guessed is true if only the name of its action says so.
+	LostAfter string `json:"lost_after,omitempty"` // empty if the default applies
+	// Effect says how the step takes a node out of service, and is empty if no such effect is known. Guessed is true if Effect was
+	// inferred from the action's name.
 	Effect  Effect `json:"effect,omitempty"`
 	Guessed bool   `json:"guessed,omitempty"`
-	// AtRunTime is what is known at run time: when, or places in the arguments such as args.peers[0].
+	// AtRunTime lists the parts that can be evaluated only at run time: "when", or argument paths such as args.peers[0].
 	AtRunTime []string `json:"at_run_time,omitempty"`
 }
 
 // PlanBatch is one batch of a group of a stage.
 type PlanBatch struct {
 	Group string     `json:"group,omitempty"`
-	Batch int        `json:"batch"` // of its group, from 1
+	Batch int        `json:"batch"` // the batch number within the group, from 1
 	Nodes []PlanNode `json:"nodes"`
 }
 
 // PlanNode is what a batch would do on a node, step by step.
 type PlanNode struct {
 	Node  string         `json:"node"`
-	Role  string         `json:"role,omitempty"` // as it is now
+	Role  string         `json:"role,omitempty"` // the node's current role
 	Steps []PlanNodeStep `json:"steps"`
 }
 
-// PlanNodeStep is a step on one node. Skipped is true if its when is false now.
+// PlanNodeStep is a step on one node. Skipped is true if the step's "when" condition is false now.
 type PlanNodeStep struct {
 	Step    string   `json:"step"`
 	Args    Document `json:"args,omitempty"`
 	Skipped bool     `json:"skipped,omitempty"`
-	// ArgsLeftOut is true if the arguments are more than a plan may hold.
+	// ArgsLeftOut is true if the arguments are too large to include in the plan.
 	ArgsLeftOut bool `json:"args_left_out,omitempty"`
 }
 
-// PlanUndecided is a node about which it cannot be decided now, and why.
+// PlanUndecided is a node for which an expression cannot be evaluated now. Error says why.
 type PlanUndecided struct {
 	Node  string `json:"node"`
 	Stage string `json:"stage,omitempty"`

@@ -8,10 +8,10 @@ import (
 // MaxPlaybookText is how many bytes a file of playbooks may have.
 const MaxPlaybookText = 1 << 20
 
-// Problem is one thing that is wrong with a playbook's text, where it is and what would be right.
+// Problem is one error in a playbook's text, with its position and a message that says how to fix it.
 type Problem struct {
 	File    string `json:"file,omitempty"`
-	Line    int    `json:"line"`           // from 1; 0 for what is not in a text
+	Line    int    `json:"line"`           // starts at 1; 0 if the problem has no position
 	Column  int    `json:"column"`         // from 1, in characters
 	Path    string `json:"path,omitempty"` // such as spec.stages[0].steps[1].action
 	Code    string `json:"code"`           // stable: see the reference
@@ -29,7 +29,7 @@ func (p Problem) String() string {
 	return fmt.Sprintf("%s:%d:%d: %s", file, p.Line, p.Column, p.Message)
 }
 
-// Problems is everything that is wrong with a text, in the order of its lines.
+// Problems lists all errors in a text, in line order.
 type Problems []Problem
 
 func (p Problems) Error() string {

@@ -5,26 +5,26 @@ import (
 	"slices"
 )
 
-// Activity says what a run does, if its state alone would mislead.
+// Activity describes what a run is doing, in cases where its state alone would mislead.
 type Activity string
 
 // The activities.
 const (
-	ActivityNeedsApproval     Activity = "NEEDS_APPROVAL"     // the run, or a stage of it
-	ActivityNeedsConfirmation Activity = "NEEDS_CONFIRMATION" // likewise
-	ActivityWaiting           Activity = "WAITING"            // nothing moves until what it waits for has changed
-	ActivityFailing           Activity = "FAILING"            // it will end FAILED, once actions in flight and its cleanup have ended
+	ActivityNeedsApproval     Activity = "NEEDS_APPROVAL"     // the run or a stage waits for an approval
+	ActivityNeedsConfirmation Activity = "NEEDS_CONFIRMATION" // the run or a stage waits for a confirmation
+	ActivityWaiting           Activity = "WAITING"            // the run is blocked
+	ActivityFailing           Activity = "FAILING"            // the run will end FAILED after its actions in flight and its cleanup
 	ActivityHolding           Activity = "HOLDING"            // its hold is granted
 	ActivityOverdue           Activity = "OVERDUE"            // its hold is overdue
 )
 
-// Progress is how far a stage or a whole run is, as everything that shows it has to count.
+// Progress counts the nodes of a stage or a whole run. All clients display these counts, so that they agree.
 type Progress struct {
 	// Stage is empty if these are the counts of the whole run.
 	Stage  string            `json:"stage,omitempty"`
 	Counts map[NodeState]int `json:"counts"`
 	Done   int               `json:"done"`
-	Left   int               `json:"left"` // with those at work
+	Left   int               `json:"left"` // includes the nodes in progress
 	Total  int               `json:"total"`
 }
 
@@ -39,7 +39,7 @@ func newProgress(stage string, counts map[NodeState]int) *Progress {
 	return p
 }
 
-// Counted returns the progress of a stage, or nil if it has not begun. A pick leaves out the nodes that it will not need.
+// Counted returns the progress of a stage, or nil if it has not begun. A stage with pick counts only as many nodes as it needs.
 func (st *RunStage) Counted() *Progress {
 	if st.StartTS == nil && st.State != StageRunning {
 		return nil
@@ -52,7 +52,8 @@ func (st *RunStage) Counted() *Progress {
 	return newProgress(st.Name, counts)
 }
 
-// Counted returns the progress of the open stage, and otherwise that of the run. The run counts no node as done before its last stage.
+// Counted returns the progress of the open stage, or of the whole run if no stage is open. The stage is preferred because the run
+// counts a node as done only after the node's last stage.
 func (r *Run) Counted() *Progress {
 	if st := r.OpenStage(); st != nil && !r.State.Final() {
 		return st.Counted()
@@ -82,7 +83,7 @@ func (r *Run) Doing() Activity {
 	return ""
 }
 
-// stoppedBy reports whether a wait stops the run. Some waits are a part of its work, and some stop only one group.
+// stoppedBy reports whether w blocks the whole run. Some waits are part of normal progress, and some block only one group.
 func (r *Run) stoppedBy(w *Wait) bool {
 	switch w.For {
 	case WaitAgent, WaitStore, WaitLeader, WaitUnsettled, WaitFacts:
@@ -90,7 +91,7 @@ func (r *Run) stoppedBy(w *Wait) bool {
 	case WaitGate, WaitStep, WaitEffect, WaitSleep, WaitRetry, WaitAction, WaitTogether:
 		return false
 	case WaitMaintenance:
-		return w.Node != "" // it is down, or a step has failed on it
+		return w.Node != "" // the node is down, or a maintenance step failed on it
 	}
 	st := r.OpenStage()
 	return st == nil || !slices.ContainsFunc(st.Groups, func(g StageGroup) bool {
@@ -98,7 +99,7 @@ func (r *Run) stoppedBy(w *Wait) bool {
 	})
 }
 
-// AwaitsPerson reports whether somebody has to decide, or to look at a node whose action may not have ended.
+// AwaitsPerson reports whether an operator has to make a decision, or check a node whose action may still be running.
 func (r *Run) AwaitsPerson() bool {
 	return slices.Contains([]Activity{ActivityNeedsApproval, ActivityNeedsConfirmation, ActivityOverdue}, r.Doing()) || r.State == RunPaused ||
 		r.Campaign != nil && r.Campaign.AttentionTotal > 0 || r.Unsettled+r.Counts[NodeUnknown] > 0

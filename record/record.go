@@ -1,7 +1,7 @@
-// Package record holds what is stored and sent: runs, node records, actions, events, terms and commits, with one set of
-// JSON tags that the primary store, the HTTP API and its clients share.
+// Package record defines the data that is stored and sent: runs, node records, actions, events, terms and commits. The primary
+// store, the HTTP API and its clients all use the same JSON tags.
 //
-// All times are UTC with milliseconds (Now), because MongoDB's dates hold no more.
+// All times are in UTC and truncated to milliseconds (see Now), which is the precision of MongoDB's dates.
 package record
 
 import (
@@ -11,11 +11,13 @@ import (
 	"time"
 )
 
-// Time is t as records hold it: UTC, whole milliseconds.
+// Time converts t to the form that records use: UTC, truncated to milliseconds.
 func Time(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
 
-// Error is why something failed, or is as it is: a stable code and what it is about. Message is empty in the store: the API makes it
-// from Code and Data. Of an action, Data has step and, if they are known, exit_code, first_stderr_line, last_stderr_line and message, the agent's own.
+// Error explains a failure or a state with a stable code and its data. Message is not stored: the API builds it from Code and Data.
+//
+// For an action's error, Data contains step. If they are known, it also contains exit_code, first_stderr_line, last_stderr_line and
+// message (the agent's own text).
 type Error struct {
 	Code    string   `json:"code"`
 	Message string   `json:"message,omitempty"`
@@ -37,24 +39,25 @@ type Playbook struct {
 	Source   *Source           `json:"source,omitempty"`
 	Labels   map[string]string `json:"labels,omitempty"`
 	Spec     Document          `json:"spec"`
-	// Digest is the SHA-256 of the document as applied, in hex: applying the same again makes no revision.
+	// Digest is the SHA-256 of the applied document, in hex. Applying a document with the same digest creates no new revision.
 	Digest    string    `json:"digest"`
 	CreatedTS time.Time `json:"created_ts"`
-	// AppliedBy is who applied the revision first. Revisions that earlier versions have stored do not say.
+	// AppliedBy names who first applied the revision. It is empty in revisions stored by earlier versions.
 	AppliedBy string `json:"applied_by,omitempty"`
-	// Text is the document as it was last applied, with its comments. Revisions that earlier versions have stored have none, and lists leave it out.
+	// Text is the document as last applied, including comments. It is empty in list responses, and in revisions stored by earlier versions.
 	Text string `json:"text,omitempty"`
 }
 
-// SetDigest sets Digest. It covers every value that was written, but not comments and layout: the same text from another commit of its repository is another revision.
+// SetDigest computes Digest from all values of the document, ignoring comments and layout. The values include Source, so the same
+// text from another repository commit is a new revision.
 func (p *Playbook) SetDigest() {
 	written := Playbook{Name: p.Name, Version: p.Version, Source: p.Source, Labels: p.Labels, Spec: p.Spec}
-	canonical, _ := json.Marshal(written) // keys of maps are sorted; a Document holds JSON values only
+	canonical, _ := json.Marshal(written) // cannot fail, because a Document holds only JSON values; map keys are sorted
 	digest := sha256.Sum256(canonical)
 	p.Digest = hex.EncodeToString(digest[:])
 }
 
-// PlaybookCopy is the playbook as a run carries it.
+// PlaybookCopy is a run's own copy of its playbook.
 type PlaybookCopy struct {
 	Name     string   `json:"name"`
 	Version  string   `json:"version,omitempty"`

@@ -2,19 +2,19 @@ package record
 
 import "slices"
 
-// Rule is a rule that protects a cluster, and that a person can override. The playbook's own guard, max_unavailable and windows are not among them.
+// Rule is a safety rule that an operator can override. A playbook's own guard, max_unavailable and windows cannot be overridden.
 type Rule string
 
 // The rules. make generated writes the comments into docs/reference/runs.md.
 const (
-	RuleLimit         Rule = "limit"          // The default limit, and the `max_unavailable` of the cluster's document.
-	RuleCopies        Rule = "copies"         // The healthy copies that shards need.
-	RuleFailover      Rule = "failover"       // The wait for the failover of a primary that is down.
-	RuleUnsafeToStop  Rule = "unsafe_to_stop" // The objections of drivers and probes.
-	RuleGuard         Rule = "guard"          // The guard of the cluster's document.
-	RuleWindow        Rule = "window"         // The windows of the cluster's document.
-	RuleDataLoss      Rule = "data_loss"      // The refusal to stop a node that would lose data.
-	RuleSharedMachine Rule = "shared_machine" // The refusal to upgrade, patch or reboot a machine with another node or instance.
+	RuleLimit         Rule = "limit"          // Limits how many nodes are down at once: the default limit, and `max_unavailable` in the cluster's document. With a limit of 1, `db-2` is not stopped while `db-1` is down.
+	RuleCopies        Rule = "copies"         // Keeps enough healthy copies of each shard. If a shard needs 2 of its 3 copies and one is down, the other two are not stopped.
+	RuleFailover      Rule = "failover"       // Waits for a failover if a primary is down. If the primary `db-1` crashes, the run restarts neither `db-1` nor its live replicas until there is a new primary.
+	RuleUnsafeToStop  Rule = "unsafe_to_stop" // Waits while a node's driver or probe reports that the node is not safe to stop, for example during a backup.
+	RuleGuard         Rule = "guard"          // Waits until the `guard` in the cluster's document is true, for example until replication lag is low.
+	RuleWindow        Rule = "window"         // Opens batches only during the `windows` in the cluster's document, for example only at night.
+	RuleDataLoss      Rule = "data_loss"      // Refuses to stop a node that would lose data, such as a Redis primary that has neither persistence nor a replica.
+	RuleSharedMachine Rule = "shared_machine" // Refuses to upgrade, patch or reboot a machine that hosts another node or instance, such as a second PostgreSQL server.
 )
 
 // Rules are all rules.
@@ -39,8 +39,10 @@ func (r *Run) Overrides(rule Rule) bool {
 	return r.OverrideLimit && rule.LiftedWithLimit() || slices.Contains(r.Override, rule)
 }
 
-// HeldBy returns the rule that holds the run, or has ended it, and why. The code of why is that of a wait for a node, the reason of another
-// wait, or CodeGuardTimeout. Why is nil if no rule does, or if only open batches are in the way: these end by themselves.
+// HeldBy returns the rule that blocks the run or has ended it, together with the cause. The cause's code is the code of a WaitNode
+// wait, the reason of any other wait, or CodeGuardTimeout.
+//
+// The cause is nil if no rule blocks the run. It is also nil if the run only waits for open batches, which end by themselves.
 func (r *Run) HeldBy() (rule Rule, why *Error) {
 	why = &Error{}
 	if w := r.Waiting; w != nil && (w.For == WaitWindow || w.For == WaitGuard) {
@@ -68,7 +70,7 @@ func (r *Run) HeldBy() (rule Rule, why *Error) {
 	return "", nil
 }
 
-// HeldByLimit is the why of HeldBy if override_limit lifts that rule, and otherwise nil.
+// HeldByLimit returns why the run is blocked if override_limit would unblock it. Otherwise it returns nil.
 func (r *Run) HeldByLimit() *Error {
 	if rule, why := r.HeldBy(); rule.LiftedWithLimit() {
 		return why

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Concurrency says which other runs of a cluster may run beside one.
+// Concurrency says whether a run may overlap with other runs in its cluster.
 type Concurrency string
 
 // The kinds of concurrency.
@@ -21,12 +21,12 @@ type RunState string
 const (
 	RunPendingApprove RunState = "PENDING_APPROVE" // The run needs an approval. It has no place in the queue yet.
 	RunPending        RunState = "PENDING"         // The run is queued behind another run of its cluster.
-	RunRunning        RunState = "RUNNING"         // The run works or waits. `waiting` says for what.
-	RunPausing        RunState = "PAUSING"         // An operator or the playbook asked for a pause. No new action starts, and those in flight end.
+	RunRunning        RunState = "RUNNING"         // The run is in progress. If it is waiting for something, `waiting` gives the reason.
+	RunPausing        RunState = "PAUSING"         // An operator or the playbook asked for a pause. Running actions finish, and no new action starts.
 	RunPaused         RunState = "PAUSED"          // Nothing is in flight. `replictl run resume` continues the run, and `replictl run cancel` ends it.
-	RunCancelling     RunState = "CANCELLING"      // Actions in flight end, or `--kill` stops them. Then the stages with `always` run.
+	RunCancelling     RunState = "CANCELLING"      // The run waits for running actions to finish, unless `--kill` stops them. Then it runs the stages marked `always`.
 	RunRollingBack    RunState = "ROLLING_BACK"    // A stage failed, and is being rolled back.
-	RunDone           RunState = "DONE"            // Final. Every node has passed its stages, or no stage was for it.
+	RunDone           RunState = "DONE"            // Final. Every node has passed all stages that selected it.
 	RunFailed         RunState = "FAILED"          // Final. A node is `FAILED` or `UNKNOWN`, or the run could not continue: see `error`.
 	RunCancelled      RunState = "CANCELLED"       // Final. An operator cancelled the run, or it was not approved.
 )
@@ -41,7 +41,7 @@ func (s RunState) Final() bool { return s == RunDone || s == RunFailed || s == R
 // StageState is the state of a stage of a run.
 type StageState string
 
-// The states of a stage. It is PENDING until the stages before it ended, and NOT_REACHED when the run ended before it began.
+// The states of a stage. A stage stays PENDING until all earlier stages have ended.
 const (
 	StagePending    StageState = "PENDING"     // The stage has not begun.
 	StageRunning    StageState = "RUNNING"     // The stage has begun.
@@ -54,50 +54,51 @@ const (
 // PassKind says why a set of nodes goes through stages.
 type PassKind string
 
-// The kinds of pass. Action IDs know only main and rollback: the attempts of the other passes continue those of main.
+// The kinds of pass. Action IDs distinguish only main and rollback. All other passes continue the attempt numbers of the main pass.
 const (
 	PassMain      PassKind = "main"
 	PassNewcomers PassKind = "newcomers" // nodes that appeared during the run
 	PassRetry     PassKind = "retry"
 	PassRollback  PassKind = "rollback"
-	PassCleanup   PassKind = "cleanup"   // the stages that run whatever happened
-	PassRemaining PassKind = "remaining" // nodes that a stage was for when the run began, and that none has taken
-	// PassMaintenance is the pass of the actions of spec.maintenance. No run or stage is ever in it.
+	PassCleanup   PassKind = "cleanup"   // the stages that run regardless of the outcome
+	PassRemaining PassKind = "remaining" // nodes that matched a stage when the run began, but that no stage has taken
+	// PassMaintenance marks the actions of spec.maintenance. It is never the pass of a run or a stage.
 	PassMaintenance PassKind = "maintenance"
 )
 
-// RunStage is the progress of one stage in one pass. Counts is by node state, of the nodes that the stage is for.
+// RunStage is the progress of one stage in one pass. Counts holds the number of the stage's nodes in each state.
 type RunStage struct {
 	Name       string            `json:"name"`
 	Pass       PassKind          `json:"pass"`
 	PassNumber int               `json:"pass_number"` // from 1 per kind of pass
 	State      StageState        `json:"state"`
-	Batch      int               `json:"batch"`   // how many batches have been opened, of all groups
-	Batches    int               `json:"batches"` // how many there will be as far as is known
+	Batch      int               `json:"batch"`   // the number of batches opened so far, across all groups
+	Batches    int               `json:"batches"` // the expected total number of batches
 	Counts     map[NodeState]int `json:"counts,omitempty"`
 	Groups     []StageGroup      `json:"groups,omitempty"`
-	Waiting    *Wait             `json:"waiting,omitempty"` // of a stage that cannot be opened yet, or whose guard keeps its next batches
+	Waiting    *Wait             `json:"waiting,omitempty"` // set if the stage cannot open yet, or if its guard blocks the next batches
 	Error      *Error            `json:"error,omitempty"`
 	StartTS    *time.Time        `json:"start_ts,omitempty"`
 	EndTS      *time.Time        `json:"end_ts,omitempty"`
 
-	// Total is how many nodes the stage is for in this pass.
+	// Total is the number of nodes that the stage selects in this pass.
 	Total int `json:"total"`
-	// Pick is how many of them it has to pick in this pass; 0 if it takes all.
+	// Pick is how many of the selected nodes the stage must pick in this pass, or 0 if it takes them all.
 	Pick int `json:"pick,omitempty"`
-	// Progress is empty in the store: the API fills it in by Counted.
+	// Progress is not stored. The API computes it with Counted.
 	Progress *Progress `json:"progress,omitempty"`
 	// AcceptedFailures is how many failures an operator has accepted by resuming a run that paused on failure.
 	AcceptedFailures int `json:"accepted_failures,omitempty"`
 	// Resolved is how many nodes have failed in the stage, and were then accepted as done by an operator.
 	Resolved int `json:"resolved,omitempty"`
-	// HeldMS is for how many milliseconds the open stage has stood still, for a pause, the calendar or its guard. HeldSince is since when it
-	// does so now; HeldMS does not have that time yet.
+	// HeldMS is the total time in milliseconds that the open stage was blocked by a pause, a window, a freeze or its guard. If the
+	// stage is blocked now, HeldSince is when that began. HeldMS does not include the current period.
 	HeldMS    int64      `json:"held_ms,omitempty"`
 	HeldSince *time.Time `json:"held_since,omitempty"`
-	// Unseen is how many batches have passed without the restart after which an action of the stage is named.
+	// Unseen counts the batches that passed without an observed restart, although the name of an action suggested a restart.
 	Unseen int `json:"unseen,omitempty"`
-	// DelayMS is how many milliseconds after its action a node went down that had passed the stage.
+	// DelayMS is the longest observed delay between an action and its node going down, among nodes that had already passed the
+	// stage. It is in milliseconds.
 	DelayMS int64 `json:"delay_ms,omitempty"`
 	// Approved is true once the approval of the stage was given.
 	Approved bool `json:"approved,omitempty"`
@@ -108,15 +109,15 @@ type RollbackState string
 
 // The states of a rollback.
 const (
-	RollbackPending   RollbackState = "PENDING" // it begins once nothing is in flight
+	RollbackPending   RollbackState = "PENDING" // the rollback begins once no action is in flight
 	RollbackRunning   RollbackState = "RUNNING"
 	RollbackDone      RollbackState = "DONE"      // all nodes are ROLLED_BACK
 	RollbackFailed    RollbackState = "FAILED"    // a node is ROLLBACK_FAILED
-	RollbackCancelled RollbackState = "CANCELLED" // an operator has cancelled the run before or during it
+	RollbackCancelled RollbackState = "CANCELLED" // an operator cancelled the run before or during the rollback
 )
 
-// RunRollback is the rollback of a run. Stage is the one that failed, Stages are those that are rolled back, in that order. RolledBack and
-// Failed count nodes.
+// RunRollback is the state of a run's rollback. Stage names the stage that failed. Stages lists the stages to roll back, in
+// rollback order. RolledBack and Failed count nodes.
 type RunRollback struct {
 	State      RollbackState `json:"state"`
 	Number     int           `json:"number"` // from 1
@@ -133,20 +134,21 @@ type GroupState string
 const (
 	GroupIdle     GroupState = "IDLE"     // between its batches
 	GroupOpen     GroupState = "OPEN"     // the nodes of its batch go through the steps
-	GroupChecking GroupState = "CHECKING" // the health gate of its batch is open
+	GroupChecking GroupState = "CHECKING" // the health check of its batch is in progress
 )
 
-// StageGroup is a set of nodes of a stage that has batches of its own. A stage without groups has one, whose key is empty.
+// StageGroup is a subset of a stage's nodes with its own batches. A stage that defines no groups has a single group with an empty key.
 type StageGroup struct {
 	Key   string     `json:"key,omitempty"`
 	State GroupState `json:"state"`
-	Batch int        `json:"batch"`          // the open batch, or the last one; from 1
-	Size  int        `json:"size,omitempty"` // of the open batch
-	// LadderFrom is how many batches came before the last retry in this stage: the sizes of its batches begin again after them.
+	Batch int        `json:"batch"`          // the number of the open or most recent batch, from 1
+	Size  int        `json:"size,omitempty"` // the number of nodes in the open batch
+	// LadderFrom is the number of batches before the last retry in this stage. A retry starts again at the first entry of the list
+	// of batch sizes.
 	LadderFrom int `json:"ladder_from,omitempty"`
-	// Acted is how many batches have passed their health check after an action. It chooses the entry of a list in settle.
+	// Acted counts the batches that ran an action and passed their health check. If settle is a list, Acted selects the entry.
 	Acted int `json:"acted,omitempty"`
-	// Waiting is what keeps the group: the health gate of its batch, the pause between batches, facts, a node, or what holds a step.
+	// Waiting says what the group waits for: a health check, the pause between batches, facts, a node, or a blocked step.
 	Waiting *Wait `json:"waiting,omitempty"`
 }
 
@@ -156,17 +158,17 @@ type Run struct {
 	Cluster        string       `json:"cluster"`
 	Playbook       PlaybookCopy `json:"playbook"`
 	Params         Document     `json:"params"`
-	Where          string       `json:"where,omitempty"`           // the run is for the nodes for which it was true at the start
-	Nodes          []string     `json:"nodes,omitempty"`           // the run is for these nodes only
-	OverrideFreeze bool         `json:"override_freeze,omitempty"` // freezes do not keep the run
-	OverrideLimit  bool         `json:"override_limit,omitempty"`  // the default limit, missing copies and the rules of the cluster do not hold the run
-	Override       []Rule       `json:"override,omitempty"`        // these rules do not hold the run
+	Where          string       `json:"where,omitempty"`           // limits the run to the nodes that matched this expression at the start
+	Nodes          []string     `json:"nodes,omitempty"`           // limits the run to these nodes
+	OverrideFreeze bool         `json:"override_freeze,omitempty"` // freezes do not block the run
+	OverrideLimit  bool         `json:"override_limit,omitempty"`  // the default limit, missing copies and the cluster's rules do not block the run
+	Override       []Rule       `json:"override,omitempty"`        // these rules do not block the run
 	State          RunState     `json:"state"`
 	Reason         string       `json:"reason,omitempty"`
 	Error          *Error       `json:"error,omitempty"`
 	RequestedBy    string       `json:"requested_by,omitempty"`
-	// AlsoRequestedBy are the others who have asked for what the run does: who applied and resumed the schedule that has started it, and
-	// who has retried it. Neither they nor RequestedBy approve it.
+	// AlsoRequestedBy lists everyone else who counts as a requester, because they retried the run or applied or resumed its
+	// schedule. No requester may approve the run.
 	AlsoRequestedBy []string          `json:"also_requested_by,omitempty"`
 	IdempotencyKey  string            `json:"idempotency_key,omitempty"`
 	Term            int64             `json:"term"`
@@ -174,22 +176,24 @@ type Run struct {
 	Counts          map[NodeState]int `json:"counts"`
 	Waiting         *Wait             `json:"waiting,omitempty"`
 	CreatedTS       time.Time         `json:"created_ts"`
-	QueuedTS        *time.Time        `json:"queued_ts,omitempty"` // its place in the queue of the cluster, by the leader's sequence
+	QueuedTS        *time.Time        `json:"queued_ts,omitempty"` // assigned by the leader; orders the runs in the cluster's queue
 	StartTS         *time.Time        `json:"start_ts,omitempty"`
 	UpdateTS        time.Time         `json:"update_ts"`
-	// EndTS is when the run reached its final state; FinishTS is when, after that, nothing of it was unsettled any more. What is
-	// expired is counted from FinishTS.
+	// EndTS is when the run reached its final state. FinishTS is set once the run has ended and none of its actions can still be
+	// running. The retention period starts at FinishTS.
 	EndTS    *time.Time `json:"end_ts,omitempty"`
 	FinishTS *time.Time `json:"finish_ts,omitempty"`
 
-	// Activity, Progress and NeedsPerson are empty in the store: the API fills them in by Doing, Counted and AwaitsPerson.
+	// Activity, Progress and NeedsPerson are not stored. The API computes them with Doing, Counted and AwaitsPerson.
 	Activity    Activity  `json:"activity,omitempty"`
 	Progress    *Progress `json:"progress,omitempty"`
 	NeedsPerson bool      `json:"needs_person,omitempty"`
 
-	// Warnings are what may surprise whoever has started the run, as of its creation; only CodeRanDifferently and CodeActionWarns come later. The API makes their messages.
+	// Warnings are for the operator who started the run. They are collected when the run is created, except for CodeRanDifferently
+	// and CodeActionWarns, which are added later. The API builds their messages.
 	Warnings []Error `json:"warnings,omitempty"`
-	// HasPrimaries is true once the run has seen a primary in its cluster. A shard without one is then taken to have lost it.
+	// HasPrimaries is true once the run has seen a primary in its cluster. From then on, a shard without a primary counts as having
+	// lost its primary.
 	HasPrimaries bool `json:"has_primaries,omitempty"`
 	// RestoredTS is when the run last learned that the store has been restored from a backup.
 	RestoredTS *time.Time `json:"restored_ts,omitempty"`
@@ -200,30 +204,31 @@ type Run struct {
 	// Campaign is set in the run of a campaign, and Parent in the runs that it starts.
 	Campaign *Campaign `json:"campaign,omitempty"`
 	Parent   *Parent   `json:"parent,omitempty"`
-	// Kept withholds FinishTS. A child is kept until its campaign has ended, and a campaign until it has let its children go.
+	// Kept delays setting FinishTS. A child run is kept until its campaign ends. A campaign is kept until it has released its child runs.
 	Kept bool `json:"kept,omitempty"`
 
-	// Concurrency is the playbook's, beside the run's head so that the queue needs no playbook.
+	// Concurrency is copied from the playbook, so that the queue does not have to load the playbook.
 	Concurrency Concurrency `json:"concurrency,omitempty"`
 	// Pass, PassNumber and StageIndex say where the run is: in which pass, at which of its stages.
 	Pass       PassKind `json:"pass,omitempty"`
 	PassNumber int      `json:"pass_number,omitempty"`
 	StageIndex int      `json:"stage_index"`
-	// PutBack are the nodes of a retry that are still to be taken out of their final states.
+	// PutBack lists the retried nodes whose final states still have to be reset.
 	PutBack []string `json:"put_back,omitempty"`
-	// Outcome is how the run will end once nothing is in flight: FAILED or CANCELLED; during a cleanup also DONE.
+	// Outcome is the state in which the run will end once nothing is in flight. It is FAILED or CANCELLED, or possibly DONE during
+	// a cleanup.
 	Outcome RunState `json:"outcome,omitempty"`
-	// TimeoutSince is since when time counts against the timeout of the playbook, TimeoutSpentMS how many milliseconds did before.
+	// TimeoutSince is when the clock for the playbook's timeout last started. TimeoutSpentMS is the time used before that, in milliseconds.
 	TimeoutSince   *time.Time `json:"timeout_since,omitempty"`
 	TimeoutSpentMS int64      `json:"timeout_spent_ms,omitempty"`
-	// AfterTogether is true while a run that is PAUSING or CANCELLING continues until the last of the stages that run together has ended,
-	// or until a batch has ended that is open in maintenance.
+	// AfterTogether is true while a PAUSING or CANCELLING run keeps working. Such a run first finishes the stages listed in
+	// "together", or a batch that is open during maintenance.
 	AfterTogether bool `json:"after_together,omitempty"`
-	// Rollback is the last rollback of the run, from when it is due; nil when there was none.
+	// Rollback is the run's most recent rollback, or nil. It is set as soon as a rollback is due.
 	Rollback *RunRollback `json:"rollback,omitempty"`
 	// Maintenance is the state of spec.maintenance; nil until the run first enters it.
 	Maintenance *Maintenance `json:"maintenance,omitempty"`
-	// ApprovalUntil is when the time for the approval of the run ends.
+	// ApprovalUntil is the deadline for approving the run.
 	ApprovalUntil *time.Time `json:"approval_until,omitempty"`
 	// LastCommand is the last command for the run as a whole.
 	LastCommand *LastCommand `json:"last_command,omitempty"`
@@ -233,17 +238,17 @@ type Run struct {
 	Unsettled int `json:"unsettled,omitempty"`
 	// Seq is the number of the last event.
 	Seq int64 `json:"seq"`
-	// Rev grows by one with every commit; CommitID names the last one. Claims move Rev too.
+	// Rev increases by one with every commit, and whenever a leader claims the run. CommitID identifies the last commit.
 	Rev      int64  `json:"rev"`
 	CommitID string `json:"commit_id,omitempty"`
 	// Stamped is true once every record of a finished run has its finish_ts.
 	Stamped bool `json:"stamped,omitempty"`
 }
 
-// Open reports whether the leader still has work with the run: it is not finished, or its records are not all stamped.
+// Open reports whether the leader still has work to do for the run. That is the case until all its records have their finish_ts.
 func (r *Run) Open() bool { return r.FinishTS == nil || !r.Stamped }
 
-// AskedFor reports whether somebody has asked for what the run does, and so may not approve it.
+// AskedFor reports whether actor is one of the run's requesters, who may not approve it.
 func (r *Run) AskedFor(actor string) bool {
 	return actor == r.RequestedBy || slices.Contains(r.AlsoRequestedBy, actor)
 }
@@ -265,7 +270,7 @@ func (r *Run) Touched() bool {
 	})
 }
 
-// AboutTargets reports whether an error, which may be nil, means that nobody knows if a stage is for a node.
+// AboutTargets reports whether the error came from evaluating a stage's targets or groups for a node. The receiver may be nil.
 func (e *Error) AboutTargets() bool {
 	return e != nil && (e.Data["what"] == "targets" || e.Data["what"] == "groups")
 }

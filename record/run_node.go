@@ -16,12 +16,12 @@ const (
 	NodeAdded          NodeState = "ADDED"           // The node appeared during the run. The run has not decided about it yet.
 	NodeRunning        NodeState = "RUNNING"         // The node is in an open batch.
 	NodeWaiting        NodeState = "WAITING"         // The node has finished a stage. Its next stage has not reached it yet.
-	NodeDone           NodeState = "DONE"            // Final. The node has passed all stages that were for it.
+	NodeDone           NodeState = "DONE"            // Final. The node has passed all stages that selected it.
 	NodeFailed         NodeState = "FAILED"          // Final. All attempts of a step failed, the health check failed, or the node was unreachable: see `error`.
 	NodeUnknown        NodeState = "UNKNOWN"         // Final. It is unknown how a step ended.
-	NodeSkipped        NodeState = "SKIPPED"         // Final. No stage was for the node.
+	NodeSkipped        NodeState = "SKIPPED"         // Final. No stage selected the node.
 	NodeNotReached     NodeState = "NOT_REACHED"     // Final. The run ended before anything was done on the node.
-	NodeIncomplete     NodeState = "INCOMPLETE"      // Final. The run ended after some of the node's stages or steps.
+	NodeIncomplete     NodeState = "INCOMPLETE"      // Final. The run ended when the node had completed only some of its stages or steps.
 	NodeCancelled      NodeState = "CANCELLED"       // Final. The run was cancelled while the node was in a batch.
 	NodeRemoved        NodeState = "REMOVED"         // Final. The node was removed before anything was done on it.
 	NodeRolledBack     NodeState = "ROLLED_BACK"     // Final. The work on the node was rolled back.
@@ -33,7 +33,7 @@ func (s NodeState) Final() bool {
 	return s != NodePending && s != NodeAdded && s != NodeRunning && s != NodeWaiting
 }
 
-// Retried reports whether a retry is for a node in this state.
+// Retried reports whether a retry includes nodes in this state.
 func (s NodeState) Retried() bool {
 	switch s {
 	case NodeFailed, NodeUnknown, NodeNotReached, NodeIncomplete, NodeCancelled, NodeRolledBack, NodeRollbackFailed:
@@ -51,10 +51,10 @@ func (s NodeState) Failed() bool {
 var NodeStates = []NodeState{NodePending, NodeAdded, NodeRunning, NodeWaiting, NodeDone, NodeFailed, NodeUnknown, NodeSkipped,
 	NodeNotReached, NodeIncomplete, NodeCancelled, NodeRemoved, NodeRolledBack, NodeRollbackFailed}
 
-// UnwellStates are the states of nodes that a person has to look at: of those that failed, and, last, of those that the run left halfway.
+// UnwellStates lists the node states that need an operator's attention. The failed states come first, and NodeIncomplete last.
 var UnwellStates = []NodeState{NodeFailed, NodeUnknown, NodeRollbackFailed, NodeIncomplete}
 
-// Membership is how a node belongs to a run.
+// Membership says whether a node was known at the start of a run, or was added or removed later.
 type Membership string
 
 // The kinds of membership.
@@ -64,8 +64,8 @@ const (
 	MemberRemoved Membership = "REMOVED"
 )
 
-// NodeChange is one entry of a node record's history. The history keeps the last MaxHistory. Reason is empty in the store: the
-// API makes it from Cause.
+// NodeChange is one entry in a node record's history, which keeps the last MaxHistory entries. Reason is not stored: the API builds
+// it from Cause.
 type NodeChange struct {
 	State  NodeState `json:"state"`
 	TS     time.Time `json:"ts"`
@@ -79,22 +79,22 @@ const MaxHistory = 50
 // NodeStageState is the state of a node in a stage.
 type NodeStageState string
 
-// The states of a node in a stage. Those from READY to CHECKING are those of a member of an open batch.
+// The states of a node in a stage. In the states from READY to CHECKING, the node is in an open batch.
 const (
 	NodeStagePending    NodeStageState = "PENDING"     // No batch has taken the node yet.
-	NodeStageReady      NodeStageState = "READY"       // Its next step may start.
+	NodeStageReady      NodeStageState = "READY"       // The node's next step may start.
 	NodeStageActing     NodeStageState = "ACTING"      // An action is in flight.
-	NodeStageBackoff    NodeStageState = "BACKOFF"     // It waits for the next attempt of its step.
-	NodeStageSettling   NodeStageState = "SETTLING"    // It waits until the end of an action is known (`on_unknown: retry`).
-	NodeStageVerifying  NodeStageState = "VERIFYING"   // Its health decides how its step ended (`on_unknown: health`).
-	NodeStageAwaiting   NodeStageState = "AWAITING"    // It waits for the step's `wait_for` or `sleep`.
-	NodeStagePassed     NodeStageState = "PASSED"      // It has passed all steps, and waits for the rest of its batch.
-	NodeStageChecking   NodeStageState = "CHECKING"    // The health of its batch is being checked.
-	NodeStageDone       NodeStageState = "DONE"        // It has passed the stage.
-	NodeStageFailed     NodeStageState = "FAILED"      // It has failed in the stage.
-	NodeStageUnknown    NodeStageState = "UNKNOWN"     // It is unknown how one of its steps ended.
-	NodeStageSkipped    NodeStageState = "SKIPPED"     // The stage left it out.
-	NodeStageNotReached NodeStageState = "NOT_REACHED" // It never had its turn in the stage.
+	NodeStageBackoff    NodeStageState = "BACKOFF"     // The node waits for the next attempt of its step.
+	NodeStageSettling   NodeStageState = "SETTLING"    // The node waits until an action with an unknown outcome is known to have ended (`on_unknown: retry`).
+	NodeStageVerifying  NodeStageState = "VERIFYING"   // A step's outcome is unknown, and the node's health will decide it (`on_unknown: health`).
+	NodeStageAwaiting   NodeStageState = "AWAITING"    // The node waits for the step's `wait_for` or `sleep`.
+	NodeStagePassed     NodeStageState = "PASSED"      // The node has passed all steps, and waits for the rest of its batch.
+	NodeStageChecking   NodeStageState = "CHECKING"    // The health of the node's batch is being checked.
+	NodeStageDone       NodeStageState = "DONE"        // The node has passed the stage.
+	NodeStageFailed     NodeStageState = "FAILED"      // The node has failed in the stage.
+	NodeStageUnknown    NodeStageState = "UNKNOWN"     // The outcome of one of the node's steps is unknown.
+	NodeStageSkipped    NodeStageState = "SKIPPED"     // The stage left the node out.
+	NodeStageNotReached NodeStageState = "NOT_REACHED" // The node never had its turn in the stage.
 	NodeStageCancelled  NodeStageState = "CANCELLED"   // The run was cancelled while the node was in a batch.
 )
 
@@ -107,13 +107,13 @@ func (s NodeStageState) InBatch() bool {
 	return false
 }
 
-// NodeStage is what a run knows of one node in one stage of one pass. Reason is empty in the store: the API makes it from Cause.
+// NodeStage is the progress of one node in one stage of one pass. Reason is not stored: the API builds it from Cause.
 type NodeStage struct {
 	Name       string         `json:"name"`
 	Pass       PassKind       `json:"pass"`
 	PassNumber int            `json:"pass_number"`
 	Group      string         `json:"group,omitempty"`
-	Batch      int            `json:"batch"` // of its group; 0 until a batch has taken it
+	Batch      int            `json:"batch"` // the batch number within the group; 0 until a batch takes the node
 	State      NodeStageState `json:"state"`
 	Cause      *Error         `json:"cause,omitempty"`
 	Reason     string         `json:"reason,omitempty"`
@@ -122,45 +122,47 @@ type NodeStage struct {
 	Step int `json:"step"`
 	// FailedAttempts counts the failed attempts of Step in this pass.
 	FailedAttempts int `json:"failed_attempts,omitempty"`
-	// NeverStarted counts the attempts of Step in this pass that its agent was restarted before.
+	// NeverStarted counts the attempts of Step in this pass that never started because the agent restarted.
 	NeverStarted int `json:"never_started,omitempty"`
-	// Waiting is what keeps the node from its next step: the end of its backoff, the end of an unsettled action, its health, facts.
+	// Waiting says what the node waits for before its next step: a backoff, an unsettled action, its health, or facts.
 	Waiting *Wait `json:"waiting,omitempty"`
-	// WasHealthy is true when the node was HEALTHY before its first step: the default gate wants it so again.
+	// WasHealthy is true if the node was HEALTHY before its first step. The default health check then requires it to be HEALTHY again.
 	WasHealthy *bool `json:"was_healthy,omitempty"`
-	// HealthyTS is since when the health check has held without interruption.
+	// HealthyTS is when the health check last became true. The check has been true ever since.
 	HealthyTS *time.Time `json:"healthy_ts,omitempty"`
-	// StartID is the start of the datastore in which it has held. Another start begins settle again.
+	// StartID is the datastore's start ID at HealthyTS. If it changes, the settle time starts over.
 	StartID string `json:"start_id,omitempty"`
-	// Restarted is true while a node that has passed settles after another start.
+	// Restarted is true if the node restarted after it had passed, and has not settled again yet.
 	Restarted bool `json:"restarted,omitempty"`
-	// Rung is the entry of a list in settle that applies to the node, from 0.
+	// Rung is the index of the node's settle time, if settle is a list.
 	Rung int `json:"rung,omitempty"`
-	// Well is true when the node was HEALTHY as it passed the stage: it has to stay so.
+	// Well is true if the node was HEALTHY when it passed the stage. It must then stay HEALTHY.
 	Well bool `json:"well,omitempty"`
-	// Start tells in which start of its datastore or machine the node was when the batch took it, if an action is called restart or reboot.
+	// Start identifies the last start of the datastore or machine before the batch took the node. It is set if an action's name
+	// suggests a restart or reboot, so that the run can detect the next start.
 	Start string `json:"start,omitempty"`
 	// Role is the role with which the node matched the stage's targets.
 	Role string `json:"role,omitempty"`
-	// Held is true while the step that takes the node out of service may not start. The wait of its group says why.
+	// Held is true while the step that takes the node out of service is blocked. StageGroup.Waiting says why.
 	Held bool `json:"held,omitempty"`
-	// Resumed is true if the run has been paused since the batch opened. Windows and freezes then hold that step too.
+	// Resumed is true if the run has been paused since the batch opened. Windows and freezes then also block the step that takes
+	// the node out of service.
 	Resumed bool `json:"resumed,omitempty"`
-	// Opened is what the guard saw of the node when its batch opened. It is kept until the node has passed.
+	// Opened holds the node's facts as the guard saw them when the batch opened. It is kept until the node has passed.
 	Opened *Node `json:"opened,omitempty"`
-	// Before is what the node was like before the first attempt of Step, if the step waits for an effect.
+	// Before holds the node's facts from before the first attempt of Step. It is set if the step has a wait_for.
 	Before Document `json:"before,omitempty"`
-	// Interrupted is where the node stopped, if it then went on with the steps that have always.
+	// Interrupted records where the node stopped. It is set if the node then continued with the steps marked "always".
 	Interrupted *Interruption `json:"interrupted,omitempty"`
 }
 
-// Interruption is the step at which a node failed, or its run stopped. It is replaced, never changed.
+// Interruption records the step at which a node failed or its run stopped. Treat it as immutable: to change it, replace it with a copy.
 type Interruption struct {
 	Step int `json:"step"`
-	// State and Error are how the node ends. They are empty if only its run has stopped.
+	// State and Error are the node's eventual outcome. They are empty if the run stopped without a failure of this node.
 	State NodeState `json:"state,omitempty"`
 	Error *Error    `json:"error,omitempty"`
-	Done  bool      `json:"done,omitempty"` // no further step with always runs
+	Done  bool      `json:"done,omitempty"` // no more "always" steps will run
 }
 
 // RunNode is the record of one node in one run.
@@ -176,35 +178,37 @@ type RunNode struct {
 	History    []NodeChange `json:"history,omitempty"`
 	FinishTS   *time.Time   `json:"finish_ts,omitempty"`
 
-	// In the run of a campaign, Node is a cluster. Labels are those that it had when a stage last selected it, and Children its runs.
+	// In a campaign's run, Node names a cluster. Labels holds the cluster's labels from when a stage last selected it. Children
+	// lists the cluster's runs.
 	Labels   map[string]string `json:"labels,omitempty"`
 	Children []Child           `json:"children,omitempty"`
 	Watch    *Watch            `json:"watch,omitempty"`
 
-	// Newcomer is true for a node that appeared, or came back, during the run: it takes part in the passes of newcomers.
+	// Newcomer is true if the node joined or came back during the run. Such a node takes part in PassNewcomers.
 	Newcomer bool `json:"newcomer,omitempty"`
-	// MeantFor is the stage that was for the node when the run began, where the first stage was not: the node goes through it before the
-	// run ends, unless another stage has taken it.
+	// MeantFor names the stage that the node matched when the run began, unless it matched the first stage. If no stage takes the
+	// node, it goes through this stage before the run ends.
 	MeantFor string `json:"meant_for,omitempty"`
-	// LostTS is since when the node, which had passed its last stage HEALTHY, is known not to be any longer.
+	// LostTS is when the node was first seen unhealthy after it had passed its last stage as HEALTHY.
 	LostTS *time.Time `json:"lost_ts,omitempty"`
 	// DisabledDead is true if the node was disabled while it was a dead primary. That does not end the wait for its failover.
 	DisabledDead bool `json:"disabled_dead,omitempty"`
-	// FailoverUntil is when the run stops waiting for the failover of this primary. It was down at the start, and a person was warned.
+	// FailoverUntil is when the run stops waiting for this primary to fail over. It is set if the primary was already down when an
+	// operator started the run and was warned.
 	FailoverUntil *time.Time `json:"failover_until,omitempty"`
-	// Absent is true while a node that was known at the start had no live key since.
+	// Absent is true if the node was known at the start of the run, but has had no live key in etcd since.
 	Absent bool `json:"absent,omitempty"`
-	// Before is how the node had ended before the stage of a rollback or a cleanup that it is in; nil when it is in none.
+	// Before is the node's outcome from before its current rollback or cleanup stage. It is nil outside such stages.
 	Before *NodeChange `json:"before,omitempty"`
-	// Maintenance is the node's part in spec.maintenance; nil if it has none.
+	// Maintenance is the node's state in spec.maintenance, or nil if the node is not involved.
 	Maintenance *NodeMaintenance `json:"maintenance,omitempty"`
-	// Baseline is what the node was like when the run was requested. Only runs that need an approval have it.
+	// Baseline is a snapshot of the node from when the run was requested. It is set only in runs that need an approval.
 	Baseline *NodeBaseline `json:"baseline,omitempty"`
-	// GoneTS is since when the node's key has been gone.
+	// GoneTS is when the node's etcd key disappeared.
 	GoneTS *time.Time `json:"gone_ts,omitempty"`
 }
 
-// LastEntry returns the node's part in the last stage that has chosen it, or nil.
+// LastEntry returns the node's entry for the last stage that selected it, or nil.
 func (n *RunNode) LastEntry() *NodeStage {
 	if len(n.Stages) == 0 {
 		return nil
@@ -212,7 +216,7 @@ func (n *RunNode) LastEntry() *NodeStage {
 	return &n.Stages[len(n.Stages)-1]
 }
 
-// LastBatch is the node's part in the last stage in which a batch has taken it; nil if none has.
+// LastBatch returns the node's entry for the last stage in which it was in a batch, or nil.
 func (n *RunNode) LastBatch() *NodeStage {
 	for i := range slices.Backward(n.Stages) {
 		if n.Stages[i].Batch > 0 {
@@ -224,7 +228,7 @@ func (n *RunNode) LastBatch() *NodeStage {
 
 // Unsettled reports whether an action whose end is not known may still be running on the node.
 func (n *RunNode) Unsettled() bool {
-	return len(n.Actions) > 0 && n.Actions[len(n.Actions)-1].Unsettled // only the last one can be
+	return len(n.Actions) > 0 && n.Actions[len(n.Actions)-1].Unsettled // only the last action can be unsettled
 }
 
 // ActionState is the state of an action as its run knows it.
@@ -233,11 +237,11 @@ type ActionState string
 // The states of an action.
 const (
 	ActionSaved      ActionState = "SAVED"      // The action is stored. It may have been sent.
-	ActionRunning    ActionState = "RUNNING"    // Its agent has accepted it.
-	ActionCancelling ActionState = "CANCELLING" // Its agent is being told to stop it.
-	ActionDone       ActionState = "DONE"       // Final. It has succeeded.
-	ActionFailed     ActionState = "FAILED"     // Final. It has failed.
-	ActionUnknown    ActionState = "UNKNOWN"    // Final. It is unknown how, or whether, it ended.
+	ActionRunning    ActionState = "RUNNING"    // The agent has accepted the action.
+	ActionCancelling ActionState = "CANCELLING" // The agent is being asked to stop the action.
+	ActionDone       ActionState = "DONE"       // Final. The action succeeded.
+	ActionFailed     ActionState = "FAILED"     // Final. The action failed.
+	ActionUnknown    ActionState = "UNKNOWN"    // Final. The action's outcome is unknown, and it may still be running.
 )
 
 // InFlight reports whether the run waits for the action.
@@ -245,16 +249,16 @@ func (s ActionState) InFlight() bool {
 	return s == ActionSaved || s == ActionRunning || s == ActionCancelling
 }
 
-// SecretRef is a place in the args of an action at which the playbook has ${secret('name')}: the agent puts the value there. The same text at
-// any other place is part of a value, such as that of a param, and stays.
+// SecretRef locates a ${secret('name')} that the playbook itself wrote in an action's args. The agent substitutes secrets only at
+// these positions. The same text anywhere else, for example in the value of a param, is left unchanged.
 type SecretRef struct {
 	Name string `json:"name"`
-	Path string `json:"path"` // a JSON Pointer (RFC 6901) to the text
-	At   int    `json:"at"`   // the byte of the text at which it begins
+	Path string `json:"path"` // a JSON Pointer (RFC 6901) to the string
+	At   int    `json:"at"`   // the byte offset of the reference in the string
 }
 
-// Action is one attempt of one step on one node. ID, Kind, Args, Secrets, AgentURL and JournalID never change once saved: what
-// is sent again is what was sent.
+// Action is one attempt of one step on one node. ID, Kind, Args, Secrets, AgentURL and JournalID never change once saved, so a
+// resent action is identical to the original.
 type Action struct {
 	ID         string      `json:"id"`
 	Stage      string      `json:"stage"`
@@ -267,7 +271,7 @@ type Action struct {
 	Secrets    []SecretRef `json:"secrets,omitempty"`
 	AgentURL   string      `json:"agent_url"`
 	JournalID  string      `json:"journal_id,omitempty"`
-	Term       int64       `json:"term"` // of the leader that saved it
+	Term       int64       `json:"term"` // the term of the leader that saved the action
 	State      ActionState `json:"state"`
 	Payload    Document    `json:"payload,omitempty"`
 	ExitCode   *int        `json:"exit_code,omitempty"`
@@ -277,32 +281,31 @@ type Action struct {
 	StartTS    time.Time   `json:"start_ts"` // when it was saved
 	FinishTS   *time.Time  `json:"finish_ts,omitempty"`
 
-	// Timeout is that of the attempt, and begins again when its agent is known to have it; its agent is told. DeadlineTS is when the run stops waiting for it,
-	// CancelUntil when it stops waiting for the answer to its cancel.
+	// Timeout limits the attempt, and is sent to the agent. It starts over when the agent confirms that it has the action. DeadlineTS is
+	// when the run stops waiting for the action. CancelUntil is when the run stops waiting for a response to a cancellation.
 	Timeout     string     `json:"timeout"`
 	DeadlineTS  time.Time  `json:"deadline_ts"`
 	CancelUntil *time.Time `json:"cancel_until,omitempty"`
-	// CancelCode is why it is being cancelled: timeout or cancelled.
+	// CancelCode says why the action is being cancelled: CodeTimeout or CodeCancelled.
 	CancelCode string `json:"cancel_code,omitempty"`
 	// Unsettled is true while an UNKNOWN action may still be running.
 	Unsettled bool `json:"unsettled,omitempty"`
-	// CannotStop is true once its agent was told to stop it, and has answered that it cannot.
+	// CannotStop is true once the agent has responded that it cannot stop the action.
 	CannotStop bool `json:"cannot_stop,omitempty"`
-	// Replayed is true if its agent had run it before the store was restored, and has answered with that result.
+	// Replayed is true if the agent returned an old result, because it had already run the action before the store was restored.
 	Replayed bool `json:"replayed,omitempty"`
 	// Effect is what the agent declared for a command when the action was saved; "" if it declared none.
 	Effect Effect `json:"effect,omitempty"`
-	// Warning is what the action has left out or could not check, in its agent's words.
+	// Warning is the agent's description of what the action skipped or could not verify.
 	Warning string `json:"warning,omitempty"`
-	// Digest is what the agent has run. It is known once the action has ended, unless the agent does not report it.
+	// Digest identifies what the agent ran. It is set when the action ends, if the agent reports it.
 	Digest Digest `json:"digest,omitzero"`
 }
 
 // actionSpace is the namespace of action IDs.
 var actionSpace = uuid.MustParse("5a3c1f0e-7d0b-5f4e-9a51-3f6c0f0b8f11")
 
-// ActionID is the UUIDv5 of what makes an action unique: its run, node, stage, kind of pass (main or rollback), step
-// and attempt.
+// ActionID derives an action's ID, a UUIDv5, from its run, node, stage, kind of pass (main or rollback), step and attempt.
 func ActionID(run, node, stage string, pass PassKind, step string, attempt int) string {
 	kind := "main"
 	if pass == PassRollback {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Documents are what one apply stores, in the order in which it was given.
+// Documents holds the documents of one apply request, in the order in which they were given.
 type Documents struct {
 	Playbooks []Playbook
 	Schedules []Schedule
@@ -13,41 +13,42 @@ type Documents struct {
 	Clusters  []Cluster
 }
 
-// Schedule starts runs of a playbook at times. What was applied is its Spec; the leader keeps in it what became of its due times.
+// Schedule starts runs of a playbook at set times. Spec is the applied document. The leader records the outcome of each due time in
+// the other fields.
 type Schedule struct {
 	Name      string            `json:"name"`
-	Revision  int64             `json:"revision"` // from 1; it grows with every change of what was applied
+	Revision  int64             `json:"revision"` // starts at 1, and increases whenever a changed document is applied
 	Labels    map[string]string `json:"labels,omitempty"`
 	Spec      ScheduleSpec      `json:"spec"`
 	CreatedTS time.Time         `json:"created_ts"`
-	UpdateTS  time.Time         `json:"update_ts"`            // of the last revision
-	AppliedBy string            `json:"applied_by,omitempty"` // the last revision
-	ResumedBy string            `json:"resumed_by,omitempty"` // who has resumed it since
-	// AppliedThrough and ResumedThrough are the programs that did so on behalf of AppliedBy and ResumedBy.
+	UpdateTS  time.Time         `json:"update_ts"`            // when the latest revision was applied
+	AppliedBy string            `json:"applied_by,omitempty"` // who applied the latest revision
+	ResumedBy string            `json:"resumed_by,omitempty"` // who has resumed the schedule since that revision
+	// AppliedThrough and ResumedThrough name the programs that acted on behalf of AppliedBy and ResumedBy.
 	AppliedThrough string `json:"applied_through,omitempty"`
 	ResumedThrough string `json:"resumed_through,omitempty"`
-	// SinceTS is what due times have to be after to be considered: the last one that was decided, or when the schedule was
-	// applied with other times, or resumed.
+	// SinceTS is a cutoff: only later due times are considered. It advances when a due time is handled, when the schedule is
+	// resumed, and when the schedule is applied with different times.
 	SinceTS time.Time `json:"since_ts"`
-	// LastDueTS is the last due time that was decided.
+	// LastDueTS is the last due time that has a result.
 	LastDueTS *time.Time `json:"last_due_ts,omitempty"`
-	// NextTS is the next due time; absent while the schedule is suspended, and in the store: the API computes it.
+	// NextTS is the next due time, or nil while the schedule is suspended. It is computed by the API, and is not stored.
 	NextTS *time.Time `json:"next_ts,omitempty"`
-	// Waiting is the due time that has come and whose run cannot begin yet, because of a run that the schedule has not started. Nil: there is none.
+	// Waiting is set while a run is due, but is blocked by another run that this schedule did not start.
 	Waiting *ScheduleWait `json:"waiting,omitempty"`
-	// Results are what became of the last due times, the newest first, at most MaxScheduleResults.
+	// Results holds the outcomes of the last MaxScheduleResults due times, newest first.
 	Results []ScheduleResult `json:"results,omitempty"`
 	// LastRunID is the last run that was started.
 	LastRunID string `json:"last_run_id,omitempty"`
-	// LastRunState is what that run is now; absent once it has expired, and in the store: the API reads it.
+	// LastRunState is the current state of the last run, or empty if that run has expired. It is added by the API, and is not stored.
 	LastRunState RunState `json:"last_run_state,omitempty"`
 	// Rev grows by one with every write of the record.
 	Rev int64 `json:"rev"`
-	// KeepSuspended is of a schedule that is to be applied and does not say whether it is suspended: it stays as it is.
+	// KeepSuspended is true if the document being applied omits "suspended". The stored value is then kept.
 	KeepSuspended bool `json:"-"`
 }
 
-// Suspend suspends or resumes the schedule. One that is resumed makes up nothing from before now.
+// Suspend suspends or resumes the schedule. A resumed schedule does not catch up on missed due times.
 func (s *Schedule) Suspend(suspended bool, by string, now time.Time) {
 	if s.Spec.Suspended && !suspended {
 		s.SinceTS, s.ResumedBy = now, by
@@ -55,7 +56,7 @@ func (s *Schedule) Suspend(suspended bool, by string, now time.Time) {
 	s.Spec.Suspended, s.Waiting = suspended, nil
 }
 
-// RequestedBy are those who ask for the runs of the schedule.
+// RequestedBy returns everyone who counts as a requester of the schedule's runs.
 func (s *Schedule) RequestedBy() []string {
 	var by []string
 	for _, name := range []string{s.AppliedBy, s.ResumedBy, s.AppliedThrough, s.ResumedThrough} {
@@ -72,15 +73,15 @@ const MaxScheduleResults = 10
 // ScheduleSpec is what a schedule does. Its defaults are filled in.
 type ScheduleSpec struct {
 	Playbook string `json:"playbook"`
-	Revision int64  `json:"revision,omitempty"` // of the playbook; 0: the latest at the time
+	Revision int64  `json:"revision,omitempty"` // the playbook revision; 0 means the latest when the run starts
 	Cluster  string `json:"cluster"`            // a pattern, if the schedule has a Selector or starts a campaign
-	// Selector selects clusters by their labels. One run of a campaign then starts the playbook in each of them.
+	// Selector selects clusters by their labels. If it is set, the schedule starts a campaign that runs the playbook in each cluster.
 	Selector Selector `json:"selector,omitempty"`
 	Params   Document `json:"params,omitempty"`
 	Where    string   `json:"where,omitempty"`
-	Reason   string   `json:"reason,omitempty"` // why, for people; its runs have it
-	Cron     string   `json:"cron"`             // "": it starts once, at At
-	// At is when it starts once, instead of Cron.
+	Reason   string   `json:"reason,omitempty"` // copied to each run of the schedule
+	Cron     string   `json:"cron"`             // empty for a one-off schedule
+	// At is the start time of a one-off schedule. It replaces Cron.
 	At          *time.Time `json:"at,omitempty"`
 	TimeZone    string     `json:"time_zone"`
 	StartWithin string     `json:"start_within"` // a duration, such as 1h
@@ -88,43 +89,43 @@ type ScheduleSpec struct {
 	Suspended   bool       `json:"suspended"`
 }
 
-// IfRunning is what a schedule does at a due time while its last run has not ended.
+// IfRunning says what a schedule does if a run is due before its previous run has ended.
 type IfRunning string
 
-// What a schedule does meanwhile.
+// The values of IfRunning.
 const (
 	IfRunningSkip  IfRunning = "skip"
 	IfRunningQueue IfRunning = "queue"
 )
 
-// Within is StartWithin as a duration.
+// Within returns StartWithin as a duration.
 func (s *ScheduleSpec) Within() time.Duration { return durationOf(s.StartWithin) }
 
-// durationOf reads a duration that was checked when it was applied.
+// durationOf parses a duration that was already validated when its document was applied.
 func durationOf(text string) time.Duration {
 	d, _ := time.ParseDuration(text)
 	return d
 }
 
-// ScheduleWait is what a due time waits for that has come.
+// ScheduleWait says why a run that is due has not started yet.
 type ScheduleWait struct {
 	DueTS time.Time `json:"due_ts"`
 	// RunID is the run that is in the way.
 	RunID string `json:"run_id"`
-	// UntilTS is when start_within has passed: the due time is skipped then. It is absent in the store: the API computes it.
+	// UntilTS is when start_within expires and the due time is skipped. It is computed by the API, and is not stored.
 	UntilTS *time.Time `json:"until_ts,omitempty"`
-	// Message is for people, and made by the API.
+	// Message is a readable description, added by the API.
 	Message string `json:"message,omitempty"`
 }
 
-// WaitFor notes what a due time waits for, unless it is decided or the schedule is suspended.
+// WaitFor records that a due run is blocked. It does nothing if the due time has been handled or the schedule is suspended.
 func (s *Schedule) WaitFor(wait ScheduleWait) {
 	if !s.Spec.Suspended && wait.DueTS.After(s.SinceTS) {
 		s.Waiting = &wait
 	}
 }
 
-// InTheWay is the run for which a due time has waited last; "": it has not waited.
+// InTheWay returns the ID of the run that last blocked the given due time, or "" if none did.
 func (s *Schedule) InTheWay(due time.Time) string {
 	if s.Waiting == nil || !s.Waiting.DueTS.Equal(due) {
 		return ""
@@ -132,17 +133,17 @@ func (s *Schedule) InTheWay(due time.Time) string {
 	return s.Waiting.RunID
 }
 
-// ScheduleResult is what became of one due time.
+// ScheduleResult is the outcome of one due time.
 type ScheduleResult struct {
 	DueTS time.Time   `json:"due_ts"`
 	TS    time.Time   `json:"ts"`
 	State FiringState `json:"state"`
 	RunID string      `json:"run_id,omitempty"`
-	// RunState is as LastRunState. Lists of schedules have it of the last run only.
+	// RunState is the run's current state, added by the API. In list responses, it is set only for the last run.
 	RunState RunState `json:"run_state,omitempty"`
 	// Reason is why no run was started: see the constants. Its Message is made by the API.
 	Reason *Error `json:"reason,omitempty"`
-	// Untold are the hooks that still have to be told of it.
+	// Untold lists the hooks that have not been notified of this result yet.
 	Untold []string `json:"untold,omitempty"`
 }
 
@@ -153,15 +154,16 @@ type FiringState string
 const (
 	FiringStarted FiringState = "STARTED"
 	FiringSkipped FiringState = "SKIPPED"
-	// FiringRejected is of a run whose start was rejected, or failed.
+	// FiringRejected means that the request to start the run was rejected or failed.
 	FiringRejected FiringState = "REJECTED"
 )
 
 // Why a schedule started no run.
 //
-// Any other code is that of the rejected start, such as `playbook_not_found`.
+// If the request to start the run was rejected, the schedule shows that request's code instead, such as `playbook_not_found`.
 const (
-	// `start_within` had passed, or a later due time had come. Data: start_within, later, run (that it waited for, if any).
+	// The run could not start before `start_within` expired or the next run was due.
+	// Data: start_within, later, run (the run that blocked it, if any).
 	CodeScheduleLate = "late"
 	// The schedule has `if_running: skip`, and its last run had not ended. Data: run.
 	CodeScheduleRunning = "running"
@@ -169,13 +171,13 @@ const (
 	CodeScheduleError = "error"
 )
 
-// EventScheduleNotStarted is of what hooks are told when a due time has started no run. It is no event of a run.
+// EventScheduleNotStarted is sent to hooks if a due time did not start a run. The event does not belong to any run.
 const EventScheduleNotStarted EventType = "schedule.not_started"
 
-// ScheduleKeys is what the idempotency keys of the runs of schedules begin with. No request has such a key.
+// ScheduleKeys is the prefix of the idempotency keys of scheduled runs. API requests never have such a key.
 const ScheduleKeys = "schedule/"
 
-// Told notes that a hook was told of a due time. It is false if the schedule does not have to remember that.
+// Told records that a hook was notified of a due time. It returns false if no such notification was pending.
 func (s *Schedule) Told(due time.Time, hook string) bool {
 	i := slices.IndexFunc(s.Results, func(r ScheduleResult) bool { return r.DueTS.Equal(due) && slices.Contains(r.Untold, hook) })
 	if i < 0 {
@@ -186,7 +188,7 @@ func (s *Schedule) Told(due time.Time, hook string) bool {
 	return true
 }
 
-// AddResult adds what became of a due time, in the place of an earlier result of the same one.
+// AddResult records the outcome of a due time. It replaces any earlier result for the same due time.
 func (s *Schedule) AddResult(result ScheduleResult) {
 	s.Results = slices.DeleteFunc(slices.Clone(s.Results), func(r ScheduleResult) bool { return r.DueTS.Equal(result.DueTS) })
 	s.Results = slices.Insert(s.Results, 0, result)

@@ -12,14 +12,15 @@ import (
 )
 
 const (
-	// MaxDepth is how deep a value from outside may be nested. Every store holds more.
+	// MaxDepth is the maximum nesting depth of external input. Every store supports deeper nesting.
 	MaxDepth = 64
 	// MaxRecord bounds the record of a node in a run, in bytes of JSON.
 	MaxRecord = 1 << 20
 )
 
-// CheckStorable says why a document from outside cannot be stored: it is nested too deep, is larger than maxBytes (roughly, as JSON), or
-// has a NUL, or bytes that are not UTF-8, in a key or a text, or a number that is not finite. BSON has no NUL in keys.
+// CheckStorable returns an error if a document from external input cannot be stored. It rejects deep nesting, a JSON size of more
+// than about maxBytes, and numbers that are not finite. It also rejects NUL and invalid UTF-8 in keys and strings. BSON does not
+// allow NUL in keys.
 func CheckStorable(d Document, maxBytes int) error {
 	size := 0
 	return checkStorable(map[string]any(d), "", 1, &size, maxBytes)
@@ -63,7 +64,7 @@ func checkStorable(value any, at string, depth int, size *int, most int) error {
 	return nil
 }
 
-// Size is about how many bytes a document takes as JSON: 8 for each value, and the lengths of texts.
+// Size estimates the JSON size of a document in bytes. It counts 8 for each value, plus the lengths of keys and strings.
 func Size(d Document) int { return sizeOf(map[string]any(d)) }
 
 func sizeOf(value any) int {
@@ -96,7 +97,7 @@ func place(at string) string {
 	return fmt.Sprintf("%q", at)
 }
 
-// CheckText says why a text from outside cannot be stored.
+// CheckText returns an error if text cannot be stored, because it contains a NUL or invalid UTF-8.
 func CheckText(text string) error {
 	if strings.ContainsRune(text, 0) {
 		return fmt.Errorf("contains a NUL")
@@ -107,13 +108,13 @@ func CheckText(text string) error {
 	return nil
 }
 
-// LastLine is the last line of a command's output that says something, in at most so many bytes: without control characters and the
-// sequences of them that colour text.
+// LastLine returns the last non-blank line of a command's output, truncated to the given number of bytes. It removes control
+// characters and terminal escape sequences.
 func LastLine(output string, most int) string {
 	return printedLine(slices.Backward(outputLines(output)), most)
 }
 
-// FirstLine is like LastLine, for the first such line.
+// FirstLine returns the first non-blank line of a command's output, cleaned and truncated as by LastLine.
 func FirstLine(output string, most int) string {
 	return printedLine(slices.All(outputLines(output)), most)
 }
@@ -137,10 +138,10 @@ func printedLine(lines iter.Seq2[int, string], most int) string {
 	return ""
 }
 
-// terminalSequence is a control sequence of ECMA-48, a string such as a link, or another escape sequence.
+// terminalSequence matches ECMA-48 control sequences, control strings such as hyperlinks, and other escape sequences.
 var terminalSequence = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]|\x1b[\]PX^_][^\a\x1b\n]*\a?|\x1b[ -/]*[0-~]`)
 
-// CleanText is a text from outside as it can be stored: at most so many bytes, and without what cannot be.
+// CleanText makes external text safe to store. It replaces NUL and invalid UTF-8, and truncates the text to the given number of bytes.
 func CleanText(text string, most int) string {
 	text = strings.ToValidUTF8(strings.ReplaceAll(text, "\x00", "\uFFFD"), "\uFFFD")
 	if len(text) <= most {

@@ -5,19 +5,19 @@ import (
 	"math"
 )
 
-// Bounds of what is kept of a node, in bytes.
+// Size limits for the stored data of a node, in bytes.
 const (
-	MaxName   = 1 << 10 // of an id, a role, a version, a URL
-	MaxReason = 4 << 10 // of a status_reason
-	MaxFacts  = 1 << 20 // of all of its facts
+	MaxName   = 1 << 10 // an ID, a role, a version or a URL
+	MaxReason = 4 << 10 // a status_reason
+	MaxFacts  = 1 << 20 // all facts of a node together
 )
 
-// CheckAddress says what of where a node's agent is cannot be stored.
+// CheckAddress returns an error if the node's agent URL or journal ID cannot be stored.
 func (n *Node) CheckAddress() error {
 	return checkNames("agent_url", n.AgentURL, "journal_id", n.JournalID)
 }
 
-// CheckFacts says what of a node's facts cannot be stored, by the name of its field.
+// CheckFacts returns an error if one of the node's facts cannot be stored. The error names the field.
 func (n *Node) CheckFacts() error {
 	err := checkNames("status", string(n.Status), "role", n.Role, "store_id", n.StoreID, "store_version", n.StoreVersion,
 		"agent_version", n.AgentVersion)
@@ -51,19 +51,19 @@ func (s *Shard) check(size *int) error {
 	return nil
 }
 
-// DropFacts makes all facts of the node absent, because of what is wrong with them.
+// DropFacts clears the node's facts because they are invalid, and sets its status to UNKNOWN with the given reason.
 func (n *Node) DropFacts(reason string) {
 	n.Status, n.StatusReason = StatusUnknown, CleanText(reason, MaxReason)
 	n.Role, n.Shards, n.StoreID, n.StoreVersion, n.AgentVersion, n.Attributes = "", nil, "", "", "", nil
 	n.UnsafeToStop, n.Hangs, n.Upkeep = "", false, nil
 }
 
-// Size is about how many bytes the node's facts take.
+// Size estimates the size of the node's facts in bytes.
 func (n *Node) Size() int {
 	return len(n.StatusReason) + 64*len(n.Shards) + Size(n.Attributes)
 }
 
-// checkNames checks pairs of a field's name and its value.
+// checkNames checks that values can be stored. The arguments alternate between field name and value.
 func checkNames(pairs ...string) error {
 	for i := 0; i < len(pairs); i += 2 {
 		if err := CheckText(pairs[i+1]); err != nil {

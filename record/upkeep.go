@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The built-in actions of agents that know their datastore. An agent has those that its file allows.
+// The built-in actions of agents that have a driver. An agent offers only the actions that its config file allows.
 const (
 	ActionHandOver       = "agent.replicante.io/hand_over"
 	ActionRestart        = "agent.replicante.io/restart"
@@ -20,7 +20,7 @@ const (
 	ActionAfterStart     = "agent.replicante.io/after_start"
 )
 
-// AllowedBy has the built-in actions, each with the word in datastore.allow that turns it on.
+// AllowedBy maps each built-in action to the entry of datastore.allow that enables it.
 var AllowedBy = map[string]string{
 	ActionHandOver: "hand_over", ActionRestart: "restart", ActionPrepareUpgrade: "upgrade", ActionUpgrade: "upgrade",
 	ActionPreparePatch: "patch", ActionPatch: "patch", ActionReboot: "reboot", ActionLeave: "hand_over", ActionRejoin: "hand_over",
@@ -37,7 +37,7 @@ func IsBuiltin(name string) bool { return strings.HasPrefix(name, BuiltinPrefix)
 
 // Upkeep says what maintenance a node needs, and what stands in its way.
 type Upkeep struct {
-	Driver       string     `json:"driver,omitempty"`         // of the agent; "" if it has none
+	Driver       string     `json:"driver,omitempty"`         // the agent's driver; empty if it has none
 	StoreStartTS *time.Time `json:"store_start_ts,omitempty"` // when the datastore's process started; nil if the agent does not know that process
 	BootTS       *time.Time `json:"boot_ts,omitempty"`        // when the machine started
 	NeedsRestart string     `json:"needs_restart,omitempty"`  // why the datastore needs a restart; "" if it does not
@@ -45,22 +45,23 @@ type Upkeep struct {
 	Caveats      []Caveat   `json:"caveats,omitempty"`
 	// UnfinishedPackages says what dpkg has left half done; "" if nothing is known.
 	UnfinishedPackages string `json:"unfinished_packages,omitempty"`
-	// LeftFor is the run of the hold for which the node has left service; "" once it has rejoined.
+	// LeftFor is the run ID of the hold that took the node out of service. It is empty once the node has rejoined.
 	LeftFor string `json:"left_for,omitempty"`
-	// Marks identify the datastore that the node is a member of: its members share at least one. There are none if that is in doubt.
+	// Marks identify the datastore that the node belongs to. Members of the same datastore share at least one mark. Marks is empty
+	// if the node's membership is in doubt.
 	Marks []string `json:"marks,omitempty"`
 	// MemberID is the node's id among the members of its datastore; "" if it is not known.
 	MemberID string `json:"member_id,omitempty"`
 	// Members are a few of the other members. In a large datastore, each node lists different ones.
 	Members []Member `json:"members,omitempty"`
-	// MemberCount is how many members the node knows, with itself; 0 if it does not say.
+	// MemberCount is the number of members that the node knows, including itself. It is 0 if the node does not report it.
 	MemberCount int `json:"member_count,omitempty"`
 }
 
-// Member is a server of a datastore, as another one knows it. It may have no agent.
+// Member is a server of a datastore, as reported by one of its peers. It does not necessarily have an agent.
 type Member struct {
 	ID      string `json:"id"`
-	Address string `json:"address,omitempty"` // "" if it is not known, or is the id
+	Address string `json:"address,omitempty"` // empty if unknown, or if ID is the address
 }
 
 // The bounds of an Upkeep's Marks and Members.
@@ -69,10 +70,11 @@ const (
 	MaxMembers = 6
 )
 
-// KnowsDatastore reports whether the node has a driver that can tell datastores apart. U may be nil.
+// KnowsDatastore reports whether the node has a driver that can tell datastores apart. The receiver may be nil.
 func (u *Upkeep) KnowsDatastore() bool { return u != nil && u.Driver != "" && u.Driver != "service" }
 
-// Foreign reports whether two nodes are known to be members of different datastores, by their drivers or their marks. Both may be nil.
+// Foreign reports whether two nodes are known to belong to different datastores, judging by their drivers and marks. Both u and
+// other may be nil.
 func (u *Upkeep) Foreign(other *Upkeep) bool {
 	if !u.KnowsDatastore() || !other.KnowsDatastore() || slices.ContainsFunc(u.Marks, func(mark string) bool { return slices.Contains(other.Marks, mark) }) {
 		return false
@@ -80,7 +82,7 @@ func (u *Upkeep) Foreign(other *Upkeep) bool {
 	return u.Driver != other.Driver || len(u.Marks) > 0 && len(other.Marks) > 0
 }
 
-// AllMarks returns the marks. U may be nil.
+// AllMarks returns the marks. The receiver may be nil.
 func (u *Upkeep) AllMarks() []string {
 	if u == nil {
 		return nil
@@ -88,26 +90,27 @@ func (u *Upkeep) AllMarks() []string {
 	return u.Marks
 }
 
-// Caveat is a consequence of work on a node that waiting does not cure.
+// Caveat is a risk of working on a node, such as data loss or downtime, that will not go away by waiting.
 type Caveat struct {
 	Code    string `json:"code"` // data_loss, shared_machine, unsupported, downtime, no_hand_over or keeps_role
 	Message string `json:"message"`
-	// Actions are the kinds of actions that it is about. Without any, it is about each step that takes the node out of service.
+	// Actions lists the action kinds that the caveat applies to. If it is empty, the caveat applies to every step that takes the
+	// node out of service.
 	Actions []string `json:"actions,omitempty"`
 }
 
-// Forbids reports whether a run must not do what the caveat is about. Otherwise it is only a warning.
+// Forbids reports whether the caveat blocks the run. A caveat that does not block is only a warning.
 func (c *Caveat) Forbids(run *Run) bool {
 	switch c.Code {
 	case CodeDataLoss, CodeSharedMachine:
 		return !run.Overrides(Rule(c.Code))
-	case CodeNoHandOver, CodeKeepsRole: // other runs leave such a node out, or are refused for their actions
+	case CodeNoHandOver, CodeKeepsRole: // ordinary runs skip such a node, or are refused because an action is not allowed
 		return run.Hold != nil
 	}
 	return c.Code == CodeUnsupported
 }
 
-// AllCaveats returns the caveats. U may be nil.
+// AllCaveats returns the caveats. The receiver may be nil.
 func (u *Upkeep) AllCaveats() []Caveat {
 	if u == nil {
 		return nil
@@ -115,7 +118,7 @@ func (u *Upkeep) AllCaveats() []Caveat {
 	return u.Caveats
 }
 
-// Urgency returns what runs and people have to learn at once if it changes. U may be nil.
+// Urgency returns a fingerprint of the fields whose changes must be reported immediately. The receiver may be nil.
 func (u *Upkeep) Urgency() (urgency string) {
 	if u == nil {
 		return ""
@@ -135,10 +138,10 @@ func (u *Upkeep) Urgency() (urgency string) {
 	return urgency + u.LeftFor
 }
 
-// maxCaveats bounds the caveats of a node, and the actions of each.
+// maxCaveats limits both the caveats per node and the actions per caveat.
 const maxCaveats = 16
 
-// Storable returns a copy within the bounds of the store. U may be nil.
+// Storable returns a copy that is truncated to the store's limits. The receiver may be nil.
 func (u *Upkeep) Storable() *Upkeep {
 	if u == nil {
 		return nil
