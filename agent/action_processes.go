@@ -14,20 +14,22 @@ import (
 )
 
 const (
-	// minPollInterval is how soon it is checked again whether processes have ended, maxPollInterval how late.
+	// minPollInterval and maxPollInterval are the first and the longest interval between checks for ended processes.
 	minPollInterval = 10 * time.Millisecond
 	maxPollInterval = 200 * time.Millisecond
 )
 
-// actionProcesses finds the processes of one action. A process is the action's if it is in the action's cgroup, in a session or
-// process group of the action, has the action's ID in its environment, or was started by a process that was found. If the agent
-// inherits orphans (Reaper), so is every orphan that cannot be another's. What a service manager starts is not the action's.
+// actionProcesses finds the processes of one action. A process belongs to the action if it is in the action's cgroup, session or
+// process group, has the action's ID in its environment, or is a child of such a process.
+//
+// If the agent has a Reaper, orphans also belong to the action, unless they come from a probe or a read-only command. Processes that
+// a service manager starts do not belong to the action.
 type actionProcesses struct {
-	mark   []byte   // the variable with the action's ID
-	cgroup *cgroup  // nil for none
+	mark   []byte   // the environment variable with the action's ID, as NAME=value
+	cgroup *cgroup  // nil if the action has no cgroup
 	leader *process // the process of the command; nil if it is not known
 	reaper *Reaper
-	// found are the processes found before: the start of each by PID. sessions are the action's.
+	// found maps the PID of each process found so far to its start time. sessions holds the IDs of the action's sessions.
 	found    map[int]uint64
 	sessions map[int]bool
 }
@@ -43,7 +45,8 @@ func newActionProcesses(id string, leader *process, c *cgroup, reaper *Reaper) *
 
 // find returns the processes of the action that have not ended.
 func (p *actionProcesses) find() ([]status, error) {
-	own := p.reaper.ownChildren() // before the list, as a child in the list may otherwise be missing here
+	// Read the agent's children before listing all processes. Otherwise a listed child could be missing from own.
+	own := p.reaper.ownChildren()
 	all, err := processes()
 	if err != nil {
 		return nil, err
@@ -71,7 +74,7 @@ func (p *actionProcesses) find() ([]status, error) {
 	return left, nil
 }
 
-// marked are the processes with the action's ID in their environment.
+// marked returns the processes that have the action's ID in their environment.
 func (p *actionProcesses) marked(all []status) map[int]bool {
 	marked := map[int]bool{}
 	for _, s := range all {
@@ -82,8 +85,8 @@ func (p *actionProcesses) marked(all []status) map[int]bool {
 	return marked
 }
 
-// addSessions finds the sessions of the action: that of its command, and those of marked processes, unless another program leads
-// them.
+// addSessions records the session of the action's command and the sessions of marked processes. It skips a session whose leader is
+// an unrelated program.
 func (p *actionProcesses) addSessions(all []status, marked map[int]bool) {
 	foreign := map[int]bool{}
 	for _, s := range all {
@@ -92,7 +95,7 @@ func (p *actionProcesses) addSessions(all []status, marked map[int]bool) {
 		}
 	}
 	if p.leader != nil {
-		// The PID of a leader that has ended is not used again while its session has a process.
+		// The kernel does not reuse a session leader's PID while the session still has a process.
 		reused := slices.ContainsFunc(all, func(s status) bool { return s.pid == p.leader.PID && s.start != p.leader.Start })
 		p.sessions[p.leader.PID] = !reused
 	}
@@ -115,8 +118,9 @@ func (p *actionProcesses) signalGroup(sig syscall.Signal) {
 	}
 }
 
-// stop sends SIGTERM to the processes, and SIGKILL after the grace, until none is left or ctx ends. If they survive that, it logs a warning,
-// and the task shows the wait. The task is nil for an exec, and for an action of an earlier agent.
+// stop sends SIGTERM to the processes, and SIGKILL after KillGrace. It returns when no process is left or ctx ends. If processes
+// survive SIGKILL, stop logs a warning and marks the task as waiting. t is nil for a read-only command, and for an action that was
+// started before the agent restarted.
 func (a *Agent) stop(ctx context.Context, id string, t *task, p *actionProcesses) error {
 	const killTimeout = 2 * time.Second
 	start, warned := time.Now(), false
@@ -132,7 +136,7 @@ func (a *Agent) stop(ctx context.Context, id string, t *task, p *actionProcesses
 			sig, wait = syscall.SIGKILL, minPollInterval
 		}
 		if len(terminated) == 0 || sig == syscall.SIGKILL {
-			p.signalGroup(sig) // first, so that it reaches what is forked meanwhile
+			p.signalGroup(sig) // signal the group first, to reach processes that were forked since find
 		}
 		if sig == syscall.SIGKILL {
 			p.cgroup.kill()
@@ -158,7 +162,7 @@ func (a *Agent) stop(ctx context.Context, id string, t *task, p *actionProcesses
 	}
 }
 
-// describe names processes, the first few of many.
+// describe lists the names and PIDs of the first few processes, and counts the rest.
 func describe(left []status) string {
 	const most = 5
 	var names []string

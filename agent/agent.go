@@ -1,10 +1,11 @@
 // Package agent runs actions on one node, one at a time and in the order in which they were accepted, and serves the
 // agent's HTTP interface (package wire).
 //
-// It promises that an action is started at most once as long as its journal exists, across any crash: an action is in the
-// journal before its POST is answered, its start is in the journal before its command runs, and an ID stays known for as
-// long as the journal does. What an earlier process of the agent left running is stopped before any request is answered.
-// Nothing is reported that is not in the journal.
+// The agent starts an action at most once, across any crash, as long as the journal exists. It writes an action to the journal
+// before it responds to the POST, and writes the action's start before it runs the command. The journal never forgets an ID.
+//
+// After a restart, the agent stops the leftover processes of earlier actions before it serves any request. It reports a result only
+// after the result is in the journal.
 package agent
 
 import (
@@ -29,11 +30,11 @@ import (
 // ErrJournalInUse means that another agent runs on the same data directory.
 var ErrJournalInUse = errors.New("another agent uses this journal")
 
-// Config says what an agent is. The fields that Setup also has are only what it starts with.
+// Config configures an agent. The fields that also appear in Setup are initial values, which Reload replaces.
 type Config struct {
 	NodeID    string
 	ClusterID string
-	// Attributes are the node's own; those of the probe replace them.
+	// Attributes are the node's static attributes. A probe attribute with the same name takes precedence.
 	Attributes map[string]any
 	// DataDir holds the journal; one agent at a time may use it. "" keeps the journal in memory, for simulated nodes: such
 	// an agent forgets everything when it is closed.
@@ -42,40 +43,42 @@ type Config struct {
 	Actions map[string]Command
 	// Builtins are the actions that are part of the program, by their full kinds.
 	Builtins map[string]Builtin
-	// Secrets read the values that actions name as ${secret('name')}, by name. They are called whenever a command starts, prints or ends, by
-	// several goroutines, and must be short. What they return is the value, to the last character.
+	// Secrets maps the name in ${secret('name')} to a function that reads the secret. The functions are called concurrently whenever
+	// a command starts, prints or ends, and must return quickly. The agent uses each value verbatim, without trimming.
 	Secrets map[string]func() (string, error)
-	// Passwords read further values on which no digest may depend. No action gets them.
+	// Passwords maps names to functions that read other sensitive values. These values are kept out of digests, and are not passed
+	// to actions.
 	Passwords map[string]func() (string, error)
-	// Output says how much of what actions print is kept in DataDir.
+	// Output limits how much action output is kept in DataDir.
 	Output OutputConfig
-	// Probe observes the node. It is called every ProbeInterval and when facts are requested, never twice at once, and must
-	// return when its context ends. An error that is context.DeadlineExceeded says that it timed out. Without it the node is HEALTHY.
+	// Probe checks the status of the node. It is called every ProbeInterval and when facts are requested, never concurrently. It
+	// must return when its context ends, and reports a timeout as context.DeadlineExceeded. If Probe is nil, the node is HEALTHY.
 	Probe         func(context.Context) (Info, error)
 	ProbeInterval time.Duration // 5 s by default
-	ProbeTimeout  time.Duration // at most how long Probe takes; 0 if that is not known
+	ProbeTimeout  time.Duration // the longest time that Probe can take; 0 if unknown
 	// BootID identifies the boot of the machine. By default it is what the kernel reports; a simulated node (no DataDir) has none.
 	BootID string
 	// MachineID identifies the machine and the journal on it. By default it is determined when the agent opens; a simulated node (no DataDir)
 	// has none.
 	MachineID string
-	// ShutdownFile is where systemd-logind describes a scheduled shutdown of the machine, during which no node is HEALTHY. By default it is
-	// that of this machine; a simulated node (no DataDir) has none.
+	// ShutdownFile is the file in which systemd-logind announces a scheduled shutdown. The node is not HEALTHY while a shutdown is
+	// near. The default is systemd's standard path. A simulated node (no DataDir) has no default.
 	ShutdownFile string
-	// NoMachine makes a node with a DataDir a simulated one: its agent reports nothing about the machine that it runs on.
+	// NoMachine marks a node as simulated even though it has a DataDir. The agent then reports nothing about its machine.
 	NoMachine bool
-	// OnInfo is called with the facts of the node when they have changed. Calls follow each other and must be short.
+	// OnInfo is called when the facts of the node change. It is never called concurrently, and must return quickly.
 	OnInfo func(Info)
-	// Warning is what is wrong with the agent, for the status_reason of its node; "" for nothing. It must be short. It may be nil.
+	// Warning returns a problem of the agent itself, or "". The text is added to the node's status_reason. Warning may be nil, and
+	// must return quickly.
 	Warning func() string
-	// OnStart is called with each action that is started, before it runs. It must be short.
+	// OnStart is called just before an action runs. It must return quickly.
 	OnStart func(wire.Action)
-	// OnEnd is called after each such action, once its end is in the journal. It must be short.
+	// OnEnd is called after an action has run and its result is in the journal. It must return quickly.
 	OnEnd   func()
 	Version wire.AgentVersion
 	// KillGrace is how long a process group has between SIGTERM and SIGKILL; 5 s by default.
 	KillGrace time.Duration
-	// Reaper is for a process that is this agent and nothing else; nil otherwise.
+	// Reaper collects orphaned processes. Set it only if this agent is all that its process runs.
 	Reaper *Reaper
 	Log    hclog.Logger
 }
@@ -85,35 +88,36 @@ func (c *Config) hasMachine() bool { return c.DataDir != "" && !c.NoMachine }
 // Command is a configured command. It is run without a shell.
 type Command struct {
 	Command []string
-	// Timeout stops the command; 0: only the request's timeout does.
+	// Timeout limits how long the command may run. If it is 0, only the request's timeout applies.
 	Timeout time.Duration
-	// User is whom the command runs as, by name or number; "" is the agent's own user.
+	// User is the name or UID of the user that runs the command. If it is empty, the agent's own user does.
 	User string
 	// Effect is what the command does to the node's service: none, restart, reboot or stop; "" if that is not declared.
 	Effect string
-	// Daemon is true if the command starts a server. It then ends with its own process, and what that leaves running is not the action's.
+	// Daemon is true if the command starts a server. The action then ends when the command exits, and the agent leaves the remaining
+	// processes running.
 	Daemon bool
-	// Args declare the arguments whose values replace ${args.NAME} in Command. Without any, Command stays as it is.
+	// Args declares the arguments whose values replace ${args.NAME} in Command. If Args is empty, nothing is replaced.
 	Args Arguments
-	// ReadOnly is true if the command changes nothing. It may then be run at any time, beside an action.
+	// ReadOnly is true if the command changes nothing. It may then run at any time, even while an action is running.
 	ReadOnly bool
-	// Check is called before each start of the command, which an error prevents. It may be nil.
+	// Check, if set, is called before each start of the command. If it returns an error, the command does not start.
 	Check func() error
 }
 
-// Arguments declare which values may stand in a command line, by name.
+// Arguments declares, for each argument name, which values are allowed in a command line.
 type Arguments = cmdline.Arguments
 
 const (
 	defaultKillGrace = 5 * time.Second
 	// keepFinished is how long the details of a finished action are kept. Its ID is kept forever.
 	keepFinished = 14 * 24 * time.Hour
-	// purgeInterval is how often details are purged, purgeLimit how many at a time.
+	// Every purgeInterval, the details of at most purgeLimit old actions are purged.
 	purgeInterval = time.Hour
 	purgeLimit    = 500
 )
 
-// Agent is the agent of one node. It is made by New, and works between Open and Close, or while Run runs.
+// Agent is the agent of one node. Create it with New, then call either Run, or Open and Close.
 type Agent struct {
 	cfg   Config
 	setup atomic.Pointer[Setup]
@@ -122,12 +126,12 @@ type Agent struct {
 
 	outputs       *outputStore // nil: no output is kept
 	outputReaders atomic.Int32
-	execs         atomic.Int32 // read-only commands that have a process
+	execs         atomic.Int32 // the number of read-only commands that still have a process
 
 	wasHealthy  atomic.Bool
-	servedSaved bool // servedFile is on the disk; one probe after the other writes it
+	servedSaved bool // servedFile has been written; needs no lock because probes never overlap
 
-	// change is held by whoever changes an action or a term: the change is in the journal before anyone sees it. It is taken
+	// change serializes changes to actions and terms, so that each change is in the journal before it becomes visible. Lock change
 	// before mu.
 	change    sync.Mutex
 	journal   journal
@@ -135,10 +139,10 @@ type Agent struct {
 	nextSeq   uint64
 	lastPurge time.Time
 
-	// mu guards what is seen. No I/O is done while it is held.
+	// mu guards the state that requests read. No I/O is done while it is held.
 	mu      sync.Mutex
 	state   lifeState
-	live    map[string]*task // accepted, not ended
+	live    map[string]*task // accepted actions that have not ended, by ID
 	queue   []*task          // in order of acceptance; the first may be running
 	working bool
 	workers sync.WaitGroup
@@ -154,7 +158,7 @@ const (
 	stateClosed
 )
 
-// New makes an agent that does nothing yet.
+// New returns an agent that is not yet open.
 func New(cfg Config) *Agent {
 	if cfg.Log == nil {
 		cfg.Log = hclog.NewNullLogger()
@@ -177,7 +181,7 @@ func New(cfg Config) *Agent {
 	return a
 }
 
-// Run opens the agent, runs until ctx ends, and closes it. Handler serves it meanwhile.
+// Run opens the agent, probes the node until ctx ends, and closes the agent. Use Handler to serve its API meanwhile.
 func (a *Agent) Run(ctx context.Context) error {
 	if err := a.Open(ctx); err != nil {
 		return err
@@ -186,8 +190,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	return a.Close()
 }
 
-// Open opens the journal, stops what an earlier process left running (however long that takes, until ctx ends), and records
-// what was lost. Requests are answered from then on. An open agent without actions has no goroutine.
+// Open opens the journal, stops the processes left over from before a restart, and records the interrupted actions as lost. It waits
+// for those processes to exit until ctx ends. The agent serves requests once Open has returned. An open agent runs no goroutine
+// while it has no actions.
 func (a *Agent) Open(ctx context.Context) error {
 	if a.cfg.NodeID == "" || a.cfg.ClusterID == "" {
 		return errors.New("open agent: the node ID and the cluster ID are required")
@@ -232,7 +237,7 @@ func (a *Agent) Open(ctx context.Context) error {
 // BootID returns the boot ID of the machine, "" if it is not known.
 func (a *Agent) BootID() string { return a.cfg.BootID }
 
-// MachineID identifies the machine and the journal on it, "" if that is not known; it may be called once the agent is ready.
+// MachineID returns the ID of the machine and its journal, or "" if unknown. Call it only after the agent is ready.
 func (a *Agent) MachineID() string { return a.cfg.MachineID }
 
 // Ready is closed once the agent is open.
@@ -241,8 +246,8 @@ func (a *Agent) Ready() <-chan struct{} { return a.ready }
 // JournalID identifies the journal; it may be called once the agent is ready.
 func (a *Agent) JournalID() string { return a.journal.id() }
 
-// Close stops the running action, which is then lost, waits for its end, and closes the journal. Queued actions will be
-// never_started when the journal is opened again.
+// Close stops the running action, waits for it to end, and closes the journal. That action is recorded as lost. Queued actions are
+// recorded as never_started when the journal is next opened.
 func (a *Agent) Close() error {
 	a.change.Lock()
 	a.mu.Lock()
@@ -269,7 +274,7 @@ func (a *Agent) Close() error {
 	return a.journal.close()
 }
 
-// recover stops what an earlier process left running, and only then records what was lost.
+// recover stops the processes left over from before a restart. Only then does it record the unfinished actions as failed.
 func (a *Agent) recover(ctx context.Context) error {
 	open, err := a.journal.unfinished()
 	if err != nil {
@@ -306,13 +311,13 @@ func (a *Agent) recover(ctx context.Context) error {
 	return nil
 }
 
-// stopRemaining stops what an earlier process of the agent left running of an action. It returns when nothing is left, or ctx
-// ends. It cannot know what was meant to stay.
+// stopRemaining stops the processes of an action that was running when the agent last stopped. It returns when they are gone or ctx
+// ends. It cannot tell whether the action meant to leave some of them running.
 func (a *Agent) stopRemaining(ctx context.Context, e *entry) error {
 	if !startsProcesses(e.Action.Kind) {
 		return nil
 	}
-	if e.Process != nil && e.Process.Daemon && !e.Process.runs() { // what it has left is the server
+	if e.Process != nil && e.Process.Daemon && !e.Process.runs() { // the command has exited, so the remaining processes are the server
 		removeFiles(a.cfg.DataDir, e.Action.ID)
 		return nil
 	}

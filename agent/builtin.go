@@ -16,15 +16,16 @@ import (
 // Builtin is an action that is part of the program. It has the same journal, output and cancellation as a command.
 type Builtin struct {
 	Effect record.Effect
-	// Commands name the actions that Run may use, each at a fixed place; "" for a place without one. They are part of its digest.
+	// Commands names the configured actions that Run may call. Each index has a fixed meaning, and is "" if no action is configured
+	// for it. The commands are part of the built-in action's digest.
 	Commands []string
 	// Feature is reported among the agent's kinds, unless it is "". See record.FeaturePrefix.
 	Feature string
-	// Run does the work. The action lasts until it returns, even if ctx has ended.
+	// Run does the work. The action does not end until Run returns, even if ctx has ended.
 	Run func(ctx context.Context, call *Call) error
 }
 
-// Call is one attempt of a built-in action. What is written to it is the action's standard output.
+// Call is one attempt of a built-in action. Writes to a Call go to the action's standard output.
 type Call struct {
 	agent  *Agent
 	task   *task
@@ -59,13 +60,14 @@ func (a *Agent) prepareBuiltin(builtin Builtin, request wire.ActionRequest, limi
 
 func validReason(err error) string { return record.CleanText(err.Error(), record.MaxReason) }
 
-// startOwed starts a built-in action that a probe has asked for, unless the agent has other work. A later probe asks again.
-func (a *Agent) startOwed(kind string) {
+// startPending starts the built-in action that a probe has asked for. If the agent is busy it does nothing, because a later probe
+// will ask again.
+func (a *Agent) startPending(kind string) {
 	if kind == "" || a.queued() > 0 {
 		return
 	}
 	if _, err := a.accept(wire.ActionRequest{Kind: kind}); err != nil && !errors.Is(err, errNotReady) {
-		a.log.Error("an action that is owed cannot be started", "kind", kind, "error", err)
+		a.log.Error("a pending action cannot be started", "kind", kind, "error", err)
 	}
 }
 
@@ -86,7 +88,7 @@ func (c *Call) RunID() string { return c.action.Metadata[wire.MetaRun] }
 // ID identifies the attempt.
 func (c *Call) ID() string { return c.action.ID }
 
-// WasLost reports whether the agent stopped before the end of an earlier action was in its journal.
+// WasLost reports whether the earlier action id was lost: the agent stopped before it could record the result.
 func (c *Call) WasLost(id string) bool {
 	earlier, _, err := c.agent.findAction(id)
 	return err == nil && errorOf(earlier.State).Code == wire.CodeLost
@@ -95,7 +97,7 @@ func (c *Call) WasLost(id string) bool {
 // Closing is closed when the agent stops.
 func (c *Call) Closing() <-chan struct{} { return c.agent.closing }
 
-// Outlast returns a context that outlasts a cancel or a timeout of the action, but not the agent.
+// Outlast returns a context that ignores the action's cancellation and timeout, and ends when the agent stops.
 func (c *Call) Outlast(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	go func() {
@@ -114,7 +116,7 @@ func (c *Call) Write(p []byte) (int, error) { return c.files.stdout.file.Write(p
 // Say prints a line.
 func (c *Call) Say(format string, args ...any) { fmt.Fprintf(c, format+"\n", args...) }
 
-// Wait prints what the action waits for, and lets the run show it. An empty text ends the wait.
+// Wait prints why the action is waiting, and reports that reason to the run. An empty reason ends the wait.
 func (c *Call) Wait(why string) {
 	if why == c.waiting {
 		return
@@ -146,7 +148,8 @@ func (c *Call) SetPayload(payload map[string]any) error {
 	return os.WriteFile(c.files.output, encoded, 0o600)
 }
 
-// Command runs a command as part of this action, with the same arguments. The command is the one that the agent had when it accepted the action.
+// Command runs a configured command as part of this action, with the same arguments. It uses the configuration that the agent had
+// when it accepted the action.
 func (c *Call) Command(ctx context.Context, name string) error {
 	command, known := c.task.setup.Actions[name]
 	if !known {

@@ -16,28 +16,29 @@ import (
 )
 
 const (
-	// captureInterval is how often the logs of a command are read, and their memory is given back.
+	// captureInterval is how often the logs of a command are read and trimmed.
 	captureInterval = 50 * time.Millisecond
 	// captureChunk is how much of a log is read at a time.
 	captureChunk = 256 << 10
-	// logEnd is how much of the end of a log stays: its tail, and before that whatever a secret can take that the tail would cut.
+	// logEnd is how many bytes are always kept at the end of a log. It covers the tail, plus enough earlier bytes to recognize a
+	// secret that straddles the start of the tail.
 	logEnd = wire.TailBytes + MaxSecret*longestEscape
-	// maxUnread is how much of a log waits to be read. Of a command that writes faster, the oldest output is lost.
+	// maxUnread limits the unread bytes of a log. If a command writes faster than the agent reads, the oldest output is lost.
 	maxUnread = wire.MaxOutput + logEnd
-	// lastRead is by how many bytes a log is recognized as the one that was read before.
+	// lastRead is how many of the last bytes read are remembered, to detect that the log was truncated and rewritten.
 	lastRead = 256
-	// maxReadings bounds the values of a secret that are hidden if it changes while a command runs.
+	// maxReadings limits how many versions of a secret are masked if the secret changes while a command runs.
 	maxReadings = 16
 )
 
-// commandLog is a standard stream of a command: a file in memory, whose beginning is given back once it has been read.
+// commandLog is an in-memory file that receives a command's stdout or stderr. The part that has been read is freed.
 type commandLog struct {
 	file *os.File
 
 	mu    sync.Mutex
-	read  int64  // how far it was read
-	last  []byte // the bytes before read
-	freed int64  // how much of its beginning is gone
+	read  int64  // the offset of the next byte to read
+	last  []byte // the bytes just before that offset
+	freed int64  // the number of bytes freed at the start of the file
 }
 
 func newCommandLog(name string) (*commandLog, error) {
@@ -52,8 +53,8 @@ func newCommandLog(name string) (*commandLog, error) {
 	return &commandLog{file: file}, nil
 }
 
-// size returns the size of the log. A command that opens /dev/stderr for writing empties it: it is then read from its beginning. The
-// caller holds mu.
+// size returns the size of the log. A command truncates the log if it opens /dev/stderr for writing. In that case, size resets the
+// read offset to 0. The caller holds mu.
 func (l *commandLog) size() int64 {
 	info, err := l.file.Stat()
 	if err != nil {
@@ -79,7 +80,7 @@ func (l *commandLog) unread() int64 {
 	return size - l.read
 }
 
-// next returns the next chunk, of at most so many bytes, and how many bytes before it were lost.
+// next reads a chunk of up to most bytes. It also returns how many bytes were lost before that chunk.
 func (l *commandLog) next(most int64) (chunk []byte, lost int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -95,7 +96,8 @@ func (l *commandLog) next(most int64) (chunk []byte, lost int64) {
 	return chunk[:n], lost
 }
 
-// trim gives back the memory of what was read, and of what waits beyond maxUnread. If the log is not read at all, only its end stays.
+// trim frees the bytes that have been read, and unread bytes in excess of maxUnread. If the log has no reader (isRead is false),
+// trim keeps only the last logEnd bytes.
 func (l *commandLog) trim(isRead bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -122,11 +124,11 @@ func (l *commandLog) tail(hide mask) string {
 	return t.String()
 }
 
-// capture copies the logs of a command to its kept output, without secrets.
+// capture copies the logs of a command to the output store, and masks secrets on the way.
 type capture struct {
 	output      *outputWriter
 	readSecrets func() secrets
-	readings    []secrets // those at the start, and the latest that had new values
+	readings    []secrets // the secrets at the command's start, followed by their most recent versions
 	hide        mask
 
 	stdout, stderr capturedStream
@@ -136,15 +138,16 @@ type capturedStream struct {
 	name   string
 	log    *commandLog
 	masker maskStream
-	unsafe int    // so many of the next bytes follow a loss, and may be the end of a secret
-	half   []byte // the beginning of a character
+	unsafe int    // the number of bytes to drop after a gap, because they may be the end of a secret
+	half   []byte // an incomplete UTF-8 character at the end of the last chunk
 }
 
-// captureLogs reads and trims the logs of a command until stop is called. stop returns when all that they have by then is kept.
+// captureLogs reads and trims the logs of a command until stop is called. stop returns once the remaining output is stored.
 func (a *Agent) captureLogs(t *task, f *files, before secrets) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
-	work.Go(func() { // apart from the copy: a disk that hangs must not fill the memory
+	// Trim in a separate goroutine, so that a hung disk cannot make the logs fill the memory.
+	work.Go(func() {
 		for retry.Sleep(ctx, captureInterval) {
 			f.stdout.trim(a.outputs != nil)
 			f.stderr.trim(a.outputs != nil)
@@ -173,7 +176,7 @@ func (c *capture) run(ctx context.Context) {
 	}
 }
 
-// copy copies what the logs have now. An error message never comes before the standard output that was written before it.
+// copy stores the unread part of both logs. Text on stderr is never stored ahead of stdout text that was written earlier.
 func (c *capture) copy() {
 	stderr := c.stderr.log.unread()
 	c.copyStream(&c.stdout, c.stdout.log.unread())
@@ -202,8 +205,8 @@ func (c *capture) copyStream(s *capturedStream, left int64) {
 	}
 }
 
-// updateMask reads the secrets again, as the command may have changed one. If it has printed the new value before, the output so far is
-// removed.
+// updateMask rereads the secrets, because the command may have changed them. If the stored output already contains a new value, all
+// output so far is removed.
 func (c *capture) updateMask() {
 	now := c.readSecrets()
 	added := slices.DeleteFunc(newMask(now), func(value []byte) bool {
@@ -221,7 +224,7 @@ func (c *capture) updateMask() {
 	c.output.removeIf(func(text []byte) bool { return added.find(text, true) != nil })
 }
 
-// splitHalfCharacter splits off the end of text if that is only the beginning of a character.
+// splitHalfCharacter splits an incomplete UTF-8 character off the end of text.
 func splitHalfCharacter(text []byte) (whole, half []byte) {
 	for i := len(text) - 1; i >= max(0, len(text)-utf8.UTFMax+1); i-- {
 		if utf8.RuneStart(text[i]) {

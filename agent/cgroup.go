@@ -12,8 +12,8 @@ import (
 	"syscall"
 )
 
-// cgroup is a cgroup v2 with all processes of one action, those included that hide from everything else. Only the service manager
-// takes a process out of it.
+// cgroup is a cgroup v2 that contains all processes of one action, even those that cannot be found by session, parent or
+// environment. Only the service manager moves a process out of it.
 type cgroup struct{ dir string }
 
 const cgroupPrefix = "replicante-action-"
@@ -40,7 +40,7 @@ var ownCgroup = sync.OnceValue(func() string {
 	return ""
 })
 
-// cgroupMount is where cgroup v2 is mounted, and which cgroup is there; proc_pid_mountinfo(5).
+// cgroupMount returns the mount point of cgroup v2, and the cgroup that is mounted there. See proc_pid_mountinfo(5).
 func cgroupMount() (mount, root string) {
 	file, err := os.Open("/proc/self/mountinfo")
 	if err != nil {
@@ -63,7 +63,8 @@ func cgroupOf(id string) *cgroup {
 	return nil
 }
 
-// startInCgroup starts a command in a new cgroup of an action, below the agent's own. It returns nil if that is not possible.
+// startInCgroup creates a cgroup for an action below the agent's cgroup, and starts a command in it. It returns a nil cgroup if
+// either step is not possible.
 func startInCgroup(id string, start func(*syscall.SysProcAttr) error) (*cgroup, error) {
 	c := cgroupOf(id)
 	if c == nil {
@@ -84,7 +85,7 @@ func startInCgroup(id string, start func(*syscall.SysProcAttr) error) (*cgroup, 
 	return c, nil
 }
 
-// processes are the PIDs in the cgroup and below it.
+// processes returns the PIDs in the cgroup and its descendants.
 func (c *cgroup) processes() map[int]bool {
 	if c == nil {
 		return nil
@@ -105,14 +106,14 @@ func (c *cgroup) processes() map[int]bool {
 	return found
 }
 
-// kill kills every process in the cgroup, those included that are forked meanwhile.
+// kill kills every process in the cgroup, including processes that are being forked.
 func (c *cgroup) kill() {
 	if c != nil {
 		_ = os.WriteFile(filepath.Join(c.dir, "cgroup.kill"), []byte("1"), 0)
 	}
 }
 
-// remove removes the cgroup, which must have no process, and those that were created below it.
+// remove removes the cgroup and its descendants. They must contain no processes.
 func (c *cgroup) remove() {
 	if c == nil {
 		return

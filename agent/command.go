@@ -23,7 +23,7 @@ type runningCommand struct {
 	exited    <-chan struct{}
 	processes *actionProcesses
 	daemon    bool
-	// left is what was still running when the command had exited, as text.
+	// left describes the processes that were still running after the command exited.
 	left string
 }
 
@@ -32,8 +32,8 @@ func (a *Agent) runCommand(ctx context.Context, t *task, configured Command, ref
 	return a.withFiles(ctx, t, refs, func(action wire.Action, f *files) wire.State { return a.execute(ctx, t, action, f, configured) })
 }
 
-// withFiles gives run the files of an action, and adds to its result what it has printed and written. Only run gets the values of the secrets
-// that refs name: they are in nothing that is returned.
+// withFiles creates the files of an action and calls run. It adds the output tails and the payload to the state that run returns.
+// The secrets named by refs are passed to run, and are masked in the result.
 func (a *Agent) withFiles(ctx context.Context, t *task, refs []wire.SecretRef, run func(wire.Action, *files) wire.State) wire.State {
 	a.mu.Lock()
 	action := t.entry.Action
@@ -54,7 +54,7 @@ func (a *Agent) withFiles(ctx context.Context, t *task, refs []wire.SecretRef, r
 	stopCapture := a.captureLogs(t, f, before)
 	state := run(action, f)
 	stopCapture()
-	hide := newMask(before, a.secretsToHide(t)) // the command may have changed one
+	hide := newMask(before, a.secretsToHide(t)) // the command may have changed a secret
 	state.StdoutTail, state.StderrTail = f.stdout.tail(hide), f.stderr.tail(hide)
 	if hint := readOnlyHint(state.StdoutTail+state.StderrTail, isReadOnlyInUnit); hint != "" && state.Phase == wire.PhaseFailed {
 		state.Error = failure(errorOf(state).Code, errorOf(state).Message+"; "+hint)
@@ -86,7 +86,7 @@ func (a *Agent) execute(ctx context.Context, t *task, action wire.Action, f *fil
 	return state
 }
 
-// withoutPayload is the state of an action whose payload is refused.
+// withoutPayload marks state as failed because the action's payload is invalid.
 func withoutPayload(state wire.State, reason error) wire.State {
 	message := "the command succeeded, but " + reason.Error()
 	code := wire.CodeFailed
@@ -97,13 +97,14 @@ func withoutPayload(state wire.State, reason error) wire.State {
 	return state
 }
 
-// startCommand starts the command in a session and, if possible, a cgroup of its own. T is nil for an exec, which runs beside the action.
+// startCommand starts the command in its own session and, if possible, its own cgroup. t is nil for a read-only command, which runs
+// outside the queue.
 func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured Command) (*runningCommand, error) {
 	environment, err := argEnvironment(action.Args)
 	if err != nil {
 		return nil, err
 	}
-	line, err := configured.Args.Fill(configured.Command, action.Args, nil) // prepare has refused secrets
+	line, err := configured.Args.Fill(configured.Command, action.Args, nil) // prepare has already rejected secrets here
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +125,7 @@ func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured C
 		if t == nil {
 			e.command.Env = append(e.command.Env, envExec+"=1")
 		}
-		if configured.Daemon { // the server must not be found by the action's mark
+		if configured.Daemon { // drop the action's ID, or the server would count as a process of the action
 			e.command.Env = slices.DeleteFunc(e.command.Env, func(variable string) bool { return strings.HasPrefix(variable, envActionID+"=") })
 		}
 		e.command.SysProcAttr = attributes
@@ -172,7 +173,7 @@ func (a *Agent) recordLeader(t *task, pid int, group *cgroup, daemon bool) *proc
 	return &leader
 }
 
-// waitForProcesses waits until no process of the action is left. It returns true if ctx ended before, and they were stopped.
+// waitForProcesses waits until no process of the action is left. If ctx ends first, it stops the processes and returns true.
 func (a *Agent) waitForProcesses(ctx context.Context, t *task, e *runningCommand) (interrupted bool) {
 	select {
 	case <-e.exited:
@@ -186,7 +187,7 @@ func (a *Agent) waitForProcesses(ctx context.Context, t *task, e *runningCommand
 	return true
 }
 
-// waitForRest waits for what the command left running when it exited. It returns false if ctx ends before.
+// waitForRest waits for the processes that the command left running when it exited. It returns false if ctx ends first.
 func (a *Agent) waitForRest(ctx context.Context, t *task, e *runningCommand) bool {
 	for wait := minPollInterval; ; wait = min(2*wait, maxPollInterval) {
 		left, err := e.processes.find()
@@ -208,7 +209,7 @@ func (a *Agent) waitForRest(ctx context.Context, t *task, e *runningCommand) boo
 	}
 }
 
-// exited is closed when a child has ended. The child stays a zombie and keeps its PID until it is waited for.
+// exited returns a channel that is closed when a child process exits. It does not reap the child, so the PID is not reused yet.
 func exited(pid int) <-chan struct{} {
 	done := make(chan struct{})
 	go func() {
@@ -234,7 +235,7 @@ func conclusion(process *os.ProcessState, err error) wire.State {
 	}
 }
 
-// exitCode is the exit status as shells report it: 128 and the number of the signal for a process that a signal ended.
+// exitCode returns the exit status as a shell reports it. If a signal killed the process, that is 128 plus the signal number.
 func exitCode(process *os.ProcessState) int {
 	if status, ok := process.Sys().(syscall.WaitStatus); ok && status.Signaled() {
 		return 128 + int(status.Signal())

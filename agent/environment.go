@@ -13,20 +13,22 @@ import (
 
 const (
 	envPrefix = "REPLICANTE_"
-	// envActionID marks an action's processes, envProbe those of the probe, envExec those of an exec.
+	// These variables mark the processes of an action, of the probe and of a read-only command.
 	envActionID = envPrefix + "ACTION_ID"
 	envProbe    = envPrefix + "PROBE"
 	envExec     = envPrefix + "EXEC"
 	// envTraceParent continues the trace of the control plane, as OpenTelemetry specifies for environment variables.
 	envTraceParent = "TRACEPARENT"
-	// maxArgVariable bounds an argument's variable. Linux starts no program with one of 128 KiB.
+	// maxArgVariable limits the size of an argument's environment variable. Linux refuses to start a program if a variable has 128
+	// KiB or more.
 	maxArgVariable = 32 << 10
 )
 
 var traceParent = regexp.MustCompile(`^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$`)
 
-// agentVariables are what the agent's own environment holds for the agent alone: its configuration, and what systemd sets for
-// a service (systemd.exec(5)). A program that took NOTIFY_SOCKET for its own would wait for an answer, or report for the agent.
+// agentVariables lists the environment variables that commands must not inherit: the agent's configuration, and the variables that
+// systemd sets for a service (systemd.exec(5)). For example, a program that inherited NOTIFY_SOCKET would wait for a reply from
+// systemd, or send notifications in the agent's name.
 var agentVariables = struct{ names, prefixes []string }{
 	names: []string{"NOTIFY_SOCKET", "INVOCATION_ID", "JOURNAL_STREAM", "MAINPID", "MANAGERPID", "SYSTEMD_EXEC_PID", "PIDFILE",
 		"FDSTORE", "CREDENTIALS_DIRECTORY", "RUNTIME_DIRECTORY", "STATE_DIRECTORY", "CACHE_DIRECTORY", "LOGS_DIRECTORY",
@@ -34,7 +36,7 @@ var agentVariables = struct{ names, prefixes []string }{
 	prefixes: []string{envPrefix, "REPLIAGENT_", "WATCHDOG_", "LISTEN_", "MEMORY_PRESSURE_"},
 }
 
-// inheritedEnvironment is what a command gets of the agent's environment.
+// inheritedEnvironment returns the part of the agent's environment that commands inherit.
 func inheritedEnvironment() []string {
 	return slices.DeleteFunc(os.Environ(), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
@@ -63,8 +65,8 @@ func (a *Agent) actionEnvironment(action wire.Action) []string {
 	return environment
 }
 
-// argEnvironment is a variable for each scalar of args: strings as they are, numbers and booleans as in JSON. One that is
-// larger than maxArgVariable has none: the command reads it from its standard input.
+// argEnvironment returns an environment variable for each scalar in args. Strings are passed verbatim, and numbers and booleans in
+// their JSON form. A value larger than maxArgVariable gets no variable, so the command must read it from standard input.
 func argEnvironment(args json.RawMessage) ([]string, error) {
 	var values map[string]json.RawMessage
 	if len(args) > 0 {

@@ -16,15 +16,15 @@ import (
 const (
 	// maxExecs bounds the read-only commands that run at a time.
 	maxExecs = 4
-	// maxExecLog is how much such a command may print before it is stopped. All of that is in memory.
+	// maxExecLog is how many bytes a read-only command may print before it is stopped. Its whole output is held in memory.
 	maxExecLog = 1 << 20
-	// execKillWait is how long its answer waits for processes that have been killed.
+	// execKillWait is how long the response waits for killed processes to exit.
 	execKillWait = 500 * time.Millisecond
 )
 
 var errExecPrints = fmt.Errorf("the command was stopped, because it printed more than %d MiB", maxExecLog>>20)
 
-// postExec runs a read-only command, and answers with what it has printed. It waits for no action, and writes nothing to the journal.
+// postExec runs a read-only command and responds with its output. It bypasses the action queue and the journal.
 func (a *Agent) postExec(w http.ResponseWriter, r *http.Request) error {
 	var request wire.ExecRequest
 	if err := readBody(r, &request); err != nil {
@@ -45,7 +45,7 @@ func (a *Agent) postExec(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, a.exec(ctx, setup, request.Kind, command))
 }
 
-// checkExec returns the command that a request may run, and for how long.
+// checkExec validates a request, and returns the command to run and its timeout.
 func (a *Agent) checkExec(setup *Setup, request wire.ExecRequest) (Command, time.Duration, error) {
 	name, external := strings.CutPrefix(request.Kind, wire.KindExternalPrefix)
 	command, configured := setup.Actions[name]
@@ -65,7 +65,7 @@ func (a *Agent) checkExec(setup *Setup, request wire.ExecRequest) (Command, time
 	return command, limit, nil
 }
 
-// beginExec takes one of the places for read-only commands, and makes Close wait for the caller.
+// beginExec takes one of the maxExecs slots for read-only commands, and makes Close wait for the caller.
 func (a *Agent) beginExec() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -80,7 +80,7 @@ func (a *Agent) beginExec() error {
 	return nil
 }
 
-// exec runs a command until its own process ends, and kills what is left. The caller has called beginExec.
+// exec runs a read-only command until it exits, and then kills any leftover processes. Call beginExec first.
 func (a *Agent) exec(ctx context.Context, setup *Setup, kind string, command Command) (result wire.ExecAnswer) {
 	action := wire.Action{ID: uuid.NewString(), Kind: kind, CreatedTime: time.Now().UTC()}
 	before := readSecrets(setup.Secrets)
@@ -96,9 +96,9 @@ func (a *Agent) exec(ctx context.Context, setup *Setup, kind string, command Com
 	}
 	result.Error = a.awaitExec(ctx, e, f)
 	e.processes.cgroup.kill()
-	_ = killSession(e.command.Process.Pid) // endExec finds what this misses
+	_ = killSession(e.command.Process.Pid) // endExec stops any process that this misses
 	if result.Error == nil {
-		_ = a.cfg.Reaper.wait(e.command) // the exit code says how it has ended
+		_ = a.cfg.Reaper.wait(e.command) // the exit code below reports a failure
 		result.ExitCode = new(exitCode(e.command.ProcessState))
 	}
 	a.endExec(action.ID, e)
@@ -109,8 +109,8 @@ func (a *Agent) exec(ctx context.Context, setup *Setup, kind string, command Com
 	return result
 }
 
-// endExec stops what is left of a command, and then gives its place back. It waits for that only briefly: a process that waits for a dead
-// disk never ends, and keeps its place.
+// endExec stops the leftover processes of a command, and then releases its slot. It blocks for at most execKillWait, because a
+// process that is stuck on a dead disk never exits. Such a process keeps the slot.
 func (a *Agent) endExec(id string, e *runningCommand) {
 	gone := make(chan struct{})
 	go func() {
@@ -128,7 +128,7 @@ func (a *Agent) endExec(id string, e *runningCommand) {
 	}
 }
 
-// awaitExec waits until the process of a command has ended. Otherwise it returns why the command must be stopped.
+// awaitExec returns nil when the command exits. If the command has to be stopped first, it returns the reason.
 func (a *Agent) awaitExec(ctx context.Context, e *runningCommand, f *files) *wire.Error {
 	ticker := time.NewTicker(minPollInterval)
 	defer ticker.Stop()
@@ -148,14 +148,14 @@ func (a *Agent) awaitExec(ctx context.Context, e *runningCommand, f *files) *wir
 	}
 }
 
-// head returns the beginning of a log that was never trimmed, without secrets. More is true if the log has more.
+// head returns the beginning of the log with secrets masked, and reports whether the log is longer. The log must not have been trimmed.
 func (l *commandLog) head(hide mask) (text string, more bool) {
 	first := make([]byte, wire.MaxExecOutput+hide.reach()+1)
 	n, _ := l.file.ReadAt(first, 0)
 	hidden := hide.find(first[:n], true)
 	kept, _ := splitHalfCharacter(render(first[:min(n, wire.MaxExecOutput)], hidden, 0))
 	text = string(validText(kept))
-	if len(text) > wire.MaxExecOutput { // replacements are longer than the bytes that they stand for
+	if len(text) > wire.MaxExecOutput { // masking and replacing invalid bytes can make the text longer
 		return strings.ToValidUTF8(text[:wire.MaxExecOutput], ""), true
 	}
 	return text, n > wire.MaxExecOutput

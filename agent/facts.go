@@ -12,32 +12,32 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// lookWindow is for how long after the facts of a look were returned further questions belong to the same look.
-const lookWindow = 2 * time.Second
+// statusCheckWindow is how long after the first response of a status check further requests count as part of the same check.
+const statusCheckWindow = 2 * time.Second
 
 const defaultProbeInterval = 5 * time.Second
 
-// facts runs the probe, one at a time, for all callers that need what it prints.
+// facts runs the probe and caches its result. Concurrent callers share one run of the probe.
 type facts struct {
 	agent   *Agent
 	machine *machine.Watch // nil for a simulated node
-	// published and timedOut are written by one probe after the other.
+	// published and timedOut need no lock, because only probes use them and probes never overlap.
 	published *Info
-	timedOut  bool // the last probe has
+	timedOut  bool // whether the last probe timed out
 	probes    sync.WaitGroup
-	reloaded  chan struct{} // has one token after a reload
+	reloaded  chan struct{} // signals a reload to refresh
 
 	// mu is taken before Agent.mu.
 	mu sync.Mutex
-	// last is of the probe that was started at lastStart. It may not be used if it is older than validFrom.
+	// last is the result of the probe that started at lastStart. It is stale if lastStart is before validFrom.
 	last      Info
 	lastStart time.Time
 	validFrom time.Time
-	running   *probeRun // nil for none
-	// looked is what was returned to the last look, at lookedAt, of the probe that was started at lookedStart.
-	looked      Info
-	lookedAt    time.Time
-	lookedStart time.Time
+	running   *probeRun // nil while no probe is running
+	// checked is the result of the last status check. It was returned at checkedAt, and its probe started at checkedStart.
+	checked      Info
+	checkedAt    time.Time
+	checkedStart time.Time
 }
 
 type probeRun struct {
@@ -46,7 +46,7 @@ type probeRun struct {
 	cancel context.CancelFunc
 }
 
-// invalidate makes earlier facts invalid: an action starts or has ended.
+// invalidate marks the cached facts as stale. It is called when an action starts or ends.
 func (f *facts) invalidate() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -54,26 +54,26 @@ func (f *facts) invalidate() {
 	f.machine.Forget()
 }
 
-// look returns fresh facts for the first question of a look. The answers to its further questions, by sameLook, are of the same
-// probe, however long that took, unless an action started or ended since.
-func (f *facts) look(ctx context.Context) (Info, error) {
+// beginCheck returns fresh facts for the first request of a status check. continueCheck serves the check's later requests from the
+// same probe result, however slow the probe was, unless an action has started or ended since.
+func (f *facts) beginCheck(ctx context.Context) (Info, error) {
 	info, start, err := f.fresh(ctx)
 	if err == nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.looked, f.lookedAt, f.lookedStart = info, time.Now(), start
+		f.checked, f.checkedAt, f.checkedStart = info, time.Now(), start
 	}
 	return info, err
 }
 
-func (f *facts) sameLook(ctx context.Context) (Info, error) {
+func (f *facts) continueCheck(ctx context.Context) (Info, error) {
 	f.mu.Lock()
-	looked, same := f.looked, time.Since(f.lookedAt) < lookWindow && !f.lookedStart.Before(f.validFrom)
+	checked, same := f.checked, time.Since(f.checkedAt) < statusCheckWindow && !f.checkedStart.Before(f.validFrom)
 	f.mu.Unlock()
 	if same {
-		return looked, nil
+		return checked, nil
 	}
-	return f.look(ctx)
+	return f.beginCheck(ctx)
 }
 
 // fresh returns facts that are at most wire.MaxAge older than the call, and not older than the start or end of an action.
@@ -85,7 +85,8 @@ func (f *facts) fresh(ctx context.Context) (Info, time.Time, error) {
 	return f.probed(ctx)
 }
 
-// probed is fresh, but always publishes what is new, even if the agent has no probe.
+// probed returns the cached facts if they are fresh, and otherwise waits for a probe. Unlike fresh, it publishes changes even if no
+// probe is configured.
 func (f *facts) probed(ctx context.Context) (Info, time.Time, error) {
 	oldest := time.Now().Add(-wire.MaxAge(ctx))
 	for {
@@ -112,7 +113,7 @@ func (f *facts) probed(ctx context.Context) (Info, time.Time, error) {
 	}
 }
 
-// probeSoon starts a probe, unless one runs.
+// probeSoon starts a probe unless a probe is already running.
 func (f *facts) probeSoon() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -121,8 +122,8 @@ func (f *facts) probeSoon() {
 	}
 }
 
-// startProbe starts a probe, which continues when its caller has gone: others may wait for it. It returns false if the
-// agent is closed. The caller holds mu.
+// startProbe starts a probe in the background. The probe outlives its caller, because other callers may be waiting for it.
+// startProbe returns false if the agent is closed. The caller holds mu.
 func (f *facts) startProbe() bool {
 	a := f.agent
 	a.mu.Lock()
@@ -148,16 +149,16 @@ func (f *facts) startProbe() bool {
 		timedOut := errors.Is(err, context.DeadlineExceeded)
 		info.Hangs, f.timedOut = timedOut && f.timedOut, timedOut
 		info = info.normal(a.cfg.Attributes).onMachine(a.cfg.ShutdownFile).withUpkeep(f.machine)
-		if ctx.Err() == nil { // else it was stopped, and what it printed means nothing
+		if ctx.Err() == nil { // the result of a cancelled probe is meaningless
 			f.publish(info)
 		}
 		f.finish(run, info)
-		a.startOwed(info.Owed)
+		a.startPending(info.Owed)
 	})
 	return true
 }
 
-// publish calls OnInfo if something has changed. The next probe starts after it, so that calls follow each other.
+// publish calls OnInfo if the facts have changed. The next probe cannot start until publish returns, so calls never overlap.
 func (f *facts) publish(info Info) {
 	if info.Status == wire.StatusHealthy {
 		f.agent.noteServed()
@@ -182,7 +183,7 @@ func (f *facts) finish(run *probeRun, info Info) {
 	close(run.done)
 }
 
-// reload makes the facts of the earlier probe invalid, and has refresh run the new one.
+// reload invalidates the cached facts, and wakes refresh to run the newly configured probe.
 func (f *facts) reload() {
 	f.invalidate()
 	select {
@@ -191,7 +192,7 @@ func (f *facts) reload() {
 	}
 }
 
-// refresh runs the probe at its interval until ctx ends. Without a probe, it publishes what the machine says.
+// refresh runs the probe at its interval until ctx ends. If no probe is configured, it publishes only the machine's status.
 func (f *facts) refresh(ctx context.Context) {
 	for ctx.Err() == nil {
 		setup := f.agent.Setup()
@@ -208,7 +209,7 @@ func (f *facts) refresh(ctx context.Context) {
 	}
 }
 
-// close stops a running probe and waits for it. The agent is closed already, so that no other one starts.
+// close stops a running probe and waits for it. The agent must already be closed, so that no new probe can start.
 func (f *facts) close() {
 	f.mu.Lock()
 	if f.running != nil {

@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	// maxTerm keeps a term exact in any reader of JSON.
+	// maxTerm is the largest term allowed. Every JSON parser can represent integers up to this value exactly.
 	maxTerm = 1 << 53
-	// MaxTermJump is how far above the highest term that the agent has seen from an installation (0 before the first) the next
-	// may be. Terms grow by one at each election: an agent that was away for years is within it, and a request that a mistake
-	// or a stranger made cannot shut the installation's leaders out.
+	// MaxTermJump limits how far a request's term may exceed the highest term that the agent has seen from the same installation
+	// (initially 0). Without a limit, one mistaken or malicious request with a huge term would lock out all real leaders. Terms grow
+	// by one per election, so even an agent that was offline for years stays within the limit.
 	MaxTermJump = 1 << 20
-	// maxInstallations is of how many installations a journal holds the term.
+	// maxInstallations limits the number of installations whose terms a journal stores.
 	maxInstallations = 64
 	maxName          = 256
 )
 
-// fence identifies the sender of a request. The zero fence, of tools that send none, is always admitted.
+// fence identifies the sender of a request. Tools that send no fencing metadata get the zero fence, which is always admitted.
 type fence struct {
 	installation string
 	term         int64
@@ -47,8 +47,8 @@ func readFence(metadata map[string]string) (fence, error) {
 	return f, nil
 }
 
-// admit rejects senders that a later term has replaced, and requests for another journal. A term that is higher than all before
-// is in the journal when admit returns nil. The caller holds change.
+// admit rejects requests from a stale term, and requests meant for another journal. It writes a new highest term to the journal
+// before it returns nil. The caller holds change.
 func (a *Agent) admit(f fence) error {
 	f = failpoint.Wrap(failpoint.AgentFence, f)
 	highest, known := a.terms[f.installation]

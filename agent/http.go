@@ -15,14 +15,14 @@ import (
 	"github.com/replicante-io/playbooks/internal/jsonkeys"
 )
 
-// MaxBody bounds a request's body: it is for the server.
+// MaxBody is the size limit that the HTTP server should apply to request bodies.
 const MaxBody = 1 << 20
 
 const (
-	// maxWait is how long an answer is held at most; killWait, the answer to a cancel that stops a command.
+	// maxWait limits how long a long poll blocks. killWait limits how long a cancel request waits for the command to stop.
 	maxWait  = 60 * time.Second
 	killWait = 20 * time.Second
-	// defaultFinished is how many finished actions are listed, maxFinished how many may be asked for.
+	// defaultFinished and maxFinished are the default and the maximum number of finished actions in a list.
 	defaultFinished = 50
 	maxFinished     = 1000
 )
@@ -34,8 +34,8 @@ func (a *Agent) Handler() http.Handler {
 	return mux
 }
 
-// Mount adds the paths of agents to mux. prefix is a pattern such as "/agents/{agent}"; find returns the agent of a request, nil
-// if there is none (404).
+// Mount registers the agent API on mux, under a prefix pattern such as "/agents/{agent}". find returns the agent that a request is
+// for. If find returns nil, the response is 404.
 func Mount(mux *http.ServeMux, prefix string, find func(*http.Request) *Agent) {
 	handle := func(method, path string, serve func(*Agent, http.ResponseWriter, *http.Request) error) {
 		mux.HandleFunc(method+" "+prefix+wire.Base+path, func(w http.ResponseWriter, r *http.Request) {
@@ -80,8 +80,8 @@ func (a *Agent) postAction(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if _, ended, err := a.lookUp(id); err == nil && a.hold(r.Context(), ended, wait) {
-		if action, _, err := a.lookUp(id); err == nil && action.State.Phase.Ended() {
+	if _, ended, err := a.lookup(id); err == nil && a.hold(r.Context(), ended, wait) {
+		if action, _, err := a.lookup(id); err == nil && action.State.Phase.Ended() {
 			return answer(w, http.StatusOK, action)
 		}
 	}
@@ -97,19 +97,19 @@ func (a *Agent) getAction(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	action, ended, err := a.lookUp(id)
+	action, ended, err := a.lookup(id)
 	if err != nil {
 		return err
 	}
 	if a.hold(r.Context(), ended, wait) {
-		if action, _, err = a.lookUp(id); err != nil {
+		if action, _, err = a.lookup(id); err != nil {
 			return err
 		}
 	}
 	return answer(w, http.StatusOK, action)
 }
 
-// readWait is how long the answer to a request may be held.
+// readWait parses the wait parameter, which says how long the request may block.
 func readWait(r *http.Request) (time.Duration, error) {
 	given := r.URL.Query().Get("wait")
 	if given == "" {
@@ -138,9 +138,9 @@ func (a *Agent) postCancel(w http.ResponseWriter, r *http.Request) error {
 	if request.Kill {
 		a.hold(r.Context(), ended, killWait)
 	}
-	action, _, err := a.lookUp(id)
+	action, _, err := a.lookup(id)
 	if errors.Is(err, wire.ErrNotFound) {
-		// Its details were purged: only the ID is left.
+		// The action's details were purged, and only its ID is left.
 		return answer(w, http.StatusOK, wire.CancelAnswer{ID: id, State: wire.State{Phase: wire.PhaseFailed,
 			Error: failure(wire.CodeFailed, "the action ended long ago; its result is no longer known")}})
 	}
@@ -215,7 +215,7 @@ func (a *Agent) getNode(w http.ResponseWriter, r *http.Request) error {
 	if age, err := time.ParseDuration(r.URL.Query().Get("max_age")); err == nil {
 		ctx = wire.WithMaxAge(ctx, age)
 	}
-	info, err := a.facts.look(ctx)
+	info, err := a.facts.beginCheck(ctx)
 	if err != nil {
 		return err
 	}
@@ -223,7 +223,7 @@ func (a *Agent) getNode(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (a *Agent) getStore(w http.ResponseWriter, r *http.Request) error {
-	info, err := a.facts.sameLook(r.Context())
+	info, err := a.facts.continueCheck(r.Context())
 	if err != nil {
 		return err
 	}
@@ -231,14 +231,14 @@ func (a *Agent) getStore(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (a *Agent) getShards(w http.ResponseWriter, r *http.Request) error {
-	info, err := a.facts.sameLook(r.Context())
+	info, err := a.facts.continueCheck(r.Context())
 	if err != nil {
 		return err
 	}
 	return answer(w, http.StatusOK, wire.ShardsInfo{Shards: shards(info)})
 }
 
-// errSlowBody is no fault of the request: it may be sent again.
+// errSlowBody means that reading the request body timed out. The client may retry the request.
 var errSlowBody = errors.New("the body of the request did not arrive in time")
 
 // readBody decodes a JSON object. Unknown keys are ignored, because other tools may send them; an empty body is {}.

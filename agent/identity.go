@@ -14,8 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// machineID identifies the machine and the file of its journal. It survives a reboot, a restart of the agent, and a container that is replaced
-// on the same volume. A clone has another one, even if it has a copy of /etc/machine-id: its hardware differs, or the file does.
+// machineID identifies the machine and its journal file. The ID survives a reboot, a restart of the agent, and the replacement of a
+// container on the same volume. A clone gets a different ID even if it has a copy of /etc/machine-id, because either its hardware ID
+// or its journal's file ID differs.
 func machineID(root, journal string) (string, error) {
 	file, err := fileID(journal)
 	if err != nil {
@@ -30,8 +31,8 @@ func machineID(root, journal string) (string, error) {
 	return hex.EncodeToString(sum[:8]), nil
 }
 
-// hardwareID returns what hypervisors give each machine of its own: its UUID, which only root can read, or else the addresses of its network
-// cards. It is "" if neither is known, as in some containers.
+// hardwareID returns a value that a hypervisor makes unique for each machine. It prefers the product UUID, which only root can read,
+// and falls back to the MAC addresses. It returns "" if neither is available, as in some containers.
 func hardwareID(root string) string {
 	if id, err := os.ReadFile(filepath.Join(root, "sys/class/dmi/id/product_uuid")); err == nil {
 		return strings.TrimSpace(string(id))

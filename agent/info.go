@@ -11,32 +11,33 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Info is the facts of a node, all of one run of its probe. A probe prints it as JSON; only status is required.
+// Info holds the facts about a node from one run of its probe. A probe prints them as JSON, in which only status is required.
 type Info struct {
 	StoreID      string // store_id
 	StoreVersion string // store_version
 	StartID      string // start_id: changes with each start of the datastore
-	// Status is one of package wire's; Reason is why it is not HEALTHY.
+	// Status is one of the wire.Status constants. Reason explains a status other than HEALTHY.
 	Status string
 	Reason string
-	// Role is PRIMARY, SECONDARY, RECOVERING or the probe's own. By default it is that of the shards, if all have the same.
+	// Role is PRIMARY, SECONDARY, RECOVERING or a custom role. If all shards have the same role, that role is the default.
 	Role string
-	// Shards is nil if they are not known.
+	// Shards is nil if the shards are unknown.
 	Shards     []Shard // shards
 	Attributes map[string]any
-	// MinHealthyCopies is how many healthy nodes the cluster needs, for a probe without shards; 0 if it does not say.
+	// MinHealthyCopies is how many healthy nodes the cluster needs, or 0 if unspecified. It applies if the probe reports no shards.
 	MinHealthyCopies int
 	// UnsafeToStop is why the node must not be stopped now; "" if the probe does not object.
 	UnsafeToStop string
 	// PID is the process of the datastore; 0 if it is not known.
 	PID int
-	// Upkeep may be nil. The agent adds what the machine says about itself and that process.
+	// Upkeep says whether the node needs a restart or a reboot, and may be nil. The agent adds its own findings about the machine
+	// and the process PID.
 	Upkeep *record.Upkeep
-	// Owed is the kind of a built-in action that the agent starts by itself if it has nothing else to do; "" for none.
+	// Owed names pending work: the kind of a built-in action that the agent should start when it is idle. It is usually empty.
 	Owed string
 	// Hangs is true if the last two probes have timed out. The agent sets it.
 	Hangs bool
-	// Warnings are what is wrong with the output of the probe, although it was used.
+	// Warnings lists problems in the probe's output that did not prevent its use.
 	Warnings []string
 }
 
@@ -55,17 +56,18 @@ type Lag struct {
 	Unit  string
 }
 
-// StatusReason is why the status is not HEALTHY, and what is wrong with the output of the probe.
+// StatusReason returns Reason and Warnings as one text.
 func (i Info) StatusReason() string {
 	return JoinReasons(append([]string{i.Reason}, i.Warnings...)...)
 }
 
-// JoinReasons is the status_reason with all reasons that are not empty.
+// JoinReasons joins the non-empty reasons into one status_reason.
 func JoinReasons(reasons ...string) string {
 	return strings.Join(slices.DeleteFunc(reasons, func(reason string) bool { return reason == "" }), "; ")
 }
 
-// normal is the info with a valid status, the role of its shards, a short objection, and the node's own attributes.
+// normal returns a normalized copy of the info. It validates the status, derives a missing role from the shards, shortens
+// UnsafeToStop, and merges in the node's static attributes.
 func (i Info) normal(own map[string]any) Info {
 	switch i.Status {
 	case wire.StatusHealthy, wire.StatusUnhealthy, wire.StatusUnavailable, wire.StatusJoining, wire.StatusLeaving,
@@ -88,9 +90,10 @@ func (i Info) normal(own map[string]any) Info {
 	return i
 }
 
-// checkSize refuses facts that the control plane would not read. An answer can be many times as large as the output of the probe.
+// checkSize rejects facts that exceed the control plane's response size limit. A response can be many times as large as the probe's
+// output.
 func (i Info) checkSize() error {
-	const limit = wire.MaxAnswer - 64<<10 // the rest is for what the agent adds
+	const limit = wire.MaxAnswer - 64<<10 // leave room for the fields that the agent adds
 	encoded, err := json.Marshal([]any{wire.FormatStatus(i.Status, i.Reason), i.StatusReason(), i.Role, i.StoreID, i.StoreVersion, i.Attributes, shards(i)})
 	switch {
 	case err != nil:
@@ -109,7 +112,7 @@ func (a *Agent) nodeInfo(i Info) wire.NodeInfo {
 	}
 	var upkeep json.RawMessage
 	if i.Upkeep != nil {
-		upkeep, _ = json.Marshal(i.Upkeep) // it has only texts, whole numbers and times
+		upkeep, _ = json.Marshal(i.Upkeep) // cannot fail: Upkeep has only strings, integers and times
 	}
 	return wire.NodeInfo{
 		AgentVersion: a.cfg.Version, Attributes: i.Attributes, NodeID: a.cfg.NodeID,
@@ -126,7 +129,7 @@ func (a *Agent) storeInfo(i Info) wire.StoreInfo {
 
 var unknownUnit = wire.FormatUnit("unknown")
 
-// shards is nil if they are not known.
+// shards converts the shards to their wire form. It returns nil if they are unknown.
 func shards(i Info) []wire.Shard {
 	if i.Shards == nil {
 		return nil

@@ -10,23 +10,23 @@ import (
 
 // journal holds an agent's actions and terms. One goroutine at a time calls its methods, except for find and finished.
 type journal interface {
-	// id is random and made with the journal.
+	// id returns the random ID that was generated when the journal was created.
 	id() string
 	terms() (map[string]int64, error)
-	// unfinished are the actions that have not ended, in order of acceptance.
+	// unfinished returns the actions that have not ended, in order of acceptance.
 	unfinished() ([]*entry, error)
-	// find returns whether an ID was ever written, and its entry unless that was purged.
+	// find reports whether an ID was ever written, and returns its entry. The entry is nil if it has been purged.
 	find(id string) (e *entry, known bool, err error)
-	// finished are the latest actions that finished, newest first.
+	// finished returns the most recently finished actions, newest first.
 	finished(limit int) ([]wire.ActionSummary, error)
-	// write stores all of the changes or none, and returns when they survive a crash of the machine.
+	// write stores the changes atomically. When it returns, they are durable even if the machine crashes.
 	write(...change) error
 	// purge drops the entries of at most limit actions that finished before a time. Their IDs stay known.
 	purge(before time.Time, limit int) (dropped int, err error)
 	close() error
 }
 
-// change is a higher term, an entry, or both.
+// change is one write to the journal: a new highest term, an entry, or both.
 type change struct {
 	installation string
 	term         int64
@@ -63,7 +63,7 @@ func failure(code, message string) json.RawMessage {
 	return raw
 }
 
-// errorOf is the error of an action of this agent that has failed.
+// errorOf decodes the error in the state of a failed action.
 func errorOf(state wire.State) (e wire.Error) {
 	_ = json.Unmarshal(state.Error, &e)
 	return e

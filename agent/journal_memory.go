@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// memoryJournal is a journal that is lost with its process. Entries that were written must not be changed.
+// memoryJournal is a journal that exists only in memory. Callers must not modify an entry after writing it.
 type memoryJournal struct {
 	name    string
 	mu      sync.Mutex

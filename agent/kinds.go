@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// execution runs an action until it ends or ctx does, and returns its final state.
+// execution runs an action until the action finishes or ctx ends, and returns the final state.
 type execution func(ctx context.Context, t *task) wire.State
 
 // prepare checks a request and returns its execution.
@@ -76,7 +76,7 @@ func (a *Agent) prepare(setup *Setup, request wire.ActionRequest) (execution, er
 	}, nil
 }
 
-// Kinds are the kinds of actions that this agent can run, and its features, sorted.
+// Kinds returns the sorted list of the action kinds and features that this agent supports.
 func (a *Agent) Kinds() []string {
 	kinds := []string{wire.KindSuccess, wire.KindFail, wire.KindLoop, wire.FeatureSecrets}
 	for name, command := range a.Setup().Actions {
@@ -111,7 +111,8 @@ func (a *Agent) arguments() map[string]map[string]wire.Argument {
 	return all
 }
 
-// Effects are the declared effects of the configured commands by name, and those of the built-in actions by kind; nil if there are none.
+// Effects returns the declared effect of each action, or nil if there are none. Configured commands are keyed by name, and built-in
+// actions by kind.
 func (a *Agent) Effects() map[string]string {
 	effects := map[string]string{}
 	for name, command := range a.Setup().Actions {
@@ -154,7 +155,7 @@ func withTimeout(ctx context.Context, limit time.Duration, run func(context.Cont
 	return run(ctx)
 }
 
-// stopped is the final state of an action whose context ended.
+// stopped returns the final state of an action whose context has ended.
 func stopped(ctx context.Context) wire.State {
 	cause := context.Cause(ctx)
 	code := wire.CodeLost
@@ -180,8 +181,8 @@ const (
 	maxLoopDelay = time.Hour
 )
 
-// prepareLoop is the test.loop action: it counts to args.count with args.delay between two counts. It prints each count, and its
-// payload has the last one.
+// prepareLoop prepares the test.loop action, which counts to args.count and sleeps for args.delay before each number. The action
+// prints every number, and keeps the latest number in its payload.
 func (a *Agent) prepareLoop(request wire.ActionRequest, limit time.Duration) (execution, error) {
 	args := struct {
 		Count *int64  `json:"count"`

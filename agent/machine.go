@@ -12,13 +12,14 @@ import (
 )
 
 const (
-	// shutdownFile exists while a shutdown is scheduled, as by "shutdown -r +1": systemd-logind writes and removes it.
+	// shutdownFile is created by systemd-logind while a shutdown is scheduled, for example by "shutdown -r +1".
 	shutdownFile = "/run/systemd/shutdown/scheduled"
-	// shutdownNear is how soon a shutdown must be due to count. unattended-upgrades schedules one for the next night.
+	// shutdownNear is how close a scheduled shutdown must be to make the node UNHEALTHY. Later shutdowns are ignored, because
+	// unattended-upgrades schedules its reboot for the following night.
 	shutdownNear = 15 * time.Minute
 )
 
-// withUpkeep returns the info with what the machine says about itself, and about the process of the datastore. Watch may be nil.
+// withUpkeep adds when the machine and the datastore started, and whether they need a reboot or a restart. watch may be nil.
 func (i Info) withUpkeep(watch *machine.Watch) Info {
 	if watch == nil {
 		return i
@@ -34,7 +35,7 @@ func (i Info) withUpkeep(watch *machine.Watch) Info {
 	return i
 }
 
-// onMachine returns the info with the status UNHEALTHY if the machine is about to shut down and the node is HEALTHY.
+// onMachine changes a HEALTHY status to UNHEALTHY if the machine is about to shut down.
 func (i Info) onMachine(shutdownFile string) Info {
 	if shutdownFile == "" || i.Status != wire.StatusHealthy {
 		return i
@@ -45,7 +46,7 @@ func (i Info) onMachine(shutdownFile string) Info {
 	return i
 }
 
-// scheduledShutdown describes the shutdown that is scheduled in a file of systemd-logind, "" if none is near.
+// scheduledShutdown reads systemd-logind's file and describes the scheduled shutdown. It returns "" if no shutdown is near.
 func scheduledShutdown(file string) string {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -55,7 +56,7 @@ func scheduledShutdown(file string) string {
 	for line := range strings.Lines(string(text)) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
 		switch key {
-		case "DRY_RUN": // of "shutdown -k", which only warns; later versions of systemd do not say so
+		case "DRY_RUN": // set by "shutdown -k", which only warns users; newer versions of systemd omit this key
 			return ""
 		case "MODE":
 			switch value {

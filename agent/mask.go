@@ -11,16 +11,17 @@ import (
 )
 
 const (
-	// masked is what stands in the place of a secret's value.
+	// masked replaces a secret's value in output.
 	masked = "***"
-	// minLine is from how many bytes on a line of a value is hidden even if it stands alone.
+	// minLine is the minimum length, in bytes, at which a single line of a multi-line secret is masked on its own.
 	minLine = 8
-	// maxEscapes is how often a text may have been written as JSON within JSON, longestEscape how many bytes become one by that.
+	// maxEscapes limits how many levels of nested JSON escaping are searched for secrets. longestEscape is the most bytes that such
+	// escaping turns a single byte into.
 	maxEscapes    = 3
 	longestEscape = 9 // \\\\u000a
 )
 
-// mask has the texts that no output of a command may show: the values of secrets, and the lines of those that have several.
+// mask lists the strings to hide in a command's output: the value of each secret, and each line of a multi-line secret.
 type mask [][]byte
 
 func newMask(readings ...secrets) mask {
@@ -43,7 +44,7 @@ func newMask(readings ...secrets) mask {
 	return slices.CompactFunc(m, bytes.Equal)
 }
 
-// reach is how many bytes of a log a value can take.
+// reach returns the most bytes that a secret can occupy in a log, escaping included.
 func (m mask) reach() int {
 	longest := 0
 	for _, value := range m {
@@ -52,8 +53,9 @@ func (m mask) reach() int {
 	return longest * longestEscape
 }
 
-// find reports for each byte whether it is to be hidden; nil if none is. A value is found as it is and as JSON writes it. At the end of a
-// log, whose command may have been stopped while it wrote, the beginning of a value is too.
+// find returns, for each byte of text, whether it belongs to a secret. It returns nil if no byte does. Secrets match both verbatim
+// and JSON-escaped. If log is true, a partial secret at the end of text also matches, because the command may have been stopped in
+// the middle of a write.
 func (m mask) find(text []byte, log bool) []bool {
 	if len(m) == 0 {
 		return nil
@@ -79,17 +81,18 @@ func (m mask) find(text []byte, log bool) []bool {
 	return hidden
 }
 
-// text is a text without the values.
+// text returns the text with secrets masked.
 func (m mask) text(text string) string {
 	return string(render([]byte(text), m.find([]byte(text), false), 0))
 }
 
-// tail is the end of a log without the values. What is given has to begin by reach earlier, so that no value is cut.
+// tail returns the end of a log with secrets masked. The caller must include reach() bytes before the tail, so that a secret that
+// straddles its start is recognized.
 func (m mask) tail(log []byte) []byte {
 	return render(log, m.find(log, true), max(0, len(log)-wire.TailBytes))
 }
 
-// render is the text from a byte on, without what is hidden.
+// render returns text[from:], with each run of hidden bytes replaced by "***".
 func render(text []byte, hidden []bool, from int) []byte {
 	if hidden == nil {
 		return text[from:]
@@ -106,7 +109,7 @@ func render(text []byte, hidden []bool, from int) []byte {
 	return shown
 }
 
-// payload is a JSON value without the values: in its texts and keys, and as a number.
+// payload masks secrets in the strings, keys and numbers of a JSON value.
 func (m mask) payload(raw json.RawMessage) json.RawMessage {
 	if len(m) == 0 {
 		return raw
@@ -145,8 +148,8 @@ func (m mask) payload(raw json.RawMessage) json.RawMessage {
 	return shown
 }
 
-// view is a text as it reads once the escapes of JSON are replaced. at has the byte of the original with which each byte begins; nil for the
-// original.
+// view is a text whose JSON escapes have been decoded. at maps each byte to its offset in the original text, and is nil if nothing
+// has been decoded yet.
 type view struct {
 	text []byte
 	at   []int
@@ -159,7 +162,7 @@ func (v view) origin(i int) int {
 	return v.at[i]
 }
 
-// find calls hide with each part of the original that is the value.
+// find calls hide for each occurrence of value, with its range in the original text.
 func (v view) find(value []byte, log bool, hide func(from, to int)) {
 	ended := 0
 	for from := 0; ; from++ {
@@ -181,10 +184,11 @@ func (v view) find(value []byte, log bool, hide func(from, to int)) {
 
 var escapes = map[byte]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t'}
 
-// unescape replaces the escapes of JSON.
+// unescape decodes one level of JSON escapes.
 func (v view) unescape() view { return v.unescapeUntil(func([]byte) bool { return false }) }
 
-// unescapeUntil is unescape of the text before the first backslash for whose rest stop returns true.
+// unescapeUntil decodes one level of JSON escapes. At each backslash it calls stop with the remaining text, and ends the view there
+// if stop returns true.
 func (v view) unescapeUntil(stop func(rest []byte) bool) view {
 	plain := view{text: make([]byte, 0, len(v.text)), at: make([]int, 0, len(v.text)+1)}
 	i := 0
@@ -207,7 +211,7 @@ func (v view) unescapeUntil(stop func(rest []byte) bool) view {
 	return plain
 }
 
-// unicodeEscape reads the character that text begins with as \u00e9, or as two of them; nil if it begins with something else.
+// unicodeEscape decodes an escape such as \u00e9, or a surrogate pair, at the start of text. It returns nil if there is none.
 func unicodeEscape(text []byte) (char []byte, size int) {
 	for _, size := range []int{12, 6} {
 		var char string

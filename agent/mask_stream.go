@@ -6,11 +6,11 @@ import (
 	"slices"
 )
 
-// maskStream hides secrets in a log that arrives in chunks. However the log is cut into chunks, the result is that of masking it at once.
-// It holds back only the end that may still become a secret.
+// maskStream masks secrets in a log that arrives in chunks. The result does not depend on where the chunks are split. The stream
+// buffers only trailing bytes that could be the start of a secret.
 type maskStream struct {
 	held   []byte
-	hidden []bool // for each byte of held: it is part of a value that was found already
+	hidden []bool // for each byte of held, whether it belongs to a secret that was already found
 	hiding bool   // the last byte before held was hidden
 }
 
@@ -34,7 +34,7 @@ func (s *maskStream) write(m mask, chunk []byte) []byte {
 		}
 		v = v.unescapeUntil(isOpenEscape)
 	}
-	// The next chunk has to be read from the beginning of an escape, not from its middle.
+	// Do not split an escape sequence: the next write must see it from its first byte.
 	if v.at != nil {
 		i, found := slices.BinarySearch(v.at, undecided)
 		if !found {
@@ -58,7 +58,7 @@ func (s *maskStream) hide(from, to int) {
 	}
 }
 
-// release returns the first n bytes that are held, without what is hidden.
+// release removes the first n bytes from the buffer, and returns them with secrets masked.
 func (s *maskStream) release(n int) []byte {
 	shown := make([]byte, 0, n)
 	for i, c := range s.held[:n] {
@@ -74,7 +74,8 @@ func (s *maskStream) release(n int) []byte {
 	return shown
 }
 
-// beginningAtEnd returns where the longest end of text begins that is a beginning of value, but not all of it; len(text) if there is none.
+// beginningAtEnd finds the longest suffix of text that is a proper prefix of value, and returns its offset. It returns len(text) if
+// there is no such suffix.
 func beginningAtEnd(text, value []byte) int {
 	for from := max(0, len(text)-len(value)+1); ; from++ {
 		next := bytes.IndexByte(text[from:], value[0])
@@ -88,8 +89,8 @@ func beginningAtEnd(text, value []byte) int {
 	}
 }
 
-// openEscape is the beginning of \u00e9 or of \ud83d\udd0b.
+// openEscape matches an incomplete escape, such as a prefix of \u00e9 or of \ud83d\udd0b.
 var openEscape = regexp.MustCompile(`^\\(u([[:xdigit:]]{0,3}|[dD][[:xdigit:]]{3}(\\(u[[:xdigit:]]{0,3})?)?))?$`)
 
-// isOpenEscape reports whether the end of a text may become an escape of JSON when more follows.
+// isOpenEscape reports whether end is an incomplete JSON escape that the next chunk could complete.
 func isOpenEscape(end []byte) bool { return len(end) < len(`\ud83d\udd0b`) && openEscape.Match(end) }

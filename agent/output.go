@@ -17,11 +17,12 @@ import (
 	"github.com/replicante-io/playbooks/internal/jsonkeys"
 )
 
-// filesPrefix begins the names of the directories with actions' files, in the system's directory for temporary files.
+// filesPrefix is the name prefix of the temporary directories that hold the files of actions.
 const filesPrefix = "replicante-action-"
 
-// files are those of one command. Its standard streams are files and not pipes, so that a command that outlives its agent is not
-// ended by a broken pipe. They are in memory: secrets in them reach no disk, and a full disk does not fail a write.
+// files holds the standard streams and the payload file of one command. The streams are files rather than pipes, so that a command
+// that outlives the agent does not die of a broken pipe. They are in memory, so secrets never reach the disk and a full disk cannot
+// fail a write.
 type files struct {
 	dir            string
 	output         string // the path in $REPLICANTE_OUTPUT
@@ -29,14 +30,14 @@ type files struct {
 	stdout, stderr *commandLog
 }
 
-// createFiles creates the files of an action's command. The command may become any user: that user may write to the output, whose
-// name nobody else can find out, as the directory cannot be listed.
+// createFiles creates the files of an action's command. The payload file is world-writable, because the command may switch to any
+// user. Other users cannot find the file: its name is random, and its directory cannot be listed.
 func createFiles(dataDir string, action wire.Action) (f *files, err error) {
 	input, err := json.Marshal(action)
 	if err != nil {
 		return nil, fmt.Errorf("encode the action: %w", err)
 	}
-	// The data directory is closed to other users, and may be below one that is.
+	// Prefer the system's temporary directory, because other users cannot enter the data directory, and perhaps not its parents.
 	dir, err := os.MkdirTemp("", filesPrefix+action.ID+"-")
 	if err != nil && dataDir != "" {
 		dir, err = os.MkdirTemp(dataDir, filesPrefix+action.ID+"-")
@@ -66,8 +67,8 @@ func createFiles(dataDir string, action wire.Action) (f *files, err error) {
 	return f, errors.Join(os.Chmod(f.output, 0o666), os.Chmod(dir, 0o711))
 }
 
-// memoryFile is a file that is on no disk, as what a command reads and prints may contain secrets. Any user may open it through
-// /dev/stderr, whoever the command has become.
+// memoryFile creates an in-memory file, because a command's input and output may contain secrets. The command can reopen the file,
+// for example as /dev/stderr, even after it has switched to another user.
 func memoryFile(name string, content []byte) (*os.File, error) {
 	fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC|unix.MFD_NOEXEC_SEAL)
 	if errors.Is(err, unix.EINVAL) { // before Linux 6.3
@@ -98,7 +99,7 @@ func (f *files) close() {
 	_ = os.RemoveAll(f.dir)
 }
 
-// removeFiles removes what an earlier process of the agent left of an action's files.
+// removeFiles removes an action's files that are left over from before the agent restarted.
 func removeFiles(dataDir, id string) {
 	for _, dir := range []string{os.TempDir(), dataDir} {
 		left, _ := filepath.Glob(filepath.Join(dir, filesPrefix+id+"-*"))
@@ -138,7 +139,7 @@ func readOutput(path string, hide mask) (json.RawMessage, error) {
 	if err := json.Unmarshal(raw, &object); err != nil || object == nil {
 		return nil, fmt.Errorf("%s does not contain a JSON object", name)
 	}
-	raw = hide.payload(raw) // first, as errors quote it
+	raw = hide.payload(raw) // mask first, because the errors below quote the payload
 	if len(raw) > wire.MaxPayload {
 		return nil, fmt.Errorf("%s contains more than %d bytes with %s in the place of secrets", name, wire.MaxPayload, masked)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// maxOutputReaders bounds the answers with output that an agent sends at a time.
+// maxOutputReaders limits the number of concurrent requests for output.
 const maxOutputReaders = 64
 
 var errManyReaders = errors.New("the agent sends output to as many readers as it may")
@@ -26,7 +26,7 @@ func (a *Agent) getOutput(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	action, ended, err := a.lookUp(id)
+	action, ended, err := a.lookup(id)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func readOutputRequest(query url.Values) (request wire.OutputRequest, err error)
 	return request, nil
 }
 
-// hasLostOutput reports whether an action has, or will have, output of which nothing is kept.
+// hasLostOutput reports whether an action's output is unavailable, because it has been removed or the agent stores no output.
 func (a *Agent) hasLostOutput(action wire.Action) bool {
 	if !startsProcesses(action.Kind) {
 		return false
@@ -71,8 +71,8 @@ func (a *Agent) hasLostOutput(action wire.Action) bool {
 	return kept == nil && (action.State.ExitCode != nil || errorOf(action.State).Code == wire.CodeLost)
 }
 
-// sendOutput sends output until its end, or until the client has gone or the agent is closed. ended is closed when the action has ended;
-// nil if it has.
+// sendOutput streams an action's output until the output ends, the client disconnects or the agent closes. The ended channel is
+// closed when the action ends, and is nil if the action has already ended.
 func (a *Agent) sendOutput(ctx context.Context, w http.ResponseWriter, id string, request wire.OutputRequest, ended <-chan struct{}) {
 	encoder, control := json.NewEncoder(w), http.NewResponseController(w)
 	encoder.SetEscapeHTML(false)
@@ -111,7 +111,7 @@ func (a *Agent) sendOutput(ctx context.Context, w http.ResponseWriter, id string
 	}
 }
 
-// sendKept sends what the output has now. It returns false if the client has gone.
+// sendKept sends the output that has been stored so far. It returns false if the client has disconnected.
 func sendKept(encoder *json.Encoder, reader *outputReader) bool {
 	for end := reader.store.endOf(reader.output); reader.offset < end; {
 		for _, line := range reader.read() {

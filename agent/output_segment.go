@@ -16,24 +16,24 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// A segment is a sequence of records. A record is one byte for its stream, two for the length of its text, and the text.
+// A segment is a sequence of records. Each record has a one-byte stream number, a two-byte text length, and the text.
 const (
 	recordHeader = 3
-	// segmentSize is the size from which a segment gets no more records.
+	// segmentSize is the size at which the writer starts a new segment.
 	segmentSize = 256 << 10
-	// diskReserve is the free space that output leaves to the journal and the datastore.
+	// diskReserve is the disk space that must stay free for the journal and the datastore. Below it, no new segment is started.
 	diskReserve = 64 << 20
 )
 
-// streamNames are the streams by the byte that stands for them.
+// streamNames maps a record's stream number to the stream's name.
 var streamNames = []string{1: wire.Stdout, 2: wire.Stderr}
 
-// outputWriter writes the output of one action. It never fails: what cannot be written becomes a gap in the output.
+// outputWriter writes the output of one action. It returns no errors: a failed write becomes a gap in the output.
 type outputWriter struct {
 	store  *outputStore
 	output *keptOutput
-	file   *os.File // of the last segment; nil if the next record begins another one
-	size   int64    // of file
+	file   *os.File // the open segment; nil if the next record starts a new segment
+	size   int64    // the size of file
 	end    int64
 	warned bool
 }
@@ -80,7 +80,8 @@ func (w *outputWriter) writeRecord(stream string, text []byte) error {
 	return err
 }
 
-// textSize returns how much text the segments have at most. Gaps do not count, so that a full disk does not remove what was kept before.
+// textSize returns an upper bound on the bytes of text in the segments. Gaps do not count, so that a gap caused by a full disk does
+// not evict earlier output.
 func (o *keptOutput) textSize() (size int64) {
 	for i, s := range o.segments {
 		next := o.end
@@ -164,7 +165,7 @@ func (w *outputWriter) removeIf(bad func(text []byte) bool) {
 // close ends the output. Its time to live begins.
 func (w *outputWriter) close() {
 	s, now := w.store, time.Now()
-	if w.file == nil { // an empty segment tells later processes where the output ends
+	if w.file == nil { // an empty segment marks the end of the output for a restarted agent
 		_ = w.beginSegment()
 	}
 	if w.file != nil {
@@ -178,13 +179,14 @@ func (w *outputWriter) close() {
 	s.expire()
 }
 
-// outputReader reads an output, which may grow and lose its beginning meanwhile.
+// outputReader reads an action's output. While it reads, text may be appended and the oldest segments may be removed.
 type outputReader struct {
 	store  *outputStore
 	output *keptOutput
-	offset int64 // of the next byte to return
+	offset int64 // the offset of the next byte to return
 
-	// The reader's place in the files: the segment, the next record in its file, and the offset of that record's text.
+	// segment is the offset at which the current segment starts. position is the file position of the next record, and next is the
+	// offset of that record's text in the whole output.
 	segment, position, next int64
 }
 
@@ -209,7 +211,7 @@ func (s *outputStore) endOf(o *keptOutput) int64 {
 	return max(o.end, 0)
 }
 
-// read returns the next lines with text, of one segment at most. If there are none, offset is the present end of the output.
+// read returns the next lines, from at most one segment. If it returns no lines, r.offset is the current end of the output.
 func (r *outputReader) read() []wire.OutputLine {
 	for {
 		size, found := r.seek()
@@ -242,7 +244,7 @@ func (r *outputReader) seek() (size int64, found bool) {
 	return 0, false
 }
 
-// readSegment reads the file of the reader's segment up to size. What is missing or damaged is left out.
+// readSegment reads the current segment up to the file position size. It skips missing or damaged records.
 func (r *outputReader) readSegment(size int64) (lines []wire.OutputLine) {
 	raw := readRange(r.store.path(r.output.id, r.segment), r.position, min(size-r.position, 2*segmentSize))
 	r.position = size

@@ -42,7 +42,7 @@ type outputStore struct {
 	ttl     time.Duration
 	log     hclog.Logger
 
-	mu      sync.Mutex // guards what follows, and all fields of outputs. It is taken after Agent.change
+	mu      sync.Mutex // guards the fields below and every keptOutput; lock Agent.change first
 	byID    map[string]*keptOutput
 	byAge   []*keptOutput // the oldest first
 	size    int64
@@ -55,20 +55,20 @@ type outputStore struct {
 type keptOutput struct {
 	id       string
 	segments []segment // in order
-	end      int64     // the offset after its last byte; unknownEnd for that of an earlier process, until it is read
-	endTS    time.Time // zero while it is written
+	end      int64     // the offset after the last byte; after a restart it is unknownEnd until the output is read
+	endTS    time.Time // zero while the output is still being written
 }
 
 const unknownEnd = -1
 
 type segment struct {
-	offset int64 // of its first byte
-	size   int64 // of its file
+	offset int64 // the offset of the segment's first byte in the output
+	size   int64 // the size of the segment's file
 }
 
 func (s segment) diskSpace() int64 { return (s.size/diskBlock + 1) * diskBlock }
 
-// openOutputStore finds what earlier processes have kept. It returns nil if no output is kept.
+// openOutputStore opens the store and indexes the existing segments. It returns nil if the agent keeps no output.
 func openOutputStore(dataDir string, cfg OutputConfig, log hclog.Logger) *outputStore {
 	if dataDir == "" {
 		return nil
@@ -99,7 +99,7 @@ func openOutputStore(dataDir string, cfg OutputConfig, log hclog.Logger) *output
 	return s
 }
 
-// adopt adds a file of an earlier process, if it is a segment.
+// adopt adds an existing segment file to the index. It ignores other files.
 func (s *outputStore) adopt(entry os.DirEntry) {
 	id, number, _ := strings.Cut(entry.Name(), "+")
 	offset, err := strconv.ParseInt(number, 10, 64)
@@ -137,7 +137,7 @@ func (s *outputStore) create(id string) *outputWriter {
 	return &outputWriter{store: s, output: o}
 }
 
-// find returns the output of an action, nil if none is kept, and a channel that is closed when that may have changed.
+// find returns the stored output of an action, or nil. The returned channel is closed when any output starts or grows.
 func (s *outputStore) find(id string) (*keptOutput, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,7 +161,7 @@ func (s *outputStore) signal() {
 	s.changed = make(chan struct{})
 }
 
-// makeRoom removes the oldest output until the limit of the node holds. Of the newest, it removes only the beginning.
+// makeRoom removes the oldest outputs until the store fits in maxSize. It never removes the last segment of the newest output.
 func (s *outputStore) makeRoom() {
 	for s.size > s.maxSize && len(s.byAge) > 1 {
 		s.removeOldest()
@@ -171,7 +171,7 @@ func (s *outputStore) makeRoom() {
 	}
 }
 
-// expire removes the output whose time is over, and is called again when that of the next one is.
+// expire removes expired outputs, and sets a timer for the next expiry.
 func (s *outputStore) expire() {
 	for len(s.byAge) > 0 && !s.byAge[0].endTS.IsZero() && !s.closed {
 		left := time.Until(s.byAge[0].endTS.Add(s.ttl))

@@ -15,30 +15,29 @@ import (
 )
 
 const (
-	// MaxProbeOutput bounds what a probe may print, and a reading.
+	// MaxProbeOutput limits the output of a probe or a health reading, in bytes.
 	MaxProbeOutput = 1 << 20
-	// drainDelay is how long the output of a probe is read after it has ended, if something that it left running keeps it open.
+	// drainDelay is how long the agent keeps reading after a probe has exited, if a leftover process holds the probe's output open.
 	drainDelay = 500 * time.Millisecond
 )
 
-// CommandProbe is a probe that runs a command which prints an Info as JSON. If the command exits with another status than 0,
-// the node is UNAVAILABLE; if it cannot be started, takes longer than timeout or prints anything else, the node is UNKNOWN.
-// reaper is that of the agent.
+// CommandProbe returns a probe that runs a command and parses its JSON output as an Info. If the command exits with a non-zero status, the
+// node is UNAVAILABLE. If it cannot start, times out or prints invalid output, the node is UNKNOWN. Pass the agent's Reaper as reaper.
 func CommandProbe(argv []string, timeout time.Duration, reaper *Reaper) func(context.Context) (Info, error) {
 	return ProbeCommand{Command: argv, Timeout: timeout, Reaper: reaper}.Probe
 }
 
-// ProbeCommand is CommandProbe with variables for the command.
+// ProbeCommand is a probe that runs a command with additional environment variables. CommandProbe describes the results.
 type ProbeCommand struct {
 	Command []string
 	Timeout time.Duration
 	Env     map[string]string
-	// Secrets read the values of further variables. These are hidden in what the command prints.
+	// Secrets maps environment variables to functions that read their values. The values are masked in the command's output.
 	Secrets map[string]func() (string, error)
 	Reaper  *Reaper
 }
 
-// environment returns the variables of the command, and what hides the secrets among them.
+// environment returns the command's environment, and a mask for the secrets in it.
 func (p ProbeCommand) environment() ([]string, mask, error) {
 	environment := append(inheritedEnvironment(), envProbe+"=1")
 	for name, value := range p.Env {
@@ -81,15 +80,15 @@ func (p ProbeCommand) Probe(ctx context.Context) (Info, error) {
 	return parseInfo([]byte(hide.text(printed.Stdout)))
 }
 
-// Printed is what a command has printed, with its secrets.
+// Printed is the raw output of a command. Secrets are not masked.
 type Printed struct {
 	Stdout  string
 	TooMuch bool            // Stdout is incomplete: see MaxProbeOutput
-	Stderr  string          // its end
+	Stderr  string          // only the tail
 	Exit    *exec.ExitError // nil after success
 }
 
-// Run runs the command once, for a caller that reads the output itself. If it is stopped, the error is context.DeadlineExceeded.
+// Run runs the command once and returns its unparsed output. After a timeout or a cancellation, the error is context.DeadlineExceeded.
 func (p ProbeCommand) Run(ctx context.Context) (Printed, error) {
 	environment, _, err := p.environment()
 	if err != nil {
@@ -123,15 +122,16 @@ func (p ProbeCommand) run(ctx context.Context, environment []string) (Printed, e
 	return Printed{stdout.buffer.String(), stdout.over, stderr.String(), exit}, nil
 }
 
-// killLeftovers has the processes killed at a deadline that a command, which has ended, has left in its session. It does not block. They get
-// that time because they may do short work for the next probe, such as refreshing a file.
+// killLeftovers schedules a kill of the processes that an exited command left in its session. It does not block. The processes may
+// run until the deadline, because they may be doing short work for the next probe, such as refreshing a file.
 func killLeftovers(session int, deadline time.Time) {
 	all, err := processes()
 	if err == nil && !slices.ContainsFunc(all, func(s status) bool { return s.session == session }) {
 		return
 	}
 	time.AfterFunc(time.Until(deadline), func() {
-		if _, err := readStatus(session); err != nil { // else they have all ended, and the number is that of a new process
+		// If a process with this PID exists, the old session has ended and the PID has been reused.
+		if _, err := readStatus(session); err != nil {
 			_ = killSession(session) // it fails only without /proc
 		}
 	})
@@ -145,7 +145,7 @@ func (e probeTimeoutError) Error() string {
 
 func (probeTimeoutError) Unwrap() error { return context.DeadlineExceeded }
 
-// limited keeps what is written to it up to a limit.
+// limited is a writer that buffers up to MaxProbeOutput bytes and discards the rest.
 type limited struct {
 	buffer bytes.Buffer
 	over   bool
@@ -159,7 +159,7 @@ func (l *limited) Write(p []byte) (int, error) {
 	return l.buffer.Write(p)
 }
 
-// firstLine is the first line of a text, cut if it is long, for a reason.
+// firstLine returns the first line of text, truncated to fit in a status reason.
 func firstLine(text string) string {
 	const most = 200
 	line, _, _ := strings.Cut(strings.TrimSpace(text), "\n")

@@ -15,8 +15,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/jsonkeys"
 )
 
-// parseInfo reads what a probe printed: a JSON object, which may follow lines of other text, such as a warning of a client. What is
-// ignored becomes a warning of the Info.
+// parseInfo parses the JSON object that a probe printed. Other lines, such as a database client's warning, may surround the object.
+// Ignored text is reported in Info.Warnings.
 func parseInfo(output []byte) (Info, error) {
 	before, raw, after, err := splitOutput(output)
 	if err != nil {
@@ -45,7 +45,7 @@ func parseInfo(output []byte) (Info, error) {
 	return info, nil
 }
 
-// InfoOf reads facts that have the keys and values of a probe's output, and hides the secrets in them.
+// InfoOf converts facts to an Info and masks the secrets in them. facts has the same keys and values as a probe's JSON output.
 func InfoOf(facts map[string]any, secrets Secrets) (Info, error) {
 	raw, err := json.Marshal(facts)
 	if err == nil {
@@ -54,7 +54,7 @@ func InfoOf(facts map[string]any, secrets Secrets) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	keys := map[string]json.RawMessage{} // only their values are masked: a password may be "role"
+	keys := map[string]json.RawMessage{} // mask values but not top-level keys, because a password could be "role"
 	_ = json.Unmarshal(raw, &keys)
 	for key, value := range keys {
 		keys[key] = secrets.mask.payload(value)
@@ -66,10 +66,10 @@ func InfoOf(facts map[string]any, secrets Secrets) (Info, error) {
 	return info, p.err
 }
 
-// byteOrderMark is what some programs begin a text in UTF-8 with.
+// byteOrderMark is the prefix that some programs write before UTF-8 text.
 var byteOrderMark = []byte("\uFEFF")
 
-// splitOutput separates the JSON object from the text around it, of which it returns the first line.
+// splitOutput extracts the JSON object from output. before and after are the first lines of the text on either side of it.
 func splitOutput(output []byte) (before string, object json.RawMessage, after string, err error) {
 	rest := bytes.TrimSpace(bytes.TrimPrefix(bytes.TrimSpace(output), byteOrderMark))
 	for start := rest; len(start) > 0 && start[0] != '{'; {
@@ -114,7 +114,7 @@ func (p *infoParser) fail(path, want string, raw json.RawMessage) {
 }
 
 const (
-	// maxStartID bounds a start_id, in bytes: the control plane stores no longer one.
+	// maxStartID is the length, in bytes, of the longest start_id that the control plane stores.
 	maxStartID = 1 << 10
 	// maxCopies bounds min_healthy_copies.
 	maxCopies = 100_000
@@ -166,11 +166,11 @@ func (p *infoParser) info(raw json.RawMessage) (info Info) {
 			info.Shards[i].MinHealthyCopies = info.MinHealthyCopies
 		}
 	}
-	info.MinHealthyCopies = 0 // beside shards it is only their default
+	info.MinHealthyCopies = 0 // if there are shards, the top-level value is only a default for them
 	return info
 }
 
-// shard reads an object or, of a shard with nothing else to report, its id alone.
+// shard parses a shard, which is either an object or just the shard's ID.
 func (p *infoParser) shard(path string, raw json.RawMessage, shard *Shard) {
 	if raw[0] == '"' || raw[0] == '-' || raw[0] >= '0' && raw[0] <= '9' {
 		p.text(&shard.ID)(path, raw)
@@ -198,7 +198,7 @@ func (p *infoParser) shard(path string, raw json.RawMessage, shard *Shard) {
 	})
 }
 
-// object reads an object with the readers of its keys. null is as if the key were not there; an unknown key is ignored.
+// object parses an object by calling the reader for each key. It skips null values, and warns about unknown keys.
 func (p *infoParser) object(path, prefix string, raw json.RawMessage, readers map[string]func(string, json.RawMessage)) {
 	var values map[string]json.RawMessage
 	if err := json.Unmarshal(raw, &values); err != nil {
@@ -227,7 +227,8 @@ func (p *infoParser) copies(into *int) func(string, json.RawMessage) {
 	}
 }
 
-// objection reads a reason. It also takes true and false: an error would hide the objection just when it counts.
+// objection parses unsafe_to_stop. It accepts a boolean as well as a reason, because a parse error would discard the probe's
+// objection exactly when it matters.
 func (p *infoParser) objection(into *string) func(string, json.RawMessage) {
 	return func(path string, raw json.RawMessage) {
 		switch string(raw) {
@@ -240,7 +241,7 @@ func (p *infoParser) objection(into *string) func(string, json.RawMessage) {
 	}
 }
 
-// text reads a string, or a number as the text that it was written as.
+// text parses a string. It also accepts a number, and keeps its spelling.
 func (p *infoParser) text(into *string) func(string, json.RawMessage) {
 	return func(path string, raw json.RawMessage) {
 		if json.Unmarshal(raw, into) == nil {
@@ -255,8 +256,8 @@ func (p *infoParser) text(into *string) func(string, json.RawMessage) {
 	}
 }
 
-// role reads a role without the spaces and invisible characters around it. Playbooks compare roles, so a primary with a stray
-// carriage return would not be taken last.
+// role parses a role, and trims spaces and invisible characters. Playbooks compare roles exactly, so a primary whose role had a
+// stray carriage return would not be ordered last.
 func (p *infoParser) role(into *string) func(string, json.RawMessage) {
 	return func(path string, raw json.RawMessage) {
 		p.text(into)(path, raw)

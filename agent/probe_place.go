@@ -12,14 +12,14 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// level is an object or a list of a JSON text that a placeFinder is in.
+// level is a JSON object or list that a placeFinder has entered.
 type level struct {
-	object, named bool // named: the key of the next value was read
+	object, named bool // named is true once the key of the next value has been read
 	key           string
 	index         int
 }
 
-// placeFinder reads a JSON text up to a value, or up to where it is no longer valid.
+// placeFinder tracks the current path while it reads JSON, to locate a value or a syntax error.
 type placeFinder struct {
 	decoder *json.Decoder
 	levels  []level
@@ -31,7 +31,7 @@ func newPlaceFinder(raw []byte) *placeFinder {
 	return p
 }
 
-// path names the value that is read, such as shards[0].lag.value.
+// path returns the path of the current value, such as shards[0].lag.value.
 func (p *placeFinder) path() string {
 	var path strings.Builder
 	for _, in := range p.levels {
@@ -48,7 +48,7 @@ func (p *placeFinder) path() string {
 	return path.String()
 }
 
-// isAt reports whether path, which is short, is that of the value that is read.
+// isAt reports whether the current value has the given path. It avoids building the current path, which may be very long.
 func (p *placeFinder) isAt(path string) bool {
 	for i, in := range p.levels {
 		part := "[" + strconv.Itoa(in.index) + "]"
@@ -97,7 +97,8 @@ func (p *placeFinder) last() *level {
 	return &p.levels[len(p.levels)-1]
 }
 
-// lineOf is the number of the line in which the value of a path is, of output, in which the JSON text raw is; 0 if output has only one line.
+// lineOf returns the line number in output of the value at path. raw is the JSON part of output. lineOf returns 0 if output has only
+// one line.
 func lineOf(output, raw []byte, path string) int {
 	start := bytes.Index(output, raw)
 	if start < 0 || bytes.IndexByte(bytes.TrimSpace(output), '\n') < 0 {
@@ -115,11 +116,11 @@ func lineOf(output, raw []byte, path string) int {
 	return 0
 }
 
-// syntaxError names the place where output, of which the JSON text that begins at start is not valid, has its mistake.
+// syntaxError adds the line, column and path to a JSON syntax error. The JSON begins at output[start].
 func syntaxError(output []byte, start int, err error) error {
 	at := len(bytes.TrimRight(output, " \t\r\n"))
 	if syntax := (*json.SyntaxError)(nil); errors.As(err, &syntax) {
-		at = min(at, start+max(0, int(syntax.Offset)-1)) // it counts the character that is wrong
+		at = min(at, start+max(0, int(syntax.Offset)-1)) // Offset includes the invalid character
 	}
 	begin := bytes.LastIndexByte(output[:at], '\n') + 1
 	key := ""

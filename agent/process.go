@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
-// process identifies the process of a command: no later one is mistaken for it.
+// process identifies the process of a command, even if its PID is later reused.
 type process struct {
 	PID    int    `json:"pid"`
 	Start  uint64 `json:"start"` // clock ticks since boot
@@ -21,13 +21,13 @@ type process struct {
 	Daemon bool   `json:"daemon,omitempty"` // as Command.Daemon
 }
 
-// runs reports whether the process has not ended.
+// runs reports whether the process is still running.
 func (p *process) runs() bool {
 	s, err := readStatus(p.PID)
 	return err == nil && !s.zombie && s.start == p.Start && p.Boot == machine.BootID()
 }
 
-// status is of a process in /proc/PID/stat; proc(5).
+// status holds fields of /proc/PID/stat. See proc(5).
 type status struct {
 	pid, parent, group, session int
 	name                        string
@@ -55,7 +55,7 @@ func readStatus(pid int) (status, error) {
 	return s, errors.Join(errs[:]...)
 }
 
-// processes are all processes, zombies included.
+// processes lists all processes, including zombies.
 func processes() ([]status, error) {
 	directory, err := os.Open("/proc")
 	if err != nil {
@@ -72,20 +72,20 @@ func processes() ([]status, error) {
 		if err != nil {
 			continue
 		}
-		if s, err := readStatus(pid); err == nil { // else it has ended
+		if s, err := readStatus(pid); err == nil { // an error means that the process has ended
 			all = append(all, s)
 		}
 	}
 	return all, nil
 }
 
-// identify identifies an existing process.
+// identify returns the PID, start time and boot ID of an existing process.
 func identify(pid int) (process, error) {
 	s, err := readStatus(pid)
 	return process{PID: pid, Start: s.start, Boot: machine.BootID()}, err
 }
 
-// signal sends sig to the process that s describes, and to no later one with its PID.
+// signal sends sig to the process, unless another process has reused its PID.
 func (s status) signal(sig syscall.Signal) {
 	p, err := os.FindProcess(s.pid) // holds the process by a pidfd
 	if err != nil {
@@ -97,10 +97,10 @@ func (s status) signal(sig syscall.Signal) {
 	}
 }
 
-// killSession kills all processes of a session, also those in other process groups: timeout(1) gives its command one. It does not wait
-// for their end, since a process that waits for a dead disk has none.
+// killSession kills all processes of a session. That includes other process groups, such as the group that timeout(1) creates. It
+// does not wait for the processes, because a process that is stuck on a dead disk never exits.
 func killSession(session int) error {
-	const mostRounds = 100 // for processes that fork and that the agent may not kill
+	const mostRounds = 100 // ends the loop if a process that the agent may not kill keeps forking
 	_ = syscall.Kill(-session, syscall.SIGKILL)
 	killed := map[int]uint64{}
 	for range mostRounds { // a process may fork before it is killed
@@ -122,7 +122,7 @@ func killSession(session int) error {
 	return nil
 }
 
-// lineage is the process and its ancestors: an agent may have been started by an action.
+// lineage returns the PIDs of a process and its ancestors. The agent must not kill these, even if an action started the agent.
 func lineage(all []status, pid int) map[int]bool {
 	parents := map[int]int{}
 	for _, s := range all {

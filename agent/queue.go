@@ -20,7 +20,7 @@ var (
 	errAgentStops = errors.New("the agent stopped while the action ran")
 )
 
-// invalidError is of a request that can never be carried out.
+// invalidError means that a request is invalid, so retrying it cannot help.
 type invalidError struct{ message string }
 
 func (e *invalidError) Error() string { return e.message }
@@ -29,28 +29,28 @@ func invalid(format string, args ...any) error {
 	return &invalidError{message: fmt.Sprintf(format, args...)}
 }
 
-// timeoutError is the cause of an action's context if its time was over.
+// timeoutError is the context cause of an action that has timed out.
 type timeoutError struct{ limit time.Duration }
 
 func (t *timeoutError) Error() string { return "the action did not end within " + t.limit.String() }
 
-// killError is the cause of an action's context if a cancel ended it.
+// killError is the context cause of an action that a cancel request has stopped.
 type killError struct{ code string }
 
 func (k *killError) Error() string { return "the action was stopped by a cancel request" }
 
 const maxQueue = 1000
 
-// task is an action that was accepted and has not ended. entry and stop are written with both Agent.change and Agent.mu held,
-// and read with either. An entry is replaced, never changed.
+// task is an action that was accepted and has not ended. Writing entry or stop requires both Agent.change and Agent.mu, and reading
+// requires either lock. An entry is replaced, never modified in place.
 type task struct {
 	id    string
 	kind  string
-	setup *Setup // of the agent when it accepted the action
+	setup *Setup // the agent's setup when it accepted the action
 	entry *entry
 	run   execution
 	ended chan struct{}
-	stop  context.CancelCauseFunc // nil before it runs
+	stop  context.CancelCauseFunc // nil until the action starts
 }
 
 var actionID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$`)
@@ -127,8 +127,8 @@ func (a *Agent) accept(request wire.ActionRequest) (string, error) {
 	return id, nil
 }
 
-// cancel keeps an action from being started, and with Kill stops one that runs. ended is closed when the action has ended; nil
-// if it has.
+// cancel prevents an action from starting. If request.Kill is set, it also stops a running action. The returned channel is closed
+// when the action ends, and is nil if the action has already ended.
 func (a *Agent) cancel(id string, request wire.CancelRequest) (ended <-chan struct{}, err error) {
 	sender, err := readFence(request.Metadata)
 	if err != nil {
@@ -173,7 +173,7 @@ func (a *Agent) cancel(id string, request wire.CancelRequest) (ended <-chan stru
 	return nil, nil
 }
 
-// forbid records an ID that was not seen yet, so that it will be rejected. The caller holds change.
+// forbid records an unknown action ID as cancelled, so that the action is rejected if it arrives later. The caller holds change.
 func (a *Agent) forbid(id string, request wire.CancelRequest) error {
 	if _, known, err := a.journal.find(id); err != nil {
 		return fmt.Errorf("find action %s in the journal: %w", id, err)
@@ -189,11 +189,12 @@ func (a *Agent) forbid(id string, request wire.CancelRequest) error {
 	return nil
 }
 
-// lookUp reads the state of an action. ended is closed when the action has ended; nil if it has.
-func (a *Agent) lookUp(id string) (action wire.Action, ended <-chan struct{}, err error) {
+// lookup returns the current state of an action. The returned channel is closed when the action ends, and is nil if the action has
+// already ended.
+func (a *Agent) lookup(id string) (action wire.Action, ended <-chan struct{}, err error) {
 	action, ended, err = a.findAction(id)
 	if err == nil && ended == nil && !action.State.Phase.Ended() {
-		// It is being accepted: the journal has it before the queue does.
+		// accept has written the action to the journal but has not queued it yet. Wait for accept to finish.
 		a.change.Lock()
 		defer a.change.Unlock()
 		return a.findAction(id)

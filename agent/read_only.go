@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// protections are the settings of a systemd unit that make directories read-only. The first directory shows whether a setting does.
+// protections lists the directories that a systemd unit can make read-only, with the setting that lifts each protection. The first
+// directory of an entry is tested to find out whether the protection is on.
 var protections = []struct {
 	directories []string
 	setting     string
@@ -17,8 +18,8 @@ var protections = []struct {
 	{[]string{"/proc/sys", "/sys"}, "ProtectKernelTunables=no"},
 }
 
-// readOnlyHint returns how to let a command write where the unit of the agent does not, if that is why it failed; "" otherwise. output is what
-// the command printed.
+// readOnlyHint checks a failed command's output for a write that the agent's systemd unit blocked. It returns advice on how to allow
+// the write, or "".
 func readOnlyHint(output string, isReadOnly func(directory string) bool) string {
 	for line := range strings.Lines(output) {
 		if !strings.Contains(strings.ToLower(line), "read-only file system") {

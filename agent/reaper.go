@@ -15,17 +15,17 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
-// reapInterval is how soon after another the reaper looks for processes that have ended.
+// reapInterval is the minimum interval between two scans for exited processes.
 const reapInterval = 100 * time.Millisecond
 
-// Reaper makes its process the parent of every process that its children leave behind, and waits for them when they end: none stays
-// a zombie, even if the agent is the first process of a container. It is for a process that is one agent and nothing else.
+// Reaper adopts the orphaned descendants of this process and reaps them when they exit. This prevents zombies, even if the agent is
+// PID 1 in a container. Use it only in a process that runs a single agent and nothing else.
 type Reaper struct {
 	mu  sync.Mutex
-	own map[int]bool // commands and probes, which are waited for by those who started them
+	own map[int]bool // the PIDs of commands and probes, which their callers reap
 }
 
-// NewReaper makes this process inherit what its children leave behind.
+// NewReaper makes this process the subreaper of its descendants.
 func NewReaper() (*Reaper, error) {
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return nil, fmt.Errorf("become the reaper of the commands' processes: %w", err)
@@ -33,7 +33,7 @@ func NewReaper() (*Reaper, error) {
 	return &Reaper{own: map[int]bool{}}, nil
 }
 
-// Run waits for inherited processes until ctx ends.
+// Run reaps adopted processes until ctx ends.
 func (r *Reaper) Run(ctx context.Context) error {
 	ended := make(chan os.Signal, 1)
 	signal.Notify(ended, syscall.SIGCHLD)
@@ -65,7 +65,8 @@ func (r *Reaper) reap() {
 	}
 }
 
-// RunCommand is command.Run for a process that has a reaper, which would otherwise take the command's exit status. R may be nil.
+// RunCommand runs a command and waits for it. Use it instead of command.Run, or the reaper could consume the command's exit status.
+// r may be nil.
 func (r *Reaper) RunCommand(command *exec.Cmd) error {
 	if err := r.start(command); err != nil {
 		return err
@@ -73,7 +74,7 @@ func (r *Reaper) RunCommand(command *exec.Cmd) error {
 	return r.wait(command)
 }
 
-// start starts a command, which the caller waits for with wait. A nil reaper only does that.
+// start starts a command and keeps the reaper from reaping it. The caller must call wait. r may be nil.
 func (r *Reaper) start(command *exec.Cmd) error {
 	if r == nil {
 		return command.Start()
@@ -97,7 +98,7 @@ func (r *Reaper) wait(command *exec.Cmd) error {
 	return err
 }
 
-// ownChildren are the PIDs of the processes that this process has started and not waited for.
+// ownChildren returns the PIDs of the commands that were started and have not been waited for.
 func (r *Reaper) ownChildren() map[int]bool {
 	own := map[int]bool{}
 	if r != nil {

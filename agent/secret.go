@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	// MaxSecret bounds the value of a secret, in bytes. So long a value still fits into a command's variable.
+	// MaxSecret is the maximum size of a secret, in bytes. A value of this size still fits in an environment variable.
 	MaxSecret = maxArgVariable
-	// minSecret is the least: what is shorter stands in the output of commands by chance, and cannot be hidden there.
+	// minSecret is the minimum size of a secret. A shorter value would occur in output by chance, so masking could not hide it.
 	minSecret = 4
-	// maxSecretRefs bounds how often args name secrets, as those of a playbook are bounded.
+	// maxSecretRefs limits the number of secret references in an action's args. Playbooks have the same limit.
 	maxSecretRefs = 100
 )
 
-// secrets are the values of the agent's secrets at one time, or why there is none, by name. All of them are hidden in the output of
-// every action: one command may write a password into a file that a later one prints.
+// secrets is a snapshot of the agent's secrets: for each name, the value or the read error. All secrets are masked in the output of
+// every action, because one command may write a password to a file that a later command prints.
 type secrets map[string]secret
 
 type secret struct {
@@ -33,7 +33,8 @@ type secret struct {
 	err   error
 }
 
-// secretsToHide returns the secrets of an action, and those that a reload has added or moved since. Their names mean nothing.
+// secretsToHide returns the secrets to mask in an action's output, including secrets that a reload has added or moved since the
+// action was accepted. Only the values matter, not the map's keys.
 func (a *Agent) secretsToHide(t *task) secrets {
 	all := readSecrets(t.setup.Secrets)
 	if now := a.Setup(); now != t.setup {
@@ -59,7 +60,7 @@ func readSecrets(readers map[string]func() (string, error)) secrets {
 	return all
 }
 
-// Secrets are the values of secrets at one time, for a probe outside this package.
+// Secrets is a snapshot of secret values, for probes outside this package.
 type Secrets struct {
 	values secrets
 	mask   mask
@@ -71,13 +72,13 @@ func ReadSecrets(readers map[string]func() (string, error)) Secrets {
 	return Secrets{values, newMask(values)}
 }
 
-// Value returns the value of one of the readers, or why it cannot be used.
+// Value returns the named secret, or the reason why it cannot be used.
 func (s Secrets) Value(name string) (string, error) { return s.values[name].value, s.values[name].err }
 
-// Hide returns a text without the values.
+// Hide returns the text with secrets masked.
 func (s Secrets) Hide(text string) string { return s.mask.text(text) }
 
-// Line returns the first line of a text without the values, cut to the length of a reason.
+// Line returns the first line of text with secrets masked, truncated to fit in a status reason.
 func (s Secrets) Line(text string) string { return firstLine(s.Hide(text)) }
 
 func checkSecret(value string) error {
@@ -94,7 +95,7 @@ func checkSecret(value string) error {
 	return nil
 }
 
-// warnOfSecrets logs which secrets have no value now. They may get one later.
+// warnOfSecrets logs the secrets that cannot be read. This is not an error, because they may become readable later.
 func (a *Agent) warnOfSecrets() {
 	all := readSecrets(a.Setup().Secrets)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -104,7 +105,7 @@ func (a *Agent) warnOfSecrets() {
 	}
 }
 
-// readSecretRefs reads where the args of a request name secrets.
+// readSecretRefs parses and validates the positions of the secret references in a request's args.
 func readSecretRefs(request wire.ActionRequest) ([]wire.SecretRef, error) {
 	given := request.Metadata[wire.MetaSecrets]
 	if given == "" {
@@ -123,7 +124,7 @@ func readSecretRefs(request wire.ActionRequest) ([]wire.SecretRef, error) {
 	return refs, nil
 }
 
-// value is the value of a secret that an action names.
+// value returns the secret that an action refers to.
 func (s secrets) value(name string) (string, error) {
 	found, known := s[name]
 	if !known {
@@ -135,10 +136,11 @@ func (s secrets) value(name string) (string, error) {
 	return found.value, nil
 }
 
-// fill puts values into args where refs name them.
+// fill inserts secret values into args at the positions that refs give.
 //
-// It never searches the text: whoever starts a run could set a param to ${secret('admin')}, and read the value wherever the command writes that
-// param. A list of allowed names would still let a secret move to another argument, and third-party agents would see escapes.
+// fill never searches args for references. If it did, a user who starts a run could set a param to ${secret('admin')}, and read the
+// secret wherever the command writes that param. The alternatives are worse: an allowlist of names would still let a secret move to
+// another argument, and escaping would be visible to third-party agents.
 func fill(args json.RawMessage, refs []wire.SecretRef, value func(name string) (string, error)) (json.RawMessage, error) {
 	if len(refs) == 0 {
 		return args, nil
@@ -149,7 +151,7 @@ func fill(args json.RawMessage, refs []wire.SecretRef, value func(name string) (
 	if err := decoder.Decode(&root); err != nil {
 		return nil, err
 	}
-	last := slices.Clone(refs) // the last of a text first, so that the places of the others remain right
+	last := slices.Clone(refs) // replace from back to front, so that the remaining offsets stay valid
 	slices.SortStableFunc(last, func(a, b wire.SecretRef) int { return cmp.Compare(b.At, a.At) })
 	for _, ref := range last {
 		inserted, err := value(ref.Name)
@@ -158,7 +160,8 @@ func fill(args json.RawMessage, refs []wire.SecretRef, value func(name string) (
 		}
 		keys := strings.Split(ref.Path, "/")[1:]
 		root, err = replaceText(root, keys, func(text string) (string, bool) { return insert(text, ref, inserted) })
-		if err != nil || !strings.HasPrefix(ref.Path, "/") { // a place has one spelling, by which it is kept out of command lines
+		// Require the canonical form of the path, because the check that keeps secrets out of command lines compares paths.
+		if err != nil || !strings.HasPrefix(ref.Path, "/") {
 			return nil, fmt.Errorf("args have no secret %q at %d of %q", ref.Name, ref.At, ref.Path)
 		}
 	}
@@ -167,7 +170,7 @@ func fill(args json.RawMessage, refs []wire.SecretRef, value func(name string) (
 
 var errNoText = errors.New("no such text")
 
-// replaceText replaces the text to which the keys of a JSON Pointer lead.
+// replaceText replaces the string at a JSON Pointer, which is given as a list of keys.
 func replaceText(value any, keys []string, replace func(string) (string, bool)) (any, error) {
 	if len(keys) == 0 {
 		if text, ok := value.(string); ok {
@@ -194,7 +197,7 @@ func replaceText(value any, keys []string, replace func(string) (string, bool)) 
 	return value, err
 }
 
-// insert puts a value in the place of the ${secret('name')} that ref is about.
+// insert replaces the ${secret('name')} at ref.At with value.
 func insert(text string, ref wire.SecretRef, value string) (string, bool) {
 	if ref.At < 0 || ref.At > len(text) {
 		return "", false

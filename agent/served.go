@@ -9,16 +9,18 @@ import (
 	"github.com/replicante-io/playbooks/internal/atomicfile"
 )
 
-// servedFile exists once the node has been HEALTHY. It names the node, so a clone of the machine that gets another name has not served.
+// servedFile is created when the node is first HEALTHY. It contains the node's name, so that it does not apply to a clone of the
+// machine that runs under another name.
 const servedFile = "was-healthy"
 
-// WasHealthy reports whether this agent, or an earlier one on its DataDir, has seen the node HEALTHY. A control plane with a new store has no
-// other way to tell a node that is down from one that never served. It may be called once the agent is ready.
+// WasHealthy reports whether the node has ever been HEALTHY, including before a restart of the agent. A control plane with an empty store
+// needs this to distinguish a node that is down from a node that was never in service. Call WasHealthy only after the agent is ready.
 func (a *Agent) WasHealthy() bool { return a.wasHealthy.Load() }
 
 func (a *Agent) servedAs() string { return a.cfg.ClusterID + "/" + a.cfg.NodeID + "\n" }
 
-// readServed takes in what an earlier agent has seen. A file that cannot be read counts, because it was written for a node that has served.
+// readServed loads servedFile. If the file exists but is unreadable, the node counts as having been healthy, because the file is
+// only ever written for a healthy node.
 func (a *Agent) readServed() {
 	if a.cfg.DataDir == "" {
 		return
@@ -28,7 +30,7 @@ func (a *Agent) readServed() {
 	a.wasHealthy.Store(a.servedSaved || err != nil && !errors.Is(err, fs.ErrNotExist))
 }
 
-// noteServed is called by each probe that finds the node HEALTHY, so a write that fails is repeated.
+// noteServed records that the node has been HEALTHY. Every healthy probe calls it, so a failed write is retried.
 func (a *Agent) noteServed() {
 	first := !a.wasHealthy.Swap(true)
 	if a.cfg.DataDir == "" || a.servedSaved {

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Setup is the part of a Config that Reload replaces; its fields are described there. An action keeps the setup that it was accepted with.
-// Nobody may change a Setup, or its maps, once an agent has it.
+// Setup holds the Config fields that Reload replaces. See Config for their meaning. An action keeps the setup that it was accepted
+// with. Do not modify a Setup or its maps after passing it to an agent.
 type Setup struct {
 	Actions       map[string]Command
 	Secrets       map[string]func() (string, error)
@@ -23,8 +23,8 @@ type Setup struct {
 // Setup returns the setup that the agent has now.
 func (a *Agent) Setup() *Setup { return a.setup.Load() }
 
-// Reload replaces the setup in one step, and has the new probe run. It does not affect actions that run or are queued. After an error
-// nothing has changed.
+// Reload replaces the setup atomically and triggers a probe. It does not affect running or queued actions. If it returns an error,
+// the old setup stays in effect.
 func (a *Agent) Reload(setup Setup) error {
 	if err := setup.check(); err != nil {
 		return err

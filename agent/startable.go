@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// WhyNoStart returns why a program cannot be started, with the cure, or "". It does not judge what it may not read: the agent may be another user.
+// WhyNoStart explains why a program cannot be started and how to fix that, or returns "". It also returns "" for a file that it may
+// not read, because the agent may run as a different user than the caller.
 func WhyNoStart(program string) string {
 	if !strings.Contains(program, "/") {
 		path, err := exec.LookPath(program)
@@ -36,7 +37,7 @@ func WhyNoStart(program string) string {
 	return whyNoScript(readHead(file))
 }
 
-// whyNoScript is WhyNoStart for the first bytes of a program.
+// whyNoScript checks the first bytes of a program for mistakes that keep a script from starting.
 func whyNoScript(head []byte) string {
 	line, _, _ := strings.Cut(string(head), "\n")
 	interpreter, script := strings.CutPrefix(line, "#!")

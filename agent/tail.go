@@ -28,7 +28,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// String is valid UTF-8 without NUL of at most wire.TailBytes bytes.
+// String returns at most wire.TailBytes bytes of valid UTF-8 without NUL characters.
 func (t *tail) String() string {
 	kept := t.kept
 	for t.cut && len(kept) > 0 && !utf8.RuneStart(kept[0]) {
@@ -47,7 +47,7 @@ func (t *tail) String() string {
 // maxLastLine is how many characters of a line lastLine keeps.
 const maxLastLine = 200
 
-// lastLine is the last line of text that is not empty, for the log: cut at its end, and without what is not printable.
+// lastLine returns the last non-empty line of text, for logging. It truncates a long line and replaces unprintable characters.
 func lastLine(text string) string {
 	lines := strings.Split(strings.TrimSpace(strings.ReplaceAll(text, "\r", "\n")), "\n")
 	line := []rune(strings.TrimSpace(strings.Map(func(r rune) rune {

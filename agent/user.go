@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// become returns what makes a command run as a user, given by name or number, and the user's own variables. Both are nil for the
-// agent's own user.
+// become returns the credential and the environment variables for running a command as a user, given by name or UID. Both are nil
+// for the agent's own user.
 func become(name string) (*syscall.Credential, []string, error) {
 	if name == "" {
 		return nil, nil, nil

@@ -30,7 +30,7 @@ func (a *Agent) work() {
 		state := t.run(ctx, t)
 		a.facts.invalidate()
 		a.finish(t, state)
-		if _, builtin := a.cfg.Builtins[t.kind]; builtin { // what it leaves to do begins with the next probe
+		if _, builtin := a.cfg.Builtins[t.kind]; builtin { // the next probe starts any work that the action left pending
 			a.facts.probeSoon()
 		}
 		ended := []any{"action", t.id, "phase", state.Phase, "error", hclog.Fmt("%s", state.Error)}
@@ -44,8 +44,8 @@ func (a *Agent) work() {
 	}
 }
 
-// next writes the start of the first action of the queue to the journal, and returns the action. It returns nil if there is
-// none: this worker then ends.
+// next records the start of the first queued action in the journal, and returns that action. It returns nil if the queue is empty or
+// the agent is closed, and the worker then exits.
 func (a *Agent) next() (*task, context.Context) {
 	for {
 		t, ctx, err := a.start()
@@ -57,7 +57,7 @@ func (a *Agent) next() (*task, context.Context) {
 	}
 }
 
-// start is one try of next. With an error, it returns the action that could not start.
+// start makes one attempt to record the start of the first queued action. On error, it returns the action that could not start.
 func (a *Agent) start() (*task, context.Context, error) {
 	a.change.Lock()
 	defer a.change.Unlock()
@@ -98,12 +98,12 @@ func (a *Agent) update(t *task, durable bool, modify func(*entry)) error {
 	return nil
 }
 
-// showWait sets the reason why an action does not go on. The reason is not written to the journal.
+// showWait sets the reason why an action is waiting. The reason is not written to the journal.
 func (a *Agent) showWait(t *task, why string) {
 	_ = a.update(t, false, func(e *entry) { e.Action.State.Waiting = why }) // only a durable update can fail
 }
 
-// finish writes the end of an action to the journal, and only then shows it. It repeats that until the agent is closed.
+// finish writes an action's result to the journal, and only then publishes it. It retries a failed write until the agent closes.
 func (a *Agent) finish(t *task, state wire.State) {
 	for {
 		err := a.tryFinish(t, state)
@@ -112,7 +112,7 @@ func (a *Agent) finish(t *task, state wire.State) {
 		}
 		a.log.Error("end of an action cannot be written to the journal", "action", t.id, "error", err)
 		if !a.waitForJournal(t, err) {
-			return // the next process finds it started, and reports it as lost
+			return // after a restart, the agent reports the action as lost
 		}
 	}
 }
@@ -132,7 +132,7 @@ func (a *Agent) tryFinish(t *task, state wire.State) error {
 	return nil
 }
 
-// conclude shows the end of a task, which is in the journal.
+// conclude publishes a task's result and removes the task from the queue. The result must already be in the journal.
 func (a *Agent) conclude(t *task, e *entry) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -150,8 +150,8 @@ func (a *Agent) conclude(t *task, e *entry) {
 	close(t.ended)
 }
 
-// waitForJournal waits before a failed write to the journal is repeated, and lets the action's run show the failure. It returns false if the
-// agent is closed.
+// waitForJournal reports a failed journal write as the action's wait reason, and sleeps until the next retry. It returns false if
+// the agent is closed.
 func (a *Agent) waitForJournal(t *task, failed error) bool {
 	a.showWait(t, "the agent cannot "+validReason(failed))
 	timer := time.NewTimer(journalInterval)
