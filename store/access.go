@@ -10,12 +10,13 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The rules for tokens, bindings and disabled nodes. Each change is a Store.Write, and its request may be nil.
+// This file has the rules for tokens, bindings and disabled nodes. Each change is one Store.Write. The request argument may be nil.
 
-// TokenKept is how long after its expire_ts a token is kept.
+// TokenKept is how long a token stays in the store after it expires.
 const TokenKept = 7 * 24 * time.Hour
 
-// Access reads the tokens that can be used now, all bindings and all disabled nodes, each by key. They are at least as new as its Revision.
+// Access reads the usable tokens, all bindings and all disabled nodes, each sorted by key. The result is at least as new as the
+// Revision that it carries.
 func Access(ctx context.Context, s Store) (access record.Access, err error) {
 	now := time.Now()
 	if access.Revision, err = s.AccessRevision(ctx); err != nil {
@@ -39,7 +40,7 @@ func Bindings(ctx context.Context, s Store) ([]record.Binding, error) {
 	return list[record.Binding](ctx, s, Query{Call: "Access", Table: TableBindings})
 }
 
-// changeAccess is change for what Access reads.
+// changeAccess changes a record that Access reads, and increments the access revision in the same transaction.
 func changeAccess(ctx context.Context, s Store, call string, term int64, request *record.RequestRecord, key Key, do func(Tx, Key) error) error {
 	return change(ctx, s, Write{Call: call, Term: term}, request, key, func(tx Tx, key Key) error {
 		if err := do(tx, key); err != nil {
@@ -64,8 +65,8 @@ func SaveToken(ctx context.Context, s Store, term int64, token record.Token, req
 	})
 }
 
-// UseToken uses up the token with which a node enrols, records the enrolment, enables the node, and returns the token.
-// Only one of several calls succeeds. It returns ErrConflict if the token does not enrol that node at that time, or was made before the node was disabled.
+// UseToken consumes a node's enrolment token, records the enrolment, enables the node, and returns the token. Only one call can succeed
+// for a token. It returns ErrConflict if the token is not valid for this node and time, or was created before the node was disabled.
 func UseToken(ctx context.Context, s Store, term int64, id string, node record.NodeKey, at time.Time, request *record.RequestRecord) (record.Token, error) {
 	at = record.Time(at)
 	var token record.Token
@@ -99,7 +100,7 @@ func UseToken(ctx context.Context, s Store, term int64, id string, node record.N
 	return token, nil
 }
 
-// RevokeToken revokes a token, or returns ErrNotFound. A token that is revoked already keeps its time.
+// RevokeToken revokes a token, or returns ErrNotFound. Revoking a token again does not change its RevokedTS.
 func RevokeToken(ctx context.Context, s Store, term int64, id string, at time.Time, request *record.RequestRecord) error {
 	return changeAccess(ctx, s, "RevokeToken", term, request, TableTokens.key(id), func(tx Tx, key Key) error {
 		var token record.Token
@@ -123,7 +124,7 @@ func DeleteBinding(ctx context.Context, s Store, term int64, id string, request 
 
 func disabledKey(node record.NodeKey) Key { return TableDisabled.key(node.Cluster, node.Node) }
 
-// DisableNode disables a node, known or not.
+// DisableNode disables a node. The node need not exist in the store.
 func DisableNode(ctx context.Context, s Store, term int64, disabled record.DisabledNode, request *record.RequestRecord) error {
 	return changeAccess(ctx, s, "DisableNode", term, request, disabledKey(disabled.Key()), func(tx Tx, key Key) error { return tx.Put(key, disabled) })
 }

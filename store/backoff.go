@@ -6,5 +6,5 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
-// Backoff spaces the tries of a call that failed with ErrUnavailable.
+// Backoff returns the backoff for retrying a call that failed with ErrUnavailable.
 func Backoff() *retry.Backoff { return retry.New(50*time.Millisecond, time.Second) }

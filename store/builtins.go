@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// WithBuiltins is a Store that also finds playbooks which are part of the program. Playbooks does not list them.
+// WithBuiltins wraps a Store so that Playbook and Revisions also find the built-in playbooks. The Playbooks method does not list them.
 type WithBuiltins struct {
 	Store
 	Builtins []record.Playbook // all revisions, the newest of each name first
@@ -26,7 +26,7 @@ func (s WithBuiltins) Playbook(ctx context.Context, name string, revision int64)
 	return record.Playbook{}, fmt.Errorf("playbook %s: %w", name, ErrNotFound)
 }
 
-// Revisions implements Store. Those of a built-in playbook are one page.
+// Revisions implements Store. All revisions of a built-in playbook are returned in one page.
 func (s WithBuiltins) Revisions(ctx context.Context, name string, page Page) ([]record.Playbook, string, error) {
 	if !record.IsBuiltin(name) {
 		return s.Store.Revisions(ctx, name, page)

@@ -6,23 +6,25 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// What every store decides in the same way about deliveries.
+// This file has the rules for deliveries that all Store implementations share.
 
-// CommittedDelivery is a delivery after a commit that has committed. stored is the record before, nil if there is none.
+// CommittedDelivery merges a delivery from a commit into the stored delivery, and returns the record to write. stored is nil if
+// there is no record yet.
 func CommittedDelivery(stored *record.Delivery, committed record.Delivery) record.Delivery {
 	if stored == nil {
 		committed.Rev = 1
 		return committed
 	}
 	next := *stored
-	if !next.Pending() { // the time of what was given up has ended; the new events have their own
+	if !next.Pending() { // the earlier events were abandoned, so start afresh with the new events
 		next.Seq, next.SinceTS = committed.Seq, committed.SinceTS
 	}
 	next.Until = max(next.Until, committed.Until)
 	return next
 }
 
-// SavedDelivery is a delivery after saved was saved in the place of stored. keep is false if nothing is left of it.
+// SavedDelivery returns the record to write when saved replaces stored. keep is false if the delivery has no pending or undelivered
+// events, and should be deleted.
 func SavedDelivery(stored, saved record.Delivery) (next record.Delivery, keep bool, err error) {
 	if stored.Rev != saved.Rev-1 {
 		return stored, true, fmt.Errorf("it has rev %d, not %d: %w", stored.Rev, saved.Rev-1, ErrConflict)

@@ -10,11 +10,15 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The rules for playbooks, schedules, freezes and the documents of clusters. Each change is a Store.Write, and its request may be nil.
+// This file has the rules for playbooks, schedules, freezes and cluster documents. Each change is one Store.Write. The request
+// argument may be nil.
 
-// Apply stores documents, all or none, and returns them as stored. They must differ in kind or name. A playbook gets the next revision of its
-// name, unless the latest has the same Digest: that then only gets the new Text. For the others see NextSchedule and NextFreeze. What answer makes
-// of the result is stored under the request's key, in the same write.
+// Apply stores documents atomically, and returns them as stored. No two documents may have the same kind and name.
+//
+// A playbook becomes a new revision. If the latest revision has the same Digest, only its Text is updated. For the other kinds, see
+// NextSchedule, NextFreeze and NextCluster.
+//
+// answer builds the response from the stored documents. The same transaction saves it under the request's idempotency key.
 func Apply(ctx context.Context, s Store, term int64, documents record.Documents, request *record.RequestRecord, answer func(record.Documents) string) (record.Documents, error) {
 	var applied record.Documents
 	err := s.Write(ctx, Write{Call: "Apply", Term: term, Do: func(tx Tx) (err error) {
@@ -81,7 +85,7 @@ func applyPlaybook(tx Tx, playbook record.Playbook) (record.Playbook, error) {
 	return latest, tx.SetPlaybookText(latest.Name, latest.Revision, latest.Text)
 }
 
-// applyNamed stores what next makes of a document and of the stored one of its name.
+// applyNamed calls next to merge an applied document with the stored document, and writes the result if it changed.
 func applyNamed[T any](tx Tx, key Key, applied T, next func(stored *T, applied T) (T, bool)) (T, error) {
 	before, err := find[T](tx, key)
 	if err != nil {
@@ -104,7 +108,8 @@ func Schedules(ctx context.Context, s Store, page Page) ([]record.Schedule, stri
 	return paged(ctx, s, "Schedules", TableSchedules, page, func(schedule *record.Schedule) string { return schedule.Name })
 }
 
-// SaveSchedule replaces a schedule whose Rev is one less. It returns ErrConflict if that has another Rev, and ErrNotFound if there is none.
+// SaveSchedule replaces a schedule if the stored Rev is schedule.Rev-1. Otherwise it returns ErrConflict, or ErrNotFound if the
+// schedule does not exist.
 func SaveSchedule(ctx context.Context, s Store, term int64, schedule record.Schedule, request *record.RequestRecord) error {
 	return change(ctx, s, Write{Call: "SaveSchedule", Term: term, Shared: true}, request, TableSchedules.key(schedule.Name), func(tx Tx, key Key) error {
 		var stored record.Schedule
@@ -148,7 +153,7 @@ func ClusterDocuments(ctx context.Context, s Store, page Page) ([]record.Cluster
 	return paged(ctx, s, "ClusterDocuments", TableClusters, page, func(cluster *record.Cluster) string { return cluster.Name })
 }
 
-// ClusterHead is what lists show of the document of a cluster. It is much cheaper to decode than a whole spec.
+// ClusterHead holds the fields of a cluster document that lists show. It is much cheaper to decode than the whole spec.
 type ClusterHead struct {
 	Name     string            `json:"name"`
 	Revision int64             `json:"revision"`
@@ -158,7 +163,7 @@ type ClusterHead struct {
 	} `json:"spec"`
 }
 
-// ClusterHeads lists the heads of all documents of clusters by name.
+// ClusterHeads returns the ClusterHead of every cluster document, sorted by name.
 func ClusterHeads(ctx context.Context, s Store) ([]ClusterHead, error) {
 	return list[ClusterHead](ctx, s, Query{Call: "ClusterDocuments", Table: TableClusters})
 }
@@ -168,7 +173,7 @@ func DeleteClusterDocument(ctx context.Context, s Store, term int64, name string
 	return change(ctx, s, Write{Call: "DeleteClusterDocument", Term: term}, request, TableClusters.key(name), Tx.Delete)
 }
 
-// NextCluster returns the record of a cluster after a document was applied, and whether that changes it. Stored is nil if there was none.
+// NextCluster returns the record to store when a cluster document is applied, and whether it changed. stored is nil for a new document.
 func NextCluster(stored *record.Cluster, applied record.Cluster) (record.Cluster, bool) {
 	applied.Revision, applied.UpdateTS = 1, applied.CreatedTS
 	if stored == nil {
@@ -181,9 +186,8 @@ func NextCluster(stored *record.Cluster, applied record.Cluster) (record.Cluster
 	return applied, true
 }
 
-// NextSchedule is the record of a schedule after applied was applied, and whether that changes it. stored is the record before, nil
-// if there is none. What became of due times stays. If the times change, or the schedule is no longer suspended, no due
-// time before now is made up.
+// NextSchedule returns the record to store when a schedule is applied, and whether it changed. stored is nil for a new schedule. The
+// results of past due times are kept. If the schedule gets new times or is resumed, it does not catch up on past due times.
 func NextSchedule(stored *record.Schedule, applied record.Schedule) (record.Schedule, bool) {
 	applied.SinceTS, applied.Revision, applied.Rev = applied.CreatedTS, 1, 1
 	applied.UpdateTS = applied.CreatedTS
@@ -215,8 +219,7 @@ func sameTimes(a, b *record.ScheduleSpec) bool {
 	return a.At == b.At && a.Cron == b.Cron && a.TimeZone == b.TimeZone
 }
 
-// NextFreeze is the record of a freeze after applied was applied, and whether that changes it. stored is the record before, nil
-// if there is none.
+// NextFreeze returns the record to store when a freeze is applied, and whether it changed. stored is nil for a new freeze.
 func NextFreeze(stored *record.Freeze, applied record.Freeze) (record.Freeze, bool) {
 	applied.Revision, applied.UpdateTS = 1, applied.CreatedTS
 	if stored == nil {
@@ -230,7 +233,7 @@ func NextFreeze(stored *record.Freeze, applied record.Freeze) (record.Freeze, bo
 	return next, true
 }
 
-// sameJSON compares values as they are stored. Keys of maps are sorted there, and an empty one is as one that is absent.
+// sameJSON compares two values by their stored JSON form, in which map keys are sorted and empty optional fields are omitted.
 func sameJSON(a, b any) bool {
 	textA, errA := json.Marshal(a)
 	textB, errB := json.Marshal(b)

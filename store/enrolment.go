@@ -9,9 +9,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The rules by which a machine becomes a node, and replaces the one before it.
+// This file has the rules for enrolling a machine as a node, and for replacing the node's previous machine.
 
-// enrolmentKey has one part, so that a Query can name it. No id has a slash.
+// enrolmentKey joins the cluster ID and the node ID, because a Query supports only single-part keys. IDs never contain a slash.
 func enrolmentKey(node record.NodeKey) Key {
 	return TableEnrolments.key(node.Cluster + "/" + node.Node)
 }
@@ -25,14 +25,14 @@ func Enrolment(ctx context.Context, s Store, node record.NodeKey) (*record.Enrol
 	return &found, err
 }
 
-// Replacements reads the enrolments because of which certificates are refused. Call it after Access: a replacement enables its node, and
-// in the other order the node could be read as enabled, but not as replaced.
+// Replacements reads the enrolments that replaced a machine, and so invalidate older certificates. Call it after Access. A
+// replacement also enables its node, so in the opposite order a caller could see the node enabled but miss the replacement.
 func Replacements(ctx context.Context, s Store) ([]record.Enrolment, error) {
 	all, err := list[record.Enrolment](ctx, s, Query{Call: "Access", Table: TableEnrolments})
 	return slices.DeleteFunc(all, func(e record.Enrolment) bool { return !e.Replaces }), err
 }
 
-// readIn reads what the store knows about the name of the node.
+// readIn loads Known, Disabled and Enrolment inside a transaction.
 func (a *Admission) readIn(tx Tx) (err error) {
 	node := a.Node
 	if a.Known, err = find[record.Node](tx, TableNodes.key(node.Cluster, node.Node)); err != nil {
@@ -45,7 +45,7 @@ func (a *Admission) readIn(tx Tx) (err error) {
 	return err
 }
 
-// read is readIn without a transaction.
+// read loads Known, Disabled and Enrolment outside a transaction.
 func (a *Admission) read(ctx context.Context, from Store) error {
 	node := a.Node
 	if known, err := from.Node(ctx, node); err == nil {
@@ -64,7 +64,8 @@ func (a *Admission) read(ctx context.Context, from Store) error {
 	return err
 }
 
-// disabledTS returns when the node, or a machine that it has replaced, was disabled last. It returns nil if none was.
+// disabledTS returns when the node was last disabled, even if its machine has been replaced since. It returns nil if the node was
+// never disabled.
 func (a *Admission) disabledTS() *time.Time {
 	switch {
 	case a.Disabled != nil:
@@ -75,28 +76,28 @@ func (a *Admission) disabledTS() *time.Time {
 	return nil
 }
 
-// distrusts reports whether a token was made before the node was disabled. It may then have been stolen with the machine.
+// distrusts reports whether a token was created before the node was disabled. Such a token may have been stolen with the machine.
 func (a *Admission) distrusts(token *record.Token) bool {
 	at := a.disabledTS()
 	return at != nil && !(&record.DisabledNode{DisabledTS: *at}).Admits(token)
 }
 
-// taken reports whether a machine has the name, even if its agent has never started.
+// taken reports whether the node's name is in use, even by a machine whose agent has never started.
 func (a *Admission) taken() bool {
 	return a.Known != nil || a.Enrolment != nil && !a.Enrolment.Forgotten
 }
 
-// enrol records that the bearer of a token is the node now.
+// enrol records that the machine that presented the token is now this node.
 func (a *Admission) enrol(tx Tx, token *record.Token, at time.Time) error {
 	before := a.Enrolment
-	if before != nil && before.TokenID == token.ID { // the same machine again: its first certificate stays valid
+	if before != nil && before.TokenID == token.ID { // the same machine enrols again, so its first certificate stays valid
 		before.Forgotten = false
 		return tx.Put(enrolmentKey(a.Node), *before)
 	}
-	if before != nil && !at.After(before.EnrolledTS) { // the clocks of replicas need not agree
+	if before != nil && !at.After(before.EnrolledTS) { // keep enrolments in order despite clock skew between replicas
 		at = before.EnrolledTS.Add(time.Millisecond)
 	}
-	// A token for one node also replaces a machine that this store does not know, as after a restore.
+	// A token for a specific node always counts as a replacement. The store may not know the old machine, for example after a restore.
 	replaces := token.Node != "" || before != nil || a.Known != nil || a.Disabled != nil
 	return a.putEnrolment(tx, record.Enrolment{TokenID: token.ID, EnrolledTS: at, Replaces: replaces})
 }
@@ -116,7 +117,7 @@ func (a *Admission) enable(tx Tx) error {
 	return tx.Delete(disabledKey(a.Node))
 }
 
-// ReplaceNode enables a node, known or not, and has its certificates from before a time refused.
+// ReplaceNode enables a node, and invalidates its certificates that were issued before since. The node need not exist in the store.
 func ReplaceNode(ctx context.Context, s Store, term int64, node record.NodeKey, since time.Time, request *record.RequestRecord) error {
 	return changeAccess(ctx, s, "EnableNode", term, request, enrolmentKey(node), func(tx Tx, _ Key) error {
 		a := Admission{Node: node}
@@ -130,7 +131,7 @@ func ReplaceNode(ctx context.Context, s Store, term int64, node record.NodeKey, 
 	})
 }
 
-// freeName lets a machine with any invitation take the name of a node.
+// freeName releases a node's name, so that a machine with any invitation can take it.
 func freeName(tx Tx, node record.NodeKey) error {
 	enrolment, err := find[record.Enrolment](tx, enrolmentKey(node))
 	if err != nil || enrolment == nil {

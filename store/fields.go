@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// immutableRunFields are the stored names of the fields of a run that no commit changes.
+// immutableRunFields lists, by stored name, the run fields that a commit never changes.
 var immutableRunFields = []string{
 	"id", "cluster", "playbook", "params", "where", "nodes", "override_freeze", "reason", "requested_by", "idempotency_key", "created_ts", "concurrency",
 	"parent",
@@ -24,7 +24,7 @@ var immutableRunIndexes = func() [][]int {
 	return indexes
 }()
 
-// KeepImmutable sets the fields of run that no commit changes to those of stored.
+// KeepImmutable copies the immutable fields from stored to run.
 func KeepImmutable(run, stored *record.Run) {
 	to, from := reflect.ValueOf(run).Elem(), reflect.ValueOf(stored).Elem()
 	for _, index := range immutableRunIndexes {
@@ -32,12 +32,12 @@ func KeepImmutable(run, stored *record.Run) {
 	}
 }
 
-// MutableRunFields are the stored names of the fields of a run that commits write.
+// MutableRunFields returns the stored names of the run fields that a commit may change.
 func MutableRunFields() []string {
 	return slices.DeleteFunc(FieldNames[record.Run](), func(name string) bool { return slices.Contains(immutableRunFields, name) })
 }
 
-// FieldNames are the names, in JSON and in every store, of the fields of a record.
+// FieldNames returns the field names of a record type. They are the same in JSON and in every store.
 func FieldNames[Record any]() []string {
 	var names []string
 	for _, field := range fieldsOf(reflect.TypeFor[Record]()) {
@@ -51,7 +51,7 @@ type field struct {
 	name string
 }
 
-// fieldsOf lists the fields of a struct as JSON has them: those of an embedded struct without a name are the struct's own.
+// fieldsOf lists the JSON fields of a struct. Like encoding/json, it flattens embedded structs that have no name in their tag.
 func fieldsOf(t reflect.Type) []field {
 	var fields []field
 	for f := range t.Fields() {

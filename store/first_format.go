@@ -6,24 +6,25 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Format is the format of the records of a store. In one without it, or with a lower one, records may be those of the first released
-// version: Upgrade takes the steps of FirstFormat before any other.
+// Format is the current record format. A store with a lower or missing format may contain records from the first release. In such a
+// store, Upgrade runs the FirstFormat steps before all other steps.
 const Format = 1
 
-// firstFormat converts the records of runs that the first released version has written. Each record is converted by itself, and says by the
-// number of its pass that it was: the conversion may be interrupted anywhere, and repeated.
+// firstFormat converts the run records that the first release wrote. Each record is converted separately, and a pass number marks it
+// as converted. The conversion can therefore be interrupted at any point and repeated.
 type firstFormat struct {
-	// waiting are the nodes between two of their stages, by run: of open runs, whose heads count them.
+	// waiting holds, for each open run, the nodes that are between two stages. It is needed to correct the run's node counts.
 	waiting map[string]map[string]bool
 }
 
-// FirstFormat are the steps that convert records of the first released version, in their order.
+// FirstFormat returns the steps that convert records of the first release, in order.
 func FirstFormat() []Step {
 	f := firstFormat{waiting: map[string]map[string]bool{}}
 	return []Step{
 		{Name: "events of the first version", Changes: map[string]Change{"playbook_run_events": f.event}},
 		{Name: "nodes of runs of the first version", Changes: map[string]Change{"playbook_run_agents": f.node}},
-		{Name: "runs of the first version", Changes: map[string]Change{"playbook_runs": f.run}}, // last: nodes are converted wherever a run is
+		// Runs come last, so that a converted run always has converted nodes.
+		{Name: "runs of the first version", Changes: map[string]Change{"playbook_runs": f.run}},
 	}
 }
 
@@ -52,7 +53,7 @@ func (f *firstFormat) node(n record.Document) record.Document {
 		}
 		inBatch := false
 		for _, e := range stages {
-			inBatch = convertEntry(e, last) // only the last one can be open
+			inBatch = convertEntry(e, last) // only the last entry can be in an open batch
 		}
 		for _, a := range actions {
 			a["pass_number"], a["timeout"] = int64(1), between(a["start_ts"], a["deadline_ts"]).String()
@@ -77,19 +78,19 @@ func (f *firstFormat) node(n record.Document) record.Document {
 	return changes
 }
 
-// convertEntry converts the entry of a node in a stage, and reports whether it is one in an open batch. Last is the node's last action.
+// convertEntry converts a node's entry for one stage, and reports whether the entry is in an open batch. last is the node's last action.
 func convertEntry(e, last object) (inBatch bool) {
 	wait := func(reason record.WaitReason, since, until any) {
 		e["waiting"] = object{"for": string(reason), "since": since, "until": until, "stage": e["name"], "data": object{"step": last["step"]}}
 	}
 	acts := record.ActionState(text(last["state"])).InFlight()
 	switch {
-	case e["state"] == string(record.NodeStageChecking): // the check of its batch begins again
+	case e["state"] == string(record.NodeStageChecking): // the batch's health check starts over
 		e["state"] = string(record.NodeStagePassed)
 	case e["state"] != string(record.StageRunning):
 	case acts:
 		e["state"] = string(record.NodeStageActing)
-	case e["gate_ts"] != nil: // its health decides, until when its last action would have timed out at the latest
+	case e["gate_ts"] != nil: // wait for the node to become healthy, until the deadline of its last action
 		e["state"] = string(record.NodeStageVerifying)
 		wait(record.WaitGate, e["gate_ts"], last["deadline_ts"])
 	case e["settle_until"] != nil:
@@ -98,7 +99,7 @@ func convertEntry(e, last object) (inBatch bool) {
 	case e["next_ts"] != nil:
 		e["state"] = string(record.NodeStageBackoff)
 		wait(record.WaitRetry, last["finish_ts"], e["next_ts"])
-	default: // also after its last step: then the leader takes it to the health check
+	default: // includes a node past its last step, which the leader then moves to the health check
 		e["state"] = string(record.NodeStageReady)
 	}
 	nameCause(e, nil)
@@ -112,15 +113,15 @@ func convertEntry(e, last object) (inBatch bool) {
 	return record.NodeStageState(text(e["state"])).InBatch()
 }
 
-// causes are the codes of reasons that the first version gave as text alone.
+// causes maps the plain-text reasons of the first release to cause codes.
 var causes = map[any]string{
 	"no stage was for it":         record.CauseNoStage,
 	"the run failed first":        record.CauseRunFailed,
 	"the run was cancelled first": record.CauseRunCancelled,
 }
 
-// nameCause makes the text that is the reason of a change a cause, which has a code: that of the error which has the same text. It is false
-// if there is no such text.
+// nameCause replaces the plain-text reason of a state change by a cause with a code. The code comes from the causes table, or from
+// failure if its message equals the reason. nameCause returns false if the change has no reason.
 func nameCause(change object, failure any) bool {
 	reason := text(change["reason"])
 	if reason == "" {
@@ -162,7 +163,7 @@ func (f *firstFormat) run(r record.Document) record.Document {
 	}
 	if record.RunState(text(r["state"])).Final() {
 		changes["end_ts"] = r["finish_ts"]
-		if r["sealed"] == true && number(r["unsettled"]) == 0 { // else the leader still has work with it
+		if r["sealed"] == true && number(r["unsettled"]) == 0 { // otherwise the leader still has work to do for the run
 			changes["stamped"] = true
 		}
 	}
@@ -178,13 +179,14 @@ func (f *firstFormat) run(r record.Document) record.Document {
 	return changes
 }
 
-// convertStage converts the record of a stage, which was one for all passes. In a run that takes newcomers through its stages, what is left to do
-// is in a record of its own.
+// convertStage converts a stage record. The first release used one record for all passes. If the run is in its newcomers pass, the
+// remaining work moves to a second record, which is returned as later.
 func convertStage(st object, newcomers bool, updated any) (main, later object) {
 	opened := st["state"] != string(record.StagePending) && st["state"] != string(record.StageNotReached)
 	if opened {
 		group := object{"state": string(record.GroupIdle), "batch": st["batch"]}
-		// A version that could not continue the run may have written its head without what it did not know. An open batch without nodes closes itself.
+		// A version that could not continue the run may have rewritten it and dropped unknown fields such as "open". Assume that the
+		// batch is open. That is safe, because an open batch without nodes closes itself.
 		rewritten := st["pass_number"] != nil && st["state"] == string(record.StageRunning) && number(st["batch"]) > 0
 		switch {
 		case st["open"] == true || rewritten:
@@ -240,7 +242,7 @@ func number(value any) int64 {
 	return n
 }
 
-// between is the time from one time of a record to another, as the store has them.
+// between returns the duration between two stored timestamps, which are BSON dates or RFC 3339 strings.
 func between(from, to any) time.Duration {
 	at := func(value any) time.Time {
 		switch v := value.(type) {

@@ -10,35 +10,36 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// History is read from the records of runs, so it reaches back as far as those are kept. No read grows with the number of nodes in a run.
+// History is computed from run records, so it reaches back only as far as runs are retained. The cost of a read does not depend on
+// the number of nodes in a run.
 
 const (
 	// StatsRuns is how many runs the statistics of a playbook cover by default.
 	StatsRuns = 50
 	// FailuresPerRun is how many failed nodes of one run the statistics count.
 	FailuresPerRun = 100
-	// topFailures is how many steps, and how many nodes, the statistics name.
+	// topFailures is how many of the most often failing steps and nodes the statistics list.
 	topFailures = 10
 
 	summaryPage    = 50   // runs that are read at a time
-	maxSummaries   = 1000 // runs that one call looks at
-	maxSuggestions = 50   // values of each kind
-	maxSuggestion  = 200  // bytes of one value
+	maxSummaries   = 1000 // the most runs that one call scans
+	maxSuggestions = 50   // the most suggestions of each kind
+	maxSuggestion  = 200  // the longest suggestion, in bytes
 )
 
-// SummariesList names the list of Store.RunSummaries in its cursors.
+// SummariesList is the list name in the cursors of Store.RunSummaries.
 const SummariesList = "run summaries"
 
-// SummaryPosition is the place of a run in the list of Store.RunSummaries.
+// SummaryPosition returns the cursor position of a run in Store.RunSummaries.
 func SummaryPosition(run *record.RunSummary) Position {
 	return Position{List: SummariesList, Time: run.CreatedTS.UnixMilli(), Key: run.ID}
 }
 
-// Reader limits history to the runs that somebody may read. Its zero value reads all.
+// Reader limits history to the runs that a caller may read. The zero value allows all runs.
 type Reader struct {
-	// For lets the store leave out most of the other runs: see RunFilter.
+	// For lets the database filter out most of the runs that the caller may not read. See RunFilter.For.
 	For []record.Binding
-	// Sees decides for each run, if it is not nil.
+	// Sees, if set, makes the final decision for each run.
 	Sees func(cluster, playbook string) bool
 }
 
@@ -52,17 +53,17 @@ func (r Reader) summaries(ctx context.Context, s Store, filter RunFilter, page P
 	return runs, next, err
 }
 
-// StatsQuery selects the runs of a playbook's statistics: the newest Limit that have ended, on Cluster if it is set.
+// StatsQuery selects the runs for a playbook's statistics: the newest Limit runs that have ended. Cluster is optional.
 type StatsQuery struct {
 	Reader
 	Playbook string
 	Cluster  string
 	Limit    int
-	// Brief leaves out the steps and nodes that fail, which take a read for each run.
+	// Brief omits the lists of failing steps and nodes, which cost one read per run.
 	Brief bool
 }
 
-// PlaybookStats computes the statistics of a playbook. A playbook without runs has empty ones, whether it exists or not.
+// PlaybookStats computes the statistics of a playbook. They are empty if the playbook has no runs or does not exist.
 func PlaybookStats(ctx context.Context, s Store, query StatsQuery) (record.PlaybookStats, error) {
 	stats := record.PlaybookStats{Playbook: query.Playbook, Cluster: query.Cluster,
 		Runs: []record.RunSummary{}, Steps: []record.FailingStep{}, Nodes: []record.FailingNode{}}
@@ -102,8 +103,8 @@ func PlaybookStats(ctx context.Context, s Store, query StatsQuery) (record.Playb
 	return stats, nil
 }
 
-// usualDuration returns nil if no run is DONE. A retried run includes the time until somebody retried it, and a run for some nodes is
-// shorter than the others: both count only if nothing else does.
+// usualDuration summarizes the durations of the DONE runs, or returns nil if there are none. A retried run includes the wait for the
+// retry, and a run on a subset of the nodes is unusually short. Such runs count only if there are no others.
 func usualDuration(runs []record.RunSummary) *record.UsualDuration {
 	var ordinary, others []time.Duration
 	for i := range runs {
@@ -166,7 +167,7 @@ func (r *failureRanking) add(run *record.RunSummary, failures []record.NodeFailu
 	}
 }
 
-// top returns the steps and the nodes that failed in most runs. Among equals, the one that failed last comes first.
+// top returns the steps and the nodes that failed in the most runs. In a tie, the most recent failure comes first.
 func (r *failureRanking) top() ([]record.FailingStep, []record.FailingNode) {
 	steps, nodes := append([]record.FailingStep{}, r.steps...), append([]record.FailingNode{}, r.nodes...)
 	slices.SortStableFunc(steps, func(a, b record.FailingStep) int { return cmp.Or(b.Runs-a.Runs, b.Nodes-a.Nodes) })
@@ -174,8 +175,8 @@ func (r *failureRanking) top() ([]record.FailingStep, []record.FailingNode) {
 	return slices.Clone(steps[:min(len(steps), topFailures)]), slices.Clone(nodes[:min(len(nodes), topFailures)])
 }
 
-// NodeRuns pages through what runs did to a node, the newest run first. A page looks at no more than maxSummaries runs of the cluster, so it
-// may be short or empty although it has a cursor.
+// NodeRuns pages through the runs that touched a node, newest first. Each call scans at most maxSummaries runs of the cluster, so a
+// page may be short or empty and still have a cursor.
 func NodeRuns(ctx context.Context, s Store, reader Reader, node record.NodeKey, page Page) ([]record.NodeRun, string, error) {
 	var found []record.NodeRun
 	cursor := page.Cursor
@@ -215,7 +216,7 @@ func NodeRuns(ctx context.Context, s Store, reader Reader, node record.NodeKey, 
 	return found, cursor, nil
 }
 
-// RunSuggestions collects who has requested the newest runs, and why.
+// RunSuggestions collects the requesters and the reasons of the newest runs.
 func RunSuggestions(ctx context.Context, s Store, reader Reader, filter RunFilter) (record.RunSuggestions, error) {
 	suggestions := record.RunSuggestions{RequestedBy: []string{}, Reasons: []string{}}
 	runs, _, err := reader.summaries(ctx, s, filter, Page{Limit: maxSummaries})

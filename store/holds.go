@@ -7,7 +7,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Holds returns the holds that have their nodes: they are granted, or released and not over. Cluster is "" for all clusters.
+// Holds returns the holds that occupy a node: granted holds, and released holds that have not ended yet. An empty cluster means all
+// clusters.
 func Holds(ctx context.Context, s Store, cluster string) (map[record.NodeKey]*record.Hold, error) {
 	holds := map[record.NodeKey]*record.Hold{}
 	for page := (Page{Limit: 1000}); ; {

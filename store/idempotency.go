@@ -24,10 +24,10 @@ type Once[T any] struct {
 	Do func(ctx context.Context, request *record.RequestRecord) (T, error)
 }
 
-// OpenKeys are the keys of the requests in progress in this process, such as their idempotency keys. The zero value is ready for use.
+// OpenKeys serializes the requests in this process that have the same key, such as an idempotency key. The zero value is ready for use.
 type OpenKeys struct {
 	mu   sync.Mutex
-	held map[string]chan struct{} // each closed on release
+	held map[string]chan struct{} // a channel is closed when its key is released
 }
 
 // DoOnce carries the request out, unless its key has been recorded. It first waits for other requests with the same key. If ctx ends meanwhile,
@@ -42,7 +42,7 @@ func DoOnce[T any](ctx context.Context, keys *OpenKeys, w Once[T]) (T, error) {
 	return w.once(ctx)
 }
 
-// Lock waits until no other request has key, and keeps it until release.
+// Lock waits until no other request holds key. The caller then holds the key until it calls release.
 func (k *OpenKeys) Lock(ctx context.Context, key string) (release func(), err error) {
 	if key == "" {
 		return func() {}, nil
@@ -73,7 +73,7 @@ func (k *OpenKeys) Lock(ctx context.Context, key string) (release func(), err er
 	}
 }
 
-// once carries w out, unless its key is recorded. If it is, before or by somebody else meanwhile, once replays the answer.
+// once executes the write. If an earlier or a concurrent request has recorded the key, it replays that response instead.
 func (w Once[T]) once(ctx context.Context) (T, error) {
 	if w.Request.Key == "" {
 		return w.Do(ctx, w.Request.Record())

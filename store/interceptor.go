@@ -8,10 +8,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Interceptor is a Store that passes every call of another one, except Maintain and Close, through Call.
+// Interceptor wraps a Store, and routes every method except Maintain and Close through Call.
 //
-// Call gets the name of the method, or the Call of a Query or Write, and do, which makes the call. It runs do once or not at all; what it returns is
-// the error of the method.
+// Call receives the method's name (for List and Write, the Call field of the argument) and a function do that makes the real call.
+// Call must run do at most once. The method returns Call's error.
 type Interceptor struct {
 	Store
 	Call func(ctx context.Context, method string, do func() error) error

@@ -9,9 +9,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The rules by which nodes join with an invitation.
+// This file has the rules for joining a cluster with an invitation. A machine that presents an invitation is called a guest.
 
-// The reasons for which an invitation does not admit a node. Each is an ErrConflict.
+// These errors say why an invitation does not admit a node. Each wraps ErrConflict.
 var (
 	ErrRevoked      = fmt.Errorf("the invitation was revoked: %w", ErrConflict)
 	ErrExpired      = fmt.Errorf("the invitation has expired: %w", ErrConflict)
@@ -20,12 +20,13 @@ var (
 	ErrDisabledNode = fmt.Errorf("the node was disabled after the invitation was made: %w", ErrConflict)
 )
 
-// Admission is how a machine becomes a node. Invitation and Repeated are set only for the guest of an invitation.
+// Admission holds the records that decide whether a machine may become a node. Invitation and Repeated are set only if the machine
+// presents an invitation.
 type Admission struct {
 	Invitation record.Token
-	Node       record.NodeKey // which the guest becomes
-	Repeated   bool           // the guest has joined with it before
-	// What the store knows about that node. Each is nil if there is no such record.
+	Node       record.NodeKey // the node that the machine becomes
+	Repeated   bool           // the machine has joined with this invitation before
+	// The stored records of that node. Each field is nil if there is no such record.
 	Known     *record.Node
 	Disabled  *record.DisabledNode
 	Enrolment *record.Enrolment
@@ -53,12 +54,12 @@ func (a *Admission) refusal(at time.Time) error {
 	return nil
 }
 
-// stillGuest reports whether a repeated guest has been neither disabled by an operator nor replaced since it joined.
+// stillGuest reports whether a returning guest is still the node: no operator has disabled it, and no machine has replaced it.
 func (a *Admission) stillGuest() bool {
 	return (a.Disabled == nil || a.Disabled.AtJoin) && (a.Enrolment == nil || a.Enrolment.TokenID == a.Invitation.ID)
 }
 
-// admissionBy begins the admission of a guest. An invitation for one node makes each guest that node.
+// admissionBy verifies an invitation and prepares the guest's Admission. If the invitation names a node, that name overrides the guest's.
 func admissionBy(token record.Token, hash string, guest record.Guest) (Admission, error) {
 	if token.Kind != record.TokenInvite || token.Hash != hash {
 		return Admission{}, ErrNotFound
@@ -71,8 +72,8 @@ func admissionBy(token record.Token, hash string, guest record.Guest) (Admission
 	return a, nil
 }
 
-// CheckInvitation returns what Join would do now, and changes nothing. It returns ErrNotFound if there is no invitation with this id and hash.
-// With one of the errors above it also returns the admission.
+// CheckInvitation is a dry run of Join. It returns ErrNotFound if no invitation has this id and hash. If the invitation refuses the
+// guest, for example with ErrExpired, the Admission is returned along with the error.
 func CheckInvitation(ctx context.Context, s Store, id, hash string, guest record.Guest, at time.Time) (Admission, error) {
 	token, err := named[record.Token](ctx, s, "Tokens", TableTokens, id)
 	if err != nil {
@@ -88,8 +89,8 @@ func CheckInvitation(ctx context.Context, s Store, id, hash string, guest record
 	return a, a.refusal(at)
 }
 
-// Join admits a guest, and fails as CheckInvitation does. A guest that repeats this uses nothing up. The node is enabled, unless foreign
-// returns a reason to disable it; that function may be called several times.
+// Join admits a guest, and returns the same errors as CheckInvitation. Joining again does not count against the invitation's limit.
+// The node is enabled, unless foreign returns a reason to disable it. foreign may be called more than once.
 func Join(ctx context.Context, s Store, term int64, id, hash string, guest record.Guest, at time.Time, foreign func(*Admission) string,
 	request *record.RequestRecord) (a Admission, err error) {
 	at = record.Time(at)
@@ -107,7 +108,7 @@ func Join(ctx context.Context, s Store, term int64, id, hash string, guest recor
 		if err := a.refusal(at); err != nil {
 			return err
 		}
-		if token.Node == "" && a.Known != nil && a.Known.Present { // a clone of a guest's machine looks like that guest
+		if token.Node == "" && a.Known != nil && a.Known.Present { // the node is running, so this may be a clone of its machine
 			return ErrNameTaken
 		}
 		if err := a.enrol(tx, &token, at); err != nil {

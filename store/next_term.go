@@ -8,14 +8,15 @@ import (
 )
 
 const (
-	// MaxTermRaise is how far a floor may raise the term at one time. Terms grow by one at each election, so that what an agent
-	// has seen of a store that was restored from a backup is well within it; the bound of agents (see agent.MaxTermJump) is higher.
+	// MaxTermRaise limits how far a floor may raise the term at once. After a store is restored from a backup, agents have seen
+	// later terms than the store. Terms grow by one per election, so that gap is well within the limit. The agents' own limit,
+	// agent.MaxTermJump, is higher.
 	MaxTermRaise = 1 << 16
-	// MaxTerm is the highest term: it is exact in any reader of JSON.
+	// MaxTerm is the largest term allowed. Every JSON parser can represent integers up to this value exactly.
 	MaxTerm = 1 << 53
 )
 
-// ErrTermOutOfRange means that the next term would be further above the latest than MaxTermRaise, or that there is no next one.
+// ErrTermOutOfRange means that the term would jump by more than MaxTermRaise, or would exceed MaxTerm.
 var ErrTermOutOfRange = errors.New("the term is out of range")
 
 // NextTerm returns the term that follows latest and is greater than floor.

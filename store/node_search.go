@@ -4,14 +4,14 @@ import "github.com/replicante-io/playbooks/record"
 
 // NodeSearch selects nodes across clusters.
 type NodeSearch struct {
-	// Words must each be part of the node's name or of its cluster's, and at least one of them part of the node's. The case of ASCII letters
-	// is ignored. There must be at least one word.
+	// Words must not be empty. Every word must occur in the node's name or the cluster's name, and at least one word in the node's
+	// name. The case of ASCII letters is ignored.
 	Words []string
-	// Clusters are patterns, one of which the cluster must match; none selects all.
+	// Clusters limits the search to clusters that match one of these patterns. If it is empty, all clusters are searched.
 	Clusters []string
 }
 
-// NodeHead is what a search returns of a node.
+// NodeHead holds the fields of a node that a search returns.
 type NodeHead struct {
 	ClusterID string        `json:"cluster_id"`
 	NodeID    string        `json:"node_id"`

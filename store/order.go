@@ -7,8 +7,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// CompareQueued orders runs as the queue of a cluster does, first in line first: by queued_ts, then by id. A run without
-// queued_ts has been queued since created_ts.
+// CompareQueued orders runs by their position in a cluster's queue: by queued_ts, then by id. If a run has no queued_ts, its
+// created_ts is used.
 func CompareQueued(a, b record.Run) int {
 	return cmp.Or(queuedTS(&a).Compare(queuedTS(&b)), cmp.Compare(a.ID, b.ID))
 }

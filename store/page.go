@@ -6,16 +6,17 @@ import (
 	"fmt"
 )
 
-// Page selects a part of a list. Cursor is "" or what the previous part returned; any other cursor is ErrConflict.
+// Page selects one page of a list. Cursor is "" for the first page, and otherwise the cursor that came with the previous page. An
+// invalid cursor causes ErrConflict.
 type Page struct {
 	Limit  int // 0: everything
 	Cursor string
 }
 
-// Position is what a cursor holds: the list that it belongs to, and the last item of the page before.
+// Position is a decoded cursor. It names a list, and the last item of the previous page.
 type Position struct {
 	List string `json:"l"`
-	Time int64  `json:"t,omitempty"` // milliseconds, or another number
+	Time int64  `json:"t,omitempty"` // a time in milliseconds, or another numeric sort key
 	Key  string `json:"k,omitempty"`
 	More string `json:"m,omitempty"`
 }
@@ -36,7 +37,7 @@ func ParseCursor(list, cursor string) (after Position, ok bool, err error) {
 }
 
 func (p Position) cursor() string {
-	text, _ := json.Marshal(p) // strings and numbers
+	text, _ := json.Marshal(p) // cannot fail for strings and numbers
 	return base64.RawURLEncoding.EncodeToString(text)
 }
 

@@ -7,9 +7,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// What every store decides in the same way about the records of requests.
+// This file has the rules for request records that all Store implementations share.
 
-// MatchDigest returns ErrKeyReused unless recorded is the record of a request with this digest.
+// MatchDigest returns ErrKeyReused if the recorded request has a different digest.
 func MatchDigest(recorded record.IdempotencyRecord, digest string) error {
 	if recorded.Digest != digest {
 		return fmt.Errorf("idempotency key %s: %w", recorded.Key, ErrKeyReused)
@@ -17,8 +17,8 @@ func MatchDigest(recorded record.IdempotencyRecord, digest string) error {
 	return nil
 }
 
-// KeyIsRecorded is the error of a write under a key that recorded, the record of the same key, keeps from being carried out:
-// ErrExists if both have the same digest, ErrKeyReused if not.
+// KeyIsRecorded returns the error for a write whose idempotency key is already recorded. The error is ErrExists if both records have
+// the same digest, and ErrKeyReused otherwise.
 func KeyIsRecorded(recorded, written record.IdempotencyRecord) error {
 	if err := MatchDigest(recorded, written.Digest); err != nil {
 		return err
@@ -26,8 +26,8 @@ func KeyIsRecorded(recorded, written record.IdempotencyRecord) error {
 	return fmt.Errorf("idempotency key %s: %w", written.Key, ErrExists)
 }
 
-// KeyFinishTS is the finish_ts of a new idempotency record: one that is about a run gets the run's when that has ended; any
-// other one expires like a run that ended when it was written.
+// KeyFinishTS returns the finish_ts of a new idempotency record, from which its TTL counts. It returns nil for a record that belongs
+// to a run, because that record gets the run's finish_ts later. For other records it returns the current time.
 func KeyFinishTS(written record.IdempotencyRecord) *time.Time {
 	if written.RunID != "" {
 		return nil
@@ -35,7 +35,7 @@ func KeyFinishTS(written record.IdempotencyRecord) *time.Time {
 	return new(record.Now())
 }
 
-// RequestList lists the record of a write that has at most one.
+// RequestList converts an optional request to a slice.
 func RequestList(request *record.RequestRecord) []record.RequestRecord {
 	if request == nil {
 		return nil
@@ -43,7 +43,7 @@ func RequestList(request *record.RequestRecord) []record.RequestRecord {
 	return []record.RequestRecord{*request}
 }
 
-// KeysOf are the idempotency records of requests.
+// KeysOf returns the idempotency records of the requests.
 func KeysOf(requests []record.RequestRecord) []record.IdempotencyRecord {
 	var keys []record.IdempotencyRecord
 	for _, request := range requests {
@@ -54,7 +54,7 @@ func KeysOf(requests []record.RequestRecord) []record.IdempotencyRecord {
 	return keys
 }
 
-// AuditOf are the audit entries of requests.
+// AuditOf returns the audit entries of the requests.
 func AuditOf(requests []record.RequestRecord) []record.AuditEntry {
 	var entries []record.AuditEntry
 	for _, request := range requests {
@@ -65,5 +65,5 @@ func AuditOf(requests []record.RequestRecord) []record.AuditEntry {
 	return entries
 }
 
-// AuditIsRecorded is the error of a write whose audit entry is recorded already.
+// AuditIsRecorded returns the error for a write whose audit entry already exists.
 func AuditIsRecorded(id string) error { return fmt.Errorf("audit entry %s: %w", id, ErrExists) }

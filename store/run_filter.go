@@ -15,38 +15,39 @@ type RunFilter struct {
 	Cluster  string
 	Playbook string
 	States   []record.RunState
-	// Parent selects the children of a campaign's run. NoChildren leaves out the children of all.
+	// Parent selects the child runs of one campaign run. NoChildren excludes all child runs.
 	Parent     string
 	NoChildren bool
 	// Unknown selects the runs with a node that is UNKNOWN, or with an unsettled action.
 	Unknown bool
-	// For selects the runs whose cluster and playbook the patterns of one of these bindings match.
+	// For selects the runs whose cluster and playbook match one of these bindings.
 	For []record.Binding
-	// Since selects the runs that were created at this time or later, and Until those before it.
+	// Since (inclusive) and Until (exclusive) limit the creation time of the runs.
 	Since, Until time.Time
 
-	// The texts below ignore case. RequestedBy is a part of the name of anybody who has requested the run, and Reason a part of its reason.
+	// The text filters below match substrings and ignore case. RequestedBy matches the name of any of the run's requesters, and
+	// Reason matches the run's reason.
 	RequestedBy string
 	Reason      string
-	// Each of Words is a part of the run's playbook, cluster, reason or requested_by, or else a prefix of its id: see IDPrefix.
+	// Every word in Words must occur in the run's playbook, cluster, reason or requested_by, or be a prefix of its id. See IDPrefix.
 	Words []string
 
-	// Scan bounds the work for a page, because no index finds a part of a text. Of the runs that Cluster, Playbook, the times and the cursor
-	// select, the store looks at the newest Scan, and at others of the same millisecond. If there are more, the page has a cursor even if it
-	// is short or empty. 0 is no bound.
+	// Scan limits how many runs the store examines for one page, because substring searches cannot use an index. 0 means no limit.
+	// Only runs that match Cluster, Playbook, the times and the cursor count. The store examines the newest Scan of them, plus any
+	// runs created in the same millisecond as the last. If runs remain, the page has a cursor even if it is short or empty.
 	Scan int
 }
 
-// minIDPrefix is the length from which a word may be the prefix of an id. Ids begin with their time, so a shorter one would match all runs.
+// minIDPrefix is the shortest word that is treated as an id prefix. Ids begin with a timestamp, so a shorter prefix would match all runs.
 const minIDPrefix = 6
 
-// IDPrefix returns a word as the prefix of an id. It returns false if the word cannot be one.
+// IDPrefix returns the word in lower case, and whether it can be the prefix of a run id.
 func IDPrefix(word string) (string, bool) {
 	word = strings.ToLower(word)
 	return word, len(word) >= minIDPrefix && strings.Trim(word, "0123456789abcdef-") == ""
 }
 
-// HasText reports whether the filter looks for a part of a text.
+// HasText reports whether the filter needs a substring search.
 func (f *RunFilter) HasText() bool { return f.RequestedBy != "" || f.Reason != "" || len(f.Words) > 0 }
 
 // Matches reports whether the filter selects a run. It ignores For and Scan.
@@ -69,13 +70,13 @@ func (f *RunFilter) Matches(run *record.Run) bool {
 		!slices.ContainsFunc(f.Words, lacks)
 }
 
-// anyContains reports whether one of the texts contains part, in any case.
+// anyContains reports whether any of the texts contains part, ignoring case.
 func anyContains(part string, texts ...string) bool {
 	fold := func(text string) string { return strings.Map(func(r rune) rune { return slices.Min(Cases(r)) }, text) }
 	return slices.ContainsFunc(texts, func(text string) bool { return part == "" || strings.Contains(fold(text), fold(part)) })
 }
 
-// Cases returns a character in all its cases.
+// Cases returns all upper-case and lower-case forms of a character.
 func Cases(r rune) []rune {
 	cases := []rune{r}
 	for other := unicode.SimpleFold(r); other != r; other = unicode.SimpleFold(other) {

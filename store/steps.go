@@ -6,28 +6,31 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Steps lead from schema 1 on: the first to schema 2, the next to schema 3. A step that was released is never changed.
+// Steps lists the schema migrations. The first step leads from schema 1 to schema 2, and so on. Never change a released step.
 //
-// What older versions can live with needs no step, and none can be taken back: a new collection, index or field is only added. A step is for
-// what an older version would misread, or lose when it writes a record again. The leader takes it once all replicas know it (see
-// Store.Upgrade); until then record.Term.Schema says what must not be written yet.
+// A step cannot be undone, so add one only if an older version would misread a record, or lose data when it rewrites the record. A
+// new collection, index or field that older versions tolerate needs no step.
+//
+// The leader runs a step once all replicas support it (see Store.Upgrade). Until then, writers must keep to the schema in
+// record.Term.Schema.
 var Steps []Step
 
-// Step takes all records of a store from one schema to the next.
+// Step migrates all records of a store from one schema to the next.
 type Step struct {
 	Name string // what changes, for the log
-	// Changes are by collection; the terms record has none.
+	// Changes maps a collection's name to its migration. The terms record cannot have one.
 	Changes map[string]Change
 }
 
-// Change returns which fields of a record have to change, each with its value, nil for one that has to go; none if the record is as it has
-// to be: it is called again for records that it has changed. Whole numbers are int64, and times are what the store has in their place.
+// Change migrates one record. It returns the fields to update, with a nil value for each field to remove. It may be called again for
+// a record that it has already migrated, and must then return no fields. Integers are int64, and times have the database's own
+// representation.
 type Change func(stored record.Document) record.Document
 
-// Schema is the latest schema that is known.
+// Schema returns the latest schema that this version supports.
 func (c *Config) Schema() int { return 1 + len(c.steps()) }
 
-// StepTo is the step that leads to a schema.
+// StepTo returns the step that migrates a store to the given schema.
 func (c *Config) StepTo(schema int) Step { return c.steps()[schema-2] }
 
 func (c *Config) steps() []Step {
@@ -37,7 +40,7 @@ func (c *Config) steps() []Step {
 	return Steps
 }
 
-// NewerSchema is why a version that knows schemas up to known cannot use a store.
+// NewerSchema returns the error for a store whose schema is newer than this version supports.
 func NewerSchema(found, known int) error {
 	return fmt.Errorf("%w: a newer version has changed it to schema %d, and this version knows schema %d: use that version or a later one, or "+
 		"restore a backup from before: see docs/operations/upgrade.md", ErrUnusable, found, known)

@@ -1,13 +1,12 @@
-// Package store is the primary store of the control plane. Each database implements Store. The rules for playbooks, schedules, freezes,
-// tokens, bindings and disabled nodes are functions above it.
+// Package store is the primary store of the control plane. Each database implements Store. The rules for playbooks, schedules,
+// freezes, tokens, bindings and disabled nodes are functions built on that interface.
 //
-// Everything that a leader writes about runs is fenced: it names the term in which it is written, and a store in which a
-// later term has claimed the run, or has begun, refuses it with ErrStaleTerm. Reads may be as old as the store's own reads,
-// except those of Claim, Term and OpenRuns.
+// Every write of a leader to a run is fenced by the leader's term. If a later term has begun or has claimed the run, the store
+// refuses the write with ErrStaleTerm. Claim, Term and OpenRuns always return current data. Other reads may be stale.
 //
-// Several replicas need MongoDB: it survives the loss of a machine, and has transactions and a way to follow changes. SQLite serves one replica,
-// and tests, without a server. etcd is not made for the megabytes of a large run. Each store has to pass tests/storetest, and the rest of the
-// code must not see a feature that only one of them has; that cost is why there is no third.
+// Several replicas need MongoDB, which survives the loss of a machine and has transactions and change streams. SQLite needs no
+// server, and is for a single replica and for tests. etcd is not made for the megabytes of a large run. There is no third store
+// because each one is costly: it must pass tests/storetest, and the rest of the code may use only features that all stores have.
 package store
 
 import (
@@ -21,7 +20,7 @@ import (
 var (
 	// ErrStaleTerm means that a later term has begun: stop leading.
 	ErrStaleTerm = errors.New("a later term has begun")
-	// ErrConflict means that the record is not in the state that the write was decided on: claim the run and read it again.
+	// ErrConflict means that the record has changed since the writer read it. Claim the run and read it again.
 	ErrConflict = errors.New("the record has changed")
 	// ErrNotFound means that there is no such record.
 	ErrNotFound = errors.New("not found")
@@ -31,14 +30,14 @@ var (
 	ErrUnavailable = errors.New("the primary store cannot be reached")
 	// ErrUnusable means that the store cannot be used by this program, or is not set up for it: the message says what to do.
 	ErrUnusable = errors.New("the primary store cannot be used")
-	// ErrNotStorable means that the store never takes a record as it is, however often it is tried: it is too large, nested too deep,
-	// or has what the database cannot hold. A RecordError names the record if it is known.
+	// ErrNotStorable means that a record is too large, is nested too deeply, or contains a value that the database cannot hold.
+	// Retrying does not help. If the store knows which record is at fault, the error is a RecordError.
 	ErrNotStorable = errors.New("a record cannot be stored")
 	// ErrKeyReused means that the idempotency key was used before, for another request.
 	ErrKeyReused = errors.New("the idempotency key was used for another request")
 )
 
-// RecordError is an ErrNotStorable that is due to what a commit has about one node.
+// RecordError is an ErrNotStorable that was caused by the record or the events of one node.
 type RecordError struct {
 	Node string
 	Err  error
@@ -46,36 +45,38 @@ type RecordError struct {
 
 func (e *RecordError) Error() string { return "node " + e.Node + ": " + e.Err.Error() }
 
-// Unwrap makes it an ErrNotStorable.
+// Unwrap makes the error match ErrNotStorable.
 func (e *RecordError) Unwrap() []error { return []error{ErrNotStorable, e.Err} }
 
-// Store is a primary store. Its methods may be called from many goroutines; each returns when its context ends and wraps one
-// of the errors above if one fits.
+// Store is a primary store. It is safe for concurrent use. Every method returns when its context ends, and wraps one of the errors
+// above if applicable.
 type Store interface {
-	// Check lists what is wrong with the store, each with what to do, without changing it.
+	// Check lists the store's problems, each with its remedy. It changes nothing.
 	Check(ctx context.Context) ([]string, error)
-	// Init creates what is missing: collections, indexes, the installation id and the schema version. The TTL of an installation
-	// that has none yet, and of any with Config.SetFinishedTTL, becomes the configured one; else it stays. Init is idempotent, and
-	// refuses a store whose schema is newer (ErrUnusable).
+	// Init creates any missing collections and indexes, the installation id and the schema version. It applies the configured TTL
+	// only if the store has no TTL yet or Config.SetFinishedTTL is set. Init is idempotent. It returns ErrUnusable if the store has
+	// a newer schema.
 	Init(ctx context.Context) error
-	// Maintain does the store's own background work (expiry if the database has none, what Follow needs) until ctx ends.
+	// Maintain runs the store's background work until ctx ends. It feeds Follow, and deletes expired records if the database does not.
 	Maintain(ctx context.Context) error
 	// Close frees everything. Calls in progress may return ErrUnavailable.
 	Close() error
 
-	// Ping reports whether the store answers, without writing anything. ErrNotFound before Init; ErrUnusable, as from Term, if the schema
-	// is newer.
+	// Ping checks that the store responds, without writing. It returns ErrNotFound before Init. Like Term, it returns ErrUnusable if
+	// the store has a newer schema.
 	Ping(ctx context.Context) error
 	// Term reads the terms record, linearizably. ErrNotFound before Init.
 	Term(ctx context.Context) (record.Term, error)
-	// BeginTerm begins a new term, greater than every earlier one and than floor, and returns it: see NextTerm, whose errors it
-	// returns. It ends whatever an earlier leader has left open in the store that could block this one. The record says Upgrading if Upgrade
-	// has to be called, with its schema, before runs are read: records may be those of the first released version, or of the schema before.
+	// BeginTerm begins and returns a term that is greater than floor and than every earlier term. See NextTerm for its errors. It
+	// aborts any transaction that an earlier leader left open and that could block the new leader.
+	//
+	// If the result has Upgrading set, records may still be in the first release's format or in the previous schema. The caller must
+	// then call Upgrade with the result's schema before it reads any run.
 	BeginTerm(ctx context.Context, floor int64) (record.Term, error)
 
-	// Upgrade takes all records to a schema, step by step, in a term under which nobody writes anything else. Versions that do not know the
-	// schema are refused from when it begins. The terms record that it returns says Upgrading while steps are not complete: if it was
-	// interrupted, the next term continues it before anything else. ErrStaleTerm if that is not the latest term.
+	// Upgrade migrates all records to a schema, step by step. Nothing else may write in this term meanwhile. Once the upgrade has
+	// begun, the store refuses versions that do not support the schema. The terms record has Upgrading set until the steps are
+	// complete, so the next leader first finishes an interrupted upgrade. Upgrade returns ErrStaleTerm if term is not the latest.
 	Upgrade(ctx context.Context, term int64, schema int) (record.Term, error)
 
 	// IdempotencyRecord reads the record of an idempotency key. ErrNotFound if there is none; ErrKeyReused if its
@@ -84,108 +85,114 @@ type Store interface {
 
 	// Playbook reads a revision; 0 is the latest.
 	Playbook(ctx context.Context, name string, revision int64) (record.Playbook, error)
-	// Playbooks pages through the latest revision of every name, by name.
+	// Playbooks pages through the latest revision of every playbook, sorted by name.
 	Playbooks(ctx context.Context, page Page) ([]record.Playbook, string, error)
-	// Revisions pages through the revisions of a name, newest first.
+	// Revisions pages through the revisions of a playbook, newest first.
 	Revisions(ctx context.Context, name string, page Page) ([]record.Playbook, string, error)
 
-	// List calls each for the records of a table that the query selects.
+	// List passes every record that the query selects to the callback.
 	List(ctx context.Context, query Query, each func(Decode) error) error
-	// Write runs a transaction over tables. It is fenced by the terms record: ErrStaleTerm if a later term has begun. Do is not
-	// running when Write returns.
+	// Write runs a transaction over tables. It returns ErrStaleTerm if a later term has begun. write.Do never runs after Write has
+	// returned.
 	Write(ctx context.Context, write Write) error
 
-	// Create stores a new run, all its node records and its first events, visible at once or not at all. It is fenced by
-	// the terms record. ErrExists if the run exists already, with the same CommitID or another.
+	// Create atomically stores a new run, all its node records and its first events. It is fenced by the terms record. It returns
+	// ErrExists if the run already exists, whatever its CommitID.
 	//
-	// Wherever the record of a request is written together with what the request does, a key that is recorded already refuses all of
-	// it: ErrExists if the digest is the same (see IdempotencyRecord), ErrKeyReused if it differs. So does an audit entry
-	// whose ID is: ErrExists.
+	// Like every write that includes a request record, Create writes nothing if the idempotency key is already recorded. It then
+	// returns ErrExists if the digest is the same (see IdempotencyRecord), and ErrKeyReused if it differs. A duplicate audit entry
+	// ID also fails the whole write with ErrExists.
 	Create(ctx context.Context, term int64, create record.Commit) error
-	// Claim takes a run for term: later commits of earlier terms are refused. It then reads the run and all its node
-	// records as of one moment, nodes by name. A claim of the same term may be repeated; one of an earlier term than the
-	// run's is refused with ErrStaleTerm. It increments Run.Rev and keeps Run.CommitID.
+	// Claim takes over a run for term, so that commits from earlier terms are refused from then on. It returns a consistent snapshot
+	// of the run and its node records, sorted by node name. It increments Run.Rev and keeps Run.CommitID. A term may claim a run
+	// more than once. Claim returns ErrStaleTerm if a later term has claimed the run.
 	Claim(ctx context.Context, term int64, runID string) (record.Run, []record.RunNode, error)
-	// Commit applies commit, once, if the run is as its Rev-1, After and term say: ErrStaleTerm if a later term has
-	// claimed it (or, for a Fence, has begun), ErrConflict if anything else changed it. After ErrUnavailable it may have
-	// been applied: repeat the same commit. ErrNotFound if there is no such run.
+	// Commit applies a commit at most once. The stored run must have the revision commit.Run.Rev-1, the CommitID commit.After, and
+	// this term.
 	//
-	// A commit leaves Run.Stamped false, whatever its Run says. One that reopens a finished run (FinishTS is nil again) also
-	// removes, in the same write, the finish_ts that StampFinished set, so that nothing of an open run expires.
+	// Commit returns ErrStaleTerm if a later term has claimed the run or, with commit.Fence, has merely begun. It returns
+	// ErrConflict if the run has changed in another way, and ErrNotFound if the run does not exist. After ErrUnavailable the commit
+	// may have been applied, so retry the same commit.
+	//
+	// Every commit resets Run.Stamped to false. A commit that reopens a finished run (FinishTS is nil again) also removes the
+	// finish_ts values that StampFinished set, in the same write. So no record of an open run can expire.
 	Commit(ctx context.Context, term int64, commit record.Commit) error
-	// SetWaiting records what a run waits for that this leader does not claim: nothing else of the run changes, also nothing that this
-	// version does not know. ErrStaleTerm if a later term has claimed it.
+	// SetWaiting sets the wait reason of a run that this leader does not claim. It preserves all other fields, including fields that
+	// this version does not know. It returns ErrStaleTerm if a later term has claimed the run.
 	SetWaiting(ctx context.Context, term int64, runID string, wait record.Wait) error
-	// StampFinished sets finish_ts (the run's) on every node record, event and idempotency record of a finished run that has
-	// none, then sets Run.Stamped without changing Rev. Only then may the run expire. It is idempotent and may be interrupted; the run
-	// need not be claimed first. ErrConflict if the run has no FinishTS, even if it has ended with something unsettled; ErrStaleTerm
-	// if a later term has claimed it.
+	// StampFinished lets a finished run expire. It copies the run's finish_ts to every node record, event and idempotency record
+	// that lacks one, and then sets Run.Stamped without changing Rev. It is idempotent, may be interrupted, and needs no Claim.
+	//
+	// It returns ErrConflict if the run has no FinishTS, which includes a run that has ended with unsettled actions. It returns
+	// ErrStaleTerm if a later term has claimed the run.
 	StampFinished(ctx context.Context, term int64, runID string) error
 
-	// OpenRuns lists the heads (without Playbook.Spec) of runs that are Open, in the order of CompareQueued, linearizably.
+	// OpenRuns lists the open runs, without Playbook.Spec, in the order of CompareQueued. The read is linearizable.
 	OpenRuns(ctx context.Context) ([]record.Run, error)
-	// Run reads a whole run. ErrNotFound, here and below, if there is none.
+	// Run reads a whole run. Like the methods below, it returns ErrNotFound if the run does not exist.
 	Run(ctx context.Context, runID string) (record.Run, error)
 	// Runs pages through run heads (without Playbook.Spec), newest first: by created_ts, then by id.
 	Runs(ctx context.Context, filter RunFilter, page Page) ([]record.Run, string, error)
 	// RunSummaries pages through the summaries of runs, in the order of Runs. Its cursors hold a SummaryPosition. It ignores filter.Scan.
 	RunSummaries(ctx context.Context, filter RunFilter, page Page) ([]record.RunSummary, string, error)
-	// NodeFailures reads the FirstFailure of at most limit nodes of a run, by node name. An index finds them, however many nodes the run has.
-	// A run that does not exist has none.
+	// NodeFailures reads the FirstFailure of at most limit nodes of a run, sorted by node name. It uses an index, so its cost does
+	// not depend on the size of the run. The result is empty if the run does not exist.
 	NodeFailures(ctx context.Context, runID string, limit int) ([]record.NodeFailure, error)
-	// NodeInRuns reads the records that one node has in some runs, in any order. It skips runs that lack the node or do not exist.
+	// NodeInRuns reads a node's records from the given runs, in any order. It skips runs that lack the node or do not exist.
 	NodeInRuns(ctx context.Context, node string, runIDs []string) ([]record.RunNode, error)
 	RunNode(ctx context.Context, runID, node string) (record.RunNode, error)
 	// RunNodes pages through a run's node records by node name. ErrNotFound if there is no such run.
 	RunNodes(ctx context.Context, runID string, states []record.NodeState, page Page) ([]record.RunNode, string, error)
-	// RunNodeHeads reads what is needed to show all nodes of a run at once, by node name: of each record only Node and State, and of its
-	// Stages only Name, Pass, PassNumber, Group, Batch and State. ErrNotFound if there is no such run.
+	// RunNodeHeads reads a summary of every node of a run, sorted by node name. Each record has only Node, State and Stages. Each
+	// stage has only Name, Pass, PassNumber, Group, Batch and State. It returns ErrNotFound if there is no such run.
 	RunNodeHeads(ctx context.Context, runID string) ([]record.RunNode, error)
-	// Events reads at most limit events (0: all) of a run after seq, in order. ErrNotFound if there is no such run.
+	// Events reads a run's events whose Seq is greater than after, in order. A limit of 0 means no limit. It returns ErrNotFound if
+	// there is no such run.
 	Events(ctx context.Context, runID string, after int64, limit int) ([]record.Event, error)
-	// Follow delivers a run's events after seq, in order, each once, as they are committed, in slices of at least one, until
-	// ctx ends (nil) or deliver returns an error (that error). It works on every replica while Maintain runs. ErrNotFound
-	// if there is no such run.
+	// Follow streams a run's events whose Seq is greater than after. It passes them to deliver as they are committed: in order,
+	// exactly once, and never as an empty slice. It returns nil when ctx ends, deliver's error if deliver fails, and ErrNotFound if
+	// there is no such run. Follow works on every replica while Maintain runs.
 	Follow(ctx context.Context, runID string, after int64, deliver func([]record.Event) error) error
 
-	// Delivery reads what a hook still has to be told about a run. ErrNotFound if that is nothing. It expires with the run.
+	// Delivery reads the record of a run's events that have not been sent to a hook. It returns ErrNotFound if there are none. The
+	// record expires with the run.
 	Delivery(ctx context.Context, runID, hook string) (record.Delivery, error)
-	// Deliveries pages through those of a hook, or of all if that is "", by run and hook.
+	// Deliveries pages through the deliveries of a hook, sorted by run and hook. An empty hook means all hooks.
 	Deliveries(ctx context.Context, hook string, page Page) ([]record.Delivery, string, error)
-	// SaveDelivery replaces a delivery whose Rev is one less, fenced as SaveNodes is, and returns it as it is stored then: Until stays what
-	// commits have made it, and a delivery of which nothing is left is deleted. ErrConflict if it has another Rev, and ErrNotFound if
-	// it does not exist. request may be nil.
+	// SaveDelivery replaces a delivery if the stored Rev is delivery.Rev-1, and returns the new record. It keeps the stored Until,
+	// which only commits change, and deletes a delivery that has no events left. It is fenced like SaveNodes. It returns ErrConflict
+	// for any other Rev, and ErrNotFound if the delivery does not exist. request may be nil.
 	SaveDelivery(ctx context.Context, term int64, delivery record.Delivery, request *record.RequestRecord) (record.Delivery, error)
 
-	// SaveNodes inserts or replaces nodes. It is fenced by the terms record's term, without changing it.
+	// SaveNodes inserts or replaces nodes. It checks that term is the latest, but does not write to the terms record.
 	SaveNodes(ctx context.Context, term int64, nodes []record.Node) error
 	Node(ctx context.Context, key record.NodeKey) (record.Node, error)
 	// Nodes pages through nodes by cluster and node; an empty cluster means all.
 	Nodes(ctx context.Context, cluster string, page Page) ([]record.Node, string, error)
-	// Clusters counts nodes by cluster, by name.
+	// Clusters returns the node counts of each cluster, sorted by name.
 	Clusters(ctx context.Context) ([]Cluster, error)
-	// FindNodes returns at most limit nodes of any cluster. The shortest names come first, as they are closest to what was searched; then the
-	// order is by name and cluster.
+	// FindNodes searches all clusters, and returns at most limit nodes. The shortest names come first, because they are the closest
+	// matches. Ties are sorted by name and cluster.
 	FindNodes(ctx context.Context, search NodeSearch, limit int) ([]NodeHead, error)
 
-	// SaveAudit stores the entries of requests that wrote nothing. It is not fenced, and may be repeated: an entry is stored once.
+	// SaveAudit stores the audit entries of requests that wrote nothing else. It is idempotent and not fenced.
 	SaveAudit(ctx context.Context, entries []record.AuditEntry) error
 	// AuditEntries pages through the audit, newest first: by ts, then by id.
 	AuditEntries(ctx context.Context, filter AuditFilter, page Page) ([]record.AuditEntry, string, error)
 
-	// AccessRevision reads the revision of what Access returns.
+	// AccessRevision reads a counter that grows whenever tokens, bindings or disabled nodes change.
 	AccessRevision(ctx context.Context) (int64, error)
 	// TouchTokens records when tokens were last used, by id, unless a later time is recorded. It is not fenced, and ignores tokens that do
 	// not exist.
 	TouchTokens(ctx context.Context, used map[string]time.Time) error
 }
 
-// Cluster is how many nodes of a cluster are known.
+// Cluster holds the node counts of a cluster.
 type Cluster struct {
 	ClusterID string `json:"cluster_id"`
 	Nodes     int    `json:"nodes"`
-	Present   int    `json:"present"` // of them with a live key
-	// Unhealthy counts the nodes that are neither HEALTHY nor disabled. FirstUnhealthy is the least of their names.
+	Present   int    `json:"present"` // the nodes that have a live membership key
+	// Unhealthy counts the nodes that are neither HEALTHY nor disabled. FirstUnhealthy is the first of them by name.
 	Unhealthy      int    `json:"unhealthy,omitempty"`
 	FirstUnhealthy string `json:"first_unhealthy,omitempty"`
 	Disabled       int    `json:"disabled,omitempty"`
@@ -193,7 +200,7 @@ type Cluster struct {
 
 // AuditFilter selects entries of the audit; empty fields select all.
 type AuditFilter struct {
-	Caller    string // its name, or the user on whose behalf it asked
+	Caller    string // the caller's name, or the user on whose behalf it called
 	Operation string
 	Cluster   string
 	RunID     string
@@ -204,29 +211,30 @@ type AuditFilter struct {
 
 // Config is the configuration that all stores share.
 type Config struct {
-	URL         string
-	Database    string
-	FinishedTTL time.Duration // how long after finish_ts a record is kept, if the store has no TTL yet; 0: forever
+	URL      string
+	Database string
+	// FinishedTTL is how long a record is kept after its finish_ts, or 0 for forever. It applies if the store has no TTL yet.
+	FinishedTTL time.Duration
 	// SetFinishedTTL makes Init change the store's TTL to FinishedTTL.
 	SetFinishedTTL bool
-	CreatedBy      string // of a store that Init creates: see record.Term
-	// AuditTTL is how long the audit entries are kept that this store writes; 0: forever.
+	CreatedBy      string // saved in record.Term if Init creates the store
+	// AuditTTL is how long new audit entries are kept, or 0 for forever.
 	AuditTTL time.Duration
-	Steps    []Step // nil: those of this version
+	Steps    []Step // if nil, the package's Steps are used
 	// Shared lets an embedded store be opened while a replica uses it.
 	Shared bool
-	// Afresh lets Init set up an embedded store in the place of one that has vanished.
+	// Afresh lets Init create a new embedded store even though an earlier store has vanished from the same path.
 	Afresh bool
 }
 
-// NewTerm is the terms record of a store that Init creates.
+// NewTerm returns the terms record for a new store.
 func (c *Config) NewTerm(installation string) record.Term {
 	return record.Term{
 		Installation: installation, Schema: c.Schema(), CreatedBy: c.CreatedBy, FinishedTTLSeconds: c.ttlSeconds(),
 	}
 }
 
-// ChangeTTL makes the TTL of a terms record what Init has to make it, and reports whether it differs.
+// ChangeTTL applies the configured TTL to a terms record, by the rules of Store.Init. It reports whether the record changed.
 func (c *Config) ChangeTTL(term *record.Term) bool {
 	if term.FinishedTTLSeconds != 0 && !c.SetFinishedTTL || term.FinishedTTLSeconds == c.ttlSeconds() {
 		return false
@@ -235,7 +243,7 @@ func (c *Config) ChangeTTL(term *record.Term) bool {
 	return true
 }
 
-// AuditExpireTS is when an audit entry that is written now expires; nil: never.
+// AuditExpireTS returns the expiry time for a new audit entry, or nil if entries never expire.
 func (c *Config) AuditExpireTS() *time.Time {
 	if c.AuditTTL <= 0 {
 		return nil

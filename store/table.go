@@ -10,10 +10,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Table names records of one kind that a database only keeps by key. Their rules are functions of this package.
+// Table names a collection that the database treats as plain key-value records. The functions of this package enforce its rules.
 type Table string
 
-// The tables, under the names that they have in each database.
+// The tables have the same names in every database.
 const (
 	TableSchedules  Table = "schedules"
 	TableFreezes    Table = "freezes"
@@ -22,10 +22,10 @@ const (
 	TableBindings   Table = "bindings"
 	TableDisabled   Table = "disabled_nodes"
 	TableEnrolments Table = "enrolments"
-	TableNodes      Table = "nodes" // only SaveNodes puts them
+	TableNodes      Table = "nodes" // inserted and replaced only by SaveNodes
 )
 
-// Key names one record. Its parts are a name or id, or the cluster and the id of a node.
+// Key identifies one record. Parts is a single name or id, or a cluster ID followed by a node ID.
 type Key struct {
 	Table Table
 	Parts []string
@@ -37,7 +37,7 @@ func (t Table) key(parts ...string) Key { return Key{t, parts} }
 type Query struct {
 	Call         string // names the read in metrics
 	Table        Table
-	Name, After  string     // the key, or what it must be greater than; only for keys of one part
+	Name, After  string     // Name selects one key, and After all greater keys; only for single-part keys
 	ExpiresAfter *time.Time // only for tokens
 	Limit        int
 }
@@ -49,13 +49,14 @@ type Decode func(into any) error
 type Write struct {
 	Call string // names the write in metrics
 	Term int64
-	// Do may be called again, and then sees nothing of its earlier calls. If it returns an error, nothing is written.
+	// Do may be retried, and each attempt starts without the writes of earlier attempts. If Do returns an error, nothing is written.
 	Do func(tx Tx) error
 	// Shared says that the write is small and rarely refused, so that it may share a transaction with others.
 	Shared bool
 }
 
-// Tx is a transaction. Do must return every error of it, except ErrNotFound. It must not read a record that it has changed.
+// Tx is a transaction. Write.Do must return every error from these methods except ErrNotFound. It must not read a record after
+// changing it.
 type Tx interface {
 	// Get reads a record, Put inserts or replaces it, and Delete deletes it. Get and Delete return ErrNotFound if there is none.
 	Get(key Key, into any) error
@@ -66,7 +67,7 @@ type Tx interface {
 	AddPlaybook(playbook record.Playbook) error
 	// SetPlaybookText replaces the text of a revision that exists.
 	SetPlaybookText(name string, revision int64, text string) error
-	// Record stores the record of a request, which may be nil. It refuses one that is stored already, as Store.Create does.
+	// Record stores a request record, which may be nil. Like Store.Create, it fails if the request is already recorded.
 	Record(request *record.RequestRecord) error
 	// AccessChanged increments the revision that Store.AccessRevision reads.
 	AccessChanged() error
@@ -118,12 +119,12 @@ func find[T any](tx Tx, key Key) (*T, error) {
 	return found, err
 }
 
-// RecordRequest stores the record of a request that stores nothing else.
+// RecordRequest stores the idempotency key and the audit entry of a request that writes nothing else.
 func RecordRequest(ctx context.Context, s Store, term int64, request *record.RequestRecord) error {
 	return s.Write(ctx, Write{Call: "RecordRequest", Term: term, Do: func(tx Tx) error { return tx.Record(request) }})
 }
 
-// change makes a write about one record, and stores the record of its request with it.
+// change modifies one record, and stores the request record in the same transaction.
 func change(ctx context.Context, s Store, write Write, request *record.RequestRecord, key Key, do func(Tx, Key) error) error {
 	write.Do = func(tx Tx) error {
 		if err := tx.Record(request); err != nil {

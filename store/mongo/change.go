@@ -9,15 +9,15 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// change is what one call of the store writes, all or nothing. Its documents are encoded once, for all attempts.
+// change holds the writes of one store call, which are applied atomically. Its documents are encoded once and reused for retries.
 type change struct {
 	documents
-	more func(ctx context.Context) error // further statements, before the node records; may be nil
+	more func(ctx context.Context) error // optional extra statements, run before the node records are written
 
-	runID  string // "" if it is about no run
+	runID  string // empty if the change does not concern a run
 	term   int64
-	fenced bool // it is refused unless term is the latest
-	shared bool // it may share a transaction
+	fenced bool // the change is refused unless term is the latest
+	shared bool // the change may share a transaction with other changes
 	// inDoubt is true once an attempt has reached its commit. A later attempt may then be refused because the change is already stored.
 	inDoubt bool
 }
@@ -39,7 +39,8 @@ func (d *documents) add(other *documents) {
 	d.deliveries, d.stamps = append(d.deliveries, other.deliveries...), append(d.stamps, other.stamps...)
 }
 
-// transactChanges stores changes of one term in one transaction. All are fenced, or none. See transactWhile for again.
+// transactChanges stores changes in one transaction. They must all have the same term and the same value of fenced. The again
+// callback decides whether to retry, as in transactWhile.
 func (s *Store) transactChanges(ctx context.Context, changes []*change, again func(attempts int) bool) error {
 	if changes[0].fenced {
 		unlock, err := s.lockFence(ctx)
@@ -60,8 +61,8 @@ func (s *Store) transactChanges(ctx context.Context, changes []*change, again fu
 }
 
 func (s *database) writeChanges(ctx context.Context, changes []*change) error {
-	// The rules of tables must not judge the write of a stale term, so their fence comes first. A run may be large: its fence comes
-	// last, and blocks the next term only briefly.
+	// For a table write, check the term first, so that a stale leader is refused before the table's rules run. For a run, check the
+	// term last. The write may be large, and the fence blocks the next term until the transaction ends.
 	first := changes[0]
 	early := first.runID == ""
 	if first.fenced && early {

@@ -42,7 +42,7 @@ func (s *database) Check(ctx context.Context) ([]string, error) {
 	return wrong, nil
 }
 
-// checkServer lists what prevents any use of the server.
+// checkServer lists the problems that make the server unusable.
 func (s *database) checkServer(ctx context.Context) ([]string, error) {
 	admin := s.client.Database("admin")
 	var hello struct {
@@ -56,7 +56,7 @@ func (s *database) checkServer(ctx context.Context) ([]string, error) {
 		if err == nil {
 			break
 		}
-		// A connection pool that an earlier failure has cleared hides the reason: another try shows it.
+		// An error about a cleared connection pool hides the real cause. Retry to get that cause.
 		var cleared driver.RetryablePoolError
 		if !errors.As(err, &cleared) || !tries.Wait(ctx) {
 			return nil, s.unreachable(ctx, err)
@@ -75,7 +75,7 @@ func (s *database) checkServer(ctx context.Context) ([]string, error) {
 		Version string  `bson:"version"`
 		Parts   []int32 `bson:"versionArray"`
 	}
-	// Recent servers tell their version only to users. missingPrivileges reports that there is none.
+	// Recent servers reveal their version only to authenticated users. missingPrivileges reports a missing user.
 	if err := admin.RunCommand(ctx, bson.D{{Key: "buildInfo", Value: 1}}).Decode(&build); err != nil && !hasCode(err, codeUnauthorized) {
 		return nil, translate(err)
 	}
@@ -112,7 +112,7 @@ func (s *database) missingPrivileges(ctx context.Context, admin *mongo.Database)
 		return nil, err
 	}
 	if len(status.Info.Users) == 0 {
-		// Either the server needs no user, or it refuses everything: a read shows which.
+		// The connection has no user. Try a read to find out whether the server requires authentication.
 		err := s.terms.FindOne(ctx, byID(termsID)).Err()
 		if hasCode(err, codeUnauthorized) {
 			return []string{fmt.Sprintf("MongoDB requires a user: put one with the role readWrite on database %s into store.url, mongodb://USER:PASSWORD@…", s.config.Database)}, nil
@@ -170,7 +170,7 @@ func (s *database) checkSchema(ctx context.Context) ([]string, error) {
 	return wrong, nil
 }
 
-// unreachable explains a failure to find a primary by what each member reports about itself.
+// unreachable explains why no primary was found. It asks each member for its state.
 func (s *database) unreachable(ctx context.Context, err error) error {
 	var selection topology.ServerSelectionError
 	if known := translate(err); !errors.As(err, &selection) && !errors.Is(known, store.ErrUnavailable) || errors.Is(known, store.ErrUnusable) {
@@ -203,12 +203,12 @@ func (s *database) unreachable(ctx context.Context, err error) error {
 	return fmt.Errorf("%w: %s: %s: %w", store.ErrUnavailable, strings.Join(reports, ", "), advice, err)
 }
 
-// probe asks one host, with the certificates and the user of the store, which replica set it belongs to.
+// probe asks one host which replica set it belongs to. It uses the store's certificates and credentials.
 func (s *database) probe(ctx context.Context, host string) (set string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	connection, err := new(net.Dialer).DialContext(ctx, "tcp", host)
-	if err != nil { // the driver would try again until the timeout
+	if err != nil { // fail fast, because the driver would retry until the timeout
 		return "", err
 	}
 	connection.Close()

@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// killEvery is the number of failed attempts after which a claim kills the sessions of earlier leaders again.
+// A claim kills the sessions of earlier leaders again after every killEvery failed attempts.
 const killEvery = 4
 
 // Claim implements store.Store.
@@ -31,12 +31,12 @@ func (s *transactor) Claim(ctx context.Context, term int64, runID string) (recor
 	return run, nodes, nil
 }
 
-// upTo selects a run that no later term has claimed.
+// upTo returns a filter that matches the run unless a later term has claimed it.
 func upTo(term int64, runID string) bson.D {
 	return bson.D{{Key: "_id", Value: runID}, {Key: "term", Value: bson.D{{Key: "$lte", Value: term}}}}
 }
 
-// explainTerm returns a function that says why upTo does not select the run. The function returns nil if it does.
+// explainTerm returns a function that explains why the upTo filter missed the run. That function returns nil if the filter matches now.
 func (s *database) explainTerm(term int64, runID string) func(ctx context.Context) error {
 	return func(ctx context.Context) error {
 		stored, err := s.runVersion(ctx, runID)
@@ -87,7 +87,7 @@ func (s *transactor) claim(ctx context.Context, term int64, runID string) (recor
 		nodes, err = findAll[record.RunNode](ctx, s.agents, bson.D{belongsTo(runID, "")}, options.Find().SetSort(byID(1)))
 		return err
 	}, func(attempts int) bool {
-		if attempts%killEvery == 0 { // a transaction of an earlier leader may block it
+		if attempts%killEvery == 0 { // an earlier leader's transaction may be blocking the claim
 			s.mu.Lock()
 			earlier := s.earlier
 			s.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// encodeCommit encodes everything of a commit but its run. Size is the bytes of the run, which count towards sharedBytes.
+// encodeCommit encodes all parts of a commit except the run. size is the encoded size of the run, which counts towards sharedBytes.
 func (s *database) encodeCommit(term int64, commit *record.Commit, size int) (*change, error) {
 	encoded := &change{runID: commit.Run.ID, term: term, fenced: commit.Fence}
 	encoded.deliveries = slices.Clone(commit.Deliveries)
@@ -47,7 +47,7 @@ func (s *database) encodeCommit(term int64, commit *record.Commit, size int) (*c
 	return encoded, err
 }
 
-// attribute adds to an error the node whose record the server has refused, if it can tell.
+// attribute wraps an ErrNotStorable in a RecordError, if it can tell which node's record the server refused.
 func attribute(err error, commit *record.Commit, encoded *change) error {
 	if !errors.Is(err, store.ErrNotStorable) || errors.As(err, new(*store.RecordError)) {
 		return err
@@ -86,7 +86,7 @@ func (s *Store) create(ctx context.Context, term int64, create record.Commit) er
 	}
 	c.newRuns, c.nodes, c.fenced = []any{raw}, nil, true
 	return s.writeOrExplain(ctx, func() error { return s.write(ctx, c) }, func(ctx context.Context) error {
-		requestErr := s.explainRequests(ctx, create.Requests) // before the run is read: see commit
+		requestErr := s.explainRequests(ctx, create.Requests) // must precede the read of the run; Store.commit explains why
 		stored, err := s.runVersion(ctx, run.ID)
 		if err == nil && stored.CommitID == create.ID && c.inDoubt {
 			return errAlreadyApplied // by an earlier attempt of this call, which got no answer
@@ -131,12 +131,13 @@ func (s *Store) commit(ctx context.Context, term int64, commit record.Commit) er
 	}
 	decidedOn := bson.D{{Key: "_id", Value: run.ID}, {Key: "term", Value: term}, {Key: "rev", Value: run.Rev - 1}, {Key: "commit_id", Value: after}}
 	filter := decidedOn
-	if run.FinishTS == nil { // refused at first if the commit reopens the run, which is rare
+	if run.FinishTS == nil { // assume that the run is unfinished; the rare commit that reopens a run is refused and retried below
 		filter = append(filter, bson.E{Key: "finish_ts", Value: nil})
 	}
 	c.runs = updateOne(filter, update)
 	err = s.writeOrExplain(ctx, func() error { return s.write(ctx, c) }, func(ctx context.Context) error {
-		// The requests are read before the run: an earlier attempt that is applied in between writes both.
+		// Read the requests before the run. An earlier attempt may be applied between the two reads. In the opposite order, that
+		// attempt's own request would be mistaken for a duplicate.
 		requestErr := s.explainRequests(ctx, commit.Requests)
 		stored, err := s.explainVersion(ctx, term, commit)
 		switch {
@@ -155,7 +156,7 @@ func updateOne(filter, update any) []mongo.WriteModel {
 	return []mongo.WriteModel{mongo.NewUpdateOneModel().SetFilter(filter).SetUpdate(update)}
 }
 
-// explainVersion returns the version of the run, and why the run refuses the commit. The error is nil if it does not.
+// explainVersion reads the stored version of the run. The error says why the commit does not apply to that version, and is nil if it does.
 func (s *database) explainVersion(ctx context.Context, term int64, commit record.Commit) (runVersion, error) {
 	stored, err := s.runVersion(ctx, commit.Run.ID)
 	switch {
@@ -178,7 +179,7 @@ func (s *database) explainVersion(ctx context.Context, term int64, commit record
 	return stored, nil
 }
 
-// runVersion has the fields of a run that its writers must agree on, and the counts that give its size.
+// runVersion holds the fields of a run that detect conflicting writes, and the counts that give the run's size.
 type runVersion struct {
 	Term     int64          `json:"term"`
 	Rev      int64          `json:"rev"`

@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// deliveryDocument is stamped with the run, and expires with it.
+// deliveryDocument is a stored delivery. It gets the finish_ts of its run, and expires with the run.
 type deliveryDocument struct {
 	ID              string `bson:"_id"`
 	record.Delivery `bson:",inline"`

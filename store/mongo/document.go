@@ -22,7 +22,7 @@ const (
 	maxNesting = 180
 )
 
-// registry decodes into any: whole numbers as int64, lists as []any, and objects as map[string]any.
+// registry sets the Go types for untyped values: int64 for integers, []any for lists, and map[string]any for objects.
 var registry = func() *bson.Registry {
 	r := bson.NewRegistry()
 	r.RegisterTypeMapEntry(bson.TypeInt32, reflect.TypeFor[int64]())
@@ -33,13 +33,12 @@ var registry = func() *bson.Registry {
 
 var bsonOptions = &options.BSONOptions{UseJSONStructTags: true, DefaultDocumentMap: true}
 
-// Each document is a record with an _id. The ids of what belongs to a run start with the run's id: a run's documents are a
-// range of ids, in order.
+// Each document is a record plus an _id. The ids of a run's documents start with the run's id, so they form one sorted range.
 type (
 	runDocument struct {
 		ID         string `bson:"_id"`
 		record.Run `bson:",inline"`
-		// IsOpen is Run.Open: the runs that the leader lists.
+		// IsOpen stores the result of Run.Open, so that OpenRuns can filter on it.
 		IsOpen bool `bson:"open"`
 	}
 	nodeDocument struct {
@@ -77,9 +76,9 @@ type (
 		record.Term `bson:",inline"`
 		// Format is the format of all records, see store.Format.
 		Format int `bson:"format,omitempty"`
-		// Fences counts the transactions that this document fenced: a fence must change a field.
+		// Fences counts the fenced transactions. It exists because a transaction must modify the document to conflict with a new term.
 		Fences int64 `bson:"fences"`
-		// Leaders are the sessions of the latest leaders, the latest one last.
+		// Leaders lists the sessions of the most recent leaders, oldest first.
 		Leaders []leaderSessions `bson:"leaders,omitempty"`
 	}
 	leaderSessions struct {
@@ -100,14 +99,14 @@ func runOfEvent(id string) string {
 
 func revisionID(name string, revision int64) string { return fmt.Sprintf("%s/%09d", name, revision) }
 
-// belongsTo selects, by _id, what belongs to a run and comes after the id given.
+// belongsTo returns a filter for the documents of a run whose _id sorts after run/after.
 func belongsTo(run, after string) bson.E {
 	return bson.E{Key: "_id", Value: bson.D{{Key: "$gt", Value: run + "/" + after}, {Key: "$lt", Value: run + "0"}}} // '0' follows '/'
 }
 
 func byID(id any) bson.D { return bson.D{{Key: "_id", Value: id}} }
 
-// encoder has grown buffers, which is why it is used again.
+// encoder is pooled to reuse its buffers.
 type encoder struct {
 	*bson.Encoder
 	out bytes.Buffer
@@ -121,10 +120,10 @@ var encoders = sync.Pool{New: func() any {
 	return e
 }}
 
-// encode returns the document to store. An error is ErrNotStorable, and calls the document what.
+// encode converts a value to BSON. Errors wrap ErrNotStorable. The argument what names the document in error messages.
 func encode(what string, value any) (bson.Raw, error) {
 	e := encoders.Get().(*encoder)
-	if err := e.Encode(value); err != nil { // e is left in the middle of a document
+	if err := e.Encode(value); err != nil { // e is stuck in the middle of a document, so do not return it to the pool
 		return nil, fmt.Errorf("%s: %w: %w", what, store.ErrNotStorable, err)
 	}
 	raw := e.out.Bytes()
@@ -151,15 +150,15 @@ func nesting(raw bson.Raw) int {
 
 var mutableRunFields = store.MutableRunFields()
 
-// runUpdate sets every mutable field of the run that is not empty, and removes the others. The run is open again: every commit
-// leaves something to stamp.
+// runUpdate returns an update that sets the run's non-empty mutable fields and removes the empty ones. It also marks the run as
+// open, because every commit writes records that StampFinished has yet to stamp.
 func runUpdate(run record.Run) (bson.Raw, error) {
 	run.Playbook, run.Params, run.Stamped = record.PlaybookCopy{}, nil, false
 	raw, err := encode("run "+run.ID, run)
 	if err != nil {
 		return nil, err
 	}
-	fields, _ := raw.Elements() // it has just been encoded
+	fields, _ := raw.Elements() // cannot fail, because raw was just encoded
 	values := make(map[string]bson.RawValue, len(fields))
 	for _, field := range fields {
 		values[field.Key()] = field.Value()

@@ -26,9 +26,9 @@ const (
 	codeIllegalOperation     = 20
 	codeInvalidBSON          = 22
 	codeNamespaceExists      = 48
-	codeDollarPrefixed       = 52 // of a field's name
+	codeDollarPrefixed       = 52 // a field name starts with $
 	codeInterrupted          = 11601
-	codeNoSuchTransaction    = 251 // a new leader has aborted it by killing the sessions of the previous one
+	codeNoSuchTransaction    = 251 // occurs when a new leader has killed the previous leader's sessions
 	codeOutOfDiskSpace       = 14031
 	codeDocumentTooLarge     = 10334
 	codeUpdateTooLarge       = 17419
@@ -55,7 +55,7 @@ func hasLabel(err error, label string) bool {
 	return errors.As(err, &labeled) && labeled.HasErrorLabel(label)
 }
 
-// translate wraps an error of the driver in the matching error of package store, and adds what to do.
+// translate wraps a driver error in the matching error of package store, and adds advice for the operator.
 func translate(err error) error {
 	if err == nil {
 		return nil

@@ -15,14 +15,14 @@ import (
 )
 
 var (
-	// errRefused ends a transaction that found a record in another state than its writer expected.
+	// errRefused aborts a transaction because a record is not in the state that the writer expected.
 	errRefused = errors.New("refused")
 	// errAlreadyApplied explains a refusal: the same write has already been applied.
 	errAlreadyApplied = errors.New("already applied")
 )
 
-// writeOrExplain runs write. If that returns errRefused, it asks explain for the reason. If explain finds none any more and returns nil, write
-// is repeated. Explain sees data at least as new as write did, even if another server has become primary since.
+// writeOrExplain runs write. If write returns errRefused, it calls explain to find the reason. If explain returns nil, the reason
+// has gone away and write is retried. explain sees data that is at least as new as write saw, even after a MongoDB failover.
 func (s *database) writeOrExplain(ctx context.Context, write func() error, explain func(ctx context.Context) error) error {
 	tries := backoff()
 	for {
@@ -41,9 +41,10 @@ func (s *database) writeOrExplain(ctx context.Context, write func() error, expla
 	}
 }
 
-// linearized makes read see everything that was acknowledged before. A write that a majority has journaled proves that its
-// server is the primary, and a causally consistent session then reads nothing older. (Read concern linearizable does the same
-// for one document, but waits for the next periodic flush of the journal, up to 100 ms.)
+// linearized runs read so that it sees every write acknowledged before the call. It first makes a majority write, which proves that
+// the server is the primary. The causally consistent session then reads nothing older than that write.
+//
+// The linearizable read concern does the same for one document, but waits up to 100 ms for the next flush of the journal.
 func (s *database) linearized(ctx context.Context, read func(ctx context.Context) error) error {
 	return s.client.UseSession(ctx, func(ctx context.Context) error {
 		_, err := s.terms.UpdateOne(ctx, byID(barrierID), bson.D{{Key: "$inc", Value: bson.D{{Key: "reads", Value: 1}}}})
@@ -54,7 +55,7 @@ func (s *database) linearized(ctx context.Context, read func(ctx context.Context
 	})
 }
 
-// fencedTime is the least time that a fenced write must have left after a long wait, or it does not begin.
+// fencedTime is how much of its timeout a fenced write must have left to start after a long wait.
 const fencedTime = time.Second
 
 // lockFence waits until no other fenced transaction of this process is under way. It fails if the wait has left too little time.
@@ -73,8 +74,8 @@ func (s *Store) lockFence(ctx context.Context) (unlock func(), err error) {
 	return func() { <-s.fencing }, nil
 }
 
-// writeUnderTerm runs write in a transaction that is refused unless term is the latest. Such writes do not wait for each other: one may
-// still be applied just after the next term has begun.
+// writeUnderTerm runs write in a transaction that is refused unless term is the latest. It only reads the terms record, so such
+// writes do not block each other. In exchange, a write may still be applied just after the next term has begun.
 func (s *transactor) writeUnderTerm(ctx context.Context, term int64, write func(ctx context.Context) error) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -101,7 +102,8 @@ func (s *database) explainRequest(ctx context.Context, request *record.RequestRe
 	return s.explainRequests(ctx, store.RequestList(request))
 }
 
-// fence refuses the transaction unless term is the latest, and makes it conflict with whatever begins another one.
+// fence refuses the transaction unless term is the latest. It writes to the terms record, so that the transaction conflicts with a
+// concurrent BeginTerm.
 func (s *database) fence(ctx context.Context, term int64) error {
 	return refuseUnmatched(s.terms.UpdateOne(ctx, bson.D{{Key: "_id", Value: termsID}, {Key: "term", Value: term}},
 		bson.D{{Key: "$inc", Value: bson.D{{Key: "fences", Value: 1}}}}))
@@ -116,7 +118,7 @@ func (s *database) requireLatest(ctx context.Context, term int64) error {
 	return err
 }
 
-// explainFence returns why the terms record refuses term, or nil if it does not.
+// explainFence returns an error unless term is the latest term.
 func (s *database) explainFence(ctx context.Context, term int64) error {
 	doc, err := s.readTerms(ctx)
 	switch {

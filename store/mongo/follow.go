@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// Follow implements store.Store. It delivers what it reads from the collection; the change stream only says when to read.
+// Follow implements store.Store. It reads the events from the collection, and uses the change stream only as a wake-up signal.
 func (s *Store) Follow(ctx context.Context, runID string, after int64, deliver func([]record.Event) error) error {
 	if ctx.Err() != nil {
 		return nil
@@ -54,7 +54,7 @@ func (s *Store) Follow(ctx context.Context, runID string, after int64, deliver f
 	}
 }
 
-// eventsSince reads the next events, on a server that has everything that the notifier has announced.
+// eventsSince reads the next events. The read includes every event that the notifier has announced.
 func (s *Store) eventsSince(ctx context.Context, runID string, after int64) (events []record.Event, err error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -102,15 +102,15 @@ func (s *Store) Maintain(ctx context.Context) error {
 	}
 }
 
-// watch reads a change stream until it is lost. The stream begins at the latest time that a majority has committed, and all followers are
-// woken to read what came before. So a new stream need not continue where the last one ended.
+// watch reads a change stream until the stream fails. It starts at the latest majority-committed time, and wakes all followers to
+// read the earlier events. So a new stream does not have to resume where the previous stream ended.
 func (s *Store) watch(ctx context.Context) (opened bool, err error) {
 	session, err := s.client.StartSession()
 	if err != nil {
 		return false, err
 	}
 	defer session.EndSession(context.WithoutCancel(ctx))
-	// The operation time of a majority read is that of the last commit that it could see.
+	// After a majority read, the session's operation time is the time of the last commit that the read could see.
 	err = s.events.FindOne(mongo.NewSessionContext(ctx, session), byID("")).Err()
 	if err != nil && !errors.Is(err, mongo.ErrNoDocuments) {
 		return false, fmt.Errorf("find where to begin: %w", translate(err))
@@ -129,7 +129,7 @@ func (s *Store) watch(ctx context.Context) (opened bool, err error) {
 		_ = stream.Close(closing)
 	}()
 	s.notifier.announce(nil, *begin)
-	runs := map[string]bool{} // of the current batch
+	runs := map[string]bool{} // the runs that have events in the current batch
 	for stream.Next(ctx) {
 		var change struct {
 			Key struct {

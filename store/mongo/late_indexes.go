@@ -14,13 +14,13 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// A late index is one that the store of an earlier version lacks, and that queries can do without. An elected replica calls Init before it
-// leads, and building an index would keep all runs waiting. So Init builds a late index only for an empty collection, and Maintain builds
-// it for any other.
+// A late index is an optional index that stores created by earlier versions lack. A newly elected replica calls Init before it
+// leads, so building an index there would delay all runs. Init therefore builds a late index only if the collection is empty.
+// Otherwise Maintain builds it in the background.
 
 const lateIndexRetry = 10 * time.Second
 
-// hasRecords reports whether Init leaves the late indexes of a collection to Maintain.
+// hasRecords reports whether a collection is non-empty, in which case Init leaves its late indexes to Maintain.
 func hasRecords(ctx context.Context, collection *mongo.Collection) (bool, error) {
 	err := collection.FindOne(ctx, bson.D{}, options.FindOne().SetProjection(bson.D{{Key: "_id", Value: 1}})).Err()
 	if err != nil && !errors.Is(err, mongo.ErrNoDocuments) {
@@ -33,7 +33,8 @@ func hasRecords(ctx context.Context, collection *mongo.Collection) (bool, error)
 func (s *database) buildLateIndexes(ctx context.Context) {
 	for {
 		err := translate(s.tryLateIndexes(ctx))
-		if err == nil || ctx.Err() != nil || errors.Is(err, store.ErrNotFound) { // before Init, which then builds them
+		// ErrNotFound means that Init has not run yet. Init will then build the indexes.
+		if err == nil || ctx.Err() != nil || errors.Is(err, store.ErrNotFound) {
 			return
 		}
 		if !errors.Is(err, store.ErrUnavailable) {

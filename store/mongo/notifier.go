@@ -6,13 +6,13 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 )
 
-// notifier wakes the followers of runs when there are new events. One change stream feeds it, which opens when the first follower comes.
+// notifier wakes Follow calls when their run has new events. It is fed by one change stream, which is opened for the first follower.
 type notifier struct {
 	needed chan struct{} // closed when the first follower comes
 
-	mu        sync.Mutex                            // taken last
-	followers map[string]map[chan struct{}]struct{} // by run; a channel holds one signal to read again
-	announced bson.Timestamp                        // a read at this time or later finds all that was announced
+	mu        sync.Mutex                            // no other lock is taken while mu is held
+	followers map[string]map[chan struct{}]struct{} // wake-up channels, by run ID
+	announced bson.Timestamp                        // a read at this time or later sees all announced events
 }
 
 func newNotifier() *notifier {

@@ -99,14 +99,14 @@ func (s *database) RunNodeHeads(ctx context.Context, runID string) ([]record.Run
 	return nodes, nil
 }
 
-// readHeads decodes by hand. For 10,000 nodes, that cuts this program's share of the time to an eighth.
+// readHeads decodes the records without reflection. For 10,000 nodes, that takes an eighth of the client-side time.
 func (s *database) readHeads(ctx context.Context, runID string) ([]record.RunNode, error) {
 	cursor, err := s.agents.Find(ctx, bson.D{belongsTo(runID, "")}, options.Find().SetSort(byID(1)).SetProjection(headOfNode))
 	if err != nil {
 		return nil, err
 	}
 	defer cursor.Close(context.WithoutCancel(ctx))
-	var parts [][]record.RunNode // a slice that grows would be copied again and again
+	var parts [][]record.RunNode // fixed-size chunks avoid copying a growing slice
 	for cursor.Next(ctx) {
 		if len(parts) == 0 || len(parts[len(parts)-1]) == headsAtOnce {
 			parts = append(parts, make([]record.RunNode, 0, headsAtOnce))
@@ -119,7 +119,7 @@ func (s *database) readHeads(ctx context.Context, runID string) ([]record.RunNod
 
 const headsAtOnce = 1000
 
-// headOf reads what headOfNode selects.
+// headOf decodes the fields of the headOfNode projection.
 func headOf(raw bson.Raw) record.RunNode {
 	text := func(in bson.Raw, key string) string {
 		value, _ := in.Lookup(key).StringValueOK()

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// encodedRequests has the documents of the records of requests.
+// encodedRequests holds the encoded idempotency keys and audit entries of requests.
 type encodedRequests struct{ keys, audit []any }
 
 func (s *database) encodeRequests(requests []record.RequestRecord) (encoded encodedRequests, err error) {
@@ -24,7 +24,7 @@ func (s *database) encodeRequests(requests []record.RequestRecord) (encoded enco
 	return encoded, err
 }
 
-// insertRequests inserts the records of requests, in a transaction. It refuses one that exists.
+// insertRequests inserts request records inside a transaction. It returns errRefused if a record already exists.
 func (s *database) insertRequests(ctx context.Context, encoded encodedRequests) error {
 	if err := insert(ctx, s.keys, encoded.keys); err != nil {
 		return refuseDuplicate(err)

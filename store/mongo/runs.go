@@ -17,7 +17,7 @@ import (
 
 var (
 	newestRunFirst = bson.D{{Key: "created_ts", Value: -1}, {Key: "_id", Value: -1}}
-	// everFailed selects the records of nodes that have failed at some time. The index failedKeys has only these.
+	// everFailed selects the records of nodes that have ever failed. The partial index on failedKeys contains only these records.
 	everFailed = bson.E{Key: "history.state", Value: bson.D{{Key: "$in", Value: record.FailedStates}}}
 	failedKeys = bson.D{{Key: "run_id", Value: 1}, {Key: "node", Value: 1}}
 )
@@ -58,7 +58,7 @@ func (s *database) RunSummaries(ctx context.Context, filter store.RunFilter, pag
 	return summaries, next, nil
 }
 
-// readRuns reads a page of runs. List is the name of the list in its cursors.
+// readRuns reads a page of runs. list is the list name to put in cursors.
 func (s *database) readRuns(ctx context.Context, list string, projection bson.D, filter store.RunFilter, page store.Page) ([]record.Run, string, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -72,7 +72,7 @@ func (s *database) readRuns(ctx context.Context, list string, projection bson.D,
 		all = append(all, compared("created_ts", "$lte", created),
 			bson.D{{Key: "$or", Value: bson.A{compared("created_ts", "$lt", created), compared("_id", "$lt", after.Key)}}})
 	}
-	var rest string // the cursor of the runs that Scan leaves out
+	var rest string // the cursor for the runs beyond filter.Scan
 	if filter.Scan > 0 {
 		find := options.Find().SetProjection(fields("created_ts")).SetSort(newestRunFirst).SetSkip(int64(filter.Scan - 1))
 		last, more, err := readPage(ctx, s.runs, allOf(all), find, 1, func(run *record.Run) store.Position {
@@ -158,7 +158,7 @@ func otherConditions(filter store.RunFilter) (all bson.A) {
 	return all
 }
 
-// containing returns one condition for each field: that it contains part, ignoring case.
+// containing returns, for each named field, a condition that the field contains part, ignoring case.
 func containing(part string, names ...string) (each bson.A) {
 	for _, name := range names {
 		each = append(each, equal(name, bson.Regex{Pattern: regexp.QuoteMeta(part), Options: "i"}))

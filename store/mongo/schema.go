@@ -24,8 +24,8 @@ type index struct {
 	keys    bson.D
 	unique  bool
 	partial bson.D
-	expires int32 // seconds; 0: records do not expire by it
-	// earlier is the different index that the first released version made under this name, or nil. Init replaces it.
+	expires int32 // the TTL in seconds; 0 if this is not a TTL index
+	// earlier, if set, is the first release's definition of this index. Init replaces such an index.
 	earlier *index
 	// late is true if Maintain may build the index in place of Init: see late_indexes.go.
 	late bool
@@ -43,7 +43,7 @@ func (s *database) schema(term record.Term) []collectionSchema {
 	expiry := index{
 		name: "expiry", keys: bson.D{{Key: "finish_ts", Value: 1}}, expires: expireAfter(term.FinishedTTLSeconds), partial: bson.D{finished},
 	}
-	runExpiry := expiry // a run must outlive the stamping of its records, or they would never expire
+	runExpiry := expiry // a run must not expire before its records are stamped, or they would never expire
 	runExpiry.partial, runExpiry.earlier = bson.D{finished, {Key: "open", Value: false}}, &expiry
 	open := bson.D{{Key: "open", Value: true}}
 	return []collectionSchema{
@@ -77,7 +77,7 @@ func (s *database) schema(term record.Term) []collectionSchema {
 	}
 }
 
-// expireAfter converts a TTL for a TTL index. Forever becomes the largest value that an index can hold.
+// expireAfter converts a TTL to an index's expireAfterSeconds. A TTL of 0 (forever) becomes the largest value allowed.
 func expireAfter(seconds int64) int32 {
 	if seconds <= 0 {
 		return math.MaxInt32
@@ -117,7 +117,7 @@ func (s *database) init(ctx context.Context) error {
 			return err
 		}
 	}
-	// The terms record is last: a store that has it is complete.
+	// Create the terms record last, so that its presence proves that the setup is complete.
 	for _, created := range []struct {
 		id     string
 		fields any
@@ -145,7 +145,8 @@ func (s *database) setTTL(ctx context.Context, seconds int64) error {
 	return nil
 }
 
-// createCollection creates a collection and its indexes, or corrects them. It does not change an index that is not ours, but fails.
+// createCollection creates a collection and its indexes, or corrects them. If a conflicting index was created by somebody else, it
+// fails rather than change that index.
 func (s *database) createCollection(ctx context.Context, want collectionSchema) error {
 	name := want.collection.Name()
 	differences, err := s.compare(ctx, want)
@@ -183,7 +184,7 @@ func (s *database) createCollection(ctx context.Context, want collectionSchema) 
 	return nil
 }
 
-// createIndexes waits for a majority of the members. By default MongoDB waits for all, even for one that is down.
+// createIndexes builds indexes and waits for a majority of the members. By default MongoDB would wait even for members that are down.
 func createIndexes(ctx context.Context, collection *mongo.Collection, indexes ...mongo.IndexModel) error {
 	_, err := collection.Indexes().CreateMany(ctx, indexes, options.CreateIndexes().SetCommitQuorumMajority())
 	return err
@@ -204,11 +205,11 @@ func indexModel(want index) mongo.IndexModel {
 	return mongo.IndexModel{Keys: want.keys, Options: opts}
 }
 
-// difference describes a wrong index: it is missing, has another expiry, or is not ours.
+// difference describes an index that is missing, has the wrong TTL, or was not created by this program.
 type difference struct {
-	text     string // with what to do
+	text     string // the problem and its remedy
 	missing  *index
-	replaces bool // an index of an earlier version stands in place of the missing one
+	replaces bool // an earlier version's index must be dropped first
 	expiry   *existingIndex
 	want     index
 }
@@ -222,7 +223,7 @@ type existingIndex struct {
 	Expires *float64 `bson:"expireAfterSeconds"`
 }
 
-// compare lists how the indexes of a collection differ from what is wanted. A large collection may lack its late indexes.
+// compare lists how the indexes of a collection differ from the schema. It ignores missing late indexes if the collection has records.
 func (s *database) compare(ctx context.Context, want collectionSchema) ([]difference, error) {
 	all, err := listIndexes(ctx, want.collection)
 	if err != nil {
@@ -282,7 +283,7 @@ func compareIndex(collection *mongo.Collection, want index, all []existingIndex)
 	return difference{text: fmt.Sprintf("index %q of collection %s is missing: run `replicore store init`", want.name, name), missing: &want}, true
 }
 
-// is reports whether an index has the keys and the filter of another one.
+// is reports whether the index has the same keys and partial filter as other.
 func (i *existingIndex) is(other index) bool {
 	partial, err := bson.Marshal(other.partial)
 	return err == nil && formatKeys(i.Key) == formatKeys(other.keys) && bytes.Equal(i.Partial, partial)
@@ -295,7 +296,7 @@ func formatExpiry(seconds *float64) string {
 	return fmt.Sprintf("%.0f s", *seconds)
 }
 
-// changeExpiry gives a TTL index the wanted time. It uses collMod or, if the user has only readWrite, creates the index again.
+// changeExpiry changes the TTL of an index with collMod. If the user has only the readWrite role, it drops and recreates the index.
 func (s *database) changeExpiry(ctx context.Context, collection *mongo.Collection, want index, have existingIndex) error {
 	err := s.db.RunCommand(ctx, bson.D{{Key: "collMod", Value: collection.Name()}, {Key: "index", Value: bson.D{
 		{Key: "name", Value: have.Name}, {Key: "expireAfterSeconds", Value: want.expires},

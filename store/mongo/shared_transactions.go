@@ -38,7 +38,7 @@ func (s *Store) write(ctx context.Context, c *change) error {
 	return s.transactChanges(ctx, []*change{c}, always)
 }
 
-// share queues a change. The channel says whether it is known to be stored.
+// share queues a change for a shared transaction. The channel receives true if the change was definitely stored.
 func (s *Store) share(ctx context.Context, c *change) <-chan bool {
 	q := &s.plainQueue
 	if c.fenced {
@@ -81,14 +81,14 @@ type waiter struct {
 	stored chan<- bool
 }
 
-// queue has the changes that wait. Each belongs to a blocked caller, which bounds its length.
+// queue holds the changes that wait for a shared transaction. It needs no size limit, because each change has a blocked caller.
 type queue struct {
-	mu       sync.Mutex // taken last
+	mu       sync.Mutex // no other lock is taken while mu is held
 	waiting  []waiter
 	draining bool
 }
 
-// add reports whether the caller has to start draining the queue.
+// add appends a change, and reports whether the caller must start draining the queue.
 func (q *queue) add(w waiter) (idle bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -96,7 +96,8 @@ func (q *queue) add(w waiter) (idle bool) {
 	return idle
 }
 
-// next takes the changes of the next transaction: of one term, and at most one for each run. It drops those whose callers have gone.
+// next removes and returns the changes for the next transaction. They all have the same term, and no two concern the same run.
+// Changes whose context has ended are dropped.
 func (q *queue) next() (group []waiter) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

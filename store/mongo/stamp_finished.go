@@ -17,7 +17,7 @@ import (
 // stampLimit is how many documents one transaction of StampFinished stamps.
 const stampLimit = 1000
 
-// sharedStamps is the most nodes and events of a run that is stamped in one shared transaction.
+// sharedStamps is the size of the largest run, in nodes plus events, that is stamped in one shared transaction.
 const sharedStamps = 256
 
 // markStamped is the update of a run whose records are all stamped.
@@ -26,8 +26,8 @@ var markStamped = bson.D{
 	{Key: "$unset", Value: bson.D{{Key: "stamps", Value: ""}}},
 }
 
-// StampFinished implements store.Store. Each step is a transaction that also writes the run, so that none can follow the
-// commit that reopens it.
+// StampFinished implements store.Store. Each of its transactions also writes to the run, so that no stamp can be applied after a
+// commit has reopened the run.
 func (s *Store) StampFinished(ctx context.Context, term int64, runID string) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -81,7 +81,7 @@ func (s *database) stampRecords(ctx context.Context, stamps []runStamp) error {
 	return nil
 }
 
-// stampInSteps stamps a large run, as long as the filter unchanged selects it.
+// stampInSteps stamps a large run in several transactions. It stops if the run no longer matches the filter unchanged.
 func (s *transactor) stampInSteps(ctx context.Context, runID string, unchanged bson.D, finish time.Time) error {
 	for _, records := range s.recordsOf(runID) {
 		ids, err := unstamped(ctx, records.collection, records.ofRun)
@@ -148,10 +148,10 @@ var withoutFinishTS = bson.E{Key: "finish_ts", Value: nil}
 // runRecords are the records of a run in one collection.
 type runRecords struct {
 	collection *mongo.Collection
-	ofRun      bson.E // selects them
+	ofRun      bson.E // the filter for the run's records
 }
 
-// recordsOf lists where a run has records.
+// recordsOf returns the collections and filters that cover all records of a run.
 func (s *database) recordsOf(runID string) []runRecords {
 	return []runRecords{
 		{s.agents, belongsTo(runID, "")},

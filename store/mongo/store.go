@@ -1,10 +1,10 @@
 // Package mongo keeps the primary store in a MongoDB replica set, 6.0 or later.
 //
-// Everything that changes together is one transaction, with majority and journaled writes. A leader's write to a run is filtered on the run's
-// term, revision and last commit. A leader publishes the ids of its sessions in the terms record before it uses them, so that its successor
-// can kill what it left open.
+// Records that change together are written in one transaction, with majority and journaled write concern. A leader's write to a run
+// is filtered on the run's term, revision and last commit. A leader publishes its session ids in the terms record before it uses
+// them, so that its successor can kill any transactions that it leaves open.
 //
-// Documents are records: fields have the names of their JSON tags, and times are BSON dates.
+// Documents mirror the types of package record. Fields are named after their JSON tags, and times are BSON dates.
 package mongo
 
 import (
@@ -46,14 +46,14 @@ type Config struct {
 	monitor *event.CommandMonitor // for tests
 }
 
-// Store is a primary store in MongoDB. Its own methods are the writes that are fenced or share a transaction, and following events.
+// Store is a primary store in MongoDB. It adds fenced writes, shared transactions and Follow to the embedded transactor.
 //
 // Locks are taken in this order: fencing, then a session of sessions.free. mu and the notifier's lock are taken last and
 // held only for moments.
 type Store struct {
 	transactor
 
-	// fencing holds a token while a transaction that changes the terms record runs: two of them would only conflict.
+	// fencing serializes the transactions that write to the terms record, because concurrent ones would only conflict.
 	fencing  chan struct{}
 	notifier *notifier
 	// Fenced changes have a queue of their own, so that the others never wait for fencing.
@@ -64,10 +64,10 @@ type Store struct {
 type transactor struct {
 	database
 
-	mu       sync.Mutex  // guards the following three, and closes closing
-	sessions *sessions   // of the latest term
-	retired  []*sessions // of this process's earlier terms
-	earlier  []sessionID // of the leaders before
+	mu       sync.Mutex  // guards the next three fields, and is held to close the closing channel
+	sessions *sessions   // the sessions of the latest term
+	retired  []*sessions // the sessions of this process's earlier terms
+	earlier  []sessionID // the sessions of previous leaders
 	closing  chan struct{}
 	// transactions counts the transactions in progress, including those whose caller has gone. Close waits for them.
 	transactions sync.WaitGroup
@@ -162,7 +162,7 @@ func (s *transactor) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	err := s.client.Disconnect(ctx)
-	<-ended // without connections no transaction waits for an answer
+	<-ended // transactions fail quickly once the connections are closed
 	return err
 }
 

@@ -41,15 +41,15 @@ func (s *database) List(ctx context.Context, query store.Query, each func(store.
 
 func (s *database) table(table store.Table) *mongo.Collection { return s.db.Collection(string(table)) }
 
-// Write implements store.Store. It changes the terms record too: a leader keeps schedules and freezes in memory, and must not miss
-// what an earlier one writes.
+// Write implements store.Store. It also writes to the terms record, so it cannot commit after a new term has begun. That matters
+// because a new leader caches schedules and freezes, and would miss a late write of the old leader.
 func (s *Store) Write(ctx context.Context, write store.Write) error {
 	return s.writeFenced(ctx, write.Term, write.Shared, func(t *tx) error { return write.Do(t) })
 }
 
 // writeFenced runs do in a transaction that is refused unless term is the latest.
 func (s *Store) writeFenced(ctx context.Context, term int64, shared bool, do func(*tx) error) error {
-	var running sync.Mutex // a shared transaction may outlive this call, but do must not
+	var running sync.Mutex // keeps do from running after this call returns, even if a shared transaction continues
 	defer running.Lock()
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -140,7 +140,7 @@ func (t *tx) AccessChanged() error {
 	return err
 }
 
-// notFound translates only the absence of a document. Other errors end the transaction, which translates them.
+// notFound converts ErrNoDocuments to store.ErrNotFound. Other errors abort the transaction, and are translated then.
 func notFound(err error) error {
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		return store.ErrNotFound

@@ -19,7 +19,7 @@ const (
 	barrierID = "barrier"
 	// leadersKept is how many leaders' sessions the terms record lists.
 	leadersKept = 4
-	// beginTermTimeout bounds one attempt to begin a term. The next attempt first kills what may have blocked it.
+	// beginTermTimeout limits one attempt to begin a term. Each attempt first kills the sessions that could block it.
 	beginTermTimeout = time.Second
 )
 
@@ -38,7 +38,7 @@ func (s *database) Term(ctx context.Context) (record.Term, error) {
 	return doc.Term, nil
 }
 
-// Ping implements store.Store. It only reads. Term also writes, to be sure that its server is still the primary.
+// Ping implements store.Store. Unlike Term, it does not write, so it does not prove that the server is still the primary.
 func (s *database) Ping(ctx context.Context) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -82,7 +82,7 @@ func (s *transactor) BeginTerm(ctx context.Context, floor int64) (record.Term, e
 	}
 }
 
-// beginTerm tries once. It returns the sessions of earlier leaders too.
+// beginTerm makes one attempt to begin a term. It also returns the sessions of earlier leaders.
 func (s *database) beginTerm(ctx context.Context, floor int64, own []sessionID) (record.Term, []sessionID, error) {
 	doc, err := s.readTerms(ctx)
 	if err != nil {
@@ -113,7 +113,7 @@ func (s *database) beginTerm(ctx context.Context, floor int64, own []sessionID) 
 	if result.MatchedCount == 0 {
 		return record.Term{}, nil, fmt.Errorf("%w: another replica began a term at the same time", store.ErrConflict)
 	}
-	// Until now an earlier leader could begin a transaction that its fence did not refuse.
+	// Kill the sessions again: until the update above, an earlier leader could still start a transaction and pass its fence.
 	s.killEarlier(ctx, earlier)
 	return term, earlier, nil
 }

@@ -8,7 +8,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 )
 
-// dialWithTLS makes each new connection use the configuration that current returns. The driver's own TLS would fix one for all connections.
+// dialWithTLS calls current to get the TLS configuration for each new connection. The driver's own TLS support would use one fixed
+// configuration for all connections.
 func dialWithTLS(opts *options.ClientOptions, current func() *tls.Config) {
 	next := opts.Dialer
 	if next == nil {

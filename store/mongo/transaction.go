@@ -22,11 +22,11 @@ const (
 
 var errNotRepeated = errors.New("the transaction was not repeated")
 
-// backoff returns the pauses between tries after a conflict or the loss of a server.
+// backoff returns the backoff for retries after a conflict or the loss of a server.
 func backoff() *retry.Backoff { return retry.New(2*time.Millisecond, 100*time.Millisecond) }
 
-// transact runs body in a transaction until it is committed, body fails for good, or ctx ends. Body may run several times, each time on the
-// current data. It must use its context, and return every error of the database.
+// transact runs body in a transaction, and retries until the transaction commits, body fails permanently, or ctx ends. Each attempt
+// sees the current data. body must use the context that it is given, and must return every database error.
 //
 // If ctx ends during a commit, the caller gets ErrUnavailable, and the commit may still be applied. A goroutine keeps the session until the
 // commit ends, and Close waits for that goroutine.
@@ -36,7 +36,8 @@ func (s *transactor) transact(ctx context.Context, body func(ctx context.Context
 
 func always(int) bool { return true }
 
-// transactWhile is like transact, but repeats only while again returns true. Again gets the number of failed attempts.
+// transactWhile runs body in a transaction. Before each retry it calls again with the number of failed attempts, and gives up if the
+// result is false. See transact for the other rules.
 func (s *transactor) transactWhile(ctx context.Context, body func(ctx context.Context) error, again func(attempts int) bool) error {
 	session, release, err := s.takeSession(ctx)
 	if err != nil {
@@ -61,7 +62,7 @@ func (s *transactor) transactWhile(ctx context.Context, body func(ctx context.Co
 				release()
 				return translate(err)
 			}
-			// The server has aborted the transaction, or will when the session's next one starts.
+			// The server has aborted the transaction, or will abort it when the session starts its next transaction.
 			abortLocally(ctx, session)
 		} else {
 			ended := make(chan error, 1)
@@ -109,8 +110,8 @@ func (s *transactor) takeSession(ctx context.Context) (session *mongo.Session, r
 	}, nil
 }
 
-// retryable reports whether a transaction that failed with err may be run again from its start. A repeated transaction finds out by the ID of
-// its commit whether an earlier try was stored.
+// retryable reports whether a transaction that failed with err may be retried from its start. The retry uses the commit ID to detect
+// whether an earlier attempt was stored.
 func retryable(err error) bool {
 	return hasLabel(err, labelTransient) || hasCode(err, codeInterrupted) || hasCode(err, codeNoSuchTransaction)
 }

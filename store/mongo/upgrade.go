@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// upgradedTogether is how many documents one transaction of a step reads.
+// upgradedTogether is how many documents a migration step reads in one transaction.
 const upgradedTogether = 500
 
 // Upgrade implements store.Store.
@@ -28,7 +28,7 @@ func (s *Store) Upgrade(ctx context.Context, term int64, schema int) (record.Ter
 		}
 		if err == nil && !stored.Upgrading {
 			stored.Schema++
-			err = s.setSchema(ctx, term, stored.Schema, true) // from now on no older version uses the store
+			err = s.setSchema(ctx, term, stored.Schema, true) // locks older versions out of the store
 		}
 		if err == nil {
 			err = s.takeStep(ctx, term, stored.Schema, s.config.StepTo(stored.Schema))
@@ -66,7 +66,7 @@ func (s *Store) convertFirstFormat(ctx context.Context, term int64) error {
 	})
 }
 
-// takeStep makes the changes that lead to a schema.
+// takeStep applies one migration step.
 func (s *Store) takeStep(ctx context.Context, term int64, schema int, step store.Step) error {
 	s.log.Info("changing the records of the store", "schema", schema, "step", step.Name)
 	for collection, change := range step.Changes {

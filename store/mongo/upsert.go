@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	statementDocuments = 64      // the most in one statement
-	statementBytes     = 1 << 20 // roughly the most in one statement; a larger document is written alone
-	commandBytes       = 8 << 20 // roughly the most in one command
+	statementDocuments = 64      // the most documents in one statement
+	statementBytes     = 1 << 20 // the approximate size limit of a statement; a larger document is written alone
+	commandBytes       = 8 << 20 // the approximate size limit of a command
 )
 
 // encodedDocument is a document as it will be stored.
@@ -23,8 +23,8 @@ type encodedDocument struct {
 
 // upsert replaces the documents that exist and inserts the others, in a transaction.
 //
-// One statement replaces many documents. It updates all their ids with a pipeline that picks each new document from a constant. The server
-// needs less than half the time that it would for one statement each.
+// One statement replaces many documents. It matches all their ids, and its pipeline picks each replacement from a constant array.
+// This takes the server less than half as long as one statement per document.
 func (s *database) upsert(ctx context.Context, collection *mongo.Collection, docs []encodedDocument) error {
 	var alone []mongo.WriteModel
 	var statements bson.A
@@ -84,7 +84,7 @@ func (s *database) upsert(ctx context.Context, collection *mongo.Collection, doc
 	return s.insertMissing(ctx, collection, missing, expected)
 }
 
-// update runs an update command whose statements have constants, which the driver's own updates cannot have.
+// update runs a raw update command, because the driver's update methods do not support per-statement constants.
 func (s *database) update(ctx context.Context, collection *mongo.Collection, statements bson.A) (matched int, err error) {
 	var answer struct {
 		N      int `bson:"n"`
@@ -101,7 +101,7 @@ func (s *database) update(ctx context.Context, collection *mongo.Collection, sta
 	return answer.N, err
 }
 
-// insertMissing inserts the docs that do not exist. Count is how many these are.
+// insertMissing inserts the docs that do not exist yet. count is the number of missing docs.
 func (s *database) insertMissing(ctx context.Context, collection *mongo.Collection, docs []encodedDocument, count int) error {
 	existing := map[string]bool{}
 	if count < len(docs) {

@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// AccessRevision reads the revision of Access.
+// AccessRevision implements store.Store.
 func (s *Store) AccessRevision(ctx context.Context) (int64, error) {
 	term, err := s.Term(ctx)
 	return term.AccessRevision, err

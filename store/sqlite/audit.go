@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// insertAudit stores an entry. It is false if the entry is stored already.
+// insertAudit stores an entry. It returns false if the entry already exists.
 func (w *writer) insertAudit(entry record.AuditEntry) (bool, error) {
 	doc, err := json.Marshal(entry)
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// minFreeDisk is how much room on the disk Check wants.
+// minFreeDisk is the free disk space below which Check reports a problem.
 const minFreeDisk = 64 << 20
 
-// checkDirectory returns what is wrong with the directory of path, "" for nothing.
+// checkDirectory describes the problem with the directory of path, or returns "" if the directory is usable.
 func checkDirectory(path string) string {
 	dir := filepath.Dir(path)
 	switch info, err := os.Stat(dir); {

@@ -43,10 +43,10 @@ func (w *writer) putHead(run record.Run) error {
 	return err
 }
 
-// encodedCommit has the values of a commit's node records and events as they are inserted.
+// encodedCommit holds the column values for inserting a commit's node records and events.
 type encodedCommit struct{ nodes, events []any }
 
-// encodeCommit does what needs no transaction.
+// encodeCommit encodes the node records and events. It runs before the transaction, because it needs no lock.
 func encodeCommit(commit record.Commit) (encodedCommit, error) {
 	var item *itemError
 	nodes, err := encode(commit.Nodes)
@@ -71,7 +71,7 @@ func encodeCommit(commit record.Commit) (encodedCommit, error) {
 	return encoded, nil
 }
 
-// applyCommit writes commit, except the playbook's text. run is the run after it.
+// applyCommit writes a commit, except for the playbook's text. run is the new state of the run.
 func (w *writer) applyCommit(term int64, commit record.Commit, run record.Run, encoded encodedCommit) error {
 	run.CommitID, run.Term, run.Stamped = commit.ID, term, false
 	if err := w.insertRequests(commit.Requests); err != nil {
@@ -199,7 +199,7 @@ func (s *Store) Claim(ctx context.Context, term int64, runID string) (record.Run
 	return run, nodes, s.wrap(what, err)
 }
 
-// SetWaiting records what a run waits for. The rest of its document stays as it is, whoever wrote it.
+// SetWaiting sets a run's wait reason. It preserves the rest of the document, even fields that another version wrote.
 func (s *Store) SetWaiting(ctx context.Context, term int64, runID string, wait record.Wait) error {
 	what := "record what run " + runID + " waits for"
 	doc, err := json.Marshal(wait)
@@ -219,7 +219,7 @@ func (s *Store) SetWaiting(ctx context.Context, term int64, runID string, wait r
 	})
 }
 
-// staleTerm is the error of a write of an earlier term than the one that has claimed the run.
+// staleTerm returns the error for a write to a run that a later term has claimed.
 func staleTerm(run record.Run, term int64) error {
 	return fmt.Errorf("term %d has claimed the run, this is term %d: %w", run.Term, term, store.ErrStaleTerm)
 }

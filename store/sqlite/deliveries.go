@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// delivery reads what a hook still has to be told about a run; nil if that is nothing.
+// delivery reads the delivery record for a run and a hook. It returns nil if there is none.
 func (w *writer) delivery(runID, hook string) (*record.Delivery, error) {
 	var doc string
 	err := w.row("SELECT doc FROM deliveries_data WHERE run_id = ? AND hook = ?", []any{runID, hook}, &doc)
@@ -34,7 +34,7 @@ func (w *writer) putDelivery(delivery record.Delivery) error {
 	return err
 }
 
-// commitDeliveries writes those of a commit.
+// commitDeliveries writes the deliveries of a commit.
 func (w *writer) commitDeliveries(committed []record.Delivery) error {
 	for _, delivery := range committed {
 		stored, err := w.delivery(delivery.RunID, delivery.Hook)
@@ -77,7 +77,7 @@ func (s *Store) SaveDelivery(ctx context.Context, term int64, delivery record.De
 	return next, err
 }
 
-// Delivery reads what a hook still has to be told about a run.
+// Delivery reads the record of a run's events that have not been sent to a hook.
 func (s *Store) Delivery(ctx context.Context, runID, hook string) (record.Delivery, error) {
 	what := fmt.Sprintf("read what hook %s has to be told about run %s", hook, runID)
 	var found []record.Delivery
@@ -85,7 +85,7 @@ func (s *Store) Delivery(ctx context.Context, runID, hook string) (record.Delive
 	return first(s, what, found, err)
 }
 
-// Deliveries pages through what hooks still have to be told.
+// Deliveries pages through the delivery records of one hook, or of all hooks.
 func (s *Store) Deliveries(ctx context.Context, hook string, page store.Page) ([]record.Delivery, string, error) {
 	var where conditions
 	if page.Cursor != "" {

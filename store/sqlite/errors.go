@@ -14,13 +14,13 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// storeErrors are the errors that a caller of the store knows.
+// storeErrors lists the sentinel errors of package store.
 var storeErrors = []error{
 	store.ErrStaleTerm, store.ErrConflict, store.ErrNotFound, store.ErrExists, store.ErrUnavailable, store.ErrUnusable, store.ErrNotStorable,
 	store.ErrKeyReused,
 }
 
-// wrap adds to err what was tried, and wraps the error of a store that fits.
+// wrap translates err, and prefixes it with the operation that failed.
 func (s *Store) wrap(what string, err error) error {
 	if err == nil {
 		return nil
@@ -28,7 +28,7 @@ func (s *Store) wrap(what string, err error) error {
 	return fmt.Errorf("%s: %w", what, translate(s.path, err))
 }
 
-// translate wraps an error of SQLite in the error of a store that fits, with what to do.
+// translate wraps a SQLite error in the matching error of package store, and adds advice for the operator.
 func translate(path string, err error) error {
 	for _, known := range storeErrors {
 		if errors.Is(err, known) {
@@ -65,7 +65,7 @@ func translate(path string, err error) error {
 	case codes.SQLITE_CORRUPT:
 		return fmt.Errorf("%s is damaged, restore it from a backup: %w: %w", path, store.ErrUnusable, err)
 	case codes.SQLITE_CANTOPEN:
-		if open, openErr := os.Open(os.DevNull); openErr != nil { // for want of file descriptors
+		if open, openErr := os.Open(os.DevNull); openErr != nil { // the process is out of file descriptors
 			return fmt.Errorf("%s cannot be opened: %w: %w", path, store.ErrUnavailable, openErr)
 		} else {
 			_ = open.Close()
@@ -77,7 +77,7 @@ func translate(path string, err error) error {
 	return err
 }
 
-// lacksTable reports whether a statement has failed because an earlier version has made the file, and Init has not run since.
+// lacksTable reports whether a statement failed on a missing table. That happens with an earlier version's file until Init has run.
 func lacksTable(err error) bool {
 	var sqliteErr *driver.Error
 	return errors.As(err, &sqliteErr) && strings.Contains(sqliteErr.Error(), "no such table")

@@ -43,7 +43,8 @@ func (s *Store) Follow(ctx context.Context, runID string, after int64, deliver f
 		case ctx.Err() != nil:
 			return nil
 		case err != nil && (first || !errors.Is(err, store.ErrNotFound)):
-			return err // a run that was found at first has expired since: there is nothing more to deliver
+			// ErrNotFound counts only on the first read. Later it means that the run has expired and has no more events.
+			return err
 		case len(events) > 0:
 			if err := deliver(events); err != nil {
 				return err

@@ -10,7 +10,7 @@ import (
 // expireLimit is how many records are deleted in one transaction, so that other writes need not wait long.
 const expireLimit = 1000
 
-// Maintain deletes what has expired, in small steps, until ctx ends.
+// Maintain deletes expired records in small transactions until ctx ends.
 func (s *Store) Maintain(ctx context.Context) error {
 	tick := time.NewTicker(s.expireInterval)
 	defer tick.Stop()
@@ -26,7 +26,7 @@ func (s *Store) Maintain(ctx context.Context) error {
 	}
 }
 
-// expire deletes until nothing that has expired is left, or ctx ends.
+// expire deletes all expired records, unless ctx ends first.
 func (s *Store) expire(ctx context.Context) error {
 	for more := true; more; {
 		err := s.write(ctx, "delete what has expired", func(w *writer) error {
@@ -46,7 +46,7 @@ func (s *Store) expire(ctx context.Context) error {
 	return nil
 }
 
-// expireAccess deletes audit entries and tokens whose time has passed.
+// expireAccess deletes expired audit entries and tokens.
 func (w *writer) expireAccess(now time.Time) (more bool, err error) {
 	if _, err := w.exec("DELETE FROM tokens_data WHERE expire_ms < ?", now.Add(-store.TokenKept).UnixMilli()); err != nil {
 		return false, err
@@ -55,8 +55,8 @@ func (w *writer) expireAccess(now time.Time) (more bool, err error) {
 	return deleted == expireLimit, err
 }
 
-// expire does one step; before is the finish_ts before which everything has expired. The run itself is deleted first; it is
-// listed in expired_runs until all its other records are deleted too.
+// expire deletes one batch of the records that finished before the given time. It deletes a run's own row first, and lists the run
+// in expired_runs until its other records are deleted too.
 func (w *writer) expire(before int64) (more bool, err error) {
 	var runID string
 	listed, err := w.texts("SELECT run_id FROM expired_runs LIMIT 1")

@@ -21,24 +21,24 @@ const applicationID = 0x52504c59
 // maxReaders is how many reads may be in progress at once.
 const maxReaders = 4
 
-// file is an open database file: its lock, the one connection that writes, and those that read.
+// file is an open database file with its lock, one write connection and a pool of read connections.
 type file struct {
 	path      string
-	identity  os.FileInfo // of what was at path when it was opened
+	identity  os.FileInfo // identifies the file that was opened, to detect its replacement
 	lock      *os.File
-	writing   *sql.DB       // has only conn
+	writing   *sql.DB       // a pool whose only connection is conn
 	conn      *sql.Conn     // used while writeLock is held
 	writeLock chan struct{} // holds a token while nobody writes
 	closed    chan struct{}
-	queue     queue // of those who write
+	queue     queue // the writes that wait for writeLock
 	writer    *writer
 	readers   *sql.DB
-	queries   sync.Map // of readers' *sql.Stmt by text
+	queries   sync.Map // prepared read statements (*sql.Stmt), by query text
 	ready     atomic.Bool
 }
 
-// openFile takes the lock and opens what is there, or a new file. It changes nothing. It refuses a file of another program, and a new one in
-// the place of a store that has vanished.
+// openFile locks and opens the database file, and creates it if it is missing. It does not change the contents. It refuses another
+// program's database, and refuses to create a new file if an earlier store has vanished from this path.
 func openFile(ctx context.Context, path string, settings store.Config) (opened *file, err error) {
 	f := &file{path: path, writeLock: make(chan struct{}, 1), closed: make(chan struct{})}
 	f.writeLock <- struct{}{}
@@ -95,12 +95,12 @@ func createFile(path string) (os.FileInfo, error) {
 	return created.Stat()
 }
 
-// openOrCreate opens a file for writing. One that root creates gets the owner of its directory, so that the service can open it. SQLite gives
-// the files that it makes beside a database the owner of the database.
+// openOrCreate opens a file for writing. If root creates the file, it is given to the directory's owner, so that the service can
+// open it. SQLite then gives its auxiliary files the same owner as the database.
 func openOrCreate(path string) (*os.File, error) {
 	created, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, os.ErrExist) {
-		return os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600) // it may be a link to a file that is missing
+		return os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600) // path may be a dangling symlink
 	}
 	if err != nil || os.Geteuid() != 0 {
 		return created, err
@@ -111,13 +111,13 @@ func openOrCreate(path string) (*os.File, error) {
 			err = created.Chown(int(owner.Uid), int(owner.Gid))
 		}
 	}
-	if err != nil && !errors.Is(err, os.ErrPermission) { // root in a container may not give files away
+	if err != nil && !errors.Is(err, os.ErrPermission) { // root in a container may lack the permission to chown
 		return nil, errors.Join(fmt.Errorf("give %s the owner of its directory: %w", path, err), created.Close())
 	}
 	return created, nil
 }
 
-// checkInPlace fails when the file that is open is no longer the one at its path: what is written to it would be lost.
+// checkInPlace fails if the open file has been removed or replaced, because writes to it would be lost.
 func (f *file) checkInPlace() error {
 	found, err := os.Stat(f.path)
 	switch {
@@ -133,7 +133,7 @@ func (f *file) checkInPlace() error {
 	return nil
 }
 
-// syncDirectory writes the names of new files in path's directory to the disk.
+// syncDirectory syncs the directory that contains path, so that new files survive a crash.
 func syncDirectory(path string) error {
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
@@ -177,7 +177,7 @@ func (f *file) close() error {
 		errs = append(errs, f.readers.Close())
 	}
 	if f.conn != nil {
-		for _, statement := range f.writer.prepared { // with an open one, SQLite would not move its log into the file
+		for _, statement := range f.writer.prepared { // SQLite does not checkpoint its WAL on close while a statement is open
 			errs = append(errs, statement.Close())
 		}
 		errs = append(errs, f.conn.Close())
@@ -191,7 +191,7 @@ func (f *file) close() error {
 	return errors.Join(errs...)
 }
 
-// query calls each with every row.
+// query runs a read query, and passes every row to the callback.
 func (f *file) query(ctx context.Context, query string, args []any, each func(row *sql.Rows) error) error {
 	prepared, ok := f.queries.Load(query)
 	if !ok {
@@ -210,7 +210,7 @@ func (f *file) query(ctx context.Context, query string, args []any, each func(ro
 	return f.explainClosed(err)
 }
 
-// explainClosed wraps an error that the closing of the file may have caused.
+// explainClosed marks an error as ErrUnavailable if the file has been closed.
 func (f *file) explainClosed(err error) error {
 	select {
 	case <-f.closed:

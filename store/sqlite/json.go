@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// itemError is why an item has no JSON.
+// itemError reports which item could not be encoded as JSON, and why.
 type itemError struct {
 	index int
 	err   error
@@ -19,7 +19,7 @@ type itemError struct {
 
 func (e *itemError) Error() string { return e.err.Error() }
 
-// Unwrap makes it an ErrNotStorable.
+// Unwrap makes the error match ErrNotStorable.
 func (e *itemError) Unwrap() []error { return []error{store.ErrNotStorable, e.err} }
 
 // encode writes the JSON of each item. Its error is an itemError.
@@ -54,7 +54,7 @@ func decode[T any](docs []string) ([]T, error) {
 	return items, err
 }
 
-// parallel divides n items among the processors, if there are many of them, and waits for all.
+// parallel splits n items into ranges, calls work for the ranges concurrently, and waits. A small n is handled in one call.
 func parallel(n int, work func(from, to int) error) error {
 	parts := min(runtime.GOMAXPROCS(0), 1+n/128)
 	if parts == 1 {
@@ -85,7 +85,7 @@ func scanJSON(row *sql.Rows, values ...any) error {
 	return nil
 }
 
-// appendJSON appends every row's only column, read as JSON, to items.
+// appendJSON returns a row callback that decodes a single JSON column and appends the value to items.
 func appendJSON[T any](items *[]T) func(row *sql.Rows) error {
 	return func(row *sql.Rows) error {
 		var item T
@@ -95,8 +95,8 @@ func appendJSON[T any](items *[]T) func(row *sql.Rows) error {
 	}
 }
 
-// appendTexts appends the rows' text to docs; it sets found for any row, also for one without text, which stands for a run
-// that has no such records.
+// appendTexts returns a row callback that appends a text column to docs and sets found. A NULL row only sets found: it means that
+// the run exists but has no matching records.
 func appendTexts(docs *[]string, found *bool) func(row *sql.Rows) error {
 	return func(row *sql.Rows) error {
 		*found = true

@@ -16,10 +16,10 @@ import (
 // errInUse means that another process has the lock.
 var errInUse = fmt.Errorf("which must end first: %w", store.ErrUnusable)
 
-// lock takes the database for this process until the returned file is closed or the process ends. It is a lock on a file
-// beside it, because closing any other descriptor of the database itself would drop SQLite's own locks.
+// lock reserves the database for this process until the returned file is closed or the process ends. It locks a separate file,
+// because closing any extra descriptor of the database itself would drop SQLite's own locks.
 func lock(path string) (*os.File, error) {
-	// All names of a file must lead to one lock.
+	// Resolve symlinks, so that all paths to the database use the same lock.
 	if file, err := filepath.EvalSymlinks(path); err == nil {
 		path = file
 	} else if dir, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil {

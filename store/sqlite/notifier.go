@@ -2,19 +2,19 @@ package sqlite
 
 import "sync"
 
-// notifier wakes the followers of a run when events of it were committed. The zero value is ready for use.
+// notifier wakes Follow calls when their run has new events. The zero value is ready for use.
 type notifier struct {
 	mu   sync.Mutex // taken last: no other lock is taken while it is held
 	runs map[string]*subscription
 }
 
-// subscription is closed, and replaced, when there are new events.
+// subscription is shared by the followers of one run. Its channel is closed and replaced when there are new events.
 type subscription struct {
 	followers int
 	changed   chan struct{}
 }
 
-// subscribe is called before changed, and followed by one unsubscribe.
+// subscribe registers a follower. Call it before changed, and pair it with one call of unsubscribe.
 func (n *notifier) subscribe(runID string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -36,7 +36,7 @@ func (n *notifier) unsubscribe(runID string) {
 	}
 }
 
-// changed is closed when events are committed from now on. Only a subscriber may call it.
+// changed returns a channel that is closed at the next commit of events. Only a subscriber may call it.
 func (n *notifier) changed(runID string) <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()

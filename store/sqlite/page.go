@@ -11,13 +11,13 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// formatCursor names the list and the keys of the last item before the next page.
+// formatCursor encodes a cursor from the list's name and the sort keys of the last item on the page.
 func formatCursor(list string, keys ...any) string {
 	text, _ := json.Marshal(append([]any{list}, keys...))
 	return base64.RawURLEncoding.EncodeToString(text)
 }
 
-// parseCursor reads the keys of a cursor of list into keys.
+// parseCursor checks that a cursor belongs to list, and decodes its sort keys into keys.
 func parseCursor(cursor, list string, keys ...any) error {
 	var parts []json.RawMessage
 	raw, err := base64.RawURLEncoding.DecodeString(cursor)
@@ -43,7 +43,7 @@ func parseCursor(cursor, list string, keys ...any) error {
 
 var errOtherList = errors.New("it is of another list")
 
-// limitOf is one more than the page holds, which shows whether there is a next page.
+// limitOf returns the SQL LIMIT for a page. It asks for one extra row, which shows whether there is a next page.
 func limitOf(page store.Page) int {
 	if page.Limit <= 0 {
 		return -1
@@ -60,7 +60,7 @@ func trim[T any](items []T, page store.Page, cursorAfter func(last T) string) ([
 	return items, cursorAfter(items[page.Limit-1])
 }
 
-// conditions of a query, all of which must hold.
+// conditions builds a WHERE clause whose terms are joined by AND.
 type conditions struct {
 	terms []string
 	args  []any
@@ -81,7 +81,7 @@ func andOneOf[T ~string](c *conditions, column string, values []T) {
 	}
 }
 
-// andFor requires a run to be of a cluster and a playbook that the patterns of one of the bindings match, if there are any.
+// andFor requires the run's cluster and playbook to match one of the bindings. It adds nothing if bindings is empty.
 func andFor(c *conditions, bindings []record.Binding) {
 	var alternatives []string
 	for i := range bindings {

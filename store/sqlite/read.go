@@ -79,7 +79,7 @@ func (s *Store) RunNodeHeads(ctx context.Context, runID string) ([]record.RunNod
 		found = true
 		var name, state, stages sql.NullString
 		if err := row.Scan(&name, &state, &stages); err != nil || !name.Valid {
-			return err // there may be no nodes
+			return err // a NULL name means that the run has no nodes
 		}
 		node := record.RunNode{Node: name.String, State: record.NodeState(state.String)}
 		if stages.Valid {
@@ -107,7 +107,7 @@ func (s *Store) RunNodeHeads(ctx context.Context, runID string) ([]record.RunNod
 	return nodes, err
 }
 
-// first is the only record that a query found, or ErrNotFound.
+// first returns the first record that a query found, or ErrNotFound.
 func first[T any](s *Store, what string, found []T, err error) (record T, _ error) {
 	switch {
 	case err != nil:

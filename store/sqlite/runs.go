@@ -12,11 +12,12 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// SQLite uses an index on an expression only for a query that has the same text.
+// SQLite uses an expression index only if the query spells the expression exactly as the index does.
 const (
 	playbookOfRun = "json_extract(doc, '$.playbook.name')"
-	// everFailed is true if the history of a node has FAILED, ROLLBACK_FAILED or UNKNOWN. Every write of a node record evaluates it, and
-	// GLOB takes a third of the time of instr, and needs no parsing. A payload may have such a text too, so readers check the history.
+	// everFailed is true if a node's history contains FAILED, ROLLBACK_FAILED or UNKNOWN. Every write of a node record evaluates it,
+	// so it uses GLOB, which parses no JSON and takes a third of the time of instr. A payload could contain the same text, so
+	// readers must still check the history.
 	everFailed = `(doc GLOB '*FAILED","ts":*' OR doc GLOB '*UNKNOWN","ts":*')`
 )
 
@@ -63,8 +64,8 @@ func (s *Store) RunSummaries(ctx context.Context, filter store.RunFilter, page s
 	return runs, next, err
 }
 
-// readRuns reads a column of the runs of a page, and of one more. If filter.Scan has ended the search, it has left out all runs that were
-// created before the millisecond rest.
+// readRuns reads one column for a page of runs, plus one extra row. If filter.Scan cut the search short, rest is a time in
+// milliseconds, and the runs created before that time were not examined.
 func (s *Store) readRuns(ctx context.Context, column string, filter store.RunFilter, after *store.Position, page store.Page,
 	each func(*sql.Rows) error) (rest *int64, err error) {
 	const order = " ORDER BY created_ms DESC, id DESC"
@@ -102,13 +103,13 @@ func (s *Store) readRuns(ctx context.Context, column string, filter store.RunFil
 		append(where.args, limitOf(page)), each)
 }
 
-// indexedConditions are those that an index answers without reading a run.
+// indexedConditions returns the conditions that an index can evaluate without reading a run.
 func indexedConditions(filter store.RunFilter, since int64, after *store.Position) conditions {
 	var where conditions
 	if since != math.MinInt64 {
 		where.and("created_ms >= ?", since)
 	}
-	// A search of an index takes one upper bound, so it gets the tighter one.
+	// An index scan uses only one upper bound, so choose the tighter of Until and the cursor.
 	if until := filter.Until.UnixMilli(); !filter.Until.IsZero() && (after == nil || until <= after.Time) {
 		after = &store.Position{Time: until}
 	}
@@ -116,7 +117,8 @@ func indexedConditions(filter store.RunFilter, since int64, after *store.Positio
 		where.and("(created_ms, id) < (?, ?)", after.Time, after.Key)
 	}
 	switch {
-	case filter.Playbook != "" && filter.Cluster != "": // the index of playbooks has the cluster too, and + rules out the other index
+	// The playbook index also covers the cluster. The unary + keeps SQLite from choosing the cluster index.
+	case filter.Playbook != "" && filter.Cluster != "":
 		where.and(playbookOfRun+" = ? AND +cluster = ?", filter.Playbook, filter.Cluster)
 	case filter.Playbook != "":
 		where.and(playbookOfRun+" = ?", filter.Playbook)
@@ -126,7 +128,7 @@ func indexedConditions(filter store.RunFilter, since int64, after *store.Positio
 	return where
 }
 
-// andTexts adds the conditions on parts of texts.
+// andTexts adds the substring conditions of a filter.
 func andTexts(where *conditions, filter store.RunFilter) {
 	if filter.RequestedBy != "" {
 		part := containing(filter.RequestedBy)
@@ -145,7 +147,7 @@ func andTexts(where *conditions, filter store.RunFilter) {
 	}
 }
 
-// containing returns the GLOB pattern of texts that contain part, in any case. LIKE knows the cases of ASCII only.
+// containing returns a GLOB pattern that finds part, ignoring case. LIKE would ignore case only for ASCII.
 func containing(part string) string {
 	var pattern strings.Builder
 	for _, r := range part {
@@ -178,7 +180,7 @@ func (s *Store) NodeFailures(ctx context.Context, runID string, limit int) ([]re
 		})
 	}
 	err := read(failedNodes)
-	if err != nil && strings.Contains(err.Error(), "no such index") { // in the file of an earlier version, until Init has added it
+	if err != nil && strings.Contains(err.Error(), "no such index") { // an earlier version's file lacks the index until Init runs
 		err = read(strings.Replace(failedNodes, failedIndex, "", 1))
 	}
 	return failures, err
@@ -186,7 +188,7 @@ func (s *Store) NodeFailures(ctx context.Context, runID string, limit int) ([]re
 
 // NodeInRuns reads the records of one node in some runs.
 func (s *Store) NodeInRuns(ctx context.Context, node string, runIDs []string) ([]record.RunNode, error) {
-	ids, _ := json.Marshal(runIDs) // strings
+	ids, _ := json.Marshal(runIDs) // cannot fail for strings
 	var nodes []record.RunNode
 	err := s.read(ctx, "read node "+node+" of several runs",
 		"SELECT doc FROM playbook_run_agents_data WHERE run_id IN (SELECT value FROM json_each(?)) AND node = ?", []any{string(ids), node}, appendJSON(&nodes))

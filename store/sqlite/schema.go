@@ -9,15 +9,16 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// table holds the records of one kind. The table <name>_data has the JSON of each record in doc, and beside it the columns
-// that it is found by; the view <name> has every field of the JSON as a column, for people. Generated columns of the table
-// itself would do the same, but SQLite computes even virtual ones whenever a row is written, which took longer than the rest
-// of a commit.
+// table describes how one kind of record is stored. The table <name>_data has each record's JSON in the column doc, plus the columns
+// that queries search by. For manual queries, the view <name> shows every JSON field as a column.
+//
+// Generated columns could replace the view. But SQLite computes even virtual columns on every write, which takes longer than the
+// rest of a commit.
 type table struct {
 	name    string
-	keys    string // with their types
+	keys    string // the search columns, with their SQL types
 	primary string
-	fields  []string          // of the record
+	fields  []string          // the record's JSON fields
 	views   map[string]string // the expressions of fields that are not in doc
 	options string
 }
@@ -56,7 +57,7 @@ var tables = []table{
 		fields:  store.FieldNames[record.Event](),
 		options: "WITHOUT ROWID",
 	},
-	// What hooks have to be told of a run is deleted with the run.
+	// A run's deliveries are deleted with the run.
 	{name: "deliveries", keys: "run_id TEXT, hook TEXT", primary: "run_id, hook", fields: store.FieldNames[record.Delivery](), options: "WITHOUT ROWID"},
 	{
 		name:    "nodes",
@@ -73,7 +74,7 @@ var tables = []table{
 	{name: "enrolments", keys: "id TEXT", primary: "id", fields: store.FieldNames[record.Enrolment](), options: "WITHOUT ROWID"},
 	{name: "tokens", keys: "id TEXT, expire_ms INTEGER", primary: "id", fields: store.FieldNames[record.Token](), options: "WITHOUT ROWID"},
 	{name: "audit", keys: "id TEXT, ts_ms INTEGER, expire_ms INTEGER", primary: "id", fields: store.FieldNames[record.AuditEntry]()},
-	// The key of a run is deleted with the run; any other one has finish_ms.
+	// A key that belongs to a run is deleted with the run. Other keys expire by finish_ms.
 	{
 		name:    "idempotency_keys",
 		keys:    "key TEXT, run_id TEXT, finish_ms INTEGER",
@@ -95,7 +96,7 @@ var indexes = []string{
 	"idempotency_keys_finished ON idempotency_keys_data (finish_ms) WHERE finish_ms IS NOT NULL",
 }
 
-// definitions are the statements that create everything that is missing but the views.
+// definitions returns the statements that create any missing tables and indexes. It does not cover the views.
 func definitions() []string {
 	var all []string
 	for _, table := range tables {
@@ -104,17 +105,17 @@ func definitions() []string {
 	for _, index := range indexes {
 		all = append(all, "CREATE INDEX IF NOT EXISTS "+index)
 	}
-	// Runs that have expired, until Maintain has deleted all their records.
+	// expired_runs lists each expired run until Maintain has deleted all its records.
 	return append(all, "CREATE TABLE IF NOT EXISTS expired_runs (run_id TEXT PRIMARY KEY)")
 }
 
-// view is the statement that creates the table's view. It has json_extract in place of ->>: sqlite3 before 3.38, which distributions still have, refuses
-// a file in which any view has an operator that it does not know.
+// view returns the statement that creates the table's view. It uses json_extract rather than ->>, because some distributions still
+// ship a sqlite3 older than 3.38. That version refuses the whole file if a view uses an unknown operator.
 func (t *table) view() string {
 	return fmt.Sprintf("CREATE VIEW %s AS SELECT %s FROM %s_data data", t.name, strings.Join(t.viewColumns(), ", "), t.name)
 }
 
-// viewColumns are the table's own columns, and one for each field of the record that is not among them.
+// viewColumns returns the table's own columns, plus a column for each remaining field of the record.
 func (t *table) viewColumns() []string {
 	var keys []string
 	for key := range strings.SplitSeq(t.keys, ", ") {
@@ -135,7 +136,7 @@ func (t *table) viewColumns() []string {
 	return columns
 }
 
-// tuples is rows times (?, ?, …) with as many values as columns.
+// tuples returns SQL placeholders. For example, tuples(2, 3) is "(?,?,?),(?,?,?)".
 func tuples(rows, columns int) string {
 	tuple := "(" + strings.Repeat("?,", columns-1) + "?)"
 	return strings.Repeat(tuple+",", rows-1) + tuple

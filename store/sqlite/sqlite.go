@@ -1,13 +1,12 @@
 // Package sqlite keeps the primary store in one SQLite file, for one replica.
 //
-// A commit is one transaction, and is acknowledged once it is on the disk (WAL with synchronous=FULL): it survives a
-// kill and a power cut. All writes go through one connection, one after the other, so that nothing changes between what a
-// write checks and what it writes; reads have connections of their own and see whatever was acknowledged. While a store is in
-// use no other process can use its file: a lock on <file>.lock names the process.
+// A commit is one transaction. It is acknowledged once it is on disk (WAL with synchronous=FULL), so it survives a kill or a power cut.
+// Writes are serialized on one connection, so nothing can change between a write's checks and its updates. Reads use separate connections,
+// and see every acknowledged write. A lock on <file>.lock keeps other processes out, and that file names the process that holds the lock.
 //
-// For people there is a view of each collection (playbooks, playbook_runs, playbook_run_agents,
-// playbook_run_events, nodes, schedules, freezes, clusters, audit, tokens, bindings, disabled_nodes, enrolments, terms, idempotency_keys),
-// with the record's JSON in doc and a column for each of its fields.
+// For manual queries, each collection has a view with the record's JSON in doc and a column for each field. The views are playbooks,
+// playbook_runs, playbook_run_agents, playbook_run_events, nodes, schedules, freezes, clusters, audit, tokens, bindings,
+// disabled_nodes, enrolments, terms and idempotency_keys.
 package sqlite
 
 import (
@@ -27,11 +26,11 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// Config says where the file is (URL: sqlite:///var/lib/replicante/core.db, or sqlite:core.db in the working directory;
-// Database is not used), and how often expired records are deleted.
+// Config configures a SQLite store. URL names the file: sqlite:///var/lib/replicante/core.db for an absolute path, or sqlite:core.db
+// for a relative path. Database is not used.
 type Config struct {
 	store.Config
-	ExpireInterval time.Duration // 0: a minute
+	ExpireInterval time.Duration // how often expired records are deleted; one minute by default
 	Log            hclog.Logger
 }
 
@@ -52,10 +51,10 @@ type Store struct {
 
 var _ store.Store = (*Store)(nil)
 
-// fdatasync is as durable as fsync and takes a commit half the time. It is set for the whole process.
+// fdatasync makes SQLite use fdatasync, which is as durable as fsync and halves the commit time. It affects the whole process.
 var fdatasync = sync.OnceFunc(func() { _, _ = driver.Fdatasync(true) })
 
-// Open returns the store of config. It does not open the file: Check, Init and the first use do, and return what is wrong.
+// Open returns a store without opening its file. Check, Init or the first other call opens the file and reports any problem.
 func Open(_ context.Context, config Config) (*Store, error) {
 	path, err := pathOf(config.URL)
 	if err != nil {
@@ -109,7 +108,7 @@ func (s *Store) Close() error {
 	return f.close()
 }
 
-// connect returns the open file, and opens it if it is not.
+// connect returns the file, and opens it first if necessary.
 func (s *Store) connect(ctx context.Context) (*file, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,7 +148,7 @@ func (s *Store) ready(ctx context.Context) (*file, error) {
 	return f, nil
 }
 
-// read calls each with every row that query returns.
+// read runs a query, and passes every row to the callback.
 func (s *Store) read(ctx context.Context, what, query string, args []any, each func(row *sql.Rows) error) error {
 	f, err := s.ready(ctx)
 	if err == nil {

@@ -20,7 +20,7 @@ type stamping struct {
 	runID string
 }
 
-// StampFinished stamps all records of a finished run. Its idempotency records need no stamp: they are deleted with it.
+// StampFinished sets finish_ts on all records of a finished run. It skips idempotency records, which are deleted with the run.
 func (s *Store) StampFinished(ctx context.Context, term int64, runID string) error {
 	st := stamping{store: s, term: term, runID: runID}
 	for {
@@ -31,7 +31,7 @@ func (s *Store) StampFinished(ctx context.Context, term int64, runID string) err
 	}
 }
 
-// once stamps what the run has. It is not done if a commit came in between: what that wrote must be stamped too.
+// once makes one pass over the run's records. done is false if a commit arrived meanwhile, because its records need stamps too.
 func (st *stamping) once(ctx context.Context) (done bool, err error) {
 	var rev int64
 	var finish string
@@ -59,7 +59,7 @@ func (st *stamping) once(ctx context.Context) (done bool, err error) {
 	return done, err
 }
 
-// step runs do in a transaction, on the run as it is stored, unless it must not be stamped.
+// step calls do with the stored run, inside a transaction. It fails if the run is unfinished or a later term has claimed it.
 func (st *stamping) step(ctx context.Context, do func(w *writer, run record.Run) error) error {
 	return st.store.write(ctx, "stamp run "+st.runID, func(w *writer) error {
 		run, err := w.head(st.runID)
@@ -75,7 +75,7 @@ func (st *stamping) step(ctx context.Context, do func(w *writer, run record.Run)
 	})
 }
 
-// stampAll stamps the run's records of a table, in steps by key.
+// stampAll stamps the run's records in one table, in batches ordered by key.
 func stampAll[K int64 | string](ctx context.Context, st *stamping, table, key string, after, end K, finish string) error {
 	for more := true; more; {
 		err := st.step(ctx, func(w *writer, _ record.Run) (err error) {
@@ -89,8 +89,8 @@ func stampAll[K int64 | string](ctx context.Context, st *stamping, table, key st
 	return nil
 }
 
-// stampSome stamps the next records of the run after the one whose key is after, and returns the last one's key and whether
-// there are more.
+// stampSome stamps the next batch of records whose key is greater than after. It returns the last key, and whether more records may
+// follow.
 func stampSome[K int64 | string](w *writer, table, key, runID string, after, end K, finish string) (K, bool, error) {
 	var last *K
 	if err := w.row(fmt.Sprintf("SELECT max(%s) FROM (SELECT %s FROM %s WHERE run_id = ? AND %s > ? ORDER BY %s LIMIT ?)", key, key, table, key, key),
@@ -102,7 +102,7 @@ func stampSome[K int64 | string](w *writer, table, key, runID string, after, end
 	return *last, true, err
 }
 
-// removeStamps removes what StampFinished has stamped.
+// removeStamps removes the finish_ts values that StampFinished set.
 func (w *writer) removeStamps(runID string) error {
 	for _, table := range []string{"playbook_run_agents_data", "playbook_run_events_data"} {
 		if _, err := w.exec(fmt.Sprintf("UPDATE %s SET doc = json_remove(doc, '$.finish_ts') WHERE run_id = ? AND doc ->> '$.finish_ts' IS NOT NULL", table), runID); err != nil {

@@ -29,7 +29,7 @@ func (s *Store) List(ctx context.Context, query store.Query, each func(store.Dec
 	err := s.read(ctx, "query", statement, append(where.args, cmp.Or(query.Limit, -1)), func(row *sql.Rows) error {
 		return each(func(into any) error { return scanJSON(row, into) })
 	})
-	if query.Table == store.TableEnrolments && lacksTable(err) { // an upgraded replica checks its callers before it has run Init
+	if query.Table == store.TableEnrolments && lacksTable(err) { // an upgraded replica authenticates callers before Init has run
 		return nil
 	}
 	return err

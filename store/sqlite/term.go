@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// Init creates the tables and the installation, unless they exist, and settles the TTL.
+// Init creates any missing tables and the installation id, and applies the configured TTL.
 func (s *Store) Init(ctx context.Context) error {
 	f, err := s.connect(ctx)
 	if err == nil && !f.ready.Load() && checkNeverUsed(s.path, "empty") != nil {
@@ -22,7 +22,7 @@ func (s *Store) Init(ctx context.Context) error {
 		err = f.exclusively(ctx, func() error { return f.init(ctx, s.settings) })
 	}
 	if err == nil {
-		if err := markUsed(s.path); err != nil { // the store works without it, and the next Init tries again
+		if err := markUsed(s.path); err != nil { // the store works without the marker file, and the next Init retries
 			s.log.Warn("cannot note that the store is in use, so its loss may go unnoticed", "error", err)
 		}
 	}
@@ -31,10 +31,10 @@ func (s *Store) Init(ctx context.Context) error {
 
 func (f *file) init(ctx context.Context, settings store.Config) error {
 	if f.ready.Load() {
-		// A new index of a large file may take longer than the caller waits. If that rolled it back, no later attempt would get further.
+		// Ignore the caller's timeout. Building an index in a large file may take longer, and then every attempt would be rolled back.
 		ctx := context.WithoutCancel(ctx)
 		return f.begin(ctx, func(w *writer) error {
-			if err := w.createMissing(ctx); err != nil { // of a file that an earlier version has made
+			if err := w.createMissing(ctx); err != nil { // a file from an earlier version may lack tables or indexes
 				return err
 			}
 			term, err := w.term()
@@ -44,7 +44,7 @@ func (f *file) init(ctx context.Context, settings store.Config) error {
 			return w.putTerm(term)
 		})
 	}
-	// These cannot be set inside a transaction; both stay with the file.
+	// These pragmas cannot be set inside a transaction. Both are stored in the file.
 	for _, pragma := range []string{"page_size = 8192", "journal_mode = WAL"} {
 		if _, err := f.conn.ExecContext(ctx, "PRAGMA "+pragma); err != nil {
 			return err
@@ -68,7 +68,7 @@ func (f *file) init(ctx context.Context, settings store.Config) error {
 	return err
 }
 
-// createMissing creates what is missing of the tables and indexes, and the views that another version has made with other columns.
+// createMissing creates missing tables and indexes, and recreates any view whose definition differs from this version's.
 func (w *writer) createMissing(ctx context.Context) error {
 	for _, definition := range append(definitions(), fmt.Sprintf("PRAGMA application_id = %d", applicationID)) {
 		if _, err := w.conn.ExecContext(ctx, definition); err != nil {
@@ -110,8 +110,7 @@ func (w *writer) term() (record.Term, error) {
 	return term, json.Unmarshal([]byte(doc), &term)
 }
 
-// fence refuses a term that is not the latest. Nobody else writes at the same time, so the record need not be changed to make
-// another writer conflict.
+// fence refuses a term that is not the latest. Reading the terms record is enough, because there are no concurrent writers.
 func (w *writer) fence(term int64) error {
 	latest, err := w.term()
 	switch {
@@ -125,7 +124,7 @@ func (w *writer) fence(term int64) error {
 	return nil
 }
 
-// Ping finds out whether Term would.
+// Ping checks that the terms record can be read.
 func (s *Store) Ping(ctx context.Context) error {
 	_, err := s.Term(ctx)
 	return err

@@ -11,7 +11,7 @@ import (
 // maxTogether is how many writes one transaction may have.
 const maxTogether = 64
 
-// write is one that waits for its transaction.
+// write is a queued write that waits for its transaction.
 type write struct {
 	ctx  context.Context
 	do   func(w *writer) error
@@ -19,7 +19,7 @@ type write struct {
 	over chan struct{} // closed when err is final
 }
 
-// newWrite has a panic of do as its error: those that share the transaction shall not be lost with it.
+// newWrite wraps do so that a panic becomes an error. The other writes in the same transaction then still complete.
 func newWrite(ctx context.Context, do func(w *writer) error) *write {
 	return &write{ctx: ctx, over: make(chan struct{}), do: func(w *writer) (err error) {
 		defer func() {
@@ -31,7 +31,7 @@ func newWrite(ctx context.Context, do func(w *writer) error) *write {
 	}}
 }
 
-// queue has the writes that wait.
+// queue holds the writes that wait for a transaction.
 type queue struct {
 	mu     sync.Mutex // no other lock is taken under it
 	writes []*write
@@ -43,7 +43,7 @@ func (q *queue) add(w *write) {
 	q.writes = append(q.writes, w)
 }
 
-// next takes those of the next transaction.
+// next removes and returns the writes for the next transaction.
 func (q *queue) next() []*write {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -52,7 +52,7 @@ func (q *queue) next() []*write {
 	return taken
 }
 
-// remove is false if the write was taken already.
+// remove takes a write out of the queue. It returns false if a transaction has already taken the write.
 func (q *queue) remove(w *write) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -64,9 +64,8 @@ func (q *queue) remove(w *write) bool {
 	return true
 }
 
-// transaction runs do in a transaction, while nobody else writes. Writes that come while another transaction is being written to the disk
-// share the next one: the disk is waited for once for all of them, and each still succeeds or fails alone. do may be run again after
-// an error.
+// transaction runs do in an exclusive write transaction. Writes that arrive during another transaction are grouped into the next
+// one. They share one disk sync, but each write succeeds or fails on its own. do may be run again after an error.
 func (f *file) transaction(ctx context.Context, do func(w *writer) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -75,7 +74,7 @@ func (f *file) transaction(ctx context.Context, do func(w *writer) error) error 
 	f.queue.add(own)
 	var err error
 	select {
-	case <-own.over: // by another one
+	case <-own.over: // another goroutine included this write in its transaction
 	case <-ctx.Done():
 		err = ctx.Err()
 	case <-f.closed:
@@ -102,7 +101,7 @@ func (w *write) isOver() bool {
 	}
 }
 
-// writeTogether makes writes in one transaction, or each in its own if that fails. The caller holds writeLock.
+// writeTogether runs the writes in one transaction. If that fails, it runs each write separately. The caller holds writeLock.
 func (f *file) writeTogether(writes []*write) {
 	if len(writes) < 2 || !f.share(writes) {
 		for _, w := range writes {
@@ -114,7 +113,7 @@ func (f *file) writeTogether(writes []*write) {
 	}
 }
 
-// share makes writes in one transaction. It is false if nothing was written.
+// share runs the writes in one transaction. It returns false if the transaction was rolled back.
 func (f *file) share(writes []*write) bool {
 	err := f.execAll("BEGIN IMMEDIATE")
 	for _, w := range writes {
@@ -126,13 +125,13 @@ func (f *file) share(writes []*write) bool {
 		err = f.execAll("COMMIT")
 	}
 	if err != nil {
-		_, _ = f.conn.ExecContext(context.Background(), "ROLLBACK") // see begin
+		_, _ = f.conn.ExecContext(context.Background(), "ROLLBACK") // begin explains why the error is ignored
 	}
 	return err == nil
 }
 
-// savepoint makes one write of a transaction, or nothing of it. Its error is one of the whole transaction, which SQLite may have rolled back
-// because of the write.
+// savepoint runs one write atomically inside a shared transaction, and stores the write's error in w.err. A returned error means
+// that the whole transaction has failed, for example because SQLite rolled it back.
 func (f *file) savepoint(w *write) error {
 	w.err = w.ctx.Err()
 	if w.err != nil {

@@ -13,7 +13,7 @@ const insertRows = 64
 
 var errClosed = fmt.Errorf("closed: %w", store.ErrUnavailable)
 
-// exclusively runs do while nobody else writes. It waits for that until ctx ends.
+// exclusively runs do while holding writeLock. It gives up waiting for the lock when ctx ends.
 func (f *file) exclusively(ctx context.Context, do func() error) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -29,9 +29,9 @@ func (f *file) exclusively(ctx context.Context, do func() error) error {
 	}
 }
 
-// begin is transaction for who holds writeLock.
+// begin runs do in a transaction of its own. The caller holds writeLock.
 func (f *file) begin(ctx context.Context, do func(w *writer) error) error {
-	// A statement is never interrupted: what has begun takes no longer than the disk does.
+	// Statements ignore ctx, because a running statement waits only for the disk.
 	_, err := f.writer.exec("BEGIN IMMEDIATE")
 	if err == nil {
 		err = do(f.writer)
@@ -50,7 +50,7 @@ func (f *file) begin(ctx context.Context, do func(w *writer) error) error {
 	return err
 }
 
-// writer is the connection that writes, inside a transaction.
+// writer runs statements on the write connection, inside a transaction.
 type writer struct {
 	conn     *sql.Conn
 	settings store.Config
@@ -119,8 +119,8 @@ func (w *writer) texts(query string, args ...any) ([]string, error) {
 	return found, err
 }
 
-// insertMany runs insert, which ends in VALUES, with rows of so many columns, and then conflict. It uses statements of many
-// rows and of one, so that only two are prepared.
+// insertMany inserts rows with statements of the form insert + placeholders + conflict. insert must end in VALUES. Each statement
+// inserts either insertRows rows or a single row, so that only two statements need to be prepared.
 func (w *writer) insertMany(insert, conflict string, columns int, values []any) error {
 	for len(values) > 0 {
 		rows := 1

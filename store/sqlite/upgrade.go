@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// Upgrade takes all steps in one transaction.
+// Upgrade runs all migration steps in one transaction.
 func (s *Store) Upgrade(ctx context.Context, term int64, schema int) (record.Term, error) {
 	var upgraded record.Term
 	err := s.write(ctx, "upgrade the store", func(w *writer) (err error) {
@@ -49,14 +49,14 @@ func (s *Store) Upgrade(ctx context.Context, term int64, schema int) (record.Ter
 	return upgraded, err
 }
 
-// maybeFirstFormat reports whether records may be those of the first released version. Earlier versions leave the file's user_version at 0.
+// maybeFirstFormat reports whether the file may contain records from the first release. Older versions leave user_version at 0.
 func (w *writer) maybeFirstFormat() (bool, error) {
 	var format int
 	err := w.row("PRAGMA user_version", nil, &format)
 	return format < store.Format, err
 }
 
-// isFirstFormat reports whether some are. Runs are converted last: without one of that format, all is done.
+// isFirstFormat reports whether any records from the first release remain. It checks only runs, because they are converted last.
 func (w *writer) isFirstFormat() (bool, error) {
 	if maybe, err := w.maybeFirstFormat(); err != nil || !maybe {
 		return false, err
@@ -70,7 +70,7 @@ func (w *writer) setFormat() error {
 	return err
 }
 
-// changeAll makes a change to each record of a collection. Of the columns by which records are found, only the state of a node may change.
+// changeAll applies a change to each record of a collection. The change must not alter any search column except a node's state.
 func (w *writer) changeAll(ctx context.Context, collection string, change store.Change) error {
 	at := slices.IndexFunc(tables, func(t table) bool { return t.name == collection })
 	if at < 0 {

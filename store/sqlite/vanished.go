@@ -10,14 +10,14 @@ import (
 	"github.com/replicante-io/playbooks/store"
 )
 
-// A new store in the place of a lost one would accept the certificates of disabled nodes, and know no run and no hold. So a file that is missing
-// or not set up is refused if the files beside it show that there was a store.
+// Silently replacing a lost store would be unsafe: the new store would accept the certificates of disabled nodes, and would know no
+// runs or holds. So a missing or uninitialized file is refused if neighbouring files show that a store existed.
 
 const (
-	// usedSuffix names an empty file that Init leaves beside a store, once that is complete. The lock cannot serve: it is also there after a crash
-	// during the very first start.
+	// usedSuffix names an empty marker file that Init creates once the store is set up. The lock file is no substitute, because it
+	// also exists after a crash during the very first start.
 	usedSuffix = ".used"
-	// LastCommitSuffix names the file in which a replica may note its latest commit. Earlier versions have left only that.
+	// LastCommitSuffix names the file in which a replica may record its latest commit. Earlier versions leave no other marker.
 	LastCommitSuffix = ".last-commit"
 )
 
@@ -29,9 +29,9 @@ func markUsed(path string) error {
 	return mark.Close()
 }
 
-// CheckNotVanished fails if the file at path is missing or has no bytes, although there was a store. It changes nothing.
+// CheckNotVanished fails if a store once existed at path but its file is now missing or empty. It changes nothing.
 func CheckNotVanished(path string) error {
-	// SQLite deletes the log of such a file when it opens it.
+	// Check for a leftover WAL file now, because SQLite deletes it when it opens an empty database.
 	switch info, err := os.Stat(path); {
 	case errors.Is(err, os.ErrNotExist):
 		return checkNeverUsed(path, "missing", "-wal")
@@ -41,7 +41,7 @@ func CheckNotVanished(path string) error {
 	return nil
 }
 
-// checkNeverUsed fails if one of the files is there that a store leaves beside path, or one with another of these suffixes.
+// checkNeverUsed fails if a marker file exists beside path. suffixes names further files that count as markers.
 func checkNeverUsed(path, state string, suffixes ...string) error {
 	var signs []string
 	for _, suffix := range append([]string{usedSuffix, LastCommitSuffix}, suffixes...) {
@@ -55,7 +55,7 @@ func checkNeverUsed(path, state string, suffixes ...string) error {
 	return &vanishedError{path, state, signs}
 }
 
-// vanishedError is a store.ErrUnusable.
+// vanishedError reports that a store's file has been lost. It wraps store.ErrUnusable.
 type vanishedError struct {
 	path, state string
 	signs       []string
